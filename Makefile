@@ -6,19 +6,21 @@ COMMIT  := $(shell git describe --always --exclude '*' --abbrev=12 --dirty=.dirt
 VERSION := $(RELEASE)$(if $(COMMIT),$(if $(filter v$(RELEASE),$(TAG)),,+g$(COMMIT)))
 PKG     ?= ./...
 
-# All targets use the same flags, so they share one build cache. Binaries are stripped, so they need no DWARF.
+# These targets need static binaries. All others use Go's default flags, and so share a build cache with plain "go test".
 # The tag removes urfave/cli's man page generator, which mw does not use and which slows down every start.
-export GOFLAGS     := $(strip -tags=urfave_cli_no_docs -gcflags=all=-dwarf=false $(shell go env GOFLAGS 2>/dev/null) -trimpath)
-export CGO_ENABLED := 0
+STATIC := build interop bench-queue
+$(STATIC): export GOFLAGS     := $(strip -tags=urfave_cli_no_docs -gcflags=all=-dwarf=false $(shell go env GOFLAGS 2>/dev/null) -trimpath)
+$(STATIC): export CGO_ENABLED := 0
 
 # The compiler is about 15% faster if it collects garbage only near a memory limit. Tests run without these settings.
 # They mostly wait, so several share a core.
 GO   := GOGC=off GOMEMLIMIT=800MiB go
 TEST := $(GO) test -exec 'env -u GOGC -u GOMEMLIMIT' -vet=off -p 5 -parallel 4 -timeout 30m
 
-# $(call matching,REGEXP) lists the packages of PKG in which a Go file matches. The largest come first, so that no core is idle at the end.
+# $(call matching,REGEXP[,EXCEPT]) lists the packages of PKG that have a line of Go which matches REGEXP and not EXCEPT.
+# The largest come first, so that no core is idle at the end.
 matching = $$(go list -f '{{.Dir}}' $(PKG) | while read -r dir; do \
-  grep -qE '$1' "$$dir"/*.go && echo "$$(cat "$$dir"/*.go | wc -l) $$dir"; done | sort -rn | sed 's/^ *[0-9]* //')
+  grep -hE '$1' "$$dir"/*.go | grep -qvE '$(or $2,^$$)' && echo "$$(cat "$$dir"/*.go | wc -l) $$dir"; done | sort -rn | sed 's/^ *[0-9]* //')
 
 .PHONY: help build install uninstall demo test long race test-python interop lint lint-js vulncheck fuzz docs dist dist-test
 help: ## list the targets
@@ -35,10 +37,10 @@ uninstall: ## remove the installed files; data is kept
 	PREFIX='$(PREFIX)' DESTDIR='$(DESTDIR)' deploy/install.sh
 
 demo: build ## run commands while workers are scaled and killed and the master is killed; takes under two minutes
-	go run ./examples/wordcount -mw bin/mw
+	$(GO) run -exec 'env -u GOGC -u GOMEMLIMIT' ./examples/wordcount -mw bin/mw
 
-test: build ## run every test except TestLong…; needs only Go; PKG=./master/... selects packages
-	$(TEST) -skip '^TestLong' $(call matching,^func (Test|Example|Fuzz))
+test: build ## run every test except TestLong… and TestInterop…; needs only Go; PKG=./master/... selects packages
+	$(TEST) -skip '^Test(Long|Interop)' $(call matching,^func (Test|Example|Fuzz),^func Test(Long|Interop|Main\b))
 
 long: build ## run the slow tests, TestLong…
 	$(TEST) -run '^TestLong' $(call matching,^func TestLong)

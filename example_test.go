@@ -684,7 +684,7 @@ func ExampleArray() {
 	// true
 }
 
-// docs/guides/from-asynq-river.md quotes the following declarations verbatim.
+// docs/guides/go-library.md quotes the following declarations verbatim.
 
 type Mail struct{ To string }
 

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/library"
 	"github.com/mwqueue/mw/internal/ops/outbox"
-	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -81,9 +81,8 @@ func (tx pgxTx[CommandTag]) Commit() error { return tx.commit(context.Background
 // A [Durable] function must begin, use and commit the transaction inside one [Step]. Outside a step, EnqueueTx fails
 // the task, because every replay would enqueue again.
 func (k *Kind[A, R]) EnqueueTx(ctx context.Context, o *Outbox, tx Tx, args A, options ...Option) (key string, _ error) {
-	if f := functionOf(ctx); f != nil {
-		return "", journalError(f.Refuse(journal.Key{Kind: journal.Child, Name: k.name}, "every replay would repeat an outbox enqueue "+
-			"outside a step: move the whole transaction into one mw.Step, or use Submit"))
+	if err := library.RefuseEnqueue(ctx, k.name); err != nil {
+		return "", err
 	}
 	if o == nil || o.table == nil || tx == nil || tx == (*sql.Tx)(nil) {
 		return "", fmt.Errorf("mw: enqueue %s: needs a transaction, and an outbox from OpenOutbox", k.name)
@@ -96,7 +95,7 @@ func (k *Kind[A, R]) EnqueueTx(ctx context.Context, o *Outbox, tx Tx, args A, op
 		return "", fmt.Errorf("mw: enqueue %s: %w", k.name, err)
 	}
 	if spec.Key == "" {
-		noteEnqueue(ctx, k.name)
+		library.NoteEnqueue(ctx, k.name)
 	}
 	return key, nil
 }
@@ -116,7 +115,7 @@ func (o *Outbox) TaskID(ctx context.Context, c *Client, key string) (string, err
 	if err := o.table.AwaitDelivery(ctx, key); err != nil {
 		return "", fmt.Errorf("mw: find the enqueued task %q: %w", key, err)
 	}
-	id, err := c.lookups(ctx).TaskWithKey(ctx, key)
+	id, err := c.conn.Lookups(ctx).TaskWithKey(ctx, key)
 	if err != nil {
 		return "", fmt.Errorf("mw: find the enqueued task %q: %w", key, err)
 	}
@@ -127,9 +126,9 @@ func (o *Outbox) TaskID(ctx context.Context, c *Client, key string) (string, err
 // have the same owner. Relay reports errors to the client's log and retries. A row that the cluster rejects stays
 // in the table, with the columns "failed" and "error" set.
 func (o *Outbox) Relay(ctx context.Context, c *Client) {
-	via := c.queue(ctx)
+	via := c.conn.Queue(ctx)
 	outbox.Relay{
-		Table: o.table, Log: c.log, TaskWithKey: via.TaskWithKey, IsFinal: rejectsTask,
+		Table: o.table, Log: c.conn.Log(), TaskWithKey: via.TaskWithKey, IsFinal: rejectsTask,
 		Submit: func(ctx context.Context, spec task.Spec) error {
 			_, err := via.Submit(ctx, spec)
 			return err

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/localzone"
+	"github.com/mwqueue/mw/internal/sys/hostinfo"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -57,12 +57,12 @@ func (c *Client) setSchedule(ctx context.Context, name string, times Times, sche
 		return fmt.Errorf("mw: schedule %s: time.Local differs between machines: use time.LoadLocation to name a time zone", name)
 	}
 	if times.zone != nil {
-		if schedule.Zone, err = localzone.NameOf(times.zone, time.Now()); err != nil {
+		if schedule.Zone, err = hostinfo.ZoneName(times.zone, time.Now()); err != nil {
 			return fmt.Errorf("mw: schedule %s: %w: use time.LoadLocation", name, err)
 		}
 	}
 	schedule.Spec = task.Inline(spec.WithRequires().Encode())
-	if _, err := c.queue(ctx).PutSchedule(ctx, name, schedule); err != nil {
+	if _, err := c.conn.Queue(ctx).PutSchedule(ctx, name, schedule); err != nil {
 		return fmt.Errorf("mw: %w", err)
 	}
 	return nil
@@ -71,7 +71,7 @@ func (c *Client) setSchedule(ctx context.Context, name string, times Times, sche
 // DeleteSchedule deletes a schedule. Tasks that the schedule has already submitted are not
 // affected. The error wraps [ErrNoSchedule] if the schedule does not exist.
 func (c *Client) DeleteSchedule(ctx context.Context, name string) error {
-	if err := c.lookups(ctx).DeleteSchedule(ctx, name); err != nil {
+	if err := c.conn.Lookups(ctx).DeleteSchedule(ctx, name); err != nil {
 		return fmt.Errorf("mw: %w", err)
 	}
 	return nil

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/sys/gopool"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -21,7 +21,7 @@ const idleTasks = 300
 func measureLatency(ctx context.Context, c *submit.Client, spec task.Spec, n, atOnce int) (Latency, error) {
 	const warm = 20 // discarded samples that warm up connections and caches
 	specs := slices.Repeat([]task.Spec{spec}, max(warm, atOnce)+n)
-	took, err := gopool.Map(ctx, atOnce, specs, func(ctx context.Context, spec task.Spec) (time.Duration, error) {
+	took, err := async.Map(ctx, atOnce, specs, func(ctx context.Context, spec task.Spec) (time.Duration, error) {
 		start := time.Now()
 		h, err := c.Submit(ctx, spec)
 		if err != nil {
@@ -68,7 +68,7 @@ func wait(ctx context.Context, c *submit.Client, id task.ID) error {
 // That status is always readable, because retention deletes the oldest tasks first. lastStatus
 // returns an error if a task did not succeed.
 func lastStatus(ctx context.Context, c *submit.Client, s *coordinator.Session, handles []*submit.Handle) (time.Time, error) {
-	ends, err := gopool.Map(ctx, 64, handles, func(ctx context.Context, h *submit.Handle) (time.Time, error) {
+	ends, err := async.Map(ctx, 64, handles, func(ctx context.Context, h *submit.Handle) (time.Time, error) {
 		data, stat, err := s.Get(ctx, task.StatusPath(h.ID()))
 		if errors.Is(err, coordinator.ErrNoNode) { // rare, because the newest task has already finished
 			if err := wait(ctx, c, h.ID()); err != nil {

@@ -24,7 +24,7 @@ import (
 // releases lists the commits of all releases, oldest first.
 var releases []string
 
-// current is the path of the mw binary that is built from the working tree.
+// current is the path of the mw binary that "make build" builds from the working tree.
 var current string
 
 func TestMain(m *testing.M) {
@@ -43,17 +43,11 @@ func run(m *testing.M) int {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
-	dir, err := os.MkdirTemp("", "mw-compat-")
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
+	if current, err = filepath.Abs("../bin/mw"); err == nil {
+		_, err = os.Stat(current)
 	}
-	defer os.RemoveAll(dir)
-	current = filepath.Join(dir, "mw")
-	build := exec.Command("go", "build", "-ldflags", "-s -w", "-o", current, "../cmd/mw")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0") // Only a static binary offers to run containers.
-	if out, err := build.CombinedOutput(); err != nil {
-		fmt.Fprintf(os.Stderr, "build mw: %v\n%s", err, out)
+	if err != nil {
+		fmt.Fprintf(os.Stderr, "%v; run make build first\n", err)
 		return 1
 	}
 	return m.Run()

@@ -108,7 +108,7 @@ func runMaster(t *testing.T, c *mwtest.Cluster, retention time.Duration) (stop f
 	return stop
 }
 
-// runFailingHandler runs a worker with a handler that always fails. In release a6edfd5, a task for
+// runFailingHandler runs a worker with a handler that always fails. In release 0.1.0, a task for
 // an unknown handler failed on any worker. In later releases, such a task waits for a worker that
 // has the handler.
 func runFailingHandler(t *testing.T, c *mwtest.Cluster, handler string) {
@@ -139,7 +139,7 @@ func describeTasks(t *testing.T, c *mwtest.Cluster, ids []string) string {
 		lines.WriteString(mw(t, c, "status", "-o", "json", id))
 		logs, err := try(t, c, "logs", id)
 		// Some output was lost with its worker. In that case, "mw logs" exits with 0 in release
-		// a6edfd5, and with 125 in later releases.
+		// 0.1.0, and with 125 in later releases.
 		gone := exitCode(err) == 125
 		text, _ := json.Marshal(map[string]any{"logs": logs, "whole": err == nil || gone})
 		fmt.Fprintf(&lines, "%s\n", text)

@@ -20,17 +20,20 @@
 //	owned, blobs      a queue with tokens, secrets and a workflow, and its blob store
 //	durable           a queue with journals in three languages, Python's envelopes, order keys and usage;
 //	                  the Python tasks are finished by a test in python/tests
+//	declared          a queue with the journals of declared functions in Go and Python
+//	operated          a queue with stored definitions, a removed owner and disconnected attempts
 //	outbox.sqlite     an outbox table; checked by a test in internal/testing/outboxtest
 //	hosts             the directories of two hosts of "mw cluster"
+//	isolated-host     an archive of root's host, whose owners have their own Unix accounts
 //
 // The recordings pin names and data. They do not pin sentences that are meant for people.
 //
 // The directory program is a separate module that uses mw's packages as a user's program would.
 //
-// # The latest release's tests
+// # The releases' own tests
 //
-// TestLongReleasedScripts in cmd/mw runs the latest release's CLI scripts against the working tree, and
-// python/tests/test_released_tests.py runs its Python tests. Both take the files from the Git history.
+// TestLongReleasedScripts in cmd/mw runs the CLI scripts of each release since 1.2.0 against the working tree, and
+// python/tests/test_released_tests.py runs their Python tests. Both take the files from the Git history.
 // The file changed_expectations.txt lists the expectations that differ on purpose.
 //
 // # The upgrade guide

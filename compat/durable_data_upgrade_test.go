@@ -142,18 +142,9 @@ func recordDurableData(t *testing.T, r recorded, program string) {
 	master := must(c.StartMaster("master"))(t)
 	awaitAPI(t, addr)
 
-	source := t.TempDir()
-	check(t, compat.Extract(string(r), source))
-	tests := must(filepath.Abs("../python/tests"))(t)
-	pythonPath := "PYTHONPATH=" + filepath.Join(source, "python", "src") + ":" + tests
-	python := func(args ...string) string {
-		cmd := exec.Command("python3", append([]string{filepath.Join(tests, "released_functions.py")}, args...)...)
-		cmd.Env, cmd.Stderr = append(tokenEnv(addr, token), pythonPath), t.Output()
-		return strings.TrimSpace(string(must(cmd.Output())(t)))
-	}
-	stopGo := startProgram(t, tokenEnv(addr, workerToken), program)
-	stopPython := startProgram(t, append(tokenEnv(addr, workerToken), pythonPath),
-		"python3", "-m", "mwqueue", "worker", "released_functions", "--concurrency=6")
+	module := r.pythonModule(t, "released_functions")
+	python := func(args ...string) string { return module.run(tokenEnv(addr, token), args...) }
+	stopGo, stopPython := startProgram(t, tokenEnv(addr, workerToken), program), module.startWorker(tokenEnv(addr, workerToken), 6)
 
 	detach := func(key string, args ...string) string {
 		return strings.TrimSpace(alice(append([]string{"submit", "--detach", "--key", key}, args...)...))
@@ -171,18 +162,12 @@ func recordDurableData(t *testing.T, r recorded, program string) {
 		python("fulfil", "python-"+stop, pythonMailbox, coolOff)
 	}
 	for _, language := range []string{"shell", "go", "python"} {
-		awaitStatus := func(stop string, parts ...string) {
-			await(t, language+" at its "+stop, func() bool {
-				status := alice("status", "key="+language+"-"+stop)
-				return !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(status, part) })
-			})
-		}
 		for _, stop := range stops {
-			awaitStatus(stop, "suspended", "approval")
+			awaitStatus(t, alice, language+"-"+stop, "suspended.*approval")
 		}
 		approve(alice, language+"-sleep")
 		approve(alice, language+"-failure")
-		awaitStatus("sleep", "suspended", "cool-off")
+		awaitStatus(t, alice, language+"-sleep", "suspended.*cool-off")
 		if _, err := tryWithEnv(t, c, tokenEnv(addr, token), "wait", "key="+language+"-failure"); err == nil {
 			t.Fatalf("%s-failure has succeeded", language)
 		}
@@ -202,6 +187,33 @@ func recordDurableData(t *testing.T, r recorded, program string) {
 	r.packServer(t, filepath.Join(dir, "server"), "durable")
 	check(t, os.RemoveAll(r.path("durable-blobs")))
 	check(t, os.CopyFS(r.path("durable-blobs"), os.DirFS(filepath.Join(dir, "blobs"))))
+}
+
+// A pythonModule is a file of python/tests that runs with a release's Python package.
+type pythonModule struct {
+	t         *testing.T
+	dir, name string
+}
+
+// pythonModule copies the modules next to the release's package, so that no traceback records the repository's path.
+func (r recorded) pythonModule(t *testing.T, name string) pythonModule {
+	dir := t.TempDir()
+	check(t, compat.Extract(string(r)+":python/src", dir))
+	for _, file := range must(filepath.Glob("../python/tests/released_*.py"))(t) {
+		install(t, file, filepath.Join(dir, filepath.Base(file)))
+	}
+	return pythonModule{t, dir, name}
+}
+
+// run runs the module as a script, and returns its output.
+func (m pythonModule) run(env []string, args ...string) string {
+	cmd := exec.Command("python3", append([]string{filepath.Join(m.dir, m.name+".py")}, args...)...)
+	cmd.Env, cmd.Stderr = env, m.t.Output()
+	return strings.TrimSpace(string(must(cmd.Output())(m.t)))
+}
+
+func (m pythonModule) startWorker(env []string, concurrency int) (stop func()) {
+	return startProgram(m.t, append(env, "PYTHONPATH="+m.dir), "python3", "-m", "mwqueue", "worker", m.name, fmt.Sprint("--concurrency=", concurrency))
 }
 
 // buildDurableProgram builds compat/program/durable against the code under test.
@@ -246,6 +258,14 @@ func workerPath(t *testing.T, binary, stepLog string) string {
 
 func taskID(user func(...string) string, key string) string {
 	return strings.TrimSpace(user("status", "-o", "id", "key="+key))
+}
+
+// awaitStatus waits until the status of the task with a key matches a regular expression.
+func awaitStatus(t *testing.T, user func(...string) string, key, pattern string, flags ...string) {
+	t.Helper()
+	await(t, fmt.Sprintf("%q in the status of %s", pattern, key), func() bool {
+		return regexp.MustCompile(pattern).MatchString(user(slices.Concat([]string{"status"}, flags, []string{"key=" + key})...))
+	})
 }
 
 // approve sends both messages that the durable function waits for.

@@ -146,7 +146,7 @@ func contend(t *testing.T, holder, other *mwtest.Cluster) {
 	}
 }
 
-// failoverSession is the session timeout in tests that replace processes. Release a6edfd5 detects a crash only when the
+// failoverSession is the session timeout in tests that replace processes. Release 0.1.0 detects a crash only when the
 // session expires.
 const failoverSession = 6 * time.Second
 
@@ -271,9 +271,9 @@ func testRollingUpgrade(t *testing.T, released string) {
 	})
 }
 
-// A master of release a6edfd5 would ignore a task's required capabilities, so the client must
+// A master of release 0.1.0 would ignore a task's required capabilities, so the client must
 // refuse to submit such a task to that master. A task whose only new feature is a named queue may
-// run on a worker of a6edfd5, which serves all queues.
+// run on a worker of 0.1.0, which serves all queues.
 func TestInteropClientChecksMasterCapabilities(t *testing.T) {
 	requireInterop(t)
 	t.Parallel()
@@ -291,7 +291,7 @@ func TestInteropClientChecksMasterCapabilities(t *testing.T) {
 	})
 	_, err := client.Submit(t.Context(), spec)
 	if !errors.Is(err, queue.ErrNotUnderstood) {
-		t.Errorf("submit to a master of a6edfd5: got %v, want ErrNotUnderstood", err)
+		t.Errorf("submit to a master of 0.1.0: got %v, want ErrNotUnderstood", err)
 	}
 	stop(t, master)
 
@@ -305,7 +305,7 @@ func TestInteropClientChecksMasterCapabilities(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	if r, err := handle.Wait(ctx); err != nil || r.Status != task.StatusDone {
-		t.Errorf("task in a named queue on a worker of a6edfd5: got %+v, %v; want done", r, err)
+		t.Errorf("task in a named queue on a worker of 0.1.0: got %+v, %v; want done", r, err)
 	}
 	if _, err := client.Submit(t.Context(), spec); err != nil {
 		t.Error(err)

@@ -48,6 +48,23 @@ func testOpenAPI(t *testing.T, r recorded) {
 			t.Errorf("%s has become required", name)
 		}
 	}
+	kept := schemaNames(t, document)
+	for _, name := range schemaNames(t, must(os.ReadFile(r.path("openapi.json")))(t)) {
+		if !slices.Contains(kept, name) {
+			t.Errorf("the schema %s is missing: if its Go type has moved, add it to releasedSchemaNames", name)
+		}
+	}
+}
+
+// schemaNames returns the names from which generated clients derive the names of their types.
+func schemaNames(t *testing.T, document []byte) []string {
+	var parsed struct {
+		Components struct{ Schemas map[string]json.RawMessage }
+	}
+	if err := json.Unmarshal(document, &parsed); err != nil {
+		t.Fatal(err)
+	}
+	return slices.Sorted(maps.Keys(parsed.Components.Schemas))
 }
 
 // holdAddress reserves a loopback address until the test ends.

@@ -17,7 +17,7 @@ const forever = "876000h"
 func TestLongQueueFeaturesResume(t *testing.T) { forEachRecording(t, releases[1:], testQueueFeatures) }
 
 // testQueueFeatures resumes a queue and its worker from their data directories. The queue uses
-// features that release a6edfd5 lacks: arrays, idempotency keys, history, a schedule, a limit and
+// features that release 0.1.0 lacks: arrays, idempotency keys, history, a schedule, a limit and
 // dependencies.
 func testQueueFeatures(t *testing.T, r recorded) {
 	if recording() {

@@ -70,14 +70,16 @@ func Program(commit string) (string, error) {
 // build compiles the mw binary. It renames the finished file into place, so that concurrent
 // builds are safe.
 //
-// Build time matters more than the binary's speed. Dependencies are compiled with the Makefile's
-// flags, so they come from the build cache. The release's own packages are compiled without
+// Build time matters more than the binary's speed. Dependencies are compiled with the flags of
+// "make build", so they come from the build cache. The release's own packages are compiled without
 // optimization or debug information.
 func build(source, program, commit string) error {
 	temp := fmt.Sprintf("%s.%d", program, os.Getpid())
-	compile := exec.Command("go", "build", "-buildvcs=false", "-trimpath", "-gcflags", "./...=-N -l -dwarf=false",
+	compile := exec.Command("go", "build", "-buildvcs=false", "-trimpath", "-tags=urfave_cli_no_docs",
+		"-gcflags=all=-dwarf=false", "-gcflags=./...=-N -l -dwarf=false",
 		"-ldflags", "-s -w -X main.version="+commit, "-o", temp, "./cmd/mw")
-	compile.Dir, compile.Env = source, append(os.Environ(), "GOGC=off", "GOMEMLIMIT=800MiB") // compiles faster
+	compile.Dir, compile.Env = source, append(os.Environ(), "CGO_ENABLED=0")
+	compile.Env = append(compile.Env, "GOGC=off", "GOMEMLIMIT=800MiB") // compiles faster
 	if out, err := compile.CombinedOutput(); err != nil {
 		return fmt.Errorf("compat: build %s: %w: %s", commit, err, out)
 	}

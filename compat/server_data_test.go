@@ -95,7 +95,7 @@ func testMemberData(t *testing.T, r recorded) {
 		got = regexp.MustCompile(`Pzxid:\d{15,}`).ReplaceAllString(root, fmt.Sprint("Pzxid:", 0x1_0001_0000_0001)) + "\n" + rest
 	}
 	if r == compat.Released && !recording() {
-		// A backup made by release a6edfd5 lacks the last write, which created the ephemeral znode
+		// A backup made by release 0.1.0 lacks the last write, which created the ephemeral znode
 		// /guest. A backup made by the working tree includes /guest, and the restore deletes it.
 		// The root's Stat therefore counts two more child changes.
 		const root = "Cversion:%d Aversion:0 EphemeralOwner:0 DataLength:0 NumChildren:9 Pzxid:%d}"

@@ -169,7 +169,7 @@ func TestInteropUpgradeGuideSharedDev(t *testing.T) {
 	}
 }
 
-func TestInteropUpgradeGuideJVMFlags(t *testing.T) {
+func TestInteropUpgradeGuideJavaFlags(t *testing.T) {
 	guideRow(t, "finds JVM flags")
 	requireInterop(t)
 	t.Parallel()

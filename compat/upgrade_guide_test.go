@@ -15,7 +15,7 @@ import (
 // guideUses returns the first cell of each row in the guide's table of changes for programs of 1.2.0.
 func guideUses(t *testing.T) []string {
 	t.Helper()
-	guide := string(must(os.ReadFile("../docs/operations/upgrading.md"))(t))
+	guide := string(must(os.ReadFile("../docs/operations/upgrades/1.3.md"))(t))
 	_, rest, found := strings.Cut(guide, "| Use | Wrong result in 1.2.0 | Change |\n|---|---|---|\n")
 	if !found {
 		t.Fatal("the upgrade guide has no table of changes for programs of 1.2.0")

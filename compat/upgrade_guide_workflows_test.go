@@ -25,6 +25,7 @@ func TestInteropUpgradeGuideMissingField(t *testing.T) {
 	misspelled := deployIf(`.state != "failed"`)
 	old.expect(misspelled, succeeds, "deployed")
 	upgraded.expect(misspelled, fails)
+	upgraded.expect(deployIf(`.force == true`), succeeds)
 	upgraded.expect(deployIf(`?.error != "fatal"`), succeeds, "deployed")
 }
 
@@ -71,6 +72,12 @@ func TestInteropUpgradeGuideObjectsByPosition(t *testing.T) {
 	old.expect(byPosition, succeeds, "a->b", "d->c")
 	upgraded.expect(byPosition, fails)
 	upgraded.expect(copyEach(`echo "$MW_FIELD_from->$MW_FIELD_to" >> $WORK/did`), succeeds, "a->b", "c->d")
+	upgraded.expect(`
+  list:
+    script: echo '[{"table":"a","full":true},{"table":"b","since":"2026"}]' > $MW_RESULT
+  load:
+    each-from: list
+    script: echo "$1" >> $WORK/did`, succeeds, "a", "b")
 }
 
 func TestInteropUpgradeGuideTeardownOfASetup(t *testing.T) {

@@ -319,7 +319,7 @@ func TestLatePasswordStillRestrictsNewZnodes(t *testing.T) {
 	})
 }
 
-// The queue has only the top-level znodes of release a6edfd5, and the session may not add more.
+// The queue has only the top-level znodes of release 0.1.0, and the session may not add more.
 func TestEnsureTreeSkipsForbiddenOptionalRoots(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := inMemory(t)

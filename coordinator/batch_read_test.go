@@ -11,6 +11,7 @@ import (
 )
 
 func TestGetEachReturnsOneResultPerPath(t *testing.T) {
+	t.Parallel()
 	s := newService(t).connect(t)
 	a, b := create(t, s, "/tasks/a", coordinator.Persistent), create(t, s, "/tasks/b", coordinator.Persistent)
 	paths := []string{a, "/tasks/no", "no path", b}
@@ -36,6 +37,7 @@ func TestGetEachReturnsOneResultPerPath(t *testing.T) {
 
 // The connection breaks in the middle of the replies.
 func TestGetEachRetriesAfterConnectionLoss(t *testing.T) {
+	t.Parallel()
 	v := newService(t)
 	proxy := zktest.NewProxy(t, v.addr)
 	s := v.via(proxy).connect(t)
@@ -57,6 +59,7 @@ func TestGetEachRetriesAfterConnectionLoss(t *testing.T) {
 
 // The zxids of a listing and a write in one session show whether the listing includes the write.
 func TestZxidOrdersReadsAndWrites(t *testing.T) {
+	t.Parallel()
 	s := newService(t).connect(t)
 	ctx := timeoutCtx(t, 10*time.Second)
 	list := func() int64 { return s.ReadEach(ctx, []coordinator.Read{coordinator.ReadChildren("/tasks")})[0].Zxid }

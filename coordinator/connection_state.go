@@ -11,7 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator/zkconn"
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/sys/async"
 )
 
 // A transport carries the requests of one session across reconnects. It limits the requests in flight, renews the
@@ -195,7 +195,7 @@ func (c *connTracker) setConnected() {
 		close(c.connected)
 	}
 	c.mu.Unlock()
-	wakeup.Send(c.reconnected)
+	async.Wake(c.reconnected)
 }
 
 // setDisconnected makes new requests wait. It reports whether the session was connected.

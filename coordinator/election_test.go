@@ -67,6 +67,7 @@ func TestStandbyTakesOverWhenTheMasterResigns(t *testing.T) {
 // The version of /master would not work as a fence, because it restarts at 0 for every master. The
 // version of /assign never repeats.
 func TestDeposedMasterCannotWrite(t *testing.T) {
+	t.Parallel()
 	v := newService(t)
 	one, two := v.connect(t), v.connect(t)
 	term := elect(t, one, "m1:1")
@@ -87,6 +88,7 @@ func TestDeposedMasterCannotWrite(t *testing.T) {
 }
 
 func TestTermMultiReportsFailedOperation(t *testing.T) {
+	t.Parallel()
 	s := newService(t).connect(t)
 	term := elect(t, s, "m1:1")
 	_, err := term.Multi(t.Context(),
@@ -105,6 +107,7 @@ func TestTermMultiReportsFailedOperation(t *testing.T) {
 // A master is reported dead while its session is still live. The standby takes over exactly once,
 // even if the reply is lost, and the old master's term ends.
 func TestDeadMasterIsDeposedBeforeItsSessionEnds(t *testing.T) {
+	t.Parallel()
 	for _, lost := range []bool{false, true} {
 		t.Run(fmt.Sprintf("reply lost %v", lost), func(t *testing.T) {
 			v := newService(t)
@@ -190,6 +193,7 @@ func TestSilencedMasterLosesItsTerm(t *testing.T) {
 // The connection breaks at various points, including while the candidate waits for the reply to the
 // multi that begins the term. The candidate must always recover its term and the term's number.
 func TestElectionSurvivesLostReply(t *testing.T) {
+	t.Parallel()
 	v := newService(t)
 	two := v.connect(t)
 	for cut := 1; cut < 400; cut += 25 {
@@ -216,6 +220,7 @@ func TestElectionSurvivesLostReply(t *testing.T) {
 }
 
 func TestOnlyOneMasterAtATime(t *testing.T) {
+	t.Parallel()
 	v := newService(t)
 	sessions := make([]*coordinator.Session, 5)
 	elected := make(chan *coordinator.Term)
@@ -243,6 +248,7 @@ func TestOnlyOneMasterAtATime(t *testing.T) {
 }
 
 func TestCampaignEndsWithItsContext(t *testing.T) {
+	t.Parallel()
 	v := newService(t)
 	one, two := v.connect(t), v.connect(t)
 	elect(t, one, "m1:1")
@@ -258,6 +264,7 @@ func TestCampaignEndsWithItsContext(t *testing.T) {
 // A recreated /assign restarts at version 0. A deposed master must not be able to write when the
 // version reaches its term's number again.
 func TestTermEndsWhenItsFenceIsDeleted(t *testing.T) {
+	t.Parallel()
 	v := newService(t)
 	one, two := v.connect(t), v.connect(t)
 	term := elect(t, one, "m1:1")
@@ -278,6 +285,7 @@ func TestTermEndsWhenItsFenceIsDeleted(t *testing.T) {
 // because it makes no write that could fail. Clients could not read the master's capabilities until
 // the next term.
 func TestTermEndsWhenItsFenceIsWritten(t *testing.T) {
+	t.Parallel()
 	v := newService(t)
 	one, two := v.connect(t), v.connect(t)
 	term := elect(t, one, "m1:1")
@@ -296,6 +304,7 @@ func TestTermEndsWhenItsFenceIsWritten(t *testing.T) {
 // /assign lists the active master's capabilities, which clients read, and the capabilities of
 // earlier masters, which the next master reads.
 func TestTermRecordsCapabilities(t *testing.T) {
+	t.Parallel()
 	v := newService(t)
 	one, two := v.connect(t), v.connect(t)
 	term, err := one.CampaignAs(t.Context(), task.Term{Master: "m1:1", Version: "v9", Knows: []string{"time-travel", "requires"}})

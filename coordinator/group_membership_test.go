@@ -29,6 +29,7 @@ func awaitMembers(t *testing.T, states <-chan []coordinator.Member, want ...stri
 }
 
 func TestGroupIsFollowedAsMembersComeAndGo(t *testing.T) {
+	t.Parallel()
 	v := newService(t)
 	one, two, client := v.connect(t), v.connect(t), v.connect(t)
 	ctx := timeoutCtx(t, 10*time.Second)
@@ -82,6 +83,7 @@ func TestUnreachableMemberLeavesGroup(t *testing.T) {
 
 // In a recreated group, the same names refer to different members.
 func TestRecreatedGroupHasNewMembers(t *testing.T) {
+	t.Parallel()
 	v := newService(t)
 	s, client := v.connect(t), v.connect(t)
 	ctx := timeoutCtx(t, 10*time.Second)
@@ -99,6 +101,7 @@ func TestRecreatedGroupHasNewMembers(t *testing.T) {
 }
 
 func TestFollowingAGroupEndsWithContextAndSession(t *testing.T) {
+	t.Parallel()
 	s := newService(t).connect(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	states := s.FollowMembers(ctx, "/servers")

@@ -66,6 +66,7 @@ func (v service) hold(t *testing.T) (*exec.Cmd, *bufio.Scanner) {
 // The holder is paused until its session expires and another process acquires the lock. When the
 // holder resumes, Held must return false immediately, before any timer has fired.
 func TestPausedHolderDetectsLossImmediately(t *testing.T) {
+	t.Parallel()
 	v := newService(t)
 	s := v.connect(t)
 	cmd, lines := v.hold(t)
@@ -91,6 +92,7 @@ func TestPausedHolderDetectsLossImmediately(t *testing.T) {
 }
 
 func TestKilledHolderReleasesLock(t *testing.T) {
+	t.Parallel()
 	v := newService(t)
 	s := v.connect(t)
 	cmd, _ := v.hold(t)

@@ -18,6 +18,7 @@ import (
 )
 
 func TestLockExcludes(t *testing.T) {
+	t.Parallel()
 	v := newService(t)
 	var holders atomic.Int32
 	var mu sync.Mutex
@@ -51,6 +52,7 @@ func TestLockExcludes(t *testing.T) {
 
 // Ten contenders wait. Each release wakes one of them, and the others receive no event.
 func TestLockAvoidsThunderingHerd(t *testing.T) {
+	t.Parallel()
 	v := newService(t)
 	held, err := v.connect(t).Lock(t.Context(), "/locks/a")
 	must(t, err)
@@ -110,6 +112,7 @@ func (c eventCounter) Read(b []byte) (int, error) {
 }
 
 func TestLockIsLostWithItsZnode(t *testing.T) {
+	t.Parallel()
 	v := newService(t)
 	s, other := v.connect(t), v.connect(t)
 	lock, err := s.Lock(t.Context(), "/locks/a")
@@ -131,6 +134,7 @@ func TestLockIsLostWithItsZnode(t *testing.T) {
 }
 
 func TestLockTimeoutRemovesZnode(t *testing.T) {
+	t.Parallel()
 	v := newService(t)
 	s, other := v.connect(t), v.connect(t)
 	lock, err := s.Lock(t.Context(), "/locks/a")
@@ -148,6 +152,7 @@ func TestLockTimeoutRemovesZnode(t *testing.T) {
 // The reply to the create is lost. The contender finds its znode by the prefix, and creates no
 // duplicate.
 func TestLockSurvivesLostCreateReply(t *testing.T) {
+	t.Parallel()
 	v := newService(t)
 	proxy := zktest.NewProxy(t, v.addr)
 	s, other := v.via(proxy).connect(t), v.connect(t)
@@ -171,6 +176,7 @@ func TestLockSurvivesLostCreateReply(t *testing.T) {
 }
 
 func TestReadersShareALockAndWritersDoNot(t *testing.T) {
+	t.Parallel()
 	v := newService(t)
 	ctx := timeoutCtx(t, 10*time.Second)
 	shared := coordinator.LockRequest{Path: "/locks/a", Shared: true}
@@ -217,6 +223,7 @@ func TestReadersShareALockAndWritersDoNot(t *testing.T) {
 }
 
 func TestNoWaitFailsWithoutWriting(t *testing.T) {
+	t.Parallel()
 	v := newService(t)
 	s, other := v.connect(t), v.connect(t)
 	try := coordinator.LockRequest{Path: "/locks/a", NoWait: true, Note: []byte("a note")}
@@ -239,6 +246,7 @@ func TestNoWaitFailsWithoutWriting(t *testing.T) {
 
 // A holder that has lost the lock cannot write, even before it notices the loss.
 func TestLostLockFencesWrites(t *testing.T) {
+	t.Parallel()
 	v := newService(t)
 	s, other := v.connect(t), v.connect(t)
 	create(t, other, "/state", coordinator.Persistent)
@@ -270,6 +278,7 @@ func TestLostLockFencesWrites(t *testing.T) {
 // The reply to the create is lost, and then the caller gives up. The znode must be removed, or it
 // would block the queue until the session ends.
 func TestCancelledLockRemovesZnodeAfterLostReply(t *testing.T) {
+	t.Parallel()
 	v := newService(t)
 	proxy := zktest.NewProxy(t, v.addr)
 	s, other := v.via(proxy).connect(t), v.connect(t)
@@ -332,6 +341,7 @@ func TestSessionLossEndsLockWait(t *testing.T) {
 
 // The service deletes unused locks, because their number is unbounded.
 func TestUnusedLocksAreDeleted(t *testing.T) {
+	t.Parallel()
 	often := func(cfg *zkserver.Config) { cfg.SweepInterval = 20 * time.Millisecond }
 	s := service{addr: zktest.NewServer(t, often).Addr()}.connect(t)
 	ctx := timeoutCtx(t, 10*time.Second)
@@ -349,6 +359,7 @@ func TestUnusedLocksAreDeleted(t *testing.T) {
 // A lost reply can leave a duplicate znode of the same contender in the queue. The contender must
 // not wait for it.
 func TestDuplicateContenderIsRemoved(t *testing.T) {
+	t.Parallel()
 	v := newService(t)
 	s, other := v.connect(t), v.connect(t)
 	lock, err := other.Lock(t.Context(), "/locks/a")

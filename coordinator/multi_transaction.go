@@ -11,8 +11,8 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/mwqueue/mw/coordinator/zkconn"
-	"github.com/mwqueue/mw/internal/record/owners"
-	"github.com/mwqueue/mw/internal/record/secret"
+	"github.com/mwqueue/mw/internal/records/limits"
+	"github.com/mwqueue/mw/internal/records/secret"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -127,7 +127,7 @@ func PassNumbers(dir string, n int) (ops []Op) {
 // clients may call it concurrently. If Config.Identities is set, a new queue is restricted to those
 // identities from the start.
 //
-// Masters of release a6edfd5 do not create /keys, /queues, /limits and /schedules. If the session
+// Masters of release 0.1.0 do not create /keys, /queues, /limits and /schedules. If the session
 // may not create them either, as is the case for workers, EnsureTree leaves them for a newer master
 // and succeeds.
 func (s *Session) EnsureTree(ctx context.Context) error {
@@ -137,7 +137,7 @@ func (s *Session) EnsureTree(ctx context.Context) error {
 	closed := s.acls.enforced()
 	for _, root := range task.Roots() {
 		// Without access control, these roots are created on demand.
-		if (root == task.LocksPath || root == task.GroupsPath || root == secret.SharedPath || root == owners.Path) && !closed {
+		if (root == task.LocksPath || root == task.GroupsPath || root == secret.SharedPath || root == limits.OwnersPath) && !closed {
 			continue
 		}
 		err := s.writer.ensure(ctx, root)

@@ -7,7 +7,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 )
 
 // Insist calls the write function, retries as long as that function returns [ErrTryLater], and
@@ -45,7 +45,7 @@ func (b *Backoff) Next() time.Duration {
 func (b *Backoff) Reset() { b.last = 0 }
 
 // Wait sleeps for the next delay. If ctx ends first, Wait returns its cause.
-func (b *Backoff) Wait(ctx context.Context) error { return ctxtime.Sleep(ctx, b.Next()) }
+func (b *Backoff) Wait(ctx context.Context) error { return async.Sleep(ctx, b.Next()) }
 
 // jitter spreads d over ±50 %.
 func jitter(d time.Duration) time.Duration { return d/2 + rand.N(d+1) }

@@ -74,6 +74,7 @@ func (p *recipeWorkload) failUnlessCancelled(ctx context.Context, err error) {
 // Random servers stop, including the leader. Holders must keep their locks, contenders must make
 // progress, and the group must keep its members.
 func TestRecipesSurviveServerFailures(t *testing.T) {
+	t.Parallel()
 	e := zktest.NewEnsemble(t, 3)
 	cfg := coordinator.Config{Servers: e.Addrs(), SessionTimeout: long, ConnectTimeout: time.Minute}
 	e.Leader()

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/sys/async"
 )
 
 // Session is one ZooKeeper session. Its ephemeral znodes live as long as the session, across any
@@ -126,7 +126,7 @@ func (s *Session) Renewed() <-chan struct{} { return s.lease.renewed }
 // at most 10 minutes. A change applies from the path's next read. Watches are not affected.
 func (s *Session) SetProbeInterval(d time.Duration) {
 	if old := s.lease.interval.Swap(int64(d)); int64(d) < old && s.lease.slowed.Load() {
-		wakeup.Send(s.lease.shortened)
+		async.Wake(s.lease.shortened)
 	}
 }
 

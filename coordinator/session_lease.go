@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator/zkconn"
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/sys/async"
 )
 
 // A sessionLease holds what the service has granted: the session's ID, its timeout, and the lease,
@@ -218,7 +218,7 @@ func (t *transport) keepLease(servers int) {
 					}
 					t.lease.extend(l.until)
 					t.conns.synced(probeConn)
-					wakeup.Send(t.lease.renewed)
+					async.Wake(t.lease.renewed)
 				}
 			}
 		}

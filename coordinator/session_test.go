@@ -33,6 +33,7 @@ func closedPort(t testing.TB) string {
 }
 
 func TestConnectReportsDialError(t *testing.T) {
+	t.Parallel()
 	addr := closedPort(t)
 	_, err := coordinator.Connect(t.Context(), coordinator.Config{Servers: []string{addr}, ConnectTimeout: 300 * time.Millisecond})
 	if !errors.Is(err, coordinator.ErrNoServer) || !strings.Contains(err.Error(), addr) || !strings.Contains(err.Error(), "refused") {
@@ -215,6 +216,7 @@ func TestNothingIsSentAfterTheEnd(t *testing.T) {
 // The reply to a create is lost. The session and the znode survive, and the error is
 // ErrUnknownOutcome.
 func TestLostReplyIsUnknown(t *testing.T) {
+	t.Parallel()
 	v := newService(t)
 	proxy := zktest.NewProxy(t, v.addr)
 	s, other := v.via(proxy).connect(t), v.connect(t)
@@ -244,6 +246,7 @@ func TestLostReplyIsUnknown(t *testing.T) {
 // Requests wait while no server is reachable. If the caller gives up, the error guarantees that
 // nothing was executed.
 func TestCallsWaitForAServer(t *testing.T) {
+	t.Parallel()
 	v := newService(t)
 	proxy := zktest.NewProxy(t, v.addr)
 	s := v.via(proxy).connect(t)
@@ -351,6 +354,7 @@ func TestConnectSkipsBadPeers(t *testing.T) {
 // would retry forever. The session must end without waiting for its lease, and a new session must
 // work.
 func TestServerThatLostItsData(t *testing.T) {
+	t.Parallel()
 	old, empty := zktest.NewServer(t), zktest.NewServer(t)
 	var now atomic.Pointer[zktest.Server]
 	now.Store(old)
@@ -371,6 +375,7 @@ func TestServerThatLostItsData(t *testing.T) {
 }
 
 func TestWarnIfShort(t *testing.T) {
+	t.Parallel()
 	server := zktest.NewServer(t, func(cfg *zkserver.Config) { cfg.MaxSessionTimeout = 10 * time.Second })
 	var log bytes.Buffer
 	for _, asked := range []time.Duration{10 * time.Second, coordinator.LongTimeout} {

@@ -8,8 +8,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator/zkconn"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/sys/async"
 )
 
 // A feedSet holds the feeds of a session. Subscribers that follow the same path with the same kind
@@ -94,7 +93,7 @@ func subscribe[T any](ctx context.Context, set *feedSet, src source[T], out chan
 	defer set.mu.Unlock()
 	f, ok := set.byKey[src.key].(*feed[T])
 	if ok {
-		defer wakeup.Send(f.wake)
+		defer async.Wake(f.wake)
 		return f.add(ctx, set, out)
 	}
 	running, stop := context.WithCancel(set.tr.life.ctx)
@@ -329,7 +328,7 @@ func (f *feed[T]) receivePushes(ctx context.Context, set *feedSet, state T, refr
 	resync, stop := set.resync.start(true)
 	defer stop()
 	for {
-		if ctxtime.Sleep(ctx, time.Until(earliest)) != nil {
+		if async.Sleep(ctx, time.Until(earliest)) != nil {
 			return true
 		}
 		number := f.nextRead()

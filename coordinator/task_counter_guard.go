@@ -8,12 +8,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/taskcounter"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 )
 
 // counterCacheTime is far shorter than the time that any server needs for the numbers for which
-// [taskcounter.IsNear] is true.
+// [records.IsCounterNearLimit] is true.
 const counterCacheTime = 10 * time.Minute
 
 // A counterCache records when a session last saw the task counter far from its end. It is safe for
@@ -30,7 +30,7 @@ func (c *counterCache) observe(t *transport, tasks Stat) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.until, c.connected = time.Now().Add(counterCacheTime), connected
-	if taskcounter.IsNear(uint32(task.NextTaskSeq(nil, tasks.Cversion, tasks.NumChildren))) {
+	if records.IsCounterNearLimit(uint32(task.NextTaskSeq(nil, tasks.Cversion, tasks.NumChildren))) {
 		c.until = time.Time{}
 	}
 }
@@ -61,8 +61,26 @@ func (w *writer) guardTaskCounter(ctx context.Context, ops []Op) error {
 		return tasks.Err
 	}
 	next := task.NextTaskSeq(tasks.Bytes, tasks.Stat.Cversion, tasks.Stat.NumChildren)
-	if err := taskcounter.Check(uint32(next), true); err != nil {
+	if err := records.CheckCounter(uint32(next), true); err != nil {
 		return &MultiError{Index: i, Op: ops[i], Err: fmt.Errorf("%w: %w", ErrRefused, err)}
 	}
 	return nil
+}
+
+// WrapsSequence reports whether the server's sequence counters are known to wrap from 2147483647 to
+// -2147483648. That holds for mw's server, which is recognized by its protocol extensions. On Apache
+// ZooKeeper 3.6 and later, a counter stays at 2147483647.
+func (s *Session) WrapsSequence(ctx context.Context) (bool, error) {
+	return s.reader.wrapsSequence(ctx)
+}
+
+func (rd *reader) wrapsSequence(ctx context.Context) (bool, error) {
+	for {
+		if wraps, ok := rd.tr.dialer.KeepsAwaits(ctx); ok {
+			return wraps, nil
+		}
+		if _, err := rd.readOne(ctx, ReadExists("/")).exists(); err != nil { // waits for a connection
+			return false, err
+		}
+	}
 }

@@ -32,6 +32,7 @@ func next[T any](t testing.TB, states <-chan T) T {
 }
 
 func TestFollowData(t *testing.T) {
+	t.Parallel()
 	v := newService(t)
 	s, other := v.connect(t), v.connect(t)
 	states := s.FollowData(timeoutCtx(t, 10*time.Second), "/tasks/x")
@@ -54,6 +55,7 @@ func TestFollowData(t *testing.T) {
 }
 
 func TestFollowChildren(t *testing.T) {
+	t.Parallel()
 	v := newService(t)
 	s, other := v.connect(t), v.connect(t)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -83,6 +85,7 @@ func TestFollowChildren(t *testing.T) {
 }
 
 func TestDebouncedFollowMergesChanges(t *testing.T) {
+	t.Parallel()
 	v := newService(t)
 	s, other := v.connect(t), v.connect(t)
 	gathering, enough := make(chan struct{}), make(chan struct{})
@@ -104,6 +107,7 @@ func TestDebouncedFollowMergesChanges(t *testing.T) {
 // A recreated parent has a new Czxid. A program that caches children by name can thus detect that
 // the same names refer to new znodes.
 func TestRecreatedParentIsReported(t *testing.T) {
+	t.Parallel()
 	v := newService(t)
 	s, other := v.connect(t), v.connect(t)
 	path := create(t, other, "/tasks/task-", coordinator.Sequential)
@@ -129,6 +133,7 @@ func TestRecreatedParentIsReported(t *testing.T) {
 // A second subscriber never receives a state from before it subscribed, although it shares the
 // first subscriber's watch.
 func TestFollowersShareAPath(t *testing.T) {
+	t.Parallel()
 	v := newService(t)
 	s := v.connect(t)
 	ctx := timeoutCtx(t, 10*time.Second)
@@ -152,6 +157,7 @@ func TestFollowersShareAPath(t *testing.T) {
 // Changes and connection losses occur in random order. Every subscriber must end up with the latest
 // state.
 func TestFollowersNeverMissTheLastState(t *testing.T) {
+	t.Parallel()
 	seed := rand.Uint64()
 	random := rand.New(rand.NewPCG(seed, 0))
 	v := newService(t)
@@ -227,6 +233,7 @@ func TestFollowersNeverMissTheLastState(t *testing.T) {
 
 // Continuous changes are coalesced into fewer states.
 func TestFrequentChangesAreCoalesced(t *testing.T) {
+	t.Parallel()
 	v := newService(t)
 	s, other := v.connect(t), v.connect(t)
 	var ops []coordinator.Op
@@ -341,6 +348,7 @@ func TestPushesAreDelayedAfterBurst(t *testing.T) {
 }
 
 func TestAwaitAnyChild(t *testing.T) {
+	t.Parallel()
 	v := newService(t)
 	s, other := v.connect(t), v.connect(t)
 	ctx := timeoutCtx(t, 10*time.Second)
@@ -361,6 +369,7 @@ func TestAwaitAnyChild(t *testing.T) {
 }
 
 func TestAwait(t *testing.T) {
+	t.Parallel()
 	v := newService(t)
 	s, other := v.connect(t), v.connect(t)
 	ctx := timeoutCtx(t, 10*time.Second)
@@ -432,6 +441,7 @@ func TestAwaitThenRead(t *testing.T) {
 
 // The paths exceed the watch limit. The excess paths are polled, and no change is missed.
 func TestTooManyWatchesArePolled(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("polls for a second")
 	}

@@ -10,9 +10,8 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator/zkconn"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/internal/sys/minheap"
-	"github.com/mwqueue/mw/internal/sys/wakeup"
 )
 
 // A Directory selects what [Session.WatchDirectory] watches.
@@ -54,7 +53,7 @@ func (s *Session) WatchDirectory(ctx context.Context, d Directory, deliver func(
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	w := &directoryWatch{
-		Directory: d, s: s, children: make(map[string]*watchedChild), fired: wakeup.NewInbox[*childWatch](),
+		Directory: d, s: s, children: make(map[string]*watchedChild), fired: async.NewInbox[*childWatch](),
 	}
 	defer w.close()
 	w.run(ctx, deliver)
@@ -84,7 +83,7 @@ type directoryWatch struct {
 	relistAt atomic.Int64 // the earliest start of the next listing, as an offset from the began field
 	began    time.Time
 
-	fired   *wakeup.Inbox[*childWatch]
+	fired   *async.Inbox[*childWatch]
 	pending pendingReads
 	resync  []*watchedChild // the children that the current pass of periodic reads has not covered yet
 }
@@ -175,7 +174,7 @@ func (w *directoryWatch) close() {
 // delayListing blocks until the directory may be listed again. It runs on the goroutine of a feed.
 func (w *directoryWatch) delayListing(ctx context.Context) {
 	if d := time.Duration(w.relistAt.Load()) - time.Since(w.began); d > baseReadCost {
-		_ = ctxtime.Sleep(ctx, d)
+		_ = async.Sleep(ctx, d)
 	}
 }
 

@@ -8,8 +8,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator/zkconn"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -55,7 +54,7 @@ func (s *Session) FollowSequence(ctx context.Context, path, prefix string) <-cha
 func followSequence(ctx context.Context, aw *awaiter, path, prefix string, reads func() bool) <-chan Entries {
 	q := &sequenceWatch{
 		tr: aw.tr, reader: aw.reader, awaits: aw, resync: aw.resync,
-		path: path, prefix: prefix, wantData: reads, box: wakeup.NewInbox[Entries](),
+		path: path, prefix: prefix, wantData: reads, box: async.NewInbox[Entries](),
 	}
 	out := make(chan Entries)
 	if err := checkPath(path+"/"+prefix, true); err != nil {
@@ -92,7 +91,7 @@ type sequenceWatch struct {
 
 	path, prefix string
 	wantData     func() bool // reports whether to prefetch the data of new children
-	box          *wakeup.Inbox[Entries]
+	box          *async.Inbox[Entries]
 
 	counter  childCounter
 	listedAt time.Time       // when the last listing began
@@ -326,7 +325,7 @@ func (q *sequenceWatch) awaitChange(ctx context.Context, refreshed <-chan struct
 	}
 	select {
 	case <-q.changed:
-		_ = ctxtime.Sleep(ctx, time.Until(q.listedAt.Add(readInterval(q.cost))))
+		_ = async.Sleep(ctx, time.Until(q.listedAt.Add(readInterval(q.cost))))
 	case <-refreshed:
 	case <-resync:
 	case <-poll:

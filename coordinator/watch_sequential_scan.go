@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator/zkconn"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -262,7 +262,7 @@ func (q *sequenceWatch) handlePrefetch(ctx context.Context) (settled bool, err e
 	if known, err := q.scanWithStat(ctx, all[0].Stat, all[1:], c.since); !known {
 		return false, err
 	}
-	if ctxtime.Sleep(ctx, delayAfter(n)) != nil {
+	if async.Sleep(ctx, delayAfter(n)) != nil {
 		return false, context.Cause(ctx)
 	}
 	return q.awaitNext(ctx), nil
@@ -275,7 +275,7 @@ func (q *sequenceWatch) awaitList(ctx context.Context, refreshed <-chan struct{}
 	if q.counter.czxid == 0 {
 		return false, false
 	}
-	if ctxtime.Sleep(ctx, time.Until(q.listedAt.Add(readInterval(q.cost)))) != nil {
+	if async.Sleep(ctx, time.Until(q.listedAt.Add(readInterval(q.cost)))) != nil {
 		return false, true
 	}
 	read := ReadChildren(q.path)

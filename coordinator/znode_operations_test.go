@@ -44,6 +44,7 @@ func TestZnodeOperations(t *testing.T) {
 }
 
 func TestDefiniteErrors(t *testing.T) {
+	t.Parallel()
 	s := newService(t).connect(t)
 	ctx := timeoutCtx(t, 10*time.Second)
 	create(t, s, "/tasks/x", coordinator.Persistent)
@@ -81,6 +82,7 @@ func first[T any](_ T, err error) error          { return err }
 func second[T, U any](_ T, _ U, err error) error { return err }
 
 func TestMultiIsAllOrNothing(t *testing.T) {
+	t.Parallel()
 	s := newService(t).connect(t)
 	ctx := timeoutCtx(t, 10*time.Second)
 	results, err := s.Multi(ctx,
@@ -116,6 +118,7 @@ func TestMultiIsAllOrNothing(t *testing.T) {
 }
 
 func TestCommitReturnsZxid(t *testing.T) {
+	t.Parallel()
 	s := newService(t).connect(t)
 	ctx := timeoutCtx(t, 10*time.Second)
 	create := coordinator.CreateOp("/tasks/x", nil, coordinator.Persistent)
@@ -133,6 +136,7 @@ func TestCommitReturnsZxid(t *testing.T) {
 // The client library panics if a multi's end marker falls on the end of its buffer. The largest
 // permitted multi stays well below that size.
 func TestLargestMulti(t *testing.T) {
+	t.Parallel()
 	s := newService(t).connect(t)
 	ctx := timeoutCtx(t, 10*time.Second)
 	op := coordinator.CreateOp("/tasks/task-", nil, coordinator.Sequential)
@@ -151,6 +155,7 @@ func TestLargestMulti(t *testing.T) {
 
 // A reply can be larger than the largest request that a server accepts.
 func TestLargeListing(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("creates 6000 znodes")
 	}
@@ -172,6 +177,7 @@ func TestLargeListing(t *testing.T) {
 }
 
 func TestConcurrentEnsureTree(t *testing.T) {
+	t.Parallel()
 	v := newService(t)
 	cfg := v.config()
 	cfg.Chroot += "/deep/er"

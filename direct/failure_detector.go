@@ -17,7 +17,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -98,7 +98,7 @@ func AwaitDeath(ctx context.Context, record task.Direct, instance string, report
 				report(err)
 			}
 		}
-		_ = ctxtime.Sleep(ctx, pause) // the next iteration checks ctx
+		_ = async.Sleep(ctx, pause) // the next iteration checks ctx
 		pause = min(2*pause, maxBackoff)
 	}
 }

@@ -21,8 +21,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
-	"github.com/mwqueue/mw/internal/sys/portrange"
+	"github.com/mwqueue/mw/internal/sys/async"
+	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/mwqueue/mw/task"
 	"golang.org/x/sys/unix"
 )
@@ -82,7 +82,7 @@ func ListenInRange(local, service net.Addr, ports string) (*Listener, error) {
 	if addr.IP.IsLoopback() && listensExternally(service) {
 		at = &net.TCPAddr{}
 	}
-	ln, err := portrange.Listen(at.String(), ports)
+	ln, err := socket.ListenInRange(at.String(), ports)
 	if err != nil {
 		return nil, fmt.Errorf("direct: %w", err)
 	}
@@ -104,7 +104,7 @@ func ListenAs(host string, local, service net.Addr, ports string) (*Listener, er
 	if net.ParseIP(host).IsLoopback() {
 		bind = host
 	}
-	ln, err := portrange.Listen(net.JoinHostPort(bind, "0"), ports)
+	ln, err := socket.ListenInRange(net.JoinHostPort(bind, "0"), ports)
 	if err != nil {
 		return nil, fmt.Errorf("direct: %w", err)
 	}
@@ -197,7 +197,7 @@ func (l *Listener) accept() {
 	for l.ctx.Err() == nil {
 		nc, err := l.ln.Accept()
 		if err != nil {
-			_ = ctxtime.Sleep(l.ctx, acceptRetryDelay) // for example, the process is out of file descriptors
+			_ = async.Sleep(l.ctx, acceptRetryDelay) // for example, the process is out of file descriptors
 			continue
 		}
 		select {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/autoscale"
-	"github.com/mwqueue/mw/internal/record/ticket"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/submit"
 )
 
@@ -16,7 +16,7 @@ func findBrokenPools(f *Facts) (found []Finding, known bool) {
 		case !p.Active:
 			found = append(found, Finding{
 				About: p.Pool, Text: fmt.Sprintf("the autoscaler of pool %s has died, so the pool gets no new workers", p.Pool),
-				Do: "start mw autoscale again, or remove the pool with mw zk deleteall " + ticket.PoolPath(p.Pool),
+				Do: "start mw autoscale again, or remove the pool with mw zk deleteall " + records.TicketPoolPath(p.Pool),
 			})
 		case p.Error != "" && f.Queue.Leads: // without a master, every round fails
 			found = append(found, Finding{

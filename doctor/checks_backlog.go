@@ -7,21 +7,21 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/backlog"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/submit"
 )
 
 func (q *Queue) collectBacklog(ctx context.Context, s *coordinator.Session, _ *submit.Client) error {
-	data, _, err := s.Get(ctx, backlog.Path)
+	data, _, err := s.Get(ctx, limits.BacklogPath)
 	if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
 		return err
 	}
-	q.Backlog = backlog.Parse(data).Scopes
+	q.Backlog = limits.ParseBacklog(data).Scopes
 	return nil
 }
 
 func findFullBacklogs(f *Facts) (found []Finding, known bool) {
-	if f.Queue == nil || len(f.Queue.Term.Knows) > 0 && !slices.Contains(f.Queue.Term.Knows, backlog.Capability) {
+	if f.Queue == nil || len(f.Queue.Term.Knows) > 0 && !slices.Contains(f.Queue.Term.Knows, limits.BacklogCapability) {
 		return nil, false
 	}
 	for _, e := range f.Queue.Backlog {
@@ -38,12 +38,12 @@ func findFullBacklogs(f *Facts) (found []Finding, known bool) {
 			state = "is full and rejects submits"
 		}
 		usage := fmt.Sprintf("%d of at most %d waiting tasks", e.Used.Tasks, e.Limit.Tasks)
-		byTasks := backlog.Entry{Scope: e.Scope, Limit: backlog.Usage{Tasks: e.Limit.Tasks}, Used: e.Used}
+		byTasks := limits.BacklogEntry{Scope: e.Scope, Limit: limits.BacklogUsage{Tasks: e.Limit.Tasks}, Used: e.Used}
 		if byTasks.IsFull() != e.IsFull() || !byTasks.IsHigh() {
 			usage, flag = fmt.Sprintf("%d of at most %d bytes of waiting tasks", e.Used.Bytes, e.Limit.Bytes), "--max-waiting-bytes"
 		}
 		do := "look for a runaway client with mw ps, then use mw cancel, add workers, or raise mw master " + flag
-		if e.Kind == backlog.KindQueue {
+		if e.Kind == limits.KindQueue {
 			do = fmt.Sprintf("add workers, use mw cancel --queue %s, or raise the limit with mw queue set %[1]s %s", e.Name, flag)
 		}
 		found = append(found, Finding{About: e.Name, Text: fmt.Sprintf("%s %s: it has %s", e.Scope, state, usage), Do: do})

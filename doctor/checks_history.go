@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/earlykey"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -15,13 +15,13 @@ func (q *Queue) collectHistory(ctx context.Context, s *coordinator.Session, _ *s
 	if errors.Is(err, coordinator.ErrNoNode) || errors.Is(err, coordinator.ErrNoAuth) {
 		return nil
 	}
-	q.earlyKey = earlykey.Parse(data)
+	q.earlyKey = records.ParseEarlyKey(data)
 	return err
 }
 
 func findEarlyKeyRelease(f *Facts) (found []Finding, known bool) {
 	if text := f.Queue.earlyKey.Problem(f.Now); text != "" {
-		found = append(found, Finding{Text: text, Do: earlykey.Remedy})
+		found = append(found, Finding{Text: text, Do: records.EarlyKeyRemedy})
 	}
 	return found, true
 }

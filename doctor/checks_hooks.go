@@ -6,8 +6,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/hookhealth"
-	"github.com/mwqueue/mw/internal/record/orderkey"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -22,8 +21,8 @@ func (q *Queue) collectHooks(ctx context.Context, _ *coordinator.Session, client
 	var view struct { // A subset of master.View.
 		Role      string
 		Members   []masterProcess
-		Hooks     *hookhealth.Report
-		OrderKeys orderkey.Report `json:"order_keys"`
+		Hooks     *records.HookHealth
+		OrderKeys records.OrderReport `json:"order_keys"`
 	}
 	if client.ReadBoard(ctx, &view) == nil && view.Role == "leading" {
 		q.hooks, q.orderKeys, q.masters = view.Hooks, view.OrderKeys, view.Members
@@ -32,14 +31,14 @@ func (q *Queue) collectHooks(ctx context.Context, _ *coordinator.Session, client
 }
 
 func findHookProblems(f *Facts) (found []Finding, known bool) {
-	var r hookhealth.Report
+	var r records.HookHealth
 	if known = f.Queue.hooks != nil; known {
 		r = *f.Queue.hooks
 		r.Failures = slices.Clone(r.Failures)
 	}
 	for _, t := range f.Queue.Recent { // The master's report omits hooks that failed while no master was running.
 		if t.Spec.HookOf != "" && task.Status(t.State).IsFailure() && !t.Ended.IsZero() && !t.Retried() {
-			r.AddFailure(hookhealth.Failure{Task: t.ID.Short(), State: t.State, Ended: t.Ended})
+			r.AddFailure(records.HookFailure{Task: t.ID.Short(), State: t.State, Ended: t.Ended})
 		}
 	}
 	for _, p := range r.Problems(f.Now) {

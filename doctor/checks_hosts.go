@@ -6,12 +6,12 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/store/hosts"
+	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/submit"
 )
 
 func (q *Queue) collectHosts(ctx context.Context, s *coordinator.Session, _ *submit.Client) (err error) {
-	q.hosts, err = hosts.Read(ctx, s, time.Now())
+	q.hosts, err = inventory.ReadHosts(ctx, s, time.Now())
 	return err
 }
 

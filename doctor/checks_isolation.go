@@ -6,7 +6,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/security/auth"
-	"github.com/mwqueue/mw/internal/store/accounts"
+	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/submit"
 )
 
@@ -14,7 +14,7 @@ import (
 const ownersAccount = "the task's owner"
 
 func (q *Queue) collectAccountMode(ctx context.Context, s *coordinator.Session, _ *submit.Client) (err error) {
-	q.accountMode, err = accounts.ReadMode(ctx, s)
+	q.accountMode, err = inventory.ReadAccountMode(ctx, s)
 	return err
 }
 
@@ -23,8 +23,8 @@ func (q *Queue) collectAccountMode(ctx context.Context, s *coordinator.Session, 
 func findSharedAccounts(f *Facts) (found []Finding, known bool) {
 	q := f.Queue
 	hasOwners := len(q.tokens) > 0 || len(q.hosts) > 0 // "mw cluster init" creates a token.
-	if q.accountMode == accounts.Shared || q.accountMode == accounts.Unset && !hasOwners {
-		return nil, q.accountMode == accounts.Shared || !q.tokensHidden
+	if q.accountMode == inventory.AccountsShared || q.accountMode == inventory.AccountsUnset && !hasOwners {
+		return nil, q.accountMode == inventory.AccountsShared || !q.tokensHidden
 	}
 	var shared, old, reloaded, unpickling []string
 	for _, w := range f.liveWorkers() {
@@ -34,11 +34,11 @@ func findSharedAccounts(f *Facts) (found []Finding, known bool) {
 				unpickling = append(unpickling, w.Instance)
 			}
 		case w.Answer.RunAs == "" || w.Answer.RunAs == ownersAccount:
-		case q.accountMode == accounts.Unset:
+		case q.accountMode == inventory.AccountsUnset:
 			shared = append(shared, w.Instance)
 		case !w.Answer.FollowsAccountMode:
 			old = append(old, w.Instance)
-		case q.accountMode == accounts.Isolated && w.Answer.LacksPrivateUmask:
+		case q.accountMode == inventory.AccountsIsolated && w.Answer.LacksPrivateUmask:
 			reloaded = append(reloaded, w.Instance)
 		}
 	}

@@ -1,14 +1,10 @@
 package doctor
 
 import (
-	"cmp"
 	"fmt"
-	"slices"
 	"strings"
-	"time"
 
 	"github.com/mwqueue/mw/machine"
-	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -157,79 +153,4 @@ func findLowProcessLimits(f *Facts) (found []Finding, known bool) {
 		}
 	}
 	return found, known
-}
-
-// maxClockSkew is the largest acceptable difference between clocks. More skew makes timestamps
-// misleading, and can make certificates appear invalid.
-const maxClockSkew = 2 * time.Second
-
-// A clockOffset is the measured offset of a clock from this machine's clock.
-type clockOffset struct {
-	name   string
-	ahead  time.Duration
-	margin time.Duration // measurement error, in either direction
-}
-
-// findClockSkew reports the clocks that differ from the median clock.
-func findClockSkew(f *Facts) (found []Finding, known bool) {
-	clocks := f.clocks()
-	if len(clocks) < 2 {
-		return nil, false
-	}
-	slices.SortStableFunc(clocks, func(a, b clockOffset) int { return cmp.Compare(a.ahead, b.ahead) })
-	median := clocks[(len(clocks)-1)/2]
-	for _, c := range clocks {
-		skew := c.ahead - median.ahead
-		if skew.Abs() <= maxClockSkew+c.margin+median.margin {
-			continue
-		}
-		how, than := "ahead of", "the others"
-		if skew < 0 {
-			how = "behind"
-		}
-		if len(clocks) == 2 {
-			than = "the clock of " + median.name
-		}
-		found = append(found, Finding{
-			About: c.name, Text: fmt.Sprintf("the clock of %s is %s %s %s", c.name, shortDuration(skew.Abs().Round(100*time.Millisecond)), how, than),
-			Do: "synchronize all machines with chrony or systemd-timesyncd, and check with timedatectl",
-		})
-	}
-	return found, true
-}
-
-// clocks returns one clock offset per machine, including this machine, and one for the ZooKeeper
-// servers.
-func (f *Facts) clocks() []clockOffset {
-	if f.Queue == nil {
-		return nil
-	}
-	clocks, seen := []clockOffset{{name: "this machine"}}, map[string]bool{f.Host: true}
-	note := func(name string, a submit.Answer) {
-		name = cmp.Or(a.Host, name)
-		if a.Err != nil || a.Time.IsZero() || seen[name] {
-			return
-		}
-		seen[name] = true
-		clocks = append(clocks, clockOffset{name, a.Time.Sub(a.Asked), a.Took / 2})
-	}
-	if f.Queue.Leads {
-		note("the active master", f.Queue.Master)
-	}
-	var newest *Worker // the newest registration gives the best estimate of the servers' clock
-	for i, w := range f.Queue.Workers {
-		if !w.Alive {
-			continue
-		}
-		note(w.Instance, w.Answer)
-		if w.Answer.Err == nil && w.Answer.Registered > 0 && (newest == nil || w.Answer.Registered < newest.Answer.Registered) {
-			newest = &f.Queue.Workers[i]
-		}
-	}
-	if newest != nil {
-		a := newest.Answer
-		now := newest.Since.Add(time.Duration(a.Registered * float64(time.Second)))
-		clocks = append(clocks, clockOffset{"the servers", now.Sub(a.Asked), a.Took / 2})
-	}
-	return clocks
 }

@@ -233,7 +233,7 @@ func findUnenforcedMemory(f *Facts) (found []Finding, known bool) {
 	if len(free) > 0 {
 		found = append(found, Finding{
 			About: free[0], Text: fmt.Sprintf("%s not enforcing memory limits: tasks with --mem, such as task %s, can use more than they request", namesAre(free), f.Queue.Recent[asks].ID.Short()),
-			Do: "run the workers as systemd units with Delegate=memory; see docs/operations/deployment.md",
+			Do: "run the workers as systemd units with Delegate=cpu memory pids; see docs/operations/deployment.md",
 		})
 	}
 	return found, true

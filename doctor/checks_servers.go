@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/sys/peeruser"
+	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/mwqueue/mw/submit"
 )
 
@@ -81,8 +81,8 @@ func explainServerError(err error) (text, do string) {
 	if _, ok := errors.AsType[tls.RecordHeaderError](err); ok {
 		return ErrNoTLS.Error(), "use its TLS port, or connect without TLS: pass --access none and no --tls flags"
 	}
-	if errors.Is(err, peeruser.ErrRefused) {
-		return "refuses you: " + peeruser.Explanation, peeruser.Remedy
+	if errors.Is(err, socket.ErrPeerRefused) {
+		return "refuses you: " + socket.PeerExplanation, socket.PeerRemedy
 	}
 	return "is not serving: " + rootCause(err).Error(), "check the server's log"
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/taskcounter"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -32,8 +32,8 @@ func (q *Queue) collectCounter(ctx context.Context, s *coordinator.Session, _ *s
 
 func findExhaustedCounter(f *Facts) (found []Finding, known bool) {
 	c := f.Queue.counter
-	if text := taskcounter.Warning(uint32(c.next), f.Now.Sub(c.created)); text != "" {
-		found = append(found, Finding{Text: text, Do: taskcounter.Remedy})
+	if text := records.CounterWarning(uint32(c.next), f.Now.Sub(c.created)); text != "" {
+		found = append(found, Finding{Text: text, Do: records.CounterRemedy})
 	}
 	return found, true
 }

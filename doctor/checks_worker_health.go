@@ -3,7 +3,7 @@ package doctor
 import (
 	"fmt"
 
-	"github.com/mwqueue/mw/internal/record/workerhealth"
+	"github.com/mwqueue/mw/internal/records/workerhealth"
 )
 
 // findSickWorkers reports the workers that are unhealthy, suspect, quarantined or disconnected.

@@ -7,15 +7,11 @@ import (
 
 	"github.com/mwqueue/mw/internal/autoscale"
 	"github.com/mwqueue/mw/internal/data/blobstore"
-	"github.com/mwqueue/mw/internal/record/backlog"
-	"github.com/mwqueue/mw/internal/record/earlykey"
-	"github.com/mwqueue/mw/internal/record/hookhealth"
-	"github.com/mwqueue/mw/internal/record/lease"
-	"github.com/mwqueue/mw/internal/record/orderkey"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/internal/security/auth"
-	"github.com/mwqueue/mw/internal/store/accounts"
 	"github.com/mwqueue/mw/internal/store/durable"
-	"github.com/mwqueue/mw/internal/store/hosts"
+	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/internal/store/webhooks"
 	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/submit"
@@ -82,22 +78,23 @@ type Queue struct {
 
 	Workers   []Worker
 	Queues    []QueueState
-	Backlog   []backlog.Entry // the usage of the limits on waiting tasks
+	Backlog   []limits.BacklogEntry // the usage of the limits on waiting tasks
 	Schedules []submit.Schedule
 	Recent    []submit.Task // a sample of the newest tasks
 	Stuck     []Stuck
 
-	hooks     *hookhealth.Report // from the active master
-	masters   []masterProcess    // from the active master
-	orderKeys orderkey.Report    // from the active master
+	hooks     *records.HookHealth // from the active master
+	masters   []masterProcess     // from the active master
+	orderKeys records.OrderReport // from the active master
 
-	hosts          []hosts.Status
-	accountMode    accounts.Mode
+	hosts          []inventory.HostStatus
+	accountMode    inventory.AccountMode
 	store          blobstore.StoreHealth
 	pools          []autoscale.Status
 	shortages      []durable.Shortage
 	unread         []durable.Unread
-	earlyKey       earlykey.Release
+	clockStep      records.ClockStep
+	earlyKey       records.EarlyKeyRelease
 	undelivered    []webhooks.Status
 	waiting        []submit.Task // a sample
 	missingSecrets []secretUse
@@ -114,7 +111,7 @@ type Worker struct {
 
 // isRemote reports whether the worker uses the HTTP API. Such a worker accepts no connections, and runs
 // only handlers.
-func (w Worker) isRemote() bool { return slices.Contains(w.Knows, lease.Remote) }
+func (w Worker) isRemote() bool { return slices.Contains(w.Knows, records.LeaseRemote) }
 
 // A QueueState is a result of [submit.Client.Queues], with the time of the queue's last change.
 type QueueState struct {

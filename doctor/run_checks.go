@@ -73,7 +73,7 @@ var checks = []check{
 	{Check{"run-as", "commands cannot read their worker's private key"}, findKeysExposedToCommands},
 	{Check{"isolation", "owners share a Unix account only if the operator has chosen that"}, ifQueueKnown(findSharedAccounts)},
 	{Check{"names", "worker names are unique"}, findDuplicateNames},
-	{Check{"clocks", "the clocks agree"}, findClockSkew},
+	{Check{"clocks", "the clocks agree"}, findClockProblems},
 	{Check{"files", "servers, masters and workers may open enough files"}, findLowFileLimits},
 	{Check{"processes", "workers may start enough processes"}, findLowProcessLimits},
 	{Check{"reach", "outputs can be read from here"}, findUnreachableWorkers},

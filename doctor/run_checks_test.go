@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"net"
@@ -20,15 +21,11 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/autoscale"
 	"github.com/mwqueue/mw/internal/data/blobstore"
-	"github.com/mwqueue/mw/internal/record/backlog"
-	"github.com/mwqueue/mw/internal/record/earlykey"
-	"github.com/mwqueue/mw/internal/record/hookhealth"
-	"github.com/mwqueue/mw/internal/record/lease"
-	"github.com/mwqueue/mw/internal/record/orderkey"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/internal/security/auth"
-	"github.com/mwqueue/mw/internal/store/accounts"
 	"github.com/mwqueue/mw/internal/store/durable"
-	"github.com/mwqueue/mw/internal/store/hosts"
+	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/internal/store/webhooks"
 	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/submit"
@@ -49,7 +46,7 @@ func healthyAnswer(host string) submit.Answer {
 // server.
 func healthyFacts() *Facts {
 	f := &Facts{Now: noon, Host: "a", Access: true, Keys: []machine.KeyFile{*healthyAnswer("a").Key}, Queue: &Queue{
-		hooks: new(hookhealth.Report), accountMode: accounts.Shared,
+		hooks: new(records.HookHealth), accountMode: inventory.AccountsShared,
 		Voters: 3, Asked: 40 * time.Second, Granted: 40 * time.Second, Leads: true,
 		Term: task.Term{Master: "b:1", Version: "1.2.0", Knows: task.Words()}, Master: healthyAnswer("b"),
 		Queues: []QueueState{{task.QueueState{Name: "default", Waiting: 3}, noon.Add(-100 * time.Hour)}},
@@ -74,8 +71,8 @@ func healthyFacts() *Facts {
 
 // addHost adds a host of "mw cluster".
 func (f *Facts) addHost(agentDown, workerDown bool) {
-	r := hosts.Record{Name: "w1", Address: "10.0.0.9", Seen: noon.Add(-5 * time.Minute)}
-	f.Queue.hosts = []hosts.Status{{Record: r, AgentDown: agentDown, WorkerDown: workerDown}}
+	r := inventory.Host{Name: "w1", Address: "10.0.0.9", Seen: noon.Add(-5 * time.Minute)}
+	f.Queue.hosts = []inventory.HostStatus{{Host: r, AgentDown: agentDown, WorkerDown: workerDown}}
 }
 
 func TestHealthyClusterHasNoFindings(t *testing.T) {
@@ -115,13 +112,13 @@ var problemCases = []problemCase{
 	}, "the certificate of 10.0.0.2:2181 expires in 4 hours"},
 	{"run-as", func(f *Facts) { f.Queue.Workers[1].Answer.RunAs = "" }, "commands can read their worker's private key and use it to act as a worker: e-01234567"},
 	{"isolation", func(f *Facts) {
-		f.Queue.accountMode, f.Queue.tokens = accounts.Unset, []auth.Token{{Name: "ann"}}
+		f.Queue.accountMode, f.Queue.tokens = inventory.AccountsUnset, []auth.Token{{Name: "ann"}}
 	}, "all owners share one Unix account.*: d-01234567, e-01234567$"},
 	{"isolation", func(f *Facts) {
-		f.Queue.accountMode, f.Queue.Workers[0].Answer.FollowsAccountMode = accounts.Isolated, true
+		f.Queue.accountMode, f.Queue.Workers[0].Answer.FollowsAccountMode = inventory.AccountsIsolated, true
 	}, "all owners share one Unix account.*: e-01234567$"},
 	{"isolation", func(f *Facts) {
-		f.Queue.accountMode, f.Queue.Workers[1].Answer.LacksPrivateUmask = accounts.Isolated, true
+		f.Queue.accountMode, f.Queue.Workers[1].Answer.LacksPrivateUmask = inventory.AccountsIsolated, true
 		f.Queue.Workers[0].Answer.FollowsAccountMode, f.Queue.Workers[1].Answer.FollowsAccountMode = true, true
 	}, "lack the private umask.*: e-01234567$"},
 	{"hosts", func(f *Facts) { f.addHost(true, true) }, `the host w1 \(10.0.0.9\) is down: it has been silent for 5 minutes`},
@@ -135,6 +132,13 @@ var problemCases = []problemCase{
 	{"disk", func(f *Facts) { f.Servers[0].Process.Disk.Free = 0 }, "the disk of the server at 10.0.0.1:2181 has 0 left"},
 	{"encrypted", func(f *Facts) { f.Servers[1].Encrypted = false }, "the connection to 10.0.0.2:2181 is not encrypted"},
 	{"names", func(f *Facts) { f.Queue.Workers[1].Name = "d" }, "2 workers are named d, on d and e"},
+	{"clocks", func(f *Facts) {
+		f.Queue.clockStep = records.ClockStep{From: noon.Add(110 * time.Minute), To: noon.Add(-10 * time.Minute)}
+		f.Queue.Workers[0].Since = noon.Add(time.Hour) // registered while the clock was ahead
+	}, "the servers' clock stepped back by 2h"},
+	{"clocks", func(f *Facts) {
+		f.Queue.Recent = []submit.Task{{ID: task.Seq(7).TaskID(), Submitted: noon.Add(2 * time.Hour)}}
+	}, "the submit time of task 7 is 2h in the future"},
 	{"clocks", func(f *Facts) { f.Queue.Workers[0].Answer.Time = noon.Add(-5 * time.Second) }, "the clock of d is 5s behind the others"},
 	{"files", func(f *Facts) { f.Servers[0].Process.OpenFiles = 1024 }, "the server at 10.0.0.1:2181 may open only 1024"},
 	{"files", func(f *Facts) { f.Queue.Master.OpenFiles = 256 }, "the active master may open only 256"},
@@ -179,16 +183,16 @@ var problemCases = []problemCase{
 	{"counter", func(f *Facts) { f.Queue.counter = counterFacts{1 << 30, f.Now} }, "the task counter is at 1073741824; after 1063741824 more tasks"},
 	{"needs", func(f *Facts) { f.Queue.Stuck = []Stuck{{"task-0000000042", 2, "no worker has gpus"}} }, "task 42 and 2 more like it cannot start: no worker has gpus"},
 	{"backlog", func(f *Facts) {
-		f.Queue.Backlog = []backlog.Entry{{Scope: backlog.Scope{Kind: backlog.KindCluster}, Limit: backlog.Usage{Tasks: backlog.DefaultTasks}, Used: backlog.Usage{Tasks: 854_000}}}
+		f.Queue.Backlog = []limits.BacklogEntry{{Scope: limits.Scope{Kind: limits.KindCluster}, Limit: limits.BacklogUsage{Tasks: limits.DefaultBacklogTasks}, Used: limits.BacklogUsage{Tasks: 854_000}}}
 	}, "the cluster has a large backlog: it has 854000 of at most 2000000 waiting tasks"},
 	{"hooks", func(f *Facts) {
-		f.Queue.hooks.Blocked = []hookhealth.Blocked{{Task: "7", Count: 1, Queue: "gpu", Cause: hookhealth.NoWorker}}
+		f.Queue.hooks.Blocked = []records.BlockedHook{{Task: "7", Count: 1, Queue: "gpu", Cause: records.HookNoWorker}}
 	}, "hook 7 has not started: no worker of queue gpu"},
 	{"hooks", func(f *Facts) {
 		f.Queue.Recent = []submit.Task{{ID: "task-0000000007", State: "dead", Ended: noon, Spec: task.Spec{HookOf: "task-0000000006"}}}
 	}, "hook 7 did not succeed: its state is dead"},
 	{"order-keys", func(f *Facts) {
-		f.Queue.orderKeys = orderkey.Report{Blocked: 9, Oldest: []orderkey.Blocker{{Task: "7", Waiting: 2}}}
+		f.Queue.orderKeys = records.OrderReport{Blocked: 9, Oldest: []records.OrderBlocker{{Task: "7", Waiting: 2}}}
 	}, "task 7 failed and blocks its order key"},
 	{"store", storeProblem(blobstore.ProblemOutage), "title: detail"},
 	{"uploads", storeProblem(blobstore.ProblemUploads), "title: detail"},
@@ -198,7 +202,7 @@ var problemCases = []problemCase{
 	{"pools", func(f *Facts) { f.Queue.pools = []autoscale.Status{{Pool: "gpu"}} }, "pool gpu has died"},
 	{"pools", func(f *Facts) { f.Queue.pools = []autoscale.Status{{Active: true, Error: "no sbatch"}} }, "workers: no sbatch"},
 	{"history", func(f *Facts) {
-		f.Queue.earlyKey = earlykey.Release{Task: "task-0000000007", Ended: f.Now.Add(-time.Minute), At: f.Now}
+		f.Queue.earlyKey = records.EarlyKeyRelease{Task: "task-0000000007", Ended: f.Now.Add(-time.Minute), At: f.Now}
 	}, "key of task-0000000007 only 1m0s after"},
 	{"webhooks", func(f *Facts) { f.Queue.undelivered = []webhooks.Status{{Error: "status 500"}} }, "not delivered: status 500"},
 	{"journals", func(f *Facts) { f.Queue.shortages = []durable.Shortage{{Task: "task-0000000007", Usage: "900"}} }, "task 7 has 900"},
@@ -234,7 +238,7 @@ func TestNoFalseAlarms(t *testing.T) {
 	for name, apply := range map[string]func(*Queue){
 		"a remote worker": func(q *Queue) {
 			w := &q.Workers[0]
-			w.Knows, w.Enforces, w.Answer = []string{lease.Remote}, nil, submit.Answer{Err: errors.New("no address")}
+			w.Knows, w.Enforces, w.Answer = []string{records.LeaseRemote}, nil, submit.Answer{Err: errors.New("no address")}
 			q.Recent = []submit.Task{{Spec: task.Spec{Needs: task.Amounts{task.Memory: 1}}}}
 		},
 		"a pool that has scaled to zero": func(q *Queue) { q.Workers, q.pools = nil, []autoscale.Status{{Active: true}} },
@@ -308,18 +312,29 @@ func TestFreshShortLivedCertificateIsNotReported(t *testing.T) {
 	}
 }
 
-func TestEveryCheckIsDocumented(t *testing.T) {
-	page, err := os.ReadFile("../docs/operations/troubleshooting.md")
+var update = flag.Bool("update", false, "regenerate the manual's table of checks")
+
+func TestChecksPage(t *testing.T) {
+	const name, marker = "../docs/reference/doctor-checks.md", "go test ./doctor -run ChecksPage -update -->\n"
+	page, err := os.ReadFile(name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	at := 0
+	head, _, found := strings.Cut(string(page), marker)
+	if !found {
+		t.Fatalf("%s has no line that ends with %s", name, marker)
+	}
+	want := head + marker + "\n| Check | Passes if |\n|---|---|\n"
+	flagName := regexp.MustCompile(`--[a-z-]+`)
 	for _, c := range Checks() {
-		row := strings.Index(string(page), "\n| `"+c.Name+"` |")
-		if row < at {
-			t.Errorf("docs/operations/troubleshooting.md lacks a row for %q, or has it out of order", c.Name)
+		want += fmt.Sprintf("| `%s` | %s |\n", c.Name, flagName.ReplaceAllString(c.Text, "`$0`"))
+	}
+	if *update {
+		if err := os.WriteFile(name, []byte(want), 0o644); err != nil {
+			t.Fatal(err)
 		}
-		at = row
+	} else if string(page) != want {
+		t.Errorf("%s is out of date: run go test ./doctor -run ChecksPage -update", name)
 	}
 }
 

@@ -9,8 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/syntax/constraint"
-	"github.com/mwqueue/mw/internal/syntax/hostlist"
+	"github.com/mwqueue/mw/internal/syntax/notation"
 )
 
 // Caller describes the user and the environment that submit a script.
@@ -314,15 +313,15 @@ func (j *jobBuilder) addResources() {
 
 // addConstraint combines the options that select nodes into one flag.
 func (j *jobBuilder) addConstraint() error {
-	parts := []string{j.features, constraint.AnyNode(j.include), j.gpuType, j.reservations}
+	parts := []string{j.features, notation.AnyNode(j.include), j.gpuType, j.reservations}
 	if len(j.exclude) > 0 {
-		parts = append(parts, "!("+constraint.AnyNode(j.exclude)+")")
+		parts = append(parts, "!("+notation.AnyNode(j.exclude)+")")
 	}
-	expression := constraint.All(parts...)
+	expression := notation.AllConstraints(parts...)
 	if expression != "" {
 		j.setFlagAt(j.placementLine, "constraint", expression)
 	}
-	return constraint.Check(expression)
+	return notation.CheckConstraint(expression)
 }
 
 // readFeatures applies --constraint. Brackets and counts distribute features over several nodes. They
@@ -330,7 +329,7 @@ func (j *jobBuilder) addConstraint() error {
 func (j *jobBuilder) readFeatures(value string) error {
 	j.features = featureCount().ReplaceAllString(strings.NewReplacer("[", "(", "]", ")").Replace(value), "")
 	j.placementLine = j.line
-	return constraint.Check(j.features)
+	return notation.CheckConstraint(j.features)
 }
 
 // readReservation applies --reservation. The sbatch command treats a reservation as the set of workers
@@ -342,7 +341,7 @@ func (j *jobBuilder) readReservation(value string) error {
 	case value != "":
 		j.reservations, j.placementLine = "reservation="+strings.ReplaceAll(value, ",", "|reservation="), j.line
 	}
-	return constraint.Check(j.reservations)
+	return notation.CheckConstraint(j.reservations)
 }
 
 // readTopology applies --extra-node-info, with a value such as 2:8:1.
@@ -372,7 +371,7 @@ func toHosts(field func(*jobBuilder) *[]string) func(*jobBuilder, string) error 
 		if strings.Contains(value, "/") {
 			return errors.New("a file of host names is not supported: list the names, as in node[1-4],gpu1")
 		}
-		*field(j), err = hostlist.Expand(value)
+		*field(j), err = notation.ExpandHosts(value)
 		j.placementLine = j.line
 		return err
 	}

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/signals"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 	"github.com/mwqueue/mw/task"
 )
@@ -218,13 +218,13 @@ func (j *jobBuilder) readExclusive(value string) error {
 // readSignal applies --signal, with a value such as B:USR1@90. Without B, the signal goes to the
 // programs that srun started.
 func (j *jobBuilder) readSignal(value string) error {
-	target := signals.Steps
+	target := records.SignalSteps
 	if prefix, rest, ok := strings.Cut(value, ":"); ok {
 		if strings.Trim(prefix, "BRbr") != "" {
 			return fmt.Errorf("%q: want [B:]SIGNAL[@SECONDS]", value)
 		}
 		if value = rest; strings.ContainsAny(prefix, "Bb") {
-			target = signals.Main
+			target = records.SignalMain
 		}
 	}
 	value = target + ":" + value

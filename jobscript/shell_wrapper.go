@@ -6,14 +6,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/record/bulk"
+	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
 	"github.com/mwqueue/mw/task"
 )
-
-// wrapperMarker is the first line of the shell wrapper. [Command] recognizes a wrapper by it.
-const wrapperMarker = "# mw submit --script\n"
 
 // wrapperPrologue moves the script from stdin to descriptor 3 and sets $f to the script's path. On
 // Linux it resolves the real file name, so that the interpreter's error messages show it.
@@ -31,7 +28,7 @@ func (s Script) Argv(job *Job, args ...string) []string {
 	if (Script{Interpreter: run}).Bash() {
 		shell = "bash" // sh would drop exported bash functions, such as "module"
 	}
-	lines := wrapperMarker + wrapperPrologue
+	lines := workflow.ScriptMarker + wrapperPrologue
 	if job != nil {
 		lines += job.attemptVariables() + job.mailAtStart() + job.redirect()
 		for _, notice := range job.Notices {
@@ -63,15 +60,6 @@ func literalArguments(args []string) string {
 
 // literal is like quote, but also breaks up the placeholders of job arrays, such as {}.
 func literal(text string) string { return strings.ReplaceAll(quote(text), "{", "{''") }
-
-// Command returns the script name and arguments from a command built by [Script.Argv]. ok is false
-// for any other command.
-func Command(argv []string) (words []string, ok bool) {
-	if len(argv) < 4 || argv[1] != "-c" || !strings.HasPrefix(argv[2], wrapperMarker) {
-		return nil, false
-	}
-	return argv[3:], true
-}
 
 // needsBash reports whether a script for sh uses features of bash. On Slurm clusters, /bin/sh is
 // usually bash. Other shells would print "not found" for a command such as "source", and continue.
@@ -203,36 +191,10 @@ func expandPattern(pattern string) string {
 // quote quotes text as one shell word.
 func quote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
 
+// Command returns the script name and arguments from a command built by [Script.Argv]. ok is false
+// for any other command.
+func Command(argv []string) (words []string, ok bool) { return workflow.ScriptCommand(argv) }
+
 // Text formats a task's command for display, prefixed with the task's name if it has one. For a
 // script, it shows the script's name and arguments instead of the shell wrapper.
-func Text(s task.Spec) string {
-	var text string
-	switch {
-	case s.Control != "":
-		targets := string(s.Task)
-		if set, err := bulk.ParsePayload(s.Payload); err == nil && set.Len() == 1 {
-			targets = string(task.Seq(set[0].First).TaskID())
-		} else if err == nil {
-			targets = fmt.Sprintf("%d tasks", set.Len())
-		}
-		text = "(" + strings.TrimSpace(s.Control+" "+targets) + ")"
-	case s.Workflow != nil:
-		text = "(workflow)"
-	case s.Handler != "":
-		text = strings.TrimSpace("(handler " + s.Handler + ") " + string(s.Payload))
-	case len(s.Argv) > 0:
-		text = strings.Join(s.Argv, " ")
-		if words, ok := Command(s.Argv); ok {
-			text = strings.Join(words, " ")
-			if words[0] == s.Name {
-				return text
-			}
-		}
-	default:
-		text = s.Shell
-	}
-	if s.Name != "" {
-		text = s.Name + ": " + text
-	}
-	return text
-}
+func Text(s task.Spec) string { return workflow.CommandText(s) }

@@ -11,11 +11,11 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/api/remote"
-	"github.com/mwqueue/mw/internal/record/lease"
-	"github.com/mwqueue/mw/internal/record/secret"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/records/secret"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/security/caller"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -37,7 +37,7 @@ func (d *scenario) request(ctx context.Context, serve func(context.Context, *coo
 		if !crashed && (err == nil || api.NewProblem(err).Status != 503) {
 			return err
 		}
-		if err := ctxtime.Sleep(ctx, time.Second); err != nil {
+		if err := async.Sleep(ctx, time.Second); err != nil {
 			return err
 		}
 	}
@@ -149,11 +149,11 @@ func runRemoteWorkers(ctx context.Context, d *scenario, c *submit.Client) error 
 		return err
 	}
 	for { // A registration whose response was lost must expire too.
-		names, _, err := d.shell.Children(ctx, lease.Dir)
+		names, _, err := d.shell.Children(ctx, records.LeaseDir)
 		if err != nil || len(names) == 0 {
 			return err
 		}
-		if err := ctxtime.Sleep(ctx, 5*time.Second); err != nil {
+		if err := async.Sleep(ctx, 5*time.Second); err != nil {
 			return fmt.Errorf("the leases %v remain: %w", names, err)
 		}
 	}

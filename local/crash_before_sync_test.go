@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -237,7 +237,7 @@ func (r *powerCutRun) slowDownSyncs(cutAt int32) (written <-chan struct{}, cut c
 		if op != waltest.OpSync {
 			return nil
 		}
-		wakeup.Send(r.syncing)
+		async.Wake(r.syncing)
 		time.Sleep(syncTime)
 		if r.syncs.Add(1) != cutAt {
 			return nil

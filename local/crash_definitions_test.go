@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/definition"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -31,7 +31,7 @@ func keepDefinition(ctx context.Context, d *scenario, c *submit.Client) error {
 		return err
 	}
 	time.Sleep(time.Minute)
-	if parts, _, err := d.shell.Children(ctx, definition.Path); err != nil || len(parts) > 0 {
+	if parts, _, err := d.shell.Children(ctx, records.DefinitionsPath); err != nil || len(parts) > 0 {
 		return fmt.Errorf("parts after the removal: got %v and %v, want none", parts, err)
 	}
 	return nil

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/keylimit"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -75,7 +75,7 @@ func rateLimitPerKey(ctx context.Context, d *scenario, c *submit.Client) error {
 	if took := time.Since(began); took < window {
 		return fmt.Errorf("two tasks started within %s", took)
 	}
-	for records := range d.shell.FollowChildren(ctx, keylimit.StartsPath) {
+	for records := range d.shell.FollowChildren(ctx, limits.StartsPath) {
 		if len(records.Names) == 0 {
 			break
 		}

@@ -19,8 +19,8 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/definition"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -84,13 +84,14 @@ var uncoveredWrites = map[string]string{
 	"master create /blobstore/*":    "masters without a direct endpoint write no server record", "master delete /blobstore/*": "see /blobstore/*", "master set /blobstore/servers/*": "see /blobstore/*",
 	"client create /groups": "see /locks", "client delete /groups": "see /locks",
 	"master create /endpoints": "the record is ephemeral, and each session publishes it again", "master delete /endpoints": "see /endpoints", "master set /endpoints/*": "see /endpoints",
-	"worker create /accounts":        "needs root; the write is a single create, which package internal/store/accounts repeats",
+	"worker create /accounts":        "needs root; the write is a single create, which package internal/store/inventory repeats",
 	"master delete /private-secrets": "no operation deletes an owner's znode",
 	"master create /webhooks":        "an administrator makes these writes, as the scenario's client does", "master create /webhooks/hosts": "see /webhooks",
 	"master delete /webhooks/hosts": "see /webhooks", "master set /webhooks/hosts/*": "see /webhooks",
 	"master delete /retries": "needs an hour; package internal/store/lookup tests the sweep", "master delete /retries/*": "see /retries",
 	"master create /usage": "needs 200 totals; package master tests the daily totals across failovers", "master delete /usage": "see /usage",
 	"master set /usage": "it is part of the transaction that archives tasks", "master set /usage/*": "see /usage",
+	"master set /clock-step":   "needs a clock that is set; package master tests the record",
 	"master set /failed-hooks": "see TestLongCrashWhileSavingFailedHooks",
 	"master delete /removals":  "needs 1,000 removals; it is part of the transaction that creates a removal record",
 }
@@ -143,7 +144,7 @@ func runScenario(t *testing.T, faults []fault) (writes []string) {
 	}
 	if large := (scenarioStep{"the history keeps a definition", keepDefinition}); len(faults) == 0 {
 		steps = slices.Insert(steps, 0, large) // a later step fills the history
-	} else if strings.Contains(faults[0].write, " "+definition.Path) {
+	} else if strings.Contains(faults[0].write, " "+records.DefinitionsPath) {
 		steps = []scenarioStep{large}
 	}
 	return runSteps(t, steps, faults)
@@ -283,7 +284,7 @@ func runWorker(ctx context.Context, at coordinator.Config, exit func(), name, di
 			"succeed": func(context.Context, worker.Task) ([]byte, error) { return nil, nil },
 			"list":    func(_ context.Context, t worker.Task) ([]byte, error) { return nil, t.SetResult([]byte("[1, 2]")) },
 			"take a second": func(ctx context.Context, _ worker.Task) ([]byte, error) {
-				return nil, ctxtime.Sleep(ctx, time.Second)
+				return nil, async.Sleep(ctx, time.Second)
 			},
 			"try twice": func(ctx context.Context, t worker.Task) ([]byte, error) {
 				worker.Report(ctx, 0.5, "")        // makes the worker update its registration

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/mwqueue/mw/internal/record/hookhealth"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -15,7 +15,7 @@ import (
 func TestLongCrashWhileSavingFailedHooks(t *testing.T) {
 	for _, write := range []string{"master: set ", anyRole + ": create "} {
 		for j := range 4 {
-			f := fault{write + hookhealth.Path, j&1 != 0, j&2 != 0}
+			f := fault{write + records.HookHealthPath, j&1 != 0, j&2 != 0}
 			t.Run(fmt.Sprint(f), func(t *testing.T) {
 				runSteps(t, []scenarioStep{{"failed hooks are saved", saveFailedHooks}}, []fault{f})
 			})
@@ -26,17 +26,17 @@ func TestLongCrashWhileSavingFailedHooks(t *testing.T) {
 // saveFailedHooks lets hooks fail until the master's record lists two of them. A master that crashes before its
 // write can lose one failure.
 func saveFailedHooks(ctx context.Context, d *scenario, c *submit.Client) error {
-	var saved []hookhealth.Failure
+	var saved []records.HookFailure
 	for i := range 3 {
 		hook := &task.Spec{Handler: "try twice"} // fails, because it has no retries
 		spec := task.Spec{Key: fmt.Sprint("failing hook ", i), Handler: "succeed", OnSuccess: hook}
 		if err := submitAndExpect(ctx, c, spec, task.StatusDone); err != nil {
 			return err
 		}
-		if err := ctxtime.Sleep(ctx, 6*virtualTimeout); err != nil { // covers a failover
+		if err := async.Sleep(ctx, 6*virtualTimeout); err != nil { // covers a failover
 			return err
 		}
-		data, _, _ := d.shell.Get(ctx, hookhealth.Path) // The znode may not exist yet.
+		data, _, _ := d.shell.Get(ctx, records.HookHealthPath) // The znode may not exist yet.
 		if json.Unmarshal(data, &saved) == nil && len(saved) >= 2 {
 			return nil
 		}

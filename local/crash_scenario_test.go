@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/deaths"
-	"github.com/mwqueue/mw/internal/record/owners"
-	"github.com/mwqueue/mw/internal/record/workerhealth"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/records/limits"
+	"github.com/mwqueue/mw/internal/records/workerhealth"
 	"github.com/mwqueue/mw/mwtest"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -181,9 +181,9 @@ var scenarioSteps = []scenarioStep{
 	}},
 	{"a worker dies while the death records are full", func(ctx context.Context, d *scenario, c *submit.Client) error {
 		time.Sleep(time.Minute) // wait until the previous death is recorded
-		filler := coordinator.CreateOp(deaths.PathPrefix, nil, coordinator.Sequential)
+		filler := coordinator.CreateOp(records.DeathPathPrefix, nil, coordinator.Sequential)
 		for range 4 {
-			if _, err := d.shell.Multi(ctx, slices.Repeat([]coordinator.Op{filler}, deaths.Keep/4)...); err != nil {
+			if _, err := d.shell.Multi(ctx, slices.Repeat([]coordinator.Op{filler}, records.KeepDeaths/4)...); err != nil {
 				return err
 			}
 		}
@@ -237,7 +237,7 @@ var scenarioSteps = []scenarioStep{
 		return submitAndRelease(ctx, c, spec)
 	}},
 	{"an owner's limits change", func(ctx context.Context, _ *scenario, c *submit.Client) error {
-		for _, l := range []owners.Limits{{MaxRunning: new(2)}, {MaxRunning: new(1)}} {
+		for _, l := range []limits.Owner{{MaxRunning: new(2)}, {MaxRunning: new(1)}} {
 			if err := c.SetOwnerLimits(ctx, "alice", l); err != nil {
 				return err
 			}
@@ -245,7 +245,7 @@ var scenarioSteps = []scenarioStep{
 		if err := submitAndExpect(ctx, c, task.Spec{Key: "owned", Handler: "succeed", Owner: "alice"}, task.StatusDone); err != nil {
 			return err
 		}
-		return c.SetOwnerLimits(ctx, "alice", owners.Limits{})
+		return c.SetOwnerLimits(ctx, "alice", limits.Owner{})
 	}},
 	{"the owners' usage is saved", func(ctx context.Context, _ *scenario, c *submit.Client) error {
 		if _, err := c.SetQueue(ctx, "fair", func(q *task.Queue) { q.HalfLife = task.Duration(time.Hour) }); err != nil {

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/webhook"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/store/webhooks"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -22,7 +22,7 @@ func deliverWebhooks(ctx context.Context, d *scenario, c *submit.Client) error {
 	if _, err := store.Allow(ctx, host, false); err != nil {
 		return err
 	}
-	if _, err := d.shell.Set(ctx, webhook.HostPath(host), nil, coordinator.AnyVersion); err != nil {
+	if _, err := d.shell.Set(ctx, records.WebhookHostPath(host), nil, coordinator.AnyVersion); err != nil {
 		return err
 	}
 	done, err := c.Submit(ctx, task.Spec{Key: "webhook", Handler: "succeed", Webhook: "http://" + host})
@@ -34,7 +34,7 @@ func deliverWebhooks(ctx context.Context, d *scenario, c *submit.Client) error {
 		return err
 	}
 	await := func(want func(webhooks.Status) bool) error {
-		for ctxtime.Sleep(ctx, time.Second) == nil {
+		for async.Sleep(ctx, time.Second) == nil {
 			found, err := store.Deliveries(ctx, webhooks.Query{})
 			if err != nil || len(found) > 2 {
 				return fmt.Errorf("deliveries: %v, %w", found, err)
@@ -48,8 +48,8 @@ func deliverWebhooks(ctx context.Context, d *scenario, c *submit.Client) error {
 	if err := await(func(s webhooks.Status) bool { return s.Attempts > 0 }); err != nil {
 		return err
 	}
-	if err := store.Deny(ctx, host); err != nil && !errors.Is(err, webhook.ErrNotAllowed) {
+	if err := store.Deny(ctx, host); err != nil && !errors.Is(err, records.ErrHostNotAllowed) {
 		return err
 	}
-	return await(func(s webhooks.Status) bool { return s.State == webhook.Failed })
+	return await(func(s webhooks.Status) bool { return s.State == records.DeliveryFailed })
 }

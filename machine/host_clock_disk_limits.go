@@ -18,7 +18,7 @@ import (
 
 // A Machine describes a host as one process sees it. A zero field means unknown.
 type Machine struct {
-	Host      string    `json:"host,omitempty"`
+	Host      string    `json:"host,omitempty"`       // the host name
 	Time      time.Time `json:"time,omitzero"`        // the host's clock at the time of the request
 	Zone      string    `json:"zone,omitempty"`       // the host's time zone, such as Europe/Berlin
 	Disk      *Disk     `json:"disk,omitempty"`       // the disk that holds the process's data; nil if the process stores no data
@@ -28,10 +28,10 @@ type Machine struct {
 
 // A Disk describes the file system that holds a directory.
 type Disk struct {
-	Dir  string `json:"dir"`
+	Dir  string `json:"dir"`            // the directory
 	Kind string `json:"kind,omitempty"` // such as "tmpfs" or "nfs"; set only for volatile and network file systems
-	Size int64  `json:"size"`           // in bytes
-	Free int64  `json:"free"`           // in bytes, available to unprivileged users
+	Size int64  `json:"size"`           // the size in bytes
+	Free int64  `json:"free"`           // the bytes that are available to unprivileged users
 
 	// Logs is the number of Apache ZooKeeper transaction log files in Dir.
 	Logs int `json:"logs,omitempty"`
@@ -70,6 +70,8 @@ func (d *Disk) IsRemote() bool { return d.Kind == "nfs" || d.Kind == "smb" || d.
 const Path = "/machine"
 
 // A Report describes a master or worker and its host.
+//
+//mw:record Response to /machine: A description of a master or worker and its host, for `mw doctor`.
 type Report struct {
 	Machine
 	Version string `json:"version,omitempty"` // the version of mw

@@ -5,12 +5,12 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/certchain"
+	"github.com/mwqueue/mw/internal/security/certexpiry"
 )
 
 // A KeyFile describes a file that contains a private key. It includes no secrets.
 type KeyFile struct {
-	Path    string    `json:"path"`
+	Path    string    `json:"path"`             // the file's location
 	Open    bool      `json:"open,omitempty"`   // the file is world-readable
 	Issued  time.Time `json:"issued,omitzero"`  // start of the validity of the chain's certificate that expires first
 	Expires time.Time `json:"expires,omitzero"` // end of that validity
@@ -33,7 +33,7 @@ func KeyFileOf(path string) *KeyFile {
 	if !info.Mode().IsRegular() || info.Size() > maxKeyFileBytes {
 		return k
 	}
-	if cert := certchain.Read(path); cert != nil {
+	if cert := certexpiry.ReadChain(path); cert != nil {
 		k.Issued, k.Expires = cert.NotBefore, cert.NotAfter
 	}
 	return k

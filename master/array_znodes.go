@@ -120,11 +120,11 @@ func (r reader) progress(ctx context.Context, id task.ID, spec task.Spec, names 
 		f.Counts = append([]byte{}, data...)
 	}
 	if has[taskstore.WarningPath(id)] {
-		data, _, err := r.s.Get(ctx, taskstore.WarningPath(id))
+		early, err := taskstore.ReadEarlyWarnings(ctx, r.s, id)
 		if err != nil {
 			return err
 		}
-		f.Warning = string(data)
+		f.Warnings = early.List
 	}
 	f.ResultsLast = -1
 	for has[array.ResultsPath(id, f.ResultsLast+1)] {

@@ -9,7 +9,7 @@ import (
 	"github.com/go-zookeeper/zk"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/bulk"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -101,14 +101,14 @@ func TestFailedRemovalLeavesNoOrphanedOutput(t *testing.T) {
 		left     int // the number of tasks that remain
 		records  int
 	}{
-		"the record cannot be written":  {bulk.RemovalsPath, 2, 0},
+		"the record cannot be written":  {records.RemovalsPath, 2, 0},
 		"the history cannot be changed": {task.HistoryBlockPath(0), 1, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(q *cluster, _ *faultyLink) {
 				ctx, c := q.t.Context(), q.openClient()
 				q.leads(q.master(inMemory, retainOneMinute))
-				_, err := q.s.Create(ctx, bulk.RemovalsPath, nil, coordinator.Persistent)
+				_, err := q.s.Create(ctx, records.RemovalsPath, nil, coordinator.Persistent)
 				q.must(err)
 				ids := q.submit(2, "true")
 				q.control(c.CancelMany, ids[:1], nil)
@@ -133,7 +133,7 @@ func TestFailedRemovalLeavesNoOrphanedOutput(t *testing.T) {
 					t.Errorf("%d removals failed, want %d", failed, tt.left)
 				}
 				q.wantStates(c, ids[:tt.left], string(task.StatusCancelled))
-				q.children(bulk.RemovalsPath, tt.records)
+				q.children(records.RemovalsPath, tt.records)
 			})
 		})
 	}

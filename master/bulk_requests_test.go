@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/bulk"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -171,7 +171,7 @@ func TestRemove(t *testing.T) {
 				q.wantStates(c, []task.ID{done, array}, "")
 				q.wantStates(c, []task.ID{needed, kept}, string(task.StatusDone))
 				q.children(task.KeysPath, 0)
-				q.children(bulk.RemovalsPath, 1)
+				q.children(records.RemovalsPath, 1)
 
 				// The removed task succeeded, but nothing may treat it as a success.
 				if r, err := c.Handle(done).Wait(ctx); !errors.Is(err, submit.ErrNoTask) {
@@ -204,18 +204,18 @@ func TestRemoveLeavesTimeToReadTheResult(t *testing.T) {
 func TestRemovalRecordsAreBounded(t *testing.T) {
 	inBubble(t, func(q *cluster, _ *faultyLink) {
 		q.master(inMemory)
-		_, err := q.s.Create(q.t.Context(), bulk.RemovalsPath, nil, coordinator.Persistent)
+		_, err := q.s.Create(q.t.Context(), records.RemovalsPath, nil, coordinator.Persistent)
 		q.must(err)
 		for range 5 {
-			_, err := q.s.Multi(q.t.Context(), slices.Repeat([]coordinator.Op{coordinator.CreateOp(bulk.RemovalPrefix, nil, coordinator.Sequential)}, bulk.KeepRemovals/5)...)
+			_, err := q.s.Multi(q.t.Context(), slices.Repeat([]coordinator.Op{coordinator.CreateOp(records.RemovalPrefix, nil, coordinator.Sequential)}, records.KeepRemovals/5)...)
 			q.must(err)
 		}
 		c, ids := q.openClient(), q.submit(1, "true")
 		q.control(c.CancelMany, ids, nil)
 		q.control(c.RemoveMany, ids, nil)
-		names, _, err := q.s.Children(q.t.Context(), bulk.RemovalsPath)
-		if err != nil || len(names) != bulk.KeepRemovals || slices.Min(names) != "removal-0000000001" {
-			t.Errorf("got %d records and %v, want the newest %d", len(names), err, bulk.KeepRemovals)
+		names, _, err := q.s.Children(q.t.Context(), records.RemovalsPath)
+		if err != nil || len(names) != records.KeepRemovals || slices.Min(names) != "removal-0000000001" {
+			t.Errorf("got %d records and %v, want the newest %d", len(names), err, records.KeepRemovals)
 		}
 	})
 }

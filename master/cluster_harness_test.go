@@ -18,6 +18,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/zkserver"
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
@@ -306,9 +307,9 @@ func (q *cluster) children(path string, n int) {
 
 // inBubble runs a test in virtual time with an in-memory server. Processes that are started through
 // the [faultyLink] can be partitioned from the server.
-func inBubble(t *testing.T, test func(q *cluster, link *faultyLink)) {
+func inBubble(t *testing.T, test func(q *cluster, link *faultyLink), options ...func(*zkserver.Config)) {
 	synctest.Test(t, func(t *testing.T) {
-		server := zktest.NewServer(t, zktest.InMemory)
+		server := zktest.NewServer(t, append(options, zktest.InMemory)...)
 		front := zktest.NewListener()
 		q := &cluster{t: t, listener: server.Listener(), cfg: coordinator.Config{
 			Servers: []string{server.Addr()}, Dial: server.Dial, SessionTimeout: virtualTimeout,

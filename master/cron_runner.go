@@ -27,14 +27,14 @@ type cronRunner struct {
 	log  zerolog.Logger
 
 	book    *schedule.Book
-	clock   serviceClock
+	clock   *serviceClock
 	updates chan func(*schedule.Book) // from the watch of /schedules and from finished steps; unbuffered
 }
 
-func newCronRunner(s *coordinator.Session, term *coordinator.Term, log zerolog.Logger) *cronRunner {
+func newCronRunner(s *coordinator.Session, term *coordinator.Term, clock *serviceClock, log zerolog.Logger) *cronRunner {
 	return &cronRunner{
 		s: s, term: term, log: log,
-		book: schedule.New(), clock: clockAt(term.Began()), updates: make(chan func(*schedule.Book)),
+		book: schedule.New(), clock: clock, updates: make(chan func(*schedule.Book)),
 	}
 }
 
@@ -49,8 +49,8 @@ func (c *cronRunner) run() {
 	group.Go(func() { c.watch(ctx) })
 	running := 0
 	for {
-		if c.clock.needsSync() && c.book.Len() > 0 {
-			c.syncClock(ctx)
+		if !c.book.Wake().IsZero() {
+			c.clock.check(ctx)
 		}
 		for _, step := range c.book.Steps(c.clock.now(), maxSteps-running) {
 			running++
@@ -61,7 +61,7 @@ func (c *cronRunner) run() {
 		}
 		var due <-chan time.Time
 		if at := c.book.Wake(); !at.IsZero() && running < maxSteps {
-			due = time.After(at.Sub(c.clock.now()))
+			due = time.After(min(at.Sub(c.clock.now()), clockCheckInterval))
 		}
 		select {
 		case apply := <-c.updates:
@@ -275,6 +275,9 @@ func (c *cronRunner) endOf(ctx context.Context, id task.ID) (time.Time, error) {
 // set passes a schedule's state to the [schedule.Book]. An invalid schedule is logged once per
 // change.
 func (c *cronRunner) set(b *schedule.Book, name string, s schedule.State) {
+	if now := c.clock.now(); s.Changed.Sub(now) > minClockStep { // written before the clock was set back
+		s.Changed = now
+	}
 	if err := b.Set(name, s); err != nil {
 		c.log.Warn().Str("schedule", name).Err(err).Msg("schedule is invalid and creates no tasks")
 	}
@@ -311,37 +314,4 @@ func (c *cronRunner) read(ctx context.Context, name string) (*schedule.State, er
 		return nil, err
 	}
 	return stateOf(data, stat), nil
-}
-
-// A serviceClock estimates ZooKeeper's clock from the timestamp of one of this master's writes.
-type serviceClock struct {
-	service, local time.Time // the same instant on both clocks
-	synced         bool      // the estimate comes from syncClock
-}
-
-func clockAt(service time.Time) serviceClock {
-	return serviceClock{service: service, local: time.Now()}
-}
-
-func (c *serviceClock) now() time.Time { return c.service.Add(time.Since(c.local)) }
-
-// maxClockAge is how long the drift between the two clocks is assumed to be negligible.
-const maxClockAge = time.Hour
-
-// needsSync reports whether the estimate is unreliable: it was never synchronized, it is too old,
-// or the local wall clock has jumped. The wall clock jumps when it is set or when the machine is
-// suspended.
-func (c *serviceClock) needsSync() bool {
-	monotonic, wall := time.Since(c.local), time.Now().Round(0).Sub(c.local.Round(0))
-	return !c.synced || monotonic > maxClockAge || (monotonic-wall).Abs() > time.Second
-}
-
-// syncClock reads ZooKeeper's time from the timestamp of a write that has no other effect.
-func (c *cronRunner) syncClock(ctx context.Context) {
-	now := c.clock.now()
-	if results, err := c.multi(ctx, coordinator.SetOp(task.SchedulesPath, nil, coordinator.AnyVersion)); err == nil {
-		now = results[0].Stat.Mtime
-	}
-	c.clock = clockAt(now)
-	c.clock.synced = true
 }

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/master/board"
 )
 
@@ -66,7 +66,7 @@ func (l *debouncer) setCalm(calm bool) {
 	defer l.mu.Unlock()
 	if l.delayed && (!calm || !l.leading) {
 		l.delayed = calm
-		wakeup.Send(l.hurry)
+		async.Wake(l.hurry)
 	}
 	l.leading, l.calm = true, calm
 }
@@ -79,7 +79,7 @@ func (l *debouncer) setWatched(workers map[string]int) {
 	for name := range l.watched {
 		if _, ok := workers[name]; !ok {
 			delete(l.watched, name)
-			wakeup.Send(l.hurry)
+			async.Wake(l.hurry)
 		}
 	}
 	for name := range workers {

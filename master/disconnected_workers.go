@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/mwqueue/mw/internal/record/gang"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
 )
@@ -26,7 +26,7 @@ func (w writer) deferShares(ctx context.Context, moves []board.Move) (rest []boa
 			return nil, out, err
 		}
 		m.LostAfter = task.ParseAssignment(data).LostAfter
-		share, ownVersion := gang.ParseShare(data), stat.Version
+		share, ownVersion := records.ParseGangShare(data), stat.Version
 		if share.Stop { // The first worker's write must not restart the wait.
 			ownVersion--
 		}

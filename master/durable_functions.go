@@ -11,7 +11,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/store/durable"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/metrics"
 	"github.com/mwqueue/mw/task"
@@ -99,7 +99,7 @@ func (l *leader) takeWakeups(ctx context.Context) error {
 // sweepJournals deletes the journals of removed tasks until the term ends.
 func (l *leader) sweepJournals() {
 	sweeper := durable.Sweeper{Session: l.s, Term: l.term, MaxBytes: l.m.cfg.HistoryBytes}
-	for ctx := l.term.Context(); ctx.Err() == nil; _ = ctxtime.Sleep(ctx, journalSweepInterval) {
+	for ctx := l.term.Context(); ctx.Err() == nil; _ = async.Sleep(ctx, journalSweepInterval) {
 		n, err := sweeper.Sweep(ctx)
 		if l.m.counters.journals.Store(int64(n)); err != nil && ctx.Err() == nil {
 			l.m.counters.failedSweeps.Add(1)

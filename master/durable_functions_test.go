@@ -17,6 +17,7 @@ import (
 
 // A master may die after it has deleted a wake-up.
 func TestNewTermFindsMessageWithoutWakeup(t *testing.T) {
+	t.Parallel()
 	q, ctx := newCluster(t), t.Context()
 	m, id := q.master(), q.submit(1, "true")[0]
 	w := q.registered("w1", string(task.Registration{Name: "w1", Slots: 1, Knows: task.Words()}.Encode()))

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/owners"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -20,9 +20,9 @@ func TestOwnersUsageSurvivesFailover(t *testing.T) {
 		first.stop()
 		q.leads(q.master(inMemory))
 		time.Sleep(time.Minute)
-		data, _, err := q.s.Get(ctx, owners.UsagePath)
+		data, _, err := q.s.Get(ctx, limits.OwnerUsagePath)
 		q.must(err)
-		if saved := owners.ParseUsages(data); len(saved) != 1 || saved[0].Average < 1.9 || saved[0].Average > 2.3 {
+		if saved := limits.ParseOwnerUsages(data); len(saved) != 1 || saved[0].Average < 1.9 || saved[0].Average > 2.3 {
 			q.t.Errorf("the new master has saved %s, want an average of about 2", data)
 		}
 	})

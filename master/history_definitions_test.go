@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/definition"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/task"
@@ -55,23 +55,23 @@ func TestDefinitionsAreSharedAndCollected(t *testing.T) {
 		tasks := q.failed(shared, shared, noise(2, 400<<10), noise(3, 400<<10))
 		first := q.master(inMemory, retainOneMinute)
 		time.Sleep(3 * time.Minute)
-		q.children(definition.Path, 3)
+		q.children(records.DefinitionsPath, 3)
 		first.stop()
 
 		// A master that died between two transactions has left a part without a record.
-		_, err := q.s.Create(q.t.Context(), definition.DigestOf(nil).Path(), definition.Pack(nil), coordinator.Persistent)
+		_, err := q.s.Create(q.t.Context(), records.DefinitionDigestOf(nil).Path(), records.PackDefinition(nil), coordinator.Persistent)
 		q.must(err)
 		later := q.failed(shared)
 		q.master(inMemory, retainOneMinute)
 		time.Sleep(3 * time.Minute)
-		q.children(definition.Path, 3)
+		q.children(records.DefinitionsPath, 3)
 		if n := q.wholeInHistory(tasks) + q.wholeInHistory(later); n != 5 {
 			t.Errorf("the history has %d tasks, want 5", n)
 		}
 
 		c := q.openClient()
 		q.control(c.RemoveMany, []task.ID{task.Seq(0).TaskID(), task.Seq(2).TaskID()}, nil)
-		q.children(definition.Path, 2)
+		q.children(records.DefinitionsPath, 2)
 		if n := q.wholeInHistory(tasks); n != 2 {
 			t.Errorf("the history has %d of the first tasks after the removal, want 2", n)
 		}
@@ -97,7 +97,7 @@ func TestFullBlockKeepsItsSpecs(t *testing.T) {
 		time.Sleep(time.Minute) // all tasks then move together
 		q.master(inMemory, retainOneMinute)
 		time.Sleep(3 * time.Minute)
-		q.children(definition.Path, task.HistoryBlock)
+		q.children(records.DefinitionsPath, task.HistoryBlock)
 		if n := q.wholeInHistory(commands); n != len(commands) {
 			t.Errorf("the history has %d of %d tasks", n, len(commands))
 		}
@@ -115,7 +115,7 @@ func TestDefinitionsCountTowardTheHistorysSize(t *testing.T) {
 		q.end(task.StatusFailed, huge...)
 		q.master(inMemory, retainOneMinute, func(c *master.Config) { c.HistoryBytes = 200 << 10 })
 		time.Sleep(3 * time.Minute)
-		q.children(definition.Path, 8)
+		q.children(records.DefinitionsPath, 8)
 		records := q.history(0)
 		if n := q.wholeInHistory(tasks); n != 8 || records[0].ID != task.Seq(8).TaskID() {
 			t.Errorf("the history has %d tasks from %s on, want the newest 8", n, records[0].ID)

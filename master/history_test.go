@@ -10,7 +10,7 @@ import (
 
 	"github.com/go-zookeeper/zk"
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/earlykey"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -193,6 +193,7 @@ func TestTaskWithManyChildrenGoesIntoTheHistory(t *testing.T) {
 
 // The master's connection is cut during writes to the history. No task is lost or stored twice.
 func TestHistoryOfAMasterWhoseConnectionIsCut(t *testing.T) {
+	t.Parallel()
 	q := newCluster(t)
 	p, byProxy := q.proxy()
 	const n = 1000
@@ -241,6 +242,7 @@ func TestTaskThatCannotBeDeletedStays(t *testing.T) {
 
 // If an ACL makes /history read-only, finished tasks are deleted instead.
 func TestReadOnlyHistory(t *testing.T) {
+	t.Parallel()
 	q := newCluster(t)
 	conn, _, err := zk.Connect(q.cfg.Servers, 5*time.Second, zk.WithLogInfo(false))
 	q.must(err)
@@ -257,7 +259,7 @@ func TestReadOnlyHistory(t *testing.T) {
 func TestEarlyReleaseOfAKeyIsRecorded(t *testing.T) {
 	inBubble(t, func(q *cluster, _ *faultyLink) {
 		isFull := func(c *master.Config) { c.Retention, c.HistoryBytes = 10*time.Second, 1 }
-		archive := func(fields ...string) earlykey.Release {
+		archive := func(fields ...string) records.EarlyKeyRelease {
 			for _, f := range fields {
 				q.end(task.StatusDone, q.submit(1, `{`+f+`,"shell":"true"}`)...)
 			}
@@ -267,7 +269,7 @@ func TestEarlyReleaseOfAKeyIsRecorded(t *testing.T) {
 			q.children(task.TasksPath, 0)
 			data, _, err := q.s.Get(q.t.Context(), task.HistoryPath)
 			q.must(err)
-			return earlykey.Parse(data)
+			return records.ParseEarlyKey(data)
 		}
 		const derived = `"key":"886313e1-3b8a-5372-9b90-0c9aee199e5d`
 		harmless := []string{
@@ -285,7 +287,7 @@ func TestEarlyReleaseOfAKeyIsRecorded(t *testing.T) {
 		if later := archive(`"name":"plain"`); !later.At.Equal(got.At) {
 			q.t.Errorf("the next master has changed the record from %v to %v", got, later)
 		}
-		if text := got.Warning(time.Now().Add(earlykey.Period)); text != "" {
+		if text := got.Warning(time.Now().Add(records.EarlyKeyPeriod)); text != "" {
 			q.t.Errorf("a day later, the warning is still %q", text)
 		}
 	})

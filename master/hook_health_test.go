@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/hookhealth"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -29,13 +29,13 @@ func TestHookOfExpiredTaskMovesOnlyIfItsQueueCannotRunIt(t *testing.T) {
 		paused bool
 		hook   string
 		want   string
-		cause  hookhealth.Cause
+		cause  records.HookCause
 	}{
 		{name: "no worker", serves: []string{"default"}, want: "default"},
 		{name: "paused", paused: true, want: "default"},
 		{name: "served", want: "night"},
-		{name: "no worker for the default queue", serves: []string{"other"}, want: "night", cause: hookhealth.NoWorker},
-		{name: "explicit queue", paused: true, hook: `,"queue":"night"`, want: "night", cause: hookhealth.Paused},
+		{name: "no worker for the default queue", serves: []string{"other"}, want: "night", cause: records.HookNoWorker},
+		{name: "explicit queue", paused: true, hook: `,"queue":"night"`, want: "night", cause: records.HookPaused},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			inBubble(t, func(q *cluster, _ *faultyLink) {
@@ -51,9 +51,9 @@ func TestHookOfExpiredTaskMovesOnlyIfItsQueueCannotRunIt(t *testing.T) {
 				hook, queue := q.hookQueue(id)
 				time.Sleep(time.Second)
 				synctest.Wait()
-				var want []hookhealth.Blocked
+				var want []records.BlockedHook
 				if tt.cause != "" {
-					want = append(want, hookhealth.Blocked{Task: hook.Short(), Count: 1, Queue: "night", Cause: tt.cause})
+					want = append(want, records.BlockedHook{Task: hook.Short(), Count: 1, Queue: "night", Cause: tt.cause})
 				}
 				if got := m.View(q.t.Context()).Hooks.Blocked; queue != tt.want || !slices.Equal(got, want) {
 					t.Errorf("queue %s, blocked %+v; want %s, %+v", queue, got, tt.want, want)
@@ -67,7 +67,7 @@ func TestMasterReportsOverdueAndFailedHooks(t *testing.T) {
 	inBubble(t, func(q *cluster, _ *faultyLink) {
 		m := q.master(inMemory)
 		q.leads(m)
-		after := func(d time.Duration) hookhealth.Report {
+		after := func(d time.Duration) records.HookHealth {
 			time.Sleep(d)
 			synctest.Wait()
 			return m.View(q.t.Context()).Hooks
@@ -79,7 +79,7 @@ func TestMasterReportsOverdueAndFailedHooks(t *testing.T) {
 		if r := after(time.Minute); len(r.Blocked) > 0 {
 			t.Errorf("a short wait is reported: %+v", r)
 		}
-		if r := after(hookhealth.Overdue); len(r.Blocked) != 1 || r.Blocked[0].Cause != hookhealth.Delayed {
+		if r := after(records.HookOverdue); len(r.Blocked) != 1 || r.Blocked[0].Cause != records.HookDelayed {
 			t.Errorf("a long wait: %+v", r)
 		}
 		q.must(w.report(q.t.Context(), busy, task.OutcomeFailed, task.StatusFailed))

@@ -14,8 +14,7 @@ import (
 	"github.com/mwqueue/mw/direct"
 	"github.com/mwqueue/mw/httpguard"
 	"github.com/mwqueue/mw/internal/data/blob"
-	"github.com/mwqueue/mw/internal/record/hookhealth"
-	"github.com/mwqueue/mw/internal/record/orderkey"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
@@ -165,7 +164,7 @@ func (c *candidate) findTasks(w http.ResponseWriter, r *http.Request) {
 }
 
 // matchTasks serves GET /match?below=N&queue=NAME&owner=NAME&state=STATE and responds with a
-// bulk.Match. The state parameter is repeatable.
+// records.BulkMatch. The state parameter is repeatable.
 func (c *candidate) matchTasks(w http.ResponseWriter, r *http.Request) {
 	below, err := strconv.ParseUint(r.FormValue("below"), 10, 32)
 	if err != nil {
@@ -283,8 +282,8 @@ type View struct {
 
 	Suspended int `json:"suspended"` // durable functions that wait; Tasks.Delayed includes them
 
-	Hooks     hookhealth.Report `json:"hooks"`      // hooks that failed or do not start
-	OrderKeys orderkey.Report   `json:"order_keys"` // order keys that failed tasks or deadlocks block
+	Hooks     records.HookHealth  `json:"hooks"`      // hooks that failed or do not start
+	OrderKeys records.OrderReport `json:"order_keys"` // order keys that failed tasks or deadlocks block
 
 	// Members lists this master first. The active master adds the standbys that can reach it directly.
 	Members []Member `json:"members,omitempty"`

@@ -16,6 +16,7 @@ import (
 )
 
 func TestHTTP(t *testing.T) {
+	t.Parallel()
 	q := newCluster(t)
 	m := q.master()
 	w := q.worker("w1", 2)
@@ -34,6 +35,7 @@ func TestHTTP(t *testing.T) {
 }
 
 func TestHTTPRejectsUnknownHosts(t *testing.T) {
+	t.Parallel()
 	q := newCluster(t)
 	m := q.master()
 	machine, err := os.Hostname()
@@ -122,6 +124,7 @@ func (q *cluster) metrics(m *candidate, lines ...string) {
 }
 
 func TestMetrics(t *testing.T) {
+	t.Parallel()
 	q := newCluster(t)
 	m := q.master(func(c *master.Config) { c.MaxLost = 1 })
 	q.leads(m)

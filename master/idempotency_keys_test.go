@@ -12,7 +12,7 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// When they submit with an idempotency key, clients of release a6edfd5 do not create the key's
+// When they submit with an idempotency key, clients of release 0.1.0 do not create the key's
 // znode; they only increment the version of /tasks. zkCli users do neither. In both cases the
 // master creates the key znodes, and then records in /tasks that all keys have znodes.
 func TestKeysGetTheirZnodes(t *testing.T) {
@@ -32,7 +32,7 @@ func TestKeysGetTheirZnodes(t *testing.T) {
 
 		m.stop()
 		q.submitLegacy("without a master")
-		// Delete the task but not its key, as masters of release a6edfd5 do.
+		// Delete the task but not its key, as masters of release 0.1.0 do.
 		q.must(q.s.Delete(q.t.Context(), task.Path(before[0]), coordinator.AnyVersion))
 		again := q.submitLegacy("before")
 		q.master(inMemory)
@@ -43,7 +43,7 @@ func TestKeysGetTheirZnodes(t *testing.T) {
 }
 
 // submitLegacy submits a task with an idempotency key but without the key's znode, as clients of
-// release a6edfd5 do.
+// release 0.1.0 do.
 func (q *cluster) submitLegacy(key string) task.ID {
 	q.t.Helper()
 	data, stat, err := q.s.Get(q.t.Context(), task.TasksPath)
@@ -143,7 +143,7 @@ func TestKeysAreDeletedWithTasksWithoutHistory(t *testing.T) {
 	})
 }
 
-// Masters of release a6edfd5 and zkCli users delete tasks without deleting their idempotency keys.
+// Masters of release 0.1.0 and zkCli users delete tasks without deleting their idempotency keys.
 func TestOrphanedKeysAreSwept(t *testing.T) {
 	inBubble(t, func(q *cluster, _ *faultyLink) {
 		const many = 1100

@@ -10,10 +10,9 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/keylimit"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/internal/store/lookup"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/master/board"
 )
 
@@ -26,7 +25,7 @@ type keyJournal struct {
 
 	began   time.Time     // the start of the term on the local clock
 	written chan struct{} // signals that a record was created
-	records map[string]keylimit.Record
+	records map[string]limits.StartsRecord
 }
 
 // compactionPause is the minimum interval between two compactions of the journal.
@@ -37,18 +36,18 @@ func newKeyJournal(s *coordinator.Session, term *coordinator.Term, log zerolog.L
 }
 
 // read updates j.records, and returns the entries of the records that it had not read before.
-func (j *keyJournal) read(ctx context.Context) (starts []keylimit.Start, err error) {
-	names, _, err := j.s.Children(ctx, keylimit.StartsPath)
+func (j *keyJournal) read(ctx context.Context) (starts []limits.Start, err error) {
+	names, _, err := j.s.Children(ctx, limits.StartsPath)
 	if lookup.UnlessMissing(err) != nil {
 		return nil, err
 	}
-	records := make(map[string]keylimit.Record, len(names))
+	records := make(map[string]limits.StartsRecord, len(names))
 	var unread []string
 	for _, name := range names {
-		path := keylimit.StartsPath + "/" + name
+		path := limits.StartsPath + "/" + name
 		if r, ok := j.records[path]; ok {
 			records[path] = r
-		} else if strings.HasPrefix(path, keylimit.StartsPrefix) {
+		} else if strings.HasPrefix(path, limits.StartsPrefix) {
 			unread = append(unread, path)
 		}
 	}
@@ -57,8 +56,8 @@ func (j *keyJournal) read(ctx context.Context) (starts []keylimit.Start, err err
 			if unlessGone(got.Err) != nil {
 				return nil, got.Err
 			}
-			entries := keylimit.Parse(got.Bytes, got.Stat.Ctime)
-			starts, records[paths[i]] = append(starts, entries...), keylimit.NewRecord(paths[i], entries)
+			entries := limits.ParseStarts(got.Bytes, got.Stat.Ctime)
+			starts, records[paths[i]] = append(starts, entries...), limits.NewStartsRecord(paths[i], entries)
 		}
 	}
 	j.records = records
@@ -71,7 +70,7 @@ func (j *keyJournal) run() {
 	for {
 		var expiry <-chan time.Time
 		if len(j.records) > 0 {
-			first := slices.MinFunc(slices.Collect(maps.Values(j.records)), func(a, b keylimit.Record) int { return a.Expires.Compare(b.Expires) })
+			first := slices.MinFunc(slices.Collect(maps.Values(j.records)), func(a, b limits.StartsRecord) int { return a.Expires.Compare(b.Expires) })
 			expiry = time.After(first.Expires.Sub(j.serviceNow()))
 		}
 		select {
@@ -79,11 +78,11 @@ func (j *keyJournal) run() {
 		case <-expiry:
 		case <-ctx.Done():
 		}
-		if ctxtime.Sleep(ctx, compactionPause) != nil {
+		if async.Sleep(ctx, compactionPause) != nil {
 			return
 		}
 		if err := j.compact(ctx); err != nil && ctx.Err() == nil {
-			j.log.Debug().Str("path", keylimit.StartsPath).Err(err).Msg("cannot compact the journal of rate limits; retrying")
+			j.log.Debug().Str("path", limits.StartsPath).Err(err).Msg("cannot compact the journal of rate limits; retrying")
 			j.notify()
 		}
 	}
@@ -92,22 +91,22 @@ func (j *keyJournal) run() {
 func (j *keyJournal) serviceNow() time.Time { return j.term.Began().Add(time.Since(j.began)) }
 
 func (j *keyJournal) notify() {
-	wakeup.Send(j.written)
+	async.Wake(j.written)
 }
 
 func (j *keyJournal) compact(ctx context.Context) error {
 	if _, err := j.read(ctx); err != nil {
 		return err
 	}
-	records := slices.SortedFunc(maps.Values(j.records), func(a, b keylimit.Record) int { return a.Expires.Compare(b.Expires) })
-	for _, c := range keylimit.Compact(records, j.serviceNow()) {
+	records := slices.SortedFunc(maps.Values(j.records), func(a, b limits.StartsRecord) int { return a.Expires.Compare(b.Expires) })
+	for _, c := range limits.Compact(records, j.serviceNow()) {
 		var ops []coordinator.Op
 		for _, path := range c.Delete {
 			ops = append(ops, deleteOp(path))
 			delete(j.records, path)
 		}
 		if len(c.Merged) > 0 {
-			ops = append(ops, coordinator.CreateOp(keylimit.StartsPrefix, keylimit.Encode(c.Merged), coordinator.Sequential))
+			ops = append(ops, coordinator.CreateOp(limits.StartsPrefix, limits.EncodeStarts(c.Merged), coordinator.Sequential))
 			j.notify()
 		}
 		if err := j.term.Write(ctx, ops...); err != nil {
@@ -129,7 +128,7 @@ func (j *keyJournal) noteStarts(outcomes []board.Outcome) {
 
 // addKeyStarts adds the operation that records the moves' starts under rate limits per key.
 func (b *batch) addKeyStarts(moves []board.Move) {
-	var starts []keylimit.Start
+	var starts []limits.Start
 	last := 0
 	for i := range moves {
 		if s := moves[i].KeyStart; s != nil {
@@ -137,6 +136,6 @@ func (b *batch) addKeyStarts(moves []board.Move) {
 		}
 	}
 	if len(starts) > 0 {
-		b.add(last, recordKeyStarts, coordinator.CreateOp(keylimit.StartsPrefix, keylimit.Encode(starts), coordinator.Sequential))
+		b.add(last, recordKeyStarts, coordinator.CreateOp(limits.StartsPrefix, limits.EncodeStarts(starts), coordinator.Sequential))
 	}
 }

@@ -87,6 +87,7 @@ func TestLongCancellationRecordsEveryTask(t *testing.T) {
 
 // This test runs in real time, because the event stream queries the master over TCP.
 func TestLongCancellationReportsEveryEnd(t *testing.T) {
+	t.Parallel()
 	q := newCluster(t)
 	q.leads(q.master(smallRetention))
 	c, ids := q.openClient(), q.submit(floodSize, "true")

@@ -12,12 +12,12 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/hookhealth"
-	"github.com/mwqueue/mw/internal/record/owners"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/internal/store/webhooks"
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/master/history"
 	"github.com/mwqueue/mw/master/keys"
@@ -40,6 +40,7 @@ const (
 type leader struct {
 	*candidate
 	term    *coordinator.Term
+	clock   *serviceClock
 	writer  writer
 	history *history.History // used by one goroutine at a time
 	log     zerolog.Logger
@@ -83,6 +84,7 @@ func (c *candidate) lead(ctx context.Context, term *coordinator.Term) error {
 	log := c.m.log.With().Int32("term", term.Number()).Logger()
 	l := &leader{
 		candidate: c, term: term, log: log,
+		clock:   newServiceClock(term, c.s.Timeout()),
 		writer:  writer{term: term, s: c.s, log: log, retries: newRetryState(c.s, term)},
 		written: make(chan writeResult, maxMultis+1),
 		manual:  make(map[board.Unit]context.CancelFunc),
@@ -114,16 +116,17 @@ func (c *candidate) lead(ctx context.Context, term *coordinator.Term) error {
 	l.backlog = newBacklogPublisher(c.s, term, log)
 	c.wg.Go(l.backlog.run)
 	c.wg.Go(func() { watchCounter(term.Context(), c.s, &c.m.counters, log) })
-	c.wg.Go(newCronRunner(c.s, term, log).run)
+	c.wg.Go(l.clock.run)
+	c.wg.Go(newCronRunner(c.s, term, l.clock, log).run)
 	c.wg.Go(l.health.run)
-	c.wg.Go(func() { l.saveRecord(owners.UsagePath, l.usages) })
-	c.wg.Go(func() { l.saveRecord(hookhealth.Path, l.hooks) })
+	c.wg.Go(func() { l.saveRecord(limits.OwnerUsagePath, l.usages) })
+	c.wg.Go(func() { l.saveRecord(records.HookHealthPath, l.hooks) })
 	c.wg.Go(l.followWakeups)
 	c.wg.Go(l.reportDeadlocks)
 	c.wg.Go(func() { webhooks.Send(c.s, term, log) })
 	c.wg.Go(l.keyJournal.run)
 	c.wg.Go(func() { expireLeases(c.s, term, log) })
-	c.reader = reader{s: c.s, term: term, keys: keeper, retries: l.writer.retries, log: log}
+	c.reader = reader{s: c.s, term: term, clock: l.clock, keys: keeper, retries: l.writer.retries, log: log}
 	log.Info().Int("unread", c.b.Counts().Unexamined).Int("workers", len(c.b.Workers())).Dur("took", time.Since(began)).Msg("elected")
 
 	writing, cancel := context.WithCancel(c.s.Context())
@@ -184,10 +187,10 @@ func (l *leader) runRound(writing context.Context) {
 	l.preempt(writing, l.b.Preemptions())
 	l.offerSuccessorRecords()
 	if record, ok := l.b.DueBacklog(); ok {
-		wakeup.Replace(l.backlog.latest, record)
+		async.Replace(l.backlog.latest, record)
 	}
 	if records, changed := l.b.SickWorkers(); changed {
-		wakeup.Replace(l.health.latest, records)
+		async.Replace(l.health.latest, records)
 	}
 	l.logEvents()
 }
@@ -219,6 +222,11 @@ func (l *leader) retire(writing context.Context, moves []board.Move) {
 	}
 	l.retiring = true
 	l.wg.Go(func() {
+		l.clock.checkEvery(writing, doubtInterval) // After a step back, tasks that have just finished appear old.
+		if err := writing.Err(); err != nil {      // A request may still be sent with a cancelled context.
+			l.written <- writeResult{err: err, retired: true}
+			return
+		}
 		outcomes, err := l.history.CarryOut(writing, moves)
 		l.written <- writeResult{outcomes, err, true}
 	})
@@ -241,6 +249,8 @@ func (l *leader) await(ctx context.Context) error {
 	case reply := <-l.m.loads:
 		l.b.Tick(time.Now())
 		reply <- l.load()
+	case step := <-l.clock.stepped:
+		return l.reportClockStep(step)
 	case <-l.alarm.C:
 		l.alarmAt = time.Time{}
 	case <-ctx.Done():
@@ -305,9 +315,9 @@ func (l *leader) applyResult(w writeResult) error {
 }
 
 // finishWrites waits up to shutdownTimeout for the writes in flight, and then cancels them. If the
-// term has ended, it cancels them immediately.
+// term has ended or its timers are stale, it cancels them immediately.
 func (l *leader) finishWrites(reason error, cancel context.CancelFunc) {
-	if errors.Is(reason, coordinator.ErrTermEnded) {
+	if errors.Is(reason, coordinator.ErrTermEnded) || errors.Is(reason, errStaleTimers) {
 		cancel()
 	}
 	timer := time.AfterFunc(shutdownTimeout, cancel)
@@ -336,7 +346,7 @@ func (l *leader) endTerm(reason error) error {
 	switch {
 	case err != nil && l.s.Context().Err() == nil:
 		return fmt.Errorf("%w: %w: %w", errNewSession, reason, err)
-	case errors.Is(reason, coordinator.ErrUnknownOutcome), errors.Is(reason, coordinator.ErrNoNode):
+	case errors.Is(reason, coordinator.ErrUnknownOutcome), errors.Is(reason, coordinator.ErrNoNode), errors.Is(reason, errStaleTimers):
 		return fmt.Errorf("%w: %w", coordinator.ErrTermEnded, reason)
 	}
 	return reason

@@ -9,7 +9,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/lease"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -19,7 +19,7 @@ func expireLeases(s *coordinator.Session, term *coordinator.Term, log zerolog.Lo
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	watches := make(childJobs)
-	s.WatchDirectory(term.Context(), coordinator.Directory{Path: lease.Dir}, func(u coordinator.DirectoryUpdate) {
+	s.WatchDirectory(term.Context(), coordinator.Directory{Path: records.LeaseDir}, func(u coordinator.DirectoryUpdate) {
 		watches.stop(u.Removed)
 		for _, instance := range u.Added {
 			watches.start(term.Context(), &wg, instance, func(ctx context.Context) { watchLease(ctx, s, term, log, instance) })
@@ -32,17 +32,17 @@ func expireLeases(s *coordinator.Session, term *coordinator.Term, log zerolog.Lo
 func watchLease(ctx context.Context, s *coordinator.Session, term *coordinator.Term, log zerolog.Logger, instance string) {
 	var seen coordinator.Stat
 	var expired <-chan time.Time
-	for changes := s.FollowData(ctx, lease.Path(instance)); ; {
+	for changes := s.FollowData(ctx, records.LeasePath(instance)); ; {
 		select {
 		case d, ok := <-changes:
 			if !ok {
 				return
 			}
 			if d.Exists && d.Stat.Mzxid != seen.Mzxid {
-				seen, expired = d.Stat, time.After(lease.Parse(d.Bytes).TTL())
+				seen, expired = d.Stat, time.After(records.ParseLease(d.Bytes).TTL())
 			}
 		case <-expired:
-			unchanged := coordinator.DeleteOp(lease.Path(instance), seen.Version)
+			unchanged := coordinator.DeleteOp(records.LeasePath(instance), seen.Version)
 			_, err := term.Commit(ctx, unchanged, coordinator.DeleteOp(task.WorkerPath(instance), coordinator.AnyVersion))
 			if errors.Is(err, coordinator.ErrNoNode) { // The registration may have been deleted by hand.
 				_, err = term.Commit(ctx, unchanged)

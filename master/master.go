@@ -15,9 +15,9 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/blobstore"
-	"github.com/mwqueue/mw/internal/record/backlog"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/internal/security/certexpiry"
-	"github.com/mwqueue/mw/internal/sys/portrange"
+	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/mwqueue/mw/master/history"
 )
 
@@ -62,7 +62,7 @@ func New(cfg Config) (*Master, error) {
 	}
 	l := cfg.Listener
 	if l == nil {
-		if l, err = portrange.Listen(cfg.Listen, cfg.Ports); err != nil {
+		if l, err = socket.ListenInRange(cfg.Listen, cfg.Ports); err != nil {
 			return nil, fmt.Errorf("master: %w", err)
 		}
 	}
@@ -263,8 +263,8 @@ func (c Config) withDefaults() (Config, error) {
 	c.History = cmp.Or(c.History, 30*24*time.Hour)
 	c.HistoryTasks = cmp.Or(c.HistoryTasks, 100_000)
 	c.HistoryBytes = cmp.Or(c.HistoryBytes, 64<<20)
-	c.MaxWaiting = cmp.Or(c.MaxWaiting, backlog.DefaultTasks)
-	c.MaxWaitingBytes = cmp.Or(c.MaxWaitingBytes, backlog.DefaultBytes)
+	c.MaxWaiting = cmp.Or(c.MaxWaiting, limits.DefaultBacklogTasks)
+	c.MaxWaitingBytes = cmp.Or(c.MaxWaitingBytes, limits.DefaultBacklogBytes)
 	c.MaxLost = cmp.Or(c.MaxLost, 5)
 	return c, nil
 }

@@ -34,6 +34,7 @@ func TestTasksAreAssignedAndEnd(t *testing.T) {
 
 // The assignment embeds the spec, so the worker does not have to read the task.
 func TestAssignmentsCarryTheSpec(t *testing.T) {
+	t.Parallel()
 	q := newCluster(t)
 	q.master()
 	first := q.worker("first", 1)
@@ -54,6 +55,7 @@ func TestAssignmentsCarryTheSpec(t *testing.T) {
 }
 
 func TestOldestTasksAreAssignedFirst(t *testing.T) {
+	t.Parallel()
 	q := newCluster(t)
 	q.master()
 	ids := q.submit(10, "true")
@@ -121,6 +123,7 @@ func TestTasksOfAWorkerThatDiedBeforeTheTerm(t *testing.T) {
 }
 
 func TestPoisonTaskEndsDead(t *testing.T) {
+	t.Parallel()
 	q := newCluster(t)
 	q.master()
 	id := q.submit(1, "kill -9 $PPID")[0]
@@ -139,6 +142,7 @@ func TestPoisonTaskEndsDead(t *testing.T) {
 // Old worker deaths count even though the master reads only the newest attempts, because those
 // attempts record the number of earlier deaths.
 func TestDeathsBeforeManyRetriesCount(t *testing.T) {
+	t.Parallel()
 	q := newCluster(t)
 	id := q.submit(1, "true")[0]
 	record := task.Attempt{Outcome: task.OutcomeFailed, Again: task.Duration(time.Millisecond), Charged: 120, Deaths: 3}
@@ -160,6 +164,7 @@ func TestDeathsBeforeManyRetriesCount(t *testing.T) {
 }
 
 func TestInterruptedTaskRunsAgain(t *testing.T) {
+	t.Parallel()
 	q := newCluster(t)
 	q.master()
 	id := q.submit(1, "true")[0]
@@ -187,6 +192,7 @@ func TestInterruptedTaskRunsAgain(t *testing.T) {
 }
 
 func TestCancel(t *testing.T) {
+	t.Parallel()
 	q := newCluster(t)
 	q.master()
 	ids := q.submit(2, "true")
@@ -207,6 +213,7 @@ func TestCancel(t *testing.T) {
 // If a worker supports cancellation, the master lets the worker stop a cancelled task. The task
 // stays assigned until it has stopped, even across a failover.
 func TestCancelWaitsForTheWorker(t *testing.T) {
+	t.Parallel()
 	q := newCluster(t)
 	first := q.master()
 	q.leads(first)
@@ -256,6 +263,7 @@ func TestFinishedTasksAreDeletedAfterTheRetention(t *testing.T) {
 
 // The tasks finished before this master started, and some have hundreds of children.
 func TestTasksFinishedBeforeTermAreRetired(t *testing.T) {
+	t.Parallel()
 	q := newCluster(t)
 	for n, id := range q.submit(3, "true") {
 		for i := range n * 100 {
@@ -272,6 +280,7 @@ func TestTasksFinishedBeforeTermAreRetired(t *testing.T) {
 // A person acts as the master by creating /master by hand, as in the ZooKeeper book. The real
 // master stands by. When it takes over, it keeps the assignment that the person made.
 func TestHandMadeMaster(t *testing.T) {
+	t.Parallel()
 	q := newCluster(t)
 	person := q.connect(q.cfg)
 	_, err := person.Create(t.Context(), task.MasterPath, []byte("m1:2223"), coordinator.Ephemeral)
@@ -296,6 +305,7 @@ func TestHandMadeMaster(t *testing.T) {
 // A person acts as a worker, as in the ZooKeeper book: the registration is host:port, and only the
 // status is written.
 func TestHandMadeWorker(t *testing.T) {
+	t.Parallel()
 	q := newCluster(t)
 	q.master()
 	w := q.registered("person", "w1:2224")
@@ -310,6 +320,7 @@ func TestHandMadeWorker(t *testing.T) {
 
 // The status of a waiting task is written by hand.
 func TestHandMadeStatusOfAWaitingTask(t *testing.T) {
+	t.Parallel()
 	q := newCluster(t)
 	ids := q.submit(2, "cmd")
 	_, err := q.s.Create(t.Context(), task.StatusPath(ids[0]), []byte("done"), coordinator.Persistent)
@@ -322,6 +333,7 @@ func TestHandMadeStatusOfAWaitingTask(t *testing.T) {
 
 // A status znode ends its task even if its ACL forbids reading it.
 func TestUnreadableStatusEndsTask(t *testing.T) {
+	t.Parallel()
 	q := newCluster(t)
 	ids := q.submit(2, "cmd")
 	conn, _, err := zk.Connect(q.cfg.Servers, 5*time.Second, zk.WithLogInfo(false))
@@ -339,6 +351,7 @@ func TestUnreadableStatusEndsTask(t *testing.T) {
 
 // A finished task is deleted after the retention time even if the master may not read it.
 func TestUnreadableTaskIsDeleted(t *testing.T) {
+	t.Parallel()
 	q := newCluster(t)
 	conn, _, err := zk.Connect(q.cfg.Servers, 30*time.Second, zk.WithLogInfo(false))
 	q.must(err)
@@ -353,6 +366,7 @@ func TestUnreadableTaskIsDeleted(t *testing.T) {
 
 // The worker's list under /assign is created late, and one task's znode is deleted.
 func TestRejectedMoveDoesNotFailBatch(t *testing.T) {
+	t.Parallel()
 	q := newCluster(t)
 	q.master()
 	late := q.connect(q.cfg)
@@ -366,6 +380,7 @@ func TestRejectedMoveDoesNotFailBatch(t *testing.T) {
 }
 
 func TestMasterIsDeposedByHandAndLeadsAgain(t *testing.T) {
+	t.Parallel()
 	q := newCluster(t)
 	m := q.master()
 	q.leads(m)
@@ -385,6 +400,7 @@ func TestMasterIsDeposedByHandAndLeadsAgain(t *testing.T) {
 
 // Drained workers register again after losing their sessions.
 func TestWorkersThatAreDrainedFromTheStartGetNothing(t *testing.T) {
+	t.Parallel()
 	q := newCluster(t)
 	q.leads(q.master())
 	id := q.submit(1, "true")[0]
@@ -453,6 +469,7 @@ func TestAttemptsWithAbsurdNumbers(t *testing.T) {
 
 // The next attempt's number would exceed task.MaxAttempts.
 func TestTaskAtMaxAttemptsEndsDead(t *testing.T) {
+	t.Parallel()
 	q := newCluster(t)
 	ids := q.submit(2, "true")
 	attempted := func(id task.ID, n int) {
@@ -471,6 +488,7 @@ func TestTaskAtMaxAttemptsEndsDead(t *testing.T) {
 
 // The worker dies during attempt number task.MaxAttempts.
 func TestTaskWhoseWorkerDiesWithTheLastAttemptEndsDead(t *testing.T) {
+	t.Parallel()
 	q := newCluster(t)
 	id := q.submit(1, "true")[0]
 	_, err := q.s.Create(t.Context(), task.AttemptPath(id, task.MaxAttempts-1), []byte("interrupted"), coordinator.Persistent)
@@ -527,6 +545,7 @@ func TestRecreatedTasksRoot(t *testing.T) {
 // A worker with an unreachable direct address counts as alive and gets tasks. The master logs one
 // warning for all such workers.
 func TestWorkerThatCannotBeReachedDirectlyLives(t *testing.T) {
+	t.Parallel()
 	q := newCluster(t)
 	said := make(chan string, 10)
 	q.master(func(c *master.Config) {

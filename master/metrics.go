@@ -8,15 +8,15 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/mwqueue/mw/internal/record/backlog"
-	"github.com/mwqueue/mw/internal/record/hookhealth"
-	"github.com/mwqueue/mw/internal/record/orderkey"
-	"github.com/mwqueue/mw/internal/record/workerhealth"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/records/limits"
+	"github.com/mwqueue/mw/internal/records/workerhealth"
 	"github.com/mwqueue/mw/internal/security/certexpiry"
 	"github.com/mwqueue/mw/internal/sys/procmetrics"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/metrics"
 	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
 )
 
 // counters holds the master's Prometheus counters, across all terms. The zero value is ready to
@@ -93,10 +93,10 @@ type load struct {
 	workers, drained int
 	sick             map[string]int
 	counts           board.Counts
-	hooks            hookhealth.Report
-	orderKeys        orderkey.Report
+	hooks            records.HookHealth
+	orderKeys        records.OrderReport
 	suspended        int
-	backlog          backlog.Record
+	backlog          limits.Backlog
 	slotsWanted      map[string]int // by queue
 	disconnected     int
 }
@@ -146,12 +146,13 @@ func (t *counters) write(p *metrics.Page) (term int32) {
 	p.Metric("mw_master_takeovers_total", metrics.Counter, "Number of times this master became the leader.")
 	p.Value(float64(t.takeovers))
 	if left := t.idsLeft.Load(); left != nil {
-		p.Metric("mw_task_ids_left", metrics.Gauge, "Tasks that can be submitted before Apache ZooKeeper's task counter needs maintenance.")
+		p.Metric("mw_task_ids_left", metrics.Gauge,
+			"Tasks that can be submitted before the task counter needs maintenance. Only on Apache ZooKeeper; updated once a minute.")
 		p.Value(float64(*left))
 	}
 	p.Metric("mw_worker_deaths_total", metrics.Counter, "Workers that died or disappeared with assigned tasks while this master was leading.")
 	p.Value(float64(t.deaths))
-	p.Metric("mw_tasks_lost_total", metrics.Counter, "Tasks and element ranges recovered from dead workers, by outcome.")
+	p.Metric("mw_tasks_lost_total", metrics.Counter, "Tasks and element ranges recovered from dead workers, by outcome: reassigned, queued or dead.")
 	p.Value(float64(t.lost.Reassigned), "then", "reassigned")
 	p.Value(float64(t.lost.Queued), "then", "queued")
 	p.Value(float64(t.lost.Dead), "then", "dead")
@@ -167,13 +168,16 @@ func (t *counters) write(p *metrics.Page) (term int32) {
 func writeLoad(p *metrics.Page, l load) {
 	p.Metric("mw_tasks_disconnected", metrics.Gauge, "Attempts that stay assigned to disconnected workers until their tolerance ends.")
 	p.Value(float64(l.disconnected))
-	p.Metric("mw_workers", metrics.Gauge, "Registered workers. Only ready workers get their normal share of tasks.")
+	p.Metric("mw_workers", metrics.Gauge,
+		"Registered workers: ready, drained, unhealthy, suspect or quarantined. Only ready workers get their normal share of tasks.")
 	p.Value(float64(l.workers), "state", "ready")
 	p.Value(float64(l.drained), "state", "drained")
 	for _, state := range []workerhealth.State{workerhealth.Unhealthy, workerhealth.Suspect, workerhealth.Quarantined} {
 		p.Value(float64(l.sick[string(state)]), "state", string(state))
 	}
-	p.Metric("mw_tasks_pending", metrics.Gauge, "Tasks that cannot start yet or whose spec has not been read, by reason.")
+	p.Metric("mw_tasks_pending", metrics.Gauge, "Tasks and array elements that cannot start yet: scheduled (later), on hold (held), "+
+		"blocked by dependencies or order keys (after), stalled because the server refused an operation (refused), "+
+		"or not yet read by the master (unread).")
 	for _, of := range []struct {
 		why string
 		n   int
@@ -214,9 +218,21 @@ func writeLoad(p *metrics.Page, l load) {
 			p.Value(value(q), "queue", of.Queue)
 		}
 	}
-	each("mw_queue_waiting", "Tasks and array elements that are waiting for a worker.", func(q *board.Load) float64 { return float64(q.Waiting) })
+	each("mw_queue_waiting", "Tasks and array elements that are waiting for a worker, including the elements that an array's -j delays.",
+		func(q *board.Load) float64 { return float64(q.Waiting) })
 	each("mw_queue_oldest_waiting_seconds", "Waiting time of the oldest ready task. For an array, the time since its last assignment. 0 if no task is waiting or the queue is paused.",
 		func(q *board.Load) float64 { return q.Oldest.Seconds() })
 	each("mw_queue_slots_wanted", "Slots that assigned tasks occupy, plus slots for the tasks that wait only for a worker.", func(q *board.Load) float64 { return float64(wanted[q]) })
 	each("mw_queue_assigned", "Tasks and element ranges that are assigned to workers.", func(q *board.Load) float64 { return float64(q.Assigned) })
+}
+
+// countElements counts the failed elements of the array that move m has ended, if their state is
+// usually recorded by the master. Workers count the other elements.
+func (t *counters) countElements(m board.Move, queue string) {
+	c := array.ParseCounts(m.Counts)
+	for status, n := range map[task.Status]int{task.StatusExpired: c.Expired, task.StatusDead: c.Dead, task.StatusLost: c.Lost} {
+		if n > 0 {
+			t.countEnded(status, queue, n)
+		}
+	}
 }

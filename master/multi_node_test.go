@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/gang"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -52,7 +52,7 @@ func (q *cluster) expect(workers []*fakeWorker, want string) {
 
 // finish completes one of the worker's assignments or shares.
 func (w *fakeWorker) finish(name string) {
-	if _, isShare := gang.CutShare(name); isShare {
+	if _, isShare := records.CutGangShare(name); isShare {
 		w.q.must(w.s.Delete(w.q.t.Context(), task.AssignmentPath(w.name, task.ID(name)), coordinator.AnyVersion))
 	} else {
 		w.q.must(w.report(w.q.t.Context(), task.ID(name), task.OutcomeDone, task.StatusDone))
@@ -73,9 +73,9 @@ func TestNodesAreAssignedTogetherOrNotAtAll(t *testing.T) {
 		q.expect(w, "1 1.node -")
 		w[0].finish(string(one))
 		q.expect(w, "2 1.node 2.node")
-		w[1].finish(string(one) + gang.Suffix)
+		w[1].finish(string(one) + records.GangSuffix)
 		w[0].finish(string(two))
-		w[2].finish(string(two) + gang.Suffix)
+		w[2].finish(string(two) + records.GangSuffix)
 
 		// A task that cannot fit reserves nothing.
 		time.Sleep(2 * time.Minute)
@@ -96,7 +96,7 @@ func TestMultiNodeTaskUsesSuspectWorkerOnlyIfNecessary(t *testing.T) {
 		id := q.submitOnNodes(2)
 		q.expect(w, "- 0 0.node")
 		w[1].finish(string(id))
-		w[2].finish(string(id) + gang.Suffix)
+		w[2].finish(string(id) + records.GangSuffix)
 		q.submitOnNodes(3)
 		q.expect(w, "1 1.node 1.node")
 	})
@@ -110,7 +110,7 @@ func TestNextAttemptWaitsForAllNodes(t *testing.T) {
 		q.expect(w, "0 0.node - -")
 		w[0].die()
 		q.expect(w[1:], "0.node - -")
-		w[1].finish(string(id) + gang.Suffix)
+		w[1].finish(string(id) + records.GangSuffix)
 		q.expect(w[1:], "0 0.node -")
 
 		// The share of a dead worker is deleted, which makes the first worker stop the attempt.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/owners"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -32,9 +32,9 @@ func TestOwnerLimitsOnRunningTasks(t *testing.T) {
 	inBubble(t, func(q *cluster, _ *faultyLink) {
 		ctx, c, first := q.t.Context(), q.openClient(), q.master(inMemory)
 		q.leads(first)
-		q.must(c.SetOwnerLimits(ctx, owners.Default, owners.Limits{MaxRunning: new(2)}))
-		q.must(c.SetOwnerLimits(ctx, "bob", owners.Limits{MaxRunning: new(3)}))
-		q.must(c.SetOwnerLimits(ctx, "ci", owners.Limits{MaxRunning: new(0)}))
+		q.must(c.SetOwnerLimits(ctx, limits.DefaultOwner, limits.Owner{MaxRunning: new(2)}))
+		q.must(c.SetOwnerLimits(ctx, "bob", limits.Owner{MaxRunning: new(3)}))
+		q.must(c.SetOwnerLimits(ctx, "ci", limits.Owner{MaxRunning: new(0)}))
 		time.Sleep(time.Second)
 		ids := map[string][]task.ID{"": q.submit(5, "true")}
 		for _, owner := range []string{"alice", "bob", "ci"} {
@@ -49,7 +49,7 @@ func TestOwnerLimitsOnRunningTasks(t *testing.T) {
 		q.leads(q.master(inMemory))
 		q.wantOwners(":5 alice:2 bob:3 ci:4", ids, w)
 
-		q.must(c.SetOwnerLimits(ctx, owners.Default, owners.Limits{}))
+		q.must(c.SetOwnerLimits(ctx, limits.DefaultOwner, limits.Owner{}))
 		q.wantOwners(":5 alice:4 bob:3 ci:4", ids, w)
 	})
 }
@@ -58,9 +58,9 @@ func TestOwnerLimitsOnWaitingTasks(t *testing.T) {
 	inBubble(t, func(q *cluster, _ *faultyLink) {
 		ctx, c := q.t.Context(), q.openClient()
 		q.leads(q.master(inMemory))
-		q.must(c.SetOwnerLimits(ctx, owners.Default, owners.Limits{MaxWaiting: new(3)}))
-		q.must(c.SetOwnerLimits(ctx, "bob", owners.Limits{MaxWaiting: new(5)}))
-		q.must(c.SetOwnerLimits(ctx, "ci", owners.Limits{MaxWaiting: new(0)}))
+		q.must(c.SetOwnerLimits(ctx, limits.DefaultOwner, limits.Owner{MaxWaiting: new(3)}))
+		q.must(c.SetOwnerLimits(ctx, "bob", limits.Owner{MaxWaiting: new(5)}))
+		q.must(c.SetOwnerLimits(ctx, "ci", limits.Owner{MaxWaiting: new(0)}))
 		for owner, want := range map[string]int{"alice": 3, "bob": 5, "ci": 8, "": 8} {
 			q.wantAccepted(c, task.Spec{Shell: "true", Owner: owner}, 8, want)
 		}
@@ -70,7 +70,7 @@ func TestOwnerLimitsOnWaitingTasks(t *testing.T) {
 		if full, ok := errors.AsType[*submit.FullError](err); !ok || *full != (submit.FullError{Scope: "owner", Name: "alice", Limit: 3, Waiting: 3, Wanted: 2}) {
 			t.Errorf("got %v, want a FullError for alice", err)
 		}
-		q.must(c.SetOwnerLimits(ctx, owners.Default, owners.Limits{}))
+		q.must(c.SetOwnerLimits(ctx, limits.DefaultOwner, limits.Owner{}))
 		time.Sleep(time.Second)
 		q.wantAccepted(alice, task.Spec{Shell: "true"}, 4, 4)
 	})

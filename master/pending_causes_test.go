@@ -13,6 +13,7 @@ import (
 // The scheduler pauses a worker that hands tasks back. ZooKeeper holds no record of that pause, so only the
 // master can explain why the task waits.
 func TestClientShowsSchedulersCause(t *testing.T) {
+	t.Parallel()
 	q := newCluster(t)
 	q.leads(q.master())
 	c, w, id := q.openClient(), q.worker("w", 1), q.submit(1, "true")[0]

@@ -8,7 +8,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/signals"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
 )
@@ -19,10 +19,10 @@ func (l *leader) preempt(ctx context.Context, victims []board.Owing) {
 	if len(victims) == 0 {
 		return
 	}
-	byWorker := make(map[string][]signals.Request)
+	byWorker := make(map[string][]records.SignalRequest)
 	for _, v := range victims {
 		r := l.b.PreemptionRequest(v.Unit)
-		r.ID = signals.PreemptionPrefix + uuid.NewString()
+		r.ID = records.PreemptionPrefix + uuid.NewString()
 		byWorker[v.Worker] = append(byWorker[v.Worker], r)
 		l.log.Info().Str("task", v.Unit.Name()).Str("worker", truncate(v.Worker)).Msg("preemption requested")
 	}
@@ -40,14 +40,14 @@ func (l *leader) preempt(ctx context.Context, victims []board.Owing) {
 }
 
 // addRequests adds preemption requests to a worker's record, and removes those that the worker has answered.
-func (l *leader) addRequests(ctx context.Context, worker string, requests []signals.Request) error {
+func (l *leader) addRequests(ctx context.Context, worker string, requests []records.SignalRequest) error {
 	path := task.AssignmentsPath(worker)
 	old, stat, err := l.s.Get(ctx, path)
 	if err != nil {
 		return err
 	}
-	all := slices.DeleteFunc(signals.Requests(old), func(r signals.Request) bool { return r.Answer != nil && r.IsPreemption() })
+	all := slices.DeleteFunc(records.SignalRequests(old), func(r records.SignalRequest) bool { return r.Answer != nil && r.IsPreemption() })
 	all = append(all, requests...)
-	data := signals.WithRequests(old, all[:min(len(all), signals.MaxRequests)])
+	data := records.WithSignalRequests(old, all[:min(len(all), records.MaxSignalRequests)])
 	return l.term.Write(ctx, coordinator.SetOp(path, data, stat.Version))
 }

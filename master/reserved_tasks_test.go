@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/backlog"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/task"
 )
@@ -23,13 +23,13 @@ func (q *cluster) finished(format string, args ...any) task.ID {
 }
 
 // admits checks whether a client may submit the task.
-func (q *cluster) admits(t backlog.Task, want bool) {
+func (q *cluster) admits(t limits.BacklogTask, want bool) {
 	q.t.Helper()
-	data, _, err := q.s.Get(q.t.Context(), backlog.Path)
+	data, _, err := q.s.Get(q.t.Context(), limits.BacklogPath)
 	q.must(err)
-	var ledger backlog.Ledger
-	ledger.Update(backlog.Parse(data))
-	if _, refusal := ledger.Reserve([]backlog.Task{t}, false); (refusal == nil) != want {
+	var ledger limits.Ledger
+	ledger.Update(limits.ParseBacklog(data))
+	if _, refusal := ledger.Reserve([]limits.BacklogTask{t}, false); (refusal == nil) != want {
 		q.t.Errorf("%+v is admitted: %t, want %t; the record is %s", t, !want, want, data)
 	}
 }
@@ -60,12 +60,12 @@ func TestDescendantsStayUntilTheirAncestorEnds(t *testing.T) {
 						m.stop()
 					}
 				}
-				q.admits(backlog.Task{IsChild: true}, false)
-				q.admits(backlog.Task{ReservesKey: true}, true)
+				q.admits(limits.BacklogTask{IsChild: true}, false)
+				q.admits(limits.BacklogTask{ReservesKey: true}, true)
 				q.submit(1, fmt.Sprintf(`{"control":"cancel","task":%q}`, root))
 				time.Sleep(time.Minute)
 				q.keeps("after the ancestor has ended")
-				q.admits(backlog.Task{IsChild: true}, true)
+				q.admits(limits.BacklogTask{IsChild: true}, true)
 			})
 		})
 	}
@@ -83,13 +83,13 @@ func TestKeysLastForTheirRequestedLifetime(t *testing.T) {
 		q.master(inMemory, retainAlmostNothing)
 		time.Sleep(80 * time.Second)
 		q.keeps("within both lifetimes", single, workflow, step)
-		q.admits(backlog.Task{ReservesKey: true}, false)
-		q.admits(backlog.Task{}, true)
+		q.admits(limits.BacklogTask{ReservesKey: true}, false)
+		q.admits(limits.BacklogTask{}, true)
 		time.Sleep(time.Minute)
 		q.keeps("within the longer lifetime", single)
 		time.Sleep(time.Minute)
 		q.keeps("after both lifetimes")
-		q.admits(backlog.Task{ReservesKey: true}, true)
+		q.admits(limits.BacklogTask{ReservesKey: true}, true)
 	})
 }
 
@@ -98,10 +98,10 @@ func TestOneOwnerCannotUseTheWholeBudget(t *testing.T) {
 		q.finished(`{"shell":%q,"owner":"alice","key":"a","key_for":"2m"}`, strings.Repeat("x", 32_000))
 		q.master(inMemory, retainAlmostNothing, func(c *master.Config) { c.ReserveBytes = 40_000 })
 		time.Sleep(time.Minute)
-		q.admits(backlog.Task{Owner: "alice", ReservesKey: true}, false)
-		q.admits(backlog.Task{Owner: "alice", IsChild: true}, true)
-		q.admits(backlog.Task{Owner: "bob", ReservesKey: true}, true)
+		q.admits(limits.BacklogTask{Owner: "alice", ReservesKey: true}, false)
+		q.admits(limits.BacklogTask{Owner: "alice", IsChild: true}, true)
+		q.admits(limits.BacklogTask{Owner: "bob", ReservesKey: true}, true)
 		time.Sleep(2 * time.Minute)
-		q.admits(backlog.Task{Owner: "alice", ReservesKey: true}, true)
+		q.admits(limits.BacklogTask{Owner: "alice", ReservesKey: true}, true)
 	})
 }

@@ -11,9 +11,9 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/journal"
-	"github.com/mwqueue/mw/internal/record/bulk"
-	"github.com/mwqueue/mw/internal/record/keylimit"
-	"github.com/mwqueue/mw/internal/security/formerowner"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/records/limits"
+	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/master/board"
@@ -29,6 +29,7 @@ type reader struct {
 
 	// These fields are set only on a leader, because a standby never writes.
 	term    *coordinator.Term
+	clock   *serviceClock
 	keys    *keys.Keeper
 	retries *retryState
 	log     zerolog.Logger
@@ -63,40 +64,51 @@ func (r reader) answerAll(ctx context.Context, questions []board.Question, answe
 			parseStatus(status, &result.answer)
 		} else if !r.answerFromFirst(q, first, &result.answer) {
 			*result, done = readResult{}, done[:len(done)-1]
-			rest.Go(func() { answers <- r.withHolders(ctx, []readResult{{*q, r.answer(ctx, *q, *first)}}) })
+			rest.Go(func() { answers <- r.complete(ctx, []readResult{{*q, r.answer(ctx, *q, *first)}}) })
 		}
 	}
 	if len(done) > 0 {
-		answers <- r.withHolders(ctx, done)
+		answers <- r.complete(ctx, done)
 	} else {
 		recycle(done)
 	}
 	rest.Wait()
 }
 
-// withHolders applies [setHolders] to the given results, and returns them.
-func (r reader) withHolders(ctx context.Context, results []readResult) []readResult {
+// complete applies [setHolders] to the given results, checks the clock if they depend on it, and returns them.
+func (r reader) complete(ctx context.Context, results []readResult) []readResult {
 	setHolders(ctx, r.s, results, func(result *readResult) (board.Unit, *board.Answer) { return result.question.Unit, &result.answer })
+	if r.clock == nil {
+		return results
+	}
+	for i := range results {
+		a := &results[i].answer
+		r.clock.observe(ctx, laterOf(a.Submitted, a.Since))
+		r.clock.relyOn(ctx, a.NotBefore)
+		if a.Spec.Expire > 0 {
+			r.clock.relyOn(ctx, a.Spec.Expires(a.Submitted))
+		}
+	}
 	return results
 }
 
 // setHolders sets [board.Answer].Holder in the answers that need it. If the read fails, those answers become errors.
 func setHolders[T any](ctx context.Context, s *coordinator.Session, all []T, answerOf func(*T) (board.Unit, *board.Answer)) {
 	var answers []*board.Answer
-	var origins []formerowner.Origin
+	var origins []seal.Origin
 	var owners []string
 	for i := range all {
 		u, a := answerOf(&all[i])
 		if (a.Spec.OrderKey != "" || a.Spec.Singleton) && task.CheckOwner(a.Spec.Owner) == nil {
 			answers, owners = append(answers, a), append(owners, a.Spec.Owner)
-			origins = append(origins, formerowner.OriginOf(u.ID(), &a.Spec))
+			origins = append(origins, seal.OriginOf(u.ID(), &a.Spec))
 		}
 	}
 	if len(answers) == 0 {
 		return
 	}
 	slices.Sort(owners)
-	removals, err := formerowner.ReadEach(ctx, s, slices.Compact(owners))
+	removals, err := seal.ReadOwnerHistories(ctx, s, slices.Compact(owners))
 	for i, a := range answers {
 		if err != nil {
 			*a = board.Answer{Err: err}
@@ -293,7 +305,7 @@ func parseTask(got *coordinator.Got, a *board.Answer) (key string) {
 	var err error
 	*spec, err = task.ParseSpec(got.Bytes)
 	key = spec.Key
-	if err == nil && (len(spec.Requires)+len(spec.After)+len(spec.OrderKey) > 0 || spec.Array != nil || spec.Debounce != nil || keylimit.Find(spec.Needs) != "") {
+	if err == nil && (len(spec.Requires)+len(spec.After)+len(spec.OrderKey) > 0 || spec.Array != nil || spec.Debounce != nil || limits.FindPattern(spec.Needs) != "") {
 		err = spec.Validate()
 	}
 	if err != nil { // an invalid spec is left empty; the worker reports the error
@@ -321,7 +333,7 @@ func (r reader) children(ctx context.Context, id task.ID, a board.Answer) board.
 	case slices.Contains(names, task.HeldName):
 		data, _, err := r.s.Get(ctx, task.HeldPath(id))
 		if err == nil {
-			a.Held, a.HoldSaid, a.Paused = task.ParseHeld(data), true, string(data) == bulk.Paused
+			a.Held, a.HoldSaid, a.Paused = task.ParseHeld(data), true, string(data) == records.BulkPaused
 		} else if !errors.Is(err, coordinator.ErrNoNode) {
 			return board.Answer{Err: err}
 		}

@@ -11,10 +11,10 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/journal"
-	"github.com/mwqueue/mw/internal/record/bulk"
-	"github.com/mwqueue/mw/internal/record/deaths"
-	"github.com/mwqueue/mw/internal/record/gang"
-	"github.com/mwqueue/mw/internal/record/keylimit"
+	"github.com/mwqueue/mw/internal/policy/warning"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/records/limits"
+	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -33,7 +33,7 @@ type writer struct {
 	log  zerolog.Logger
 
 	retries *retryState
-	deaths  map[string]deaths.Record // the records to create along with RemoveList moves, by worker
+	deaths  map[string]records.Death // the records to create along with RemoveList moves, by worker
 
 	webhooks map[board.Unit]bool // see webhookCandidates
 }
@@ -91,12 +91,12 @@ func (w writer) execute(ctx context.Context, moves []board.Move) (out []board.Ou
 			w.log.Error().Str("task", string(u.ID())).Err(refusal.Err).Msg("cannot create the webhook delivery; the task ends without it")
 			delete(hooks.deliveries, u)
 		case refused && b.origins[refusal.Index].purpose == recordDeath:
-			if err := w.createRoot(ctx, deaths.Path, refusal.Err); err != nil {
-				w.log.Warn().Str("path", deaths.Path).Err(err).Msg("cannot record a worker's death in the events")
+			if err := w.createRoot(ctx, records.DeathsPath, refusal.Err); err != nil {
+				w.log.Warn().Str("path", records.DeathsPath).Err(err).Msg("cannot record a worker's death in the events")
 				w.deaths = nil // recovery must not depend on the records
 			}
 		case refused && b.origins[refusal.Index].purpose == recordKeyStarts &&
-			w.createRoot(ctx, keylimit.StartsPath, refusal.Err) == nil:
+			w.createRoot(ctx, limits.StartsPath, refusal.Err) == nil:
 		case refused:
 			i, result := b.blame(refusal)
 			if path := refusal.Op.Path(); hasChildren(moves[i], refusal) && !slices.Contains(emptied, path) {
@@ -288,11 +288,11 @@ func (w writer) add(b *batch, i int, m board.Move, now time.Time) {
 		}
 		b.add(i, createAssignment, w.assignOp(m))
 		for _, worker := range m.Workers {
-			share := gang.Share{Attempt: m.Attempt, First: m.To}
+			share := records.GangShare{Attempt: m.Attempt, First: m.To}
 			if m.LostAfter > 0 {
 				share.LostAfter = time.Duration(m.LostAfter).String()
 			}
-			b.add(i, other, createOp(unitPath(worker, m.Unit)+gang.Suffix, share.Encode()))
+			b.add(i, other, createOp(unitPath(worker, m.Unit)+records.GangSuffix, share.Encode()))
 		}
 	case board.Reassign:
 		b.add(i, other, takeOps(m, now)...)
@@ -312,7 +312,7 @@ func (w writer) add(b *batch, i int, m board.Move, now time.Time) {
 	case board.RemoveList:
 		b.add(i, other, deleteOp(task.AssignmentsPath(m.From)))
 		if r, ok := w.deaths[m.From]; ok {
-			b.add(i, recordDeath, coordinator.CreateOp(deaths.PathPrefix, r.Encode(), coordinator.Sequential))
+			b.add(i, recordDeath, coordinator.CreateOp(records.DeathPathPrefix, r.Encode(), coordinator.Sequential))
 		}
 	case board.Deregister:
 		b.add(i, other, deleteOp(task.WorkerPath(m.From)))
@@ -342,7 +342,7 @@ func (w writer) add(b *batch, i int, m board.Move, now time.Time) {
 		}
 		data := task.HeldData(m.Kind == board.Hold)
 		if m.Paused {
-			data = []byte(bulk.Paused)
+			data = []byte(records.BulkPaused)
 		}
 		b.add(i, other, createOp(task.HeldPath(id), data))
 		b.completeRequest(i, m)
@@ -409,7 +409,7 @@ func unassignOp(m board.Move) coordinator.Op {
 // fromPath returns the path of the assignment that the move deletes.
 func fromPath(m board.Move) string {
 	if m.IsShare {
-		return unitPath(m.From, m.Unit) + gang.Suffix
+		return unitPath(m.From, m.Unit) + records.GangSuffix
 	}
 	if m.Renamed {
 		return unitPath(m.From, m.Unit) + task.CancelSuffix
@@ -420,7 +420,7 @@ func fromPath(m board.Move) string {
 // attemptOp returns the operation that records an attempt on behalf of its worker.
 func attemptOp(m board.Move, o task.Outcome, now time.Time) coordinator.Op {
 	a := task.Attempt{Worker: m.From, Ended: now, Outcome: o, Error: m.Why, Charged: m.Charged, Deaths: m.Deaths, Elements: m.Counts, Result: m.Report}
-	a.Warning = m.Warning
+	warning.Add(&a, m.Warnings...)
 	if a.Allocation = m.Allocation; m.Started > 0 && (m.Outcome != "" || m.Kind == board.Cancel) {
 		a.Started = time.UnixMilli(min(m.Started, now.UnixMilli())).In(now.Location())
 	}
@@ -449,4 +449,44 @@ func (b *batch) addStarts(moves []board.Move) {
 			return
 		}
 	}
+}
+
+// editsPerRead limits the specs that one round trip reads.
+const editsPerRead = 32
+
+// prepareEdits reads the spec of each task that an Edit move changes, and stores the new spec and the
+// znode's version in the move. It returns the moves that remain to be written, and the outcomes of the
+// edits that do not fit their tasks. It retries until ctx is done or the session ends.
+func (w writer) prepareEdits(ctx context.Context, moves []board.Move) (rest []board.Move, out []board.Outcome, err error) {
+	var edits []board.Move
+	isEdit := func(m board.Move) bool { return m.Kind == board.Edit && m.Spec == "" }
+	if !slices.ContainsFunc(moves, isEdit) {
+		return moves, nil, nil
+	}
+	for _, m := range moves {
+		if isEdit(m) {
+			edits = append(edits, m)
+		} else {
+			rest = append(rest, m)
+		}
+	}
+	for some := range slices.Chunk(edits, editsPerRead) {
+		specs := lookup.GetEach(ctx, w.s, some, func(m board.Move) string { return task.Path(m.Unit.ID()) })
+		for i, m := range some {
+			data, err := specs[i].Bytes, specs[i].Err
+			if unlessGone(err) != nil {
+				return nil, out, err
+			}
+			if err == nil {
+				data, err = m.Edit.Apply(data, specs[i].Stat.Ctime, m.Attempt, m.Directive.ID())
+			}
+			if err != nil {
+				out = append(out, board.Outcomes([]board.Move{m}, board.Refused, err)...)
+				continue
+			}
+			m.Spec, m.Version = task.Inline(data), specs[i].Stat.Version
+			rest = append(rest, m)
+		}
+	}
+	return rest, out, nil
 }

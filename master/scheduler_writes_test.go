@@ -11,6 +11,7 @@ import (
 
 // A new listing can make the scheduler repeat a move before the first one is sent.
 func TestRejectedDuplicateKeepsTheFirstMove(t *testing.T) {
+	t.Parallel()
 	check := func(err error) {
 		t.Helper()
 		if err != nil {

@@ -7,8 +7,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/sys/async"
 )
 
 // A standby replaces a silent master in two steps:
@@ -69,7 +68,7 @@ func (d *silenceDetector) heartbeat(age time.Duration) {
 	if age >= establishedAge {
 		d.establish()
 	}
-	wakeup.Send(d.beats)
+	async.Wake(d.beats)
 }
 
 func (d *silenceDetector) establish() {
@@ -129,7 +128,7 @@ func (d *silenceDetector) failsChallenge(ctx context.Context) bool {
 	var created int64
 	for {
 		began = time.Now()
-		if ctxtime.Sleep(ctx, challengePoll) != nil {
+		if async.Sleep(ctx, challengePoll) != nil {
 			return false
 		}
 		got := d.s.ReadEach(ctx, []coordinator.Read{coordinator.ReadSync(challengePath), coordinator.ReadData(challengePath)})

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
 )
@@ -39,7 +39,7 @@ func (h *heartbeatSender) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	for term != nil && h.s.Sync(ctx, task.MasterPath) == nil && term.Context().Err() == nil {
 		_ = response.SetWriteDeadline(time.Now().Add(time.Minute)) // replaces the server's limit on the whole response
 		fmt.Fprintln(w, time.Since(term.start).Milliseconds())
-		if response.Flush() != nil || ctxtime.Sleep(ctx, heartbeatInterval) != nil {
+		if response.Flush() != nil || async.Sleep(ctx, heartbeatInterval) != nil {
 			return
 		}
 	}
@@ -49,7 +49,7 @@ func (h *heartbeatSender) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func receiveHeartbeats(ctx context.Context, master http.RoundTripper, beat func(age time.Duration)) {
 	for {
 		readHeartbeats(ctx, master, beat)
-		if ctxtime.Sleep(ctx, heartbeatInterval) != nil {
+		if async.Sleep(ctx, heartbeatInterval) != nil {
 			return
 		}
 	}
@@ -120,7 +120,7 @@ func awaitResponse(ctx context.Context, peer http.RoundTripper) error {
 			resp.Body.Close()
 			return nil
 		}
-		if err := ctxtime.Sleep(ctx, heartbeatInterval); err != nil {
+		if err := async.Sleep(ctx, heartbeatInterval); err != nil {
 			return err
 		}
 	}

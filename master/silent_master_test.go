@@ -13,7 +13,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/lease"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
@@ -172,11 +172,11 @@ func TestStandbyTakesOverInTimeIfItsServerIsOnTheSilentHost(t *testing.T) {
 // full TTL, and the old master cannot expire it, even if its writes still arrive.
 func TestLeaseOutlastsSilentMaster(t *testing.T) {
 	const ttl = 10 * time.Second
-	record := lease.Record{Seconds: ttl.Seconds()}.Encode()
+	record := records.Lease{Seconds: ttl.Seconds()}.Encode()
 	for _, mode := range []zktest.Mode{zktest.Silence, zktest.DropReplies} {
 		inContest(t, 2, func(c *contest) {
 			ctx, old := c.t.Context(), c.active()
-			for _, path := range []string{lease.Dir, task.WorkerPath("r"), lease.Path("r")} {
+			for _, path := range []string{records.LeaseDir, task.WorkerPath("r"), records.LeasePath("r")} {
 				if _, err := old.session.Create(ctx, path, record, coordinator.Persistent); err != nil {
 					c.t.Fatal(err)
 				}
@@ -193,7 +193,7 @@ func TestLeaseOutlastsSilentMaster(t *testing.T) {
 			c.expectTakeovers(1, 1)
 			expectRegistered(true)
 			for range 8 {
-				if _, err := c.active().session.Set(ctx, lease.Path("r"), record, coordinator.AnyVersion); err != nil {
+				if _, err := c.active().session.Set(ctx, records.LeasePath("r"), record, coordinator.AnyVersion); err != nil {
 					c.t.Fatal(err)
 				}
 				old.setMode(zktest.Pass)

@@ -14,7 +14,7 @@ import (
 	"github.com/mwqueue/mw/direct"
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/security/seal"
-	"github.com/mwqueue/mw/internal/sys/gopool"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
 )
@@ -48,7 +48,7 @@ type candidate struct {
 	alarmAt time.Time   // the alarm's deadline; zero if it is stopped or has fired
 
 	wg   sync.WaitGroup // the watcher and all goroutines that either role starts
-	pool gopool.Pool    // runs reads and writes; see start
+	pool async.Pool     // runs reads and writes; see start
 }
 
 // A readResult pairs a read request from the scheduler with its result.
@@ -70,7 +70,7 @@ func (m *Master) campaign(ctx context.Context, s *coordinator.Session) error {
 		updates: make(chan update),
 		answers: make(chan []readResult, board.MaxQuestions),
 		alarm:   time.NewTimer(0),
-		pool:    gopool.New(),
+		pool:    async.NewPool(),
 
 		debouncer:  newDebouncer(),
 		heartbeats: heartbeatSender{s: s},

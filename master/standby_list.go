@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -90,7 +90,7 @@ func (c *candidate) announceStandby(ctx context.Context, active task.Direct) {
 				return
 			}
 		}
-		if ctxtime.Sleep(ctx, announceInterval) != nil {
+		if async.Sleep(ctx, announceInterval) != nil {
 			return
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/owners"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -16,7 +16,7 @@ func TestSlotsWantedRespectsLimits(t *testing.T) {
 		ctx, c, m := q.t.Context(), q.openClient(), q.master(inMemory)
 		q.leads(m)
 		q.must(c.SetLimit(ctx, "db", task.Limit{Most: 4}))
-		q.must(c.SetOwnerLimits(ctx, "bob", owners.Limits{MaxRunning: new(3)}))
+		q.must(c.SetOwnerLimits(ctx, "bob", limits.Owner{MaxRunning: new(3)}))
 		_, err := c.SetQueue(ctx, "paused", func(s *task.Queue) { s.Paused = true })
 		q.must(err)
 		_, err = c.SetQueue(ctx, "narrow", func(s *task.Queue) { s.Most = 2 })

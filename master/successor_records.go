@@ -7,26 +7,25 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/hookhealth"
-	"github.com/mwqueue/mw/internal/record/owners"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/records/limits"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/master/board"
 )
 
 // readSuccessorRecords reads the owners' usage and the failed hooks that an earlier term saved.
 func (l *leader) readSuccessorRecords(ctx context.Context) (update, error) {
-	records := l.s.GetEach(ctx, []string{owners.UsagePath, hookhealth.Path})
-	for _, got := range records {
+	stored := l.s.GetEach(ctx, []string{limits.OwnerUsagePath, records.HookHealthPath})
+	for _, got := range stored {
 		if err := got.Err; err != nil && !errors.Is(err, coordinator.ErrNoNode) && !errors.Is(err, coordinator.ErrNoAuth) {
 			return nil, err
 		}
 	}
-	usages, hooks := records[0], records[1]
-	var failures []hookhealth.Failure
+	usages, hooks := stored[0], stored[1]
+	var failures []records.HookFailure
 	_ = json.Unmarshal(hooks.Bytes, &failures) // malformed data has no entries
 	return func(b *board.Board) {
-		b.UsagesRead(owners.ParseUsages(usages.Bytes), usages.Stat.Mtime)
+		b.UsagesRead(limits.ParseOwnerUsages(usages.Bytes), usages.Stat.Mtime)
 		b.HookFailuresRead(failures)
 	}, nil
 }
@@ -34,11 +33,11 @@ func (l *leader) readSuccessorRecords(ctx context.Context) (update, error) {
 // offerSuccessorRecords passes the records that are due to saveRecord. It does not block.
 func (l *leader) offerSuccessorRecords() {
 	if list, ok := l.b.DueUsages(); ok {
-		wakeup.Replace(l.usages, owners.EncodeUsages(list))
+		async.Replace(l.usages, limits.EncodeOwnerUsages(list))
 	}
 	if list, ok := l.b.DueHookFailures(); ok {
 		data, _ := json.Marshal(list) // strings and valid times always encode
-		wakeup.Replace(l.hooks, data)
+		async.Replace(l.hooks, data)
 	}
 }
 
@@ -54,7 +53,7 @@ func (l *leader) saveRecord(path string, offered <-chan []byte) {
 			if err := l.writeRecord(ctx, path, data); err != nil && ctx.Err() == nil {
 				l.log.Warn().Str("path", path).Err(err).Msg("cannot save a record for the next master")
 			}
-			_ = ctxtime.Sleep(ctx, recordInterval)
+			_ = async.Sleep(ctx, recordInterval)
 		case <-ctx.Done():
 			return
 		}

@@ -7,8 +7,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/taskcounter"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -24,22 +24,22 @@ func watchCounter(ctx context.Context, s *coordinator.Session, metrics *counters
 	var warned time.Time
 	for {
 		if next, created, limited := limitedCounter(ctx, s); limited {
-			metrics.idsLeft.Store(new(taskcounter.Left(next)))
-			if text := taskcounter.Warning(next, time.Since(created)); text != "" && time.Since(warned) >= counterWarnInterval {
-				log.Warn().Str("remedy", taskcounter.Remedy).Msg(text)
+			metrics.idsLeft.Store(new(records.CounterLeft(next)))
+			if text := records.CounterWarning(next, time.Since(created)); text != "" && time.Since(warned) >= counterWarnInterval {
+				log.Warn().Str("remedy", records.CounterRemedy).Msg(text)
 				warned = time.Now()
 			}
 		}
-		if ctxtime.Sleep(ctx, counterPollInterval) != nil {
+		if async.Sleep(ctx, counterPollInterval) != nil {
 			return
 		}
 	}
 }
 
-// checkCounter returns [taskcounter.ErrExhausted] if the server has no number left for a new task.
+// checkCounter returns [records.ErrCounterExhausted] if the server has no number left for a new task.
 func checkCounter(ctx context.Context, s *coordinator.Session) error {
 	if next, _, limited := limitedCounter(ctx, s); limited {
-		return taskcounter.Check(next, false)
+		return records.CheckCounter(next, false)
 	}
 	return nil
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/taskcounter"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver"
@@ -52,7 +52,7 @@ func TestLongMasterAtTheCounterLimit(t *testing.T) {
 					}
 					return
 				}
-				if r.Error != taskcounter.ErrExhausted.Error() || before != 1 || after != 0 || warnings.Load() != 1 {
+				if r.Error != records.ErrCounterExhausted.Error() || before != 1 || after != 0 || warnings.Load() != 1 {
 					t.Errorf("schedule %+v, metric %v and %v, %d warnings; want a refusal, 1 and 0, and one warning", r, before, after, warnings.Load())
 				}
 				q.children(task.TasksPath, 1)

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/webhook"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
 )
@@ -23,7 +23,7 @@ func finalStatus(m *board.Move) task.Status {
 // webhookCandidates returns the tasks that the moves end and that may have a webhook.
 func webhookCandidates(b *board.Board, moves []board.Move) (units map[board.Unit]bool) {
 	for i := range moves {
-		if m := &moves[i]; finalStatus(m) != "" && b.MayRequire(m.Unit, webhook.Capability) {
+		if m := &moves[i]; finalStatus(m) != "" && b.MayRequire(m.Unit, records.WebhookCapability) {
 			if units == nil {
 				units = make(map[board.Unit]bool)
 			}
@@ -40,7 +40,7 @@ func (w writer) deliveriesOf(ctx context.Context, moves []board.Move) (map[board
 		return nil, nil
 	}
 	// In a cluster without webhooks, this check saves a large cancellation from reading every spec.
-	if _, exists, err := w.s.Exists(ctx, webhook.Pending.Dir()); err != nil || !exists {
+	if _, exists, err := w.s.Exists(ctx, records.DeliveryPending.Dir()); err != nil || !exists {
 		return nil, unlessGone(err)
 	}
 	var ending []*board.Move

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/usage"
-	"github.com/mwqueue/mw/internal/store/ledger"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/task"
 )
@@ -30,7 +30,7 @@ func TestUsageCountsEveryAttemptOnce(t *testing.T) {
 			}
 			m := q.master(inMemory, retainOneMinute, func(c *master.Config) { c.History = time.Hour })
 			for range 3 {
-				rows, err := ledger.Read(ctx, q.s, start, end)
+				rows, err := taskstore.ReadUsage(ctx, q.s, start, end)
 				if q.must(err); len(rows) != days*owners {
 					q.t.Fatalf("round %d has %d rows, want %d", round, len(rows), days*owners)
 				}
@@ -45,11 +45,11 @@ func TestUsageCountsEveryAttemptOnce(t *testing.T) {
 			q.children(task.TasksPath, 0)
 			m.stop()
 			if round == 1 {
-				_, err := q.s.Create(ctx, usage.Path+"/1990-01-01", nil, coordinator.Persistent)
+				_, err := q.s.Create(ctx, records.UsagePath+"/1990-01-01", nil, coordinator.Persistent)
 				q.must(err)
 			}
 		}
-		if _, exists, _ := q.s.Exists(ctx, usage.Path+"/1990-01-01"); exists {
+		if _, exists, _ := q.s.Exists(ctx, records.UsagePath+"/1990-01-01"); exists {
 			q.t.Error("an expired day was kept")
 		}
 		if earlier := q.history(0)[0].Earlier; len(earlier) != 1 || *earlier[0].Allocation != *attempt.Allocation {

@@ -3,12 +3,14 @@ package master
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/backlog"
+	"github.com/mwqueue/mw/internal/records/limits"
+	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/metrics"
 	"github.com/mwqueue/mw/task"
 )
@@ -20,8 +22,8 @@ type backlogPublisher struct {
 	term *coordinator.Term
 	log  zerolog.Logger
 
-	latest chan backlog.Record        // holds the newest record that has not been written
-	logged map[backlog.Scope]fullness // the highest level logged since the scope last had room
+	latest chan limits.Backlog       // holds the newest record that has not been written
+	logged map[limits.Scope]fullness // the highest level logged since the scope last had room
 }
 
 type fullness uint8
@@ -36,13 +38,13 @@ const (
 const publishRetry = 5 * time.Second
 
 func newBacklogPublisher(s *coordinator.Session, term *coordinator.Term, log zerolog.Logger) *backlogPublisher {
-	return &backlogPublisher{s: s, term: term, log: log, latest: make(chan backlog.Record, 1), logged: make(map[backlog.Scope]fullness)}
+	return &backlogPublisher{s: s, term: term, log: log, latest: make(chan limits.Backlog, 1), logged: make(map[limits.Scope]fullness)}
 }
 
 // run writes the offered records until the term ends.
 func (p *backlogPublisher) run() {
 	ctx := p.term.Context()
-	var r backlog.Record
+	var r limits.Backlog
 	var retry <-chan time.Time
 	for {
 		select {
@@ -67,15 +69,15 @@ func (p *backlogPublisher) run() {
 // write stores r unless the stored record has the same effect. If r restricts clients further, write
 // also increments the version of /keys. Every submit without an idempotency key checks that version,
 // so each client reads the new record before it creates another task.
-func (p *backlogPublisher) write(ctx context.Context, r backlog.Record) error {
-	data, stat, err := p.s.Get(ctx, backlog.Path)
-	old := backlog.Parse(data)
+func (p *backlogPublisher) write(ctx context.Context, r limits.Backlog) error {
+	data, stat, err := p.s.Get(ctx, limits.BacklogPath)
+	old := limits.ParseBacklog(data)
 	if r.Next == 0 { // this master has seen no task yet
 		r.Next = old.Next
 	}
-	op := coordinator.SetOp(backlog.Path, r.Encode(), stat.Version)
+	op := coordinator.SetOp(limits.BacklogPath, r.Encode(), stat.Version)
 	if errors.Is(err, coordinator.ErrNoNode) {
-		op = createOp(backlog.Path, r.Encode())
+		op = createOp(limits.BacklogPath, r.Encode())
 	} else if err != nil {
 		return err
 	}
@@ -90,7 +92,7 @@ func (p *backlogPublisher) write(ctx context.Context, r backlog.Record) error {
 
 // logChanges logs each scope once as it fills, and once more when it has room again. A scope that
 // hovers at its limit is therefore not logged repeatedly.
-func (p *backlogPublisher) logChanges(r backlog.Record) {
+func (p *backlogPublisher) logChanges(r limits.Backlog) {
 	for scope := range p.logged {
 		if e, _ := r.Find(scope); e.IsLow() {
 			delete(p.logged, scope)
@@ -118,25 +120,56 @@ func (p *backlogPublisher) logChanges(r backlog.Record) {
 }
 
 // writeBacklog writes the metrics of the limits on waiting tasks.
-func writeBacklog(p *metrics.Page, r backlog.Record) {
-	each := func(name, help string, value func(backlog.Entry) int64) {
+func writeBacklog(p *metrics.Page, r limits.Backlog) {
+	each := func(name, help string, value func(limits.BacklogEntry) int64) {
 		p.Metric(name, metrics.Gauge, help)
 		for _, e := range r.Scopes {
 			p.Value(float64(value(e)), "scope", e.Kind, "name", e.Name)
 		}
 	}
-	each("mw_backlog_tasks", "Tasks that count against the limit on waiting tasks.", func(e backlog.Entry) int64 { return e.Used.Tasks })
-	each("mw_backlog_bytes", "Size of the tasks that count against the limit on waiting tasks.", func(e backlog.Entry) int64 { return e.Used.Bytes })
-	each("mw_backlog_max_tasks", "Limit on the number of waiting tasks, or 0 if there is none.", func(e backlog.Entry) int64 { return e.Limit.Tasks })
-	each("mw_backlog_max_bytes", "Limit on the size of waiting tasks, or 0 if there is none.", func(e backlog.Entry) int64 { return e.Limit.Bytes })
-	flag := func(name, help string, isSet func(backlog.Entry) bool) {
-		each(name, help, func(e backlog.Entry) int64 {
+	each("mw_backlog_tasks", "Tasks that count against the limit on waiting tasks.", func(e limits.BacklogEntry) int64 { return e.Used.Tasks })
+	each("mw_backlog_bytes", "Size of the tasks that count against the limit on waiting tasks.", func(e limits.BacklogEntry) int64 { return e.Used.Bytes })
+	each("mw_backlog_max_tasks", "Limit on the number of waiting tasks, or 0 if there is none.", func(e limits.BacklogEntry) int64 { return e.Limit.Tasks })
+	each("mw_backlog_max_bytes", "Limit on the size of waiting tasks, or 0 if there is none.", func(e limits.BacklogEntry) int64 { return e.Limit.Bytes })
+	flag := func(name, help string, isSet func(limits.BacklogEntry) bool) {
+		each(name, help, func(e limits.BacklogEntry) int64 {
 			if isSet(e) {
 				return 1
 			}
 			return 0
 		})
 	}
-	flag("mw_backlog_high", "1 if the waiting tasks are above the warning threshold of their limit, else 0.", backlog.Entry.IsHigh)
-	flag("mw_backlog_full", "1 if submits are rejected because of a limit on waiting tasks, else 0.", backlog.Entry.IsFull)
+	flag("mw_backlog_high", "1 if the waiting tasks are above 25% of the cluster's limit, or 75% of any other limit, else 0.", limits.BacklogEntry.IsHigh)
+	flag("mw_backlog_full", "1 if submits are rejected because of a limit on waiting tasks, else 0.", limits.BacklogEntry.IsFull)
+}
+
+// errNoRoom reports that the master does not create tasks, because of a limit on waiting tasks.
+var errNoRoom = errors.New("too many waiting tasks")
+
+// checkRoom applies the limits on waiting tasks to the tasks that the master is about to create for a
+// sealed spec. Otherwise a token's user could bypass every limit with a schedule or a workflow's plan.
+// It counts the spec's steps if it has a plan, and else the spec itself.
+func checkRoom(ctx context.Context, s *coordinator.Session, spec task.Spec) error {
+	if spec.Seal == "" {
+		return nil
+	}
+	data, _, err := s.Get(ctx, limits.BacklogPath)
+	if err != nil {
+		return lookup.UnlessMissing(err)
+	}
+	plan, params := []task.Step{{Spec: spec}}, map[string]string(nil)
+	if w := spec.Workflow; w != nil {
+		plan, params = w.Plan, w.Params
+	}
+	tasks := make([]limits.BacklogTask, len(plan))
+	for i, step := range plan {
+		size := len(step.Spec.WithParams(params).Encode())
+		tasks[i] = limits.BacklogTask{Queue: step.Spec.QueueName(), Owner: spec.Owner, Bytes: limits.BacklogSize(size, len(step.Values))}
+	}
+	var ledger limits.Ledger
+	ledger.Update(limits.ParseBacklog(data))
+	if _, refusal := ledger.Reserve(tasks, false); refusal != nil {
+		return fmt.Errorf("%w: %s has no room for %d more", errNoRoom, refusal.Scope, refusal.Wanted.Tasks)
+	}
+	return nil
 }

@@ -12,7 +12,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/backlog"
+	"github.com/mwqueue/mw/internal/records/limits"
+	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -97,10 +98,10 @@ func TestLargeBacklogIsLoggedAndPublished(t *testing.T) {
 		if strings.Count(logged, "many tasks are waiting") != 1 {
 			t.Errorf("want one warning about the backlog, got:\n%s", logged)
 		}
-		data, _, err := q.s.Get(q.t.Context(), backlog.Path)
+		data, _, err := q.s.Get(q.t.Context(), limits.BacklogPath)
 		q.must(err)
-		if e, _ := backlog.Parse(data).Find(backlog.Scope{Kind: backlog.KindCluster}); e.Used.Tasks != 85 || !e.IsHigh() {
-			t.Errorf("%s holds %s, want a high usage of 85 tasks", backlog.Path, data)
+		if e, _ := limits.ParseBacklog(data).Find(limits.Scope{Kind: limits.KindCluster}); e.Used.Tasks != 85 || !e.IsHigh() {
+			t.Errorf("%s holds %s, want a high usage of 85 tasks", limits.BacklogPath, data)
 		}
 	})
 }
@@ -112,8 +113,8 @@ func TestQueueLimits(t *testing.T) {
 		c := q.openClient()
 		q.wantAccepted(c, task.Spec{Shell: "true"}, 20, 20)
 		time.Sleep(time.Second)
-		if _, exists, _ := q.s.Exists(q.t.Context(), backlog.Path); exists {
-			t.Errorf("%s exists although no limit is near", backlog.Path)
+		if _, exists, _ := q.s.Exists(q.t.Context(), limits.BacklogPath); exists {
+			t.Errorf("%s exists although no limit is near", limits.BacklogPath)
 		}
 		q.limitQueue(c, "few", 3, 0)
 		q.limitQueue(c, "small", 0, 25_000)
@@ -182,6 +183,34 @@ func TestLimitsOfDowngradedMasterAreIgnored(t *testing.T) {
 		q.wantAccepted(c, task.Spec{Shell: "true"}, 2, 2)
 		if _, err := c.SetQueue(q.t.Context(), "q", func(s *task.Queue) { s.MaxWaiting = 1 }); !errors.Is(err, submit.ErrNotUnderstood) {
 			t.Errorf("setting a limit for an older master: got %v, want ErrNotUnderstood", err)
+		}
+	})
+}
+
+func TestTokenUsersCannotBypassWaitingLimits(t *testing.T) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
+		c, alice := q.openClient(), caller.With(q.t.Context(), caller.Identity{Name: "alice", Verified: true})
+		q.leads(q.master(inMemory))
+		q.must(c.SetOwnerLimits(q.t.Context(), "alice", limits.Owner{MaxWaiting: new(3)}))
+		time.Sleep(time.Second)
+
+		w := &task.Workflow{}
+		for _, name := range strings.Fields("a b c d") {
+			w.Plan = append(w.Plan, task.Step{Name: name, Spec: task.Spec{Shell: "true"}})
+		}
+		h, err := c.Submit(alice, task.Spec{Workflow: w})
+		q.must(err)
+		time.Sleep(time.Second)
+		if r, err := h.Result(alice); r.Status != task.StatusFailed || !strings.Contains(r.Last.Error, "owner alice has no room") {
+			q.t.Errorf("a plan above the limit gave %+v, %v", r, err)
+		}
+
+		s, err := c.SealSchedule(alice, "s", task.Schedule{Cron: "* * * * *", Spec: "true"})
+		q.must(err)
+		q.schedule("s", string(s.Update(nil)))
+		time.Sleep(10 * time.Minute)
+		if n, why := len(q.times(time.Now()))-1, q.scheduled("s").Error; n != 3 || !strings.Contains(why, "owner alice has no room") {
+			q.t.Errorf("the schedule created %d tasks and has the error %q, want 3 tasks and a full owner", n, why)
 		}
 	})
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/deaths"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/master/board"
 )
 
@@ -19,7 +19,7 @@ const maxListedTasks = 5
 
 // departures tracks the workers that are gone, by instance name, until it is certain whether they
 // died or stopped cleanly. A worker died if the master had to delete its assignment list; see
-// package deaths.
+// [records.Death].
 type departures map[string]*departure
 
 type departure struct {
@@ -38,7 +38,7 @@ func (ds departures) get(worker string) *departure {
 // sending tracks moves that are about to be sent, and returns the death records to write with them,
 // by worker. Units are tracked here because the result of their move may arrive after the
 // RemoveList move was planned.
-func (ds departures) sending(moves []board.Move) (records map[string]deaths.Record) {
+func (ds departures) sending(moves []board.Move) (stored map[string]records.Death) {
 	for i := range moves {
 		switch m := &moves[i]; {
 		case m.Kind.FollowsDeath() && m.Kind.HasUnit():
@@ -48,19 +48,19 @@ func (ds departures) sending(moves []board.Move) (records map[string]deaths.Reco
 			if m.Why == "" {
 				continue
 			}
-			if records == nil {
-				records = make(map[string]deaths.Record)
+			if stored == nil {
+				stored = make(map[string]records.Death)
 			}
-			records[m.From] = ds.record(*m)
+			stored[m.From] = ds.record(*m)
 		}
 	}
-	return records
+	return stored
 }
 
 // record returns the death record for a RemoveList move.
-func (ds departures) record(m board.Move) deaths.Record {
+func (ds departures) record(m board.Move) records.Death {
 	units := slices.Sorted(maps.Keys(ds.get(m.From).units))
-	return deaths.Record{
+	return records.Death{
 		Worker: truncate(m.From), Cause: m.Why,
 		Tasks: len(units), FirstTasks: strings.Join(units[:min(len(units), maxListedTasks)], ","),
 	}
@@ -95,19 +95,19 @@ func (ds departures) logCleanStops(b *board.Board, log zerolog.Logger) {
 	}
 }
 
-// trimDeaths deletes the oldest death records in excess of deaths.Keep. After an error, it leaves
+// trimDeaths deletes the oldest death records in excess of records.KeepDeaths. After an error, it leaves
 // them for the next call.
 func (w writer) trimDeaths(ctx context.Context) {
 	for {
-		names, _, err := w.s.Children(ctx, deaths.Path)
-		names = slices.DeleteFunc(names, func(name string) bool { _, ok := deaths.Number(name); return !ok })
-		if err != nil || len(names) <= deaths.Keep {
+		names, _, err := w.s.Children(ctx, records.DeathsPath)
+		names = slices.DeleteFunc(names, func(name string) bool { _, ok := records.DeathNumber(name); return !ok })
+		if err != nil || len(names) <= records.KeepDeaths {
 			return
 		}
 		slices.Sort(names)
 		var ops []coordinator.Op
-		for _, name := range names[:min(len(names)-deaths.Keep, batchCost)] {
-			ops = append(ops, deleteOp(deaths.Path+"/"+name))
+		for _, name := range names[:min(len(names)-records.KeepDeaths, batchCost)] {
+			ops = append(ops, deleteOp(records.DeathsPath+"/"+name))
 		}
 		// ErrNoNode means that a concurrent call has deleted some of the records.
 		if err := w.term.Write(ctx, ops...); err != nil && !errors.Is(err, coordinator.ErrNoNode) {

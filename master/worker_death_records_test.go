@@ -11,7 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/deaths"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -37,12 +37,12 @@ func (q *cluster) expectDepartures(log logLines, want ...string) {
 	for len(log) > 0 {
 		var line struct {
 			Level, Message string
-			deaths.Record
+			records.Death
 		}
 		q.must(json.Unmarshal([]byte(<-log), &line))
 		if line.Message == "worker left" || line.Message == "worker died" {
 			line.Worker = task.InstanceName(line.Worker)
-			got = append(got, fmt.Sprintf("%s %s %v", line.Level, line.Message, line.Record))
+			got = append(got, fmt.Sprintf("%s %s %v", line.Level, line.Message, line.Death))
 		}
 	}
 	if slices.Sort(got); !slices.Equal(got, want) {
@@ -148,22 +148,23 @@ func TestDeathsAreReportedOnceAcrossFailover(t *testing.T) {
 
 // This test runs in real time, so that MW_TEST_ZK can point it at Apache ZooKeeper.
 func TestOnlyTheLatestDeathsAreKept(t *testing.T) {
+	t.Parallel()
 	q := newCluster(t)
-	for range deaths.Keep + 10 { // the assignment lists of workers that died before the master started
+	for range records.KeepDeaths + 10 { // the assignment lists of workers that died before the master started
 		_, err := q.s.Create(t.Context(), task.AssignmentsPath(task.NewInstance("w")), nil, coordinator.Persistent)
 		q.must(err)
 	}
 	q.master()
 	q.children(task.AssignPath, 0)
-	q.children(deaths.Path, deaths.Keep)
-	if got := len(q.leftEvents(t.Context(), submit.CursorAt(time.Now().Add(-time.Hour)), false)); got != deaths.Keep {
-		t.Errorf("got %d events, want %d", got, deaths.Keep)
+	q.children(records.DeathsPath, records.KeepDeaths)
+	if got := len(q.leftEvents(t.Context(), submit.CursorAt(time.Now().Add(-time.Hour)), false)); got != records.KeepDeaths {
+		t.Errorf("got %d events, want %d", got, records.KeepDeaths)
 	}
 }
 
 func TestDeadWorkerIsRemovedIfItsRecordIsRejected(t *testing.T) {
 	inBubble(t, func(q *cluster, _ *faultyLink) {
-		_, err := q.s.Create(q.t.Context(), deaths.Path, nil, coordinator.Ephemeral) // cannot have children
+		_, err := q.s.Create(q.t.Context(), records.DeathsPath, nil, coordinator.Ephemeral) // cannot have children
 		q.must(err)
 		log := make(logLines, 100)
 		q.master(inMemory, log.configure)

@@ -7,7 +7,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/mwqueue/mw/internal/record/deaths"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/master/board"
 )
 
@@ -18,7 +18,7 @@ func TestDeathIsLoggedOnceWithOverlappingRemovals(t *testing.T) {
 		b := board.New(board.Limits{}, time.Now()) // the assignment list is already gone
 		ds.get("w").left = true
 		ds.get("w").units["task-0000000001"] = true
-		remove := board.Move{Kind: board.RemoveList, From: "w", Why: deaths.ConnectionRefused}
+		remove := board.Move{Kind: board.RemoveList, From: "w", Why: records.ConnectionRefused}
 		for range results {
 			ds.sending([]board.Move{remove})
 		}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/direct"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker"
 )
@@ -17,6 +17,7 @@ import (
 // A worker that is declared dead by mistake stops its task and registers again. The test causes the
 // mistake by pointing the worker's registration at another port, and closing that port.
 func TestWorkerWronglyDeclaredDead(t *testing.T) {
+	t.Parallel()
 	q := newCluster(t)
 	began, stopped := make(chan struct{}), make(chan struct{})
 	w, err := worker.New(worker.Config{
@@ -63,7 +64,7 @@ func TestWorkerWronglyDeclaredDead(t *testing.T) {
 	id := q.submit(1, `{"handler":"job"}`)[0]
 	q.await("the first attempt", received(began))
 	q.await("the master's connection", func(ctx context.Context) bool {
-		for decoy.Watchers() == 0 && ctxtime.Sleep(ctx, time.Millisecond) == nil {
+		for decoy.Watchers() == 0 && async.Sleep(ctx, time.Millisecond) == nil {
 		}
 		return ctx.Err() == nil
 	})

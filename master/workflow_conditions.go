@@ -11,6 +11,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/dependency"
 	"github.com/mwqueue/mw/internal/policy/condition"
+	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/store/taskstore"
@@ -38,36 +39,30 @@ func (j jobRunner) decide(ctx context.Context, id task.ID, spec task.Spec, store
 	} else if err != nil {
 		return board.JobResult{}, err
 	}
-	var warning string
-	if spec.IfMet, warning, err = c.Evaluate(facts); err != nil {
+	var doubt string
+	if spec.IfMet, doubt, err = c.Evaluate(facts); err != nil {
 		return fail(err)
 	}
 	if !spec.IfMet {
 		result := skipping(id, "its condition is false")
-		result.Attempt.Warning = warning
+		warning.Add(result.Attempt, task.Warning{Code: warning.Condition, Message: doubt})
 		return result, nil
 	}
 	data := jsonfields.KeepUnknown[task.Spec](stored.Bytes, spec.Encode())
 	ops := []coordinator.Op{coordinator.SetOp(task.Path(id), data, stored.Stat.Version)}
-	if warning != "" {
-		ops = append(ops, createOp(taskstore.WarningPath(id), []byte(warning)))
-	}
+	ops = append(ops, taskstore.EarlyWarnings{}.Adding(id, task.Warning{Code: warning.Condition, Message: doubt})...)
 	if err = j.term.Write(ctx, ops...); isDefinite(err) {
 		return fail(err)
 	}
 	return board.JobResult{}, err
 }
 
-// conditionWarning returns the warning that decide has stored for a task, or "".
-func (j jobRunner) conditionWarning(ctx context.Context, id task.ID, spec task.Spec) (string, error) {
+// conditionWarnings returns the warnings that decide has stored for a task.
+func (j jobRunner) conditionWarnings(ctx context.Context, id task.ID, spec task.Spec) (taskstore.EarlyWarnings, error) {
 	if !spec.IfMet {
-		return "", nil
+		return taskstore.EarlyWarnings{}, nil
 	}
-	data, _, err := j.s.Get(ctx, taskstore.WarningPath(id))
-	if errors.Is(err, coordinator.ErrNoNode) {
-		return "", nil
-	}
-	return string(data), err
+	return taskstore.ReadEarlyWarnings(ctx, j.s, id)
 }
 
 // skipping returns the result that skips a job's task because of the given task.

@@ -8,12 +8,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/data/dependency"
+	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/store/attempts"
@@ -28,6 +28,16 @@ import (
 // fanOut turns a task into an array, with one element for each item in the result of its
 // [task.EachItem] dependency. It stores the values, and then rewrites the spec. Without items, the task
 // is done. The retry of an array is compared with that array, because its client could not know the new items.
+//
+// If the retry has the same items in any order, it uses the old order. If they differ, a step fails, and a task
+// outside a workflow gets the new items and RetryFresh, even if the new list is empty. Data may be missing:
+//
+//   - Without some of the old values, a step is compared with the result of the old array's source. If the items
+//     are the same, it gets the new order and RetryFresh.
+//   - Without that result too, a step gets the new items, RetryFresh and a warning. It fails if the old array is
+//     known to have another number of elements.
+//   - Without the new source's result, the task gets the old array's values and source, and a warning. It fails if
+//     those values are missing, or if it is sealed and its owner has not sealed them.
 func (j jobRunner) fanOut(ctx context.Context, id task.ID, spec task.Spec, stored coordinator.Got) (board.JobResult, error) {
 	source := spec.Source(task.EachItem)
 	fail := func(why any) (board.JobResult, error) { return cannotFanOut(source, why), nil }
@@ -48,12 +58,12 @@ func (j jobRunner) fanOut(ctx context.Context, id task.ID, spec task.Spec, store
 		return board.JobResult{}, err
 	}
 	if len(items) == 0 {
-		earlier, err := j.conditionWarning(ctx, id, spec)
+		earlier, err := j.conditionWarnings(ctx, id, spec)
 		if err != nil {
 			return board.JobResult{}, err
 		}
 		done := ending(task.StatusDone, "")
-		done.Attempt.Warning = strings.TrimSuffix("nothing ran, because the result of "+string(source)+" has no items; "+earlier, "; ")
+		warning.Add(done.Attempt, earlier.List...)
 		return done, nil
 	}
 	shape, values, err := workflow.Pack(items)
@@ -84,8 +94,8 @@ func (j jobRunner) fanOut(ctx context.Context, id task.ID, spec task.Spec, store
 // An itemList holds the items that a fan-out runs, or the reason why it cannot run.
 type itemList struct {
 	items   []json.RawMessage
-	isFresh bool   // the elements must not be merged with the elements of earlier runs
-	warning string // for the array's attempt
+	isFresh bool         // the elements must not be merged with the elements of earlier runs
+	warning task.Warning // for the array's attempt; may be zero
 
 	// If oldSource is set, it replaces the source, whose lost result the elements could not receive.
 	oldSource task.ID
@@ -125,18 +135,21 @@ func (j jobRunner) readItems(ctx context.Context, spec task.Spec, source task.ID
 	} else if err != nil {
 		return itemList{}, err
 	}
-	var warning string
+	var doubt task.Warning
 	if needsList(spec, f.Spec) && isSingleValue(result) {
 		if !isNumber(result) {
 			return fail("a fan-out needs a list, but the function returned a single value; return a list, such as list(result) for the keys of a dict")
 		}
-		warning = "the result of " + string(source) + " is a single number, so the only item is that number as a string; return a list"
+		doubt = warning.New(warning.SingleItem, "the result of %s is a single number, so the only item is that number as a string; return a list", source)
 	}
 	items, err := workflow.ItemsFor(spec, result)
 	if err != nil {
 		return fail(err)
 	}
-	return itemList{items: items, warning: warning}, nil
+	if doubt.Message == "" {
+		doubt = task.Warning{Code: warning.FieldOrder, Message: workflow.FieldOrderWarning(spec, items)}
+	}
+	return itemList{items: items, warning: doubt}, nil
 }
 
 func cannotFanOut(source task.ID, why any) board.JobResult {
@@ -158,8 +171,8 @@ func (j jobRunner) itemsOfRetry(ctx context.Context, spec task.Spec, list itemLi
 			return list, err
 		}
 		const format = "ran the items of %s, which may be outdated: the result of %s is not stored, so the lists were not compared"
-		warning := fmt.Sprintf(format, repeated.ID, spec.Source(task.EachItem))
-		return itemList{items: old, oldSource: repeated.Spec.Source(task.EachItem), warning: warning}, nil
+		doubt := warning.New(warning.ItemsNotCompared, format, repeated.ID, spec.Source(task.EachItem))
+		return itemList{items: old, oldSource: repeated.Spec.Source(task.EachItem), warning: doubt}, nil
 	case workflow.SameItems(old, list.items):
 		return itemList{items: old, warning: list.warning}, nil // The runs are merged by element number.
 	}
@@ -179,7 +192,7 @@ func (j jobRunner) itemsOfRetry(ctx context.Context, spec task.Spec, list itemLi
 	case workflow.SameItems(old, list.items):
 	case old == nil && (shape == nil || shape.Count == len(list.items)):
 		const format = "ran the items of %s, which other steps may not match: the old list of %s is not stored, so the lists were not compared"
-		list.warning = fmt.Sprintf(format, spec.Source(task.EachItem), repeated.ID)
+		list.warning = warning.New(warning.ItemsNotCompared, format, spec.Source(task.EachItem), repeated.ID)
 	default:
 		why := fmt.Sprintf(`the list of items has changed since %s; use "mw resume --from %s %s" for the new list`, repeated.ID, spec.Step, spec.StepOf.Short())
 		if shape != nil && (repeated.Place == taskstore.Live || repeated.ElementsKept) {
@@ -311,7 +324,7 @@ func (j jobRunner) loadResult(ctx context.Context, a task.Attempt) ([]byte, erro
 
 // storeArray writes a fan-out's values, which may not fit into one transaction, and then its new spec and
 // its warning, if any. Each write requires the old spec, so no value changes once the task is an array.
-func (j jobRunner) storeArray(ctx context.Context, id task.ID, spec task.Spec, values [][]byte, warning string, old coordinator.Got) error {
+func (j jobRunner) storeArray(ctx context.Context, id task.ID, spec task.Spec, values [][]byte, doubt task.Warning, old coordinator.Got) error {
 	unchanged := coordinator.CheckOp(task.Path(id), old.Stat.Version)
 	for _, z := range workflow.ElementZnodes(id, spec.Array.Count, values, nil) {
 		err := j.term.Write(ctx, unchanged, createOp(z.Path, z.Data))
@@ -324,15 +337,12 @@ func (j jobRunner) storeArray(ctx context.Context, id task.ID, spec task.Spec, v
 	}
 	data := jsonfields.KeepUnknown[task.Spec](old.Bytes, spec.Encode())
 	ops := []coordinator.Op{coordinator.SetOp(task.Path(id), data, old.Stat.Version)}
-	if warning != "" {
-		switch earlier, err := j.conditionWarning(ctx, id, spec); {
-		case err != nil:
+	if doubt.Message != "" {
+		earlier, err := j.conditionWarnings(ctx, id, spec)
+		if err != nil {
 			return err
-		case earlier != "":
-			ops = append(ops, coordinator.SetOp(taskstore.WarningPath(id), []byte(warning+"; "+earlier), coordinator.AnyVersion))
-		default:
-			ops = append(ops, createOp(taskstore.WarningPath(id), []byte(warning)))
 		}
+		ops = append(ops, earlier.Adding(id, doubt)...)
 	}
 	return j.term.Write(ctx, ops...)
 }

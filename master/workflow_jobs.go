@@ -36,6 +36,7 @@ func (l *leader) startJobs(ctx context.Context, jobs []board.Job) {
 		runner, f := jobRunner{l.s, l.term, &l.writer.retries.finder, l.m.cfg.Coordinator.Servers}, &watcher{s: l.s, updates: l.updates}
 		l.wg.Go(func() {
 			result := runner.run(ctx, job)
+			l.clock.relyOn(ctx, result.Deadline)
 			f.send(ctx, func(b *board.Board) { b.JobEnded(job, result) })
 			if result.Incomplete {
 				waiting, stop := context.WithTimeout(ctx, incompleteRecheck)

@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/owners"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/internal/security/caller"
-	"github.com/mwqueue/mw/internal/store/nodes"
+	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/master/keys"
 	"github.com/mwqueue/mw/task"
@@ -72,13 +72,16 @@ func (f *watcher) run(ctx context.Context) {
 	f.wg.Wait()
 }
 
-// tasksRead converts the specs of new tasks to answers. It omits tasks that need further reads.
+// tasksRead converts the specs of new tasks to answers. It omits tasks that need further reads, or a check
+// of the clock.
 func tasksRead(all map[string]coordinator.Got) []board.ReadTask {
 	read := make([]board.ReadTask, 0, len(all))
 	for name, got := range all {
 		u, ok := board.ParseUnit(name)
 		var a board.Answer
-		if key := parseTask(&got, &a); ok && got.Err == nil && got.Stat.NumChildren == 0 && !mayLackKeyNode(key) {
+		key := parseTask(&got, &a)
+		hasTimer := !a.NotBefore.IsZero() || a.Spec.Expire > 0
+		if ok && got.Err == nil && got.Stat.NumChildren == 0 && !mayLackKeyNode(key) && !hasTimer {
 			read = append(read, board.ReadTask{Unit: u, Answer: a})
 		}
 	}
@@ -194,7 +197,7 @@ func applyAssignments(b *board.Board, u coordinator.DirectoryUpdate) {
 	for i := range u.Data {
 		drain := &u.Data[i]
 		b.WorkerDrained(drain.Name, task.ParseDrain(drain.Bytes).Draining, drain.Stat.Mzxid)
-		b.WorkerDeclaredDead(drain.Name, nodes.IsDeclaredDead(drain.Name, drain.Bytes), drain.Stat.Mzxid)
+		b.WorkerDeclaredDead(drain.Name, inventory.IsDeclaredDead(drain.Name, drain.Bytes), drain.Stat.Mzxid)
 	}
 }
 
@@ -213,8 +216,8 @@ var (
 	limitSettings = settings{task.LimitsPath, (*board.Board).LimitsListed, func(b *board.Board, name string, data []byte, zxid int64) {
 		b.LimitSet(name, task.ParseLimit(data), zxid)
 	}}
-	ownerSettings = settings{owners.Path, (*board.Board).OwnersListed, func(b *board.Board, name string, data []byte, zxid int64) {
-		b.OwnerSet(name, owners.Parse(data), zxid)
+	ownerSettings = settings{limits.OwnersPath, (*board.Board).OwnersListed, func(b *board.Board, name string, data []byte, zxid int64) {
+		b.OwnerSet(name, limits.ParseOwner(data), zxid)
 	}}
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -36,7 +36,7 @@ func AwaitAssignmentAfter(ctx context.Context, s *coordinator.Session, term int3
 		if err != nil || found {
 			return at, err
 		}
-		if err := ctxtime.Sleep(ctx, 10*time.Millisecond); err != nil {
+		if err := async.Sleep(ctx, 10*time.Millisecond); err != nil {
 			return time.Time{}, fmt.Errorf("mwtest: await an assignment after term %d: %w", term, err)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 )
 
 // Config configures a [Cluster]. The zero value of a field selects its default.
@@ -198,7 +198,7 @@ func (c *Cluster) awaitMember(ctx context.Context, i int, addr string) error {
 		if len(c.members) > 0 && !c.members[i].Running() {
 			return fmt.Errorf("mwtest: %s exited: see %s", c.members[i].Name, c.members[i].Log)
 		}
-		if ctxtime.Sleep(ctx, 5*time.Millisecond) != nil {
+		if async.Sleep(ctx, 5*time.Millisecond) != nil {
 			return fmt.Errorf("mwtest: await server at %s: %w", addr, err)
 		}
 	}

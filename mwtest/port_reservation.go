@@ -7,7 +7,7 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/mwqueue/mw/internal/sys/loopback"
+	"github.com/mwqueue/mw/internal/sys/socket"
 )
 
 // An Address is a reserved TCP address on the loopback interface. The reservation lasts until
@@ -26,7 +26,7 @@ type Address struct {
 // port if both sockets set SO_REUSEADDR (see socket(7)), and never picks that port as an ephemeral
 // port. On other systems the address is not reserved; it was merely free during the call.
 func HoldAddress() (*Address, error) {
-	fd, addr, err := loopback.Reserve(0)
+	fd, addr, err := socket.ReservePort(0)
 	if err != nil {
 		return nil, fmt.Errorf("mwtest: find a free port: %w", err)
 	}

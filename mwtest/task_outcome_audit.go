@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/sys/gopool"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -91,7 +91,7 @@ func NewAudit(records []Record) Audit {
 
 // ReadRecords reads the record of each task, in the order of ids.
 func ReadRecords(ctx context.Context, s *coordinator.Session, ids []task.ID) ([]Record, error) {
-	return gopool.Map(ctx, 32, ids, func(ctx context.Context, id task.ID) (Record, error) {
+	return async.Map(ctx, 32, ids, func(ctx context.Context, id task.ID) (Record, error) {
 		return readRecord(ctx, s, id)
 	})
 }

@@ -12,6 +12,7 @@ import (
 
 // The history keeps an array's status, but not its elements.
 func TestArrayThatMovesToHistoryAfterItWasOpened(t *testing.T) {
+	t.Parallel()
 	for status, wantFollow := range map[task.Status]error{task.StatusDone: submit.ErrNoTask, task.StatusSkipped: nil} {
 		ctx, addr := t.Context(), server(t)
 		s, spec := connect(t, addr), task.Spec{Shell: "true", Array: &task.Array{Count: 2, Values: []int{0}}}

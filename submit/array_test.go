@@ -258,6 +258,7 @@ func TestElementsAreCancelled(t *testing.T) {
 }
 
 func TestSubmitArrayRejectedByOldMaster(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	if _, err := connect(t, addr).CampaignAs(t.Context(), task.Term{Master: "m1:1", Knows: []string{"requires"}}); err != nil {
 		t.Fatal(err)
@@ -270,6 +271,7 @@ func TestSubmitArrayRejectedByOldMaster(t *testing.T) {
 
 // Each element is delivered completely, once and in order, from whichever worker has it.
 func TestOutputsOfElements(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s, c := connect(t, addr), open(t, addr)
 	a, err := c.SubmitArray(t.Context(), task.Spec{Shell: "true", Array: &task.Array{Count: 100}}, submit.Elements{})
@@ -318,6 +320,7 @@ func TestOutputsOfElements(t *testing.T) {
 // Values, statuses and short results come from the service. Attempt records are available only from
 // workers.
 func TestRowsOfElements(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s, c := connect(t, addr), open(t, addr)
 	shape, e := elements(t, 6)

@@ -41,6 +41,7 @@ func released(t *testing.T, c *submit.Client) (ids []task.ID) {
 // The submitter can die at any point of a group submit. No task starts in that case, and repeating
 // the call adds the missing tasks.
 func TestRepeatedGroupSubmitAddsMissingTasks(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s := connect(t, addr)
 	members := chain(60)
@@ -95,6 +96,7 @@ func TestRepeatedGroupSubmitAddsMissingTasks(t *testing.T) {
 }
 
 func TestMemberWithOwnKeyIsDeduplicated(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s := connect(t, addr)
 	c := open(t, addr)
@@ -121,6 +123,7 @@ func TestMemberWithOwnKeyIsDeduplicated(t *testing.T) {
 }
 
 func TestDependencyCycleIsRejected(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s, c := connect(t, addr), open(t, addr)
 	members := chain(3)

@@ -37,6 +37,7 @@ func rootSession(t *testing.T, addr string) *coordinator.Session {
 
 // A task can be submitted before any master has run. The client creates /tasks and no other znode.
 func TestSubmitBeforeFirstMasterCreatesOnlyTasksRoot(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s := rootSession(t, addr)
 	h, err := open(t, addr).Submit(t.Context(), task.Spec{Shell: "true"})
@@ -56,6 +57,7 @@ func TestSubmitBeforeFirstMasterCreatesOnlyTasksRoot(t *testing.T) {
 // If identities are configured, the first submit creates the queue's znodes with ACLs that reject
 // anonymous clients.
 func TestSubmitBeforeFirstMasterSetsACLs(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	user := func() (string, string) { return "digest", "client:secret" }
 	ids := task.Identities{task.RoleClient: {"digest:client:YFs7tTMPc1GzSLHTC521F8noNdU="}} // digest of the credentials above
@@ -80,6 +82,7 @@ func TestSubmitBeforeFirstMasterSetsACLs(t *testing.T) {
 }
 
 func TestClientDoesNotCreateChroot(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s := rootSession(t, addr)
 	ctx := t.Context()
@@ -118,6 +121,7 @@ func TestClientDoesNotCreateChroot(t *testing.T) {
 
 // The chroot is deleted after the client has connected.
 func TestClientDoesNotRecreateDeletedChroot(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s := rootSession(t, addr)
 	if _, err := s.Create(t.Context(), "/team", nil, coordinator.Persistent); err != nil {

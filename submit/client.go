@@ -1,26 +1,16 @@
 package submit
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"net/http"
-	"sync/atomic"
+
+	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/client/conn"
-	"github.com/mwqueue/mw/internal/client/create"
-	"github.com/mwqueue/mw/internal/client/explain"
-	"github.com/mwqueue/mw/internal/client/read"
-	"github.com/mwqueue/mw/internal/client/repair"
+	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/data/blobstore"
-	"github.com/mwqueue/mw/internal/security/seal"
-	"github.com/mwqueue/mw/internal/store/lookup"
-	"github.com/mwqueue/mw/internal/store/taskstore"
-	"github.com/mwqueue/mw/submit/output"
-	"github.com/mwqueue/mw/task"
-	"github.com/rs/zerolog"
+	"github.com/mwqueue/mw/internal/security/audit"
+	"github.com/mwqueue/mw/internal/security/caller"
 )
 
 // Config configures a [Client]. A zero field selects its default.
@@ -50,128 +40,53 @@ type Config struct {
 	Log zerolog.Logger
 }
 
-func (c Config) withDefaults() (Config, error) {
-	if len(c.Coordinator.Servers) == 0 {
-		return c, errors.New("submit: Config.Coordinator.Servers is empty")
-	}
-	if c.MaxWatches < 0 {
-		return c, fmt.Errorf("submit: Config.MaxWatches is %d, must not be negative", c.MaxWatches)
-	}
-	c.Coordinator.SessionTimeout = cmp.Or(c.Coordinator.SessionTimeout, coordinator.LongTimeout)
-	if c.HTTP == nil {
-		c.HTTP = output.NewHTTPClient()
-	}
-	return c, nil
-}
-
 // A Client submits and monitors tasks. It owns no ephemeral znodes, so it transparently replaces a
 // lost session.
-type Client struct {
-	cfg         Config
-	log         zerolog.Logger
-	sessions    *coordinator.Client
-	conn        *conn.Conn
-	outputs     output.Fetcher
-	blobs       *blobstore.Client
-	watchSlots  *watchSlots
-	activeWaits atomic.Int64 // number of handles that are watching their tasks
+type Client client.Client
 
-	master    *read.Master
-	creator   *create.Creator
-	retries   lookup.Finder
-	repairer  *repair.Repairer
-	diagnoser *explain.Diagnoser
-
-	completions conn.Coalescer[task.ID, taskstore.Completion] // batches reads of task results
-
-	sealKey seal.KeyCache
-}
+// core returns the same client with the methods that are internal to mw.
+func (c *Client) core() *client.Client { return (*client.Client)(c) }
 
 // Open creates a client. The client connects on its first call; see [Client.Connect].
 func Open(cfg Config) (*Client, error) {
-	cfg, err := cfg.withDefaults()
-	if err != nil {
-		return nil, err
-	}
-	sessions := coordinator.NewClient(cfg.Coordinator)
-	c := &Client{
-		cfg:        cfg,
-		log:        cfg.Log,
-		sessions:   sessions,
-		conn:       conn.New(sessions, cfg.Coordinator.Chroot, cfg.Log),
-		blobs:      blobstore.NewClient(sessions.Session, cfg.Coordinator.Servers),
-		outputs:    output.Fetcher{HTTP: cfg.HTTP, Sessions: sessions, Servers: cfg.Coordinator.Servers, Log: cfg.Log},
-		watchSlots: newWatchSlots(cfg.MaxWatches),
-		master:     read.NewMaster(cfg.Coordinator.Servers, cfg.Log),
-	}
-	c.creator = create.New(create.Config{
-		Conn: c.conn, Unfinished: c.unfinished, AllMastersKnow: c.master.AllKnow,
-		UsesACLs: cfg.Coordinator.Identities != nil, WaitIfFull: cfg.WaitIfFull, Log: cfg.Log,
-	})
-	c.repairer = repair.New(repairClient{c}, c.conn, c.creator, &c.retries)
-	c.diagnoser = &explain.Diagnoser{Master: c.master, Retries: &c.retries, Unfinished: c.unfinished}
-	c.retries.AskMaster, c.completions.Send = c.master.RetryCoverage, taskstore.Completions
-	return c, nil
+	c, err := client.Open(client.Config(cfg))
+	return (*Client)(c), err
 }
 
 // ErrNoQueue reports that the client's chroot does not exist, which means that no master or worker
 // has ever run in it. Clients do not create the chroot, because a typo would create a queue that no
 // worker serves.
-var ErrNoQueue = conn.ErrNoQueue
+var ErrNoQueue = client.ErrNoQueue
 
 // Connect waits for a session and checks that the chroot exists. The error wraps
 // [coordinator.ErrNoServer] if ctx is done first, and [ErrNoQueue] if the chroot is missing.
 func (c *Client) Connect(ctx context.Context) error {
-	return c.withSession(ctx, func(*coordinator.Session) error { return nil })
+	return c.core().WithSession(ctx, func(*coordinator.Session) error { return nil })
 }
 
 // Session returns the client's current session. It is for mw's own packages.
 func (c *Client) Session(ctx context.Context) (*coordinator.Session, error) {
-	return c.sessions.Session(ctx)
+	return c.core().Session(ctx)
 }
 
 // Close closes the client's session. Calls in progress return an error that wraps
 // [coordinator.ErrClosed].
-func (c *Client) Close() error {
-	c.outputs.Close()
-	c.blobs.Close()
-	return c.sessions.Close()
+func (c *Client) Close() error { return c.core().Close() }
+
+// Blobs returns the client of the cluster's blob store. It is for mw's own packages.
+func (c *Client) Blobs() *blobstore.Client { return c.core().Blobs() }
+
+// RequireBlobSupport returns an error that wraps [ErrNotUnderstood] if the master is too old for a
+// blob store. It is for mw's own packages.
+func (c *Client) RequireBlobSupport(ctx context.Context) error {
+	return c.core().WithSession(ctx, func(s *coordinator.Session) error {
+		_, err := c.core().CheckMasterSupports(ctx, s, []string{blobstore.Capability})
+		return err
+	})
 }
 
-// withSession is [conn.Conn.WithSession].
-func (c *Client) withSession(ctx context.Context, read func(*coordinator.Session) error) error {
-	return c.conn.WithSession(ctx, read)
-}
+// AuditLog returns the cluster's audit log. It is for mw's own packages.
+func (c *Client) AuditLog() audit.Log { return c.core().AuditLog() }
 
-// A sessionSource is a [Client] or a [Handle].
-type sessionSource interface {
-	withSession(context.Context, func(*coordinator.Session) error) error
-}
-
-// fetch is [conn.Fetch] for a sessionSource.
-func fetch[T any](ctx context.Context, from sessionSource, what string, read func(*coordinator.Session) (T, error)) (T, error) {
-	return conn.Fetch(ctx, conn.SourceFunc(from.withSession), what, read)
-}
-
-// update is [conn.Conn.Update].
-func (c *Client) update(ctx context.Context, conflicts []error, write func(*coordinator.Session) error) error {
-	return c.conn.Update(ctx, conflicts, write)
-}
-
-var (
-	writeConflicts = conn.WriteConflicts
-	deletion       = conn.Deletion
-	newBackoff     = conn.NewBackoff
-)
-
-const (
-	readsInFlight = read.InFlight
-	maxScan       = read.MaxScan
-)
-
-var (
-	idsFrom      = read.IDsFrom
-	lastCreated  = read.LastCreated
-	newestFirst  = read.NewestFirst
-	readManifest = read.Manifest
-)
+// Caller returns the user on whose behalf the client acts in ctx. It is for mw's own packages.
+func (c *Client) Caller(ctx context.Context) caller.Identity { return c.core().Caller(ctx) }

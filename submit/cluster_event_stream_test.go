@@ -13,6 +13,7 @@ import (
 // Tasks finish and move to the history while a reader repeatedly resumes from its last cursor. The
 // reader receives each end exactly once and in order.
 func TestEventsReportEachEndOnce(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s, c := connect(t, addr), open(t, addr)
 	if _, err := s.Create(t.Context(), task.HistoryPath, nil, coordinator.Persistent); err != nil {
@@ -80,6 +81,7 @@ func archiveEnded(t *testing.T, s *coordinator.Session, e submit.Event, stat coo
 
 // A reader resumes after tasks have finished and one of them has moved to the history.
 func TestEventsResumeFromCursor(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s, c := connect(t, addr), open(t, addr)
 	if _, err := s.Create(t.Context(), task.HistoryPath, nil, coordinator.Persistent); err != nil {

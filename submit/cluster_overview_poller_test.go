@@ -26,6 +26,7 @@ func describeTasks(o submit.Overview) (all []string) {
 }
 
 func TestMonitorTracksStateChanges(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s, c := connect(t, addr), open(t, addr)
 	handles, err := c.SubmitMany(t.Context(), numbered(3))
@@ -77,6 +78,7 @@ func TestMonitorTracksStateChanges(t *testing.T) {
 }
 
 func TestMonitorCountsFinishedTasks(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s, c := connect(t, addr), open(t, addr)
 	handles, err := c.SubmitMany(t.Context(), numbered(5))

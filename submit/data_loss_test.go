@@ -18,6 +18,7 @@ import (
 // client is waiting for. The client must get ErrGone promptly even with a long session timeout: the
 // server rejects the old session, because the client has seen a later zxid.
 func TestDataLossReturnsErrGone(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	connect(t, s.Addr())
 	c, err := submit.Open(submit.Config{Coordinator: coordinator.Config{Servers: []string{s.Addr()}, SessionTimeout: 40 * time.Second}})
@@ -76,6 +77,7 @@ func TestDataLossReturnsErrGone(t *testing.T) {
 // After an interrupted submit, Resolve either finds the task or ensures that the task is never
 // created.
 func TestResolveUnknownOutcome(t *testing.T) {
+	t.Parallel()
 	tests := []struct {
 		name string
 		mode zktest.Mode

@@ -1,53 +1,106 @@
 package submit
 
 import (
-	"context"
-	"iter"
+	"cmp"
+	"fmt"
+	"strconv"
+	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/client/events"
+	"github.com/mwqueue/mw/task"
 )
 
 // Event kinds, used in [Event].Event.
 const (
-	EventSubmitted = events.EventSubmitted // a task was submitted
-	EventAssigned  = events.EventAssigned  // a task was assigned to a worker
-	EventAttempt   = events.EventAttempt   // an attempt ended, but the task has not finished
-	EventEnded     = events.EventEnded     // a task reached its final state
-	EventJoined    = events.EventJoined    // a worker registered
-	EventLeft      = events.EventLeft      // a worker stopped or died; see [Event].Cause
-	EventHealth    = events.EventHealth    // a worker's health changed; see [Event].Health
+	EventSubmitted = "submitted" // a task was submitted
+	EventAssigned  = "assigned"  // a task was assigned to a worker
+	EventAttempt   = "attempt"   // an attempt ended, but the task has not finished
+	EventEnded     = "ended"     // a task reached its final state
+	EventJoined    = "joined"    // a worker registered
+	EventLeft      = "left"      // a worker stopped or died; see [Event].Cause
+	EventHealth    = "health"    // a worker's health changed; see [Event].Health
 )
 
 // An Event is a state change of a task or a worker. Its fields have the same names and meanings as
 // in the stored records.
-type Event = events.Event
+type Event struct {
+	Cursor Cursor    `json:"cursor"` // position of this event in the stream
+	Event  string    `json:"event"`  // the kind of event
+	Time   time.Time `json:"time"`   // by the service's clock
+
+	Task     task.ID     `json:"task,omitempty"`     // the task's ID; empty in a worker's event
+	Name     string      `json:"name,omitempty"`     // task name
+	Queue    string      `json:"queue,omitempty"`    // the task's queue
+	Worker   string      `json:"worker,omitempty"`   // worker instance
+	Slots    int         `json:"slots,omitempty"`    // the worker's slot count
+	Status   task.Status `json:"status,omitempty"`   // the task's final status
+	Attempts int         `json:"attempts,omitempty"` // number of the last attempt
+
+	Outcome task.Outcome  `json:"outcome,omitempty"` // how the last finished attempt ended
+	Exit    int           `json:"exit,omitempty"`    // the last attempt's exit code
+	Signal  string        `json:"signal,omitempty"`  // the signal that killed the last attempt
+	Error   string        `json:"error,omitempty"`   // the last attempt's error, or the reason for a worker's health
+	Again   task.Duration `json:"again,omitzero"`    // the delay before the retry
+	Awaits  string        `json:"awaits,omitempty"`  // the journal entry for which the attempt has suspended the task
+
+	// Health is a worker's new state: "healthy", "unhealthy", "suspect" or "quarantined". Error has the reason.
+	Health string `json:"health,omitempty"`
+
+	// The following fields are set if a worker left because it died.
+	Cause      string `json:"cause,omitempty"`       // why a worker is considered dead: "connection refused" or "session expired"
+	Tasks      int    `json:"tasks,omitempty"`       // number of tasks and array ranges taken from the worker
+	FirstTasks string `json:"first_tasks,omitempty"` // the first five tasks taken from a dead worker, separated by commas
+}
 
 // A Cursor is a position in the event stream. Events are ordered by transaction, and within a
 // transaction by task and kind.
-type Cursor = events.Cursor
+type Cursor struct {
+	zxid int64    // the transaction's zxid; 0 if only the time is known
+	at   int64    // the transaction's time, in Unix milliseconds
+	task task.Seq // the task that the event refers to, or the number of a death record
+	kind int64    // index in eventKinds
+}
+
+// eventKinds defines the order of events for one task or worker within one transaction.
+var eventKinds = []string{EventSubmitted, EventJoined, EventAttempt, EventAssigned, EventEnded, EventLeft, EventHealth}
 
 // CursorAt returns the position just before the first event at or after t.
-func CursorAt(t time.Time) Cursor { return events.CursorAt(t) }
+func CursorAt(t time.Time) Cursor { return Cursor{at: t.UnixMilli()} }
 
-// ParseCursor parses the output of a cursor's String method.
-func ParseCursor(text string) (Cursor, error) { return events.ParseCursor(text) }
+const cursorBase = 36
 
-// Events yields the events that come after the given cursor, in order. If follow is true, it
-// continues with new events until ctx is done. Otherwise it stops after the events that preceded
-// the call. An error ends the sequence.
-//
-// The end of every task in /tasks or the history is reported exactly once, even if the cursor is
-// old. So is each of the last 1,000 worker deaths. The following events may be missing:
-//
-//   - the submission of a task that has moved to the history
-//   - changes that were undone within half a second or while no caller was following: a worker that
-//     joined and stopped cleanly, an assignment, or an attempt that was followed by a retry
-//   - a manually written status of an unassigned task
-//
-// Events asks the master which tasks have finished. It reads only those tasks and newly submitted
-// tasks, regardless of the queue's length. Events are delayed while there is no master, or while a
-// new master loads its state.
-func (c *Client) Events(ctx context.Context, since Cursor, follow bool) iter.Seq2[Event, error] {
-	return events.Stream(ctx, c.conn, c.master, since, follow)
+// String encodes the cursor as a short string that [ParseCursor] accepts.
+func (c Cursor) String() string {
+	var parts []string
+	for _, n := range []int64{c.zxid, c.at, int64(c.task), c.kind} {
+		parts = append(parts, strconv.FormatInt(n, cursorBase))
+	}
+	return strings.Join(parts, "-")
+}
+
+// ParseCursor parses the output of [Cursor.String].
+func ParseCursor(text string) (Cursor, error) {
+	var numbers [4]int64
+	parts := strings.Split(text, "-")
+	ok := len(parts) == len(numbers)
+	for i := range min(len(parts), len(numbers)) {
+		var err error
+		numbers[i], err = strconv.ParseInt(parts[i], cursorBase, 64)
+		ok = ok && err == nil && numbers[i] >= 0
+	}
+	if !ok || numbers[2] > 1<<32-1 {
+		return Cursor{}, fmt.Errorf("submit: %.60q is not a valid event cursor", text)
+	}
+	return Cursor{numbers[0], numbers[1], task.Seq(numbers[2]), numbers[3]}, nil
+}
+
+// MarshalText encodes the cursor like [Cursor.String].
+func (c Cursor) MarshalText() ([]byte, error) { return []byte(c.String()), nil }
+
+// compare orders cursors by their position in the stream.
+func (c Cursor) compare(d Cursor) int {
+	if c.zxid == 0 || d.zxid == 0 {
+		return cmp.Or(cmp.Compare(c.at, d.at), cmp.Compare(c.zxid, d.zxid), c.task.Compare(d.task), cmp.Compare(c.kind, d.kind))
+	}
+	return cmp.Or(cmp.Compare(c.zxid, d.zxid), c.task.Compare(d.task), cmp.Compare(c.kind, d.kind))
 }

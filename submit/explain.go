@@ -2,8 +2,10 @@ package submit
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/client/explain"
 	"github.com/mwqueue/mw/task"
 )
@@ -54,8 +56,8 @@ func (c *Client) Outlook(ctx context.Context, id task.ID) (Outlook, error) {
 // the first blocked task. It returns the zero Reason if every task is assigned, finished, or about
 // to be assigned.
 func (c *Client) WaitsFor(ctx context.Context, ids ...task.ID) (Reason, error) {
-	return fetch(ctx, c, "find out why tasks are waiting", func(s *coordinator.Session) (Reason, error) {
-		return c.diagnoser.FirstReason(ctx, s, ids)
+	return client.Fetch(ctx, c.core(), "find out why tasks are waiting", func(s *coordinator.Session) (Reason, error) {
+		return c.diagnoser().FirstReason(ctx, s, ids)
 	})
 }
 
@@ -64,3 +66,15 @@ func (c *Client) Obstacle(ctx context.Context, ids ...task.ID) (Obstacle, error)
 	r, err := c.WaitsFor(ctx, ids...)
 	return r.Obstacle, err
 }
+
+// ReadBoard decodes the active master's /api/board view into view. It returns an error if the
+// master is unreachable or does not serve the view.
+func (c *Client) ReadBoard(ctx context.Context, view any) error {
+	err := c.core().WithSession(ctx, func(s *coordinator.Session) error { return c.core().Master().Query(ctx, s, "/board", view) })
+	if err != nil {
+		return fmt.Errorf("submit: read the master's scheduler state: %w", err)
+	}
+	return nil
+}
+
+func (c *Client) diagnoser() *explain.Diagnoser { return explain.New(c.core()) }

@@ -50,6 +50,7 @@ func deadAddr(t *testing.T) string {
 }
 
 func TestOutputIsCompleteOrReportsMissingBytes(t *testing.T) {
+	t.Parallel()
 	const id task.ID = "task-0000000000"
 	path := fmt.Sprintf("%s/2/stdout", id)
 	serves := workerHTTP(t, map[string]string{path: longOutput})
@@ -114,6 +115,7 @@ func TestOutputIsCompleteOrReportsMissingBytes(t *testing.T) {
 
 // After a broken connection, the transfer resumes at the same offset.
 func TestOutputResumesAfterBrokenConnection(t *testing.T) {
+	t.Parallel()
 	asked := make(chan string, 10)
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		asked <- r.Header.Get("Range")
@@ -138,6 +140,7 @@ func TestOutputResumesAfterBrokenConnection(t *testing.T) {
 
 // If the worker has discarded the beginning of an output, the client gets the rest and an error.
 func TestOutputWithDiscardedHead(t *testing.T) {
+	t.Parallel()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Range") != "bytes=1000-" {
 			w.Header().Set(task.StartHeader, "1000")
@@ -158,6 +161,7 @@ func TestOutputWithDiscardedHead(t *testing.T) {
 // The first attempt is lost while Handle.Follow is running. Follow writes output from both
 // attempts, and the second attempt's output is complete.
 func TestFollowSpansAttempts(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s := connect(t, addr)
 	c := open(t, addr)
@@ -223,6 +227,7 @@ func TestFollowSpansAttempts(t *testing.T) {
 // When the master writes an attempt's record, the record names the worker but has no output. The
 // output is still on the worker's disk.
 func TestOutputOfAnUnreportedAttemptComesFromItsWorker(t *testing.T) {
+	t.Parallel()
 	const id task.ID = "task-0000000000"
 	serves := workerHTTP(t, map[string]string{fmt.Sprintf("%s/1/stdout", id): "precious\n"})
 	tests := []struct {
@@ -267,6 +272,7 @@ func TestOutputOfAnUnreportedAttemptComesFromItsWorker(t *testing.T) {
 // By default, a worker listens only on loopback. A client on another machine cannot fetch output
 // and must report the reason.
 func TestFollowReportsUnreachableWorker(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s := connect(t, addr)
 	h, err := open(t, addr).Submit(t.Context(), task.Spec{Shell: "true"})
@@ -338,6 +344,7 @@ func folder(name string) tar.Header {
 }
 
 func TestSaveFiles(t *testing.T) {
+	t.Parallel()
 	client := open(t, server(t))
 	tests := []struct {
 		name      string

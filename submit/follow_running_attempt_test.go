@@ -20,6 +20,7 @@ import (
 
 // The output of a lost attempt can still be read from its worker.
 func TestOutputOfEachAttemptCanBeRead(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s := connect(t, addr)
 	h, err := open(t, addr).Submit(t.Context(), task.Spec{Shell: "true"})
@@ -57,6 +58,7 @@ func TestOutputOfEachAttemptCanBeRead(t *testing.T) {
 }
 
 func TestPeekReportsTransferThatCannotBeResumed(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	h, err := open(t, addr).Submit(t.Context(), task.Spec{Shell: "true"})
 	if err != nil {
@@ -86,6 +88,7 @@ func TestPeekReportsTransferThatCannotBeResumed(t *testing.T) {
 }
 
 func TestRunningAttemptEndsAndItsWorkerExits(t *testing.T) {
+	t.Parallel()
 	q := newRacingQueue(t)
 	h, err := q.c.Submit(t.Context(), task.Spec{Shell: "true"})
 	if err != nil {
@@ -104,6 +107,7 @@ func TestRunningAttemptEndsAndItsWorkerExits(t *testing.T) {
 
 // A dead worker's assignments remain until a master recovers them.
 func TestAttemptOnUnregisteredWorker(t *testing.T) {
+	t.Parallel()
 	q := newRacingQueue(t)
 	h, err := q.c.Submit(t.Context(), task.Spec{Shell: "true"})
 	if err != nil {
@@ -122,6 +126,7 @@ func TestAttemptOnUnregisteredWorker(t *testing.T) {
 
 // Only the worker can report whether a command has started.
 func TestRunningQueriesWorker(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s := connect(t, addr)
 	c := open(t, addr)
@@ -166,6 +171,7 @@ func TestRunningQueriesWorker(t *testing.T) {
 // gets a 404. Follow must deliver both streams while the attempt runs, because the attempt may
 // never end.
 func TestFollowRetriesStreamRequestedTooEarly(t *testing.T) {
+	t.Parallel()
 	for _, early := range []submit.Stream{submit.Stdout, submit.Stderr} {
 		t.Run(string(early), func(t *testing.T) {
 			addr := server(t)

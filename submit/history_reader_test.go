@@ -41,6 +41,7 @@ func archiveTasks(t *testing.T, s *coordinator.Session, tasks ...task.Finished) 
 
 // The history has three blocks, interleaved with tasks that are still in /tasks.
 func TestListingsIncludeHistory(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s, c := connect(t, addr), open(t, addr)
 	if _, err := s.Create(t.Context(), task.HistoryPath, task.HistoryTotal{Tasks: 6}.Encode(), coordinator.Persistent); err != nil {
@@ -118,6 +119,7 @@ func TestListingsIncludeHistory(t *testing.T) {
 
 // A search by name covers the whole history, even beyond the scan limit of other queries.
 func TestNameSearchCoversWholeHistory(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s, c := connect(t, addr), open(t, addr)
 	const blocks = 22
@@ -152,6 +154,7 @@ func TestNameSearchCoversWholeHistory(t *testing.T) {
 }
 
 func TestHandleReadsTaskFromHistory(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s, c := connect(t, addr), open(t, addr)
 	if _, err := s.Create(t.Context(), task.HistoryPath, nil, coordinator.Persistent); err != nil {
@@ -204,6 +207,7 @@ func TestHandleReadsTaskFromHistory(t *testing.T) {
 // A submit with an unknown outcome is repeated with its generated key after the task has moved to
 // the history.
 func TestRepeatedSubmitFindsTaskInHistory(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s, c := connect(t, addr), open(t, addr)
 	if _, err := s.Create(t.Context(), task.HistoryPath, nil, coordinator.Persistent); err != nil {

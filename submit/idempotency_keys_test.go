@@ -32,7 +32,7 @@ func markAllKeyed(t *testing.T, s *coordinator.Session) {
 	}
 }
 
-// legacySubmit submits a task like a client of release a6edfd5. It scans all tasks for the
+// legacySubmit submits a task like a client of release 0.1.0. It scans all tasks for the
 // idempotency key, and creates the task unless another task with a key was submitted during the
 // scan.
 func legacySubmit(ctx context.Context, s *coordinator.Session, spec task.Spec) (task.ID, error) {
@@ -63,9 +63,10 @@ func legacySubmit(ctx context.Context, s *coordinator.Session, spec task.Spec) (
 	return "", ctx.Err()
 }
 
-// Clients of this version and of release a6edfd5 submit the same idempotency keys concurrently,
+// Clients of this version and of release 0.1.0 submit the same idempotency keys concurrently,
 // while short-lived masters create the missing key znodes.
 func TestClientsOfBothVersionsShareKeys(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s := connect(t, addr)
 	const keys, clients = 12, 3
@@ -136,6 +137,7 @@ func runShortLivedMasters(ctx context.Context, addr string) error {
 
 // A key znode holds either its task's ID or a lower bound for the task's number.
 func TestKeyNodeResolvesToTask(t *testing.T) {
+	t.Parallel()
 	spec := task.Spec{Shell: "true", Key: "nightly"}
 	record := task.NewKey(spec.Key, spec.Encode())
 	named := func(k task.Key, id task.ID) task.Key { k.Task = id; return k }
@@ -147,7 +149,7 @@ func TestKeyNodeResolvesToTask(t *testing.T) {
 	}{
 		{name: "named", key: named(record, first), want: first},
 		{name: "lower bound only", key: record, want: first},
-		{name: "task deleted by an a6edfd5 master", key: named(record, gone)},
+		{name: "task deleted by a 0.1.0 master", key: named(record, gone)},
 		{name: "task deleted before its ID was recorded", key: task.Key{From: 1, Spec: record.Spec}},
 		{name: "by hand", key: task.Key{Task: first}, want: first},
 	}
@@ -188,6 +190,7 @@ func TestKeyNodeResolvesToTask(t *testing.T) {
 // The connection breaks at various offsets, in either direction. The client retries, and a second
 // client with the same key finds the same task.
 func TestKeyedSubmitSurvivesBrokenConnection(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s := connect(t, addr)
 	markAllKeyed(t, s)
@@ -219,6 +222,7 @@ func TestKeyedSubmitSurvivesBrokenConnection(t *testing.T) {
 
 // A key with an expiry can be reused once its task has ended and the expiry has passed.
 func TestKeyExpiry(t *testing.T) {
+	t.Parallel()
 	tests := []struct {
 		name  string
 		spec  task.Spec
@@ -274,6 +278,7 @@ func TestKeyExpiry(t *testing.T) {
 // If a key's task is in the history, a repeated submit returns that task and its result
 // immediately.
 func TestKeyResolvesToTaskInHistory(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s := connect(t, addr)
 	const id = task.ID("task-0000000042")
@@ -303,6 +308,7 @@ func TestKeyResolvesToTaskInHistory(t *testing.T) {
 // One client submits many tasks with idempotency keys concurrently, so the submits are coalesced.
 // Every key is used twice, and a manually created znode occupies one sequence number.
 func TestConcurrentKeyedSubmits(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s := connect(t, addr)
 	markAllKeyed(t, s)
@@ -340,6 +346,7 @@ func TestConcurrentKeyedSubmits(t *testing.T) {
 }
 
 func TestTaskWithKey(t *testing.T) {
+	t.Parallel()
 	c := open(t, server(t))
 	if id, err := c.TaskWithKey(t.Context(), "k"); !errors.Is(err, submit.ErrNoTask) {
 		t.Errorf("TaskWithKey without /tasks = %q, %v, want ErrNoTask", id, err)

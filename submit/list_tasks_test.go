@@ -14,6 +14,7 @@ import (
 )
 
 func TestTasksShowTheNewestAndTheAssigned(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s := connect(t, addr)
 	c := open(t, addr)
@@ -91,6 +92,7 @@ func TestTasksShowTheNewestAndTheAssigned(t *testing.T) {
 // A worker with one slot has two assigned tasks and is cancelling a third. The oldest assigned task
 // gets the slot once the cancellation completes.
 func TestTasksRunInTheSlotsOfTheirWorker(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s := connect(t, addr)
 	c := open(t, addr)
@@ -142,6 +144,7 @@ func TestTasksRunInTheSlotsOfTheirWorker(t *testing.T) {
 
 // The queue holds more tasks than the client reads in one batch, and one task has been retried.
 func TestAllTasksThatMatchAreFound(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s := connect(t, addr)
 	c := open(t, addr)
@@ -191,6 +194,7 @@ func TestAllTasksThatMatchAreFound(t *testing.T) {
 }
 
 func TestListingIncludesUnreadableTask(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	c := open(t, addr)
 	if _, err := c.Submit(t.Context(), task.Spec{Shell: "true"}); err != nil {
@@ -207,5 +211,34 @@ func TestListingIncludesUnreadableTask(t *testing.T) {
 	l, err := c.Tasks(t.Context(), submit.Query{})
 	if err != nil || len(l.Tasks) != 2 || l.Tasks[0].State != submit.StateUnreadable {
 		t.Errorf("listed %+v, %v, want two tasks, the newer one unreadable", l.Tasks, err)
+	}
+}
+
+// A retry is found if it is several history blocks later, and if it is on an earlier page of a listing.
+func TestDistantRetryIsFound(t *testing.T) {
+	t.Parallel()
+	addr := server(t)
+	s, c := connect(t, addr), open(t, addr)
+	const failed = task.ID("task-0000000000")
+	specs := slices.Repeat([]task.Spec{{Shell: "true"}}, 3*task.HistoryBlock)
+	if _, err := c.SubmitMany(t.Context(), specs); err != nil {
+		t.Fatal(err)
+	}
+	if err := finish(s, failed, task.StatusFailed); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := c.Retry(t.Context(), failed); got != "" || err != nil { // fills the cache
+		t.Fatalf("before the retry: got %q, %v", got, err)
+	}
+	retry, err := c.Submit(t.Context(), specs[0].Again(failed))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := c.Retry(t.Context(), failed); got != retry.ID() || err != nil {
+		t.Errorf("got %q, %v, want %s", got, err, retry.ID())
+	}
+	page, err := c.Tasks(t.Context(), submit.Query{Before: "task-0000000001"})
+	if err != nil || len(page.Tasks) != 1 || page.Tasks[0].RetriedAs != retry.ID() {
+		t.Errorf("the last page is %+v, %v, want one task that was retried as %s", page.Tasks, err, retry.ID())
 	}
 }

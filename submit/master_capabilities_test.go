@@ -13,7 +13,8 @@ import (
 // A client does not submit a task that an older master would run incorrectly. The error names the
 // component to upgrade.
 func TestMasterMustSupportRequiredCapabilities(t *testing.T) {
-	released := []byte(`{"master":"m1:1","session":"0x1"}`) // the term record written by a master of release a6edfd5
+	t.Parallel()
+	released := []byte(`{"master":"m1:1","session":"0x1"}`) // the term record written by a master of release 0.1.0
 	today := task.Term{Master: "m1:1", Version: "v2", Knows: []string{"requires"}, Knew: []string{"requires", "queue"}}.Encode()
 	later := task.Term{Master: "m1:1", Knows: []string{"queue", "requires"}}.Encode()
 	for _, test := range []struct {
@@ -26,8 +27,8 @@ func TestMasterMustSupportRequiredCapabilities(t *testing.T) {
 		{name: "no master has ever run"},
 		{name: "active master supports it", term: later, leads: true},
 		{name: "last master supported it", term: later},
-		{name: "active master is a6edfd5", term: released, leads: true, want: `"m1:1" (an earlier version of mw)`},
-		{name: "last master was a6edfd5", term: released, want: `an earlier version`},
+		{name: "active master is 0.1.0", term: released, leads: true, want: `"m1:1" (an earlier version of mw)`},
+		{name: "last master was 0.1.0", term: released, want: `an earlier version`},
 		{name: "active master lacks the capability", term: today, leads: true, want: `requires "queue", which the master at "m1:1" (mw v2) does not support: upgrade masters first`},
 		{name: "manual master after a master that supported it", term: later, leads: true, byHand: true, want: `the master at "m2:1"`},
 	} {
@@ -65,6 +66,7 @@ func TestMasterMustSupportRequiredCapabilities(t *testing.T) {
 
 // A new master takes over between the client's reads of /master and /assign.
 func TestTakeoverDuringCapabilityCheck(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s := connect(t, addr)
 	if _, err := s.Create(t.Context(), task.MasterPath, []byte("m1:1"), coordinator.Ephemeral); err != nil {
@@ -81,6 +83,7 @@ func TestTakeoverDuringCapabilityCheck(t *testing.T) {
 
 // A master may be active even though /assign, which holds its term record, is missing.
 func TestMasterWithoutTermHasNoCapabilities(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s := connect(t, addr)
 	if _, err := s.Create(t.Context(), task.MasterPath, []byte("m1:1"), coordinator.Ephemeral); err != nil {
@@ -97,6 +100,7 @@ func TestMasterWithoutTermHasNoCapabilities(t *testing.T) {
 
 // A task that requires no capability can be submitted to any master.
 func TestPlainTaskNeedsNoCapabilities(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s := connect(t, addr)
 	if _, err := s.Campaign(t.Context(), "m1:1"); err != nil {
@@ -108,6 +112,7 @@ func TestPlainTaskNeedsNoCapabilities(t *testing.T) {
 }
 
 func TestMasterMustSupportAScheduledTask(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	term := task.Term{Master: "m1:1", Knows: []string{task.WordSchedule}}
 	if _, err := connect(t, addr).Set(t.Context(), task.AssignPath, term.Encode(), coordinator.AnyVersion); err != nil {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/gang"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -15,6 +15,7 @@ import (
 
 // The test removes a waiting task's pending reasons one by one until the task is assigned.
 func TestObstacleFollowsClusterState(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s := connect(t, addr)
 	c := open(t, addr)
@@ -55,6 +56,7 @@ func TestObstacleFollowsClusterState(t *testing.T) {
 }
 
 func TestObstacleForQueueAndHandler(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s := connect(t, addr)
 	c := open(t, addr)
@@ -88,6 +90,7 @@ func TestObstacleForQueueAndHandler(t *testing.T) {
 // every running task. If the diagnosis would need too many reads, the task is reported as having no
 // obstacle.
 func TestWaitsForBoundsItsReads(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s := connect(t, addr)
 	c := open(t, addr)
@@ -129,7 +132,7 @@ func TestWaitsForBoundsItsReads(t *testing.T) {
 func TestDiagnosisOfTaskThatIsAssignedBetweenReads(t *testing.T) {
 	const w1, w2 = "w1-0a0a0a0a", "w2-0b0b0b0b"
 	const id = task.ID("task-0000000000")
-	first, second := task.AssignmentPath(w1, id), task.AssignmentPath(w2, id)+gang.Suffix
+	first, second := task.AssignmentPath(w1, id), task.AssignmentPath(w2, id)+records.GangSuffix
 	elements := task.AssignmentsPath(w1) + "/" + array.Unit{Range: array.Range{Last: 1}}.Name()
 	tests := []struct {
 		name     string

@@ -9,10 +9,10 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/policy/placement"
-	"github.com/mwqueue/mw/internal/record/backlog"
-	"github.com/mwqueue/mw/internal/record/owners"
-	"github.com/mwqueue/mw/internal/record/signals"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -20,24 +20,19 @@ import (
 // name. The task counts come from the master. If the master does not respond within a second, the
 // "counted" result is false, and queues without settings may be missing.
 func (c *Client) Queues(ctx context.Context) (queues []task.QueueState, counted bool, err error) {
-	err = c.withSession(ctx, func(s *coordinator.Session) error {
-		settings, err := readQueues(ctx, s)
+	err = c.core().WithSession(ctx, func(s *coordinator.Session) error {
+		settings, err := client.ReadQueues(ctx, s)
 		if err != nil {
 			return err
 		}
-		states := c.master.CountQueues(ctx, s)
-		queues, counted = mergeQueues(settings, states), states != nil
+		states := c.core().Master().CountQueues(ctx, s)
+		queues, counted = client.MergeQueues(settings, states), states != nil
 		return nil
 	})
 	if err != nil {
 		return nil, false, fmt.Errorf("submit: list queues: %w", err)
 	}
 	return queues, counted, nil
-}
-
-// readQueues returns the stored settings of all queues.
-func readQueues(ctx context.Context, s *coordinator.Session) (map[string]task.Queue, error) {
-	return readRecords(ctx, s, task.QueuesPath, task.ParseQueue)
 }
 
 // SetQueue calls the "change" function on a queue's settings, stores them, and returns the new
@@ -53,13 +48,13 @@ func (c *Client) SetQueue(ctx context.Context, name string, change func(*task.Qu
 	capabilities, limitChanged := queueCapabilities, false
 	var probe task.Queue
 	if change(&probe); probe.MaxWaiting+probe.MaxWaitingBytes > 0 {
-		capabilities = append(slices.Clip(capabilities), backlog.Capability)
+		capabilities = append(slices.Clip(capabilities), limits.BacklogCapability)
 	}
 	if probe.DefaultTimeout > 0 || probe.MaxTimeout > 0 || probe.HalfLife > 0 || probe.Preemptible {
-		capabilities = append(slices.Clip(capabilities), owners.PolicyCapability)
+		capabilities = append(slices.Clip(capabilities), limits.PolicyCapability)
 	}
 	if probe.PreemptNotice > 0 || probe.PreemptCancel {
-		capabilities = append(slices.Clip(capabilities), signals.PreemptionCapability)
+		capabilities = append(slices.Clip(capabilities), records.PreemptionCapability)
 	}
 	if probe.LostAfter > 0 {
 		capabilities = append(slices.Clip(capabilities), placement.ToleranceCapability)
@@ -69,8 +64,8 @@ func (c *Client) SetQueue(ctx context.Context, name string, change func(*task.Qu
 		change(q)
 		limitChanged = limitChanged || q.MaxWaiting != old.MaxWaiting || q.MaxWaitingBytes != old.MaxWaitingBytes
 	}
-	err = c.update(ctx, writeConflicts, func(s *coordinator.Session) (err error) {
-		if _, err = c.checkMasterSupports(ctx, s, capabilities); err == nil {
+	err = c.core().Update(ctx, client.WriteConflicts, func(s *coordinator.Session) (err error) {
+		if _, err = c.core().CheckMasterSupports(ctx, s, capabilities); err == nil {
 			q, err = setQueue(ctx, s, name, noting)
 		}
 		return err
@@ -79,7 +74,7 @@ func (c *Client) SetQueue(ctx context.Context, name string, change func(*task.Qu
 		return task.Queue{}, fmt.Errorf("submit: set queue %s: %w", name, err)
 	}
 	if limitChanged {
-		c.awaitWaitingLimit(ctx, backlog.Scope{Kind: backlog.KindQueue, Name: name}, backlog.Usage{Tasks: q.MaxWaiting, Bytes: q.MaxWaitingBytes})
+		c.awaitWaitingLimit(ctx, limits.Scope{Kind: limits.KindQueue, Name: name}, limits.BacklogUsage{Tasks: q.MaxWaiting, Bytes: q.MaxWaitingBytes})
 	}
 	return q, nil
 }
@@ -115,34 +110,16 @@ func setQueue(ctx context.Context, s *coordinator.Session, name string, change f
 	return q, err
 }
 
-// mergeQueues combines the stored settings with the master's task counts, and sorts the queues by
-// name. The result always includes the default queue.
-func mergeQueues(settings map[string]task.Queue, states []task.QueueState) (queues []task.QueueState) {
-	all := map[string]task.QueueState{task.DefaultQueue: {}}
-	for name := range settings {
-		all[name] = task.QueueState{}
-	}
-	for _, q := range states {
-		all[q.Name] = q
-	}
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		q := all[name]
-		q.Name, q.Queue = name, settings[name] // the master's copy of the settings may be stale
-		queues = append(queues, q)
-	}
-	return queues
-}
-
 // Limits returns the cluster-wide concurrency and rate limits, sorted by name. Their usage comes
 // from the master. If the master does not respond within a second, the "counted" result is false.
 func (c *Client) Limits(ctx context.Context) (limits []task.LimitState, counted bool, err error) {
-	err = c.withSession(ctx, func(s *coordinator.Session) error {
-		names, err := children(ctx, s, task.LimitsPath)
+	err = c.core().WithSession(ctx, func(s *coordinator.Session) error {
+		names, err := client.Children(ctx, s, task.LimitsPath)
 		if err != nil {
 			return err
 		}
 		slices.Sort(names)
-		limits, counted, err = c.master.ReadLimits(ctx, s, names)
+		limits, counted, err = c.core().Master().ReadLimits(ctx, s, names)
 		return err
 	})
 	if err != nil {
@@ -158,7 +135,7 @@ func (c *Client) SetLimit(ctx context.Context, name string, l task.Limit) error 
 	return c.changeLimit(ctx, "set", name, func(s *coordinator.Session) error {
 		path := task.LimitPath(name)
 		capabilities := task.Spec{Needs: task.Amounts{name: 1}}.WithRequires().Requires
-		if _, err := c.checkMasterSupports(ctx, s, capabilities); err != nil {
+		if _, err := c.core().CheckMasterSupports(ctx, s, capabilities); err != nil {
 			return err
 		}
 		old, stat, err := s.Get(ctx, path)
@@ -185,7 +162,7 @@ var ErrNoLimit = errors.New("submit: no such limit")
 // RemoveLimit removes a cluster-wide limit. The name then refers to a per-worker resource again.
 // The error wraps [ErrNoLimit] if the limit does not exist.
 func (c *Client) RemoveLimit(ctx context.Context, name string) error {
-	return c.changeLimit(ctx, "remove", name, deletion(ctx, task.LimitPath(name), ErrNoLimit))
+	return c.changeLimit(ctx, "remove", name, client.Deletion(ctx, task.LimitPath(name), ErrNoLimit))
 }
 
 // changeLimit calls the "change" function and retries it until it succeeds. The function must be
@@ -194,8 +171,109 @@ func (c *Client) changeLimit(ctx context.Context, verb, name string, change func
 	if err := task.CheckLimit(name); err != nil {
 		return fmt.Errorf("submit: %w", err)
 	}
-	if err := c.update(ctx, writeConflicts, change); err != nil {
+	if err := c.core().Update(ctx, client.WriteConflicts, change); err != nil {
 		return fmt.Errorf("submit: %s limit %s: %w", verb, name, err)
 	}
 	return nil
+}
+
+// Owners returns the owners that have limits, unfinished tasks or recent usage, sorted by name. The
+// counts come from the master. If the master does not respond within a second, the "counted" result
+// is false, and owners without limits are missing.
+func (c *Client) Owners(ctx context.Context) (all []limits.OwnerState, counted bool, err error) {
+	var bounds map[string]limits.Owner
+	var states []limits.OwnerState
+	err = c.core().WithSession(ctx, func(s *coordinator.Session) (err error) {
+		if bounds, err = client.ReadRecords(ctx, s, limits.OwnersPath, limits.ParseOwner); err != nil {
+			return err
+		}
+		counted = c.core().Master().QueryWithin(ctx, s, client.ShortQueryTimeout, "/owners", &states) == nil
+		return nil
+	})
+	if err != nil {
+		return nil, false, fmt.Errorf("submit: list owners: %w", err)
+	}
+	byName := make(map[string]limits.OwnerState)
+	for name := range bounds {
+		byName[name] = limits.OwnerState{Name: name}
+	}
+	for _, state := range states {
+		byName[state.Name] = state
+	}
+	all = make([]limits.OwnerState, 0, len(byName))
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		state := byName[name]
+		state.MaxRunning, state.MaxWaiting = bounds[name].Effective(bounds[limits.DefaultOwner])
+		state.Quota = limits.EffectiveQuota(bounds[name], bounds[limits.DefaultOwner])
+		all = append(all, state)
+	}
+	return all, counted, nil
+}
+
+// SetOwnerLimits stores the limits that are set in l, for an owner or for [limits.DefaultOwner]. If none is
+// set, it removes the stored limits. It retries until ctx is done. The error wraps [ErrNotUnderstood]
+// if the master does not support limits for owners.
+func (c *Client) SetOwnerLimits(ctx context.Context, name string, l limits.Owner) error {
+	err := c.core().Update(ctx, client.WriteConflicts, func(s *coordinator.Session) error { return c.writeOwnerLimits(ctx, s, name, l) })
+	if err != nil {
+		return fmt.Errorf("submit: set the limits of owner %s: %w", name, err)
+	}
+	if l.MaxWaiting != nil {
+		c.awaitWaitingLimit(ctx, limits.Scope{Kind: limits.KindOwner, Name: name}, limits.BacklogUsage{Tasks: int64(*l.MaxWaiting)})
+	}
+	return nil
+}
+
+// writeOwnerLimits makes one attempt for SetOwnerLimits. It is idempotent.
+func (c *Client) writeOwnerLimits(ctx context.Context, s *coordinator.Session, name string, l limits.Owner) error {
+	path := limits.OwnersPath + "/" + name
+	if l == (limits.Owner{}) {
+		if err := s.Delete(ctx, path, coordinator.AnyVersion); !errors.Is(err, coordinator.ErrNoNode) {
+			return err
+		}
+		return nil
+	}
+	capabilities := []string{limits.OwnerCapability}
+	if l.Quota != nil {
+		capabilities = append(capabilities, limits.PolicyCapability)
+	}
+	if _, err := c.core().CheckMasterSupports(ctx, s, capabilities); err != nil {
+		return err
+	}
+	old, stat, err := s.Get(ctx, path)
+	if err == nil {
+		_, err = s.Set(ctx, path, l.Update(old), stat.Version)
+		return err
+	}
+	if !errors.Is(err, coordinator.ErrNoNode) {
+		return err
+	}
+	parent, exists, err := s.Exists(ctx, limits.OwnersPath)
+	if err == nil && !exists {
+		_, err = s.Create(ctx, limits.OwnersPath, nil, coordinator.Persistent)
+	}
+	if err != nil || parent.NumChildren >= limits.MaxOwnerSettings {
+		return cmp.Or(err, fmt.Errorf("the maximum of %d owners with limits has been reached: use a default limit", limits.MaxOwnerSettings))
+	}
+	_, err = s.Create(ctx, path, l.Update(nil), coordinator.Persistent)
+	return err
+}
+
+// awaitWaitingLimit gives the active master a moment to publish a scope's new limit, so that the limit
+// applies to the caller's next submit.
+func (c *Client) awaitWaitingLimit(ctx context.Context, scope limits.Scope, limit limits.BacklogUsage) {
+	ctx, cancel := context.WithTimeout(ctx, client.BacklogCatchUp)
+	defer cancel()
+	_ = c.core().WithSession(ctx, func(s *coordinator.Session) error {
+		if _, leads, err := s.Exists(ctx, task.MasterPath); err != nil || !leads {
+			return err
+		}
+		for d := range s.FollowData(ctx, limits.BacklogPath) {
+			e, _ := limits.ParseBacklog(d.Bytes).Find(scope)
+			if e.Limit == limit {
+				break
+			}
+		}
+		return nil
+	})
 }

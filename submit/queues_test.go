@@ -14,6 +14,7 @@ import (
 // Concurrent updates of different settings all take effect, and preserve a field written by a newer
 // version.
 func TestConcurrentSetQueueKeepsAllSettings(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s := connect(t, addr)
 	c := open(t, addr)
@@ -49,6 +50,7 @@ func TestConcurrentSetQueueKeepsAllSettings(t *testing.T) {
 }
 
 func TestSetQueueRejectedByOldMaster(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s := connect(t, addr)
 	c := open(t, addr)

@@ -9,17 +9,20 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/client/create"
-	"github.com/mwqueue/mw/internal/client/read"
+	"github.com/mwqueue/mw/internal/client"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/security/caller"
+	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/store/taskstore"
-	"github.com/mwqueue/mw/internal/syntax/cronsyntax"
+	"github.com/mwqueue/mw/internal/store/webhooks"
+	"github.com/mwqueue/mw/internal/syntax/notation"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/timetable"
 )
 
 // ErrNoSchedule reports that no schedule has the given name.
-var ErrNoSchedule = create.ErrNoSchedule
+var ErrNoSchedule = client.ErrNoSchedule
 
 // A Schedule is the current state of a recurring task.
 type Schedule struct {
@@ -56,8 +59,15 @@ func newSchedule(name string, data []byte, stat coordinator.Stat, times int) Sch
 	if at.IsZero() {
 		at = stat.Mtime
 	}
+	if s.InGap(time.Now()) {
+		at = s.GapAfter
+	}
 	for range times {
-		if at = table.Next(at); at.IsZero() {
+		at = table.Next(at)
+		if !at.IsZero() && !at.Before(s.GapBefore) && !at.After(s.Schedule.Last) { // the end of the gap
+			at = table.Next(s.Schedule.Last)
+		}
+		if at.IsZero() {
 			break
 		}
 		s.Next = append(s.Next, at)
@@ -67,8 +77,8 @@ func newSchedule(name string, data []byte, stat coordinator.Stat, times int) Sch
 
 // Schedules returns all schedules, sorted by name, each with its next run time.
 func (c *Client) Schedules(ctx context.Context) (all []Schedule, err error) {
-	return fetch(ctx, c, "list schedules", func(s *coordinator.Session) ([]Schedule, error) {
-		names, err := children(ctx, s, task.SchedulesPath)
+	return client.Fetch(ctx, c.core(), "list schedules", func(s *coordinator.Session) ([]Schedule, error) {
+		names, err := client.Children(ctx, s, task.SchedulesPath)
 		if err != nil {
 			return nil, err
 		}
@@ -80,7 +90,7 @@ func (c *Client) Schedules(ctx context.Context) (all []Schedule, err error) {
 // Schedule returns one schedule with its next five run times. The error wraps [ErrNoSchedule] if
 // the schedule does not exist.
 func (c *Client) Schedule(ctx context.Context, name string) (Schedule, error) {
-	return fetch(ctx, c, fmt.Sprintf("%.100q", name), func(s *coordinator.Session) (Schedule, error) {
+	return client.Fetch(ctx, c.core(), fmt.Sprintf("%.100q", name), func(s *coordinator.Session) (Schedule, error) {
 		all, err := readSchedules(ctx, s, []string{name}, nextTimes)
 		if len(all) == 0 {
 			return Schedule{}, cmp.Or(err, ErrNoSchedule)
@@ -97,7 +107,7 @@ func readSchedules(ctx context.Context, s *coordinator.Session, names []string, 
 		return nil, err
 	}
 	all := make([]Schedule, 0, len(names))
-	for i, got := range getChildren(ctx, s, task.SchedulesPath, names) {
+	for i, got := range client.GetChildren(ctx, s, task.SchedulesPath, names) {
 		switch {
 		case got.Err == nil:
 			all = append(all, newSchedule(names[i], got.Bytes, got.Stat, times))
@@ -113,7 +123,7 @@ func readSchedules(ctx context.Context, s *coordinator.Session, names []string, 
 			ids = append(ids, s.Task)
 		}
 	}
-	tasks, err := read.Load(ctx, s, ids, assignments, read.WithLast)
+	tasks, err := client.LoadTasks(ctx, s, ids, assignments, client.WithLast)
 	if err != nil {
 		return nil, err
 	}
@@ -139,8 +149,8 @@ func (c *Client) SetSchedule(ctx context.Context, name string, change func(s *ta
 		return before, false, fmt.Errorf("submit: %w", err)
 	}
 	first := true
-	err = c.update(ctx, []error{errScheduleChanged}, func(s *coordinator.Session) error {
-		if _, err := c.checkMasterSupports(ctx, s, []string{task.WordSchedule}); err != nil {
+	err = c.core().Update(ctx, []error{errScheduleChanged}, func(s *coordinator.Session) error {
+		if _, err := c.core().CheckMasterSupports(ctx, s, []string{task.WordSchedule}); err != nil {
 			return err
 		}
 		data, stat, err := s.Get(ctx, task.SchedulePath(name))
@@ -164,19 +174,19 @@ func (c *Client) SetSchedule(ctx context.Context, name string, change func(s *ta
 		if err := cmp.Or(now.Validate(), parseErr); err != nil {
 			return err
 		}
-		if !now.Paused && cronsyntax.NeedsCapability(now.Cron) {
-			if _, err := c.checkMasterSupports(ctx, s, []string{cronsyntax.Capability}); err != nil {
+		if !now.Paused && notation.CronNeedsCapability(now.Cron) {
+			if _, err := c.core().CheckMasterSupports(ctx, s, []string{notation.CronCapability}); err != nil {
 				return err
 			}
 		}
 		spec, _ := task.ParseSpec([]byte(now.Spec))
 		if !now.Paused && now.Spec != before.Spec { // An older master would fail every run.
-			if _, err := c.checkMasterSupports(ctx, s, spec.Requires); err != nil {
+			if _, err := c.core().CheckMasterSupports(ctx, s, spec.Requires); err != nil {
 				return err
 			}
 		}
 		if !now.Paused && (now.Jitter > 0 || slices.Contains(spec.Requires, task.WordWorkflow)) {
-			if _, err := c.checkMasterSupports(ctx, s, []string{task.WordWorkflow}); err != nil {
+			if _, err := c.core().CheckMasterSupports(ctx, s, []string{task.WordWorkflow}); err != nil {
 				return err
 			}
 		}
@@ -202,7 +212,7 @@ var errScheduleChanged = errors.New("submit: the schedule was changed concurrent
 func writeSchedule(ctx context.Context, s *coordinator.Session, name string, data []byte, version int32, exists bool) error {
 	write := coordinator.SetOp(task.SchedulePath(name), data, version)
 	if !exists {
-		names, err := children(ctx, s, task.SchedulesPath)
+		names, err := client.Children(ctx, s, task.SchedulesPath)
 		if err != nil {
 			return err
 		}
@@ -227,7 +237,7 @@ func writeSchedule(ctx context.Context, s *coordinator.Session, name string, dat
 // DeleteSchedule deletes a schedule. Tasks that the schedule has created are not affected. The
 // error wraps [ErrNoSchedule] if the schedule does not exist.
 func (c *Client) DeleteSchedule(ctx context.Context, name string) error {
-	err := c.update(ctx, nil, deletion(ctx, task.SchedulePath(name), ErrNoSchedule))
+	err := c.core().Update(ctx, nil, client.Deletion(ctx, task.SchedulePath(name), ErrNoSchedule))
 	if err != nil {
 		return fmt.Errorf("submit: delete schedule %.100q: %w", name, err)
 	}
@@ -253,4 +263,39 @@ func (c *Client) RunSchedule(ctx context.Context, name string) (*Handle, error) 
 		return nil, err
 	}
 	return c.SubmitExtraRun(ctx, s, ExtraRun{})
+}
+
+// SealSchedule makes the user of an HTTP API request the verified owner of a schedule's tasks. In
+// any other context, it returns the schedule unchanged. Only mw's own API server needs to call it.
+func (c *Client) SealSchedule(ctx context.Context, name string, s task.Schedule) (task.Schedule, error) {
+	who := caller.From(ctx)
+	if !who.Verified {
+		return s, nil
+	}
+	if err := s.Validate(); err != nil {
+		return s, fmt.Errorf("submit: schedule %s: %w", name, err)
+	}
+	key, err := c.core().SealKey(ctx)
+	if err != nil {
+		return s, err
+	}
+	return key.SealSchedule(name, s, who.Name, seal.SubmitterFrom(ctx).Token), nil
+}
+
+// WebhookStore returns the cluster's allowed hosts and webhook deliveries. It is for mw's own packages.
+func (c *Client) WebhookStore() webhooks.Store {
+	return webhooks.Store{WithSession: c.core().WithSession}
+}
+
+// checkWebhooks returns an error unless the cluster can deliver the webhooks of a schedule's spec.
+func (c *Client) checkWebhooks(ctx context.Context, s *coordinator.Session, data task.Inline) error {
+	spec, _ := task.ParseSpec([]byte(data)) // the schedule has been validated
+	hosts := client.AppendWebhookHosts(nil, &spec)
+	if len(hosts) == 0 {
+		return nil
+	}
+	if _, err := c.core().CheckMasterSupports(ctx, s, []string{records.WebhookCapability}); err != nil {
+		return err
+	}
+	return webhooks.CheckAllowed(ctx, s, hosts)
 }

@@ -12,6 +12,7 @@ import (
 
 // Schedules can be created, updated and deleted before any master has run.
 func TestScheduleCreateUpdateDelete(t *testing.T) {
+	t.Parallel()
 	c := open(t, server(t))
 	ctx := t.Context()
 	last := time.Date(2027, 1, 5, 3, 0, 0, 0, time.UTC)
@@ -50,6 +51,7 @@ func TestScheduleCreateUpdateDelete(t *testing.T) {
 func second[T any](_ T, err error) error { return err }
 
 func TestSetScheduleRejectedByOldMaster(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s := connect(t, addr)
 	for _, path := range []string{task.AssignPath, task.MasterPath} {

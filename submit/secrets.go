@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/secret"
+	"github.com/mwqueue/mw/internal/client"
+	"github.com/mwqueue/mw/internal/records/secret"
 	"github.com/mwqueue/mw/internal/security/caller"
+	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -41,7 +43,7 @@ func (c *Client) SetSecret(ctx context.Context, name, value string) error {
 	if err := cmp.Or(checkSecretPath(owner, name), secret.CheckValue(value)); err != nil {
 		return fmt.Errorf("submit: %w", err)
 	}
-	err := c.update(ctx, []error{coordinator.ErrNodeExists}, func(s *coordinator.Session) error {
+	err := c.core().Update(ctx, []error{coordinator.ErrNodeExists}, func(s *coordinator.Session) error {
 		_, err := s.Set(ctx, secret.Path(owner, name), []byte(value), coordinator.AnyVersion)
 		if errors.Is(err, coordinator.ErrNoNode) {
 			err = c.createSecret(ctx, s, owner, name, value)
@@ -97,7 +99,7 @@ func (c *Client) ensureACLs(ctx context.Context, s *coordinator.Session) error {
 		return err
 	case exists:
 		return s.EnsureTree(ctx)
-	case c.cfg.Coordinator.Identities != nil:
+	case c.core().UsesACLs():
 		return fmt.Errorf("%w: access control is not set up yet; start a master first", ErrNoQueue)
 	}
 	return nil
@@ -109,7 +111,7 @@ func (c *Client) RemoveSecret(ctx context.Context, name string) error {
 	if err := checkSecretPath(owner, name); err != nil {
 		return fmt.Errorf("submit: %w", err)
 	}
-	err := c.update(ctx, nil, deletion(ctx, secret.Path(owner, name), ErrNoSecret))
+	err := c.core().Update(ctx, nil, client.Deletion(ctx, secret.Path(owner, name), ErrNoSecret))
 	switch {
 	case err == nil:
 		return nil
@@ -121,10 +123,10 @@ func (c *Client) RemoveSecret(ctx context.Context, name string) error {
 
 // Secrets lists the secrets that the caller's tasks can use, sorted by name.
 func (c *Client) Secrets(ctx context.Context) (all []Secret, err error) {
-	return fetch(ctx, c, "list secrets", func(s *coordinator.Session) ([]Secret, error) {
+	return client.Fetch(ctx, c.core(), "list secrets", func(s *coordinator.Session) ([]Secret, error) {
 		all := []Secret{}
 		for _, owner := range slices.Compact([]string{secretOwner(ctx), ""}) {
-			names, err := children(ctx, s, secret.Dir(owner))
+			names, err := client.Children(ctx, s, secret.Dir(owner))
 			if err != nil {
 				return nil, err
 			}
@@ -143,4 +145,23 @@ func (c *Client) Secrets(ctx context.Context) (all []Secret, err error) {
 		slices.SortStableFunc(all, func(a, b Secret) int { return cmp.Compare(a.Name, b.Name) })
 		return all, nil
 	})
+}
+
+// EnvironmentKey returns the public key that encrypts [task.Spec].EncryptedEnv. It is for mw's own
+// packages.
+func (c *Client) EnvironmentKey(ctx context.Context) (key []byte, err error) {
+	err = c.core().WithSession(ctx, func(s *coordinator.Session) error {
+		if err := c.ensureACLs(ctx, s); err != nil {
+			return err
+		}
+		key, err = seal.EnsureEnvironmentKey(ctx, s)
+		return err
+	})
+	if errors.Is(err, coordinator.ErrNoAuth) {
+		err = fmt.Errorf("a master creates the environment key when it starts, so upgrade or restart a master: %w", err)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("submit: %w", err)
+	}
+	return key, nil
 }

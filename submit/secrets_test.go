@@ -10,6 +10,7 @@ import (
 )
 
 func TestSecretIsNotStoredBeforeAccessControl(t *testing.T) {
+	t.Parallel()
 	ids := task.Identities{task.RoleServer: {"x509:CN=mw-server"}}
 	c, err := submit.Open(submit.Config{Coordinator: coordinator.Config{Servers: []string{server(t)}, Identities: ids}})
 	if err != nil {

@@ -9,15 +9,16 @@ import (
 	"sync"
 	"time"
 
+	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/google/uuid"
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/client/read"
+	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/policy/placement"
-	"github.com/mwqueue/mw/internal/record/signals"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/store/taskstore"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -35,8 +36,8 @@ const (
 // SignalCommands sends a signal to the running commands of a task, or requeues them. It returns the
 // number of commands that it reached. If positions is not empty, it selects elements of an array.
 // The method is for mw's own packages.
-func (c *Client) SignalCommands(ctx context.Context, id task.ID, positions []array.Range, action signals.Action) (reached int, err error) {
-	total, err := c.requestFromWorkers(ctx, id, positions, signals.Request{Action: action})
+func (c *Client) SignalCommands(ctx context.Context, id task.ID, positions []array.Range, action records.Action) (reached int, err error) {
+	total, err := c.requestFromWorkers(ctx, id, positions, records.SignalRequest{Action: action})
 	if err != nil {
 		err = fmt.Errorf("submit: %s: %w", id, err)
 	}
@@ -44,10 +45,10 @@ func (c *Client) SignalCommands(ctx context.Context, id task.ID, positions []arr
 }
 
 // requestFromWorkers sends a request to the task's workers, and combines their answers.
-func (c *Client) requestFromWorkers(ctx context.Context, id task.ID, positions []array.Range, r signals.Request) (total signals.Answer, err error) {
+func (c *Client) requestFromWorkers(ctx context.Context, id task.ID, positions []array.Range, r records.SignalRequest) (total records.SignalAnswer, err error) {
 	for try := 1; err == nil; try++ {
-		var requests map[string]signals.Request
-		if err = c.withSession(ctx, func(s *coordinator.Session) (err error) {
+		var requests map[string]records.SignalRequest
+		if err = c.core().WithSession(ctx, func(s *coordinator.Session) (err error) {
 			requests, err = c.signalRequests(ctx, s, id, positions, r)
 			return err
 		}); err != nil {
@@ -56,16 +57,16 @@ func (c *Client) requestFromWorkers(ctx context.Context, id task.ID, positions [
 		if total, err = c.sendSignalRequests(ctx, requests); total.Commands > 0 || err != nil {
 			break
 		}
-		if err = signals.ErrNotRunning; len(requests) > 0 && try < signalTries {
-			err = ctxtime.Sleep(ctx, signalPause)
+		if err = records.ErrNotRunning; len(requests) > 0 && try < signalTries {
+			err = async.Sleep(ctx, signalPause)
 		}
 	}
 	return total, err
 }
 
 // signalRequests returns one request for each worker instance that holds a selected part of the task.
-func (c *Client) signalRequests(ctx context.Context, s *coordinator.Session, id task.ID, positions []array.Range, r signals.Request) (map[string]signals.Request, error) {
-	workers, err := taskstore.BusyWorkers(ctx, s, c.master.Holders, id)
+func (c *Client) signalRequests(ctx context.Context, s *coordinator.Session, id task.ID, positions []array.Range, r records.SignalRequest) (map[string]records.SignalRequest, error) {
+	workers, err := taskstore.BusyWorkers(ctx, s, c.core().Master().Holders, id)
 	holders := make(map[task.ID]string)
 	for _, w := range workers {
 		for _, name := range w.Units {
@@ -73,7 +74,7 @@ func (c *Client) signalRequests(ctx context.Context, s *coordinator.Session, id 
 			holders[task.ID(unit)] = w.Instance
 		}
 	}
-	requests := make(map[string]signals.Request)
+	requests := make(map[string]records.SignalRequest)
 	for name, instance := range holders {
 		var selected [][2]int
 		u, _, isUnit := array.ParseUnit(string(name))
@@ -86,7 +87,7 @@ func (c *Client) signalRequests(ctx context.Context, s *coordinator.Session, id 
 			}
 		}
 		if name == id && (len(positions) == 0 || len(selected) > 0) {
-			requests[instance] = signals.Request{
+			requests[instance] = records.SignalRequest{
 				ID: uuid.NewString(), Task: string(id), Action: r.Action, Timeout: r.Timeout, Join: r.Join,
 				Positions: append(requests[instance].Positions, selected...),
 			}
@@ -95,10 +96,10 @@ func (c *Client) signalRequests(ctx context.Context, s *coordinator.Session, id 
 	return requests, err
 }
 
-func (c *Client) sendSignalRequests(ctx context.Context, requests map[string]signals.Request) (total signals.Answer, err error) {
+func (c *Client) sendSignalRequests(ctx context.Context, requests map[string]records.SignalRequest) (total records.SignalAnswer, err error) {
 	var mu sync.Mutex // protects total
 	var g errgroup.Group
-	g.SetLimit(readsInFlight)
+	g.SetLimit(client.ReadsInFlight)
 	for instance, r := range requests {
 		g.Go(func() error {
 			answer, err := c.askWorkerToSignal(ctx, instance, r)
@@ -106,7 +107,7 @@ func (c *Client) sendSignalRequests(ctx context.Context, requests map[string]sig
 			defer mu.Unlock()
 			total.Commands, total.Agent = total.Commands+answer.Commands, cmp.Or(total.Agent, answer.Agent)
 			if err == nil && answer.Error != "" {
-				err = fmt.Errorf("%w: %.200s", signals.ErrRefused, answer.Error)
+				err = fmt.Errorf("%w: %.200s", records.ErrSignalRefused, answer.Error)
 			}
 			return err
 		})
@@ -116,29 +117,29 @@ func (c *Client) sendSignalRequests(ctx context.Context, requests map[string]sig
 }
 
 // askWorkerToSignal stores a request, waits for the worker's answer and removes the request.
-func (c *Client) askWorkerToSignal(ctx context.Context, instance string, r signals.Request) (answer signals.Answer, err error) {
-	isOwn := func(other signals.Request) bool { return other.ID == r.ID }
+func (c *Client) askWorkerToSignal(ctx context.Context, instance string, r records.SignalRequest) (answer records.SignalAnswer, err error) {
+	isOwn := func(other records.SignalRequest) bool { return other.ID == r.ID }
 	waiting, cancel := context.WithTimeoutCause(ctx, signalTimeout,
 		fmt.Errorf("the worker %s did not answer within %s: %w", instance, signalTimeout, coordinator.ErrUnknownOutcome))
 	defer cancel()
 	stored := false
-	err = c.withSession(waiting, func(s *coordinator.Session) error {
+	err = c.core().WithSession(waiting, func(s *coordinator.Session) error {
 		if err := checkWorkerSignals(waiting, s, instance, r); err != nil {
 			return err
 		}
 		if !stored {
-			if err := updateSignalRequests(waiting, s, instance, func(all []signals.Request) []signals.Request {
+			if err := updateSignalRequests(waiting, s, instance, func(all []records.SignalRequest) []records.SignalRequest {
 				if slices.ContainsFunc(all, isOwn) { // the reply to an earlier write was lost
 					return all
 				}
-				return append(all[max(0, len(all)+1-signals.MaxRequests):], r)
+				return append(all[max(0, len(all)+1-records.MaxSignalRequests):], r)
 			}); err != nil {
 				return err
 			}
 			stored = true
 		}
 		for d := range s.FollowData(waiting, task.AssignmentsPath(instance)) {
-			all := signals.Requests(d.Bytes)
+			all := records.SignalRequests(d.Bytes)
 			switch i := slices.IndexFunc(all, isOwn); {
 			case i < 0:
 				return fmt.Errorf("the worker %s dropped the request: %w", instance, coordinator.ErrUnknownOutcome)
@@ -152,8 +153,8 @@ func (c *Client) askWorkerToSignal(ctx context.Context, instance string, r signa
 	if stored { // A request that cannot be removed is evicted by later requests.
 		cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
 		defer cancel()
-		_ = c.withSession(cleanup, func(s *coordinator.Session) error {
-			return updateSignalRequests(cleanup, s, instance, func(all []signals.Request) []signals.Request { return slices.DeleteFunc(all, isOwn) })
+		_ = c.core().WithSession(cleanup, func(s *coordinator.Session) error {
+			return updateSignalRequests(cleanup, s, instance, func(all []records.SignalRequest) []records.SignalRequest { return slices.DeleteFunc(all, isOwn) })
 		})
 	}
 	if errors.Is(err, coordinator.ErrNoNode) { // the worker is gone, and so are its commands
@@ -162,29 +163,118 @@ func (c *Client) askWorkerToSignal(ctx context.Context, instance string, r signa
 	return answer, err
 }
 
-func checkWorkerSignals(ctx context.Context, s *coordinator.Session, instance string, r signals.Request) error {
+func checkWorkerSignals(ctx context.Context, s *coordinator.Session, instance string, r records.SignalRequest) error {
 	data, _, err := s.Get(ctx, task.WorkerPath(instance))
 	if errors.Is(err, coordinator.ErrNoNode) {
-		if w, _ := read.LoadWorker(ctx, s, instance); w.LostAfter > 0 {
-			return fmt.Errorf("%w: the worker %s is disconnected; try again when it has returned", signals.ErrRefused, instance)
+		if w, _ := client.LoadWorker(ctx, s, instance); w.LostAfter > 0 {
+			return fmt.Errorf("%w: the worker %s is disconnected; try again when it has returned", records.ErrSignalRefused, instance)
 		}
 	}
 	if err == nil && r.Timeout != nil && !slices.Contains(task.ParseRegistration(data).Knows, placement.ToleranceCapability) {
-		return fmt.Errorf("%w: the worker %s cannot extend time limits; it is an older version or a remote worker", signals.ErrRefused, instance)
+		return fmt.Errorf("%w: the worker %s cannot extend time limits; it is an older version or a remote worker", records.ErrSignalRefused, instance)
 	}
 	// Joins and tolerances have the same minimum version.
 	if err == nil && r.Join != nil && !slices.Contains(task.ParseRegistration(data).Knows, placement.ToleranceCapability) {
-		return fmt.Errorf("%w: the worker %s accepts no steps from outside a job; it is an older version or a remote worker", signals.ErrRefused, instance)
+		return fmt.Errorf("%w: the worker %s accepts no steps from outside a job; it is an older version or a remote worker", records.ErrSignalRefused, instance)
 	}
-	if err == nil && !slices.Contains(task.ParseRegistration(data).Knows, signals.Capability) {
-		return fmt.Errorf("%w: the worker %s does not support signals; it is an older version or a remote worker", signals.ErrRefused, instance)
+	if err == nil && !slices.Contains(task.ParseRegistration(data).Knows, records.SignalCapability) {
+		return fmt.Errorf("%w: the worker %s does not support signals; it is an older version or a remote worker", records.ErrSignalRefused, instance)
 	}
 	return err
 }
 
 // updateSignalRequests rewrites a worker's requests.
-func updateSignalRequests(ctx context.Context, s *coordinator.Session, instance string, update func([]signals.Request) []signals.Request) error {
+func updateSignalRequests(ctx context.Context, s *coordinator.Session, instance string, update func([]records.SignalRequest) []records.SignalRequest) error {
 	return updateWorkerRecord(ctx, s, instance, func(old []byte) []byte {
-		return signals.WithRequests(old, update(signals.Requests(old)))
+		return records.WithSignalRequests(old, update(records.SignalRequests(old)))
 	})
+}
+
+// ExtendTimeout raises the time limit of a running command, or of an array with running elements. The timeout 0
+// removes the task's own limit. The workers confirm the change first, and the master then stores it for later
+// attempts. The error wraps [ErrStarted] if the running task cannot get the limit. A token without the admin role
+// cannot get a limit that would delay a reservation.
+func (c *Client) ExtendTimeout(ctx context.Context, id task.ID, timeout task.Duration) error {
+	tasks, err := c.core().SpecsByID(ctx, id)
+	if err != nil {
+		return err
+	}
+	var queues map[string]task.Queue
+	if err := c.core().WithSession(ctx, func(s *coordinator.Session) (err error) {
+		if _, err = c.core().CheckMasterSupports(ctx, s, []string{placement.ToleranceCapability}); err == nil {
+			queues, err = client.ReadQueues(ctx, s)
+		}
+		return err
+	}); errors.Is(err, ErrNotUnderstood) {
+		return fmt.Errorf("submit: edit %s: %w, and the master is too old to extend its time limit", id, ErrStarted)
+	} else if err != nil {
+		return fmt.Errorf("submit: edit %s: %w", id, err)
+	}
+	name := tasks[id].Spec.QueueName()
+	queue, limit := queues[name], timeout
+	if timeout == 0 {
+		limit = placement.ImposedTimeout(&queue, 0)
+	} else if queue.MaxTimeout > 0 && timeout > queue.MaxTimeout {
+		return fmt.Errorf("submit: edit %s: %w, and the queue %s allows at most %s; see \"mw queue set --max-timeout\"",
+			id, ErrStarted, name, time.Duration(queue.MaxTimeout))
+	}
+	if caller.From(ctx).Restricted {
+		if err := c.checkReservations(ctx, id, limit); err != nil {
+			return fmt.Errorf("submit: edit %s: %w", id, err)
+		}
+	}
+
+	switch _, err := c.requestFromWorkers(ctx, id, nil, records.SignalRequest{Timeout: new(time.Duration(limit))}); {
+	case errors.Is(err, records.ErrNotRunning):
+		return fmt.Errorf("submit: edit %s: %w, and only the time limit of a running command can be extended", id, ErrStarted)
+	case errors.Is(err, records.ErrSignalRefused):
+		return fmt.Errorf("submit: edit %s: %w: %s", id, ErrStarted, err.Error())
+	case err != nil:
+		return fmt.Errorf("submit: edit %s: %w", id, err)
+	}
+	return c.Handle(id).Edit(ctx, task.Edit{Timeout: &timeout, Extended: true})
+}
+
+// checkReservations returns an error unless the master confirms that the new time limit delays no reserved task.
+func (c *Client) checkReservations(ctx context.Context, id task.ID, limit task.Duration) error {
+	const queryTimeout = 10 * time.Second
+	s, err := c.Session(ctx)
+	if err != nil {
+		return err
+	}
+	var e *placement.Extension
+	err = c.core().Master().QueryWithin(ctx, s, queryTimeout, fmt.Sprintf("/extension?task=%s&timeout=%d", id, int64(limit)), &e)
+	switch {
+	case errors.Is(err, client.ErrUnsupportedQuery): // Masters before 1.3.0 allow every extension.
+	case err != nil:
+		return fmt.Errorf("cannot check the reservations with the active master; try again, or ask an administrator: %w", err)
+	case e == nil:
+		return errors.New("cannot check the reservations while a master takes over; try again")
+	case e.Delays != "":
+		return fmt.Errorf("%w, and the new time limit would delay the reserved start of %s; choose a shorter limit, or ask an administrator",
+			ErrStarted, e.Delays)
+	}
+	return nil
+}
+
+// JoinJob makes the first worker of the caller's running job start an agent, which runs one step for the holder of
+// the launcher's key. For an array, positions must select one element. The method is for mw's own packages.
+func (c *Client) JoinJob(ctx context.Context, id task.ID, positions []array.Range, launcherKey string) (records.StepAgent, error) {
+	who := caller.From(ctx)
+	join := &records.StepJoin{Key: launcherKey, Owner: who.Name}
+	if who.Verified {
+		key, err := c.core().SealKey(ctx)
+		if err != nil {
+			return records.StepAgent{}, err
+		}
+		join.Proof = key.JoinProof(string(id), who.Name, launcherKey)
+	}
+	answer, err := c.requestFromWorkers(ctx, id, positions, records.SignalRequest{Join: join})
+	if err != nil {
+		return records.StepAgent{}, err
+	}
+	if answer.Agent == nil { // An older client has rewritten the worker's record.
+		return records.StepAgent{}, errors.New("submit: the worker's answer was lost; try again")
+	}
+	return *answer.Agent, nil
 }

@@ -2,10 +2,8 @@ package submit
 
 import (
 	"context"
-	"errors"
-	"weak"
 
-	"github.com/mwqueue/mw/internal/client/create"
+	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -23,22 +21,7 @@ import (
 // [ErrNotUnderstood] if the active master lacks a capability that the spec requires, and [ErrFull]
 // if too many tasks are waiting.
 func (c *Client) Submit(ctx context.Context, spec task.Spec) (*Handle, error) {
-	return c.submitInGeneration(ctx, spec, nil)
-}
-
-// submitInGeneration is like [Client.Submit], for a task that refers to an existing task. The
-// "other" parameter, if not nil, is the generation of /tasks that holds the existing task. If
-// /tasks has been recreated since, the error is [ErrGone]. The guards apply in addition to the spec's own.
-func (c *Client) submitInGeneration(ctx context.Context, spec task.Spec, other *generation, guards ...create.Guard) (*Handle, error) {
-	spec, inputs, err := c.prepareInput(ctx, spec)
-	if err == nil {
-		spec, err = c.seal(ctx, spec, nil)
-	}
-	if err != nil {
-		return nil, err
-	}
-	r, err := c.creator.One(ctx, c.owned(ctx, spec)[0], create.Options{Generation: other, Inputs: inputs}, guards...)
-	return c.handleOf(r), c.exported(err)
+	return c.core().Submit(ctx, spec)
 }
 
 // SubmitMany adds many tasks to the queue, in concurrent transactions of up to 100 tasks. Each
@@ -55,84 +38,92 @@ func (c *Client) submitInGeneration(ctx context.Context, spec task.Spec, other *
 // A limit on waiting tasks can split a transaction that has no idempotency keys.
 // A handle is nil if its task was not created or its outcome is unknown.
 func (c *Client) SubmitMany(ctx context.Context, specs []task.Spec) ([]*Handle, error) {
-	return c.submitMany(ctx, specs, nil)
+	return c.core().SubmitMany(ctx, specs)
 }
 
-// submitMany implements [Client.SubmitMany]. The "other" parameter has the same meaning as in
-// submitInGeneration.
-func (c *Client) submitMany(ctx context.Context, specs []task.Spec, other *generation) ([]*Handle, error) {
-	specs, inputs, err := c.prepareInputs(ctx, specs)
-	if err == nil {
-		specs, err = c.sealAll(ctx, c.owned(ctx, specs...))
-	}
-	if err != nil {
-		return nil, err
-	}
-	results, err := c.creator.Many(ctx, specs, create.Options{Generation: other, Inputs: inputs})
-	if results == nil {
-		return nil, err
-	}
-	return c.handlesOf(results), c.exported(err)
+// SubmitArray is like [Client.Submit] for a spec with an Array. It returns once all element data is
+// stored, and no element runs before then. If ctx is done when only part of the data is stored,
+// SubmitArray returns both the array and an error. The caller should cancel that array; otherwise
+// it fails after 10 minutes.
+//
+// Two arrays with the same Key are duplicates only if their values and chosen elements are equal
+// too.
+func (c *Client) SubmitArray(ctx context.Context, spec task.Spec, e Elements) (*Array, error) {
+	return c.core().SubmitArray(ctx, spec, e)
 }
 
-// handleOf returns the handle of a task that was created or found, or nil if the result is empty.
-func (c *Client) handleOf(r create.Result) *Handle {
-	if r.ID == "" {
-		return nil
-	}
-	h := &Handle{c: c, id: r.ID, created: r.Created, joined: r.Joined}
-	h.gen.Store(r.Generation)
-	h.identity.Store(&identity{session: weak.Make(r.Session), key: hashKey(r.Key)})
-	return h
+// Elements holds the per-element data of an array, which is stored separately from the spec.
+type Elements = client.Elements
+
+// SubmitTogether submits a group of tasks atomically, for example a workflow. All tasks are held
+// until the last one is stored, so an incomplete group never starts. The handles are in the order
+// of members.
+//
+// With a key, the call is idempotent across processes: it finds the existing tasks and adds the
+// missing tasks. A member without its own key gets the key "KEY/NAME". The error is a
+// [KeyUsedError] if the key belongs to different tasks.
+//
+// After an error, no task runs unless the error wraps [coordinator.ErrUnknownOutcome]. Without a
+// key, the tasks already submitted are cancelled.
+//
+// A member with its own key may already exist, for example from an earlier call. Its dependents
+// then depend on the existing task.
+//
+// A member that is a singleton waits for the earlier singletons with its name, also outside the group.
+func (c *Client) SubmitTogether(ctx context.Context, key string, members []Member) ([]*Handle, error) {
+	return c.core().SubmitTogether(ctx, key, members)
 }
 
-func (c *Client) handlesOf(results []create.Result) []*Handle {
-	handles := make([]*Handle, len(results))
-	for i, r := range results {
-		handles[i] = c.handleOf(r)
-	}
-	return handles
+// A Member is one task of an atomic group submit; see [Client.SubmitTogether].
+type Member = client.Member
+
+// A MemberAfter is a dependency on another member, identified by its index.
+type MemberAfter = client.MemberAfter
+
+// SubmitWorkflow submits a spec that has a [task.Workflow] with a plan. It creates the workflow and
+// its steps atomically, like [Client.SubmitTogether], and returns the steps in the order of the plan.
+// The "reused" parameter lists existing tasks that count as further steps.
+//
+// If the spec's key matches a workflow, SubmitWorkflow returns that workflow. If the key is unique,
+// it then returns no steps, because the existing workflow may have other steps.
+//
+// An older master has no workflow objects. If the spec needs no more than an atomic submit,
+// SubmitWorkflow then creates only the steps, and the workflow's handle is nil.
+func (c *Client) SubmitWorkflow(ctx context.Context, spec task.Spec, reused ...task.ID) (w *Handle, steps []*Handle, err error) {
+	return c.core().SubmitWorkflow(ctx, spec, reused...)
 }
 
-// exported converts a [create.UnknownError] to an [UnknownError], and returns any other error unchanged.
-func (c *Client) exported(err error) error {
-	if lost, ok := errors.AsType[*create.UnknownError](err); ok {
-		return &UnknownError{Key: lost.Key, Err: lost.Err, c: c, lost: lost}
-	}
-	return err
+// TaskWithKey returns the task that holds an idempotency key. The error wraps [ErrNoTask] if no
+// task holds the key.
+func (c *Client) TaskWithKey(ctx context.Context, key string) (task.ID, error) {
+	return c.core().TaskWithKey(ctx, key)
 }
 
 // An UnknownError reports that a task may or may not have been created. Either ctx was done before
 // the outcome was determined, or the tasks that would reveal the outcome were deleted. The error
 // wraps [coordinator.ErrUnknownOutcome].
-type UnknownError struct {
-	Key string
-	Err error
+type UnknownError = client.UnknownError
 
-	// These fields are nil if another package constructed the error.
-	c    *Client
-	lost *create.UnknownError
-}
+// A KeyUsedError reports that an idempotency key belongs to a task with a different spec. Its fields are the Key
+// and the ID of that Task. The transaction created no tasks. The error wraps [ErrKeyUsed].
+type KeyUsedError = client.KeyUsedError
 
-// Resolve determines the outcome of the unresolved transaction. It returns the handles of the
-// created tasks; for [Client.Submit], that is one handle. If it returns no handles and no error,
-// the tasks were not created and never will be. If ctx is done first, the error is another
-// UnknownError.
-func (e *UnknownError) Resolve(ctx context.Context) ([]*Handle, error) {
-	if e.lost == nil {
-		return nil, e
-	}
-	results, err := e.lost.Resolve(ctx)
-	if err != nil {
-		return nil, e.c.exported(err)
-	}
-	return e.c.handlesOf(results), nil
-}
+// ErrKeyUsed reports that an idempotency key belongs to a different task (see [KeyUsedError]), or
+// that only some of a transaction's keys are in use.
+var ErrKeyUsed = client.ErrKeyUsed
 
-// Repeatable reports whether it is safe to submit the task again with the same Key. A repeated
-// submit is safe only while the queue retains finished tasks. Repeatable returns false if tasks
-// were deleted before they could be read, because the submitted task may have been among them.
-func (e *UnknownError) Repeatable() bool { return !errors.Is(e.Err, create.ErrDeleted) }
+// ErrNotStarted reports that an earlier group submit with the same key was cancelled, or remained
+// incomplete for a day. None of its tasks has run or will run.
+var ErrNotStarted = client.ErrNotStarted
 
-func (e *UnknownError) Error() string { return "submit: " + e.Err.Error() }
-func (e *UnknownError) Unwrap() error { return e.Err }
+// ErrFull reports that tasks were not submitted, because too many tasks are waiting. The error
+// that wraps it is a [FullError]. See also [Config].WaitIfFull.
+var ErrFull = client.ErrFull
+
+// A FullError reports that a submit would exceed a limit on waiting tasks. It wraps [ErrFull].
+type FullError = client.FullError
+
+// ErrNotUnderstood reports that the master lacks a capability that a task requires. Nothing was
+// submitted, because that master would run the task incorrectly. If no master is active, the check
+// applies to the most recent master.
+var ErrNotUnderstood = client.ErrNotUnderstood

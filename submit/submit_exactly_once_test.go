@@ -9,23 +9,21 @@ import (
 	"net"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/rs/zerolog"
-	"golang.org/x/sync/errgroup"
-
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver/wal/waltest"
 	"github.com/mwqueue/mw/zkserver/zktest"
+	"github.com/rs/zerolog"
+	"golang.org/x/sync/errgroup"
 )
 
 func TestSubmitGeneratesKey(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s := connect(t, addr)
 	h, err := open(t, addr).Submit(t.Context(), task.Spec{Shell: "true"})
@@ -44,6 +42,7 @@ func TestSubmitGeneratesKey(t *testing.T) {
 // The connection breaks before the reply to a create request arrives. The client must find the task
 // instead of creating a duplicate.
 func TestLostReplyMakesOneTask(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s := connect(t, addr)
 	proxy := zktest.NewProxy(t, addr)
@@ -72,6 +71,7 @@ func TestLostReplyMakesOneTask(t *testing.T) {
 // The connection breaks before the create request reaches the server. The client must detect that
 // the task does not exist, and create it.
 func TestLostRequestMakesOneTask(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s := connect(t, addr)
 	proxy := zktest.NewProxy(t, addr)
@@ -136,6 +136,7 @@ func TestDelayedCreateIsRefused(t *testing.T) {
 }
 
 func TestFlakyNetworkCreatesNoDuplicates(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("the race detector finds go-zookeeper's own race, of lastZxid, when it renews watches; tested without -short")
 	}
@@ -143,42 +144,46 @@ func TestFlakyNetworkCreatesNoDuplicates(t *testing.T) {
 	s := connect(t, addr)
 	proxy := zktest.NewProxy(t, addr)
 	c := open(t, proxy.Addr())
-	ctx, stop := context.WithCancel(t.Context())
-	var cutter sync.WaitGroup
-	cutter.Go(func() {
-		// Limit the number of cuts. On a slow machine, the client may make no progress while the
-		// connection keeps breaking.
-		for i := range 40 {
-			proxy.SetMode(zktest.Pass)
-			_ = ctxtime.Sleep(ctx, 40*time.Millisecond)
-			if i%2 == 0 {
-				proxy.SetMode(zktest.DropReplies)
-				_ = ctxtime.Sleep(ctx, 10*time.Millisecond)
-			}
-			proxy.Cut()
+	const round = 325 // tasks
+	all := numbered(4 * round)
+	handles := make([]*submit.Handle, len(all))
+	lost := make(map[string]int) // replies to writes that took effect
+	for first := 0; first < len(all); first += round {
+		specs, created := all[first:first+round], handles[first:first+round]
+		var err error
+		if created[0], err = c.Submit(t.Context(), specs[0]); err != nil { // The client is connected again.
+			t.Fatal(err)
 		}
+		proxy.SetMode(zktest.DropReplies)
+		kind := []string{"batch", "single"}[first/round%2]
+		var g errgroup.Group
+		if kind == "batch" {
+			g.Go(func() error {
+				batch, err := c.SubmitMany(t.Context(), specs[1:])
+				copy(created[1:], batch)
+				return err
+			})
+		}
+		for i := 1; i < len(specs) && kind == "single"; i++ {
+			g.Go(func() (err error) {
+				created[i], err = c.Submit(t.Context(), specs[i])
+				return err
+			})
+		}
+		if exceedsTasks(t, s, first+1) {
+			lost[kind]++
+		}
+		proxy.CutAfter(zktest.Replies, first) // interrupts the recovery, at another point in each round
 		proxy.SetMode(zktest.Pass)
-	})
-	all := numbered(1300)
-	handles, err := c.SubmitMany(t.Context(), all[:1000])
-	if err != nil {
-		t.Error(err)
+		proxy.Cut()
+		if err := g.Wait(); err != nil {
+			t.Fatal(err)
+		}
+		proxy.CutAfter(zktest.Replies, -1)
 	}
-	var g errgroup.Group
-	g.SetLimit(16)
-	single := make([]*submit.Handle, 300)
-	for i, spec := range all[1000:] {
-		g.Go(func() (err error) {
-			single[i], err = c.Submit(t.Context(), spec)
-			return err
-		})
+	if lost["batch"] == 0 || lost["single"] == 0 {
+		t.Errorf("lost replies: %v, want some of both kinds", lost)
 	}
-	if err := g.Wait(); err != nil {
-		t.Error(err)
-	}
-	stop()
-	cutter.Wait()
-	handles = append(handles, single...)
 
 	got := shellCommands(t, s)
 	if len(got) != len(all) {
@@ -198,7 +203,20 @@ func TestFlakyNetworkCreatesNoDuplicates(t *testing.T) {
 	}
 }
 
+// exceedsTasks reports whether more than n tasks exist within a few seconds.
+func exceedsTasks(t *testing.T, s *coordinator.Session, n int) bool {
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	defer cancel()
+	for state := range s.FollowChildren(ctx, task.TasksPath) {
+		if len(state.Names) > n {
+			return true
+		}
+	}
+	return false
+}
+
 func TestSameKeyReturnsSameTask(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s := connect(t, addr)
 	var g errgroup.Group
@@ -225,6 +243,7 @@ func TestSameKeyReturnsSameTask(t *testing.T) {
 }
 
 func TestKeyWithDifferentSpecIsRejected(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s := connect(t, addr)
 	c := open(t, addr)
@@ -269,6 +288,7 @@ func TestKeyWithDifferentSpecIsRejected(t *testing.T) {
 // Manually created znodes occupy upcoming sequence numbers. A failed create request does not
 // advance the sequence counter, so the client has to skip these numbers.
 func TestOccupiedSequenceNumbersAreSkipped(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s := connect(t, addr)
 	taken := func(numbers ...int) {
@@ -309,6 +329,7 @@ func TestOccupiedSequenceNumbersAreSkipped(t *testing.T) {
 // More consecutive numbers are occupied than one transaction can skip. Tasks that are still held when
 // the counter comes around again have this effect.
 func TestSubmitPassesManyTakenNumbers(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s := connect(t, addr)
 	var ops []coordinator.Op

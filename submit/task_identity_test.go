@@ -18,6 +18,7 @@ import (
 // The service goes back to a backup without advancing the counter, as after a restore of Apache
 // ZooKeeper's files. A handle must not report the result of the new task that has its ID.
 func TestHandleDetectsReusedID(t *testing.T) {
+	t.Parallel()
 	check := func(err error) {
 		t.Helper()
 		if err != nil {

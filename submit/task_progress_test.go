@@ -16,6 +16,7 @@ import (
 // A listing queries each worker once, and only if the worker has progress reports. An unreachable
 // worker does not make the listing fail.
 func TestListingQueriesEachWorkerOnceForProgress(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s := connect(t, addr)
 	c := open(t, addr)

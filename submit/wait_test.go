@@ -37,6 +37,7 @@ func TestWaitWithPlainZooKeeper(t *testing.T) {
 }
 
 func TestWaitReturnsRecordedResult(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s := connect(t, addr)
 	c := open(t, addr)
@@ -86,6 +87,7 @@ func TestWaitSurvivesALostSession(t *testing.T) {
 }
 
 func TestMoreHandlesWaitThanThereAreWatches(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s := connect(t, addr)
 	c, err := submit.Open(submit.Config{
@@ -151,6 +153,7 @@ func TestManyWaits(t *testing.T) {
 }
 
 func TestWaitForMissingTask(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	connect(t, addr)
 	_, err := open(t, addr).Handle("task-0000000042").Wait(t.Context())
@@ -161,6 +164,7 @@ func TestWaitForMissingTask(t *testing.T) {
 
 // A finished task may be deleted before the client reads its result.
 func TestResultOfDeletedTaskReportsAcceptance(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s := connect(t, addr)
 	h, err := open(t, addr).Submit(t.Context(), task.Spec{Shell: "true"})
@@ -177,6 +181,7 @@ func TestResultOfDeletedTaskReportsAcceptance(t *testing.T) {
 }
 
 func TestCancelSubmitsControlRequest(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s := connect(t, addr)
 	c := open(t, addr)

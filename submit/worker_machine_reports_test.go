@@ -15,6 +15,7 @@ import (
 )
 
 func TestAskWorkersReturnsMachineReports(t *testing.T) {
+	t.Parallel()
 	addr := server(t)
 	s := connect(t, addr)
 	here := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}

@@ -1,6 +1,6 @@
 package task
 
-import "github.com/mwqueue/mw/internal/record/usage"
+import "github.com/mwqueue/mw/internal/records"
 
 // An Allocation holds the resources that one attempt occupied, summed over its nodes.
 type Allocation struct {
@@ -51,7 +51,7 @@ func (s *Spec) keepAccounting(from Spec, isComplete bool) {
 		s.Dir, s.Constraint = from.Dir, from.Constraint
 	}
 	s.Env = make(map[string]string)
-	for _, name := range []string{usage.AccountVariable, "SLURM_JOB_QOS", "SLURM_JOB_COMMENT", "SLURM_WCKEY"} {
+	for _, name := range []string{records.AccountVariable, "SLURM_JOB_QOS", "SLURM_JOB_COMMENT", "SLURM_WCKEY"} {
 		if value := from.Env[name]; value != "" {
 			s.Env[name] = firstBytes(value, maxFinishedText)
 		}

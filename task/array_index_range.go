@@ -35,21 +35,23 @@ type Array struct {
 	Together int `json:"together,omitempty"`
 	MaxFails int `json:"max_fails,omitempty"`
 
-	// PerWorker limits how many elements run concurrently on each worker. 0 means no limit.
+	// PerWorker limits how many elements run concurrently on each worker. 0 means no limit. An array at this limit
+	// delays a later array only if both set PerWorker, both have the same requirements, and their task numbers
+	// differ by a multiple of 255.
 	PerWorker int `json:"per_worker,omitempty"`
 
-	// FinishRunning lets the running elements finish when MaxFails is reached.
+	// FinishRunning lets the running elements finish when MaxFails is reached. Each unit then has one element.
 	FinishRunning bool `json:"finish_running,omitempty"`
 
-	// Interval is the minimum time between the starts of two elements.
+	// Interval is the minimum time between the starts of two elements. Each unit then has one element.
 	Interval Duration `json:"interval,omitempty"`
 
 	// Values indexes the znodes that store the elements' values: Values[k] is the position of the
 	// first element in znode k. If Values is empty, an element's number serves as its value.
 	Values []int `json:"values,omitempty"`
 
-	// Chosen is true if only a subset of the elements runs. The client marks the subset in the
-	// array's initial progress record.
+	// Chosen is true if only a subset of the elements runs. The client then creates every progress znode, and marks
+	// the excluded elements with "-".
 	Chosen bool `json:"chosen,omitempty"`
 
 	// Digest is a hash of the values and the chosen elements. It lets a submit with an idempotency

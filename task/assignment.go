@@ -24,13 +24,19 @@ import (
 //
 // A healthy task thus needs no write when it starts, and a task is never abandoned because another
 // task crashed their shared worker. With MarkStart, the second row also applies to a first attempt.
+//
+//mw:record Assignment: The data of /assign/W/T. All fields are optional.
 type Assignment struct {
-	Attempt int   `json:"attempt,omitempty"` // starts at 1; 0 means the next unused number
+	Attempt int   `json:"attempt,omitempty"` // the attempt to run, from 1; 0 means the next unused number
 	Term    int32 `json:"term,omitempty"`    // term of the master that made the assignment
 
-	Lost    int   `json:"lost,omitempty"`    // number of earlier attempts that were lost
-	Started int64 `json:"started,omitempty"` // start time in Unix ms; 0 if not started, or if no mark is required
-	Alone   bool  `json:"alone,omitempty"`   // started while the worker ran no other command
+	Lost int `json:"lost,omitempty"` // number of earlier attempts that were lost
+
+	// Started is the start time in Unix ms. The worker writes it before it starts the command if Lost or MarkStart
+	// is set, or if the task runs at most once.
+	Started int64 `json:"started,omitempty"`
+
+	Alone bool `json:"alone,omitempty"` // started while the worker ran no other command
 
 	// Waited is the time in seconds between the task becoming ready and its assignment. It is only
 	// for display.
@@ -44,18 +50,19 @@ type Assignment struct {
 	// Timeout is the time limit that the task's queue imposes. It applies unless the spec has a shorter timeout.
 	Timeout Duration `json:"timeout,omitzero"`
 
-	// LostAfter is the disconnection tolerance that both the master and the worker apply; see [Spec].LostAfter.
+	// LostAfter is the disconnection tolerance that both the master and the worker apply. Shares and cancel markers
+	// have it too.
 	LostAfter Duration `json:"lost_after,omitzero"`
 
 	// MarkStart requires the worker to write the Started field even if no attempt was lost. The master sets it with
 	// LostAfter, so that a task that never started does not wait for a disconnected worker.
 	MarkStart bool `json:"mark_start,omitempty"`
 
-	// Since is when a cancelled task was first assigned, in Unix ms. Accounting needs it if the worker dies.
+	// Since is set in a cancel marker. It is when the task was first assigned, in Unix ms, which accounting needs if
+	// the worker dies.
 	Since int64 `json:"since,omitempty"`
 
-	// Spec is a copy of the task's spec, which saves the worker a read. It may be empty; see
-	// [InlineSpec].
+	// Spec is a copy of the task's spec if that is at most 2 KiB. It saves the worker a read.
 	Spec Inline `json:"spec,omitempty"`
 }
 

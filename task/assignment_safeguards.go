@@ -8,8 +8,8 @@ type Safeguards struct {
 	// [Attempt].Declined.
 	MayDecline bool `json:"may_decline,omitempty"`
 
-	// Brake instructs the worker to hand the task back if it is failing; see
-	// [Registration].Failing.
+	// Brake makes a quick failure count toward [Registration].Failing, and instructs a failing worker to hand the
+	// task back.
 	Brake bool `json:"brake,omitempty"`
 
 	// Probe instructs the worker to record a failure as a declined attempt. It has no effect on an

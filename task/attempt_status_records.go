@@ -11,24 +11,34 @@ import (
 )
 
 // Attempt records one run of a task on one worker. It is the data of an attempt znode.
+//
+//mw:record Attempt: The data of /tasks/T/attempt-<n>. Only `outcome` is required.
 type Attempt struct {
-	Worker      string    `json:"worker,omitempty"` // the worker's instance name
-	Addr        string    `json:"addr,omitempty"`   // HTTP address that serves the full output
-	Store       string    `json:"store,omitempty"`  // ID of the output store; see [Registration]
-	Started     time.Time `json:"started,omitzero"` // on the worker's clock; only for display
+	Worker string `json:"worker,omitempty"` // the worker's instance name
+
+	// Addr is the HTTP address that serves the full output. A successful attempt that has neither Addr nor Store
+	// produced no output and no files.
+	Addr string `json:"addr,omitempty"`
+
+	// Store identifies the directory that holds the output. Every worker with the same [Registration].Store serves
+	// it.
+	Store string `json:"store,omitempty"`
+
+	// Started and Ended are on the worker's clock, and only for display. If the worker died, the master writes both,
+	// and Started may be the time of the assignment.
+	Started     time.Time `json:"started,omitzero"`
 	Ended       time.Time `json:"ended,omitzero"`
-	Outcome     Outcome   `json:"outcome"`
+	Outcome     Outcome   `json:"outcome"`          // how the attempt ended
 	Exit        int       `json:"exit"`             // exit status, or 128+n for signal n
 	Signal      string    `json:"signal,omitempty"` // the signal that killed the command
-	Error       string    `json:"error,omitempty"`  // why the task could not be run
-	Stdout      Tail      `json:"stdout,omitempty"` // the last bytes of the output
+	Error       string    `json:"error,omitempty"`  // why the task could not be run, or was rejected
+	Stdout      Tail      `json:"stdout,omitempty"` // the end of each stream, at most 16 KiB together
 	Stderr      Tail      `json:"stderr,omitempty"`
-	StdoutBytes int64     `json:"stdout_bytes,omitempty"` // size of the full output
+	StdoutBytes int64     `json:"stdout_bytes,omitempty"` // the full size of each stream
 	StderrBytes int64     `json:"stderr_bytes,omitempty"`
 
-	// Result holds what the command wrote to the file $MW_RESULT, up to [MaxResult] bytes.
-	// Dependent tasks receive it. If the history has dropped the result, ResultBytes holds its
-	// original size.
+	// Result holds what the command wrote to the file $MW_RESULT, or what the handler returned, up to [MaxResult].
+	// Dependent tasks receive it. If the history has dropped the result, ResultBytes holds its original size.
 	Result      Tail `json:"result,omitempty"`
 	ResultBytes int  `json:"result_bytes,omitempty"`
 
@@ -45,11 +55,13 @@ type Attempt struct {
 	// its queue imposes no time limit, and in the records of older versions.
 	Allocation *Allocation `json:"allocation,omitempty"`
 
-	// Warning describes a problem that did not change the outcome, such as background processes
-	// that the worker killed when the command exited.
-	Warning string `json:"warning,omitempty"`
+	// Warnings lists the problems that did not change the outcome, such as background processes that the
+	// worker killed when the command exited. The records of 1.3.0 and older releases have only the messages.
+	Warnings []Warning `json:"warnings,omitempty"`
+	Warning  string    `json:"warning,omitempty"` // The messages of the warnings, separated by semicolons.
 
-	// NextMemory is the memory in bytes that later attempts get, because this attempt ran out of memory.
+	// NextMemory is the memory in bytes that later attempts get, because this attempt ran out of memory. It is twice
+	// the exceeded limit, at most [Spec].MaxMemory. The highest value in the last 100 attempts applies.
 	NextMemory int64 `json:"next_mem,omitempty"`
 
 	// SkippedFor is the dependency that caused this task to be skipped.
@@ -57,7 +69,8 @@ type Attempt struct {
 
 	// Again is the delay before the retry. It is measured from the creation of this attempt's
 	// znode, on the ZooKeeper server's clock. Charged is the number of attempts so far, including
-	// this one, that count against [Spec].Retries.
+	// this one, that count against [Spec].Retries. Failures and timeouts count, but exit code 75 does not if it
+	// leads to a retry.
 	Again   Duration `json:"again,omitzero"`
 	Charged int      `json:"charged,omitempty"`
 
@@ -68,12 +81,13 @@ type Attempt struct {
 	// Permanent is true if the handler returned an error that must not be retried.
 	Permanent bool `json:"permanent,omitempty"`
 
-	// Declined is true if the attempt failed because of its worker, so that the task goes to another
-	// worker. The outcome is then [OutcomeInterrupted], and Error has the reason. See [Safeguards].
+	// Declined is true if the worker could not start the command, or failed a probe. The outcome is then
+	// [OutcomeInterrupted], and Error has the reason. The task runs again, preferably on another worker, even if it
+	// runs at most once.
 	Declined bool `json:"declined,omitempty"`
 
-	// Deaths is the number of workers that have died while running the task, including this
-	// attempt's worker. It is 0 in records written by older versions.
+	// Deaths is the number of workers that have died while running the task, including this attempt's worker. Older
+	// versions omit it, and the master then counts the lost attempts among the last 100.
 	Deaths int `json:"deaths,omitempty"`
 
 	// Files is the number of files that the command left in its scratch directory. The worker
@@ -84,12 +98,17 @@ type Attempt struct {
 	// for the record is only in the store; ResultBytes then holds its size.
 	Artifacts Artifacts `json:"artifacts,omitzero"`
 
-	// Elements holds an array's element counts by final state. ParseCounts in package task/array
-	// decodes it.
+	// Elements holds an array's element counts, in the format of its progress znode.
 	Elements json.RawMessage `json:"elements,omitempty"`
 
-	// Steps holds a copy of a workflow's list of steps, for the history.
+	// Steps holds a copy of a workflow's manifest, for the history.
 	Steps json.RawMessage `json:"steps,omitempty"`
+}
+
+// A Warning describes a problem that did not change an attempt's outcome.
+type Warning struct {
+	Code    string `json:"code"`    // The kind of problem, such as "masked_result". Later releases may add codes.
+	Message string `json:"message"` // A text for people, which may be reworded. The history may shorten or drop it.
 }
 
 // StartHeader is the HTTP header that a worker sends with status 410 Gone. Its value is the number
@@ -197,6 +216,9 @@ func (a *Attempt) appendTo(b []byte) []byte {
 	if a.Allocation != nil {
 		o.raw("allocation", encodeJSON(a.Allocation))
 	}
+	if len(a.Warnings) > 0 {
+		o.raw("warnings", encodeJSON(a.Warnings))
+	}
 	o.text("warning", a.Warning)
 	o.number("next_mem", a.NextMemory)
 	o.text("skipped_for", string(a.SkippedFor))
@@ -281,10 +303,12 @@ const MaxProgressText = 200
 
 // Progress is the latest progress report of a running attempt. The worker keeps it in memory and
 // serves it to clients on request.
+//
+//mw:record Progress report: One entry in the response of a worker to `GET /progress`.
 type Progress struct {
-	Task    ID        `json:"task"` // for an array element, includes its position: "task-0000000042.7"
-	Attempt int       `json:"attempt"`
-	Started time.Time `json:"started,omitzero"` // Started and At are on the worker's clock
+	Task    ID        `json:"task"`             // for an array element, includes its position: "task-0000000042.7"
+	Attempt int       `json:"attempt"`          // the attempt's number
+	Started time.Time `json:"started,omitzero"` // on the worker's clock, like At
 	Part    float64   `json:"part"`             // fraction completed, from 0 to 1
 	Text    string    `json:"text,omitempty"`   // one-line status message
 	At      time.Time `json:"at,omitzero"`      // time of the report; zero if there has been none

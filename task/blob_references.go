@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/record/blobref"
+	"github.com/mwqueue/mw/internal/records"
 )
 
 // Inputs refers to data in the cluster's blob store that a task receives. A reference has the form
@@ -21,9 +21,14 @@ type Inputs struct {
 	Files string `json:"files,omitempty"`
 
 	// ElementPaths are paths with placeholders, which select the files of one array element from
-	// the manifest ElementFiles.
+	// the manifest ElementFiles. That manifest has one top-level directory per expanded path, whose name is the
+	// first 32 hex digits of the cleaned path's SHA-256.
 	ElementFiles string   `json:"element_files,omitempty"`
 	ElementPaths []string `json:"element_paths,omitempty"`
+
+	// Transfer is true if the array's values are paths, and the command receives the paths of their uploaded
+	// copies instead: an absolute path gets a leading dot, and each ".." becomes "__".
+	Transfer bool `json:"transfer,omitempty"`
 
 	// Inherit places the files that the task's dependencies left in the scratch directory.
 	Inherit bool `json:"inherit,omitempty"`
@@ -37,8 +42,9 @@ type Inputs struct {
 	// Metadata requires a worker that restores the files' modification times, permissions and hard links.
 	Metadata bool `json:"metadata,omitempty"`
 
-	// FilesDigest and ElementFilesDigest identify the two manifests without that metadata. They have the
-	// form of references, but name no blobs. See [Spec.WithoutFileMetadata].
+	// FilesDigest and ElementFilesDigest are the references that the two manifests would have with only "path",
+	// "blob", "link" and a "mode" of 0644 or 0755. They name no blobs, and replace the manifests' references in the
+	// digest for an idempotency key.
 	FilesDigest        string `json:"files_digest,omitempty"`
 	ElementFilesDigest string `json:"element_files_digest,omitempty"`
 }
@@ -96,11 +102,13 @@ func (s *Spec) validateInputs() error {
 		return errors.New("task: spec: set either stdin or inputs.stdin, not both")
 	case (in.ElementFiles == "") != (len(in.ElementPaths) == 0) || in.ElementFiles != "" && s.Array == nil:
 		return errors.New("task: spec: inputs.element_files and inputs.element_paths require each other and an array")
-	case cmp.Or(in.Files, in.ElementFiles, in.Stdin, in.Arguments) != "" && (!blobref.ValidPath(in.Namespace) || strings.ContainsAny(in.Namespace, "/.")):
+	case in.Transfer && (s.Array == nil || s.Handler != ""):
+		return errors.New("task: spec: inputs.transfer requires an array of commands")
+	case cmp.Or(in.Files, in.ElementFiles, in.Stdin, in.Arguments) != "" && (!records.ValidBlobPath(in.Namespace) || strings.ContainsAny(in.Namespace, "/.")):
 		return fmt.Errorf("task: spec: inputs: %.80q is not a valid namespace", in.Namespace)
 	}
 	for _, ref := range []string{in.Files, in.ElementFiles, in.Stdin, in.Arguments, in.FilesDigest, in.ElementFilesDigest} {
-		if ref != "" && !blobref.Valid(ref) {
+		if ref != "" && !records.ValidBlobRef(ref) {
 			return fmt.Errorf("task: spec: inputs: %.100q is not a blob reference: want a SHA-256 in hex, a dash and a size", ref)
 		}
 	}
@@ -110,13 +118,14 @@ func (s *Spec) validateInputs() error {
 // Artifacts refers to the data of an attempt that is in the cluster's blob store. See [Inputs] for
 // the form of a reference.
 type Artifacts struct {
-	Namespace string `json:"namespace,omitempty"` // the part of the store that belongs to the task
-	Stdout    string `json:"stdout,omitempty"`
+	Namespace string `json:"namespace,omitempty"` // the part of the store that belongs to the task: "tasks/<tree>/T"
+	Stdout    string `json:"stdout,omitempty"`    // refers to the data, unless the history keeps it anyway
 	Stderr    string `json:"stderr,omitempty"`
 	Result    string `json:"result,omitempty"`
 	Files     string `json:"files,omitempty"` // refers to a manifest
 
-	// Passed refers to the list of the inherited files that the attempt left unchanged.
+	// Passed refers to a JSON list of the inherited files that the attempt left unchanged, with their origins. In
+	// that list, "removed" marks a file that the chain has removed.
 	Passed string `json:"passed,omitempty"`
 
 	// StdoutStart and StderrStart are the numbers of bytes that the worker had discarded from the
@@ -132,9 +141,9 @@ type Artifacts struct {
 // valid reports whether the references are well formed, which also bounds their size.
 func (a Artifacts) valid() bool {
 	for _, ref := range []string{a.Stdout, a.Stderr, a.Result, a.Files, a.Passed} {
-		if ref != "" && !blobref.Valid(ref) {
+		if ref != "" && !records.ValidBlobRef(ref) {
 			return false
 		}
 	}
-	return blobref.ValidPath(a.Namespace)
+	return records.ValidBlobPath(a.Namespace)
 }

@@ -5,13 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/record/backlog"
-	"github.com/mwqueue/mw/internal/record/bulk"
-	"github.com/mwqueue/mw/internal/record/lease"
-	"github.com/mwqueue/mw/internal/record/owners"
-	"github.com/mwqueue/mw/internal/record/payloadlist"
-	"github.com/mwqueue/mw/internal/record/signals"
-	"github.com/mwqueue/mw/internal/syntax/cronsyntax"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/records/limits"
+	"github.com/mwqueue/mw/internal/syntax/notation"
 )
 
 // Words returns the capabilities of this version of mw: the values that it supports in
@@ -25,11 +21,11 @@ func Words() []string {
 
 // otherCapabilities lists the capabilities that no field of a spec implies.
 var otherCapabilities = [...]string{
-	WordDrain, WordSchedule, WordAfterRetries, ControlEdit, bulk.Capability, backlog.Capability,
-	payloadlist.Capability, cronsyntax.Capability, owners.Capability, owners.PolicyCapability, lease.Capability,
-	signals.PreemptionCapability,
-	"declare_dead", // see package nodes
-	bulk.PauseCapability,
+	WordDrain, WordSchedule, WordAfterRetries, ControlEdit, records.BulkCapability, limits.BacklogCapability,
+	records.PayloadListCapability, notation.CronCapability, limits.OwnerCapability, limits.PolicyCapability, records.LeaseCapability,
+	records.PreemptionCapability,
+	"declare_dead", // see package inventory
+	records.PauseCapability,
 	"messages", "durable", // see package journal
 	"behind_older", // see Spec.BehindOlder; no spec lists it, so that older workers run such tasks
 	"mark_start",   // see Assignment.MarkStart
@@ -73,7 +69,7 @@ func (s *Spec) require(word string) {
 }
 
 // Understands returns the worker's effective capabilities. A task can be assigned to the worker
-// only if it requires no others. A worker of release a6edfd5 publishes no capabilities, but is
+// only if it requires no others. A worker of release 0.1.0 publishes no capabilities, but is
 // credited with those that concern only the master: queues, resources, holds and start times.
 func (r Registration) Understands() []string {
 	if len(r.Knows) == 0 {

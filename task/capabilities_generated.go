@@ -3,7 +3,7 @@
 package task
 
 import (
-	"github.com/mwqueue/mw/internal/record/keylimit"
+	"github.com/mwqueue/mw/internal/records/limits"
 )
 
 // fieldCapabilities lists the capabilities that a spec's fields can require.
@@ -40,6 +40,7 @@ var fieldCapabilities = [...]string{
 	"step_rules",
 	"item_variables",
 	"inserted_params",
+	"transfer",
 	"order",
 	"lost_after",
 }
@@ -70,7 +71,7 @@ func (s *Spec) requireForFields() {
 	if s.Debounce != nil {
 		s.require("debounce")
 	}
-	if keylimit.Find(s.Needs) != "" {
+	if limits.FindPattern(s.Needs) != "" {
 		s.require("key_limits")
 	}
 	if s.AtMostOnce {
@@ -141,6 +142,9 @@ func (s *Spec) requireForFields() {
 	}
 	if s.Workflow != nil && len(s.Workflow.Inserted) > 0 {
 		s.require("inserted_params")
+	}
+	if s.Inputs != nil && s.Inputs.Transfer {
+		s.require("transfer")
 	}
 	if s.OrderKey != "" {
 		s.require("order")

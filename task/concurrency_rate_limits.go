@@ -10,14 +10,18 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/keylimit"
+	"github.com/mwqueue/mw/internal/records/limits"
 )
 
 // Limit is a cluster-wide concurrency limit or rate limit on a named resource. It is the data of
 // the znode at [LimitPath]. The zero Limit blocks every task that needs the resource.
+//
+//mw:record Limit: The data of /limits/<name>.
 type Limit struct {
 	Most int64 `json:"most,omitempty"` // concurrency limit, across all workers
-	// Rate limit: maximum starts in a sliding window of length Per; overrides the Most field.
+
+	// Starts is a rate limit: the maximum number of starts in any window of length Per, which defaults to one
+	// second. It overrides Most.
 	Starts int64    `json:"starts,omitempty"`
 	Per    Duration `json:"per,omitempty"`
 }
@@ -39,7 +43,7 @@ var perNames = []struct {
 // each resource "tenant:KEY" a limit of its own.
 func CheckLimit(name string) error {
 	err := checkResource(name)
-	if keylimit.IsPattern(name) {
+	if limits.IsPattern(name) {
 		err = checkName(strings.TrimSuffix(name, ":*"))
 	}
 	if err != nil {
@@ -134,7 +138,7 @@ func (l Limit) Rate() string {
 
 // LimitState is a limit together with its current usage, as reported by the master.
 type LimitState struct {
-	Name string `json:"name"`
+	Name string `json:"name"` // the limit's name
 	Limit
 	Used    int64     `json:"used"`           // for a concurrency limit, the quantity in use; for a rate limit, the starts in the current window
 	By      []ID      `json:"by,omitempty"`   // up to 100 tasks that hold the resource, oldest first
@@ -149,8 +153,8 @@ type LimitState struct {
 
 // KeyUse is the quantity that one key of a concurrency limit has in use.
 type KeyUse struct {
-	Name string `json:"name"`
-	Used int64  `json:"used"`
+	Name string `json:"name"` // the keyed name
+	Used int64  `json:"used"` // the quantity in use
 }
 
 // Part splits d into the requirements that a worker must meet (own) and the quantities drawn from
@@ -182,14 +186,16 @@ func (r Registration) HonoursLimits() bool { return r.Cancels }
 // Started records the recent task starts under each rate limit, so that a new master can enforce
 // the limits after a failover. It is the data of /limits. The master writes it in the same
 // transaction as the assignments.
+//
+//mw:record Recent starts: The data of /limits.
 type Started struct {
-	Recent map[string][]Start `json:"recent,omitempty"` // keyed by limit name
+	Recent map[string][]Start `json:"recent,omitempty"` // the starts that still count, by the name of the limit
 }
 
 // Start records that N tasks started at the same time.
 type Start struct {
 	Ago Duration `json:"ago"` // how long before the record was written the tasks started
-	N   int64    `json:"n"`
+	N   int64    `json:"n"`   // the number of starts
 }
 
 // ParseStarted parses the data of /limits. Malformed fields are left zero.

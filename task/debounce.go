@@ -20,10 +20,17 @@ type Debounce struct {
 
 	// The client fills in the remaining fields when it submits the task.
 
-	Follows  []ID      `json:"follows,omitempty"`  // the earlier holders of the key that were unfinished, oldest first
-	Replaces []ID      `json:"replaces,omitempty"` // the tasks in Follows that the master cancels if they are waiting
-	Since    time.Time `json:"since,omitzero"`     // the creation of the first task in the series; zero in that task
-	By       string    `json:"by,omitempty"`       // a random token, which identifies the task after a lost reply
+	// Follows lists the earlier holders of the key that were unfinished, oldest first and at most [MaxFollows]. The
+	// task waits for them to finish in any state. The client fills in this field and the next three when it submits
+	// the task.
+	Follows []ID `json:"follows,omitempty"`
+
+	// Replaces lists the tasks in Follows that the master cancels if they are waiting. It omits the first task if
+	// that task has started or its maximum delay is over.
+	Replaces []ID `json:"replaces,omitempty"`
+
+	Since time.Time `json:"since,omitzero"` // the creation of the first task in the series; zero in that task
+	By    string    `json:"by,omitempty"`   // a random token, which identifies the task after a lost reply
 }
 
 // MaxFollows is the maximum length of [Debounce].Follows.

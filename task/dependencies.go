@@ -4,9 +4,9 @@ import "fmt"
 
 // After is a dependency: a task that must finish before the dependent task starts.
 type After struct {
-	Task ID     `json:"task"`
-	If   Ending `json:"if,omitempty"` // the required outcome; default: [IfDone]
-	Each Each   `json:"each,omitempty"`
+	Task ID     `json:"task"`           // the task that must finish first
+	If   Ending `json:"if,omitempty"`   // the required outcome: [IfDone], the default, [IfFailed] or [IfAny]
+	Each Each   `json:"each,omitempty"` // [EachItem] for a fan-out, or [EachElement] for an element-wise dependency
 }
 
 // scanAfter decodes a list of dependencies for scanFields. It rejects a repeated field, which encoding/json merges.

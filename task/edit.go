@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/usage"
+	"github.com/mwqueue/mw/internal/records"
 )
 
 // ControlEdit is the bulk control request that applies an [Edit] to waiting tasks. It is also the
@@ -16,9 +16,11 @@ import (
 const ControlEdit = "edit"
 
 // An Edit holds new settings for a waiting task. Fields with the zero value change nothing.
+//
+//mw:record Edit: The field `edit` in the payload of an edit request. Absent fields change nothing.
 type Edit struct {
-	Priority *int   `json:"priority,omitempty"`
-	Queue    string `json:"queue,omitempty"`
+	Priority *int   `json:"priority,omitempty"` // replaces the priority
+	Queue    string `json:"queue,omitempty"`    // replaces the queue
 
 	// At is the new start time. Alternatively, Delay gives that time relative to the creation of the
 	// request. The new start time also replaces a pending retry delay. The task's expiry does not move.
@@ -28,7 +30,7 @@ type Edit struct {
 	Needs   Amounts           `json:"needs,omitempty"`   // replaces the amounts of these resources; 0 removes a resource
 	On      map[string]string `json:"on,omitempty"`      // replaces the values of these worker labels
 	Without []string          `json:"without,omitempty"` // removes the resources and worker labels with these names
-	Timeout *Duration         `json:"timeout,omitempty"` // 0 removes the timeout
+	Timeout *Duration         `json:"timeout,omitempty"` // replaces the timeout; 0 removes it
 
 	// Extended is true if the workers of a running task have already applied the timeout, so that the master may store it.
 	Extended bool `json:"-"`
@@ -36,13 +38,18 @@ type Edit struct {
 
 // Edited is the record that edits leave in a spec.
 type Edited struct {
-	Request ID     `json:"request,omitempty"` // the request that made the latest edit
-	Digest  string `json:"digest,omitempty"`  // the digest of the spec as it was submitted; see [DigestSpec]
+	// Request is the request that made the latest edit. If a new master reports a target as unchanged although it
+	// has that request's ID, an earlier master has edited it.
+	Request ID `json:"request,omitempty"`
 
-	// Attempts is the number of attempts that had finished when the start time was last edited.
+	Digest string `json:"digest,omitempty"` // the digest of the spec as it was submitted, which idempotency keys compare
+
+	// Attempts is the number of attempts that had finished when the start time was last edited. The retry delay of
+	// the last of them does not apply.
 	Attempts int `json:"attempts,omitempty"`
 
 	// Queues lists the task's earlier queues, each with the number of its last attempt there, as in "2:gpu 3:night".
+	// Usage is charged to them.
 	Queues string `json:"queues,omitempty"`
 }
 
@@ -140,7 +147,7 @@ func (e Edit) Apply(data []byte, created time.Time, attempts int, request ID) ([
 		s.Edited.Attempts, s.Edited.Queues = old.Edited.Attempts, old.Edited.Queues
 	}
 	if s.QueueName() != old.QueueName() {
-		s.Edited.Queues = usage.LeaveQueue(s.Edited.Queues, old.QueueName(), attempts)
+		s.Edited.Queues = records.LeaveQueue(s.Edited.Queues, old.QueueName(), attempts)
 	}
 	if e.ChangesStart() {
 		if s, err = s.startingAt(e.At, created); err != nil {

@@ -14,30 +14,32 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/mwqueue/mw/internal/record/definition"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/syntax/jsonfields"
 )
 
 // Finished is the history's record of a task whose znodes have been deleted.
+//
+//mw:record History line: One line of the block /history/<n>.
 type Finished struct {
-	ID   ID     `json:"id"`
+	ID   ID     `json:"id"`             // the task's ID
 	Spec Inline `json:"spec,omitempty"` // the data of the task's znode
 
-	// SpecBytes is the original size of a spec that is too large for the record, and 0 otherwise. Spec
-	// then holds only the fields that listings need: the name, the owner, the queue, the labels, the
-	// idempotency key, the resources, the account and references to other tasks.
+	// SpecBytes is the original size of a spec over 2 KiB, and 0 otherwise. Spec then holds only the fields that
+	// listings need: the name, the owner, the queue, the labels, the idempotency key, the resources, the account and
+	// references to other tasks.
 	SpecBytes int `json:"spec_bytes,omitempty"`
 
 	// Definition refers to the data that a rerun needs and the record does not hold, such as a large spec. It is
 	// for mw's own packages.
-	Definition *definition.Ref `json:"definition,omitempty"`
+	Definition *records.DefinitionRef `json:"definition,omitempty"`
 
-	Status    Status    `json:"status"`
+	Status    Status    `json:"status"`             // the final state
 	Submitted time.Time `json:"submitted,omitzero"` // Submitted and Ended are on the ZooKeeper server's clock
 	Ended     time.Time `json:"ended,omitzero"`
 	Zxid      int64     `json:"zxid,omitempty"`     // zxid that finished the task; 0 if written by an older master
 	Attempts  int       `json:"attempts,omitempty"` // number of the last attempt; 0 if the task never ran
-	Last      Attempt   `json:"last,omitzero"`      // the last attempt, with its output truncated
+	Last      Attempt   `json:"last,omitzero"`      // the last attempt, with 512 bytes of each stream, and its result if that is at most 1 KiB
 
 	// Earlier holds the times, outcomes and resources of up to 100 attempts before the last, oldest first.
 	Earlier []Attempt `json:"earlier,omitempty"`
@@ -70,14 +72,14 @@ func (f Finished) Short() Finished {
 }
 
 // ShortWith is like [Finished.Short], but moves a large spec to parts instead of discarding it. It is for mw's own packages.
-func (f Finished) ShortWith(parts definition.Parts) Finished {
+func (f Finished) ShortWith(parts records.DefinitionParts) Finished {
 	f.moveSpec(maxInline, parts)
 	return f.Short()
 }
 
 // moveSpec is like shortenSpec, but preserves the spec as a definition, unless parts is nil.
-func (f *Finished) moveSpec(limit int, parts definition.Parts) {
-	var ref definition.Ref
+func (f *Finished) moveSpec(limit int, parts records.DefinitionParts) {
+	var ref records.DefinitionRef
 	if f.Definition != nil {
 		ref = *f.Definition
 	}
@@ -115,6 +117,19 @@ func (f *Finished) shorten() {
 		*text = firstBytes(*text, maxFinishedText)
 	}
 	a.Error, a.Warning = shortenMessage(a.Error), shortenMessage(a.Warning)
+	a.Warnings = shortenWarnings(a.Warnings, maxFinishedText)
+}
+
+// shortenWarnings keeps the first warning of each code, with up to limit bytes of its message.
+func shortenWarnings(warnings []Warning, limit int) (short []Warning) {
+	const maxWarnings, maxCode = 24, 32
+	for _, w := range warnings {
+		isRepeat := slices.ContainsFunc(short, func(earlier Warning) bool { return earlier.Code == w.Code })
+		if !isRepeat && len(short) < maxWarnings {
+			short = append(short, Warning{firstBytes(w.Code, maxCode), firstBytes(w.Message, limit)})
+		}
+	}
+	return short
 }
 
 // shortenMessage truncates an attempt's error or warning, but keeps its [lossMarkers].
@@ -126,7 +141,8 @@ func shortenMessage(text string) string {
 	return short
 }
 
-// lossMarkers returns the phrases of a message by which readers detect missing files; see package lostfiles.
+// lossMarkers returns the phrases of a message by which readers detect missing files in an error, and in a warning
+// that has no code or is read by release 1.3.0 or older. See package warning.
 func lossMarkers(text string) string {
 	var found []string
 	for _, marker := range []string{"files not kept", "files without read permission are omitted", "list of inherited files"} {
@@ -146,6 +162,7 @@ func (a Attempt) sizes() Attempt {
 	return Attempt{
 		ResultBytes: a.ResultBytes, ResultMasked: a.ResultMasked, StdoutBytes: a.StdoutBytes, StderrBytes: a.StderrBytes,
 		Files: a.Files, Artifacts: a.Artifacts, Elements: a.Elements, Error: lossMarkers(a.Error), Warning: lossMarkers(a.Warning),
+		Warnings: shortenWarnings(a.Warnings, 0),
 	}
 }
 
@@ -346,13 +363,13 @@ func (h *History) Keyed() (keyed []Finished) {
 }
 
 // Definitions returns the parts that the block's records refer to, without duplicates. It is for mw's own packages.
-func (h *History) Definitions() (parts []definition.Digest) {
+func (h *History) Definitions() (parts []records.DefinitionDigest) {
 	for _, line := range h.lines {
 		if !bytes.Contains(line, []byte(`finition"`)) { // the search is fastest if it starts with a rare letter
 			continue
 		}
 		var record struct {
-			Definition definition.Ref `json:"definition"`
+			Definition records.DefinitionRef `json:"definition"`
 		}
 		_ = json.Unmarshal(line, &record) // a damaged record keeps the references that can be parsed
 		parts = append(parts, record.Definition.Digests()...)
@@ -448,7 +465,7 @@ func (h *History) Encode() []byte { return h.EncodeWith(nil) }
 
 // EncodeWith is like [History.Encode], but moves specs to parts instead of dropping them. The caller must store the
 // parts before the block. EncodeWith is for mw's own packages.
-func (h *History) EncodeWith(parts definition.Parts) []byte {
+func (h *History) EncodeWith(parts records.DefinitionParts) []byte {
 	data := h.compress()
 	for _, shorten := range []func(*Finished){
 		func(f *Finished) { f.Last.Stdout, f.Last.Stderr = nil, nil },
@@ -508,9 +525,11 @@ func (h *History) compress() []byte {
 
 // HistoryTotal holds the number of tasks and bytes in all history blocks. It is the data of
 // /history.
+//
+//mw:record History totals: The data of /history.
 type HistoryTotal struct {
-	Tasks int `json:"tasks"`
-	Bytes int `json:"bytes"`
+	Tasks int `json:"tasks"` // the number of tasks in all blocks
+	Bytes int `json:"bytes"` // their stored size
 }
 
 // ParseHistoryTotal parses the data of /history. Malformed fields are left zero.

@@ -12,12 +12,15 @@ import (
 
 // Key maps an idempotency key to its task. It is the data of the znode at [KeyPath]. That znode is
 // created in the same transaction as the task, so two tasks can never have the same key.
+//
+//mw:record Idempotency key: The data of /keys/<hash>.
 type Key struct {
-	Key  string `json:"key,omitempty"`  // the key itself, for display; omitted if long
-	Spec string `json:"spec,omitempty"` // digest of the task's spec; see [DigestSpec]
+	Key  string `json:"key,omitempty"`  // the key itself, for display; omitted if over 1 KiB
+	Spec string `json:"spec,omitempty"` // the first 32 hex digits of the SHA-256 of the spec, as mw encodes it
 
 	// From is a lower bound on the task's number. Until a master fills in the Task field, clients
-	// search upward from this number for the task that has the same czxid as the key's znode.
+	// search upward from this number for the task that has the same czxid as the key's znode. The master writes Task
+	// at the latest when it moves the task to the history.
 	From Seq `json:"from,omitempty"`
 	Task ID  `json:"task,omitempty"`
 
@@ -54,7 +57,7 @@ func ParseKey(data []byte) Key { return unmarshal[Key](data) }
 func (k Key) Encode() []byte { return encodeJSON(k) }
 
 // MakeKey generates an idempotency key for a task that was submitted without one. The key is a
-// version 8 UUID, which distinguishes it from the version 4 UUIDs that clients of release a6edfd5
+// version 8 UUID, which distinguishes it from the version 4 UUIDs that clients of release 0.1.0
 // generate.
 func MakeKey() string {
 	id := uuid.New()
@@ -63,10 +66,10 @@ func MakeKey() string {
 }
 
 // HasKeyNode reports whether an idempotency key gets a znode under /keys. Keys from [MakeKey] do
-// not. Clients of release a6edfd5 never create these znodes, whatever the key.
+// not. Clients of release 0.1.0 never create these znodes, whatever the key.
 func HasKeyNode(key string) bool { return key != "" && uuidVersion(key) != 8 }
 
-// IsPlainUUID reports whether key is a version 4 UUID. Clients of release a6edfd5 generate such
+// IsPlainUUID reports whether key is a version 4 UUID. Clients of release 0.1.0 generate such
 // keys for tasks that have none. Masters do not add such keys to /keys. A client that finds no
 // znode for such a key must therefore scan all tasks.
 func IsPlainUUID(key string) bool { return uuidVersion(key) == 4 }
@@ -127,16 +130,18 @@ func digest(data []byte) string {
 // avoid scanning all tasks. It is the data of /tasks.
 //
 // Every client that submits a task with a caller-supplied key increments the data version of
-// /tasks. A client of release a6edfd5 does so too, but it creates no key znode and writes this
+// /tasks. A client of release 0.1.0 does so too, but it creates no key znode and writes this
 // record back unchanged. The Version field then falls behind the znode's data version, which marks
 // the index as incomplete.
+//
+//mw:record Key index: The data of /tasks.
 type Keyed struct {
 	// Version is the data version that /tasks had just after this record was written. As long as
 	// /tasks still has that version, every key has a znode.
 	Version int32 `json:"keyed_version,omitempty"`
 
-	// Below is a task number. The keys of all earlier tasks have znodes, even if Version is out of
-	// date. Below also supplies the highest bit of the task counter; see [NextTaskSeq].
+	// Below is a task number. The keys of all earlier tasks have znodes, even if Version is out of date. Below also
+	// supplies the highest bit of the task counter.
 	Below Seq `json:"keyed_below,omitempty"`
 }
 

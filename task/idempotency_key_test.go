@@ -8,7 +8,7 @@ import (
 )
 
 func TestKindsOfKeys(t *testing.T) {
-	const v4 = "2b2b8f0e-6a34-4c3f-9d1e-5f6a7b8c9d0e" // the form that clients of release a6edfd5 generate
+	const v4 = "2b2b8f0e-6a34-4c3f-9d1e-5f6a7b8c9d0e" // the form that clients of release 0.1.0 generate
 	tests := []struct {
 		key         string
 		node, plain bool
@@ -52,7 +52,7 @@ func TestKeyed(t *testing.T) {
 		{name: "by a person", data: "hello", version: 1},
 		{name: "by a person, as JSON", data: `{"keyed_version":"1"}`, version: 1},
 		{name: "true", data: `{"keyed_version":7,"keyed_below":3000000000}`, version: 7, want: Keyed{7, 3_000_000_000}, all: true},
-		{name: "written back by an a6edfd5 client", data: `{"keyed_version":7,"keyed_below":12}`, version: 8, want: Keyed{7, 12}},
+		{name: "written back by a 0.1.0 client", data: `{"keyed_version":7,"keyed_below":12}`, version: 8, want: Keyed{7, 12}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/record/signals"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 )
 
@@ -46,7 +46,7 @@ func (s *Spec) validateImage() error {
 }
 
 func reachesContainers(signal string) bool {
-	name, _ := signals.Parse(signal)
+	name, _ := records.ParseSignal(signal)
 	return slices.Contains(containerSignals, name)
 }
 

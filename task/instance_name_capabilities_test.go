@@ -17,7 +17,7 @@ func TestInstanceName(t *testing.T) {
 	}
 }
 
-// Capabilities that concern only the master must not prevent a worker of release a6edfd5 from
+// Capabilities that concern only the master must not prevent a worker of release 0.1.0 from
 // running a task.
 func TestWorkerWithoutCapabilitiesRunsMasterOnlyFeatures(t *testing.T) {
 	tests := []struct {

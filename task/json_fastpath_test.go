@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/definition"
+	"github.com/mwqueue/mw/internal/records"
 
 	"github.com/google/go-cmp/cmp"
 )
@@ -74,7 +74,8 @@ func TestEncodeWritesAllFields(t *testing.T) {
 		reflect.TypeFor[Tail](): Tail("\xff"), reflect.TypeFor[Duration](): Duration(time.Millisecond), reflect.TypeFor[json.RawMessage](): json.RawMessage(`{"a": 1}`),
 		reflect.TypeFor[Inline](): Inline(`{"shell": "a b"}`), reflect.TypeFor[Safeguards](): Safeguards{true, true, true, 2},
 		reflect.TypeFor[Artifacts](): Artifacts{Namespace: "a", StdoutStart: 1}, reflect.TypeFor[*Allocation](): &Allocation{CPUs: 2},
-		reflect.TypeFor[[]Attempt](): []Attempt{{Exit: 1}}, reflect.TypeFor[*definition.Ref](): &definition.Ref{Elements: true},
+		reflect.TypeFor[[]Attempt](): []Attempt{{Exit: 1}}, reflect.TypeFor[*records.DefinitionRef](): &records.DefinitionRef{Elements: true},
+		reflect.TypeFor[[]Warning](): []Warning{{"code", "a\n\"é"}},
 	}
 	check := func(record any, encode func() []byte) {
 		t.Helper()

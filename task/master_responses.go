@@ -2,6 +2,8 @@ package task
 
 // Ends is the master's response to a query for the tasks that have finished since a given time. The
 // query saves a client from reading every task.
+//
+//mw:record Response to /ends: The tasks that have finished since a given time.
 type Ends struct {
 	Tree int64 `json:"tree"` // creation zxid of /tasks; 0 until the master has listed the tasks
 
@@ -22,6 +24,8 @@ type Ends struct {
 // Named is the master's response to a query for the tasks with a given name. The master can answer
 // quickly because it has already read every spec. A client would need minutes to read the specs of
 // a million waiting tasks.
+//
+//mw:record Response to /tasks: The tasks that may have a given name. A client reads them and all newer tasks, instead of every task.
 type Named struct {
 	Tree int64 `json:"tree"` // creation zxid of /tasks; 0 until the master has listed the tasks
 

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/mwqueue/mw/internal/record/gang"
+	"github.com/mwqueue/mw/internal/records"
 )
 
 // attachKeyLength is the length of a public key in base64.
@@ -13,8 +13,8 @@ const attachKeyLength = 43
 func (s *Spec) validateNodes() error {
 	switch {
 	case s.Nodes == 0 && s.AttachKey == "":
-	case s.Nodes < 0 || s.Nodes > gang.MaxNodes:
-		return fmt.Errorf("task: spec: nodes is %d, must be from 1 to %d", s.Nodes, gang.MaxNodes)
+	case s.Nodes < 0 || s.Nodes > records.MaxGangNodes:
+		return fmt.Errorf("task: spec: nodes is %d, must be from 1 to %d", s.Nodes, records.MaxGangNodes)
 	case s.Shell == "" && len(s.Argv) == 0:
 		return errors.New("task: spec: only a command can have nodes or be interactive")
 	case s.Nodes > 1 && s.Array != nil:

@@ -34,8 +34,10 @@ func checkName(name string) error {
 
 // Queue holds the settings of one queue. It is the data of the znode at [QueuePath]. The zero Queue
 // has the default settings.
+//
+//mw:record Queue: The data of /queues/<name>.
 type Queue struct {
-	Weight int  `json:"weight,omitempty"` // share of the workers relative to other queues; see [Queue.Share]
+	Weight int  `json:"weight,omitempty"` // share of the free slots relative to other queues, from 1, the default, to [MaxWeight]
 	Most   int  `json:"most,omitempty"`   // cluster-wide limit on the queue's running tasks; 0 means no limit
 	Paused bool `json:"paused,omitempty"` // no new tasks start; running tasks continue
 

@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/record/keylimit"
-	"github.com/mwqueue/mw/internal/syntax/constraint"
+	"github.com/mwqueue/mw/internal/records/limits"
+	"github.com/mwqueue/mw/internal/syntax/notation"
 )
 
 // Amounts maps resource names to quantities. It describes either a worker's resources or a task's
@@ -49,7 +49,7 @@ func checkResource(name string) error {
 	if err := checkName(prefix); err != nil || !isKeyed {
 		return err
 	}
-	return keylimit.CheckKey(key)
+	return limits.CheckKey(key)
 }
 
 // Covers reports whether the receiver has at least the needed quantity of every resource, ignoring
@@ -176,7 +176,7 @@ func (d Demand) MetBy(r *Registration) bool {
 			return false
 		}
 	}
-	if d.Constraint != "" && !constraint.Matches(d.Constraint, constraint.Worker{Name: r.Name, Host: r.Host, Labels: r.Labels}) {
+	if d.Constraint != "" && !notation.MatchesConstraint(d.Constraint, notation.ConstraintWorker{Name: r.Name, Host: r.Host, Labels: r.Labels}) {
 		return false
 	}
 	return d.Slots() <= max(r.Slots, 1) && r.Offers.Covers(d.Needs)
@@ -253,7 +253,7 @@ func (s *Spec) validateNeeds() error {
 	if _, ok := s.On[""]; ok {
 		return errors.New(`task: spec: a worker label in "on" has no name`)
 	}
-	if err := constraint.Check(s.Constraint); err != nil {
+	if err := notation.CheckConstraint(s.Constraint); err != nil {
 		return fmt.Errorf("task: spec: %w", err)
 	}
 	if len(s.On) > maxNeeds {
@@ -267,9 +267,9 @@ func (s *Spec) validateNeeds() error {
 		switch err := CheckAmount(name, s.Needs[name]); {
 		case err != nil:
 			return fmt.Errorf("task: spec: needs: %w", err)
-		case keylimit.IsKeyed(name) && keyed != "":
+		case limits.IsKeyed(name) && keyed != "":
 			return fmt.Errorf("task: spec: needs: a task can use only one limit per key, but this task has %s and %s", keyed, name)
-		case keylimit.IsKeyed(name):
+		case limits.IsKeyed(name):
 			keyed = name
 		}
 	}

@@ -8,18 +8,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/record/backlog"
-	"github.com/mwqueue/mw/internal/record/bulk"
-	"github.com/mwqueue/mw/internal/record/deaths"
-	"github.com/mwqueue/mw/internal/record/definition"
-	"github.com/mwqueue/mw/internal/record/hookhealth"
-	"github.com/mwqueue/mw/internal/record/keylimit"
-	"github.com/mwqueue/mw/internal/record/lease"
-	"github.com/mwqueue/mw/internal/record/owners"
-	"github.com/mwqueue/mw/internal/record/secret"
-	"github.com/mwqueue/mw/internal/record/usage"
-	"github.com/mwqueue/mw/internal/record/webhook"
-	"github.com/mwqueue/mw/internal/record/workerhealth"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/records/limits"
+	"github.com/mwqueue/mw/internal/records/secret"
+	"github.com/mwqueue/mw/internal/records/workerhealth"
 )
 
 // TokensPath is the parent of the records of the HTTP API's tokens.
@@ -110,12 +102,13 @@ var accessTable = []struct {
 
 	{LimitsPath, Access{Read: RoleViewer, Write: RoleMaster, Create: RoleClient, Delete: RoleClient}},
 	{LimitPath("*"), Access{Read: RoleViewer, Write: RoleClient}},
-	{keylimit.StartsPath, Access{Read: RoleViewer, Create: RoleMaster, Delete: RoleMaster}},
-	{keylimit.StartsPath + "/*", Access{Read: RoleViewer}},
-	{owners.Path, Access{Read: RoleViewer, Create: RoleClient, Delete: RoleClient}},
-	{owners.Path + "/*", Access{Read: RoleViewer, Write: RoleClient}},
-	{hookhealth.Path, Access{Read: RoleViewer, Write: RoleMaster}},
-	{owners.UsagePath, Access{Read: RoleViewer, Write: RoleMaster}},
+	{limits.StartsPath, Access{Read: RoleViewer, Create: RoleMaster, Delete: RoleMaster}},
+	{limits.StartsPath + "/*", Access{Read: RoleViewer}},
+	{limits.OwnersPath, Access{Read: RoleViewer, Create: RoleClient, Delete: RoleClient}},
+	{limits.OwnersPath + "/*", Access{Read: RoleViewer, Write: RoleClient}},
+	{records.ClockStepPath, Access{Read: RoleViewer, Write: RoleMaster}},
+	{records.HookHealthPath, Access{Read: RoleViewer, Write: RoleMaster}},
+	{limits.OwnerUsagePath, Access{Read: RoleViewer, Write: RoleMaster}},
 	{SchedulesPath, Access{Read: RoleViewer, Write: RoleClient, Create: RoleClient, Delete: RoleClient}},
 	{SchedulePath("*"), Access{Read: RoleViewer, Write: RoleClient}},
 
@@ -125,28 +118,28 @@ var accessTable = []struct {
 
 	{HistoryPath, Access{Read: RoleViewer, Write: RoleMaster, Create: RoleMaster, Delete: RoleMaster}},
 	{HistoryPath + "/*", Access{Read: RoleViewer, Write: RoleMaster}},
-	{definition.Path, Access{Read: RoleViewer, Create: RoleMaster, Delete: RoleMaster}},
-	{definition.Path + "/*", Access{Read: RoleViewer}},
+	{records.DefinitionsPath, Access{Read: RoleViewer, Create: RoleMaster, Delete: RoleMaster}},
+	{records.DefinitionsPath + "/*", Access{Read: RoleViewer}},
 
-	{usage.Path, Access{Read: RoleViewer, Write: RoleMaster, Create: RoleMaster, Delete: RoleMaster}},
-	{usage.Path + "/*", Access{Read: RoleViewer, Write: RoleMaster}},
+	{records.UsagePath, Access{Read: RoleViewer, Write: RoleMaster, Create: RoleMaster, Delete: RoleMaster}},
+	{records.UsagePath + "/*", Access{Read: RoleViewer, Write: RoleMaster}},
 
 	{RetriesPath, Access{Read: RoleViewer, Write: RoleMaster, Create: RoleMaster, Delete: RoleMaster}},
 	{RetriesPath + "/*", Access{Read: RoleViewer, Create: RoleMaster, Delete: RoleMaster}},
 	{RetriesPath + "/*/*", Access{Read: RoleViewer}},
 
-	{deaths.Path, Access{Read: RoleViewer, Create: RoleMaster, Delete: RoleMaster}},
-	{deaths.Path + "/*", Access{Read: RoleViewer}},
+	{records.DeathsPath, Access{Read: RoleViewer, Create: RoleMaster, Delete: RoleMaster}},
+	{records.DeathsPath + "/*", Access{Read: RoleViewer}},
 
-	{backlog.Path, Access{Read: RoleViewer, Write: RoleMaster}},
+	{limits.BacklogPath, Access{Read: RoleViewer, Write: RoleMaster}},
 
-	{bulk.RemovalsPath, Access{Read: RoleViewer, Create: RoleMaster, Delete: RoleMaster}},
-	{bulk.RemovalsPath + "/*", Access{Read: RoleViewer}},
+	{records.RemovalsPath, Access{Read: RoleViewer, Create: RoleMaster, Delete: RoleMaster}},
+	{records.RemovalsPath + "/*", Access{Read: RoleViewer}},
 	{workerhealth.Path, Access{Read: RoleViewer, Create: RoleMaster, Delete: RoleMaster}},
 	{workerhealth.Path + "/*", Access{Read: RoleViewer, Write: RoleMaster}},
 
-	{lease.Dir, Access{Read: RoleViewer, Create: RoleMaster, Delete: RoleMaster}},
-	{lease.Path("*"), Access{Read: RoleViewer, Write: RoleMaster}},
+	{records.LeaseDir, Access{Read: RoleViewer, Create: RoleMaster, Delete: RoleMaster}},
+	{records.LeasePath("*"), Access{Read: RoleViewer, Write: RoleMaster}},
 
 	// Only masters may announce an address of the API, because tasks send their tokens to it.
 	{"/endpoints", Access{Read: RoleViewer, Create: RoleMaster, Delete: RoleMaster}},
@@ -168,13 +161,13 @@ var accessTable = []struct {
 	{secret.PrivateEnvironmentKeyPath, Access{Read: RoleWorker}},
 
 	// Only masters may allow hosts and read their secrets. Workers create the deliveries of their tasks.
-	{webhook.Path, Access{Read: RoleViewer, Create: RoleMaster}},
-	{webhook.HostsPath, Access{Read: RoleViewer, Create: RoleMaster, Delete: RoleMaster}},
-	{webhook.HostPath("*"), Access{Read: RoleMaster, Write: RoleMaster}},
-	{webhook.Pending.Dir(), Access{Read: RoleViewer, Create: RoleWorker, Delete: RoleMaster}},
-	{webhook.Pending.Dir() + "/*", Access{Read: RoleViewer, Write: RoleMaster}},
-	{webhook.Path + "/*", Access{Read: RoleViewer, Create: RoleMaster, Delete: RoleMaster}},
-	{webhook.Path + "/*/*", Access{Read: RoleViewer}},
+	{records.WebhooksPath, Access{Read: RoleViewer, Create: RoleMaster}},
+	{records.WebhookHostsPath, Access{Read: RoleViewer, Create: RoleMaster, Delete: RoleMaster}},
+	{records.WebhookHostPath("*"), Access{Read: RoleMaster, Write: RoleMaster}},
+	{records.DeliveryPending.Dir(), Access{Read: RoleViewer, Create: RoleWorker, Delete: RoleMaster}},
+	{records.DeliveryPending.Dir() + "/*", Access{Read: RoleViewer, Write: RoleMaster}},
+	{records.WebhooksPath + "/*", Access{Read: RoleViewer, Create: RoleMaster, Delete: RoleMaster}},
+	{records.WebhooksPath + "/*/*", Access{Read: RoleViewer}},
 
 	// Only masters may change the store, because it receives the output of every task.
 	{blobstorePath, Access{Read: RoleViewer, Write: RoleMaster, Create: RoleMaster, Delete: RoleMaster}},

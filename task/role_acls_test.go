@@ -1,6 +1,7 @@
 package task
 
 import (
+	"flag"
 	"fmt"
 	"go/ast"
 	"go/parser"
@@ -83,23 +84,36 @@ func TestAccessOf(t *testing.T) {
 	}
 }
 
-// docs/internals/znodes.md must contain the entries of accessTable, for operators who set ACLs by
-// hand.
+var update = flag.Bool("update", false, "regenerate the table of permissions in the znode reference")
+
+// docs/internals/znodes.md has a copy of accessTable, for operators who set ACLs by hand.
 func TestAccessTableIsDocumented(t *testing.T) {
-	page, err := os.ReadFile("../docs/internals/znodes.md")
+	const name, header = "../docs/internals/znodes.md", "| Znode | Read | Write | Create children | Delete children |\n|---|---|---|---|---|\n"
+	page, err := os.ReadFile(name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	inContract := func(what string, a Access) {
-		line := fmt.Sprintf("| %s | %s | %s | %s | %s |", what, roleCell(a.Read), roleCell(a.Write), roleCell(a.Create), roleCell(a.Delete))
-		if !strings.Contains(string(page), line) {
-			t.Errorf("docs/internals/znodes.md lacks %s", line)
-		}
+	before, rest, found := strings.Cut(string(page), header)
+	if !found {
+		t.Fatalf("%s lacks the table\n%s", name, header)
 	}
+	_, after, _ := strings.Cut(rest, "\n\n")
+	want := before + header
 	for _, row := range accessTable {
-		inContract("`"+row.path+"`", row.Access)
+		want += accessRow("`"+row.path+"`", row.Access)
 	}
-	inContract("any other", defaultAccess)
+	want += accessRow("any other", defaultAccess) + "\n" + after
+	if *update {
+		if err := os.WriteFile(name, []byte(want), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	} else if string(page) != want {
+		t.Errorf("%s is out of date: run go test ./task -run AccessTable -update", name)
+	}
+}
+
+func accessRow(znode string, a Access) string {
+	return fmt.Sprintf("| %s | %s | %s | %s | %s |\n", znode, roleCell(a.Read), roleCell(a.Write), roleCell(a.Create), roleCell(a.Delete))
 }
 
 // roleCell formats a role as docs/internals/znodes.md does.

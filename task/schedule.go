@@ -10,35 +10,49 @@ import (
 
 // A Schedule defines a recurring task, which the master submits at the times given by Cron. It is
 // the data of the znode at [SchedulePath].
+//
+//mw:record Schedule: The data of /schedules/<name>.
 type Schedule struct {
-	Cron string `json:"cron"`           // cron expression; see package timetable
+	Cron string `json:"cron"`           // five fields, six with leading seconds, or a form such as "@daily" or "@every 90s"
 	Zone string `json:"zone,omitempty"` // IANA time zone of Cron; empty means UTC
-	Spec Inline `json:"spec,omitempty"` // encoded spec of the tasks, at most [MaxScheduled] bytes
 
-	// Overlap is the policy for a run that is due while the previous task is unfinished: empty,
-	// [OverlapSkip], [OverlapQueue] or [OverlapReplace].
+	// Spec is the spec of the tasks, at most [MaxScheduled] and without a key. A workflow must have a plan. The
+	// master adds [Spec].Schedule and [Spec].ScheduledAt, and a name if there is none.
+	Spec Inline `json:"spec,omitempty"`
+
+	// Overlap is the policy for a run that is due while the previous task is unfinished. [OverlapSkip] drops the
+	// run, [OverlapQueue] defers one run until that task finishes, and [OverlapReplace] cancels that task first. By
+	// default, both tasks run.
 	Overlap string `json:"overlap,omitempty"`
 
-	// Missed is the policy for runs that are minutes overdue because there was no active master:
-	// [MissedRunOnce] or [MissedSkip].
+	// Missed is the policy for runs that had no active master within 2 minutes of their due time. [MissedRunOnce],
+	// the default, submits one task for all of them, and [MissedSkip] submits none.
 	Missed string `json:"missed,omitempty"`
 
-	// Jitter delays the start of each run by a pseudo-random time of up to this duration.
+	// Jitter delays the start of each run by a pseudo-random time of up to this duration, at most one day. It needs
+	// the capability "workflow".
 	Jitter Duration `json:"jitter,omitzero"`
 
-	Paused bool `json:"paused,omitempty"`
+	Paused bool `json:"paused,omitempty"` // the schedule submits no tasks
 
 	// The master maintains the remaining fields. Last is the latest due time that the master has
 	// processed. If Last is zero, the schedule starts from the znode's modification time. When a
 	// client changes Cron or Zone, or resumes the schedule, it clears Last so that no run counts as
-	// missed.
+	// missed. A time in the future pauses the schedule until then.
 	Last    time.Time `json:"last,omitzero"`
 	Task    ID        `json:"task,omitempty"`   // the most recently submitted task; briefly empty after each submit
 	Skipped time.Time `json:"skipped,omitzero"` // the latest due time that was skipped because of the Overlap or Missed policy
 	Error   string    `json:"error,omitempty"`  // why no task could be submitted for the due time in the Last field
 
+	// GapAfter and GapBefore are the exclusive bounds of the due times that the master has most recently
+	// passed over, after an outage or a forward step of the clock. If the clock returns into the gap, the
+	// master processes those times, and advances GapAfter instead of Last.
+	GapAfter  time.Time `json:"gap_after,omitzero"`
+	GapBefore time.Time `json:"gap_before,omitzero"` // see GapAfter
+
 	// Earlier lists the runs before Task that may be unfinished, oldest first. Clients maintain it when
-	// they queue runs, and the Overlap policy applies to all of them.
+	// they queue runs, and the Overlap policy applies to all of them. With that policy, a client clears Task in the
+	// transaction that creates a run, as the master does.
 	Earlier IDList `json:"earlier,omitempty"`
 }
 
@@ -104,8 +118,12 @@ func (s Schedule) Validate() error {
 
 // Update encodes s for [ParseSchedule], preserving any unknown fields of the old data.
 func (s Schedule) Update(old []byte) []byte {
-	return updateJSON(old, s, "cron", "zone", "spec", "overlap", "missed", "jitter", "paused", "last", "task", "skipped", "error", "earlier")
+	return updateJSON(old, s, "cron", "zone", "spec", "overlap", "missed", "jitter", "paused", "last", "task", "skipped", "error", "earlier",
+		"gap_after", "gap_before")
 }
+
+// InGap reports whether the clock has been set back to a time before the end of the schedule's gap.
+func (s Schedule) InGap(now time.Time) bool { return now.Before(s.GapBefore) }
 
 // TaskOf returns the encoded spec for one run of the schedule. The argument is the schedule's name,
 // which also becomes the task's name if the spec has none.

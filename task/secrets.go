@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/mwqueue/mw/internal/record/secret"
+	"github.com/mwqueue/mw/internal/records/secret"
 )
 
 // usesSecrets reports whether the task or one of its hooks has secrets. Hooks count, because an

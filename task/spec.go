@@ -15,6 +15,8 @@ import (
 // Spec describes a task: a command or handler to run, or a control request for the master. It is
 // the data of the task's znode. Exactly one of Shell, Argv, Handler, Workflow and Control must be
 // set.
+//
+//mw:record Spec: The data of /tasks/T. Exactly one of `shell`, `argv`, `handler`, `workflow` and `control` must be set.
 type Spec struct {
 	// Key is the idempotency key, which lets a client find the task after a lost reply. If the
 	// caller does not set it, the client generates a new key for each submit.
@@ -29,31 +31,33 @@ type Spec struct {
 	// Debounce lets a submit with a unique key replace the waiting task, or follow the running task.
 	Debounce *Debounce `json:"debounce,omitempty"`
 
-	Shell   string          `json:"shell,omitempty"`   // a command line; see Interpreter
+	Shell   string          `json:"shell,omitempty"`   // a command line, which runs with the Interpreter
 	Argv    []string        `json:"argv,omitempty"`    // run directly, without a shell
 	Handler string          `json:"handler,omitempty"` // name of a Go function or program registered with the worker
 	Payload json.RawMessage `json:"payload,omitempty"` // the handler's input
 
 	Name    string            `json:"name,omitempty"`   // display name
 	Env     map[string]string `json:"env,omitempty"`    // added to the task's environment
-	Dir     string            `json:"dir,omitempty"`    // working directory; default: a scratch directory
-	Stdin   Stdin             `json:"stdin,omitempty"`  // the command's standard input; default: /dev/null
-	Timeout Duration          `json:"timeout,omitzero"` // per attempt; 0 means no timeout
+	Dir     string            `json:"dir,omitempty"`    // absolute working directory on the worker; default: a scratch directory
+	Stdin   Stdin             `json:"stdin,omitempty"`  // the command's standard input, at most [MaxStdin]; default: /dev/null
+	Timeout Duration          `json:"timeout,omitzero"` // time limit of one attempt; 0 means no timeout
 
-	// Owner names the user whom the task belongs to; see [CheckOwner]. Owners share a queue's slots
-	// fairly. Any client that can write to ZooKeeper can claim any name, so Owner alone is no proof
-	// of identity. Older masters ignore it.
+	// Owner names the user whom the task belongs to: 1 to 64 letters, digits and "_.@-", not starting with "." or
+	// "-". Hooks inherit it. Owners share a queue's slots fairly. Any client that can write to ZooKeeper can claim
+	// any name, so Owner alone is no proof of identity. Older masters ignore it.
 	Owner string `json:"owner,omitempty"`
 
-	// Labels holds free metadata, which filters and handlers can read; see [CheckLabel]. Labels do not
-	// affect scheduling. Hooks and steps inherit them.
+	// Labels holds free metadata, which filters and handlers can read: at most 32 entries, with 1 KiB of names and
+	// values. A name has 1 to 63 letters, digits and "_.-/". Labels do not affect scheduling. Steps inherit them,
+	// and so do hooks that have none.
 	Labels map[string]string `json:"labels,omitempty"`
 
 	// Webhook is a URL to which the master posts the task's final state.
 	Webhook string `json:"webhook,omitempty"`
 
 	// Parent names the task or array element that submitted this task, if any. Depth is the number of the
-	// task's ancestors, at most [MaxDepth].
+	// task's ancestors, at most [MaxDepth]. While any worker has lent slots, the master adds Depth to Priority.
+	// Steps inherit Depth.
 	Parent ID  `json:"parent,omitempty"`
 	Depth  int `json:"depth,omitempty"`
 
@@ -62,18 +66,21 @@ type Spec struct {
 	Seal string `json:"seal,omitempty"`
 
 	// Secrets maps environment variables to the names of stored secrets. The worker reads the values
-	// before each attempt, and masks them in the attempt's output, result, progress and error.
+	// before each attempt, and masks them in the attempt's output, result, progress and error. There can be 32
+	// variables, which must not be in Env.
 	Secrets map[string]string `json:"secrets,omitempty"`
 
 	// EncryptedEnv holds environment variables that only workers can read. It is valid only for the
-	// owner and the command with which it was submitted. Env and Secrets override its variables.
+	// owner and the command with which it was submitted. Env and Secrets override its variables. It can be at most
+	// [MaxEncryptedEnv].
 	EncryptedEnv string `json:"encrypted_env,omitempty"`
 
 	// Inputs refers to files, stdin and arguments in the cluster's blob store.
 	Inputs *Inputs `json:"inputs,omitempty"`
 
 	// Interpreter is the shell that runs Shell with -c, as a program name or path. By default, the
-	// worker uses bash if the line has bash syntax, and otherwise sh.
+	// worker uses bash if the line has bash syntax, and otherwise sh. For a task of a schedule, the default is SHELL
+	// in Env.
 	Interpreter string `json:"interpreter,omitempty"`
 
 	// Image is the container image in which the command runs: a name such as "python:3.13", or the
@@ -81,11 +88,13 @@ type Spec struct {
 	Image string `json:"image,omitempty"`
 
 	// PathPrefix is a colon-separated list of directories that the worker puts before the
-	// command's PATH. Older workers ignore it.
+	// command's PATH. Older workers ignore it. If it is set, an idempotency key ignores it and the "BASH_FUNC_"
+	// variables in Env.
 	PathPrefix string `json:"path_prefix,omitempty"`
 
 	// DirID identifies the submitter's own directory at the path Dir. A worker that has another
-	// directory at this path adds a warning to the attempt. Older workers ignore it.
+	// directory at this path adds a warning to the attempt. Older workers ignore it. Seals and idempotency keys
+	// ignore it too.
 	DirID string `json:"dir_id,omitempty"`
 
 	// Priority ranges from -100 to 100, and tasks with higher values start first. To prevent
@@ -93,8 +102,8 @@ type Spec struct {
 	// and start tasks in order of age.
 	Priority int `json:"priority,omitempty"`
 
-	// Queue names the task's queue; see [CheckQueue]. The task counts toward that queue's fair
-	// share, and runs only on workers that serve the queue. Default: [DefaultQueue].
+	// Queue names the task's queue. The task counts toward that queue's fair share, and runs only on workers that
+	// serve the queue. Default: [DefaultQueue].
 	Queue string `json:"queue,omitempty"`
 
 	// On lists the labels and values that a worker must have to run the task. In addition to its
@@ -108,19 +117,21 @@ type Spec struct {
 
 	// Nodes is the number of workers that the task occupies together, each with Needs. The command
 	// runs on the first worker. If Nodes is at least 1, the command can start processes on all of them
-	// with srun.
+	// with srun. There can be 300 nodes, but an array can have only one.
 	Nodes int `json:"nodes,omitempty"`
 
 	// AttachKey makes the task interactive: the command starts when the holder of this public key
-	// connects, and uses that connection instead of the task's stdin and output.
+	// connects, and uses that connection instead of the task's stdin and output. It is an Ed25519 key in unpadded
+	// base64url, and requires Nodes. The task prints a line of JSON with "addrs" and "key", to which the holder
+	// connects with TLS.
 	AttachKey string `json:"attach_key,omitempty"`
 
-	// Exclusive makes the task run on an otherwise idle worker.
+	// Exclusive makes the task run on an otherwise idle worker, which receives nothing else meanwhile.
 	Exclusive bool `json:"exclusive,omitempty"`
 
-	// Needs lists the resources that the task holds while it runs, such as [Memory] or a license.
-	// [CPUs] is a number of worker slots. For [GPUs], the worker passes the assigned device numbers
-	// to the command. A task that exceeds its [Memory] is killed if the worker enforces memory; see
+	// Needs lists the resources that the task holds while it runs, on its worker or from a cluster-wide limit.
+	// [CPUs] is a number of worker slots, and [Memory] a number of bytes. For [GPUs], the worker passes the assigned
+	// device numbers to the command. A task that exceeds its [Memory] is killed if the worker enforces memory; see
 	// [Registration].Enforces. Other resources are only counted.
 	Needs Amounts `json:"needs,omitempty"`
 
@@ -129,12 +140,14 @@ type Spec struct {
 	MaxMemory int64 `json:"max_mem,omitempty"`
 
 	// After lists the task's dependencies, which must finish before it starts. If a dependency
-	// finishes without meeting its condition, this task ends as [StatusSkipped].
+	// finishes without meeting its condition, this task ends as [StatusSkipped]. There can be [MaxAfter]
+	// dependencies.
 	After []After `json:"after,omitempty"`
 
 	// Behind lists further tasks that must finish first, in any state. They pass no results or files.
 	// A queued run of a schedule lists the runs before its predecessor, and a singleton lists the
-	// earlier singletons that After lacks. Older masters ignore it.
+	// earlier singletons that After lacks. Older masters ignore it. The list holds numbers and ranges, as in
+	// "41,45-48".
 	Behind IDList `json:"behind,omitempty"`
 
 	// BehindOlder makes a singleton wait for all older singletons with its owner and name. A submit sets it
@@ -142,23 +155,25 @@ type Spec struct {
 	BehindOlder bool `json:"behind_older,omitempty"`
 
 	// OrderKey makes an owner's tasks with this key run one at a time, in submit order. A task that ends in a
-	// failure blocks the later tasks until it is resubmitted or removed, unless it sets OrderContinue.
+	// failure blocks the later tasks until it is resubmitted or removed, unless it sets OrderContinue. The key has
+	// at most 200 bytes, without control characters.
 	OrderKey      string `json:"order_key,omitempty"`
 	OrderContinue bool   `json:"order_continue,omitempty"`
 
-	// Held makes the task wait until it is released; see [ParseHeld].
+	// Held makes the task wait until it is released. The task's znode "held" overrides it.
 	Held bool `json:"held,omitempty"`
 
 	// HeldWith is the ID of the workflow or [ControlStart] request that starts this task's group.
 	HeldWith ID `json:"held_with,omitempty"`
 
-	Control string `json:"control,omitempty"` // a control request for the master, such as [ControlCancel]
-	Task    ID     `json:"task,omitempty"`    // the task that the control request applies to
+	Control string `json:"control,omitempty"` // a request for the master: [ControlCancel], [ControlHold], [ControlRelease] or [ControlStart]
+	Task    ID     `json:"task,omitempty"`    // the target of the request; a bulk request has its targets in Payload
 
 	// Retries is the number of additional attempts after a failure or timeout; the default is 0.
 	// Backoff sets the delay before each retry. If RetryOn is set, only its exit codes are retried.
 	// Exit codes in FailOn are never retried. Attempts that exit with [ExitAgain] or lose their
-	// worker do not count against Retries.
+	// worker do not count against Retries. There can be [MaxRetries] retries. Exit codes have the form "75" or
+	// "130-140". Signal n counts as 128+n, and a timeout as 124.
 	Retries int       `json:"retries,omitempty"`
 	Backoff Backoff   `json:"backoff,omitzero"`
 	RetryOn ExitCodes `json:"retry_on,omitempty"`
@@ -180,12 +195,12 @@ type Spec struct {
 	// Retries.
 	AtMostOnce bool `json:"at_most_once,omitempty"`
 
-	// Grace is the time between SIGTERM and SIGKILL when the command is stopped, at most
-	// [MaxGrace]. Default: the worker's setting.
+	// Grace is the time between SIGTERM and SIGKILL when the command is stopped, at most one hour. Default: the
+	// worker's setting.
 	Grace Duration `json:"grace,omitzero"`
 
-	// LostAfter is the disconnection tolerance: how long the command may keep running after its worker has lost
-	// its session. 0 selects the default of the task's queue.
+	// LostAfter is the disconnection tolerance: how long the command may keep running after its worker has lost its
+	// session, at most 30 days. 0 selects the default of the task's queue, or 5 minutes for a Slurm job.
 	LostAfter Duration `json:"lost_after,omitzero"`
 
 	// Signal, if set, is sent to the command before it reaches Timeout or Expire.
@@ -205,7 +220,8 @@ type Spec struct {
 	WorkflowTimeout Duration `json:"workflow_timeout,omitzero"`
 
 	// If is a step's condition, which the master evaluates when the dependencies are met. If it is true, the
-	// master sets IfMet. Otherwise the step is skipped, with its own ID in [Attempt].SkippedFor.
+	// master sets IfMet. Otherwise the step is skipped, with its own ID in [Attempt].SkippedFor. For a doubtful
+	// comparison, the master also creates the task's znode "warning".
 	If    string `json:"if,omitempty"`
 	IfMet bool   `json:"if_met,omitempty"`
 
@@ -215,7 +231,8 @@ type Spec struct {
 	// AllowFailure makes a step's failure count as a success for its dependents and its workflow.
 	AllowFailure bool `json:"allow_failure,omitempty"`
 
-	// Finally exempts a step from the cancellation and the timeout of a workflow that has started.
+	// Finally exempts a step from the cancellation and the timeout of a workflow that has started. The client adds
+	// its dependencies on the other steps.
 	Finally bool `json:"finally,omitempty"`
 
 	// Teardown records what a finally step was given explicitly. Older versions ignore it.
@@ -224,7 +241,7 @@ type Spec struct {
 	// Overrides records the settings of a workflow that did not come from its file. Older versions ignore it.
 	Overrides *Overrides `json:"overrides,omitempty"`
 
-	// EachJobs and EachMaxFails become Together and MaxFails in the [Array] of a fan-out.
+	// EachJobs and EachMaxFails become [Array].Together and [Array].MaxFails in a fan-out.
 	EachJobs     int `json:"each_jobs,omitempty"`
 	EachMaxFails int `json:"each_max_fails,omitempty"`
 
@@ -244,11 +261,12 @@ type Spec struct {
 	RetryPartial bool `json:"retry_partial,omitempty"`
 
 	// RetryRemaining is set if none of the resubmitted elements had succeeded in any run. Once the first
-	// run has succeeded, the failure of such a task is irrelevant.
+	// run has succeeded, the failure of such a task is irrelevant. A later resubmission without RetryPartial
+	// replaces it.
 	RetryRemaining bool `json:"retry_remaining,omitempty"`
 
 	// RetryFresh is set if the resubmission of an array has new items or inputs. Its elements are never
-	// merged with the elements of earlier runs.
+	// merged with the elements of earlier runs. It determines the state of an unsuccessful earlier run.
 	RetryFresh bool `json:"retry_fresh,omitempty"`
 
 	// Journal is the ID of the task whose stored steps and messages this task continues. "mw resume" sets it.
@@ -259,18 +277,17 @@ type Spec struct {
 	// waits for both kinds.
 	Singleton bool `json:"singleton,omitempty"`
 
-	// OnSuccess and OnFailure are hooks: tasks that are submitted atomically when this task
-	// finishes; see [Spec.Hook]. In a hook's own spec, HookOf is the ID of the task that triggered
-	// it.
+	// OnSuccess and OnFailure are hooks: tasks that are submitted atomically when this task finishes. In a hook's
+	// own spec, HookOf is the ID of the task that triggered it.
 	OnSuccess *Spec `json:"on_success,omitempty"`
 	OnFailure *Spec `json:"on_failure,omitempty"`
 	HookOf    ID    `json:"hook_of,omitempty"`
 
-	// Edited is set if the task was changed after its submit; see [Edit].
+	// Edited is set if the task was changed after its submit.
 	Edited *Edited `json:"edited,omitempty"`
 
-	// Requires lists the capabilities needed to run the task correctly; see [Words]. A master or
-	// worker that lacks one of them rejects the task with an explanation.
+	// Requires lists the capabilities needed to run the task correctly. A master or worker that lacks one of them
+	// rejects the task with an explanation.
 	Requires []string `json:"requires,omitempty"`
 }
 

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/mwqueue/mw/internal/record/webhook"
+	"github.com/mwqueue/mw/internal/records"
 )
 
 // Delivery returns the path prefix and the data of the webhook delivery for a task that reaches the given
@@ -14,7 +14,7 @@ func (s Spec) Delivery(id ID, status Status, last Attempt) (prefix string, data 
 	if s.Webhook == "" || s.validateWebhook() != nil {
 		return "", nil
 	}
-	e := webhook.Event{
+	e := records.WebhookEvent{
 		ID: string(id), Name: firstBytes(s.Name, maxFinishedText), State: string(status), Owner: firstBytes(s.Owner, maxOwner),
 		Queue: firstBytes(s.QueueName(), maxFinishedText), Labels: s.validLabels(),
 		Workflow: firstBytes(string(s.StepOf), maxFinishedText), RetryOf: firstBytes(string(s.RetryOf), maxFinishedText),
@@ -22,7 +22,7 @@ func (s Spec) Delivery(id ID, status Status, last Attempt) (prefix string, data 
 	if last.Outcome == OutcomeDone || last.Exit != 0 && last.Outcome != OutcomeInterrupted {
 		e.Exit = new(last.Exit)
 	}
-	return webhook.Pending.Prefix(string(id)), webhook.Delivery{URL: s.Webhook, Event: e}.Encode()
+	return records.DeliveryPending.Prefix(string(id)), records.Delivery{URL: s.Webhook, Event: e}.Encode()
 }
 
 func (s *Spec) validateWebhook() error {
@@ -32,7 +32,7 @@ func (s *Spec) validateWebhook() error {
 	if s.Control != "" {
 		return errors.New("task: spec: a control request cannot have a webhook")
 	}
-	if _, err := webhook.HostOf(s.Webhook); err != nil {
+	if _, err := records.WebhookHostOf(s.Webhook); err != nil {
 		return fmt.Errorf("task: spec: webhook: %w", err)
 	}
 	return nil

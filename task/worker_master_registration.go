@@ -14,11 +14,13 @@ import (
 const maxSlots = 1 << 16
 
 // Registration describes a worker instance. The worker publishes it in the znode at [WorkerPath].
+//
+//mw:record Registration: The data of /workers/W.
 type Registration struct {
 	Name    string            `json:"name,omitempty"`    // the worker's name, which is stable across restarts
 	Addr    string            `json:"addr,omitempty"`    // "host:port" of the worker's HTTP server
-	Slots   int               `json:"slots,omitempty"`   // maximum number of concurrent tasks
-	Labels  map[string]string `json:"labels,omitempty"`  // matched against [Spec].On
+	Slots   int               `json:"slots,omitempty"`   // maximum number of concurrent tasks; default: 1
+	Labels  map[string]string `json:"labels,omitempty"`  // matched against [Spec].On; mw's workers always have "arch" and "os"
 	Queues  []string          `json:"queues,omitempty"`  // queues that the worker serves; empty means all
 	Owners  []string          `json:"owners,omitempty"`  // owners whose tasks the worker may receive; empty means all
 	Host    string            `json:"host,omitempty"`    // the machine's host name
@@ -26,33 +28,32 @@ type Registration struct {
 	Version string            `json:"version,omitempty"` // the worker's mw version
 	Role    string            `json:"role,omitempty"`    // role in the worker's access file; empty if there is no access file
 
-	// Knows lists the worker's capabilities; see [Words]. It is empty for workers of release
-	// a6edfd5.
+	// Knows lists the worker's capabilities. It is empty for workers of release 0.1.0.
 	Knows []string `json:"knows,omitempty"`
 
-	// Offers lists the worker's resources. It omits [CPUs], whose quantity is in the Slots field.
+	// Offers lists the worker's resources. It omits [CPUs], whose quantity is in the Slots field. The worker itself
+	// gives each of its [GPUs] to one task at a time.
 	Offers Amounts `json:"offers,omitempty"`
 
 	// Enforces lists the resources for which the worker stops a command from using more than it
 	// requested. Only [Memory] can be enforced; other resources are merely counted.
 	Enforces []string `json:"enforces,omitempty"`
 
-	// Runtime is the worker's container runtime: "podman", "docker", "apptainer", or "" for none.
+	// Runtime is the worker's container runtime: "podman", "docker", "apptainer", or "" for none. Tasks with an
+	// image require it.
 	Runtime string `json:"runtime,omitempty"`
 
-	// Handlers lists the worker's handlers, and Commands reports whether the worker runs commands.
-	// If either field is nil, it does not restrict which tasks are assigned. Workers of release
-	// a6edfd5 leave both fields nil.
+	// Handlers lists the worker's handlers, and Commands reports whether the worker runs commands. If either field
+	// is absent, as in release 0.1.0, it does not restrict which tasks are assigned.
 	Handlers []string `json:"handlers,omitzero"`
 	Commands *bool    `json:"commands,omitempty"`
 
-	// Marks is true if the worker writes [Assignment].Started when an assignment requires it; see
-	// [Assignment.Marked].
+	// Marks is true if the worker writes [Assignment].Started when an assignment requires it.
 	Marks bool `json:"marks,omitempty"`
 
-	// Cancels is true if the worker stops a task whose assignment is moved to [CancelPath]. If
-	// Cancels is false, the master deletes the assignment instead, and gets no confirmation that
-	// the command has exited.
+	// Cancels is true if the worker stops and reports a task whose assignment is replaced by a cancel marker. If
+	// Cancels is false, the master deletes the assignment instead, and gets no confirmation that the command has
+	// exited.
 	Cancels bool `json:"cancels,omitempty"`
 
 	// Stopping is the number of commands that are still running although their assignments were
@@ -60,7 +61,8 @@ type Registration struct {
 	Stopping int `json:"stopping,omitempty"`
 
 	// Lent is the number of slots whose tasks are waiting for other tasks. The master may assign these
-	// slots again.
+	// slots again. Once Lent, not counting Parked, reaches 16 times Slots, the worker receives only child tasks and
+	// tasks for handlers that it is not running.
 	Lent int `json:"lent,omitempty"`
 
 	// Parked lists the assignments that only wait for the blob store. They occupy none of the worker's
@@ -76,7 +78,8 @@ type Registration struct {
 	// Suspended lists the capabilities for which the worker accepts no tasks until the blob store is back.
 	Suspended []string `json:"suspended,omitempty"`
 
-	// Spooled and SpooledBytes measure the blobs that wait on the worker's disk for their upload.
+	// Spooled and SpooledBytes measure the blobs that wait on the worker's disk for their upload. The numbers can be
+	// five seconds old.
 	Spooled      int   `json:"spooled,omitempty"`
 	SpooledBytes int64 `json:"spooled_bytes,omitempty"`
 
@@ -91,13 +94,13 @@ type Registration struct {
 	// is not assigned a task whose timeout would end later.
 	Deadline time.Time `json:"deadline,omitzero"`
 
-	// Ticket is set if an autoscaler has started the worker. It begins with the name of the pool.
+	// Ticket is set if an autoscaler has started the worker. It has the form "<pool>/<ticket>".
 	Ticket string `json:"ticket,omitempty"`
 
 	// These fields each hold a reason why the worker cannot run tasks, or "".
-	Unhealthy string `json:"unhealthy,omitempty"` // the health check fails; the worker starts no task
-	Fault     string `json:"fault,omitempty"`     // a local problem, such as a full disk, prevented the last start
-	Failing   string `json:"failing,omitempty"`   // several consecutive attempts have failed quickly
+	Unhealthy string `json:"unhealthy,omitempty"` // why the health check fails; the worker starts no task
+	Fault     string `json:"fault,omitempty"`     // a local problem that prevented the last start; the master keeps trying, with pauses
+	Failing   string `json:"failing,omitempty"`   // the last of three consecutive quick failures
 
 	// Reports is true once an attempt on this worker has reported [Progress]. Clients query a
 	// worker for progress only if this field is true.
@@ -155,6 +158,8 @@ func InstanceName(instance string) string {
 
 // Drain is an operator's request to drain one worker. It is the data of the znode at
 // [AssignmentsPath]. The zero Drain requests nothing.
+//
+//mw:record Drain request: The data of /assign/W.
 type Drain struct {
 	Draining bool `json:"draining,omitempty"` // the worker finishes its tasks and receives no new ones
 
@@ -178,12 +183,14 @@ func (d Drain) Update(old []byte) []byte {
 // Term is the record that a master writes when it is elected. It is the data of /assign, and is
 // written in the transaction that creates /master. It therefore describes the active master if and
 // only if the mzxid of /assign equals the czxid of /master.
+//
+//mw:record Term: The data of /assign.
 type Term struct {
 	Master  string   `json:"master,omitempty"`  // "host:port", as in /master
 	Session string   `json:"session,omitempty"` // the master's session ID, for display
 	Version string   `json:"version,omitempty"` // the master's mw version
 	Role    string   `json:"role,omitempty"`    // role in the master's access file; empty if there is no access file
-	Knows   []string `json:"knows,omitempty"`   // capabilities (see [Words]); empty for a master of release a6edfd5
+	Knows   []string `json:"knows,omitempty"`   // capabilities; empty for a master of release 0.1.0
 
 	// Knew is the union of the capabilities of all masters that have led this queue. If a task
 	// requires one of them and the active master lacks it, the task is not rejected. It waits until
@@ -220,9 +227,11 @@ func (t Term) Encode() []byte { return encodeJSON(t) }
 // package github.com/mwqueue/mw/direct. It is part of [Registration] and [Term]. Only processes
 // that can read those znodes should be able to connect, so a Direct must not be displayed or
 // logged.
+//
+//mw:record Direct endpoint: The field `direct` of a registration or a term.
 type Direct struct {
-	Addr   string `json:"addr,omitempty"`   // "host:port"
-	Key    string `json:"key,omitempty"`    // fingerprint of the public key, "sha256:…"
+	Addr   string `json:"addr,omitempty"`   // "host:port"; a loopback address refers to the machine of one of the servers
+	Key    string `json:"key,omitempty"`    // SHA-256 of the SubjectPublicKeyInfo, as "sha256:…"
 	Secret string `json:"secret,omitempty"` // the connecting peer must present this secret
 	Stack  string `json:"stack,omitempty"`  // identifies the network stack by kernel boot and network namespace
 }

@@ -28,7 +28,7 @@ type Workflow struct {
 	Inserted []string `json:"inserted,omitempty"`
 
 	// Plan lists the steps that the master must create. A client that creates the steps itself stores
-	// the workflow without a plan.
+	// the workflow without a plan. There can be [MaxSteps] steps.
 	Plan []Step `json:"plan,omitempty"`
 
 	// Digest is a hash of a plan that is not stored. It lets a submit with an idempotency key detect
@@ -38,8 +38,12 @@ type Workflow struct {
 
 // A Step is a task of a workflow, before the task is created.
 type Step struct {
-	Name  string      `json:"name"`
-	Spec  Spec        `json:"spec"`            // Spec.After may refer only to existing tasks
+	Name string `json:"name"` // unique in the plan
+
+	// Spec has no key, and its dependencies may refer only to existing tasks. The master adds [Spec].Step,
+	// [Spec].StepOf and [Spec].HeldWith, and copies the workflow's owner and scheduled time.
+	Spec Spec `json:"spec"`
+
 	After []StepAfter `json:"after,omitempty"` // dependencies on other steps
 
 	// If the step is an array, Values holds the data of its values znodes, and Chosen holds the first
@@ -50,8 +54,8 @@ type Step struct {
 
 // A StepAfter is like [After], but refers to a step by its index in the plan.
 type StepAfter struct {
-	Step int    `json:"step"`
-	If   Ending `json:"if,omitempty"`
+	Step int    `json:"step"`         // an index into the plan
+	If   Ending `json:"if,omitempty"` // as in a dependency
 	Each Each   `json:"each,omitempty"`
 }
 

@@ -5,8 +5,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/record/owners"
-	"github.com/mwqueue/mw/internal/record/secret"
+	"github.com/mwqueue/mw/internal/records/limits"
+	"github.com/mwqueue/mw/internal/records/secret"
 )
 
 // The queue's top-level znodes.
@@ -33,7 +33,7 @@ const (
 
 // Roots returns the top-level znodes that every queue has, in creation order.
 func Roots() []string {
-	return []string{WorkersPath, TasksPath, KeysPath, QueuesPath, LimitsPath, SchedulesPath, AssignPath, LocksPath, GroupsPath, secret.SharedPath, owners.Path}
+	return []string{WorkersPath, TasksPath, KeysPath, QueuesPath, LimitsPath, SchedulesPath, AssignPath, LocksPath, GroupsPath, secret.SharedPath, limits.OwnersPath}
 }
 
 // Znode names and parts of names.

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/sys/async"
 )
 
 // Config configures [Run].
@@ -204,7 +204,7 @@ func (r *runner) finish(e actionResult) {
 		r.screen.Say(e.err.Error(), true)
 	default:
 		r.screen.Say(e.text, false)
-		wakeup.Send(r.refresh)
+		async.Wake(r.refresh)
 	}
 }
 

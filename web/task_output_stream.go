@@ -12,7 +12,7 @@ import (
 	"sync"
 	"unicode/utf8"
 
-	"github.com/mwqueue/mw/internal/data/download"
+	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -146,18 +146,18 @@ func (p *Page) downloadOutput(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	write := func(w io.Writer) error { return p.queue.AttemptOutput(r.Context(), id, number, name, w) }
-	content, err := download.Measure(write, func(size int64) bool { return size <= maxBufferedOutput })
+	content, err := blob.MeasureDownload(write, func(size int64) bool { return size <= maxBufferedOutput })
 	if err == nil {
 		w.Header().Set("Content-Disposition", fmt.Sprintf("attachment; filename=%q", fmt.Sprintf("%s-%d.%s.txt", id, number, name)))
-		err = download.Serve(streamedResponse{w, newStream(w, "text/plain; charset=utf-8")}, r, content)
+		err = blob.ServeDownload(streamedResponse{w, newStream(w, "text/plain; charset=utf-8")}, r, content)
 	}
 	status := http.StatusServiceUnavailable
 	switch {
 	case err == nil:
 		return
-	case errors.Is(err, download.ErrRange):
+	case errors.Is(err, blob.ErrRange):
 		status = http.StatusRequestedRangeNotSatisfiable
-	case errors.Is(err, download.ErrPrecondition):
+	case errors.Is(err, blob.ErrPrecondition):
 		status = http.StatusPreconditionFailed
 	}
 	w.Header().Del("Content-Disposition")

@@ -11,9 +11,11 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/direct"
-	"github.com/mwqueue/mw/internal/store/accounts"
-	"github.com/mwqueue/mw/internal/syntax/mask"
+	"github.com/mwqueue/mw/internal/policy/warning"
+	"github.com/mwqueue/mw/internal/records/secret"
+	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/internal/sys/handover"
+	"github.com/mwqueue/mw/internal/sys/proc"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/account"
 	"github.com/mwqueue/mw/worker/guard"
@@ -105,7 +107,7 @@ func (i *instance) restoreAttempt(s *savedAttempt) (a *attempt, err error) {
 	for name, value := range s.Secrets {
 		a.secrets[name] = string(value)
 	}
-	a.mask = mask.New(a.secretValues())
+	a.mask = secret.NewMasker(a.secretValues())
 	a.afterDir, a.endedOutput = s.AfterDir, s.EndedOutput
 	if a.results = s.Results.restore(a.runAs()); a.results != nil {
 		a.result = filepath.Join(a.results.path, resultFile)
@@ -128,12 +130,16 @@ func (i *instance) restoreAttempt(s *savedAttempt) (a *attempt, err error) {
 func (w *Worker) restoreLaunch(a *attempt, s *savedAttempt, cmd *guard.Command) (err error) {
 	l := &a.adopted.launch
 	*l = launch{
-		cmd: cmd, began: s.Began, path: s.Path, dir: s.Dir, stdin: s.Stdin, group: s.Cgroup,
+		cmd: cmd, began: s.Began, path: s.Path, dir: s.Dir, stdin: s.Stdin,
 		scratch: s.Scratch.restore(a.runAs()), jobFiles: s.JobFiles.restore(a.runAs()), jobEnv: s.JobEnv,
+	}
+	if s.Cgroup != nil {
+		l.group = &proc.CommandCgroup{Cgroup: proc.Cgroup(s.Cgroup.Dir)}
 	}
 	if len(s.Inputs)+len(s.InputRemovals) > 0 && l.scratch != nil && l.scratch.isInPlace() {
 		if root, err := os.OpenRoot(s.Dir); err == nil { // The command may have removed its directory.
-			l.inputs = &placedInputs{root, s.Inputs, s.InputStats, s.InputWarning, s.InputOrigins, s.InputRemovals}
+			warnings := warning.ListOrText(s.InputWarnings, s.InputWarning)
+			l.inputs = &placedInputs{root, s.Inputs, s.InputStats, warnings, s.InputOrigins, s.InputRemovals}
 		}
 	}
 	if s.Socket != 0 {
@@ -163,7 +169,7 @@ func (t *userTable) restore(a *account.Account) *commandUser {
 		return &t.fixed
 	}
 	t.dir.outputs.MakePrivate() // The command must not read other owners' output, even before the next attempt starts.
-	return &commandUser{account: a, sockets: t.socketsOf(a), isAllocated: accounts.IsAllocated(a.UID)}
+	return &commandUser{account: a, sockets: t.socketsOf(a), isAllocated: inventory.IsAllocatedID(a.UID)}
 }
 
 // adopt adds a running attempt of the previous program.

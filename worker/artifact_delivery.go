@@ -10,7 +10,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/data/blobstore"
-	"github.com/mwqueue/mw/internal/data/spool"
+	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -25,7 +25,7 @@ const (
 )
 
 // deliver uploads an attempt's blobs. Unless they are required, it may spool them instead.
-func (w *Worker) deliver(ctx context.Context, a *attempt, r *task.Attempt, set *artifactSet, items []spool.Item) error {
+func (w *Worker) deliver(ctx context.Context, a *attempt, r *task.Attempt, set *artifactSet, items []blobstore.SpoolItem) error {
 	s, required := w.blobs.spool, set.required && r.Outcome == task.OutcomeDone
 	if !required && (s.HasRoom(items) || s.State().Err != nil) {
 		return w.blobs.sendOrSpool(ctx, r, set, items)
@@ -41,7 +41,8 @@ func (w *Worker) deliver(ctx context.Context, a *attempt, r *task.Attempt, set *
 			return nil
 		case required && w.isAboutToLose(ctx, a) && s.HasRoom(items) && w.blobs.sendOrSpool(ctx, r, set, items) == nil:
 			if r.Artifacts.Spooled {
-				addUploadWarning(r, "the worker shut down during an outage of the blob store, and uploads the %s after its restart", set.name)
+				const format = "the worker shut down during an outage of the blob store, and uploads the %s after its restart"
+				warning.Add(r, warning.New(warning.UploadDeferred, format, set.name))
 			}
 			return nil
 		case ctx.Err() != nil || !required && time.Since(began) > failedUploadTime:
@@ -66,14 +67,15 @@ func (w *Worker) isAboutToLose(ctx context.Context, a *attempt) bool {
 }
 
 // sendOrSpool uploads or spools the items, and notes the latter in r.
-func (b *blobAccess) sendOrSpool(ctx context.Context, r *task.Attempt, set *artifactSet, items []spool.Item) error {
+func (b *blobAccess) sendOrSpool(ctx context.Context, r *task.Attempt, set *artifactSet, items []blobstore.SpoolItem) error {
 	hasRoom := b.spool.HasRoom(items)
 	spooled, err := b.spool.Deliver(ctx, items)
 	if spooled && !hasRoom && len(set.links) > 0 {
-		addUploadWarning(r, "the spool is full, so the worker may delete the output before its upload; %s", spoolRemedy)
+		const format = "the spool is full, so the worker may delete the output before its upload; %s"
+		warning.Add(r, warning.New(warning.UploadDeferred, format, spoolRemedy))
 	}
 	r.Artifacts.Spooled = r.Artifacts.Spooled || spooled
-	if errors.Is(err, spool.ErrFull) {
+	if errors.Is(err, blobstore.ErrSpoolFull) {
 		return fmt.Errorf("%w; %s", err, spoolRemedy)
 	}
 	return err
@@ -88,8 +90,4 @@ func (w *Worker) abortSuccess(a *attempt, r *task.Attempt, set *artifactSet, cau
 	r.Error = strings.TrimPrefix(r.Error+"; "+text, "; ")
 	w.cfg.Log.Warn().Str("task", string(a.displayID())).
 		Msg("a successful attempt was interrupted before its upload; the task runs again unless it is at-most-once")
-}
-
-func addUploadWarning(r *task.Attempt, format string, args ...any) {
-	r.Warning = strings.TrimPrefix(r.Warning+"; "+fmt.Sprintf(format, args...), "; ")
 }

@@ -8,11 +8,10 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"strings"
 	"syscall"
 
 	"github.com/mwqueue/mw/internal/data/blob"
-	"github.com/mwqueue/mw/internal/policy/lostfiles"
+	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/sys/filetree"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/account"
@@ -78,8 +77,8 @@ func warnAboutUnreadableFiles(dir string, r *task.Attempt) {
 	if err != nil || !top.IsDir() {
 		return
 	}
-	warn := func(name string) { // The text comes first, because the history truncates warnings.
-		r.Warning = strings.TrimSuffix(fmt.Sprintf("%s, starting with %.200q; %s", lostfiles.Unreadable, name, r.Warning), "; ")
+	warn := func(name string) {
+		warning.Add(r, warning.New(warning.UnreadableFiles, "%s, starting with %.200q", warning.UnreadableFilesPhrase, name))
 	}
 	root, err := os.OpenRoot(dir)
 	if errors.Is(err, fs.ErrPermission) {

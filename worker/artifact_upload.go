@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -10,8 +11,8 @@ import (
 
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/data/blobstore"
-	"github.com/mwqueue/mw/internal/data/spool"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/policy/warning"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/guard"
 )
@@ -82,15 +83,15 @@ func (u upload) size() (bytes int64) {
 }
 
 // items returns the blobs in the order of their upload: the manifest, if there is one, comes last.
-func (u upload) items(namespace string, set *artifactSet) (items []spool.Item) {
+func (u upload) items(namespace string, set *artifactSet) (items []blobstore.SpoolItem) {
 	manifest := set.manifest
 	for ref, source := range u {
 		if ref != manifest {
-			items = append(items, spool.Item{Key: blob.Key(namespace, ref), Source: source, Link: set.links[ref]})
+			items = append(items, blobstore.SpoolItem{Key: blob.Key(namespace, ref), Source: source, Link: set.links[ref]})
 		}
 	}
 	if manifest != "" {
-		items = append(items, spool.Item{Key: blob.Key(namespace, manifest), Source: u[manifest], IsManifest: true})
+		items = append(items, blobstore.SpoolItem{Key: blob.Key(namespace, manifest), Source: u[manifest], IsManifest: true})
 	}
 	return items
 }
@@ -107,7 +108,7 @@ func (w *Worker) uploadContext(live context.Context, a *attempt) (ctx context.Co
 		if errors.Is(context.Cause(live), ErrMoved) {
 			grace = min(grace, lastUploadTime)
 		}
-		_ = ctxtime.Sleep(ctx, w.lifetime.uploadTime(grace))
+		_ = async.Sleep(ctx, w.lifetime.uploadTime(grace))
 		end(context.Cause(live))
 	})
 	return ctx, func() { stop(); end(nil) }
@@ -116,9 +117,10 @@ func (w *Worker) uploadContext(live context.Context, a *attempt) (ctx context.Co
 // An artifactSet describes the artifacts of one upload.
 type artifactSet struct {
 	name     string // for messages
+	lostCode string // replaces warning.NotUploaded if the upload fails
 	required bool   // the attempt cannot succeed while they are only in the spool
 	manifest blob.Ref
-	links    map[blob.Ref]*spool.Link // the blobs that stay in the output directory
+	links    map[blob.Ref]*blobstore.SpoolLink // the blobs that stay in the output directory
 }
 
 // storeArtifacts uploads or spools the blobs that the collect function adds, and reports whether it
@@ -148,7 +150,7 @@ func (w *Worker) storeArtifacts(live context.Context, a *attempt, r *task.Attemp
 		what += " (" + blobstore.SizeText(blobs.size()) + ")"
 	}
 	if !errors.Is(err, blobstore.ErrNoStore) {
-		addUploadWarning(r, "%s not uploaded: %.500s", what, err)
+		warning.Add(r, warning.New(cmp.Or(set.lostCode, warning.NotUploaded), "%s not uploaded: %.500s", what, err))
 	}
 	return false
 }
@@ -209,7 +211,7 @@ func (w *Worker) storeOutput(live context.Context, a *attempt, r *task.Attempt) 
 	}
 	var refs struct{ stdout, stderr, result blob.Ref }
 	var stdoutStart, stderrStart int64
-	set := &artifactSet{name: "output", required: len(r.Result) > task.MaxResult, links: make(map[blob.Ref]*spool.Link)}
+	set := &artifactSet{name: "output", required: len(r.Result) > task.MaxResult, links: make(map[blob.Ref]*blobstore.SpoolLink)}
 	outcome := r.Outcome
 	if w.blobs.hasStore(live) && w.storeArtifacts(live, a, r, set, func(ctx context.Context, u upload) (err error) {
 		if r.StdoutBytes > stdoutKept {
@@ -245,7 +247,7 @@ func (w *Worker) storeOutput(live context.Context, a *attempt, r *task.Attempt) 
 func (s *artifactSet) addStream(ctx context.Context, u upload, path string, tail []byte, total int64) (ref blob.Ref, start int64, err error) {
 	if start = total - int64(len(tail)); start > 0 {
 		if f, err := os.Open(path); err == nil {
-			link := &spool.Link{Path: path, Offset: guard.Start(f)}
+			link := &blobstore.SpoolLink{Path: path, Offset: guard.Start(f)}
 			_ = f.Close()
 			ref, err = u.add(ctx, link.Source(total-link.Offset))
 			s.links[ref] = link

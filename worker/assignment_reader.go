@@ -10,9 +10,9 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/placement"
-	"github.com/mwqueue/mw/internal/record/gang"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/store/attempts"
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 	"github.com/mwqueue/mw/worker/turns"
@@ -28,8 +28,8 @@ type reader struct {
 	lease    uint64
 	log      zerolog.Logger
 
-	todo  *wakeup.Inbox[*pendingRead]
-	found *wakeup.Inbox[*pendingRead] // completed reads
+	todo  *async.Inbox[*pendingRead]
+	found *async.Inbox[*pendingRead] // completed reads
 }
 
 // batchReader is the part of a session that reader uses.
@@ -170,8 +170,8 @@ func (r reader) newAttempt(id task.ID, data []byte, fence int64) *attempt {
 		a.unit = &unit{assigned: turns.Assigned{Unit: elements, Instance: r.instance, Tree: r.tree, Record: array.ParseAssignment(data), Fence: a.fence}}
 		a.unit.assigned.Data = string(data)
 	}
-	if of, isShare := gang.CutShare(string(id)); isShare {
-		a.task, a.isShare, a.first = task.ID(of), true, gang.ParseShare(data).First
+	if of, isShare := records.CutGangShare(string(id)); isShare {
+		a.task, a.isShare, a.first = task.ID(of), true, records.ParseGangShare(data).First
 	}
 	return a
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/mwqueue/mw/internal/launch/parent"
 	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/store/attempts"
-	"github.com/mwqueue/mw/internal/store/endpoints"
+	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -15,7 +15,7 @@ import (
 type apiAccess struct {
 	key       seal.Key
 	submitter seal.TokenID
-	masters   endpoints.Record
+	masters   inventory.Endpoint
 }
 
 // grantAPI sets a.api if a token has submitted the task and a master serves the API to this machine.

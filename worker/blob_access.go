@@ -12,8 +12,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/data/blobstore"
-	"github.com/mwqueue/mw/internal/data/spool"
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/metrics"
 	"github.com/mwqueue/mw/worker/output"
 )
@@ -37,7 +36,7 @@ type blobAccess struct {
 	inherited memo[*fileList]
 
 	silent   silentElements
-	spool    *spool.Spool
+	spool    *blobstore.Spool
 	parked   parkedTable
 	changed  chan struct{} // wakes the event loop; capacity 1
 	draining atomic.Bool   // the instance starts no more tasks
@@ -64,7 +63,7 @@ func newBlobAccess(cfg *Config, outputs *output.Store) (_ *blobAccess, err error
 		defer reserving.Unlock()
 		outputs.Reserve(b.spooledBytes(cfg))
 	}
-	b.spool, err = spool.Open(spool.Config{
+	b.spool, err = blobstore.OpenSpool(blobstore.SpoolConfig{
 		Dir: filepath.Join(cfg.Dir, spoolDir), Limit: cfg.OutputTotal / 2, Store: client.Store(uploadPatience),
 		Log: cfg.Log, Scope: b.spoolScope, Changed: spoolChanged,
 	})
@@ -82,7 +81,7 @@ func (b *blobAccess) spooledBytes(cfg *Config) int64 {
 }
 
 func (b *blobAccess) notify() {
-	wakeup.Send(b.changed)
+	async.Wake(b.changed)
 }
 
 // spoolScope keeps the output of another cluster's tasks out of this cluster's store.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/record/gnuenv"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/account"
@@ -51,7 +51,7 @@ func commandOf(user *account.Account, s *task.Spec, env []string, dir string) (p
 		})
 	case shell != "sh":
 		path, err = find(shell)
-		if err != nil && s.Env[gnuenv.ImpliedShellVariable] != "" {
+		if err != nil && s.Env[records.ImpliedShellVariable] != "" {
 			return commandOf(user, withDefaultShell(*s), env, dir)
 		}
 		return path, append([]string{shell}, shellsyntax.Arguments(shell, s.Shell)...), err

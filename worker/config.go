@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/keylimit"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/guard"
 	"github.com/rs/zerolog"
@@ -51,15 +51,23 @@ type Config struct {
 	// nil, the first detected devices are used. An empty, non-nil slice means no GPUs.
 	GPUs []string
 
+	// HideGPUs empties CUDA_VISIBLE_DEVICES and ROCR_VISIBLE_DEVICES for commands that request no GPU.
+	HideGPUs bool
+
 	// ReloadProgram is the absolute path that [Worker.Reload] executes. It may contain symbolic links that an
 	// upgrade switches. Default: the program of Guard.
 	ReloadProgram string
 
-	// LimitMemory kills commands that use more memory than they declare in [task.Spec].Needs. It
-	// requires permission to create cgroups; without that permission, the worker logs that limits
-	// are not enforced. The worker process moves into a new cgroup, so it must not have started any
-	// child process yet.
+	// LimitMemory runs each command in a cgroup, and kills commands that use more memory than they
+	// declare in [task.Spec].Needs. It requires permission to create cgroups; without that permission,
+	// the worker logs that limits are not enforced. The worker process moves into a new cgroup, so it
+	// must not have started any child process yet.
 	LimitMemory bool
+
+	// ReserveMemory is the number of bytes of the machine's memory that are left to the system. With
+	// LimitMemory, all commands together are limited to the rest. If the field is set, the default of
+	// [task.Memory] in Offers is the rest too. Default: 384 MiB plus 1 %, but at most a quarter.
+	ReserveMemory int64
 
 	// Dir holds outputs and scratch directories. One worker at a time may use
 	// it. New creates it if it is missing. There is no default.
@@ -230,7 +238,7 @@ func (c Config) withDefaults() (Config, error) {
 		if err := task.CheckAmount(name, n); err != nil {
 			return c, fmt.Errorf("%w: %w", ErrOffers, err)
 		}
-		if keylimit.IsKeyed(name) {
+		if limits.IsKeyed(name) {
 			return c, fmt.Errorf("%w: %s has a key, so it can only be a cluster-wide limit", ErrOffers, name)
 		}
 		if name == task.CPUs {
@@ -238,8 +246,11 @@ func (c Config) withDefaults() (Config, error) {
 		}
 	}
 	offers := task.Amounts{}
-	if n := totalMemory(); n > 0 {
-		offers[task.Memory] = n
+	if memory := machineMemory(); memory > 0 {
+		if c.ReserveMemory < 0 || c.ReserveMemory >= memory {
+			return c, fmt.Errorf("worker: cannot reserve %s of memory, because the machine has %s; choose a smaller reserve", task.SizeText(c.ReserveMemory), task.SizeText(memory))
+		}
+		offers[task.Memory] = min(memory-c.ReserveMemory, cgroupMemory())
 	}
 	maps.Copy(offers, c.Offers)
 	c.Offers = offers

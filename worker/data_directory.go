@@ -34,7 +34,7 @@ const maxInstances = 100
 //	instances                 recent instance names of workers that used the directory
 //	containers/               the state of running containers; see package container
 //	output/                   task output, unless Config.Keep is set; see package output
-//	spool/                    uploads that wait for the blob store; see package spool
+//	spool/                    uploads that wait for the blob store; see [blobstore.Spool]
 //	store                     the directory's ID, by which clients locate its current worker
 //	scratch/1f3a…-7           a reusable working or result directory; see scratch_dir_pool.go
 //	scratch/task-…42.1.stdin  stdin of the task's attempt 1; see result_files.go for other suffixes

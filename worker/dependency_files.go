@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
@@ -14,7 +13,7 @@ import (
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/data/dependency"
-	"github.com/mwqueue/mw/internal/policy/lostfiles"
+	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/internal/store/lookup"
@@ -60,13 +59,13 @@ func (d dependencyReader) inheritedFiles(ctx context.Context) (*fileList, error)
 		return nil, cause
 	case 0:
 		const format = "no files are inherited (%v); name the steps whose files this step needs under after-any"
-		return &fileList{origins: make(map[blob.Name]fileOrigin), warning: fmt.Sprintf(format, cause)}, nil
+		return &fileList{origins: make(map[blob.Name]fileOrigin), notInherited: fmt.Sprintf(format, cause)}, nil
 	}
 	l, err := d.listFiles(ctx, named)
 	if err != nil {
 		return nil, err
 	}
-	l.warning = cmp.Or(l.warning, fmt.Sprintf("only the files of the steps that this step names are inherited (%v)", cause))
+	l.notInherited = cmp.Or(l.notInherited, fmt.Sprintf("only the files of the steps that this step names are inherited (%v)", cause))
 	return l, nil
 }
 
@@ -96,7 +95,7 @@ func (d dependencyReader) listFiles(ctx context.Context, after []task.After) (*f
 		return nil, err
 	}
 	l := &fileList{passed: passed, removed: h.newestRemovals(), withInputs: h.withInputs, origins: make(map[blob.Name]fileOrigin)}
-	if l.warning, err = h.dropExpired(ctx, passed); err != nil {
+	if l.notInherited, err = h.dropExpired(ctx, passed); err != nil {
 		return nil, err
 	}
 	for id, s := range h.sources {
@@ -109,7 +108,7 @@ func (d dependencyReader) listFiles(ctx context.Context, after []task.After) (*f
 	}
 	if len(l.entries)+len(passed) == 0 && h.withDir != "" {
 		const format = "no files are inherited: task %s ran with --here or --dir, and only files in a scratch directory are kept"
-		l.warning = cmp.Or(l.warning, fmt.Sprintf(format, h.withDir.Short()))
+		l.notInherited = cmp.Or(l.notInherited, fmt.Sprintf(format, h.withDir.Short()))
 	}
 	l.entries, err = blob.NewManifest(l.entries)
 	if _, conflict := errors.AsType[*blob.ConflictError](err); conflict {
@@ -146,10 +145,10 @@ func (h *inheritance) add(ctx context.Context, a task.After) error {
 	collect := func(name string, r task.Attempt) error {
 		if r.Artifacts.Passed != "" {
 			lists[blobstore.ArtifactKey(r.Artifacts, r.Artifacts.Passed)] = true
-		} else if strings.Contains(r.Error+r.Warning, passedListName) {
-			return dependency.MissingError(fmt.Sprintf("the %s of %s is not in the blob store", passedListName, name))
+		} else if warning.Has(r, warning.InheritedListLost) {
+			return dependency.MissingError(fmt.Sprintf("the list of inherited files of %s is not in the blob store", name))
 		}
-		if reason := lostfiles.Reason(r); reason != "" {
+		if reason := warning.LostFiles(r); reason != "" {
 			return dependency.MissingError(fmt.Sprintf("files of %s are not in the blob store: %s", name, reason))
 		}
 		if r.Artifacts.Files != "" {

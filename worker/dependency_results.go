@@ -10,10 +10,12 @@ import (
 	"strings"
 
 	"github.com/mwqueue/mw/internal/data/dependency"
+	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/internal/store/taskstore"
-	"github.com/mwqueue/mw/internal/sys/gopool"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
 )
 
 // missingResult returns the reason for a failed start if err is a [dependency.MissingError], and nil
@@ -49,7 +51,7 @@ const maxResultReads = 16
 // named after the task ID and holds the result of the last attempt. Temporary errors are retried
 // until ctx is done or the session is lost.
 func (d dependencyReader) write(ctx context.Context, after []task.After) error {
-	arrays, err := gopool.Map(ctx, maxResultReads, after, func(ctx context.Context, a task.After) (id task.ID, err error) {
+	arrays, err := async.Map(ctx, maxResultReads, after, func(ctx context.Context, a task.After) (id task.ID, err error) {
 		if a.Each == task.EachElement {
 			id, err = d.writeCounterpart(ctx, a)
 		} else {
@@ -117,35 +119,75 @@ func (d dependencyReader) writeArray(ctx context.Context, a task.After, id task.
 	return os.WriteFile(name, nil, 0o600)
 }
 
-// readConditionWarning sets a.ifWarning. A failed read does not prevent the start.
-func (a *attempt) readConditionWarning(ctx context.Context) {
+// readEarlyWarnings sets a.early. A failed read does not prevent the start.
+func (a *attempt) readEarlyWarnings(ctx context.Context) {
 	if a.spec.IfMet && a.unit == nil {
-		data, _, _ := a.tasks.Get(ctx, taskstore.WarningPath(a.task))
-		a.ifWarning = string(data)
+		stored, _ := taskstore.ReadEarlyWarnings(ctx, a.tasks, a.task)
+		a.early = stored.List
 	}
 }
 
-// warnAboutInputs adds a warning to the record if a result in $MW_AFTER may be incomplete, or if masking has changed it.
-// It also reports a field of the element's item that the command names but has not received, and a doubtful condition.
+// warnAboutInputs adds a warning to the record if a result in $MW_AFTER is missing, may be incomplete, or was changed by
+// masking. It also adds the master's warnings.
 func (a *attempt) warnAboutInputs(r *task.Attempt) {
 	if a.partialInput != "" {
-		text := fmt.Sprintf("received the result of %s, which did not succeed, so that result may be incomplete", a.partialInput)
-		r.Warning = strings.TrimPrefix(r.Warning+"; "+text, "; ")
+		const format = "received the result of %s, which did not succeed, so that result may be incomplete"
+		warning.Add(r, warning.New(warning.PartialInput, format, a.partialInput))
 	}
 	if a.maskedInput != "" {
-		r.Warning = strings.TrimPrefix(r.Warning+"; "+attempts.MaskedInputWarning(a.maskedInput), "; ")
+		warning.Add(r, task.Warning{Code: warning.MaskedInput, Message: attempts.MaskedInputWarning(a.maskedInput)})
 	}
-	if a.literalField != "" {
-		r.Warning = strings.TrimPrefix(r.Warning+"; "+a.literalField, "; ")
-	}
-	if a.ifWarning != "" {
-		r.Warning = strings.TrimPrefix(r.Warning+"; "+a.ifWarning, "; ")
-	}
+	warning.Add(r, a.early...)
+	warning.Add(r, task.Warning{Code: warning.OmittedInput, Message: a.omission})
 }
 
-// warnIfInputOmitted adds a warning to the record if a result is missing from $MW_AFTER.
-func (a *attempt) warnIfInputOmitted(r *task.Attempt) {
-	if a.omission != "" {
-		r.Warning = strings.TrimPrefix(r.Warning+"; "+a.omission, "; ")
+// counterparts holds the input of the elements in one unit of an array that has a [task.EachElement]
+// dependency. The results are read once per unit.
+type counterparts struct {
+	first, last int // the element numbers of the unit
+	current     int // the number of the element that is about to run
+
+	results map[int][]byte // by element number; nil until they are read
+	isWhole bool           // the dependency is not an array in /tasks
+	masked  bool           // masking has changed one of the results
+}
+
+// prepareCounterpart rewrites $MW_AFTER for the element that is about to run. The unit parameter is
+// the attempt from which a was copied.
+func (w *Worker) prepareCounterpart(ctx context.Context, unit, a *attempt) error {
+	shape, r := a.spec.Array, a.unit.assigned.Unit
+	if unit.counterparts == nil {
+		unit.counterparts = &counterparts{first: shape.Number(r.First), last: shape.Number(r.Last)}
 	}
+	a.counterparts, unit.counterparts.current = unit.counterparts, shape.Number(a.element)
+	return w.writeAfterDir(ctx, a)
+}
+
+// writeCounterpart is like [dependencyReader.writeTask], for a [task.EachElement] dependency. It writes
+// the result of only the current element's counterpart, or an empty file if there is no counterpart.
+func (d dependencyReader) writeCounterpart(ctx context.Context, a task.After) (arrayID task.ID, err error) {
+	c := d.counterparts
+	if c == nil { // no element has started yet
+		return "", nil
+	}
+	if c.results == nil && !c.isWhole {
+		unit := d.Reader
+		unit.OnMasked = func(task.ID) { c.masked = true }
+		if c.results, err = unit.Counterparts(ctx, a, array.Range{First: c.first, Last: c.last}); err != nil {
+			return "", err
+		}
+		c.isWhole = c.results == nil
+	}
+	if c.isWhole {
+		return d.writeTask(ctx, a)
+	}
+	name := filepath.Join(d.dir, string(a.Task))
+	result, exists := c.results[c.current]
+	if c.masked && attempts.LooksMasked(result) {
+		d.OnMasked(a.Task)
+	}
+	if exists {
+		name = fmt.Sprintf("%s.%010d", name, c.current)
+	}
+	return "", os.WriteFile(name, result, 0o600)
 }

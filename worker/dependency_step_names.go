@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/mwqueue/mw/internal/policy/workflow"
-	"github.com/mwqueue/mw/internal/sys/gopool"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/account"
 )
@@ -87,7 +87,7 @@ type stepName struct {
 // stepNames reads the names of the dependencies. If two have the same name, the later dependency keeps
 // it, because the steps of the same workflow come last.
 func (d dependencyReader) stepNames(ctx context.Context, after []task.After) (map[task.ID]stepName, error) {
-	found, err := gopool.Map(ctx, maxResultReads, after, func(ctx context.Context, a task.After) (stepName, error) {
+	found, err := async.Map(ctx, maxResultReads, after, func(ctx context.Context, a task.After) (stepName, error) {
 		spec, err := d.ReadSpec(ctx, a.Task)
 		return stepName{workflow.FileName(cmp.Or(spec.Step, spec.Name)), spec.Array != nil || spec.AwaitsItems()}, err
 	})

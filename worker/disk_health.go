@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/internal/policy/lostfiles"
-	"github.com/mwqueue/mw/internal/sys/diskspace"
+	"github.com/mwqueue/mw/internal/policy/warning"
+	"github.com/mwqueue/mw/internal/sys/filetree"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/output"
 )
@@ -29,7 +29,7 @@ const (
 type diskHealth struct {
 	dirs    []string // the scratch root and the output directory
 	outputs *output.Store
-	usageOf func(dir string) diskspace.Usage
+	usageOf func(dir string) filetree.DiskUsage
 	probe   func(dir string) error
 	excused elementCounter // failures that the disk may have caused
 
@@ -39,7 +39,7 @@ type diskHealth struct {
 }
 
 func newDiskHealth(dataDir, outputDir string, outputs *output.Store) *diskHealth {
-	return &diskHealth{dirs: []string{filepath.Join(dataDir, "scratch"), outputDir}, outputs: outputs, usageOf: diskspace.Of, probe: diskspace.Probe}
+	return &diskHealth{dirs: []string{filepath.Join(dataDir, "scratch"), outputDir}, outputs: outputs, usageOf: filetree.DiskUsageOf, probe: filetree.ProbeDisk}
 }
 
 // check returns the reason why no command should start, or nil. It deletes old output if that
@@ -50,7 +50,7 @@ func (h *diskHealth) check(maxAge time.Duration) error {
 	if time.Since(h.checked) >= maxAge {
 		h.fault = h.outputs.MakeRoom(0, 0)
 		for _, dir := range h.dirs {
-			h.fault = cmp.Or(h.fault, h.usageOf(dir).Check(dir, diskspace.Amount{}), h.probe(dir))
+			h.fault = cmp.Or(h.fault, h.usageOf(dir).Check(dir, filetree.DiskAmount{}), h.probe(dir))
 		}
 		h.checked = time.Now()
 	}
@@ -74,11 +74,11 @@ func (d *directory) excuseFailure(a *attempt, s *scratch, began time.Time, r *ta
 	h := d.disk
 	root := h.dirs[0]
 	before := h.usageOf(root)
-	cause := before.Check(root, diskspace.Amount{})
-	var used diskspace.Amount
+	cause := before.Check(root, filetree.DiskAmount{})
+	var used filetree.DiskAmount
 	if cause != nil && s != nil && !s.isPristine() { // the files are incomplete, and take up the missing space
 		d.removeTree(s.path)
-		r.Error = strings.TrimPrefix(r.Error+"; "+lostfiles.NotKept+": "+cause.Error(), "; ")
+		r.Error = strings.TrimPrefix(r.Error+"; "+warning.FilesNotKept+": "+cause.Error(), "; ")
 		used = h.usageOf(root).Free.Beyond(before.Free)
 	}
 	limit, reason := maxFreedDiskReruns, "the worker's disk was full"
@@ -102,9 +102,9 @@ func (d *directory) excuseFailure(a *attempt, s *scratch, began time.Time, r *ta
 
 // makeRoomForRerun tries to free twice the space that a command had used when the disk filled up.
 // It returns false if the command needs more than this disk can offer.
-func (d *directory) makeRoomForRerun(full diskspace.Usage, used diskspace.Amount) bool {
-	var want diskspace.Amount
-	short := full.Shortfall(diskspace.Amount{})
+func (d *directory) makeRoomForRerun(full filetree.DiskUsage, used filetree.DiskAmount) bool {
+	var want filetree.DiskAmount
+	short := full.Shortfall(filetree.DiskAmount{})
 	if short.Bytes > 0 {
 		want.Bytes = 2 * used.Bytes
 	}
@@ -114,5 +114,5 @@ func (d *directory) makeRoomForRerun(full diskspace.Usage, used diskspace.Amount
 	if !d.shared { // otherwise the output is probably on another disk
 		_ = d.outputs.MakeRoom(want.Bytes, want.Inodes)
 	}
-	return d.disk.usageOf(d.disk.dirs[0]).Shortfall(want) == diskspace.Amount{}
+	return d.disk.usageOf(d.disk.dirs[0]).Shortfall(want) == filetree.DiskAmount{}
 }

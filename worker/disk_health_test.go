@@ -9,17 +9,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/diskspace"
+	"github.com/mwqueue/mw/internal/sys/filetree"
 	"github.com/mwqueue/mw/task"
 )
 
 func TestDiskFaultsStopStartsAndExcuseFailures(t *testing.T) {
-	size := diskspace.Amount{Bytes: 1 << 40, Inodes: 1 << 20}
-	half := diskspace.Amount{Bytes: 1 << 39, Inodes: 1 << 19}
-	noBytes, noInodes := diskspace.Amount{Inodes: half.Inodes}, diskspace.Amount{Bytes: half.Bytes}
+	size := filetree.DiskAmount{Bytes: 1 << 40, Inodes: 1 << 20}
+	half := filetree.DiskAmount{Bytes: 1 << 39, Inodes: 1 << 19}
+	noBytes, noInodes := filetree.DiskAmount{Inodes: half.Inodes}, filetree.DiskAmount{Bytes: half.Bytes}
 	for _, tt := range []struct {
 		name            string
-		with, without   diskspace.Amount // free space with and without the command's files
+		with, without   filetree.DiskAmount // free space with and without the command's files
 		probe           error
 		attempt         attempt
 		outcome         task.Outcome
@@ -50,11 +50,11 @@ func TestDiskFaultsStopStartsAndExcuseFailures(t *testing.T) {
 				t.Fatal(err)
 			}
 			d.disk.probe = func(string) error { return tt.probe }
-			d.disk.usageOf = func(string) diskspace.Usage {
+			d.disk.usageOf = func(string) filetree.DiskUsage {
 				if _, err := os.Stat(file); err == nil {
-					return diskspace.Usage{Size: size, Free: tt.with}
+					return filetree.DiskUsage{Size: size, Free: tt.with}
 				}
-				return diskspace.Usage{Size: size, Free: tt.without}
+				return filetree.DiskUsage{Size: size, Free: tt.without}
 			}
 			r := task.Attempt{Outcome: task.OutcomeFailed, Exit: 1}
 			d.excuseFailure(&tt.attempt, s, time.Now(), &r)

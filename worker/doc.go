@@ -26,7 +26,7 @@
 //	  run_command.go            a command, which the guard process supervises
 //	disk_health.go              keeps a full or unwritable disk from failing commands
 //	outcome_report_batching.go  builds and batches the reports of finished attempts
-//	                            for package finish, which commits them
+//	                            for package attempts, which commits them
 //
 // Package [github.com/mwqueue/mw/worker/guard] supervises commands, so that they die with the
 // worker. Package [github.com/mwqueue/mw/worker/turns] sequences and reports array elements.

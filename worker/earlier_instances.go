@@ -14,8 +14,8 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/store/attempts"
-	"github.com/mwqueue/mw/internal/store/nodes"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/store/inventory"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -24,6 +24,8 @@ import (
 // prove it, so that their tasks do not wait for their tolerances.
 
 // An origin identifies where an instance runs. Each field is a hash, or "" if it is unknown.
+//
+//mw:record Worker origin: The field `origin` of /assign/W, which a worker writes when it registers. A later worker uses these hashes to release the tasks of an instance that is dead.
 type origin struct {
 	Host    string `json:"host,omitempty"`    // the host name
 	Machine string `json:"machine,omitempty"` // the machine ID, which outlasts a reboot
@@ -110,7 +112,7 @@ func (i *instance) releaseEarlier(ctx context.Context, own []string) {
 func (i *instance) awaitPredecessor(ctx context.Context, timeout time.Duration) {
 	previous := i.w.dir.predecessor
 	if previous == "" { // A reboot may have deleted the directory.
-		_ = ctxtime.Sleep(ctx, timeout)
+		_ = async.Sleep(ctx, timeout)
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -146,7 +148,7 @@ func (i *instance) declareDeadIfProven(ctx context.Context, instance string) err
 		return nil
 	}
 	earlier := parseOrigin(data)
-	if err != nil || stat.NumChildren == 0 || !i.w.origin.outlives(earlier) || nodes.IsDeclaredDead(instance, data) {
+	if err != nil || stat.NumChildren == 0 || !i.w.origin.outlives(earlier) || inventory.IsDeclaredDead(instance, data) {
 		return err
 	}
 	reason := "the worker has restarted"
@@ -154,5 +156,5 @@ func (i *instance) declareDeadIfProven(ctx context.Context, instance string) err
 		reason = "the host has rebooted"
 	}
 	i.log.Info().Str("instance", instance).Int("tasks", stat.NumChildren).Msg(reason + "; releasing the tasks of the earlier worker")
-	return nodes.DeclareDead(ctx, i.s, instance, reason)
+	return inventory.DeclareDead(ctx, i.s, instance, reason)
 }

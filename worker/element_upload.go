@@ -9,9 +9,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/data/blobstore"
-	"github.com/mwqueue/mw/internal/data/spool"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/worker/output"
 	"github.com/mwqueue/mw/worker/turns"
 )
@@ -50,7 +48,7 @@ func (s *silentElements) add(key segmentKey, records []blobstore.SilentElement) 
 		s.pending = make(map[segmentKey][]blobstore.SilentElement)
 	}
 	s.pending[key], s.count = append(s.pending[key], records...), s.count+len(records)
-	wakeup.Send(s.added)
+	async.Wake(s.added)
 }
 
 func (s *silentElements) take() (pending map[segmentKey][]blobstore.SilentElement) {
@@ -103,9 +101,9 @@ func (b *blobAccess) putSegment(ctx context.Context, namespace string, s blobsto
 		return
 	}
 	b.Label(ctx, namespace, &s)
-	var items []spool.Item
+	var items []blobstore.SpoolItem
 	for key, data := range s.Blobs(namespace) {
-		items = append(items, spool.Item{Key: key, Source: blob.Bytes(data)})
+		items = append(items, blobstore.SpoolItem{Key: key, Source: blob.Bytes(data)})
 	}
 	_, err := b.spool.Deliver(ctx, items)
 	if was := b.droppingRecords.Swap(err != nil); err != nil && !was {
@@ -119,7 +117,7 @@ func (b *blobAccess) uploadSilentElements(ctx context.Context) {
 		select {
 		case <-b.silent.added:
 			b.flushSilentElements(ctx)
-			_ = ctxtime.Sleep(ctx, silentInterval)
+			_ = async.Sleep(ctx, silentInterval)
 		case <-ctx.Done():
 		}
 	}

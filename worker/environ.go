@@ -12,13 +12,15 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/mwqueue/mw/internal/launch/parent"
 	"github.com/mwqueue/mw/internal/launch/step"
-	"github.com/mwqueue/mw/internal/record/gnuenv"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
+	"github.com/mwqueue/mw/internal/sys/proc"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/account"
-	"golang.org/x/sys/unix"
 )
 
 // defaultPath is the PATH of commands if the worker's environment has none.
@@ -103,8 +105,8 @@ func environ(base []string, a *attempt, dir string, deadline time.Time) []string
 	}
 	if a.unit != nil {
 		env = append(env, "MW_INDEX="+strconv.Itoa(a.index()), "MW_SLOT="+strconv.Itoa(a.unit.slot))
-		env = appendIfRequested(env, &a.spec, gnuenv.SequenceVariable, a.index())
-		env = appendIfRequested(env, &a.spec, gnuenv.SlotVariable, a.unit.slot)
+		env = appendIfRequested(env, &a.spec, records.GNUSequenceVariable, a.index())
+		env = appendIfRequested(env, &a.spec, records.GNUSlotVariable, a.unit.slot)
 	}
 	return a.withCredential(dedupEnv(append(env,
 		"MW_ATTEMPT="+strconv.Itoa(a.ordinal()), "MW_FENCE="+strconv.FormatInt(a.fence, 10), "MW_QUEUE="+a.spec.QueueName(),
@@ -205,4 +207,62 @@ func checkExecutable(a *account.Account, file string) error {
 		return cannotStartHere(exitNotExecutable, fmt.Errorf("%s: %w", file, syscall.EACCES))
 	}
 	return nil
+}
+
+// clusterEnv returns the variables that direct mw commands inside a task to this worker's cluster.
+// Later entries override earlier entries. The variables hold no credentials.
+func (c *Config) clusterEnv() []string {
+	servers := strings.Join(c.Coordinator.Servers, ",") + strings.TrimSuffix(c.Coordinator.Chroot, "/")
+	env := []string{"MW_SERVERS=" + servers}
+	for _, entry := range c.HookEnv {
+		if strings.HasPrefix(entry, "MW_SERVERS=") || entry == "MW_ACCESS=none" {
+			env = append(env, entry)
+		}
+	}
+	return env
+}
+
+// withCurrentServers overrides MW_SERVERS in env if the servers have changed since the worker started.
+func (c *Config) withCurrentServers(env []string) []string {
+	if c.Coordinator.CurrentServers == nil {
+		return env
+	}
+	servers := c.Coordinator.CurrentServers()
+	if len(servers) == 0 || slices.Equal(servers, c.Coordinator.Servers) {
+		return env
+	}
+	return append(slices.Clip(env), "MW_SERVERS="+strings.Join(servers, ",")+strings.TrimSuffix(c.Coordinator.Chroot, "/"))
+}
+
+const openMPThreads = "OMP_NUM_THREADS"
+
+// appendThreadVariables sets the thread variables to the number of CPUs that the task requested. It
+// sets none if the task has its own OMP_NUM_THREADS, which the other variables would override,
+// or if it is a Slurm job, because Slurm sets none.
+func appendThreadVariables(env []string, s *task.Spec) []string {
+	if _, own := s.Env[openMPThreads]; own || s.Needs[task.CPUs] < 1 || isSlurmJob(s) {
+		return env
+	}
+	threads := s.Needs[task.CPUs]
+	if ranks, _ := strconv.Atoi(s.Env["SLURM_NTASKS"]); s.Nodes > 0 && ranks > s.Nodes { // Several ranks share a node's CPUs.
+		threads = max(1, threads/int64((ranks+s.Nodes-1)/s.Nodes))
+	}
+	for _, name := range step.ThreadVariables {
+		env = append(env, name+"="+strconv.FormatInt(threads, 10))
+	}
+	return env
+}
+
+// isSlurmJob reports whether one of Slurm's commands has submitted the task, or its script is written for Slurm.
+// Scripts for PBS and LSF have Slurm's variables too.
+func isSlurmJob(s *task.Spec) bool {
+	if s.Env[proc.UlimitVariable] != "" {
+		return true
+	}
+	for name := range s.Env {
+		if strings.HasPrefix(name, "PBS_") || strings.HasPrefix(name, "LSB_") {
+			return false
+		}
+	}
+	return s.Env["SLURM_CLUSTER_NAME"] == "mw"
 }

@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"reflect"
 	"runtime/debug"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -338,4 +340,81 @@ func Report(ctx context.Context, part float64, text string) {
 	if a, ok := ctx.Value(progressKey{}).(*progress.Attempt); ok {
 		a.Say(part, text)
 	}
+}
+
+// A handlerFailure holds all that the worker needs from a handler's error. The methods of an error
+// are the user's code and may panic, so only inspectError calls them.
+type handlerFailure struct {
+	text  string
+	stack []byte      // set for a [PanicError]
+	again bool        // the error matches [ErrAgain]
+	retry *retryError // nil unless the error overrides the retry policy
+}
+
+// inspectError describes a handler's error, or returns nil if err is nil. If a method of err
+// panics, the result describes that panic.
+func inspectError(err error) (f *handlerFailure) {
+	if err == nil {
+		return nil
+	}
+	f = new(handlerFailure)
+	defer func() {
+		if v := recover(); v != nil {
+			f.text, f.stack = fmt.Sprintf("the handler returned an error of type %T whose methods panic: %v", err, v), debug.Stack()
+			if culprit := findNilPointer(err); culprit != nil {
+				f.text = fmt.Sprintf("the handler returned a non-nil error that holds a nil %T; to report success, return a literal nil", culprit)
+			}
+		}
+	}()
+	f.retry, _ = errors.AsType[*retryError](err)
+	f.text, f.again = err.Error(), errors.Is(err, ErrAgain)
+	if p, ok := errors.AsType[*PanicError](err); ok {
+		f.stack = p.Stack
+	}
+	return f
+}
+
+// findNilPointer returns the first typed nil pointer in err's tree, or nil if it finds none.
+func findNilPointer(err error) (found error) {
+	defer func() { _ = recover() }() // Unwrap may panic, too
+	if v := reflect.ValueOf(err); v.Kind() == reflect.Pointer && v.IsNil() {
+		return err
+	}
+	switch err := err.(type) {
+	case interface{ Unwrap() error }:
+		return findNilPointer(err.Unwrap())
+	case interface{ Unwrap() []error }:
+		for _, inner := range err.Unwrap() {
+			if found = findNilPointer(inner); found != nil {
+				break
+			}
+		}
+	}
+	return found
+}
+
+// exit returns the exit code to record for the failure.
+func (f *handlerFailure) exit() int {
+	if f.again {
+		return task.ExitAgain
+	}
+	return 1
+}
+
+// idempotencyKey returns a UUID that identifies the attempt's task or array element. Every worker
+// computes the same value for every attempt. The tree ID separates clusters. The submitter's key,
+// which is usually random, separates tasks that get the same ID after a backup was restored.
+func (a *attempt) idempotencyKey() string {
+	return attempts.IdempotencyKey(a.tree, a.id(), a.spec.Key)
+}
+
+// submitKey returns the value of [Task].Key, given the attempt's idempotency key.
+func (a *attempt) submitKey(idempotencyKey string) string {
+	switch {
+	case a.spec.Key == "": // a scheduled, resubmitted or hand-written task, or a hook
+		return idempotencyKey
+	case a.unit != nil:
+		return caller.UnscopedKey(a.spec.Key) + "/" + strconv.Itoa(a.index())
+	}
+	return caller.UnscopedKey(a.spec.Key)
 }

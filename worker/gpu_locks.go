@@ -6,8 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/hostlock"
+	"github.com/mwqueue/mw/internal/sys/handover"
 	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/worker/gpu"
 )
 
 // A worker locks each GPU for the whole host while an attempt uses it. It does not offer the GPUs that other workers
@@ -18,19 +19,34 @@ const gpuPollInterval = time.Second
 
 // gpuLocks implements the Locker of package gpu. It is owned by the event loop.
 type gpuLocks struct {
-	hostlock.Set
+	handover.HostLocks
 	tree string // see attempts.TreeID
 	node string // see declaredNode
+
+	isNamed bool // the worker is not named after its host
+	shares  bool // Lock ignores other workers' locks on undetected devices; see takeAsNode
 }
 
 // declaredNode returns the worker's name if the worker lists its GPUs and is not named after its host. Several such
 // workers can simulate a cluster on one host, so their undetected GPUs are separate devices.
 func (c *Config) declaredNode() string {
-	host, _ := os.Hostname()
-	if len(c.GPUs) == 0 || c.Name == host || strings.HasPrefix(c.Name, host+"-") {
+	if len(c.GPUs) == 0 || !c.hasOwnName() {
 		return ""
 	}
 	return c.Name
+}
+
+func (c *Config) hasOwnName() bool {
+	host, _ := os.Hostname()
+	return c.Name != host && !strings.HasPrefix(c.Name, host+"-")
+}
+
+// takeAsNode is the fallback for a node of a multi-node task whose GPUs are locked. Named workers that give only a
+// count of GPUs may simulate nodes too, and the task's other node would never release the undetected devices.
+func (l *gpuLocks) takeAsNode(pool *gpu.Pool, needs task.Amounts) (gpu.Devices, bool) {
+	l.shares = l.isNamed
+	defer func() { l.shares = false }()
+	return takeGPUs(pool, needs)
 }
 
 // name returns the name of a device's lock. A device that was only declared has a meaning in its cluster alone.
@@ -42,7 +58,7 @@ func (l *gpuLocks) name(device string, isDetected bool) string {
 }
 
 func (l *gpuLocks) Lock(device string, isDetected bool) bool {
-	return l.TryLock(l.name(device, isDetected))
+	return l.TryLock(l.name(device, isDetected)) || l.shares && !isDetected
 }
 
 func (l *gpuLocks) Release(device string, isDetected bool) { l.Unlock(l.name(device, isDetected)) }

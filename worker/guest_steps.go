@@ -15,8 +15,9 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/launch/step"
-	"github.com/mwqueue/mw/internal/record/signals"
-	"github.com/mwqueue/mw/internal/sys/procusage"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/sys/proc"
+	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/guard"
 )
 
@@ -27,26 +28,26 @@ import (
 const announceTimeout = 15 * time.Second
 
 // join answers a request for a guest agent. The lease belongs to the given session.
-func (w *Worker) join(ctx context.Context, s *coordinator.Session, instance string, lease uint64, r signals.Request) signals.Answer {
+func (w *Worker) join(ctx context.Context, s *coordinator.Session, instance string, lease uint64, r records.SignalRequest) records.SignalAnswer {
 	for _, c := range w.commands.all() {
 		if c.instance != instance || string(c.task) != r.Task || !r.Covers(c.element) || c.isShare {
 			continue
 		}
 		if err := w.checkJoin(ctx, s, c, r); err != nil {
-			return signals.Answer{Error: err.Error()}
+			return records.SignalAnswer{Error: err.Error()}
 		}
 		agent, err := w.startGuest(c, lease, r.Join.Key)
 		if err != nil {
-			return signals.Answer{Error: "start the step: " + err.Error()}
+			return records.SignalAnswer{Error: "start the step: " + err.Error()}
 		}
-		return signals.Answer{Commands: 1, Agent: &signals.Agent{Addrs: agent.Addrs, Key: agent.Key, LostAfter: agent.LostAfter}}
+		return records.SignalAnswer{Commands: 1, Agent: &records.StepAgent{Addrs: agent.Addrs, Key: agent.Key, LostAfter: agent.LostAfter}}
 	}
-	return signals.Answer{}
+	return records.SignalAnswer{}
 }
 
 // checkJoin returns an error unless the request's sender may start a step in the command's job. Any client with an
 // access file can write a request, so a job with a verified owner needs a master's signature.
-func (w *Worker) checkJoin(ctx context.Context, s *coordinator.Session, c *runningCommand, r signals.Request) error {
+func (w *Worker) checkJoin(ctx context.Context, s *coordinator.Session, c *runningCommand, r records.SignalRequest) error {
 	switch {
 	case c.spec.Owner != r.Join.Owner:
 		return errors.New("the job belongs to another user")
@@ -92,7 +93,7 @@ func (w *Worker) startGuest(c *runningCommand, lease uint64, launcherKey string)
 		As: c.runAs().Credential(), Private: c.hidesFiles(), Tolerance: w.tolerance(c.attempt),
 	}
 	if l.group != nil {
-		req.Cgroup = l.group.Dir
+		req.Cgroup, req.HasMemoryLimit = string(l.group.Cgroup), c.spec.Needs[task.Memory] > 0
 	}
 	cmd, err := w.launcher.Start(c.ctx, req)
 	if err != nil {
@@ -137,7 +138,7 @@ type guestSet struct {
 	mu      sync.Mutex // protects the fields below
 	closed  bool
 	running []*guard.Command
-	usage   procusage.Usage // of the agents that have exited
+	usage   proc.Usage // of the agents that have exited
 }
 
 // reserve reports whether an agent may start. If so, the caller must call g.active.Done.
@@ -174,7 +175,7 @@ func (g *guestSet) all() []*guard.Command {
 }
 
 // close refuses further agents, waits for the running agents to exit, and returns the usage of all.
-func (g *guestSet) close() procusage.Usage {
+func (g *guestSet) close() proc.Usage {
 	g.mu.Lock()
 	g.closed = true
 	g.mu.Unlock()
@@ -183,7 +184,7 @@ func (g *guestSet) close() procusage.Usage {
 }
 
 // sumUsage adds the CPU times, and keeps the higher peak of memory.
-func sumUsage(a, b procusage.Usage) procusage.Usage {
+func sumUsage(a, b proc.Usage) proc.Usage {
 	sum := a.Max(b)
 	sum.CPU = a.CPU + b.CPU
 	return sum

@@ -4,23 +4,23 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/signals"
+	"github.com/mwqueue/mw/internal/records"
 )
 
 func TestOnlyPreemptionReachesGoHandler(t *testing.T) {
 	var table commandTable
 	ctx, remove := table.addHandler(t.Context(), &attempt{instance: "w", task: "t"})
 	defer remove()
-	for _, r := range []signals.Request{
-		{Task: "t", Action: signals.Action{Signal: "USR1"}},
-		{Task: "t", Action: signals.Action{Requeue: true}},
+	for _, r := range []records.SignalRequest{
+		{Task: "t", Action: records.Action{Signal: "USR1"}},
+		{Task: "t", Action: records.Action{Requeue: true}},
 		{Task: "t", Timeout: new(time.Hour)},
 	} {
-		if answer := table.apply("w", r); answer != (signals.Answer{}) || ctx.Err() != nil {
+		if answer := table.apply("w", r); answer != (records.SignalAnswer{}) || ctx.Err() != nil {
 			t.Errorf("%+v: answer = %+v, context error = %v; want no effect", r, answer, ctx.Err())
 		}
 	}
-	table.apply("w", signals.Request{ID: signals.PreemptionPrefix, Task: "t", Action: signals.Action{Requeue: true}})
+	table.apply("w", records.SignalRequest{ID: records.PreemptionPrefix, Task: "t", Action: records.Action{Requeue: true}})
 	if ctx.Err() == nil {
 		t.Error("the handler was not preempted")
 	}

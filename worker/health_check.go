@@ -5,12 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/workerhealth"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/records/workerhealth"
+	"github.com/mwqueue/mw/internal/sys/async"
 )
 
 const (
@@ -55,7 +56,7 @@ func (w *Worker) checkHealth(ctx context.Context) {
 
 // repeatHealthCheck runs the health check periodically until ctx is done.
 func (w *Worker) repeatHealthCheck(ctx context.Context) {
-	for ctxtime.Sleep(ctx, w.cfg.HealthInterval) == nil {
+	for async.Sleep(ctx, w.cfg.HealthInterval) == nil {
 		w.checkHealth(ctx)
 	}
 }
@@ -65,7 +66,7 @@ func (w *Worker) repeatHealthCheck(ctx context.Context) {
 // when it accesses a hung network file system.
 func runHealthCheck(ctx context.Context, command string, timeout time.Duration) error {
 	var output lastBytes
-	cmd := exec.Command("/bin/sh", "-c", command)
+	cmd := exec.Command("/bin/sh", "-c", withoutOOMProtection(command, "/proc/self/oom_score_adj"))
 	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &output, &output, healthOutputWait
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := cmd.Start(); err != nil {
@@ -88,6 +89,16 @@ func runHealthCheck(ctx context.Context, command string, timeout time.Duration) 
 		}
 		return fmt.Errorf("failed (%w)", err)
 	}
+}
+
+// withoutOOMProtection returns a shell command that first resets the score in scoreFile, if a service manager
+// protects the worker with a negative score. The shell does this itself, so that its children cannot inherit the score.
+func withoutOOMProtection(command, scoreFile string) string {
+	score, _ := os.ReadFile(scoreFile) // Only Linux has the file.
+	if !bytes.HasPrefix(score, []byte("-")) {
+		return command
+	}
+	return "{ echo 0 >" + scoreFile + "; } 2>/dev/null; " + command
 }
 
 // lastBytes is a writer that keeps only the end of its input.

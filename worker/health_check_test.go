@@ -2,6 +2,8 @@ package worker
 
 import (
 	"io"
+	"os"
+	"os/exec"
 	"strings"
 	"sync"
 	"testing"
@@ -60,6 +62,20 @@ func TestRunHealthCheck(t *testing.T) {
 		}
 		if got != tc.want {
 			t.Errorf("%s: got %q, want %q", tc.command, got, tc.want)
+		}
+	}
+}
+
+// A negative score needs a privilege, so an ordinary file stands in for oom_score_adj.
+func TestHealthCheckDoesNotInheritOOMProtection(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for worker, want := range map[string]string{"-900\n": "0\n", "200\n": "200\n"} {
+		if err := os.WriteFile("score", []byte(worker), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		got, err := exec.Command("/bin/sh", "-c", withoutOOMProtection("cat score", "score")).Output()
+		if err != nil || string(got) != want {
+			t.Errorf("the worker has %q: got %q and error %v, want %q", worker, got, err, want)
 		}
 	}
 }

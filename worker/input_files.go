@@ -9,7 +9,6 @@ import (
 	"maps"
 	"os"
 	"slices"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -17,6 +16,7 @@ import (
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/data/dependency"
+	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -118,13 +118,15 @@ func hasStoredArguments(spec task.Spec) bool {
 type fileList struct {
 	entries []blob.Entry
 	keys    map[blob.Ref]string
-	warning string // describes files that the command may expect, but does not receive
 
 	origins map[blob.Name]fileOrigin   // has only the inherited entries
 	passed  map[blob.Name][]passedFile // see [fileList.addPassed]
 	removed []removal                  // by earlier tasks of the chain
 
 	withInputs task.ID // a dependency that has its own input files, if any
+
+	notInherited string // the warning about files that the task does not inherit
+	pathProblem  string // see [checkInputPaths]
 }
 
 // add adds a manifest whose blobs are in the given namespace.
@@ -140,7 +142,12 @@ func (l *fileList) add(m blob.Manifest, key func(blob.Ref) string) {
 	}
 }
 
-func (l *fileList) addWarning(text string) { l.warning = strings.Trim(l.warning+"; "+text, "; ") }
+// warnings returns the warnings for the attempt's record.
+func (l *fileList) warnings() []task.Warning {
+	var r task.Attempt
+	warning.Add(&r, task.Warning{Code: warning.FilesNotInherited, Message: l.notInherited}, task.Warning{Code: warning.InputPath, Message: l.pathProblem})
+	return r.Warnings
+}
 
 // neverRanIf returns errNeverRan if ctx is done, and otherwise nil.
 func neverRanIf(ctx context.Context) error {
@@ -205,12 +212,12 @@ func (w *Worker) listInputs(ctx context.Context, a *attempt) (l fileList, err er
 		if err != nil {
 			return l, err
 		}
-		l.origins, l.warning = maps.Clone(inherited.origins), inherited.warning
+		l.origins, l.notInherited = maps.Clone(inherited.origins), inherited.notInherited
 		l.add(inherited.entries, func(ref blob.Ref) string { return inherited.keys[ref] })
 		l.addPassed(inherited.passed)
 		if len(l.entries) == 0 && inherited.withInputs != "" {
 			const format = "the task started without files, because the unchanged inputs of task %s are not inherited; if it needs them, add --input"
-			l.addWarning(fmt.Sprintf(format, inherited.withInputs.Short()))
+			l.notInherited = cmp.Or(l.notInherited, fmt.Sprintf(format, inherited.withInputs.Short()))
 		}
 		isRestored := func(r removal) bool { // by a direct dependency on an earlier writer
 			writer := l.origins[r.Path].Task
@@ -221,7 +228,7 @@ func (w *Worker) listInputs(ctx context.Context, a *attempt) (l fileList, err er
 	if l.entries, err = blob.NewManifest(l.entries); err != nil {
 		return l, err
 	}
-	l.addWarning(checkInputPaths(ctx, a, l.entries))
+	l.pathProblem = checkInputPaths(ctx, a, l.entries)
 	return l, nil
 }
 

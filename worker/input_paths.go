@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/mwqueue/mw/internal/data/blob"
-	"github.com/mwqueue/mw/internal/sys/dirid"
+	"github.com/mwqueue/mw/internal/sys/filetree"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/account"
 )
@@ -37,7 +37,7 @@ func checkInputPaths(ctx context.Context, a *attempt, inputs blob.Manifest) (war
 			differsFromSource(ctx, a.runAs(), subtree(inputs, name), command.pathsBelow(source), usesCopy)
 		problem := fmt.Sprintf("the command uses %.200q, but the uploaded copy is %.100q", source, name)
 		if slices.Contains(a.spec.Inputs.ElementPaths, source) {
-			problem += " (write {/} instead of {})"
+			problem += ` (write {/} instead of {}, or use "mw each --transfer")`
 		}
 		switch {
 		case differs:
@@ -76,9 +76,9 @@ func differsFromSource(ctx context.Context, user *account.Account, entries blob.
 		if user.Access(source, unix.R_OK) != nil {
 			return nil
 		}
-		relation := dirid.Compare(top.SourceID, dirid.OfFile(source))
-		read := relation == dirid.Other || readUnknown
-		differs = relation != dirid.Same && slices.ContainsFunc(namedFiles(entries, named), func(e blob.Entry) bool {
+		relation := filetree.CompareFile(top.SourceID, filetree.FileID(source))
+		read := relation == filetree.OtherFile || readUnknown
+		differs = relation != filetree.SameFile && slices.ContainsFunc(namedFiles(entries, named), func(e blob.Entry) bool {
 			below := strings.TrimPrefix(string(e.Path), string(top.Path))
 			return user.Access(source+below, unix.R_OK) != nil || hasOtherContent(ctx, source+below, e.Blob, read)
 		})

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/data/blob"
-	"github.com/mwqueue/mw/internal/sys/dirid"
+	"github.com/mwqueue/mw/internal/sys/filetree"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -42,8 +42,8 @@ func TestWarningSaysWhetherTheWorkersFileDiffers(t *testing.T) {
 	if err := os.WriteFile(source, []byte("live"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	here, elsewhere := dirid.OfFile(source), "local 0 0 0 0,local 0 0 0 0"
-	isIdentifiable := dirid.Compare(here, elsewhere) == dirid.Other // false on FUSE, for example
+	here, elsewhere := filetree.FileID(source), "local 0 0 0 0,local 0 0 0 0"
+	isIdentifiable := filetree.CompareFile(here, elsewhere) == filetree.OtherFile // false on FUSE, for example
 	tests := []struct {
 		name, id, uploaded string
 		differs            bool
@@ -69,7 +69,7 @@ func TestOnlyNamedFilesAreCompared(t *testing.T) {
 		t.Fatal(err)
 	}
 	const elsewhere = "local 0 0 0 0,local 0 0 0 0"
-	if dirid.Compare(dirid.OfFile(dir), elsewhere) != dirid.Other {
+	if filetree.CompareFile(filetree.FileID(dir), elsewhere) != filetree.OtherFile {
 		t.Skip("the file system does not identify its files")
 	}
 	inputs := blob.Manifest{{Path: "data", Source: blob.Name(dir), SourceID: elsewhere}}

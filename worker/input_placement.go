@@ -18,6 +18,7 @@ import (
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/sys/filetree"
+	"github.com/mwqueue/mw/task"
 )
 
 // timestampGranularity is the resolution of the coarsest file system's timestamps.
@@ -25,12 +26,12 @@ const timestampGranularity = 2 * time.Second
 
 // placedInputs records the state of the inputs in a scratch directory before the command started.
 type placedInputs struct {
-	root    *os.Root
-	entries []blob.Entry
-	stats   []unix.Stat_t // by index; set only for regular files and directories
-	warning string        // see [fileList]
-	origins []fileOrigin  // by index; nil if nothing is inherited
-	removed []removal     // see [fileList]
+	root     *os.Root
+	entries  []blob.Entry
+	stats    []unix.Stat_t // by index; set only for regular files and directories
+	warnings []task.Warning
+	origins  []fileOrigin // by index; nil if nothing is inherited
+	removed  []removal    // see [fileList]
 }
 
 // placeInputs copies an attempt's input files into its scratch directory. It returns nil if there
@@ -41,10 +42,10 @@ func (w *Worker) placeInputs(ctx context.Context, a *attempt, dir string) (p *pl
 	}
 	defer a.showTransfer("downloading inputs")()
 	l, err := w.listInputs(ctx, a)
-	if err != nil || len(l.entries)+len(l.removed) == 0 && l.warning == "" {
+	if err != nil || len(l.entries)+len(l.removed)+len(l.warnings()) == 0 {
 		return nil, err
 	}
-	p = &placedInputs{warning: l.warning, removed: l.removed, entries: l.entries, stats: make([]unix.Stat_t, len(l.entries))}
+	p = &placedInputs{warnings: l.warnings(), removed: l.removed, entries: l.entries, stats: make([]unix.Stat_t, len(l.entries))}
 	if len(l.origins) > 0 {
 		for _, e := range l.entries {
 			p.origins = append(p.origins, l.origins[e.Path])

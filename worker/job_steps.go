@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/launch/step"
-	"github.com/mwqueue/mw/internal/syntax/hostlist"
-	"github.com/mwqueue/mw/internal/sys/ulimit"
+	"github.com/mwqueue/mw/internal/syntax/notation"
+	"github.com/mwqueue/mw/internal/sys/proc"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/guard"
 )
@@ -64,11 +64,11 @@ func (w *Worker) prepareJob(original *attempt, dir string) (a *attempt, files *s
 
 // applySubmitterLimits gives a job's command the umask and the resource limits with which the job was submitted.
 func (w *Worker) applySubmitterLimits(a *attempt, req *guard.Request) {
-	limits := ulimit.Limits(a.spec.Env[ulimit.Variable])
+	limits := proc.Ulimits(a.spec.Env[proc.UlimitVariable])
 	if limits == "" || a.spec.Image != "" {
 		return
 	}
-	req.Env = slices.DeleteFunc(req.Env, func(entry string) bool { return strings.HasPrefix(entry, ulimit.Variable+"=") })
+	req.Env = slices.DeleteFunc(req.Env, func(entry string) bool { return strings.HasPrefix(entry, proc.UlimitVariable+"=") })
 	path, argv := limits.Wrap(req.Path, req.Argv)
 	if err := a.runAs().Do(func() error { return checkExecutable(a.runAs(), path) }); err != nil {
 		w.cfg.Log.Warn().Str("task", string(a.task)).Err(err).Msg("job keeps the worker's ulimits, because its account cannot execute mw")
@@ -138,13 +138,13 @@ func jobVariables(a *attempt) map[string]string {
 	for _, n := range a.job.Nodes {
 		names, cpus = append(names, n.Name), append(cpus, n.CPUs)
 	}
-	list, compact, count := strings.Join(names, ","), hostlist.Compress(names), strconv.Itoa(len(names))
-	env["SLURM_JOB_ID"], env["SLURM_JOBID"], env["SLURM_TASKS_PER_NODE"] = a.task.Short(), a.task.Short(), hostlist.Counts(cpus)
+	list, compact, count := strings.Join(names, ","), notation.CompressHosts(names), strconv.Itoa(len(names))
+	env["SLURM_JOB_ID"], env["SLURM_JOBID"], env["SLURM_TASKS_PER_NODE"] = a.task.Short(), a.task.Short(), notation.CompressCounts(cpus)
 	maps.Copy(env, a.spec.Env)
 	maps.Copy(env, map[string]string{
 		"MW_NODES": list, "SLURM_JOB_NODELIST": compact, "SLURM_NODELIST": compact, "SLURMD_NODENAME": names[0],
 		"SLURM_JOB_NUM_NODES": count, "SLURM_NNODES": count,
-		"SLURM_JOB_CPUS_PER_NODE": hostlist.Counts(cpus), "SLURM_CPUS_ON_NODE": strconv.Itoa(cpus[0]),
+		"SLURM_JOB_CPUS_PER_NODE": notation.CompressCounts(cpus), "SLURM_CPUS_ON_NODE": strconv.Itoa(cpus[0]),
 	})
 	return env
 }

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/uncharged"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/output"
 	"github.com/mwqueue/mw/worker/turns"
@@ -207,7 +207,7 @@ func (t *lateResults) match(a *attempt) *lateResult {
 			number = letter.Charged() + 1
 		}
 		// The master has counted the lost attempt.
-		ordinal = number + uncharged.Counts(u.assigned.Record.Uncharged).At(position) - 1
+		ordinal = number + records.UnchargedAttempts(u.assigned.Record.Uncharged).At(position) - 1
 	}
 	l := t.results[resultKey{a.tree, id}]
 	if l == nil || l.number != number || l.ordinal != ordinal || l.fence == a.fence {

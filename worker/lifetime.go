@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/allocation"
+	"github.com/mwqueue/mw/internal/sys/hostinfo"
 	"github.com/rs/zerolog"
 )
 
@@ -40,7 +40,7 @@ func (l *lifetime) begin(cfg *Config) {
 	if s := cfg.previous; s != nil && !s.Deadline.IsZero() {
 		l.deadline, l.exitBy, l.maxGrace = s.Deadline, s.ExitBy, s.MaxGrace
 	} else if cfg.TimeLimit > 0 {
-		end, shutdown := time.Now().Add(cfg.TimeLimit), allocation.ShutdownTime(cfg.TimeLimit, cfg.StopGrace)
+		end, shutdown := time.Now().Add(cfg.TimeLimit), hostinfo.ShutdownTime(cfg.TimeLimit, cfg.StopGrace)
 		l.deadline, l.exitBy, l.maxGrace = end.Add(-shutdown), end.Add(-shutdown/10), max(shutdown/2, shutdown-30*time.Second)
 	}
 }

@@ -132,6 +132,8 @@ func (w *Worker) Metrics() http.Handler {
 		w.blobs.writeMetrics(p)
 		p.Metric("mw_worker_disconnected_tasks", metrics.Gauge, "Attempts that the worker keeps while it has no session.")
 		p.Value(float64(w.disconnected.Load()))
+		p.Metric("mw_worker_out_of_memory_total", metrics.Counter, "Commands that ran out of memory, at their own limit or at the host's.")
+		p.Value(float64(w.outOfMemory.Load()))
 		certexpiry.WriteMetrics(p, w.cfg.KeyFile, w.cfg.CertFile, w.cfg.CAFile)
 		procmetrics.Write(p)
 	})
@@ -140,7 +142,7 @@ func (w *Worker) Metrics() http.Handler {
 func (t *stats) write(p *metrics.Page) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	p.Metric("mw_worker_slots", metrics.Gauge, "Slots of the worker, by state. Drained slots are idle but receive no tasks.")
+	p.Metric("mw_worker_slots", metrics.Gauge, "Slots of the worker: busy, free or drained. Drained slots are idle but receive no tasks.")
 	p.Value(float64(t.slots.busy), "state", "busy")
 	p.Value(float64(t.slots.free), "state", "free")
 	p.Value(float64(t.slots.drained), "state", "drained")

@@ -16,13 +16,14 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/launch/step"
-	"github.com/mwqueue/mw/internal/record/gang"
+	"github.com/mwqueue/mw/internal/policy/warning"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/syntax/jsonfields"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 )
 
-// This file runs multi-node tasks. Package gang describes the protocol between the workers.
+// This file runs multi-node tasks. internal/records/gang.go describes the protocol between the workers.
 
 // farewellTime is how long a worker that is stopping waits for a task's other workers.
 const farewellTime = 2 * time.Second
@@ -44,7 +45,7 @@ type member struct {
 	endpoint step.Endpoint
 
 	ended chan struct{} // closed when the member's processes are dead
-	last  gang.Share
+	last  records.GangShare
 	err   *nodeError
 }
 
@@ -75,7 +76,7 @@ func (w *Worker) runOnNodes(live, ctx context.Context, a *attempt, deadline time
 
 	a.releaseNodes = sync.OnceFunc(func() {
 		for _, m := range members {
-			watchers.Go(func() { _ = updateShare(watching, a, m.path, func(s *gang.Share) { s.Stop = true }) })
+			watchers.Go(func() { _ = updateShare(watching, a, m.path, func(s *records.GangShare) { s.Stop = true }) })
 		}
 	})
 
@@ -102,7 +103,8 @@ func (w *Worker) runOnNodes(live, ctx context.Context, a *attempt, deadline time
 	if failure == nil || cause != nil || err != nil && failure.outcome != task.OutcomeFailed {
 		return r, err
 	}
-	r.Outcome, r.Declined, r.Warning, r.Error = failure.outcome, false, "", strings.TrimSuffix(failure.text+"; "+r.Error, "; ")
+	warning.Clear(&r)
+	r.Outcome, r.Declined, r.Error = failure.outcome, false, strings.TrimSuffix(failure.text+"; "+r.Error, "; ")
 	if r.Exit == 0 && r.Outcome == task.OutcomeFailed {
 		r.Exit = exitNotExecutable
 	}
@@ -123,7 +125,7 @@ func warnAboutDiscardedFiles(members []*member, r *task.Attempt) {
 	}
 	const format = "the files that ranks left on %.100s were discarded, because only the first node's scratch directory is kept: " +
 		"use --here or --dir with a shared directory"
-	r.Warning = strings.TrimPrefix(r.Warning+"; "+fmt.Sprintf(format, strings.Join(names, ", ")), "; ")
+	warning.Add(r, warning.New(warning.DiscardedFiles, format, strings.Join(names, ", ")))
 }
 
 // outlastCancellation makes the first worker of a multi-node task with a tolerance wait for all other workers after a
@@ -155,7 +157,7 @@ func withFarewell(live context.Context, grace time.Duration) (context.Context, f
 	stop := context.AfterFunc(live, func() {
 		defer cancel()
 		if !errors.Is(context.Cause(live), coordinator.ErrSessionLost) {
-			_ = ctxtime.Sleep(ctx, grace+farewellTime)
+			_ = async.Sleep(ctx, grace+farewellTime)
 		}
 	})
 	return ctx, func() { stop(); cancel() }
@@ -193,11 +195,11 @@ func (m *member) watch(ctx context.Context, a *attempt) {
 	defer close(m.ended)
 	var err error
 	if a.adopted == nil {
-		err = updateShare(ctx, a, m.path, func(s *gang.Share) { s.LauncherKey = a.job.Key.Public() })
+		err = updateShare(ctx, a, m.path, func(s *records.GangShare) { s.LauncherKey = a.job.Key.Public() })
 	}
 	if err == nil {
 		err = followUntil(ctx, a, m.path, func(data []byte) bool {
-			if m.last = gang.ParseShare(data); m.last.AgentKey != "" && m.endpoint.Key == "" {
+			if m.last = records.ParseGangShare(data); m.last.AgentKey != "" && m.endpoint.Key == "" {
 				m.endpoint = step.Endpoint{Addrs: m.last.Addrs, Key: m.last.AgentKey, Supervised: true}
 				close(m.ready)
 			}
@@ -205,8 +207,8 @@ func (m *member) watch(ctx context.Context, a *attempt) {
 		})
 	}
 	switch {
-	case ctx.Err() != nil, m.last.End == gang.Stopped:
-	case m.last.End == gang.Failed:
+	case ctx.Err() != nil, m.last.End == records.GangStopped:
+	case m.last.End == records.GangFailed:
 		m.err = &nodeError{task.OutcomeFailed, "on worker " + m.instance + ": " + m.last.Error}
 	case err == nil:
 		m.err = &nodeError{task.OutcomeInterrupted, "worker " + m.instance + " stopped"}
@@ -216,7 +218,7 @@ func (m *member) watch(ctx context.Context, a *attempt) {
 }
 
 func sharePath(instance string, id task.ID) string {
-	return task.AssignmentPath(instance, id+gang.Suffix)
+	return task.AssignmentPath(instance, id+records.GangSuffix)
 }
 
 // followUntil watches one of the attempt's znodes until the done function accepts its data. It returns
@@ -250,16 +252,16 @@ func isGone(ctx context.Context, a *attempt, path string) bool {
 }
 
 // updateShare changes the record of a share. It returns ErrMoved if the share is gone.
-func updateShare(ctx context.Context, a *attempt, path string, change func(*gang.Share)) error {
+func updateShare(ctx context.Context, a *attempt, path string, change func(*records.GangShare)) error {
 	return a.sessions.retry(ctx, func(session *coordinator.Session) error {
 		data, stat, err := session.Get(ctx, path)
 		if errors.Is(err, coordinator.ErrNoNode) || err == nil && stat.Czxid != a.fence {
 			return ErrMoved
 		}
 		if err == nil {
-			s := gang.ParseShare(data)
+			s := records.ParseGangShare(data)
 			change(&s)
-			_, err = session.Set(ctx, path, jsonfields.KeepUnknown[gang.Share](data, s.Encode()), stat.Version)
+			_, err = session.Set(ctx, path, jsonfields.KeepUnknown[records.GangShare](data, s.Encode()), stat.Version)
 		}
 		return err
 	})
@@ -282,7 +284,7 @@ func (w *Worker) runShare(ctx context.Context, a *attempt) (fault error) {
 	watchers.Go(func() {
 		defer stop(errShareEnded)
 		_ = followUntil(watching, a, path, func(data []byte) bool {
-			s := gang.ParseShare(data)
+			s := records.ParseGangShare(data)
 			if s.LauncherKey != "" && len(launcherKey) == 0 {
 				launcherKey <- s.LauncherKey
 			}
@@ -311,18 +313,18 @@ func (w *Worker) runShare(ctx context.Context, a *attempt) (fault error) {
 		fault = nil
 	}
 	defer w.parkDuringUpload(a, 0)() // the first worker may wait for the blob store
-	end := gang.Share{End: gang.Left}
+	end := records.GangShare{End: records.GangLeft}
 	switch cause := context.Cause(running); {
 	case r.Outcome == task.OutcomeFailed, r.Outcome == task.OutcomeDone:
 		r.Declined = false // A share cannot move to another worker.
-		end.End, end.Error = gang.Failed, a.mask.Excerpt(failureText(&r))
-	case endedByShutdown(&r), r.Warning == errDisconnected.Error(): // The command may have ended only because its ranks were stopped.
+		end.End, end.Error = records.GangFailed, a.mask.Excerpt(failureText(&r))
+	case endedByShutdown(&r), warning.Has(r, warning.Disconnected): // The command may have ended only because its ranks were stopped.
 	case cause == errShareEnded:
-		end.End = gang.Stopped
+		end.End = records.GangStopped
 	case r.Outcome == task.OutcomeLost: // The first worker treats a share that disappears as a death.
 		return nil
 	}
-	_ = updateShare(watching, a, path, func(s *gang.Share) {
+	_ = updateShare(watching, a, path, func(s *records.GangShare) {
 		s.End, s.Error, s.CPUMillis, s.PeakMemory = end.End, end.Error, r.CPUMillis, r.PeakMemory
 		s.LeftFiles = r.Files > 0
 	})
@@ -366,7 +368,7 @@ func (w *Worker) runAgent(ctx context.Context, a *attempt, launcherKey string) (
 			defer a.assignment.announcing.Store(false)
 			line, _, _ := bufio.NewReader(fifo).ReadLine()
 			if e, err := step.ParseEndpoint(line); err == nil {
-				_ = updateShare(ctx, a, sharePath(a.instance, a.task), func(s *gang.Share) { s.Addrs, s.AgentKey = e.Addrs, e.Key })
+				_ = updateShare(ctx, a, sharePath(a.instance, a.task), func(s *records.GangShare) { s.Addrs, s.AgentKey = e.Addrs, e.Key })
 			}
 		})
 		a.job.Agent = &step.AgentConfig{LauncherKey: launcherKey, Announce: fifo.Name()}
@@ -389,14 +391,14 @@ func createFIFO(a *attempt, path string) (fifo *os.File, err error) {
 // assignmentName returns the name of the attempt's znode below /assign/INSTANCE.
 func (a *attempt) assignmentName() task.ID {
 	if a.isShare {
-		return a.task + gang.Suffix
+		return a.task + records.GangSuffix
 	}
 	return a.task
 }
 
 // isShareName reports whether a child of /assign/INSTANCE is a share in a multi-node task.
 func isShareName(name string) bool {
-	id, isShare := gang.CutShare(name)
+	id, isShare := records.CutGangShare(name)
 	_, isTask := task.ID(id).Seq()
 	return isShare && isTask
 }

@@ -8,14 +8,14 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/dependency"
-	"github.com/mwqueue/mw/internal/store/finish"
+	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
 
 const (
 	// maxBatch is the number of plain reports that fit in one transaction.
-	maxBatch = coordinator.MaxMultiOps / finish.PlainOps
+	maxBatch = coordinator.MaxMultiOps / attempts.PlainOps
 
 	// maxBatchesInFlight limits concurrent report transactions. More than one lets the worker and
 	// the server work in parallel.
@@ -29,9 +29,9 @@ const (
 	maxBackoff = 30 * time.Second
 )
 
-// A report is a [finish.Report] in the worker's queue.
+// A report is a [attempts.Report] in the worker's queue.
 type report struct {
-	finish.Report
+	attempts.Report
 	assignment *assignment      // the assignment's state in the instance that ran the attempt
 	assigned   *task.Assignment // nil for a hand-back
 	queuedAt   time.Time        // zero for a hand-back
@@ -42,7 +42,7 @@ type report struct {
 // newReport builds the report for a finished attempt. [task.Spec.Conclude] decides whether the
 // attempt finishes the task.
 func newReport(e *attemptEnd) *report {
-	r := &report{assignment: e.assignment, assigned: &e.attempt.assigned, Report: finish.Report{
+	r := &report{assignment: e.assignment, assigned: &e.attempt.assigned, Report: attempts.Report{
 		Instance: e.attempt.instance, Task: e.attempt.assignmentName(), Fence: e.attempt.fence, Spec: &e.attempt.spec,
 	}}
 	switch {
@@ -157,11 +157,11 @@ func (i *instance) sendBatch(live context.Context, now time.Time) {
 
 // writeBatch commits a batch, and schedules the reports that failed for a retry with exponential backoff.
 func (i *instance) writeBatch(live context.Context, batch []*report) (result batchResult) {
-	reports := make([]*finish.Report, len(batch))
+	reports := make([]*attempts.Report, len(batch))
 	for n, r := range batch {
 		reports[n] = &r.Report
 	}
-	finish.Writer{Session: i.s, Log: i.log}.Write(live, reports)
+	attempts.Writer{Session: i.s, Log: i.log}.Write(live, reports)
 	for _, r := range batch {
 		if r.Err == nil {
 			i.rememberStep(r)
@@ -227,7 +227,7 @@ func (i *instance) handBack(list []*assignment) {
 			i.handBackUnit(a, u)
 			continue
 		}
-		r := &report{Report: finish.Report{Instance: i.name, Task: a.task}, assignment: a}
+		r := &report{Report: attempts.Report{Instance: i.name, Task: a.task}, assignment: a}
 		if a.attempt != nil {
 			r.Fence = a.attempt.fence
 			if !a.attempt.cancelled { // the spec has been read

@@ -12,6 +12,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/data/blobstore"
+	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 )
@@ -30,9 +31,6 @@ type fileOrigin struct {
 	Key  string  `json:"key,omitempty"`  // the content's key in the blob store
 }
 
-// passedListName in an attempt's error or warning means that the list is lost. The history keeps this text.
-const passedListName = "list of inherited files"
-
 // storePassed uploads the list of the files that an attempt passes on. A nil list needs no upload.
 func (w *Worker) storePassed(live context.Context, a *attempt, files []passedFile, r *task.Attempt) {
 	var ref blob.Ref
@@ -43,7 +41,8 @@ func (w *Worker) storePassed(live context.Context, a *attempt, files []passedFil
 		}
 		return err
 	}
-	if files != nil && w.storeArtifacts(live, a, r, &artifactSet{name: passedListName, required: true}, collect) {
+	set := &artifactSet{name: warning.InheritedListPhrase, lostCode: warning.InheritedListLost, required: true}
+	if files != nil && w.storeArtifacts(live, a, r, set, collect) {
 		r.Artifacts.Passed = string(ref)
 	}
 }
@@ -59,7 +58,7 @@ func (h *inheritance) readPassed(ctx context.Context, keys map[string]bool) (com
 		}
 		var files []passedFile
 		if err := json.Unmarshal(data, &files); err != nil {
-			return nil, fmt.Errorf("%w: %s: %v", blob.ErrMalformed, passedListName, err)
+			return nil, fmt.Errorf("%w: list of inherited files: %v", blob.ErrMalformed, err)
 		}
 		for _, f := range files {
 			if f.Removed {
@@ -100,7 +99,7 @@ func (h *inheritance) newestPassed(ctx context.Context) (map[blob.Name][]passedF
 
 // dropExpired removes the passed files that were deleted with the task that wrote them, and returns a warning.
 // Otherwise a chain that outlives its first task could never continue.
-func (h *inheritance) dropExpired(ctx context.Context, versions map[blob.Name][]passedFile) (warning string, _ error) {
+func (h *inheritance) dropExpired(ctx context.Context, versions map[blob.Name][]passedFile) (problem string, _ error) {
 	isDeleted := make(map[task.ID]bool)
 	for _, name := range slices.Sorted(maps.Keys(versions)) {
 		origin := versions[name][0].Origin
@@ -118,10 +117,10 @@ func (h *inheritance) dropExpired(ctx context.Context, versions map[blob.Name][]
 		} else if !isStored {
 			delete(versions, name)
 			const format = "files of the deleted task %s are not inherited, starting with %.100q"
-			warning = cmp.Or(warning, fmt.Sprintf(format, origin.Task.Short(), name))
+			problem = cmp.Or(problem, fmt.Sprintf(format, origin.Task.Short(), name))
 		}
 	}
-	return warning, nil
+	return problem, nil
 }
 
 // addPassed adds the passed files whose paths are free. A path with versions from unrelated chains is omitted
@@ -137,7 +136,7 @@ func (l *fileList) addPassed(versions map[blob.Name][]passedFile) {
 		case isTaken || !isDir[blob.Name(path.Dir(string(name)))]:
 		case len(versions[name]) > 1:
 			const format = "%.100q is not inherited, because tasks %s and %s wrote different files with this path; depend on one of them"
-			l.warning = cmp.Or(l.warning, fmt.Sprintf(format, name, versions[name][1].Origin.Task.Short(), f.Origin.Task.Short()))
+			l.notInherited = cmp.Or(l.notInherited, fmt.Sprintf(format, name, versions[name][1].Origin.Task.Short(), f.Origin.Task.Short()))
 		default:
 			isDir[name], l.origins[name] = f.Mode().IsDir(), f.Origin
 			l.add([]blob.Entry{f.Entry}, func(ref blob.Ref) string { return cmp.Or(l.keys[ref], f.Origin.Key) })

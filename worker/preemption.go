@@ -4,8 +4,8 @@ import (
 	"errors"
 	"time"
 
-	"github.com/mwqueue/mw/internal/policy/placement"
-	"github.com/mwqueue/mw/internal/record/signals"
+	"github.com/mwqueue/mw/internal/policy/warning"
+	"github.com/mwqueue/mw/internal/records"
 )
 
 // These are the causes with which a preemption stops an attempt.
@@ -13,13 +13,13 @@ var (
 	errPreempted = errors.New("preempted by a task of another queue")
 
 	// errPreemptedForGood ends the task as cancelled.
-	errPreemptedForGood = errors.New(placement.CancelledByPreemption)
+	errPreemptedForGood = errors.New(warning.PreemptedCancelledPhrase)
 )
 
 // preemptLocked stops the command for another task. If the request allows a notice, the command first receives its
 // spec's signal, and any exit after that signal counts as the preemption. The master repeats its requests, so only the
 // first call has an effect.
-func (t *commandTable) preemptLocked(c *runningCommand, r signals.Request) {
+func (t *commandTable) preemptLocked(c *runningCommand, r records.SignalRequest) {
 	cause := errPreempted
 	if c.spec.AtMostOnce {
 		cause = errPreemptedForGood

@@ -11,10 +11,10 @@ import (
 
 	"github.com/mwqueue/mw/boottime"
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/restorelog"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/internal/store/lookup"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 	"github.com/mwqueue/mw/worker/turns"
@@ -76,7 +76,7 @@ func (i *instance) registration(c liveState) []byte {
 	if len(i.w.cfg.Guard) == 0 {
 		r.Commands = new(bool)
 	}
-	if i.w.cgroups != nil {
+	if i.w.cgroups.pool != nil {
 		r.Enforces = []string{task.Memory}
 	}
 	r.Runtime = i.w.runtimeName()
@@ -257,7 +257,7 @@ func deregister(ctx context.Context, s registrationClient, instance string, keep
 		case errors.Is(err, coordinator.ErrNoNode): // deleted manually, or by an earlier try whose reply was lost
 			return deleteRegistration(ctx, s, instance, keep)
 		default:
-			if ctxtime.Sleep(ctx, deregisterRetryDelay) != nil {
+			if async.Sleep(ctx, deregisterRetryDelay) != nil {
 				return err
 			}
 		}
@@ -309,12 +309,43 @@ func (i *instance) labelSharedOutput(ctx context.Context) error {
 	if i.w.cfg.Keep == "" {
 		return nil
 	}
-	data, _, err := i.s.Get(ctx, restorelog.Path)
+	data, _, err := i.s.Get(ctx, records.RestoreLogPath)
 	if err != nil {
 		return err
 	}
-	if err := i.w.dir.outputs.SetRestores(restorelog.Parse(data)); err != nil { // a failing disk does not stop a worker
+	if err := i.w.dir.outputs.SetRestores(records.ParseRestoreLog(data)); err != nil { // a failing disk does not stop a worker
 		i.log.Warn().Err(err).Msg("cannot record the cluster's restore in the shared output directory")
 	}
 	return nil
+}
+
+var errTicketRevoked = errors.New("the autoscaler has revoked this worker's ticket, because the worker started too late or was replaced")
+
+func (c *Config) checkTicket() error {
+	if t, ok := records.ParseTicket(c.Ticket); c.Ticket != "" && (!ok || t.WorkerName() != c.Name) {
+		return fmt.Errorf("worker: %.80q is not an autoscaler's ticket for the worker %s", c.Ticket, c.Name)
+	}
+	return nil
+}
+
+// createRegistration runs the operations that register the worker. If the worker has a ticket, the
+// same transaction marks the ticket as used, and fails if the ticket is gone.
+func (i *instance) createRegistration(ctx context.Context, ops ...coordinator.Op) ([]coordinator.OpResult, error) {
+	t, hasTicket := records.ParseTicket(i.w.cfg.Ticket)
+	if hasTicket {
+		ops = append(ops, coordinator.SetOp(t.Path(), []byte(i.name), coordinator.AnyVersion))
+	}
+	results, err := i.s.Multi(ctx, ops...)
+	if failed, ok := errors.AsType[*coordinator.MultiError](err); ok && hasTicket && failed.Index == len(ops)-1 && errors.Is(err, coordinator.ErrNoNode) {
+		err = errTicketRevoked
+	}
+	return results, err
+}
+
+// watchTicket drains the worker when its ticket is deleted. It returns when ctx is done, or
+// immediately if the worker has no ticket.
+func (i *instance) watchTicket(ctx context.Context) {
+	if t, ok := records.ParseTicket(i.w.cfg.Ticket); ok && i.s.AwaitGone(ctx, t.Path()) == nil {
+		i.w.lifetime.startDrain("the autoscaler has released this worker")
+	}
 }

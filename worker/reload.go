@@ -7,8 +7,8 @@ import (
 	"os"
 	"time"
 
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/internal/sys/handover"
-	"github.com/mwqueue/mw/internal/sys/wakeup"
 )
 
 // A reload executes the worker's program again in the same process. It waits for a moment at which every attempt
@@ -34,7 +34,7 @@ func (w *Worker) Reload() { w.ReloadWith(os.Args[1:]) }
 // name, directory, accounts or devices, which the running commands depend on.
 func (w *Worker) ReloadWith(args []string) {
 	w.reloadArgs.Store(&args)
-	wakeup.Send(w.reloads)
+	async.Wake(w.reloads)
 }
 
 // tryReload performs a pending reload if possible, and reports whether it is still pending. It runs on the event loop.

@@ -9,7 +9,9 @@ import (
 	"github.com/mwqueue/mw/internal/launch/container"
 	"github.com/mwqueue/mw/internal/launch/parent"
 	"github.com/mwqueue/mw/internal/launch/step"
+	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/sys/handover"
+	"github.com/mwqueue/mw/internal/sys/proc"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/account"
 	"github.com/mwqueue/mw/worker/cgroup"
@@ -73,7 +75,8 @@ type savedAttempt struct {
 	InputStats                 []unix.Stat_t
 	InputOrigins               []fileOrigin
 	InputRemovals              []removal
-	InputWarning               string
+	InputWarnings              []task.Warning
+	InputWarning               string // the same warnings, for releases up to 1.3.0
 	Socket                     handover.FD
 	SocketPath                 string
 	Cgroup                     *cgroup.Group
@@ -85,6 +88,16 @@ type savedScratch struct {
 	Stat unix.Stat_t
 }
 
+// cgroupsInUse returns the cgroups of the saved attempts.
+func (s *savedWorker) cgroupsInUse() (list []proc.Cgroup) {
+	for _, a := range s.Attempts {
+		if a.Cgroup != nil {
+			list = append(list, proc.Cgroup(a.Cgroup.Dir))
+		}
+	}
+	return list
+}
+
 // save freezes the instance's attempts until the handover is aborted, and returns the worker's state.
 func (i *instance) save(h *handover.Handover) (s savedWorker, err error) {
 	w := i.w
@@ -92,7 +105,7 @@ func (i *instance) save(h *handover.Handover) (s savedWorker, err error) {
 		Name: w.cfg.Name, Dir: w.cfg.Dir, Instance: i.name, Tree: i.tree, Instances: w.dir.instances,
 		LeaseEnd: i.s.Lease(), Drain: w.drain, Unhealthy: w.healthTracker.condition().unhealthy,
 		Deadline: w.lifetime.deadline, ExitBy: w.lifetime.exitBy, MaxGrace: w.lifetime.maxGrace,
-		Listener: h.Add(w.listener), Cgroups: w.cgroups.Dir(), Runtime: w.containers.Save(h),
+		Listener: h.Add(w.listener), Cgroups: w.cgroups.tree.Dir(), Runtime: w.containers.Save(h),
 	}
 	s.GPULocks = w.gpuLocks.Save(h)
 	if w.direct != nil {
@@ -134,7 +147,7 @@ func (c *runningCommand) save(h *handover.Handover) (s savedAttempt, ok bool) {
 		Read: c.readAt, Started: c.started, Began: l.began, Expires: c.expires,
 		GPUs: c.gpus.IDs, Account: c.runAs(), Secrets: make(map[string][]byte),
 		Command: l.cmd.Number(), AskedToExit: c.askedToExit.Load(), Path: l.path, Dir: l.dir, Stdin: l.stdin,
-		AfterDir: c.afterDir, EndedOutput: c.endedOutput, Cgroup: l.group,
+		AfterDir: c.afterDir, EndedOutput: c.endedOutput,
 		Scratch: l.scratch.save(), Results: c.results.save(), JobFiles: l.jobFiles.save(), JobEnv: l.jobEnv,
 	}
 	for _, cmd := range c.guests.all() {
@@ -147,7 +160,8 @@ func (c *runningCommand) save(h *handover.Handover) (s savedAttempt, ok bool) {
 		s.Assignment, s.Slot = []byte(c.unit.assigned.Data), c.unit.slot
 	}
 	if l.inputs != nil {
-		s.Inputs, s.InputStats, s.InputWarning = l.inputs.entries, l.inputs.stats, l.inputs.warning
+		s.Inputs, s.InputStats = l.inputs.entries, l.inputs.stats
+		s.InputWarnings, s.InputWarning = l.inputs.warnings, warning.Text(l.inputs.warnings)
 		s.InputOrigins = l.inputs.origins
 		s.InputRemovals = l.inputs.removed
 	}
@@ -157,6 +171,9 @@ func (c *runningCommand) save(h *handover.Handover) (s savedAttempt, ok bool) {
 	s.Progress, ok = c.progress.Last(), true
 	if c.parent != nil {
 		s.Parent, ok = c.parent.Save(h)
+	}
+	if l.group != nil {
+		s.Cgroup = &cgroup.Group{Dir: string(l.group.Cgroup)}
 	}
 	if l.container != nil {
 		s.Container = l.container.Save(h)

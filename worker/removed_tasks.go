@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/bulk"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/task"
 )
@@ -18,12 +18,12 @@ const maxRemovalAge = 14 * 24 * time.Hour
 // starts with all stored removal records, so a worker that was offline catches up.
 func (i *instance) watchRemovals(ctx context.Context) {
 	handled := make(map[string]bool)
-	for c := range i.s.FollowChildren(ctx, bulk.RemovalsPath) {
+	for c := range i.s.FollowChildren(ctx, records.RemovalsPath) {
 		var names, paths []string
 		listed := make(map[string]bool, len(c.Names))
 		for _, name := range c.Names {
 			if listed[name] = handled[name]; !listed[name] {
-				names, paths = append(names, name), append(paths, bulk.RemovalsPath+"/"+name)
+				names, paths = append(names, name), append(paths, records.RemovalsPath+"/"+name)
 			}
 		}
 		if handled = listed; len(names) == 0 {
@@ -33,16 +33,16 @@ func (i *instance) watchRemovals(ctx context.Context) {
 		if err != nil || !exists {
 			continue
 		}
-		var removed []bulk.Set
+		var removed []records.TaskSet
 		for k, got := range i.s.GetEach(ctx, paths) {
 			handled[names[k]] = got.Err == nil
 			// A record that is older than /tasks refers to other tasks with the same numbers.
-			if set, err := bulk.ParsePayload(got.Bytes); err == nil && got.Stat.Czxid > tasks.Czxid && time.Since(got.Stat.Ctime) < maxRemovalAge {
+			if set, err := records.ParseBulkPayload(got.Bytes); err == nil && got.Stat.Czxid > tasks.Czxid && time.Since(got.Stat.Ctime) < maxRemovalAge {
 				removed = append(removed, set)
 			}
 		}
 		err = i.w.dir.outputs.RemoveTasks(attempts.TreeID(tasks), func(n task.Seq) bool {
-			return slices.ContainsFunc(removed, func(s bulk.Set) bool { return s.Has(uint32(n)) })
+			return slices.ContainsFunc(removed, func(s records.TaskSet) bool { return s.Has(uint32(n)) })
 		})
 		if err != nil {
 			i.log.Warn().Err(err).Msg("cannot delete the output of removed tasks")

@@ -4,12 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/internal/policy/workflow"
-	"github.com/mwqueue/mw/internal/record/uncharged"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 	"github.com/mwqueue/mw/worker/output"
@@ -157,7 +158,6 @@ func (w *Worker) runElement(next turns.Element, u *attempt, values *turns.Values
 				return back, cmp.Or(neverRanIf(next.Context), err)
 			}
 			if err == nil {
-				a.literalField = workflow.LiteralFieldWarning(a.spec, value)
 				a.spec, err = fillElement(fillSlot(a.spec, u.unit.slot), next.Position, value)
 			}
 		} else if !errors.Is(err, turns.ErrNoValue) { // the element was aborted
@@ -290,7 +290,7 @@ func (a *attempt) ordinal() int {
 	if a.unit == nil {
 		return a.number
 	}
-	return a.number + uncharged.Counts(a.unit.assigned.Record.Uncharged).At(a.element)
+	return a.number + records.UnchargedAttempts(a.unit.assigned.Record.Uncharged).At(a.element)
 }
 
 // displayID returns the ID by which users refer to the attempt's task or element.
@@ -311,3 +311,43 @@ func (a *attempt) id() task.ID {
 }
 
 func elementID(of task.ID, position int) task.ID { return of + task.ID("."+strconv.Itoa(position)) }
+
+// elementSlots numbers the running units of each array on this worker, like the job slots of GNU
+// parallel. The zero value is ready to use.
+type elementSlots struct {
+	mu    sync.Mutex
+	taken map[task.ID][]int
+}
+
+// take returns the lowest number, from max(1, least) on, that no other running unit of the array holds.
+func (s *elementSlots) take(id task.ID, least int) (slot int, release func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.taken == nil {
+		s.taken = make(map[task.ID][]int)
+	}
+	slot = max(1, least)
+	at, _ := slices.BinarySearch(s.taken[id], slot)
+	for at < len(s.taken[id]) && s.taken[id][at] == slot {
+		at, slot = at+1, slot+1
+	}
+	s.taken[id] = slices.Insert(s.taken[id], at, slot)
+	return slot, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.taken[id] = slices.DeleteFunc(s.taken[id], func(n int) bool { return n == slot }); len(s.taken[id]) == 0 {
+			delete(s.taken, id)
+		}
+	}
+}
+
+// fillSlot replaces {%} in a command. It must run before the element's value is filled in, because a
+// value may contain the same characters.
+func fillSlot(spec task.Spec, slot int) task.Spec {
+	replace := func(text string) string { return strings.ReplaceAll(text, task.SlotPlaceholder, strconv.Itoa(slot)) }
+	spec.Shell, spec.Argv = replace(spec.Shell), slices.Clone(spec.Argv)
+	for i, word := range spec.Argv {
+		spec.Argv[i] = replace(word)
+	}
+	return spec
+}

@@ -14,9 +14,8 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/security/formerowner"
 	"github.com/mwqueue/mw/internal/security/seal"
-	"github.com/mwqueue/mw/internal/store/accounts"
+	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/worker/account"
 )
@@ -29,15 +28,15 @@ const (
 
 // accountMode returns the mode that selects the account of the attempt's command. It reads the cluster's mode for
 // each attempt, so that a change needs no restart.
-func (w *Worker) accountMode(ctx context.Context, a *attempt) (accounts.Mode, error) {
+func (w *Worker) accountMode(ctx context.Context, a *attempt) (inventory.AccountMode, error) {
 	switch {
 	case w.cfg.RunAsOwner:
-		return accounts.Existing, nil
+		return inventory.AccountsExisting, nil
 	case w.cfg.RunAs == "" || a.spec.Seal == "":
-		return accounts.Shared, nil
+		return inventory.AccountsShared, nil
 	}
-	mode, err := accounts.ReadMode(ctx, a.session)
-	if mode = cmp.Or(mode, accounts.Shared); err != nil {
+	mode, err := inventory.ReadAccountMode(ctx, a.session)
+	if mode = cmp.Or(mode, inventory.AccountsShared); err != nil {
 		return mode, err
 	}
 	if mode.Check() != nil {
@@ -50,16 +49,16 @@ func (w *Worker) accountMode(ctx context.Context, a *attempt) (accounts.Mode, er
 	return mode, nil
 }
 
-// holderOf distinguishes the attempt's owner from the other owners who have had that name; see [formerowner.History.Holder].
+// holderOf distinguishes the attempt's owner from the other owners who have had that name; see [seal.OwnerHistory.Holder].
 func (t *userTable) holderOf(ctx context.Context, a *attempt) (string, error) {
 	stored, _ := t.removals.Load(a.owner)
-	known, _ := stored.(formerowner.History)
-	removals, err := formerowner.Read(ctx, a.session, a.owner, known)
+	known, _ := stored.(seal.OwnerHistory)
+	removals, err := seal.ReadOwnerHistory(ctx, a.session, a.owner, known)
 	if err != nil {
 		return "", err
 	}
 	t.removals.Store(a.owner, removals)
-	origin := formerowner.OriginOf(a.task, &a.spec)
+	origin := seal.OriginOf(a.task, &a.spec)
 	if len(removals) == 0 || origin.Token != (seal.TokenID{}) {
 		return removals.Holder(a.owner, origin.Token), nil
 	}
@@ -72,7 +71,7 @@ func (t *userTable) allocatedID(ctx context.Context, s *coordinator.Session, hol
 	if id, ok := t.ids.Load(holder); ok {
 		return id.(uint32), nil
 	}
-	id, err := accounts.Allocate(ctx, s, holder)
+	id, err := inventory.AllocateAccountID(ctx, s, holder)
 	if err == nil {
 		t.ids.Store(holder, id)
 	}

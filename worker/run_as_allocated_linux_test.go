@@ -10,7 +10,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/security/seal"
-	"github.com/mwqueue/mw/internal/store/accounts"
+	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker"
 )
@@ -43,8 +43,8 @@ func TestWorkerFollowsTheAccountMode(t *testing.T) {
 		a, _ := p.attempt(id, 1)
 		return strings.TrimSpace(string(a.Stdout) + a.Error)
 	}
-	setMode := func(mode accounts.Mode) {
-		if err := accounts.Write(t.Context(), p.s, accounts.Settings{Mode: mode}); err != nil {
+	setMode := func(mode inventory.AccountMode) {
+		if err := inventory.WriteAccounts(t.Context(), p.s, inventory.AccountSettings{Mode: mode}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -59,19 +59,19 @@ func TestWorkerFollowsTheAccountMode(t *testing.T) {
 	const guest = "guest 54003 54100 0022"
 	anns := sealed(task.Spec{Owner: "ann", Shell: who})
 	expect(anns, guest)
-	setMode(accounts.Existing)
+	setMode(inventory.AccountsExisting)
 	expect(anns, "ann 54001 54100 0022")
 
-	admins := sealed(task.Spec{Owner: accounts.Admin, Shell: "echo $USER"})
+	admins := sealed(task.Spec{Owner: inventory.AdminOwner, Shell: "echo $USER"})
 	expect(admins, "mw-admin")
-	if err := accounts.Write(t.Context(), p.s, accounts.Settings{Mode: accounts.Existing, AdminAccount: "bob"}); err != nil {
+	if err := inventory.WriteAccounts(t.Context(), p.s, inventory.AccountSettings{Mode: inventory.AccountsExisting, AdminAccount: "bob"}); err != nil {
 		t.Fatal(err)
 	}
 	expect(admins, "bob")
 
-	setMode(accounts.Isolated)
+	setMode(inventory.AccountsIsolated)
 	idOf := func(owner string) uint32 {
-		id, err := accounts.Allocate(t.Context(), p.s, owner)
+		id, err := inventory.AllocateAccountID(t.Context(), p.s, owner)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -115,6 +115,6 @@ func TestWorkerFollowsTheAccountMode(t *testing.T) {
 	expect(sealed(task.Spec{Owner: "ann", Shell: read}), "0")
 	expect(sealed(task.Spec{Owner: "ann", Shell: "find ~ $TMPDIR -name f | wc -l"}), "0")
 
-	setMode(accounts.Shared)
+	setMode(inventory.AccountsShared)
 	expect(anns, guest)
 }

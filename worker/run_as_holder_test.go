@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/security/formerowner"
+	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
@@ -35,7 +35,7 @@ func TestTaskWithoutTokenKeepsTheRemovedOwnersAccount(t *testing.T) {
 		}
 		old := submit(task.Spec{})
 		time.Sleep(time.Second)
-		check(formerowner.Add(ctx, s, "bob", nil, new(task.Seq(1))))
+		check(seal.AddFormerOwner(ctx, s, "bob", nil, new(task.Seq(1))))
 		for a, want := range map[*attempt]string{old: "bob", submit(task.Spec{HookOf: old.task}): "bob", submit(task.Spec{}): "bob#2"} {
 			got, err := new(userTable).holderOf(ctx, a)
 			if got != want || err != nil {

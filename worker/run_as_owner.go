@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/mwqueue/mw/internal/security/seal"
-	"github.com/mwqueue/mw/internal/store/accounts"
+	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/worker/account"
 	"github.com/mwqueue/mw/worker/progress"
 )
@@ -49,7 +49,7 @@ type userTable struct {
 	fixed commandUser // the user of the commands that do not get an owner's account
 
 	lookups      singleflight.Group
-	removals     sync.Map // the known formerowner.History, by owner
+	removals     sync.Map // the known seal.OwnerHistory, by owner
 	ids          sync.Map // the allocated Unix IDs, by holder
 	unregistered sync.Map // the allocated Unix IDs that the worker has failed to add to /etc/passwd
 
@@ -74,14 +74,14 @@ func newUserTable(cfg *Config, dir *directory) *userTable {
 
 // choose sets a.user to the account of the verified owner, if the mode gives owners their own accounts.
 // If this machine cannot use the account, the error is a refusal that lets another worker try the task.
-func (t *userTable) choose(ctx context.Context, a *attempt, mode accounts.Mode) error {
+func (t *userTable) choose(ctx context.Context, a *attempt, mode inventory.AccountMode) error {
 	var err error
 	user := &t.fixed
 	switch {
 	case !mode.SeparatesOwners():
-	case a.owner != "" && mode == accounts.Isolated:
+	case a.owner != "" && mode == inventory.AccountsIsolated:
 		user, err = t.allocated(ctx, a)
-	case a.owner == accounts.Admin:
+	case a.owner == inventory.AdminOwner:
 		user, err = t.ofAdmin(ctx, a)
 	case a.owner != "":
 		user, err = t.existing(a.owner)
@@ -109,7 +109,7 @@ func (t *userTable) allocated(ctx context.Context, a *attempt) (*commandUser, er
 	if err != nil {
 		return nil, err
 	}
-	user, err := t.cached(accounts.Isolated, holder, func() (*commandUser, error) { return t.prepareAllocated(holder, id) })
+	user, err := t.cached(inventory.AccountsIsolated, holder, func() (*commandUser, error) { return t.prepareAllocated(holder, id) })
 	if err != nil {
 		return nil, err
 	}
@@ -121,13 +121,13 @@ func (t *userTable) allocated(ctx context.Context, a *attempt) (*commandUser, er
 
 // existing returns the machine's account with the given name.
 func (t *userTable) existing(name string) (*commandUser, error) {
-	return t.cached(accounts.Existing, name, func() (*commandUser, error) { return t.prepareExisting(name) })
+	return t.cached(inventory.AccountsExisting, name, func() (*commandUser, error) { return t.prepareExisting(name) })
 }
 
-// ofAdmin is like existing for [accounts.Admin]. That owner is not a person, so a cluster that manages its accounts
+// ofAdmin is like existing for [inventory.AdminOwner]. That owner is not a person, so a cluster that manages its accounts
 // allocates one if the machine has none.
 func (t *userTable) ofAdmin(ctx context.Context, a *attempt) (*commandUser, error) {
-	settings, err := accounts.Read(ctx, a.session)
+	settings, err := inventory.ReadAccounts(ctx, a.session)
 	if err != nil {
 		return nil, err
 	}
@@ -135,14 +135,14 @@ func (t *userTable) ofAdmin(ctx context.Context, a *attempt) (*commandUser, erro
 		return t.existing(settings.AdminAccount)
 	}
 	user, err := t.existing(a.owner)
-	if errors.Is(err, account.ErrNoAccount) && settings.Mode != accounts.Unset && t.cfg.RunAs != "" {
+	if errors.Is(err, account.ErrNoAccount) && settings.Mode != inventory.AccountsUnset && t.cfg.RunAs != "" {
 		return t.allocated(ctx, a)
 	}
 	return user, err
 }
 
 // cached returns an owner's user, and calls prepare unless it has a recent result. Any error is a refusal.
-func (t *userTable) cached(mode accounts.Mode, owner string, prepare func() (*commandUser, error)) (*commandUser, error) {
+func (t *userTable) cached(mode inventory.AccountMode, owner string, prepare func() (*commandUser, error)) (*commandUser, error) {
 	name := string(mode) + "/" + owner
 	found, _, _ := t.lookups.Do(name, func() (any, error) {
 		t.mu.Lock()

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -15,8 +14,8 @@ import (
 	"github.com/mwqueue/mw/internal/data/dependency"
 	"github.com/mwqueue/mw/internal/launch/parent"
 	"github.com/mwqueue/mw/internal/launch/step"
+	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/store/attempts"
-	"github.com/mwqueue/mw/internal/store/finish"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/gpu"
 	"github.com/mwqueue/mw/worker/output"
@@ -43,7 +42,7 @@ var (
 )
 
 // maxErrorText is the maximum length of the error message in an attempt record.
-const maxErrorText = finish.MaxErrorText
+const maxErrorText = attempts.MaxErrorText
 
 // attempt is one run of a task by one worker instance.
 type attempt struct {
@@ -82,8 +81,8 @@ type attempt struct {
 	maskedInput  task.ID // a dependency whose result in afterDir was changed by masking
 	partialInput task.ID // an unsuccessful task or element that has a result in afterDir
 	omission     string  // the warning about a result that is missing from afterDir
-	literalField string  // the warning about a {name} that an element's item does not replace
-	ifWarning    string  // the master's warning about the step's condition
+
+	early []task.Warning // the master's warnings about the step's condition
 
 	counterparts *counterparts // set for an array with a task.EachElement dependency
 
@@ -246,7 +245,7 @@ func (w *Worker) execute(ctx context.Context, a *attempt) (task.Attempt, error) 
 		defer w.dir.outputs.BeginElement(a.output())()
 	}
 	if a.adopted == nil {
-		a.readConditionWarning(ctx)
+		a.readEarlyWarnings(ctx)
 		w.beginProgress(a)
 		a.started = time.Now()
 	}
@@ -292,11 +291,10 @@ func (w *Worker) execute(ctx context.Context, a *attempt) (task.Attempt, error) 
 	if err = w.excuseTimeout(live, &r, err); err != nil {
 		return r, err
 	}
-	r.Warning = strings.Trim(a.mask.Excerpt(a.parent.Warnings())+"; "+r.Warning, "; ")
+	warning.Add(&r, warning.Reported(a.parent.Warnings(), a.mask.Excerpt)...)
 	attempts.MaskRecord(a.mask, &r)
 	a.warnIfUnshared(&r)
 	a.warnAboutInputs(&r)
-	a.warnIfInputOmitted(&r)
 	a.warnIfSecretMissing(&r)
 	w.storeOutput(live, a, &r)
 	r.Worker, r.Allocation = a.instance, w.allocation(a, r.Outcome)
@@ -416,4 +414,26 @@ func (a *attempt) exportSpans(r task.Attempt) {
 	}
 	a.trace.End(trace.Span{Name: "mw run", Start: r.Started, End: r.Ended, Failed: failed, Attributes: append(about,
 		[2]string{"mw.attempt", strconv.Itoa(a.ordinal())}, [2]string{"mw.worker", a.instance}, [2]string{"mw.outcome", string(r.Outcome)})})
+}
+
+// allocation returns what a finished attempt has occupied; see [task.Attempt].Allocation.
+func (w *Worker) allocation(a *attempt, outcome task.Outcome) *task.Allocation {
+	slots := w.cfg.Slots
+	if a.spec.Nodes > 1 {
+		slots = int(a.assignment.nodeSlots.Load())
+	}
+	occupied := a.assigned.Allocation(&a.spec, slots)
+	if occupied == nil {
+		if outcome == task.OutcomeDone || a.spec.Retries == 0 {
+			return nil
+		}
+		occupied = new(a.spec.Allocation()) // An edit may add resources before the retry.
+	}
+	if a.spec.MaxMemory > 0 {
+		occupied.Memory = max(occupied.Memory, a.assignment.raisedMemory.Load())
+	}
+	w.commands.mu.Lock()
+	defer w.commands.mu.Unlock()
+	occupied.Timeout = task.Duration(a.timeout())
+	return occupied
 }

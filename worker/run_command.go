@@ -14,16 +14,17 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/mwqueue/mw/internal/launch/container"
-	"github.com/mwqueue/mw/internal/policy/lostfiles"
+	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/store/attempts"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
+	"github.com/mwqueue/mw/internal/sys/proc"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/account"
-	"github.com/mwqueue/mw/worker/cgroup"
 	"github.com/mwqueue/mw/worker/guard"
 	"github.com/mwqueue/mw/worker/progress"
-	"golang.org/x/sys/unix"
 )
 
 // Exit codes that follow the shell's conventions.
@@ -89,11 +90,8 @@ func (w *Worker) runCommand(live, ctx context.Context, a *attempt, deadline time
 	if a.spec.MaxMemory > 0 {
 		a.assignment.raisedMemory.Store(a.spec.Allocation().Memory)
 	}
-	if l.group, err = w.limitMemory(a); err != nil {
+	if l.group, err = w.takeCgroup(a, &req); err != nil {
 		return task.Attempt{}, err
-	}
-	if l.group != nil {
-		req.Cgroup = l.group.Dir
 	}
 	if a.spec.Image != "" {
 		if l.container, err = w.prepareContainer(a, &req); err != nil {
@@ -123,7 +121,7 @@ type launch struct {
 	inputs            *placedInputs
 	socket            *progress.Socket
 	stdin             string
-	group             *cgroup.Group
+	group             *proc.CommandCgroup
 	container         *container.Container
 }
 
@@ -144,7 +142,7 @@ func (w *Worker) release(l *launch) {
 		w.closeContainer(l.container)
 	}
 	if l.group != nil {
-		l.group.Remove()
+		w.cgroups.pool.Return(l.group)
 	}
 	if l.stdin != "" {
 		_ = os.Remove(l.stdin)
@@ -170,6 +168,10 @@ func (w *Worker) awaitCommand(live, ctx context.Context, a *attempt, l *launch) 
 		a.parent.KillOnHalt(ctx, l.cmd)
 	}
 	end := w.commands.wait(ctx, a, l, w.grace(a))
+	memory := proc.EnoughMemory
+	if l.group != nil {
+		memory = l.group.Finish(end.KilledCgroup || end.GuardDied || end.Stuck)
+	}
 	if end.Unstarted && !end.GuardDied {
 		return launchFailure(end.cause, errNeverRan)
 	}
@@ -179,18 +181,21 @@ func (w *Worker) awaitCommand(live, ctx context.Context, a *attempt, l *launch) 
 	if a.isShare && l.cmd.Interrupted() { // The shutdown may have ended the ranks, and thereby the task's command.
 		end.cause = guard.ErrShutdown
 	}
-	outOfMemory := l.group.Exceeded()
-	if outOfMemory {
+	if memory == proc.OverOwnLimit {
 		end.End = execErrorAsKill(end.End)
 	}
 	if end.Unstarted || end.Errno != 0 && end.cause == nil && !end.Revoked {
 		return startFailureIn(a.runAs(), dir, scratch != nil, diagnoseStartError(a.runAs(), end.End, l.path))
 	}
 	var containerErr error
-	if ctr != nil && outOfMemory {
+	if ctr != nil && memory != proc.EnoughMemory && (memory == proc.OverOwnLimit || end.Signal != 0) {
 		ctr.Finish(-1) // The client was in the cgroup, so its status is the command's.
 	} else if ctr != nil {
+		var outOfMemory bool
 		outOfMemory, containerErr = finishContainer(ctr, a.spec.Image, &end)
+		if outOfMemory {
+			memory = proc.OverOwnLimit
+		}
 	}
 	if isLocal(containerErr) && end.cause == nil && w.waitedForDaemon(ctx, a, ctr) {
 		return task.Attempt{}, errNeverRan
@@ -203,9 +208,11 @@ func (w *Worker) awaitCommand(live, ctx context.Context, a *attempt, l *launch) 
 	if end.Stdout.Masked {
 		attempts.WarnMaskedStdout(&r)
 	}
-	if outOfMemory {
-		recordOutOfMemory(&r, a.spec.Needs[task.Memory])
-		requestMemory(&r, a.spec)
+	if memory != proc.EnoughMemory {
+		recordOutOfMemory(&r, a.spec, memory)
+		w.outOfMemory.Add(1)
+	} else if l.group == nil && (ctr == nil || !ctr.LimitsMemory) {
+		warnIfOverRequest(&r, a.spec.Needs[task.Memory])
 	}
 	if a.isShare {
 		if l.leftFiles() {
@@ -217,13 +224,13 @@ func (w *Worker) awaitCommand(live, ctx context.Context, a *attempt, l *launch) 
 	end.warnIfSignalSuspected(&r)
 	w.awaitReconnection(live, a, &r)
 	w.dir.outputs.Added(outputError(end.End), r.StdoutBytes, r.StderrBytes)
-	if r.Outcome == task.OutcomeFailed && !outOfMemory && r.Awaits == "" {
+	if r.Outcome == task.OutcomeFailed && memory == proc.EnoughMemory && r.Awaits == "" {
 		w.dir.excuseFailure(a, scratch, l.began, &r)
 	}
 	var passed []passedFile
 	if l.inputs != nil {
 		passed = l.inputs.removeUnchanged()
-		r.Warning = strings.Trim(r.Warning+"; "+l.inputs.warning, "; ")
+		warning.Add(&r, l.inputs.warnings...)
 	}
 	if scratch != nil && !scratch.isPristine() {
 		warnAboutUnreadableFiles(dir, &r)
@@ -267,7 +274,7 @@ func (w *Worker) keepFiles(live context.Context, a *attempt, dir string, r *task
 	if r.Files = files; err == nil {
 		return
 	}
-	r.Error = strings.TrimPrefix(r.Error+"; "+lostfiles.NotKept+": "+err.Error(), "; ")
+	r.Error = strings.TrimPrefix(r.Error+"; "+warning.FilesNotKept+": "+err.Error(), "; ")
 	if ctx.Err() != nil && r.Outcome == task.OutcomeDone {
 		r.Outcome = task.OutcomeInterrupted
 	}
@@ -284,7 +291,7 @@ func withGracePeriod(live context.Context, grace time.Duration) (ctx context.Con
 		if cause == nil || outcomeOf(cause) != task.OutcomeInterrupted {
 			return
 		}
-		_ = ctxtime.Sleep(ctx, after)
+		_ = async.Sleep(ctx, after)
 		end(cause)
 	}
 	interrupt(0)
@@ -351,6 +358,9 @@ func (w *Worker) guardRequest(a *attempt, dir string, deadline time.Time) (guard
 		base = append(slices.Clip(base), "MW_CPUS="+strconv.Itoa(w.cfg.Slots))
 	}
 	env := environ(base, a, dir, deadline)
+	if w.cfg.HideGPUs && len(a.gpus.IDs) == 0 {
+		env = hideGPUs(env)
+	}
 	var path string
 	var argv []string
 	if a.spec.Image == "" { // In a container, startInContainer finds the program.
@@ -384,7 +394,7 @@ func commandRecord(e guard.End, cause error, charged bool) task.Attempt {
 		r.Signal = unix.SignalName(e.Signal)
 	}
 	if e.Leftovers > 0 && e.Signal == 0 && cause == nil && !e.Revoked {
-		r.Warning = leftoverWarning(e.Leftovers)
+		warning.Add(&r, task.Warning{Code: warning.LeftoverProcesses, Message: leftoverWarning(e.Leftovers)})
 	}
 	if e.Stuck {
 		r.Error = "the process is stuck in a system call and did not exit after SIGKILL; its output is unknown"
@@ -396,20 +406,39 @@ func commandRecord(e guard.End, cause error, charged bool) task.Attempt {
 			r.Outcome = task.OutcomeInterrupted
 		}
 	case cause == errDisconnected:
-		r.Outcome, r.Warning = task.OutcomeInterrupted, cause.Error()
+		r.Outcome = task.OutcomeInterrupted
+		warnOfStop(&r, cause)
 	case e.Revoked:
 		r.Outcome = task.OutcomeInterrupted
 	case cause != nil:
 		r.Outcome = outcomeOf(cause)
-		if cause == errRequeued || cause == errPreempted || cause == errPreemptedForGood || slices.Contains(shutdownCauses, cause) {
-			r.Warning = cause.Error()
-		}
+		warnOfStop(&r, cause)
 	case r.Exit == 0:
 		r.Outcome = task.OutcomeDone
 	default:
 		r.Outcome = task.OutcomeFailed
 	}
 	return r
+}
+
+// warnOfStop records why a command was stopped, unless its outcome shows that.
+func warnOfStop(r *task.Attempt, cause error) {
+	var code string
+	switch cause {
+	case errDisconnected:
+		code = warning.Disconnected
+	case errRequeued:
+		code = warning.Requeued
+	case errPreempted:
+		code = warning.Preempted
+	case errPreemptedForGood:
+		code = warning.PreemptedCancelled
+	case guard.ErrShutdown, errContainerStopped:
+		code = warning.Shutdown
+	default:
+		return
+	}
+	warning.Add(r, task.Warning{Code: code, Message: cause.Error()})
 }
 
 // outputError describes which streams were not stored completely, and why. It returns "" if both
@@ -479,4 +508,15 @@ func startFailureIn(user *account.Account, dir string, isScratch bool, err error
 		}
 	}
 	return startFailure(err)
+}
+
+// hookLacksDir reports whether a hook must run in a scratch directory instead of its own. A missing directory may
+// be the failure that the hook reports. A hook that names a file in the directory needs another worker instead.
+func (a *attempt) hookLacksDir() bool {
+	s := &a.spec
+	if s.HookOf == "" || s.Shell == "" || s.Image != "" || strings.Contains(s.Shell, "./") {
+		return false
+	}
+	_, err := statAsUser(a.runAs(), s.Dir)
+	return err != nil
 }

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/launch/container"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
-	"github.com/mwqueue/mw/internal/sys/procusage"
+	"github.com/mwqueue/mw/internal/sys/async"
+	"github.com/mwqueue/mw/internal/sys/proc"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/guard"
 )
@@ -77,7 +77,7 @@ func (w *Worker) prepareContainer(a *attempt, req *guard.Request) (*container.Co
 		jobMounts = append(jobMounts, container.Mount{Path: req.Dir})
 	}
 	c, err := w.containers.Prepare(container.Options{
-		Image: s.Image, CPUs: s.Needs[task.CPUs], Memory: s.Needs[task.Memory], GPUs: a.gpus.IDs, AMD: amd,
+		Image: s.Image, CPUs: s.Needs[task.CPUs], Memory: s.Needs[task.Memory], MemoryCap: w.cgroups.memory, GPUs: a.gpus.IDs, AMD: amd,
 		As: req.As, Env: dedupEnv(slices.Clone(a.user.env)),
 		Job: container.Job{
 			Spec: task.Spec{Shell: s.Shell, Argv: s.Argv, Interpreter: s.Interpreter, Schedule: s.Schedule, Env: s.Env, PathPrefix: a.job.Bin},
@@ -119,7 +119,7 @@ func finishContainer(c *container.Container, image string, end *commandEnd) (out
 		code = -1
 	}
 	report, state := c.Finish(code)
-	end.Usage, end.Leftovers = procusage.Usage{}, 0
+	end.Usage, end.Leftovers = proc.Usage{}, 0
 	// Init kills the command if the client exits first, which happens when the runtime's daemon dies.
 	lostDaemon := code >= 0 && code != report.Code && report.Signal == syscall.SIGKILL && !report.OutOfMemory
 	if c.Terminated() || lostDaemon {
@@ -156,7 +156,7 @@ func (w *Worker) waitedForDaemon(ctx context.Context, a *attempt, c *container.C
 		return false
 	}
 	w.cfg.Log.Warn().Str("task", string(a.displayID())).Msg("the Docker daemon is not responding; the task waits for it")
-	_ = ctxtime.Sleep(ctx, daemonPause)
+	_ = async.Sleep(ctx, daemonPause)
 	return true
 }
 

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/workerhealth"
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/records/workerhealth"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -41,7 +41,7 @@ func (h *healthTracker) update(change func()) {
 	before := h.now
 	change()
 	if h.now.failing = h.streak.Failing(); h.now != before {
-		wakeup.Send(h.changed)
+		async.Wake(h.changed)
 	}
 }
 

@@ -6,14 +6,13 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/secret"
+	"github.com/mwqueue/mw/internal/policy/warning"
+	"github.com/mwqueue/mw/internal/records/secret"
 	"github.com/mwqueue/mw/internal/security/seal"
-	"github.com/mwqueue/mw/internal/store/accounts"
 	"github.com/mwqueue/mw/internal/store/attempts"
-	"github.com/mwqueue/mw/internal/syntax/mask"
+	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -21,7 +20,7 @@ import (
 type grant struct {
 	owner   string            // the verified owner; empty if there is none, or if nothing depends on it
 	secrets map[string]string // the values, by environment variable
-	mask    *mask.Masker      // masks those values; nil if there are none
+	mask    *secret.Masker    // masks those values; nil if there are none
 	user    *commandUser      // nil for an attempt that does not start a command
 
 	exported []string   // the entries of the spec's encrypted environment
@@ -57,7 +56,7 @@ func (w *Worker) authorize(ctx context.Context, a *attempt) error {
 }
 
 // grantOwner sets the attempt's account, secrets and exported variables.
-func (w *Worker) grantOwner(ctx context.Context, a *attempt, mode accounts.Mode) error {
+func (w *Worker) grantOwner(ctx context.Context, a *attempt, mode inventory.AccountMode) error {
 	err := w.verifyOwner(ctx, a)
 	if err == nil && !w.isFunction(&a.spec) {
 		err = w.users.choose(ctx, a, mode)
@@ -85,7 +84,7 @@ func (a *attempt) readSecrets(ctx context.Context) error {
 		return err
 	}
 	a.secrets = values
-	a.mask = mask.New(a.secretValues())
+	a.mask = secret.NewMasker(a.secretValues())
 	return nil
 }
 
@@ -96,8 +95,8 @@ func (a *attempt) warnIfSecretMissing(r *task.Attempt) {
 	}
 	for _, variable := range slices.Sorted(maps.Keys(a.spec.Secrets)) {
 		if _, exists := a.secrets[variable]; !exists {
-			warning := fmt.Sprintf("the secret %s does not exist, so $%s was not set", a.spec.Secrets[variable], variable)
-			r.Warning = strings.TrimPrefix(r.Warning+"; "+warning, "; ")
+			const format = "the secret %s does not exist, so $%s was not set"
+			warning.Add(r, warning.New(warning.MissingSecret, format, a.spec.Secrets[variable], variable))
 		}
 	}
 }

@@ -13,8 +13,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/dependency"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/guard"
 	"github.com/mwqueue/mw/worker/turns"
@@ -67,9 +66,9 @@ type instance struct {
 	slots *slots
 	runs  map[*assignment]context.CancelCauseFunc // the cancel function of each running attempt
 
-	reader reader                      // reads assignments; set after registration
-	toRead *wakeup.Inbox[*pendingRead] // from the loop to the reader
-	found  *wakeup.Inbox[*pendingRead] // from the reader to the loop
+	reader reader                     // reads assignments; set after registration
+	toRead *async.Inbox[*pendingRead] // from the loop to the reader
+	found  *async.Inbox[*pendingRead] // from the reader to the loop
 
 	inherited int // number of attempts of earlier instances that are still running, such as slow handlers
 
@@ -111,12 +110,13 @@ func (w *Worker) newInstance(name string, s *coordinator.Session) *instance {
 	i := &instance{
 		w: w, s: s, name: name, number: w.sessions,
 		slots: newSlots(w.cfg.Slots, w.busy), inherited: w.busy, runs: make(map[*assignment]context.CancelCauseFunc),
-		toRead: wakeup.NewInbox[*pendingRead](), found: wakeup.NewInbox[*pendingRead](),
+		toRead: async.NewInbox[*pendingRead](), found: async.NewInbox[*pendingRead](),
 		reports: make(chan batchResult, maxBatchesInFlight),
 		updates: make(chan error, 1), values: turns.NewValues(), gone: make(chan *turns.Turn),
 		signalsPending: make(chan struct{}, 1), clusterSizes: make(chan int),
 	}
-	i.slots.gpus, i.updater.written.condition = w.gpus, w.healthTracker.condition()
+	i.slots.gpus, i.slots.gpuLocks = w.gpus, &w.gpuLocks
+	i.updater.written.condition = w.healthTracker.condition()
 	i.log = w.cfg.Log.With().Str("worker", i.name).Logger()
 	if old := w.suspended; old != nil {
 		i.slots, i.runs, i.inherited = old.slots, old.runs, old.inherited
@@ -363,30 +363,30 @@ func (i *instance) advance(live context.Context, timer *time.Timer) {
 		i.drain() // immediately hand back assignments that arrived during the drain
 	}
 	i.pollGPUs(now)
-	wake = ctxtime.Earliest(wake, i.foreignGPUs.nextPoll)
-	wake = ctxtime.Earliest(wake, i.paceHeartbeats(now))
+	wake = async.Earliest(wake, i.foreignGPUs.nextPoll)
+	wake = async.Earliest(wake, i.paceHeartbeats(now))
 	if isReloading {
-		wake = ctxtime.Earliest(wake, now.Add(reloadPollInterval))
+		wake = async.Earliest(wake, now.Add(reloadPollInterval))
 	}
 	if i.store.isDelayed {
-		wake = ctxtime.Earliest(wake, i.store.nextUpdate)
+		wake = async.Earliest(wake, i.store.nextUpdate)
 	}
 	if at, ok := i.slots.due(); ok {
-		wake = ctxtime.Earliest(wake, at)
+		wake = async.Earliest(wake, at)
 		if i.w.backoff.pausing(now) {
-			wake = ctxtime.Earliest(wake, i.w.backoff.until)
+			wake = async.Earliest(wake, i.w.backoff.until)
 		}
 	}
-	wake = ctxtime.Earliest(wake, i.flushReports(live, now))
+	wake = async.Earliest(wake, i.flushReports(live, now))
 	if i.batchesInFlight == 0 {
 		i.deregisterFormer(live)
 		for _, r := range i.w.unreported {
 			if r.notBefore.After(now) { // the report is backing off
-				wake = ctxtime.Earliest(wake, r.notBefore)
+				wake = async.Earliest(wake, r.notBefore)
 			}
 		}
 	}
-	wake = ctxtime.Earliest(wake, i.updateRegistration(live, now))
+	wake = async.Earliest(wake, i.updateRegistration(live, now))
 	if wake.IsZero() {
 		timer.Stop()
 	} else {
@@ -442,6 +442,7 @@ func (i *instance) shouldLinger(now time.Time, timer *time.Timer) bool {
 func (i *instance) deregister() {
 	ctx, cancel := context.WithTimeout(i.s.Context(), deregisterTimeout)
 	defer cancel()
+	i.recordStop(ctx)
 	if err := deregister(ctx, i.s, i.name, i.unfinished()); err != nil {
 		i.log.Warn().Err(err).Msg("cannot delete the registration; it will expire with the session")
 		return

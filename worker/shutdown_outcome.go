@@ -3,8 +3,8 @@ package worker
 import (
 	"context"
 	"errors"
-	"strings"
 
+	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/guard"
 )
@@ -44,12 +44,9 @@ const suspectedSignalWarning = "the command exited with 0 soon after a stop sign
 // warnIfSignalSuspected adds a warning to a success that may be the result of a signal from outside mw.
 func (e *commandEnd) warnIfSignalSuspected(r *task.Attempt) {
 	if e.SignalSuspected && !e.askedToExit && r.Outcome == task.OutcomeDone {
-		r.Warning = strings.TrimSuffix(suspectedSignalWarning+"; "+r.Warning, "; ")
+		warning.Add(r, warning.New(warning.StopSignal, suspectedSignalWarning))
 	}
 }
-
-// shutdownCauses lists the causes with which something other than mw stops a command.
-var shutdownCauses = []error{guard.ErrShutdown, errContainerStopped}
 
 var errContainerStopped = errors.New("the container was stopped by its runtime")
 
@@ -60,17 +57,13 @@ const maxContainerStops = 3
 // limitContainerStops counts an attempt whose container was stopped, and fails it at the limit.
 func (w *Worker) limitContainerStops(a *attempt, r *task.Attempt) {
 	if w.containerStops.add(a.id()) >= maxContainerStops {
-		r.Outcome, r.Exit, r.Warning = task.OutcomeFailed, max(r.Exit, 1), ""
+		warning.Clear(r)
+		r.Outcome, r.Exit = task.OutcomeFailed, max(r.Exit, 1)
 		r.Error = "the container was stopped repeatedly; check whether the command sends SIGTERM to its parent or to process 1"
 	}
 }
 
-// endedByShutdown reports whether one of the shutdownCauses has interrupted the attempt.
+// endedByShutdown reports whether something other than mw has stopped the command.
 func endedByShutdown(r *task.Attempt) bool {
-	for _, cause := range shutdownCauses {
-		if r.Outcome == task.OutcomeInterrupted && strings.Contains(r.Warning, cause.Error()) {
-			return true
-		}
-	}
-	return false
+	return r.Outcome == task.OutcomeInterrupted && warning.Has(*r, warning.Shutdown)
 }

@@ -13,10 +13,10 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/launch/container"
-	"github.com/mwqueue/mw/internal/record/signals"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/store/attempts"
-	"github.com/mwqueue/mw/internal/sys/proctree"
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/sys/async"
+	"github.com/mwqueue/mw/internal/sys/proc"
 	"github.com/mwqueue/mw/task"
 	"github.com/rs/zerolog"
 	"golang.org/x/sys/unix"
@@ -155,9 +155,9 @@ func signalDelay(limit, before time.Duration) time.Duration {
 }
 
 // apply performs a request on the commands of one worker instance.
-func (t *commandTable) apply(instance string, r signals.Request) (answer signals.Answer) {
+func (t *commandTable) apply(instance string, r records.SignalRequest) (answer records.SignalAnswer) {
 	if err := r.Check(); err != nil && r.Timeout == nil {
-		return signals.Answer{Error: err.Error()}
+		return records.SignalAnswer{Error: err.Error()}
 	}
 	var toSignal []*runningCommand
 	t.mu.Lock()
@@ -196,9 +196,9 @@ func (t *commandTable) apply(instance string, r signals.Request) (answer signals
 	return answer
 }
 
-// signal sends a signal to a target of package signals, and reports whether a process received it.
+// signal sends a signal to a target such as [records.SignalMain], and reports whether a process received it.
 func (c *runningCommand) signal(name, to string) (sent bool, err error) {
-	name, _ = signals.Parse(name)
+	name, _ = records.ParseSignal(name)
 	number := unix.SignalNum("SIG" + name)
 	pid := c.launch.cmd.PID()
 	switch {
@@ -215,17 +215,17 @@ func (c *runningCommand) signal(name, to string) (sent bool, err error) {
 	}
 	var receivers []int
 	switch to {
-	case signals.Group:
-		receivers = proctree.GroupReceivers(pid, number)
-	case signals.Steps:
-		receivers = proctree.Outermost(pid, "srun")
+	case records.SignalGroup:
+		receivers = proc.GroupReceivers(pid, number)
+	case records.SignalSteps:
+		receivers = proc.Outermost(pid, "srun")
 		for _, guest := range c.guests.all() {
 			if agent := guest.PID(); agent != 0 {
-				receivers = append(receivers, proctree.Outermost(agent, "srun")...)
+				receivers = append(receivers, proc.Outermost(agent, "srun")...)
 			}
 		}
 	default:
-		receivers = proctree.MainReceivers(pid, number)
+		receivers = proc.MainReceivers(pid, number)
 	}
 	for _, receiver := range receivers {
 		switch err := syscall.Kill(receiver, number); err {
@@ -251,7 +251,7 @@ type signalServer struct {
 }
 
 type timedAnswer struct {
-	signals.Answer
+	records.SignalAnswer
 	at time.Time
 }
 
@@ -274,12 +274,12 @@ func (v *signalServer) run(ctx context.Context, pending <-chan struct{}) {
 func (v *signalServer) answer(ctx context.Context) error {
 	path := task.AssignmentsPath(v.instance)
 	record, stat, err := v.s.Get(ctx, path)
-	requests := signals.Requests(record)
+	requests := records.SignalRequests(record)
 	if err != nil || !slices.ContainsFunc(requests, isUnanswered) {
 		return err
 	}
 	answers := make(map[string]timedAnswer)
-	var kept []signals.Request
+	var kept []records.SignalRequest
 	for _, r := range requests {
 		answer, applied := v.answers[r.ID]
 		if r.Answer != nil && time.Since(answer.at) > answerRetention {
@@ -292,27 +292,27 @@ func (v *signalServer) answer(ctx context.Context) error {
 			answer = timedAnswer{v.w.commands.apply(v.instance, r), time.Now()}
 			v.log.Info().Str("task", r.Task).Str("signal", r.Signal).Bool("requeue", r.Requeue).Int("commands", answer.Commands).Msg("signal request applied")
 		}
-		answers[r.ID], r.Answer = answer, &answer.Answer
+		answers[r.ID], r.Answer = answer, &answer.SignalAnswer
 		kept = append(kept, r)
 	}
 	v.answers = answers
-	_, err = v.s.Set(ctx, path, signals.WithRequests(record, kept), stat.Version)
+	_, err = v.s.Set(ctx, path, records.WithSignalRequests(record, kept), stat.Version)
 	return err
 }
 
-func isUnanswered(r signals.Request) bool { return r.Answer == nil }
+func isUnanswered(r records.SignalRequest) bool { return r.Answer == nil }
 
 // handleRecord passes the signal requests in the data of /assign/INSTANCE to the [signalServer], and
 // returns the rest of the data, which is the drain request. The isNew result is false if the write
 // changed only signal requests, which must not restart a drain's deadline. It runs on the event loop.
 func (i *instance) handleRecord(data []byte) (drain []byte, isNew bool) {
-	requests := signals.Requests(data)
+	requests := records.SignalRequests(data)
 	if i.hasOpenSignals = slices.ContainsFunc(requests, isUnanswered); i.hasOpenSignals {
-		wakeup.Send(i.signalsPending)
+		async.Wake(i.signalsPending)
 	}
 	hadSignals := i.hadSignals
 	if i.hadSignals = len(requests) > 0; i.hadSignals {
-		data = signals.WithRequests(data, nil)
+		data = records.WithSignalRequests(data, nil)
 	}
 	return data, !hadSignals && !i.hadSignals || task.ParseDrain(data) != task.ParseDrain(i.w.drain)
 }

@@ -4,7 +4,7 @@ import (
 	"sync"
 
 	"github.com/mwqueue/mw/internal/launch/parent"
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -22,7 +22,7 @@ func (t *loanTable) add(attempts, slots int) {
 	t.mu.Lock()
 	t.attempts, t.slots = t.attempts+attempts, t.slots+slots
 	t.mu.Unlock()
-	wakeup.Send(t.changed)
+	async.Wake(t.changed)
 }
 
 func (t *loanTable) count() (attempts, slots int) {

@@ -38,6 +38,7 @@ type slots struct {
 	evicted  bool        // the drain deadline has passed: the worker stays registered but starts nothing
 	isolated *assignment // the suspected poison task that is running in isolation, if any
 	gpus     *gpu.Pool   // shared with the attempts of earlier instances
+	gpuLocks *gpuLocks   // the locker of gpus
 	stopping int         // number of assignments in the stopping phase
 
 	assignments map[task.ID]*assignment
@@ -229,6 +230,9 @@ func (s *slots) start() (ready []*assignment) {
 			break
 		}
 		gpus, ok := takeGPUs(s.gpus, a.attempt.spec.Needs)
+		if !ok && a.attempt.spec.Nodes > 1 {
+			gpus, ok = s.gpuLocks.takeAsNode(s.gpus, a.attempt.spec.Needs)
+		}
 		if !ok {
 			next++
 			continue

@@ -11,8 +11,8 @@ import (
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/data/dependency"
-	"github.com/mwqueue/mw/internal/record/workerhealth"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/records/workerhealth"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -48,7 +48,7 @@ func (w *Worker) waitOutOutage(ctx context.Context, a *attempt, err error) error
 	shown := w.progress.Begin(a.id(), a.number)
 	defer shown.End()
 	shown.Say(0, "waiting for the blob store")
-	for until := time.Now().Add(wait); ctxtime.Sleep(ctx, time.Second) == nil; {
+	for until := time.Now().Add(wait); async.Sleep(ctx, time.Second) == nil; {
 		expired := !a.expires.IsZero() && time.Now().After(a.expires)
 		if expired || !time.Now().Before(until) || w.blobs.draining.Load() || isOutage && w.blobs.Outage() == nil {
 			break

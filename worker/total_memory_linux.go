@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"math"
 	"os"
 	"path"
 	"strconv"
@@ -9,14 +10,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// totalMemory returns the machine's memory in bytes, capped by the limits of this process's v2
-// cgroups. It returns 0 if the amount is unknown.
-func totalMemory() int64 {
+// machineMemory returns the machine's memory in bytes, or 0 if the amount is unknown.
+func machineMemory() int64 {
 	var info unix.Sysinfo_t
 	if unix.Sysinfo(&info) != nil {
 		return 0
 	}
-	total := int64(info.Totalram) * int64(info.Unit)
+	return int64(info.Totalram) * int64(info.Unit)
+}
+
+// cgroupMemory returns the lowest memory limit of this process's v2 cgroups, in bytes.
+func cgroupMemory() int64 {
+	total := int64(math.MaxInt64)
 	groups, _ := os.ReadFile("/proc/self/cgroup")
 	for line := range strings.Lines(string(groups)) {
 		group, ok := strings.CutPrefix(strings.TrimSpace(line), "0::/")

@@ -2,10 +2,16 @@
 
 package worker
 
-import "golang.org/x/sys/unix"
+import (
+	"math"
 
-// totalMemory returns the machine's memory in bytes, or 0 if the amount is unknown.
-func totalMemory() int64 {
+	"golang.org/x/sys/unix"
+)
+
+func cgroupMemory() int64 { return math.MaxInt64 }
+
+// machineMemory returns the machine's memory in bytes, or 0 if the amount is unknown.
+func machineMemory() int64 {
 	n, err := unix.SysctlUint64("hw.memsize")
 	if err != nil {
 		return 0

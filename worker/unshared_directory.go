@@ -1,9 +1,8 @@
 package worker
 
 import (
-	"strings"
-
-	"github.com/mwqueue/mw/internal/sys/dirid"
+	"github.com/mwqueue/mw/internal/policy/warning"
+	"github.com/mwqueue/mw/internal/sys/filetree"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -14,7 +13,7 @@ func (a *attempt) warnIfUnshared(r *task.Attempt) {
 	}
 	text := ""
 	_ = a.runAs().Do(func() error { // If this fails, the command could not start either.
-		text = dirid.Warning(a.spec.Dir, a.spec.DirID)
+		text = filetree.OtherDirWarning(a.spec.Dir, a.spec.DirID)
 		return nil
 	})
 	if text == "" {
@@ -23,5 +22,5 @@ func (a *attempt) warnIfUnshared(r *task.Attempt) {
 	if _, err := statAsUser(a.runAs(), a.spec.Dir); err != nil && r.Declined { // Nothing ran there.
 		return
 	}
-	r.Warning = strings.TrimPrefix(r.Warning+"; "+text, "; ")
+	warning.Add(r, task.Warning{Code: warning.UnsharedDirectory, Message: text})
 }

@@ -16,20 +16,18 @@ import (
 	"github.com/mwqueue/mw/boottime"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/direct"
-	"github.com/mwqueue/mw/internal/data/spool"
+	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/launch/container"
 	"github.com/mwqueue/mw/internal/launch/step"
 	"github.com/mwqueue/mw/internal/security/certexpiry"
 	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/store/attempts"
-	"github.com/mwqueue/mw/internal/store/endpoints"
+	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/internal/store/lookup"
-	"github.com/mwqueue/mw/internal/sys/gopool"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/internal/sys/handover"
-	"github.com/mwqueue/mw/internal/sys/portrange"
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/mwqueue/mw/machine"
-	"github.com/mwqueue/mw/worker/cgroup"
 	"github.com/mwqueue/mw/worker/gpu"
 	"github.com/mwqueue/mw/worker/guard"
 	"github.com/mwqueue/mw/worker/output"
@@ -45,7 +43,7 @@ type Worker struct {
 	cfg        Config
 	dir        *directory
 	launcher   *guard.Launcher
-	cgroups    *cgroup.Tree       // nil if memory limits are not enforced
+	cgroups    commandCgroups
 	containers *container.Runtime // nil if the worker has no container runtime
 	listener   net.Listener
 	advertised string // the listener's address as published to clients
@@ -61,8 +59,8 @@ type Worker struct {
 
 	// ended carries finished attempts from their goroutines to the event loop of the current
 	// instance.
-	ended *wakeup.Inbox[*attemptEnd]
-	pool  gopool.Pool // runs attempts and report writers
+	ended *async.Inbox[*attemptEnd]
+	pool  async.Pool // runs attempts and report writers
 
 	turns    *turns.Turns // runs ranges of array elements
 	blobs    *blobAccess
@@ -70,7 +68,7 @@ type Worker struct {
 	users    *userTable
 	sealKey  seal.KeyCache
 
-	endpoints endpoints.Cache
+	endpoints inventory.EndpointCache
 
 	commands commandTable
 	handling atomic.Int32 // number of running array units that use a Go handler
@@ -83,6 +81,7 @@ type Worker struct {
 	containerStops elementCounter // see maxContainerStops
 	unitSlots      elementSlots
 	stats          stats
+	outOfMemory    atomic.Int64 // the number of commands that have run out of memory
 	failures       attempts.FailureLog
 	traces         *trace.Exporter // nil if tracing is disabled
 
@@ -158,7 +157,7 @@ func New(cfg Config) (*Worker, error) {
 	}
 	listener := cfg.Listener
 	if listener == nil {
-		if listener, err = portrange.Listen(cfg.Listen, cfg.Ports); err != nil {
+		if listener, err = socket.ListenInRange(cfg.Listen, cfg.Ports); err != nil {
 			dir.close()
 			return nil, fmt.Errorf("worker: %w", err)
 		}
@@ -169,8 +168,8 @@ func New(cfg Config) (*Worker, error) {
 		loans: loanTable{changed: make(chan struct{}, 1)},
 
 		cfg: cfg, dir: dir, cgroups: cfg.openCgroups(), listener: listener, advertised: coordinator.Advertise(listener.Addr()),
-		launcher: guard.NewLauncher(cfg.Guard, cfg.Log), ended: wakeup.NewInbox[*attemptEnd](), gpus: gpus, traces: traces,
-		progress: progress.New(), containers: containers, pool: gopool.New(),
+		launcher: guard.NewLauncher(cfg.Guard, cfg.Log), ended: async.NewInbox[*attemptEnd](), gpus: gpus, traces: traces,
+		progress: progress.New(), containers: containers, pool: async.NewPool(),
 	}
 	w.failures.Log, w.healthTracker.changed = cfg.Log, make(chan struct{}, 1)
 	w.lifetime.begin(&cfg)
@@ -179,7 +178,7 @@ func New(cfg Config) (*Worker, error) {
 	w.users = newUserTable(&w.cfg, dir)
 	w.turns, w.blobs = turns.New(cfg.Log, w.keepElements), blobs
 	w.turns.Upload, w.turns.Recorded = w.blobs.uploadElements, w.lateResults.elementsRecorded
-	w.gpuLocks.node = cfg.declaredNode()
+	w.gpuLocks.node, w.gpuLocks.isNamed = cfg.declaredNode(), cfg.hasOwnName()
 	w.gpus.SetLocker(&w.gpuLocks)
 	if len(cfg.Guard) > 0 {
 		w.origin = readOrigin(dir)
@@ -190,6 +189,7 @@ func New(cfg Config) (*Worker, error) {
 // Close releases the directory and the port. It is not needed after Run.
 func (w *Worker) Close() error {
 	err := w.listener.Close()
+	w.cgroups.pool.Close()
 	w.dir.close()
 	return err
 }
@@ -219,6 +219,7 @@ func (w *Worker) runUntilStopped(ctx context.Context, drain <-chan struct{}) err
 	defer w.failures.Flush()
 	defer w.users.close()
 	defer w.gpuLocks.UnlockAll()
+	defer w.cgroups.pool.Close()
 	defer w.launcher.Close()
 	if w.cfg.previous != nil {
 		if err := w.adopt(w.cfg.previous); err != nil {
@@ -319,7 +320,7 @@ func (w *Worker) serveDirect(ctx context.Context) (stop func()) {
 	w.directIP, _, _ = net.SplitHostPort(listener.Addr().String())
 	var wg sync.WaitGroup
 	routes := w.routes()
-	routes[spool.URLPath] = w.blobs.spool
+	routes[blobstore.SpoolURLPath] = w.blobs.spool
 	routes[machine.Path] = output.JSON(w.describe)
 	wg.Go(func() { w.dir.outputs.Serve(ctx, listener, true, routes) })
 	return func() {
@@ -401,4 +402,34 @@ func RunGuard(in io.Reader, out io.Writer) int {
 		return container.RunJanitor(in)
 	}
 	return guard.Run(in, out)
+}
+
+// The worker and its guard are separate processes with the same limit on open files. For a running
+// command, the guard holds two pipes and two output files. The worker holds two directories and a
+// socket, and more while a client follows the output.
+const (
+	baseOpenFiles    = 64
+	openFilesPerSlot = 6
+)
+
+// fitToLimits lowers the number of slots to what the machine's limit on open files supports. It
+// returns a function that logs a warning about each limit that is too low.
+func (c *Config) fitToLimits(m machine.Machine) (warn func()) {
+	wanted := c.Slots
+	if len(c.Guard) == 0 { // Go handlers need neither descriptors nor processes
+		return func() {}
+	}
+	if m.OpenFiles > 0 {
+		c.Slots = int(min(int64(wanted), max(1, (m.OpenFiles-baseOpenFiles)/openFilesPerSlot)))
+	}
+	return func() {
+		if c.Slots < wanted {
+			c.Log.Warn().Int64("limit", m.OpenFiles).Int("needed", baseOpenFiles+openFilesPerSlot*wanted).Int("slots", c.Slots).
+				Msg("using fewer slots, because the limit on open files is too low; raise ulimit -n, or LimitNOFILE in the systemd unit")
+		}
+		if 0 < m.Processes && m.Processes < int64(c.Slots) {
+			c.Log.Warn().Int64("limit", m.Processes).Int("slots", c.Slots).
+				Msg("the limit on processes is below the number of slots; raise ulimit -u, or TasksMax in the systemd unit")
+		}
+	}
 }

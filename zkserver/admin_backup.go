@@ -64,7 +64,7 @@ func BackupDir(ctx context.Context, dir string, w io.Writer) error {
 		return fmt.Errorf("zkserver: %s is not the data directory of a server: %w", dir, err)
 	}
 	r := newReplica(new(atomic.Int64), func() time.Duration { return 0 })
-	ms, err := ensemble.Replay(ctx, ensemble.Config{Dir: dir, Machine: r, Version: command.Latest()})
+	ms, err := ensemble.Replay(ctx, ensemble.Config{Dir: dir, Machine: r, Version: command.Latest(), StepVersion: command.ClockStepVersion})
 	if err != nil {
 		return fmt.Errorf("zkserver: %w", err)
 	}

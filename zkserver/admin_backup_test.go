@@ -88,6 +88,7 @@ func TestFailedBackupIsNotErrNoControl(t *testing.T) {
 }
 
 func TestOnlineBackupRestoresOnAnotherServer(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t, withControl(t))
 	c := connect(t, s)
 	c.create("/p", "", 0)
@@ -130,6 +131,7 @@ func TestOnlineBackupRestoresOnAnotherServer(t *testing.T) {
 // A client that has seen writes that are newer than the restored backup must start a new session.
 // This holds even if the original server has advanced by several epochs since the backup.
 func TestClientsAheadOfBackupLoseTheirSession(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t, withControl(t))
 	c := connect(t, s)
 	c.create("/kept", "", 0)
@@ -161,6 +163,7 @@ func TestClientsAheadOfBackupLoseTheirSession(t *testing.T) {
 }
 
 func TestOfflineBackupHasAcknowledgedWrites(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	c := connect(t, s)
 	for i := range 50 {
@@ -186,6 +189,7 @@ func TestOfflineBackupHasAcknowledgedWrites(t *testing.T) {
 // Each multi creates a pair of znodes while backups run. No backup may contain only one znode of a
 // pair.
 func TestBackupIsConsistent(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t, withControl(t))
 	stop := make(chan struct{})
 	var writing sync.WaitGroup
@@ -219,6 +223,7 @@ func TestBackupIsConsistent(t *testing.T) {
 // A backup must not create files in the data directory. They would belong to the user who took the
 // backup, and the server could not open them.
 func TestOfflineBackupDoesNotModifyDirectory(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	connect(t, s).create("/a", "data", 0)
 	s.Stop()
@@ -251,6 +256,7 @@ func listing(t *testing.T, dir string) map[string]string {
 
 // The test flips a bit in every byte, and truncates the backup at every length.
 func TestADamagedBackupIsRefused(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	c := connect(t, s)
 	c.create("/a", "data", 0)
@@ -272,6 +278,7 @@ func TestADamagedBackupIsRefused(t *testing.T) {
 }
 
 func TestControlSocketPermissionsAndReuse(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t, withControl(t))
 	backUpRunning(t, s.Dir())
 	socket := filepath.Join(s.Dir(), "CONTROL")
@@ -394,6 +401,7 @@ func TestRestoreIntoExistingDirectory(t *testing.T) {
 
 // An interrupted restore must be detected both by a later restore and by a starting server.
 func TestInterruptedRestoreIsDetected(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	if err := zkserver.Import(filepath.Join(dir, "whole"), tree.New()); err != nil {
 		t.Fatal(err)
@@ -435,6 +443,7 @@ func TestBackupWithAFullDisk(t *testing.T) {
 // A later restore of the same backup must start above the zxids of an earlier restore, because
 // clients may have seen those zxids.
 func TestSecondRestoreHasHigherZxids(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t, withControl(t))
 	connect(t, s).create("/a", "data", 0)
 	raw := backUpRunning(t, s.Dir())

@@ -43,6 +43,7 @@ func mntrValue(t *testing.T, s *zktest.Server, name string) string {
 }
 
 func TestConsListsConnections(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t, allWords)
 	c := connect(t, s)
 	c.create("/a", "", 0)
@@ -64,6 +65,7 @@ func TestConsListsConnections(t *testing.T) {
 }
 
 func TestSrstResetsCountsAndLatencies(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t, allWords)
 	c := connect(t, s)
 	for i := range 5 {
@@ -103,6 +105,7 @@ func TestHandshakeTimeoutsAreCounted(t *testing.T) {
 }
 
 func TestDumpListsSessionsAndEphemerals(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t, allWords)
 	c := connect(t, s)
 	for _, path := range []string{"/f", "/e", "/g"} {
@@ -116,6 +119,7 @@ func TestDumpListsSessionsAndEphemerals(t *testing.T) {
 }
 
 func TestWatchWordsListDataWatches(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t, allWords)
 	c := connect(t, s)
 	c.exists("/a", true)
@@ -133,6 +137,7 @@ func TestWatchWordsListDataWatches(t *testing.T) {
 }
 
 func TestConfAndDirsShowDataDirectory(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t, allWords)
 	if got := word(t, s, "conf"); !strings.Contains(got, "\ndataDir="+s.Dir()+"\n") || !strings.Contains(got, "\ntickTime=500\n") {
 		t.Errorf("conf = %q", got)
@@ -210,6 +215,7 @@ func run(t *testing.T, cfg zkserver.Config) *zkserver.Server {
 }
 
 func TestMntrCountsFiredWatches(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t, allWords)
 	w, a, b := connect(t, s), connect(t, s), connect(t, s)
 	a.exists("/x", true)
@@ -247,6 +253,7 @@ func TestMntrCountsFiredWatches(t *testing.T) {
 }
 
 func TestMntrCountsReplayedTransactions(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t, allWords, zktest.OnDisk(waltest.New(1)))
 	if got := mntrValue(t, s, "cnt_startup_txns_loaded"); got != "0" {
 		t.Errorf("a new server has applied transactions at its start: %s", got)

@@ -196,12 +196,19 @@ type Config struct {
 	// Log receives the server's log. The zero Logger is silent.
 	Log zerolog.Logger
 
+	// Now returns the wall-clock time for the timestamps of znodes. Tests replace it to simulate a clock
+	// that is set. Default: [time.Now].
+	Now func() time.Time
+
 	version uint8 // lets tests simulate an older or newer release; 0 means command.Latest
 }
 
 func (c Config) withDefaults() (Config, error) {
 	if c.Dir == "" {
 		return c, fmt.Errorf("zkserver: no data directory given")
+	}
+	if c.Now == nil {
+		c.Now = time.Now
 	}
 	setDefault(&c.Listen, "127.0.0.1:2181")
 	setDefault(&c.Tick, 500*time.Millisecond)

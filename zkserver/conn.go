@@ -18,8 +18,8 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/mwqueue/mw/internal/security/digestmd5"
-	"github.com/mwqueue/mw/internal/sys/rawio"
+	"github.com/mwqueue/mw/internal/security/sasl"
+	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/mwqueue/mw/zkserver/command"
 	"github.com/mwqueue/mw/zkserver/operators"
 	"github.com/mwqueue/mw/zkserver/session"
@@ -57,8 +57,8 @@ var (
 type conn struct {
 	srv    *Server
 	nc     net.Conn
-	socket *rawio.TCPConn // the same as nc for plain TCP; otherwise nil
-	addr   netip.Addr     // the client's IP address
+	socket *socket.RawTCPConn // the same as nc for plain TCP; otherwise nil
+	addr   netip.Addr         // the client's IP address
 	br     *bufio.Reader
 	number uint32         // unique among this process's connections; never 0
 	origin uint64         // tags this connection's commands; see replica.origin
@@ -91,7 +91,7 @@ type conn struct {
 	nextSeq    uint32 // sequence number of the next command
 	identities []byte // the ids field, encoded for commands; replaced, never modified in place
 
-	saslExchange *digestmd5.Exchange // nil until the first SASL request; owned by readLoop
+	saslExchange *sasl.DigestExchange // nil until the first SASL request; owned by readLoop
 
 	// readOnly is set if the client connected in read-only mode. Its session is then local to this
 	// member and not replicated. The handshake sets this flag after it has set the session fields.
@@ -135,7 +135,7 @@ type conn struct {
 }
 
 func newConn(s *Server, nc net.Conn, addr netip.Addr) *conn {
-	nc = rawio.WrapTCP(nc)
+	nc = socket.WrapTCP(nc)
 	c := &conn{
 		srv:           s,
 		nc:            nc,
@@ -146,7 +146,7 @@ func newConn(s *Server, nc net.Conn, addr netip.Addr) *conn {
 		done:          make(chan struct{}),
 		cancel:        func() {},
 	}
-	c.socket, _ = nc.(*rawio.TCPConn)
+	c.socket, _ = nc.(*socket.RawTCPConn)
 	c.workReady.L = &c.mu
 	c.queueSpace.L = &c.mu
 	c.ids = addrIdentity(addr)
@@ -223,6 +223,7 @@ func (c *conn) run(ctx context.Context) {
 			c.linger()
 		}
 		c.close(err)
+		c.logDrop(err)
 		c.log.Debug().Err(err).Msg("connection refused")
 		return
 	}
@@ -236,6 +237,7 @@ func (c *conn) run(ctx context.Context) {
 	}
 	loops.Wait()
 	c.linger()
+	c.logDrop(c.cause)
 	c.log.Debug().Err(c.cause).Str("session", hexID(c.session)).Msg("connection closed")
 }
 

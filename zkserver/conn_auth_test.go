@@ -33,6 +33,7 @@ func (c *client) setACL(path string, acl ...wire.ACL) {
 }
 
 func TestDigestIdentityGrantsAccess(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	alice := connect(t, s)
 	if r := alice.auth("digest", "alice:secret"); r.Err != wire.OK || r.Xid != wire.XidAuth || r.Zxid != 0 {
@@ -99,6 +100,7 @@ func TestPasswordMatchesSHA1AndDigestHash(t *testing.T) {
 }
 
 func TestIdentitiesBelongToTheConnection(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	old := connect(t, s)
 	old.auth("digest", "alice:secret")
@@ -111,6 +113,7 @@ func TestIdentitiesBelongToTheConnection(t *testing.T) {
 }
 
 func TestWhoAmIHidesSecrets(t *testing.T) {
+	t.Parallel()
 	c := connect(t, zktest.NewServer(t))
 	c.auth("digest", "alice:secret")
 	c.auth("digest", "alice:secret") // a duplicate adds no identity
@@ -124,6 +127,7 @@ func TestWhoAmIHidesSecrets(t *testing.T) {
 }
 
 func TestRefusedAuthEndsTheConnection(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	for _, scheme := range []string{"world", "sasl", "no such", ""} {
 		c := connect(t, s)
@@ -135,6 +139,7 @@ func TestRefusedAuthEndsTheConnection(t *testing.T) {
 }
 
 func TestTooManyIdentitiesEndTheConnection(t *testing.T) {
+	t.Parallel()
 	c := connect(t, zktest.NewServer(t))
 	for i := range 100 {
 		if r := c.auth("digest", fmt.Sprintf("user%d:x", i)); r.Err != wire.OK {
@@ -150,6 +155,7 @@ func TestTooManyIdentitiesEndTheConnection(t *testing.T) {
 
 // Identities are limited in size because every write of the connection carries them into the log.
 func TestOversizedIdentitiesEndTheConnection(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	for name, users := range map[string][]string{
 		"one of a megabyte": {strings.Repeat("u", 1<<20-100)},
@@ -181,6 +187,7 @@ func longUsers(n, size int) (users []string) {
 }
 
 func TestSuperUserMayDoEverything(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t, func(cfg *zkserver.Config) { cfg.SuperDigest = digestOf("super:pw") })
 	owner := connect(t, s)
 	owner.create("/a", "mine", 0)
@@ -208,6 +215,7 @@ func TestSuperUserMayDoEverything(t *testing.T) {
 }
 
 func TestSuperSchemeCannotBeRequested(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	for _, scheme := range []string{"super", "x509", "world", "sasl", ""} {
 		c := connect(t, s)
@@ -280,6 +288,7 @@ func TestCertificateIdentityGrantsAccess(t *testing.T) {
 }
 
 func TestX509ACLsAreInvalidWithoutCertificates(t *testing.T) {
+	t.Parallel()
 	c := connect(t, zktest.NewServer(t))
 	r := c.do(wire.OpSetACL, &wire.SetACLRequest{Path: "/", ACL: []wire.ACL{{Perms: 31, Scheme: "x509", ID: "CN=ann"}}, Version: -1}, nil)
 	if r.Err != wire.InvalidACL {

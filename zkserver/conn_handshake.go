@@ -96,8 +96,16 @@ func (c *conn) catchUp(ctx context.Context, seen int64) error {
 	}
 	limit, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	if err := c.srv.member.ReadIndex(limit); err != nil || seen > c.srv.replica.lastZxid() {
-		return errAhead
+	if c.srv.member.ReadIndex(limit) != nil {
+		return errNotServing
+	}
+	return c.checkZxid(seen)
+}
+
+// checkZxid returns errAhead if the client has seen a zxid that this member has not applied.
+func (c *conn) checkZxid(seen int64) error {
+	if last := c.srv.replica.lastZxid(); seen > last {
+		return fmt.Errorf("%w: %#x, but the server is at %#x", errAhead, seen, last)
 	}
 	return nil
 }
@@ -252,8 +260,8 @@ func (c *conn) joinReadOnly(q *wire.ConnectRequest) error {
 	if !q.HasReadOnly || !q.ReadOnly {
 		return errNotServing
 	}
-	if q.LastZxidSeen > r.lastZxid() {
-		return errAhead
+	if err := c.checkZxid(q.LastZxidSeen); err != nil {
+		return err
 	}
 	sess := session.Session{ID: session.ID(q.SessionID), Timeout: c.srv.negotiateTimeout(q.TimeoutMillis)}
 	if sess.ID == 0 {

@@ -17,6 +17,7 @@ import (
 )
 
 func TestSessionTimeoutIsNegotiated(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	tests := []struct {
 		name         string
@@ -40,6 +41,7 @@ func TestSessionTimeoutIsNegotiated(t *testing.T) {
 }
 
 func TestReadOnlyByteIsEchoed(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	for _, has := range []bool{false, true} {
 		c := dial(t, s)
@@ -51,6 +53,7 @@ func TestReadOnlyByteIsEchoed(t *testing.T) {
 }
 
 func TestNewSessionNeedsNoPasswordNorKnownVersion(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	q := wire.ConnectRequest{ProtocolVersion: 7, TimeoutMillis: 5_000}
 	b, start := wire.BeginFrame(nil)
@@ -65,6 +68,7 @@ func TestNewSessionNeedsNoPasswordNorKnownVersion(t *testing.T) {
 }
 
 func TestSessionMovesToTheNewConnection(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	old := connect(t, s)
 	old.create("/e", "", wire.FlagEphemeral)
@@ -80,6 +84,7 @@ func TestSessionMovesToTheNewConnection(t *testing.T) {
 }
 
 func TestReattachNegotiatesTheTimeoutAnew(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	old := connect(t, s)
 	c := dial(t, s)
@@ -92,6 +97,7 @@ func TestReattachNegotiatesTheTimeoutAnew(t *testing.T) {
 // A rejected session gets a full-length connect response that consists of zeros, and then the
 // connection is closed.
 func TestRefusalIsAllZeros(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	owner := connect(t, s)
 	tests := []struct {
@@ -128,6 +134,7 @@ func TestRefusalIsAllZeros(t *testing.T) {
 }
 
 func TestClosedSessionCannotBeAttachedTo(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	old := connect(t, s)
 	if r := old.do(wire.OpCloseSession, &wire.Empty{}, nil); r.Err != wire.OK {
@@ -140,6 +147,7 @@ func TestClosedSessionCannotBeAttachedTo(t *testing.T) {
 }
 
 func TestClientThatIsAheadGetsNoReply(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	c := dial(t, s)
 	c.write(frame(&wire.ConnectRequest{TimeoutMillis: 5_000, LastZxidSeen: 1 << 60, Password: make([]byte, 16)}))
@@ -169,6 +177,7 @@ func TestHandshakeMustComeInFiveSeconds(t *testing.T) {
 }
 
 func TestGarbageBeforeTheHandshakeIsClosed(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	tests := map[string][]byte{
 		"length -1":       {0xff, 0xff, 0xff, 0xff, 0},
@@ -191,6 +200,7 @@ func TestGarbageBeforeTheHandshakeIsClosed(t *testing.T) {
 }
 
 func TestFourLetterWords(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t, func(cfg *zkserver.Config) { cfg.Words = []string{"ruok", "isro", "stat", "mntr"} })
 	connect(t, s).create("/a", "", 0)
 	tests := map[string]string{
@@ -210,6 +220,7 @@ func TestFourLetterWords(t *testing.T) {
 }
 
 func TestGoZooKeeperReadsOurSrvr(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t, func(cfg *zkserver.Config) { cfg.Words = []string{"*"} })
 	connect(t, s).create("/a", "", 0)
 	stats, ok := zk.FLWSrvr([]string{s.Addr()}, time.Second)

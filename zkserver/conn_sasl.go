@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/security/digestmd5"
+	"github.com/mwqueue/mw/internal/security/sasl"
 	"github.com/mwqueue/mw/zkserver/tree"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
@@ -77,7 +77,7 @@ func (c *conn) stepSASL(token []byte) ([]byte, error) {
 	cfg := c.srv.cfg.SASL
 	if c.saslExchange == nil {
 		// ZooKeeper's clients expect this service and realm.
-		c.saslExchange = &digestmd5.Exchange{Service: "zookeeper", Realm: "zk-sasl-md5", Nonce: rand.Text(), Passwords: cfg.Passwords}
+		c.saslExchange = &sasl.DigestExchange{Service: "zookeeper", Realm: "zk-sasl-md5", Nonce: rand.Text(), Passwords: cfg.Passwords}
 	}
 	reply, user, err := c.saslExchange.Step(token)
 	if user == "" {

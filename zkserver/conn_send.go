@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/aligntick"
+	"github.com/mwqueue/mw/internal/sys/async"
 )
 
 const (
@@ -266,7 +266,7 @@ const maintenancePeriod = 500 * time.Millisecond
 // maintenanceLoop reclaims memory until ctx ends. It disconnects stalled clients when the output or
 // input budget is exhausted, and frees the buffers of idle connections.
 func (s *Server) maintenanceLoop(ctx context.Context) error {
-	tick := aligntick.NewTicker(maintenancePeriod)
+	tick := async.NewAlignedTicker(maintenancePeriod)
 	defer tick.Stop()
 	for trimmed := time.Now(); ; {
 		select {

@@ -47,14 +47,11 @@
 //	conn_send.go                writing replies and events; slow clients
 //	request_dispatch.go         the opcode table
 //	request_read.go             read requests
-//	request_exists_acl.go       the permission check of exists
 //	request_limits.go           the limit on multis, and the log of refused requests
 //	request_watch_long_poll.go  watch and await requests
 //	request_sync.go             syncs and linearizable reads
-//	request_validate.go         rejecting truncated writes
 //	request_write.go            proposing writes
 //	state_machine.go            the replicated state machine and its snapshots
-//	state_lock.go               few acquisitions of the state's lock on an overloaded server
 //	apply_commands.go           the effect of each command
 //	apply_reply.go              replies to writes, and watch events
 //	apply_reconfig.go           dynamic reconfiguration
@@ -64,6 +61,7 @@
 //	ensemble_leader_loss.go     disconnecting clients while there is no leader
 //	admin_monitoring.go         data for four-letter words, the AdminServer and metrics
 //	admin_backup.go             backups; converting a member to a standalone server
+//	older_releases.go           the exists requests of mw 1.1.0
 //	swap_dirs_linux.go swap_dirs_other.go
 //	                            swapping two directories
 //

@@ -50,7 +50,7 @@ func (s *Server) contactLoop(ctx context.Context) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
-		// Wake up together with the server's other periodic loops: see package aligntick.
+		// Wake up together with the server's other periodic loops: see [async.NewAlignedTicker].
 		period := s.contactPeriod(last)
 		due := last.Add(period).Truncate(period).Sub(last)
 		timer.Reset(due - time.Since(last))

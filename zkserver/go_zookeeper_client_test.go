@@ -37,6 +37,7 @@ func awaitSession(events <-chan zk.Event) {
 }
 
 func TestGoZooKeeperClient(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	a, b := goClient(t, s), goClient(t, s)
 	acl := zk.WorldACL(zk.PermAll)
@@ -119,6 +120,7 @@ func checkDigestACL(t *testing.T, a, b *zk.Conn) {
 }
 
 func TestGoZooKeeperClientComesBackAfterARestart(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	conn, events := goClientEvents(t, s)
 	if _, err := conn.Create("/e", nil, zk.FlagEphemeral, zk.WorldACL(zk.PermAll)); err != nil {

@@ -14,6 +14,7 @@ import (
 
 // No invalid path may create a znode, close the connection or prevent a restart.
 func TestInvalidPathsAreRejected(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	good := startBystander(t, s)
 	c := connect(t, s)
@@ -62,6 +63,7 @@ func TestInvalidPathsAreRejected(t *testing.T) {
 // A tree that is 1,000 levels deep can be watched, counted, persisted and deleted. So can a znode
 // whose name fills a whole frame.
 func TestDeepTreesAndLongNamesAreServed(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	good := startBystander(t, s)
 	c, above := connect(t, s), connect(t, s)
@@ -161,6 +163,7 @@ func TestWideZnodeListedByManyIsBounded(t *testing.T) {
 }
 
 func TestOddMultisAreAnswered(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t, func(cfg *zkserver.Config) { cfg.MaxMultiMemory = 10_000 * 512 })
 	good := startBystander(t, s)
 	c := connect(t, s)

@@ -5,14 +5,18 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"os"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/zkserver"
 	"github.com/mwqueue/mw/zkserver/wal/waltest"
@@ -21,6 +25,7 @@ import (
 )
 
 func TestABurstAboveAllBoundsIsAnsweredInOrder(t *testing.T) {
+	t.Parallel()
 	c := connect(t, zktest.NewServer(t))
 	c.create("/a", "", 0)
 	const n = 6000
@@ -47,6 +52,7 @@ func TestABurstAboveAllBoundsIsAnsweredInOrder(t *testing.T) {
 }
 
 func TestFramesOutOfBoundsEndTheConnection(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	for name, size := range map[string]uint32{
 		"one above the limit": wire.MaxFrame + 1,
@@ -80,6 +86,7 @@ func TestFramesOutOfBoundsEndTheConnection(t *testing.T) {
 }
 
 func TestGarbageNeverStopsTheServer(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	random := rand.New(rand.NewPCG(1, 2))
 	ops := []wire.Op{1, 2, 3, 4, 5, 6, 7, 8, 9, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 100, 101, 102, 103, 104, 105, 106, 107}
@@ -200,6 +207,7 @@ func (c *client) tryHandshake() bool {
 }
 
 func TestSessionsAreBounded(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t, func(cfg *zkserver.Config) { cfg.MaxSessions = 2 })
 	first := connect(t, s)
 	connect(t, s)
@@ -212,6 +220,7 @@ func TestSessionsAreBounded(t *testing.T) {
 }
 
 func TestWatchesAreBounded(t *testing.T) {
+	t.Parallel()
 	c := connect(t, zktest.NewServer(t, func(cfg *zkserver.Config) { cfg.MaxWatchesPerConn = 2 }))
 	for path, want := range map[string]wire.Code{"/a": wire.NoNode, "/b": wire.NoNode} {
 		if r := c.do(wire.OpExists, &wire.PathWatchRequest{Path: path, Watch: true}, nil); r.Err != want {
@@ -226,6 +235,7 @@ func TestWatchesAreBounded(t *testing.T) {
 // Clients ignore the reply to setWatches and assume that all of the watches are set, so the server
 // must close the connection instead.
 func TestSetWatchesAboveTheLimitEndsTheConnection(t *testing.T) {
+	t.Parallel()
 	c := connect(t, zktest.NewServer(t, func(cfg *zkserver.Config) { cfg.MaxWatchesPerConn = 2 }))
 	set := func(paths ...string) { c.send(wire.OpSetWatches, &wire.SetWatchesRequest{Exist: paths}) }
 	for range 2 { // the second round adds no watches
@@ -241,7 +251,47 @@ func TestSetWatchesAboveTheLimitEndsTheConnection(t *testing.T) {
 	c.closed()
 }
 
+func TestDroppedClientsAreLogged(t *testing.T) {
+	for want, misbehave := range map[string]func(*testing.T, *zktest.Server){
+		"raise jute.maxbuffer": func(t *testing.T, s *zktest.Server) {
+			c := connect(t, s)
+			c.write([]byte{0, 0x20, 0, 0}) // the length of a request of 2 MiB
+			c.closed()
+		},
+		"restores too many watches": func(t *testing.T, s *zktest.Server) {
+			c := connect(t, s)
+			c.send(wire.OpSetWatches, &wire.SetWatchesRequest{Exist: []string{"/a", "/b"}})
+			c.closed()
+		},
+		"has seen a newer zxid": func(t *testing.T, s *zktest.Server) {
+			c := dial(t, s)
+			c.write(frame(&wire.ConnectRequest{LastZxidSeen: 1 << 50, TimeoutMillis: 10_000, Password: make([]byte, 16)}))
+			c.closed()
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var logged atomic.Int32
+			count := zerolog.HookFunc(func(_ *zerolog.Event, _ zerolog.Level, message string) {
+				if strings.Contains(message, want) {
+					logged.Add(1)
+				}
+			})
+			s := zktest.NewServer(t, zktest.InMemory, func(cfg *zkserver.Config) {
+				cfg.MaxWatchesPerConn, cfg.Log = 1, zerolog.New(io.Discard).Level(zerolog.InfoLevel).Hook(count)
+			})
+			for range 30 {
+				misbehave(t, s)
+			}
+			synctest.Wait()
+			if n := logged.Load(); n == 0 || n > 10 {
+				t.Errorf("%q is logged %d times for 30 clients, want 1 to 10", want, n)
+			}
+		})
+	}
+}
+
 func TestRefusedWatchDoesNotCount(t *testing.T) {
+	t.Parallel()
 	c := connect(t, zktest.NewServer(t, func(cfg *zkserver.Config) { cfg.MaxWatchMemory = 1 << 20 }))
 	watch := func(path string) wire.Code {
 		return c.do(wire.OpExists, &wire.PathWatchRequest{Path: path, Watch: true}, nil).Err
@@ -309,6 +359,7 @@ func TestSlowClientWithALargeRequestIsServed(t *testing.T) {
 // Many clients request far more output than the limit and never read it. A well-behaved client must
 // be served throughout.
 func TestStalledClientsAreDisconnectedAboveMaxOutput(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t, func(cfg *zkserver.Config) { cfg.MaxOutput = 4 << 20 })
 	good := connect(t, s)
 	good.create("/large", string(make([]byte, 900<<10)), 0)
@@ -339,6 +390,7 @@ func (c *client) disconnected() bool {
 }
 
 func TestSessionsOfOneAddressAreBounded(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t, func(cfg *zkserver.Config) { cfg.MaxSessionsPerAddr = 2 })
 	first := connect(t, s)
 	connect(t, s)
@@ -354,6 +406,7 @@ func TestSessionsOfOneAddressAreBounded(t *testing.T) {
 }
 
 func TestWatchesOfAllConnectionsAreBounded(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t, func(cfg *zkserver.Config) { cfg.MaxWatches = 3 })
 	a, b := connect(t, s), connect(t, s)
 	a.create("/a", "", 0)
@@ -371,6 +424,7 @@ func TestWatchesOfAllConnectionsAreBounded(t *testing.T) {
 
 // The first large multi upgrades the log's format, and must be replayed from the log.
 func TestLargeMultiSurvivesAPowerCut(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t, zktest.OnDisk(waltest.New(1)))
 	check := wire.MultiOp{Op: wire.OpCheck, Request: &wire.CheckRequest{Path: "/", Version: -1}}
 	set := wire.MultiOp{Op: wire.OpSetData, Request: &wire.SetDataRequest{Path: "/", Data: []byte("set"), Version: -1}}

@@ -40,6 +40,7 @@ func (c *client) wantReply(xid int32, code wire.Code, out wire.Record) reply {
 }
 
 func TestAwaitAnswersAllItsReadsAtTheEvent(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	c, other := connect(t, s), connect(t, s)
 	xid := c.await(wire.AwaitExists, "/a", 0, reads(read(wire.OpGetData, "/a"), read(wire.OpExists, "/b"), readAndWatch(wire.OpGetChildren, "/a")))
@@ -60,6 +61,7 @@ func TestAwaitAnswersAllItsReadsAtTheEvent(t *testing.T) {
 }
 
 func TestAwaitIsAnsweredImmediatelyIfConditionHolds(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	c := connect(t, s)
 	c.create("/a", "", 0)
@@ -96,6 +98,7 @@ func TestAwaitIsAnsweredImmediatelyIfConditionHolds(t *testing.T) {
 // Each await fires only for its own kind of change. This also holds if one multi deletes and
 // recreates the znode.
 func TestAwaitsOfChildrenAndData(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	c, other := connect(t, s), connect(t, s)
 	other.create("/a", "", 0)
@@ -116,6 +119,7 @@ func TestAwaitsOfChildrenAndData(t *testing.T) {
 
 // AwaitOthers ignores the connection's own changes, such as a worker deleting its assignments.
 func TestAwaitOthersIgnoresOwnChanges(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	c, other := connect(t, s), connect(t, s)
 	c.create("/a", "", 0)
@@ -133,6 +137,7 @@ func TestAwaitOthersIgnoresOwnChanges(t *testing.T) {
 // The replies to an await show the result of the whole multi, so all of the multi's events must be
 // sent first.
 func TestEventsComeBeforeTheRepliesOfAwaits(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	c, other := connect(t, s), connect(t, s)
 	c.exists("/a", true)
@@ -155,6 +160,7 @@ func TestEventsComeBeforeTheRepliesOfAwaits(t *testing.T) {
 }
 
 func TestRemovedAwaitIsNotAnswered(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	c, other := connect(t, s), connect(t, s)
 	xid := c.await(wire.AwaitExists, "/a", 0, read(wire.OpExists, "/a"))
@@ -169,6 +175,7 @@ func TestRemovedAwaitIsNotAnswered(t *testing.T) {
 }
 
 func TestInvalidAwaitsAreRejected(t *testing.T) {
+	t.Parallel()
 	c := connect(t, zktest.NewServer(t))
 	one := read(wire.OpExists, "/")
 	tests := []struct {
@@ -200,6 +207,7 @@ func TestInvalidAwaitsAreRejected(t *testing.T) {
 }
 
 func TestAwaitChecksACLs(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	c, owner := connect(t, s), connect(t, s)
 	owner.auth("digest", "o:o")
@@ -217,6 +225,7 @@ func TestAwaitChecksACLs(t *testing.T) {
 // An await above the watch limit is answered immediately, so that the client retries instead of
 // waiting forever.
 func TestAwaitAboveTheLimitIsAnsweredAtOnce(t *testing.T) {
+	t.Parallel()
 	c := connect(t, zktest.NewServer(t, func(cfg *zkserver.Config) { cfg.MaxWatchesPerConn = 2 }))
 	c.exists("/a", true)
 	kept := c.await(wire.AwaitExists, "/a", 0, read(wire.OpExists, "/a"))
@@ -254,6 +263,7 @@ func TestAwaitRepliesRespectBackpressure(t *testing.T) {
 }
 
 func TestNewChildrenComeWithTheirData(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	c := connect(t, s)
 	c.create("/a", "", 0)
@@ -293,6 +303,7 @@ func TestNewChildrenComeWithTheirData(t *testing.T) {
 }
 
 func TestNewChildrenAboveTheLimitHaveNoData(t *testing.T) {
+	t.Parallel()
 	c := connect(t, zktest.NewServer(t))
 	c.create("/a", "", 0)
 	for _, name := range []string{"1", "2", "3"} {
@@ -308,6 +319,7 @@ func TestNewChildrenAboveTheLimitHaveNoData(t *testing.T) {
 // The server advertises mw's protocol extensions through a pseudo-znode that is visible only to
 // "exists" requests.
 func TestServerAdvertisesExtensions(t *testing.T) {
+	t.Parallel()
 	c := connect(t, zktest.NewServer(t))
 	var out wire.StatResponse
 	if r := c.do(wire.OpExists, &wire.PathWatchRequest{Path: wire.OwnOpsPath}, &out); r.Err != wire.OK || out.Stat != (wire.Stat{}) {

@@ -28,6 +28,7 @@ func (c *client) quotaOnQ(limits string) {
 
 // The expected values come from Apache ZooKeeper 3.8.0 with enforceQuota.
 func TestHardQuotaRefuses(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t, func(cfg *zkserver.Config) { cfg.EnforceQuotas = true })
 	c := connect(t, s)
 	c.quotaOnQ("count=2,bytes=10=;byteHardLimit=12;countHardLimit=3")
@@ -63,6 +64,7 @@ func TestHardQuotaRefuses(t *testing.T) {
 }
 
 func TestQuotaIsOnlyCountedByDefault(t *testing.T) {
+	t.Parallel()
 	c := connect(t, zktest.NewServer(t))
 	c.quotaOnQ("count=1,bytes=1=;byteHardLimit=1;countHardLimit=1")
 	c.get(statsOfQ, true)
@@ -116,6 +118,7 @@ func TestQuotasSurviveAnotherConfiguration(t *testing.T) {
 }
 
 func TestReservedSubtreeDoesNoHarm(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t, func(cfg *zkserver.Config) { cfg.EnforceQuotas = true })
 	c := connect(t, s)
 	c.create("/zookeeper/quota/a", "", 0)

@@ -8,6 +8,7 @@ import (
 )
 
 func TestExistsRequiresReadPermission(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	member, stranger := connect(t, s), connect(t, s)
 	member.do(wire.OpAuth, &wire.AuthRequest{Scheme: "digest", Auth: []byte("viewer:secret")}, nil)

@@ -2,10 +2,12 @@ package zkserver
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/mwqueue/mw/zkserver/command"
 	"github.com/mwqueue/mw/zkserver/txn"
+	"github.com/mwqueue/mw/zkserver/wire"
 )
 
 // A requestLimit identifies a limit that can refuse a client's request or end its connection.
@@ -58,6 +60,23 @@ func (c *conn) logRefusals() {
 			c.log.Warn().Str("session", hexID(c.session)).Msg(message)
 		}
 	}
+}
+
+// logDrop logs why the server has closed the connection, if the client cannot tell and would fail in the same
+// way after a reconnect.
+func (c *conn) logDrop(cause error) {
+	var message string
+	switch {
+	case errors.Is(cause, wire.ErrFrameSize) && c.established.Load():
+		message = "connection closed because a request is too large; send less data, or raise jute.maxbuffer"
+	case errors.Is(cause, errTooManyWatches):
+		message = "connection closed because the client restores too many watches; raise maxCnxnWatchMemory or maxWatchMemory"
+	case errors.Is(cause, errAhead):
+		message = "connection refused because the client has seen a newer zxid; if this server's data was replaced, restart the client"
+	default:
+		return
+	}
+	c.srv.floodLog.Warn().Stringer("peer", c.nc.RemoteAddr()).Str("session", hexID(c.session)).Err(cause).Msg(message)
 }
 
 const (

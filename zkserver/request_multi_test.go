@@ -8,6 +8,7 @@ import (
 )
 
 func TestMultiAppliesAllOperations(t *testing.T) {
+	t.Parallel()
 	c := connect(t, zktest.NewServer(t))
 	q := wire.MultiRequest{Ops: []wire.MultiOp{
 		{Op: wire.OpCreate, Request: &wire.CreateRequest{Path: "/m", ACL: openACL}},
@@ -36,6 +37,7 @@ func TestMultiAppliesAllOperations(t *testing.T) {
 }
 
 func TestMultiDoesNothingWhenOneOperationFails(t *testing.T) {
+	t.Parallel()
 	c := connect(t, zktest.NewServer(t))
 	q := wire.MultiRequest{Ops: []wire.MultiOp{
 		{Op: wire.OpCreate, Request: &wire.CreateRequest{Path: "/m", ACL: openACL}},
@@ -61,6 +63,7 @@ func TestMultiDoesNothingWhenOneOperationFails(t *testing.T) {
 
 // Inside a multi, the flags select the create mode, and the opcode is ignored.
 func TestCreatesInAMulti(t *testing.T) {
+	t.Parallel()
 	c := connect(t, zktest.NewServer(t))
 	create := wire.CreateRequest{Path: "/m-", ACL: openACL}
 	tests := []struct {
@@ -100,6 +103,7 @@ func TestCreatesInAMulti(t *testing.T) {
 }
 
 func TestEmptyMultiIsLegal(t *testing.T) {
+	t.Parallel()
 	c := connect(t, zktest.NewServer(t))
 	var out wire.MultiResponse
 	if r := c.do(wire.OpMulti, &wire.MultiRequest{}, &out); r.Err != wire.OK || len(out.Results) != 0 {
@@ -108,6 +112,7 @@ func TestEmptyMultiIsLegal(t *testing.T) {
 }
 
 func TestMultiWithAReadDoesNotDecode(t *testing.T) {
+	t.Parallel()
 	c := connect(t, zktest.NewServer(t))
 	q := wire.MultiRequest{Ops: []wire.MultiOp{{Op: wire.OpGetData, Request: &wire.PathWatchRequest{Path: "/"}}}}
 	if r := c.do(wire.OpMulti, &q, nil); r.Err != wire.MarshallingError {
@@ -116,6 +121,7 @@ func TestMultiWithAReadDoesNotDecode(t *testing.T) {
 }
 
 func TestMultiReadContinuesAfterError(t *testing.T) {
+	t.Parallel()
 	c := connect(t, zktest.NewServer(t))
 	c.create("/a", "one", 0)
 	q := wire.MultiRequest{Ops: []wire.MultiOp{

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/zkserver/ensemble"
 	"github.com/mwqueue/mw/zkserver/session"
 )
@@ -52,7 +52,7 @@ func (s *syncBatcher) add(c *conn) {
 		s.waiting = append(s.waiting, c)
 	}
 	s.mu.Unlock()
-	wakeup.Send(s.wake)
+	async.Wake(s.wake)
 }
 
 // run confirms batches of syncs with the confirm function, until ctx ends or that function fails.

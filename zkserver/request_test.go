@@ -12,6 +12,7 @@ import (
 )
 
 func TestCreateModes(t *testing.T) {
+	t.Parallel()
 	c := connect(t, zktest.NewServer(t))
 	tests := []struct {
 		flags     int32
@@ -41,6 +42,7 @@ func TestCreateModes(t *testing.T) {
 }
 
 func TestErrorsHaveTheirCodesAndTakeAZxid(t *testing.T) {
+	t.Parallel()
 	c := connect(t, zktest.NewServer(t))
 	c.create("/p", "", 0)
 	c.create("/p/c", "", 0)
@@ -85,6 +87,7 @@ func TestErrorsHaveTheirCodesAndTakeAZxid(t *testing.T) {
 }
 
 func TestTruncatedWriteTakesNoZxid(t *testing.T) {
+	t.Parallel()
 	c := connect(t, zktest.NewServer(t))
 	before := c.ping().Zxid
 	for _, op := range []wire.Op{wire.OpCreate, wire.OpCreateTTL, wire.OpDelete, wire.OpSetData, wire.OpSetACL} {
@@ -95,6 +98,7 @@ func TestTruncatedWriteTakesNoZxid(t *testing.T) {
 }
 
 func TestReadsShowTheLastZxid(t *testing.T) {
+	t.Parallel()
 	c := connect(t, zktest.NewServer(t))
 	c.create("/a", "x", 0)
 	last := c.do(wire.OpDelete, &wire.DeleteRequest{Path: "/nothing"}, nil).Zxid
@@ -111,6 +115,7 @@ func TestReadsShowTheLastZxid(t *testing.T) {
 }
 
 func TestNullDataStaysNull(t *testing.T) {
+	t.Parallel()
 	c := connect(t, zktest.NewServer(t))
 	for path, data := range map[string][]byte{"/null": nil, "/empty": {}} {
 		c.do(wire.OpCreate, &wire.CreateRequest{Path: path, Data: data, ACL: openACL}, nil)
@@ -123,6 +128,7 @@ func TestNullDataStaysNull(t *testing.T) {
 }
 
 func TestReads(t *testing.T) {
+	t.Parallel()
 	c := connect(t, zktest.NewServer(t))
 	c.create("/a", "one", 0)
 	c.create("/a/b", "", 0)
@@ -163,6 +169,7 @@ func TestReads(t *testing.T) {
 
 // These requests are rejected, but they consume a zxid and leave the connection open.
 func TestOpsThatNoClientMayUse(t *testing.T) {
+	t.Parallel()
 	c := connect(t, zktest.NewServer(t))
 	tests := []struct {
 		op   wire.Op
@@ -178,6 +185,7 @@ func TestOpsThatNoClientMayUse(t *testing.T) {
 }
 
 func TestReconfigThatDoesNotDecodeTakesNoZxid(t *testing.T) {
+	t.Parallel()
 	c := connect(t, zktest.NewServer(t))
 	before := c.ping().Zxid
 	if r := c.do(wire.OpReconfig, &wire.Empty{}, nil); r.Err != wire.MarshallingError || r.Zxid != before {
@@ -186,6 +194,7 @@ func TestReconfigThatDoesNotDecodeTakesNoZxid(t *testing.T) {
 }
 
 func TestSASLIsAnsweredWithNoToken(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	c := connect(t, s)
 	out := wire.SASLResponse{Token: []byte("x")}
@@ -198,6 +207,7 @@ func TestSASLIsAnsweredWithNoToken(t *testing.T) {
 }
 
 func TestUnknownOpClosesConnectionAfterReply(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	for _, op := range []wire.Op{99, 0, -1, -10, -100, 1 << 30} {
 		t.Run(fmt.Sprint(op), func(t *testing.T) {
@@ -212,6 +222,7 @@ func TestUnknownOpClosesConnectionAfterReply(t *testing.T) {
 }
 
 func TestRepliesBeforeCloseAreDelivered(t *testing.T) {
+	t.Parallel()
 	c := connect(t, zktest.NewServer(t))
 	var burst []byte
 	burst = append(burst, c.request(wire.OpCreate, &wire.CreateRequest{Path: "/a", ACL: openACL})...)
@@ -230,6 +241,7 @@ func TestRepliesBeforeCloseAreDelivered(t *testing.T) {
 // "Requests from a client will be executed in the order they were sent"
 // (ZooKeeper Programmer's Guide, "Consistency Guarantees").
 func TestPipelinedRequestsTakeEffectInOrder(t *testing.T) {
+	t.Parallel()
 	c := connect(t, zktest.NewServer(t))
 	c.create("/a", "0", 0)
 
@@ -267,6 +279,7 @@ func TestPipelinedRequestsTakeEffectInOrder(t *testing.T) {
 }
 
 func TestZxidGrowsByOnePerWrite(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	c := connect(t, s)
 	base := c.ping().Zxid
@@ -290,6 +303,7 @@ func TestZxidGrowsByOnePerWrite(t *testing.T) {
 }
 
 func TestEpochRisesWithEachStart(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	c := connect(t, s)
 	c.create("/a", "", 0)

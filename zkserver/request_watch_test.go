@@ -35,6 +35,7 @@ func (c *client) delete(path string) {
 }
 
 func TestWatchFiresOnce(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	c, other := connect(t, s), connect(t, s)
 	other.create("/a", "0", 0)
@@ -46,6 +47,7 @@ func TestWatchFiresOnce(t *testing.T) {
 }
 
 func TestEventComesBeforeTheReplyOfItsOwnWrite(t *testing.T) {
+	t.Parallel()
 	c := connect(t, zktest.NewServer(t))
 	c.exists("/a", true)
 	c.send(wire.OpCreate, &wire.CreateRequest{Path: "/a", ACL: openACL})
@@ -58,6 +60,7 @@ func TestEventComesBeforeTheReplyOfItsOwnWrite(t *testing.T) {
 // "A client will see the watch event for a znode it is watching before seeing
 // the new data that corresponds to that znode" (Programmer's Guide, "Watches").
 func TestEventComesBeforeTheNewData(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	writer, c := connect(t, s), connect(t, s)
 	writer.create("/a", "0", 0)
@@ -85,6 +88,7 @@ func TestEventComesBeforeTheNewData(t *testing.T) {
 }
 
 func TestDeleteFiresOneEventForAllWatchesOfAZnode(t *testing.T) {
+	t.Parallel()
 	c := connect(t, zktest.NewServer(t))
 	c.create("/p", "", 0)
 	c.create("/p/a", "", 0)
@@ -100,6 +104,7 @@ func TestDeleteFiresOneEventForAllWatchesOfAZnode(t *testing.T) {
 }
 
 func TestReadOfMissingZnodeSetsNoWatch(t *testing.T) {
+	t.Parallel()
 	c := connect(t, zktest.NewServer(t))
 	c.get("/a", true)
 	c.children("/a", true)
@@ -107,6 +112,7 @@ func TestReadOfMissingZnodeSetsNoWatch(t *testing.T) {
 }
 
 func TestWatchesEndWithTheConnection(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	old := connect(t, s)
 	old.create("/a", "", 0)
@@ -116,6 +122,7 @@ func TestWatchesEndWithTheConnection(t *testing.T) {
 }
 
 func TestExpiryFiresWatches(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	owner, c := connect(t, s), connect(t, s)
 	owner.create("/e", "", wire.FlagEphemeral)
@@ -125,6 +132,7 @@ func TestExpiryFiresWatches(t *testing.T) {
 }
 
 func TestSetWatchesFiresMissedEvents(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	c := connect(t, s)
 	for _, path := range []string{"/same", "/changed", "/deleted", "/parent", "/quiet"} {
@@ -165,6 +173,7 @@ func TestSetWatchesFiresMissedEvents(t *testing.T) {
 
 // CVE-2026-59739: setWatches revealed changes of znodes that the client was not allowed to read.
 func TestSetWatchesChecksACLs(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	owner := connect(t, s)
 	owner.auth("digest", "owner:x")
@@ -186,6 +195,7 @@ func TestSetWatchesChecksACLs(t *testing.T) {
 }
 
 func TestPersistentWatchStays(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	c, other := connect(t, s), connect(t, s)
 	var added wire.ErrorResponse
@@ -212,6 +222,7 @@ func TestPersistentWatchStays(t *testing.T) {
 }
 
 func TestRemoveWatches(t *testing.T) {
+	t.Parallel()
 	c := connect(t, zktest.NewServer(t))
 	c.create("/a", "", 0)
 	remove := func(op wire.Op, path string, kind int32) wire.Code {
@@ -245,6 +256,7 @@ func TestRemoveWatches(t *testing.T) {
 // Monitoring reports and watch requests each lock both the connections and the watch table. An
 // inconsistent lock order would deadlock.
 func TestReportsAndWatchesDoNotDeadlock(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t, func(cfg *zkserver.Config) { cfg.Words = []string{"*"} })
 	watcher := connect(t, s)
 	var asking sync.WaitGroup
@@ -267,6 +279,7 @@ func TestReportsAndWatchesDoNotDeadlock(t *testing.T) {
 
 // The lists before a null list are still processed.
 func TestSetWatchesStopsAtANullList(t *testing.T) {
+	t.Parallel()
 	c := connect(t, zktest.NewServer(t))
 	c.create("/a", "", 0)
 	request := frame(&wire.RequestHeader{Xid: wire.XidSetWatches, Op: wire.OpSetWatches},
@@ -289,6 +302,7 @@ func TestSetWatchesStopsAtANullList(t *testing.T) {
 }
 
 func TestPingIsAnsweredWithItsOwnXid(t *testing.T) {
+	t.Parallel()
 	c := connect(t, zktest.NewServer(t))
 	c.write(frame(&wire.RequestHeader{Xid: 7, Op: wire.OpPing}))
 	if r := c.reply(); r.Xid != wire.XidPing || r.Err != wire.OK {
@@ -381,6 +395,7 @@ func TestRecursiveWatchEventsMatchApache(t *testing.T) {
 }
 
 func TestPersistentWatchOutlivesOneShotWatch(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	writer := connect(t, s)
 	writer.create("/a", "", 0)

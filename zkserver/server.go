@@ -197,6 +197,8 @@ func (s *Server) openState() error {
 		ListVersion:     s.replica.listVersion,
 		Version:         cmp.Or(cfg.version, command.Latest()),
 		RaiseTo:         cmp.Or(cfg.version, command.Needed(cfg.rules())),
+		StepVersion:     command.ClockStepVersion,
+		Now:             cfg.Now,
 		Log:             cfg.Log,
 		SegmentBytes:    cfg.SegmentBytes,
 		SnapshotBytes:   cfg.SnapshotBytes,

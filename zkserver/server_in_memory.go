@@ -44,7 +44,7 @@ func NewMemory(cfg Config) (*Memory, error) {
 	}
 	s.replica = newReplica(&s.pendingBytes, s.clock)
 	s.replica.origin = memoryOrigin
-	writes := &immediateProposer{replica: s.replica}
+	writes := &immediateProposer{replica: s.replica, now: cfg.Now}
 	s.writes, s.member = writes, soleMember{}
 	secret := make([]byte, 32)
 	rand.Read(secret)
@@ -81,15 +81,14 @@ const memoryOrigin = 1
 type immediateProposer struct {
 	mu      sync.Mutex // held while a command is applied
 	replica *replica
-	last    int64 // timestamp of the last command, in Unix milliseconds
+	now     func() time.Time
 }
 
 func (a *immediateProposer) Enqueue(_ context.Context, p ensemble.Proposal) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.last = max(a.last, time.Now().UnixMilli())
 	commands := []ensemble.Command{{Origin: memoryOrigin, Seq: p.Seq, Data: p.Data}}
-	a.replica.Apply(ensemble.Batch{Term: 1, Time: a.last, Commands: commands})
+	a.replica.Apply(ensemble.Batch{Term: 1, Time: a.now().UnixMilli(), Commands: commands})
 	return nil
 }
 

@@ -63,6 +63,7 @@ func TestMemorySessionsEndOnlyByExpire(t *testing.T) {
 }
 
 func TestServerInMemoryNeedsAListener(t *testing.T) {
+	t.Parallel()
 	if _, err := zkserver.NewMemory(zkserver.Config{}); err == nil {
 		t.Error("NewMemory succeeded without a Listener")
 	}

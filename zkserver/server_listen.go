@@ -11,7 +11,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/zkserver/certs"
 	"github.com/mwqueue/mw/zkserver/operators"
 )
@@ -145,7 +145,7 @@ func (s *Server) serveConn(ctx context.Context, nc net.Conn, p portMode, conns *
 }
 
 // sleep returns after d or when ctx ends.
-func sleep(ctx context.Context, d time.Duration) { _ = ctxtime.Sleep(ctx, d) }
+func sleep(ctx context.Context, d time.Duration) { _ = async.Sleep(ctx, d) }
 
 // TLS configures TLS for client connections. The zero value disables it.
 type TLS struct {

@@ -23,7 +23,7 @@ import (
 // Run starts these goroutines:
 //
 //	runNode          replicates and applies commands
-//	endpoints.Serve  serves the HTTP monitoring endpoints
+//	inventory.Serve  serves the HTTP monitoring endpoints
 //	acceptLoop       starts two goroutines per connection
 //	contactLoop      sends heartbeat reports; disconnects clients without a leader
 //	watchRole        measures periods without a leader

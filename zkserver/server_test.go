@@ -118,6 +118,7 @@ func TestStateSurvivesRestart(t *testing.T) {
 }
 
 func TestAClosedSessionStaysClosedAfterARestart(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	c := connect(t, s)
 	c.create("/e", "", wire.FlagEphemeral)

@@ -159,6 +159,7 @@ func TestWithTLSOnlyThereIsNoPlainPort(t *testing.T) {
 }
 
 func TestInvalidTLSFileErrorsSuggestRemedy(t *testing.T) {
+	t.Parallel()
 	ca := certstest.NewIssuer(t, "ca")
 	dir := t.TempDir()
 	good := writeFile(t, dir, "good.pem", issue(t, ca, pkix.Name{CommonName: "server"}))

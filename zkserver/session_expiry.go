@@ -6,7 +6,7 @@ import (
 	"maps"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/aligntick"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/zkserver/command"
 	"github.com/mwqueue/mw/zkserver/ensemble"
 	"github.com/mwqueue/mw/zkserver/session"
@@ -41,7 +41,7 @@ const (
 func (s *Server) expireLoop(ctx context.Context) error {
 	last := time.Now()
 	s.lead(last)
-	pause := aligntick.Until(expiryPeriod)
+	pause := async.UntilAligned(expiryPeriod)
 	timer := time.NewTimer(pause)
 	defer timer.Stop()
 	for {
@@ -77,7 +77,7 @@ func (s *Server) creditStall(stall time.Duration, now time.Time) {
 
 // untilExpiry is how long the expiry loop may sleep.
 func (s *Server) untilExpiry(now time.Time) time.Duration {
-	pause := aligntick.Until(expiryPeriod)
+	pause := async.UntilAligned(expiryPeriod)
 	if due, ok := s.replica.live.Next(); ok {
 		return min(max(due.Sub(now), time.Millisecond), pause)
 	}

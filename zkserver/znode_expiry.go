@@ -34,7 +34,7 @@ func (s *Server) expireNodesLoop(ctx context.Context) error {
 func (s *Server) expireNodes(ctx context.Context) error {
 	pause := time.Minute / time.Duration(s.cfg.SweepPerMinute)
 	unused := s.cfg.UnusedContainers.Milliseconds()
-	for _, path := range s.replica.expiredNodes(time.Now().UnixMilli(), unused) {
+	for _, path := range s.replica.expiredNodes(s.cfg.Now().UnixMilli(), unused) {
 		start := time.Now()
 		cmd := command.Command{Kind: command.ExpireNode, Node: tree.Expire{Path: path, Unused: unused}}
 		err := s.writes.Enqueue(ctx, ensemble.Proposal{Data: cmd.Append(nil)})

@@ -37,6 +37,7 @@ func (c *client) awaitDeleted(path string) {
 }
 
 func TestContainerIsRemovedAfterLastChild(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t, sweepOften)
 	c := connect(t, s)
 	out, code := c.createAs(wire.OpCreateContainer, "/c", wire.FlagContainer, 0)
@@ -56,6 +57,7 @@ func TestContainerIsRemovedAfterLastChild(t *testing.T) {
 }
 
 func TestUnusedContainerIsKeptByDefault(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t, sweepOften)
 	c := connect(t, s)
 	c.createAs(wire.OpCreateContainer, "/first", wire.FlagContainer, 0)
@@ -70,6 +72,7 @@ func TestUnusedContainerIsKeptByDefault(t *testing.T) {
 }
 
 func TestUnusedContainerIsRemovedIfConfigured(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t, sweepOften, func(cfg *zkserver.Config) { cfg.UnusedContainers = time.Millisecond })
 	c := connect(t, s)
 	c.createAs(wire.OpCreateContainer, "/c", wire.FlagContainer, 0)
@@ -79,6 +82,7 @@ func TestUnusedContainerIsRemovedIfConfigured(t *testing.T) {
 }
 
 func TestTTLZnodeExpires(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t, sweepOften)
 	c := connect(t, s)
 	out, code := c.createAs(wire.OpCreateTTL, "/t-", wire.FlagPersistentSequentialTTL, 1)
@@ -95,6 +99,7 @@ func TestTTLZnodeExpires(t *testing.T) {
 }
 
 func TestTTLZnodeExpiresAfterRestart(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t, func(cfg *zkserver.Config) { cfg.SweepInterval = 50 * time.Millisecond })
 	c := connect(t, s)
 	c.createAs(wire.OpCreateTTL, "/t", wire.FlagPersistentTTL, 60)
@@ -149,6 +154,7 @@ func TestModesOfCreate(t *testing.T) {
 }
 
 func TestTTLRefusedWhenSwitchedOff(t *testing.T) {
+	t.Parallel()
 	c := connect(t, zktest.NewServer(t, func(cfg *zkserver.Config) { cfg.NoTTL = true }))
 	for _, op := range []wire.Op{wire.OpCreateTTL, wire.OpCreateContainer, wire.OpCreate2} {
 		if _, code := c.createAs(op, "/x", wire.FlagPersistentTTL, 0); code != wire.Unimplemented {

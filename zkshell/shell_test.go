@@ -54,6 +54,7 @@ func run(t testing.TB, addr, script string) (string, int) {
 }
 
 func TestBasicCommands(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	got, code := run(t, s.Addr(), `create /app "one two"
 create /app
@@ -108,6 +109,7 @@ ip: 127.0.0.1
 }
 
 func TestRemovePersistentWatchesByType(t *testing.T) {
+	t.Parallel()
 	got, _ := run(t, zktest.NewServer(t).Addr(), `addWatch -m PERSISTENT /a
 addWatch -m PERSISTENT_RECURSIVE /a
 removewatches -p /a
@@ -120,6 +122,7 @@ create /a
 }
 
 func TestHistoryAndRedo(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	got, _ := run(t, s.Addr(), `create -s /a-
 
@@ -160,6 +163,7 @@ Not connected
 }
 
 func TestExitCodes(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	var out, errs bytes.Buffer
 	sh := open(t, s.Addr(), &out, func(cfg *zkshell.Config) { cfg.Err = &errs })
@@ -191,6 +195,7 @@ func TestExitCodes(t *testing.T) {
 }
 
 func TestConnectFailsWithoutServer(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	s.Stop()
 	sh := zkshell.New(zkshell.Config{Servers: s.Addr(), Resolve: resolve, Out: io.Discard, Err: io.Discard})
@@ -242,6 +247,7 @@ func (s *screen) waitFor(t *testing.T, pattern string) {
 // A user types commands, uses Tab and the arrow keys, sees a watch fire at the prompt, and exits
 // with Ctrl-D.
 func TestInteractiveSession(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	keys, typed := io.Pipe()
 	scr := &screen{Reader: keys, more: make(chan struct{})}
@@ -286,6 +292,7 @@ func TestInteractiveSession(t *testing.T) {
 
 // Cancelling the context at the prompt restores the terminal without a key press.
 func TestCancelRestoresTerminal(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	keys, typed := io.Pipe()
 	defer typed.Close()

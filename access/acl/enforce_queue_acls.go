@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver/client"
 	"github.com/mwqueue/mw/zkserver/wire"
@@ -224,7 +224,7 @@ func (q Queue) settle(ctx context.Context, ids task.Identities) error {
 		if late > 0 {
 			return nil
 		}
-		if err := ctxtime.Sleep(ctx, time.Until(settled)); err != nil {
+		if err := async.Sleep(ctx, time.Until(settled)); err != nil {
 			return err
 		}
 	}

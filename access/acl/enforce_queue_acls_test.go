@@ -13,6 +13,7 @@ import (
 // A draining worker without an access file is listed by its instance name, because its replacement
 // has the same worker name and does have an access file.
 func TestStrangersNamesDrainingWorkerByInstance(t *testing.T) {
+	t.Parallel()
 	c := dialAt(t, zktest.NewServer(t).Addr(), "", "")
 	for _, znode := range []struct {
 		path string
@@ -35,6 +36,7 @@ func TestStrangersNamesDrainingWorkerByInstance(t *testing.T) {
 
 // Close must return even if a program keeps creating znodes with the open ACL.
 func TestCloseReturnsWhileOthersCreate(t *testing.T) {
+	t.Parallel()
 	addr := zktest.NewServer(t).Addr()
 	server, submitter := dialAt(t, addr, "", "server:s"), dialAt(t, addr, "", "client:c")
 	if _, err := server.Create(t.Context(), task.TasksPath, nil, wire.FlagPersistent, client.OpenACL); err != nil {

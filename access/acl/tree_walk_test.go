@@ -18,6 +18,7 @@ import (
 )
 
 func TestPassClosesAndOpensAQueue(t *testing.T) {
+	t.Parallel()
 	addr := zktest.NewServer(t).Addr()
 	for _, tt := range []struct {
 		chroot string
@@ -109,6 +110,7 @@ func TestPassClosesAndOpensAQueue(t *testing.T) {
 // A second call of Queue.Close keeps the identities that operators have added to /access. It drops
 // old passwords, and ignores the content of /access if anyone could have written it.
 func TestAddedIdentitiesAreKept(t *testing.T) {
+	t.Parallel()
 	ctx, c := t.Context(), dialAt(t, zktest.NewServer(t).Addr(), "", "server:s")
 	const company = "x509:CN=batch,O=Example"
 	authority := task.Identities{task.RoleServer: {digest("server:s")}, task.RoleWorker: {digest("worker:new")}}

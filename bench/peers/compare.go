@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/cpusteal"
+	"github.com/mwqueue/mw/internal/sys/hostinfo"
 )
 
 // allFigures lists the values of -figures, in measurement order.
@@ -102,7 +102,7 @@ func measure(ctx context.Context, cfg config, k kind) (v values, version string,
 			got, err = once(0)
 		} else {
 			var stolen float64
-			got, stolen, err = cpusteal.Quietest(cfg.tries, once)
+			got, stolen, err = hostinfo.Quietest(cfg.tries, once)
 			v["stolen"] = max(v["stolen"], stolen)
 		}
 		if err != nil {
@@ -210,7 +210,7 @@ const latencySamples = 2000
 
 // measureLatency measures latency up to -tries times and keeps the result with the least CPU steal.
 func measureLatency(ctx context.Context, t *trial, q queue, v values) error {
-	got, stolen, err := cpusteal.Quietest(t.cfg.tries, func(int) (values, error) {
+	got, stolen, err := hostinfo.Quietest(t.cfg.tries, func(int) (values, error) {
 		p50, p99, err := latency(ctx, q, latencySamples)
 		return values{"p50": p50.Seconds() * 1e3, "p99": p99.Seconds() * 1e3}, err
 	})

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/bench"
-	"github.com/mwqueue/mw/internal/sys/cpusteal"
+	"github.com/mwqueue/mw/internal/sys/hostinfo"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -46,7 +46,7 @@ func measureWaiting(ctx context.Context, t *trial, q queue, v values) (err error
 	if err := errors.Join(settle(ctx, other, idle), settle(ctx, t, idle)); err != nil {
 		return err
 	}
-	v["waiting"], v["stolen_waiting"], err = cpusteal.Quietest(t.cfg.tries, func(int) (float64, error) {
+	v["waiting"], v["stolen_waiting"], err = hostinfo.Quietest(t.cfg.tries, func(int) (float64, error) {
 		return relativeRate(ctx, q, empty, t.cfg.tasks)
 	})
 	return err

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"github.com/mwqueue/mw/internal/sys/cpusteal"
+	"github.com/mwqueue/mw/internal/sys/hostinfo"
 )
 
 // A report holds the benchmark's results, as medians over the rounds.
@@ -173,8 +173,8 @@ func (r *report) printNotes(w io.Writer) error {
 		}
 		fmt.Fprintf(tw, "  %s\t%s\t%s\n", m.Name, m.Version, m.Done)
 	}
-	if r.stolen() > cpusteal.MaxQuietPercent {
-		fmt.Fprintf(tw, "The machine was not quiet: CPU steal exceeded %d %%.\n", cpusteal.MaxQuietPercent)
+	if r.stolen() > hostinfo.MaxQuietPercent {
+		fmt.Fprintf(tw, "The machine was not quiet: CPU steal exceeded %d %%.\n", hostinfo.MaxQuietPercent)
 	}
 	return tw.Flush()
 }

@@ -12,7 +12,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/cpusteal"
+	"github.com/mwqueue/mw/internal/sys/hostinfo"
 )
 
 // workloads maps the values of -mode, other than "queues", to their benchmarks.
@@ -65,7 +65,7 @@ func (w *workload) run(ctx context.Context, cfg config) (failures error) {
 
 func (c *column) runRound(ctx context.Context, cfg config) error {
 	g := group{measure: func(ctx context.Context, t *trial, _ []string, v values) (err error) {
-		_, v["stolen"], err = cpusteal.Quietest(1, func(int) (values, error) { return v, c.measure(ctx, t, v) })
+		_, v["stolen"], err = hostinfo.Quietest(1, func(int) (values, error) { return v, c.measure(ctx, t, v) })
 		return err
 	}}
 	v, version, err := g.run(ctx, cfg, c.kind)

@@ -17,8 +17,6 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/slurmcmd"
 	"github.com/mwqueue/mw/cmd/mw/internal/submitcmd"
 	"github.com/mwqueue/mw/cmd/mw/internal/taskcmd"
-	"github.com/mwqueue/mw/cmd/mw/internal/tokencmd"
-	"github.com/mwqueue/mw/cmd/mw/internal/zkcmd"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
@@ -37,7 +35,7 @@ func builders() []builder {
 		{"each", submitcmd.EachCommand},
 		{"ps", taskcmd.PsCommand},
 		{"top", taskcmd.TopCommand},
-		{"ui", tokencmd.UICommand},
+		{"ui", accesscmd.UICommand},
 		{"status", taskcmd.StatusCommand},
 		{"explain", taskcmd.ExplainCommand},
 		{"graph", submitcmd.GraphCommand},
@@ -73,18 +71,18 @@ func builders() []builder {
 		{"audit", clustercmd.AuditCommand},
 		{"cron", submitcmd.CronCommand},
 		{"slurm", slurmcmd.Command},
-		{"lock", zkcmd.LockCommand},
+		{"lock", servercmd.LockCommand},
 		{"cluster", func() *cli.Command { return hostcmd.Command(daemoncmd.ParseWorkerFlags) }},
 		{"server", servercmd.ServerCommand},
 		{"master", daemoncmd.MasterCommand},
 		{"worker", daemoncmd.WorkerCommand},
 		{"autoscale", daemoncmd.AutoscaleCommand},
 		{"access", accesscmd.AccessCommand},
-		{"token", tokencmd.TokenCommand},
-		{"login", tokencmd.LoginCommand},
-		{"logout", tokencmd.LogoutCommand},
+		{"token", accesscmd.TokenCommand},
+		{"login", accesscmd.LoginCommand},
+		{"logout", accesscmd.LogoutCommand},
 		{"guard", daemoncmd.GuardCommand},
-		{"zk", zkcmd.ZkCommand},
+		{"zk", servercmd.ZkCommand},
 		{"doctor", servercmd.DoctorCommand},
 		{"bench", benchcmd.BenchCommand},
 		{"completion", completionCommand},
@@ -124,7 +122,7 @@ func appOf(builders []builder) *cli.App {
 		}
 		commands = append(commands, command)
 	}
-	cli.HelpPrinter = printHelp
+	cli.HelpPrinter = printHelpFlagPage
 	app := cmdline.NewApp(cmdline.Program{Version: programVersion, AppFor: appFor}, commands...)
 	app.CustomAppHelpTemplate = appHelp
 	app.Flags = slices.Concat(app.Flags, cmdline.CacheFlagNames([]cli.Flag{versionFlag}), []cli.Flag{cli.HelpFlag})

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 )
 
 func TestDaemonsRetryBind(t *testing.T) {
@@ -24,8 +24,8 @@ func TestDaemonsRetryBind(t *testing.T) {
 			cmd.Env = []string{"MW_ACCESS=none", "MW_DATA=" + t.TempDir(), "MW_SERVERS=" + held.Addr().String()}
 			began := time.Now()
 			out, err := cmd.CombinedOutput()
-			if took := time.Since(began); err == nil || !strings.Contains(string(out), "address already in use") || took < daemon.BindRetryTimeout {
-				t.Errorf("%v after %v, want a refusal after %v at least:\n%s", err, took, daemon.BindRetryTimeout, out)
+			if took := time.Since(began); err == nil || !strings.Contains(string(out), "address already in use") || took < cmdline.BindRetryTimeout {
+				t.Errorf("%v after %v, want a refusal after %v at least:\n%s", err, took, cmdline.BindRetryTimeout, out)
 			}
 			if _, hint, _ := strings.Cut(string(out), "mw: hint:"); !strings.Contains(hint, strings.Fields(line)[1]) {
 				t.Errorf("the hint names another flag:\n%s", out)

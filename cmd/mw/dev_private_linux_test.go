@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/peeruser"
+	"github.com/mwqueue/mw/internal/sys/socket"
 	"golang.org/x/sys/unix"
 )
 
@@ -68,7 +68,7 @@ func TestLongAnotherAccountLearnsWhyItIsRefused(t *testing.T) {
 		cmd.Env = []string{"MW_ACCESS=none", "MW_SERVERS=" + strings.Fields(banner)[1]}
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 4102, Gid: 4102}}
 		out, err := cmd.CombinedOutput()
-		if cmd.ProcessState.ExitCode() != 69 || !strings.Contains(string(out), peeruser.Remedy) || strings.Contains(string(out), "maxClientCnxns") {
+		if cmd.ProcessState.ExitCode() != 69 || !strings.Contains(string(out), socket.PeerRemedy) || strings.Contains(string(out), "maxClientCnxns") {
 			t.Errorf("mw %s: %v, want exit code 69 and the remedy; output:\n%s", line, err, out)
 		}
 	}
@@ -135,7 +135,7 @@ func responds(t *testing.T, addr string, uid int) bool {
 	_, _ = io.WriteString(conn, "srvr\r\n\r\n")
 	answer := make([]byte, 1024)
 	_, _ = conn.Read(answer)
-	return 'A' <= answer[0] && answer[0] <= 'Z' && !strings.Contains(string(answer), peeruser.Explanation)
+	return 'A' <= answer[0] && answer[0] <= 'Z' && !strings.Contains(string(answer), socket.PeerExplanation)
 }
 
 func TestPeerOfMappedIPv6AndClosedSockets(t *testing.T) {
@@ -159,12 +159,12 @@ func TestPeerOfMappedIPv6AndClosedSockets(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		if uid, err := peeruser.Of(conn); err != nil || uid != os.Geteuid() {
+		if uid, err := socket.PeerUser(conn); err != nil || uid != os.Geteuid() {
 			t.Errorf("%s: the peer is %d, %v; want this account", tt.dial, uid, err)
 		}
 		unix.Close(fd)
 		_, _ = conn.Read(make([]byte, 1)) // waits for the close
-		if uid, err := peeruser.Of(conn); err == nil {
+		if uid, err := socket.PeerUser(conn); err == nil {
 			t.Errorf("%s: a closed socket belongs to %d, want an error", tt.dial, uid)
 		}
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"io"
@@ -68,7 +69,7 @@ func TestEveryDocumentedFlagExists(t *testing.T) {
 		}
 	}
 	flag := regexp.MustCompile("[ `(]--[a-z-]*")
-	foreign := regexp.MustCompile("(?m)^(#SBATCH|sudo|sha256sum|docker|pip|python manage.py|curl -s --retry| *make bench-python) .*$")
+	foreign := regexp.MustCompile("(?m)^(#SBATCH|sudo|sha256sum|docker|pip|python manage.py|curl -s --retry| *make bench-python) .*$|Slurm's --[a-z-]+|systemctl [a-z]+ --now")
 	pythonWorker, err := os.ReadFile("../../python/src/mwqueue/__main__.py")
 	if err != nil {
 		t.Fatal(err)
@@ -76,17 +77,13 @@ func TestEveryDocumentedFlagExists(t *testing.T) {
 	// In the tables that compare mw with other programs, the first column holds those programs'
 	// flags.
 	moving := regexp.MustCompile(`(?m)^\| .*? \| `)
-	others := []string{"CHANGELOG.md", "deploy/compose.yaml"}
-	for i := range others {
-		others[i] = filepath.Join("..", "..", others[i])
-	}
-	for _, name := range append(others, pages(t)...) {
+	for _, name := range append(pages(t), filepath.Join("..", "..", "deploy", "compose.yaml")) {
 		text, err := os.ReadFile(name)
 		if err != nil {
 			t.Fatal(err)
 		}
 		ours := foreign.ReplaceAllString(string(text), "")
-		if base := filepath.Base(name); base == "slurm.md" || base == "multi-node.md" { // These pages have the flags of Slurm's commands and of workflow tools.
+		if filepath.Base(name) == "slurm.md" { // This page has the flags of Slurm's commands and of workflow tools.
 			continue
 		}
 		if filepath.Base(name) == "from-cron-parallel-slurm.md" {
@@ -108,17 +105,21 @@ func everyCommand(commands []*cli.Command) (all []*cli.Command) {
 	return all
 }
 
-// pages returns the paths of the manual's pages, the READMEs, CONTRIBUTING.md and SECURITY.md.
+// pages returns the paths of the manual's pages and of the other documents for users and contributors.
 func pages(t *testing.T) []string {
 	t.Helper()
-	root := filepath.Join("..", "..")
 	var found []string
-	for _, pattern := range []string{"docs/*.md", "docs/*/*.md", "README.md", "CONTRIBUTING.md", "SECURITY.md", "deploy/README.md"} {
-		matches, err := filepath.Glob(filepath.Join(root, pattern))
-		if err != nil || len(matches) == 0 {
-			t.Fatalf("no page matches %s: %v", pattern, err)
+	for _, name := range []string{"README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md", "deploy/README.md"} {
+		found = append(found, filepath.Join("..", "..", name))
+	}
+	err := filepath.WalkDir(filepath.Join("..", "..", "docs"), func(path string, _ fs.DirEntry, err error) error {
+		if filepath.Ext(path) == ".md" {
+			found = append(found, path)
 		}
-		found = append(found, matches...)
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
 	return found
 }
@@ -211,6 +212,7 @@ func TestManualLinksResolve(t *testing.T) {
 	link := regexp.MustCompile(`\]\(([^)#:"]*)(?:#([^)]*))?\)`)
 	heading := regexp.MustCompile(`(?m)^#+ (.*)$`)
 	noAnchor := regexp.MustCompile(`[^\p{L}\p{N} _-]`)
+	anchors := make(map[string][]string) // by file
 	for _, name := range pages(t) {
 		text, err := os.ReadFile(name)
 		if err != nil {
@@ -229,11 +231,15 @@ func TestManualLinksResolve(t *testing.T) {
 				t.Errorf("%s: %v", name, err)
 				continue
 			}
-			var anchors []string
-			for _, h := range heading.FindAllStringSubmatch(string(target), -1) {
-				anchors = append(anchors, strings.ReplaceAll(noAnchor.ReplaceAllString(strings.ToLower(h[1]), ""), " ", "-"))
+			if found[2] == "" {
+				continue
 			}
-			if found[2] != "" && !slices.Contains(anchors, found[2]) {
+			if anchors[to] == nil {
+				for _, h := range heading.FindAllStringSubmatch(string(target), -1) {
+					anchors[to] = append(anchors[to], strings.ReplaceAll(noAnchor.ReplaceAllString(strings.ToLower(h[1]), ""), " ", "-"))
+				}
+			}
+			if !slices.Contains(anchors[to], found[2]) {
 				t.Errorf("%s: %s has no heading #%s", name, to, found[2])
 			}
 		}
@@ -261,8 +267,7 @@ func TestTroubleshootingQuotesRealMessages(t *testing.T) {
 	said := regexp.MustCompile(`%[.0-9]*[a-z]`).ReplaceAllString(code.String(), "…")
 	// Messages of the system and the shell.
 	others := []string{"connection refused", "address already in use", "No such file or directory", "not found", "$NAME"}
-	symptoms, _, _ := strings.Cut(string(page), "\n## Checks of mw doctor") // Package doctor tests that section.
-	for _, row := range regexp.MustCompile("(?m)^\\| ([^|]*`[^|]*) \\|").FindAllStringSubmatch(symptoms, -1) {
+	for _, row := range regexp.MustCompile("(?m)^\\| ([^|]*`[^|]*) \\|").FindAllStringSubmatch(string(page), -1) {
 		for _, found := range regexp.MustCompile("`([^`]*)`").FindAllStringSubmatch(row[1], -1) {
 			if text := strings.Trim(found[1], " …"); !slices.Contains(others, text) && !strings.Contains(said, text) {
 				t.Errorf("docs/operations/troubleshooting.md: the code has no message %q", text)
@@ -312,33 +317,52 @@ func TestCommandsPage(t *testing.T) {
 
 func commandsReference() string {
 	var b strings.Builder
-	app := newApp()
 	b.WriteString("\n## Global flags\n\n")
 	flagTable(&b, append(cmdline.GlobalFlags(), versionFlag))
-	for _, c := range everyCommand(app.Commands) {
+	describedBy := make(map[string]string) // the first command that describes each flag, by its help text
+	for _, c := range everyCommand(newApp().Commands) {
 		if c.Hidden {
 			continue
 		}
-		title := c.HelpName
-		if title == "" {
-			title = "mw " + c.Name
-		}
+		title := cmp.Or(c.HelpName, "mw "+c.Name)
 		usage := regexp.MustCompile(`\n +`).ReplaceAllString(c.UsageText, "\n")
 		fmt.Fprintf(&b, "\n## %s\n\n%s.\n\n```\n%s\n```\n", title, strings.ToUpper(c.Usage[:1])+c.Usage[1:], usage)
-		for _, group := range grouped(cmdline.OwnFlags(c.VisibleFlags())) {
+		own, references := splitSharedFlags(cmdline.OwnFlags(c.VisibleFlags()), describedBy)
+		for _, group := range grouped(own) {
 			b.WriteString("\n")
 			if group.Name != "" {
 				b.WriteString(group.Name + ":\n\n")
 			}
 			flagTable(&b, group.Flags)
 		}
+		b.WriteString(references)
+		for _, f := range own {
+			row := flagHelpWithoutVariable(f)
+			describedBy[row] = cmp.Or(describedBy[row], title)
+		}
 	}
 	return b.String()
 }
 
+// splitSharedFlags returns the flags that a command's section must describe, and the paragraphs that refer to earlier
+// sections for its other flags. If two commands share only a few flags, both sections describe them.
+func splitSharedFlags(flags []cli.Flag, describedBy map[string]string) (own []cli.Flag, references string) {
+	const minShared = 4
+	shared := make(map[string][]string)
+	for _, f := range flags {
+		command := describedBy[flagHelpWithoutVariable(f)]
+		shared[command] = append(shared[command], "`--"+f.Names()[0]+"`")
+	}
+	maps.DeleteFunc(shared, func(command string, names []string) bool { return command == "" || len(names) < minShared })
+	for _, command := range slices.Sorted(maps.Keys(shared)) {
+		references += fmt.Sprintf("\nFlags shared with [%s](#%s): %s.\n", command, strings.ReplaceAll(command, " ", "-"), strings.Join(shared[command], ", "))
+	}
+	return slices.DeleteFunc(flags, func(f cli.Flag) bool { return shared[describedBy[flagHelpWithoutVariable(f)]] != nil }), references
+}
+
 func flagTable(b *strings.Builder, flags []cli.Flag) {
 	variable := regexp.MustCompile(` \[\$(\w+)\]`)
-	b.WriteString("| flag | variable | |\n|---|---|---|\n")
+	b.WriteString("| Flag | Variable | Description |\n|---|---|---|\n")
 	for _, f := range flags {
 		name, usage, _ := strings.Cut(cmdline.FlagHelp(f), "\t")
 		env := ""

@@ -237,16 +237,39 @@ func TestEveryCommandOfTheManualIsRunOrNamed(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		name := strings.TrimSuffix(strings.ToLower(filepath.Base(page)), ".md")
-		if dir := filepath.Base(filepath.Dir(page)); name == "readme" && dir != ".." {
-			name = dir // deploy/README.md and docs/README.md
-		}
-		script, _ := os.ReadFile(filepath.Join("testdata", "manual", name+".txt"))
+		script, _ := os.ReadFile(scriptOf(page)) // a page without commands has no script
 		for heading := range sections(string(text)) {
 			quoted := "'" + strings.ReplaceAll(heading, "'", "''") + "'"
 			if !regexp.MustCompile(`(?m)^(section|unrun) ` + regexp.QuoteMeta(quoted)).Match(script) {
-				t.Errorf("%s: testdata/manual/%s.txt has no section or unrun line for %s", page, name, quoted)
+				t.Errorf("%s: %s has no section or unrun line for %s", page, scriptOf(page), quoted)
 			}
 		}
 	}
+}
+
+// A script must have the name of its page. TestInteropBedGuides finds the scripts by that name, so it would omit a script
+// whose page has been renamed or merged.
+func TestEveryManualScriptHasThePageOfItsName(t *testing.T) {
+	hasPage := make(map[string]bool)
+	for _, page := range pages(t) {
+		hasPage[scriptOf(page)] = true
+	}
+	scripts, err := filepath.Glob(filepath.Join("testdata", "manual", "*.txt"))
+	if err != nil || len(scripts) == 0 {
+		t.Fatalf("no scripts found: %v", err)
+	}
+	for _, script := range scripts {
+		if !hasPage[script] {
+			t.Errorf("no page has the name of %s: merge the script into the script of the page that has its examples", script)
+		}
+	}
+}
+
+// scriptOf returns the path of a page's script.
+func scriptOf(page string) string {
+	name := strings.TrimSuffix(strings.ToLower(filepath.Base(page)), ".md")
+	if dir := filepath.Base(filepath.Dir(page)); name == "readme" && dir != ".." {
+		name = dir // deploy/README.md and docs/README.md
+	}
+	return filepath.Join("testdata", "manual", name+".txt")
 }

@@ -17,7 +17,7 @@ func helpCommand() *cli.Command {
 		Name:        "help",
 		Usage:       "list all commands, or show help for a command",
 		UsageText:   "mw help [COMMAND]",
-		Description: "\"mw help COMMAND\" is the same as \"mw COMMAND --help\".",
+		Description: "\"mw help COMMAND\" describes a command and all of its flags. For the commands\nwith the most flags, \"mw COMMAND --help\" prints only a summary.",
 		Flags:       []cli.Flag{&cli.StringFlag{Name: "man", Usage: "write man pages for all commands to `DIR`, such as ~/.local/share/man/man1"}},
 		Action: func(c *cli.Context) error {
 			if dir := c.String("man"); dir != "" {
@@ -48,6 +48,7 @@ func printHelp(w io.Writer, page string, of any) {
 	cli.HelpPrinterCustom(w, page, of, map[string]any{
 		"own": cmdline.OwnFlags, "globals": globalNames, "groups": grouped, "list": flagList,
 		"daily": dailyThemes.list, "commands": allThemes.list,
+		"everyday": func(flags []cli.Flag) []cli.Flag { return flagsNamed(everydayGlobalFlags, flags) },
 	})
 }
 
@@ -119,16 +120,19 @@ func (themes commandThemes) list(commands []*cli.Command) string {
 
 // flagList formats flags with their descriptions. The page parameter holds all flags on the help
 // page, and the description column is aligned across all of them.
-func flagList(flags, page []cli.Flag) string {
+func flagList(flags, page []cli.Flag) string { return flagTableText(flags, page, cmdline.FlagHelp) }
+
+// flagTableText is like flagList. The function help returns a flag's name and description, separated by a tab.
+func flagTableText(flags, page []cli.Flag, help func(cli.Flag) string) string {
 	const indent = "   "
 	column := 0
 	for _, f := range page {
-		name, _, _ := strings.Cut(cmdline.FlagHelp(f), "\t")
+		name, _, _ := strings.Cut(help(f), "\t")
 		column = max(column, len(indent)+utf8.RuneCountInString(name)+2)
 	}
 	var rows []string
 	for _, f := range flags {
-		name, usage, _ := strings.Cut(cmdline.FlagHelp(f), "\t")
+		name, usage, _ := strings.Cut(help(f), "\t")
 		rows = append(rows, console.Wrap(indent+name, usage, column, pageWidth))
 	}
 	return strings.Join(rows, "\n")
@@ -166,15 +170,22 @@ const startHere = `Start here:
    mw ps                     list waiting, running and finished tasks
 `
 
-// appHelp is the template of "mw --help". It lists only the daily commands.
+// appHelp is the template of "mw --help". It lists only the daily commands and the everyday global flags.
 const appHelp = helpHeader + `{{daily .VisibleCommands}}
-"mw help" lists all commands, such as "mw cluster" for several machines.
+Global flags, before the command or after it:
+{{$flags := everyday .VisibleFlags}}{{list $flags $flags}}
 
-` + helpFooter
+"mw help" lists all commands, such as "mw cluster" for several machines, and
+all global flags.
+
+` + appNotes
 
 // fullHelp is the template of "mw help".
 const fullHelp = helpHeader + `{{commands .VisibleCommands}}
-` + helpFooter
+Global flags, before the command or after it:
+{{list .VisibleFlags .VisibleFlags}}
+
+` + appNotes
 
 const helpHeader = `mw - {{.Usage}}
 
@@ -184,11 +195,6 @@ Usage:
    mw [flags] COMMAND [flags] [arguments]
 
 `
-
-const helpFooter = `Global flags, before the command or after it:
-{{list .VisibleFlags .VisibleFlags}}
-
-` + appNotes
 
 const appNotes = `"mw COMMAND --help" describes a command. Every flag has an environment variable,
 such as MW_WORKER_SLOTS for "mw worker --slots". Flags override variables. D is

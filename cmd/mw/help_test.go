@@ -10,7 +10,6 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/servercmd"
-	"github.com/mwqueue/mw/cmd/mw/internal/submitcmd"
 	"github.com/urfave/cli/v2"
 )
 
@@ -87,19 +86,24 @@ func TestHelpStartsWithTheDailyCommands(t *testing.T) {
 	}
 }
 
-func TestSubmitHelpStartsWithCommonFlags(t *testing.T) {
-	var page bytes.Buffer
-	printHelp(&page, cmdline.CommandHelp, submitcmd.SubmitCommand())
-	firstScreen := strings.Join(strings.Split(page.String(), "\n")[:24], "\n")
-	flags := regexp.MustCompile(`--[a-z][a-z-]*`).FindAllString(firstScreen, -1)
-	for _, want := range []string{"--detach", "--input", "--retries", "--mem"} {
-		if !slices.Contains(flags, want) {
-			t.Errorf("the first screen lacks %s", want)
+func TestHelpSummariesAreShortAndNameEveryFlag(t *testing.T) {
+	app := newApp()
+	app.Setup()
+	commands := everyCommand(app.Commands)
+	for name := range everydayFlags {
+		c := commands[slices.IndexFunc(commands, func(c *cli.Command) bool { return c.HelpName == name })]
+		page := helpSummary(c)
+		if n := strings.Count(page, "\n"); n > 90 {
+			t.Errorf("%s --help has %d lines, want about two screens", name, n)
 		}
-	}
-	for _, flag := range flags {
-		if !regexp.MustCompile(`(?m)^   ` + flag + `[ ,]`).Match(page.Bytes()) {
-			t.Errorf("the first screen names %s, which the help does not describe", flag)
+		if long := regexp.MustCompile(`(?m)^.{81,}`).FindString(page); long != "" {
+			t.Errorf("%s --help has a line that is too long: %s", name, long)
+		}
+		_, flags, _ := strings.Cut(page, "\nEveryday flags:\n")
+		for _, f := range cmdline.OwnFlags(c.VisibleFlags()) {
+			if !regexp.MustCompile(` --` + f.Names()[0] + `[ ,\n]`).MatchString(flags) {
+				t.Errorf("%s --help does not name --%s", name, f.Names()[0])
+			}
 		}
 	}
 }

@@ -9,21 +9,19 @@
 //	clustercmd   workers, drain, undrain, queue, limit, secret, webhook, owner, audit
 //	daemoncmd    dev, master, worker, autoscale, guard
 //	hostcmd      cluster
-//	servercmd    server, doctor
+//	servercmd    server, doctor, zk, lock
 //	slurmcmd     slurm
-//	accesscmd    access
-//	zkcmd        zk, lock
+//	accesscmd    access, token, login, logout, ui
 //	benchcmd     bench
 //
 // The command packages do not import each other. They share these packages:
 //
-//	cmdline      flags, argument parsing, output formats, errors and exit codes
+//	cmdline      flags, argument parsing, listen addresses, output formats, errors and exit codes
 //	connect      connections to the coordination service
 //	console      terminal output
 //	interrupt    signal handling
 //	view         text and JSON forms of tasks and workers
 //	foreground   waiting for tasks and relaying their output
-//	daemon       listen addresses and data directories
 //	completion   shell completion scripts
 //
 // The scripts in testdata/script specify the commands' behavior. The scripts in testdata/manual
@@ -40,11 +38,11 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
-	"github.com/mwqueue/mw/internal/sys/localzone"
+	"github.com/mwqueue/mw/internal/sys/hostinfo"
 )
 
 func main() {
-	localzone.SetLocal()
+	hostinfo.SetLocalZone()
 	exitAfter(run)
 }
 

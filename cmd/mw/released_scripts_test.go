@@ -3,6 +3,7 @@ package main
 import (
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -18,56 +19,66 @@ import (
 
 var allReleased = flag.Bool("released.all", false, "make TestLongReleasedScripts also run the scripts that have not changed since the release")
 
-// TestLongReleasedScripts runs the latest release's scripts, from the Git history, against the working tree.
-// It omits the scripts that the working tree has unchanged, because TestScript and TestLongScript run those.
+// TestLongReleasedScripts runs the releases' own scripts, from the Git history, against the working tree.
+// It omits a script that a later release or the working tree has unchanged, so that each text runs once.
 func TestLongReleasedScripts(t *testing.T) {
-	commits, err := released.Commits()
+	suites, err := released.Suites()
 	if err != nil {
 		t.Fatal(err)
 	}
-	changes, err := released.Changes()
-	if err != nil {
-		t.Fatal(err)
-	}
-	source := t.TempDir()
-	if err := compat.Extract(commits[len(commits)-1], source); err != nil {
-		t.Fatal(err)
-	}
-	texts, current := readScripts(t, source), make(map[string]bool)
+	covered := make(map[string]bool)
 	for _, text := range readScripts(t, "../..") {
-		current[text] = true
+		covered[text] = true
 	}
+	for i, suite := range slices.Backward(suites) {
+		t.Run(suite.Version, func(t *testing.T) { runReleasedScripts(t, suite, suites[i+1:], covered) })
+	}
+}
+
+// runReleasedScripts runs the scripts of one release whose texts are not covered, and adds their texts to that set.
+func runReleasedScripts(t *testing.T, suite released.Suite, later []released.Suite, covered map[string]bool) {
+	source := t.TempDir()
+	if err := compat.Extract(suite.Commit, source); err != nil {
+		t.Fatal(err)
+	}
+	texts := readScripts(t, source)
 	changesByFile := make(map[string][]released.Change)
-	for _, c := range changes {
+	for _, c := range suite.Changes {
 		changesByFile[c.File] = append(changesByFile[c.File], c)
 		if texts[c.File] == "" && path.Ext(c.File) != ".py" {
 			t.Errorf("%s: the release has no script %s", c, c.File)
 		}
 	}
+	patched := func(name string, changes []released.Change) string {
+		text, err := released.Apply(texts[name], changes)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return released.Inherit(name, text, later)
+	}
 
-	var files, unchanged []string
-	for name, text := range texts {
+	var files []string
+	for _, name := range slices.Sorted(maps.Keys(texts)) {
 		changes := changesByFile[name]
+		text := patched(name, changes)
 		usesExamples := strings.Contains(text, "EXAMPLES") // The release's examples can differ.
-		if current[text] && len(changes) == 0 && !usesExamples && !*allReleased {
-			unchanged = append(unchanged, path.Base(name))
+		if covered[text] && len(changes) == 0 && !usesExamples && !*allReleased {
 			continue
 		}
+		covered[text] = true
 		checked := slices.Clone(changes)
 		for i, c := range changes {
 			var ok bool
-			if checked[i], ok = withStaleCheck(c); !ok {
+			checked[i], ok = withStaleCheck(c)
+			if !ok {
 				others := slices.Delete(slices.Clone(changes), i, i+1)
-				expectFailure(t, c, releasedScripts(source, writeScript(t, name, text, others)))
+				expectFailure(t, c, releasedScripts(source, writeScript(t, name, patched(name, others))))
 			}
 		}
-		files = append(files, writeScript(t, name, text, checked))
+		files = append(files, writeScript(t, name, patched(name, checked)))
 	}
-	slices.Sort(unchanged)
-	t.Logf("omitted %d of %d scripts, which are identical to the working tree's; -released.all runs them: %s",
-		len(unchanged), len(texts), strings.Join(unchanged, " "))
+	t.Logf("running %d of %d scripts; -released.all runs the others too", len(files), len(texts))
 	if len(files) > 0 {
-		slices.Sort(files)
 		testscript.Run(t, releasedScripts(source, files...))
 	}
 }
@@ -91,12 +102,8 @@ func readScripts(t *testing.T, root string) map[string]string {
 	return texts
 }
 
-// writeScript writes a script with changes to a temporary file, and returns the file's path.
-func writeScript(t *testing.T, name, text string, changes []released.Change) string {
-	text, err := released.Apply(text, changes)
-	if err != nil {
-		t.Fatal(err)
-	}
+// writeScript writes a script to a temporary file, and returns the file's path.
+func writeScript(t *testing.T, name, text string) string {
 	file := filepath.Join(t.TempDir(), path.Base(name))
 	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
 		t.Fatal(err)
@@ -197,13 +204,13 @@ func TestChangedExpectationsAreNarrowAndChecked(t *testing.T) {
 		{"ambiguous", "-stdout a\n+stdout x", "occur 2 times"},
 		{"missing", "-stdout z\n+stdout x", "occur 0 times"},
 		{"only a deletion", "-exits 1 mw wait", "needs both"},
-		{"other kind", "ignored x.txt: flaky", ":2: want"},
+		{"other kind", "ignored x.txt: flaky", ":3: want"},
 	}
 	for _, tt := range tests {
 		var got string
-		changes, err := released.ParseChanges("reworded x.txt: reason\n" + tt.entry)
+		suites, err := released.ParseSuites("[1.0.0]\nreworded x.txt: reason\n" + tt.entry)
 		if err == nil {
-			checked, ok := withStaleCheck(changes[0])
+			checked, ok := withStaleCheck(suites[0].Changes[0])
 			got, err = released.Apply(script, []released.Change{checked})
 			if !ok {
 				got += "needs another run"
@@ -218,11 +225,26 @@ func TestChangedExpectationsAreNarrowAndChecked(t *testing.T) {
 	}
 }
 
+func TestEarlierReleasesInheritChangedExpectations(t *testing.T) {
+	suites, err := released.ParseSuites("[1.0.0]\nreworded x.txt: first\n-a\n+b\n[1.1.0]\nreworded x.txt: second\n-b\n+c\n")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, tt := range []struct{ file, text, want string }{{"x.txt", "b", "c"}, {"x.txt", "a", "a"}, {"y.txt", "b", "b"}} {
+		if got := released.Inherit(tt.file, tt.text, suites[1:]); got != tt.want {
+			t.Errorf("%s with the text %q: got %q, want %q", tt.file, tt.text, got, tt.want)
+		}
+	}
+}
+
 func FuzzChangedExpectations(f *testing.F) {
 	f.Add("corrected x.txt: reason\n a\n-stdout b\n+c", "a\nstdout b\n")
 	f.Fuzz(func(t *testing.T, entries, script string) {
-		changes, _ := released.ParseChanges(entries) // An error leaves no changes.
-		for _, c := range changes {
+		suites, err := released.ParseSuites("[1.0.0]\n" + entries)
+		if err != nil {
+			return
+		}
+		for _, c := range suites[0].Changes {
 			c, _ = withStaleCheck(c)
 			got, err := released.Apply(script, []released.Change{c})
 			if err == nil && !strings.Contains(got, strings.Join(c.New, "\n")) {

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/creack/pty"
-	"github.com/mwqueue/mw/internal/sys/proctree"
+	"github.com/mwqueue/mw/internal/sys/proc"
 	"github.com/mwqueue/mw/mwtest"
 	"github.com/urfave/cli/v2"
 	"golang.org/x/sys/unix"
@@ -202,7 +202,7 @@ func TestLongSignalsAndClosedPipes(t *testing.T) {
 
 			p := queue.start(t, row, "trap '' HUP; ")
 			p.awaitActivity()
-			if self, _ := proctree.Find(p.cmd.Process.Pid); !self.Ignores(syscall.SIGHUP) {
+			if self, _ := proc.Find(p.cmd.Process.Pid); !self.Ignores(syscall.SIGHUP) {
 				t.Error("under nohup, the command does not ignore SIGHUP")
 			}
 			if job, ok := p.job(); ok && strings.HasPrefix(row.line, "lock") && !job.Ignores(syscall.SIGHUP) {
@@ -458,10 +458,10 @@ func (p *signalProcess) awaitActivity() {
 }
 
 // job returns the process of $JOB, if it is running.
-func (p *signalProcess) job() (proctree.Process, bool) {
+func (p *signalProcess) job() (proc.Process, bool) {
 	text, _ := os.ReadFile(filepath.Join(p.cmd.Dir, "job.pid"))
 	pid, _ := strconv.Atoi(strings.TrimSpace(string(text)))
-	return proctree.Find(pid)
+	return proc.Find(pid)
 }
 
 // stop sends SIGINT to the process group, as a terminal does, and any other signal to the process.

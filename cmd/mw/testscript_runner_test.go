@@ -99,6 +99,10 @@ func scripts(dir string) testscript.Params {
 				return false, nil
 			case "container":
 				return inContainer("true").Run() == nil, nil
+			case "gpu":
+				devices, err := filepath.Glob("/dev/nvidia[0-9]*")
+				_, noAMD := os.Stat("/dev/kfd")
+				return len(devices) > 0 || noAMD == nil, err
 			case "network":
 				return exec.Command("unshare", "--net", "ip", "link", "set", "lo", "up").Run() == nil, nil
 			}

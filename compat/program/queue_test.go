@@ -1,5 +1,5 @@
 // Package program_test uses each of mw's public packages as a user's program would. It was
-// written for a6edfd5. Do not adapt it to later changes: a failure here means that such a change
+// written for release 0.1.0. Do not adapt it to later changes: a failure here means that such a change
 // breaks existing programs.
 package program_test
 

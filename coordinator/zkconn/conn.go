@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/rawio"
+	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
@@ -92,7 +92,7 @@ type conn struct {
 
 // newConn wraps nc. The server must reply to the handshake within handshakeTimeout.
 func newConn(nc net.Conn, handshakeTimeout time.Duration, onHandshake func(Handshake, error)) *conn {
-	nc = rawio.WrapTCP(nc)
+	nc = socket.WrapTCP(nc)
 	c := &conn{Conn: nc, onHandshake: onHandshake, watches: newWatchSet(), seen: new(atomic.Int64), xids: new(atomic.Int32)}
 	c.maxWait.Store(int64(handshakeTimeout))
 	c.replies = bufio.NewReaderSize(nc, readBuffer)

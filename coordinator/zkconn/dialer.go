@@ -16,7 +16,7 @@ import (
 	"github.com/go-zookeeper/zk"
 	"github.com/rs/zerolog"
 
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
@@ -183,7 +183,7 @@ func (d *Dialer) backoff() error {
 		d.cfg.Log.Warn().Err(lastErr).Msg("no server reached, still trying")
 	}
 	wait := max(least, min(minRedial<<min(round-1, 10), maxRedial))
-	if ctxtime.Sleep(d.ctx, wait/2+rand.N(wait+1)) != nil {
+	if async.Sleep(d.ctx, wait/2+rand.N(wait+1)) != nil {
 		return errSessionOver
 	}
 	return nil

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/rawio"
+	"github.com/mwqueue/mw/internal/sys/socket"
 )
 
 // maxSpareBuffer is the largest write buffer that is kept for reuse.
@@ -26,7 +26,7 @@ type frameWriter struct {
 	to      net.Conn
 	maxWait func() time.Duration // timeout for one write
 
-	socket *rawio.TCPConn // set for a plain TCP connection, otherwise nil
+	socket *socket.RawTCPConn // set for a plain TCP connection, otherwise nil
 
 	mu      sync.Mutex // protects the fields below
 	queued  []byte     // whole frames, not yet written
@@ -37,7 +37,7 @@ type frameWriter struct {
 
 func newFrameWriter(to net.Conn, maxWait func() time.Duration) *frameWriter {
 	o := &frameWriter{to: to, maxWait: maxWait}
-	o.socket, _ = to.(*rawio.TCPConn)
+	o.socket, _ = to.(*socket.RawTCPConn)
 	return o
 }
 

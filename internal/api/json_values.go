@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/syntax/units"
+	"github.com/mwqueue/mw/internal/syntax/notation"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -73,7 +73,7 @@ func (d *Duration) UnmarshalJSON(data []byte) error {
 	if err := text.UnmarshalJSON(data); err != nil {
 		return err
 	}
-	parsed, err := units.ParseDuration(string(text))
+	parsed, err := notation.ParseDuration(string(text))
 	if err != nil || parsed < 0 {
 		return fmt.Errorf("%.40q is not a duration such as 30s or 3d", text)
 	}

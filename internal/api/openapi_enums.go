@@ -8,7 +8,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/record/webhook"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -40,8 +40,8 @@ func typeEnum(t reflect.Type) []string {
 		return enumOf(submit.Stdout, submit.Stderr)
 	case auth.Role:
 		return enumOf(auth.Roles()...)
-	case webhook.State:
-		return enumOf(webhook.States()...)
+	case records.DeliveryState:
+		return enumOf(records.DeliveryStates()...)
 	}
 	return nil
 }
@@ -72,7 +72,7 @@ func fieldEnum(key, description string) []string {
 	case "blobstore.StoreAccess.state":
 		return enumOf(blobstore.StateOK, blobstore.StateFull, blobstore.StateUnwritable, blobstore.StateMissing,
 			blobstore.StateUnavailable, blobstore.StateUnknown)
-	case "events.Event.event":
+	case "submit.Event.event":
 		return enumOf(submit.EventSubmitted, submit.EventAssigned, submit.EventAttempt, submit.EventEnded,
 			submit.EventJoined, submit.EventLeft, submit.EventHealth)
 	}

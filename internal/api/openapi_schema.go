@@ -123,7 +123,15 @@ func (s *schemas) of(t reflect.Type) object {
 }
 
 // releasedSchemaNames maps a type that has moved to its released schema name, on which generated clients depend.
-var releasedSchemaNames = map[string]string{"events.Event": "submit.Event", "webhooks.Status": "outbox.Status", "create.FullError": "submit.FullError"}
+var releasedSchemaNames = map[string]string{
+	"client.FullError":    "submit.FullError",
+	"dashboard.Diagnosis": "Diagnosis",
+	"limits.Owner":        "owners.Limits",
+	"limits.OwnerState":   "owners.State",
+	"records.StepAgent":   "signals.Agent",
+	"retries.Decision":    "rerun.Decision",
+	"webhooks.Status":     "outbox.Status",
+}
 
 // component returns a reference to the schema of a struct. Types from other packages get a prefix,
 // so that a new type cannot change the name of an existing one.

@@ -14,7 +14,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/mwqueue/mw/internal/syntax/units"
+	"github.com/mwqueue/mw/internal/syntax/notation"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -114,7 +114,7 @@ func parseValue(v reflect.Value, text string) (err error) {
 	case *task.ID:
 		*to, err = task.ParseID(text)
 	case *time.Duration:
-		if *to, err = units.ParseDuration(text); err != nil || *to < 0 {
+		if *to, err = notation.ParseDuration(text); err != nil || *to < 0 {
 			err = fmt.Errorf("%.40q is not a duration such as 30s", text)
 		}
 	case *bool:

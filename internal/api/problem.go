@@ -10,11 +10,9 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/data/blobstore"
-	"github.com/mwqueue/mw/internal/data/download"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/journal"
-	"github.com/mwqueue/mw/internal/record/signals"
-	"github.com/mwqueue/mw/internal/record/webhook"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/store/receipts"
 	"github.com/mwqueue/mw/internal/store/webhooks"
@@ -83,9 +81,9 @@ var sentinels = []struct {
 	{"forbidden", http.StatusForbidden, ErrForbidden},
 	{"no_route", http.StatusNotFound, ErrNoRoute},
 	{"method_not_allowed", http.StatusMethodNotAllowed, ErrMethod},
-	{"bad_range", http.StatusRequestedRangeNotSatisfiable, download.ErrRange},
-	{"precondition_failed", http.StatusPreconditionFailed, download.ErrPrecondition},
-	{"content_changed", http.StatusBadGateway, download.ErrChanged},
+	{"bad_range", http.StatusRequestedRangeNotSatisfiable, blob.ErrRange},
+	{"precondition_failed", http.StatusPreconditionFailed, blob.ErrPrecondition},
+	{"content_changed", http.StatusBadGateway, blob.ErrChanged},
 	{"too_large", http.StatusRequestEntityTooLarge, coordinator.ErrTooLarge},
 	{"full", http.StatusTooManyRequests, submit.ErrFull},
 	{"overloaded", http.StatusServiceUnavailable, ErrOverloaded},
@@ -114,7 +112,7 @@ var sentinels = []struct {
 	{"too_many", http.StatusConflict, ErrTooMany},
 	{"key_used", http.StatusConflict, submit.ErrKeyUsed},
 	{"unresolved", http.StatusConflict, receipts.ErrUnresolved},
-	{"host_not_allowed", http.StatusConflict, webhook.ErrNotAllowed},
+	{"host_not_allowed", http.StatusConflict, records.ErrHostNotAllowed},
 	{"token_exists", http.StatusConflict, auth.ErrTokenExists},
 	{"not_replaceable", http.StatusConflict, auth.ErrNotReplaceable},
 	{"has_dependents", http.StatusConflict, submit.ErrHasDependents},
@@ -125,8 +123,8 @@ var sentinels = []struct {
 	{"not_a_workflow", http.StatusConflict, submit.ErrNoWorkflow},
 	{"succeeded", http.StatusConflict, submit.ErrSucceeded},
 	{"not_started", http.StatusConflict, submit.ErrNotStarted},
-	{"not_running", http.StatusConflict, signals.ErrNotRunning},
-	{"signal_refused", http.StatusConflict, signals.ErrRefused},
+	{"not_running", http.StatusConflict, records.ErrNotRunning},
+	{"signal_refused", http.StatusConflict, records.ErrSignalRefused},
 	{"stale_attempt", http.StatusConflict, journal.ErrStale},
 	{"not_suspended", http.StatusConflict, journal.ErrNotSuspended},
 	{"journal_refused", http.StatusUnprocessableEntity, journal.ErrRefused},

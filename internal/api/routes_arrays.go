@@ -15,7 +15,7 @@ import (
 // be too long for a URL. An empty body selects all elements.
 var (
 	ListElements = Call[ElementPageQuery, ElementPage]{
-		Name: "listElements", Method: "GET", Path: "/v1/tasks/{id}/elements", Role: auth.User, Own: true,
+		Name: "listElements", Method: "GET", Path: "/v1/tasks/{id}/elements", Role: auth.Viewer,
 		Summary: "List one page of an array's elements",
 	}
 	CountElements = Call[RefQuery, array.Counts]{
@@ -35,7 +35,7 @@ var (
 		Summary: "Find the positions of elements by number or state",
 	}
 	LookupElements = Call[ElementReadQuery, ops.ElementList]{
-		Name: "lookupElements", Method: "POST", Path: "/v1/tasks/{id}/elements/lookup", Role: auth.User, Own: true,
+		Name: "lookupElements", Method: "POST", Path: "/v1/tasks/{id}/elements/lookup", Role: auth.Viewer,
 		Summary: "Get up to 10,000 elements",
 	}
 	ReadElementResults = Stream[ElementReadQuery, ops.ElementResult, None]{

@@ -5,53 +5,21 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/ops/dashboard"
 	"github.com/mwqueue/mw/internal/security/auth"
-	"github.com/mwqueue/mw/internal/syntax/units"
+	"github.com/mwqueue/mw/internal/syntax/notation"
 	"github.com/mwqueue/mw/task"
 )
 
-// These routes serve dashboards such as the web UI. The size of their responses is bounded.
+// These routes serve dashboards such as the web UI. The size of their responses is bounded. Package server declares
+// the routes that respond with the types of package dashboard, which no Go client calls.
 var (
-	SearchTasks = Call[SearchQuery, dashboard.SearchResult]{
-		Name: "searchTasks", Method: "GET", Path: "/v1/tasks/search", Role: auth.Viewer, Audience: ForUI,
-		Summary: "Search and count tasks, and get one page of summaries",
-	}
-	GetMetrics = Call[MetricsQuery, dashboard.Metrics]{
-		Name: "getMetrics", Method: "GET", Path: "/v1/cluster/metrics", Role: auth.Viewer, Audience: ForUI,
-		Summary: "Get the backlog, throughput, failures and waiting times over a period",
-	}
-	GetTimeline = Call[TimelineQuery, dashboard.Timeline]{
-		Name: "getTimeline", Method: "GET", Path: "/v1/cluster/timeline", Role: auth.Viewer, Audience: ForUI,
-		Summary: "Get the attempts of each worker over a period",
-	}
-	ListProblems = Call[None, dashboard.ClusterProblems]{
-		Name: "listProblems", Method: "GET", Path: "/v1/cluster/problems", Role: auth.Viewer, Audience: ForUI,
-		Summary: "List the current problems of the cluster, and recent failures",
-	}
 	ListMasters = Call[None, ops.Masters]{
 		Name: "listMasters", Method: "GET", Path: "/v1/cluster/masters", Role: auth.Viewer,
 		Summary: "List the active master and its standbys",
 	}
-	SearchWorkers = Call[WorkerQuery, dashboard.WorkerPage]{
-		Name: "searchWorkers", Method: "GET", Path: "/v1/cluster/workers", Role: auth.Viewer, Audience: ForUI,
-		Summary: "Get one page of workers with their load and recent failures",
-	}
 	SearchSchedules = Call[ScheduleQuery, SchedulePage]{
 		Name: "searchSchedules", Method: "GET", Path: "/v1/cluster/schedules", Role: auth.Viewer, Audience: ForUI,
 		Summary: "Get one page of schedules",
-	}
-	GetGraph = Call[GraphQuery, dashboard.WorkflowGraph]{
-		Name: "getGraph", Method: "GET", Path: "/v1/tasks/{id}/graph", Role: auth.Viewer, Audience: ForUI,
-		Summary: "Get a workflow's graph and one page of its steps",
-	}
-	ListRuns = Call[RunsQuery, dashboard.RunGrid]{
-		Name: "listRuns", Method: "GET", Path: "/v1/schedules/{name}/runs", Role: auth.Viewer, Audience: ForUI,
-		Summary: "Get a schedule's recent runs with the states of their steps",
-	}
-	GetElementMap = Call[ElementMapQuery, dashboard.ElementMap]{
-		Name: "getElementMap", Method: "GET", Path: "/v1/tasks/{id}/elements/map", Role: auth.Viewer, Audience: ForUI,
-		Summary: "Count an array's elements by state, in cells of consecutive elements",
 	}
 	ExportElements = Download[ExportQuery]{
 		Name: "exportElements", Method: "GET", Path: "/v1/tasks/{id}/elements/csv", Role: auth.User, Own: true, Media: "text/csv",
@@ -90,7 +58,7 @@ func (q PeriodQuery) Times(now time.Time) (from, to time.Time, err error) {
 			return t
 		}
 		t, parseErr := time.Parse(time.RFC3339, text)
-		if ago, durationErr := units.ParseDuration(text); durationErr == nil && ago >= 0 {
+		if ago, durationErr := notation.ParseDuration(text); durationErr == nil && ago >= 0 {
 			t, parseErr = now.Add(-ago), nil
 		}
 		if parseErr != nil || t.Year() < 1971 || t.Year() > 2200 {
@@ -100,20 +68,6 @@ func (q PeriodQuery) Times(now time.Time) (from, to time.Time, err error) {
 	}
 	from, to = parse("from", q.From), parse("to", q.To)
 	return from, to, err
-}
-
-// Period parses the query. The default is the hour that ends at the parameter "to".
-func (q PeriodQuery) Period(now time.Time) (p dashboard.Period, err error) {
-	if p.From, p.To, err = q.Times(now); p.To.IsZero() {
-		p.To = now.UTC()
-	}
-	if p.From.IsZero() {
-		p.From = p.To.Add(-time.Hour)
-	}
-	if err == nil && p.To.Sub(p.From) < time.Millisecond {
-		err = ops.InvalidError("the period is empty: from must be earlier than to")
-	}
-	return p, err
 }
 
 // A SearchQuery filters tasks. Its period applies to the time of submission.
@@ -135,15 +89,6 @@ type SearchQuery struct {
 	Limit          int      `query:"limit" doc:"The size of a page, up to 500, or up to 10,000 with ids. Default: 50."`
 	Cursor         task.ID  `query:"cursor" doc:"The field next of the previous page."`
 	OnlyIDs        bool     `query:"ids" doc:"Return only the IDs."`
-}
-
-// Filter converts the query to a filter.
-func (q SearchQuery) Filter(now time.Time) (dashboard.Filter, error) {
-	from, to, err := q.Times(now)
-	return dashboard.Filter{
-		Text: q.Text, States: q.States, Labels: q.Labels, Kind: q.Kind, Owner: q.Owner, Queue: q.Queue, Schedule: q.Schedule, Worker: q.Worker, FailedOn: q.FailedOn,
-		DependentsOf: q.DependentsOf, DependenciesOf: q.DependenciesOf, RetryRoot: q.RetryRoot, From: from, To: to, ByEnd: q.ByEnd, Cursor: q.Cursor, Limit: q.Limit, OnlyIDs: q.OnlyIDs,
-	}, err
 }
 
 // A MetricsQuery selects a period and a queue.

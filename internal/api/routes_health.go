@@ -1,7 +1,8 @@
 package api
 
 import (
-	"github.com/mwqueue/mw/doctor"
+	"encoding/json"
+
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/security/auth"
 )
@@ -18,7 +19,8 @@ var (
 		Name: "getAuthority", Method: "GET", Path: "/v1/authority",
 		Summary: "Get the cluster's current CA certificates, to follow a rotation",
 	}
-	Diagnose = Call[None, Diagnosis]{
+	// Diagnose responds with a dashboard.Diagnosis. Naming that type would link the doctor into the Go library.
+	Diagnose = Call[None, json.RawMessage]{
 		Name: "diagnose", Method: "GET", Path: "/v1/cluster/diagnosis", Role: auth.Viewer,
 		Summary: "Run the checks of mw doctor on the master",
 	}
@@ -27,22 +29,6 @@ var (
 		Summary: "Get the blob store's state, last error and pending uploads",
 	}
 )
-
-// A Diagnosis is the JSON form of a [doctor.Report], which "mw doctor -o json" also prints.
-type Diagnosis struct {
-	Findings []doctor.Finding `json:"findings" doc:"The most urgent first."`
-	Good     []doctor.Check   `json:"good" doc:"The checks that passed."`
-	Unknown  []doctor.Check   `json:"unknown" doc:"The checks that could not run, or that need another role."`
-}
-
-// NewDiagnosis converts a report. No field of the result is nil.
-func NewDiagnosis(r doctor.Report) Diagnosis {
-	return Diagnosis{
-		Findings: append([]doctor.Finding{}, r.Findings...),
-		Good:     append([]doctor.Check{}, r.Good...),
-		Unknown:  append([]doctor.Check{}, r.Unknown...),
-	}
-}
 
 // An Authority holds the CA certificates that a master trusts.
 type Authority struct {

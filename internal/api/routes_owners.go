@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/record/owners"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/internal/security/audit"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/task"
@@ -16,7 +16,7 @@ var (
 		Name: "listOwners", Method: "GET", Path: "/v1/owners", Role: auth.Viewer,
 		Summary: "List the owners with their usage and limits",
 	}
-	SetOwnerLimits = Call[Named[owners.Limits], None]{
+	SetOwnerLimits = Call[Named[limits.Owner], None]{
 		Name: "setOwnerLimits", Method: "POST", Path: "/v1/owners/{name}/limits", Role: auth.Admin,
 		Summary: "Change the given limits of an owner, or remove all limits if none is given. The name * selects the default",
 	}
@@ -36,8 +36,8 @@ var (
 
 // Owners lists the owners.
 type Owners struct {
-	Owners  []owners.State `json:"owners"`  // The owners with their usage and limits.
-	Counted bool           `json:"counted"` // False if no master provided the task counts and the usage.
+	Owners  []limits.OwnerState `json:"owners"`  // The owners with their usage and limits.
+	Counted bool                `json:"counted"` // False if no master provided the task counts and the usage.
 }
 
 // An AuditQuery filters the audit log.

@@ -224,7 +224,9 @@ type JobReport struct {
 	RetryAfter Duration  `json:"retry_after,omitzero" doc:"The delay before a failed or snoozed task runs again."`
 	Awaits     string    `json:"awaits,omitempty" doc:"The journal entry that a snoozed job waits for."`
 	Progressed bool      `json:"progressed,omitempty" doc:"A declared function has completed a new journal entry, so the task's retries count from zero."`
-	Warning    string    `json:"warning,omitempty" doc:"A warning for the attempt's record, of which 1,000 characters are kept. Send it only if the job has the field durable."`
+	Warning    string    `json:"warning,omitempty" doc:"A warning without a code, which applies if the field warnings is absent. Send it only if the job has the field durable."`
+
+	Warnings []task.Warning `json:"warnings,omitempty" doc:"Up to 8 warnings for the attempt's record. A code has up to 32 lower-case letters, digits and underscores, and a message up to 1,000 characters. Masters before 1.4.0 reject this field."`
 }
 
 // Reported acknowledges reports.

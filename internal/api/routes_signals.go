@@ -2,7 +2,7 @@ package api
 
 import (
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/record/signals"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/security/auth"
 )
 
@@ -19,7 +19,7 @@ type SignalQuery struct {
 }
 
 // JoinTask serves "srun --jobid". Repeating it is harmless, because an unused agent exits.
-var JoinTask = Call[JoinQuery, signals.Agent]{
+var JoinTask = Call[JoinQuery, records.StepAgent]{
 	Name: "joinTask", Method: "POST", Path: "/v1/tasks/{id}/join", Role: auth.User, Own: true, Audience: ForCLI,
 	Summary: "Start an agent that runs one step in a running Slurm job of the caller",
 }

@@ -253,6 +253,9 @@ type TaskReport struct {
 	ID    task.ID  `json:"id"` // The task that the operation was applied to.
 	Retry *ops.Ref `json:"retry,omitempty" doc:"The new task."`
 	Error *Problem `json:"error,omitempty"` // Set if the operation failed for this task.
+
+	// If a retry has created a new run of a workflow, Plan has up to 20 steps that wait or repeat successful work.
+	Plan []retries.Decision `json:"plan,omitempty"`
 }
 
 // A CancelRequestPath names a task and a request to cancel it.

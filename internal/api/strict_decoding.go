@@ -119,7 +119,7 @@ func (c lossCheck) value(t reflect.Type, data []byte) error {
 	}
 	switch kind := t.Kind(); {
 	case data[0] == '"' && !c.anyText:
-		return checkSurrogates(data)
+		return CheckSurrogates(data)
 	case data[0] == '{' && kind == reflect.Struct:
 		return c.fields(t, data)
 	case data[0] == '{' && kind == reflect.Map:
@@ -238,9 +238,9 @@ func isBinary(data []byte) (binary bool) {
 	return binary
 }
 
-// checkSurrogates rejects half of a UTF-16 surrogate pair in valid JSON, which would be decoded as U+FFFD.
+// CheckSurrogates rejects half of a UTF-16 surrogate pair in valid JSON, which would be decoded as U+FFFD.
 // Python writes such escapes for file names that are not UTF-8.
-func checkSurrogates(data []byte) error {
+func CheckSurrogates(data []byte) error {
 	const escapeLength = len(`\u0000`)
 	for {
 		at := bytes.IndexByte(data, '\\')

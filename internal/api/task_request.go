@@ -1,26 +1,17 @@
 package api
 
 import (
-	"bytes"
-	"cmp"
 	"encoding/json"
-	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/policy/option"
-	"github.com/mwqueue/mw/internal/record/payloadlist"
 	"github.com/mwqueue/mw/internal/syntax/jsonfields"
-	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
-	"github.com/mwqueue/mw/task/array"
 )
 
 // A TaskRequest describes a task with the field names of workflow files. It has a field for each
-// row of [option.Table] that does not refer to the client's machine.
+// row of the option table that does not refer to the client's machine.
 type TaskRequest struct {
 	Run     json.RawMessage `json:"run,omitempty" doc:"A shell command line, or a list with a program and its arguments. With handler, the handler's argument, which can be any JSON value."`
 	Script  string          `json:"script,omitempty" doc:"A script, instead of run. A #! line selects the interpreter. A shell script stops at the first failing command."`
@@ -101,120 +92,17 @@ type TaskRequest struct {
 	MaxFails int               `json:"max-fails,omitempty" doc:"Cancel the remaining elements after this many have failed."`
 }
 
+// Lineage holds the fields with which a running task submits a child.
+type Lineage struct {
+	Parent string `json:"parent,omitempty" doc:"The task or array element that submits this task, such as task-0000000042 or task-0000000042.7. It is stored only if the task belongs to the caller."`
+	Depth  int    `json:"depth,omitempty" doc:"The parent's depth plus 1. Values over 16 count as 16."`
+}
+
 // Debouncing holds the fields that change what a unique key does with an unfinished task.
 type Debouncing struct {
 	Debounce  *Duration `json:"debounce,omitempty" doc:"With unique, replace the waiting task, and start this long after the last submit. A running task finishes first."`
 	MaxDelay  Duration  `json:"max-delay,omitempty" doc:"With debounce, start at most this long after the first of the replaced submits."`
 	Successor bool      `json:"successor,omitempty" doc:"With unique, queue one successor if the task with the key is running."`
-}
-
-// Spec converts the request to a task, without its dependencies.
-func (r TaskRequest) Spec() (spec task.Spec, _ submit.Elements, err error) {
-	in := r.options()
-	if err = cmp.Or(r.readRun(&in.Command), r.readLineage(&in.Command), r.readFailureHandler(&in.Command), r.readValues(&in)); err == nil {
-		spec, err = option.Parse(in)
-	}
-	if err == nil {
-		err = option.ApplyScript(&spec, r.scriptUse())
-	}
-	if err != nil {
-		return spec, submit.Elements{}, err
-	}
-	elements, err := option.ParseArray(in, &spec)
-	if err == nil && r.Join {
-		err = ops.CheckJoin(spec)
-	}
-	return spec, submit.Elements(elements), cmp.Or(err, spec.Validate())
-}
-
-func (r TaskRequest) scriptUse() option.ScriptUse {
-	return option.ScriptUse{IsScript: r.Script != "", HasItems: len(r.Values)+len(r.EachFrom) > 0, HasNumbers: len(r.Array) > 0}
-}
-
-// ScriptWarning returns the [option.ScriptWarning] of the request.
-func (r TaskRequest) ScriptWarning() string {
-	return option.ScriptWarning(task.Spec{Shell: r.Script, Interpreter: r.Shell}, r.scriptUse())
-}
-
-// HasUnusedShell reports whether the request names a shell, although neither the task nor a hook is a command line.
-func (r TaskRequest) HasUnusedShell() bool {
-	isLine := r.Handler == "" && !bytes.HasPrefix(r.Run, []byte("["))
-	return r.Shell != "" && !isLine && r.OnSuccess == "" && r.OnFailure == ""
-}
-
-func (r TaskRequest) readFailureHandler(spec *task.Spec) error {
-	switch {
-	case r.OnFailureHandler == "":
-	case r.OnFailure != "":
-		return errors.New(`give "on-failure" or "on-failure-handler", not both`)
-	default:
-		spec.OnFailure = &task.Spec{Handler: r.OnFailureHandler}
-	}
-	return nil
-}
-
-// readValues sets the option "each". If a handler's values are too large, it moves them to the payload.
-func (r TaskRequest) readValues(in *option.Input) (err error) {
-	isLarge := func(value json.RawMessage) bool {
-		return len(value) >= array.MaxValue && new(array.Values).Add(value) != nil
-	}
-	switch {
-	case r.Values == nil:
-		return nil
-	case len(r.Values) == 0:
-		return errors.New(`"values" is empty`)
-	case r.Handler == "":
-		for i, value := range r.Values {
-			if err := checkSurrogates(value); err != nil {
-				return fmt.Errorf("value %d: %w", i+1, err)
-			}
-		}
-	case len(r.Run) == 0 && slices.ContainsFunc(r.Values, isLarge):
-		in.Command.Requires = []string{payloadlist.Capability}
-		in.Command.Payload, r.Values, err = payloadlist.Pack(r.Values)
-	}
-	in.Values["each"] = r.Values
-	return err
-}
-
-func texts(m map[string]Text) (out map[string]string) {
-	if len(m) > 0 {
-		out = make(map[string]string, len(m))
-	}
-	for name, text := range m {
-		out[name] = string(text)
-	}
-	return out
-}
-
-func (r TaskRequest) readRun(spec *task.Spec) error {
-	switch {
-	case r.Script != "" && (r.Handler != "" || len(r.Run) > 0):
-		return errors.New(`"script" cannot be combined with "run" or "handler"`)
-	case r.Script != "":
-		spec.Shell = r.Script
-		return nil
-	case r.Handler != "":
-		spec.Handler, spec.Payload = r.Handler, r.Run
-		return nil
-	case bytes.HasPrefix(r.Run, []byte(`"`)):
-		return cmp.Or(json.Unmarshal(r.Run, &spec.Shell), checkSurrogates(r.Run))
-	case bytes.HasPrefix(r.Run, []byte("[")):
-		if err := json.Unmarshal(r.Run, (*List)(&spec.Argv)); err != nil {
-			return fmt.Errorf(`field "run": %w`, err)
-		}
-		return checkSurrogates(r.Run)
-	}
-	return errors.New(`a task needs "handler", or "run" with a command line or a list of arguments`)
-}
-
-// Dependencies parses the request's dependency fields; see [option.ParseDependencies].
-func (r TaskRequest) Dependencies(steps map[string]int) ([]ops.Dependency, []task.StepAfter, error) {
-	if len(r.After)+len(r.AfterAny)+len(r.AfterFailed)+len(r.AfterEach)+len(r.EachFrom) == 0 {
-		return nil, nil, nil // A plain task avoids a second pass over its fields.
-	}
-	existing, within, err := option.ParseDependencies(r.options(), steps)
-	return convert(existing, func(d option.Dependency) ops.Dependency { return ops.Dependency(d) }), within, err
 }
 
 // A TaskOrBatch is the body of [SubmitTasks]: one JSON object, or a list of them.

@@ -6,7 +6,7 @@
 //
 // # The maximum
 //
-// Every worker needs a ticket (see package ticket), and the autoscaler creates the ticket before it
+// Every worker needs a ticket (see [records.Ticket]), and the autoscaler creates the ticket before it
 // starts the worker. The pool's size is the number of tickets plus the registered workers that have
 // lost theirs. A restarted autoscaler therefore counts the workers that are still starting, and a
 // worker that arrives after the autoscaler gave up on it cannot join. A lock admits one autoscaler per
@@ -27,9 +27,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/placement"
-	"github.com/mwqueue/mw/internal/record/restorelog"
-	"github.com/mwqueue/mw/internal/record/ticket"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/metrics"
 	"github.com/mwqueue/mw/task"
 	"github.com/rs/zerolog"
@@ -98,7 +97,7 @@ func (a *Autoscaler) Run(ctx context.Context) error {
 			return err
 		}
 		a.report(err)
-		_ = ctxtime.Sleep(ctx, a.cfg.Interval)
+		_ = async.Sleep(ctx, a.cfg.Interval)
 	}
 }
 
@@ -107,13 +106,13 @@ const releaseTimeout = 10 * time.Second
 
 // lead acquires the pool's lock, and runs rounds until it loses the lock or ctx is done.
 func (a *Autoscaler) lead(ctx context.Context, s *coordinator.Session) error {
-	if err := createWithParents(ctx, s, ticket.Dir(a.cfg.Pool)); err != nil {
+	if err := createWithParents(ctx, s, records.TicketDir(a.cfg.Pool)); err != nil {
 		return err
 	}
-	lock, err := s.Acquire(ctx, coordinator.LockRequest{Path: ticket.LockPath(a.cfg.Pool), NoWait: true})
+	lock, err := s.Acquire(ctx, coordinator.LockRequest{Path: records.TicketLockPath(a.cfg.Pool), NoWait: true})
 	if errors.Is(err, coordinator.ErrLockHeld) {
 		a.cfg.Log.Info().Msg("another autoscaler manages this pool; waiting until it stops")
-		lock, err = s.Lock(ctx, ticket.LockPath(a.cfg.Pool))
+		lock, err = s.Lock(ctx, records.TicketLockPath(a.cfg.Pool))
 	}
 	if err != nil {
 		return err
@@ -214,7 +213,7 @@ func (a *Autoscaler) readMembers(ctx context.Context, s *coordinator.Session) ([
 	if err != nil {
 		return nil, err
 	}
-	members, position := make([]member, len(tickets)), make(map[ticket.Ticket]int)
+	members, position := make([]member, len(tickets)), make(map[records.Ticket]int)
 	var reads []coordinator.Read
 	for _, t := range tickets {
 		reads = append(reads, coordinator.ReadData(t.Path()))
@@ -250,7 +249,7 @@ func (a *Autoscaler) readMembers(ctx context.Context, s *coordinator.Session) ([
 			}
 		}
 		w := task.ParseRegistration(registration.Bytes)
-		t, ok := ticket.Parse(w.Ticket)
+		t, ok := records.ParseTicket(w.Ticket)
 		if !ok || t.Pool != a.cfg.Pool {
 			continue
 		}
@@ -266,20 +265,20 @@ func (a *Autoscaler) readMembers(ctx context.Context, s *coordinator.Session) ([
 
 // readRestoreZxid returns the last transaction before the cluster's latest restore, or 0.
 func readRestoreZxid(ctx context.Context, s *coordinator.Session) (int64, error) {
-	data, stat, err := s.Get(ctx, restorelog.Path)
+	data, stat, err := s.Get(ctx, records.RestoreLogPath)
 	if errors.Is(err, coordinator.ErrNoNode) {
 		err = nil
 	}
-	if len(restorelog.Parse(data)) == 0 {
+	if len(records.ParseRestoreLog(data)) == 0 {
 		return 0, err
 	}
 	return stat.Mzxid, nil
 }
 
-func (a *Autoscaler) listTickets(ctx context.Context, s *coordinator.Session) (tickets []ticket.Ticket, err error) {
-	names, _, err := s.Children(ctx, ticket.Dir(a.cfg.Pool))
+func (a *Autoscaler) listTickets(ctx context.Context, s *coordinator.Session) (tickets []records.Ticket, err error) {
+	names, _, err := s.Children(ctx, records.TicketDir(a.cfg.Pool))
 	for _, name := range names {
-		if t, ok := ticket.Parse(a.cfg.Pool + "/" + name); ok {
+		if t, ok := records.ParseTicket(a.cfg.Pool + "/" + name); ok {
 			tickets = append(tickets, t)
 		}
 	}
@@ -287,7 +286,7 @@ func (a *Autoscaler) listTickets(ctx context.Context, s *coordinator.Session) (t
 }
 
 // start creates a ticket and starts its worker. A failure of the provider is logged, not returned.
-func (a *Autoscaler) start(ctx context.Context, lock *coordinator.Lock, t ticket.Ticket) (started bool, err error) {
+func (a *Autoscaler) start(ctx context.Context, lock *coordinator.Lock, t records.Ticket) (started bool, err error) {
 	if ctx.Err() != nil {
 		return false, nil
 	}

@@ -13,8 +13,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/placement"
-	"github.com/mwqueue/mw/internal/record/restorelog"
-	"github.com/mwqueue/mw/internal/record/ticket"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker"
 	"github.com/mwqueue/mw/zkserver/zktest"
@@ -29,7 +28,7 @@ type fixture struct {
 	waiting   int
 	job       Job // the job of every ticket
 	startErr  error
-	started   []ticket.Ticket
+	started   []records.Ticket
 	cancelled int
 }
 
@@ -60,17 +59,17 @@ func (f *fixture) with(do func()) {
 	do()
 }
 
-func (f *fixture) Start(_ context.Context, t ticket.Ticket) (err error) {
+func (f *fixture) Start(_ context.Context, t records.Ticket) (err error) {
 	f.with(func() { f.started, err = append(f.started, t), f.startErr })
 	return err
 }
 
-func (f *fixture) Jobs(_ context.Context, tickets []ticket.Ticket) (jobs []Job, _ error) {
+func (f *fixture) Jobs(_ context.Context, tickets []records.Ticket) (jobs []Job, _ error) {
 	f.with(func() { jobs = slices.Repeat([]Job{f.job}, len(tickets)) })
 	return jobs, nil
 }
 
-func (f *fixture) Cancel(context.Context, ticket.Ticket) error {
+func (f *fixture) Cancel(context.Context, records.Ticket) error {
 	f.with(func() { f.cancelled++ })
 	return nil
 }
@@ -90,7 +89,7 @@ func (f *fixture) run() (stop func()) {
 }
 
 // join runs a real worker with the ticket. The channel receives the result of its Run method.
-func (f *fixture) join(t ticket.Ticket) <-chan error {
+func (f *fixture) join(t records.Ticket) <-chan error {
 	w, err := worker.New(worker.Config{
 		Coordinator: f.cfg.Coordinator, Name: t.WorkerName(), Ticket: t.String(), Dir: f.t.TempDir(), Listener: zktest.NewListener(), GPUs: []string{},
 	})
@@ -105,7 +104,7 @@ func (f *fixture) join(t ticket.Ticket) <-chan error {
 }
 
 // after lets the seconds pass, and checks the indexes of all starts so far.
-func (f *fixture) after(seconds int, want string) (started []ticket.Ticket) {
+func (f *fixture) after(seconds int, want string) (started []records.Ticket) {
 	f.t.Helper()
 	time.Sleep(time.Duration(seconds)*time.Second + 10*time.Millisecond)
 	f.with(func() { started = slices.Clone(f.started) })
@@ -217,7 +216,7 @@ func TestJobsFromBeforeARestoreAreNotCancelled(t *testing.T) {
 			f.t.Fatal(err)
 		}
 		defer s.Close()
-		if _, err := s.Create(f.t.Context(), restorelog.Path, restorelog.Append(nil, "r1"), coordinator.Persistent); err != nil {
+		if _, err := s.Create(f.t.Context(), records.RestoreLogPath, records.AppendRestore(nil, "r1"), coordinator.Persistent); err != nil {
 			f.t.Fatal(err)
 		}
 		f.run()

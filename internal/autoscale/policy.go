@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/policy/placement"
-	"github.com/mwqueue/mw/internal/record/ticket"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -25,7 +25,7 @@ const (
 // A member is a worker of the pool, from the creation of its ticket until both the ticket and the
 // registration are gone.
 type member struct {
-	ticket.Ticket
+	records.Ticket
 	hasTicket  bool
 	restored   bool // the ticket comes from a backup
 	job        Job
@@ -50,12 +50,12 @@ type timedPhase struct {
 // A plan lists the actions of one round.
 type plan struct {
 	revoke []revocation
-	start  []ticket.Ticket // without nonces
+	start  []records.Ticket // without nonces
 	size   poolSize
 }
 
 type revocation struct {
-	ticket.Ticket
+	records.Ticket
 	cancel  bool   // the provider must cancel the job
 	failure string // why the worker has failed, or ""
 }
@@ -66,7 +66,7 @@ type poolSize struct{ starting, running int }
 type policy struct {
 	cfg *Config
 
-	phases     map[ticket.Ticket]timedPhase
+	phases     map[records.Ticket]timedPhase
 	lastNeeded int       // the number of workers that the previous round was short of
 	lastDemand time.Time // when tasks were last waiting, or might have been
 
@@ -127,14 +127,14 @@ func (p *policy) plan(members []member, waiting *placement.Startable, now time.T
 		n = min(n, 1) // one worker tests whether the problem is over
 	}
 	for i, index := range p.freeIndexes(members, n) {
-		next.start = append(next.start, ticket.Ticket{Pool: p.cfg.Pool, Index: index, Permanent: permanent+i < p.cfg.Min})
+		next.start = append(next.start, records.Ticket{Pool: p.cfg.Pool, Index: index, Permanent: permanent+i < p.cfg.Min})
 	}
 	return next
 }
 
 // trackPhases records since when each member has been in its phase. A newly joined worker ends the backoff.
 func (p *policy) trackPhases(members []member, now time.Time) {
-	phases := make(map[ticket.Ticket]timedPhase, len(members))
+	phases := make(map[records.Ticket]timedPhase, len(members))
 	for _, m := range members {
 		current, before := phase{m.job.State == Queued, m.joined, m.registered}, p.phases[m.Ticket]
 		if m.joined && !before.joined {

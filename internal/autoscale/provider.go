@@ -8,19 +8,19 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/record/ticket"
+	"github.com/mwqueue/mw/internal/records"
 )
 
 // A Provider starts workers. Its methods are not called concurrently.
 type Provider interface {
 	// Start begins to start the ticket's worker, and does not wait for it.
-	Start(context.Context, ticket.Ticket) error
+	Start(context.Context, records.Ticket) error
 
 	// Jobs returns the job of each ticket, including tickets from before a restart of the autoscaler.
-	Jobs(context.Context, []ticket.Ticket) ([]Job, error)
+	Jobs(context.Context, []records.Ticket) ([]Job, error)
 
 	// Cancel stops the job of a worker that has not registered. It succeeds if there is no such job.
-	Cancel(context.Context, ticket.Ticket) error
+	Cancel(context.Context, records.Ticket) error
 }
 
 // A Job is the process or batch job that runs a worker.
@@ -43,17 +43,17 @@ const (
 
 // A Launch holds what every provider needs to run a worker.
 type Launch struct {
-	Argv   func(ticket.Ticket) []string // returns the worker's command line
-	Env    []string                     // the environment of the provider's commands
-	LogDir string                       // an existing directory that receives one log file per worker name
+	Argv   func(records.Ticket) []string // returns the worker's command line
+	Env    []string                      // the environment of the provider's commands
+	LogDir string                        // an existing directory that receives one log file per worker name
 }
 
-func (l Launch) logPath(t ticket.Ticket) string {
+func (l Launch) logPath(t records.Ticket) string {
 	return filepath.Join(l.LogDir, t.WorkerName()+".log")
 }
 
 // describeEnd adds the end of a worker's log to a description of how its job ended.
-func (l Launch) describeEnd(t ticket.Ticket, how string) string {
+func (l Launch) describeEnd(t records.Ticket, how string) string {
 	f, err := os.Open(l.logPath(t))
 	if err != nil {
 		return how

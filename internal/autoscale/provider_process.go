@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"syscall"
 
-	"github.com/mwqueue/mw/internal/record/ticket"
+	"github.com/mwqueue/mw/internal/records"
 )
 
 // Processes is the [Provider] that runs one local process per worker. The processes outlive the
@@ -23,7 +23,7 @@ type Processes struct {
 	// is the worker.
 	Command string
 
-	started map[ticket.Ticket]*process
+	started map[records.Ticket]*process
 }
 
 type process struct {
@@ -42,7 +42,7 @@ func (p *process) isRunning() bool {
 }
 
 // Start implements [Provider].
-func (p *Processes) Start(_ context.Context, t ticket.Ticket) error {
+func (p *Processes) Start(_ context.Context, t records.Ticket) error {
 	log, err := os.OpenFile(p.logPath(t), os.O_WRONLY|os.O_CREATE|os.O_TRUNC|os.O_APPEND, 0o600)
 	if err != nil {
 		return err
@@ -65,15 +65,15 @@ func (p *Processes) Start(_ context.Context, t ticket.Ticket) error {
 		close(started.exited)
 	}()
 	if p.started == nil {
-		p.started = make(map[ticket.Ticket]*process)
+		p.started = make(map[records.Ticket]*process)
 	}
 	p.started[t] = started
 	return nil
 }
 
 // Jobs implements [Provider]. The processes of an earlier autoscaler are [Unknown].
-func (p *Processes) Jobs(_ context.Context, tickets []ticket.Ticket) ([]Job, error) {
-	jobs, listed := make([]Job, len(tickets)), make(map[ticket.Ticket]bool)
+func (p *Processes) Jobs(_ context.Context, tickets []records.Ticket) ([]Job, error) {
+	jobs, listed := make([]Job, len(tickets)), make(map[records.Ticket]bool)
 	for i, t := range tickets {
 		listed[t] = true
 		switch started := p.started[t]; {
@@ -86,12 +86,12 @@ func (p *Processes) Jobs(_ context.Context, tickets []ticket.Ticket) ([]Job, err
 			jobs[i] = Job{Finished, p.describeEnd(t, "the worker exited")}
 		}
 	}
-	maps.DeleteFunc(p.started, func(t ticket.Ticket, _ *process) bool { return !listed[t] })
+	maps.DeleteFunc(p.started, func(t records.Ticket, _ *process) bool { return !listed[t] })
 	return jobs, nil
 }
 
 // Cancel implements [Provider]. It sends SIGTERM to the process group.
-func (p *Processes) Cancel(_ context.Context, t ticket.Ticket) error {
+func (p *Processes) Cancel(_ context.Context, t records.Ticket) error {
 	if started := p.started[t]; started != nil && started.isRunning() {
 		if err := syscall.Kill(-started.pid, syscall.SIGTERM); !errors.Is(err, syscall.ESRCH) {
 			return err

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/ticket"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -35,10 +35,10 @@ type Slurm struct {
 	listedAt time.Time
 }
 
-func jobName(t ticket.Ticket) string { return "mw-" + t.WorkerName() + "-" + t.Nonce }
+func jobName(t records.Ticket) string { return "mw-" + t.WorkerName() + "-" + t.Nonce }
 
 // Start implements [Provider].
-func (s *Slurm) Start(ctx context.Context, t ticket.Ticket) error {
+func (s *Slurm) Start(ctx context.Context, t records.Ticket) error {
 	args := []string{
 		"--nodes=1", "--ntasks=1", "--no-requeue", fmt.Sprintf("--cpus-per-task=%d", s.Slots),
 		fmt.Sprintf("--time=%d", int64((s.TimeLimit+time.Minute-1)/time.Minute)),
@@ -62,7 +62,7 @@ func (s *Slurm) Start(ctx context.Context, t ticket.Ticket) error {
 }
 
 // Jobs implements [Provider]. The states may be squeueInterval old.
-func (s *Slurm) Jobs(ctx context.Context, tickets []ticket.Ticket) ([]Job, error) {
+func (s *Slurm) Jobs(ctx context.Context, tickets []records.Ticket) ([]Job, error) {
 	if s.states == nil || time.Since(s.listedAt) >= squeueInterval {
 		out, err := s.run(ctx, "squeue", "--noheader", "--all", "--user="+strconv.Itoa(os.Getuid()), "--format=%T %j")
 		if err != nil {
@@ -86,7 +86,7 @@ func (s *Slurm) Jobs(ctx context.Context, tickets []ticket.Ticket) ([]Job, error
 }
 
 // Cancel implements [Provider].
-func (s *Slurm) Cancel(ctx context.Context, t ticket.Ticket) error {
+func (s *Slurm) Cancel(ctx context.Context, t records.Ticket) error {
 	_, err := s.run(ctx, "scancel", "--user="+strconv.Itoa(os.Getuid()), "--name="+jobName(t))
 	return err
 }

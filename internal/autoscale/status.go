@@ -11,20 +11,22 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/ticket"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 )
 
 // A Status is the data of a pool's znode, which "mw doctor" reads. An autoscaler clears the data when
 // it stops in an orderly way. Autoscalers of version 1.1.0 write no data.
+//
+//mw:record Autoscaler pool: The data of /groups/.autoscale/<pool>, for `mw doctor`. An autoscaler clears it when it stops.
 type Status struct {
 	Pool   string `json:"-"`
 	Active bool   `json:"-"` // an autoscaler holds the pool's lock
 
-	Worker      *task.Registration `json:"worker"`
-	WorkingTime task.Duration      `json:"working_time,omitzero"`
-	Max         int                `json:"max"`
-	Error       string             `json:"error,omitempty"`
+	Worker      *task.Registration `json:"worker"`                // the registration that a new worker would have
+	WorkingTime task.Duration      `json:"working_time,omitzero"` // the time from a worker's registration to its deadline; 0 means unlimited
+	Max         int                `json:"max"`                   // the most workers of the pool
+	Error       string             `json:"error,omitempty"`       // the last error
 }
 
 // Template returns the registration of a worker that joins at the given time. s.Worker must not be nil.
@@ -52,21 +54,21 @@ func (a *Autoscaler) publishStatus(ctx context.Context, lock *coordinator.Lock, 
 }
 
 func (a *Autoscaler) writeStatus(ctx context.Context, lock *coordinator.Lock, data []byte) error {
-	_, err := lock.Multi(ctx, coordinator.SetOp(ticket.PoolPath(a.cfg.Pool), data, coordinator.AnyVersion))
+	_, err := lock.Multi(ctx, coordinator.SetOp(records.TicketPoolPath(a.cfg.Pool), data, coordinator.AnyVersion))
 	return err
 }
 
 // ReadPools returns the pools whose autoscaler is running or has died, sorted by name.
 func ReadPools(ctx context.Context, s *coordinator.Session) (pools []Status, err error) {
-	names, _, err := s.Children(ctx, ticket.Root)
+	names, _, err := s.Children(ctx, records.TicketRoot)
 	if errors.Is(err, coordinator.ErrNoNode) {
 		return nil, nil
 	}
 	slices.Sort(names)
 	for _, name := range names {
 		// The lock comes first, because an autoscaler clears its status before it releases the lock.
-		lock, _, lockErr := s.Exists(ctx, ticket.LockPath(name))
-		data, _, err := s.Get(ctx, ticket.PoolPath(name))
+		lock, _, lockErr := s.Exists(ctx, records.TicketLockPath(name))
+		data, _, err := s.Get(ctx, records.TicketPoolPath(name))
 		if err = cmp.Or(lockErr, err); err != nil && !errors.Is(err, coordinator.ErrNoNode) {
 			return nil, err
 		}

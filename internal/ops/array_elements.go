@@ -140,7 +140,7 @@ func MergeRanges(ranges []array.Range) []array.Range { return retries.Merge(rang
 type Element struct {
 	ID       string         `json:"id"`                 // The array's ID and the element's number.
 	State    string         `json:"state"`              // The element's state. Only done means success.
-	Value    string         `json:"value,omitempty"`    // The text that replaces {} in the command.
+	Value    string         `json:"value,omitempty"`    // The text that replaces {} in the command. Hidden from other owners.
 	Exit     *int           `json:"exit,omitempty"`     // The exit code, if there is one.
 	Worker   string         `json:"worker,omitempty"`   // The worker instance of the latest attempt.
 	Progress *task.Progress `json:"progress,omitempty"` // Set while the element is running.
@@ -314,7 +314,7 @@ func (d Direct) ElementResults(ctx context.Context, s Selection, read func(Eleme
 			r = ElementResult{ID: r.ID, Element: r.Element, Value: r.Value, State: submit.StateCancelling, Worker: now.Worker}
 		} else if a := row.Record; a != nil {
 			r.Exit, r.Worker, r.ResultMasked = exitCode(*a), a.Worker, a.ResultMasked
-			r.CPUMillis, r.PeakMemory, r.Needs = a.CPUMillis, a.PeakMemory, s.array.Spec.Needs
+			r.CPUMillis, r.PeakMemory, r.Needs = a.CPUMillis, a.PeakMemory, AttemptNeeds(a, s.array.Spec.Needs)
 			r.Seconds = new(math.Round(a.Ended.Sub(a.Started).Seconds()*1000) / 1000)
 		}
 		return read(r)

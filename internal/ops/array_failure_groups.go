@@ -19,6 +19,9 @@ const (
 	// maxFailureGroups and maxFailureRanges limit the groups in a list, and the ranges in a group.
 	maxFailureGroups, maxFailureRanges = 100, 1000
 
+	// maxFailedValues limits the elements that are named by their value.
+	maxFailedValues = 10
+
 	// maxFailureLine is the number of bytes at the end of stderr that are searched for the last line.
 	maxFailureLine = 4096
 
@@ -37,6 +40,14 @@ type Failures struct {
 	Ungrouped int            `json:"ungrouped"` // The number of examined elements that are not in the Groups list.
 
 	Cancelled int `json:"cancelled,omitempty"` // The number of cancelled elements, which also need a retry.
+
+	Values []FailedValue `json:"values,omitempty"` // The first 10 failed elements, if the array has values.
+}
+
+// A FailedValue names a failed element by its value.
+type FailedValue struct {
+	ID    string `json:"id"`    // The array's ID and the element's number.
+	Value string `json:"value"` // The value as text.
 }
 
 // A FailureGroup holds elements that failed in the same way.
@@ -112,7 +123,31 @@ func (d Direct) ElementFailures(ctx context.Context, id task.ID) (*Failures, err
 		v.Ungrouped -= g.Count
 	}
 	restoreLines(ctx, a, positions, v.Ways, v.Groups)
-	return v, err
+	var valuesErr error
+	v.Values, valuesErr = failedValues(ctx, a)
+	return v, cmp.Or(err, valuesErr)
+}
+
+// failedValues returns the values of the first failed elements. It needs no worker.
+func failedValues(ctx context.Context, a *submit.Array) (values []FailedValue, _ error) {
+	if len(a.Spec.Array.Values) == 0 {
+		return nil, nil
+	}
+	progress, err := a.Progress(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for r := range progress.Ranges(0, array.Letter.Failure) {
+		for position := r.First; position <= r.Last; position++ {
+			value, err := a.Value(ctx, position)
+			if err != nil || len(values) == maxFailedValues {
+				return values, err
+			}
+			id := NewSelection(a).Name(array.Range{First: position, Last: position})
+			values = append(values, FailedValue{id, valueText(*a.Spec.Array, position, value)})
+		}
+	}
+	return values, nil
 }
 
 // restoreLines gives each group of one element its original line, which has the element's value

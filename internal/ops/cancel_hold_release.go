@@ -10,7 +10,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/retries"
-	"github.com/mwqueue/mw/internal/record/bulk"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/security/audit"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/submit"
@@ -36,7 +36,7 @@ const (
 	Cancel  Action = task.ControlCancel
 	Hold    Action = task.ControlHold
 	Release Action = task.ControlRelease
-	Remove  Action = bulk.Remove // Deletes a finished task and its output.
+	Remove  Action = records.BulkRemove // Deletes a finished task and its output.
 )
 
 // ErrUnconfirmed is reported for a request that was queued, but whose context or ConfirmWithin time ended

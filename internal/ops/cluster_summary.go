@@ -10,9 +10,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/data/blobstore"
-	"github.com/mwqueue/mw/internal/record/earlykey"
-	"github.com/mwqueue/mw/internal/record/hookhealth"
-	"github.com/mwqueue/mw/internal/record/orderkey"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -84,7 +82,7 @@ func (d Direct) Summary(ctx context.Context) (Summary, error) {
 	s := Summary{Workers: WorkerSummary{States: make(map[string]int)}, Warnings: []string{}}
 	var wg sync.WaitGroup
 	wg.Go(func() { s.Servers, _ = d.Servers(ctx) }) // Ignore the error, because each server's entry has its own error field.
-	var hooks hookhealth.Report
+	var hooks records.HookHealth
 	polled, err := d.client.Monitor().Look(ctx)
 	o := NewOverview(polled, time.Now())
 	if s.Master.Active = o.Leads; o.Leads {
@@ -132,27 +130,27 @@ func (d Direct) earlyKeyWarnings(ctx context.Context) []string {
 		return nil
 	}
 	data, _, _ := s.Get(ctx, task.HistoryPath) // A cluster may have no history.
-	if text := earlykey.Parse(data).Warning(time.Now()); text != "" {
+	if text := records.ParseEarlyKey(data).Warning(time.Now()); text != "" {
 		return []string{text}
 	}
 	return nil
 }
 
 // readBacklog fills in the active master's address and task counts, and returns its report on hooks.
-func (d Direct) readBacklog(ctx context.Context, s *Summary) hookhealth.Report {
+func (d Direct) readBacklog(ctx context.Context, s *Summary) records.HookHealth {
 	ctx, cancel := context.WithTimeout(ctx, masterTimeout)
 	defer cancel()
 	var view struct { // A subset of master.View.
 		Role, Addr string
-		Hooks      hookhealth.Report
-		OrderKeys  orderkey.Report `json:"order_keys"`
+		Hooks      records.HookHealth
+		OrderKeys  records.OrderReport `json:"order_keys"`
 		Suspended  int
 		Tasks      struct{ Waiting, Moving, Parked, Delayed, Behind, Held int }
 	}
 	if err := d.client.ReadBoard(ctx, &view); err != nil || view.Role != "leading" {
 		_, s.Master.Unresponsive = errors.AsType[*url.Error](err)
 		s.warnf(`cannot get the task counts from the master; "mw doctor" checks the connection`)
-		return hookhealth.Report{}
+		return records.HookHealth{}
 	}
 	t := view.Tasks
 	s.Master.Addr = view.Addr

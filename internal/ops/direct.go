@@ -6,7 +6,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/blobstore"
-	"github.com/mwqueue/mw/internal/record/owners"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -86,7 +86,7 @@ func (d Direct) ReadBoard(ctx context.Context, view any) error { return d.client
 func (d Direct) Leads(ctx context.Context) (bool, error) { return d.client.Leads(ctx) }
 
 // Owners returns the limits and the usage of all owners. See [submit.Client.Owners].
-func (d Direct) Owners(ctx context.Context) (all []owners.State, counted bool, err error) {
+func (d Direct) Owners(ctx context.Context) (all []limits.OwnerState, counted bool, err error) {
 	return d.client.Owners(ctx)
 }
 

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/client/read"
-	"github.com/mwqueue/mw/internal/store/nodes"
+	"github.com/mwqueue/mw/internal/client"
+	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -34,7 +34,7 @@ func DisconnectedHolders(ctx context.Context, q Queue, ids []task.ID) ([]Worker,
 	workers = slices.DeleteFunc(workers, func(w Worker) bool { return !w.Disconnected })
 	var holders []Worker
 	for _, w := range workers {
-		held, err := q.Lookup(ctx, views(w.Tasks, read.TaskOf))
+		held, err := q.Lookup(ctx, views(w.Tasks, client.TaskOf))
 		if err != nil {
 			return nil, err
 		}
@@ -93,11 +93,11 @@ func (d Direct) declareDead(ctx context.Context, workers []Worker, reason string
 	if err != nil {
 		return err
 	}
-	if !slices.Contains(task.ParseTerm(data).Knows, nodes.DeclarationCapability) {
+	if !slices.Contains(task.ParseTerm(data).Knows, inventory.DeclarationCapability) {
 		return fmt.Errorf("declare a node dead: %w: upgrade the masters to 1.3.0", submit.ErrNotUnderstood)
 	}
 	for _, w := range workers {
-		if err := nodes.DeclareDead(ctx, s, w.Instance, reason); err != nil {
+		if err := inventory.DeclareDead(ctx, s, w.Instance, reason); err != nil {
 			return fmt.Errorf("declare %s dead: %w", w.Instance, err)
 		}
 	}

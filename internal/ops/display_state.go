@@ -20,10 +20,16 @@ const (
 // That worker has the same word instead of "gone".
 const StateDisconnected = "disconnected"
 
+// workerStopped is displayed instead of "down" for a node whose worker was shut down.
+const workerStopped = "stopped"
+
 // DisplayState returns the word that the CLI, "mw top" and the web UI display for the worker's state.
 func (w Worker) DisplayState() string {
-	if w.Disconnected {
+	switch {
+	case w.Disconnected:
 		return StateDisconnected
+	case w.Stopped:
+		return workerStopped
 	}
 	return w.State
 }

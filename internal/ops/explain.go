@@ -6,8 +6,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mwqueue/mw/internal/client/explain"
 	"github.com/mwqueue/mw/internal/policy/journal"
-	"github.com/mwqueue/mw/internal/record/orderkey"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -40,6 +41,8 @@ type Explanation struct {
 	Pending
 	Workers []WorkerFit `json:"workers,omitempty"` // Whether each worker can take the task.
 	Blocked bool        `json:"blocked,omitempty"` // The reasons also keep the task from the workers that could take it.
+
+	Causes []string `json:"causes,omitempty"` // The scheduler's codes for not assigning the task or more of its elements, such as owner-quota.
 }
 
 // A WorkerFit describes whether a worker can take a waiting task.
@@ -74,7 +77,7 @@ func NewReason(r submit.Reason) Reason {
 	case r.Obstacle == submit.Held:
 		v.Remedy += " " + r.Task.Short()
 	case r.Obstacle == submit.OrderBlocked:
-		v.Remedy = orderkey.Remedy(r.Task.Short(), strings.HasSuffix(r.Text, orderkey.InWorkflowSuffix))
+		v.Remedy = records.OrderRemedy(r.Task.Short(), strings.HasSuffix(r.Text, records.OrderInWorkflowSuffix))
 	case r.Queue != "":
 		v.Remedy += " " + r.Queue
 	case r.Task != "":
@@ -133,6 +136,9 @@ func (d Direct) Explain(ctx context.Context, id task.ID) (Explanation, error) {
 func NewExplanation(o submit.Outlook, now time.Time) Explanation {
 	t := newTaskAfter(o.Task, o.After, now)
 	e := Explanation{ID: t.ID, Phase: t.Phase, DisplayState: t.DisplayState}
+	for _, cause := range explain.SchedulerCauses(&o) {
+		e.Causes = append(e.Causes, string(cause))
+	}
 	if t.Group != GroupWaiting {
 		e.Reasons = []Reason{notWaiting(t)}
 		return e

@@ -5,17 +5,17 @@ import (
 	"errors"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/hookhealth"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
 
 // addHookWarnings reports hooks that failed or do not start. The newest tasks supplement the
 // master's report, which omits hooks that failed while no master was running.
-func (s *Summary) addHookWarnings(r hookhealth.Report, newest []Task) {
+func (s *Summary) addHookWarnings(r records.HookHealth, newest []Task) {
 	for _, t := range newest {
 		if t.Spec.HookOf != "" && t.Group == GroupFailed {
-			r.AddFailure(hookhealth.Failure{Task: t.ID.Short(), State: t.State, Ended: t.Ended})
+			r.AddFailure(records.HookFailure{Task: t.ID.Short(), State: t.State, Ended: t.Ended})
 		}
 	}
 	for _, p := range r.Problems(time.Now()) {

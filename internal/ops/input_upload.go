@@ -15,8 +15,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/data/blobstore"
-	"github.com/mwqueue/mw/internal/data/inputs"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 )
 
 // MaxMissingInputs is the number of blobs that one call of MissingInputs should check.
@@ -49,7 +48,7 @@ func (u *Uploader) Close() {
 }
 
 // Upload stores the parts of an input that the store lacks, and returns the input's namespace.
-func (u *Uploader) Upload(ctx context.Context, set inputs.Set, progress UploadProgress) (namespace string, err error) {
+func (u *Uploader) Upload(ctx context.Context, set blobstore.InputSet, progress UploadProgress) (namespace string, err error) {
 	if namespace, err = u.q.PinInput(ctx, set.Root.Ref, set.IsManifest); err != nil {
 		return "", err
 	}
@@ -58,7 +57,7 @@ func (u *Uploader) Upload(ctx context.Context, set inputs.Set, progress UploadPr
 	u.stops = append(u.stops, stop)
 	u.renewal.Go(func() { u.renewPin(renewing, ref, isManifest) })
 
-	what, blobs := set.Root.Name, []inputs.Blob{set.Root}
+	what, blobs := set.Root.Name, []blobstore.InputBlob{set.Root}
 	if set.IsManifest { // the manifest comes first, because it extends the pin to the files
 		err = uploadMissing(ctx, u.q, blobs, UploadProgress{func(int, int64) {}, func(int) {}})
 		what, blobs = "the inputs", set.Files
@@ -67,7 +66,7 @@ func (u *Uploader) Upload(ctx context.Context, set inputs.Set, progress UploadPr
 		err = uploadMissing(ctx, u.q, blobs, progress)
 	}
 	if errors.Is(err, blobstore.ErrOverBudget) {
-		size := totalSize(views(blobs, func(b inputs.Blob) blob.Ref { return b.Ref }))
+		size := totalSize(views(blobs, func(b blobstore.InputBlob) blob.Ref { return b.Ref }))
 		err = fmt.Errorf("upload %s (%s in all): %w", what, blobstore.SizeText(size), err)
 	}
 	return namespace, err
@@ -76,7 +75,7 @@ func (u *Uploader) Upload(ctx context.Context, set inputs.Set, progress UploadPr
 // renewPin renews a pin until ctx is done. It gives up if the pin may have expired, for example
 // while a laptop slept. The submit then finds no pin, and checks that every file exists.
 func (u *Uploader) renewPin(ctx context.Context, ref blob.Ref, isManifest bool) {
-	for pinned := time.Now().Round(0); ctxtime.Sleep(ctx, blobstore.PinRenewal) == nil; {
+	for pinned := time.Now().Round(0); async.Sleep(ctx, blobstore.PinRenewal) == nil; {
 		now := time.Now().Round(0) // the monotonic clock stops during sleep
 		if now.Sub(pinned) > blobstore.PinLifetime-blobstore.PinRenewal {
 			return
@@ -87,11 +86,11 @@ func (u *Uploader) renewPin(ctx context.Context, ref blob.Ref, isManifest bool) 
 	}
 }
 
-func uploadMissing(ctx context.Context, q Blobs, blobs []inputs.Blob, progress UploadProgress) error {
+func uploadMissing(ctx context.Context, q Blobs, blobs []blobstore.InputBlob, progress UploadProgress) error {
 	var missing []blob.Ref
-	byRef := make(map[blob.Ref]inputs.Blob)
+	byRef := make(map[blob.Ref]blobstore.InputBlob)
 	for some := range slices.Chunk(blobs, MaxMissingInputs) {
-		refs, err := q.MissingInputs(ctx, views(some, func(b inputs.Blob) blob.Ref {
+		refs, err := q.MissingInputs(ctx, views(some, func(b blobstore.InputBlob) blob.Ref {
 			byRef[b.Ref] = b
 			return b.Ref
 		}))
@@ -110,7 +109,7 @@ func uploadMissing(ctx context.Context, q Blobs, blobs []inputs.Blob, progress U
 	return cmp.Or(g.Wait(), context.Cause(ctx))
 }
 
-func uploadOne(ctx context.Context, q Blobs, b inputs.Blob, sent func(int)) error {
+func uploadOne(ctx context.Context, q Blobs, b blobstore.InputBlob, sent func(int)) error {
 	var count atomic.Int64
 	err := q.PutInput(ctx, b.Ref, func() (io.ReadCloser, error) {
 		sent(-int(count.Swap(0)))

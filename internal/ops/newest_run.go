@@ -6,7 +6,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/mwqueue/mw/internal/policy/rerun"
+	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -40,7 +40,7 @@ func NewestRun(ctx context.Context, q Queue, id task.ID) (task.ID, error) {
 			return id, err
 		}
 		for _, s := range steps {
-			if s.Name == spec.Step && s.Task.Spec.StepOf == run && rerun.Earlier(s.Task.ID, s.Task.Spec) == "" {
+			if s.Name == spec.Step && s.Task.Spec.StepOf == run && retries.Earlier(s.Task.ID, s.Task.Spec) == "" {
 				return s.Task.ID, nil
 			}
 		}

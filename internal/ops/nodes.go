@@ -10,7 +10,7 @@ import (
 	"unicode"
 
 	"github.com/mwqueue/mw/internal/policy/placement"
-	"github.com/mwqueue/mw/internal/store/nodes"
+	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -43,7 +43,7 @@ func (d Direct) WithNodes(ctx context.Context, workers []Worker) ([]Worker, erro
 	if err != nil {
 		return nil, err
 	}
-	records, err := nodes.List(ctx, s)
+	records, err := inventory.ListNodes(ctx, s)
 	if err != nil {
 		return nil, fmt.Errorf("list nodes: %w", err)
 	}
@@ -59,14 +59,14 @@ func (w Worker) NodeName() string {
 }
 
 // withRecords completes the workers from their node records, and adds the nodes that have no worker.
-func withRecords(workers []Worker, records []nodes.Record) []Worker {
-	byName, present := make(map[string]nodes.Record), make(map[string]bool)
+func withRecords(workers []Worker, records []inventory.Node) []Worker {
+	byName, present := make(map[string]inventory.Node), make(map[string]bool)
 	for _, w := range workers {
 		present[w.NodeName()] = true
 	}
 	for _, r := range records {
 		if byName[r.Name] = r; !present[r.Name] && r.Worker != nil {
-			workers = append(workers, Worker{Instance: r.Name, Name: r.Name, State: WorkerDown, Activity: WorkerDown, Tasks: []task.ID{}})
+			workers = append(workers, Worker{Instance: r.Name, Name: r.Name, State: WorkerDown, Activity: WorkerDown, Stopped: r.Worker.Draining, Tasks: []task.ID{}})
 		}
 	}
 	for i := range workers {
@@ -138,8 +138,8 @@ func (d Direct) RemoveNode(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	if r, err := nodes.Get(ctx, s, name); err != nil || !r.Exists() {
+	if r, err := inventory.GetNode(ctx, s, name); err != nil || !r.Exists() {
 		return fmt.Errorf("remove %.100q: %w", name, cmp.Or(err, submit.ErrNoWorker))
 	}
-	return d.audit(ctx, nodes.Remove(ctx, s, name), "workers rm", name, "")
+	return d.audit(ctx, inventory.RemoveNode(ctx, s, name), "workers rm", name, "")
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/store/durable"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -59,7 +59,7 @@ func (d Direct) revokeTokensOf(ctx context.Context, owner string, r *OwnerRemova
 		r.Tokens++
 	}
 	if err == nil && r.Tokens > 0 {
-		err = ctxtime.Sleep(ctx, revocationDelay)
+		err = async.Sleep(ctx, revocationDelay)
 	}
 	if err != nil {
 		return err

@@ -18,11 +18,10 @@ import (
 	"iter"
 	"time"
 
-	"github.com/mwqueue/mw/internal/client/read"
-	"github.com/mwqueue/mw/internal/policy/rerun"
+	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/policy/retries"
-	"github.com/mwqueue/mw/internal/record/owners"
-	"github.com/mwqueue/mw/internal/record/signals"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/internal/security/audit"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -78,12 +77,12 @@ type Controller interface {
 	Control(ctx context.Context, action Action, targets Targets, report func(task.ID, error)) error
 	Edit(ctx context.Context, targets Targets, e task.Edit, report func(task.ID, error)) error
 	Signal(ctx context.Context, id task.ID, r SignalRequest) (reached int, err error)
-	Join(ctx context.Context, id task.ID, r JoinRequest) (signals.Agent, error)
+	Join(ctx context.Context, id task.ID, r JoinRequest) (records.StepAgent, error)
 	RequestCancel(ctx context.Context, ref Ref) (request Ref, err error)
 	AwaitCancel(ctx context.Context, ref, request Ref) error
 	Resume(ctx context.Context, id task.ID, changes retries.Changes) ([]Rerun, error)
-	ResumeMany(ctx context.Context, ids []task.ID, how rerun.Request, report func(Rerun, error)) error
-	Retry(ctx context.Context, targets Targets, report func(of task.ID, as Ref, err error) error) error
+	ResumeMany(ctx context.Context, ids []task.ID, how retries.PlanRequest, report func(Rerun, error)) error
+	Retry(ctx context.Context, targets Targets, report func(Rerun, error) error) error
 }
 
 // A Waiter waits for a task and reads its result, output and files.
@@ -143,10 +142,10 @@ type Cluster interface {
 	Limits(ctx context.Context) (limits []Limit, counted bool, err error)
 	SetLimit(ctx context.Context, name string, l task.Limit) error
 	RemoveLimit(ctx context.Context, name string) error
-	Owners(ctx context.Context) (all []owners.State, counted bool, err error)
+	Owners(ctx context.Context) (all []limits.OwnerState, counted bool, err error)
 	RemoveOwner(ctx context.Context, name string) (OwnerRemoval, error)
 	RevokeWithWork(ctx context.Context, token string) (StoppedWork, error)
-	SetOwnerLimits(ctx context.Context, name string, l owners.Limits) error
+	SetOwnerLimits(ctx context.Context, name string, l limits.Owner) error
 	Audit(ctx context.Context, q audit.Query) ([]audit.Entry, error)
 }
 
@@ -164,11 +163,11 @@ type Schedules interface {
 }
 
 // An InvalidError reports an invalid argument. Repeating the request cannot succeed.
-type InvalidError = read.InvalidError
+type InvalidError = client.InvalidError
 
 // A NotEndedError reports that an operation requires a finished task or array element, and names
 // the one that is unfinished. It wraps [submit.ErrNotEnded].
-type NotEndedError = read.NotEndedError
+type NotEndedError = client.NotEndedError
 
 // specBatch is the number of specs that an operation on many tasks reads at a time. Specs can be large.
 const specBatch = 100

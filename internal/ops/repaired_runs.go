@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 
-	"github.com/mwqueue/mw/internal/policy/rerun"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -23,7 +22,7 @@ func WholeArray(ctx context.Context, q Queue, s Selection) (whole Selection, gon
 		if err != nil || len(found) == 0 {
 			return whole, "", err
 		}
-		root, earlier := found[0].Spec.RetryRoot, rerun.Earlier(s.ID, found[0].Spec)
+		root, earlier := found[0].Spec.RetryRoot, retries.Earlier(s.ID, found[0].Spec)
 		if earlier == "" {
 			break
 		}
@@ -81,7 +80,7 @@ func (d Direct) mergedFiles(ctx context.Context, s Selection, how FileOptions, r
 
 // reusedElements returns the number of elements that a resumed step takes from earlier runs, if that is known.
 func (d Direct) reusedElements(ctx context.Context, t Task) int {
-	if rerun.Earlier(t.ID, t.Spec) == "" {
+	if retries.Earlier(t.ID, t.Spec) == "" {
 		return 0
 	}
 	s, err := d.Select(ctx, t.ID)

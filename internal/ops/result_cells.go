@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -39,6 +40,22 @@ func (r ElementResult) Cells(usage bool) (names, cells []string, err error) {
 
 // UsageColumns names the cells with the resource usage. Memory is in bytes.
 var UsageColumns = []string{"cpu_seconds", "cpus", "peak_memory", "mem"}
+
+// AttemptNeeds returns a task's needs with the memory that one attempt had on each node. An edit or --max-mem
+// can change that amount between attempts.
+func AttemptNeeds(a *task.Attempt, needs task.Amounts) task.Amounts {
+	if a.Allocation == nil {
+		return needs
+	}
+	memory := a.Allocation.Memory / int64(max(a.Allocation.Nodes, 1))
+	if memory == needs[task.Memory] {
+		return needs
+	}
+	own := task.Amounts{}
+	maps.Copy(own, needs)
+	own[task.Memory] = memory
+	return own
+}
 
 func usageCells(r ElementResult) []string {
 	cells := make([]string, len(UsageColumns))

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/internal/client/repair"
-	"github.com/mwqueue/mw/internal/policy/rerun"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/task"
 )
@@ -17,7 +16,21 @@ type Rerun struct {
 	As Ref     `json:"as"` // The new task. Its ID is empty in a dry run.
 
 	// In a dry run, Plan has every step. Otherwise it has up to 20 steps that wait or repeat successful work.
-	Plan []rerun.Decision `json:"plan,omitempty"`
+	Plan []retries.Decision `json:"plan,omitempty"`
+
+	// ReusesUploads is true if a resumed task receives the files that were uploaded for the original.
+	ReusesUploads bool `json:"reuses_uploads,omitempty"`
+}
+
+func newRerun(r repair.Rerun) Rerun {
+	plan := r.Plan
+	if r.As != nil {
+		plan = slices.DeleteFunc(slices.Clone(plan), func(s retries.Decision) bool {
+			return !s.Repeats && !s.Held && s.At.IsZero() && s.Action != retries.ActionDrop
+		})
+		plan = plan[:min(len(plan), maxNotable)]
+	}
+	return Rerun{Of: r.Of, As: NewRef(r.As), Plan: plan}
 }
 
 // maxNotable limits [Rerun].Plan, which must fit into a receipt.
@@ -26,7 +39,7 @@ const maxNotable = 20
 // Resume is like [Direct.ResumeMany] for one task. After an error, it returns the tasks that it has submitted.
 func (d Direct) Resume(ctx context.Context, id task.ID, changes retries.Changes) (reruns []Rerun, err error) {
 	var refused error
-	err = d.ResumeMany(ctx, []task.ID{id}, rerun.Request{Changes: changes}, func(r Rerun, err error) {
+	err = d.ResumeMany(ctx, []task.ID{id}, retries.PlanRequest{Changes: changes}, func(r Rerun, err error) {
 		if refused = cmp.Or(refused, err); r.As.ID != "" {
 			reruns = append(reruns, r)
 		}
@@ -36,18 +49,37 @@ func (d Direct) Resume(ctx context.Context, id task.ID, changes retries.Changes)
 
 // ResumeMany repairs finished tasks, arrays and workflows. The report function receives each new task and each
 // refusal. See [repair.Repairer.Resume].
-func (d Direct) ResumeMany(ctx context.Context, ids []task.ID, how rerun.Request, report func(Rerun, error)) error {
+func (d Direct) ResumeMany(ctx context.Context, ids []task.ID, how retries.PlanRequest, report func(Rerun, error)) error {
 	var resumed []task.ID
-	err := d.client.Repairs().Resume(ctx, ids, how, func(r repair.Rerun, err error) {
-		if r.As.ID != "" {
+	err := d.repairer().Resume(ctx, ids, how, func(r repair.Rerun, err error) {
+		if r.As != nil {
 			resumed = append(resumed, r.Of)
-			r.Plan = slices.DeleteFunc(r.Plan, func(s rerun.Decision) bool {
-				return !s.Repeats && !s.Held && s.At.IsZero() && s.Action != rerun.Drop
-			})
-			r.Plan = r.Plan[:min(len(r.Plan), maxNotable)]
 		}
-		report(Rerun{r.Of, repairedRef(r.As), r.Plan}, err)
+		rerun := newRerun(r)
+		rerun.ReusesUploads = err == nil && how.File == nil && d.hasUploads(ctx, r.Plan)
+		report(rerun, err)
 	})
 	_ = d.auditTasks(ctx, nil, "resume", "", resumed...)
 	return err
+}
+
+// hasUploads reports whether a plan runs a task that has uploaded files. The answer only causes a notice, so it
+// is false for tasks that cannot be read.
+func (d Direct) hasUploads(ctx context.Context, plan []retries.Decision) bool {
+	var ids []task.ID
+	for _, decision := range plan {
+		if decision.Runs() && decision.Task != "" {
+			ids = append(ids, decision.Task)
+		}
+	}
+	const batch = 100 // Specs can be large.
+	for some := range slices.Chunk(ids, batch) {
+		tasks, _ := d.client.Specs(ctx, some)
+		for _, t := range tasks {
+			if in := t.Spec.Inputs; in != nil && in.Files+in.ElementFiles != "" {
+				return true
+			}
+		}
+	}
+	return false
 }

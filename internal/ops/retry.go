@@ -3,9 +3,9 @@ package ops
 import (
 	"context"
 
+	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/client/repair"
 	"github.com/mwqueue/mw/internal/policy/retries"
-	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -19,17 +19,17 @@ type RetriedError = repair.RetriedError
 
 // Retry submits finished tasks again as new tasks. It calls the report function with each new task or error, and
 // stops if that function returns an error. See [repair.Repairer.Retry].
-func (d Direct) Retry(ctx context.Context, targets Targets, report func(of task.ID, as Ref, err error) error) error {
+func (d Direct) Retry(ctx context.Context, targets Targets, report func(Rerun, error) error) error {
 	if err := targets.Changes.Validate(); err != nil {
 		return InvalidError(err.Error())
 	}
 	var retried []task.ID
 	selected := repair.Targets{IDs: targets.IDs, Matched: targets.Matched, Changes: targets.Changes}
-	err := d.client.Repairs().Retry(ctx, selected, func(of task.ID, as repair.Ref, err error) error {
-		if as.ID != "" {
-			retried = append(retried, of)
+	err := d.repairer().Retry(ctx, selected, func(r repair.Rerun, err error) error {
+		if r.As != nil {
+			retried = append(retried, r.Of)
 		}
-		return report(of, repairedRef(as), err)
+		return report(newRerun(r), err)
 	})
 	_ = d.auditTasks(ctx, nil, "retry", "", retried...)
 	return err
@@ -37,8 +37,8 @@ func (d Direct) Retry(ctx context.Context, targets Targets, report func(of task.
 
 // RetryOne retries one task and returns the new task.
 func RetryOne(ctx context.Context, c Controller, id task.ID) (ref Ref, err error) {
-	err = c.Retry(ctx, Targets{IDs: []task.ID{id}}, func(_ task.ID, as Ref, err error) error {
-		ref = as
+	err = c.Retry(ctx, Targets{IDs: []task.ID{id}}, func(r Rerun, err error) error {
+		ref = r.As
 		return err
 	})
 	return ref, err
@@ -50,13 +50,9 @@ func (d Direct) RetryElements(ctx context.Context, s Selection, changes ...retri
 		return Ref{}, err
 	}
 	selected := repair.Selection{ID: s.ID, Ranges: s.Ranges, ByState: s.ByState}
-	ref, err := d.client.Repairs().RetryElements(ctx, &selected, changes...)
+	h, err := d.repairer().RetryElements(ctx, &selected, changes...)
 	s.Ranges = selected.Ranges
-	return repairedRef(ref), d.auditTasks(ctx, err, "retry", elementsText(s), s.ID)
+	return NewRef(h), d.auditTasks(ctx, err, "retry", elementsText(s), s.ID)
 }
 
-// repairedRef converts the reference to a task that a repair has submitted.
-func repairedRef(ref repair.Ref) Ref {
-	h, _ := ref.Handle.(*submit.Handle)
-	return NewRef(h)
-}
+func (d Direct) repairer() *repair.Repairer { return repair.New((*client.Client)(d.client)) }

@@ -12,8 +12,8 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/security/caller"
-	"github.com/mwqueue/mw/internal/security/formerowner"
-	"github.com/mwqueue/mw/internal/store/pastruns"
+	"github.com/mwqueue/mw/internal/security/seal"
+	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/timetable"
@@ -111,18 +111,18 @@ func (d Direct) Backfill(ctx context.Context, name string, b Backfill, report fu
 var errRunExists = errors.New("the scheduled time already has a run")
 
 // plan reports whether the backfill omits a time.
-func (b Backfill) plan(runs *pastruns.Index, at time.Time) BackfillRun {
+func (b Backfill) plan(runs *lookup.PastRunIndex, at time.Time) BackfillRun {
 	state, run := runs.State(at)
-	if state == pastruns.Unfinished || state == pastruns.Succeeded && !b.All {
+	if state == lookup.RunUnfinished || state == lookup.RunSucceeded && !b.All {
 		return BackfillRun{At: at, Task: run.ID, Exists: true}
 	}
 	return BackfillRun{At: at}
 }
 
 // checkOutcomesKnown refuses a backfill that could repeat successful times without being asked to.
-func (b Backfill) checkOutcomesKnown(runs *pastruns.Index, times []time.Time) error {
+func (b Backfill) checkOutcomesKnown(runs *lookup.PastRunIndex, times []time.Time) error {
 	for _, at := range slices.Backward(times) {
-		if state, _ := runs.State(at); state == pastruns.Unknown && !b.All {
+		if state, _ := runs.State(at); state == lookup.RunUnknown && !b.All {
 			const format = "the history does not show which runs up to %s have succeeded: start the period after that time, or run all of its times with --all"
 			return InvalidError(fmt.Sprintf(format, at.Format(time.RFC3339)))
 		}
@@ -134,8 +134,8 @@ func (b Backfill) checkOutcomesKnown(runs *pastruns.Index, times []time.Time) er
 type runSearch struct {
 	d        Direct
 	schedule string
-	removals formerowner.History // of the schedule's owner
-	runs     pastruns.Index
+	removals seal.OwnerHistory // of the schedule's owner
+	runs     lookup.PastRunIndex
 	newest   task.ID // the newest run in the index
 
 	unsuccessful map[int64][]task.ID // the finished runs that have not succeeded, by scheduled time
@@ -146,7 +146,7 @@ type runSearch struct {
 func (r *runSearch) listed(ctx context.Context) iter.Seq2[Task, error] {
 	return func(yield func(Task, error) bool) {
 		for t, err := range ScheduleRuns(ctx, r.d, r.schedule, caller.From(ctx).Verified) {
-			isForeign := err == nil && t.Spec.Owner != "" && r.removals.HasTask(t.Submitted, formerowner.OriginOf(t.ID, &t.Spec))
+			isForeign := err == nil && t.Spec.Owner != "" && r.removals.HasTask(t.Submitted, seal.OriginOf(t.ID, &t.Spec))
 			if !isForeign && !yield(t, err) {
 				return
 			}
@@ -158,7 +158,7 @@ func (r *runSearch) listed(ctx context.Context) iter.Seq2[Task, error] {
 func (r *runSearch) start(ctx context.Context, owner string) error {
 	if caller.From(ctx).Verified && task.CheckOwner(owner) == nil {
 		err := r.d.withSession(ctx, func(s *coordinator.Session) (err error) {
-			r.removals, err = formerowner.Read(ctx, s, owner, nil)
+			r.removals, err = seal.ReadOwnerHistory(ctx, s, owner, nil)
 			return err
 		})
 		if err != nil {
@@ -169,7 +169,7 @@ func (r *runSearch) start(ctx context.Context, owner string) error {
 		if err != nil {
 			return err
 		}
-		run := pastruns.NewRun(t.ID, &t.Spec, "")
+		run := lookup.NewPastRun(t.ID, &t.Spec, "")
 		if !t.Ended.IsZero() {
 			run.Status = task.Status(t.State)
 		}
@@ -181,7 +181,7 @@ func (r *runSearch) start(ctx context.Context, owner string) error {
 	}
 	s, err := r.d.client.Session(ctx)
 	if err == nil {
-		r.runs.Expired, err = pastruns.Read(ctx, s, r.schedule)
+		r.runs.Expired, err = lookup.ReadPastRuns(ctx, s, r.schedule)
 	}
 	return err
 }
@@ -197,7 +197,7 @@ func (r *runSearch) refresh(ctx context.Context) error {
 		if r.newest != "" && task.CompareIDs(t.ID, r.newest) <= 0 {
 			break
 		}
-		r.runs.Add(pastruns.NewRun(t.ID, &t.Spec, ""))
+		r.runs.Add(lookup.NewPastRun(t.ID, &t.Spec, ""))
 		newest = cmp.Or(newest, t.ID)
 	}
 	r.newest = cmp.Or(newest, r.newest)

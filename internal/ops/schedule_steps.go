@@ -3,7 +3,7 @@ package ops
 import (
 	"encoding/json"
 
-	"github.com/mwqueue/mw/jobscript"
+	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -42,11 +42,11 @@ func storedSteps(spec task.Spec) (steps []StoredStep) {
 }
 
 func fullCommand(spec task.Spec) string {
-	if _, isScript := jobscript.Command(spec.Argv); isScript && len(spec.Stdin) > 0 {
+	if _, isScript := workflow.ScriptCommand(spec.Argv); isScript && len(spec.Stdin) > 0 {
 		return string(spec.Stdin)
 	}
 	spec.Name = ""
-	return jobscript.Text(spec)
+	return workflow.CommandText(spec)
 }
 
 // dependencyField returns the field of a workflow file that declares the dependency.

@@ -9,7 +9,6 @@ import (
 
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/security/seal"
-	"github.com/mwqueue/mw/jobscript"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -60,7 +59,7 @@ func newSchedule(s submit.Schedule) Schedule {
 			Name: s.Name, Owner: spec.Owner, Cron: s.Cron, Zone: s.Zone, Overlap: s.Overlap, Missed: s.Missed, Jitter: s.Jitter, Paused: s.Paused,
 			Next: views(s.Next, time.Time.UTC), Last: s.Schedule.Last.UTC(), Skipped: s.Skipped.UTC(), Error: s.Error,
 		},
-		State: ScheduleActive, Spec: withoutPlan(spec), Command: jobscript.Text(spec),
+		State: ScheduleActive, Spec: withoutPlan(spec), Command: workflow.CommandText(spec),
 	}
 	switch {
 	case s.Err != nil:
@@ -69,13 +68,21 @@ func newSchedule(s submit.Schedule) Schedule {
 		v.State = SchedulePaused
 	case len(s.Next) == 0:
 		v.State = ScheduleNever
-	case v.Last.After(now.Add(time.Minute)): // The margin allows for a server clock that is slightly ahead.
-		v.State, v.PausedUntil = SchedulePaused, v.Last
+	case processedUntil(s.Schedule, now).After(now.Add(time.Minute)): // The margin allows for a server clock that is slightly ahead.
+		v.State, v.PausedUntil = SchedulePaused, processedUntil(s.Schedule, now).UTC()
 	}
 	if s.Last.ID != "" {
 		v.Task = new(NewTask(s.Last, now))
 	}
 	return v
+}
+
+// processedUntil returns the time after which a schedule continues.
+func processedUntil(s task.Schedule, now time.Time) time.Time {
+	if s.InGap(now) && s.GapAfter.Before(s.GapBefore) {
+		return s.GapAfter
+	}
+	return s.Last
 }
 
 // Schedules lists the schedules.
@@ -89,7 +96,7 @@ func (d Direct) Schedules(ctx context.Context) ([]Schedule, error) {
 
 // scheduleViews shows each schedule with the run that has resumed or retried its most recent task, if there is one.
 func (d Direct) scheduleViews(ctx context.Context, all []submit.Schedule) ([]Schedule, error) {
-	newest, err := d.client.Repairs().Newest(ctx, views(all, func(s submit.Schedule) submit.Task { return s.Last }))
+	newest, err := d.repairer().Newest(ctx, views(all, func(s submit.Schedule) submit.Task { return s.Last }))
 	for i, t := range newest {
 		all[i].Last = t
 	}
@@ -129,14 +136,18 @@ func (d Direct) storeSchedule(ctx context.Context, name string, s task.Schedule)
 	before, existed, err := d.client.SetSchedule(ctx, name, func(stored *task.Schedule, _ bool) error {
 		retime(stored, s.Cron, s.Zone)
 		s.Last, s.Paused, s.Task, s.Earlier = stored.Last, stored.Paused, stored.Task, stored.Earlier
+		s.GapAfter, s.GapBefore = stored.GapAfter, stored.GapBefore
 		*stored = s
 		return nil
 	})
 	old, _ := task.ParseSpec([]byte(before.Spec))
 	old.Owner = cmp.Or(old.Owner, spec.Owner) // Gaining an owner or a seal is no difference.
 	sameSpec := bytes.Equal(seal.Remove(old).Encode(), seal.Remove(spec).Encode())
-	if err == nil && existed && (before.Cron != s.Cron || before.Zone != s.Zone || !sameSpec) {
+	sameTimes := before.Cron == s.Cron && before.Zone == s.Zone
+	sameRules := before.Overlap == s.Overlap && before.Missed == s.Missed && before.Jitter == s.Jitter
+	if err == nil && existed && !(sameSpec && sameTimes && sameRules) {
 		replaced = new(newSchedule(submit.Schedule{Name: name, Schedule: before}))
+		replaced.Steps = storedSteps(old)
 	}
 	return replaced, err
 }
@@ -174,8 +185,17 @@ func (d Direct) Reschedule(ctx context.Context, name string, t Timing) error {
 // PauseSchedule pauses a schedule for the given duration, or indefinitely if the duration is zero.
 func (d Direct) PauseSchedule(ctx context.Context, name string, duration time.Duration) error {
 	err := d.updateSchedule(ctx, name, func(s *task.Schedule) error {
-		if s.Paused = duration == 0; !s.Paused {
-			s.Last = time.Now().Add(duration) // Mark all scheduled times until the end of the pause as processed.
+		s.Paused = duration == 0
+		if s.Paused {
+			return nil
+		}
+		// Mark all scheduled times until the end of the pause as processed.
+		until := time.Now().Add(duration)
+		if s.InGap(time.Now()) {
+			s.GapAfter = until
+		}
+		if !s.InGap(time.Now()) || until.After(s.Last) {
+			s.Last = until
 		}
 		return nil
 	})
@@ -189,7 +209,11 @@ func (d Direct) PauseSchedule(ctx context.Context, name string, duration time.Du
 // ResumeSchedule ends a pause. Runs that fell into the pause do not count as missed.
 func (d Direct) ResumeSchedule(ctx context.Context, name string) error {
 	err := d.updateSchedule(ctx, name, func(s *task.Schedule) error {
-		if s.Paused || s.Last.After(time.Now()) {
+		switch now := time.Now(); {
+		case !s.Paused && !processedUntil(*s, now).After(now):
+		case s.InGap(now):
+			s.Paused, s.GapAfter = false, now
+		default:
 			s.Paused, s.Last = false, time.Time{}
 		}
 		return nil

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/fourletter"
+	"github.com/mwqueue/mw/internal/sys/socket"
 )
 
 // serverTimeout limits the duration of one four-letter command.
@@ -58,7 +58,7 @@ func (d Direct) Servers(ctx context.Context) ([]Server, error) {
 
 func (d Direct) serverStatus(ctx context.Context, addr string) Server {
 	row := Server{Server: addr, State: "down"}
-	words := fourletter.Client{Dial: d.servers.Dial, Timeout: serverTimeout}
+	words := socket.FourLetterClient{Dial: d.servers.Dial, Timeout: serverTimeout}
 	srvr, err := words.Send(ctx, addr, "srvr")
 	if err != nil {
 		row.Error = err.Error()
@@ -68,7 +68,7 @@ func (d Direct) serverStatus(ctx context.Context, addr string) Server {
 		row.State = "up"
 		return row
 	}
-	fields := fourletter.Fields(srvr)
+	fields := socket.FourLetterFields(srvr)
 	if fields["Mode"] == "" {
 		row.Error = fmt.Sprintf("%.100s", strings.TrimSpace(srvr))
 		return row
@@ -76,7 +76,7 @@ func (d Direct) serverStatus(ctx context.Context, addr string) Server {
 	row.State, row.Clients, row.Znodes, row.Version = fields["Mode"], fields["Connections"], fields["Node count"], fields["Zookeeper version"]
 	row.zxid, _ = strconv.ParseInt(strings.TrimPrefix(fields["Zxid"], "0x"), 16, 64)
 	mntr, _ := words.Send(ctx, addr, "mntr") // Ignore the error, because the server may have the "mntr" command disabled.
-	fields = fourletter.Fields(mntr)
+	fields = socket.FourLetterFields(mntr)
 	row.Sessions, row.Bytes = fields["zk_global_sessions"], fields["zk_approximate_data_size"]
 	return row
 }

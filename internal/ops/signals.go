@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"strconv"
 
-	"github.com/mwqueue/mw/internal/record/signals"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -16,12 +16,12 @@ import (
 
 // A SignalRequest sends a signal to a task's running commands, or requeues them.
 type SignalRequest struct {
-	signals.Action
+	records.Action
 	Elements []string `json:"elements,omitempty" doc:"Element numbers, or ranges such as 10-20. Default: all running elements."`
 }
 
 // Signal applies a request and returns the number of commands that it reached. The error wraps
-// [submit.ErrFinal] if the task has finished, and [signals.ErrNotRunning] if it is waiting.
+// [submit.ErrFinal] if the task has finished, and [records.ErrNotRunning] if it is waiting.
 func (d Direct) Signal(ctx context.Context, id task.ID, r SignalRequest) (reached int, err error) {
 	if err := r.Check(); err != nil {
 		return 0, InvalidError(err.Error())
@@ -31,7 +31,7 @@ func (d Direct) Signal(ctx context.Context, id task.ID, r SignalRequest) (reache
 		return 0, err
 	}
 	reached, err = d.client.SignalCommands(ctx, id, positions, r.Action)
-	if errors.Is(err, signals.ErrNotRunning) {
+	if errors.Is(err, records.ErrNotRunning) {
 		err = d.explainNotRunning(ctx, id, err)
 	}
 	action := "signal"
@@ -56,9 +56,9 @@ type JoinRequest struct {
 }
 
 // Join starts an agent in a job of the caller. It returns the same errors as [Direct.Signal].
-func (d Direct) Join(ctx context.Context, id task.ID, r JoinRequest) (signals.Agent, error) {
+func (d Direct) Join(ctx context.Context, id task.ID, r JoinRequest) (records.StepAgent, error) {
 	if len(r.Key) != base64.RawURLEncoding.EncodedLen(ed25519.PublicKeySize) {
-		return signals.Agent{}, InvalidError("key must be an Ed25519 public key, in base64url without padding")
+		return records.StepAgent{}, InvalidError("key must be an Ed25519 public key, in base64url without padding")
 	}
 	var elements []string
 	if r.Element != nil {
@@ -66,7 +66,7 @@ func (d Direct) Join(ctx context.Context, id task.ID, r JoinRequest) (signals.Ag
 	}
 	positions, err := d.unfinishedPositions(ctx, id, elements)
 	if err != nil {
-		return signals.Agent{}, err
+		return records.StepAgent{}, err
 	}
 	agent, err := d.client.JoinJob(ctx, id, positions, r.Key)
 	return agent, d.auditTasks(ctx, err, "srun", "", id)

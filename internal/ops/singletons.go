@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/client/create"
+	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -25,7 +25,7 @@ func SingletonDependencies(ctx context.Context, q Queue, name, owner string) ([]
 	if owner == "" {
 		owner = caller.From(ctx).Name
 	}
-	return create.AfterNamesakes(owner, namesakes, func() bool { return allMastersOrderSingletons(ctx, q) }), nil
+	return client.AfterNamesakes(owner, namesakes, func() bool { return allMastersOrderSingletons(ctx, q) }), nil
 }
 
 // allMastersOrderSingletons reports whether the active master and its standbys obey [task.Spec].BehindOlder.
@@ -33,6 +33,6 @@ func SingletonDependencies(ctx context.Context, q Queue, name, owner string) ([]
 func allMastersOrderSingletons(ctx context.Context, q Queue) bool {
 	list, err := q.Masters(ctx)
 	return err == nil && len(list.Masters) > 0 && !slices.ContainsFunc(list.Masters, func(m MasterInfo) bool {
-		return !slices.Contains(strings.Split(m.Knows, ","), create.WordBehindOlder)
+		return !slices.Contains(strings.Split(m.Knows, ","), client.WordBehindOlder)
 	})
 }

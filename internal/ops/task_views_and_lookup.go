@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/client/repair"
+	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/store/webhooks"
-	"github.com/mwqueue/mw/jobscript"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -97,7 +97,7 @@ func NewTask(t submit.Task, now time.Time) Task {
 	if t.SpecGone && t.Spec.Control == "" && t.Spec.Workflow == nil {
 		t.Spec.Shell = "(long, and not kept)"
 	}
-	v.Command = jobscript.Text(t.Spec)
+	v.Command = workflow.CommandText(t.Spec)
 	if !t.Ended.IsZero() {
 		v.Exit = exitCode(t.Last)
 	}
@@ -247,7 +247,7 @@ func (d Direct) Describe(ctx context.Context, id task.ID, with Lookups) (Details
 	t := o.Task
 	mayBeReplaced := t.State != string(task.StatusDone) || t.Spec.Workflow != nil // A resume can repeat successful steps.
 	if err == nil && with.Retry && !t.Ended.IsZero() && mayBeReplaced {
-		t.RetriedAs, err = d.client.Repairs().Successor(ctx, id)
+		t.RetriedAs, err = d.repairer().Successor(ctx, id)
 	}
 	if err != nil {
 		return Details{}, err

@@ -9,7 +9,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/security/seal"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -33,7 +33,7 @@ func (d Direct) RevokeWithWork(ctx context.Context, name string) (w StoppedWork,
 		return w, err
 	}
 	isWork := func(spec task.Spec) bool { return seal.TokenOf(spec.Seal).String() == id }
-	if err = ctxtime.Sleep(ctx, revocationDelay); err == nil {
+	if err = async.Sleep(ctx, revocationDelay); err == nil {
 		w.Schedules, err = d.deleteSchedules(ctx, isWork)
 	}
 	if err == nil {

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/usage"
-	"github.com/mwqueue/mw/internal/store/ledger"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 )
 
 // A UsageQuery selects and groups usage.
@@ -42,7 +42,7 @@ func (q UsageQuery) parse(now time.Time) (first time.Time, by []string, err erro
 	switch {
 	case err != nil:
 		return first, nil, InvalidError(fmt.Sprintf("invalid month %.20q: want YYYY-MM", q.Month))
-	case first.After(now) || first.Before(now.AddDate(0, 0, -usage.KeepDays)):
+	case first.After(now) || first.Before(now.AddDate(0, 0, -records.KeepUsageDays)):
 		return first, nil, InvalidError(fmt.Sprintf("no usage is kept for %s: choose the current month or one of the 12 before it", q.Month))
 	}
 	by = strings.Split(cmp.Or(q.By, "owner,account,queue"), ",")
@@ -64,7 +64,7 @@ func (d Direct) Usage(ctx context.Context, q UsageQuery) ([]UsageTotal, error) {
 	if err != nil {
 		return nil, err
 	}
-	rows, err := ledger.Read(ctx, s, first, first.AddDate(0, 1, 0))
+	rows, err := taskstore.ReadUsage(ctx, s, first, first.AddDate(0, 1, 0))
 	if err != nil {
 		return nil, fmt.Errorf("read the usage: %w", err)
 	}
@@ -77,7 +77,7 @@ func (d Direct) Usage(ctx context.Context, q UsageQuery) ([]UsageTotal, error) {
 		}
 	}
 	hour := time.Hour.Seconds()
-	return views(usage.Sum(rows), func(r usage.Row) UsageTotal {
+	return views(records.SumUsage(rows), func(r records.UsageRow) UsageTotal {
 		return UsageTotal{cmp.Or(r.Day, first.Format(monthLayout)), r.Owner, r.Account, r.Queue, r.CPU / hour, r.GPU / hour}
 	}), nil
 }

@@ -7,14 +7,14 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/mwqueue/mw/internal/client/read"
+	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
 
 // ErrElementsGone is returned for an array that is in the history with only its counts.
-var ErrElementsGone = read.ErrElementsGone
+var ErrElementsGone = client.ErrElementsGone
 
 // Wait blocks until the task has finished.
 func (d Direct) Wait(ctx context.Context, ref Ref) (submit.Result, error) {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/mwqueue/mw/internal/record/webhook"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/store/webhooks"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -31,7 +31,7 @@ func (d Direct) WebhookHosts(ctx context.Context) ([]string, error) {
 // AllowWebhookHost adds a host to the allow list, and returns its signing secret. An existing host keeps
 // its secret, unless rotate is true.
 func (d Direct) AllowWebhookHost(ctx context.Context, host string, rotate bool) (secret string, err error) {
-	if host, err = webhook.ParseHost(host); err != nil {
+	if host, err = records.ParseWebhookHost(host); err != nil {
 		return "", InvalidError(err.Error())
 	}
 	detail := ""
@@ -44,7 +44,7 @@ func (d Direct) AllowWebhookHost(ctx context.Context, host string, rotate bool) 
 
 // DenyWebhookHost removes a host from the allow list. Its pending deliveries fail at their next attempt.
 func (d Direct) DenyWebhookHost(ctx context.Context, host string) (err error) {
-	if host, err = webhook.ParseHost(host); err != nil {
+	if host, err = records.ParseWebhookHost(host); err != nil {
 		return InvalidError(err.Error())
 	}
 	return d.audit(ctx, d.client.WebhookStore().Deny(ctx, host), "webhook deny", host, "")
@@ -53,7 +53,7 @@ func (d Direct) DenyWebhookHost(ctx context.Context, host string) (err error) {
 // WebhookDeliveries returns the deliveries that match q, newest task first.
 func (d Direct) WebhookDeliveries(ctx context.Context, q webhooks.Query) ([]webhooks.Status, error) {
 	switch {
-	case q.State != "" && !slices.Contains(webhook.States(), q.State):
+	case q.State != "" && !slices.Contains(records.DeliveryStates(), q.State):
 		return nil, InvalidError(fmt.Sprintf("unknown state %.40q: want pending, delivered or failed", q.State))
 	case q.Limit < 0 || q.Limit > maxDeliveries:
 		return nil, InvalidError(fmt.Sprintf("the limit is %d, must be from 1 to %d", q.Limit, maxDeliveries))

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/workerhealth"
+	"github.com/mwqueue/mw/internal/records/workerhealth"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -54,6 +54,9 @@ type Worker struct {
 
 	// Disconnected is true for a worker that is gone, but whose commands may still be running.
 	Disconnected bool `json:"disconnected,omitempty"`
+
+	// Stopped is true for a node that is down because its worker was shut down, instead of dying.
+	Stopped bool `json:"stopped,omitempty"`
 
 	GPUs      *GPUCounts `json:"gpus,omitempty"`       // The used and free GPUs. Only lists of nodes have them.
 	DrainedBy string     `json:"drained_by,omitempty"` // The user who gave the reason of the drain.

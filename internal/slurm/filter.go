@@ -3,7 +3,7 @@ package slurm
 import (
 	"slices"
 
-	"github.com/mwqueue/mw/internal/syntax/hostlist"
+	"github.com/mwqueue/mw/internal/syntax/notation"
 )
 
 // A Filter selects jobs. An empty list selects everything.
@@ -20,7 +20,7 @@ func NewFilter(o Options, me string) (f Filter, err error) {
 	if o.Has("me") {
 		f.Users = append(f.Users, me)
 	}
-	if f.Nodes, err = hostlist.Expand(o.Value("nodelist")); err == nil {
+	if f.Nodes, err = notation.ExpandHosts(o.Value("nodelist")); err == nil {
 		f.States, err = parseStates(o.List("states"))
 	}
 	return f, err

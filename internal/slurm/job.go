@@ -13,8 +13,8 @@ import (
 
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/placement"
-	"github.com/mwqueue/mw/internal/record/usage"
-	"github.com/mwqueue/mw/internal/syntax/hostlist"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/syntax/notation"
 	"github.com/mwqueue/mw/jobscript"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -41,6 +41,7 @@ type Job struct {
 
 	Partition     task.Queue // the current settings of the job's queue, if they were read
 	ExpectedStart time.Time  // of a pending job; zero if unknown
+	Causes        []string   // of a pending job; see ops.Explanation
 
 	grouped bool // the row stands for elements that have not started
 }
@@ -156,7 +157,7 @@ func (j Job) user() string { return cmp.Or(j.Task.Owner, "nobody") }
 func (j Job) variable(name string) string { return j.Task.Spec.Env[name] }
 
 // Account returns the job's account, or "".
-func (j Job) Account() string { return j.variable(usage.AccountVariable) }
+func (j Job) Account() string { return j.variable(records.AccountVariable) }
 
 func (j Job) count(variable string) int {
 	n, _ := strconv.Atoi(j.variable(variable))
@@ -166,7 +167,9 @@ func (j Job) count(variable string) int {
 func (j Job) nodes() int { return max(j.Task.Spec.Nodes, 1) }
 
 // nodeList returns the job's nodes in range syntax.
-func (j Job) nodeList() string { return hostlist.Compress(append([]string{j.Node}, j.OtherNodes...)) }
+func (j Job) nodeList() string {
+	return notation.CompressHosts(append([]string{j.Node}, j.OtherNodes...))
+}
 
 func (j Job) cpus() int { return j.allocated().CPUs }
 
@@ -230,8 +233,30 @@ func (j Job) reason(now time.Time) string {
 	case t.Spec.Array != nil && t.Spec.Array.Together > 0 && t.ElementsRunning >= t.Spec.Array.Together:
 		return "JobArrayTaskLimit"
 	}
+	for _, cause := range j.Causes {
+		if code, ok := reasonCodes[placement.Cause(cause)]; ok {
+			return code
+		}
+	}
 	return "Resources"
 }
+
+// reasonCodes maps the scheduler's causes to Slurm's reason codes. The other causes are a lack of resources.
+var reasonCodes = map[placement.Cause]string{
+	placement.OrderKey:     "Dependency",
+	placement.QueuePaused:  "PartitionDown",
+	placement.QueueTimeout: "PartitionTimeLimit",
+	placement.QueueLimit:   "QOSJobLimit",
+	placement.OwnerLimit:   "AssociationJobLimit",
+	placement.OwnerQuota:   "AssociationResourceLimit",
+	placement.ClusterLimit: "Licenses",
+	placement.NoWorker:     "ReqNodeNotAvail",
+	placement.Parked:       "SystemFailure",
+	placement.Unsupported:  "SystemFailure",
+}
+
+// NeedsCauses reports whether only the scheduler knows why the job is pending.
+func (j Job) NeedsCauses(now time.Time) bool { return j.reason(now) == "Resources" }
 
 // dependency formats the unfinished dependencies, as in "afterok:41(unfulfilled)".
 func (j Job) dependency() string {

@@ -4,7 +4,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/policy/placement"
+	"github.com/mwqueue/mw/internal/policy/warning"
+	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -71,7 +72,7 @@ func stateOf(phase string, last task.Attempt) State {
 	case task.StatusTimedOut:
 		return Timeout
 	case task.StatusCancelled, task.StatusSkipped:
-		if strings.HasPrefix(last.Warning, placement.CancelledByPreemption) {
+		if warning.Has(last, warning.PreemptedCancelled) {
 			return Preempted
 		}
 		return Cancelled
@@ -80,7 +81,7 @@ func stateOf(phase string, last task.Attempt) State {
 	case task.StatusExpired:
 		return Deadline
 	}
-	if strings.HasPrefix(last.Error, "used more than its --mem") {
+	if attempts.IsOutOfMemory(last.Error) {
 		return OutOfMemory
 	}
 	return Failed

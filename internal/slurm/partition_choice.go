@@ -7,7 +7,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/placement"
-	"github.com/mwqueue/mw/internal/syntax/constraint"
+	"github.com/mwqueue/mw/internal/syntax/notation"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -72,7 +72,7 @@ func (s *Submission) setQueue(name string) {
 func (n Node) suits(spec task.Spec) bool {
 	return n.State == ops.WorkerAlive && n.Slots >= spec.Demand().Slots() &&
 		n.Offers[task.GPUs] >= spec.Needs[task.GPUs] && n.Offers[task.Memory] >= spec.Needs[task.Memory] &&
-		constraint.Matches(spec.Constraint, constraint.Worker{Name: n.Name, Host: n.Host, Labels: n.Labels})
+		notation.MatchesConstraint(spec.Constraint, notation.ConstraintWorker{Name: n.Name, Host: n.Host, Labels: n.Labels})
 }
 
 // hasRoom reports whether the node has enough free slots for its part of a job.

@@ -13,7 +13,7 @@ import (
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
-	"github.com/mwqueue/mw/internal/syntax/units"
+	"github.com/mwqueue/mw/internal/syntax/notation"
 	"github.com/mwqueue/mw/jobscript"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -144,7 +144,7 @@ func (s *Submission) applyOption(name, text string) (err error) {
 }
 
 func (s *Submission) need(name, amount string) error {
-	n, ok := units.ParseSize(amount)
+	n, ok := notation.ParseSize(amount)
 	if name != task.Memory {
 		var err error
 		n, err = strconv.ParseInt(amount, 10, 64)

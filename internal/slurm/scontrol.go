@@ -8,15 +8,15 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mwqueue/mw/internal/launch/srun"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/syntax/slurmoption"
 	"github.com/mwqueue/mw/jobscript"
 	"github.com/mwqueue/mw/task"
 )
 
 // ParseScontrol parses the arguments of scontrol. The warning lists the ignored options, and may be empty.
 func ParseScontrol(args []string) (o Options, warning string, err error) {
-	all := slurmoption.Of(slurmoption.Scontrol)
+	all := srun.SlurmOptions(srun.Scontrol)
 	known := make([]optionSyntax, len(all))
 	for i, option := range all {
 		known[i] = optionSyntax{option.Name, strings.Fields(option.Name + " " + option.Letter), option.NeedsValue, option.Abbreviation}
@@ -24,14 +24,14 @@ func ParseScontrol(args []string) (o Options, warning string, err error) {
 	if o, err = parseOptions(known, args); err != nil {
 		return o, "", err
 	}
-	var given []slurmoption.Setting
+	var given []srun.OptionSetting
 	for _, option := range all {
 		for _, value := range o.values[option.Name] {
-			err = cmp.Or(err, option.Check(slurmoption.Scontrol))
-			given = append(given, slurmoption.Setting{Option: option, Value: value})
+			err = cmp.Or(err, option.Check(srun.Scontrol))
+			given = append(given, srun.OptionSetting{SlurmOption: option, Value: value})
 		}
 	}
-	return o, slurmoption.Warning(slurmoption.Scontrol, given), err
+	return o, srun.OptionWarning(srun.Scontrol, given), err
 }
 
 // Version is the version of Slurm whose commands this package follows.

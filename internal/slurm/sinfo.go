@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/syntax/hostlist"
+	"github.com/mwqueue/mw/internal/syntax/notation"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -131,7 +131,7 @@ func (g nodeGroup) names() string {
 	for _, n := range g.nodes {
 		names = append(names, n.Name)
 	}
-	return hostlist.Compress(names)
+	return notation.CompressHosts(names)
 }
 
 // usage counts the allocated, idle and unavailable nodes or CPUs of the group.
@@ -178,7 +178,7 @@ func NewSinfo(o Options, defaultFormat string) (s Sinfo, err error) {
 		format = "%9P %.5a %.10l %.16F %N"
 	}
 	s.options = o
-	if s.nodes, err = hostlist.Expand(o.Value("nodes")); err != nil {
+	if s.nodes, err = notation.ExpandHosts(o.Value("nodes")); err != nil {
 		return s, err
 	}
 	if o.Has("Format") {

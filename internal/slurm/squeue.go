@@ -81,6 +81,9 @@ func (q Squeue) ShowsTimes() bool { return q.uses("MLSe") }
 // ShowsStarts reports whether the output depends on the predicted start times of pending jobs.
 func (q Squeue) ShowsStarts() bool { return q.uses("S") }
 
+// ShowsReasons reports whether the output depends on the reasons why jobs are pending.
+func (q Squeue) ShowsReasons() bool { return q.uses("rR") }
+
 // uses reports whether one of the fields is printed or sorted by.
 func (q Squeue) uses(letters string) bool {
 	return slices.ContainsFunc(q.columns, func(c column[jobAt]) bool { return strings.IndexByte(letters, c.letter) >= 0 }) ||

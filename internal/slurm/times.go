@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/localzone"
+	"github.com/mwqueue/mw/internal/sys/hostinfo"
 )
 
 const timeLayout = "2006-01-02T15:04:05"
@@ -68,7 +68,7 @@ func ParseTime(text string, now time.Time, future bool) (time.Time, error) {
 	}
 	for days, name := range []string{"today", "tomorrow"} {
 		if clock, ok := strings.CutPrefix(plain, name); ok {
-			plain = localzone.Date(now).AddDate(0, 0, days).Format(time.DateOnly) + clock
+			plain = hostinfo.Date(now).AddDate(0, 0, days).Format(time.DateOnly) + clock
 		}
 	}
 	plain = strings.NewReplacer(" am", "am", " pm", "pm", " ", "t").Replace(plain)
@@ -94,9 +94,9 @@ func completeTime(t, now time.Time, lacksDate, future bool) time.Time {
 		year = now.Year()
 	}
 	wall := time.Date(year, month, day, t.Hour(), t.Minute(), t.Second(), 0, time.UTC)
-	t = localzone.Instant(wall, now.Location())
+	t = hostinfo.Instant(wall, now.Location())
 	if lacksDate && future && t.Before(now) {
-		return localzone.Instant(wall.AddDate(0, 0, 1), now.Location())
+		return hostinfo.Instant(wall.AddDate(0, 0, 1), now.Location())
 	}
 	return t
 }

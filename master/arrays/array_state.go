@@ -7,8 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/uncharged"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/policy/warning"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/internal/sys/minheap"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -22,7 +23,8 @@ type Found struct {
 	Blocks map[int][]byte
 	Counts []byte // nil if the znode does not exist
 
-	Warning string // concerns the array as a whole
+	Warnings []task.Warning // concern the array as a whole
+	Warning  string         // applies if Warnings is empty
 
 	Results     []byte // the data of the last results znode
 	ResultsLast int    // the number of that znode, or -1 if there is none
@@ -52,11 +54,11 @@ type Array struct {
 	deaths    map[int]int   // worker deaths attributed to each element
 	alone     []int         // waiting elements that have an entry in the deaths map; they must run in isolation
 
-	unreported unreportedRanges
-	uncharged  uncharged.Counts
-	totals     usageTotals
-	warnings   warningTotals
-	ownWarning string // see Found.Warning
+	unreported  unreportedRanges
+	uncharged   records.UnchargedAttempts
+	totals      usageTotals
+	warnings    warning.Sample
+	ownWarnings []task.Warning // see Found.Warnings
 
 	// In blocked, the elements that wait for their counterparts are unfinished. It is nil for an array
 	// without a task.EachElement dependency.
@@ -80,8 +82,8 @@ func New(spec task.Spec, f Found, now time.Time) (*Array, error) {
 	a := &Array{
 		spec: spec, progress: array.NewProgress(spec.Array.Count), deaths: make(map[int]int), lastPart: -1,
 		unsaved: make(map[int]bool), savedIn: make(map[int]int), dead: make(map[array.Range]*death), stored: storedOf(f), isFresh: true,
-		uncharged: parseUncharged(f.Counts), totals: parseUsageTotals(f.Counts), warnings: parseWarningTotals(f.Counts),
-		ownWarning: f.Warning,
+		uncharged: parseUncharged(f.Counts), totals: parseUsageTotals(f.Counts), warnings: parseWarnings(f.Counts),
+		ownWarnings: warning.ListOrText(f.Warnings, f.Warning),
 	}
 	for k, data := range f.Blocks {
 		if k >= array.Blocks(spec.Array.Count) {
@@ -295,7 +297,7 @@ func (a *Array) Alarm() (at time.Time) {
 		at = time.UnixMilli(a.backoffs[0].at)
 	}
 	if a.hasUnsaved() && a.saving == nil {
-		at = ctxtime.Earliest(at, a.saved.Add(saveEvery))
+		at = async.Earliest(at, a.saved.Add(saveEvery))
 	}
 	return at
 }
@@ -336,4 +338,106 @@ func (a *Array) TakeLost(position, attempt int) (n Next, ok bool) {
 		a.assigned(r)
 	}
 	return n, true
+}
+
+// An array with a [task.EachElement] dependency starts with its elements blocked. Nothing about this
+// is stored: after each load, the caller reads the dependency again and calls [Array.Unblock].
+
+// block holds back the elements that have never been assigned. The busy ranges are assigned or appear
+// in reports.
+func (a *Array) block(busy []array.Range) {
+	count := a.spec.Array.Count
+	a.blocked = array.NewProgress(count)
+	for r := range a.progress.Ranges(0, func(l array.Letter) bool { return l != array.Waiting }) {
+		a.blocked.End(r, array.Done)
+	}
+	for _, r := range busy {
+		a.blocked.End(r, array.Done)
+	}
+	for position := range a.deaths {
+		a.blocked.End(array.Range{First: position, Last: position}, array.Done)
+	}
+	for _, r := range a.blockedIn(array.Range{Last: count - 1}) {
+		a.progress.Hold(r)
+	}
+}
+
+// blockedIn returns the blocked elements within r.
+func (a *Array) blockedIn(r array.Range) (found []array.Range) {
+	if a.blocked == nil {
+		return nil
+	}
+	for b := range a.blocked.Ranges(r.First, func(l array.Letter) bool { return l == array.Waiting }) {
+		if b.First > r.Last {
+			break
+		}
+		found = append(found, array.Range{First: b.First, Last: min(b.Last, r.Last)})
+	}
+	return found
+}
+
+// IsBlocked reports whether any element is waiting for its counterpart in another array.
+func (a *Array) IsBlocked() bool { return a.blocked != nil && a.blocked.Free() > 0 }
+
+// Unblock queues the blocked elements in r if their dependency is met, and skips them otherwise.
+func (a *Array) Unblock(r array.Range, isMet bool) {
+	for _, b := range a.blockedIn(r) {
+		if a.isFresh = false; isMet {
+			a.blocked.End(b, array.Done)
+			a.release(b)
+		} else {
+			a.End(b, array.Skipped)
+		}
+	}
+}
+
+func isElementWise(spec task.Spec) bool { return spec.Source(task.EachElement) != "" }
+
+// unreportedRanges tracks the assigned ranges whose elements have not all been reported.
+//
+// A worker deletes an assignment and creates its last report in one transaction, but the master can
+// observe the deletion first. The report may hold the failure that reaches the array's limit, so the
+// master must read it before it assigns the next range.
+type unreportedRanges []unreportedRange
+
+type unreportedRange struct {
+	array.Range
+	left int // number of unreported elements
+}
+
+func overlap(r, s array.Range) int { return max(0, min(r.Last, s.Last)-max(r.First, s.First)+1) }
+
+// reported records that a worker has reported the elements in r. A range that was partly handed
+// back can overlap a newer range. Only the newer range's worker can report the shared elements.
+func (u *unreportedRanges) reported(r array.Range) {
+	for i := len(*u) - 1; i >= 0; i-- {
+		if open := &(*u)[i]; overlap(open.Range, r) > 0 {
+			if open.left -= overlap(open.Range, r); open.left <= 0 {
+				*u = slices.Delete(*u, i, i+1)
+			}
+			return
+		}
+	}
+}
+
+// assigned starts tracking a range, if the array has a failure limit.
+func (a *Array) assigned(r array.Range) {
+	if a.spec.Array.MaxFails > 0 && r.Len() > 0 {
+		a.unreported = append(a.unreported, unreportedRange{r, r.Len()})
+	}
+}
+
+// Unreported returns the number of assigned ranges whose last report has not been applied. It is 0
+// for an array without a failure limit.
+func (a *Array) Unreported() int { return len(a.unreported) }
+
+// TooManyFailed reports whether the array has reached its failure limit, so that the remaining
+// elements must be cancelled.
+func (a *Array) TooManyFailed() bool {
+	most := a.spec.Array.MaxFails
+	if most == 0 {
+		return false
+	}
+	c := a.progress.Counts()
+	return c.Left > 0 && c.Failures() >= most
 }

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/uncharged"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task/array"
 )
 
@@ -78,7 +78,7 @@ func (a *Array) Reported(parts []Part) {
 		a.lastPart = n
 		a.parts = append(a.parts, p)
 		a.pace.Add(p.Ended(), p.Took)
-		a.uncharged = a.uncharged.Merge(uncharged.FromMap(p.Uncharged))
+		a.uncharged = a.uncharged.Merge(records.UnchargedFromMap(p.Uncharged))
 		for _, s := range p.Spans {
 			a.merge(s.First, s.Letters)
 			a.unreported.reported(rangeOf(s))
@@ -139,7 +139,7 @@ func (a *Array) Write(now time.Time) *Write {
 		}
 		w.Parts = append(w.Parts, p)
 		a.chargeReport(p)
-		a.warnings.add(p)
+		a.addWarnings(p)
 		size += a.addResults(w, p)
 		return true
 	})

@@ -3,22 +3,29 @@ package arrays
 import (
 	"encoding/json"
 
-	"github.com/mwqueue/mw/internal/record/uncharged"
+	"github.com/mwqueue/mw/internal/policy/warning"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task/array"
 )
 
 // A countsRecord is the data of the znode at [array.CountsPath]. Only masters read its Uncharged field.
+//
+//mw:record Array progress: The data of /tasks/T/progress, which the master writes.
 type countsRecord struct {
 	array.Counts
-	Uncharged uncharged.Counts `json:"uncharged,omitempty"`
+
+	// Uncharged has the same format as in the assignment of a unit. Beyond 2,000 entries, neighboring entries share
+	// the higher count.
+	Uncharged records.UnchargedAttempts `json:"uncharged,omitempty"`
+
 	usageTotals
-	warningTotals
+	warning.Sample
 }
 
-func parseUncharged(data []byte) uncharged.Counts {
+func parseUncharged(data []byte) records.UnchargedAttempts {
 	var r countsRecord
 	_ = json.Unmarshal(data, &r) // fields of the wrong type stay zero
-	return uncharged.Counts(nil).Merge(r.Uncharged)
+	return records.UnchargedAttempts(nil).Merge(r.Uncharged)
 }
 
 // encodeCounts returns the array's countsRecord. It first drops the attempts of finished elements.

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/uncharged"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -23,7 +23,7 @@ func TestUnchargedAttemptsSurviveFailover(t *testing.T) {
 		t.Fatal(err)
 	}
 	for position, want := range []int{3, 1, 0, 0} {
-		if next, _ := a.Next(1, 1); uncharged.Counts(next.Uncharged).At(position) != want {
+		if next, _ := a.Next(1, 1); records.UnchargedAttempts(next.Uncharged).At(position) != want {
 			t.Errorf("element %d is assigned as %+v, want %d uncharged attempts", position, next, want)
 		}
 	}

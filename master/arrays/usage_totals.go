@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/usage"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -21,7 +21,8 @@ const (
 
 // usageTotals is the part of the countsRecord that holds what the array's elements have occupied.
 type usageTotals struct {
-	Usage []usage.Row `json:"usage,omitempty"`
+	// Usage holds the CPU and GPU time that the elements have used.
+	Usage []records.UsageRow `json:"usage,omitempty"`
 
 	// Losses identifies the newest lost ranges that Usage includes, so that the next master does not add them again.
 	// Each entry holds the first position, and the time of the assignment in Unix milliseconds.
@@ -30,7 +31,7 @@ type usageTotals struct {
 
 func parseUsageTotals(data []byte) (t usageTotals) {
 	_ = json.Unmarshal(data, &t) // fields of the wrong type stay zero
-	t.Usage = usage.Parse(data)
+	t.Usage = records.ParseUsage(data)
 	return t
 }
 
@@ -40,12 +41,12 @@ func (a *Array) ChargeAs(edited *task.Spec) { a.spec.Queue, a.spec.Needs = edite
 // charge adds a period in which n elements ran. The cpus parameter overrides the spec unless it is 0.
 func (a *Array) charge(start, end time.Time, n, cpus int) {
 	each := a.spec.Allocation()
-	rows := usage.Spread(start, end, float64(n*cmp.Or(cpus, each.CPUs)), float64(n)*float64(each.MilliGPUs)/1000)
+	rows := records.SpreadUsage(start, end, float64(n*cmp.Or(cpus, each.CPUs)), float64(n)*float64(each.MilliGPUs)/1000)
 	for i := range rows {
 		rows[i].Queue = a.spec.QueueName() // An edit may move the array.
 	}
-	rows = usage.Sum(a.totals.Usage, rows)
-	a.totals.Usage = rows[max(0, len(rows)-usage.KeepDays):]
+	rows = records.SumUsage(a.totals.Usage, rows)
+	a.totals.Usage = rows[max(0, len(rows)-records.KeepUsageDays):]
 }
 
 // chargeReport adds the run time in a report. It must be saved in the transaction that deletes the report.

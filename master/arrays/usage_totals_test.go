@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/usage"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -25,8 +25,8 @@ func TestUsageIsCountedOnceAcrossFailovers(t *testing.T) {
 		a.Write(now)
 		found.Parts, found.Counts = nil, a.encodeCounts()
 	}
-	want := []usage.Row{{Key: usage.Key{Day: "2027-01-31", Queue: "default"}, CPU: 7200, GPU: 3600}, {Key: usage.Key{Day: "2027-02-01", Queue: "default"}, CPU: 14400, GPU: 7200}}
-	if got := usage.Parse(found.Counts); !slices.Equal(got, want) {
+	want := []records.UsageRow{{UsageKey: records.UsageKey{Day: "2027-01-31", Queue: "default"}, CPU: 7200, GPU: 3600}, {UsageKey: records.UsageKey{Day: "2027-02-01", Queue: "default"}, CPU: 14400, GPU: 7200}}
+	if got := records.ParseUsage(found.Counts); !slices.Equal(got, want) {
 		t.Errorf("usage = %v, want %v", got, want)
 	}
 }
@@ -39,7 +39,7 @@ func TestPartlyReportedRangeIsChargedFromItsLastReport(t *testing.T) {
 	}
 	a.ChargeAs(&task.Spec{Queue: "b", Needs: task.Amounts{task.CPUs: 2}})
 	a.Died(Loss{Unit: lost, Owed: array.Owed{Next: 2}, From: now.Add(-3 * time.Hour), Updated: now.Add(-time.Hour), Until: now, MaxLost: 3})
-	if got := usage.Parse(a.encodeCounts()); len(got) != 1 || got[0].CPU != 7200 || got[0].Queue != "b" {
+	if got := records.ParseUsage(a.encodeCounts()); len(got) != 1 || got[0].CPU != 7200 || got[0].Queue != "b" {
 		t.Errorf("usage = %v, want two CPU hours in queue b", got)
 	}
 }

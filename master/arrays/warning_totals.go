@@ -2,38 +2,27 @@ package arrays
 
 import (
 	"encoding/json"
-	"maps"
 	"slices"
-	"strings"
 
-	"github.com/mwqueue/mw/internal/record/elementwarnings"
+	"github.com/mwqueue/mw/internal/policy/warning"
+	"github.com/mwqueue/mw/task"
 )
 
-// warningTotals is the part of the countsRecord that describes the elements that succeeded with a warning.
-type warningTotals struct {
-	Warned   int                    `json:"warned,omitempty"`
-	Warnings elementwarnings.Sample `json:"warnings,omitempty"`
+// parseWarnings returns the part of the countsRecord that describes the elements that succeeded with a warning.
+func parseWarnings(data []byte) (s warning.Sample) {
+	_ = json.Unmarshal(data, &s) // fields of the wrong type stay zero
+	return s
 }
 
-func parseWarningTotals(data []byte) (t warningTotals) {
-	_ = json.Unmarshal(data, &t) // fields of the wrong type stay zero
-	return t
+// addWarnings adds the warnings in a report. They must be saved in the transaction that deletes the report.
+func (a *Array) addWarnings(p Part) {
+	a.warnings.Merge(warning.Sample{Warned: p.Warned, Lists: p.WarningLists, Texts: p.Warnings})
 }
 
-// add adds the warnings in a report. They must be saved in the transaction that deletes the report.
-func (t *warningTotals) add(p Part) {
-	t.Warned += p.Warned
-	for _, position := range slices.Sorted(maps.Keys(p.Warnings)) {
-		t.Warnings = t.Warnings.With(position, p.Warnings[position])
-	}
+// Warnings returns the array's own warnings, and a summary of the saved warnings of the successful elements.
+func (a *Array) Warnings() []task.Warning {
+	return slices.Concat(a.ownWarnings, a.warnings.Summary(a.spec.Array.Number))
 }
 
-// Warning returns the array's own warning, and a summary of the saved warnings of the successful elements. It
-// returns "" if there are none.
-func (a *Array) Warning() string {
-	summary := a.warnings.Warnings.Summary(a.warnings.Warned, a.spec.Array.Number)
-	if a.ownWarning == "" {
-		return summary
-	}
-	return strings.TrimSuffix(a.ownWarning+"; "+summary, "; ")
-}
+// Warning returns the messages of [Array.Warnings], or "" if there are none.
+func (a *Array) Warning() string { return warning.Text(a.Warnings()) }

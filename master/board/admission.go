@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/internal/policy/placement"
-	"github.com/mwqueue/mw/internal/record/owners"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -74,7 +74,7 @@ func init() {
 			return !r.MetBy(x.reg)
 		}},
 		{placement.Unsuitable, func(x classOnRegistration) bool {
-			return x.of.imposedTimeout() != 0 && !slices.Contains(x.reg.Knows, owners.PolicyCapability)
+			return x.of.imposedTimeout() != 0 && !slices.Contains(x.reg.Knows, limits.PolicyCapability)
 		}},
 		{placement.StoreOutage, func(x classOnRegistration) bool { return placement.WaitsForStore(x.reg, x.of.requires) }},
 		{placement.WorkerTimeLimit, func(x classOnRegistration) bool {

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/keylimit"
-	"github.com/mwqueue/mw/internal/record/lease"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/master/arrays"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -43,7 +43,7 @@ func (p *planner) assignElements(u Unit, r *record, to *capacity) {
 	most := min(c.maxStarts(), b.keys.maxStarts(u, c))
 	if to.isTrial(c) {
 		most = min(most, 1)
-	} else if slices.Contains(to.reg.Knows, lease.Remote) {
+	} else if slices.Contains(to.reg.Knows, records.LeaseRemote) {
 		most = min(most, maxRemoteRange)
 	}
 	if c.timeLimit() > 0 && to.bindingReservation(c) != nil { // backfill has allowed for one time limit
@@ -138,7 +138,7 @@ func (b *Board) rangeRead(q Question, r *record, a Answer, isLatest bool) {
 	default:
 		if id, ok := b.classes.intern(q.Unit.Task, a.Spec); ok {
 			b.markRead(q.Unit, r, id)
-			b.keys.hold(q.Unit, b.keys.get(keylimit.Find(a.Spec.Needs)))
+			b.keys.hold(q.Unit, b.keys.get(limits.FindPattern(a.Spec.Needs)))
 		}
 		r.deaths = uint16(min(a.Assignment.Lost, b.unrunnable.maxLost))
 		if _, has := w.assigned[q.Unit]; has && !w.alive {

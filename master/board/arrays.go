@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/master/arrays"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -183,13 +183,13 @@ func (t *arrayTable) dirtyArrays() (dirty []task.Seq) {
 // alarmOf returns when an array must be processed again. It returns the zero time if only the result of a
 // read or move can change the array.
 func (t *arrayTable) alarmOf(a *activeArray) (at time.Time) {
-	at = ctxtime.Earliest(a.due, a.nextStart)
+	at = async.Earliest(a.due, a.nextStart)
 	if a.Array == nil && !a.beingRead {
-		at = ctxtime.Earliest(at, a.parkedUntil)
+		at = async.Earliest(at, a.parkedUntil)
 	}
 	if a.Array != nil && a.moving == 0 {
 		if next := a.Alarm(); !next.IsZero() {
-			at = ctxtime.Earliest(at, t.clock.local(next))
+			at = async.Earliest(at, t.clock.local(next))
 		}
 	}
 	return at
@@ -389,7 +389,7 @@ func (p *planner) advanceArray(u Unit, a *activeArray) {
 	}
 	counts := a.Counts()
 	m := Move{Kind: EndArray, Unit: u, Attempt: int(r.attempts) + 1, Status: counts.Status(), Counts: counts.Encode()}
-	m.Outcome, m.Warning = task.Outcome(m.Status), a.Warning()
+	m.Outcome, m.Warnings, m.Warning = task.Outcome(m.Status), a.Warnings(), a.Warning()
 	if source, ok := b.deps.elementSource(u); ok && m.Status == task.StatusSkipped {
 		m.Because, m.Why = source, fmt.Sprintf("%d of %d elements did not run, because their counterparts in %s did not succeed", counts.Skipped, counts.All(), source.ID())
 	}

@@ -412,12 +412,12 @@ func (s *arraySim) step() {
 }
 
 // Each element is recorded exactly once, and is never held by two workers at a time.
-func TestElementsAreNeverLostOrDuplicated(t *testing.T) {
-	seeds := uint64(300)
-	if testing.Short() {
-		seeds = 50
-	}
-	for seed := range seeds {
+func TestElementsAreNeverLostOrDuplicated(t *testing.T) { simulateArrays(t, 0, 50) }
+
+func TestLongElementsAreNeverLostOrDuplicated(t *testing.T) { simulateArrays(t, 50, 300) }
+
+func simulateArrays(t *testing.T, firstSeed, endSeed uint64) {
+	for seed := firstSeed; seed < endSeed; seed++ {
 		s := newArraySim(t, seed)
 		for n := 0; s.status == ""; n++ {
 			if s.step(); n == 100_000 {

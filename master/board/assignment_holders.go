@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/mwqueue/mw/internal/policy/placement"
-	"github.com/mwqueue/mw/internal/record/gang"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -151,7 +151,7 @@ func (w *worker) state() placement.Worker {
 		s.Units = append(s.Units, name)
 	}
 	for u := range w.shares {
-		s.Units = append(s.Units, u.Name()+gang.Suffix)
+		s.Units = append(s.Units, u.Name()+records.GangSuffix)
 	}
 	return s
 }

@@ -4,14 +4,14 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/bulk"
+	"github.com/mwqueue/mw/internal/records"
 )
 
 // nextRemoval returns the next batch of the oldest removal request that can proceed: a Retire move
 // for each target in /tasks, and one Erase move for the whole batch.
 func (b *Board) nextRemoval() []Move {
 	for _, q := range b.bulk {
-		if q.verb != bulk.Remove || q.cursor.Done() && len(q.open) == 0 || b.retention.inFlight > 0 || b.mayHaveUnreadDependents(q.unit) {
+		if q.verb != records.BulkRemove || q.cursor.Done() && len(q.open) == 0 || b.retention.inFlight > 0 || b.mayHaveUnreadDependents(q.unit) {
 			continue
 		}
 		if moves := b.removalBatch(q); len(moves) > 0 {
@@ -38,7 +38,7 @@ func (b *Board) removalBatch(q *bulkRequest) (moves []Move) {
 		q.open = append(q.open, targetUnit(q.cursor.Next()))
 	}
 	recent := b.retention.recent()
-	var batch bulk.Set
+	var batch records.TaskSet
 	q.open = slices.DeleteFunc(q.open, func(u Unit) (closed bool) {
 		n, r := uint32(u.Task), b.units.get(u)
 		switch {
@@ -92,7 +92,7 @@ func (b *Board) removalEnded(request Unit, m Move, result Result) {
 	if i < 0 {
 		return
 	}
-	q, failed := b.bulk[i], bulk.Set{{First: uint32(m.Unit.Task), Last: uint32(m.Unit.Task)}}
+	q, failed := b.bulk[i], records.TaskSet{{First: uint32(m.Unit.Task), Last: uint32(m.Unit.Task)}}
 	if m.Kind == Erase {
 		q.erasing, failed = false, m.Tasks
 	}

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/mwqueue/mw/internal/record/bulk"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -17,15 +17,15 @@ type bulkRequest struct {
 	unit    Unit
 	verb    string
 	isPause bool // the hold or release begins or ends the pause of a workflow
-	targets bulk.Set
+	targets records.TaskSet
 	edit    *task.Edit // the new values, if the verb is [task.ControlEdit]
 	invalid string     // why the request must be refused; empty if it is valid
 
-	cursor   bulk.Cursor // the targets that have not been visited
-	open     []Unit      // visited targets for which a read or a move is outstanding
-	stopping []Unit      // cancelled targets that workers are stopping
-	erasing  bool        // an Erase move is in flight
-	report   bulk.Report
+	cursor   records.TaskCursor // the targets that have not been visited
+	open     []Unit             // visited targets for which a read or a move is outstanding
+	stopping []Unit             // cancelled targets that workers are stopping
+	erasing  bool               // an Erase move is in flight
+	report   records.BulkReport
 
 	isLarge bool // the request is a cancellation that is paced by the history
 	early   int  // the number of further targets that move to the history early; see earlyArchival
@@ -45,7 +45,7 @@ const (
 )
 
 func isBulk(s *task.Spec) bool {
-	return s.Control != "" && slices.Contains(s.Requires, bulk.Capability)
+	return s.Control != "" && slices.Contains(s.Requires, records.BulkCapability)
 }
 
 func targetUnit(n uint32) Unit { return Unit{Task: task.Seq(n)} }
@@ -60,11 +60,11 @@ func (b *Board) addBulk(u Unit, r *record, a *Answer) {
 		return
 	}
 	q := &bulkRequest{unit: u, verb: s.Control, started: make(map[Unit]bool)}
-	q.isPause = changesHold(q.verb) && slices.Contains(s.Requires, bulk.PauseCapability)
+	q.isPause = changesHold(q.verb) && slices.Contains(s.Requires, records.PauseCapability)
 	b.bulk = slices.Insert(b.bulk, at, q)
-	targets, err := bulk.ParsePayload(s.Payload)
+	targets, err := records.ParseBulkPayload(s.Payload)
 	switch {
-	case !slices.Contains([]string{task.ControlCancel, task.ControlHold, task.ControlRelease, task.ControlEdit, bulk.Remove}, q.verb):
+	case !slices.Contains([]string{task.ControlCancel, task.ControlHold, task.ControlRelease, task.ControlEdit, records.BulkRemove}, q.verb):
 		q.invalid = fmt.Sprintf("the master does not support the control request %.40q", q.verb)
 		return
 	case err != nil:
@@ -142,7 +142,7 @@ func (p *planner) executeBulk() {
 	p.budget -= spare
 	defer func() { p.budget += spare }()
 	for _, q := range slices.Clone(b.bulk) {
-		if q.verb != bulk.Remove && !(isOrdered(q.verb) && (orderedInProgress || b.anyUnread(b.unreadBefore(q.unit)))) {
+		if q.verb != records.BulkRemove && !(isOrdered(q.verb) && (orderedInProgress || b.anyUnread(b.unreadBefore(q.unit)))) {
 			p.advanceBulk(q)
 		}
 		if q.cursor.Done() && len(q.open)+len(q.stopping) == 0 && !q.erasing {
@@ -261,12 +261,12 @@ func (p *planner) completeBulk(q *bulkRequest) {
 // Match returns the unfinished tasks that are in the given queue, or in any queue if its name is
 // empty. The last two parameters select the tasks that are waiting, and those that are held. It
 // scans all tasks. The below parameter has the same meaning as in [Board.Named].
-func (b *Board) Match(below task.Seq, queue, owner string, ifWaiting, ifHeld bool) bulk.Match {
+func (b *Board) Match(below task.Seq, queue, owner string, ifWaiting, ifHeld bool) records.BulkMatch {
 	last, ok := b.units.lastBelow(below)
 	if !b.leading || !ok {
-		return bulk.Match{}
+		return records.BulkMatch{}
 	}
-	m := bulk.Match{Tree: b.roots[task.TasksPath], Owner: owner, Next: uint32(last + 1)}
+	m := records.BulkMatch{Tree: b.roots[task.TasksPath], Owner: owner, Next: uint32(last + 1)}
 	for u, r := range b.units.all() {
 		c, isHeld := b.classes.of(r), b.directives.holds[u].held
 		switch {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/keylimit"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -111,8 +111,8 @@ func (b *Board) LimitSet(name string, settings task.Limit, zxid int64) {
 // limitChanged re-evaluates the classes that need a resource after its limit was added, was removed or changed
 // its kind.
 func (b *Board) limitChanged(name string) {
-	if keylimit.IsKeyed(name) {
-		name = keylimit.Pattern(name)
+	if limits.IsKeyed(name) {
+		name = limits.Pattern(name)
 	}
 	for _, c := range b.classes.all {
 		if _, isNeeded := c.fullDemand.Needs[name]; isNeeded {
@@ -133,11 +133,11 @@ func (t *limitTable) reset() {
 
 // splitDemand divides a class's demand into claims on limits and the demand on the worker.
 func (t *limitTable) splitDemand(c *class) {
-	own, taken := c.fullDemand.Part(func(name string) bool { return t.byName[name] != nil || keylimit.IsKeyed(name) })
+	own, taken := c.fullDemand.Part(func(name string) bool { return t.byName[name] != nil || limits.IsKeyed(name) })
 	t.dropClaims(c)
 	c.demand = own
 	for _, name := range slices.Sorted(maps.Keys(taken)) {
-		if n := taken[name]; keylimit.IsKeyed(name) {
+		if n := taken[name]; limits.IsKeyed(name) {
 			c.keyed = t.keyClaimOf(name, n)
 		} else {
 			l := t.byName[name]
@@ -349,7 +349,7 @@ func (b *Board) Limits() []task.LimitState {
 	states, now := []task.LimitState{}, b.clock.elapsed()
 	keyUsage := b.keys.usage()
 	for _, l := range b.limits.byName {
-		if keylimit.IsKeyed(l.name) {
+		if limits.IsKeyed(l.name) {
 			states = append(states, b.keys.limitState(l, keyUsage))
 			continue
 		}

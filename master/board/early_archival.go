@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/bulk"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -20,7 +20,7 @@ type earlyArchival struct {
 
 type earlyBatch struct {
 	at    time.Time
-	tasks bulk.Set
+	tasks records.TaskSet
 }
 
 const (
@@ -79,7 +79,7 @@ func (rt *retention) earlyMoves() (out []Move) {
 		}
 	}
 	e.due = slices.Delete(e.due, 0, n)
-	e.moved = append(e.moved, earlyBatch{rt.clock.now, bulk.Of(numbers)})
+	e.moved = append(e.moved, earlyBatch{rt.clock.now, records.TaskSetOf(numbers)})
 	rt.nextTrim = rt.clock.now.Add(trimAfter) // the history exceeds its size limits until then
 	if len(out) == 0 {
 		rt.clock.wakeAt(rt.clock.now)

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/internal/policy/placement"
-	"github.com/mwqueue/mw/internal/record/bulk"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -17,12 +17,12 @@ func isOrdered(verb string) bool { return changesHold(verb) || verb == task.Cont
 
 // parseEdit reads the new values of an edit request.
 func (q *bulkRequest) parseEdit(a *Answer) {
-	e, err := bulk.ParseEdit[task.Edit](a.Spec.Payload)
+	e, err := records.ParseBulkEdit[task.Edit](a.Spec.Payload)
 	if err == nil {
 		err = e.Validate()
 	}
 	if err != nil {
-		q.invalid, q.targets, q.cursor = err.Error(), nil, bulk.Set{}.Cursor()
+		q.invalid, q.targets, q.cursor = err.Error(), nil, records.TaskSet{}.Cursor()
 	}
 	e.Extended = e.Timeout != nil && slices.Contains(a.Spec.Requires, placement.ToleranceCapability)
 	q.edit = new(e.Resolve(a.Submitted))

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/policy/placement"
-	"github.com/mwqueue/mw/internal/record/owners"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -134,31 +134,31 @@ const usageSaveInterval = 5 * time.Second
 
 // DueUsages returns the owners' usage if it must be saved for the next master. Only tasks with GPUs, and tasks
 // in a queue with its own half-life, make that necessary.
-func (b *Board) DueUsages() (list []owners.Usage, ok bool) {
+func (b *Board) DueUsages() (list []limits.OwnerUsage, ok bool) {
 	t := &b.owners
 	if !t.isUnsaved || b.workers.hasUnknownUsage() || b.clock.waitUntil(t.nextSave) {
 		return nil, false
 	}
 	t.isUnsaved, t.nextSave = false, b.clock.now.Add(usageSaveInterval)
-	list = []owners.Usage{}
+	list = []limits.OwnerUsage{}
 	for k, u := range t.usages {
 		if u.queue == t.unknown || u.level() < minKeptUsage {
 			continue
 		}
-		saved := owners.Usage{Queue: k.queue.name, Owner: k.owner, Average: u.average}
+		saved := limits.OwnerUsage{Queue: k.queue.name, Owner: k.owner, Average: u.average}
 		if u.queue.HalfLife > 0 || u.used.get(task.MilliGPUs) > 0 { // otherwise no write follows when the units end
 			saved.Current = u.occupied()
 		}
 		list = append(list, saved)
 	}
-	slices.SortFunc(list, func(u, v owners.Usage) int {
+	slices.SortFunc(list, func(u, v limits.OwnerUsage) int {
 		return cmp.Or(cmp.Compare(v.Average+v.Current, u.Average+u.Current), cmp.Compare(u.Queue, v.Queue), cmp.Compare(u.Owner, v.Owner))
 	})
-	return list[:min(len(list), owners.MaxUsages)], true
+	return list[:min(len(list), limits.MaxOwnerUsages)], true
 }
 
 // UsagesRead gives a new leader the usage that an earlier term saved at the given time on ZooKeeper's clock.
-func (b *Board) UsagesRead(list []owners.Usage, written time.Time) {
+func (b *Board) UsagesRead(list []limits.OwnerUsage, written time.Time) {
 	age := max(0, b.clock.serviceNow().Sub(written))
 	for _, saved := range list {
 		if task.CheckQueue(saved.Queue) != nil {

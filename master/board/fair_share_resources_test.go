@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/policy/placement"
-	"github.com/mwqueue/mw/internal/record/owners"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -37,7 +37,7 @@ func TestUsageDecaysAcrossFailover(t *testing.T) {
 	l.run(day)
 	l.newMaster()
 	l.b.QueueSet(task.DefaultQueue, settings, 1)
-	l.b.UsagesRead(owners.ParseUsages(owners.EncodeUsages(saved)), written)
+	l.b.UsagesRead(limits.ParseOwnerUsages(limits.EncodeOwnerUsages(saved)), written)
 	for _, want := range []float64{12, 6, 3} {
 		if l.run(day); l.b.Owners()[0].Usage != want {
 			t.Errorf("owners = %+v, want a usage of %v", l.b.Owners(), want)
@@ -47,8 +47,8 @@ func TestUsageDecaysAcrossFailover(t *testing.T) {
 
 func TestQuotaBoundsAllQueuesAndNodes(t *testing.T) {
 	l := newLab(t, gpuNode(16, 8), gpuNode(16, 8))
-	l.b.OwnerSet(owners.Default, owners.Limits{Quota: &map[string]int64{task.GPUs: 4}}, 1)
-	l.b.OwnerSet("bob", owners.Limits{Quota: &map[string]int64{task.GPUs: 0}}, 1)
+	l.b.OwnerSet(limits.DefaultOwner, limits.Owner{Quota: &map[string]int64{task.GPUs: 4}}, 1)
+	l.b.OwnerSet("bob", limits.Owner{Quota: &map[string]int64{task.GPUs: 0}}, 1)
 	wide := inQueue("other", gpuJob("ann", 2, 0))
 	wide.Nodes = 2
 	l.wantStarted(true, 0, l.submit(wide, time.Hour), l.submit(gpuJob("bob", 5, 0), day), l.submit(task.Spec{Owner: "ann"}, day))

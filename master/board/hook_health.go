@@ -6,20 +6,19 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/bulk"
-	"github.com/mwqueue/mw/internal/record/hookhealth"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 )
 
 // hookFailures tracks the hooks that have failed.
 type hookFailures struct {
-	hookhealth.Report
+	records.HookHealth
 	isUnsaved bool
 	retried   []string // the newest hooks that were retried before this master read the saved failures
 }
 
 // HookFailuresRead adds the failures that an earlier term has saved.
-func (b *Board) HookFailuresRead(saved []hookhealth.Failure) {
+func (b *Board) HookFailuresRead(saved []records.HookFailure) {
 	for _, f := range saved {
 		if !slices.Contains(b.hooks.retried, f.Task) {
 			b.hooks.AddFailure(f)
@@ -29,15 +28,15 @@ func (b *Board) HookFailuresRead(saved []hookhealth.Failure) {
 }
 
 // DueHookFailures returns the failures if they have changed since the last call.
-func (b *Board) DueHookFailures() (list []hookhealth.Failure, changed bool) {
+func (b *Board) DueHookFailures() (list []records.HookFailure, changed bool) {
 	if !b.hooks.isUnsaved {
 		return nil, false
 	}
 	b.hooks.isUnsaved = false
-	return append([]hookhealth.Failure{}, b.hooks.Failures...), true
+	return append([]records.HookFailure{}, b.hooks.Failures...), true
 }
 
-func (h *hookFailures) forget(matches func(hookhealth.Failure) bool) {
+func (h *hookFailures) forget(matches func(records.HookFailure) bool) {
 	before := len(h.Failures)
 	h.Failures = slices.DeleteFunc(h.Failures, matches)
 	h.isUnsaved = h.isUnsaved || len(h.Failures) < before
@@ -47,7 +46,7 @@ func (h *hookFailures) forget(matches func(hookhealth.Failure) bool) {
 func (b *Board) hookRetried(id task.ID) {
 	b.forgetHookFailure(id)
 	if h := &b.hooks; !b.leading {
-		h.retried = append(h.retried[max(0, len(h.retried)+1-hookhealth.MaxFailures):], id.Short())
+		h.retried = append(h.retried[max(0, len(h.retried)+1-records.MaxHookFailures):], id.Short())
 	}
 }
 
@@ -56,7 +55,7 @@ func (b *Board) hookEnded(u Unit, s task.Status, at time.Time) {
 	if !s.IsFailure() {
 		return
 	}
-	b.hooks.AddFailure(hookhealth.Failure{Task: u.ID().Short(), State: string(s), Ended: at.UTC()})
+	b.hooks.AddFailure(records.HookFailure{Task: u.ID().Short(), State: string(s), Ended: at.UTC()})
 	b.hooks.isUnsaved = true
 	if b.leading {
 		b.hooks.FailedTotal++
@@ -64,8 +63,8 @@ func (b *Board) hookEnded(u Unit, s task.Status, at time.Time) {
 }
 
 // hooksRemoved forgets the failures of the hooks that a removal request has deleted.
-func (b *Board) hooksRemoved(tasks bulk.Set) {
-	b.hooks.forget(func(f hookhealth.Failure) bool {
+func (b *Board) hooksRemoved(tasks records.TaskSet) {
+	b.hooks.forget(func(f records.HookFailure) bool {
 		n, err := strconv.ParseUint(f.Task, 10, 32)
 		if err != nil || !tasks.Has(uint32(n)) {
 			return false
@@ -77,12 +76,12 @@ func (b *Board) hooksRemoved(tasks bulk.Set) {
 
 // forgetHookFailure stops reporting the failure of a hook.
 func (b *Board) forgetHookFailure(id task.ID) {
-	b.hooks.forget(func(f hookhealth.Failure) bool { return f.Task == id.Short() })
+	b.hooks.forget(func(f records.HookFailure) bool { return f.Task == id.Short() })
 }
 
 // Hooks returns the hooks that failed or do not start. It visits every class, but no tasks.
-func (b *Board) Hooks() hookhealth.Report {
-	r := hookhealth.Report{Failures: slices.Clone(b.hooks.Failures), FailedTotal: b.hooks.FailedTotal}
+func (b *Board) Hooks() records.HookHealth {
+	r := records.HookHealth{Failures: slices.Clone(b.hooks.Failures), FailedTotal: b.hooks.FailedTotal}
 	b.ready.sort()
 	for _, c := range b.classes.all[plain:] {
 		if !c.isHook || c.ready == 0 {
@@ -95,26 +94,26 @@ func (b *Board) Hooks() hookhealth.Report {
 			}
 		}
 		if cause := b.hookObstacle(c, q.first()); cause != "" {
-			r.Blocked = append(r.Blocked, hookhealth.Blocked{Task: q.first().ID().Short(), Count: c.ready, Queue: c.queueName, Cause: cause})
+			r.Blocked = append(r.Blocked, records.BlockedHook{Task: q.first().ID().Short(), Count: c.ready, Queue: c.queueName, Cause: cause})
 		}
 	}
-	slices.SortStableFunc(r.Blocked, func(x, y hookhealth.Blocked) int { return cmp.Compare(x.Queue, y.Queue) })
+	slices.SortStableFunc(r.Blocked, func(x, y records.BlockedHook) int { return cmp.Compare(x.Queue, y.Queue) })
 	return r
 }
 
 // hookObstacle returns why the oldest hook of a class does not start, or "" if it should start soon.
-func (b *Board) hookObstacle(c *class, oldest Unit) hookhealth.Cause {
+func (b *Board) hookObstacle(c *class, oldest Unit) records.HookCause {
 	if c.queue.Paused {
-		return hookhealth.Paused
+		return records.HookPaused
 	}
 	for _, w := range b.workers.byName {
 		if !w.alive || w.drained || w.reg.Draining || !(&capacity{reg: &w.reg}).canRun(c) {
 			continue
 		}
-		if b.units.waited(oldest) > hookhealth.Overdue {
-			return hookhealth.Delayed
+		if b.units.waited(oldest) > records.HookOverdue {
+			return records.HookDelayed
 		}
 		return ""
 	}
-	return hookhealth.NoWorker
+	return records.HookNoWorker
 }

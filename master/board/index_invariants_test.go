@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/policy/placement"
-	"github.com/mwqueue/mw/internal/record/keylimit"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -250,7 +250,7 @@ func checkLimitUsers(b *Board) error {
 	for _, c := range b.classes.all {
 		limited := 0
 		for name := range c.fullDemand.Needs {
-			limited += count(t.byName[name] != nil && !keylimit.IsKeyed(name))
+			limited += count(t.byName[name] != nil && !limits.IsKeyed(name))
 		}
 		if _, isListed := t.claimants.position[c]; len(c.claims) != limited || isListed != (limited > 0) {
 			return fmt.Errorf("class %+v has %d claims, want %d; listed=%v", c.classKey, len(c.claims), limited, isListed)

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/keylimit"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -44,7 +44,7 @@ func (t *keyTable) limitState(l *limit, usage map[*limit]*keyUsage) task.LimitSt
 	if k := t.byName[l.name]; k != nil {
 		return t.keyState(k, use.units)
 	}
-	if keylimit.IsPattern(l.name) {
+	if limits.IsPattern(l.name) {
 		s.Keys = l.keys
 	}
 	if l.Starts > 0 {

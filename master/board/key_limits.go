@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/keylimit"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/internal/sys/minheap"
 	"github.com/mwqueue/mw/task"
 )
@@ -69,7 +69,7 @@ func (t *classTable) withKeyPattern(needs task.Amounts, keyed string) task.Amoun
 	clear(t.spareNeeds)
 	for name, n := range needs {
 		if name == keyed {
-			name = keylimit.Pattern(name)
+			name = limits.Pattern(name)
 		}
 		t.spareNeeds[name] = n
 	}
@@ -80,7 +80,7 @@ func (t *classTable) withKeyPattern(needs task.Amounts, keyed string) task.Amoun
 func (t *limitTable) keyClaimOf(pattern string, n int64) keyClaim {
 	claim := keyClaim{pattern: pattern, n: n, table: t}
 	for name, l := range t.byName {
-		claim.holds = claim.holds || l.Starts == 0 && keylimit.IsKeyed(name) && keylimit.Pattern(name) == pattern
+		claim.holds = claim.holds || l.Starts == 0 && limits.IsKeyed(name) && limits.Pattern(name) == pattern
 	}
 	return claim
 }
@@ -120,7 +120,7 @@ func (t *keyTable) bindLimit(k *limitKey) {
 		k.limit.keys--
 	}
 	if k.limit = t.limits.byName[k.name]; k.limit == nil {
-		k.limit = t.limits.byName[keylimit.Pattern(k.name)]
+		k.limit = t.limits.byName[limits.Pattern(k.name)]
 	}
 	if k.limit != nil {
 		k.limit.keys++
@@ -145,7 +145,7 @@ func (t *keyTable) freeIfIdle(k *limitKey) {
 
 // taskRead records the key of a task whose class is up to date.
 func (t *keyTable) taskRead(u Unit, r *record, needs task.Amounts) {
-	old, name := t.units.key(u), keylimit.Find(needs)
+	old, name := t.units.key(u), limits.FindPattern(needs)
 	if old == nil && name == "" {
 		return
 	}
@@ -233,7 +233,7 @@ func (t *keyTable) acquire(m *Move, c *class) {
 	t.hold(m.Unit, k)
 	t.ready.endTurn(k, c)
 	if l := k.limit; l.Starts > 0 {
-		m.KeyStart = &keylimit.Start{Name: k.name, N: c.keyed.n * m.Unit.starts(), Per: time.Duration(l.Per).Seconds()}
+		m.KeyStart = &limits.Start{Name: k.name, N: c.keyed.n * m.Unit.starts(), Per: time.Duration(l.Per).Seconds()}
 		k.openWindow().inFlight += m.KeyStart.N
 	}
 }
@@ -248,7 +248,7 @@ func (k *limitKey) openWindow() *limit {
 
 // moveEnded handles the result of a move that has a KeyStart. The start counts from now, because the
 // write may have taken effect this late.
-func (t *keyTable) moveEnded(s *keylimit.Start, result Result) {
+func (t *keyTable) moveEnded(s *limits.Start, result Result) {
 	k := t.byName[s.Name]
 	if k == nil || k.window == nil {
 		return
@@ -294,7 +294,7 @@ func (t *keyTable) limitChanged(name string) {
 	var changed []*limitKey
 	if k := t.byName[name]; k != nil {
 		changed = []*limitKey{k}
-	} else if keylimit.IsPattern(name) {
+	} else if limits.IsPattern(name) {
 		changed = slices.SortedFunc(maps.Values(t.byName), func(a, b *limitKey) int { return cmp.Compare(a.name, b.name) })
 	}
 	for _, k := range changed {
@@ -323,9 +323,9 @@ func (t *keyTable) reset() {
 }
 
 // KeyStartsRead gives a new leader the starts under rate limits per key that earlier terms persisted.
-func (b *Board) KeyStartsRead(starts []keylimit.Start) {
+func (b *Board) KeyStartsRead(starts []limits.Start) {
 	t, now := &b.keys, b.clock.serviceNow()
-	slices.SortFunc(starts, func(s, z keylimit.Start) int { return cmp.Compare(s.At, z.At) })
+	slices.SortFunc(starts, func(s, z limits.Start) int { return cmp.Compare(s.At, z.At) })
 	for _, s := range starts {
 		k := t.get(s.Name)
 		if k.limit != nil && k.limit.Starts > 0 {

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/keylimit"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -19,7 +19,7 @@ type keyRig struct {
 	needs   []task.Amounts // by task
 	ended   []bool
 	running map[string][]string // the assignments of each worker
-	journal []keylimit.Start
+	journal []limits.Start
 	started []task.Seq
 }
 
@@ -73,7 +73,7 @@ func (r *keyRig) round() bool {
 			r.AssignmentsListed(m.To, r.running[m.To], r.zxid)
 		}
 		if s := m.KeyStart; s != nil {
-			r.journal = append(r.journal, keylimit.Start{Name: s.Name, N: s.N, Per: s.Per, At: r.now.UnixMilli()})
+			r.journal = append(r.journal, limits.Start{Name: s.Name, N: s.N, Per: s.Per, At: r.now.UnixMilli()})
 		}
 	}
 	for _, m := range r.Outgoing() {

@@ -5,11 +5,11 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/mwqueue/mw/internal/record/gang"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 )
 
-// This file implements gang scheduling for multi-node tasks; package gang describes the records.
+// This file implements gang scheduling for multi-node tasks; [records.GangShare] is their record.
 //
 // One move assigns a task to all of its workers, so tasks cannot deadlock by holding a part of what
 // they need. A task that has waited for long gets a [reservation], which then covers all its
@@ -57,7 +57,7 @@ func (t *workerTable) sharesChanged() {
 
 // shareListed records a name from the worker's current listing, and reports whether it is a share.
 func (t *workerTable) shareListed(w *worker, name string) bool {
-	id, isShare := gang.CutShare(name)
+	id, isShare := records.CutGangShare(name)
 	if !isShare {
 		return false
 	}
@@ -95,7 +95,7 @@ func (t *workerTable) resetShares(w *worker) {
 // addShares adds the worker's shares to its usage.
 func (t *workerTable) addShares(w *worker, u *usage) {
 	for unit := range w.shares {
-		if w.parked != nil && w.parked[unit.ID()+gang.Suffix] {
+		if w.parked != nil && w.parked[unit.ID()+records.GangSuffix] {
 			continue
 		}
 		u.Slots++
@@ -241,6 +241,61 @@ func (p *planner) removeDeadShares(w *worker) {
 				m.Version = waited.version
 			}
 			p.add(m)
+		}
+	}
+}
+
+// A multi-node task lingers while its first worker's assignment is gone, but a further worker still has a share. Its
+// processes there may be alive, so the task counts against all limits as if it were assigned.
+
+// noteLingering makes the next round check whether a unit lingers.
+func (t *workerTable) noteLingering(u Unit) {
+	if _, known := t.lingering[u]; !known && len(t.sharers[u]) > 0 && len(t.holders[u]) == 0 {
+		t.lingering[u] = nil
+	}
+}
+
+// countLingering charges the units that have begun to linger, and releases those whose shares are gone.
+func (b *Board) countLingering() {
+	t := &b.workers
+	if len(t.lingering) == 0 {
+		return
+	}
+	for _, u := range slices.SortedFunc(maps.Keys(t.lingering), Unit.compare) {
+		var now *class
+		isAssigned := len(t.holders[u]) > 0
+		if !isAssigned && len(t.sharers[u]) > 0 {
+			now = b.units.classOf(u)
+		}
+		if before := t.lingering[u]; before != now {
+			t.charge(before, -1)
+			t.charge(now, 1)
+		}
+		if now != nil {
+			t.lingering[u] = now
+			if b.units.get(u) != nil {
+				b.keys.hold(u, b.units.key(u))
+			}
+			continue
+		}
+		delete(t.lingering, u)
+		if !isAssigned {
+			b.keys.release(u)
+		}
+	}
+}
+
+// mustAwaitShares reports whether the recovery of a multi-node task waits for its further workers. The workers of a
+// cancelled task stop by themselves. Otherwise a connected worker stops only after the recovery.
+func (t *workerTable) mustAwaitShares(l lostUnit) bool {
+	return slices.ContainsFunc(t.sharers[l.unit], func(w *worker) bool { return l.cancelled || !w.alive })
+}
+
+// shareChanged makes the next round check mustAwaitShares again.
+func (t *workerTable) shareChanged(u Unit) {
+	for _, w := range t.holders[u] {
+		if !w.alive {
+			w.changed()
 		}
 	}
 }

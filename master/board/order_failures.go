@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/orderkey"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -74,7 +74,7 @@ func (b *Board) orderEnded(u Unit, s task.Status) {
 	case e != nil:
 		e.fail()
 		b.verifyFailure(u)
-	case !u.IsRange() && !b.units.wasRead(u) && slices.Contains(b.classes.supported, orderkey.Capability):
+	case !u.IsRange() && !b.units.wasRead(u) && slices.Contains(b.classes.supported, records.OrderKeyCapability):
 		b.verifyFailure(u)
 	}
 }
@@ -153,14 +153,14 @@ func (b *Board) orderReleased(u Unit, result Result) {
 }
 
 // BlockedOrderKeys returns the order keys that failed tasks or deadlocks block. It visits only the failed tasks.
-func (b *Board) BlockedOrderKeys() (r orderkey.Report) {
+func (b *Board) BlockedOrderKeys() (r records.OrderReport) {
 	r.Deadlocks = b.order.deadlocks
 	var oldest []Unit
 	for u := range b.order.failures.blockers {
 		if e := b.order.tasks[u]; e.failed && e.index == 0 {
 			r.Blocked++
 			at, _ := slices.BinarySearchFunc(oldest, u, Unit.compare)
-			oldest = slices.Insert(oldest, at, u)[:min(r.Blocked, orderkey.MaxListed)]
+			oldest = slices.Insert(oldest, at, u)[:min(r.Blocked, records.MaxOrderListed)]
 		}
 	}
 	for _, u := range oldest {
@@ -171,8 +171,8 @@ func (b *Board) BlockedOrderKeys() (r orderkey.Report) {
 }
 
 // blocker describes a failed task that blocks its key.
-func (b *Board) blocker(e *orderedTask) orderkey.Blocker {
-	v := orderkey.Blocker{Task: e.unit.ID().Short(), Waiting: len(e.group.tasks) - 1, InWorkflow: b.inUnfinishedWorkflow(e)}
+func (b *Board) blocker(e *orderedTask) records.OrderBlocker {
+	v := records.OrderBlocker{Task: e.unit.ID().Short(), Waiting: len(e.group.tasks) - 1, InWorkflow: b.inUnfinishedWorkflow(e)}
 	if v.InWorkflow && e.hasJournal {
 		v.InWorkflow, v.CancelFirst = false, e.stepOf.Short()
 	}
@@ -189,20 +189,78 @@ func (b *Board) inUnfinishedWorkflow(e *orderedTask) bool {
 }
 
 // orderWait returns why a task does not have its order key, or nil.
-func (b *Board) orderWait(u Unit) *orderkey.Wait {
+func (b *Board) orderWait(u Unit) *records.OrderWait {
 	if !b.leading || !b.order.blocks(u) {
 		return nil
 	}
 	g := b.order.tasks[u].group
 	switch first := g.tasks[0]; {
 	case g.holder != nil:
-		return &orderkey.Wait{Task: string(g.holder.unit.ID()), Deadlock: b.order.deadlockOf(g.holder.unit)}
+		return &records.OrderWait{Task: string(g.holder.unit.ID()), Deadlock: b.order.deadlockOf(g.holder.unit)}
 	case first.unit == u || first.failed && g.isFirstResubmitted():
-		return &orderkey.Wait{}
+		return &records.OrderWait{}
 	case first.failed:
 		v, status := b.blocker(first), b.units.get(first.unit).status.String()
-		return &orderkey.Wait{Task: string(first.unit.ID()), Status: status, InWorkflow: v.InWorkflow, CancelFirst: v.CancelFirst}
+		return &records.OrderWait{Task: string(first.unit.ID()), Status: status, InWorkflow: v.InWorkflow, CancelFirst: v.CancelFirst}
 	default:
-		return &orderkey.Wait{Task: string(first.unit.ID())}
+		return &records.OrderWait{Task: string(first.unit.ID())}
 	}
+}
+
+// OrderWaits is the starting point of a search for deadlocks on order keys.
+type OrderWaits struct {
+	// Holders maps each task that waits for an order key to the task that has the key. It includes only the tasks
+	// that another task has submitted, and only the holders that may be waiting themselves.
+	Holders map[task.ID]task.ID
+
+	// Lending has the tasks on the workers that have lent a slot to other tasks.
+	Lending map[task.ID]bool
+}
+
+// maxOrderWaits limits the tasks of one key in [OrderWaits].
+const maxOrderWaits = 1000
+
+// OrderWaits returns the waits for order keys that can be part of a deadlock.
+func (b *Board) OrderWaits() OrderWaits {
+	waits := OrderWaits{Holders: make(map[task.ID]task.ID), Lending: make(map[task.ID]bool)}
+	if len(b.order.groups) == 0 {
+		return waits
+	}
+	for _, w := range b.workers.byName {
+		if w.reg.Lent > len(w.reg.Parked) {
+			for u := range w.assigned {
+				waits.Lending[u.Task.TaskID()] = true
+			}
+		}
+	}
+	for _, g := range b.order.groups {
+		if g.holder == nil || len(g.tasks) == 1 {
+			continue
+		}
+		holder := g.holder.unit.ID()
+		r := b.units.get(g.holder.unit)
+		if r == nil || !waits.Lending[holder] && r.state != delayed && r.state != awaitingDeps {
+			continue
+		}
+		listed := 0
+		for _, e := range g.tasks {
+			if e.isNested && e != g.holder && !e.failed && listed < maxOrderWaits {
+				waits.Holders[e.unit.ID()] = holder
+				listed++
+			}
+		}
+	}
+	return waits
+}
+
+// DeadlocksFound replaces the deadlocks that the board reports.
+func (b *Board) DeadlocksFound(found []records.Deadlock) { b.order.deadlocks = found }
+
+// deadlockOf describes the deadlock that keeps a task from passing on its order key, or returns "".
+func (t *orderTable) deadlockOf(holder Unit) string {
+	id := holder.ID().Short()
+	if i := slices.IndexFunc(t.deadlocks, func(d records.Deadlock) bool { return d.HasHolder(id) }); i >= 0 {
+		return t.deadlocks[i].String()
+	}
+	return ""
 }

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/mwqueue/mw/internal/record/orderkey"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/sys/minheap"
 	"github.com/mwqueue/mw/task"
 )
@@ -23,7 +23,7 @@ type orderTable struct {
 	barrier  orderBarrier
 	failures orderFailures
 
-	deadlocks []orderkey.Deadlock // see order_deadlocks.go; never modified, only replaced
+	deadlocks []records.Deadlock // see order_failures.go; never modified, only replaced
 }
 
 // An orderKey includes the owner, so that no user can block another user's tasks.

@@ -7,8 +7,7 @@ import (
 	"slices"
 	"time"
 
-	limits "github.com/mwqueue/mw/internal/record/backlog"
-	"github.com/mwqueue/mw/internal/record/owners"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -27,13 +26,13 @@ type ownerTable struct {
 	slots  int // the slots of all workers that accept units
 
 	settings map[string]ownerSettings
-	defaults owners.Limits   // the settings of owners.Default
+	defaults limits.Owner    // the settings of limits.DefaultOwner
 	listed   map[string]bool // the latest listing of /owners
 	zxid     int64           // zxid of that listing
 }
 
 type ownerSettings struct {
-	owners.Limits
+	limits.Owner
 	zxid int64
 }
 
@@ -132,7 +131,7 @@ func (b *Board) OwnersListed(names []string, zxid int64) {
 }
 
 // OwnerSet reports the limits of an owner, as written at zxid.
-func (b *Board) OwnerSet(name string, l owners.Limits, zxid int64) {
+func (b *Board) OwnerSet(name string, l limits.Owner, zxid int64) {
 	b.waiting.hasSettings = false
 	t := &b.owners
 	if zxid < t.settings[name].zxid || zxid <= t.zxid && !t.listed[name] { // stale, or the znode was deleted since
@@ -143,7 +142,7 @@ func (b *Board) OwnerSet(name string, l owners.Limits, zxid int64) {
 }
 
 func (t *ownerTable) applySettings() {
-	t.defaults = t.settings[owners.Default].Limits
+	t.defaults = t.settings[limits.DefaultOwner].Owner
 	for _, o := range t.byName {
 		t.applyLimits(o)
 	}
@@ -152,7 +151,7 @@ func (t *ownerTable) applySettings() {
 func (t *ownerTable) applyLimits(o *taskOwner) {
 	if o.name != "" {
 		o.maxRunning, _ = t.limitsOf(o.name)
-		o.quota = quotaOf(owners.Amounts(owners.EffectiveQuota(t.settings[o.name].Limits, t.defaults)))
+		o.quota = quotaOf(limits.Amounts(limits.EffectiveQuota(t.settings[o.name].Owner, t.defaults)))
 	}
 }
 
@@ -176,23 +175,23 @@ const maxDefaultScopes = 2000
 
 // waitingScopes returns the owners' limits on waiting tasks. An owner with the default limit is
 // listed only if it is among the owners with the most waiting tasks.
-func (t *ownerTable) waitingScopes(used map[limits.Scope]limits.Usage) (entries []limits.Entry) {
+func (t *ownerTable) waitingScopes(used map[limits.Scope]limits.BacklogUsage) (entries []limits.BacklogEntry) {
 	if t.waitingLimitsVersion() == 0 {
 		return nil
 	}
-	_, inherited := t.limitsOf(owners.Default)
+	_, inherited := t.limitsOf(limits.DefaultOwner)
 	for scope, usage := range used {
 		if scope.Kind == limits.KindOwner && scope.Name != "" && usage.Tasks > 0 && inherited > 0 && t.settings[scope.Name].MaxWaiting == nil {
-			entries = append(entries, limits.Entry{Scope: scope, Limit: limits.Usage{Tasks: int64(inherited)}, Used: usage})
+			entries = append(entries, limits.BacklogEntry{Scope: scope, Limit: limits.BacklogUsage{Tasks: int64(inherited)}, Used: usage})
 		}
 	}
-	slices.SortFunc(entries, func(x, y limits.Entry) int {
+	slices.SortFunc(entries, func(x, y limits.BacklogEntry) int {
 		return cmp.Or(cmp.Compare(y.Used.Tasks, x.Used.Tasks), cmp.Compare(x.Name, y.Name))
 	})
 	entries = entries[:min(len(entries), maxDefaultScopes)]
 	for name, s := range t.settings {
 		if s.MaxWaiting != nil {
-			entries = append(entries, limits.Entry{Scope: limits.Scope{Kind: limits.KindOwner, Name: name}, Limit: limits.Usage{Tasks: int64(*s.MaxWaiting)}})
+			entries = append(entries, limits.BacklogEntry{Scope: limits.Scope{Kind: limits.KindOwner, Name: name}, Limit: limits.BacklogUsage{Tasks: int64(*s.MaxWaiting)}})
 		}
 	}
 	return entries
@@ -203,11 +202,11 @@ const minListedUsage = 0.05
 
 // Owners returns the owners that have waiting units, assigned units or recent usage, sorted by name.
 // The results do not include the limits.
-func (b *Board) Owners() []owners.State {
-	byName := make(map[string]owners.State)
+func (b *Board) Owners() []limits.OwnerState {
+	byName := make(map[string]limits.OwnerState)
 	for k, u := range b.owners.usages {
 		u.update()
-		byName[k.owner] = owners.State{Name: k.owner, Assigned: u.owner.assigned, Usage: byName[k.owner].Usage + u.average}
+		byName[k.owner] = limits.OwnerState{Name: k.owner, Assigned: u.owner.assigned, Usage: byName[k.owner].Usage + u.average}
 	}
 	waiting := make([]int, len(b.classes.all)) // the tasks that count against the limits on waiting tasks
 	for _, r := range b.units.all() {
@@ -220,14 +219,14 @@ func (b *Board) Owners() []owners.State {
 		s.Waiting += waiting[id]
 		byName[c.ownerName] = s
 	}
-	states := []owners.State{}
+	states := []limits.OwnerState{}
 	for name, s := range byName {
 		if name != "" && (s.Waiting+s.Assigned > 0 || s.Usage >= minListedUsage) {
 			s.Usage = math.Round(s.Usage*100) / 100
 			states = append(states, s)
 		}
 	}
-	slices.SortFunc(states, func(s, t owners.State) int { return cmp.Compare(s.Name, t.Name) })
+	slices.SortFunc(states, func(s, t limits.OwnerState) int { return cmp.Compare(s.Name, t.Name) })
 	return states
 }
 

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/policy/placement"
-	"github.com/mwqueue/mw/internal/record/owners"
-	"github.com/mwqueue/mw/internal/record/signals"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/records/limits"
 )
 
 // preemption requeues the running units of preemptible queues to make room for the units of other queues. Each
@@ -36,10 +36,10 @@ func (c *class) isPreemptibleOn(w *worker) bool {
 	case c.queue == nil || !c.queue.Preemptible:
 		return false
 	case c.runsOnce():
-		return c.queue.PreemptCancel && slices.Contains(w.reg.Knows, signals.PreemptionCapability)
+		return c.queue.PreemptCancel && slices.Contains(w.reg.Knows, records.PreemptionCapability)
 	}
-	return slices.Contains(w.reg.Knows, signals.Capability) &&
-		(c.demand.Handler == "" || slices.Contains(w.reg.Knows, owners.PolicyCapability))
+	return slices.Contains(w.reg.Knows, records.SignalCapability) &&
+		(c.demand.Handler == "" || slices.Contains(w.reg.Knows, limits.PolicyCapability))
 }
 
 // awaitsAbsentNode reports whether one of the unit's workers is silent or disconnected. Stopping such a unit frees
@@ -61,8 +61,8 @@ func (b *booking) isPreemptibleOn(w *worker) bool {
 }
 
 // PreemptionRequest returns the request that preempts a unit under its queue's settings. The caller adds the ID.
-func (b *Board) PreemptionRequest(u Unit) signals.Request {
-	r := signals.Request{Task: string(u.ID()), Action: signals.Action{Requeue: true}}
+func (b *Board) PreemptionRequest(u Unit) records.SignalRequest {
+	r := records.SignalRequest{Task: string(u.ID()), Action: records.Action{Requeue: true}}
 	if elements := u.Elements(); u.IsRange() {
 		r.Positions = [][2]int{{elements.First, elements.Last}}
 	}

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/signals"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -73,7 +73,7 @@ func TestPreemptionCancelsOnlyIfAllowedAndNeeded(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			node := gpuNode(8, 2)
 			if tt.isOldWorker {
-				node.Knows = slices.DeleteFunc(node.Knows, func(word string) bool { return word == signals.PreemptionCapability })
+				node.Knows = slices.DeleteFunc(node.Knows, func(word string) bool { return word == records.PreemptionCapability })
 			}
 			l := newLab(t, node)
 			l.b.QueueSet("spare", task.Queue{Preemptible: true, PreemptCancel: tt.mayCancel, PreemptNotice: task.Duration(time.Minute)}, 1)

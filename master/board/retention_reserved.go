@@ -6,7 +6,7 @@ import (
 	"time"
 	"unique"
 
-	limits "github.com/mwqueue/mw/internal/record/backlog"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -18,7 +18,7 @@ import (
 type reservedTasks struct {
 	maxBytes int64 // per scope; see Limits.ReserveBytes
 	used     reservedUsage
-	byOwner  map[limits.Scope]limits.Usage
+	byOwner  map[limits.Scope]limits.BacklogUsage
 	tasks    map[Unit]reservedTask
 
 	// The entries of these lists may be stale.
@@ -30,7 +30,7 @@ type reservedTasks struct {
 	nextRelease time.Time
 }
 
-type reservedUsage struct{ children, keys limits.Usage }
+type reservedUsage struct{ children, keys limits.BacklogUsage }
 
 type reservedTask struct {
 	since   int64 // see endedUnit
@@ -47,7 +47,7 @@ func (rt *retention) reserve(m Move) {
 	s := &rt.reserved
 	if s.tasks == nil {
 		s.tasks, s.byAncestor, s.byExpiry = map[Unit]reservedTask{}, map[task.Seq][]Unit{}, map[int64][]Unit{}
-		s.byOwner = map[limits.Scope]limits.Usage{}
+		s.byOwner = map[limits.Scope]limits.BacklogUsage{}
 	}
 	s.forget(m.Unit)
 	t := reservedTask{since: m.Ended.UnixMilli(), bytes: int32(min(m.KeptBytes, 1<<30)), isChild: m.ReservedUntil == 0}
@@ -72,7 +72,7 @@ func (s *reservedTasks) count(t reservedTask, sign int64) {
 	if t.isChild {
 		used, share.Kind = &s.used.children, limits.KindChildren
 	}
-	change := limits.Usage{Tasks: sign, Bytes: sign * int64(t.bytes)}
+	change := limits.BacklogUsage{Tasks: sign, Bytes: sign * int64(t.bytes)}
 	*used = used.Plus(change)
 	if s.byOwner[share] = s.byOwner[share].Plus(change); s.byOwner[share].Tasks == 0 {
 		delete(s.byOwner, share)
@@ -119,19 +119,19 @@ func (rt *retention) releaseReserved() {
 }
 
 // ownerLimit returns the part of each budget that one owner can use.
-func (s *reservedTasks) ownerLimit() limits.Usage {
-	return limits.Usage{Bytes: s.maxBytes - s.maxBytes/4}
+func (s *reservedTasks) ownerLimit() limits.BacklogUsage {
+	return limits.BacklogUsage{Bytes: s.maxBytes - s.maxBytes/4}
 }
 
 // scopes returns the usage and the limit of both kinds of reservation, and of the owners that are near their limit.
-func (s *reservedTasks) scopes() []limits.Entry {
-	limit := limits.Usage{Bytes: s.maxBytes}
-	all := []limits.Entry{
+func (s *reservedTasks) scopes() []limits.BacklogEntry {
+	limit := limits.BacklogUsage{Bytes: s.maxBytes}
+	all := []limits.BacklogEntry{
 		{Scope: limits.Scope{Kind: limits.KindChildren}, Limit: limit, Used: s.used.children},
 		{Scope: limits.Scope{Kind: limits.KindKeys}, Limit: limit, Used: s.used.keys},
 	}
 	for share, used := range s.byOwner {
-		if e := (limits.Entry{Scope: share, Limit: s.ownerLimit(), Used: used}); share.Name != "" && e.IsHigh() {
+		if e := (limits.BacklogEntry{Scope: share, Limit: s.ownerLimit(), Used: used}); share.Name != "" && e.IsHigh() {
 			all = append(all, e)
 		}
 	}
@@ -140,5 +140,5 @@ func (s *reservedTasks) scopes() []limits.Entry {
 
 // isHigh reports whether clients may need the usage of any scope.
 func (s *reservedTasks) isHigh() bool {
-	return limits.Entry{Limit: s.ownerLimit(), Used: limits.Usage{Bytes: max(s.used.children.Bytes, s.used.keys.Bytes)}}.IsHigh()
+	return limits.BacklogEntry{Limit: s.ownerLimit(), Used: limits.BacklogUsage{Bytes: max(s.used.children.Bytes, s.used.keys.Bytes)}}.IsHigh()
 }

@@ -3,8 +3,8 @@ package board
 import (
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/bulk"
-	"github.com/mwqueue/mw/internal/record/keylimit"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -42,8 +42,8 @@ type Move struct {
 	// and its version is not Version, the caller must instead set LostAfter and Version, and report Kept.
 	Disconnected bool
 
-	Starts   []byte          // the rate-limit state to persist with the assignment; see [task.Started]
-	KeyStart *keylimit.Start // the start under a rate limit per key, to persist with the assignment
+	Starts   []byte        // the rate-limit state to persist with the assignment; see [task.Started]
+	KeyStart *limits.Start // the start under a rate limit per key, to persist with the assignment
 
 	Letters   array.Letters // for Assign of a range, the state codes of its elements; see [array.Owed]
 	Failed    int           // for Assign of a range; see [array.Owed]
@@ -57,9 +57,9 @@ type Move struct {
 	// Bulk is true if a bulk request caused the move. Such a move does not complete the request. If
 	// it is a Retire move, the task is deleted without entering the history.
 	Bulk   bool
-	Early  bool     // for Cancel and Retire, the task moves to the history as soon as it is cancelled
-	Tasks  bulk.Set // for Erase, the tasks to remove
-	Report []byte   // for Confirm of a bulk request, the encoded [bulk.Report]
+	Early  bool            // for Cancel and Retire, the task moves to the history as soon as it is cancelled
+	Tasks  records.TaskSet // for Erase, the tasks to remove
+	Report []byte          // for Confirm of a bulk request, the encoded [records.BulkReport]
 
 	// KeepResultsSince protects a task from a Retire move if the history would drop its result, and if it
 	// ended after this time, in Unix milliseconds on ZooKeeper's clock. 0 protects no task. The move's
@@ -89,7 +89,9 @@ type Move struct {
 	Because   Unit        // for Skip, the dependency whose condition was not met
 	Zxid      int64       // the zxid of the write, once a move that assigns a unit has completed; 0 if unknown
 	Why       string      // for Refuse, Skip and Replace, a message for users; for RemoveList, the cause of death; in a failed move, ZooKeeper's error
-	Warning   string      // for EndArray, the summary of the elements' warnings
+
+	Warnings []task.Warning // for EndArray, the array's own warnings and a summary of its elements' warnings
+	Warning  string         // the messages of Warnings
 }
 
 // Kind is the type of a move.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/policy/placement"
-	"github.com/mwqueue/mw/internal/record/keylimit"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -147,7 +147,7 @@ func (t *classTable) of(r *record) *class { return t.all[r.class] }
 // An array at its limit per worker blocks the later arrays of its class. Such arrays are therefore spread
 // over 255 variants of the class, by the task's number.
 func (t *classTable) intern(of task.Seq, s task.Spec, declinedBy ...string) (id classID, ok bool) {
-	keyed := keylimit.Find(s.Needs)
+	keyed := limits.FindPattern(s.Needs)
 	if keyed != "" {
 		s.Needs = t.withKeyPattern(s.Needs, keyed)
 	}

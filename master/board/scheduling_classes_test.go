@@ -104,7 +104,7 @@ func TestUnplaceableClassDoesNotBlockOthers(t *testing.T) {
 	}
 }
 
-// Workers get only the tasks of the queues that they serve. Workers of release a6edfd5 do not
+// Workers get only the tasks of the queues that they serve. Workers of release 0.1.0 do not
 // register their capabilities.
 func TestWorkersServeTheQueuesThatTheyName(t *testing.T) {
 	s := newSim(t)

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/lease"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -106,7 +106,7 @@ type taskBatch struct {
 func beginBatch(c *capacity, of *class, mayQueue bool, now time.Time) taskBatch {
 	b := taskBatch{to: c, first: of}
 	isIdle := c.load == 0 && c.free > 0 && !c.trial && len(c.reserved) == 0
-	if mayQueue && isIdle && of.isBatched(now) && c.owner.mayPrefetch() && !slices.Contains(c.reg.Knows, lease.Remote) {
+	if mayQueue && isIdle && of.isBatched(now) && c.owner.mayPrefetch() && !slices.Contains(c.reg.Knows, records.LeaseRemote) {
 		b.queued = c.free * (of.durations.batchDepth(now) - 1)
 	}
 	return b

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/lease"
-	"github.com/mwqueue/mw/internal/record/owners"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -57,7 +57,7 @@ func TestBatchesObeyLimits(t *testing.T) {
 	}{
 		"concurrency limit": {limited, func(b *Board) { b.LimitSet("db", task.Limit{Most: limit}, zxid) }, []int{1, 1, 1}}, // never batched
 		"queue limit":       {spec, func(b *Board) { b.QueueSet("q", task.Queue{Most: limit}, zxid) }, []int{limit}},
-		"owner limit":       {spec, func(b *Board) { b.OwnerSet("ann", owners.Limits{MaxRunning: new(limit)}, zxid) }, []int{limit}},
+		"owner limit":       {spec, func(b *Board) { b.OwnerSet("ann", limits.Owner{MaxRunning: new(limit)}, zxid) }, []int{limit}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newBatchRig(8, 4, tt.spec, 0, task.OutcomeDone)
@@ -167,7 +167,7 @@ func TestBatchExceedsSlotsOnlyOnIdleWorker(t *testing.T) {
 		"on trial":         {func(c *capacity) { c.trial = true }, true, 0},
 		"reserved":         {func(c *capacity) { c.reserved = []*reservation{{class: short()}} }, true, 0},
 		"manual":           {func(c *capacity) { c.owner.manual = true }, true, 0},
-		"remote":           {func(c *capacity) { c.reg.Knows = []string{lease.Remote} }, true, 0},
+		"remote":           {func(c *capacity) { c.reg.Knows = []string{records.LeaseRemote} }, true, 0},
 		"lending":          {func(c *capacity) { c.owner.reg.Lent = 1 }, true, 0},
 		"no prefetching":   {func(c *capacity) { c.owner.table.noPrefetch = true }, true, 0},
 	} {

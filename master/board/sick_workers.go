@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/workerhealth"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/records/workerhealth"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -159,7 +159,7 @@ func (t *workerTable) assessHealth() {
 			continue
 		}
 		verdict, state := w.health.Verdict, w.health.State()
-		h.nextTrial = ctxtime.Earliest(h.nextTrial, h.monitor.Assess(&w.health, now))
+		h.nextTrial = async.Earliest(h.nextTrial, h.monitor.Assess(&w.health, now))
 		if w.health.Verdict != verdict || w.health.State() != state {
 			w.changed()
 		}

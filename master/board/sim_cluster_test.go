@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/gang"
-	"github.com/mwqueue/mw/internal/record/owners"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/master/arrays"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -131,7 +131,7 @@ func newClusterSim(seed uint64, workers, ownerCount int, shapes []task.Spec) *cl
 	s.b.LimitSet("license", task.Limit{Most: int64(max(1, workers/4))}, 1)
 	s.b.QueueSet("batch", task.Queue{Weight: 2}, 1)
 	s.b.QueueSet("web", task.Queue{Most: 2 * workers}, 1)
-	s.b.OwnerSet("user2", owners.Limits{MaxRunning: new(max(1, workers/8))}, 1)
+	s.b.OwnerSet("user2", limits.Owner{MaxRunning: new(max(1, workers/8))}, 1)
 	s.b.Lead(s.now, nil)
 	return s
 }
@@ -286,7 +286,7 @@ func (s *clusterSim) listAssignments() {
 			if r.workers[0] == w {
 				names = append(names, u.Name())
 			} else {
-				names = append(names, u.Name()+gang.Suffix)
+				names = append(names, u.Name()+records.GangSuffix)
 			}
 		}
 		s.b.AssignmentsListed(w.name, names, s.zxid)

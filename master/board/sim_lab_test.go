@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/gang"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -92,7 +92,7 @@ func (l *lab) list(nodes []string) {
 		milliGPUs := int64(0)
 		for _, j := range l.running {
 			if i := slices.Index(j.nodes, node); i >= 0 {
-				names = append(names, j.Name()+[]string{"", gang.Suffix}[min(i, 1)])
+				names = append(names, j.Name()+[]string{"", records.GangSuffix}[min(i, 1)])
 				milliGPUs += 1000*j.spec.Needs[task.GPUs] + j.spec.Needs[task.MilliGPUs]
 			}
 		}

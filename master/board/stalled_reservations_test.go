@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/owners"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -22,7 +22,7 @@ func TestEndlessTaskDoesNotIdleReservedCapacity(t *testing.T) {
 			node.Offers["disk"] = 100
 			l := newLab(t, node)
 			l.b.LimitSet("seat", task.Limit{Most: 4}, 1)
-			l.b.OwnerSet("ann", owners.Limits{Quota: &map[string]int64{"disk": 4}}, 1)
+			l.b.OwnerSet("ann", limits.Owner{Quota: &map[string]int64{"disk": 4}}, 1)
 			spec := func(needs task.Amounts) task.Spec { return task.Spec{Owner: "ann", Needs: needs} }
 			service := l.submit(spec(needs.service), 100*week)
 			l.run(time.Hour)

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/owners"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -57,8 +57,8 @@ func TestLongNoFittingTaskStarves(t *testing.T) {
 		queues := []string{"a", "b"}
 		l := newLab(t, gpuNode(8, 4), gpuNode(8, 4), gpuNode(4+r.IntN(8), r.Int64N(4), queues[r.IntN(2)]))
 		l.b.QueueSet("a", task.Queue{Weight: 1 + r.IntN(5), Most: r.IntN(2) * 5, HalfLife: task.Duration(r.IntN(2)) * task.Duration(week)}, 1)
-		l.b.OwnerSet("user0", owners.Limits{Quota: &map[string]int64{task.GPUs: 8}}, 1)
-		l.b.OwnerSet("user1", owners.Limits{MaxRunning: new(r.IntN(5))}, 1)
+		l.b.OwnerSet("user0", limits.Owner{Quota: &map[string]int64{task.GPUs: 8}}, 1)
+		l.b.OwnerSet("user1", limits.Owner{MaxRunning: new(r.IntN(5))}, 1)
 		l.b.LimitSet("seat", task.Limit{Most: 4}, 1)
 		randomSpec := func(size int64) task.Spec {
 			s := task.Spec{Owner: fmt.Sprint("user", r.IntN(4)), Queue: queues[r.IntN(2)], Needs: task.Amounts{}}

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/bulk"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -86,7 +86,7 @@ func TestTakeoverDecidesSkipsAgain(t *testing.T) {
 
 func TestStandbyForgetsCompletedRequests(t *testing.T) {
 	s := newStandbySim(t, simTask{options: func(s *task.Spec) {
-		s.Control, s.Requires, s.Payload = task.ControlCancel, []string{bulk.Capability}, bulk.Payload(bulk.Of([]uint32{9}))
+		s.Control, s.Requires, s.Payload = task.ControlCancel, []string{records.BulkCapability}, records.BulkPayload(records.TaskSetOf([]uint32{9}))
 	}}, simTask{control: task.ControlCancel, target: 9})
 	before := s.b.units.count[directive]
 	clear(s.tasks)

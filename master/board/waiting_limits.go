@@ -5,14 +5,14 @@ import (
 	"slices"
 	"time"
 
-	limits "github.com/mwqueue/mw/internal/record/backlog"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/task"
 )
 
 // waitingLimits paces the scans that measure the waiting tasks against their limits. A scan takes
 // about 10 ms per million tasks. A cluster that is far from its limits is never scanned.
 type waitingLimits struct {
-	cluster limits.Usage // see Limits.MaxWaiting and Limits.MaxWaitingBytes
+	cluster limits.BacklogUsage // see Limits.MaxWaiting and Limits.MaxWaitingBytes
 
 	nextScan time.Time
 	scanned  usageSummary // the state at the last scan
@@ -37,8 +37,8 @@ const (
 	scanIntervalPerTask = 500 * time.Nanosecond
 )
 
-func (q *queue) waitingLimit() limits.Usage {
-	return limits.Usage{Tasks: q.MaxWaiting, Bytes: q.MaxWaitingBytes}
+func (q *queue) waitingLimit() limits.BacklogUsage {
+	return limits.BacklogUsage{Tasks: q.MaxWaiting, Bytes: q.MaxWaitingBytes}
 }
 
 // isBacklog reports whether the task counts against the limits on waiting tasks.
@@ -46,18 +46,18 @@ func (r *record) isBacklog() bool { return r.isPending() || r.state == parked }
 
 // DueBacklog returns the record that clients need to obey the limits on waiting tasks. ok is false if
 // the record cannot have changed since the last call, or if it is too early for another scan.
-func (b *Board) DueBacklog() (record limits.Record, ok bool) {
+func (b *Board) DueBacklog() (record limits.Backlog, ok bool) {
 	w, t := &b.waiting, &b.units
 	if !w.hasSettings {
 		w.settings, w.hasSettings = b.owners.waitingLimitsVersion(), true
 		for _, q := range b.queues.byName {
-			if q.waitingLimit() != (limits.Usage{}) {
+			if q.waitingLimit() != (limits.BacklogUsage{}) {
 				w.settings += q.zxid
 			}
 		}
 	}
 	now := usageSummary{added: 1, settings: w.settings} // differs from the zero summary, so that each term reports a record
-	upperBound := limits.Entry{Limit: w.cluster, Used: limits.Usage{Tasks: int64(t.n), Bytes: t.bytes}}
+	upperBound := limits.BacklogEntry{Limit: w.cluster, Used: limits.BacklogUsage{Tasks: int64(t.n), Bytes: t.bytes}}
 	needsScan := now.settings != 0 || upperBound.IsWithinReach() || b.retention.reserved.isHigh()
 	if needsScan {
 		now.reserved = b.retention.reserved.used
@@ -70,7 +70,7 @@ func (b *Board) DueBacklog() (record limits.Record, ok bool) {
 		return record, false
 	case needsScan:
 		record = b.Backlog()
-		record.Scopes = slices.DeleteFunc(record.Scopes, func(e limits.Entry) bool { return e.Kind == limits.KindCluster && !e.IsWithinReach() })
+		record.Scopes = slices.DeleteFunc(record.Scopes, func(e limits.BacklogEntry) bool { return e.Kind == limits.KindCluster && !e.IsWithinReach() })
 		w.nextScan = b.clock.now.Add(minScanInterval + time.Duration(t.n)*scanIntervalPerTask)
 	}
 	w.scanned = now
@@ -90,30 +90,30 @@ func (b *Board) isLoaded() bool {
 
 // Backlog returns the usage and the limits of the cluster and of each queue and owner that has a
 // limit. It scans all tasks. A task whose spec has not been read counts only for the cluster.
-func (b *Board) Backlog() limits.Record {
-	var record limits.Record
-	byClass, anyUnread := make([]limits.Usage, len(b.classes.all)), false
+func (b *Board) Backlog() limits.Backlog {
+	var record limits.Backlog
+	byClass, anyUnread := make([]limits.BacklogUsage, len(b.classes.all)), false
 	for u, r := range b.units.all() {
 		if !anyUnread && r.class == unread && r.state == waiting {
 			record.Next, anyUnread = uint32(u.Task), true
 		}
 		if r.isBacklog() {
-			byClass[r.class] = byClass[r.class].Plus(limits.Usage{Tasks: 1, Bytes: int64(*b.units.size(u))})
+			byClass[r.class] = byClass[r.class].Plus(limits.BacklogUsage{Tasks: 1, Bytes: int64(*b.units.size(u))})
 		}
 	}
 	if !anyUnread && b.units.added > 0 {
 		record.Next = uint32(b.units.newest + 1) // the newest tasks may have left /tasks already
 	}
-	used := make(map[limits.Scope]limits.Usage)
+	used := make(map[limits.Scope]limits.BacklogUsage)
 	for id, usage := range byClass {
-		for _, scope := range limits.ScopesOf(limits.Task{Queue: b.classes.all[id].queueName, Owner: b.classes.all[id].ownerName}) {
+		for _, scope := range limits.ScopesOf(limits.BacklogTask{Queue: b.classes.all[id].queueName, Owner: b.classes.all[id].ownerName}) {
 			used[scope] = used[scope].Plus(usage)
 		}
 	}
-	record.Scopes = []limits.Entry{{Scope: limits.Scope{Kind: limits.KindCluster}, Limit: b.waiting.cluster}}
+	record.Scopes = []limits.BacklogEntry{{Scope: limits.Scope{Kind: limits.KindCluster}, Limit: b.waiting.cluster}}
 	for name, q := range b.queues.byName {
-		if limit := q.waitingLimit(); limit != (limits.Usage{}) {
-			record.Scopes = append(record.Scopes, limits.Entry{Scope: limits.Scope{Kind: limits.KindQueue, Name: name}, Limit: limit})
+		if limit := q.waitingLimit(); limit != (limits.BacklogUsage{}) {
+			record.Scopes = append(record.Scopes, limits.BacklogEntry{Scope: limits.Scope{Kind: limits.KindQueue, Name: name}, Limit: limit})
 		}
 	}
 	record.Scopes = append(record.Scopes, b.owners.waitingScopes(used)...)
@@ -125,7 +125,9 @@ func (b *Board) Backlog() limits.Record {
 			record.Scopes = append(record.Scopes, e)
 		}
 	}
-	slices.SortFunc(record.Scopes, func(x, y limits.Entry) int { return cmp.Or(cmp.Compare(x.Kind, y.Kind), cmp.Compare(x.Name, y.Name)) })
+	slices.SortFunc(record.Scopes, func(x, y limits.BacklogEntry) int {
+		return cmp.Or(cmp.Compare(x.Kind, y.Kind), cmp.Compare(x.Name, y.Name))
+	})
 	return record
 }
 
@@ -139,7 +141,7 @@ func (rs *recordStore) setSize(u Unit, spec *task.Spec, specBytes int) {
 	if spec.Array != nil {
 		blocks = len(spec.Array.Values)
 	}
-	size, n := rs.size(u), limits.Size(specBytes, blocks)
+	size, n := rs.size(u), limits.BacklogSize(specBytes, blocks)
 	rs.bytes += n - int64(*size)
 	*size = uint32(n)
 }

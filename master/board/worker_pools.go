@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/internal/policy/placement"
-	"github.com/mwqueue/mw/internal/syntax/constraint"
+	"github.com/mwqueue/mw/internal/syntax/notation"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -96,7 +96,7 @@ func (s *selectors) match(r *task.Registration) (labels map[string]string, const
 		}
 	}
 	for _, expression := range s.constraints.items {
-		if constraint.Matches(expression, constraint.Worker{Name: r.Name, Host: r.Host, Labels: r.Labels}) {
+		if notation.MatchesConstraint(expression, notation.ConstraintWorker{Name: r.Name, Host: r.Host, Labels: r.Labels}) {
 			constraints = append(constraints, expression)
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/bulk"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -64,11 +64,11 @@ type JobResult struct {
 	Incomplete bool
 
 	// Unfinished holds the tasks that the workflow must wait for. Steps holds the workflow's own steps.
-	Unfinished, Steps bulk.Set
+	Unfinished, Steps records.TaskSet
 
 	// Finally holds the steps that must run although the workflow stops. They are in Unfinished only if no other
 	// step is.
-	Finally bulk.Set
+	Finally records.TaskSet
 
 	// HasBegun is true if one of the workflow's own steps has run, and HasFailure is true if one has failed.
 	// HasAlert is true if the workflow has a failure hook.
@@ -261,8 +261,8 @@ func (b *Board) awaitSteps(u Unit, r *record, m *managedTask, result JobResult) 
 	b.deps.pinSteps(u, result.Steps)
 	mustCancel := m.stop != "" && !result.Finally.Has(result.Unfinished[0].First)
 	if mustCancel {
-		targets := bulk.Of(slices.DeleteFunc(slices.Collect(result.Steps.All()), result.Finally.Has))
-		b.addBulk(u, r, &Answer{Spec: task.Spec{Control: task.ControlCancel, Payload: bulk.Payload(targets)}})
+		targets := records.TaskSetOf(slices.DeleteFunc(slices.Collect(result.Steps.All()), result.Finally.Has))
+		b.addBulk(u, r, &Answer{Spec: task.Spec{Control: task.ControlCancel, Payload: records.BulkPayload(targets)}})
 	}
 	if m.stop == "" && !result.Deadline.IsZero() {
 		b.timers.expireAt(u, result.Deadline)
@@ -369,7 +369,7 @@ func (d *dependencies) startSteps(workflow Unit, unblock func(Unit, *record)) {
 func pinsOf(workflow Unit) Unit { return allElements(workflow) }
 
 // pinSteps keeps a workflow's steps out of the history until the workflow has ended. It is idempotent.
-func (d *dependencies) pinSteps(workflow Unit, steps bulk.Set) {
+func (d *dependencies) pinSteps(workflow Unit, steps records.TaskSet) {
 	if d.successors[pinsOf(workflow)] != nil {
 		return
 	}

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/definition"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
 )
@@ -30,8 +30,8 @@ type pipeline struct {
 // A step is one transaction of a pipeline.
 type step struct {
 	tasks        []*finished
-	block, total task.HistoryTotal   // the sizes after the transaction
-	parts        []definition.Digest // the definitions that the block refers to
+	block, total task.HistoryTotal          // the sizes after the transaction
+	parts        []records.DefinitionDigest // the definitions that the block refers to
 	err          error
 }
 

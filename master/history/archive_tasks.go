@@ -9,7 +9,7 @@
 // master dies, every task is therefore either in /tasks or in the history, never in both.
 //
 // The data that a rerun needs is kept as long as the task's record, and counts toward the size limit; see
-// package definition.
+// [records.DefinitionRef].
 package history
 
 import (
@@ -20,10 +20,9 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/definition"
-	"github.com/mwqueue/mw/internal/record/earlykey"
-	"github.com/mwqueue/mw/internal/store/ledger"
-	"github.com/mwqueue/mw/internal/store/pastruns"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/store/lookup"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
 	"github.com/rs/zerolog"
@@ -36,7 +35,7 @@ type History struct {
 	term   *coordinator.Term
 	log    zerolog.Logger
 	limits Limits
-	ledger ledger.Writer
+	ledger taskstore.UsageWriter
 
 	began, service time.Time // the term's start time on the local clock (began) and on ZooKeeper's clock (service)
 
@@ -46,7 +45,7 @@ type History struct {
 	blocks []task.Seq // block numbers in ascending order
 
 	definitions *definitionIndex
-	earlyKey    earlykey.Release
+	earlyKey    records.EarlyKeyRelease
 
 	arrays    []keptArray // sorted by end time
 	protected protectedBlocks
@@ -67,7 +66,7 @@ type Limits struct {
 // New returns the History for a term that has just begun on session s.
 func New(s *coordinator.Session, term *coordinator.Term, log zerolog.Logger, keep Limits) *History {
 	return &History{
-		s: s, term: term, log: log, limits: keep, ledger: ledger.Writer{Session: s, Term: term},
+		s: s, term: term, log: log, limits: keep, ledger: taskstore.UsageWriter{Session: s, Term: term},
 		began: time.Now(), service: term.Began(), protected: make(protectedBlocks), definitions: newDefinitionIndex(),
 		plain: make(map[task.Seq]plainBlock),
 	}
@@ -286,9 +285,9 @@ type batch struct {
 	ops []coordinator.Op
 	of  []int
 
-	block   task.HistoryTotal   // the size of the block that the transaction writes
-	parts   []definition.Digest // the definitions that this block refers to
-	version int32               // the version of this block after the transaction
+	block   task.HistoryTotal          // the size of the block that the transaction writes
+	parts   []records.DefinitionDigest // the definitions that this block refers to
+	version int32                      // the version of this block after the transaction
 }
 
 // newBatch returns a batch with room for the deletion of the tasks, and for the writes to the history.
@@ -365,7 +364,7 @@ func (h *History) recordUnarchivedRuns(ctx context.Context, tasks []*finished) e
 			records = append(records, t.record)
 		}
 	}
-	return pastruns.Record(ctx, h.s, h.term, records)
+	return lookup.RecordPastRuns(ctx, h.s, h.term, records)
 }
 
 // addDeletions adds the operations that delete the tasks' znodes and update their idempotency keys.

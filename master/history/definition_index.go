@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/definition"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -17,23 +17,23 @@ import (
 // A part is created before the first record that refers to it, and deleted after the last. A master that dies in
 // between leaves an unused part, which the next master deletes. The same holds for a block that mw 1.2 has deleted.
 type definitionIndex struct {
-	exists  bool                             // [definition.Path] exists
-	sizes   map[definition.Digest]int        // of the stored parts, including the server's overhead
-	byBlock map[task.Seq][]definition.Digest // without duplicates
-	users   map[definition.Digest]int        // the number of blocks that refer to a part
-	unused  map[definition.Digest]bool       // the stored parts without users
-	bytes   int                              // the size of the parts that have users
+	exists  bool                                    // [records.DefinitionsPath] exists
+	sizes   map[records.DefinitionDigest]int        // of the stored parts, including the server's overhead
+	byBlock map[task.Seq][]records.DefinitionDigest // without duplicates
+	users   map[records.DefinitionDigest]int        // the number of blocks that refer to a part
+	unused  map[records.DefinitionDigest]bool       // the stored parts without users
+	bytes   int                                     // the size of the parts that have users
 }
 
 func newDefinitionIndex() *definitionIndex {
 	return &definitionIndex{
-		sizes: make(map[definition.Digest]int), byBlock: make(map[task.Seq][]definition.Digest),
-		users: make(map[definition.Digest]int), unused: make(map[definition.Digest]bool),
+		sizes: make(map[records.DefinitionDigest]int), byBlock: make(map[task.Seq][]records.DefinitionDigest),
+		users: make(map[records.DefinitionDigest]int), unused: make(map[records.DefinitionDigest]bool),
 	}
 }
 
 // addStored records that a part's znode exists.
-func (x *definitionIndex) addStored(d definition.Digest, dataBytes int) {
+func (x *definitionIndex) addStored(d records.DefinitionDigest, dataBytes int) {
 	x.sizes[d] = dataBytes + znodeBytes
 	if x.users[d] > 0 {
 		x.bytes += x.sizes[d]
@@ -43,7 +43,7 @@ func (x *definitionIndex) addStored(d definition.Digest, dataBytes int) {
 }
 
 // setBlock records the parts that block n refers to, after the block has been written or deleted.
-func (x *definitionIndex) setBlock(n task.Seq, parts []definition.Digest) {
+func (x *definitionIndex) setBlock(n task.Seq, parts []records.DefinitionDigest) {
 	for _, d := range parts {
 		x.users[d]++
 		if x.users[d] == 1 {
@@ -82,21 +82,21 @@ func (x *definitionIndex) blockBytes(n task.Seq) (bytes int) {
 // loadDefinitions builds the index. It reads the blocks only if parts exist.
 func (h *History) loadDefinitions(ctx context.Context) error {
 	x := newDefinitionIndex()
-	names, _, err := h.s.Children(ctx, definition.Path)
+	names, _, err := h.s.Children(ctx, records.DefinitionsPath)
 	if err != nil && !errors.Is(err, coordinator.ErrNoNode) && !errors.Is(err, coordinator.ErrNoAuth) {
 		return err
 	}
 	x.exists = !errors.Is(err, coordinator.ErrNoNode)
-	names = slices.DeleteFunc(names, func(name string) bool { return !definition.Digest(name).IsValid() })
+	names = slices.DeleteFunc(names, func(name string) bool { return !records.DefinitionDigest(name).IsValid() })
 	for some := range slices.Chunk(names, retireOps) {
 		reads := make([]coordinator.Read, len(some))
 		for i, name := range some {
-			reads[i] = coordinator.ReadExists(definition.Digest(name).Path())
+			reads[i] = coordinator.ReadExists(records.DefinitionDigest(name).Path())
 		}
 		for i, got := range h.s.ReadEach(ctx, reads) {
 			switch {
 			case got.Err == nil, errors.Is(got.Err, coordinator.ErrNoAuth):
-				x.addStored(definition.Digest(some[i]), got.Stat.DataLength)
+				x.addStored(records.DefinitionDigest(some[i]), got.Stat.DataLength)
 			case !errors.Is(got.Err, coordinator.ErrNoNode):
 				return got.Err
 			}
@@ -117,13 +117,13 @@ func (h *History) loadDefinitions(ctx context.Context) error {
 
 // storeParts creates the znodes of the parts that are not stored yet. If ZooKeeper can never accept a part, storeParts
 // logs that and continues, because the task must leave /tasks nevertheless.
-func (h *History) storeParts(ctx context.Context, parts definition.Parts) error {
+func (h *History) storeParts(ctx context.Context, parts records.DefinitionParts) error {
 	x := h.definitions
 	var ops []coordinator.Op
-	pending, size := make(map[definition.Digest]int), 0
+	pending, size := make(map[records.DefinitionDigest]int), 0
 	flush := func() error {
 		if !x.exists {
-			ops = slices.Insert(ops, 0, coordinator.CreateOp(definition.Path, nil, coordinator.Persistent))
+			ops = slices.Insert(ops, 0, coordinator.CreateOp(records.DefinitionsPath, nil, coordinator.Persistent))
 		}
 		err := h.term.Write(ctx, ops...)
 		if err == nil {
@@ -135,7 +135,7 @@ func (h *History) storeParts(ctx context.Context, parts definition.Parts) error 
 		ops, size = nil, 0
 		clear(pending)
 		if errors.Is(err, coordinator.ErrNoAuth) || errors.Is(err, coordinator.ErrTooLarge) {
-			h.log.Warn().Str("path", definition.Path).Err(err).Msg("cannot keep the definitions of finished tasks")
+			h.log.Warn().Str("path", records.DefinitionsPath).Err(err).Msg("cannot keep the definitions of finished tasks")
 			return nil
 		}
 		return err
@@ -144,7 +144,7 @@ func (h *History) storeParts(ctx context.Context, parts definition.Parts) error 
 		if _, isStored := x.sizes[d]; isStored {
 			continue
 		}
-		data := definition.Pack(content)
+		data := records.PackDefinition(content)
 		op := coordinator.CreateOp(d.Path(), data, coordinator.Persistent)
 		if len(ops) == retireOps || len(ops) > 0 && size+op.Size() > partBatchBytes {
 			if err := flush(); err != nil {
@@ -178,7 +178,7 @@ func (h *History) collectParts(ctx context.Context) error {
 		case refused && errors.Is(err, coordinator.ErrNoNode) && refusal.Index < len(batch):
 			batch = batch[refusal.Index : refusal.Index+1]
 		case refused:
-			h.log.Warn().Str("path", definition.Path).Err(err).Msg("cannot delete unused definitions")
+			h.log.Warn().Str("path", records.DefinitionsPath).Err(err).Msg("cannot delete unused definitions")
 			clear(x.unused)
 			return nil
 		case err != nil:

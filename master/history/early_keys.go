@@ -6,7 +6,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/mwqueue/mw/internal/record/earlykey"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 	"github.com/mwqueue/mw/task"
@@ -17,8 +17,8 @@ import (
 func (h *History) noteEarlyKeys(leaving []task.Finished) {
 	now := h.now()
 	for _, f := range leaving {
-		if spec, _ := f.Known(); now.Sub(f.Ended) < earlykey.Period && hasPlainKey(spec) {
-			h.earlyKey = earlykey.Release{Task: string(f.ID), Ended: f.Ended, At: now}
+		if spec, _ := f.Known(); now.Sub(f.Ended) < records.EarlyKeyPeriod && hasPlainKey(spec) {
+			h.earlyKey = records.EarlyKeyRelease{Task: string(f.ID), Ended: f.Ended, At: now}
 		}
 	}
 }
@@ -46,7 +46,7 @@ func (h *History) encodeTotal(total task.HistoryTotal) []byte {
 	}
 	data, _ := json.Marshal(struct { // Numbers, strings and the times of stored records always encode.
 		task.HistoryTotal
-		earlykey.Fields
-	}{total, earlykey.Fields{EarlyKey: h.earlyKey}})
+		records.EarlyKeyFields
+	}{total, records.EarlyKeyFields{EarlyKey: h.earlyKey}})
 	return data
 }

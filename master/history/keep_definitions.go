@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/definition"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 )
@@ -18,7 +18,7 @@ const maxDefinitionShare = 4
 
 // addToBlock adds the tasks to a block, stores their definitions, and returns the block's new data.
 func (h *History) addToBlock(ctx context.Context, block *task.History, tasks []*finished) ([]byte, error) {
-	parts := make(definition.Parts)
+	parts := make(records.DefinitionParts)
 	for _, t := range tasks {
 		record, err := h.define(ctx, t, parts)
 		if err != nil {
@@ -31,7 +31,7 @@ func (h *History) addToBlock(ctx context.Context, block *task.History, tasks []*
 }
 
 // define returns a task's history record. It adds the data that a rerun needs and the record cannot hold to parts.
-func (h *History) define(ctx context.Context, t *finished, parts definition.Parts) (task.Finished, error) {
+func (h *History) define(ctx context.Context, t *finished, parts records.DefinitionParts) (task.Finished, error) {
 	keepsAttempt := t.losesManifest || t.losesResult && t.lineage.isStep
 	if t.record.SpecBytes == 0 && !t.isArray && !keepsAttempt && !slices.Contains(t.children, task.HeldName) {
 		return t.record, nil
@@ -64,8 +64,8 @@ func definesRerun(name string) bool {
 
 // A rerunChildren value holds the children of a task's znode that a rerun needs.
 type rerunChildren struct {
-	ref   definition.Ref
-	parts definition.Parts
+	ref   records.DefinitionRef
+	parts records.DefinitionParts
 }
 
 // preserveChildren reads the children that a rerun needs, before some of them are deleted ahead of the task.
@@ -84,7 +84,7 @@ func (h *History) preserveChildren(ctx context.Context, t *finished) (err error)
 
 // readChildren reads the children that a rerun needs.
 func (h *History) readChildren(ctx context.Context, t *finished) (*rerunChildren, error) {
-	ref, parts := definition.Ref{Children: make(map[string]definition.Digest), Elements: t.isArray}, make(definition.Parts)
+	ref, parts := records.DefinitionRef{Children: make(map[string]records.DefinitionDigest), Elements: t.isArray}, make(records.DefinitionParts)
 	names := slices.DeleteFunc(slices.Clone(t.children), func(name string) bool { return !definesRerun(name) })
 	paths := make([]string, len(names))
 	for i, name := range names {
@@ -109,14 +109,14 @@ func (h *History) readChildren(ctx context.Context, t *finished) (*rerunChildren
 }
 
 // fits reports whether the znodes of the parts take at most limit bytes. It compresses them only if necessary.
-func fits(parts definition.Parts, limit int) bool {
+func fits(parts records.DefinitionParts, limit int) bool {
 	size := 0
 	for _, content := range parts {
 		size += len(content) + znodeBytes
 	}
 	for _, content := range parts {
 		if size > limit {
-			size += len(definition.Pack(content)) - len(content)
+			size += len(records.PackDefinition(content)) - len(content)
 		}
 	}
 	return size <= limit

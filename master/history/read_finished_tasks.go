@@ -12,7 +12,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/journal"
-	"github.com/mwqueue/mw/internal/record/orderkey"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/master/keys"
@@ -197,7 +197,7 @@ func (h *History) readTask(ctx context.Context, f *finished, spec, attempt coord
 		}
 		f.children = slices.DeleteFunc(f.children, func(name string) bool { return name == task.StatusName })
 		// These children can be newer than the status.
-		if slices.Contains(f.children, orderkey.ReleasedName) || slices.Contains(f.children, journal.MailName) {
+		if slices.Contains(f.children, records.OrderReleasedName) || slices.Contains(f.children, journal.MailName) {
 			_, status, err := h.get(ctx, task.StatusPath(id))
 			if err != nil {
 				return err

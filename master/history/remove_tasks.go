@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/bulk"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
@@ -26,13 +26,13 @@ func (h *History) remove(ctx context.Context, live []board.Move, erase board.Mov
 	if out = append(out, more...); err != nil {
 		return out, err
 	}
-	var remaining bulk.Set
+	var remaining records.TaskSet
 	for _, o := range out {
 		if o.Result != board.Done {
 			remaining.Add(uint32(o.Move.Unit.Task))
 		}
 	}
-	var gone bulk.Set
+	var gone records.TaskSet
 	var blocks []task.Seq
 	for n := range erase.Tasks.All() {
 		if !remaining.Has(n) {
@@ -64,7 +64,7 @@ func (h *History) removalFailed(ctx context.Context, moves []board.Move, err err
 }
 
 // eraseFromBlock deletes the given tasks from block n.
-func (h *History) eraseFromBlock(ctx context.Context, n task.Seq, targets bulk.Set) error {
+func (h *History) eraseFromBlock(ctx context.Context, n task.Seq, targets records.TaskSet) error {
 	data, stat, err := h.s.Get(ctx, task.HistoryBlockPath(n))
 	if err != nil {
 		return lookup.UnlessMissing(err)
@@ -99,22 +99,22 @@ func (h *History) eraseFromBlock(ctx context.Context, n task.Seq, targets bulk.S
 }
 
 // recordRemoval creates a removal record, and deletes the oldest records in excess of
-// [bulk.KeepRemovals].
-func (h *History) recordRemoval(ctx context.Context, gone bulk.Set) error {
+// [records.KeepRemovals].
+func (h *History) recordRemoval(ctx context.Context, gone records.TaskSet) error {
 	var ops []coordinator.Op
-	names, _, err := h.s.Children(ctx, bulk.RemovalsPath)
+	names, _, err := h.s.Children(ctx, records.RemovalsPath)
 	if errors.Is(err, coordinator.ErrNoNode) {
-		ops = append(ops, coordinator.CreateOp(bulk.RemovalsPath, nil, coordinator.Persistent))
+		ops = append(ops, coordinator.CreateOp(records.RemovalsPath, nil, coordinator.Persistent))
 	} else if err != nil {
 		return err
 	}
 	names = slices.DeleteFunc(names, func(name string) bool {
-		_, ok := task.ParseSequential(path.Base(bulk.RemovalPrefix), name)
+		_, ok := task.ParseSequential(path.Base(records.RemovalPrefix), name)
 		return !ok
 	})
 	slices.Sort(names)
-	for _, name := range names[:min(max(0, len(names)+1-bulk.KeepRemovals), retireOps)] {
-		ops = append(ops, deleteOp(bulk.RemovalsPath+"/"+name))
+	for _, name := range names[:min(max(0, len(names)+1-records.KeepRemovals), retireOps)] {
+		ops = append(ops, deleteOp(records.RemovalsPath+"/"+name))
 	}
-	return h.term.Write(ctx, append(ops, coordinator.CreateOp(bulk.RemovalPrefix, bulk.Payload(gone), coordinator.Sequential))...)
+	return h.term.Write(ctx, append(ops, coordinator.CreateOp(records.RemovalPrefix, records.BulkPayload(gone), coordinator.Sequential))...)
 }

@@ -7,10 +7,9 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/bulk"
-	"github.com/mwqueue/mw/internal/record/earlykey"
-	"github.com/mwqueue/mw/internal/store/pastruns"
-	"github.com/mwqueue/mw/internal/sys/gopool"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/store/lookup"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/master/keys"
 	"github.com/mwqueue/mw/task"
 )
@@ -48,7 +47,7 @@ func (h *History) loadBlocks(ctx context.Context) error {
 		return err
 	}
 	h.exists, h.total, h.blocks = true, task.ParseHistoryTotal(data), nil
-	h.earlyKey = earlykey.Parse(data)
+	h.earlyKey = records.ParseEarlyKey(data)
 	for _, name := range names {
 		if n, ok := task.ParseHistoryBlock(name); ok {
 			h.blocks = append(h.blocks, n)
@@ -130,7 +129,7 @@ const maxBlockShare = 8
 // when the history is within its limits. One block could otherwise take the whole history with it.
 func (h *History) trimBlock(ctx context.Context, b storedBlock, isTooLarge func() bool) (err error) {
 	for b.tasks.Len() > 1 && h.definitions.blockBytes(b.n) > h.limits.Bytes/maxBlockShare {
-		var older bulk.Set
+		var older records.TaskSet
 		records := b.tasks.Tasks()
 		for _, f := range records[:len(records)/2] {
 			seq, _ := f.ID.Seq()
@@ -255,13 +254,13 @@ func (h *History) forgetBlock(n task.Seq) {
 
 // recordRuns saves the outcomes of a block's scheduled runs in their schedules, so that a backfill does not repeat them.
 func (h *History) recordRuns(ctx context.Context, block *task.History) error {
-	return pastruns.Record(ctx, h.s, h.term, block.Having("scheduled_at"))
+	return lookup.RecordPastRuns(ctx, h.s, h.term, block.Having("scheduled_at"))
 }
 
 // freeKeys deletes the idempotency keys of tasks that are leaving the history. If ZooKeeper rejects
 // the deletion, the [keys.Keeper] removes the keys later.
 func (h *History) freeKeys(ctx context.Context, tasks []task.Finished) error {
-	ops, err := gopool.Map(ctx, concurrentReads, tasks, func(ctx context.Context, t task.Finished) ([]coordinator.Op, error) {
+	ops, err := async.Map(ctx, concurrentReads, tasks, func(ctx context.Context, t task.Finished) ([]coordinator.Op, error) {
 		spec, _ := t.Known()
 		return keys.Free(ctx, h.s, t.ID, spec.Key, 0)
 	})
@@ -274,4 +273,76 @@ func (h *History) freeKeys(ctx context.Context, tasks []task.Finished) error {
 		return nil
 	}
 	return err
+}
+
+// A plainBlock describes a block that this term has written, and whose deletion affects no other znode: its tasks have
+// no idempotency keys, schedules or stored definitions. Such a block is deleted without being read and decompressed.
+type plainBlock struct {
+	size    task.HistoryTotal
+	version int32
+}
+
+// noteWrite records that a batch has added tasks to block n.
+func (h *History) noteWrite(n task.Seq, b *batch, tasks []*finished) {
+	old, wasPlain := h.plain[n]
+	delete(h.plain, n)
+	knowsOthers := b.version == 0 || wasPlain && old.version+1 == b.version
+	needsCleanUp := func(t *finished) bool { return t.hasKeyNode || t.isScheduled }
+	if knowsOthers && len(b.parts) == 0 && !slices.ContainsFunc(tasks, needsCleanUp) {
+		h.plain[n] = plainBlock{b.block, b.version}
+	}
+}
+
+// deletePlain deletes block n if it is a [plainBlock] and has not changed since. Otherwise it returns false, and the
+// caller must read the block.
+func (h *History) deletePlain(ctx context.Context, n task.Seq) (deleted bool, err error) {
+	b, isPlain := h.plain[n]
+	if !isPlain {
+		return false, nil
+	}
+	delete(h.plain, n)
+	total := task.HistoryTotal{Tasks: h.total.Tasks - b.size.Tasks, Bytes: h.total.Bytes - b.size.Bytes}
+	err = h.term.Write(ctx, h.totalOp(total), coordinator.DeleteOp(task.HistoryBlockPath(n), b.version))
+	if _, refused := errors.AsType[*coordinator.MultiError](err); refused {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	h.total = total
+	h.forgetBlock(n)
+	return true, nil
+}
+
+// protection is how long a block is exempt from the size limits after it has received tasks from a
+// large cancellation. These tasks leave /tasks immediately, and could otherwise be trimmed before
+// their waiting clients have read them. It is shorter than the scheduler's delay until the next trim.
+const protection = 30 * time.Second
+
+// protectedBlocks holds the blocks that trimming by size neither deletes nor counts.
+type protectedBlocks map[task.Seq]protectedBlock
+
+type protectedBlock struct {
+	written time.Time // on ZooKeeper's clock
+	size    task.HistoryTotal
+}
+
+// expire ends the protection of old blocks, and returns the total size of the others.
+func (p protectedBlocks) expire(now time.Time) (total task.HistoryTotal) {
+	for n, b := range p {
+		if now.Sub(b.written) >= protection {
+			delete(p, n)
+			continue
+		}
+		total.Tasks += b.size.Tasks
+		total.Bytes += b.size.Bytes
+	}
+	return total
+}
+
+// protectedByEarlierTerm reports whether a block that was last written at the given time may have
+// been protected by an earlier master, and still is.
+func (h *History) protectedByEarlierTerm(block *task.History, written time.Time) bool {
+	return !written.After(h.service) && h.now().Sub(written) < protection &&
+		slices.ContainsFunc(block.Tasks(), func(f task.Finished) bool { return f.Status == task.StatusCancelled })
 }

@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/usage"
-	"github.com/mwqueue/mw/internal/store/ledger"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/store/lookup"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -17,10 +17,10 @@ import (
 // is deleted.
 type charge struct {
 	child string
-	rows  []usage.Row
+	rows  []records.UsageRow
 }
 
-func (f *finished) addCharge(child string, rows []usage.Row) {
+func (f *finished) addCharge(child string, rows []records.UsageRow) {
 	if len(rows) > 0 {
 		f.charges = append(f.charges, charge{child, rows})
 	}
@@ -29,11 +29,11 @@ func (f *finished) addCharge(child string, rows []usage.Row) {
 // readCharges sets the task's charges and earlier attempts. A task with one attempt needs no request.
 func (h *History) readCharges(ctx context.Context, f *finished, spec *task.Spec) error {
 	if f.record.Attempts > 0 {
-		f.addCharge(task.AttemptName(f.record.Attempts), ledger.OfAttempt(spec, f.record.Attempts, &f.record.Last))
+		f.addCharge(task.AttemptName(f.record.Attempts), taskstore.UsageOfAttempt(spec, f.record.Attempts, &f.record.Last))
 	}
 	if f.isArray && slices.Contains(f.children, array.CountsName) {
 		data, _, err := h.get(ctx, array.CountsPath(f.record.ID))
-		f.addCharge(array.CountsName, ledger.OfArray(spec, data))
+		f.addCharge(array.CountsName, taskstore.UsageOfArray(spec, data))
 		return err
 	}
 	var earlier []int
@@ -50,7 +50,7 @@ func (h *History) readCharges(ctx context.Context, f *finished, spec *task.Spec)
 			}
 			a := task.ParseAttempt(got.Bytes)
 			a.Stdout, a.Stderr, a.Result = nil, nil, nil
-			f.addCharge(task.AttemptName(batch[i]), ledger.OfAttempt(spec, batch[i], &a))
+			f.addCharge(task.AttemptName(batch[i]), taskstore.UsageOfAttempt(spec, batch[i], &a))
 			f.record.Earlier = append(f.record.Earlier, a)
 		}
 	}
@@ -60,14 +60,14 @@ func (h *History) readCharges(ctx context.Context, f *finished, spec *task.Spec)
 // writeCharged commits ops, and adds the charges to the daily totals in the same transaction. If an ACL denies
 // access to the totals, the tasks are still deleted.
 func (h *History) writeCharged(ctx context.Context, charges []charge, ops []coordinator.Op) error {
-	rows := make([]usage.Row, 0, len(charges))
+	rows := make([]records.UsageRow, 0, len(charges))
 	for _, c := range charges {
 		rows = append(rows, c.rows...)
 	}
 	err := h.ledger.Write(ctx, h.now(), rows, ops...)
 	refusal, refused := errors.AsType[*coordinator.MultiError](err)
 	if len(rows) > 0 && errors.Is(err, coordinator.ErrNoAuth) && (!refused || refusal.Index == len(ops)) {
-		h.log.Warn().Str("path", usage.Path).Err(err).Msg("cannot record the usage of finished tasks")
+		h.log.Warn().Str("path", records.UsagePath).Err(err).Msg("cannot record the usage of finished tasks")
 		return h.term.Write(ctx, ops...)
 	}
 	return err

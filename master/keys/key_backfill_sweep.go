@@ -11,12 +11,12 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/store/lookup"
-	"github.com/mwqueue/mw/internal/sys/gopool"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 )
 
 // A Keeper creates missing idempotency key znodes, so that clients can find every task by its key.
-// The znodes are missing for tasks from clients of release a6edfd5, third-party programs and zkCli
+// The znodes are missing for tasks from clients of release 0.1.0, third-party programs and zkCli
 // users. A Keeper's writes succeed only during the master's term for which it was created.
 type Keeper struct {
 	s    *coordinator.Session
@@ -40,13 +40,13 @@ const (
 	readBatch       = 32
 
 	// maxKeyedLag is how many tasks may be submitted before the Keeper advances the [task.Keyed]
-	// record in /tasks. It limits how many tasks must be scanned after a client of release a6edfd5
+	// record in /tasks. It limits how many tasks must be scanned after a client of release 0.1.0
 	// submits a task with a key.
 	maxKeyedLag = 10_000
 )
 
 // Run keeps the [task.Keyed] record in /tasks up to date until ctx is done. The record states which
-// idempotency keys have znodes. Clients newer than release a6edfd5 also update it when they submit
+// idempotency keys have znodes. Clients newer than release 0.1.0 also update it when they submit
 // a task with a key.
 func (k *Keeper) Run(ctx context.Context) {
 	for tasks := range k.s.FollowData(ctx, task.TasksPath) {
@@ -101,7 +101,7 @@ func (k *Keeper) createAll(ctx context.Context, from task.Seq) (next task.Seq, e
 		next = task.NextSeqAmong(stat.Cversion, stat.NumChildren, task.IDPrefix, names)
 	}
 	batches := slices.Collect(slices.Chunk(numbersFrom(names, from), readBatch))
-	return next, gopool.Each(ctx, concurrentReads, batches, k.createBatch)
+	return next, async.Each(ctx, concurrentReads, batches, k.createBatch)
 }
 
 // createBatch creates the missing key znodes of the given tasks.
@@ -174,7 +174,7 @@ const (
 )
 
 // maybeSweep deletes orphaned keys if there appear to be many. A key is orphaned when its task is
-// deleted by hand or by a master of release a6edfd5.
+// deleted by hand or by a master of release 0.1.0.
 func (k *Keeper) maybeSweep(ctx context.Context) error {
 	if time.Now().Before(k.nextSweep) {
 		return nil
@@ -233,7 +233,7 @@ func (k *Keeper) sweepKeys(ctx context.Context) error {
 // unusedKeys checks the named key znodes, and returns a delete operation for each orphaned key. The
 // "numbers" parameter lists all tasks in /tasks.
 func (k *Keeper) unusedKeys(ctx context.Context, names []string, numbers []task.Seq) ([]coordinator.Op, error) {
-	unused, err := gopool.Map(ctx, concurrentReads, names, func(ctx context.Context, name string) ([]coordinator.Op, error) {
+	unused, err := async.Map(ctx, concurrentReads, names, func(ctx context.Context, name string) ([]coordinator.Op, error) {
 		path := task.KeysPath + "/" + name
 		data, stat, err := k.s.Get(ctx, path)
 		if err != nil {

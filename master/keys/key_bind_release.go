@@ -2,7 +2,7 @@
 // for as long as the task is in /tasks or in the history. This package is part of mw's
 // implementation and is not meant for users. Its exported names are kept for compatibility.
 //
-// A client normally creates the key's znode together with the task. Clients of release a6edfd5 and
+// A client normally creates the key's znode together with the task. Clients of release 0.1.0 and
 // zkCli users do not, so a [Keeper] creates the znode for them. When a task moves to the history,
 // [Leaving] records the task's ID in the key's znode. When the task is deleted from the history,
 // [Free] deletes the key's znode.

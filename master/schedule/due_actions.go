@@ -47,9 +47,6 @@ func (b *Book) Steps(now time.Time, most int) (steps []Step) {
 		s, ok := e.step(now)
 		if ok {
 			s.Name, s.Old, s.Version = e.name, e.Data, e.Version
-			if s.Kind == Submit {
-				s.Spec = s.Record.RunAt(e.name, s.Record.Last.In(e.table.Zone()))
-			}
 			e.busy = true
 			steps = append(steps, s)
 		}
@@ -67,6 +64,10 @@ func (e *entry) step(now time.Time) (Step, bool) {
 		}
 		return Step{Kind: Name, Record: r, Task: e.made, Zxid: e.Zxid}, true
 	}
+	if e.usesGap && !r.InGap(now) {
+		e.startAfterLast()
+		return Step{}, false
+	}
 	due := e.next // the earliest time at which the occurrence could have been handled
 	if r.Overlap != "" && r.Task != "" {
 		switch {
@@ -78,7 +79,7 @@ func (e *entry) step(now time.Time) (Step, bool) {
 			}
 		case r.Overlap == task.OverlapSkip:
 			e.looked = false
-			return e.pass(e.table.Last(e.base(), now)), true
+			return e.pass(e.table.Last(e.base(), now), now), true
 		case r.Overlap == task.OverlapReplace && e.cancelled != r.Task:
 			return Step{Kind: Cancel, Record: r, Task: r.Task}, true
 		default:
@@ -90,12 +91,31 @@ func (e *entry) step(now time.Time) (Step, bool) {
 	at := e.next
 	switch late := now.Sub(due) > missedAfter; {
 	case late && r.Missed == task.MissedSkip:
-		return e.pass(e.lastMissed(now)), true
+		return e.pass(e.lastMissed(now), now), true
 	case late, r.Overlap == task.OverlapQueue, r.Overlap == task.OverlapReplace:
 		at = e.table.Last(e.base(), now) // one task covers all due occurrences
 	}
-	r.Last, r.Task, r.Earlier, r.Error = at, "", "", ""
-	return Step{Kind: Submit, Record: r}, true
+	r = e.handled(at, at, now)
+	r.Task, r.Earlier, r.Error = "", "", ""
+	if r.Skipped.Equal(r.Last) { // in a gap; see entry.lacksTaskID
+		r.Skipped = time.Time{}
+	}
+	return Step{Kind: Submit, Record: r, Spec: r.RunAt(e.name, at.In(e.table.Zone()))}, true
+}
+
+// handled returns the record in which all occurrences up to the time "until" are handled. Those before
+// "unusedBefore" have created no task.
+func (e *entry) handled(until, unusedBefore, now time.Time) task.Schedule {
+	r := e.record
+	if e.usesGap {
+		r.GapAfter = until
+		return r
+	}
+	if now.Sub(e.next) > missedAfter && e.next.Before(unusedBefore) {
+		r.GapAfter, r.GapBefore = e.base(), unusedBefore
+	}
+	r.Last = until
+	return r
 }
 
 // lastMissed returns the latest occurrence that an outage has made obsolete. That is every due
@@ -109,8 +129,10 @@ func (e *entry) lastMissed(now time.Time) time.Time {
 }
 
 // pass returns a step that skips all occurrences up to the given time.
-func (e *entry) pass(until time.Time) Step {
-	r := e.record
-	r.Last, r.Skipped = until, until
+func (e *entry) pass(until, now time.Time) Step {
+	r := e.handled(until, until.Add(time.Nanosecond), now)
+	if !e.usesGap {
+		r.Skipped = until
+	}
 	return Step{Kind: Pass, Record: r}
 }

@@ -63,9 +63,9 @@ func (s *sim) step(until ...Kind) {
 				continue
 			case Submit:
 				s.tasks++
-				s.created = append(s.created, step.Record.Last.Format("15:04:05"))
+				s.created = append(s.created, s.handled(step.Record))
 			case Pass:
-				s.created = append(s.created, "pass "+step.Record.Last.Format("15:04:05"))
+				s.created = append(s.created, "pass "+s.handled(step.Record))
 			case Name:
 				step.Record.Task = task.Seq(s.tasks).TaskID()
 			case Cancel:
@@ -83,6 +83,14 @@ func (s *sim) step(until ...Kind) {
 			b.Done(step, step.Record.Task, s.now, nil)
 		}
 	}
+}
+
+// handled returns the time of day of the occurrence that a step's record has handled.
+func (s *sim) handled(r task.Schedule) string {
+	if before, _ := task.ParseSchedule(s.state.Data); r.Last.Equal(before.Last) {
+		return r.GapAfter.Format("15:04:05")
+	}
+	return r.Last.Format("15:04:05")
 }
 
 // until advances the simulated time, second by second, to the given time of day.
@@ -143,6 +151,32 @@ func TestMissedTimes(t *testing.T) {
 		s.takeover()
 		s.step()
 		s.want(tt.want...)
+	}
+}
+
+// The clock is one hour fast for eleven minutes. Every occurrence runs once.
+func TestClockIsSetBack(t *testing.T) {
+	for missed, want := range map[string]struct{ whileFast, oneHourLater []string }{
+		task.MissedRunOnce: {[]string{"04:10:00", "04:20:00"}, []string{"04:30:00"}},
+		task.MissedSkip:    {[]string{"pass 04:10:00", "04:20:00"}, []string{"04:10:00", "04:30:00"}},
+	} {
+		s := newSim(t, task.Schedule{Cron: "*/10 * * * *", Missed: missed})
+		s.until("03:15:00")
+		s.want("03:10:00")
+		s.now = s.now.Add(time.Hour)
+		s.takeover()
+		s.until("04:26:00")
+		s.want(want.whileFast...)
+
+		s.now = s.now.Add(-time.Hour - 5*time.Minute)
+		s.state.Changed = s.now
+		s.takeover()
+		s.until("03:45:00")
+		s.takeover()
+		s.until("04:05:00")
+		s.want("03:20:00", "03:30:00", "03:40:00", "03:50:00", "04:00:00")
+		s.until("04:35:00")
+		s.want(want.oneHourLater...)
 	}
 }
 

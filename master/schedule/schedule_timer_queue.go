@@ -26,6 +26,12 @@
 // An occurrence is handled individually if a master is leading within two minutes of it, which is
 // enough for a failover. After a longer outage, all due occurrences are handled together, and
 // create at most one task.
+//
+// # Clock steps
+//
+// A forward step of the clock looks like an outage. The schedule records the occurrences that it has
+// passed over as its gap. If the clock is then corrected, the schedule works through the gap, and
+// continues after the last occurrence that it handled while the clock was wrong.
 package schedule
 
 import (
@@ -73,6 +79,8 @@ type entry struct {
 	record task.Schedule
 	table  *timetable.Table // nil if the schedule is invalid or paused
 
+	usesGap bool // the next occurrence is in the record's gap
+
 	next  time.Time // the first unhandled occurrence; zero if there is none
 	wake  time.Time // when to plan a step for the next occurrence
 	pause time.Time // end of the retry delay after a failed step
@@ -115,14 +123,30 @@ func (b *Book) Set(name string, s State) error {
 		return err
 	}
 	e.table = table
-	e.next = table.Next(e.base())
-	e.wake = e.next
+	e.startAfterLast()
+	if record.GapAfter.IsZero() {
+		return nil
+	}
+	// Only Book.Steps knows the time, so it decides whether the gap is in the past.
+	if next := table.Next(record.GapAfter); !next.IsZero() && next.Before(record.GapBefore) {
+		e.usesGap, e.next, e.wake = true, next, next
+	}
 	return nil
+}
+
+// startAfterLast chooses the next occurrence without regard to the gap.
+func (e *entry) startAfterLast() {
+	e.usesGap = false
+	e.next = e.table.Next(e.base())
+	e.wake = e.next
 }
 
 // base returns the time up to which all occurrences have been handled.
 func (e *entry) base() time.Time {
-	if e.record.Last.IsZero() {
+	switch {
+	case e.usesGap:
+		return e.record.GapAfter
+	case e.record.Last.IsZero():
 		return e.Changed
 	}
 	return e.record.Last

@@ -10,7 +10,7 @@ import (
 
 // A Place is the endpoint at which a worker serves outputs.
 type Place struct {
-	Direct task.Direct // TLS endpoint; zero for workers of release a6edfd5
+	Direct task.Direct // TLS endpoint; zero for workers of release 0.1.0
 	Addr   string      // plain HTTP endpoint as "host:port"; usually loopback only
 }
 

@@ -24,10 +24,11 @@ const (
 // Owed tracks which elements of a [Unit] the worker still has to run. It is stored in the
 // assignment znode along with the fields of [task.Assignment]. The worker writes the Next, End and
 // Begun fields, in which 0 means unset.
+//
+//mw:record Array unit: The assignment of a range of array elements has these fields in addition to those of an assignment.
 type Owed struct {
-	// Letters holds the elements' states at the time of assignment, and is empty if all were
-	// [Waiting]. The worker skips finished elements. It may omit Letters when it updates the
-	// record.
+	// Letters holds the elements' states at the time of assignment, and is empty if all were waiting. The worker
+	// skips finished elements. It may omit Letters when it updates the record.
 	Letters Letters `json:"letters,omitempty"`
 
 	// Failed is the number of the array's elements that had failed at the time of assignment. It is
@@ -36,6 +37,7 @@ type Owed struct {
 
 	// Uncharged counts the elements' earlier attempts that used up no retry. Each entry holds a first
 	// position, a last position and a count, in order. The worker may omit it when it updates the record.
+	// $MW_ATTEMPT includes these attempts.
 	Uncharged [][3]int `json:"uncharged,omitempty"`
 
 	Next int `json:"next,omitempty"` // elements before this position have been reported

@@ -158,8 +158,12 @@ func (p *Progress) Letters(r Range) (text Letters) {
 
 // Counts holds the number of an array's elements in each state. It is the data of the znode at
 // [CountsPath].
+//
+//mw:record Array progress: The data of /tasks/T/progress, which the master writes.
 type Counts struct {
-	Left      int `json:"left,omitempty"` // unfinished elements
+	Left int `json:"left,omitempty"` // unfinished elements
+
+	// Done, Failed, TimedOut, Cancelled, Dead, Skipped, Lost and Expired count the finished elements.
 	Done      int `json:"done,omitempty"`
 	Failed    int `json:"failed,omitempty"`
 	TimedOut  int `json:"timed_out,omitempty"`

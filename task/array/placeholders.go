@@ -13,7 +13,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/mwqueue/mw/internal/record/payloadlist"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
 	"github.com/mwqueue/mw/task"
 )
@@ -39,6 +39,8 @@ import (
 // A command receives the element's number in MW_INDEX, and its value in MW_ITEM, MW_ITEM_JSON and, for each
 // field of an object, MW_FIELD_name, unless the spec sets such a variable itself. A handler without a payload
 // receives the value as its payload.
+//
+// With [task.Inputs].Transfer, the placeholders and variables name the uploaded copy of the value.
 func Fill(s task.Spec, position int, value json.RawMessage) (task.Spec, error) {
 	if s.Array == nil {
 		return s, nil
@@ -49,14 +51,17 @@ func Fill(s task.Spec, position int, value json.RawMessage) (task.Spec, error) {
 	}
 	if s.Handler != "" {
 		var err error
-		if slices.Contains(s.Requires, payloadlist.Capability) {
-			s.Payload, err = payloadlist.Select(s.Payload, value)
+		if slices.Contains(s.Requires, records.PayloadListCapability) {
+			s.Payload, err = records.SelectPayloads(s.Payload, value)
 		} else if len(s.Payload) == 0 {
 			s.Payload = value
 		}
 		return s, err
 	}
 	parts, err := fieldsOf(value)
+	if err == nil && s.Inputs != nil && s.Inputs.Transfer {
+		value, parts = transferred(value, parts)
+	}
 	if err != nil {
 		return s, fmt.Errorf("array: value of element %s: %w", number, err)
 	}
@@ -111,6 +116,35 @@ func fieldsOf(value json.RawMessage) ([]valueField, error) {
 		parts = append(parts, p)
 	}
 	return parts, nil
+}
+
+// transferred returns a value and its fields with each path replaced by the path of its uploaded copy.
+func transferred(value json.RawMessage, fields []valueField) (json.RawMessage, []valueField) {
+	first := bytes.TrimSpace(value)[0]
+	copies, members := make([]valueField, len(fields)), make([]string, len(fields))
+	for i, f := range fields {
+		copies[i] = valueField{f.name, records.TransferPath(f.text)}
+		members[i] = quoteJSON(copies[i].text)
+		if first == '{' {
+			members[i] = quoteJSON(f.name) + ":" + members[i]
+		}
+	}
+	text := strings.Join(members, ",")
+	switch first {
+	case '{':
+		text = "{" + text + "}"
+	case '[':
+		text = "[" + text + "]"
+	}
+	return json.RawMessage(text), copies
+}
+
+func quoteJSON(text string) string {
+	var b strings.Builder
+	out := json.NewEncoder(&b)
+	out.SetEscapeHTML(false)
+	_ = out.Encode(text) // cannot fail for a string
+	return strings.TrimSuffix(b.String(), "\n")
 }
 
 // nextText decodes the next JSON value. It returns a string's content, and any other value as JSON.
@@ -287,7 +321,7 @@ func Columns(value json.RawMessage) (names, cells []string, err error) {
 
 // Unfill takes text that an element printed, and replaces the element's value in it with "{}".
 // Equivalent error messages from different elements can then be grouped. Unfill replaces each field
-// of the value, and each field's base name. If value is nil, it replaces the element's number.
+// of the value, its uploaded copy and its base name. If value is nil, it replaces the element's number.
 func Unfill(text string, a task.Array, position int, value json.RawMessage) string {
 	if len(value) == 0 {
 		return Blank(text, []string{strconv.Itoa(a.Number(position))})
@@ -295,7 +329,7 @@ func Unfill(text string, a task.Array, position int, value json.RawMessage) stri
 	parts, _ := fieldsOf(value) // the element has run, so its value is valid
 	var words []string
 	for _, p := range parts {
-		words = append(words, p.text, path.Base(p.text))
+		words = append(words, p.text, records.TransferPath(p.text), path.Base(p.text))
 	}
 	return Blank(text, words)
 }

@@ -178,3 +178,25 @@ func TestCommandMaySetAFieldVariable(t *testing.T) {
 		}
 	}
 }
+
+func TestFillNamesTransferredCopies(t *testing.T) {
+	tests := []struct{ value, argv, item string }{
+		{`"./logs/a.log"`, "./logs/a.log|./logs|a", `"./logs/a.log"`},
+		{`"/var/log/a.log"`, "./var/log/a.log|./var/log|a", `"./var/log/a.log"`},
+		{`"/-rf"`, "./-rf|.|-rf", `"./-rf"`},
+		{`"../../a..b/"`, "__/__/a..b/|__/__|", `"__/__/a..b/"`},
+		{`"link/../a&b"`, "link/__/a&b|link/__|a&b", `"link/__/a&b"`},
+		{`["/a","b"]`, "./a|b|.|.|a|b", `["./a","b"]`},
+		{`{"to":"../a","from":"/b"}`, "__/a|./b|__|.|a|b", `{"to":"__/a","from":"./b"}`},
+	}
+	spec := task.Spec{Argv: []string{"{}", "{//}", "{/.}"}, Array: &task.Array{Count: 1}, Inputs: &task.Inputs{Transfer: true}}
+	for _, tt := range tests {
+		got, err := Fill(spec, 0, json.RawMessage(tt.value))
+		if argv, item := strings.Join(got.Argv, "|"), got.Env["MW_ITEM_JSON"]; err != nil || argv != tt.argv || item != tt.item {
+			t.Errorf("%s: got %s and %s, %v; want %s and %s", tt.value, argv, item, err, tt.argv, tt.item)
+		}
+	}
+	if !slices.Contains(spec.WithRequires().Requires, "transfer") {
+		t.Error("an older worker may run the array, and would read its own files")
+	}
+}

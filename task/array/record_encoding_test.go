@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"math/rand/v2"
 	"os"
-	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -146,22 +145,13 @@ func TestResultsShareBlocks(t *testing.T) {
 	}
 }
 
-// docs/internals/znodes.md is the specification for programs in other languages, and must mention every field
-// and letter.
-func TestEveryFieldIsDocumented(t *testing.T) {
+// docs/internals/znodes.md is the specification for programs in other languages, and must mention every letter.
+func TestEveryLetterIsDocumented(t *testing.T) {
 	page, err := os.ReadFile("../../docs/internals/znodes.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, section, _ := strings.Cut(string(page), "\n## Arrays")
-	for _, record := range []any{task.Array{}, Counts{}, Part{}, Span{}, Owed{}, result{}} {
-		for _, field := range reflect.VisibleFields(reflect.TypeOf(record)) {
-			name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
-			if !strings.Contains(section, "`"+name+"`") {
-				t.Errorf("docs/internals/znodes.md, section \"Arrays\", does not mention field %q of %T", name, record)
-			}
-		}
-	}
 	for _, l := range precedence {
 		if l := Letter(l); l.Charged() == 0 && !strings.Contains(section, "`"+string(l)+"`") {
 			t.Errorf("docs/internals/znodes.md, section \"Arrays\", does not mention the letter %q", l)

@@ -23,45 +23,48 @@ const (
 
 // Part is one report from a worker to the master about the elements of one array. It covers every
 // [Unit] of that array that the worker holds.
+//
+//mw:record Array part: The data of /tasks/T/part-<n>, which is one report from a worker.
 type Part struct {
 	Worker string `json:"worker,omitempty"` // the worker's instance name
-	Spans  []Span `json:"spans"`
+	Spans  []Span `json:"spans"`            // the elements for which the worker gives up responsibility
 
-	// Took is the total run time of the finished elements. The master uses it to choose the size of
-	// later units; see [Pace].
+	// Took is the total run time of the finished elements. The master uses it to choose the size of later units.
 	Took task.Duration `json:"took,omitzero"`
 
 	// CPUs is the number of slots that each element occupied. It is set only for an exclusive array.
 	CPUs int `json:"cpus,omitempty"`
 
-	// CannotStart is true if the worker could not start an element's command, although another
-	// worker might. See [task.Safeguards].
+	// CannotStart is true if the worker could not start an element's command, although another worker might. If its
+	// assignment lets it decline, it has returned the element. The master prefers other workers for the array for 30
+	// s.
 	CannotStart bool `json:"cannot_start,omitempty"`
 
 	// Uncharged maps the position of an element that runs again to the number of its attempts so far
-	// that used up no retry.
+	// that used up no retry. The master keeps the highest count.
 	Uncharged map[int]int `json:"uncharged,omitempty"`
 
 	// Results holds what the elements wrote to $MW_RESULT, keyed by position. Results larger than
 	// [MaxResult] stay on the worker.
 	Results map[int]task.Tail `json:"results,omitempty"`
 
-	// ResultsStored is the number of reported elements for which [Letter.Ran] is true, and whose
-	// result is empty or is included in Results. See [Counts.HasAllResults].
+	// ResultsStored is the number of reported elements that are done, failed or timed out, and whose result is empty
+	// or is included in Results.
 	ResultsStored int `json:"results_stored,omitempty"`
 
-	// Warned is the number of elements that succeeded with a warning. Warnings holds a few of those
-	// warnings, keyed by position.
-	Warned   int            `json:"warned,omitempty"`
-	Warnings map[int]string `json:"warnings,omitempty"`
+	// Warned is the number of elements that succeeded with a warning. WarningLists holds a few of those
+	// warnings, keyed by position. Warnings holds their messages; releases up to 1.3.0 use only that field.
+	Warned       int                    `json:"warned,omitempty"`
+	WarningLists map[int][]task.Warning `json:"warning_lists,omitempty"`
+	Warnings     map[int]string         `json:"warnings,omitempty"`
 }
 
 // Span reports the states of consecutive elements, starting at the position in the First field.
 // With this report, the worker gives up responsibility for these elements, so any unfinished
 // elements can be assigned again.
 type Span struct {
-	First   int     `json:"first"`
-	Letters Letters `json:"letters"`
+	First   int     `json:"first"`   // the position of the first element
+	Letters Letters `json:"letters"` // the states from that position on
 
 	// Again is the retry delay of the unfinished elements, measured from the creation of the znode
 	// that holds the [Part].
@@ -138,9 +141,11 @@ const (
 )
 
 // A result is one JSON line in a results znode.
+//
+//mw:record Array result: One line of /tasks/T/results-<k>.
 type result struct {
 	Element int       `json:"element"` // the element's position
-	Result  task.Tail `json:"result"`
+	Result  task.Tail `json:"result"`  // what the element wrote to $MW_RESULT
 }
 
 // AddResults adds the results from a [Part] to an array's stored results. The "last" parameter is

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/syntax/cronsyntax"
+	"github.com/mwqueue/mw/internal/syntax/notation"
 )
 
 func TestAcceptsWhatCronAccepts(t *testing.T) {
@@ -40,7 +40,7 @@ func TestAcceptsWhatCronAccepts(t *testing.T) {
 		if got := table.Next(tuesday).Format("01-02 15:04"); got != tt.want {
 			t.Errorf("%s: next run %s, want %s", tt.text, got, tt.want)
 		}
-		if got := cronsyntax.NeedsCapability(tt.text); got != tt.needsCapability {
+		if got := notation.CronNeedsCapability(tt.text); got != tt.needsCapability {
 			t.Errorf("%s needs the capability: %t, want %t", tt.text, got, tt.needsCapability)
 		}
 	}

@@ -23,7 +23,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/syntax/cronsyntax"
+	"github.com/mwqueue/mw/internal/syntax/notation"
 	"github.com/netresearch/go-cron"
 )
 
@@ -38,7 +38,7 @@ type Table struct {
 // parser accepts the syntax of cron(8), including its rule that a day matches if either the day of
 // the month or the day of the week matches. It also accepts a leading seconds field, L for the last
 // day of the month, and MON#1 for the first Monday.
-var parser = cron.MustNewParser(cronsyntax.Options | cron.LenientSteps)
+var parser = cron.MustNewParser(notation.CronOptions | cron.LenientSteps)
 
 // maxText is the maximum length of an expression, in bytes.
 const maxText = 1 << 10
@@ -64,13 +64,13 @@ func Parse(text, zone string) (*Table, error) {
 		return nil, fmt.Errorf("unknown time zone %.60q: want a name such as Europe/Berlin", zone)
 	}
 	if interval, ok := strings.CutPrefix(text, "@every "); ok {
-		every, err := time.ParseDuration(cronsyntax.DaysAsHours(interval))
+		every, err := time.ParseDuration(notation.DaysAsHours(interval))
 		if err != nil || every < time.Second || every%time.Second != 0 {
 			return nil, fmt.Errorf("@every %.40s: want whole seconds, as in @every 90s, @every 1h30m or @every 1d", interval)
 		}
 		return &Table{every: every, zone: location}, nil
 	}
-	wall, err := parser.Parse(cronsyntax.ShortNames(text))
+	wall, err := parser.Parse(notation.ShortCronNames(text))
 	if number, ok := errors.AsType[*strconv.NumError](err); ok {
 		err = fmt.Errorf("%.20q is not a valid number or name", number.Num)
 	}

@@ -14,7 +14,7 @@
 //
 //	worker.service                     limits set by the service manager
 //	├── mw-worker                      this process and its other children
-//	├── mw-3f9a21c7-task-0000000042.1  one command, with its own memory.max
+//	├── mw-3f9a21c7-task-0000000042.1  a result of [Tree.Limit], with its own memory.max
 //	└── …
 //
 // A cgroup that enables the memory controller for its children cannot contain processes (Linux,

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/sys/handover"
-	"github.com/mwqueue/mw/internal/sys/procusage"
+	"github.com/mwqueue/mw/internal/sys/proc"
 )
 
 // State is the state of a [Launcher] that an owner passes to its next program. Fields may only be added.
@@ -30,7 +30,7 @@ type savedCommand struct {
 	ID    uint64
 	Tag   string
 	PID   int
-	Usage procusage.Usage
+	Usage proc.Usage
 }
 
 // Number identifies the command in the result of [Launcher.Adopt].

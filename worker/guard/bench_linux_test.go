@@ -7,6 +7,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/mwqueue/mw/internal/sys/proc"
 )
 
 // BenchmarkCommands compares running /bin/true through the guard with running it through os/exec,
@@ -24,6 +26,25 @@ func BenchmarkCommands(b *testing.B) {
 			cmd, err := c.Start(b.Context(), req)
 			if err == nil {
 				<-cmd.ended
+			}
+			return err
+		}, c.Close)
+	})
+	b.Run("guardInCgroup", func(b *testing.B) {
+		free := make(chan *proc.CommandCgroup, slots)
+		for range slots {
+			free <- &proc.CommandCgroup{Cgroup: newCgroup(b)}
+		}
+		c := newTestLauncher(b)
+		base := script(b, "")
+		base.Path, base.Argv, base.OwnsCgroup = "/bin/true", []string{"true"}, true
+		benchmark(b, slots, func() error {
+			group, req := <-free, base
+			defer func() { free <- group }()
+			req.Cgroup = string(group.Cgroup)
+			cmd, err := c.Start(b.Context(), req)
+			if err == nil {
+				group.Finish((<-cmd.ended).KilledCgroup)
 			}
 			return err
 		}, c.Close)

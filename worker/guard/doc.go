@@ -19,8 +19,9 @@
 //
 // Commands are children of the guard, each in its own process group. The guard is a subreaper (see
 // prctl(2)), so it adopts descendants whose parents have exited. It matches such an orphan to its
-// command by a tag: the values of MW_WORKER and MW_FENCE in the orphan's environment. The sentinel
-// is a third process that cleans up if the owner and the guard are both killed.
+// command by its cgroup; see [Request].OwnsCgroup. Without cgroups it uses a tag: the values of MW_WORKER
+// and MW_FENCE in the orphan's environment. The sentinel is a third process that cleans up if the owner and
+// the guard are both killed.
 //
 // # Leases
 //
@@ -65,10 +66,10 @@
 // is unresponsive. If the owner extends the lease only while no successor can exist, its commands
 // never overlap with a successor's.
 //
-// There are exceptions. An orphan that has cleared its environment lives until no command is
-// running or the lease expires, and it survives a SIGKILL of the guard if it has started its own
-// session. If the owner and the guard are both stopped, nothing kills the commands. A process that
-// switched users through a setuid program cannot be killed. For platforms other than Linux, see
+// There are exceptions. Without cgroups, an orphan that has cleared its environment lives until no
+// command is running or the lease expires, and it survives a SIGKILL of the guard if it has started its own
+// session. A process that switched users through a setuid program can be killed only through its cgroup.
+// If the owner and the guard are both stopped, nothing kills the commands. For platforms other than Linux, see
 // process_syscalls_other.go.
 //
 // # Foreground commands
@@ -121,7 +122,8 @@
 //	owner       supervisor_client.go, supervisor_connection.go, watchdog.go;
 //	            lock_command_client.go for mw lock
 //	guard       supervisor_main_loop.go, lease_expiry_kill.go, spawn.go, output_capture.go,
-//	            output_quota.go, reap.go, grace_period.go, shutdown_detection.go;
+//	            output_quota.go, reap.go, grace_period.go, shutdown_detection.go,
+//	            cgroup_membership.go, oom_score.go;
 //	            lock_command_supervisor.go and lock_command_signals.go for mw lock
 //	sentinel    orphan_killer_process.go
 //	shared      pipe_framing.go, pipe_message_encoding.go, kill_by_env_tag.go,

@@ -5,7 +5,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/proctree"
+	"github.com/mwqueue/mw/internal/sys/proc"
 )
 
 // stopState is the part of a [child] that decides whether the command ends with its first process.
@@ -18,8 +18,8 @@ type stopState struct {
 	overdue bool  // the end of the command's tolerance has started the grace period
 	killAt  int64 // when the tolerance ends, on the boot-time clock; 0 while a lease can still renew it
 
-	searches int                // calls of terminate that are in progress
-	found    []proctree.Process // the processes that terminate has found
+	searches int            // calls of terminate that are in progress
+	found    []proc.Process // the processes that terminate has found
 
 	lingering  bool      // the first process was reaped, but the command has not ended
 	holdUntil  time.Time // see holdTime
@@ -28,7 +28,7 @@ type stopState struct {
 
 	suspectedAt time.Time // when the guard was last signaled during the command; see End.SignalSuspected
 
-	filters *proctree.FilterWait // set before the command lingers, if it has left processes
+	filters *proc.FilterWait // set before the command lingers, if it has left processes
 }
 
 // signalGroupLocked signals the process group of a command that has started and has not ended.
@@ -60,7 +60,7 @@ func (g *guard) terminate(c *child) {
 	}
 	g.mu.Unlock()
 
-	found := proctree.Terminate(group, roots...)
+	found := proc.Terminate(group, roots...)
 
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -68,8 +68,14 @@ func (g *guard) terminate(c *child) {
 	c.searches--
 }
 
-// orphansOf returns the orphans that have the command's environment.
+// orphansOf returns the orphans that are in the command's cgroup or, if the command has none, have its environment.
 func (g *guard) orphansOf(c *child) []int {
+	if c.cgroupName() != "" {
+		g.reaping.Lock()
+		defer g.reaping.Unlock()
+		list, _ := g.orphanList.read()
+		return slices.DeleteFunc(list, func(pid int) bool { return !g.isOrphanOfLocked(c, pid) })
+	}
 	if c.tag == "" {
 		return nil
 	}
@@ -89,13 +95,16 @@ func (g *guard) linger(c *child) {
 	if c.filters != nil {
 		g.awaitFilters(c)
 	}
-	for pause := time.Millisecond; !g.tryEnd(c); pause = min(2*pause, proctree.PollInterval) {
+	for pause := time.Millisecond; !g.tryEnd(c); pause = min(2*pause, proc.PollInterval) {
 		time.Sleep(pause)
 	}
 	g.mu.Lock()
 	found := c.found
 	g.mu.Unlock()
-	for _, p := range append(proctree.Walk(nil, g.orphansOf(c)...), found...) {
+	if c.cgroupName() != "" && proc.Cgroup(c.Cgroup).IsPopulated() {
+		g.killCgroup(c)
+	}
+	for _, p := range append(proc.Walk(nil, g.orphansOf(c)...), found...) {
 		_ = p.Signal(syscall.SIGKILL)
 	}
 
@@ -109,13 +118,13 @@ func (g *guard) linger(c *child) {
 // tryEnd ends a lingering command, unless it has to wait for processes or for its hold time.
 func (g *guard) tryEnd(c *child) bool {
 	g.mu.Lock()
-	c.groupGone = c.groupGone || !proctree.GroupExists(c.pid)
+	c.groupGone = c.groupGone || !proc.GroupExists(c.pid)
 	before := c.stopState
 	g.mu.Unlock()
 
 	waits := time.Now().Before(before.holdUntil)
 	if before.stopping {
-		waits = before.searches > 0 || !before.groupGone || proctree.AnyRunning(before.found) || len(g.orphansOf(c)) > 0
+		waits = before.searches > 0 || !before.groupGone || proc.AnyRunning(before.found) || len(g.orphansOf(c)) > 0
 	}
 	if !waits {
 		g.syncSignals()

@@ -1,12 +1,14 @@
 package guard
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"os"
 	"path/filepath"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -83,9 +85,33 @@ func TestStopSparesOtherTaskWithSameTag(t *testing.T) {
 
 func TestGracePeriodEnds(t *testing.T) {
 	const stubborn = "(trap '' TERM; setsid sh prog); true"
+	const grace = 50 * time.Millisecond
 	t.Run("on time", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			cmd, sent := commandWithoutGuard(t)
+			go cancelCommand(cmd, grace)
+			defer func() { cmd.ended <- End{} }()
+			want := appendCommand(nil, frameSignal, cmd.id, int(syscall.SIGTERM))
+			time.Sleep(grace - time.Nanosecond)
+			synctest.Wait()
+			if got := sent(); !bytes.Equal(got, want) {
+				t.Errorf("requests during the grace period: got %x, want only SIGTERM, %x", got, want)
+			}
+			want = appendCommand(want, frameSignal, cmd.id, int(syscall.SIGKILL))
+			time.Sleep(time.Nanosecond)
+			synctest.Wait()
+			if got := sent(); !bytes.Equal(got, want) {
+				t.Errorf("requests at the end of the grace period: got %x, want SIGTERM and SIGKILL, %x", got, want)
+			}
+		})
+	})
+	t.Run("for every process", func(t *testing.T) {
 		cmd, pid, _ := startProgram(t, newTestLauncher(t), stubborn)
-		_, _ = cancelCommand(cmd, 50*time.Millisecond)
+		began := time.Now()
+		e, _ := cancelCommand(cmd, grace)
+		if took := time.Since(began); took < grace || e.Stuck {
+			t.Errorf("end = %+v after %v, want a killed command after at least %v", e, took, grace)
+		}
 		awaitDeath(t, "program", pid)
 	})
 	t.Run("with the lease", func(t *testing.T) {

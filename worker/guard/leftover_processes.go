@@ -1,10 +1,11 @@
 package guard
 
 import (
+	"slices"
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/proctree"
+	"github.com/mwqueue/mw/internal/sys/proc"
 )
 
 // leftoversLocked returns the processes that the command c, which has exited, left behind. It lists only
@@ -19,26 +20,35 @@ func (g *guard) leftoversLocked(c *child, leader int) (pids []int) {
 		if err != nil {
 			continue
 		}
-		if group != leader { // The process may have called setsid.
-			g.mu.Lock()
-			isCommand := g.pids[pid] != nil
-			g.mu.Unlock()
-			tag := g.orphans[pid].tag
-			if tag == "" && !isCommand {
-				tag, _ = processTag(pid)
-			}
-			if tag == "" || tag != c.tag {
-				continue
-			}
+		if group == leader || g.isOrphanOfLocked(c, pid) { // The process may have called setsid.
+			pids = append(pids, pid)
 		}
-		pids = append(pids, pid)
 	}
 	return pids
 }
 
+// isOrphanOfLocked reports whether a child of the guard has the command's cgroup or, if the command has none, its
+// tag. The caller must hold g.reaping.
+func (g *guard) isOrphanOfLocked(c *child, pid int) bool {
+	g.mu.Lock()
+	isCommand := g.pids[pid] != nil
+	g.mu.Unlock()
+	if isCommand {
+		return false
+	}
+	if name := c.cgroupName(); name != "" {
+		return slices.Contains(g.cgroupsOfLocked(pid), name)
+	}
+	tag := g.orphans[pid].tag
+	if tag == "" {
+		tag, _ = processTag(pid)
+	}
+	return tag != "" && tag == c.tag
+}
+
 func countRunning(pids []int) (n int) {
 	for _, pid := range pids {
-		if proctree.KeepsRunning(pid) {
+		if proc.KeepsRunning(pid) {
 			n++
 		}
 	}
@@ -52,14 +62,14 @@ func (g *guard) awaitFilters(c *child) {
 		defer g.reaping.Unlock()
 		return g.leftoversLocked(c, c.pid)
 	}
-	for pause := time.Millisecond; ; pause = min(2*pause, proctree.PollInterval) {
+	for pause := time.Millisecond; ; pause = min(2*pause, proc.PollInterval) {
 		isPending := c.filters.Pending(leftovers)
 		running := countRunning(leftovers())
-		if !hasTags && c.filters.Expected && proctree.GroupExists(c.pid) {
+		if !hasTags && c.filters.Expected && proc.GroupExists(c.pid) {
 			isPending, running = c.filters.PendingInGroup(c.pid), 1
 		}
 		g.mu.Lock()
-		c.groupGone = c.groupGone || !proctree.GroupExists(c.pid)
+		c.groupGone = c.groupGone || !proc.GroupExists(c.pid)
 		isStopped := c.stopping || c.killed || c.revoked
 		if !isStopped {
 			c.end.Leftovers = running

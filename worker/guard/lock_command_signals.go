@@ -6,7 +6,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/proctree"
+	"github.com/mwqueue/mw/internal/sys/proc"
 )
 
 // cleanupLimit is how long a signaled process without a signal handler may outlive the command.
@@ -31,16 +31,16 @@ func (g *foreground) signal(sig syscall.Signal) {
 		return
 	}
 	if sig != syscall.SIGTERM {
-		for _, pid := range proctree.MainReceivers(g.pid, sig) {
+		for _, pid := range proc.MainReceivers(g.pid, sig) {
 			_ = syscall.Kill(pid, sig)
 		}
 		return
 	}
-	found := proctree.Walk(func(p proctree.Process) bool { return !p.Survives(sig) }, g.pid)
+	found := proc.Walk(func(p proc.Process) bool { return !p.Survives(sig) }, g.pid)
 	if len(found) == 0 { // The system has no /proc.
 		_ = syscall.Kill(g.pid, sig)
 	}
-	proctree.TerminateEach(found)
+	proc.TerminateEach(found)
 	g.terminated = append(g.terminated, found...)
 }
 
@@ -48,13 +48,13 @@ func (g *foreground) signal(sig syscall.Signal) {
 // The lock is held in the meantime.
 func (g *foreground) awaitCleanup() {
 	signaled := slices.Clone(g.terminated)
-	for _, p := range proctree.Walk(nil, proctree.Children(os.Getpid())...) {
+	for _, p := range proc.Walk(nil, proc.Children(os.Getpid())...) {
 		if g.receivedWithGroup(p) {
 			signaled = append(signaled, p)
 		}
 	}
 	if slices.ContainsFunc(signaled, g.isCleaningUp) {
-		g.cleanup = time.After(proctree.PollInterval)
+		g.cleanup = time.After(proc.PollInterval)
 		return
 	}
 	g.killAll()
@@ -62,13 +62,13 @@ func (g *foreground) awaitCleanup() {
 
 // isCleaningUp reports whether the guard waits for a signaled process. A process with a handler has no time
 // limit, like the command itself.
-func (g *foreground) isCleaningUp(p proctree.Process) bool {
+func (g *foreground) isCleaningUp(p proc.Process) bool {
 	return p.Running() && (time.Since(g.exited) < cleanupLimit || p.Handles(syscall.SIGTERM) || p.Handles(g.end.Signal))
 }
 
 // receivedWithGroup reports whether the signal that has ended the command was sent to a process group that
 // includes p.
-func (g *foreground) receivedWithGroup(p proctree.Process) bool {
+func (g *foreground) receivedWithGroup(p proc.Process) bool {
 	if p.Group != syscall.Getpgrp() {
 		return false
 	}

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/boottime"
-	"github.com/mwqueue/mw/internal/sys/proctree"
+	"github.com/mwqueue/mw/internal/sys/proc"
 )
 
 const (
@@ -62,9 +62,9 @@ type foreground struct {
 	pause     time.Duration           // the current delay between kills
 	denied    int                     // kills that failed for lack of permission since timeIsOver became true
 
-	terminated []proctree.Process // the processes to which the guard has sent SIGTERM
-	exited     time.Time          // when the command exited
-	cleanup    <-chan time.Time   // fires when it is time to call awaitCleanup
+	terminated []proc.Process   // the processes to which the guard has sent SIGTERM
+	exited     time.Time        // when the command exited
+	cleanup    <-chan time.Time // fires when it is time to call awaitCleanup
 }
 
 // message is a frame from the owner.

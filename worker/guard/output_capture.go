@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/mwqueue/mw/internal/syntax/mask"
+	"github.com/mwqueue/mw/internal/records/secret"
 )
 
 // tailBytes is the maximum combined size of a command's stdout and stderr tails.
@@ -41,10 +41,10 @@ type stream struct {
 	pipe    atomic.Pointer[os.File] // wraps fd once copyOut has to wait for data
 
 	// The fields below are owned by copyOut until it returns.
-	mask    *mask.Stream // nil if the command has no secrets
-	masked  []byte       // a reusable buffer for the masked data
-	short   bool         // all data so far is in the tail buffer, and no file exists
-	spilled bool         // the file only serves clients while the command runs, unless it outgrows ShortOutput
+	mask    *secret.MaskStream // nil if the command has no secrets
+	masked  []byte             // a reusable buffer for the masked data
+	short   bool               // all data so far is in the tail buffer, and no file exists
+	spilled bool               // the file only serves clients while the command runs, unless it outgrows ShortOutput
 	file    *os.File
 	bytes   int64
 	tail    []byte // at least the last tailBytes bytes of the stream

@@ -16,7 +16,7 @@ var fields = cmp.AllowUnexported(Request{}, End{})
 func TestFramesRoundTrip(t *testing.T) {
 	start := Request{
 		id: 7, Lease: 3, Path: "/bin/sh", Argv: []string{"sh", "-c", "\xff\x00"}, Env: []string{"A=1"}, Stdin: "/i",
-		Dir: "/", tag: "m", Stdout: "/o", Stderr: "/e", Limit: 1 << 40, Total: 1 << 50, Share: 5, Cgroup: "/c",
+		Dir: "/", tag: "m", Stdout: "/o", Stderr: "/e", Limit: 1 << 40, Total: 1 << 50, Share: 5, Cgroup: "/c", OwnsCgroup: true, HasMemoryLimit: true,
 		Short: true, Mask: []string{"hunter2", "\xff\xff"}, As: &syscall.Credential{Uid: 1000, Gid: 1 << 31, Groups: []uint32{4, 27}},
 	}
 	end := End{
@@ -60,7 +60,7 @@ func TestFramesRoundTrip(t *testing.T) {
 	}
 }
 
-// A worker of the release at commit a6edfd5 may keep running after its executable was replaced. It
+// A worker of release 0.1.0 may keep running after its executable was replaced. It
 // then sends requests in the old format to a newer guard.
 func TestDecodeRequestWithoutOptionalFields(t *testing.T) {
 	const sent = "\x07\x03\x07/bin/sh\x01\x02sh\x01\x03A=1\x01/\x01m\x02/o\x02/e\x14"

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/procusage"
+	"github.com/mwqueue/mw/internal/sys/proc"
 )
 
 // Request describes a command to run.
@@ -34,6 +34,13 @@ type Request struct {
 	// Cgroup is the directory of the v2 cgroup in which the command starts. If it is empty, the
 	// guard's cgroup is used.
 	Cgroup string
+
+	// OwnsCgroup is true if all processes in Cgroup belong to the command, and are killed when it ends. The
+	// cgroup's name must be unique on the machine.
+	OwnsCgroup bool
+
+	// HasMemoryLimit is true if Cgroup limits the command's memory. The OOM killer prefers other commands.
+	HasMemoryLimit bool
 
 	// As holds the credentials of the user that the command runs as. The guard needs the privilege
 	// to switch to that user. If the field is nil, the command runs as the guard's user.
@@ -75,12 +82,15 @@ type End struct {
 	// does not include their children.
 	Leftovers int
 
+	// KilledCgroup is true if the guard has killed the command's cgroup, which must not be used again.
+	KilledCgroup bool
+
 	// SignalSuspected is true if the command exited soon after the guard itself received a stop signal. The command
 	// may have received that signal too, so an exit code of 0 may come from its signal handler.
 	SignalSuspected bool
 
 	// Usage is zero if the command was not measured.
-	Usage procusage.Usage
+	Usage proc.Usage
 
 	// These fields apply to foreground commands. Warned is true if the command received SIGTERM
 	// because its lease was about to expire. Unkillable is true if some of its processes run as
@@ -110,13 +120,15 @@ const (
 	requestShort = 1 << iota
 	requestMask  // maskMarker and Request.Mask follow the flags
 	requestPrivate
+	requestOwnsCgroup
+	requestMemoryLimit
 )
 
 // maskMarker is an overlong varint. It makes a guard that cannot mask reject the request, instead
 // of reading the secret values as user IDs.
 const maskMarker = "\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff"
 
-// append encodes the request: first the fields that the release at commit a6edfd5 knows, and then
+// append encodes the request: first the fields that release 0.1.0 knows, and then
 // the newer, optional fields. A guard must accept requests with and without the optional fields,
 // because a running worker starts a newer guard after its executable has been replaced.
 func (r *Request) append(b []byte) []byte {
@@ -134,7 +146,8 @@ func (r *Request) append(b []byte) []byte {
 	b = appendText(b, r.Stdin)
 	b = binary.AppendVarint(b, r.Total)
 	b = binary.AppendVarint(b, r.Share)
-	flags := bit(r.Short, requestShort) | bit(len(r.Mask) > 0, requestMask) | bit(r.Private, requestPrivate)
+	flags := bit(r.Short, requestShort) | bit(len(r.Mask) > 0, requestMask) | bit(r.Private, requestPrivate) |
+		bit(r.OwnsCgroup, requestOwnsCgroup) | bit(r.HasMemoryLimit, requestMemoryLimit)
 	if r.Cgroup != "" || flags != 0 || r.As != nil {
 		b = appendText(b, r.Cgroup)
 	}
@@ -167,6 +180,7 @@ func (r *Request) decode(b []byte) error {
 	if len(p.b) > 0 {
 		flags := p.uint()
 		r.Private = flags&requestPrivate != 0
+		r.OwnsCgroup, r.HasMemoryLimit = flags&requestOwnsCgroup != 0, flags&requestMemoryLimit != 0
 		if r.Short = flags&requestShort != 0; flags&requestMask != 0 {
 			p.b = bytes.TrimPrefix(p.b, []byte(maskMarker))
 			r.Mask = p.texts()
@@ -191,6 +205,7 @@ const (
 	stdoutMasked
 	stderrMasked
 	signalSuspected
+	killedCgroup
 )
 
 // leftoversShift places End.Leftovers above the flags, where older workers ignore it. They would
@@ -205,7 +220,8 @@ func (e *End) append(b []byte) []byte {
 	b = binary.AppendUvarint(b, e.id)
 	why := bit(e.Revoked, whyRevoked) | bit(e.Warned, whyWarned) | bit(e.Unkillable, whyUnkillable) |
 		bit(e.Unstarted, whyUnstarted) | bit(e.finished, whyFinished) |
-		bit(e.Stdout.Masked, stdoutMasked) | bit(e.Stderr.Masked, stderrMasked) | bit(e.SignalSuspected, signalSuspected)
+		bit(e.Stdout.Masked, stdoutMasked) | bit(e.Stderr.Masked, stderrMasked) | bit(e.SignalSuspected, signalSuspected) |
+		bit(e.KilledCgroup, killedCgroup)
 	b = binary.AppendUvarint(b, why|uint64(e.Leftovers)<<leftoversShift)
 	b = binary.AppendUvarint(b, uint64(e.Errno))
 	b = binary.AppendUvarint(b, bit(e.GuardFault, 1))
@@ -216,7 +232,7 @@ func (e *End) append(b []byte) []byte {
 		b = appendText(b, string(o.Tail))
 		b = appendText(b, o.Fault)
 	}
-	if e.Usage != (procusage.Usage{}) {
+	if e.Usage != (proc.Usage{}) {
 		b = binary.AppendVarint(binary.AppendVarint(b, int64(e.Usage.CPU)), e.Usage.Memory)
 	}
 	return b
@@ -228,7 +244,7 @@ func (e *End) decode(b []byte) error {
 	*e = End{
 		id: id, Revoked: why&whyRevoked != 0, Warned: why&whyWarned != 0, Unkillable: why&whyUnkillable != 0, Leftovers: int(why >> leftoversShift),
 		Unstarted: why&whyUnstarted != 0, finished: why&whyFinished != 0, SignalSuspected: why&signalSuspected != 0,
-		Stdout: Output{Masked: why&stdoutMasked != 0}, Stderr: Output{Masked: why&stderrMasked != 0},
+		Stdout: Output{Masked: why&stdoutMasked != 0}, Stderr: Output{Masked: why&stderrMasked != 0}, KilledCgroup: why&killedCgroup != 0,
 		Errno: syscall.Errno(p.uint()), GuardFault: p.uint() != 0, Code: int(p.int()), Signal: syscall.Signal(p.int()),
 	}
 	for _, o := range []*Output{&e.Stdout, &e.Stderr} {
@@ -237,7 +253,7 @@ func (e *End) decode(b []byte) error {
 		o.Fault = p.text()
 	}
 	if len(p.b) > 0 {
-		e.Usage = procusage.Usage{CPU: time.Duration(p.int()), Memory: p.int()}
+		e.Usage = proc.Usage{CPU: time.Duration(p.int()), Memory: p.int()}
 	}
 	return p.end()
 }

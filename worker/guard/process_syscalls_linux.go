@@ -75,8 +75,8 @@ func dropInheritedPrivileges() {
 func unshareUmask() bool { return unix.Unshare(unix.CLONE_FS) == nil }
 
 // startIn makes a command start directly in a cgroup, so that it never runs outside of it.
-func startIn(attr *syscall.SysProcAttr, cgroup *os.File) {
-	attr.UseCgroupFD, attr.CgroupFD = true, int(cgroup.Fd())
+func startIn(attr *syscall.SysProcAttr, cgroup int) {
+	attr.UseCgroupFD, attr.CgroupFD = true, cgroup
 }
 
 // CanStartIn reports whether commands can be started directly in a cgroup. That needs Linux 5.7,

@@ -33,7 +33,7 @@ func dropInheritedPrivileges() {}
 
 func unshareUmask() bool { return false }
 
-func startIn(*syscall.SysProcAttr, *os.File) {}
+func startIn(*syscall.SysProcAttr, int) {}
 
 // CanStartIn reports whether commands can be started in a cgroup.
 func CanStartIn() bool { return false }

@@ -5,8 +5,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/proctree"
-	"github.com/mwqueue/mw/internal/sys/procusage"
+	"github.com/mwqueue/mw/internal/sys/proc"
 )
 
 // reapLoop reaps children as they exit. It returns when the guard is closing and has no children
@@ -41,7 +40,7 @@ func (g *guard) reap(dead exit) {
 	if c != nil && time.Since(c.admitted) >= minSyncAge {
 		g.syncSignals()
 	}
-	hadHandler := c != nil && time.Since(c.admitted) >= minHoldAge && proctree.HadHandler(dead.pid, syscall.SIGTERM)
+	hadHandler := c != nil && time.Since(c.admitted) >= minHoldAge && proc.HadHandler(dead.pid, syscall.SIGTERM)
 	g.reaping.Lock()
 	var leftovers []int
 	if c != nil {
@@ -54,18 +53,21 @@ func (g *guard) reap(dead exit) {
 	if c != nil {
 		delete(g.pids, dead.pid)
 		c.end.Leftovers, c.hadHandler = running, hadHandler
-		hasLeftovers := len(leftovers) > 0 || !hasTags && proctree.GroupExists(dead.pid)
+		hasLeftovers := len(leftovers) > 0 || !hasTags && proc.GroupExists(dead.pid)
 		if hasLeftovers && !status.Signaled() {
-			c.filters = proctree.NewFilterWait(c.Argv)
+			c.filters = proc.NewFilterWait(c.Argv)
 		}
 		if g.reportsUsage {
-			c.end.Usage = procusage.FromRusage(&used)
+			c.end.Usage = proc.UsageFromRusage(&used)
 		}
 		g.exitedLocked(c, status)
 		unmonitored, c.monitored = !c.monitored, true
 	}
 	g.mu.Unlock()
 	delete(g.orphans, dead.pid)
+	if len(leftovers) > 0 && !c.lingering {
+		g.killCgroup(c)
+	}
 	g.sweepLocked()
 	g.reaping.Unlock()
 
@@ -159,8 +161,9 @@ func (g *guard) partEnded(c *child) {
 // An orphan is a descendant of a command whose parent process has exited, so that the guard adopted
 // it.
 type orphan struct {
-	tag      string // the tag of its command; "" if unknown
-	tagReads int    // number of attempts to read the tag
+	tag      string   // the tag of its command; "" if unknown
+	tagReads int      // number of attempts to read the tag
+	cgroups  []string // see cgroupsOfLocked
 }
 
 // A process shows an empty environment during exec, so the guard retries reading an orphan's tag.
@@ -169,8 +172,8 @@ const (
 	tagRetryDelay = 10 * time.Millisecond
 )
 
-// sweepLocked kills the orphans of commands that have exited. An orphan without a tag cannot be
-// matched to a command, so it is killed only when no command is running.
+// sweepLocked kills the orphans of commands that have exited. An orphan with neither a command's cgroup nor a tag
+// cannot be matched to a command, so it is killed only when no command is running.
 //
 // The caller must hold g.reaping, so that no PID is reaped and reused between listing and killing.
 // The children of a killed orphan are adopted before it is reaped, and the next sweep handles them.
@@ -213,6 +216,9 @@ func (g *guard) sweepLocked() {
 // isLeftoverLocked reports whether an orphan belongs to a command that has exited. The unsure
 // result is true if the orphan's tag should be read again later.
 func (g *guard) isLeftoverLocked(pid int, live map[string]bool) (is, unsure bool) {
+	if inAny(g.cgroupsOfLocked(pid), live) {
+		return false, false
+	}
 	s := g.orphans[pid]
 	if s.tag == "" && s.tagReads < maxTagReads {
 		s.tag, _ = processTag(pid)
@@ -230,8 +236,8 @@ func (g *guard) sweepAgain() {
 }
 
 // withoutCommands removes the PIDs of commands from a list of children, which leaves the orphans.
-// The live result holds the tags of running commands, whose orphans are spared. That set is empty
-// if all orphans must be killed.
+// The live result holds the tags and cgroup names of running commands, whose orphans are spared. That
+// set is empty if all orphans must be killed.
 func (g *guard) withoutCommands(children []int) (list []int, live map[string]bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -242,7 +248,7 @@ func (g *guard) withoutCommands(children []int) (list []int, live map[string]boo
 	live = make(map[string]bool, len(g.children))
 	for _, c := range g.children {
 		if !c.reaped && !c.revoked {
-			live[c.tag] = true
+			live[c.tag], live[c.cgroupName()] = true, true
 		}
 	}
 	return list, live

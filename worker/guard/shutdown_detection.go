@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/proctree"
+	"github.com/mwqueue/mw/internal/sys/proc"
 )
 
 // ErrShutdown is the cause that [Command.Wait] returns if a batch system or service manager has signaled
@@ -74,7 +74,7 @@ func (g *guard) syncSignals() {
 	if g.shutdown.signals == nil {
 		return
 	}
-	received := proctree.Pending(shutdownSignals...)
+	received := proc.Pending(shutdownSignals...)
 	barrier := make(chan os.Signal, 1)
 	signal.Notify(barrier, syscall.SIGTERM)
 	signal.Stop(barrier) // waits until the runtime has delivered its queued signals

@@ -6,12 +6,14 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"sync"
 	"syscall"
 	"time"
 
 	"github.com/mwqueue/mw/boottime"
-	"github.com/mwqueue/mw/internal/syntax/mask"
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/records/secret"
+	"github.com/mwqueue/mw/internal/sys/async"
+	"github.com/mwqueue/mw/internal/sys/proc"
 )
 
 var errNotAdmitted = errors.New("guard: command not admitted")
@@ -70,16 +72,16 @@ func (g *guard) spawn(c *child) {
 	attr := commandAttr()
 	attr.Credential = c.As
 	if c.Cgroup != "" {
-		cgroup, err := os.Open(c.Cgroup)
+		cgroup, err := syscall.Open(c.Cgroup, syscall.O_RDONLY|syscall.O_CLOEXEC, 0)
 		if err != nil {
 			c.end.GuardFault = true
 			g.notSpawned(c, nil, err)
 			return
 		}
-		defer cgroup.Close()
+		defer syscall.Close(cgroup)
 		startIn(attr, cgroup)
 	}
-	masker := mask.New(c.Mask)
+	masker := secret.NewMasker(c.Mask)
 	for i, path := range []string{c.Stdout, c.Stderr} {
 		pipe, w, err := openPipe()
 		if err != nil {
@@ -98,20 +100,25 @@ func (g *guard) spawn(c *child) {
 	err := errNotAdmitted
 	if fork := g.admit(c); fork > 0 {
 		var pid int
+		g.score.beginFork()
 		pid, err = forkExec(c.Path, c.Argv, &syscall.ProcAttr{
 			Dir: c.Dir, Env: c.Env, Files: files, Sys: attr,
 		})
+		g.score.endFork()
 		closeAll(files[1:]) // close before recording the PID, so that the reaper sees EOF on the pipes
 		files = files[:1]
 		g.spawned(c, fork, pid)
-		wakeup.Send(g.forked)
+		async.Wake(g.forked)
 	}
 
 	if err != nil {
 		g.notSpawned(c, files[1:], err)
 		return
 	}
-	wakeup.Send(g.begun)
+	async.Wake(g.begun)
+	if c.HasMemoryLimit && c.Cgroup != "" {
+		g.score.lower(proc.Cgroup(c.Cgroup))
+	}
 }
 
 func closeAll(files []uintptr) {
@@ -239,4 +246,47 @@ func (s semaphore) acquire() {
 			return
 		}
 	}
+}
+
+// privateUmask is the umask of a command with [Request].Private. It leaves the group's permissions, so that commands
+// can share files in a directory with the setgid bit.
+const privateUmask = 0o007
+
+// sharedUmask protects the umask of the threads that have none of their own.
+var sharedUmask sync.RWMutex
+
+// A spawnThread is the state of a thread that starts commands.
+type spawnThread struct {
+	isPrepared  bool // the thread has started a command as another user
+	hasOwnUmask bool
+}
+
+// prepare readies the calling thread for starting a command as another user.
+func (t *spawnThread) prepare() {
+	if t.isPrepared {
+		return
+	}
+	dropInheritedPrivileges()
+	sharedUmask.RLock()
+	defer sharedUmask.RUnlock()
+	t.isPrepared, t.hasOwnUmask = true, unshareUmask()
+}
+
+// withUmask calls fork with the umask that the command must inherit. Where a container denies a thread its own
+// umask, private commands start one at a time.
+func (t *spawnThread) withUmask(isPrivate bool, fork func()) {
+	switch {
+	case t.hasOwnUmask:
+	case isPrivate:
+		sharedUmask.Lock()
+		defer sharedUmask.Unlock()
+	default:
+		sharedUmask.RLock()
+		defer sharedUmask.RUnlock()
+	}
+	if isPrivate {
+		previous := syscall.Umask(privateUmask)
+		defer syscall.Umask(previous)
+	}
+	fork()
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/boottime"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
-	"github.com/mwqueue/mw/internal/sys/procusage"
+	"github.com/mwqueue/mw/internal/sys/async"
+	"github.com/mwqueue/mw/internal/sys/proc"
 )
 
 // minLifetime is the minimum interval between two starts of a guard process.
@@ -104,7 +104,7 @@ func (l *Launcher) Start(ctx context.Context, r Request) (*Command, error) {
 				return c, nil
 			}
 		}
-		if err := ctxtime.Sleep(ctx, pause); err != nil {
+		if err := async.Sleep(ctx, pause); err != nil {
 			return nil, err
 		}
 	}
@@ -295,8 +295,8 @@ type Command struct {
 
 	interrupted chan struct{} // buffered; receives a value before the ended channel if there is a shutdown
 
-	sampler atomic.Pointer[procusage.Sampler] // set by Wait
-	earlier procusage.Usage                   // measured by the owner's previous programs
+	sampler atomic.Pointer[proc.Sampler] // set by Wait
+	earlier proc.Usage                   // measured by the owner's previous programs
 }
 
 func newCommand(id uint64, tag string, p *link) *Command {
@@ -307,7 +307,7 @@ func newCommand(id uint64, tag string, p *link) *Command {
 // processes, and SIGKILL to those that are left after the grace period. The cause result is the context's
 // cause in that case, [ErrShutdown] after a shutdown, and nil if the command exited by itself.
 func (c *Command) Wait(ctx context.Context, grace time.Duration) (e End, cause error) {
-	sampler := procusage.Start(c.PID)
+	sampler := proc.StartSampler(c.PID)
 	c.sampler.Store(sampler)
 	defer func() { e.Usage = e.Usage.Max(sampler.Stop()).Max(c.earlier) }()
 	select {

@@ -12,8 +12,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/boottime"
-	"github.com/mwqueue/mw/internal/sys/rawio"
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/sys/async"
+	"github.com/mwqueue/mw/internal/sys/socket"
 )
 
 // responseTimeout is how long a guard may take to read a request or to kill commands. A guard that
@@ -26,9 +26,9 @@ type link struct {
 	log       zerolog.Logger
 	onRevoked func(lease uint64)
 	in, out   *os.File
-	events    *rawio.Stream
-	requests  *rawio.Stream // non-blocking writer for the request pipe
-	dead      chan struct{} // closed by readLoop when the process is dead
+	events    *socket.RawStream
+	requests  *socket.RawStream // non-blocking writer for the request pipe
+	dead      chan struct{}     // closed by readLoop when the process is dead
 
 	ignoresPrivate bool // see Launcher.IgnoresPrivate; constant
 
@@ -75,8 +75,8 @@ func startLink(cmd *exec.Cmd, connect connectFunc, onRevoked func(uint64), log z
 }
 
 func newLink(cmd *exec.Cmd, in, out *os.File, onRevoked func(uint64), log zerolog.Logger) (*link, error) {
-	requests, inErr := rawio.NewStream(in)
-	events, outErr := rawio.NewStream(out)
+	requests, inErr := socket.NewRawStream(in)
+	events, outErr := socket.NewRawStream(out)
 	return &link{
 		cmd: cmd, log: log, onRevoked: onRevoked, in: in, out: out, requests: requests, events: events,
 		dead: make(chan struct{}), paused: make(chan struct{}, 1),
@@ -132,7 +132,7 @@ func (p *link) handle(kind byte, payload []byte) error {
 			return err
 		}
 		p.lastPause.Store(number)
-		wakeup.Send(p.paused)
+		async.Wake(p.paused)
 	case frameExtended:
 		lease, deadline, err := decodeLease(payload)
 		if err != nil {
@@ -153,7 +153,7 @@ func (p *link) handle(kind byte, payload []byte) error {
 			return err
 		}
 		if c := p.commands[id]; c != nil {
-			wakeup.Send(c.interrupted)
+			async.Wake(c.interrupted)
 		}
 	case frameEnded:
 		var e End

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/boottime"
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/sys/async"
 )
 
 // drainGrace is how long the guard waits for EOF on a command's output after killing the command's
@@ -60,6 +60,7 @@ type guard struct {
 	alarm  *boottime.Alarm
 	events outbox
 	quota  quota
+	score  *oomScore
 
 	reportsUsage bool // see usageEnv
 	shutdown     shutdownState
@@ -139,7 +140,7 @@ func newGuard(out io.Writer) (*guard, error) {
 		return nil, err
 	}
 	g := &guard{
-		null: null, alarm: alarm, toStart: toStart, forked: make(chan struct{}, 1), begun: make(chan struct{}, 1),
+		null: null, alarm: alarm, score: newOOMScore(), toStart: toStart, forked: make(chan struct{}, 1), begun: make(chan struct{}, 1),
 		children: make(map[uint64]*child), pids: make(map[int]*child), orphanList: newOrphanList(), orphans: make(map[int]orphan),
 	}
 	g.reportsUsage = os.Getenv(usageEnv) != ""
@@ -287,5 +288,5 @@ func (g *guard) close() {
 	defer g.mu.Unlock()
 	g.closing = true
 	g.revokeLocked(^uint64(0))
-	wakeup.Send(g.forked)
+	async.Wake(g.forked)
 }

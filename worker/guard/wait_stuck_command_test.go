@@ -4,29 +4,42 @@ import (
 	"context"
 	"errors"
 	"os"
+	"path/filepath"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/rawio"
+	"github.com/mwqueue/mw/internal/sys/socket"
 )
 
 var errLate = errors.New("late")
 
+// commandWithoutGuard returns a command for a synctest bubble, and a function that returns its requests to the guard.
+func commandWithoutGuard(t *testing.T) (cmd *Command, sent func() []byte) {
+	in, err := os.Create(filepath.Join(t.TempDir(), "requests"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { in.Close() })
+	requests, err := socket.NewRawStream(in)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cmd = newCommand(1, "", &link{in: in, requests: requests, alarm: time.NewTimer(time.Hour)})
+	return cmd, func() []byte {
+		frames, err := os.ReadFile(in.Name())
+		if err != nil {
+			t.Fatal(err)
+		}
+		return frames
+	}
+}
+
 // Wait gives up on a stuck command only after the guard has confirmed the kill.
 func TestWaitGivesUpOnStuckCommand(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		in, err := os.OpenFile(os.DevNull, os.O_WRONLY, 0)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer in.Close()
-		requests, err := rawio.NewStream(in)
-		if err != nil {
-			t.Fatal(err)
-		}
-		link := &link{in: in, requests: requests, alarm: time.NewTimer(time.Hour)}
-		cmd := &Command{link: link, ended: make(chan End, 1)}
+		cmd, _ := commandWithoutGuard(t)
+		link := cmd.link
 		ctx, cancel := context.WithTimeoutCause(t.Context(), time.Second, errLate)
 		defer cancel()
 		began := time.Now()

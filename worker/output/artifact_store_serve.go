@@ -15,7 +15,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/diskspace"
 	"github.com/mwqueue/mw/internal/sys/filetree"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/account"
@@ -42,7 +41,7 @@ func (s *Store) KeepFiles(ctx context.Context, a Attempt, dir string) (files int
 	if err != nil || files == 0 {
 		return 0, errors.Join(err, RemoveTree(dir))
 	}
-	if err := s.admit(dir, diskspace.Amount{Bytes: bytes, Inodes: int64(files) + 1}); err != nil {
+	if err := s.admit(dir, filetree.DiskAmount{Bytes: bytes, Inodes: int64(files) + 1}); err != nil {
 		return 0, errors.Join(err, RemoveTree(dir))
 	}
 	to := s.Path(a, filesStream)

@@ -8,14 +8,14 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/diskspace"
+	"github.com/mwqueue/mw/internal/sys/filetree"
 )
 
 // MakeRoom deletes the oldest output of finished attempts until the store's disk has the given
 // number of bytes and inodes free, in addition to its reserve. If deleting all of that output would
 // not be enough, MakeRoom deletes nothing and returns an error.
 func (s *Store) MakeRoom(bytes, inodes int64) error {
-	extra := diskspace.Amount{Bytes: bytes, Inodes: inodes}
+	extra := filetree.DiskAmount{Bytes: bytes, Inodes: inodes}
 	if s.diskUsage().Check(s.cfg.Dir, extra) == nil {
 		return nil
 	}
@@ -39,13 +39,13 @@ func (s *Store) MakeRoom(bytes, inodes int64) error {
 		target.Inodes += reserve.Inodes / 4
 	}
 	slices.SortFunc(files, func(a, b file) int { return a.ended.Compare(b.ended) })
-	var freed diskspace.Amount
+	var freed filetree.DiskAmount
 	var names []string
 	for _, f := range files {
 		if freed.Covers(target) {
 			break
 		}
-		one := diskspace.Amount{Bytes: max(f.size, block), Inodes: 1}
+		one := filetree.DiskAmount{Bytes: max(f.size, block), Inodes: 1}
 		if short.Inodes > 0 && filepath.Ext(f.name) == "."+filesStream {
 			n, _, _ := measure(filepath.Join(s.cfg.Dir, f.name))
 			one.Inodes += int64(n)
@@ -62,7 +62,7 @@ func (s *Store) MakeRoom(bytes, inodes int64) error {
 }
 
 // diskUsage measures the store's disk, and records the time if the disk is exhausted.
-func (s *Store) diskUsage() diskspace.Usage {
+func (s *Store) diskUsage() filetree.DiskUsage {
 	u := s.usageOf(s.cfg.Dir)
 	if u.Exhausted() {
 		s.exhausted.Store(new(time.Now()))
@@ -89,11 +89,11 @@ func (s *Store) checkQuota(bytes int64) error {
 
 // admit makes room for the files that an attempt left in dir. It returns an error if the files
 // would have to be deleted again immediately.
-func (s *Store) admit(dir string, size diskspace.Amount) error {
+func (s *Store) admit(dir string, size filetree.DiskAmount) error {
 	if err := s.checkQuota(size.Bytes); err != nil {
 		return err
 	}
-	var extra diskspace.Amount
+	var extra filetree.DiskAmount
 	if !s.holds(dir) {
 		extra = size
 	}

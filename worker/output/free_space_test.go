@@ -12,7 +12,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/mwqueue/mw/internal/sys/diskspace"
+	"github.com/mwqueue/mw/internal/sys/filetree"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -22,7 +22,7 @@ const mib = 1 << 20
 // and 160 inodes. The disk's reserve is 1 MiB and 10 inodes.
 type smallDisk struct {
 	*Store
-	foreign diskspace.Amount // used by other programs
+	foreign filetree.DiskAmount // used by other programs
 	log     bytes.Buffer
 }
 
@@ -35,10 +35,10 @@ func newSmallDisk(t *testing.T, total int64) *smallDisk {
 		t.Fatal(err)
 	}
 	t.Cleanup(d.Close)
-	d.usageOf = func(string) diskspace.Usage {
+	d.usageOf = func(string) filetree.DiskUsage {
 		files, bytes, _ := measure(root)
-		size := diskspace.Amount{Bytes: 16 * mib, Inodes: 160}
-		return diskspace.Usage{Size: size, Free: size.Beyond(d.foreign.Plus(diskspace.Amount{Bytes: bytes, Inodes: int64(files)}))}
+		size := filetree.DiskAmount{Bytes: 16 * mib, Inodes: 160}
+		return filetree.DiskUsage{Size: size, Free: size.Beyond(d.foreign.Plus(filetree.DiskAmount{Bytes: bytes, Inodes: int64(files)}))}
 	}
 	for i := range 4 {
 		sparseFile(t, d.Path(attemptNumber(i), "stdout"), mib, time.Duration(10-i)*time.Minute)
@@ -69,15 +69,15 @@ func (d *smallDisk) left() (numbers string) {
 func TestMakeRoomEvictsOnlyIfThatHelps(t *testing.T) {
 	for _, tt := range []struct {
 		name      string
-		foreign   diskspace.Amount
+		foreign   filetree.DiskAmount
 		extra     int64
 		left, err string
 	}{
-		{"enough space", diskspace.Amount{}, 0, "0123", ""},
-		{"full", diskspace.Amount{Bytes: 12 * mib}, 0, "23", ""},
-		{"few inodes", diskspace.Amount{Inodes: 147}, 0, "3", ""},
-		{"too much is needed", diskspace.Amount{Bytes: 8 * mib}, 8 * mib, "0123", "is full"},
-		{"no inodes", diskspace.Amount{Inodes: 160}, 0, "0123", "out of inodes"},
+		{"enough space", filetree.DiskAmount{}, 0, "0123", ""},
+		{"full", filetree.DiskAmount{Bytes: 12 * mib}, 0, "23", ""},
+		{"few inodes", filetree.DiskAmount{Inodes: 147}, 0, "3", ""},
+		{"too much is needed", filetree.DiskAmount{Bytes: 8 * mib}, 8 * mib, "0123", "is full"},
+		{"no inodes", filetree.DiskAmount{Inodes: 160}, 0, "0123", "out of inodes"},
 	} {
 		d := newSmallDisk(t, 1<<30)
 		d.foreign = tt.foreign

@@ -15,7 +15,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/mwqueue/mw/internal/record/restorelog"
+	"github.com/mwqueue/mw/internal/records"
 )
 
 // storeFile is the name of the file that holds a directory's ID.
@@ -77,7 +77,7 @@ func (s *Store) find(open func(*os.Root) error) error {
 	return err
 }
 
-// labelSuffix names the file beside a worker's subdirectory that holds its [restorelog.Log.Label].
+// labelSuffix names the file beside a worker's subdirectory that holds its [records.RestoreLog.Label].
 // Only the workers of a restored cluster have such a file.
 const labelSuffix = ".restore"
 
@@ -87,7 +87,7 @@ func (s *Store) SetRestores(ids []string) error {
 	if s.cfg.Shared == "" {
 		return nil
 	}
-	restores, file := restorelog.Log(ids), s.cfg.Dir+labelSuffix
+	restores, file := records.RestoreLog(ids), s.cfg.Dir+labelSuffix
 	s.restores.Store(&restores)
 	switch {
 	case readLabel(s.cfg.Dir) == restores.Label():
@@ -102,12 +102,12 @@ func (s *Store) SetRestores(ids []string) error {
 func readLabel(dir string) string {
 	label, err := os.ReadFile(dir + labelSuffix)
 	if errors.Is(err, fs.ErrNotExist) {
-		return restorelog.Original
+		return records.OriginalLabel
 	}
 	return string(label)
 }
 
-func (s *Store) restoreLog() restorelog.Log {
+func (s *Store) restoreLog() records.RestoreLog {
 	if restores := s.restores.Load(); restores != nil {
 		return *restores
 	}
@@ -127,7 +127,7 @@ func (s *Store) otherDirs() map[string]string {
 		case isLabel && labels[dir] != "":
 			labels[dir] = readLabel(dir)
 		case e.IsDir() && strings.HasPrefix(e.Name(), sharePrefix) && dir != s.cfg.Dir:
-			labels[dir] = restorelog.Original
+			labels[dir] = records.OriginalLabel
 		}
 	}
 	return labels

@@ -54,8 +54,8 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sys/unix"
 
-	"github.com/mwqueue/mw/internal/record/restorelog"
-	"github.com/mwqueue/mw/internal/sys/diskspace"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/sys/filetree"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -115,16 +115,16 @@ type Store struct {
 	cfg Config
 	dir atomic.Pointer[openDir]
 
-	tree     atomic.Pointer[string]         // ID of the znode tree whose output is served; nil before SetTree
-	restores atomic.Pointer[restorelog.Log] // nil before SetRestores
+	tree     atomic.Pointer[string]             // ID of the znode tree whose output is served; nil before SetTree
+	restores atomic.Pointer[records.RestoreLog] // nil before SetRestores
 
 	reserved atomic.Int64  // see Store.Reserve
 	grown    atomic.Int64  // bytes added since the last prune
 	full     chan struct{} // wakes Prune when the grown counter is large; capacity 1
 
-	usageOf   func(dir string) diskspace.Usage // replaced in tests
-	evicting  sync.Mutex                       // held while finished output is listed and removed
-	exhausted atomic.Pointer[time.Time]        // when the disk was last found without usable space
+	usageOf   func(dir string) filetree.DiskUsage // replaced in tests
+	evicting  sync.Mutex                          // held while finished output is listed and removed
+	exhausted atomic.Pointer[time.Time]           // when the disk was last found without usable space
 
 	failing atomic.Bool // the last output could not be stored
 	readers pendingReaders
@@ -159,7 +159,7 @@ func (d *openDir) isRemoved() bool {
 
 // Open opens the store, creating its directory if necessary.
 func Open(cfg Config) (*Store, error) {
-	s := &Store{cfg: cfg, usageOf: diskspace.Of, full: make(chan struct{}, 1), running: make(map[string]chan struct{})}
+	s := &Store{cfg: cfg, usageOf: filetree.DiskUsageOf, full: make(chan struct{}, 1), running: make(map[string]chan struct{})}
 	if err := s.Reopen(); err != nil {
 		return nil, err
 	}

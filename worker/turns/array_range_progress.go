@@ -2,10 +2,12 @@ package turns
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/store/finish"
+	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/internal/syntax/jsonfields"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -33,8 +35,8 @@ type Assigned struct {
 }
 
 // newRange returns a report that only deletes the given version of the assignment.
-func (a Assigned) newRange(version int32) finish.Range {
-	return finish.Range{
+func (a Assigned) newRange(version int32) attempts.Range {
+	return attempts.Range{
 		Instance: a.Instance, Unit: a.Unit, Path: task.AssignmentPath(a.Instance, task.ID(a.Unit.Name())),
 		Fence: a.Fence, Version: version, Uncharged: a.Record.Uncharged, CPUs: a.CPUs,
 	}
@@ -165,8 +167,8 @@ func (t *Turn) End(e End) {
 	}
 }
 
-func (e End) attempt() finish.ElementAttempt {
-	return finish.ElementAttempt{Position: e.Position, Number: e.Number, Letter: e.Letter, Took: e.Took, Record: e.Record}
+func (e End) attempt() attempts.ElementAttempt {
+	return attempts.ElementAttempt{Position: e.Position, Number: e.Number, Letter: e.Letter, Took: e.Took, Record: e.Record}
 }
 
 // GiveBack hands back the unit's unstarted elements, so that other workers can run them.
@@ -234,7 +236,7 @@ func (t *Turn) reportLocked(now time.Time) *report {
 	spans, owed, over := t.cursor.Report()
 	r := &report{Range: t.newRange(t.version), turn: t, owed: owed}
 	r.Spans, r.CannotStart = spans, t.cannotStart
-	r.ended, r.Attempts = make([]output.Element, len(t.ended)), make([]finish.ElementAttempt, len(t.ended))
+	r.ended, r.Attempts = make([]output.Element, len(t.ended)), make([]attempts.ElementAttempt, len(t.ended))
 	for i, e := range t.ended {
 		r.ended[i], r.Attempts[i] = e.Element, e.attempt()
 	}
@@ -253,3 +255,65 @@ func (t *Turn) reportLocked(now time.Time) *report {
 
 // neverRead stands in for the znode version of an assignment that was not read.
 const neverRead = coordinator.AnyVersion
+
+// IsSettled reports whether every unit is running its last element, and has reported everything else.
+func (s *Turns) IsSettled() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return !slices.ContainsFunc(s.turns, func(t *Turn) bool { return !t.running || t.changed || t.writing || t.cursor.More() })
+}
+
+// Adopt tracks a settled unit of the worker's previous program. It replaces [Turns.Add] and [Turn.Next].
+func (s *Turns) Adopt(ctx context.Context, a Assigned, position, charged int) (*Turn, Element) {
+	rest := a.Unit
+	rest.First, rest.Last = position, position
+	t := &Turn{Assigned: a, runner: s, cursor: array.NewTurn(rest, array.Owed{}, a.needsMarks()), running: true}
+	t.cursor.Written(array.Owed{Begun: position + 1})
+	t.cursor.Begin()
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	t.beginLocked(ctx, position, charged)
+	s.turns = append(s.turns, t)
+	return t, t.element
+}
+
+// failuresValidFor is how long a worker trusts its own count of an array's failures. The master
+// normally cancels the array much sooner. The count must expire, because it includes failures that
+// were never recorded if their unit was revoked.
+const failuresValidFor = 10 * time.Second
+
+// failureCounts holds a lower bound on the failed elements of each array that has a failure limit.
+// It lets the worker stop starting elements without waiting for the master.
+type failureCounts map[arrayKey]failureCount
+
+type arrayKey struct {
+	tree string
+	task task.Seq
+}
+
+type failureCount struct {
+	n    int
+	last time.Time // when the latest element failed
+}
+
+func (c failureCount) isExpired(now time.Time) bool { return now.Sub(c.last) >= failuresValidFor }
+
+// of returns how many elements of a unit's array are known to have failed.
+func (f failureCounts) of(a *Assigned, now time.Time) int {
+	if c := f[arrayKey{a.Tree, a.Unit.Task}]; !c.isExpired(now) {
+		return max(c.n, a.Record.Failed)
+	}
+	return a.Record.Failed
+}
+
+// add counts one failed element of a unit.
+func (f failureCounts) add(a *Assigned, now time.Time) {
+	maps.DeleteFunc(f, func(_ arrayKey, c failureCount) bool { return c.isExpired(now) })
+	f[arrayKey{a.Tree, a.Unit.Task}] = failureCount{f.of(a, now) + 1, now}
+}
+
+// atLimit reports whether a unit's array has reached its failure limit.
+func (f failureCounts) atLimit(a *Assigned, now time.Time) bool {
+	return a.MaxFails > 0 && f.of(a, now) >= a.MaxFails
+}

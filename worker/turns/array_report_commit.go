@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/store/finish"
+	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/task/array"
 	"github.com/mwqueue/mw/worker/output"
 )
@@ -36,7 +36,7 @@ const (
 // A report is a pending write to ZooKeeper. It either updates the progress of one unit (a range of
 // array elements) or acknowledges a cancellation.
 type report struct {
-	finish.Range
+	attempts.Range
 	turn *Turn      // nil if the report acknowledges a cancellation
 	owed array.Owed // the unit's progress after the report
 
@@ -98,11 +98,11 @@ func (s *Turns) tryCommit(ctx context.Context, tree Tree, over func(*Turn)) erro
 	if err := s.upload(ctx, batch); err != nil {
 		return err
 	}
-	ranges := make([]*finish.Range, len(batch))
+	ranges := make([]*attempts.Range, len(batch))
 	for i, r := range batch {
 		ranges[i] = &r.Range
 	}
-	results, err := finish.CommitRanges(ctx, tree, ranges)
+	results, err := attempts.CommitRanges(ctx, tree, ranges)
 	for _, result := range results {
 		s.apply(batch[result.Index], result, over)
 	}
@@ -110,7 +110,7 @@ func (s *Turns) tryCommit(ctx context.Context, tree Tree, over func(*Turn)) erro
 }
 
 // apply removes a report from the pending list, or adjusts it for the next try.
-func (s *Turns) apply(r *report, result finish.RangeResult, over func(*Turn)) {
+func (s *Turns) apply(r *report, result attempts.RangeResult, over func(*Turn)) {
 	var finished *Turn
 	switch {
 	case result.Committed, result.Stale && r.turn == nil:

@@ -8,9 +8,8 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/mwqueue/mw/internal/store/finish"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/store/attempts"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 	"github.com/mwqueue/mw/worker/output"
@@ -136,7 +135,7 @@ func (s *Turns) isBehindLocked(now time.Time) bool {
 }
 
 func (s *Turns) wakeUp() {
-	wakeup.Send(s.wake)
+	async.Wake(s.wake)
 }
 
 // hurryLocked schedules the next report for the earliest allowed time.
@@ -163,18 +162,18 @@ func (s *Turns) take(now time.Time) (reports []*report, next time.Time) {
 			continue
 		}
 		if until := t.began.Add(array.KeepFor); now.Before(until) {
-			next = ctxtime.Earliest(next, until)
+			next = async.Earliest(next, until)
 		} else {
 			t.giveBackLocked()
 		}
 	}
 	switch {
 	case s.flush:
-		next = ctxtime.Earliest(next, now)
+		next = async.Earliest(next, now)
 	case s.hurry:
-		next = ctxtime.Earliest(next, s.reported.Add(array.ReportAfter))
+		next = async.Earliest(next, s.reported.Add(array.ReportAfter))
 	case !s.since.IsZero():
-		next = ctxtime.Earliest(next, s.since.Add(array.ReportAfter))
+		next = async.Earliest(next, s.since.Add(array.ReportAfter))
 	}
 	if next.IsZero() || now.Before(next) {
 		return nil, next
@@ -190,7 +189,7 @@ func (s *Turns) take(now time.Time) (reports []*report, next time.Time) {
 	for i := range s.cancels {
 		if c := &s.cancels[i]; !c.acked && !s.runsLocked(c.unit) {
 			c.acked = true
-			reports = append(reports, &report{Range: finish.Range{Path: c.path(), Version: neverRead}})
+			reports = append(reports, &report{Range: attempts.Range{Path: c.path(), Version: neverRead}})
 		}
 	}
 	if len(reports) == 0 {

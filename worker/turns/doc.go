@@ -21,7 +21,6 @@
 //
 //	array_report_scheduling.go  decides what to report and when; no I/O
 //	array_range_progress.go     the progress of one unit; no I/O
-//	array_failure_limit.go      stops an array's units at its failure limit; no I/O
 //	array_report_commit.go      transactions that create parts and update or delete assignments
 //	array_value_cache.go        reads and caches the values of elements
 //

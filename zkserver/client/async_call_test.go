@@ -15,6 +15,7 @@ import (
 // Client.Send respects MaxInFlight, and the Done callbacks run in the order in which the calls were
 // sent.
 func TestRepliesArriveInSendOrder(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	c := dial(t, client.Config{Servers: []string{s.Addr()}, MaxInFlight: 16})
 	const n = 500
@@ -44,6 +45,7 @@ func TestRepliesArriveInSendOrder(t *testing.T) {
 // Calls in flight fail with ErrConnectionLost when the connection is cut, and the next call
 // succeeds.
 func TestCallsInFlightAreLostWithTheConnection(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	proxy := zktest.NewProxy(t, s.Addr())
 	c := dial(t, client.Config{Servers: []string{proxy.Addr()}})
@@ -68,6 +70,7 @@ func TestCallsInFlightAreLostWithTheConnection(t *testing.T) {
 // Connections are cut in the middle of a frame with 100 calls in flight. Every call completes
 // exactly once, and every acknowledged write was applied.
 func TestCallsCompleteOnceAcrossDisconnects(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	proxy := zktest.NewProxy(t, s.Addr())
 	c := dial(t, client.Config{Servers: []string{proxy.Addr()}, MaxInFlight: 100})
@@ -110,6 +113,7 @@ func TestCallsCompleteOnceAcrossDisconnects(t *testing.T) {
 }
 
 func TestTrySendNeverWaits(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	proxy := zktest.NewProxy(t, s.Addr())
 	c := dial(t, client.Config{Servers: []string{proxy.Addr()}, MaxInFlight: 1})
@@ -164,6 +168,7 @@ func BenchmarkSend(b *testing.B) {
 // The read loop writes the requests that Done callbacks send. After a partial write, the write loop
 // writes the rest. A frame from a concurrent sender must not end up between the two parts.
 func TestPartialWritesKeepFrameOrder(t *testing.T) {
+	t.Parallel()
 	c, _ := open(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

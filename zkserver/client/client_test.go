@@ -18,6 +18,7 @@ import (
 // A watch event must arrive before the reply to the write that caused it. According to the
 // ZooKeeper Programmer's Guide ("Watches"), a client sees the event before it sees the new data.
 func TestEventPrecedesWriteReply(t *testing.T) {
+	t.Parallel()
 	c, h := open(t)
 	ctx := t.Context()
 	_, err := c.Exists(ctx, "/a", true)
@@ -33,6 +34,7 @@ func TestEventPrecedesWriteReply(t *testing.T) {
 // After a reconnect, watches fire for changes made while the client was disconnected, and
 // persistent watches keep firing.
 func TestWatchesRestoredAfterReconnect(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	other := dial(t, client.Config{Servers: []string{s.Addr()}})
 	proxy := zktest.NewProxy(t, s.Addr())
@@ -90,6 +92,7 @@ func TestWatchesRestoredAfterReconnect(t *testing.T) {
 }
 
 func TestCredentialsResentAfterReconnect(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	proxy := zktest.NewProxy(t, s.Addr())
 	h := new(eventRecorder)
@@ -115,6 +118,7 @@ func TestCredentialsResentAfterReconnect(t *testing.T) {
 }
 
 func TestAuthFailureStopsClient(t *testing.T) {
+	t.Parallel()
 	c, h := open(t)
 	if err := c.AddAuth(t.Context(), "nonsense", nil); !errors.Is(err, client.ErrAuthFailed) {
 		t.Errorf("add auth = %v, want %v", err, client.ErrAuthFailed)
@@ -128,6 +132,7 @@ func TestAuthFailureStopsClient(t *testing.T) {
 }
 
 func TestCloseEndsTheSession(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	h := new(eventRecorder)
 	c := dial(t, client.Config{Servers: []string{s.Addr()}, OnEvent: h.record})
@@ -148,6 +153,7 @@ func TestCloseEndsTheSession(t *testing.T) {
 }
 
 func TestDialAndConfigErrors(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	s.Stop()
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)

@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/rawio"
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/sys/async"
+	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
@@ -20,9 +20,9 @@ import (
 type connection struct {
 	c       *Client
 	nc      net.Conn
-	socket  *rawio.TCPConn // the same as nc for a plain TCP connection, otherwise nil
-	br      *bufio.Reader  // read by handshake, then by readLoop
-	timeout time.Duration  // session timeout; set before run is called
+	socket  *socket.RawTCPConn // the same as nc for a plain TCP connection, otherwise nil
+	br      *bufio.Reader      // read by handshake, then by readLoop
+	timeout time.Duration      // session timeout; set before run is called
 
 	readDeadline time.Time // owned by readLoop
 
@@ -42,7 +42,7 @@ type connection struct {
 
 func newConnection(c *Client, nc net.Conn) *connection {
 	cn := &connection{c: c, nc: nc, wake: make(chan struct{}, 1), pending: newRing(c.cfg.MaxInFlight)}
-	cn.socket, _ = nc.(*rawio.TCPConn)
+	cn.socket, _ = nc.(*socket.RawTCPConn)
 	cn.br = bufio.NewReaderSize(deadlineReader{cn}, 64<<10)
 	return cn
 }
@@ -139,7 +139,7 @@ func (cn *connection) queue(call *Call) bool {
 	delivering := cn.delivering
 	cn.mu.Unlock()
 	if !delivering {
-		wakeup.Send(cn.wake)
+		async.Wake(cn.wake)
 	}
 	return true
 }
@@ -161,7 +161,7 @@ func (cn *connection) flush() {
 		cn.out, cn.wrote = slices.Delete(cn.out, 0, n), cn.wrote || n > 0
 	}
 	if len(cn.out) > 0 {
-		wakeup.Send(cn.wake)
+		async.Wake(cn.wake)
 	}
 }
 

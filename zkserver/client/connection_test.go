@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/rawio"
+	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
@@ -36,7 +36,7 @@ func connWithQueuedRequest(t *testing.T) (*connection, func() []byte) {
 	t.Cleanup(func() { _ = far.Close() })
 	c, err := New(Config{Servers: []string{"a:1"}})
 	check(err)
-	cn := newConnection(c, rawio.WrapTCP(near))
+	cn := newConnection(c, socket.WrapTCP(near))
 	cn.timeout = time.Minute
 	c.conn.Store(cn)
 
@@ -60,6 +60,7 @@ func connWithQueuedRequest(t *testing.T) (*connection, func() []byte) {
 }
 
 func TestReadLoopWritesBeforeItReadsAgain(t *testing.T) {
+	t.Parallel()
 	cn, arrived := connWithQueuedRequest(t)
 	want := bytes.Clone(cn.out)
 	_, _ = deadlineReader{cn}.Read(nil)
@@ -75,6 +76,7 @@ func TestReadLoopWritesBeforeItReadsAgain(t *testing.T) {
 }
 
 func TestReadLoopDoesNotOvertakeTheWriteLoop(t *testing.T) {
+	t.Parallel()
 	cn, arrived := connWithQueuedRequest(t)
 	cn.writing = true
 	cn.flush()

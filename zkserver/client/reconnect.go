@@ -7,8 +7,8 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
-	"github.com/mwqueue/mw/internal/sys/rawio"
+	"github.com/mwqueue/mw/internal/sys/async"
+	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
@@ -26,7 +26,7 @@ func (c *Client) stayConnected(ctx context.Context) error {
 	backoff := minBackoff
 	for i := 0; ; i++ {
 		if i > 0 && i%len(servers) == 0 {
-			_ = ctxtime.Sleep(ctx, backoff/2+rand.N(backoff/2)) // ctx is checked below
+			_ = async.Sleep(ctx, backoff/2+rand.N(backoff/2)) // ctx is checked below
 			backoff = min(2*backoff, maxBackoff)
 		}
 		if ctx.Err() != nil {
@@ -65,7 +65,7 @@ func (c *Client) connect(ctx context.Context, addr string) (*connection, error) 
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", addr, err)
 	}
-	nc = rawio.WrapTCP(nc)
+	nc = socket.WrapTCP(nc)
 	stop := context.AfterFunc(ctx, func() { nc.Close() })
 	defer stop()
 	cn := newConnection(c, nc)

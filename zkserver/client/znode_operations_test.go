@@ -12,6 +12,7 @@ import (
 )
 
 func TestOperations(t *testing.T) {
+	t.Parallel()
 	c, _ := open(t)
 	ctx := t.Context()
 
@@ -74,6 +75,7 @@ func wantOKOr(t *testing.T, err error, code wire.Code) {
 }
 
 func TestAuthACLUsesClientIdentity(t *testing.T) {
+	t.Parallel()
 	c, _ := open(t)
 	ctx := t.Context()
 	must(t, c.AddAuth(ctx, "digest", []byte("ann:secret")))
@@ -95,6 +97,7 @@ func TestAuthACLUsesClientIdentity(t *testing.T) {
 }
 
 func TestMultiIsAllOrNothing(t *testing.T) {
+	t.Parallel()
 	c, _ := open(t)
 	ctx := t.Context()
 	create := func(path string) wire.MultiOp {
@@ -133,6 +136,7 @@ func TestMultiIsAllOrNothing(t *testing.T) {
 // The chroot is prepended to request paths, including those in a multi, and stripped from results
 // and events.
 func TestChrootIsTransparent(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t)
 	outer := dial(t, client.Config{Servers: []string{s.Addr()}})
 	ctx := t.Context()

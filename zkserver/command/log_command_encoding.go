@@ -21,7 +21,7 @@
 //	9  attach session  session 8B | timeout 4B, in ms | attach 4B
 //	10 large multi     like kind 6
 //
-// Kinds 1, 3 and 4 are read but never written. They occur in logs from before release a6edfd5, when
+// Kinds 1, 3 and 4 are read but never written. They occur in logs from before release 0.1.0, when
 // the server was standalone and had no containers, TTL znodes or quotas.
 //
 // attach is the session's reconnect count, which acts as a fencing token: a request, expiry or
@@ -70,6 +70,9 @@ const (
 // LargeMultiVersion is the version that added [LargeMulti].
 const LargeMultiVersion = 4
 
+// ClockStepVersion is the version from which the time of a transaction follows a clock that was set back.
+const ClockStepVersion = 5
+
 // isRequest reports whether a command of this kind has the fields of a Request.
 func (k Kind) isRequest() bool { return k == Request || k == LargeMulti }
 
@@ -92,9 +95,10 @@ const Version = 2
 //	2   OneVoter
 //	3   [tree.SASL] and sasl identities
 //	4   LargeMulti
+//	5   times that decrease
 //
 // NB: All bits of the rules byte are in use. Another rule needs a new Kind.
-func Latest() uint8 { return LargeMultiVersion }
+func Latest() uint8 { return ClockStepVersion }
 
 // These flags extend [tree.Rules]. ReconfigEnabled allows reconfig requests. OneVoter allows a
 // reconfig that leaves the ensemble with only one voting member.

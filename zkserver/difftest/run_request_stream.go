@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/fourletter"
+	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
@@ -87,7 +87,7 @@ func (r *run) do(s *Step) error {
 func (r *run) awaitExpiry(id int64) error {
 	r.closing = [clients]bool{true, true, true, true}
 	for deadline := time.Now().Add(replyTimeout); ; time.Sleep(20 * time.Millisecond) {
-		sessions, err := fourletter.Client{Timeout: replyTimeout}.Send(context.Background(), r.server.Addr, "dump")
+		sessions, err := socket.FourLetterClient{Timeout: replyTimeout}.Send(context.Background(), r.server.Addr, "dump")
 		if err != nil {
 			return err
 		}

@@ -152,8 +152,7 @@ func (a *applier) applyBatch(e *pb.Entry) error {
 		a.log.Warn().Uint64("term", b.Term).Msg("batch from another term skipped")
 		return nil
 	}
-	// Batch times never decrease within a term, but the next leader's clock may be behind.
-	a.Time = max(a.Time, b.Time)
+	a.Time = a.roster.clock.next(a.Time, b.Time, a.roster.get().Version())
 	a.applyToMachine(Batch{Commands: b.Commands, applier: a})
 	a.backlog.markApplied(b.Commands)
 	return nil
@@ -163,6 +162,7 @@ func (a *applier) applyBatch(e *pb.Entry) error {
 // passes the batch to the machine.
 func (a *applier) applyToMachine(b Batch) {
 	b.Index, b.Term, b.Time, b.Version = a.Index, a.Term, a.Time, a.roster.get().Version()
+	a.roster.clock.applied.Store(a.Time)
 	a.machine.Apply(b)
 	if b.Members != nil {
 		a.roster.setListVersion(a.listVersion())

@@ -23,9 +23,9 @@ func (r *recorder) Restore(io.Reader) error { return nil }
 
 func newApplier(m Machine) *applier {
 	return &applier{
-		machine: m, backlog: newBacklog(1000), roster: newRoster(), log: zerolog.Nop(), ready: make(chan struct{}), startTerm: 4,
+		machine: m, backlog: newBacklog(1000), roster: newRoster(Config{}), log: zerolog.Nop(), ready: make(chan struct{}), startTerm: 4,
 		listVersion: func() string { return "" },
-		snapshots:   snapshot.NewStore(nil, newRoster().get, 1<<40, 1<<40, zerolog.Nop()),
+		snapshots:   snapshot.NewStore(nil, newRoster(Config{}).get, 1<<40, 1<<40, zerolog.Nop()),
 		Position:    snapshot.Position{Index: 10, Term: 4, Time: 100},
 	}
 }

@@ -13,7 +13,7 @@ import (
 func TestEnsembleAnswersHello(t *testing.T) {
 	second, third := membership.NewMember(2), membership.NewMember(3)
 	id := ensembleOf(77, 5, second.Directory, 0)
-	l := &loop{id: id, roster: newRoster(), peers: &peers{self: id.RaftID, number: 1}}
+	l := &loop{id: id, roster: newRoster(Config{}), peers: &peers{self: id.RaftID, number: 1}}
 	l.roster.set(id.FoundingState())
 	ask := func(who membership.Identity) *membership.Bootstrap {
 		f := membership.NewBootstrap(who, []Member{{Number: 1}, {Number: 2}, {Number: 3}}, false, zerolog.Nop())

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/rs/zerolog"
 
@@ -69,6 +70,14 @@ type Config struct {
 	// upgrade, so RaiseTo should be no higher than necessary. Default: the Version field.
 	RaiseTo uint8
 
+	// StepVersion is the format version from which [Batch].Time follows a clock that was set back by more
+	// than five seconds. The leader upgrades the ensemble to that version when it first needs it. All
+	// members that support the version must use the same value. Default: the time never decreases.
+	StepVersion uint8
+
+	// Now returns the wall-clock time for new batches. Default: [time.Now].
+	Now func() time.Time
+
 	// Log receives leader changes, recoveries and problems.
 	Log zerolog.Logger
 
@@ -122,7 +131,13 @@ func (c Config) withDefaults() (Config, error) {
 	if c.ListVersion == nil {
 		c.ListVersion = func() string { return "" }
 	}
+	if c.Now == nil {
+		c.Now = time.Now
+	}
 	c.Version = cmp.Or(c.Version, membership.FirstVersion)
+	if c.StepVersion > c.Version {
+		c.StepVersion = 0
+	}
 	c.RaiseTo = min(cmp.Or(c.RaiseTo, c.Version), c.Version)
 	return c, nil
 }

@@ -90,7 +90,7 @@
 // This guarantee does not survive a snapshot transfer. The receiving member cannot determine which
 // of its pending commands the snapshot contains, so it drops them and changes its Origin.
 //
-// Batch.Time never decreases across leader changes and restarts, even if clocks jump.
+// Batch.Time does not decrease, unless a clock is set back by more than five seconds: see Config.StepVersion.
 //
 // # Timing
 //

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/aligntick"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/zkserver/ensemble/membership"
 	"github.com/mwqueue/mw/zkserver/wal"
 )
@@ -43,7 +43,7 @@ func (n *Node) compareLists(ctx context.Context) error {
 	}
 	err := n.compareList()
 	close(n.list.compared)
-	t := aligntick.NewTicker(compareEvery)
+	t := async.NewAlignedTicker(compareEvery)
 	defer t.Stop()
 	for err == nil {
 		select {

@@ -10,7 +10,7 @@ import (
 	"github.com/rs/zerolog"
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/mwqueue/mw/internal/sys/aligntick"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/zkserver/ensemble/diskhang"
 	"github.com/mwqueue/mw/zkserver/ensemble/raftlog"
 	"github.com/mwqueue/mw/zkserver/wal"
@@ -56,7 +56,7 @@ func newAppender(in *mailbox, s *raftlog.Storage, deliver func([]*pb.Message), l
 // run writes until ctx is done or the disk fails. Messages that arrive during one sync share the
 // next sync (group commit).
 func (a *appender) run(ctx context.Context) error {
-	tick := aligntick.NewTicker(watermarkInterval)
+	tick := async.NewAlignedTicker(watermarkInterval)
 	defer tick.Stop()
 	for {
 		wake, retry := a.in.wake, (<-chan time.Time)(nil)
@@ -307,7 +307,7 @@ const segmentRetry = time.Second
 
 // allocateSegments preallocates log segments until ctx is done or the disk fails.
 func (n *Node) allocateSegments(ctx context.Context) error {
-	retry := aligntick.NewTicker(segmentRetry)
+	retry := async.NewAlignedTicker(segmentRetry)
 	defer retry.Stop()
 	for {
 		select {

@@ -25,10 +25,11 @@ type roster struct {
 	neverMember atomic.Bool
 
 	requested versionRequest // the format version that this server waits for
+	clock     batchClock
 }
 
-func newRoster() *roster {
-	r := &roster{}
+func newRoster(cfg Config) *roster {
+	r := &roster{clock: batchClock{now: cfg.Now, stepVersion: cfg.StepVersion, log: cfg.Log}}
 	r.set(&membership.State{Conf: &pb.ConfState{}})
 	return r
 }

@@ -32,7 +32,7 @@ func Replay(ctx context.Context, cfg Config) (time int64, err error) {
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, log.Close()) }()
-	n := &Node{cfg: cfg, wal: log, backlog: newBacklog(0), storage: raftlog.New(log, 0), roster: newRoster(), peers: &peers{}}
+	n := &Node{cfg: cfg, wal: log, backlog: newBacklog(0), storage: raftlog.New(log, 0), roster: newRoster(cfg), peers: &peers{}}
 	id, err := membership.DecodeIdentity(log.Identity())
 	if err != nil {
 		return 0, err

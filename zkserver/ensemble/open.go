@@ -32,7 +32,7 @@ func Open(cfg Config) (*Node, error) {
 	}
 	n := &Node{
 		cfg: cfg, wal: log,
-		reads: newReadIndexQueue(), net: newInbox(), roster: newRoster(),
+		reads: newReadIndexQueue(), net: newInbox(), roster: newRoster(cfg),
 		roles: newRoles(), unlogged: newUnlogged(), leaderTransfer: newLeaderTransfer(), disk: &diskhang.Watch{},
 		list:   fileList{FileList: membership.FileList{Members: cfg.Members}, compared: make(chan struct{})},
 		joined: make(chan struct{}), ready: make(chan struct{}), stopped: make(chan struct{}),

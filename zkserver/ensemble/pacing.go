@@ -125,7 +125,7 @@ func (l *loop) tickRaft() {
 func (p *pacer) next(after, step uint64) uint64 { return after + step - (after+p.skipped)%step }
 
 // alignedStart returns a start time for the loop at which the heartbeats at rest coincide with the
-// process's other periodic work: see package aligntick.
+// process's other periodic work: see [async.NewAlignedTicker].
 func alignedStart(now time.Time) time.Time {
 	return now.Add(-now.Sub(now.Truncate(restTicks * tick)))
 }

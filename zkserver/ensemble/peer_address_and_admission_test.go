@@ -14,7 +14,7 @@ import (
 // in place of a member, because the handshake would reveal the ensemble ID.
 func TestUnconfirmedPeerDoesNotOverrideMemberAddress(t *testing.T) {
 	to := &addressRecorder{}
-	n := &Node{cfg: Config{Number: 1}, joined: make(chan struct{}), net: newInbox(), roster: newRoster(), id: membership.Identity{Cluster: 7, Joined: 1}}
+	n := &Node{cfg: Config{Number: 1}, joined: make(chan struct{}), net: newInbox(), roster: newRoster(Config{}), id: membership.Identity{Cluster: 7, Joined: 1}}
 	close(n.joined)
 	m := &membership.State{Index: 10, Conf: &pb.ConfState{}, Servers: []membership.Server{
 		{Number: 1, Directory: 11, RaftID: 101, Address: "a:1"},
@@ -37,7 +37,7 @@ func TestUnconfirmedPeerDoesNotOverrideMemberAddress(t *testing.T) {
 // must use the address from which the founder connects.
 func TestWildcardAddressIsReplacedByObservedAddress(t *testing.T) {
 	to := &addressRecorder{}
-	n := &Node{cfg: Config{Number: 4}, joined: make(chan struct{}), roster: newRoster(), id: membership.Identity{Cluster: 7, Joined: 9}}
+	n := &Node{cfg: Config{Number: 4}, joined: make(chan struct{}), roster: newRoster(Config{}), id: membership.Identity{Cluster: 7, Joined: 9}}
 	close(n.joined)
 	m := &membership.State{Index: 10, Conf: &pb.ConfState{}, Servers: []membership.Server{
 		{Number: 1, Directory: 11, RaftID: 101, Address: "0.0.0.0:2888"},
@@ -63,7 +63,7 @@ func TestWildcardAddressIsReplacedByObservedAddress(t *testing.T) {
 // The leader was removed and added again. A new member, whose roster has only the founders, must
 // accept its messages.
 func TestNewMemberAcceptsReaddedFounder(t *testing.T) {
-	n := &Node{cfg: Config{Number: 3}, joined: make(chan struct{}), roster: newRoster(), id: membership.Identity{Cluster: 7, Joined: 420}}
+	n := &Node{cfg: Config{Number: 3}, joined: make(chan struct{}), roster: newRoster(Config{}), id: membership.Identity{Cluster: 7, Joined: 420}}
 	close(n.joined)
 	founders := &membership.State{Index: 1, Conf: &pb.ConfState{}, Servers: []membership.Server{{Number: 2, Directory: 22, RaftID: 102}, {Number: 3, Directory: 33, RaftID: 103}}}
 	n.roster.set(founders)

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/zkserver/ensemble/commands"
 	"github.com/mwqueue/mw/zkserver/ensemble/membership"
 )
@@ -195,5 +195,5 @@ func (q *backlog) reset() {
 
 // signal does a non-blocking send on a channel with capacity 1.
 func signal(c chan<- struct{}) {
-	wakeup.Send(c)
+	async.Wake(c)
 }

@@ -3,7 +3,6 @@ package ensemble
 import (
 	"fmt"
 	"slices"
-	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
@@ -23,8 +22,7 @@ func (l *loop) propose() {
 		if len(m.Commands) == 0 {
 			return
 		}
-		l.time = max(l.time, time.Now().UnixMilli())
-		l.batch = commands.AppendBatch(l.batch[:0], l.term, l.time, m.Commands)
+		l.batch = commands.AppendBatch(l.batch[:0], l.term, l.roster.clock.now().UnixMilli(), m.Commands)
 		err := l.raft.Propose(l.batch) // Raft copies the buffer
 		if cap(l.batch) > maxReusedBatch {
 			l.batch = nil

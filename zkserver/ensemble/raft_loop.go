@@ -76,7 +76,6 @@ type loop struct {
 	campaigned   bool   // this member has campaigned as the only voter
 	inFlight     int    // uncommitted batches of this term
 	confChangeAt uint64 // index of the last configuration change that this leader has proposed
-	time         int64  // time of the last batch, in Unix milliseconds
 	startCommit  uint64 // commit index at start-up
 	appliedTerm  uint64 // term of the last applied entry
 

@@ -9,7 +9,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/mwqueue/mw/internal/sys/aligntick"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/zkserver/ensemble/commands"
 	"github.com/mwqueue/mw/zkserver/ensemble/membership"
 	"github.com/mwqueue/mw/zkserver/wal"
@@ -45,7 +45,6 @@ type standalone struct {
 	// The writer owns these fields.
 	term      uint64      // 0 until the entries of earlier terms are applied
 	last      uint64      // index of the last entry created
-	time      int64       // time of the last batch, in Unix milliseconds
 	several   bool        // the last batch had more than one command
 	unwritten group       // entries to write; they remain here between turns only while the disk is full
 	alarm     *time.Timer // wakes the writer
@@ -169,8 +168,7 @@ func (s *standalone) nextBatch() (ok bool) {
 		return false
 	}
 	s.several = len(batch) > 1
-	s.time = max(s.time, time.Now().UnixMilli())
-	s.add(commands.EncodeBatch(s.term, s.time, batch))
+	s.add(commands.EncodeBatch(s.term, s.roster.clock.now().UnixMilli(), batch))
 	s.backlog.markSent(len(batch), batch[0].Origin, s.term)
 	return true
 }
@@ -207,7 +205,7 @@ func (s *standalone) behind() int {
 // snapshot requests, until ctx is done.
 func (s *standalone) runHelper(ctx context.Context) error {
 	a := s.applier
-	tick := aligntick.NewTicker(watermarkInterval)
+	tick := async.NewAlignedTicker(watermarkInterval)
 	defer tick.Stop()
 	for {
 		var then func()

@@ -31,7 +31,7 @@ type Machine interface {
 // A Batch is one committed log entry. Every member applies the same batches.
 type Batch struct {
 	Index, Term uint64
-	Time        int64 // Unix milliseconds by the leader's clock; never decreases
+	Time        int64 // Unix milliseconds by the leader's clock; see Config.StepVersion
 	Commands    []Command
 
 	// Version is the ensemble's format version. Machine.Capture must not write a snapshot in a

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/zkserver/ensemble/membership"
 )
 
@@ -53,7 +53,7 @@ func (n *Node) RaiseVersion(ctx context.Context, version uint8) error {
 	defer n.roster.requested.add(version)()
 	for n.Version() < version {
 		signal(n.backlog.wake)
-		if err := ctxtime.Sleep(ctx, versionPoll); err != nil {
+		if err := async.Sleep(ctx, versionPoll); err != nil {
 			return err
 		}
 	}
@@ -129,7 +129,7 @@ func (l *loop) raiseVersion() {
 		return
 	}
 	requested := l.requestedVersion()
-	goal := min(max(l.raiseTo, requested), l.version)
+	goal := min(max(l.raiseTo, requested, l.roster.clock.neededVersion()), l.version)
 	if goal <= m.Version() || l.raisedFor == m || !l.established() || m.Pending != nil || m.Joint() || l.inFlight >= maxInFlight {
 		return
 	}
@@ -142,11 +142,15 @@ func (l *loop) raiseVersion() {
 		}
 		return membership.FirstVersion
 	})
+	if version < goal {
+		version = min(version, max(l.raiseTo, requested)) // a version in between would serve nobody
+	}
 	if version < requested {
 		version = min(version, l.raiseTo) // a lower version would not serve the request
 	}
 	if version > m.Version() && l.proposeEntry(membership.Entry{Kind: membership.EntryVersion, Base: m.Index, Version: version}) {
 		l.raisedFor = m
+		l.roster.clock.warnIfCause(version)
 		l.log.Info().Uint64("term", l.term).Uint8("version", version).Msg("all members support a later format version, upgrading")
 	}
 }
@@ -165,11 +169,12 @@ func (l *loop) requestedVersion() uint8 {
 // raiseVersion creates the entry that upgrades a standalone server's format version, if an upgrade
 // is due. It reports whether it has created an entry.
 func (s *standalone) raiseVersion() bool {
-	m, goal := s.roster.get(), max(s.raiseTo, s.roster.requested.get())
+	m, goal := s.roster.get(), max(s.raiseTo, s.roster.requested.get(), s.roster.clock.neededVersion())
 	if goal <= m.Version() || s.raisedFor == m {
 		return false
 	}
 	s.raisedFor = m
+	s.roster.clock.warnIfCause(goal)
 	s.add(membership.Entry{Kind: membership.EntryVersion, Term: s.term, Base: m.Index, Version: goal}.Encode())
 	return true
 }

@@ -1,5 +1,5 @@
 // Package programs tests third-party applications that depend on ZooKeeper against mw's server,
-// using the configurations in docs/operations/compatible-software.md. This package is part of mw's implementation and
+// using the configurations in docs/operations/from-zookeeper.md. This package is part of mw's implementation and
 // is not meant for users. Its exported names are kept for compatibility.
 //
 //	patroni      a PostgreSQL cluster with leader election

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/loopback"
+	"github.com/mwqueue/mw/internal/sys/socket"
 )
 
 // An Ensemble is a replicated group of Apache ZooKeeper servers.
@@ -61,7 +61,7 @@ func (e *Ensemble) Leader(t testing.TB) *Server {
 // freePort returns the port of FreeAddr.
 func freePort(t testing.TB) string {
 	t.Helper()
-	port, err := loopback.FreePort()
+	port, err := socket.FreePort()
 	if err != nil {
 		t.Fatalf("reference: find a free port: %v", err)
 	}

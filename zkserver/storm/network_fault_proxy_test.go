@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 )
 
 // A wire is a simulated one-way network link between two nodes. It can be cut or delayed.
@@ -38,7 +38,7 @@ func (w *wire) pass(ctx context.Context) bool {
 	w.mu.Lock()
 	delay := w.delay
 	w.mu.Unlock()
-	if ctxtime.Sleep(ctx, delay) != nil {
+	if async.Sleep(ctx, delay) != nil {
 		return false
 	}
 	for {

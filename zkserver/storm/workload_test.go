@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/zkserver/reference"
 	"github.com/mwqueue/mw/zkserver/storm/history"
 )
@@ -104,7 +104,7 @@ func (l *load) finish() []history.Op {
 
 // pause sleeps for a random time up to the given maximum, or until ctx is done.
 func (c *client) pause(ctx context.Context, longest time.Duration) {
-	_ = ctxtime.Sleep(ctx, time.Duration(c.rng.Int64N(int64(longest))))
+	_ = async.Sleep(ctx, time.Duration(c.rng.Int64N(int64(longest))))
 }
 
 func (l *load) writer(ctx context.Context, c *client) {

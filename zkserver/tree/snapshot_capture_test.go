@@ -91,13 +91,16 @@ func (g *gatedWriter) Write(b []byte) (int, error) {
 // TestOverlappingCaptures starts a second capture before the first is written. Both snapshots must
 // be correct.
 func TestOverlappingCaptures(t *testing.T) {
-	rnd := rand.New(rand.NewPCG(1, 2))
-	tr := New()
-	applyRandom(tr, rnd, 1000)
-	wantFirst := snapshotOf(t, tr)
-	first := tr.Capture()
-	applyRandom(tr, rnd, 100)
-	second := tr.Capture()
+	// The expected snapshots come from a twin, because a further capture would complete the open ones.
+	tr, rnd := New(), rand.New(rand.NewPCG(1, 2))
+	twin, twinRnd := New(), rand.New(rand.NewPCG(1, 2))
+	captureAfter := func(changes int) (*Capture, []byte) {
+		applyRandom(tr, rnd, changes)
+		applyRandom(twin, twinRnd, changes)
+		return tr.Capture(), snapshotOf(t, twin)
+	}
+	first, wantFirst := captureAfter(1000)
+	second, wantSecond := captureAfter(100)
 	applyRandom(tr, rnd, 1000)
 	var a, b bytes.Buffer
 	if _, err := first.WriteTo(&a); err != nil {
@@ -109,8 +112,8 @@ func TestOverlappingCaptures(t *testing.T) {
 	if !bytes.Equal(a.Bytes(), wantFirst) {
 		t.Error("the first snapshot is not the tree at its capture")
 	}
-	if _, err := Read(&b); err != nil {
-		t.Error(err)
+	if !bytes.Equal(b.Bytes(), wantSecond) {
+		t.Error("the second snapshot is not the tree at its capture")
 	}
 	if _, err := first.WriteTo(&a); err == nil {
 		t.Error("a capture was written twice")

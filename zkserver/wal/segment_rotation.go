@@ -8,7 +8,7 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/sys/async"
 )
 
 // rotate seals the active segment, which is already durable, and starts the next segment. The new
@@ -84,7 +84,7 @@ func (l *Log) takeSpare() (string, error) {
 			name := l.spares[n-1]
 			l.spares = l.spares[:n-1]
 			l.mu.Unlock()
-			wakeup.Send(l.wanted)
+			async.Wake(l.wanted)
 			return name, nil
 		}
 		l.mu.Unlock()

@@ -81,7 +81,7 @@ func (r *NewChildrenRequest) Append(b []byte) []byte {
 // A NewChildrenResponse is the reply to getNewChildren.
 type NewChildrenResponse struct {
 	Children2Response
-	New []NewChild // oldest first; may be incomplete, see docs/internals/protocol-extensions.md
+	New []NewChild // oldest first; may be incomplete, see docs/internals/znodes.md
 }
 
 // A NewChild is the data and stat of one child in a [NewChildrenResponse].

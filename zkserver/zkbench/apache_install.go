@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/fourletter"
+	"github.com/mwqueue/mw/internal/sys/socket"
 )
 
 // debianServer is the path of zkServer.sh in Debian's zookeeper package.
@@ -73,7 +73,7 @@ func apacheVersion(ctx context.Context, cfg Config) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	text, err := fourletter.Client{Timeout: time.Minute}.Send(ctx, s.addr(), "srvr")
-	version, _, _ := strings.Cut(fourletter.Fields(text)["Zookeeper version"], "-")
+	text, err := socket.FourLetterClient{Timeout: time.Minute}.Send(ctx, s.addr(), "srvr")
+	version, _, _ := strings.Cut(socket.FourLetterFields(text)["Zookeeper version"], "-")
 	return version, errors.Join(err, s.remove())
 }

@@ -11,9 +11,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
-	"github.com/mwqueue/mw/internal/sys/fourletter"
-	"github.com/mwqueue/mw/internal/sys/loopback"
+	"github.com/mwqueue/mw/internal/sys/async"
+	"github.com/mwqueue/mw/internal/sys/socket"
 )
 
 // ensembleSize is the number of servers in an ensemble.
@@ -64,7 +63,7 @@ func (b *bench) startEnsemble(ctx context.Context, of kind) (*ensemble, error) {
 	for i := range ports {
 		for _, port := range []*string{&ports[i].client, &ports[i].peer, &ports[i].election} {
 			var err error
-			if *port, err = loopback.FreePort(); err != nil {
+			if *port, err = socket.FreePort(); err != nil {
 				return nil, err
 			}
 		}
@@ -117,7 +116,7 @@ func (e *ensemble) remove() error { return removeAll(e.members) }
 func (e *ensemble) roles(ctx context.Context) (leader *server, followers []*server, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
-	for ; ctx.Err() == nil; _ = ctxtime.Sleep(ctx, 20*time.Millisecond) {
+	for ; ctx.Err() == nil; _ = async.Sleep(ctx, 20*time.Millisecond) {
 		leader, followers = nil, nil
 		for _, s := range e.members {
 			switch mode(ctx, s.addr()) {
@@ -136,8 +135,8 @@ func (e *ensemble) roles(ctx context.Context) (leader *server, followers []*serv
 
 // mode returns the mode that a server reports for the "srvr" command, or "" on failure.
 func mode(ctx context.Context, addr string) string {
-	text, _ := fourletter.Client{Timeout: time.Second}.Send(ctx, addr, "srvr")
-	return fourletter.Fields(text)["Mode"]
+	text, _ := socket.FourLetterClient{Timeout: time.Second}.Send(ctx, addr, "srvr")
+	return socket.FourLetterFields(text)["Mode"]
 }
 
 // The followers type is a [target] that sends requests only to an ensemble's followers.

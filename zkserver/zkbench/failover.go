@@ -9,8 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/zkserver/client"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
@@ -88,7 +87,7 @@ func (e *ensemble) failOver(ctx context.Context, end func(*server)) (other, own 
 		}
 		defer writers[i].close()
 	}
-	_ = ctxtime.Sleep(ctx, settleTime)
+	_ = async.Sleep(ctx, settleTime)
 	before := [2]writerCounts{writers[0].state(), writers[1].state()}
 	began := time.Now()
 	end(leader)
@@ -144,7 +143,7 @@ func newWriter(ctx context.Context, path, first string, addrs []string) (*writer
 			if !dialed {
 				dialed, addr = true, first
 			} else {
-				_ = ctxtime.Sleep(ctx, dialInterval)
+				_ = async.Sleep(ctx, dialInterval)
 			}
 			return d.DialContext(ctx, network, addr)
 		},
@@ -187,7 +186,7 @@ func (w *writer) run(ctx context.Context, path string) {
 		}
 		w.mu.Unlock()
 		if !errors.Is(err, client.ErrConnectionLost) {
-			wakeup.Send(w.updated)
+			async.Wake(w.updated)
 			if err != nil {
 				return
 			}

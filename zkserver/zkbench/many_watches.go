@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/mwqueue/mw/internal/sys/gopool"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/zkserver/client"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
@@ -86,7 +86,7 @@ func measureWatches(ctx context.Context, s *server, conns int, paths []string) (
 			return got, err
 		}
 	}
-	all, err := gopool.Map(ctx, 64, slices.Repeat(s.addrs(), conns), func(_ context.Context, addr string) (*watcher, error) {
+	all, err := async.Map(ctx, 64, slices.Repeat(s.addrs(), conns), func(_ context.Context, addr string) (*watcher, error) {
 		return newWatcher(addr, int32(watchSession.Milliseconds()))
 	})
 	defer closeWatchers(all)
@@ -95,7 +95,7 @@ func measureWatches(ctx context.Context, s *server, conns int, paths []string) (
 	}
 
 	began := time.Now()
-	_, err = gopool.Map(ctx, 8, all, func(_ context.Context, w *watcher) (struct{}, error) { return struct{}{}, w.watchAll(paths) })
+	_, err = async.Map(ctx, 8, all, func(_ context.Context, w *watcher) (struct{}, error) { return struct{}{}, w.watchAll(paths) })
 	if err != nil {
 		return got, err
 	}

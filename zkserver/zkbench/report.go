@@ -8,7 +8,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/cpusteal"
+	"github.com/mwqueue/mw/internal/sys/hostinfo"
 )
 
 // A Report holds the results of a benchmark. In each slice of per-server values, the first element
@@ -124,7 +124,7 @@ func (r *Report) Print(w io.Writer) error {
 		return err
 	}
 	_, err := fmt.Fprintf(w, "\n%s; a ratio above 1 is in our favour\n", r.method())
-	if most := r.mostStolen(); err == nil && most > cpusteal.MaxQuietPercent {
+	if most := r.mostStolen(); err == nil && most > hostinfo.MaxQuietPercent {
 		_, err = fmt.Fprintf(w, "the machine was not quiet: its host withheld up to %.0f %% of the processor time; more --tries may help\n", most)
 	}
 	return err

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/loopback"
+	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/mwqueue/mw/zkserver/client"
 )
 
@@ -70,7 +70,7 @@ func startServer(ctx context.Context, k kind, cfg Config, settings ...string) (*
 	if err != nil {
 		return nil, err
 	}
-	port, err := loopback.FreePort()
+	port, err := socket.FreePort()
 	if err != nil {
 		return nil, err
 	}

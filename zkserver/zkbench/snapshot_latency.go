@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/fourletter"
+	"github.com/mwqueue/mw/internal/sys/socket"
 )
 
 // Both groups of settings enable the "mntr" command, which reports snapshot counts. In snapshotsOn,
@@ -106,7 +106,7 @@ func snapshotCounts(ctx context.Context, servers []*server) ([]snapshotCount, er
 
 // monitor sends the "mntr" command and returns the numeric values in the response.
 func monitor(ctx context.Context, addr string) (map[string]float64, error) {
-	text, err := fourletter.Client{Timeout: 10 * time.Second}.Send(ctx, addr, "mntr")
+	text, err := socket.FourLetterClient{Timeout: 10 * time.Second}.Send(ctx, addr, "mntr")
 	if err != nil {
 		return nil, err
 	}
@@ -116,7 +116,7 @@ func monitor(ctx context.Context, addr string) (map[string]float64, error) {
 // parseMonitor parses tab-separated names and values, and skips non-numeric values.
 func parseMonitor(response string) (map[string]float64, error) {
 	values := make(map[string]float64)
-	for name, text := range fourletter.Fields(response) {
+	for name, text := range socket.FourLetterFields(response) {
 		if v, err := strconv.ParseFloat(text, 64); err == nil {
 			values[name] = v
 		}

@@ -14,7 +14,7 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/zkserver/client"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
@@ -113,7 +113,7 @@ func (l *soak) run(ctx context.Context) error {
 		due := began.Add(period * time.Duration(i) / time.Duration(len(l.clients)))
 		g.Go(func() error {
 			for ; ; due = due.Add(period) {
-				if ctxtime.Sleep(running, time.Until(due)) != nil {
+				if async.Sleep(running, time.Until(due)) != nil {
 					return nil
 				}
 				if err := h.step(running); err != nil && running.Err() == nil {

@@ -9,7 +9,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/cpusteal"
+	"github.com/mwqueue/mw/internal/sys/hostinfo"
+	"github.com/mwqueue/mw/zkserver/client"
+	"github.com/mwqueue/mw/zkserver/wire"
 )
 
 // Config configures a benchmark. The zero value of a field selects its default.
@@ -221,7 +223,7 @@ func measureRound(ctx context.Context, cfg Config, s target, op operation, sh sh
 	if round == 0 {
 		return measure(ctx, s, op, sh, 0, cfg.Time)
 	}
-	got, stolen, err := cpusteal.Quietest(cfg.Tries, func(try int) (sample, error) {
+	got, stolen, err := hostinfo.Quietest(cfg.Tries, func(try int) (sample, error) {
 		return measure(ctx, s, op, sh, round+try*cfg.Rounds, cfg.Time)
 	})
 	got.stolen = stolen
@@ -281,4 +283,40 @@ func (b *bench) measureFigure(ctx context.Context, r *Report, name, unit string,
 	}
 	r.Figures = append(r.Figures, newFigure(name, unit, lowIsGood, values))
 	return nil
+}
+
+// warmUp runs op against Apache ZooKeeper for duration d, and does nothing for mw's server. Java's
+// JIT compiler needs this time, especially with few CPUs. On two CPUs, Apache ZooKeeper reaches a
+// third of its setData throughput in the first second, and its full throughput after about ten
+// seconds.
+func warmUp(ctx context.Context, s target, op operation, d time.Duration, progress func(string)) error {
+	if s.String() != apache.name || d < 0 {
+		return nil
+	}
+	progress(fmt.Sprintf("warming Apache ZooKeeper up for %v", d))
+	// Leave no znodes behind. Only Apache ZooKeeper is warmed up, so leftover znodes would skew the
+	// comparison.
+	switch op.name {
+	case "create":
+		op.requests = createsAndDeletes
+	case "multi":
+		op.requests = multisThatLeaveNothing
+	}
+	_, err := measure(ctx, s, op, shape{64, 1}, -1, d)
+	return err
+}
+
+func createsAndDeletes(dir string) generator {
+	exists := false
+	return func() (wire.Op, wire.Record) {
+		if exists = !exists; exists {
+			return wire.OpCreate, &wire.CreateRequest{Path: dir + "/n", Data: value, ACL: client.OpenACL}
+		}
+		return wire.OpDelete, &wire.DeleteRequest{Path: dir + "/n", Version: -1}
+	}
+}
+
+func multisThatLeaveNothing(dir string) generator {
+	request := multiOf(createsAndDeletes(dir))
+	return func() (wire.Op, wire.Record) { return wire.OpMulti, request }
 }

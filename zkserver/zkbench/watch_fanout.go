@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/mwqueue/mw/internal/sys/gopool"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/zkserver/client"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
@@ -38,7 +38,7 @@ func fanOut(ctx context.Context, s *server, watchers, rounds int) (float64, erro
 		return 0, err
 	}
 	addrs := slices.Repeat(s.addrs(), watchers)
-	all, err := gopool.Map(ctx, 64, addrs, func(_ context.Context, addr string) (*watcher, error) {
+	all, err := async.Map(ctx, 64, addrs, func(_ context.Context, addr string) (*watcher, error) {
 		return newWatcher(addr, 40_000)
 	})
 	defer closeWatchers(all)

@@ -17,6 +17,7 @@ import (
 )
 
 func TestEnsembleSurvivesLeaderFailure(t *testing.T) {
+	t.Parallel()
 	e := zktest.NewEnsemble(t, 3)
 	leader := e.Leader()
 	for _, s := range e.Servers() {
@@ -70,6 +71,7 @@ func TestEnsembleRunsInSynctest(t *testing.T) {
 // An authorized client can change the membership, and watches on /zookeeper/config fire, as in
 // Apache ZooKeeper (Administrator's Guide, "Dynamic Reconfiguration").
 func TestReconfigChangesMembers(t *testing.T) {
+	t.Parallel()
 	e := zktest.NewEnsemble(t, 4, func(c *zkserver.Config) {
 		c.ReconfigEnabled = true
 		c.SuperDigest = "super:D/InIHSb7yEEbrWz8b9l71RjZJU=" // super:test

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 )
 
 // A Mode selects how a [Proxy] treats connections and their data.
@@ -284,7 +284,7 @@ func (l *link) pump(d Direction, from, to net.Conn) {
 // deliver forwards, delays or drops b according to the proxy's settings. It returns false if the
 // link must be closed.
 func (l *link) deliver(d Direction, b []byte, to net.Conn) bool {
-	if ctxtime.Sleep(l.ctx, l.p.randomDelay()) != nil || !l.waitWhile(Silence) {
+	if async.Sleep(l.ctx, l.p.randomDelay()) != nil || !l.waitWhile(Silence) {
 		return false
 	}
 	n, last := l.p.admit(l, d, len(b))

@@ -242,6 +242,7 @@ func TestDelaysAreTheSameForTheSameSeed(t *testing.T) {
 
 // TestProxyOverTCP covers real sockets, which synctest bubbles cannot use.
 func TestProxyOverTCP(t *testing.T) {
+	t.Parallel()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

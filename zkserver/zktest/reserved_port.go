@@ -6,7 +6,7 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/mwqueue/mw/internal/sys/loopback"
+	"github.com/mwqueue/mw/internal/sys/socket"
 )
 
 // A port is a loopback TCP listener that keeps its port reserved while it is closed. Between Close
@@ -50,7 +50,7 @@ func (p *port) Close() error {
 	}
 	err := p.ln.Close()
 	p.ln = nil
-	p.hold, _, _ = loopback.Reserve(p.addr.Port) // best effort: on failure, the port is not reserved
+	p.hold, _, _ = socket.ReservePort(p.addr.Port) // best effort: on failure, the port is not reserved
 	return err
 }
 

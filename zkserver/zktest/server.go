@@ -53,6 +53,9 @@ func newServer(t testing.TB, options []func(*zkserver.Config)) *Server {
 	if s.cfg.Dir == "" {
 		s.cfg.Dir = t.TempDir()
 	}
+	if s.cfg.SegmentBytes == 0 {
+		s.cfg.SegmentBytes = 1 << 20 // The log fills two segments with zeros, which would take most of a test's time.
+	}
 	switch ln := s.cfg.Listener.(type) {
 	case *Listener:
 		s.ln = ln

@@ -45,6 +45,7 @@ func waitState(t *testing.T, events <-chan zk.Event, want zk.State) {
 
 // Acknowledged writes and the address survive a restart.
 func TestRestartKeepsAcknowledgedWrites(t *testing.T) {
+	t.Parallel()
 	server := zktest.NewServer(t)
 	addr := server.Addr()
 	conn, events := connect(t, addr, net.DialTimeout, 10*time.Second)
@@ -136,6 +137,7 @@ func TestPowerCutKeepsAcknowledgedWrites(t *testing.T) {
 
 // A stopped server refuses connections until it is restarted.
 func TestStoppedServerRefuses(t *testing.T) {
+	t.Parallel()
 	server := zktest.NewServer(t)
 	server.Stop()
 	if c, err := server.Dial(t.Context(), "", ""); err == nil {

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/internal/syntax/units"
+	"github.com/mwqueue/mw/internal/syntax/notation"
 )
 
 // A key describes one configuration key and how it is handled.
@@ -26,8 +26,9 @@ type key struct {
 	// These two fields apply to keys without a set function. The instead field describes what the
 	// server does, and is printed after "has no effect:" in the warning. The equivalent field lists
 	// the values that match the server's behavior and therefore cause no warning.
-	instead    string
-	equivalent []string
+	instead     string
+	equivalent  []string
+	anyPositive bool // every positive number is equivalent
 
 	// If rejected is true, the key causes an error rather than a warning. The text in the instead
 	// field must then include the remedy.
@@ -58,6 +59,9 @@ var strictKeys = []string{
 
 // matchesBehavior reports whether the value of an ignored key matches what the server does anyway.
 func (k *key) matchesBehavior(value string) bool {
+	if n, err := strconv.Atoi(value); k.anyPositive && err == nil && n > 0 {
+		return true
+	}
 	return slices.ContainsFunc(k.equivalent, func(s string) bool { return strings.EqualFold(s, value) })
 }
 
@@ -149,7 +153,7 @@ func scaled[T int | int64](field func(*Config) *T, factor, low, high int64, what
 // memory returns a setter for a number of bytes, with an optional suffix as in the JVM's -Xmx.
 func memory(field func(*Config) *int64) func(*Config, string) error {
 	return func(c *Config, v string) error {
-		n, ok := units.ParseSize(strings.ToUpper(v))
+		n, ok := notation.ParseSize(strings.ToUpper(v))
 		if !ok {
 			n, _ = strconv.ParseInt(v, 10, 64)
 		}

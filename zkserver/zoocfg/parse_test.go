@@ -96,6 +96,8 @@ func TestWarnings(t *testing.T) {
 		{"maxResponseCacheSize=400", "zoo.cfg:1: maxResponseCacheSize has no effect: replies are not cached, because encoding them is just as fast"},
 		{"zookeeper.skipACL=true", "zoo.cfg:1: zookeeper.skipACL is true, but ACLs are still checked: only the value yes disables them"},
 		{"skipACL=yes", ""},
+		{"autopurge.snapRetainCount=3\nautopurge.purgeInterval=24", ""},
+		{"autopurge.purgeInterval=0", "zoo.cfg:1: autopurge.purgeInterval has no effect: snapshots and log files are removed as soon as they are obsolete"},
 		{"skipACL=no\nforceSync=yes\nclientPortListenBacklog=-1\nleaderServes=yes", ""},
 		{"\n\nclientPrt=2181", "zoo.cfg:3: clientPrt is not known and has no effect: check its spelling"},
 		{"tickTime=1\ntickTime=2", "zoo.cfg:2: tickTime was already set on line 1: the last value is used"},

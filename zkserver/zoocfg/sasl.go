@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/syntax/jaas"
+	"github.com/mwqueue/mw/internal/security/sasl"
 )
 
 // SASL configures SASL authentication of clients.
@@ -118,7 +118,7 @@ func (s *saslSettings) readPasswords(properties map[string]string, readFile func
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errNoUsers, err)
 	}
-	sections, err := jaas.Parse(string(text))
+	sections, err := sasl.ParseJAAS(string(text))
 	if err != nil {
 		return nil, fmt.Errorf("is invalid: %w", err)
 	}
@@ -131,7 +131,7 @@ func (s *saslSettings) readPasswords(properties map[string]string, readFile func
 		}
 		for option, value := range module.Options {
 			if user, ok := strings.CutPrefix(option, "user_"); ok {
-				if passwords[user], err = jaas.Expand(value, properties); err != nil {
+				if passwords[user], err = sasl.ExpandProperties(value, properties); err != nil {
 					return nil, fmt.Errorf("has an invalid password for %q: %w", user, err)
 				}
 			}
@@ -151,7 +151,7 @@ func (s *saslSettings) readPasswords(properties map[string]string, readFile func
 // to system properties, and a file URL.
 func jaasPath(location string, properties map[string]string) string {
 	location = strings.TrimPrefix(location, "=")
-	if expanded, err := jaas.Expand(location, properties); err == nil {
+	if expanded, err := sasl.ExpandProperties(location, properties); err == nil {
 		location = expanded
 	}
 	if u, err := url.Parse(location); err == nil && u.Scheme == "file" {

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/api"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 )
 
 // fakeMasters is a transport on which the host name determines a master's behavior.
@@ -35,7 +35,7 @@ func (m *fakeMasters) RoundTrip(r *http.Request) (*http.Response, error) {
 		w.Header().Set("Content-Type", api.MediaProblem)
 		w.WriteHeader(http.StatusNotFound)
 	}
-	if err := ctxtime.Sleep(r.Context(), delay); err != nil {
+	if err := async.Sleep(r.Context(), delay); err != nil {
 		return nil, err
 	}
 	if w.WriteString("{}"); !isCheck {

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"encoding/json"
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/data/blobstore"
@@ -12,8 +13,8 @@ func (c *Client) StoreHealth(ctx context.Context) (blobstore.StoreHealth, error)
 	return call(ctx, c, api.GetStoreHealth, api.None{})
 }
 
-// Diagnose runs the checks of "mw doctor" on the master.
-func (c *Client) Diagnose(ctx context.Context) (api.Diagnosis, error) {
+// Diagnose runs the checks of "mw doctor" on the master; see [api.Diagnose].
+func (c *Client) Diagnose(ctx context.Context) (json.RawMessage, error) {
 	return call(ctx, c, api.Diagnose, api.None{})
 }
 

@@ -6,18 +6,18 @@ import (
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/record/owners"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/internal/security/audit"
 )
 
 // Owners implements [ops.Cluster].
-func (c *Client) Owners(ctx context.Context) (all []owners.State, counted bool, err error) {
+func (c *Client) Owners(ctx context.Context) (all []limits.OwnerState, counted bool, err error) {
 	out, err := call(ctx, c, api.ListOwners, api.None{})
 	return out.Owners, out.Counted, err
 }
 
 // SetOwnerLimits implements [ops.Cluster].
-func (c *Client) SetOwnerLimits(ctx context.Context, name string, l owners.Limits) error {
+func (c *Client) SetOwnerLimits(ctx context.Context, name string, l limits.Owner) error {
 	return do(ctx, c, api.SetOwnerLimits, named(name, l))
 }
 

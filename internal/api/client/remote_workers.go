@@ -23,8 +23,10 @@ func (c *Client) FetchJobs(ctx context.Context, instance string, f api.Fetch) (a
 
 // ReportJob records the outcome of a remote worker's job.
 func (c *Client) ReportJob(ctx context.Context, instance string, r api.JobReport) error {
-	_, err := call(ctx, c, api.ReportJobs, named(instance, api.Reports{Reports: []api.JobReport{r}}))
-	return err
+	return withWarningCodes(r, func(r api.JobReport) error {
+		_, err := call(ctx, c, api.ReportJobs, named(instance, api.Reports{Reports: []api.JobReport{r}}))
+		return err
+	})
 }
 
 // DeregisterWorker removes a remote worker that has reported all of its jobs.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/record/signals"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -16,6 +16,6 @@ func (c *Client) Signal(ctx context.Context, id task.ID, r ops.SignalRequest) (r
 }
 
 // Join implements [ops.Controller].
-func (c *Client) Join(ctx context.Context, id task.ID, r ops.JoinRequest) (signals.Agent, error) {
+func (c *Client) Join(ctx context.Context, id task.ID, r ops.JoinRequest) (records.StepAgent, error) {
 	return call(ctx, c, api.JoinTask, api.JoinQuery{TaskPath: api.TaskPath{ID: id}, Body: r})
 }

@@ -161,13 +161,13 @@ func (c *Client) AwaitCancel(ctx context.Context, ref, request ops.Ref) error {
 }
 
 // Retry implements [ops.Controller].
-func (c *Client) Retry(ctx context.Context, targets ops.Targets, report func(of task.ID, as ops.Ref, err error) error) error {
+func (c *Client) Retry(ctx context.Context, targets ops.Targets, report func(ops.Rerun, error) error) error {
 	in := api.Body[api.Targets]{Body: api.Targets{IDs: targets.IDs, Matched: targets.Matched, Changes: targets.Changes}}
 	_, err := stream(ctx, c, api.RetryTasks, fixed(in), func(r api.TaskReport) error {
 		if r.Retry == nil {
 			r.Retry = new(ops.Ref)
 		}
-		return report(r.ID, *r.Retry, r.Error.Err())
+		return report(ops.Rerun{Of: r.ID, As: *r.Retry, Plan: r.Plan}, r.Error.Err())
 	})
 	return err
 }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/policy/rerun"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/task"
 )
@@ -50,15 +49,9 @@ func (c *Client) Resume(ctx context.Context, id task.ID, changes retries.Changes
 }
 
 // ResumeMany implements [ops.Controller].
-func (c *Client) ResumeMany(ctx context.Context, ids []task.ID, how rerun.Request, report func(ops.Rerun, error)) error {
-	if len(ids) == 1 && len(how.From) == 0 && how.File == nil && !how.DryRun { // Masters of 1.1 have only this route.
-		reruns, err := c.Resume(ctx, ids[0], how.Changes)
-		for _, r := range reruns {
-			report(r, nil)
-		}
-		if err != nil {
-			report(ops.Rerun{Of: ids[0]}, err)
-		}
+func (c *Client) ResumeMany(ctx context.Context, ids []task.ID, how retries.PlanRequest, report func(ops.Rerun, error)) error {
+	if len(ids) == 1 && len(how.From) == 0 && how.File == nil && !how.DryRun {
+		c.resumeOne(ctx, ids[0], how.Changes, report)
 		return nil
 	}
 	in := api.Repair{IDs: ids, Changes: how.Changes, From: how.From, DryRun: how.DryRun, Spec: how.File}

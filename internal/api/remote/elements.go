@@ -10,9 +10,8 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/lease"
-	"github.com/mwqueue/mw/internal/record/uncharged"
-	"github.com/mwqueue/mw/internal/store/finish"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/internal/syntax/jsonfields"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -36,7 +35,7 @@ const (
 func (j *job) element(position int) *job {
 	e := *j
 	e.position, e.attempt = position, j.elements.at(position).letter.Charged()+1
-	e.uncharged = uncharged.Counts(j.elements.owed.Uncharged).At(position)
+	e.uncharged = records.UnchargedAttempts(j.elements.owed.Uncharged).At(position)
 	return &e
 }
 
@@ -119,11 +118,11 @@ func (w *Worker) commitElements(ctx context.Context, todo []*report) (stale []st
 	})
 	for len(todo) > 0 {
 		groups := nextGroups(todo)
-		ranges := make([]*finish.Range, len(groups))
+		ranges := make([]*attempts.Range, len(groups))
 		for i, group := range groups {
 			ranges[i] = w.rangeReport(group)
 		}
-		results, err := finish.CommitRanges(ctx, w.s, ranges)
+		results, err := attempts.CommitRanges(ctx, w.s, ranges)
 		if err != nil {
 			return stale, err
 		}
@@ -168,9 +167,9 @@ func nextGroups(todo []*report) (groups [][]*report) {
 }
 
 // rangeReport converts the reports of elements of one range.
-func (w *Worker) rangeReport(group []*report) *finish.Range {
+func (w *Worker) rangeReport(group []*report) *attempts.Range {
 	first, positions := group[0], make([]int, len(group))
-	f := &finish.Range{
+	f := &attempts.Range{
 		Instance: w.instance, Unit: first.elements.Unit, Path: w.path(first.job), Fence: first.fence,
 		Version: first.elements.version, Uncharged: first.elements.owed.Uncharged, Records: make(map[string][]byte),
 	}
@@ -184,7 +183,7 @@ func (w *Worker) rangeReport(group []*report) *finish.Range {
 		}
 		if a := r.record; a != nil {
 			letter, again = array.After(*a, r.status), a.Again
-			f.Attempts = append(f.Attempts, finish.ElementAttempt{
+			f.Attempts = append(f.Attempts, attempts.ElementAttempt{
 				Position: r.position, Number: r.attempt, Letter: letter, Took: a.Ended.Sub(a.Started) + minElementTime, Record: a,
 			})
 		}
@@ -233,5 +232,5 @@ func (r *report) failureRecord() []byte {
 }
 
 func failurePath(j *job) string {
-	return fmt.Sprintf("%s/%s%d", task.Path(j.id()), lease.FailurePrefix, j.position)
+	return fmt.Sprintf("%s/%s%d", task.Path(j.id()), records.LeaseFailurePrefix, j.position)
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/internal/store/durable"
 	"github.com/mwqueue/mw/internal/syntax/jsonfields"
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -127,7 +127,7 @@ func (c *changeWatcher) watch(ctx context.Context, w *Worker, jobs []*job) {
 func notify[T any](changed chan<- struct{}, values <-chan T) {
 	for ok := true; ok; {
 		_, ok = <-values
-		wakeup.Send(changed)
+		async.Wake(changed)
 	}
 }
 

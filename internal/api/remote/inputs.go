@@ -14,6 +14,7 @@ import (
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/data/dependency"
+	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/task"
@@ -103,7 +104,7 @@ func (w *Worker) readSharedInputs(ctx context.Context, j *job, ahead int) (*shar
 		}
 	}
 	if omission != "" {
-		if err := w.storeWarning(ctx, j, omission); err != nil {
+		if err := w.storeWarning(ctx, j, task.Warning{Code: warning.OmittedInput, Message: omission}); err != nil {
 			return nil, err
 		}
 	}

@@ -14,9 +14,9 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/policy/placement"
+	"github.com/mwqueue/mw/internal/records/secret"
 	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/store/attempts"
-	"github.com/mwqueue/mw/internal/syntax/mask"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -84,7 +84,9 @@ type job struct {
 
 // newMask returns a masker for the job's secrets. The job does not keep it, because a masker can take
 // a hundred times the memory of its secrets, and one request can load thousands of jobs.
-func (j *job) newMask() *mask.Masker { return mask.New(slices.Collect(maps.Values(j.secrets))) }
+func (j *job) newMask() *secret.Masker {
+	return secret.NewMasker(slices.Collect(maps.Values(j.secrets)))
+}
 
 // size returns the approximate bytes that the job adds to a response.
 func (j *job) size() int {

@@ -4,14 +4,14 @@ import (
 	"context"
 
 	"github.com/mwqueue/mw/internal/api"
-	"github.com/mwqueue/mw/internal/record/lease"
+	"github.com/mwqueue/mw/internal/records"
 )
 
 // maxEscapeGrowth bounds the factor by which an encoding that the masker recognizes lengthens a secret.
 const maxEscapeGrowth = 8
 
 // liveOutput returns the output for the lease. It omits stale jobs and array elements.
-func (w *Worker) liveOutput(ctx context.Context, in []api.JobOutput) (all []lease.Output, err error) {
+func (w *Worker) liveOutput(ctx context.Context, in []api.JobOutput) (all []records.LeaseOutput, err error) {
 	in = in[:min(len(in), maxProgress)]
 	ids := make([]string, len(in))
 	for i, o := range in {
@@ -24,11 +24,11 @@ func (w *Worker) liveOutput(ctx context.Context, in []api.JobOutput) (all []leas
 		}
 		for stream, tail := range map[string]api.OutputTail{"stdout": in[i].Stdout, "stderr": in[i].Stderr} {
 			if tail = j.maskTail(tail); len(tail.Data) > 0 {
-				all = append(all, lease.Output{Task: string(j.task), Attempt: j.attempt, Stream: stream, Offset: tail.Offset, Data: tail.Data})
+				all = append(all, records.LeaseOutput{Task: string(j.task), Attempt: j.attempt, Stream: stream, Offset: tail.Offset, Data: tail.Data})
 			}
 		}
 	}
-	lease.Trim(all)
+	records.TrimLeaseOutput(all)
 	return all, err
 }
 

@@ -20,22 +20,19 @@ import (
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/policy/option"
-	"github.com/mwqueue/mw/internal/record/keylimit"
-	"github.com/mwqueue/mw/internal/record/lease"
-	"github.com/mwqueue/mw/internal/record/owners"
-	"github.com/mwqueue/mw/internal/record/payloadlist"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/security/seal"
-	"github.com/mwqueue/mw/internal/store/accounts"
+	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/internal/store/lookup"
-	"github.com/mwqueue/mw/internal/store/nodes"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
 
 // capabilities lists what remote workers support. The master assigns them no task that requires more.
-var capabilities = append(option.HandlerCapabilities(), "requires", "held_with", "pacing", keylimit.Capability, task.WordDrain,
-	task.WordWorkflow, task.WordAfterRetries, blobstore.Capability, lease.Remote, payloadlist.Capability, owners.PolicyCapability,
+var capabilities = append(option.HandlerCapabilities(), "requires", "held_with", "pacing", limits.PerKeyCapability, task.WordDrain,
+	task.WordWorkflow, task.WordAfterRetries, blobstore.Capability, records.LeaseRemote, records.PayloadListCapability, limits.PolicyCapability,
 	journal.Capability, journal.DeclaredCapability)
 
 const (
@@ -84,7 +81,7 @@ func newRegistration(in api.WorkerRequest) (task.Registration, error) {
 		return r, invalidf("slots is %d, but must be from 1 to %d", r.Slots, maxSlots)
 	case len(in.Handlers) == 0 || slices.Contains(in.Handlers, ""):
 		return r, invalidf("handlers must list the names of the worker's handlers")
-	case ttl != 0 && (ttl < lease.MinTTL || ttl > lease.MaxTTL):
+	case ttl != 0 && (ttl < records.MinLeaseTTL || ttl > records.MaxLeaseTTL):
 		return r, invalidf("ttl is %v, but must be from 1s to 1h", ttl)
 	case len(r.Encode()) > maxRegistration:
 		return r, invalidf("the registration exceeds %d bytes; list fewer handlers or labels", maxRegistration)
@@ -95,7 +92,7 @@ func newRegistration(in api.WorkerRequest) (task.Registration, error) {
 		}
 	}
 	for name, n := range in.Offers {
-		if name == task.CPUs || name == task.GPUs || keylimit.IsKeyed(name) {
+		if name == task.CPUs || name == task.GPUs || limits.IsKeyed(name) {
 			return r, invalidf("a remote worker cannot offer %s; use slots, or a resource with another name", name)
 		}
 		if err := task.CheckAmount(name, n); err != nil {
@@ -124,7 +121,7 @@ func (c Caller) admit(r task.Registration) error {
 
 // checkInstances returns an error if the token cannot register another worker.
 func checkInstances(ctx context.Context, s *coordinator.Session, token string) error {
-	names, _, err := s.Children(ctx, lease.Dir)
+	names, _, err := s.Children(ctx, records.LeaseDir)
 	if err != nil || len(names) < maxTokenInstances {
 		return err
 	}
@@ -134,13 +131,13 @@ func checkInstances(ctx context.Context, s *coordinator.Session, token string) e
 	own := 0
 	for batch := range slices.Chunk(names, 200) {
 		for i, name := range batch {
-			batch[i] = lease.Path(name)
+			batch[i] = records.LeasePath(name)
 		}
 		for _, got := range s.GetEach(ctx, batch) {
 			if got.Err != nil && !errors.Is(got.Err, coordinator.ErrNoNode) {
 				return got.Err
 			}
-			if lease.Parse(got.Bytes).Token == token {
+			if records.ParseLease(got.Bytes).Token == token {
 				own++
 			}
 		}
@@ -157,7 +154,7 @@ func checkIsolation(ctx context.Context, s *coordinator.Session, r task.Registra
 	if len(r.Owners) == 1 || !slices.ContainsFunc(r.Handlers, auth.RunsSubmittedCode) {
 		return nil
 	}
-	mode, err := accounts.ReadMode(ctx, s)
+	mode, err := inventory.ReadAccountMode(ctx, s)
 	if err != nil || !mode.SeparatesOwners() {
 		return err
 	}
@@ -190,10 +187,10 @@ func (v *Service) Register(ctx context.Context, c Caller, in api.WorkerRequest) 
 		return out, api.ErrNotReady
 	case err != nil:
 		return out, err
-	case !slices.Contains(term.Knows, lease.Capability):
+	case !slices.Contains(term.Knows, records.LeaseCapability):
 		return out, fmt.Errorf("%w: the active master does not support remote workers; upgrade all masters", submit.ErrNotUnderstood)
 	}
-	if _, err := s.Create(ctx, lease.Dir, nil, coordinator.Persistent); err != nil && !errors.Is(err, coordinator.ErrNodeExists) {
+	if _, err := s.Create(ctx, records.LeaseDir, nil, coordinator.Persistent); err != nil && !errors.Is(err, coordinator.ErrNodeExists) {
 		return out, err
 	}
 	select {
@@ -205,13 +202,13 @@ func (v *Service) Register(ctx context.Context, c Caller, in api.WorkerRequest) 
 	if err := checkInstances(ctx, s, c.Token); err != nil {
 		return out, err
 	}
-	node, err := nodes.Get(ctx, s, in.Name)
+	node, err := inventory.GetNode(ctx, s, in.Name)
 	if err != nil {
 		return out, err
 	}
-	out = api.WorkerLease{Instance: task.NewInstance(in.Name), TTL: cmp.Or(time.Duration(in.TTL), lease.DefaultTTL).Seconds()}
+	out = api.WorkerLease{Instance: task.NewInstance(in.Name), TTL: cmp.Or(time.Duration(in.TTL), records.DefaultLeaseTTL).Seconds()}
 	_, err = s.Commit(ctx,
-		coordinator.CreateOp(lease.Path(out.Instance), lease.Record{Token: c.Token, Seconds: out.TTL}.Encode(), coordinator.Persistent),
+		coordinator.CreateOp(records.LeasePath(out.Instance), records.Lease{Token: c.Token, Seconds: out.TTL}.Encode(), coordinator.Persistent),
 		coordinator.CreateOp(task.AssignmentsPath(out.Instance), node.Drain(nil), coordinator.Persistent),
 		coordinator.CreateOp(task.WorkerPath(out.Instance), r.Encode(), coordinator.Persistent))
 	return out, err
@@ -223,7 +220,7 @@ type Worker struct {
 	caller       Caller
 	s            *coordinator.Session
 	instance     string
-	lease        lease.Record
+	lease        records.Lease
 	renewed      time.Time // the last heartbeat, in server time
 	registration task.Registration
 	tasks        coordinator.Stat // of /tasks
@@ -248,7 +245,7 @@ func (v *Service) Open(ctx context.Context, c Caller, instance string, reports .
 	reads := []coordinator.Read{
 		// Another master may have served the previous request. A stale read could deliver a job twice.
 		coordinator.ReadSync(task.AssignPath),
-		coordinator.ReadData(lease.Path(instance)), coordinator.ReadData(task.WorkerPath(instance)), coordinator.ReadExists(task.TasksPath),
+		coordinator.ReadData(records.LeasePath(instance)), coordinator.ReadData(task.WorkerPath(instance)), coordinator.ReadExists(task.TasksPath),
 	}
 	names := reportedAssignments(reports[:min(len(reports), maxReadAhead)])
 	for _, name := range names {
@@ -260,7 +257,7 @@ func (v *Service) Open(ctx context.Context, c Caller, instance string, reports .
 		return nil, expiredIfMissing(err)
 	}
 	w := &Worker{
-		Service: v, caller: c, s: s, instance: instance, lease: lease.Parse(leased.Bytes), renewed: leased.Stat.Mtime,
+		Service: v, caller: c, s: s, instance: instance, lease: records.ParseLease(leased.Bytes), renewed: leased.Stat.Mtime,
 		registration: task.ParseRegistration(registered.Bytes), tasks: tasks.Stat, readAhead: make(map[string]coordinator.Got),
 	}
 	for i, name := range names {
@@ -295,7 +292,7 @@ func (w *Worker) Heartbeat(ctx context.Context, in api.Heartbeat) (out api.Drain
 		w.registration.Draining, w.registration.Lent = w.registration.Draining || in.Draining, lent
 		registration = coordinator.SetOp(task.WorkerPath(w.instance), w.registration.Encode(), coordinator.AnyVersion)
 	}
-	results, err := w.s.Multi(ctx, coordinator.SetOp(lease.Path(w.instance), w.lease.Encode(), coordinator.AnyVersion), registration)
+	results, err := w.s.Multi(ctx, coordinator.SetOp(records.LeasePath(w.instance), w.lease.Encode(), coordinator.AnyVersion), registration)
 	if err != nil {
 		return out, expiredIfMissing(err)
 	}
@@ -348,7 +345,7 @@ func (w *Worker) Leave(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		ops := []coordinator.Op{remove(lease.Path(w.instance)), remove(task.WorkerPath(w.instance))}
+		ops := []coordinator.Op{remove(records.LeasePath(w.instance)), remove(task.WorkerPath(w.instance))}
 		unstarted := slices.DeleteFunc(slices.Clone(jobs), func(j *job) bool { return j.started() != nil })
 		if len(unstarted) == len(jobs) {
 			ops = append(ops, remove(task.AssignmentsPath(w.instance)))

@@ -11,10 +11,10 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
-	"github.com/mwqueue/mw/internal/data/spool"
+	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/policy/journal"
+	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/store/attempts"
-	"github.com/mwqueue/mw/internal/store/finish"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/guard"
 )
@@ -29,7 +29,7 @@ type report struct {
 	record *task.Attempt // nil if the job has not started
 	status task.Status   // empty if the task runs again
 
-	uploads   []spool.Item
+	uploads   []blobstore.SpoolItem
 	uploadErr error // why the report must wait for the blob store
 
 	uploaded     bool // the blob store has the element's record
@@ -106,15 +106,15 @@ func stopAtFailure(reports []*report) []*report {
 }
 
 // newRecord converts a worker's report to an attempt record, and the blobs that the record refers to.
-func (w *Worker) newRecord(ctx context.Context, j *job, in api.JobReport) (task.Attempt, []spool.Item, error) {
+func (w *Worker) newRecord(ctx context.Context, j *job, in api.JobReport) (task.Attempt, []blobstore.SpoolItem, error) {
 	mask := j.newMask()
 	r := task.Attempt{Outcome: task.Outcome(in.Outcome), Result: task.Tail(in.Result), Error: in.Error}
-	r.Warning = fmt.Sprintf("%.1000s", mask.Bytes([]byte(in.Warning)))
-	if stored, err := w.storedWarning(ctx, j); err != nil {
+	early, err := w.earlyWarnings(ctx, j)
+	if err != nil {
 		return r, nil, err
-	} else if stored != "" {
-		r.Warning = strings.TrimSuffix(stored+"; "+r.Warning, "; ")
 	}
+	warning.Add(&r, early...)
+	warning.Add(&r, warning.Reported(warning.ListOrText(in.Warnings, in.Warning), mask.Excerpt)...)
 	attempts.MaskRecord(mask, &r)
 	switch {
 	case j.fault != nil: // A secret was removed while the job ran, so the report cannot be masked.
@@ -153,7 +153,7 @@ func (w *Worker) conclude(ctx context.Context, j *job, record task.Attempt, took
 	if record.Awaits != "" {
 		record.Deaths = 0
 	}
-	record.Started, record.Error = record.Ended.Add(-took), record.Error[:min(len(record.Error), finish.MaxErrorText)]
+	record.Started, record.Error = record.Ended.Add(-took), record.Error[:min(len(record.Error), attempts.MaxErrorText)]
 	record.Allocation = j.assigned.Allocation(&j.spec, w.registration.Slots)
 	record, status := j.spec.Conclude(record, max(j.ordinal()-j.assigned.Declined, charged+1), charged, rand.Float64())
 	return &report{job: j, record: &record, status: status}, nil
@@ -166,7 +166,7 @@ func (w *Worker) commit(ctx context.Context, todo []*report) (stale []string, er
 		return nil, err
 	}
 	var elements, tasks []*report
-	var writes []*finish.Report
+	var writes []*attempts.Report
 	for _, r := range todo {
 		if r.elements != nil {
 			elements = append(elements, r)
@@ -177,7 +177,7 @@ func (w *Worker) commit(ctx context.Context, todo []*report) (stale []string, er
 	if stale, err = w.commitElements(ctx, elements); err != nil {
 		return stale, err
 	}
-	finish.Writer{Session: w.s, Log: w.store.log}.Write(ctx, writes)
+	attempts.Writer{Session: w.s, Log: w.store.log}.Write(ctx, writes)
 	for i, written := range writes {
 		if written.Err != nil {
 			return stale, written.Err
@@ -191,8 +191,8 @@ func (w *Worker) commit(ctx context.Context, todo []*report) (stale []string, er
 }
 
 // taskReport converts the report of a job that is not an array element.
-func (w *Worker) taskReport(r *report) *finish.Report {
-	f := &finish.Report{Instance: w.instance, Task: r.task, Fence: r.fence, Status: r.status}
+func (w *Worker) taskReport(r *report) *attempts.Report {
+	f := &attempts.Report{Instance: w.instance, Task: r.task, Fence: r.fence, Status: r.status}
 	if r.record != nil {
 		f.Attempt, f.Record = r.attempt, *r.record
 	}

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/lease"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/task"
 )
@@ -13,14 +13,14 @@ import (
 // Expire ends the lease of a worker whose jobs are dead. The master recovers them as lost.
 func (w *Worker) Expire(ctx context.Context) error {
 	_, err := w.s.Commit(ctx,
-		coordinator.DeleteOp(lease.Path(w.instance), coordinator.AnyVersion),
+		coordinator.DeleteOp(records.LeasePath(w.instance), coordinator.AnyVersion),
 		coordinator.DeleteOp(task.WorkerPath(w.instance), coordinator.AnyVersion))
 	return expiredIfMissing(err)
 }
 
 // hasSubstitute reports whether a worker that is not draining can run all tasks that this worker can run.
 func (w *Worker) hasSubstitute(ctx context.Context) bool {
-	instances, _, _ := w.s.Children(ctx, lease.Dir) // After an error, the next heartbeat checks again.
+	instances, _, _ := w.s.Children(ctx, records.LeaseDir) // After an error, the next heartbeat checks again.
 	for batch := range slices.Chunk(instances, 50) {
 		var paths []string
 		for _, instance := range batch {

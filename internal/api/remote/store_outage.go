@@ -14,8 +14,7 @@ import (
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/data/dependency"
-	"github.com/mwqueue/mw/internal/data/spool"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -37,7 +36,7 @@ const (
 // for concurrent use.
 type storeAccess struct {
 	reads *blobstore.ReadBreaker
-	spool *spool.Spool
+	spool *blobstore.Spool
 	log   zerolog.Logger
 
 	sendFailure, spoolFailure atomic.Pointer[uploadFailure] // of required and other uploads
@@ -56,11 +55,11 @@ type uploadFailure struct {
 // newStoreAccess resumes the uploads that a master has left in the directory.
 func newStoreAccess(blobs *blobstore.Client, dir string, log zerolog.Logger) *storeAccess {
 	s := &storeAccess{reads: blobstore.NewReadBreaker(blobs, func() {}), log: log, stop: func() {}}
-	cfg := spool.Config{Dir: dir, Limit: spoolBytes, Store: blobs.Store(time.Second), Log: log, Scope: s.spoolScope}
+	cfg := blobstore.SpoolConfig{Dir: dir, Limit: spoolBytes, Store: blobs.Store(time.Second), Log: log, Scope: s.spoolScope}
 	var err error
-	if s.spool, err = spool.Open(cfg); err != nil {
+	if s.spool, err = blobstore.OpenSpool(cfg); err != nil {
 		log.Warn().Err(err).Msg("cannot open the spool for the output of remote workers; set MW_DATA to a writable directory")
-		s.spool = spool.New(cfg)
+		s.spool = blobstore.NewSpool(cfg)
 	}
 	if s.spool.State().Blobs > 0 {
 		s.startRecovery()
@@ -74,7 +73,7 @@ func (s *storeAccess) spoolScope(ctx context.Context) string {
 		if settings, err := s.reads.Settings(ctx); err == nil && settings.URL == "" {
 			return ""
 		}
-		if scope, err := s.reads.Namespace(ctx, ""); err == nil || ctxtime.Sleep(ctx, time.Second) != nil {
+		if scope, err := s.reads.Namespace(ctx, ""); err == nil || async.Sleep(ctx, time.Second) != nil {
 			return scope
 		}
 	}
@@ -95,7 +94,7 @@ func (v *Service) Close() {
 	ctx, cancel := context.WithTimeout(context.Background(), lastFlushTime)
 	defer cancel()
 	left := s.spool.State()
-	for left.Blobs > 0 && left.Err == nil && ctxtime.Sleep(ctx, 50*time.Millisecond) == nil {
+	for left.Blobs > 0 && left.Err == nil && async.Sleep(ctx, 50*time.Millisecond) == nil {
 		left = s.spool.State()
 	}
 	s.starting.Do(func() {})
@@ -108,7 +107,7 @@ func (v *Service) Close() {
 }
 
 // deliver uploads the items. Unless they are required, it may spool them instead.
-func (s *storeAccess) deliver(ctx context.Context, items []spool.Item, required bool) (spooled bool, err error) {
+func (s *storeAccess) deliver(ctx context.Context, items []blobstore.SpoolItem, required bool) (spooled bool, err error) {
 	began, failure := time.Now(), &s.spoolFailure
 	if required {
 		failure = &s.sendFailure

@@ -3,24 +3,20 @@ package remote
 import (
 	"context"
 	"errors"
-	"strings"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/store/taskstore"
+	"github.com/mwqueue/mw/task"
 )
 
 // Any master can receive a job's report, so a warning that arises before the job's start must be stored with the task.
 
-// storeWarning adds a text to the task's stored warning, unless that already contains it.
-func (w *Worker) storeWarning(ctx context.Context, j *job, text string) error {
-	path := taskstore.WarningPath(j.task)
+// storeWarning adds a warning to the task's early warnings.
+func (w *Worker) storeWarning(ctx context.Context, j *job, added task.Warning) error {
 	for {
-		stored, stat, err := w.s.Get(ctx, path)
-		switch {
-		case errors.Is(err, coordinator.ErrNoNode):
-			_, err = w.s.Create(ctx, path, []byte(text), coordinator.Persistent)
-		case err == nil && !strings.Contains(string(stored), text):
-			_, err = w.s.Set(ctx, path, []byte(string(stored)+"; "+text), stat.Version)
+		stored, err := taskstore.ReadEarlyWarnings(ctx, w.s, j.task)
+		if ops := stored.Adding(j.task, added); err == nil && ops != nil {
+			_, err = w.s.Multi(ctx, ops...)
 		}
 		if !errors.Is(err, coordinator.ErrNodeExists) && !errors.Is(err, coordinator.ErrBadVersion) {
 			return ignoreNoNode(err) // The task may have been removed.
@@ -28,15 +24,15 @@ func (w *Worker) storeWarning(ctx context.Context, j *job, text string) error {
 	}
 }
 
-// storedWarning returns the warning that the job's record must include, or "". The master itself copies the warning
+// earlyWarnings returns the warnings that the job's record must include. The master itself copies the warning
 // about an array's condition.
-func (w *Worker) storedWarning(ctx context.Context, j *job) (string, error) {
+func (w *Worker) earlyWarnings(ctx context.Context, j *job) ([]task.Warning, error) {
 	hasOwnCondition := j.spec.IfMet && j.elements == nil
 	if !hasOwnCondition && !j.spec.Finally {
-		return "", nil
+		return nil, nil
 	}
-	text, _, err := w.s.Get(ctx, taskstore.WarningPath(j.task))
-	return string(text), ignoreNoNode(err)
+	stored, err := taskstore.ReadEarlyWarnings(ctx, w.s, j.task)
+	return stored.List, err
 }
 
 func ignoreNoNode(err error) error {

@@ -13,7 +13,7 @@ import (
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/data/blobstore"
-	"github.com/mwqueue/mw/internal/data/spool"
+	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -60,7 +60,7 @@ func unavailable(err error) error {
 
 // attachBlobs adds references to the data that a record will not keep, and returns the blobs to upload. If
 // the store refuses them, a result that is too large fails the attempt.
-func (w *Worker) attachBlobs(ctx context.Context, j *job, r *task.Attempt, stdout, stderr []byte) (uploads []spool.Item, err error) {
+func (w *Worker) attachBlobs(ctx context.Context, j *job, r *task.Attempt, stdout, stderr []byte) (uploads []blobstore.SpoolItem, err error) {
 	stdoutKept, stderrKept, resultKept, limit := historyOutput, historyOutput, historyResult, task.MaxResult
 	if j.elements != nil { // The whole record of an element is in the store.
 		stdoutKept, stderrKept, resultKept, limit = len(r.Stdout), len(r.Stderr), task.MaxResult, array.MaxResult
@@ -83,7 +83,7 @@ func (w *Worker) attachBlobs(ctx context.Context, j *job, r *task.Attempt, stdou
 			fail(fmt.Sprintf("; a larger result needs the blob store: %v", refusal))
 		}
 		if len(r.Stdout)+len(r.Stderr) < len(stdout)+len(stderr) {
-			r.Warning = strings.TrimPrefix(fmt.Sprintf("%s; only the end of the output was stored: %v", r.Warning, refusal), "; ")
+			warning.Add(r, warning.New(warning.NotUploaded, "only the end of the output was stored: %v", refusal))
 		}
 		return nil, nil
 	case len(r.Result) > blobstore.MaxValue:
@@ -96,7 +96,7 @@ func (w *Worker) attachBlobs(ctx context.Context, j *job, r *task.Attempt, stdou
 		}
 		ref := blob.Sum(data)
 		r.Artifacts.Namespace = w.namespace(j)
-		uploads = append(uploads, spool.Item{Key: blobstore.ArtifactKey(r.Artifacts, ref), Source: blob.Bytes(data)})
+		uploads = append(uploads, blobstore.SpoolItem{Key: blobstore.ArtifactKey(r.Artifacts, ref), Source: blob.Bytes(data)})
 		return string(ref)
 	}
 	r.Artifacts.Stdout, r.Artifacts.Stderr, r.Artifacts.Result = add(stdout, stdoutKept), add(stderr, stderrKept), add(r.Result, resultKept)
@@ -155,7 +155,8 @@ func (w *Worker) upload(ctx context.Context, reports []*report) (ready, blocked 
 // abandonUpload ends a cancelled job without waiting for the store.
 func (r *report) abandonUpload() {
 	a := r.record
-	a.Outcome, a.Warning = task.OutcomeCancelled, fmt.Sprintf("output not uploaded: %.500s", r.uploadErr)
+	a.Outcome = task.OutcomeCancelled
+	warning.Add(a, warning.New(warning.NotUploaded, "output not uploaded: %.500s", r.uploadErr))
 	a.Artifacts, a.Result, a.ResultBytes = task.Artifacts{}, nil, 0
 	r.status, r.uploadErr = task.StatusCancelled, nil
 }
@@ -185,7 +186,7 @@ func (w *Worker) uploadElements(ctx context.Context, reports []*report) {
 	}
 }
 
-func (w *Worker) encodeSegment(ctx context.Context, reports []*report) (items []spool.Item) {
+func (w *Worker) encodeSegment(ctx context.Context, reports []*report) (items []blobstore.SpoolItem) {
 	segment := blobstore.Segment{Worker: w.instance}
 	w.blobs.Label(ctx, w.namespace(reports[0].job), &segment)
 	for _, r := range reports {
@@ -198,7 +199,7 @@ func (w *Worker) encodeSegment(ctx context.Context, reports []*report) (items []
 		segment.Elements = append(segment.Elements, blobstore.Element{Position: r.position, Number: r.attempt, Attempt: a})
 	}
 	for key, data := range segment.Blobs(w.namespace(reports[0].job)) {
-		items = append(items, spool.Item{Key: key, Source: blob.Bytes(data)})
+		items = append(items, blobstore.SpoolItem{Key: key, Source: blob.Bytes(data)})
 	}
 	return items
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/data/blobstore"
-	"github.com/mwqueue/mw/internal/record/lease"
-	"github.com/mwqueue/mw/internal/store/accounts"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 	"github.com/mwqueue/mw/zkserver/zktest"
@@ -40,7 +40,7 @@ func withWorker(t *testing.T, test func(f fixture)) {
 		s, err := sessions.Session(t.Context())
 		f := fixture{T: t, s: s, dial: server.Dial}
 		f.check(err)
-		_, err = s.CampaignAs(t.Context(), task.Term{Master: "m1:1", Knows: []string{lease.Capability}})
+		_, err = s.CampaignAs(t.Context(), task.Term{Master: "m1:1", Knows: []string{records.LeaseCapability}})
 		f.check(err)
 		f.service = NewService(sessions, blobstore.NewClient(sessions.Session, nil), nil, t.TempDir(), zerolog.Nop())
 		defer f.service.Close()
@@ -313,7 +313,7 @@ func TestIsolationConfinesPickleWorkersToOneOwner(t *testing.T) {
 		}
 		const pickle = "python3.12-pickle"
 		f.check(register(pickle))
-		f.check(accounts.Write(f.Context(), f.s, accounts.Settings{Mode: accounts.Isolated}))
+		f.check(inventory.WriteAccounts(f.Context(), f.s, inventory.AccountSettings{Mode: inventory.AccountsIsolated}))
 		f.check(register("resize"))
 		f.check(register(pickle, "ann"))
 		for _, owners := range [][]string{nil, {"ann", "bob"}} {

@@ -15,7 +15,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/ops/dashboard"
-	"github.com/mwqueue/mw/internal/security/formerowner"
+	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -96,10 +96,10 @@ func BenchmarkIndexLoad(b *testing.B) {
 			}
 			for b.Loop() {
 				d := dashboard.New(f.server.queue, f.server.sessions)
-				for must(d.Problems(b.Context(), func(string, time.Time, formerowner.Origin) bool { return true })).Loading {
+				for must(d.Problems(b.Context(), func(string, time.Time, seal.Origin) bool { return true })).Loading {
 					<-time.After(100 * time.Millisecond)
 				}
-				if n := must(d.Search(b.Context(), dashboard.Filter{}, func(string, time.Time, formerowner.Origin) bool { return true })).Total; n != tasks {
+				if n := must(d.Search(b.Context(), dashboard.Filter{}, func(string, time.Time, seal.Origin) bool { return true })).Total; n != tasks {
 					b.Fatalf("the index has %d tasks, want %d", n, tasks)
 				}
 				d.Close()

@@ -10,7 +10,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/data/blob"
-	"github.com/mwqueue/mw/internal/data/inputs"
+	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -21,11 +21,13 @@ func TestInputsArePrivate(t *testing.T) {
 	t.Parallel()
 	f, ctx := newFixture(t), t.Context()
 	alice, bob := f.client("alice"), f.client("bob")
-	blobOf := func(data []byte) inputs.Blob { return inputs.Blob{Ref: blob.Sum(data), Source: blob.Bytes(data)} }
+	blobOf := func(data []byte) blobstore.InputBlob {
+		return blobstore.InputBlob{Ref: blob.Sum(data), Source: blob.Bytes(data)}
+	}
 	secret := blobOf([]byte(canary))
 	manifest := blobOf(blob.Manifest{{Path: "file", Blob: secret.Ref, Perm: 0o644}}.Encode())
-	upload := func(q ops.Queue, files ...inputs.Blob) task.Spec {
-		set := inputs.Set{Root: manifest, IsManifest: true, Files: files}
+	upload := func(q ops.Queue, files ...blobstore.InputBlob) task.Spec {
+		set := blobstore.InputSet{Root: manifest, IsManifest: true, Files: files}
 		uploader := ops.NewUploader(q)
 		defer uploader.Close()
 		namespace := must(uploader.Upload(ctx, set, ops.UploadProgress{Expect: func(int, int64) {}, Sent: func(int) {}}))

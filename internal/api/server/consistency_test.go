@@ -55,6 +55,7 @@ func startLaggingEnsemble(t *testing.T) (urls []string) {
 
 // A master responded with 404 for a task that another master had just accepted.
 func TestEveryMasterFindsANewTask(t *testing.T) {
+	t.Parallel()
 	urls := startLaggingEnsemble(t)
 	// send repeats a request while the ensemble has no leader.
 	send := func(url, line, body string) (status int, text string) {

@@ -11,6 +11,7 @@ import (
 )
 
 func TestLongRangesOfDamagedFilesFail(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir() // removed after the cluster has stopped
 	f := newFixture(t)
 	admin := f.client("admin")

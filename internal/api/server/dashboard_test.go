@@ -41,6 +41,16 @@ func (f *fixture) attemptsInTimeline(token string) (n int) {
 	return n
 }
 
+func TestTimelineShowsAllRecentArrays(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	const arrays = 12
+	for range arrays {
+		f.run("alice", `{"run":"true {}","values":["a"]}`)
+	}
+	f.await("every element in the timeline", func() bool { return f.attemptsInTimeline("viewer") == arrays })
+}
+
 func TestDashboardRoutes(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)

@@ -8,7 +8,7 @@ import (
 	"net/http"
 
 	"github.com/mwqueue/mw/internal/api"
-	"github.com/mwqueue/mw/internal/data/download"
+	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/submit"
 )
 
@@ -25,11 +25,11 @@ func handleDownload[In any](s *Server, route api.Download[In], serve func(*call,
 	})
 }
 
-func (c *call) sendContent(content download.Content) error { return download.Serve(c.w, c.r, content) }
+func (c *call) sendContent(content blob.Download) error { return blob.ServeDownload(c.w, c.r, content) }
 
-// sendMeasured sends content whose size is not recorded. See [download.Measure].
+// sendMeasured sends content whose size is not recorded. See [blob.MeasureDownload].
 func (c *call) sendMeasured(write func(io.Writer) error) error {
-	content, err := download.Measure(write, func(size int64) bool {
+	content, err := blob.MeasureDownload(write, func(size int64) bool {
 		return size <= maxBufferedDownload && c.reserveResponseTotal(2*size) == nil
 	})
 	if err != nil {
@@ -41,7 +41,7 @@ func (c *call) sendMeasured(write func(io.Writer) error) error {
 // attemptTag returns the ETag of something that a finished attempt has produced. The time distinguishes tasks
 // that have the same ID before and after a restore.
 func attemptTag(r submit.Result, what ...any) string {
-	return download.Tag(r.ID, r.Attempts, r.Last.Worker, r.Last.Started.UnixMilli(), what)
+	return blob.EntityTag(r.ID, r.Attempts, r.Last.Worker, r.Last.Started.UnixMilli(), what)
 }
 
 // sendLive sends a response that has no length, because it is produced over time. After an error within the

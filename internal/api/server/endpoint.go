@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/store/endpoints"
+	"github.com/mwqueue/mw/internal/store/inventory"
 )
 
 // publishEndpoint announces the API's address to workers until ctx is done.
@@ -21,7 +21,7 @@ func (s *Server) publishEndpoint(ctx context.Context) {
 		session, err := s.sessions.Session(ctx)
 		if err == nil {
 			local := session.LocalAddr()
-			err = endpoints.Publish(ctx, session, func() endpoints.Record { return s.describeEndpoint(local) })
+			err = inventory.PublishEndpoint(ctx, session, func() inventory.Endpoint { return s.describeEndpoint(local) })
 		}
 		if pause.Wait(ctx) != nil {
 			return
@@ -31,7 +31,7 @@ func (s *Server) publishEndpoint(ctx context.Context) {
 }
 
 // describeEndpoint returns the server's record, given the local address of its connection to ZooKeeper.
-func (s *Server) describeEndpoint(local net.Addr) (r endpoints.Record) {
+func (s *Server) describeEndpoint(local net.Addr) (r inventory.Endpoint) {
 	scheme, chain := "http://", certificateChain(s.cfg.TLS)
 	var leaf *x509.Certificate
 	if len(chain) > 0 {
@@ -55,7 +55,7 @@ func (s *Server) describeEndpoint(local net.Addr) (r endpoints.Record) {
 		chosen = chooseHost(candidates, leaf)
 	}
 	if r.URL = scheme + net.JoinHostPort(chosen, port); isLoopback(host) || isLoopback(chosen) {
-		r.Network = endpoints.LocalNetwork()
+		r.Network = inventory.LocalNetwork()
 	}
 	return r
 }

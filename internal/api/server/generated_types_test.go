@@ -133,6 +133,7 @@ func getResponseType(paths map[string]wirePath) string {
 type wireSchema struct {
 	Ref                         string `json:"$ref"`
 	Type                        any    // a name or a list of names
+	Description                 string
 	Enum, Required              []string
 	AnyOf                       []*wireSchema
 	Items, AdditionalProperties *wireSchema

@@ -3,11 +3,13 @@ package server
 import (
 	"cmp"
 	"context"
+	"errors"
 	"io"
 	"slices"
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -34,17 +36,14 @@ func (s *Server) routeArrays() {
 		return api.NewSelection(s), nil
 	}))
 	handle(s, api.LookupElements, func(c *call, ctx context.Context, in api.ElementReadQuery) (ops.ElementList, error) {
-		repaired, s, err := c.selectInRuns(ctx, in.RefQuery, in.Body, in.Retries)
+		repaired, s, err := c.selectStatesInRuns(ctx, in.RefQuery, in.Body, in.Retries)
 		if err != nil {
 			return ops.ElementList{}, err
 		}
 		if n := ops.Count(s.Ranges); n > api.MaxBatch {
 			return ops.ElementList{}, invalidf("the request selects %d elements, the maximum is %d", n, api.MaxBatch)
 		}
-		if repaired != nil {
-			return repaired.Elements(ctx, c.queue, s)
-		}
-		return c.queue.Elements(ctx, s)
+		return c.visibleElements(ctx, repaired, s)
 	})
 	handle(s, api.RetryElements, func(c *call, ctx context.Context, in api.ElementQuery) (ops.Ref, error) {
 		return withElements(func(c *call, ctx context.Context, s ops.Selection) (ops.Ref, error) {
@@ -116,7 +115,7 @@ func (c *call) listElements(ctx context.Context, in api.ElementPageQuery) (page 
 	if limit > api.MaxBatch {
 		return page, invalidf("limit is %d, the maximum is %d", limit, api.MaxBatch)
 	}
-	repaired, s, err := c.selectInRuns(ctx, in.RefQuery, api.ElementFilter{Select: in.Select}, in.Retries)
+	repaired, s, err := c.selectStatesInRuns(ctx, in.RefQuery, api.ElementFilter{Select: in.Select}, in.Retries)
 	if err != nil {
 		return page, err
 	}
@@ -126,12 +125,32 @@ func (c *call) listElements(ctx context.Context, in api.ElementPageQuery) (page 
 	if ops.Count(s.Ranges) > limit {
 		page.Next = head.Ranges[len(head.Ranges)-1].Last + 1
 	}
-	if repaired != nil {
-		page.ElementList, err = repaired.Elements(ctx, c.queue, head)
-	} else {
-		page.ElementList, err = c.queue.Elements(ctx, head)
-	}
+	page.ElementList, err = c.visibleElements(ctx, repaired, head)
 	return page, err
+}
+
+// visibleElements returns the part of the selected elements that the caller may read. The repaired array is optional.
+func (c *call) visibleElements(ctx context.Context, repaired *ops.RepairedArray, s ops.Selection) (list ops.ElementList, err error) {
+	runs := []task.ID{s.ID}
+	if repaired != nil {
+		runs = repaired.Runs
+		list, err = repaired.Elements(ctx, c.queue, s)
+	} else {
+		list, err = c.queue.Elements(ctx, s)
+	}
+	if err != nil {
+		return ops.ElementList{}, err
+	}
+	switch err := c.checkOwner(ctx, runs...); {
+	case err == nil && c.caller.Role.Includes(auth.User):
+		return list, nil
+	case err != nil && !errors.Is(err, api.ErrForbidden):
+		return ops.ElementList{}, err
+	}
+	for i, e := range list.Elements {
+		list.Elements[i] = publicElement(e)
+	}
+	return list, nil
 }
 
 func (c *call) getElementValues(ctx context.Context, in api.ValuesQuery) (out api.ElementValues, err error) {

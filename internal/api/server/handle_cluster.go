@@ -7,7 +7,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/record/owners"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/internal/security/audit"
 	"github.com/mwqueue/mw/task"
 )
@@ -69,7 +69,7 @@ func (s *Server) routeCluster() {
 		all, counted, err := c.queue.Owners(ctx)
 		return api.Owners{Owners: all, Counted: counted}, err
 	})
-	handle(s, api.SetOwnerLimits, func(c *call, ctx context.Context, in api.Named[owners.Limits]) (api.None, error) {
+	handle(s, api.SetOwnerLimits, func(c *call, ctx context.Context, in api.Named[limits.Owner]) (api.None, error) {
 		return acknowledge(c.queue.SetOwnerLimits(ctx, in.Name, in.Body))
 	})
 	handleStream(s, api.RemoveOwner, func(c *call, ctx context.Context, in api.Name, _ func(api.None) error) (ops.OwnerRemoval, error) {

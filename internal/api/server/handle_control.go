@@ -99,10 +99,10 @@ func (c *call) retryTasks(ctx context.Context, in api.Body[api.Targets], send fu
 	if err != nil {
 		return acknowledge(err)
 	}
-	return acknowledge(c.queue.Retry(ctx, targets, func(of task.ID, as ops.Ref, err error) error {
+	return acknowledge(c.queue.Retry(ctx, targets, func(r ops.Rerun, err error) error {
 		if err != nil {
-			return send(api.TaskReport{ID: of, Error: api.NewProblem(err)})
+			return send(api.TaskReport{ID: r.Of, Error: api.NewProblem(err)})
 		}
-		return send(api.TaskReport{ID: of, Retry: &as})
+		return send(api.TaskReport{ID: r.Of, Retry: &r.As, Plan: r.Plan})
 	}))
 }

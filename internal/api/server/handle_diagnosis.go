@@ -9,6 +9,7 @@ import (
 
 	"github.com/mwqueue/mw/doctor"
 	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/ops/dashboard"
 	"github.com/mwqueue/mw/internal/security/auth"
 )
 
@@ -24,12 +25,12 @@ const diagnosisTimeout = 10 * time.Second
 
 func (s *Server) routeDiagnosis() {
 	running := make(chan struct{}, 1) // a diagnosis opens sessions and queries every worker
-	handle(s, api.Diagnose, func(c *call, ctx context.Context, _ api.None) (api.Diagnosis, error) {
+	handle(s, api.Call[api.None, dashboard.Diagnosis](api.Diagnose), func(c *call, ctx context.Context, _ api.None) (dashboard.Diagnosis, error) {
 		select {
 		case running <- struct{}{}:
 			defer func() { <-running }()
 		case <-ctx.Done():
-			return api.Diagnosis{}, context.Cause(ctx)
+			return dashboard.Diagnosis{}, context.Cause(ctx)
 		}
 		report, err := s.diagnose(ctx)
 		return diagnosisFor(c.grant.Role, report), err
@@ -55,11 +56,11 @@ func (s *Server) diagnose(ctx context.Context) (doctor.Report, error) {
 }
 
 // diagnosisFor lists the checks that a role may not see as unknown, whatever their result.
-func diagnosisFor(role auth.Role, r doctor.Report) api.Diagnosis {
+func diagnosisFor(role auth.Role, r doctor.Report) dashboard.Diagnosis {
 	hidden := func(name string) bool {
 		return !slices.Contains(viewerChecks, name) && (role != auth.Admin || !slices.Contains(adminChecks, name))
 	}
-	return api.NewDiagnosis(doctor.Report{
+	return dashboard.NewDiagnosis(doctor.Report{
 		Findings: slices.DeleteFunc(r.Findings, func(f doctor.Finding) bool { return hidden(f.Check) }),
 		Good:     slices.DeleteFunc(r.Good, func(c doctor.Check) bool { return hidden(c.Name) }),
 		Unknown: slices.DeleteFunc(doctor.Checks(), func(c doctor.Check) bool {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/api"
-	"github.com/mwqueue/mw/internal/syntax/units"
+	"github.com/mwqueue/mw/internal/syntax/notation"
 	"github.com/mwqueue/mw/submit"
 )
 
@@ -56,7 +56,7 @@ func parseSince(text string) (submit.Cursor, error) {
 	if cursor, err := submit.ParseCursor(text); err == nil {
 		return cursor, nil
 	}
-	ago, err := units.ParseDuration(cmp.Or(text, "0"))
+	ago, err := notation.ParseDuration(cmp.Or(text, "0"))
 	if err != nil || ago < 0 {
 		return submit.Cursor{}, invalidf("%.60q is neither an event's ID nor a duration such as 10m", text)
 	}

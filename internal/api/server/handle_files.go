@@ -13,7 +13,7 @@ import (
 	"path"
 
 	"github.com/mwqueue/mw/internal/api"
-	"github.com/mwqueue/mw/internal/data/download"
+	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/sys/filetree"
 	"github.com/mwqueue/mw/submit"
@@ -67,8 +67,8 @@ func (c *call) getFile(ctx context.Context, in api.FileQuery) error {
 		}
 		c.asAttachment(path.Base(f.Path))
 		tag := attemptTag(r, "file", f.Path, f.Size, f.Modified.UnixNano())
-		err := c.sendContent(download.Content{Size: f.Size, ETag: tag, Write: func(w io.Writer) error {
-			return download.Copy(w, data)
+		err := c.sendContent(blob.Download{Size: f.Size, ETag: tag, Write: func(w io.Writer) error {
+			return blob.CopyDownload(w, data)
 		}})
 		return cmp.Or(err, errSent)
 	})
@@ -103,7 +103,7 @@ func (c *call) getArchive(ctx context.Context, in api.ArchiveRequest) error {
 		return err
 	}
 	c.asAttachment(string(in.ID) + ".tar")
-	return c.sendContent(download.Content{Size: size, ETag: attemptTag(r, "archive", sums), Write: func(w io.Writer) error {
+	return c.sendContent(blob.Download{Size: size, ETag: attemptTag(r, "archive", sums), Write: func(w io.Writer) error {
 		return c.writeArchive(ctx, r, sums, w)
 	}})
 }
@@ -114,17 +114,17 @@ func (c *call) writeArchive(ctx context.Context, r submit.Result, sums []uint32,
 	err := c.queue.ReadFiles(ctx, r, func(f submit.File, data io.Reader) error {
 		header, err := encodeTarHeader(f)
 		if err != nil || len(sums) == 0 || sums[0] != crc32.ChecksumIEEE(header) {
-			return cmp.Or(err, download.ErrChanged)
+			return cmp.Or(err, blob.ErrChanged)
 		}
 		sums = sums[1:]
 		if err = archive.WriteHeader(tarHeader(f)); err == nil {
-			download.Limit(w, data)
+			blob.LimitDownload(w, data)
 			_, err = io.Copy(archive, data)
 		}
 		return err
 	})
 	if err = unlessIncomplete(err); err != nil || len(sums) > 0 {
-		return cmp.Or(err, download.ErrChanged)
+		return cmp.Or(err, blob.ErrChanged)
 	}
 	return archive.Close()
 }

@@ -8,11 +8,11 @@ import (
 	"io"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/mwqueue/mw/internal/api"
-	"github.com/mwqueue/mw/internal/data/download"
+	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -38,7 +38,7 @@ func (s *Server) routeOutput() {
 			}
 		}
 		if err == nil {
-			err = c.sendContent(download.Bytes(value))
+			err = c.sendContent(blob.DownloadOf(value))
 		}
 		return err
 	})
@@ -99,7 +99,7 @@ func (c *call) getOutput(ctx context.Context, in api.OutputRequest) error {
 	finished, stream, size := err == nil, cmp.Or(in.Stream, submit.Stdout), r.Last.StdoutBytes
 	if stream == submit.Stderr {
 		size = r.Last.StderrBytes
-	} else if strings.Contains(r.Last.Warning, attempts.MaskedStdoutWarning) && (in.Attempt == 0 || in.Attempt == r.Attempts) {
+	} else if warning.Has(r.Last, warning.MaskedStdout) && (in.Attempt == 0 || in.Attempt == r.Attempts) {
 		c.warn(attempts.MaskedStdoutWarning)
 	}
 	switch {
@@ -108,7 +108,7 @@ func (c *call) getOutput(ctx context.Context, in api.OutputRequest) error {
 	case in.Follow && (!finished || r.Attempts > 1):
 		return c.sendLive("", func(w *liveWriter) error { return c.followOutput(ctx, in.OutputQuery, w) })
 	case finished && size > 0 && (in.Attempt == 0 || in.Attempt == r.Attempts):
-		return c.sendContent(download.Content{Size: size, ETag: attemptTag(r, stream, size), Write: func(w io.Writer) error {
+		return c.sendContent(blob.Download{Size: size, ETag: attemptTag(r, stream, size), Write: func(w io.Writer) error {
 			return c.queue.Output(ctx, in.Ref(), r, stream, w)
 		}})
 	}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/api/remote"
-	"github.com/mwqueue/mw/internal/data/download"
+	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/ops"
 )
 
@@ -60,7 +60,7 @@ func (s *Server) routeRemoteWorkers() {
 		}
 		payload, err := workers.Payload(ctx, c.asWorker(), t.Spec)
 		if err == nil {
-			err = c.sendContent(download.Bytes(payload))
+			err = c.sendContent(blob.DownloadOf(payload))
 		}
 		return err
 	})

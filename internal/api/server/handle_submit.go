@@ -75,7 +75,7 @@ func (c *call) parseTask(ctx context.Context, request api.TaskRequest) (submit.M
 
 // parseStep is like parseTask for a step of a workflow; see [api.TaskRequest.Dependencies].
 func (c *call) parseStep(ctx context.Context, request api.TaskRequest, steps map[string]int) (m submit.Member, within []task.StepAfter, err error) {
-	if m.Spec, m.Elements, err = request.Spec(); err != nil {
+	if m.Spec, m.Elements, err = ParseSpec(request); err != nil {
 		return m, nil, invalid(err)
 	}
 	if steps == nil && (request.If != "" || len(request.SkipOn) > 0 || request.AllowFailure || request.Finally) {
@@ -84,13 +84,10 @@ func (c *call) parseStep(ctx context.Context, request api.TaskRequest, steps map
 	if steps != nil && request.Join {
 		return m, nil, invalidf(`"join" is not allowed for the steps of a workflow`)
 	}
-	if request.HasUnusedShell() { // Version 1.1.0 accepts such a request.
+	if hasUnusedShell(request) { // Version 1.1.0 accepts such a request.
 		c.w.Header().Set("Warning", `299 mw "shell has no effect on a task without a command line; send run as a string"`)
 	}
-	if text := request.ScriptWarning(); text != "" {
-		c.warn(text)
-	}
-	existing, within, err := request.Dependencies(steps)
+	existing, within, err := ParseDependencies(request, steps)
 	if err != nil {
 		return m, nil, invalid(err)
 	}

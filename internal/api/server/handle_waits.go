@@ -10,7 +10,7 @@ import (
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/security/auth"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"golang.org/x/sync/errgroup"
@@ -34,7 +34,7 @@ func (s *Server) awaitStatus(ctx context.Context, id task.ID, deadline time.Time
 		err = session.AwaitExists(ctx, task.StatusPath(id))
 	}
 	if err != nil && ctx.Err() == nil {
-		_ = ctxtime.Sleep(ctx, 100*time.Millisecond) // The caller's read reports a lasting error.
+		_ = async.Sleep(ctx, 100*time.Millisecond) // The caller's read reports a lasting error.
 	}
 }
 

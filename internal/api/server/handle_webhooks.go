@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/mwqueue/mw/internal/api"
-	"github.com/mwqueue/mw/internal/record/webhook"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/store/webhooks"
 	"github.com/mwqueue/mw/task"
 )
@@ -30,7 +30,7 @@ func (s *Server) routeWebhooks() {
 }
 
 func (c *call) listWebhookDeliveries(ctx context.Context, in api.DeliveryQuery) (out api.WebhookDeliveries, err error) {
-	q := webhooks.Query{State: webhook.State(in.State), Limit: in.Limit}
+	q := webhooks.Query{State: records.DeliveryState(in.State), Limit: in.Limit}
 	if in.Task != "" {
 		id, err := task.ParseID(in.Task)
 		if err != nil {

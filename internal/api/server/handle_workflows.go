@@ -10,7 +10,7 @@ import (
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/condition"
-	"github.com/mwqueue/mw/internal/policy/rerun"
+	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/task"
 )
@@ -54,7 +54,7 @@ func (c *call) parseWorkflow(ctx context.Context, w api.Workflow, isScheduled bo
 	if err := checkBatch(len(w.Tasks)); err != nil {
 		return task.Spec{}, err
 	}
-	inserted, warnings, err := w.ExpandParams()
+	inserted, warnings, err := expandParams(&w)
 	if err != nil {
 		return task.Spec{}, invalid(err)
 	}
@@ -145,7 +145,7 @@ func (c *call) resumeTasks(ctx context.Context, in api.Body[api.Repair], send fu
 	if err != nil {
 		return acknowledge(err)
 	}
-	how := rerun.Request{Changes: b.Changes, From: b.From, DryRun: b.DryRun, File: file}
+	how := retries.PlanRequest{Changes: b.Changes, From: b.From, DryRun: b.DryRun, File: file}
 	return acknowledge(c.queue.ResumeMany(ctx, targets.IDs, how, func(r ops.Rerun, err error) {
 		_ = send(api.ResumeReport{Rerun: r, Error: api.NewProblem(err)}) // A failed write cancels ctx.
 	}))

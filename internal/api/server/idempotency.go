@@ -12,7 +12,7 @@ import (
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/store/receipts"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -162,7 +162,7 @@ func streamOnce[In, Item, End any](serve streamHandler[In, Item, End]) streamHan
 
 // expireReceipts runs until ctx is done.
 func (s *Server) expireReceipts(ctx context.Context) {
-	for ctxtime.Sleep(ctx, time.Hour) == nil {
+	for async.Sleep(ctx, time.Hour) == nil {
 		if err := s.receipts.Expire(ctx, receipts.Lifetime); err != nil && ctx.Err() == nil {
 			s.cfg.Log.Warn().Err(err).Msg("old receipts not deleted; retrying in an hour")
 		}

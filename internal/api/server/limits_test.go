@@ -13,7 +13,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/api/client"
-	"github.com/mwqueue/mw/internal/record/lease"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -84,7 +84,7 @@ func TestLongSchedulesAndRegistrationsAreLimited(t *testing.T) {
 	const schedule, worker = `{"cron":"0 0 1 1 *","task":{"run":"true"}}`, `{"name":"r","handlers":["h"],"ttl":"1h"}`
 	w, session := f.register(worker), must(f.server.sessions.Session(t.Context()))
 	f.expect(200, "", "alice", "PUT /v1/schedules/s", schedule)
-	for path, n := range map[string]int{task.SchedulesPath + "/s": maxSchedules, lease.Path(w.instance): 1000} {
+	for path, n := range map[string]int{task.SchedulesPath + "/s": maxSchedules, records.LeasePath(w.instance): 1000} {
 		data, _, err := session.Get(t.Context(), path)
 		var copies []coordinator.Op
 		for i := range must(n, err) - 1 {

@@ -14,7 +14,7 @@ import (
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/internal/security/auth"
-	"github.com/mwqueue/mw/internal/security/formerowner"
+	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/jobscript"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -114,7 +114,7 @@ func (c *call) ownTasks(ctx context.Context, ids []task.ID, refuse func(task.ID,
 				refuse(id, fmt.Errorf("%s: %w", id, submit.ErrNoTask))
 			case !c.caller.Owns(t.Spec.Owner):
 				refuse(id, c.notOwner(string(id), t.Spec.Owner))
-			case !c.grant.OwnsTask(t.Spec.Owner, t.Submitted, formerowner.OriginOf(t.ID, &t.Spec)):
+			case !c.grant.OwnsTask(t.Spec.Owner, t.Submitted, seal.OriginOf(t.ID, &t.Spec)):
 				refuse(id, fmt.Errorf("%w: %s belongs to a removed owner who was also named %s, so this operation requires the role admin",
 					api.ErrForbidden, id, t.Spec.Owner))
 			default:
@@ -133,13 +133,13 @@ func (c *call) notOwner(what, owner string) error {
 }
 
 // mayRead reports whether the caller may read the private data of a task; see [auth.Grant.OwnsTask].
-func (c *call) mayRead(owner string, submitted time.Time, origin formerowner.Origin) bool {
+func (c *call) mayRead(owner string, submitted time.Time, origin seal.Origin) bool {
 	return c.caller.Role.Includes(auth.User) && c.grant.OwnsTask(owner, submitted, origin)
 }
 
 // mayReadSpec is like mayRead, given the task's spec.
 func (c *call) mayReadSpec(id task.ID, spec *task.Spec, submitted time.Time) bool {
-	return c.mayRead(spec.Owner, submitted, formerowner.OriginOf(id, spec))
+	return c.mayRead(spec.Owner, submitted, seal.OriginOf(id, spec))
 }
 
 // mayReadOwner reports whether the caller may read the private data of the present owner with the given name.
@@ -190,6 +190,18 @@ func (c *call) redactTask(t ops.Task) ops.Task {
 		t.Progress = new(publicProgress(*t.Progress))
 	}
 	return t
+}
+
+// publicElement returns an array element without its value, and without the data that it produced.
+func publicElement(e ops.Element) ops.Element {
+	visible := ops.Element{ID: e.ID, State: e.State, Exit: e.Exit, Worker: e.Worker, Disconnected: e.Disconnected}
+	if e.Progress != nil {
+		visible.Progress = new(publicProgress(*e.Progress))
+	}
+	if e.Record != nil {
+		visible.Record = new(publicAttempt(*e.Record))
+	}
+	return visible
 }
 
 func publicProgress(p task.Progress) task.Progress {

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/api"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -155,7 +155,7 @@ func (l *parkingLot) list() []*parkedWriter {
 }
 
 func (l *parkingLot) sweepRegularly(ctx context.Context) {
-	for ctxtime.Sleep(ctx, sweepInterval) == nil {
+	for async.Sleep(ctx, sweepInterval) == nil {
 		l.sweep()
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -93,7 +93,7 @@ func (l *parkingLot) poll(server *Server) {
 		if l.mu.Unlock(); len(sleepers) == 0 {
 			return
 		}
-		_ = ctxtime.Sleep(sleepers[0].ctx, max(minPollPause, time.Duration(len(sleepers))*pollSpacing))
+		_ = async.Sleep(sleepers[0].ctx, max(minPollPause, time.Duration(len(sleepers))*pollSpacing))
 		reachable := true // An outage must delay a round only once.
 		for batch := range slices.Chunk(sleepers, pollBatch) {
 			var got []coordinator.Got

@@ -20,7 +20,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/record/lease"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -93,7 +93,7 @@ func TestLongRemoteRangesInAnyOrder(t *testing.T) {
 	faults := []func(){
 		func() { must(session.Set(t.Context(), task.AssignPath, nil, coordinator.AnyVersion)) },
 		func() {
-			must(session.Commit(t.Context(), coordinator.DeleteOp(lease.Path(w.instance), -1), coordinator.DeleteOp(task.WorkerPath(w.instance), -1)))
+			must(session.Commit(t.Context(), coordinator.DeleteOp(records.LeasePath(w.instance), -1), coordinator.DeleteOp(task.WorkerPath(w.instance), -1)))
 			held, w = nil, f.register(`{"name":"r","handlers":["remote"],"slots":4,"ttl":"1h"}`)
 		},
 	}

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"net/http/httptest"
 	"strings"
 	"testing"
@@ -43,5 +44,23 @@ func TestLongRemoteMaskingIsRecordedWithoutStore(t *testing.T) {
 	}))
 	if masked != "***_orders" {
 		t.Errorf("the masked results are %q", masked)
+	}
+}
+
+func TestRemoteWarningsHaveCodes(t *testing.T) {
+	t.Parallel()
+	f := newFixtureWithStore(t, "")
+	w, c := f.register(`{"name":"r","handlers":["remote"],"ttl":"1h"}`), f.client("alice")
+	f.expect(204, "", "alice", "PUT /v1/secrets/KEY", `{"value":"postgres"}`)
+	for fields, want := range map[string]string{
+		`"warnings":[{"code":"own","message":"a postgres"},{"code":"No Code","message":"b"}]`: "[{own a ***} {other b}] a ***; b",
+		`"warning":"a; b"`: "[{other a; b}] a; b",
+	} {
+		id := f.submit("alice", `{"handler":"remote","secret":{"KEY":"KEY"}}`)
+		w.report(w.next(), `"outcome":"done",`+fields)
+		last := must(c.Wait(t.Context(), ops.Ref{ID: id})).Last
+		if got := fmt.Sprint(last.Warnings, " ", last.Warning); got != want {
+			t.Errorf("%s: got %s, want %s", fields, got, want)
+		}
 	}
 }

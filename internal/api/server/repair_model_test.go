@@ -21,7 +21,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/policy/rerun"
+	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/master"
@@ -176,7 +176,7 @@ func (p *pipeline) complete(dir string) task.ID {
 		if round == 0 {
 			p.archive()
 		}
-		var how rerun.Request
+		var how retries.PlanRequest
 		if p.oneIn(2) { // An unchanged file must not change the plan.
 			how.File = &spec
 		}

@@ -10,10 +10,9 @@ import (
 	"github.com/go-zookeeper/zk"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/client/repair"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/retries"
-	"github.com/mwqueue/mw/internal/record/secret"
+	"github.com/mwqueue/mw/internal/records/secret"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/submit"
@@ -148,8 +147,8 @@ func TestDirectRetryStaysWithRemovedOwner(t *testing.T) {
 		return c
 	}
 	retry := func(c *submit.Client, id task.ID, isBatch bool) (as task.ID, err error) {
-		err = c.Repairs().Retry(ctx, repair.Targets{IDs: []task.ID{id}, Matched: isBatch}, func(_ task.ID, ref repair.Ref, err error) error {
-			as = ref.ID
+		err = ops.Wrap(c).Retry(ctx, ops.Targets{IDs: []task.ID{id}, Matched: isBatch}, func(r ops.Rerun, err error) error {
+			as = r.As.ID
 			return err
 		})
 		return as, err

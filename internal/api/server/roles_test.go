@@ -16,7 +16,7 @@ import (
 	gocmp "github.com/google/go-cmp/cmp"
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/data/blob"
-	"github.com/mwqueue/mw/internal/store/nodes"
+	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -174,7 +174,7 @@ func (f *fixture) tryRoute(op api.Operation, target func(string) task.ID) string
 	}
 	if op.Name == api.RemoveNode.Name {
 		ctx := f.t.Context()
-		must(0, nodes.Update(ctx, must(f.server.sessions.Session(ctx)), "alice", func(r *nodes.Record) { r.Reason = "broken" }))
+		must(0, inventory.UpdateNode(ctx, must(f.server.sessions.Session(ctx)), "alice", func(r *inventory.Node) { r.Reason = "broken" }))
 	}
 	id := target(cmp.Or(s.target, "done"))
 	seq, _ := id.Seq()

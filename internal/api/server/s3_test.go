@@ -37,6 +37,7 @@ func newS3Fixture(t *testing.T) (*fixture, *s3test.Server) {
 }
 
 func TestLongReadOnlyCredentialsGoThroughMaster(t *testing.T) {
+	t.Parallel()
 	f, bucket := newS3Fixture(t)
 	var denied atomic.Int32
 	bucket.Inject(func(r s3test.Request) s3test.Fault {
@@ -61,6 +62,7 @@ func TestLongReadOnlyCredentialsGoThroughMaster(t *testing.T) {
 }
 
 func TestLongRangeRequestReadsOnlyItsRangeFromS3(t *testing.T) {
+	t.Parallel()
 	f, bucket := newS3Fixture(t)
 	id := f.run("alice", `{"run":"seq 100000 | tee numbers"}`)
 	var requested atomic.Value

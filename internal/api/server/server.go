@@ -31,7 +31,7 @@ import (
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/store/durable"
 	"github.com/mwqueue/mw/internal/store/receipts"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/metrics"
 	"github.com/mwqueue/mw/submit"
 	"github.com/rs/zerolog"
@@ -252,7 +252,7 @@ func (s *Server) countConnection(conn net.Conn, state http.ConnState) {
 // recheckTokens ends the requests in progress whose tokens have been revoked. It runs until ctx is
 // done.
 func (s *Server) recheckTokens(ctx context.Context) {
-	for ctxtime.Sleep(ctx, auth.RecheckInterval/2) == nil {
+	for async.Sleep(ctx, auth.RecheckInterval/2) == nil {
 		if s.active.Load() > 0 {
 			_ = s.verifier.Refresh(ctx) // New requests report the error.
 		}

@@ -150,7 +150,7 @@ func (c *cluster) file(name, text string) string {
 func (c *cluster) nginx() string {
 	c.t.Helper()
 	reference.Install(c.t, "/usr/sbin/nginx", "nginx-light")
-	manual := string(must(os.ReadFile("../../../docs/guides/web-ui.md")))
+	manual := string(must(os.ReadFile("../../../docs/guides/tasks.md")))
 	_, config, _ := strings.Cut(manual, "```nginx\n")
 	config, _, _ = strings.Cut(config, "```")
 	addr, dir := reference.FreeAddr(c.t), c.t.TempDir()

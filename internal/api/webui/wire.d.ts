@@ -74,6 +74,7 @@ export interface ElementFailures {
   "looked": number;
   "others": number;
   "ungrouped": number;
+  "values"?: Array<OpsFailedValue>;
   "ways": Array<OpsFailureGroup> | null;
 }
 
@@ -286,6 +287,7 @@ export interface JobReport {
   "stdout"?: string | Record<string, any>;
   "took"?: string | number;
   "warning"?: string;
+  "warnings"?: Array<TaskWarning>;
 }
 
 export interface JobStop {
@@ -462,6 +464,7 @@ export interface ResumeReport {
   "error"?: Problem;
   "of": string;
   "plan"?: Array<RerunDecision>;
+  "reuses_uploads"?: boolean;
 }
 
 export interface SchedulePage {
@@ -546,6 +549,7 @@ export interface TaskIDs {
 export interface TaskReport {
   "error"?: Problem;
   "id": string;
+  "plan"?: Array<RerunDecision>;
   "retry"?: OpsRef;
 }
 
@@ -1035,6 +1039,7 @@ export interface DashboardWorkerPage {
   "loading"?: boolean;
   "partial"?: Array<string>;
   "states": Record<string, number> | null;
+  "stopped"?: number;
   "total": number;
   "truncated"?: boolean;
   "workers": Array<DashboardWorkerRow> | null;
@@ -1067,6 +1072,7 @@ export interface DashboardWorkerRow {
   "since"?: string;
   "slots": number;
   "state": "alive" | "draining" | "drained" | "gone" | "down" | "unhealthy" | "suspect" | "quarantined";
+  "stopped"?: boolean;
   "tasks": Array<string> | null;
   "used": Record<string, number> | null;
   "version"?: string;
@@ -1315,6 +1321,7 @@ export interface OpsElementOutput {
   "steps"?: any;
   "store"?: string;
   "warning"?: string;
+  "warnings"?: Array<TaskWarning>;
   "worker"?: string;
 }
 
@@ -1338,12 +1345,18 @@ export interface OpsExplanation {
   "ahead"?: Array<string>;
   "before"?: number;
   "blocked"?: boolean;
+  "causes"?: Array<string>;
   "display_state"?: string;
   "expected_start"?: string;
   "id": string;
   "phase": "done" | "failed" | "timed_out" | "cancelled" | "dead" | "lost" | "expired" | "skipped" | "waiting" | "held" | "assigned" | "cancelling" | "unreadable" | "deleted" | "running";
   "reasons"?: Array<OpsReason>;
   "workers"?: Array<OpsWorkerFit>;
+}
+
+export interface OpsFailedValue {
+  "id": string;
+  "value": string;
 }
 
 export interface OpsFailureGroup {
@@ -1486,6 +1499,7 @@ export interface OpsRerun {
   "as": OpsRef;
   "of": string;
   "plan"?: Array<RerunDecision>;
+  "reuses_uploads"?: boolean;
 }
 
 export interface OpsRun {
@@ -1521,6 +1535,7 @@ export interface OpsRun {
   "steps"?: any;
   "store"?: string;
   "warning"?: string;
+  "warnings"?: Array<TaskWarning>;
   "worker"?: string;
 }
 
@@ -1705,6 +1720,7 @@ export interface OpsWorker {
   "since"?: string;
   "slots": number;
   "state": "alive" | "draining" | "drained" | "gone" | "down" | "unhealthy" | "suspect" | "quarantined";
+  "stopped"?: boolean;
   "tasks": Array<string> | null;
   "version"?: string;
 }
@@ -1886,6 +1902,7 @@ export interface TaskAttempt {
   "steps"?: any;
   "store"?: string;
   "warning"?: string;
+  "warnings"?: Array<TaskWarning>;
   "worker"?: string;
 }
 
@@ -1938,6 +1955,7 @@ export interface TaskInputs {
   "metadata"?: boolean;
   "namespace"?: string;
   "stdin"?: string;
+  "transfer"?: boolean;
 }
 
 export interface TaskKeyUse {
@@ -2075,6 +2093,11 @@ export interface TaskStepAfter {
 export interface TaskTeardown {
   "after_any"?: Array<string>;
   "optional_secrets"?: Array<string>;
+}
+
+export interface TaskWarning {
+  "code": string;
+  "message": string;
 }
 
 export interface TaskWorkflow {

@@ -5,15 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/client/read"
+	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/policy/placement"
-	"github.com/mwqueue/mw/internal/record/keylimit"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
@@ -22,14 +21,14 @@ import (
 // An Outlook is a scheduling diagnosis: a task, and the cluster state that determines whether the
 // task can start. [Outlook.Reasons] derives the pending reasons from it.
 type Outlook struct {
-	Task    read.Task
-	Leads   bool          // there is an active master
-	Workers []read.Worker // all workers
-	Queue   task.Queue    // the settings of the task's queue
-	After   []read.Task   // a subset of the unfinished dependencies
+	Task    client.Task
+	Leads   bool            // there is an active master
+	Workers []client.Worker // all workers
+	Queue   task.Queue      // the settings of the task's queue
+	After   []client.Task   // a subset of the unfinished dependencies
 
 	// Others holds the assigned tasks that affect whether a worker has capacity for this task.
-	Others map[task.ID]read.Task
+	Others map[task.ID]client.Task
 
 	// Limits lists the cluster-wide limits that the task consumes.
 	Limits []task.LimitState
@@ -57,13 +56,10 @@ type Outlook struct {
 }
 
 // A Diagnoser reads the cluster state that explains why tasks are waiting. It is safe for concurrent use.
-type Diagnoser struct {
-	Master  *read.Master
-	Retries *lookup.Finder
+type Diagnoser struct{ client *client.Client }
 
-	// Unfinished yields the unfinished tasks with the given name, newest first.
-	Unfinished func(ctx context.Context, name string) iter.Seq2[read.Task, error]
-}
+// New returns a Diagnoser for the queue of c.
+func New(c *client.Client) *Diagnoser { return &Diagnoser{c} }
 
 // A Depth selects how much of the cluster's state is read for a task.
 type Depth uint8
@@ -93,6 +89,9 @@ func (c *Diagnoser) Diagnose(ctx context.Context, s *coordinator.Session, id tas
 			err = c.readObstacles(ctx, s, t, o)
 		}
 	}
+	if err == nil && depth == FullDiagnosis && o.Task.Spec.Array != nil && o.Task.State == client.StateAssigned {
+		c.readPosition(ctx, s, BriefDiagnosis, o) // Other elements may still be waiting.
+	}
 	if err != nil || !o.waits() {
 		return t, err
 	}
@@ -112,14 +111,14 @@ func (c *Diagnoser) Diagnose(ctx context.Context, s *coordinator.Session, id tas
 
 // loadInto loads a task with its assignment and attempts, and makes it the subject of o.
 func (c *Diagnoser) loadInto(ctx context.Context, s *coordinator.Session, id task.ID, o *Outlook) (taskstore.Snapshot, error) {
-	t, err := taskstore.LoadAssigned(ctx, s, c.Master.Holders, id, taskstore.Parts{Attempts: taskstore.AllAttempts})
+	t, err := taskstore.LoadAssigned(ctx, s, c.client.Master().Holders, id, taskstore.Parts{Attempts: taskstore.AllAttempts})
 	o.setTask(t)
 	return t, err
 }
 
 // setTask makes a task the subject of o. It keeps only the cluster state.
 func (o *Outlook) setTask(t taskstore.Snapshot) {
-	*o = Outlook{Task: read.FromSnapshot(t), Leads: o.Leads, Workers: o.Workers, Others: o.Others, occupants: o.occupants, Running: -1, Before: -1}
+	*o = Outlook{Task: client.FromSnapshot(t), Leads: o.Leads, Workers: o.Workers, Others: o.Others, occupants: o.occupants, Running: -1, Before: -1}
 	o.declined = declinesOf(t.Attempts)
 }
 
@@ -132,8 +131,8 @@ func (c *Diagnoser) readObstacles(ctx context.Context, s *coordinator.Session, t
 // as waiting, this means that it was assigned afterwards, or that it is a multi-node task whose
 // previous attempt is still stopping.
 func (o *Outlook) isOnWorker() bool {
-	return slices.ContainsFunc(o.Workers, func(w read.Worker) bool {
-		return slices.ContainsFunc(w.Assigned, func(id task.ID) bool { return read.TaskOf(id) == o.Task.ID })
+	return slices.ContainsFunc(o.Workers, func(w client.Worker) bool {
+		return slices.ContainsFunc(w.Assigned, func(id task.ID) bool { return client.TaskOf(id) == o.Task.ID })
 	})
 }
 
@@ -150,7 +149,7 @@ func (c *Diagnoser) readPosition(ctx context.Context, s *coordinator.Session, de
 		path += "&workers=1"
 	}
 	var place placement.Report
-	if err := c.Master.QueryWithin(ctx, s, read.ShortQueryTimeout, path, &place); err == nil {
+	if err := c.client.Master().QueryWithin(ctx, s, client.ShortQueryTimeout, path, &place); err == nil {
 		o.Before, o.Next, o.Reserved, o.ReservedFor = place.Before, place.Next, place.Reserved, place.ReservedFor
 		o.place, o.Start, o.hasPlace = place, place.Start, true
 	}
@@ -158,7 +157,7 @@ func (c *Diagnoser) readPosition(ctx context.Context, s *coordinator.Session, de
 
 // readCluster reads the master and the workers. A brief diagnosis gets the workers from the master.
 func (c *Diagnoser) readCluster(ctx context.Context, s *coordinator.Session, depth Depth, o *Outlook) (err error) {
-	o.Others = make(map[task.ID]read.Task)
+	o.Others = make(map[task.ID]client.Task)
 	if _, o.Leads, err = s.Exists(ctx, task.MasterPath); err != nil {
 		return err
 	}
@@ -168,61 +167,61 @@ func (c *Diagnoser) readCluster(ctx context.Context, s *coordinator.Session, dep
 		}
 	}
 	o.occupants = nil
-	o.Workers, err = read.Workers(ctx, s)
+	o.Workers, err = client.ReadWorkers(ctx, s)
 	return err
 }
 
 // askWorkers sets o.Workers and o.occupants from the master's copy, which may be a moment old. It returns false if
 // the master does not respond, or if the copy is visibly behind and the workers are few enough to read.
 func (c *Diagnoser) askWorkers(ctx context.Context, s *coordinator.Session, o *Outlook) (ok bool, _ error) {
-	states, ok := c.Master.Holders(ctx, s, nil)
+	states, ok := c.client.Master().Holders(ctx, s, nil)
 	if !ok {
 		return false, nil
 	}
-	registered, err := read.Children(ctx, s, task.WorkersPath)
+	registered, err := client.Children(ctx, s, task.WorkersPath)
 	if err != nil {
 		return false, err
 	}
 	var alive []string
-	workers, occupants := make([]read.Worker, len(states)), make(map[task.ID]placement.Occupant)
+	workers, occupants := make([]client.Worker, len(states)), make(map[task.ID]placement.Occupant)
 	for i, state := range states {
-		workers[i] = read.NewWorker(state)
+		workers[i] = client.NewWorker(state)
 		maps.Copy(occupants, state.Tasks)
 		if state.Alive {
 			alive = append(alive, state.Instance)
 		}
 	}
 	// Reasons name the first suitable worker, so a change to that worker, such as a drain, must show immediately.
-	isSuitable := func(w read.Worker) bool { return w.Alive && o.canRun(w) }
+	isSuitable := func(w client.Worker) bool { return w.Alive && o.canRun(w) }
 	if i := max(0, slices.IndexFunc(workers, isSuitable)); i < len(workers) {
-		if workers[i], err = read.LoadWorker(ctx, s, workers[i].Instance); err != nil {
+		if workers[i], err = client.LoadWorker(ctx, s, workers[i].Instance); err != nil {
 			return false, err
 		}
 	}
-	o.setWorkers(slices.DeleteFunc(workers, read.HasLeft), occupants)
+	o.setWorkers(slices.DeleteFunc(workers, client.HasLeft), occupants)
 	slices.Sort(registered)
 	isBehind := !slices.Equal(alive, registered) || o.isOnWorker()
 	return !isBehind || len(registered) > taskstore.FewWorkers, nil
 }
 
 // setWorkers sets o.Workers and o.occupants.
-func (o *Outlook) setWorkers(workers []read.Worker, occupants map[task.ID]placement.Occupant) {
+func (o *Outlook) setWorkers(workers []client.Worker, occupants map[task.ID]placement.Occupant) {
 	shapes := make(map[task.ID]*task.Array)
 	for id, t := range occupants {
 		shapes[id] = t.Array
 	}
-	read.NameElementsOf(workers, shapes)
+	client.NameElementsOf(workers, shapes)
 	o.Workers, o.occupants = workers, occupants
 }
 
-// other returns what is known about the task of an entry of [read.Worker.Assigned].
-func (o *Outlook) other(assigned task.ID) read.Task {
+// other returns what is known about the task of an entry of [client.Worker.Assigned].
+func (o *Outlook) other(assigned task.ID) client.Task {
 	if o.occupants == nil {
 		return o.Others[assigned]
 	}
-	t := o.occupants[read.TaskOf(assigned)]
+	t := o.occupants[client.TaskOf(assigned)]
 	spec := task.Spec{Queue: t.Queue, Needs: t.Needs, Exclusive: t.Exclusive, Nodes: t.Nodes}
-	return read.Task{ID: read.TaskOf(assigned), Spec: spec, Last: task.Attempt{Deaths: t.Deaths}}
+	return client.Task{ID: client.TaskOf(assigned), Spec: spec, Last: task.Attempt{Deaths: t.Deaths}}
 }
 
 // readQueue reads the settings of the task's queue. If the queue has a concurrency limit, it also
@@ -235,7 +234,7 @@ func (c *Diagnoser) readQueue(ctx context.Context, s *coordinator.Session, o *Ou
 	}
 	o.Queue, o.Running = task.ParseQueue(data), -1
 	if o.Queue.Most > 0 {
-		for _, q := range c.Master.CountQueues(ctx, s) {
+		for _, q := range c.client.Master().CountQueues(ctx, s) {
 			if q.Name == name {
 				o.Running = q.Assigned
 			}
@@ -245,7 +244,7 @@ func (c *Diagnoser) readQueue(ctx context.Context, s *coordinator.Session, o *Ou
 }
 
 // needsTasksOf reports whether the diagnosis must read the specs of the tasks assigned to w.
-func (o *Outlook) needsTasksOf(w read.Worker) bool {
+func (o *Outlook) needsTasksOf(w client.Worker) bool {
 	if o.occupants != nil {
 		return false
 	}
@@ -261,9 +260,9 @@ func (o *Outlook) needsTasksOf(w read.Worker) bool {
 func (o *Outlook) readOthers(ctx context.Context, s *coordinator.Session, ids []task.ID) error {
 	entries := make(map[task.ID][]task.ID) // an array can have several entries
 	for _, id := range ids {
-		entries[read.TaskOf(id)] = append(entries[read.TaskOf(id)], id)
+		entries[client.TaskOf(id)] = append(entries[client.TaskOf(id)], id)
 	}
-	tasks, err := read.Load(ctx, s, slices.SortedFunc(maps.Keys(entries), task.CompareIDs), nil, read.WithLast)
+	tasks, err := client.LoadTasks(ctx, s, slices.SortedFunc(maps.Keys(entries), task.CompareIDs), nil, client.WithLast)
 	for _, t := range tasks {
 		for _, id := range entries[t.ID] {
 			o.Others[id] = t
@@ -307,7 +306,7 @@ const (
 // to be assigned.
 func (c *Diagnoser) FirstReason(ctx context.Context, s *coordinator.Session, ids []task.ID) (Reason, error) {
 	ids = ids[:min(len(ids), maxExplained)]
-	assignments, err := taskstore.Locate(ctx, s, c.Master.Holders, ids)
+	assignments, err := taskstore.Locate(ctx, s, c.client.Master().Holders, ids)
 	if err != nil {
 		return Reason{}, err
 	}
@@ -366,7 +365,7 @@ func (c *Diagnoser) readDependencies(ctx context.Context, s *coordinator.Session
 		return err
 	}
 	spec := &o.Task.Spec
-	for t, err := range c.Unfinished(ctx, spec.Name) { // The listed singletons have been cancelled, or it is the task's turn.
+	for t, err := range c.client.Unfinished(ctx, spec.Name) { // The listed singletons have been cancelled, or it is the task's turn.
 		if err != nil {
 			return err
 		}
@@ -380,16 +379,16 @@ func (c *Diagnoser) readDependencies(ctx context.Context, s *coordinator.Session
 
 // readUnfinished stores the unfinished tasks among ids in o.After, as described for readDependencies.
 func (c *Diagnoser) readUnfinished(ctx context.Context, s *coordinator.Session, o *Outlook, ids []task.ID) error {
-	for some := range slices.Chunk(ids, 4*read.InFlight) {
-		tasks, err := read.Specs(ctx, s, some, nil)
+	for some := range slices.Chunk(ids, 4*client.ReadsInFlight) {
+		tasks, err := client.ReadSpecs(ctx, s, some, nil)
 		if err != nil {
 			return err
 		}
-		unfinished, err := o.awaited(ctx, s, c.Retries, tasks)
+		unfinished, err := o.awaited(ctx, s, c.client.Retries().Finder, tasks)
 		if err == nil {
-			tasks, err = read.Locate(ctx, s, c.Master, unfinished)
+			tasks, err = client.LocateTasks(ctx, s, c.client.Master(), unfinished)
 		}
-		o.After = slices.DeleteFunc(tasks, func(t read.Task) bool { return !t.Ended.IsZero() })
+		o.After = slices.DeleteFunc(tasks, func(t client.Task) bool { return !t.Ended.IsZero() })
 		if err != nil || len(o.After) > 0 {
 			return err
 		}
@@ -399,9 +398,9 @@ func (c *Diagnoser) readUnfinished(ctx context.Context, s *coordinator.Session, 
 
 // readLimitsOf sets o.Limits to the cluster-wide limits that the task consumes.
 func (c *Diagnoser) readLimitsOf(ctx context.Context, s *coordinator.Session, o *Outlook) (err error) {
-	names := slices.DeleteFunc(slices.Sorted(maps.Keys(o.Task.Spec.Needs)), keylimit.IsKeyed)
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(o.Task.Spec.Needs)), limits.IsKeyed)
 	var counted bool
-	o.Limits, counted, err = c.Master.ReadLimits(ctx, s, names)
+	o.Limits, counted, err = c.client.Master().ReadLimits(ctx, s, names)
 	for i := range o.Limits {
 		if !counted {
 			o.Limits[i].Used = -1
@@ -413,7 +412,7 @@ func (c *Diagnoser) readLimitsOf(ctx context.Context, s *coordinator.Session, o 
 // demand returns the task's per-worker resource requirements, without cluster-wide limits.
 func (o *Outlook) demand() task.Demand {
 	own, _ := o.Task.Spec.Demand().Part(func(name string) bool {
-		return keylimit.IsKeyed(name) || slices.ContainsFunc(o.Limits, func(l task.LimitState) bool { return l.Name == name })
+		return limits.IsKeyed(name) || slices.ContainsFunc(o.Limits, func(l task.LimitState) bool { return l.Name == name })
 	})
 	return own
 }
@@ -422,12 +421,12 @@ func (o *Outlook) demand() task.Demand {
 // first of them that is unfinished.
 func (c *Diagnoser) readWorkflow(ctx context.Context, s *coordinator.Session, t taskstore.Snapshot, o *Outlook) error {
 	if len(o.After) > 0 && o.After[0].Spec.Workflow != nil && o.After[0].ID == o.Task.Spec.HeldWith {
-		m, err := read.Manifest(ctx, s, o.After[0].ID)
+		m, err := client.ReadManifest(ctx, s, o.After[0].ID)
 		if o.incomplete = o.After[0].ID; len(m.IDs()) > 0 || len(o.After[0].Spec.Workflow.Plan) > 0 {
 			o.incomplete = ""
 			gate := Outlook{Task: o.After[0]}
 			err = cmp.Or(err, c.readDependencies(ctx, s, &gate))
-			if len(gate.After) == 0 && gate.Task.State != read.StateHeld && !gate.Task.Starts().After(time.Now()) {
+			if len(gate.After) == 0 && gate.Task.State != client.StateHeld && !gate.Task.Starts().After(time.Now()) {
 				o.After = o.After[1:] // the workflow has started
 			}
 		}
@@ -436,7 +435,7 @@ func (c *Diagnoser) readWorkflow(ctx context.Context, s *coordinator.Session, t 
 	if o.Task.Spec.Workflow == nil || len(o.After) > 0 {
 		return nil
 	}
-	m, err := read.ManifestOf(t)
+	m, err := client.ManifestOf(t)
 	if len(m.IDs()) == 0 && len(o.Task.Spec.Workflow.Plan) == 0 {
 		o.incomplete = o.Task.ID
 	}
@@ -444,13 +443,13 @@ func (c *Diagnoser) readWorkflow(ctx context.Context, s *coordinator.Session, t 
 }
 
 // awaited returns the unfinished dependencies, and the unfinished retries of the dependencies that must succeed.
-func (o *Outlook) awaited(ctx context.Context, s *coordinator.Session, f *lookup.Finder, dependencies []read.Task) (ids []task.ID, err error) {
+func (o *Outlook) awaited(ctx context.Context, s *coordinator.Session, f *lookup.Finder, dependencies []client.Task) (ids []task.ID, err error) {
 	for _, t := range dependencies {
 		if t.Ended.IsZero() {
 			ids = append(ids, t.ID)
 		}
 		mustSucceed := func(a task.After) bool { return a.Task == t.ID && cmp.Or(a.If, task.IfDone) == task.IfDone }
-		if !read.IsUnsuccessful(t) || !slices.ContainsFunc(o.Task.Spec.After, mustSucceed) {
+		if !client.IsUnsuccessful(t) || !slices.ContainsFunc(o.Task.Spec.After, mustSucceed) {
 			continue
 		}
 		outcome, err := f.Outcome(ctx, s, t.ID, lookup.Nearby)
@@ -462,4 +461,13 @@ func (o *Outlook) awaited(ctx context.Context, s *coordinator.Session, f *lookup
 		}
 	}
 	return ids, nil
+}
+
+// SchedulerCauses returns the reasons that the master has reported for not assigning a task, or more elements
+// of an array.
+func SchedulerCauses(o *Outlook) []placement.Cause {
+	if o.place.Order != nil {
+		return append([]placement.Cause{placement.OrderKey}, o.place.Causes...)
+	}
+	return o.place.Causes
 }

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/client/read"
+	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/task"
@@ -51,7 +51,7 @@ type Reason struct {
 }
 
 func (o *Outlook) waits() bool {
-	return o.Task.State == read.StateWaiting || o.Task.State == read.StateHeld
+	return o.Task.State == client.StateWaiting || o.Task.State == client.StateHeld
 }
 
 // Reasons returns the reasons why a waiting task cannot start, most important first. It returns nil
@@ -65,9 +65,9 @@ func (o *Outlook) Reasons(now time.Time) (reasons []Reason) {
 			reasons = append(reasons, Reason{Obstacle: why, Text: text})
 		}
 	}
-	if o.Task.State == read.StateHeld && o.Task.Spec.Control == task.ControlStart {
+	if o.Task.State == client.StateHeld && o.Task.Spec.Control == task.ControlStart {
 		reasons = append(reasons, Reason{Obstacle: Held, Text: incompleteGroupText(o.Task.ID)})
-	} else if o.Task.State == read.StateHeld {
+	} else if o.Task.State == client.StateHeld {
 		reasons = append(reasons, Reason{Obstacle: Held, Text: "the task is held and does not start until it is released", Task: o.Task.ID})
 	}
 	if o.incomplete != "" {
@@ -103,7 +103,7 @@ func (o *Outlook) workerReasons(now time.Time) (unfit, full []Reason) {
 		return []Reason{{Obstacle: NoWorker, Text: text, Worker: drained[0].Instance}}, nil
 	}
 	spec, demand := o.Task.Spec, o.demand()
-	workers = slices.DeleteFunc(workers, func(w read.Worker) bool { return !w.Serves(spec.QueueName()) })
+	workers = slices.DeleteFunc(workers, func(w client.Worker) bool { return !w.Serves(spec.QueueName()) })
 	if len(workers) == 0 {
 		queue := spec.QueueName()
 		return []Reason{{Obstacle: NotServed, Text: "no worker serves queue " + queue, Queue: queue}}, nil
@@ -112,17 +112,17 @@ func (o *Outlook) workerReasons(now time.Time) (unfit, full []Reason) {
 		queue := spec.QueueName()
 		return []Reason{{Obstacle: NotServed, Text: "no worker that meets the task's requirements serves queue " + queue, Queue: queue}}, nil
 	}
-	if workers = slices.DeleteFunc(workers, func(w read.Worker) bool { return !placement.ServesOwner(&w.Registration, spec.Owner) }); len(workers) == 0 {
+	if workers = slices.DeleteFunc(workers, func(w client.Worker) bool { return !placement.ServesOwner(&w.Registration, spec.Owner) }); len(workers) == 0 {
 		return one(NotMet, "the workers of queue "+spec.QueueName()+" serve only other owners"), nil
 	}
 	if missing := o.missingText(workers); missing != "" {
 		return one(NotMet, missing), nil
 	}
-	workers = slices.DeleteFunc(workers, func(w read.Worker) bool { return !demand.MetBy(&w.Registration) })
+	workers = slices.DeleteFunc(workers, func(w client.Worker) bool { return !demand.MetBy(&w.Registration) })
 	if text := o.unsupportedText(workers); text != "" {
 		return one(NotMet, text), nil
 	}
-	workers = slices.DeleteFunc(workers, func(w read.Worker) bool { return !o.canRun(w) })
+	workers = slices.DeleteFunc(workers, func(w client.Worker) bool { return !o.canRun(w) })
 	if workers, unfit = o.dropExpiringWorkers(workers, now); len(workers) == 0 {
 		return unfit, nil
 	}
@@ -153,7 +153,7 @@ func (o *Outlook) workerReasons(now time.Time) (unfit, full []Reason) {
 }
 
 // lacksOnlyQueue reports whether the worker could run the task if it served the task's queue.
-func (o *Outlook) lacksOnlyQueue(w read.Worker) bool {
+func (o *Outlook) lacksOnlyQueue(w client.Worker) bool {
 	queue := o.Task.Spec.QueueName()
 	served := w.Serves(queue)
 	w.Queues = []string{queue}
@@ -163,8 +163,8 @@ func (o *Outlook) lacksOnlyQueue(w read.Worker) bool {
 // missingText names a requirement that none of the given workers meets, or returns "". The workers
 // are those that accept tasks from the task's queue. The text states that restriction if it would be
 // false for the whole cluster.
-func (o *Outlook) missingText(workers []read.Worker) string {
-	missingFrom := func(workers []read.Worker) string {
+func (o *Outlook) missingText(workers []client.Worker) string {
+	missingFrom := func(workers []client.Worker) string {
 		var alive []task.Registration
 		for _, w := range workers {
 			if w.Alive {
@@ -181,19 +181,19 @@ func (o *Outlook) missingText(workers []read.Worker) string {
 }
 
 // availableWorkers returns the workers that accept new tasks.
-func (o *Outlook) availableWorkers() []read.Worker {
-	return slices.DeleteFunc(slices.Clone(o.Workers), func(w read.Worker) bool { return !acceptsTasks(w) })
+func (o *Outlook) availableWorkers() []client.Worker {
+	return slices.DeleteFunc(slices.Clone(o.Workers), func(w client.Worker) bool { return !acceptsTasks(w) })
 }
 
 // drainedCandidates returns the drained workers that could run the task if they were undrained.
-func (o *Outlook) drainedCandidates() []read.Worker {
-	return slices.DeleteFunc(slices.Clone(o.Workers), func(w read.Worker) bool {
+func (o *Outlook) drainedCandidates() []client.Worker {
+	return slices.DeleteFunc(slices.Clone(o.Workers), func(w client.Worker) bool {
 		return !w.Alive || w.Draining || !w.Drained || !o.canRun(w)
 	})
 }
 
 // canRun reports whether the worker meets the task's requirements, regardless of its free capacity.
-func (o *Outlook) canRun(w read.Worker) bool {
+func (o *Outlook) canRun(w client.Worker) bool {
 	spec := o.Task.Spec
 	r := placement.Requirements{
 		Queue: spec.QueueName(), Owner: spec.Owner, Demand: o.demand(), Capabilities: o.capabilities(), IsArray: spec.Array != nil,
@@ -203,7 +203,7 @@ func (o *Outlook) canRun(w read.Worker) bool {
 }
 
 // unsupported returns the capabilities that the task needs and the worker lacks.
-func (o *Outlook) unsupported(w read.Worker) []string {
+func (o *Outlook) unsupported(w client.Worker) []string {
 	spec := o.Task.Spec
 	spec.Requires = o.capabilities()
 	if spec.Array != nil { // a hand-written spec may omit the array capability from Requires
@@ -248,7 +248,7 @@ func countWithVerb(n int) string {
 
 // unsupportedText names a required capability that the workers lack. It returns "" if any worker
 // can run the task.
-func (o *Outlook) unsupportedText(workers []read.Worker) string {
+func (o *Outlook) unsupportedText(workers []client.Worker) string {
 	var unknown []string
 	for _, w := range workers {
 		if o.canRun(w) {
@@ -275,7 +275,7 @@ func (o *Outlook) dependencyReason() Reason {
 		relation = "workflow "
 	}
 	r := Reason{Obstacle: Behind, Text: "waits for its " + relation + first.ID.Short() + ", which " + activityText(first)}
-	if first.State == read.StateWaiting || first.State == read.StateHeld {
+	if first.State == client.StateWaiting || first.State == client.StateHeld {
 		r.Task = first.ID
 	}
 	if len(o.After) > 1 {
@@ -295,7 +295,7 @@ func incompleteGroupText(start task.ID) string {
 }
 
 // backoffText describes a task's last failure and the time of its next attempt.
-func backoffText(t read.Task, now time.Time) string {
+func backoffText(t client.Task, now time.Time) string {
 	if journal.WaitsForever(&t.Last) {
 		return "suspended: " + journal.WaitText(t.Last.Awaits)
 	}
@@ -317,21 +317,21 @@ func (o *Outlook) queueFullReasons() []Reason {
 		return nil
 	}
 	queue := o.Task.Spec.QueueName()
-	by := o.matchingTasks(o.Workers, func(t read.Task) bool { return t.ID != "" && t.Spec.QueueName() == queue })
+	by := o.matchingTasks(o.Workers, func(t client.Task) bool { return t.ID != "" && t.Spec.QueueName() == queue })
 	return []Reason{{Obstacle: QueueFull, Text: inUseText("queue "+queue, "", int64(o.Running), int64(o.Queue.Most), by)}}
 }
 
 // activityText describes the state of a dependency for a pending reason, for example "is running on
 // w1-0a0a0a0a".
-func activityText(t read.Task) string {
+func activityText(t client.Task) string {
 	switch {
-	case t.State == read.StateCancelling:
+	case t.State == client.StateCancelling:
 		return "is being cancelled on " + t.Worker
 	case t.Running:
 		return "is running on " + t.Worker
-	case t.State == read.StateAssigned:
+	case t.State == client.StateAssigned:
 		return "is waiting for a slot on " + t.Worker
-	case t.State == read.StateHeld:
+	case t.State == client.StateHeld:
 		return "is held"
 	case t.Last.Awaits != "":
 		return "is " + journal.WaitText(t.Last.Awaits)
@@ -343,11 +343,11 @@ func activityText(t read.Task) string {
 
 // isSuspect reports whether so many workers died while running the task that it must run in
 // isolation.
-func isSuspect(t read.Task) bool { return placement.IsSuspect(t.Last.Deaths) && t.Spec.Nodes <= 1 }
+func isSuspect(t client.Task) bool { return placement.IsSuspect(t.Last.Deaths) && t.Spec.Nodes <= 1 }
 
 // isolatedTask returns the task that runs in isolation on the worker because it is suspected of
 // crashing workers. It returns "" if there is no such task.
-func (o *Outlook) isolatedTask(w read.Worker) task.ID {
+func (o *Outlook) isolatedTask(w client.Worker) task.ID {
 	if len(w.Assigned) == 1 && isSuspect(o.other(w.Assigned[0])) {
 		return w.Assigned[0]
 	}
@@ -356,7 +356,7 @@ func (o *Outlook) isolatedTask(w read.Worker) task.ID {
 
 // usage returns the capacity that the worker's tasks occupy. A task whose spec has not been read
 // counts as one slot.
-func (o *Outlook) usage(w read.Worker) placement.Usage {
+func (o *Outlook) usage(w client.Worker) placement.Usage {
 	u := placement.NewUsage(&w.Registration, len(w.Assigned))
 	for _, id := range w.Assigned {
 		if !slices.Contains(w.Parked, id) {
@@ -368,7 +368,7 @@ func (o *Outlook) usage(w read.Worker) placement.Usage {
 }
 
 // freeCapacity returns the worker's free resources, with its free slots listed as [task.CPUs].
-func (o *Outlook) freeCapacity(w read.Worker) task.Amounts {
+func (o *Outlook) freeCapacity(w client.Worker) task.Amounts {
 	u, left := o.usage(w), make(task.Amounts)
 	for name := range w.Offers {
 		left[name] = u.Left[name]
@@ -382,7 +382,7 @@ func (o *Outlook) freeCapacity(w read.Worker) task.Amounts {
 }
 
 // shortfall returns the task's requirements that exceed the worker's free capacity.
-func (o *Outlook) shortfall(w read.Worker) task.Amounts {
+func (o *Outlook) shortfall(w client.Worker) task.Amounts {
 	left := o.freeCapacity(w)
 	short := placement.Shortfall(o.demand(), int(left[task.CPUs]), left)
 	if o.Task.Spec.Exclusive && left[task.CPUs] < int64(w.Slots) {
@@ -393,7 +393,7 @@ func (o *Outlook) shortfall(w read.Worker) task.Amounts {
 
 // capacityReasons explains which required resources are in use on the given suitable workers. It
 // returns nil if any of the workers has enough free capacity.
-func (o *Outlook) capacityReasons(workers []read.Worker) (reasons []Reason) {
+func (o *Outlook) capacityReasons(workers []client.Worker) (reasons []Reason) {
 	some, everywhere := make(task.Amounts), o.shortfall(workers[0])
 	for _, w := range workers {
 		lacking := o.shortfall(w)
@@ -419,7 +419,7 @@ func (o *Outlook) capacityReasons(workers []read.Worker) (reasons []Reason) {
 		reasons = append(reasons, r)
 	}
 	if len(reasons) == 0 { // each worker lacks a different resource
-		by := o.matchingTasks(workers, func(t read.Task) bool { return some[task.CPUs] > 0 || len(intersect(t.Spec.Needs, some)) > 0 })
+		by := o.matchingTasks(workers, func(t client.Task) bool { return some[task.CPUs] > 0 || len(intersect(t.Spec.Needs, some)) > 0 })
 		by = withoutParked(by, workers)
 		reasons = []Reason{{Obstacle: InUse, Text: fmt.Sprintf("waits for %s on one worker: partly in use by %s", some, formatIDs(by))}}
 	}
@@ -436,7 +436,7 @@ func intersect(needs, others task.Amounts) task.Amounts {
 
 // resourceText explains that no worker has n free units of the named resource, and lists the tasks
 // that hold the resource.
-func (o *Outlook) resourceText(workers []read.Worker, name string, n int64) string {
+func (o *Outlook) resourceText(workers []client.Worker, name string, n int64) string {
 	var all, free int64
 	what := amountText(name, n)
 	if name == task.MilliGPUs {
@@ -452,7 +452,7 @@ func (o *Outlook) resourceText(workers []read.Worker, name string, n int64) stri
 	if free >= n {
 		what += " on one worker"
 	}
-	by := o.matchingTasks(workers, func(t read.Task) bool {
+	by := o.matchingTasks(workers, func(t client.Task) bool {
 		return name == task.CPUs || t.Spec.Needs[name] > 0 || name == task.GPUs && t.Spec.Needs[task.MilliGPUs] > 0
 	})
 	return inUseText(what, name, all-free, all, by)
@@ -460,7 +460,7 @@ func (o *Outlook) resourceText(workers []read.Worker, name string, n int64) stri
 
 // matchingTasks returns the workers' assigned tasks for which the "match" function returns true,
 // oldest first.
-func (o *Outlook) matchingTasks(workers []read.Worker, match func(read.Task) bool) (ids []task.ID) {
+func (o *Outlook) matchingTasks(workers []client.Worker, match func(client.Task) bool) (ids []task.ID) {
 	for _, w := range workers {
 		for _, id := range w.Assigned {
 			if match(o.other(id)) {
@@ -522,9 +522,9 @@ func formatIDs(ids []task.ID) string {
 // isolationText explains why a task that is suspected of crashing workers cannot start, or returns
 // "" if it can. Such a task needs an idle worker, and at most half of the workers may run such
 // tasks.
-func (o *Outlook) isolationText(workers []read.Worker) string {
+func (o *Outlook) isolationText(workers []client.Worker) string {
 	why := fmt.Sprintf("%d workers died running it, so it must run alone: ", o.Task.Last.Deaths)
-	if !slices.ContainsFunc(workers, func(w read.Worker) bool { return placement.CanIsolate(o.usage(w).Slots) }) {
+	if !slices.ContainsFunc(workers, func(w client.Worker) bool { return placement.CanIsolate(o.usage(w).Slots) }) {
 		return why + "no worker is idle"
 	}
 	var isolated []task.ID

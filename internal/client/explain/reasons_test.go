@@ -5,7 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/client/read"
+	"github.com/mwqueue/mw/internal/client"
+	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -18,7 +19,7 @@ func TestReasons(t *testing.T) {
 	has := func(o *Outlook, needs task.Amounts, ids ...task.ID) {
 		o.Workers[0].Assigned = ids
 		for _, id := range ids {
-			o.Others[id] = read.Task{ID: id, Spec: task.Spec{Needs: needs}}
+			o.Others[id] = client.Task{ID: id, Spec: task.Spec{Needs: needs}}
 		}
 	}
 	tests := []struct {
@@ -28,14 +29,14 @@ func TestReasons(t *testing.T) {
 		worker string // expected result of WhyNot
 	}{
 		{"nothing", func(*Outlook) {}, nil, ""},
-		{"assigned", func(o *Outlook) { o.Task.State, o.Leads = read.StateAssigned, false }, nil, ""},
-		{"held", func(o *Outlook) { o.Task.State = read.StateHeld }, []Reason{{Obstacle: Held, Text: "the task is held and does not start until it is released", Task: "task-0000000060"}}, ""},
+		{"assigned", func(o *Outlook) { o.Task.State, o.Leads = client.StateAssigned, false }, nil, ""},
+		{"held", func(o *Outlook) { o.Task.State = client.StateHeld }, []Reason{{Obstacle: Held, Text: "the task is held and does not start until it is released", Task: "task-0000000060"}}, ""},
 		{"running dependency", func(o *Outlook) {
-			o.After = []read.Task{{ID: ids[0], State: read.StateAssigned, Running: true, Worker: w1}}
+			o.After = []client.Task{{ID: ids[0], State: client.StateAssigned, Running: true, Worker: w1}}
 		},
 			[]Reason{{Obstacle: Behind, Text: "waits for its dependency 41, which is running on " + w1}}, ""},
 		{"several dependencies", func(o *Outlook) {
-			o.After = []read.Task{{ID: ids[0], State: read.StateHeld}, {ID: ids[1]}, {ID: ids[2]}}
+			o.After = []client.Task{{ID: ids[0], State: client.StateHeld}, {ID: ids[1]}, {ID: ids[2]}}
 		},
 			[]Reason{{Obstacle: Behind, Text: "waits for its dependency 41, which is held, and for 44, 57", Task: ids[0]}}, ""},
 		{"retry backoff", func(o *Outlook) {
@@ -55,7 +56,7 @@ func TestReasons(t *testing.T) {
 		{"the worker is drained", func(o *Outlook) { o.Workers[0].Drained = true }, []Reason{{Obstacle: NoWorker, Text: "no worker accepts new tasks: 1 is drained", Worker: w1}}, "it is drained"},
 		{"the worker that has the label is drained", func(o *Outlook) {
 			o.Task.Spec.On = map[string]string{"disk": "ssd"}
-			o.Workers = append(o.Workers, read.Worker{Instance: w2, Alive: true, Drained: true, Registration: task.Registration{Slots: 2, Labels: o.Task.Spec.On}})
+			o.Workers = append(o.Workers, client.Worker{Instance: w2, Alive: true, Drained: true, Registration: task.Registration{Slots: 2, Labels: o.Task.Spec.On}})
 		}, []Reason{{Obstacle: NoWorker, Text: "the only worker that can run the task is drained", Worker: w2}}, "it lacks label disk=ssd"},
 		{"the worker that serves the queue is drained", func(o *Outlook) {
 			o.Workers = append(o.Workers, o.Workers[0], o.Workers[0])
@@ -64,15 +65,15 @@ func TestReasons(t *testing.T) {
 		{"another queue", func(o *Outlook) { o.Workers[0].Queues = []string{"gpu", "web"} }, []Reason{{Obstacle: NotServed, Text: "no worker serves queue default", Queue: "default"}}, "it serves only these queues: gpu, web"},
 		{"the worker that has the label serves another queue", func(o *Outlook) {
 			o.Task.Spec.On = map[string]string{"disk": "ssd"}
-			o.Workers = append(o.Workers, read.Worker{Instance: w2, Alive: true, Registration: task.Registration{Slots: 2, Labels: o.Task.Spec.On, Queues: []string{"gpu"}}})
+			o.Workers = append(o.Workers, client.Worker{Instance: w2, Alive: true, Registration: task.Registration{Slots: 2, Labels: o.Task.Spec.On, Queues: []string{"gpu"}}})
 		}, []Reason{{Obstacle: NotServed, Text: "no worker that meets the task's requirements serves queue default", Queue: "default"}}, "it lacks label disk=ssd"},
 		{"the worker that has the slots serves another queue", func(o *Outlook) {
 			o.Task.Spec.Needs = task.Amounts{task.CPUs: 8}
-			o.Workers = append(o.Workers, read.Worker{Instance: w2, Alive: true, Registration: task.Registration{Slots: 8, Queues: []string{"gpu"}}})
+			o.Workers = append(o.Workers, client.Worker{Instance: w2, Alive: true, Registration: task.Registration{Slots: 8, Queues: []string{"gpu"}}})
 		}, []Reason{{Obstacle: NotServed, Text: "no worker that meets the task's requirements serves queue default", Queue: "default"}}, "it does not offer cpus=8, at most 2"},
 		{"the worker that has the label is shutting down", func(o *Outlook) {
 			o.Task.Spec.On = map[string]string{"disk": "ssd"}
-			o.Workers = append(o.Workers, read.Worker{Instance: w2, Alive: true, Registration: task.Registration{Slots: 2, Labels: o.Task.Spec.On}})
+			o.Workers = append(o.Workers, client.Worker{Instance: w2, Alive: true, Registration: task.Registration{Slots: 2, Labels: o.Task.Spec.On}})
 			o.Workers[1].Draining = true
 		}, []Reason{{Obstacle: NotMet, Text: "no available worker for queue default has label disk=ssd"}}, "it lacks label disk=ssd"},
 		{"no commands", func(o *Outlook) { o.Workers[0].Commands = new(bool) }, []Reason{{Obstacle: NotMet, Text: "no worker runs commands"}}, "it does not run commands"},
@@ -99,12 +100,12 @@ func TestReasons(t *testing.T) {
 		{"enough is free, but on two workers", func(o *Outlook) {
 			o.Task.Spec.Needs = task.Amounts{task.CPUs: 2}
 			has(o, nil, ids[0])
-			o.Workers = append(o.Workers, read.Worker{Instance: w2, Alive: true, Registration: task.Registration{Slots: 2}, Assigned: ids[1:2]})
+			o.Workers = append(o.Workers, client.Worker{Instance: w2, Alive: true, Registration: task.Registration{Slots: 2}, Assigned: ids[1:2]})
 		}, []Reason{{Obstacle: InUse, Text: "waits for 2 slots on one worker: 2 of 4 in use by 41, 44"}}, "its free capacity is only cpus=1"},
 		{"each worker lacks something else", func(o *Outlook) {
 			o.Task.Spec.Needs, o.Workers[0].Offers = task.Amounts{"license": 1, "tape": 1}, task.Amounts{"license": 1, "tape": 1}
 			o.Workers = append(o.Workers, o.Workers[0])
-			o.Workers[1].Assigned, o.Others[ids[1]] = ids[1:2], read.Task{ID: ids[1], Spec: task.Spec{Needs: task.Amounts{"tape": 1}}}
+			o.Workers[1].Assigned, o.Others[ids[1]] = ids[1:2], client.Task{ID: ids[1], Spec: task.Spec{Needs: task.Amounts{"tape": 1}}}
 			has(o, task.Amounts{"license": 1}, ids[0])
 		}, []Reason{{Obstacle: InUse, Text: "waits for license=1 tape=1 on one worker: partly in use by 41, 44"}}, "its free capacity is only license=0"},
 		{"a suspect", func(o *Outlook) { has(o, nil, ids[0]); o.Task.Last.Deaths = 2 },
@@ -113,12 +114,12 @@ func TestReasons(t *testing.T) {
 		{"a suspect, and half of the workers have one", func(o *Outlook) {
 			o.Workers = append(o.Workers, o.Workers[0])
 			has(o, nil, ids[0])
-			o.Others[ids[0]] = read.Task{ID: ids[0], Last: task.Attempt{Deaths: 2}}
+			o.Others[ids[0]] = client.Task{ID: ids[0], Last: task.Attempt{Deaths: 2}}
 			o.Task.Last.Deaths = 3
 		}, []Reason{{Obstacle: RunsAlone, Text: "3 workers died running it, so it must run alone: 41 is ahead of it"}}, "it is running 41"},
 		{"the worker has a suspect", func(o *Outlook) {
 			has(o, nil, ids[0])
-			o.Others[ids[0]] = read.Task{ID: ids[0], Last: task.Attempt{Deaths: 2}}
+			o.Others[ids[0]] = client.Task{ID: ids[0], Last: task.Attempt{Deaths: 2}}
 		},
 			[]Reason{{Obstacle: NoRoom, Text: "waits for a slot: 2 of 2 in use by 41, which must run alone"}}, "it is running 41, which must run alone"},
 		{"the worker is reserved", func(o *Outlook) { o.Reserved, o.ReservedFor = w1, ids[0] },
@@ -128,7 +129,7 @@ func TestReasons(t *testing.T) {
 		{"not full", func(o *Outlook) { o.Queue.Most, o.Running = 3, 2 }, nil, ""},
 		{"not counted", func(o *Outlook) { o.Queue.Most, o.Running = 3, -1 }, nil, ""},
 		{"several", func(o *Outlook) {
-			o.Task.State, o.Queue.Paused = read.StateHeld, true
+			o.Task.State, o.Queue.Paused = client.StateHeld, true
 			has(o, nil, ids[:2]...)
 		}, []Reason{
 			{Obstacle: Held, Text: "the task is held and does not start until it is released", Task: "task-0000000060"},
@@ -139,8 +140,8 @@ func TestReasons(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			o := Outlook{
-				Task: read.Task{ID: "task-0000000060", State: read.StateWaiting, Spec: task.Spec{Shell: "true"}}, Leads: true, Others: make(map[task.ID]read.Task),
-				Workers: []read.Worker{{Instance: w1, Alive: true, Registration: task.Registration{Slots: 2}}},
+				Task: client.Task{ID: "task-0000000060", State: client.StateWaiting, Spec: task.Spec{Shell: "true"}}, Leads: true, Others: make(map[task.ID]client.Task),
+				Workers: []client.Worker{{Instance: w1, Alive: true, Registration: task.Registration{Slots: 2}}},
 			}
 			tt.change(&o)
 			got := o.Reasons(now)
@@ -193,5 +194,46 @@ func TestLimitText(t *testing.T) {
 	}
 	if got := limitText(kept, kept.KeptFor, 3, now); got != "" {
 		t.Errorf("limitText for the holder of the reservation = %q, want none", got)
+	}
+}
+
+// The client's own reads show a paused queue and a busy worker.
+func TestSchedulerDecidesReasons(t *testing.T) {
+	const paused, busy = "queue default is paused", "waits for a slot: 1 of 1 in use by 1"
+	for cause, want := range map[placement.Cause]string{
+		"":                    busy,
+		"from-a-newer-master": busy,
+		placement.NoCapacity:  busy,
+		placement.OwnerLimit:  "waits for its owner's limit on running tasks",
+	} {
+		w := client.Worker{Instance: "w", Alive: true, Registration: task.Registration{Slots: 1}, Assigned: []task.ID{"task-0000000001"}}
+		o := Outlook{Task: client.Task{State: client.StateWaiting}, Leads: true, Workers: []client.Worker{w}, Queue: task.Queue{Paused: true}}
+		if cause != "" {
+			o.place.Causes = []placement.Cause{cause}
+		}
+		var got []string
+		for _, r := range o.Reasons(time.Now()) {
+			got = append(got, r.Text)
+		}
+		if !slices.Equal(got, []string{paused, want}) {
+			t.Errorf("cause %q: reasons = %q, want %q and %q", cause, got, paused, want)
+		}
+	}
+}
+
+// The client's own reads show an idle worker.
+func TestSchedulerDecidesWhyNot(t *testing.T) {
+	for cause, want := range map[placement.Cause]string{
+		"":                     "",
+		placement.OnlyChildren: "it takes only child tasks, because too many of its tasks wait for other tasks",
+		placement.NoCapacity:   "it has too little free capacity",
+		"newer":                `the master reports the cause "newer"`,
+	} {
+		w := client.Worker{Instance: "w", Alive: true, Registration: task.Registration{Slots: 1}}
+		o := Outlook{Task: client.Task{State: client.StateWaiting}, Leads: true, Workers: []client.Worker{w}}
+		o.place.Workers = map[string]placement.Cause{"w": cause}
+		if got := o.WhyNot(w); got != want {
+			t.Errorf("cause %q: WhyNot = %q, want %q", cause, got, want)
+		}
 	}
 }

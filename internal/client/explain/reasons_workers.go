@@ -3,11 +3,16 @@ package explain
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/client/read"
+	"github.com/mwqueue/mw/internal/client"
+	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/policy/placement"
+	"github.com/mwqueue/mw/internal/records/limits"
+	"github.com/mwqueue/mw/internal/records/workerhealth"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -17,7 +22,7 @@ import (
 // used in that case. If the master names no cause, the first row with details applies.
 var workerCauses = []struct {
 	cause   placement.Cause
-	details func(*Outlook, read.Worker) string // may be nil
+	details func(*Outlook, client.Worker) string // may be nil
 	summary string
 }{
 	{placement.NotRegistered, (*Outlook).unregisteredText, "it has just joined or left"},
@@ -47,7 +52,7 @@ const (
 
 // WhyNot explains why a worker cannot take the task, for example "it is drained". It returns "" if
 // the worker can take the task.
-func (o *Outlook) WhyNot(w read.Worker) string {
+func (o *Outlook) WhyNot(w client.Worker) string {
 	reported := o.place.Workers[w.Instance]
 	for _, row := range workerCauses {
 		if reported != "" && row.cause != reported {
@@ -67,14 +72,14 @@ func (o *Outlook) WhyNot(w read.Worker) string {
 	return ""
 }
 
-func (o *Outlook) unregisteredText(w read.Worker) string {
+func (o *Outlook) unregisteredText(w client.Worker) string {
 	if !w.Alive {
 		return "it is no longer registered"
 	}
 	return ""
 }
 
-func (o *Outlook) drainingText(w read.Worker) string {
+func (o *Outlook) drainingText(w client.Worker) string {
 	switch {
 	case w.Draining:
 		return "it is shutting down"
@@ -84,7 +89,7 @@ func (o *Outlook) drainingText(w read.Worker) string {
 	return ""
 }
 
-func (o *Outlook) unsuitableText(w read.Worker) string {
+func (o *Outlook) unsuitableText(w client.Worker) string {
 	spec := o.Task.Spec
 	missing := o.demand().Missing([]task.Registration{w.Registration})
 	switch {
@@ -103,21 +108,21 @@ func (o *Outlook) unsuitableText(w read.Worker) string {
 	return "it does not support cluster-wide limits"
 }
 
-func (o *Outlook) storeOutageText(w read.Worker) string {
+func (o *Outlook) storeOutageText(w client.Worker) string {
 	if o.waitsForStore(w) {
 		return waitsForStoreText
 	}
 	return ""
 }
 
-func (o *Outlook) timeLimitText(w read.Worker) string {
+func (o *Outlook) timeLimitText(w client.Worker) string {
 	if o.lacksTime(w, time.Now()) {
 		return lacksTimeText
 	}
 	return ""
 }
 
-func (o *Outlook) unhealthyText(w read.Worker) string {
+func (o *Outlook) unhealthyText(w client.Worker) string {
 	if text := o.avoidanceText(w); text != "" {
 		return "it " + text
 	}
@@ -125,7 +130,7 @@ func (o *Outlook) unhealthyText(w read.Worker) string {
 }
 
 // notIdleText explains why a worker cannot take a task that must run alone.
-func (o *Outlook) notIdleText(w read.Worker) string {
+func (o *Outlook) notIdleText(w client.Worker) string {
 	switch {
 	case !isSuspect(o.Task):
 		return ""
@@ -137,14 +142,14 @@ func (o *Outlook) notIdleText(w read.Worker) string {
 	return ""
 }
 
-func (o *Outlook) runsSuspectText(w read.Worker) string {
+func (o *Outlook) runsSuspectText(w client.Worker) string {
 	if id := o.isolatedTask(w); id != "" {
 		return "it is running " + id.Short() + ", which must run alone"
 	}
 	return ""
 }
 
-func (o *Outlook) shortfallText(w read.Worker) string {
+func (o *Outlook) shortfallText(w client.Worker) string {
 	lacking := o.shortfall(w)
 	if len(lacking) == 0 {
 		return ""
@@ -156,9 +161,182 @@ func (o *Outlook) shortfallText(w read.Worker) string {
 	return "its free capacity is only " + left.String()
 }
 
-func (o *Outlook) reservedText(w read.Worker) string {
+func (o *Outlook) reservedText(w client.Worker) string {
 	if w.Instance == o.Reserved {
 		return "its free capacity is reserved for " + o.ReservedFor.Short()
 	}
 	return ""
+}
+
+// healthText describes the state of a worker that is not healthy, for example "is quarantined: …".
+func healthText(w client.Worker) string { return "is " + w.Health + ": " + w.HealthReason }
+
+// maxDeclines is how many of a task's newest attempts the master searches for declines.
+const maxDeclines = 100
+
+// declinesOf returns the workers that have declined a task, with their reasons.
+func declinesOf(attempts []taskstore.Attempt) map[string]string {
+	declined := make(map[string]string)
+	for _, a := range attempts[max(0, len(attempts)-maxDeclines):] {
+		if a.Declined {
+			declined[a.Worker] = workerhealth.CleanReason(a.Error)
+		}
+	}
+	return declined
+}
+
+// The ranks of the workers that meet a task's requirements. The task goes to a worker with the
+// lowest rank.
+const (
+	rankTrusted = iota
+	rankRestricted
+	rankDeclined
+	rankUnhealthy // never gets the task
+)
+
+func (o *Outlook) rank(w client.Worker) int {
+	_, declined := o.declined[w.Instance]
+	switch {
+	case w.Health == string(workerhealth.Unhealthy):
+		return rankUnhealthy
+	case declined:
+		return rankDeclined
+	case w.Health != "":
+		return rankRestricted
+	}
+	return rankTrusted
+}
+
+// avoidanceText explains why the scheduler passes over a worker, or returns "" if it does not.
+func (o *Outlook) avoidanceText(w client.Worker) string {
+	rank := o.rank(w)
+	isBetter := func(v client.Worker) bool { return o.rank(v) < rank && acceptsTasks(v) && o.canRun(v) }
+	switch {
+	case rank == rankTrusted || rank != rankUnhealthy && !slices.ContainsFunc(o.Workers, isBetter):
+		return ""
+	case rank == rankDeclined:
+		return "has declined the task: " + o.declined[w.Instance]
+	}
+	return healthText(w)
+}
+
+// dropSickWorkers removes the workers that the scheduler passes over. It returns a pending reason
+// that names the first of them.
+func (o *Outlook) dropSickWorkers(workers []client.Worker) (rest []client.Worker, reasons []Reason) {
+	var first Reason
+	for _, w := range workers {
+		if text := o.avoidanceText(w); text == "" {
+			rest = append(rest, w)
+		} else if first.Worker == "" {
+			first = Reason{Obstacle: SickWorker, Text: w.Instance + " " + text, Worker: w.Instance}
+		}
+	}
+	switch others := len(workers) - len(rest) - 1; {
+	case others < 0:
+		return rest, nil
+	case others > 0:
+		first.Text = fmt.Sprintf("%d workers cannot run the task; %s", others+1, first.Text)
+	}
+	return rest, []Reason{first}
+}
+
+// acceptsTasks reports whether the worker can be assigned new tasks.
+func acceptsTasks(w client.Worker) bool { return w.Alive && !w.Draining && !w.Drained }
+
+// multiNodeReasons is the end of workerReasons for a task that needs several workers. The given
+// workers meet the task's requirements, and the sick parameter explains why others are missing.
+func (o *Outlook) multiNodeReasons(workers []client.Worker, sick []Reason) (unfit, full []Reason) {
+	nodes, suitable := o.Task.Spec.Nodes, len(workers)
+	if suitable < nodes {
+		text := fmt.Sprintf("the task needs %d workers, but only %s suitable", nodes, countWithVerb(suitable))
+		return append([]Reason{{Obstacle: NotMet, Text: text}}, sick...), nil
+	}
+	busy := slices.DeleteFunc(workers, func(w client.Worker) bool { return len(o.shortfall(w)) == 0 })
+	switch free := suitable - len(busy); {
+	case o.isOnWorker():
+		return nil, []Reason{{Obstacle: InUse, Text: "waits until its previous attempt has stopped on all workers"}}
+	case free < nodes:
+		text := fmt.Sprintf("waits for %d workers at the same time: %s free", nodes, countWithVerb(free))
+		return nil, append([]Reason{{Obstacle: InUse, Text: text}}, o.capacityReasons(busy)...)
+	case o.Reserved != "":
+		text := fmt.Sprintf("%s has free capacity, but it is reserved for %s", o.Reserved, o.ReservedFor.Short())
+		return nil, []Reason{{Obstacle: Reserved, Text: text, Task: o.ReservedFor, Worker: o.Reserved}}
+	}
+	return nil, nil
+}
+
+// waitsForStore reports whether an outage of the blob store keeps the worker from taking the task.
+func (o *Outlook) waitsForStore(w client.Worker) bool {
+	return placement.WaitsForStore(&w.Registration, o.Task.Spec.Requires)
+}
+
+// dropWorkersWithoutStore removes the workers that wait for the blob store, from a list that is not empty.
+// If none remains, it returns the reason.
+func (o *Outlook) dropWorkersWithoutStore(workers []client.Worker) ([]client.Worker, []Reason) {
+	first := workers[0]
+	if workers = slices.DeleteFunc(workers, o.waitsForStore); len(workers) > 0 {
+		return workers, nil
+	}
+	text := fmt.Sprintf("the task waits until a worker can use the blob store (%s: %s)",
+		first.Instance, cmp.Or(first.StoreError, "too many tasks wait for the store"))
+	return nil, []Reason{{Obstacle: NotMet, Text: text}}
+}
+
+// withoutParked removes the tasks that wait for the blob store, and therefore occupy nothing on their workers.
+func withoutParked(ids []task.ID, workers []client.Worker) []task.ID {
+	for _, w := range workers {
+		if len(w.Parked) > 0 {
+			ids = slices.DeleteFunc(ids, func(id task.ID) bool { return slices.Contains(w.Parked, id) })
+		}
+	}
+	return ids
+}
+
+// lacksTime reports whether the worker reaches its time limit before the task would time out.
+func (o *Outlook) lacksTime(w client.Worker, now time.Time) bool {
+	return !placement.HasTime(&w.Registration, o.timeLimit(), now)
+}
+
+// dropExpiringWorkers removes the workers that lack the time for the task. If none remains, it returns
+// the reason.
+func (o *Outlook) dropExpiringWorkers(workers []client.Worker, now time.Time) ([]client.Worker, []Reason) {
+	var longest time.Duration
+	for _, w := range workers {
+		longest = max(longest, w.Deadline.Sub(now))
+	}
+	if workers = slices.DeleteFunc(workers, func(w client.Worker) bool { return o.lacksTime(w, now) }); len(workers) > 0 {
+		return workers, nil
+	}
+	text := fmt.Sprintf("no worker has enough time left: the task's timeout requires %s, and the longest remaining time is %s",
+		o.timeLimit(), longest.Truncate(time.Second))
+	return nil, []Reason{{Obstacle: NotMet, Text: text}}
+}
+
+// timeLimit returns the task's rounded time limit, which may come from its queue.
+func (o *Outlook) timeLimit() time.Duration {
+	return placement.RoundTimeout(cmp.Or(o.Task.Spec.Timeout, placement.ImposedTimeout(&o.Queue, 0)))
+}
+
+// capabilities returns the capabilities that a worker needs for the task, its journal and its queue's time limit.
+func (o *Outlook) capabilities() []string {
+	spec := &o.Task.Spec
+	needed := slices.Clip(spec.Requires)
+	if o.Task.Last.Awaits != "" {
+		needed = append(needed, journal.Capability)
+	}
+	if placement.ImposedTimeout(&o.Queue, spec.Timeout) != 0 {
+		needed = append(needed, limits.PolicyCapability)
+	}
+	return needed
+}
+
+// maxTimeoutReasons returns the pending reason if the task's timeout is too long for its queue.
+func (o *Outlook) maxTimeoutReasons() []Reason {
+	spec := &o.Task.Spec
+	if !placement.ExceedsMaxTimeout(&o.Queue, spec.Timeout) {
+		return nil
+	}
+	text := fmt.Sprintf("the task's timeout is %s, but queue %s allows at most %s: shorten it with \"mw edit --timeout\"",
+		time.Duration(spec.Timeout), spec.QueueName(), time.Duration(o.Queue.MaxTimeout))
+	return []Reason{{Obstacle: QueueFull, Text: text}}
 }

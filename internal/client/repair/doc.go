@@ -1,11 +1,11 @@
-// Package repair executes retries and resumes, and resolves the newest run of a task. Packages submit and ops
-// forward to it. The decisions are pure: package rerun plans what runs again, and package retries defines the outcome
+// Package repair executes retries and resumes, and resolves the newest run of a task. It reads and submits through
+// package client. The decisions are pure: package retries plans what runs again, and defines the outcome
 // of a family of runs.
 //
 //	to run work again          [Repairer.Retry], [Repairer.RetryElements], [Repairer.Resume], [Repairer.Workflow]
 //	to show the present state  [Repairer.Newest], [Repairer.Outcome]
 //	to read results            [Repairer.Representative], [Repairer.Distinct]
-//	to mark a replaced run     [Repairer.Successor], [Repairer.MarkRetried], and [Index] in a listing
+//	to mark a replaced run     [Repairer.Successor], [Repairer.MarkRetried], and [client.RetryIndex] in a listing
 //
 // A repair never changes a finished task. It submits a new task that refers to the original. Tasks in /tasks and
 // in the history are treated alike.

@@ -7,8 +7,8 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/mwqueue/mw/internal/client/read"
-	"github.com/mwqueue/mw/internal/policy/rerun"
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/store/taskstore"
@@ -70,14 +70,14 @@ func (c *Repairer) Representative(ctx context.Context, of task.ID) (task.ID, err
 
 // Newest returns, for each task, the run whose state is the present state of the task's work: the task itself, or
 // the run that has resumed or retried it. Tasks without retries share their requests. A zero Task stays zero.
-func (c *Repairer) Newest(ctx context.Context, tasks []read.Task) ([]read.Task, error) {
+func (c *Repairer) Newest(ctx context.Context, tasks []client.Task) ([]client.Task, error) {
 	newest := slices.Clone(tasks)
-	index, err := c.indexOf(ctx, tasks, func(t read.Task) bool { return !t.Ended.IsZero() })
+	index, err := c.indexOf(ctx, tasks, func(t client.Task) bool { return !t.Ended.IsZero() })
 	if err != nil {
 		return nil, err
 	}
 	for i, t := range tasks {
-		if t.Ended.IsZero() || len(index.laterRuns(t)) == 0 {
+		if t.Ended.IsZero() || len(index.LaterRuns(t)) == 0 {
 			continue
 		}
 		id, err := c.counterpart(ctx, t.ID)
@@ -101,7 +101,7 @@ func (c *Repairer) Newest(ctx context.Context, tasks []read.Task) ([]read.Task, 
 // Distinct returns the given tasks, which must be sorted newest first, such that each piece of work appears once.
 // It omits a task that a complete retry has replaced. It also omits the retries of an array that
 // still supplies elements, because that array's outcome counts them.
-func (c *Repairer) Distinct(ctx context.Context, tasks iter.Seq2[read.Task, error]) (ids []task.ID, err error) {
+func (c *Repairer) Distinct(ctx context.Context, tasks iter.Seq2[client.Task, error]) (ids []task.ID, err error) {
 	omit, repeatedIn := make(map[task.ID]bool), make(map[task.ID]task.ID)
 	var arrays []task.ID // the arrays that may need retries
 	for t, err := range tasks {
@@ -163,11 +163,11 @@ func (c *Repairer) counterpart(ctx context.Context, id task.ID) (task.ID, error)
 		return id, nil
 	}
 	for i := len(family) - 1; i > 0 && err == nil; i-- {
-		var steps []read.Task
+		var steps []client.Task
 		if steps, err = c.client.Steps(ctx, family[i].ID); len(steps) > 0 && workflow == id {
 			return family[i].ID, nil
 		}
-		if k := slices.IndexFunc(steps, func(s read.Task) bool { return s.Spec.Step == spec.Step }); k >= 0 {
+		if k := slices.IndexFunc(steps, func(s client.Task) bool { return s.Spec.Step == spec.Step }); k >= 0 {
 			return c.fullRunOf(ctx, steps[k])
 		}
 	}
@@ -175,7 +175,7 @@ func (c *Repairer) counterpart(ctx context.Context, id task.ID) (task.ID, error)
 }
 
 // runWithNewestInputs returns t, or the complete run with which a resume has replaced t's outdated results.
-func (c *Repairer) runWithNewestInputs(ctx context.Context, t read.Task) (task.ID, error) {
+func (c *Repairer) runWithNewestInputs(ctx context.Context, t client.Task) (task.ID, error) {
 	if len(inputsOf(t.Spec)) == 0 || t.Ended.IsZero() {
 		return t.ID, nil
 	}
@@ -212,25 +212,86 @@ func currentRuns(family lookup.Family, after map[task.ID][]task.After) lookup.Fa
 
 // fullRunOf returns t, or the array that t completes. If that array has left the history, it returns the remaining
 // run with the most elements.
-func (c *Repairer) fullRunOf(ctx context.Context, t read.Task) (task.ID, error) {
-	if rerun.Earlier(t.ID, t.Spec) == "" {
+func (c *Repairer) fullRunOf(ctx context.Context, t client.Task) (task.ID, error) {
+	if retries.Earlier(t.ID, t.Spec) == "" {
 		return t.ID, nil
 	}
 	full, ranges, err := c.fullRun(ctx, t.ID)
-	if root := t.Spec.RetryRoot; errors.Is(err, read.ErrNotAgain) && root != "" {
+	if root := t.Spec.RetryRoot; errors.Is(err, client.ErrNotAgain) && root != "" {
 		first, all, rootErr := c.fullRun(ctx, root)
 		if retries.Count(all) > retries.Count(ranges) {
 			full = first
 		}
-		if !errors.Is(rootErr, read.ErrNoArray) {
+		if !errors.Is(rootErr, client.ErrNoArray) {
 			err = rootErr
 		}
 	}
 	switch {
-	case err != nil && !errors.Is(err, read.ErrNotAgain):
+	case err != nil && !errors.Is(err, client.ErrNotAgain):
 		return "", err
 	case full == nil:
 		return t.ID, nil
 	}
-	return full.ID, nil
+	return full.ID(), nil
+}
+
+// indexOf returns an index that has the retries of the selected tasks.
+func (c *Repairer) indexOf(ctx context.Context, tasks []client.Task, selects func(client.Task) bool) (*client.RetryIndex, error) {
+	x := new(client.RetryIndex)
+	var oldest task.ID
+	for _, t := range tasks {
+		if selects(t) && (oldest == "" || task.CompareIDs(t.ID, oldest) < 0) {
+			oldest = t.ID
+		}
+	}
+	if oldest == "" {
+		return x, nil
+	}
+	return client.Fetch(ctx, c.client, "look for retries", func(s *coordinator.Session) (*client.RetryIndex, error) {
+		if err := x.AddUnindexed(ctx, s, c.families.Finder, oldest); err != nil {
+			return nil, err
+		}
+		return x, x.AddIndexed(ctx, s, tasks, selects)
+	})
+}
+
+// MarkRetried sets RetriedAs on the unsuccessful steps of a workflow that were retried on their own, because the workflow
+// counts those retries. A step that a later run of the workflow has repeated still explains the state of this run.
+func (c *Repairer) MarkRetried(ctx context.Context, steps []client.Task) error {
+	x, err := c.indexOf(ctx, steps, client.IsUnsuccessful)
+	if err != nil {
+		return err
+	}
+	var ids []task.ID
+	successors := make([]task.ID, len(steps))
+	for i, t := range steps {
+		if !client.IsUnsuccessful(t) || len(x.LaterRuns(t)) == 0 {
+			continue
+		}
+		if successors[i], err = c.Successor(ctx, t.ID); err != nil {
+			return err
+		}
+		if successors[i] != "" {
+			ids = append(ids, successors[i])
+		}
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	found, err := c.client.SpecsByID(ctx, ids...)
+	for i, id := range successors {
+		if of := found[id].Spec.StepOf; of == "" || of == steps[i].Spec.StepOf {
+			steps[i].RetriedAs = id
+		}
+	}
+	return err
+}
+
+// Replaced returns the run that a retry replaces, or "", for a view that cannot read the retry's family. The last of
+// several partial retries of an array has no single original, but completes the first run.
+func Replaced(retry task.Spec) task.ID {
+	if retry.RetryOf == "" && !retry.RetryPartial {
+		return retry.RetryRoot
+	}
+	return retry.RetryOf
 }

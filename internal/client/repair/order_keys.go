@@ -8,9 +8,9 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/client/read"
-	"github.com/mwqueue/mw/internal/policy/rerun"
-	"github.com/mwqueue/mw/internal/record/orderkey"
+	"github.com/mwqueue/mw/internal/client"
+	"github.com/mwqueue/mw/internal/policy/retries"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
@@ -36,7 +36,7 @@ func (c *Repairer) ReplaceBlockers(ctx context.Context, run task.Spec, earlier [
 	if len(earlier) == 0 || len(orderedSpecs(&run)) == 0 {
 		return run, false, nil
 	}
-	var old []read.Task
+	var old []client.Task
 	for _, id := range earlier {
 		tasks, err := c.orderedTasks(ctx, id)
 		if err != nil {
@@ -44,28 +44,28 @@ func (c *Repairer) ReplaceBlockers(ctx context.Context, run task.Spec, earlier [
 		}
 		old = append(old, tasks...)
 	}
-	places, err := c.placesOf(ctx, slices.DeleteFunc(old, func(t read.Task) bool { return t.Spec.Owner != run.Owner }))
+	places, err := c.placesOf(ctx, slices.DeleteFunc(old, func(t client.Task) bool { return t.Spec.Owner != run.Owner }))
 	if err != nil {
 		return run, false, err
 	}
 	if run.Workflow == nil {
 		plan := []task.Step{{Spec: run}}
-		_, err = rerun.TakePlaces(plan, places)
+		_, err = retries.TakePlaces(plan, places)
 		return plan[0].Spec, false, err
 	}
 	w := *run.Workflow
 	w.Plan, run.Workflow = slices.Clone(w.Plan), &w
-	if changedStep, err = rerun.TakePlaces(w.Plan, places); err == nil {
-		err = rerun.CheckOrder(w.Plan)
+	if changedStep, err = retries.TakePlaces(w.Plan, places); err == nil {
+		err = retries.CheckOrder(w.Plan)
 	}
 	if err != nil {
-		return run, false, read.InvalidError(fmt.Sprintf(`%v, or repair the failed run with "mw resume"`, err))
+		return run, false, client.InvalidError(fmt.Sprintf(`%v, or repair the failed run with "mw resume"`, err))
 	}
 	return run, changedStep, nil
 }
 
 // placesOf returns the places of the old tasks that have an order key.
-func (c *Repairer) placesOf(ctx context.Context, old []read.Task) (places []rerun.Place, _ error) {
+func (c *Repairer) placesOf(ctx context.Context, old []client.Task) (places []retries.Place, _ error) {
 	for _, t := range old {
 		if t.ID == "" || t.Spec.OrderKey == "" {
 			continue
@@ -74,7 +74,7 @@ func (c *Repairer) placesOf(ctx context.Context, old []read.Task) (places []reru
 		if err != nil {
 			return nil, err
 		}
-		places = append(places, rerun.Place{
+		places = append(places, retries.Place{
 			Key: t.Spec.OrderKey, Step: t.Spec.Step, Position: cmp.Or(orderPosition(&t.Spec), t.ID),
 			Task: cmp.Or(blocker, t.ID), Blocks: blocker != "",
 		})
@@ -146,7 +146,7 @@ func orderPosition(spec *task.Spec) task.ID { return cmp.Or(spec.RetryRoot, spec
 // blockerOf returns the task or its newest retry if that run blocks its order key, and otherwise "".
 func (c *Repairer) blockerOf(ctx context.Context, id task.ID) (blocker task.ID, err error) {
 	blocks := false
-	err = c.conn.WithSession(ctx, func(s *coordinator.Session) (err error) {
+	err = c.client.WithSession(ctx, func(s *coordinator.Session) (err error) {
 		if blocker, err = c.newestFinished(ctx, s, id); err == nil {
 			blocks, err = blocksOrderKey(ctx, s, blocker)
 		}
@@ -160,7 +160,7 @@ func (c *Repairer) blockerOf(ctx context.Context, id task.ID) (blocker task.ID, 
 
 // newestFinished returns the finished retry that has replaced a task, or else the task itself.
 func (c *Repairer) newestFinished(ctx context.Context, s *coordinator.Session, id task.ID) (task.ID, error) {
-	o, err := c.finder.Outcome(ctx, s, id, lookup.Everything)
+	o, err := c.families.Finder.Outcome(ctx, s, id, lookup.Everything)
 	if errors.Is(err, lookup.ErrNoTask) || errors.Is(err, lookup.ErrDamaged) || errors.Is(err, coordinator.ErrNoAuth) {
 		return id, nil
 	}
@@ -172,7 +172,7 @@ func (c *Repairer) newestFinished(ctx context.Context, s *coordinator.Session, i
 
 // blocksOrderKey reports whether a task has failed and still blocks its order key.
 func blocksOrderKey(ctx context.Context, s *coordinator.Session, id task.ID) (bool, error) {
-	isRelease := func(name string) bool { return name == orderkey.ReleasedName }
+	isRelease := func(name string) bool { return name == records.OrderReleasedName }
 	t, err := taskstore.Load(ctx, s, id, taskstore.Parts{Children: isRelease})
 	if errors.Is(err, taskstore.ErrNoTask) {
 		return false, nil
@@ -180,12 +180,12 @@ func blocksOrderKey(ctx context.Context, s *coordinator.Session, id task.ID) (bo
 	if err != nil || t.Place != taskstore.Live || !t.Status.IsFailure() {
 		return false, err
 	}
-	_, isReleased := t.Children[orderkey.ReleasedName]
+	_, isReleased := t.Children[records.OrderReleasedName]
 	return t.Spec.OrderKey != "" && !t.Spec.OrderContinue && !t.Spec.AllowFailure && !isReleased, nil
 }
 
 // orderedTasks returns the tasks of a run that have an order key. A step that has not been created yet has no ID.
-func (c *Repairer) orderedTasks(ctx context.Context, run task.ID) ([]read.Task, error) {
+func (c *Repairer) orderedTasks(ctx context.Context, run task.ID) ([]client.Task, error) {
 	tasks, err := c.client.Specs(ctx, []task.ID{run})
 	if err == nil && len(tasks) == 1 && tasks[0].Spec.Workflow != nil {
 		workflow := tasks[0]
@@ -193,12 +193,12 @@ func (c *Repairer) orderedTasks(ctx context.Context, run task.ID) ([]read.Task, 
 		if len(tasks) == 0 && workflow.Ended.IsZero() {
 			for _, step := range workflow.Spec.Workflow.Plan {
 				step.Spec.Owner = workflow.Spec.Owner
-				tasks = append(tasks, read.Task{Spec: step.Spec})
+				tasks = append(tasks, client.Task{Spec: step.Spec})
 			}
 		}
 	}
 	if errors.Is(err, taskstore.ErrNoTask) {
 		return nil, nil
 	}
-	return slices.DeleteFunc(tasks, func(t read.Task) bool { return t.Spec.OrderKey == "" }), err
+	return slices.DeleteFunc(tasks, func(t client.Task) bool { return t.Spec.OrderKey == "" }), err
 }

@@ -2,100 +2,117 @@ package repair
 
 import (
 	"context"
+	"errors"
 	"iter"
+	"slices"
 
-	"github.com/mwqueue/mw/internal/client/conn"
-	"github.com/mwqueue/mw/internal/client/create"
-	"github.com/mwqueue/mw/internal/client/read"
-	"github.com/mwqueue/mw/internal/security/caller"
-	"github.com/mwqueue/mw/internal/security/seal"
+	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/store/lookup"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
-	"github.com/mwqueue/mw/task/array"
 )
 
-// A Repairer retries and resumes the tasks of one queue. It is safe for concurrent use.
+// A Repairer retries and resumes the tasks of one queue. It is safe for concurrent use, and cheap to create.
+//
+// NB: its exported methods are released through submit.Client.Repairs.
 type Repairer struct {
-	client   Client
-	conn     *conn.Conn
-	creator  *create.Creator
-	finder   *lookup.Finder
+	client   *client.Client
 	families lookup.Client
 }
 
-// New returns a Repairer that shares the parts of a low-level client.
-func New(client Client, c *conn.Conn, creator *create.Creator, finder *lookup.Finder) *Repairer {
-	return &Repairer{client, c, creator, finder, lookup.Client{Finder: finder, WithSession: c.WithSession}}
+// New returns a Repairer for the queue of c.
+func New(c *client.Client) *Repairer { return &Repairer{c, c.Retries()} }
+
+// A call holds what all new tasks of one retry or resume share. It submits them one at a time.
+type call struct {
+	*Repairer
+
+	// onlyMissing is true if the call is meant to run only work that has not succeeded.
+	onlyMissing bool
+
+	// scheduleRuns holds the runs that the call has submitted, by schedule. They queue up behind each other.
+	scheduleRuns map[string][]task.ID
 }
 
-// A Client reads and creates tasks for a [Repairer]. Package submit implements it, because a new task needs that
-// package's inputs, seals and handles.
-type Client interface {
-	// Task reads a task with its last attempt. Specs reads no attempts, and omits tasks that do not exist.
-	Task(ctx context.Context, id task.ID) (read.Task, error)
-	Specs(ctx context.Context, ids []task.ID) ([]read.Task, error)
-
-	// All yields tasks newest first, without attempts. An empty name or owner matches every task.
-	All(ctx context.Context, name, owner string) iter.Seq2[read.Task, error]
-
-	Steps(ctx context.Context, workflow task.ID) ([]read.Task, error)
-	Array(ctx context.Context, id task.ID) (*Array, error)
-	Schedule(ctx context.Context, name string) (task.Schedule, error)
-
-	// LoadResult returns the attempt with its result, if the record lacks the result and the blob store has it.
-	// It does not wait for an outage of the store to end.
-	LoadResult(ctx context.Context, a task.Attempt) (task.Attempt, error)
-
-	// KeyHolder returns the zero Task if the idempotency key is unused.
-	KeyHolder(ctx context.Context, key string) (read.Task, error)
-	Caller(ctx context.Context) caller.Identity
-
-	// Create submits a task, or an array with the given elements.
-	Create(ctx context.Context, spec task.Spec, e create.Elements, guards []create.Guard) (Ref, error)
-
-	// CreateMany submits independent tasks. After an error, a task that was not created has the zero Ref.
-	CreateMany(ctx context.Context, specs []task.Spec) ([]Ref, error)
-
-	// CreateWorkflow submits the steps in the spec's plan. The reused tasks count as further steps.
-	CreateWorkflow(ctx context.Context, spec task.Spec, reused []task.ID, guards []create.Guard) (Ref, error)
-
-	// Shrink moves the large fields of a spec to the blob store, as a submit would.
-	Shrink(ctx context.Context, spec task.Spec) (task.Spec, error)
-
-	SealKey(ctx context.Context) (seal.Key, error)
-
-	// RenewSeal extends the seal of a retry to its new dependencies.
-	RenewSeal(ctx context.Context, retry, original task.Spec) (task.Spec, error)
+func (c *Repairer) newCall(onlyMissing bool) *call {
+	return &call{c, onlyMissing, make(map[string][]task.ID)}
 }
 
-// A Ref refers to a task that a repair has submitted. The zero Ref refers to no task.
-type Ref struct {
-	ID     task.ID
-	Joined bool // an idempotency key has matched an existing task
-	Handle any  // the *submit.Handle, whose package imports this package
+// recordRun notes a new task that may belong to a schedule.
+func (c *call) recordRun(schedule string, h *client.Handle) {
+	if schedule != "" && h != nil {
+		c.scheduleRuns[schedule] = append(c.scheduleRuns[schedule], h.ID())
+	}
 }
 
-// An Array is a job array whose elements are stored.
-type Array struct {
-	ID   task.ID
-	Spec task.Spec
-	ElementReader
+// idOf returns the ID of a new task, or "" for a nil handle.
+func idOf(h *client.Handle) task.ID {
+	if h == nil {
+		return ""
+	}
+	return h.ID()
 }
 
-// An ElementReader reads the elements of one array.
-type ElementReader interface {
-	Progress(ctx context.Context) (*array.Progress, error)
-
-	// Again returns the shape and the elements of a retry of the given ranges.
-	Again(ctx context.Context, some []array.Range) (task.Array, create.Elements, error)
-
-	// StoredValues returns all blocks of values, without decoding them.
-	StoredValues(ctx context.Context) ([][]byte, error)
+// all yields tasks newest first, without attempts. An empty name or owner matches every task.
+func (c *Repairer) all(ctx context.Context, name, owner string) iter.Seq2[client.Task, error] {
+	return c.client.All(ctx, client.Query{Name: name, Owner: owner, NoControl: true, Brief: true})
 }
 
-// An unknownError is a submit.UnknownError.
-type unknownError interface {
-	error
-	Repeatable() bool
-	Unwrap() error
+// Renew updates the dependencies of a task that is about to be resubmitted. If a dependency
+// finished without meeting its condition, Renew replaces it with the retry that decides its outcome.
+//
+// The "renewed" parameter maps tasks that the caller has already resubmitted to their replacements,
+// and Renew adds the retries that it finds. If such a dependency has no retry, the new task would
+// be skipped, and the "why" result explains the reason.
+func (c *Repairer) Renew(ctx context.Context, after []task.After, renewed map[task.ID]task.ID) (now []task.After, why string, err error) {
+	now = slices.Clone(after)
+	ids := make([]task.ID, len(now))
+	for i := range now {
+		for renewed[now[i].Task] != "" {
+			now[i].Task = renewed[now[i].Task]
+		}
+		ids[i] = now[i].Task
+	}
+	found, err := c.client.SpecsByID(ctx, ids...)
+	for i := range now {
+		a := &now[i]
+		if err != nil || mayMeet(found[a.Task], a.If) {
+			continue
+		}
+		var id task.ID
+		if id, err = c.renewOne(ctx, *a); err == nil && id == "" {
+			return nil, a.Unmet(task.Status(found[a.Task].State)), nil
+		}
+		if err == nil && id != a.Task {
+			renewed[a.Task], a.Task = id, id
+		}
+	}
+	return now, "", err
+}
+
+// renewOne returns the task that stands for an unmet dependency, or "" if no retry can meet it. An
+// array with partial retries stands for itself, because the master counts those retries.
+func (c *Repairer) renewOne(ctx context.Context, a task.After) (task.ID, error) {
+	family, err := c.families.Family(ctx, a.Task, lookup.Everything)
+	if errors.Is(err, taskstore.ErrNoTask) {
+		return "", nil
+	}
+	if err != nil {
+		return "", err
+	}
+	switch o, newest := family.Outcome(), family[len(family)-1]; {
+	case a.If == task.IfFailed && (newest.Status == "" || newest.Status.IsFailure()):
+		return newest.ID, nil
+	case a.If == task.IfFailed || o.Failed():
+		return "", nil
+	case !o.IsArray || o.Superseded && o.Decider == o.ReplacedBy && o.Decider == newest.ID && newest.Status == task.StatusDone:
+		return o.Decider, nil
+	}
+	return a.Task, nil
+}
+
+// mayMeet reports whether t satisfies a dependency condition, or is unfinished and still could. The
+// zero Task stands for a missing task.
+func mayMeet(t client.Task, ends task.Ending) bool {
+	return t.ID != "" && t.Ended.IsZero() || ends.MetBy(task.Status(t.State)) || t.Spec.Tolerates(task.Status(t.State))
 }

@@ -6,10 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/client/read"
-	"github.com/mwqueue/mw/internal/policy/rerun"
+	"github.com/mwqueue/mw/internal/client"
+	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/store/lookup"
@@ -21,19 +22,19 @@ import (
 // A repetition describes the manual retries of a step that had already succeeded. An outcome ignores such retries,
 // because a success is final, but their data replaces the data of the step.
 type repetition struct {
-	newest  read.Task   // the newest retry of the whole step, or zero
-	partial []read.Task // the later retries of some elements
-	done    read.Task   // the newest successful retry of the whole step, or zero
+	newest  client.Task   // the newest retry of the whole step, or zero
+	partial []client.Task // the later retries of some elements
+	done    client.Task   // the newest successful retry of the whole step, or zero
 }
 
 // repetitionOf reads the retries of a successful step. A cancelled or skipped retry does not count.
-func (c *Repairer) repetitionOf(ctx context.Context, step read.Task) (rep repetition, _ error) {
+func (c *Repairer) repetitionOf(ctx context.Context, step client.Task) (rep repetition, _ error) {
 	family, err := c.families.Family(ctx, step.ID, lookup.Everything)
 	if err != nil {
 		return rep, fmt.Errorf("submit: %s: %w", step.ID, err)
 	}
 	elements := family[0].Counts.All()
-	if rerun.Earlier(step.ID, step.Spec) != "" { // earlier runs hold the other elements
+	if retries.Earlier(step.ID, step.Spec) != "" { // earlier runs hold the other elements
 		elements = step.Spec.Array.Count
 	}
 	for i := len(family) - 1; i > 0 && rep.done.ID == ""; i-- {
@@ -66,18 +67,18 @@ func (c *Repairer) repetitionOf(ctx context.Context, step read.Task) (rep repeti
 // readRepetitions makes the new run use the newest data of each step that was retried after its success.
 func (r *workflowRepair) readRepetitions(ctx context.Context) error {
 	isReusable := func(s *repairStep) bool { return s.node.Forced == "" && s.old.State == string(task.StatusDone) }
-	var done []read.Task
+	var done []client.Task
 	for _, s := range r.steps {
 		if isReusable(s) {
 			done = append(done, s.old)
 		}
 	}
-	index, err := r.c.indexOf(ctx, done, func(read.Task) bool { return true })
+	index, err := r.c.indexOf(ctx, done, func(client.Task) bool { return true })
 	if err != nil {
 		return err
 	}
 	for _, s := range r.steps {
-		if isReusable(s) && len(index.laterRuns(s.old)) > 0 {
+		if isReusable(s) && len(index.LaterRuns(s.old)) > 0 {
 			if err := r.readRepetition(ctx, s); err != nil {
 				return err
 			}
@@ -115,7 +116,7 @@ func (r *workflowRepair) readRepetition(ctx context.Context, s *repairStep) erro
 		}
 		if hasResults || passesFiles {
 			const format = "%s %w: %s has repeated successful elements of the step %s, but later steps would read their old data; add --from %[4]s"
-			return fmt.Errorf(format, r.old.ID, read.ErrNotAgain, t.ID, s.node.Name)
+			return fmt.Errorf(format, r.old.ID, client.ErrNotAgain, t.ID, s.node.Name)
 		}
 	}
 	return nil
@@ -156,7 +157,7 @@ func (r *workflowRepair) receivedRun(ctx context.Context, s *repairStep, e repai
 	if latest == s.old.ID || s.old.Spec.Array != nil && s.repeatedAs.ID == "" && !s.outcome.Superseded {
 		return e.Task, nil
 	}
-	found, err := r.c.byID(ctx, latest)
+	found, err := r.c.client.SpecsByID(ctx, latest)
 	if slices.ContainsFunc(found[latest].Spec.After, func(a task.After) bool { return a.Task == e.step.repeatedAs.ID }) {
 		return e.step.repeatedAs.ID, err
 	}
@@ -164,7 +165,7 @@ func (r *workflowRepair) receivedRun(ctx context.Context, s *repairStep, e repai
 }
 
 // dataDiffers reports whether a retry may pass another result than an earlier run. Files count if withFiles is set.
-func (c *Repairer) dataDiffers(ctx context.Context, earlier task.ID, retry read.Task, withFiles bool) (bool, error) {
+func (c *Repairer) dataDiffers(ctx context.Context, earlier task.ID, retry client.Task, withFiles bool) (bool, error) {
 	if earlier == retry.ID {
 		return false, nil
 	}
@@ -185,7 +186,7 @@ func (c *Repairer) dataDiffers(ctx context.Context, earlier task.ID, retry read.
 // mayHaveResults reports whether an element of the given arrays may have a result.
 func (c *Repairer) mayHaveResults(ctx context.Context, ids ...task.ID) (found bool, _ error) {
 	parts := taskstore.Parts{Children: func(name string) bool { return name == taskstore.Results.Name(0) }}
-	err := c.conn.WithSession(ctx, func(s *coordinator.Session) error {
+	err := c.client.WithSession(ctx, func(s *coordinator.Session) error {
 		arrays, err := taskstore.LoadEach(ctx, s, ids, parts)
 		found = slices.ContainsFunc(arrays, func(t taskstore.Snapshot) bool {
 			isKnown := t.Place == taskstore.Live && t.Counts != nil && t.Counts.HasAllResults()
@@ -199,7 +200,7 @@ func (c *Repairer) mayHaveResults(ctx context.Context, ids ...task.ID) (found bo
 // withNewestInputs makes the retry of a step depend on the retries that have repeated its successful dependencies.
 // An array keeps the source of its items. If the list has changed, the retry is therefore refused, unless it is
 // limited to selected elements, such as the unsuccessful ones. If the source's retry is unfinished, or the client
-// cannot read both lists, the array depends on that retry, and the master compares them; see [Repairer.resubmitFanOut].
+// cannot read both lists, the array depends on that retry, and the master compares them; see [call.resubmitFanOut].
 func (c *Repairer) withNewestInputs(ctx context.Context, spec task.Spec, selectsElements bool) (task.Spec, error) {
 	if spec.StepOf == "" || len(spec.After) == 0 {
 		return spec, nil
@@ -212,14 +213,14 @@ func (c *Repairer) withNewestInputs(ctx context.Context, spec task.Spec, selects
 	if err != nil {
 		return spec, err
 	}
-	inputs = slices.DeleteFunc(inputs, func(t read.Task) bool { return t.Spec.StepOf == "" || t.State != string(task.StatusDone) })
-	index, err := c.indexOf(ctx, inputs, func(read.Task) bool { return true })
+	inputs = slices.DeleteFunc(inputs, func(t client.Task) bool { return t.Spec.StepOf == "" || t.State != string(task.StatusDone) })
+	index, err := c.indexOf(ctx, inputs, func(client.Task) bool { return true })
 	if err != nil {
 		return spec, err
 	}
 	spec.After = slices.Clone(spec.After)
 	for _, input := range inputs {
-		if len(index.laterRuns(input)) == 0 {
+		if len(index.LaterRuns(input)) == 0 {
 			continue
 		}
 		rep, err := c.repetitionOf(ctx, input)
@@ -247,21 +248,24 @@ func (c *Repairer) withNewestInputs(ctx context.Context, spec task.Spec, selects
 	return spec, nil
 }
 
+// listStallLimit is how long a retry waits for a blob store that does not respond. The master then compares the lists.
+const listStallLimit = 5 * time.Second
+
 // checkSameItems refuses the retry of a fan-out if a successful retry of its source has produced other items.
 // It reports false if either list is unavailable.
-func (c *Repairer) checkSameItems(ctx context.Context, fanOut task.Spec, source task.ID, repeated read.Task) (compared bool, _ error) {
+func (c *Repairer) checkSameItems(ctx context.Context, fanOut task.Spec, source task.ID, repeated client.Task) (compared bool, _ error) {
 	old, err := c.client.Task(ctx, source)
 	if errors.Is(err, taskstore.ErrNoTask) {
 		return false, nil
 	} else if err != nil {
 		return false, err
 	}
-	if ref := old.Last.Artifacts.Result; ref != "" && ref == repeated.Last.Artifacts.Result {
+	if h := old.Last.Artifacts.Result; h != "" && h == repeated.Last.Artifacts.Result {
 		return true, nil
 	}
 	var results [2][]byte
 	for i, last := range []task.Attempt{old.Last, repeated.Last} {
-		last, err := c.client.LoadResult(ctx, last)
+		last, err := blobstore.LoadResult(ctx, c.client.Blobs().PromptStore(listStallLimit), last)
 		if err != nil || last.Outcome == "" || last.ResultBytes > 0 {
 			return false, context.Cause(ctx) // The master can wait for an upload, or for the blob store.
 		}
@@ -274,5 +278,5 @@ func (c *Repairer) checkSameItems(ctx context.Context, fanOut task.Spec, source 
 	}
 	const format = `%s %w: %s has changed its list of items; use "mw resume --from %s %s" for the new list, or "mw retry %s" for the old list`
 	elements := RangeName(fanOut.RetryOf, *fanOut.Array, array.Range{Last: fanOut.Array.Count - 1})
-	return true, fmt.Errorf(format, fanOut.RetryOf, read.ErrNotAgain, repeated.ID, fanOut.Step, fanOut.StepOf.Short(), elements)
+	return true, fmt.Errorf(format, fanOut.RetryOf, client.ErrNotAgain, repeated.ID, fanOut.Step, fanOut.StepOf.Short(), elements)
 }

@@ -6,38 +6,45 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
-	"github.com/mwqueue/mw/internal/client/create"
-	"github.com/mwqueue/mw/internal/client/read"
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/security/caller"
-	"github.com/mwqueue/mw/internal/store/pastruns"
+	"github.com/mwqueue/mw/internal/store/lookup"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 )
 
-// Resubmit submits a spec that [read.Task.Repeat] has derived from the spec "original". For an array, e holds
-// the elements, and the result may be both a Ref and an error if only some of them were stored.
+// Resubmit submits a spec that [client.Task.Repeat] has derived from the spec "original". For an array, e holds
+// the elements, and the result may be both a handle and an error if only some of them were stored.
 //
 // Resubmit keeps the original's rules against concurrent runs. The retry takes over a unique key, and
-// the retry of a singleton waits for the unfinished tasks with its name. The error wraps [read.ErrNotEnded] if
+// the retry of a singleton waits for the unfinished tasks with its name. The error wraps [client.ErrNotEnded] if
 // an unfinished task holds the original's reusable key, or belongs to a schedule that allows no overlap, or is
 // another run of an array that has a concurrency limit.
-func (c *Repairer) Resubmit(ctx context.Context, original, spec task.Spec, e create.Elements) (Ref, error) {
+func (c *Repairer) Resubmit(ctx context.Context, original, spec task.Spec, e client.Elements) (*client.Handle, error) {
+	return c.newCall(false).resubmitSpec(ctx, original, spec, e)
+}
+
+// resubmitSpec implements [Repairer.Resubmit].
+func (c *call) resubmitSpec(ctx context.Context, original, spec task.Spec, e client.Elements) (*client.Handle, error) {
 	ctx = caller.Inheriting(ctx) // a retry keeps the owner of the original
 	guards, err := c.scheduleGuards(ctx, &spec, false)
 	if err != nil {
-		return Ref{}, err
+		return nil, err
 	}
 	if isHeld, err := c.isKeyHeldInOrder(ctx, original); err != nil {
-		return Ref{}, err
+		return nil, err
 	} else if isHeld { // The holder may be waiting for this retry, which therefore runs without the idempotency key.
 		original.Unique, original.KeyFor = false, 0
 	}
 	if key := original.Key; original.KeyFor != 0 {
-		guards = append(guards, create.Condition(func(ctx context.Context) error { return c.checkKeyHolder(ctx, key) }))
+		guards = append(guards, client.Condition(func(ctx context.Context) error { return c.checkKeyHolder(ctx, key) }))
 	}
 	if spec.Array != nil && concurrencyLimit(spec) > 0 && spec.RetryRoot != "" {
-		guards = append(guards, create.Condition(func(ctx context.Context) error { return c.checkNoOtherRun(ctx, spec) }))
+		guards = append(guards, client.Condition(func(ctx context.Context) error { return c.checkNoOtherRun(ctx, spec) }))
 	}
 	if spec.Singleton {
 		spec.After, err = c.afterNamesakes(ctx, spec)
@@ -46,98 +53,88 @@ func (c *Repairer) Resubmit(ctx context.Context, original, spec task.Spec, e cre
 		spec, err = c.client.RenewSeal(ctx, spec, original)
 	}
 	if err != nil {
-		return Ref{}, err
+		return nil, err
 	}
 	if original.Unique && original.KeyFor == 0 && task.HasKeyNode(original.Key) {
 		spec.Key, spec.Unique = original.Key, true
 	}
-	h, err := c.client.Create(ctx, spec, e, guards)
+	h, err := c.submit(ctx, spec, e, client.Options{Guards: guards})
 	for finished := task.ID(""); ; {
-		used, ok := errors.AsType[*create.KeyUsedError](err)
+		used, ok := errors.AsType[*client.KeyUsedError](err)
 		if !ok {
 			break
 		}
 		if err := c.checkKeyHolder(ctx, used.Key); err != nil {
-			return Ref{}, err
+			return nil, err
 		}
 		// The holder may have just finished and released the key. If not, it keeps the key, as with --key.
 		if used.Task == finished {
 			spec.Key, spec.Unique = "", false
 		}
 		finished = used.Task
-		h, err = c.client.Create(ctx, spec, e, guards)
+		h, err = c.submit(ctx, spec, e, client.Options{Guards: guards})
 	}
-	if err == nil && h.Joined && spec.Unique {
-		return Ref{}, keyConflict(h.ID, spec.Key)
+	if err == nil && h.Joined() && spec.Unique {
+		return nil, keyConflict(h.ID(), spec.Key)
 	}
-	submittedRuns(ctx).add(spec.Schedule, h.ID)
+	c.recordRun(spec.Schedule, h)
 	return h, err
+}
+
+// submit submits a task, or an array with the given elements.
+func (c *Repairer) submit(ctx context.Context, spec task.Spec, e client.Elements, o client.Options) (*client.Handle, error) {
+	if spec.Array == nil {
+		return c.client.SubmitOne(ctx, spec, o)
+	}
+	a, err := c.client.SubmitArrayWith(ctx, spec, e, o)
+	if a == nil {
+		return nil, err
+	}
+	return a.Handle, err
 }
 
 // resubmitWorkflow submits a new run of the workflow "original". The plan of the spec holds the steps that run
 // again, unless the master is to create the steps.
-func (c *Repairer) resubmitWorkflow(ctx context.Context, original, spec task.Spec, reused []task.ID, hasSteps bool, guards []create.Guard) (h Ref, err error) {
+func (c *call) resubmitWorkflow(ctx context.Context, original, spec task.Spec, reused []task.ID, hasSteps bool, o client.Options) (h *client.Handle, err error) {
 	// A unique key prevents two concurrent reruns.
 	spec.Key, spec.Unique = "mw:rerun:"+string(spec.RetryRoot), true
 	if original.Unique {
 		spec.Key = original.Key
 	}
 	if hasSteps {
-		h, err = c.client.CreateWorkflow(ctx, spec, reused, guards)
+		h, _, err = c.client.SubmitWorkflowWith(ctx, spec, reused, o)
 	} else {
-		h, err = c.client.Create(ctx, spec, create.Elements{}, guards)
+		h, err = c.client.SubmitOne(ctx, spec, o)
 	}
 	switch {
 	case err != nil:
-		return Ref{}, err
-	case h.Joined:
-		return Ref{}, conflictError(fmt.Sprintf("%s, another run of this workflow, has not ended", h.ID))
+		return nil, err
+	case h.Joined():
+		return nil, conflictError(fmt.Sprintf("%s, another run of this workflow, has not ended", h.ID()))
 	}
-	submittedRuns(ctx).add(spec.Schedule, h.ID)
+	c.recordRun(spec.Schedule, h)
 	return h, nil
 }
 
-// scheduleRuns holds the runs that one call of [Repairer.Resume] or [Repairer.Retry] has submitted, by schedule. The
-// call submits them one at a time. The nil value records nothing.
-type scheduleRuns map[string][]task.ID
-
-type scheduleRunsKey struct{}
-
-// withScheduleRuns returns a context in which the retries of a schedule's runs queue up behind each other.
-func withScheduleRuns(ctx context.Context) context.Context {
-	return context.WithValue(ctx, scheduleRunsKey{}, make(scheduleRuns))
-}
-
-func submittedRuns(ctx context.Context) scheduleRuns {
-	runs, _ := ctx.Value(scheduleRunsKey{}).(scheduleRuns)
-	return runs
-}
-
-func (runs scheduleRuns) add(schedule string, id task.ID) {
-	if runs != nil && schedule != "" && id != "" {
-		runs[schedule] = append(runs[schedule], id)
-	}
-}
-
 // scheduleGuards returns the guards of a retry's schedule, or an error if one of them already refuses the retry.
-func (c *Repairer) scheduleGuards(ctx context.Context, retry *task.Spec, reusesData bool) ([]create.Guard, error) {
+func (c *call) scheduleGuards(ctx context.Context, retry *task.Spec, reusesData bool) ([]client.Guard, error) {
 	if retry.Schedule == "" {
 		return nil, nil
 	}
 	s, err := c.client.Schedule(ctx, retry.Schedule)
 	switch who := caller.From(ctx); {
-	case err != nil && !errors.Is(err, create.ErrNoSchedule):
+	case err != nil && !errors.Is(err, client.ErrNoSchedule):
 		return nil, err
 	case err != nil, who.Verified && s.Owner() != retry.Owner && s.Owner() != who.Name: // the name may have passed to another owner
 		return nil, nil
 	}
-	var guards []create.Guard
-	if (reusesData || isForMissingWork(ctx)) && !retry.ScheduledAt.IsZero() && pastruns.IsScheduled(s, retry.ScheduledAt) {
+	var guards []client.Guard
+	if (reusesData || c.onlyMissing) && !retry.ScheduledAt.IsZero() && lookup.IsScheduled(s, retry.ScheduledAt) {
 		isMissing := func(ctx context.Context) error { return c.checkTimeIsMissing(ctx, s, retry, reusesData) }
 		if err := isMissing(ctx); err != nil {
 			return nil, err
 		}
-		guards = append(guards, create.Condition(isMissing))
+		guards = append(guards, client.Condition(isMissing))
 	}
 	if s.Overlap == "" {
 		return guards, nil
@@ -151,13 +148,13 @@ func (c *Repairer) scheduleGuards(ctx context.Context, retry *task.Spec, reusesD
 
 // claimRun returns the guard of a schedule that forbids overlapping runs. It returns an error while a run of that
 // schedule is unfinished, unless the same repair has submitted that run. It makes the retry wait for such runs.
-func (c *Repairer) claimRun(ctx context.Context, retry *task.Spec) (*create.RunClaim, error) {
-	own := submittedRuns(ctx)[retry.Schedule]
+func (c *call) claimRun(ctx context.Context, retry *task.Spec) (*client.RunClaim, error) {
+	own := c.scheduleRuns[retry.Schedule]
 	if retry.OrderKey == "" && len(own) > 0 { // An order key already runs the retries one at a time.
 		retry.Behind = task.NewIDList(own...)
 		retry.Expire *= task.Duration(len(own) + 1) // Each earlier run may use its whole time.
 	}
-	return c.creator.ClaimRun(ctx, retry.Schedule, func(ctx context.Context, pending []task.ID) error {
+	return c.client.ClaimRun(ctx, retry.Schedule, func(ctx context.Context, pending []task.ID) error {
 		pending = slices.DeleteFunc(slices.Clone(pending), func(id task.ID) bool { return slices.Contains(own, id) })
 		pending, err := c.outsideOrder(ctx, *retry, pending...)
 		if err == nil {
@@ -206,8 +203,8 @@ func (c *Repairer) outsideOrder(ctx context.Context, retry task.Spec, ids ...tas
 	if retry.OrderKey == "" || len(ids) == 0 {
 		return ids, nil
 	}
-	found, err := c.byID(ctx, ids...)
-	return slices.DeleteFunc(slices.Clone(ids), func(id task.ID) bool { return create.ShareOrderKey(retry, found[id].Spec) }), err
+	found, err := c.client.SpecsByID(ctx, ids...)
+	return slices.DeleteFunc(slices.Clone(ids), func(id task.ID) bool { return client.ShareOrderKey(retry, found[id].Spec) }), err
 }
 
 // isKeyHeldInOrder reports whether an unfinished task with the same order key holds the spec's idempotency key.
@@ -216,11 +213,127 @@ func (c *Repairer) isKeyHeldInOrder(ctx context.Context, spec task.Spec) (bool, 
 		return false, nil
 	}
 	holder, err := c.client.KeyHolder(ctx, spec.Key)
-	return holder.Ended.IsZero() && create.ShareOrderKey(spec, holder.Spec), err
+	return holder.Ended.IsZero() && client.ShareOrderKey(spec, holder.Spec), err
 }
 
 // A conflictError reports that a retry would run concurrently with a task that excludes it.
 type conflictError string
 
 func (e conflictError) Error() string { return string(e) }
-func (e conflictError) Unwrap() error { return read.ErrNotEnded }
+func (e conflictError) Unwrap() error { return client.ErrNotEnded }
+
+// checkTimeIsMissing refuses a retry if a later run from another family, such as a backfill, has succeeded for the
+// same scheduled time or is unfinished. It allows the retry of a successful run, which is a deliberate repetition,
+// unless the retry reuses data that the later run has replaced.
+func (c *Repairer) checkTimeIsMissing(ctx context.Context, s task.Schedule, retry *task.Spec, reusesData bool) error {
+	root := cmp.Or(retry.RetryRoot, retry.RetryOf)
+	template, _ := task.ParseSpec([]byte(s.Spec))
+	var runs lookup.PastRunIndex
+	for t, err := range c.all(ctx, cmp.Or(template.Name, retry.Schedule), "") {
+		if err != nil {
+			return err
+		}
+		if task.CompareIDs(t.ID, root) < 0 {
+			break
+		}
+		isForeign := t.Spec.Owner != "" && template.Owner != "" && t.Spec.Owner != template.Owner
+		if t.Spec.Schedule != retry.Schedule || isForeign {
+			continue
+		}
+		run := lookup.NewPastRun(t.ID, &t.Spec, "")
+		if !t.Ended.IsZero() {
+			run.Status = task.Status(t.State)
+		}
+		if run.ID == retry.RetryOf && run.Status == task.StatusDone && !reusesData {
+			return nil
+		}
+		runs.Add(run)
+	}
+	err := c.client.WithSession(ctx, func(s *coordinator.Session) (err error) {
+		runs.Expired, err = lookup.ReadPastRuns(ctx, s, retry.Schedule)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	runs.Expired = runs.Expired.Since(retry.RetryOf)
+	at := retry.ScheduledAt.Format(time.RFC3339)
+	switch state, other := runs.State(retry.ScheduledAt); {
+	case other.Root == root:
+		return nil
+	case state == lookup.RunUnfinished:
+		return conflictError(fmt.Sprintf("%s, another run of the schedule %s for %s, has not ended; wait for it instead", other.ID, retry.Schedule, at))
+	case state == lookup.RunSucceeded:
+		const format = `%s %w: %s has since succeeded for %s; to run that time again, use "mw retry %s"`
+		return fmt.Errorf(format, retry.RetryOf, errSuperseded, cmp.Or(string(other.ID), "another run"), at, retry.RetryOf.Short())
+	}
+	return nil
+}
+
+// errSuperseded reports that a later run has succeeded for the same scheduled time.
+var errSuperseded = fmt.Errorf("%w", client.ErrNotAgain)
+
+// afterNamesakes returns the dependencies of a singleton's retry, plus the unfinished tasks that have its name.
+func (c *Repairer) afterNamesakes(ctx context.Context, retry task.Spec) ([]task.After, error) {
+	after := slices.Clone(retry.After)
+	owner := ""
+	if who := c.client.Caller(ctx); who.Verified || who.Name != retry.Owner {
+		owner = retry.Owner
+	}
+	var namesakes []client.Task
+	for t, err := range c.all(ctx, retry.Name, owner) {
+		if err != nil {
+			return nil, err
+		}
+		isListed := slices.Contains(after, task.After{Task: t.ID, If: task.IfAny})
+		if t.Ended.IsZero() && !isListed && !client.ShareOrderKey(retry, t.Spec) {
+			namesakes = append(namesakes, t)
+		}
+	}
+	after = append(after, client.AfterNamesakes(retry.Owner, namesakes, func() bool {
+		s, err := c.client.Session(ctx)
+		return err == nil && c.client.OrdersSingletons(ctx, s)
+	})...)
+	return after, c.checkNoCycle(ctx, retry, namesakes)
+}
+
+// checkNoCycle returns an error if one of the awaited tasks would in turn wait for the retry. A task that needs the
+// success of a dependency also waits for that dependency's retries.
+func (c *Repairer) checkNoCycle(ctx context.Context, retry task.Spec, awaited []client.Task) error {
+	seen := make(map[task.ID]bool)
+	for len(awaited) > 0 {
+		needs := make(map[task.ID]task.ID) // maps each dependency that must succeed to one of its dependents
+		var ids []task.ID
+		for _, t := range awaited {
+			for _, a := range t.Spec.After {
+				if cmp.Or(a.If, task.IfDone) == task.IfDone {
+					needs[a.Task] = t.ID
+				}
+				ids = append(ids, a.Task)
+			}
+		}
+		slices.SortFunc(ids, task.CompareIDs)
+		dependencies, err := c.client.Specs(ctx, slices.Compact(ids))
+		if err != nil {
+			return err
+		}
+		awaited = nil
+		for _, t := range dependencies {
+			if t.Ended.IsZero() && !seen[t.ID] {
+				seen[t.ID], awaited = true, append(awaited, t)
+			}
+			if needs[t.ID] == "" || retries.LinkOf(t.ID, t.Spec).FamilyRoot() != cmp.Or(retry.RetryRoot, retry.RetryOf) {
+				continue
+			}
+			switch o, err := c.families.Outcome(ctx, t.ID, lookup.Everything); {
+			case errors.Is(err, taskstore.ErrNoTask):
+			case err != nil:
+				return err
+			case o.Status == "":
+				const format = "%s is waiting for %s or its retries, so another retry of this singleton would deadlock; wait until %s has finished"
+				return conflictError(fmt.Sprintf(format, needs[t.ID], t.ID, cmp.Or(o.Decider, t.ID)))
+			}
+		}
+	}
+	return nil
+}

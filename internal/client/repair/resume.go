@@ -1,15 +1,18 @@
 package repair
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 
-	"github.com/mwqueue/mw/internal/client/read"
-	"github.com/mwqueue/mw/internal/policy/rerun"
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/client"
+	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/security/caller"
+	"github.com/mwqueue/mw/internal/store/durable"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 )
@@ -17,11 +20,11 @@ import (
 // A Rerun pairs a task with the new task that repeats it.
 type Rerun struct {
 	Of   task.ID
-	As   Ref // zero in a dry run, and after a refusal
-	Plan []rerun.Decision
+	As   *client.Handle // nil in a dry run, and after a refusal
+	Plan []retries.Decision
 }
 
-// Resume repairs finished tasks, arrays and workflows as package rerun decides. Work that several IDs
+// Resume repairs finished tasks, arrays and workflows as [retries.Plan] decides. Work that several IDs
 // select runs once. The report function receives each new task and each refusal. A refusal wraps
 // [ErrSucceeded] if there is nothing to run.
 //
@@ -30,14 +33,13 @@ type Rerun struct {
 //
 // The new tasks keep their owners. A verified caller resumes only the dependents that have the task's
 // owner, because the API has checked the caller's permission only for that owner.
-func (c *Repairer) Resume(ctx context.Context, ids []task.ID, how rerun.Request, report func(Rerun, error)) error {
+func (c *Repairer) Resume(ctx context.Context, ids []task.ID, how retries.PlanRequest, report func(Rerun, error)) error {
 	if err := how.Changes.Validate(); err != nil {
-		return read.InvalidError(err.Error())
+		return client.InvalidError(err.Error())
 	}
 	if how.File != nil && (how.File.Workflow == nil || len(how.File.Workflow.Plan) == 0) {
-		return read.InvalidError("the corrected workflow has no steps")
+		return client.InvalidError("the corrected workflow has no steps")
 	}
-	ctx = forMissingWork(withScheduleRuns(ctx))
 	selected, err := c.readWork(ctx, ids)
 	if err != nil {
 		return err
@@ -57,7 +59,8 @@ func (c *Repairer) Resume(ctx context.Context, ids []task.ID, how rerun.Request,
 			tasks = append(tasks, w)
 		}
 	}
-	covered, err := c.resumeFunctions(caller.Inheriting(ctx), tasks, how, report)
+	resume := c.newCall(true)
+	covered, err := resume.resumeFunctions(caller.Inheriting(ctx), tasks, how, report)
 	if err != nil {
 		return err
 	}
@@ -65,9 +68,9 @@ func (c *Repairer) Resume(ctx context.Context, ids []task.ID, how rerun.Request,
 	for _, w := range workflows {
 		if root := w.workflow.FamilyRoot(); !covered[root] && ctx.Err() == nil {
 			covered[root] = true
-			h, plan, err := c.Workflow(ctx, w.workflow.ID, how)
-			if errors.Is(err, rerun.ErrNoStep) {
-				err = read.InvalidError(err.Error())
+			h, plan, err := resume.rerunWorkflow(ctx, w.workflow.ID, how)
+			if errors.Is(err, retries.ErrNoStep) {
+				err = client.InvalidError(err.Error())
 			}
 			report(Rerun{w.workflow.ID, h, plan}, err)
 		}
@@ -115,4 +118,80 @@ func (c *Repairer) readWork(ctx context.Context, ids []task.ID) (map[task.ID]wor
 		}
 	}
 	return all, nil
+}
+
+// resumeFunctions is like resumeTasks, but first marks the failed steps in how.From, so that they run again. It removes
+// the marks of the tasks that it does not resume.
+func (c *call) resumeFunctions(ctx context.Context, selected []work, how retries.PlanRequest, report func(Rerun, error)) (map[task.ID]bool, error) {
+	if len(how.From) == 0 {
+		return c.resumeTasks(ctx, selected, how, report)
+	}
+	marked := make(map[task.ID]bool)
+	err := c.markFailedSteps(ctx, selected, how, marked)
+	var covered map[task.ID]bool
+	if err == nil {
+		covered, err = c.resumeTasks(ctx, selected, how, func(r Rerun, err error) {
+			if r.As != nil {
+				delete(marked, r.Of)
+			}
+			report(r, err)
+		})
+	}
+	for id := range marked {
+		err = cmp.Or(err, c.withSnapshot(ctx, id, func(s *coordinator.Session, t *taskstore.Snapshot) error {
+			return durable.SetReruns(ctx, s, id, &t.Spec, nil)
+		}))
+	}
+	return covered, err
+}
+
+// markFailedSteps adds each run whose journal it has changed to the marked set.
+func (c *Repairer) markFailedSteps(ctx context.Context, selected []work, how retries.PlanRequest, marked map[task.ID]bool) error {
+	for _, w := range selected {
+		o, err := c.Outcome(ctx, w.ID)
+		if err != nil {
+			return err
+		}
+		var invalid error
+		err = c.withSnapshot(ctx, o.Decider, func(s *coordinator.Session, t *taskstore.Snapshot) error {
+			l, err := durable.List(ctx, s, journal.Of(t.ID, &t.Spec))
+			if err != nil {
+				return err
+			}
+			keys, err := durable.FindFailures(l.Entries, how.From)
+			switch {
+			case len(l.Entries) == 0:
+				invalid = errNoSteps(w.ID)
+			case err != nil:
+				invalid = client.InvalidError(fmt.Sprintf("%s: %v", w.ID, err))
+			case o.Failed() && !how.DryRun:
+				marked[t.ID] = true
+				return durable.SetReruns(ctx, s, t.ID, &t.Spec, keys)
+			}
+			return nil
+		})
+		if err = cmp.Or(err, invalid); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func errNoSteps(id task.ID) error {
+	return client.InvalidError(fmt.Sprintf("%s is not a workflow, so it has no steps to choose or correct; resume it without --from and --file", id))
+}
+
+// withSnapshot calls an idempotent function with a task. It repeats the call after a lost session or reply.
+func (c *Repairer) withSnapshot(ctx context.Context, id task.ID, use func(*coordinator.Session, *taskstore.Snapshot) error) error {
+	err := c.client.Update(ctx, nil, func(s *coordinator.Session) error {
+		t, err := taskstore.Load(ctx, s, id, taskstore.Parts{})
+		if err != nil {
+			return err
+		}
+		return use(s, &t)
+	})
+	if err != nil {
+		return fmt.Errorf("%s: %w", id, err)
+	}
+	return nil
 }

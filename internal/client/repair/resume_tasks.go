@@ -9,8 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/client/read"
-	"github.com/mwqueue/mw/internal/policy/rerun"
+	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/store/lookup"
@@ -30,11 +29,11 @@ type lineage struct {
 
 	runs     lookup.Family
 	node     int // the position in the plan, plus 1; 0 if the lineage has an unfinished run
-	decision rerun.Decision
+	decision retries.Decision
 }
 
 // resumeTasks resumes tasks that are not steps. It returns the first runs of the families that run again.
-func (c *Repairer) resumeTasks(ctx context.Context, selected []work, how rerun.Request, report func(Rerun, error)) (map[task.ID]bool, error) {
+func (c *call) resumeTasks(ctx context.Context, selected []work, how retries.PlanRequest, report func(Rerun, error)) (map[task.ID]bool, error) {
 	covered := make(map[task.ID]bool)
 	if len(selected) == 0 {
 		return covered, nil
@@ -46,7 +45,7 @@ func (c *Repairer) resumeTasks(ctx context.Context, selected []work, how rerun.R
 	all := slices.Compact(slices.SortedFunc(maps.Values(byRun), func(a, b *lineage) int {
 		return task.CompareIDs(a.member.FamilyRoot(), b.member.FamilyRoot())
 	}))
-	var nodes []rerun.Node
+	var nodes []retries.Node
 	for _, l := range all {
 		switch n, err := c.readNode(ctx, l, byRun); {
 		case err == nil:
@@ -60,7 +59,7 @@ func (c *Repairer) resumeTasks(ctx context.Context, selected []work, how rerun.R
 		}
 	}
 	var ids []task.ID
-	plan, planned := rerun.Plan(nodes), make(map[task.ID]*lineage)
+	plan, planned := retries.Plan(nodes), make(map[task.ID]*lineage)
 	for _, l := range all {
 		if l.node > 0 && plan[l.node-1].Runs() && (l.origin.node > 0 || l.selected) {
 			l.decision, l.origin.answered, covered[l.member.FamilyRoot()] = plan[l.node-1], true, true
@@ -92,7 +91,7 @@ func (c *Repairer) findDependents(ctx context.Context, selected []work) (map[tas
 		skipped bool
 	}
 	var later []candidate
-	for t, err := range c.client.All(ctx, "", "") {
+	for t, err := range c.all(ctx, "", "") {
 		if err != nil {
 			return nil, err
 		}
@@ -128,59 +127,59 @@ func inputsOf(spec task.Spec) []task.After {
 }
 
 // wasSkipped reports whether a task or some of its elements may have been skipped.
-func wasSkipped(t read.Task) bool {
+func wasSkipped(t client.Task) bool {
 	return t.State == string(task.StatusSkipped) || t.State == string(task.StatusFailed) && t.Spec.Source(task.EachElement) != ""
 }
 
 // readNode returns the planner's input for a lineage. The lineages upstream of it must have been read.
-func (c *Repairer) readNode(ctx context.Context, l *lineage, byRun map[task.ID]*lineage) (n rerun.Node, err error) {
+func (c *Repairer) readNode(ctx context.Context, l *lineage, byRun map[task.ID]*lineage) (n retries.Node, err error) {
 	if l.runs, err = c.families.Whole(ctx, l.member); err != nil {
 		return n, fmt.Errorf("submit: %s: %w", l.member.ID, err)
 	}
 	current := currentRuns(l.runs, l.after)
 	o := current.Outcome()
 	if o.Status == "" {
-		return n, read.NotEndedError(o.Decider)
+		return n, client.NotEndedError(o.Decider)
 	}
 	if n.Task = o.Decider; o.IsArray && o.Elements != nil {
 		n.Task = o.Task // Only the first run has the values of all elements.
 	}
 	isUnneeded := o.Status == task.StatusSkipped && !l.wasSkipped
 	if !l.selected && (isUnneeded || !l.wasSkipped && len(current) == len(l.runs)) {
-		n.State = rerun.Accepted // No selected task has caused its state.
+		n.State = retries.NodeAccepted // No selected task has caused its state.
 	}
 	n.Name = n.Task.Short()
 	n.SetOutcome(o)
-	if n.State == rerun.Accepted && o.Status == task.StatusCancelled {
+	if n.State == retries.NodeAccepted && o.Status == task.StatusCancelled {
 		return n, nil
 	}
 	for _, a := range l.after[n.Task] {
 		if input := byRun[a.Task]; input != nil && input.node > 0 {
-			n.After = append(n.After, rerun.Edge{Node: input.node - 1, ElementWise: a.Each == task.EachElement})
+			n.After = append(n.After, retries.Edge{Node: input.node - 1, ElementWise: a.Each == task.EachElement})
 		}
 	}
 	return n, nil
 }
 
 // submitPlanned retries the given runs in order.
-func (c *Repairer) submitPlanned(ctx context.Context, ids []task.ID, planned map[task.ID]*lineage, how rerun.Request, report func(Rerun, error)) error {
-	r := retrier{Repairer: c, matched: true, changes: how.Changes, planned: planned, retries: make(map[task.ID]task.ID), partial: make(map[task.ID]task.ID)}
-	r.steps = newStepResolver(c)
+func (c *call) submitPlanned(ctx context.Context, ids []task.ID, planned map[task.ID]*lineage, how retries.PlanRequest, report func(Rerun, error)) error {
+	r := retrier{call: c, matched: true, changes: how.Changes, planned: planned, retries: make(map[task.ID]task.ID), partial: make(map[task.ID]task.ID)}
+	r.steps = newStepResolver(c.Repairer)
 	submitted := false
-	r.report = func(of task.ID, as Ref, err error) error {
+	r.report = func(of task.ID, as *client.Handle, err error) error {
 		l := planned[of]
 		if submitted && !l.selected && errors.Is(err, ErrWouldSkip) { // A dependent may also need another task that has failed.
 			return nil
 		}
-		if as.ID != "" {
+		if as != nil {
 			submitted = true
 			for _, run := range l.runs {
-				if r.partial[run.ID] = as.ID; r.retries[of] == as.ID {
-					r.retries[run.ID] = as.ID
+				if r.partial[run.ID] = as.ID(); r.retries[of] == as.ID() {
+					r.retries[run.ID] = as.ID()
 				}
 			}
 		}
-		report(Rerun{of, as, []rerun.Decision{l.decision}}, err)
+		report(Rerun{of, as, []retries.Decision{l.decision}}, err)
 		return nil
 	}
 	apply := r.retryMany
@@ -201,16 +200,16 @@ func (r *retrier) previewMany(ctx context.Context, ids []task.ID) error {
 	for i := 0; i < len(tasks) && err == nil; i++ {
 		spec, refusal := RetrySpec(tasks[i])
 		r.change(tasks[i], spec)
-		err = r.report(tasks[i].ID, Ref{}, refusal)
+		err = r.report(tasks[i].ID, nil, refusal)
 	}
 	return err
 }
 
 // change applies the gates of t and the retrier's changes to the retry of t, and records the gates in the plan.
-func (r *retrier) change(t read.Task, spec task.Spec) task.Spec {
+func (r *retrier) change(t client.Task, spec task.Spec) task.Spec {
 	l, skipped := r.planned[t.ID], t.State == string(task.StatusSkipped)
 	if skipped || l != nil && (!l.selected || t.State == string(task.StatusCancelled)) {
-		spec = rerun.KeepGates(spec, t.Spec, t.Submitted, time.Now())
+		spec = retries.KeepGates(spec, t.Spec, t.Submitted, time.Now())
 	}
 	if l != nil {
 		spec.Journal = l.decision.Journal(t.ID, &t.Spec)

@@ -7,9 +7,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/client/create"
-	"github.com/mwqueue/mw/internal/client/read"
+	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/security/caller"
@@ -20,8 +18,8 @@ import (
 )
 
 // ErrWouldSkip reports that a retry would be skipped immediately, because one of its dependencies ended in the wrong
-// state and has not been retried. It wraps [read.ErrNotAgain], which is the error for a workflow in that situation.
-var ErrWouldSkip = fmt.Errorf("%w", read.ErrNotAgain)
+// state and has not been retried. It wraps [client.ErrNotAgain], which is the error for a workflow in that situation.
+var ErrWouldSkip = fmt.Errorf("%w", client.ErrNotAgain)
 
 // A RetriedError reports that the failed elements of an array have already been retried.
 type RetriedError struct{ ID, As task.ID }
@@ -50,21 +48,21 @@ type Targets struct {
 // with all elements. Tasks that a filter matched are submitted in batches; if a batch fails, Retry
 // returns its error. A matched array is retried with only its unsuccessful elements, and is not
 // reported if another retry of the same call includes those elements.
-func (c *Repairer) Retry(ctx context.Context, targets Targets, report func(of task.ID, as Ref, err error) error) error {
-	ctx = withScheduleRuns(caller.Inheriting(ctx)) // A retry keeps the owner of the original.
-	if targets.Matched {
-		ctx = forMissingWork(ctx)
+func (c *Repairer) Retry(ctx context.Context, targets Targets, report func(Rerun, error) error) error {
+	ctx = caller.Inheriting(ctx) // A retry keeps the owner of the original.
+	r := retrier{call: c.newCall(targets.Matched), matched: targets.Matched, changes: targets.Changes, retries: make(map[task.ID]task.ID), partial: make(map[task.ID]task.ID)}
+	r.steps, r.plans = newStepResolver(c), make(map[task.ID][]retries.Decision)
+	r.report = func(target task.ID, as *client.Handle, refusal error) error {
+		return report(Rerun{target, as, r.plans[target]}, refusal)
 	}
-	r := retrier{Repairer: c, report: report, matched: targets.Matched, changes: targets.Changes, retries: make(map[task.ID]task.ID), partial: make(map[task.ID]task.ID)}
-	r.steps = newStepResolver(c)
 	merged, covers, err := r.mergeOverlaps(ctx, targets.IDs)
 	if err != nil {
 		return err
 	}
 	if targets.IDs = merged; !targets.Matched {
-		r.report = func(target task.ID, as Ref, refusal error) (err error) {
+		r.report = func(target task.ID, as *client.Handle, refusal error) (err error) {
 			for i := 0; i < len(covers[target]) && err == nil; i++ {
-				err = report(covers[target][i], as, refusal)
+				err = report(Rerun{covers[target][i], as, r.plans[target]}, refusal)
 			}
 			return err
 		}
@@ -113,21 +111,21 @@ func (c *Repairer) retryOrder(ctx context.Context, ids []task.ID) (order []int, 
 }
 
 // RetrySpec returns the spec for a retry of t, or the reason why t cannot be retried.
-func RetrySpec(t read.Task) (task.Spec, error) {
+func RetrySpec(t client.Task) (task.Spec, error) {
 	spec, err := t.Repeat()
 	if t.Spec.Workflow != nil && !t.SpecGone { // A workflow is retried through its steps.
 		err = nil
 	}
 	if err == nil && t.Ended.IsZero() {
-		err = read.NotEndedError(t.ID)
+		err = client.NotEndedError(t.ID)
 	}
 	return spec, err
 }
 
 // A retrier holds the state of one call of [Repairer.Retry].
 type retrier struct {
-	*Repairer
-	report  func(of task.ID, as Ref, err error) error
+	*call
+	report  func(of task.ID, as *client.Handle, err error) error
 	matched bool
 	steps   *stepResolver
 
@@ -140,6 +138,8 @@ type retrier struct {
 	partial map[task.ID]task.ID // Maps each family's first run to a retry of its unsuccessful elements.
 	pending []task.Spec         // The next batch.
 
+	plans map[task.ID][]retries.Decision // The plan of each retried workflow. It is nil in a resume.
+
 	arrays map[task.ID][]task.ID // The unsuccessful arrays that a filter matched, by family.
 	merged map[task.ID]bool      // The families whose arrays share one retry.
 }
@@ -147,17 +147,17 @@ type retrier struct {
 // retryNamed submits the tasks in the given order, and then reports them in the order of ids. An error
 // that is not specific to one task stops it, and is reported last.
 func (r *retrier) retryNamed(ctx context.Context, ids []task.ID, order []int) error {
-	refs, errs, fatal := make([]Ref, len(ids)), make([]error, len(ids)), -1
+	handles, errs, fatal := make([]*client.Handle, len(ids)), make([]error, len(ids)), -1
 	for _, i := range order {
-		refs[i], errs[i] = r.resubmit(ctx, ids[i])
+		handles[i], errs[i] = r.resubmit(ctx, ids[i])
 		if err := errs[i]; err != nil && !isRefusal(err) && !errors.Is(err, taskstore.ErrNoTask) {
 			fatal = i
 			break
 		}
 	}
 	for i, id := range ids {
-		if i != fatal && (refs[i].ID != "" || errs[i] != nil) {
-			if err := r.report(id, refs[i], errs[i]); err != nil {
+		if i != fatal && (handles[i] != nil || errs[i] != nil) {
+			if err := r.report(id, handles[i], errs[i]); err != nil {
 				return err
 			}
 		}
@@ -165,56 +165,56 @@ func (r *retrier) retryNamed(ctx context.Context, ids []task.ID, order []int) er
 	if fatal < 0 {
 		return nil
 	}
-	return r.report(ids[fatal], refs[fatal], errs[fatal])
+	return r.report(ids[fatal], handles[fatal], errs[fatal])
 }
 
 func isRefusal(err error) bool {
-	return errors.Is(err, read.ErrNotAgain) || errors.Is(err, read.ErrNotEnded)
+	return errors.Is(err, client.ErrNotAgain) || errors.Is(err, client.ErrNotEnded)
 }
 
-// resubmit retries one task. It returns the zero Ref and no error if nothing is left to retry.
-func (r *retrier) resubmit(ctx context.Context, id task.ID) (ref Ref, err error) {
+// resubmit retries one task. It returns a nil handle and no error if nothing is left to retry.
+func (r *retrier) resubmit(ctx context.Context, id task.ID) (h *client.Handle, err error) {
 	t, err := r.client.Task(ctx, id)
 	if err != nil {
-		return Ref{}, err
+		return nil, err
 	}
 	if t.Spec.Workflow != nil {
 		return r.repeatWorkflow(ctx, t)
 	}
 	if link := retries.LinkOf(id, t.Spec); len(r.arrays[link.FamilyRoot()]) > 1 && t.State != string(task.StatusDone) {
 		if r.merged[link.FamilyRoot()] {
-			return Ref{}, nil
+			return nil, nil
 		}
-		if ref, err = r.resubmitFamily(ctx, link); err != nil || ref.ID != "" {
+		if h, err = r.resubmitFamily(ctx, link); err != nil || h != nil {
 			r.merged[link.FamilyRoot()] = true
-			return ref, err
+			return h, err
 		}
 	}
 	spec, err := r.prepare(ctx, t)
 	if err != nil {
-		return Ref{}, err
+		return nil, err
 	}
 	if spec.Array != nil {
 		return r.resubmitArray(ctx, id, spec)
 	}
-	h, err := r.Resubmit(ctx, t.Spec, spec, create.Elements{})
+	h, err = r.resubmitSpec(ctx, t.Spec, spec, client.Elements{})
 	if err != nil {
-		return Ref{}, fmt.Errorf("retry %s: %w", id, err)
+		return nil, fmt.Errorf("retry %s: %w", id, err)
 	}
-	r.retries[id] = h.ID
+	r.retries[id] = h.ID()
 	return h, nil
 }
 
 // resubmitFamily submits one retry for several matched runs of an array, because a rule against
-// concurrent runs would refuse all but the first of separate retries. It returns the zero Ref and no
+// concurrent runs would refuse all but the first of separate retries. It returns a nil handle and no
 // error if no remaining run has all of the elements to retry.
-func (r *retrier) resubmitFamily(ctx context.Context, member retries.Link) (Ref, error) {
+func (r *retrier) resubmitFamily(ctx context.Context, member retries.Link) (*client.Handle, error) {
 	family, err := r.families.Whole(ctx, member)
 	if errors.Is(err, taskstore.ErrNoTask) {
-		return Ref{}, nil
+		return nil, nil
 	}
 	if err != nil {
-		return Ref{}, err
+		return nil, err
 	}
 	var rest []array.Range
 	matched := r.arrays[member.FamilyRoot()]
@@ -224,7 +224,7 @@ func (r *retrier) resubmitFamily(ctx context.Context, member retries.Link) (Ref,
 		}
 	}
 	if rest = retries.Merge(rest); len(rest) == 0 || !slices.ContainsFunc(family, func(run retries.Run) bool { return run.ID == member.ID }) {
-		return Ref{}, nil
+		return nil, nil
 	}
 	for _, source := range slices.Backward(family) {
 		if source.Status == "" || !source.Includes(rest) {
@@ -232,96 +232,82 @@ func (r *retrier) resubmitFamily(ctx context.Context, member retries.Link) (Ref,
 		}
 		t, err := r.client.Task(ctx, source.ID)
 		if err != nil {
-			return Ref{}, err
+			return nil, err
 		}
 		spec, err := r.prepare(ctx, t)
 		if err != nil {
-			return Ref{}, err
+			return nil, err
 		}
 		a, err := r.client.Array(ctx, source.ID)
 		if err != nil {
-			return Ref{}, err
+			return nil, err
 		}
-		ref, err := r.resubmitElements(ctx, a, rest, spec, source)
-		r.partial[member.FamilyRoot()] = ref.ID
-		return ref, err
+		h, err := r.resubmitElements(ctx, a, rest, spec, source)
+		r.partial[member.FamilyRoot()] = idOf(h)
+		return h, err
 	}
-	return Ref{}, nil
+	return nil, nil
 }
 
-func (r *retrier) resubmitArray(ctx context.Context, id task.ID, spec task.Spec) (Ref, error) {
+func (r *retrier) resubmitArray(ctx context.Context, id task.ID, spec task.Spec) (*client.Handle, error) {
 	a, ranges, err := r.openArray(ctx, id)
 	if errors.Is(err, taskstore.ErrNoTask) {
-		err = fmt.Errorf("%s %w: %w", id, read.ErrNotAgain, read.ErrElementsGone)
+		err = fmt.Errorf("%s %w: %w", id, client.ErrNotAgain, client.ErrElementsGone)
 	}
 	if err != nil {
-		return Ref{}, err
+		return nil, err
 	}
 	family, err := r.families.Family(ctx, id, lookup.Everything)
 	if err != nil {
-		return Ref{}, err
+		return nil, err
 	}
 	all := retries.Count(ranges)
 	narrows := r.matched && !r.repeats(id)
 	if rest := family.Outcome().Unsuccessful(); narrows && len(rest) > 0 {
 		ranges = rest
 	} else if narrows && r.partial[spec.RetryRoot] != "" && family[0].Status != task.StatusDone {
-		return Ref{}, nil
+		return nil, nil
 	}
-	var ref Ref
+	var h *client.Handle
 	hasNewSource := spec.Source(task.EachItem) != a.Spec.Source(task.EachItem)
 	awaitsItems := hasNewSource && retries.Count(ranges) == spec.Array.Count
 	if awaitsItems {
 		if awaitsItems, err = r.masterComparesItems(ctx); err != nil {
-			return Ref{}, fmt.Errorf("retry %s: %w", id, err)
+			return nil, fmt.Errorf("retry %s: %w", id, err)
 		}
 	}
 	if awaitsItems {
-		ref, err = r.resubmitFanOut(ctx, a, spec)
+		h, err = r.resubmitFanOut(ctx, a, spec)
 	} else {
-		ref, err = r.resubmitElements(ctx, a, ranges, spec, family[0])
+		h, err = r.resubmitElements(ctx, a, ranges, spec, family[0])
 	}
 	if err == nil {
-		r.partial[spec.RetryRoot] = ref.ID
+		r.partial[spec.RetryRoot] = h.ID()
 		if retries.Count(ranges) == all {
-			r.retries[id] = ref.ID
+			r.retries[id] = h.ID()
 		}
 	}
-	return ref, err
-}
-
-// masterComparesItems reports whether the master compares the lists of a fan-out and its retry. A master before 1.3.0
-// would merge different items by their numbers, so a retry keeps its old items there. The comparison has no capability
-// of its own, and arrived in the same version as [create.WordBehindOlder].
-func (c *Repairer) masterComparesItems(ctx context.Context) (bool, error) {
-	err := c.conn.WithSession(ctx, func(s *coordinator.Session) error {
-		_, err := c.creator.CheckMasterSupports(ctx, s, []string{create.WordBehindOlder})
-		return err
-	})
-	if errors.Is(err, create.ErrNotUnderstood) {
-		return false, nil
-	}
-	return err == nil, err
+	return h, err
 }
 
 // resubmitFanOut submits the retry of a whole fan-out whose source has been retried. The retry has no items.
 // When the source has finished, the master compares the new list with the old list.
-func (c *Repairer) resubmitFanOut(ctx context.Context, a *Array, spec task.Spec) (ref Ref, err error) {
+func (c *call) resubmitFanOut(ctx context.Context, a *client.Array, spec task.Spec) (h *client.Handle, err error) {
 	if concurrencyLimit(spec) > 0 {
 		err = c.checkNoOtherRun(ctx, spec)
 	}
 	if err == nil {
 		spec.EachJobs, spec.EachMaxFails = spec.Array.Together, spec.Array.MaxFails
-		ref, err = c.Resubmit(ctx, a.Spec, workflow.WithArray(spec, nil), create.Elements{})
+		h, err = c.resubmitSpec(ctx, a.Spec, workflow.WithArray(spec, nil), client.Elements{})
 	}
 	if err != nil {
-		return Ref{}, fmt.Errorf("retry %s: %w", a.ID, err)
+		return nil, fmt.Errorf("retry %s: %w", a.ID(), err)
 	}
-	return ref, nil
+	return h, nil
 }
 
 // prepare returns the spec for a retry of t, with updated dependencies.
-func (r *retrier) prepare(ctx context.Context, t read.Task) (task.Spec, error) {
+func (r *retrier) prepare(ctx context.Context, t client.Task) (task.Spec, error) {
 	spec, err := RetrySpec(t)
 	if err == nil {
 		err = r.steps.checkCurrent(ctx, t)
@@ -365,7 +351,7 @@ func (r *retrier) retryMany(ctx context.Context, ids []task.ID) error {
 			err = r.enqueue(ctx, tasks[0])
 			tasks = tasks[1:]
 		} else {
-			err = r.report(ids[i], Ref{}, fmt.Errorf("submit: %s: %w", ids[i], taskstore.ErrNoTask))
+			err = r.report(ids[i], nil, fmt.Errorf("submit: %s: %w", ids[i], taskstore.ErrNoTask))
 		}
 	}
 	if err != nil {
@@ -376,7 +362,7 @@ func (r *retrier) retryMany(ctx context.Context, ids []task.ID) error {
 
 // enqueue adds a retry of t to the pending batch. If t may depend on a task in the batch, the batch is
 // submitted first, because t needs the new ID.
-func (r *retrier) enqueue(ctx context.Context, t read.Task) error {
+func (r *retrier) enqueue(ctx context.Context, t client.Task) error {
 	mayBePending := func(a task.After) bool { return task.CompareIDs(a.Task, r.pending[0].RetryRoot) >= 0 }
 	if len(r.pending) > 0 && slices.ContainsFunc(t.Spec.After, mayBePending) {
 		if err := r.flush(ctx); err != nil {
@@ -385,15 +371,15 @@ func (r *retrier) enqueue(ctx context.Context, t read.Task) error {
 	}
 	// A batch can neither carry an array's values nor check the rules against concurrent runs.
 	if t.Spec.Array != nil || t.Spec.Workflow != nil || t.Spec.Unique || t.Spec.KeyFor != 0 || t.Spec.Singleton || t.Spec.Schedule != "" {
-		ref, err := r.resubmit(ctx, t.ID)
-		if err == nil && ref.ID == "" {
+		h, err := r.resubmit(ctx, t.ID)
+		if err == nil && h == nil {
 			return nil
 		}
-		return r.report(t.ID, ref, err)
+		return r.report(t.ID, h, err)
 	}
 	spec, err := r.prepare(ctx, t)
 	if isRefusal(err) {
-		return r.report(t.ID, Ref{}, err)
+		return r.report(t.ID, nil, err)
 	}
 	r.pending = append(r.pending, spec)
 	return err
@@ -404,13 +390,13 @@ func (r *retrier) flush(ctx context.Context) error {
 	if r.pending = nil; len(specs) == 0 {
 		return nil
 	}
-	refs, err := r.client.CreateMany(ctx, specs)
-	for i, ref := range refs {
-		if ref.ID == "" {
+	handles, err := r.client.SubmitMany(ctx, specs)
+	for i, h := range handles {
+		if h == nil {
 			continue
 		}
-		r.retries[specs[i].RetryOf] = ref.ID
-		if err := r.report(specs[i].RetryOf, ref, nil); err != nil {
+		r.retries[specs[i].RetryOf] = h.ID()
+		if err := r.report(specs[i].RetryOf, h, nil); err != nil {
 			return err
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/mwqueue/mw/internal/client/read"
+	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/store/taskstore"
@@ -40,25 +40,25 @@ func RangeName(id task.ID, shape task.Array, r array.Range) string {
 // have included all of its elements, and none was cancelled, the error is a [RetriedError].
 //
 // RetryElements narrows s to the elements that it submits.
-func (c *Repairer) RetryElements(ctx context.Context, s *Selection, changes ...retries.Changes) (Ref, error) {
+func (c *Repairer) RetryElements(ctx context.Context, s *Selection, changes ...retries.Changes) (*client.Handle, error) {
 	a, err := c.client.Array(ctx, s.ID)
 	if err != nil {
-		return Ref{}, err
+		return nil, err
 	}
 	family, err := c.families.Family(ctx, s.ID, lookup.Everything)
 	if err != nil {
-		return Ref{}, fmt.Errorf("retry %s: %w", s.ID, err)
+		return nil, fmt.Errorf("retry %s: %w", s.ID, err)
 	}
 	selected := func(spans []retries.Span, wanted func(retries.Span) bool) []array.Range {
 		return retries.Intersect(s.Ranges, retries.Ranges(spans, wanted))
 	}
 	own := family[0].Elements
 	if unfinished := selected(own, func(x retries.Span) bool { return x.Status == "" }); len(unfinished) > 0 {
-		return Ref{}, read.NotEndedError(RangeName(s.ID, *a.Spec.Array, unfinished[0]))
+		return nil, client.NotEndedError(RangeName(s.ID, *a.Spec.Array, unfinished[0]))
 	}
 	// A retry has no values for the elements that it excludes.
 	if s.Ranges = selected(own, func(retries.Span) bool { return true }); len(s.Ranges) == 0 {
-		return Ref{}, fmt.Errorf("%w to retry: %s includes none of the selected elements", ErrNoElements, s.ID)
+		return nil, fmt.Errorf("%w to retry: %s includes none of the selected elements", ErrNoElements, s.ID)
 	}
 	if s.ByState && len(family) > 1 {
 		o := family.Outcome()
@@ -67,16 +67,16 @@ func (c *Repairer) RetryElements(ctx context.Context, s *Selection, changes ...r
 			return x.Run == s.ID || x.Status != "" && x.Status != task.StatusDone && !x.Status.IsFailure()
 		})
 		if len(done)+len(untried) == 0 {
-			return Ref{}, &RetriedError{s.ID, cmp.Or(o.ReplacedBy, family[len(family)-1].ID)}
+			return nil, &RetriedError{s.ID, cmp.Or(o.ReplacedBy, family[len(family)-1].ID)}
 		}
 		s.Ranges = retries.Merge(append(done, retries.Intersect(s.Ranges, o.Unsuccessful())...))
 	}
-	spec, err := read.Task{ID: s.ID, Spec: a.Spec}.Repeat()
+	spec, err := client.Task{ID: s.ID, Spec: a.Spec}.Repeat()
 	for _, c := range changes {
 		spec = c.Apply(spec)
 	}
 	if err == nil {
-		err = newStepResolver(c).checkCurrent(ctx, read.Task{ID: s.ID, Spec: a.Spec})
+		err = newStepResolver(c).checkCurrent(ctx, client.Task{ID: s.ID, Spec: a.Spec})
 	}
 	if err == nil {
 		spec, err = c.withNewestInputs(ctx, spec, true)
@@ -85,16 +85,16 @@ func (c *Repairer) RetryElements(ctx context.Context, s *Selection, changes ...r
 		spec, err = c.renewDependencies(ctx, spec, make(map[task.ID]task.ID))
 	}
 	if err != nil {
-		return Ref{}, err
+		return nil, err
 	}
-	return c.resubmitElements(ctx, a, s.Ranges, spec, family[0])
+	return c.newCall(false).resubmitElements(ctx, a, s.Ranges, spec, family[0])
 }
 
 // resubmitElements submits a retry of the selected elements of the run "old".
-func (c *Repairer) resubmitElements(ctx context.Context, a *Array, ranges []array.Range, spec task.Spec, old retries.Run) (Ref, error) {
+func (c *call) resubmitElements(ctx context.Context, a *client.Array, ranges []array.Range, spec task.Spec, old retries.Run) (*client.Handle, error) {
 	whole, err := c.wholeFamily(ctx, old)
 	if err != nil {
-		return Ref{}, fmt.Errorf("retry %s: %w", a.ID, err)
+		return nil, fmt.Errorf("retry %s: %w", a.ID(), err)
 	}
 	remaining := func(spans []retries.Span) []array.Range {
 		return retries.Ranges(spans, func(x retries.Span) bool { return x.Status != task.StatusDone })
@@ -111,17 +111,17 @@ func (c *Repairer) resubmitElements(ctx context.Context, a *Array, ranges []arra
 	spec.RetryRemaining = retries.Count(retries.Intersect(remaining(all), ranges)) == retries.Count(ranges)
 	shape, values, err := a.Again(ctx, ranges)
 	if err != nil {
-		return Ref{}, err
+		return nil, err
 	}
 	spec.Array = &shape
-	h, err := c.Resubmit(ctx, a.Spec, spec, values)
-	if unknown, ok := errors.AsType[unknownError](err); ok {
+	h, err := c.resubmitSpec(ctx, a.Spec, spec, values)
+	if unknown, ok := errors.AsType[*client.UnknownError](err); ok {
 		// Hide the UnknownError from the caller. ResolveSubmit might find the array and report
 		// success, but the array cannot run because its elements were not stored.
 		err = unknown.Unwrap()
 	}
 	if err != nil {
-		return Ref{}, fmt.Errorf("retry %s: %w", a.ID, err)
+		return nil, fmt.Errorf("retry %s: %w", a.ID(), err)
 	}
 	return h, nil
 }
@@ -136,7 +136,7 @@ func (c *Repairer) wholeFamily(ctx context.Context, member retries.Run) (lookup.
 }
 
 // openArray returns an array and the elements that were submitted to run.
-func (c *Repairer) openArray(ctx context.Context, id task.ID) (*Array, []array.Range, error) {
+func (c *Repairer) openArray(ctx context.Context, id task.ID) (*client.Array, []array.Range, error) {
 	a, err := c.client.Array(ctx, id)
 	if err != nil {
 		return nil, nil, err

@@ -7,8 +7,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/mwqueue/mw/internal/client/read"
-	"github.com/mwqueue/mw/internal/policy/rerun"
+	"github.com/mwqueue/mw/internal/client"
+	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 )
@@ -75,7 +75,7 @@ func (r *retrier) addStaleWorkflows(ctx context.Context, selected map[task.ID]wo
 			r.from[w.workflow.ID] = append(r.from[w.workflow.ID], w.step)
 		}
 	}
-	isStale := func(d rerun.Decision) bool {
+	isStale := func(d retries.Decision) bool {
 		w := selected[d.Task]
 		return w.ID != "" && (d.NeedsSetup || d.StaleInput && w.state == task.StatusSkipped)
 	}
@@ -84,8 +84,8 @@ func (r *retrier) addStaleWorkflows(ctx context.Context, selected map[task.ID]wo
 		if _, checked := r.resumes[id]; checked || id == "" || targets[root] != "" {
 			continue
 		}
-		_, plan, err := r.Workflow(ctx, id, rerun.Request{DryRun: true, From: r.from[id]})
-		isMoot := errors.Is(err, ErrSucceeded) || errors.Is(err, taskstore.ErrNoTask) || errors.Is(err, rerun.ErrNoStep)
+		_, plan, err := r.rerunWorkflow(ctx, id, retries.PlanRequest{DryRun: true, From: r.from[id]})
+		isMoot := errors.Is(err, ErrSucceeded) || errors.Is(err, taskstore.ErrNoTask) || errors.Is(err, retries.ErrNoStep)
 		if err != nil && !isRefusal(err) && !isMoot {
 			return err
 		}
@@ -99,18 +99,21 @@ func (r *retrier) addStaleWorkflows(ctx context.Context, selected map[task.ID]wo
 }
 
 // repeatWorkflow retries a workflow with all of its steps. If a filter matched the workflow, it is resumed.
-func (r *retrier) repeatWorkflow(ctx context.Context, t read.Task) (Ref, error) {
+func (r *retrier) repeatWorkflow(ctx context.Context, t client.Task) (*client.Handle, error) {
 	resumes := r.resumes[t.ID] || r.matched && t.State != string(task.StatusDone)
-	how := rerun.Request{Changes: r.changes, All: !resumes}
+	how := retries.PlanRequest{Changes: r.changes, All: !resumes}
 	if r.resumes[t.ID] {
 		how.From = r.from[t.ID]
 	}
 	if r.planned != nil {
 		how.Renewed = maps.Clone(r.retries)
 	}
-	h, _, err := r.Workflow(ctx, t.ID, how)
+	h, plan, err := r.rerunWorkflow(ctx, t.ID, how)
+	if r.plans != nil {
+		r.plans[t.ID] = plan
+	}
 	if err == nil {
-		r.retries[t.ID] = h.ID
+		r.retries[t.ID] = h.ID()
 	}
 	if r.matched && errors.Is(err, ErrSucceeded) {
 		err = nil

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/mwqueue/mw/internal/client/read"
+	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/store/taskstore"
@@ -16,16 +16,16 @@ import (
 // so it must not outlive one request.
 type stepResolver struct {
 	c     *Repairer
-	later map[task.ID]map[string]read.Task // by workflow and step name
+	later map[task.ID]map[string]client.Task // by workflow and step name
 }
 
 func newStepResolver(c *Repairer) *stepResolver {
-	return &stepResolver{c, make(map[task.ID]map[string]read.Task)}
+	return &stepResolver{c, make(map[task.ID]map[string]client.Task)}
 }
 
 // laterSteps returns the steps of the runs that follow a workflow. Each name has its task in the newest of those runs.
 // A cancelled or skipped task does not count.
-func (x *stepResolver) laterSteps(ctx context.Context, workflow task.ID) (map[string]read.Task, error) {
+func (x *stepResolver) laterSteps(ctx context.Context, workflow task.ID) (map[string]client.Task, error) {
 	if steps, ok := x.later[workflow]; ok {
 		return steps, nil
 	}
@@ -33,7 +33,7 @@ func (x *stepResolver) laterSteps(ctx context.Context, workflow task.ID) (map[st
 	if err != nil && !errors.Is(err, taskstore.ErrNoTask) {
 		return nil, err
 	}
-	byName := make(map[string]read.Task)
+	byName := make(map[string]client.Task)
 	for i := 1; i < len(family); i++ {
 		steps, err := x.c.client.Steps(ctx, family[i].ID)
 		if err != nil && !errors.Is(err, taskstore.ErrNoTask) {
@@ -50,21 +50,21 @@ func (x *stepResolver) laterSteps(ctx context.Context, workflow task.ID) (map[st
 }
 
 // replacement returns the task with which a later run has repeated a whole step of a workflow, or the zero Task.
-func (x *stepResolver) replacement(ctx context.Context, workflow task.ID, name, owner string) (read.Task, error) {
+func (x *stepResolver) replacement(ctx context.Context, workflow task.ID, name, owner string) (client.Task, error) {
 	steps, err := x.laterSteps(ctx, workflow)
 	t, ok := steps[name]
 	if !ok {
-		return read.Task{}, err
+		return client.Task{}, err
 	}
 	id, err := x.c.fullRunOf(ctx, t)
 	if err == nil {
 		t, err = x.c.client.Task(ctx, id)
 	}
 	if errors.Is(err, taskstore.ErrNoTask) {
-		return read.Task{}, nil
+		return client.Task{}, nil
 	}
 	if err != nil || t.Spec.Owner != owner || task.CompareIDs(t.Spec.StepOf, workflow) <= 0 {
-		return read.Task{}, err
+		return client.Task{}, err
 	}
 	return t, nil
 }
@@ -88,7 +88,7 @@ func (x *stepResolver) replacements(ctx context.Context, selected map[task.ID]wo
 }
 
 // checkCurrent refuses the retry of a step if a later run of its workflow has changed the step's definition or data.
-func (x *stepResolver) checkCurrent(ctx context.Context, step read.Task) error {
+func (x *stepResolver) checkCurrent(ctx context.Context, step client.Task) error {
 	spec := step.Spec
 	if spec.StepOf == "" {
 		return nil
@@ -101,7 +101,7 @@ func (x *stepResolver) checkCurrent(ctx context.Context, step read.Task) error {
 		return err
 	}
 	refuse := func(run task.ID, what string) error {
-		return fmt.Errorf("%s %w: %s, a later run of its workflow, has replaced %s; use the steps of that run", step.ID, read.ErrNotAgain, run, what)
+		return fmt.Errorf("%s %w: %s, a later run of its workflow, has replaced %s; use the steps of that run", step.ID, client.ErrNotAgain, run, what)
 	}
 	if newer.ID != "" && !newer.SpecGone && workDigest(newer.Spec) != workDigest(spec) {
 		return refuse(newer.Spec.StepOf, "the step "+spec.Step)
@@ -137,7 +137,7 @@ func (x *stepResolver) checkCurrent(ctx context.Context, step read.Task) error {
 }
 
 // hasNewData reports whether the replacement of a successful step has other data, or may still produce other data.
-func (x *stepResolver) hasNewData(ctx context.Context, old task.ID, newer read.Task, withFiles bool) (bool, error) {
+func (x *stepResolver) hasNewData(ctx context.Context, old task.ID, newer client.Task, withFiles bool) (bool, error) {
 	o, err := x.c.Outcome(ctx, newer.ID)
 	if err != nil || o.Failed() {
 		return false, err

@@ -10,8 +10,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/client/read"
-	"github.com/mwqueue/mw/internal/policy/rerun"
+	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/security/seal"
@@ -23,49 +22,54 @@ import (
 var ErrSucceeded = errors.New("has succeeded, so there is nothing to resume")
 
 // Workflow submits a new run of a finished workflow, and returns it with the plan. The run has a new task for each step
-// that package rerun selects, and reuses the other steps. The Ref is zero after a dry run.
+// that [retries.Plan] selects, and reuses the other steps. The handle is nil after a dry run.
 //
-// The error wraps [read.ErrNotEnded] while any run is unfinished, [ErrSucceeded] if nothing is left to run,
-// and [read.ErrNotAgain] if a step's spec or values are not stored.
-func (c *Repairer) Workflow(ctx context.Context, id task.ID, how rerun.Request) (Ref, []rerun.Decision, error) {
-	r := &workflowRepair{c: c, Request: how}
+// The error wraps [client.ErrNotEnded] while any run is unfinished, [ErrSucceeded] if nothing is left to run,
+// and [client.ErrNotAgain] if a step's spec or values are not stored.
+func (c *Repairer) Workflow(ctx context.Context, id task.ID, how retries.PlanRequest) (*client.Handle, []retries.Decision, error) {
+	return c.newCall(false).rerunWorkflow(ctx, id, how)
+}
+
+// rerunWorkflow implements [Repairer.Workflow].
+func (c *call) rerunWorkflow(ctx context.Context, id task.ID, how retries.PlanRequest) (*client.Handle, []retries.Decision, error) {
+	r := &workflowRepair{c: c.Repairer, PlanRequest: how}
 	if r.Renewed == nil {
 		r.Renewed = make(map[task.ID]task.ID)
 	}
 	plan, err := r.decide(ctx, id)
 	if err != nil {
-		return Ref{}, nil, err
+		return nil, nil, err
 	}
 	spec, err := r.build(ctx, plan)
 	if err != nil {
-		return Ref{}, nil, err
+		return nil, nil, err
 	}
 	if len(r.steps) == 0 || spec.Held || !spec.At.IsZero() {
-		whole := rerun.Decision{Name: "the workflow", Task: id, Action: rerun.Run, Reason: r.old.State, Held: spec.Held, At: spec.At}
+		whole := retries.Decision{Name: "the workflow", Task: id, Action: retries.ActionRun, Reason: r.old.State, Held: spec.Held, At: spec.At}
 		plan = slices.Insert(plan, 0, whole)
 	}
-	ctx = context.WithValue(caller.Inheriting(ctx), correctionKey{}, r.key)
+	ctx = caller.Inheriting(ctx)
 	reusesData := false
 	if spec.Schedule != "" {
 		if reusesData, err = r.reusesData(ctx); err != nil {
-			return Ref{}, nil, err
+			return nil, nil, err
 		}
 	}
 	guards, err := c.scheduleGuards(ctx, &spec, reusesData)
 	if err != nil || r.DryRun {
-		return Ref{}, plan, err
+		return nil, plan, err
 	}
-	h, err := c.resubmitWorkflow(ctx, r.old.Spec, spec, r.reused, len(r.steps) > 0, guards)
+	h, err := c.resubmitWorkflow(ctx, r.old.Spec, spec, r.reused, len(r.steps) > 0, client.Options{Guards: guards, StepKey: r.key})
 	return h, plan, err
 }
 
 // A workflowRepair reads a finished workflow, passes it to the planner, and submits the new run.
 type workflowRepair struct {
-	rerun.Request
+	retries.PlanRequest
 	c *Repairer
 
-	old     read.Task   // the run whose steps are examined
-	dropped []read.Task // the steps that a corrected workflow lacks
+	old     client.Task   // the run whose steps are examined
+	dropped []client.Task // the steps that a corrected workflow lacks
 	steps   []*repairStep
 	reused  []task.ID
 	key     seal.Key // set if a corrected workflow needs new seals
@@ -74,7 +78,7 @@ type workflowRepair struct {
 }
 
 // decide returns one decision for each of r.steps, followed by the dropped steps.
-func (r *workflowRepair) decide(ctx context.Context, id task.ID) (plan []rerun.Decision, err error) {
+func (r *workflowRepair) decide(ctx context.Context, id task.ID) (plan []retries.Decision, err error) {
 	tasks, err := r.findRun(ctx, id)
 	if err != nil {
 		return nil, err
@@ -82,7 +86,7 @@ func (r *workflowRepair) decide(ctx context.Context, id task.ID) (plan []rerun.D
 	if err := r.readSteps(ctx, tasks); err != nil {
 		return nil, err
 	}
-	var dropped []rerun.Decision
+	var dropped []retries.Decision
 	if r.File != nil {
 		if err := cmp.Or(r.File.Validate(), r.authorizeFile(ctx), r.checkSecrets()); err != nil {
 			return nil, err
@@ -99,8 +103,8 @@ func (r *workflowRepair) decide(ctx context.Context, id task.ID) (plan []rerun.D
 	if err := r.readRepetitions(ctx); err != nil {
 		return nil, err
 	}
-	plan = rerun.Plan(r.nodes())
-	if r.old.State == string(task.StatusDone) && !slices.ContainsFunc(plan, rerun.Decision.Runs) {
+	plan = retries.Plan(r.nodes())
+	if r.old.State == string(task.StatusDone) && !slices.ContainsFunc(plan, retries.Decision.Runs) {
 		return nil, fmt.Errorf("%s %w", r.old.ID, ErrSucceeded)
 	}
 	return append(plan, dropped...), nil
@@ -121,20 +125,22 @@ func (r *workflowRepair) forceRequested() error {
 	}
 	for _, name := range r.From {
 		if !slices.Contains(names, name) {
-			return fmt.Errorf("%s %w %.60q; its steps are %.300s", r.old.ID, rerun.ErrNoStep, name, strings.Join(names, ", "))
+			return fmt.Errorf("%s %w %.60q; its steps are %.300s", r.old.ID, retries.ErrNoStep, name, strings.Join(names, ", "))
 		}
 	}
 	return nil
 }
 
 // build returns the spec of the new run, and adds the gates to the plan.
-func (r *workflowRepair) build(ctx context.Context, plan []rerun.Decision) (spec task.Spec, err error) {
+func (r *workflowRepair) build(ctx context.Context, plan []retries.Decision) (spec task.Spec, err error) {
 	var steps []task.Step
 	for i, s := range r.steps {
-		if s.action, s.index = plan[i].Action, len(steps); s.action == rerun.Reuse {
-			mayBeInput := func(o *repairStep) bool { return o.action != rerun.Reuse && !o.old.Ended.After(s.old.Last.Started) }
+		if s.action, s.index = plan[i].Action, len(steps); s.action == retries.ActionReuse {
+			mayBeInput := func(o *repairStep) bool {
+				return o.action != retries.ActionReuse && !o.old.Ended.After(s.old.Last.Started)
+			}
 			if s.old.SpecGone && slices.ContainsFunc(r.steps[:i], mayBeInput) {
-				return spec, fmt.Errorf("%s %w: the history has not kept the dependencies of its step %s; resume it with --file", r.old.ID, read.ErrNotAgain, s.node.Name)
+				return spec, fmt.Errorf("%s %w: the history has not kept the dependencies of its step %s; resume it with --file", r.old.ID, client.ErrNotAgain, s.node.Name)
 			}
 			r.reused = append(r.reused, s.reusedAs())
 			continue
@@ -147,21 +153,21 @@ func (r *workflowRepair) build(ctx context.Context, plan []rerun.Decision) (spec
 			return spec, err
 		}
 		hasNewInput := !r.All && (plan[i].Repeats || s.node.Forced != "")
-		step.Spec.RetryFresh = s.old.ID != "" && s.action == rerun.Run && (step.Spec.AwaitsItems() || hasNewInput && (step.Spec.Array != nil || s.old.Spec.Array != nil))
+		step.Spec.RetryFresh = s.old.ID != "" && s.action == retries.ActionRun && (step.Spec.AwaitsItems() || hasNewInput && (step.Spec.Array != nil || s.old.Spec.Array != nil))
 		steps, plan[i].Held, plan[i].At = append(steps, step), step.Spec.Held, step.Spec.At
 	}
 	places, err := r.c.placesOf(ctx, r.dropped)
 	if err != nil {
 		return spec, err
 	}
-	if _, err = rerun.TakePlaces(steps, places); err == nil {
-		err = rerun.CheckOrder(steps)
+	if _, err = retries.TakePlaces(steps, places); err == nil {
+		err = retries.CheckOrder(steps)
 	}
 	if err != nil {
-		return spec, fmt.Errorf("%s %w: %w", r.old.ID, read.ErrNotAgain, err)
+		return spec, fmt.Errorf("%s %w: %w", r.old.ID, client.ErrNotAgain, err)
 	}
 	if spec = r.old.Spec.Again(r.old.ID); !r.All {
-		spec = rerun.KeepGates(spec, r.old.Spec, r.old.Submitted, time.Now())
+		spec = retries.KeepGates(spec, r.old.Spec, r.old.Submitted, time.Now())
 	}
 	spec.Held = spec.Held || r.wasPaused
 	if r.File != nil {
@@ -185,11 +191,11 @@ func (r *workflowRepair) reusesData(ctx context.Context) (bool, error) {
 	for _, s := range r.steps {
 		last := s.old.Last
 		switch {
-		case s.action != rerun.Reuse:
+		case s.action != retries.ActionReuse:
 			if s.inheritsFiles() && len(r.reused) > 0 {
 				return true, nil
 			}
-		case s.reusedAs() != s.old.ID, rerun.Earlier(s.old.ID, s.old.Spec) != "": // Another task holds the data.
+		case s.reusedAs() != s.old.ID, retries.Earlier(s.old.ID, s.old.Spec) != "": // Another task holds the data.
 			return true, nil
 		case s.old.Spec.Array != nil:
 			arrays = append(arrays, s.old.ID)
@@ -207,13 +213,13 @@ func (r *workflowRepair) reusesData(ctx context.Context) (bool, error) {
 
 // findRun sets r.old and returns its steps. A resume starts from the newest run that has steps, and a
 // complete repetition from the given run.
-func (r *workflowRepair) findRun(ctx context.Context, id task.ID) ([]read.Task, error) {
+func (r *workflowRepair) findRun(ctx context.Context, id task.ID) ([]client.Task, error) {
 	t, err := r.c.client.Task(ctx, id)
 	if err != nil {
 		return nil, err
 	}
 	if t.Spec.Workflow == nil {
-		return nil, fmt.Errorf("submit: %s: %w", id, read.ErrNoWorkflow)
+		return nil, fmt.Errorf("submit: %s: %w", id, client.ErrNoWorkflow)
 	}
 	family, err := r.c.families.Whole(ctx, retries.LinkOf(id, t.Spec))
 	if err != nil {
@@ -237,14 +243,14 @@ func (r *workflowRepair) findRun(ctx context.Context, id task.ID) ([]read.Task, 
 		case err != nil:
 			return nil, err
 		case r.old.SpecGone:
-			return nil, fmt.Errorf("%s %w: the history has not kept its settings; submit its file again", run.ID, read.ErrNotAgain)
+			return nil, fmt.Errorf("%s %w: the history has not kept its settings; submit its file again", run.ID, client.ErrNotAgain)
 		case len(unknown) > 0:
-			return nil, fmt.Errorf("%s %w: %s", run.ID, read.ErrNotAgain, task.UnknownText("this mw", unknown))
+			return nil, fmt.Errorf("%s %w: %s", run.ID, client.ErrNotAgain, task.UnknownText("this mw", unknown))
 		case len(steps)+len(r.old.Spec.Workflow.Plan) > 0:
 			return steps, nil
 		}
 	}
-	return nil, fmt.Errorf("%s %w: its steps were never submitted or are no longer stored; submit its file again", id, read.ErrNotAgain)
+	return nil, fmt.Errorf("%s %w: its steps were never submitted or are no longer stored; submit its file again", id, client.ErrNotAgain)
 }
 
 // unfinishedRunError explains why an unfinished run blocks a new run. A client that was killed can leave
@@ -261,8 +267,8 @@ func (c *Repairer) unfinishedRunError(ctx context.Context, id task.ID) error {
 }
 
 // mayHaveJournal reports whether a retry of an unsuccessful step could repeat the steps of a durable function.
-func (c *Repairer) mayHaveJournal(ctx context.Context, steps []read.Task) (found bool) {
-	err := c.conn.WithSession(ctx, func(s *coordinator.Session) (err error) {
+func (c *Repairer) mayHaveJournal(ctx context.Context, steps []client.Task) (found bool) {
+	err := c.client.WithSession(ctx, func(s *coordinator.Session) (err error) {
 		for _, t := range steps {
 			if !found && err == nil && t.State != string(task.StatusDone) && t.Attempts > 0 {
 				found, err = durable.HasJournal(ctx, s, t.ID, &t.Spec)

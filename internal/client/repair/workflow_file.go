@@ -10,9 +10,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/client/create"
-	"github.com/mwqueue/mw/internal/client/read"
-	"github.com/mwqueue/mw/internal/policy/rerun"
+	"github.com/mwqueue/mw/internal/client"
+	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/security/seal"
@@ -34,7 +33,7 @@ func (r *workflowRepair) authorizeFile(ctx context.Context) (err error) {
 	}
 	switch isSealed := slices.ContainsFunc(proofs, func(s task.Spec) bool { return s.Seal != "" }); {
 	case who.Verified && who.Name != old.Owner, !who.Verified && isSealed:
-		return fmt.Errorf("%s %w with a file: only its owner %q can change its steps, with a token", r.old.ID, read.ErrNotAgain, old.Owner)
+		return fmt.Errorf("%s %w with a file: only its owner %q can change its steps, with a token", r.old.ID, client.ErrNotAgain, old.Owner)
 	case !isSealed:
 		return nil
 	}
@@ -44,7 +43,7 @@ func (r *workflowRepair) authorizeFile(ctx context.Context) (err error) {
 	isForeign := func(s task.Spec) bool { return s.Owner != old.Owner || r.key.Verify(s) != nil }
 	provesParams := func(s task.Spec) bool { return !isForeign(s.WithParams(old.Workflow.Params)) }
 	if slices.ContainsFunc(proofs, isForeign) || !slices.ContainsFunc(proofs, provesParams) {
-		return fmt.Errorf("%s %w: %w", r.old.ID, read.ErrNotAgain, seal.ErrInvalid)
+		return fmt.Errorf("%s %w: %w", r.old.ID, client.ErrNotAgain, seal.ErrInvalid)
 	}
 	return nil
 }
@@ -68,7 +67,7 @@ func (r *workflowRepair) checkSecrets() error {
 	for _, variable := range slices.Sorted(maps.Keys(given)) {
 		if !provided[variable] {
 			const format = "%s %w with this file: its steps had the secret %s, %s; add \"secret: {%s: %[3]s}\" to the file, or submit the file instead"
-			return fmt.Errorf(format, r.old.ID, read.ErrNotAgain, given[variable], cause, variable)
+			return fmt.Errorf(format, r.old.ID, client.ErrNotAgain, given[variable], cause, variable)
 		}
 	}
 	return nil
@@ -95,18 +94,8 @@ func (r *workflowRepair) keepParams() {
 	file.Workflow, r.File = &w, &file
 }
 
-// correctionKey is the context key for the [seal.Key] that seals the steps of a corrected workflow.
-type correctionKey struct{}
-
-// CorrectionKey returns the key with which [Client.CreateWorkflow] must seal new steps, or nil. It is set after the
-// caller has been authorized to replace the commands of a sealed workflow.
-func CorrectionKey(ctx context.Context) seal.Key {
-	key, _ := ctx.Value(correctionKey{}).(seal.Key)
-	return key
-}
-
 // checkValues verifies the stored values of an array before they get a new seal.
-func (r *workflowRepair) checkValues(a *Array, values [][]byte) error {
+func (r *workflowRepair) checkValues(a *client.Array, values [][]byte) error {
 	if r.key == nil {
 		return nil
 	}
@@ -115,13 +104,13 @@ func (r *workflowRepair) checkValues(a *Array, values [][]byte) error {
 		valid = valid && seal.CoversValues(a.Spec.Seal, k, sha256.Sum256(block))
 	}
 	if !valid {
-		return fmt.Errorf("%s %w: %w", a.ID, read.ErrNotAgain, seal.ErrInvalid)
+		return fmt.Errorf("%s %w: %w", a.ID(), client.ErrNotAgain, seal.ErrInvalid)
 	}
 	return nil
 }
 
 // applyFile replaces r.steps with the steps of the corrected workflow. It returns the steps that were dropped.
-func (r *workflowRepair) applyFile(ctx context.Context) (dropped []rerun.Decision, err error) {
+func (r *workflowRepair) applyFile(ctx context.Context) (dropped []retries.Decision, err error) {
 	old, plan := r.steps, slices.Clone(r.File.Workflow.Plan)
 	byName, byKey := make(map[string]*repairStep), make(map[string]*repairStep)
 	for _, s := range old {
@@ -134,7 +123,7 @@ func (r *workflowRepair) applyFile(ctx context.Context) (dropped []rerun.Decisio
 		step.Spec.Key = caller.ScopedKey(ctx, step.Spec.Key)
 		s := cmp.Or(byKey[step.Spec.Key], byName[step.Name])
 		if s == nil || s.file != nil {
-			s = &repairStep{node: rerun.Node{Forced: "new step"}}
+			s = &repairStep{node: retries.Node{Forced: "new step"}}
 		}
 		r.steps[i], s.file, s.node.Name = s, step, step.Name
 	}
@@ -150,11 +139,11 @@ func (r *workflowRepair) applyFile(ctx context.Context) (dropped []rerun.Decisio
 	for _, s := range old {
 		if s.file == nil {
 			r.dropped = append(r.dropped, s.old)
-			dropped = append(dropped, rerun.Decision{Name: s.node.Name, Task: s.old.ID, Action: rerun.Drop, Reason: "not in the file"})
+			dropped = append(dropped, retries.Decision{Name: s.node.Name, Task: s.old.ID, Action: retries.ActionDrop, Reason: "not in the file"})
 		}
 	}
 	if len(dropped) == len(old) && len(old) > 0 {
-		return nil, fmt.Errorf("%s %w with this file, which has none of its steps; submit the file instead", r.old.ID, read.ErrNotAgain)
+		return nil, fmt.Errorf("%s %w with this file, which has none of its steps; submit the file instead", r.old.ID, client.ErrNotAgain)
 	}
 	return dropped, nil
 }
@@ -190,21 +179,21 @@ func (r *workflowRepair) compare(ctx context.Context, s *repairStep) (change str
 		return "", nil
 	}
 	a, ranges, err := r.c.fullRun(ctx, s.old.ID)
-	if errors.Is(err, read.ErrNotAgain) {
+	if errors.Is(err, client.ErrNotAgain) {
 		return unknown, nil
 	}
 	if err != nil {
 		return "", err
 	}
-	stored, given := create.Elements{Chosen: ranges}, create.Elements{Values: s.file.Values, Chosen: workflow.Ranges(s.file.Chosen)}
-	if stored.Values, err = a.StoredValues(ctx); err != nil {
+	stored, given := client.Elements{Chosen: ranges}, client.Elements{Values: s.file.Values, Chosen: workflow.Ranges(s.file.Chosen)}
+	if stored.Values, err = client.StoredValues(ctx, a); err != nil {
 		return "", err
 	}
 	if len(given.Chosen) == 0 {
 		given.Chosen = workflow.Ranges([][2]int{{0, spec.Array.Count - 1}})
 	}
-	before, storedErr := stored.Digest()
-	after, err := given.Digest()
+	before, storedErr := client.DigestElements(stored)
+	after, err := client.DigestElements(given)
 	if before != after {
 		change = "elements changed"
 	}
@@ -233,7 +222,7 @@ func (s *repairStep) corrected() task.Step {
 	}
 	spec, link := &step.Spec, old.Again(s.old.ID)
 	spec.RetryOf, spec.RetryRoot = link.RetryOf, link.RetryRoot
-	if s.action == rerun.Run && len(step.Chosen) > 0 {
+	if s.action == retries.ActionRun && len(step.Chosen) > 0 {
 		spec.RetryOf = "" // the old array must not supply the elements that the file omits
 	}
 	if !spec.Unique || spec.KeyFor != 0 { // the old step still holds the key
@@ -241,7 +230,7 @@ func (s *repairStep) corrected() task.Step {
 	}
 	if spec.Delay > 0 && spec.Delay == old.Delay {
 		spec.Delay = 0
-		*spec = rerun.KeepGates(*spec, task.Spec{Delay: old.Delay}, s.old.Submitted, time.Now())
+		*spec = retries.KeepGates(*spec, task.Spec{Delay: old.Delay}, s.old.Submitted, time.Now())
 	}
 	return step
 }

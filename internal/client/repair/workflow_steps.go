@@ -9,11 +9,10 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/client/read"
-	"github.com/mwqueue/mw/internal/policy/rerun"
+	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/policy/workflow"
-	"github.com/mwqueue/mw/internal/record/bulk"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
@@ -22,17 +21,17 @@ import (
 
 // A repairStep is a step of the workflow that is being repaired.
 type repairStep struct {
-	node     rerun.Node
-	old      read.Task       // zero for a new step
+	node     retries.Node
+	old      client.Task     // zero for a new step
 	outcome  retries.Outcome // counts manual retries
 	wasHeld  bool            // "mw hold" of the step itself was in effect when the step ended
 	file     *task.Step      // the corrected definition, if any
 	after    []repairEdge
 	external []task.After
 
-	repeatedAs read.Task // the manual retry that has repeated the step after its success, if any
+	repeatedAs client.Task // the manual retry that has repeated the step after its success, if any
 
-	action rerun.Action
+	action retries.Action
 	index  int // the position in the new run's plan, if the step runs
 }
 
@@ -47,16 +46,16 @@ type repairEdge struct {
 func needsSuccess(a task.After) bool { return cmp.Or(a.If, task.IfDone) == task.IfDone }
 
 // readSteps fills in r.steps.
-func (r *workflowRepair) readSteps(ctx context.Context, tasks []read.Task) error {
+func (r *workflowRepair) readSteps(ctx context.Context, tasks []client.Task) error {
 	finished, done := make([]workflow.FinishedStep, len(tasks)), make(map[task.ID]bool)
 	for i, t := range tasks {
 		if t.State == "" {
-			return fmt.Errorf("%s %w: its step %s has been deleted", r.old.ID, read.ErrNotAgain, t.ID)
+			return fmt.Errorf("%s %w: its step %s has been deleted", r.old.ID, client.ErrNotAgain, t.ID)
 		}
 		status := task.Status(t.State)
 		finished[i] = workflow.FinishedStep{ID: t.ID, Status: status, Last: t.Last, After: t.Spec.After, Tolerated: t.Spec.Tolerates(status)}
 		done[t.ID] = status == task.StatusDone || finished[i].Tolerated
-		r.steps = append(r.steps, &repairStep{old: t, node: rerun.Node{Name: cmp.Or(t.Spec.Step, t.Spec.Name, t.ID.Short()), Task: t.ID}})
+		r.steps = append(r.steps, &repairStep{old: t, node: retries.Node{Name: cmp.Or(t.Spec.Step, t.Spec.Name, t.ID.Short()), Task: t.ID}})
 	}
 	if err := cmp.Or(r.readEdges(ctx), r.readHolds(ctx)); err != nil {
 		return err
@@ -64,7 +63,7 @@ func (r *workflowRepair) readSteps(ctx context.Context, tasks []read.Task) error
 	unneeded := workflow.Unneeded(finished, func(id task.ID) bool { return done[id] })
 	for _, s := range r.steps {
 		if done[s.old.ID] || unneeded[s.old.ID] {
-			s.node.State = rerun.Accepted
+			s.node.State = retries.NodeAccepted
 		}
 		if err := r.readOutcome(ctx, s); err != nil {
 			return err
@@ -138,16 +137,16 @@ func (r *workflowRepair) readEdges(ctx context.Context) error {
 }
 
 func (r *workflowRepair) readHolds(ctx context.Context) error {
-	steps := slices.DeleteFunc(slices.Clone(r.steps), func(s *repairStep) bool { return !read.IsUnsuccessful(s.old) })
+	steps := slices.DeleteFunc(slices.Clone(r.steps), func(s *repairStep) bool { return !client.IsUnsuccessful(s.old) })
 	ids := make([]task.ID, len(steps))
 	for i, s := range steps {
 		ids[i] = s.old.ID
 	}
-	return r.c.conn.WithSession(ctx, func(s *coordinator.Session) error {
+	return r.c.client.WithSession(ctx, func(s *coordinator.Session) error {
 		found, err := taskstore.LoadEach(ctx, s, ids, taskstore.Parts{Children: func(name string) bool { return name == task.HeldName }})
 		for i, t := range found {
 			data, exists := t.Children[task.HeldName]
-			isPaused := string(data) == bulk.Paused
+			isPaused := string(data) == records.BulkPaused
 			steps[i].wasHeld, r.wasPaused = exists && task.ParseHeld(data) && !isPaused, r.wasPaused || isPaused
 		}
 		return err
@@ -169,7 +168,7 @@ func (r *workflowRepair) readOutcome(ctx context.Context, s *repairStep) error {
 		return conflictError(fmt.Sprintf("%s has not ended", s.outcome.Decider))
 	}
 	s.node.SetOutcome(s.outcome)
-	if rerun.Earlier(id, s.old.Spec) != "" {
+	if retries.Earlier(id, s.old.Spec) != "" {
 		_, ranges, err := r.c.fullRun(ctx, id)
 		s.node.Elements = retries.Count(ranges)
 		return err
@@ -186,7 +185,7 @@ func (s *repairStep) reusedAs() task.ID {
 }
 
 // nodes sorts r.steps topologically, and returns the input of the planner.
-func (r *workflowRepair) nodes() (nodes []rerun.Node) {
+func (r *workflowRepair) nodes() (nodes []retries.Node) {
 	var sorted []*repairStep
 	position := make(map[*repairStep]int)
 	var visit func(*repairStep)
@@ -203,7 +202,7 @@ func (r *workflowRepair) nodes() (nodes []rerun.Node) {
 			sawFailure := !needsSuccess(e.After) || e.step.old.Spec.AllowFailure
 			wasRepaired := e.step.repeatedAs.ID == "" && e.Task != "" && task.CompareIDs(e.Task, e.step.reusedAs()) < 0
 			outdated := sawFailure && wasRepaired || e.hasNewData
-			n.After = append(n.After, rerun.Edge{
+			n.After = append(n.After, retries.Edge{
 				Node: position[e.step], ElementWise: e.Each == task.EachElement, Outdated: outdated, AcceptsSkip: e.If == task.IfAny,
 				TornDown: s.isSetup(e) && s.outcome.Succeeded(),
 			})
@@ -225,35 +224,35 @@ func (r *workflowRepair) newStep(ctx context.Context, s *repairStep) (step task.
 		if step.Spec, err = s.old.Repeat(); err != nil {
 			return step, err
 		}
-		step.Spec = rerun.KeepGates(step.Spec, s.old.Spec, s.old.Submitted, time.Now())
+		step.Spec = retries.KeepGates(step.Spec, s.old.Spec, s.old.Submitted, time.Now())
 		if s.old.Spec.Unique && s.old.Spec.KeyFor == 0 {
 			step.Spec.Key, step.Spec.Unique = s.old.Spec.Key, true
 		}
 	}
 	step.Name, step.Spec.RetryPartial, step.Spec.Held = s.node.Name, false, step.Spec.Held || s.wasHeld
-	if s.node.Forced != "" || s.node.State == rerun.Unsuccessful && s.node.Status != task.StatusSkipped {
+	if s.node.Forced != "" || s.node.State == retries.NodeUnsuccessful && s.node.Status != task.StatusSkipped {
 		step.Spec = r.Changes.Apply(step.Spec)
 	}
 	if err := r.linkDependencies(ctx, s, &step); err != nil {
 		return step, err
 	}
 	switch hasArray := step.Spec.Array != nil; {
-	case s.file != nil && hasArray && s.action == rerun.Complete:
+	case s.file != nil && hasArray && s.action == retries.ActionComplete:
 		step.Chosen = workflow.Chosen(s.outcome.Unsuccessful())
-	case s.file == nil && hasArray, s.action == rerun.Complete:
+	case s.file == nil && hasArray, s.action == retries.ActionComplete:
 		err = r.copyElements(ctx, s, &step)
 	}
 	return step, err
 }
 
 // journalOf returns the journal of a step's latest run, so that the resumed step can continue it.
-func (r *workflowRepair) journalOf(ctx context.Context, s *repairStep, d rerun.Decision) (task.ID, error) {
+func (r *workflowRepair) journalOf(ctx context.Context, s *repairStep, d retries.Decision) (task.ID, error) {
 	if r.All || slices.Contains(r.From, s.node.Name) {
 		return "", nil
 	}
 	latest := s.old
 	if id := s.outcome.Decider; id != "" && id != latest.ID {
-		found, err := r.c.byID(ctx, id)
+		found, err := r.c.client.SpecsByID(ctx, id)
 		if err != nil {
 			return "", err
 		}
@@ -271,7 +270,7 @@ func (r *workflowRepair) linkDependencies(ctx context.Context, s *repairStep, st
 	}
 	for _, e := range s.after {
 		input, a := e.step, e.After
-		if input.action == rerun.Run || input.action == rerun.Complete && a.Each != task.EachElement {
+		if input.action == retries.ActionRun || input.action == retries.ActionComplete && a.Each != task.EachElement {
 			step.After = append(step.After, task.StepAfter{Step: input.index, If: a.If, Each: a.Each})
 			if a.Each == task.EachItem {
 				step.Spec = workflow.WithArray(step.Spec, nil)
@@ -280,15 +279,15 @@ func (r *workflowRepair) linkDependencies(ctx context.Context, s *repairStep, st
 		}
 		if a.Task = input.reusedAs(); input.old.Spec.Array != nil && input.repeatedAs.ID == "" && needsSuccess(a) && !input.old.Spec.AllowFailure {
 			a.Task = input.old.ID // an array counts its retries, but a retry may lack elements
-			if rerun.Earlier(a.Task, input.old.Spec) != "" && (a.Each == task.EachElement || input.old.Spec.RetryOf == "") {
+			if retries.Earlier(a.Task, input.old.Spec) != "" && (a.Each == task.EachElement || input.old.Spec.RetryOf == "") {
 				full, _, err := r.c.fullRun(ctx, a.Task)
 				if err != nil {
 					return err
 				}
-				a.Task = full.ID
+				a.Task = full.ID()
 			}
 		}
-		if a.Each == task.EachItem && a.Task != e.Task && s.action == rerun.Run { // a manual retry has new items
+		if a.Each == task.EachItem && a.Task != e.Task && s.action == retries.ActionRun { // a manual retry has new items
 			step.Spec = workflow.WithArray(step.Spec, nil)
 		}
 		step.Spec.After = append(step.Spec.After, a)
@@ -310,7 +309,7 @@ func (r *workflowRepair) renew(ctx context.Context, of task.ID, after []task.Aft
 		return slices.Concat(after, elementWise), nil // the step handles a failure that has not happened, so it may be skipped
 	}
 	// ErrWouldSkip would change the API's stable code and the exit code of a bulk retry, so the message includes the hint.
-	return nil, fmt.Errorf("%s %w: %s; retry the dependency first", of, read.ErrNotAgain, unmet)
+	return nil, fmt.Errorf("%s %w: %s; retry the dependency first", of, client.ErrNotAgain, unmet)
 }
 
 // copyElements stores the elements that must run again in a step that is an array.
@@ -319,7 +318,7 @@ func (r *workflowRepair) copyElements(ctx context.Context, s *repairStep, step *
 	if err != nil {
 		return err
 	}
-	if s.action == rerun.Complete {
+	if s.action == retries.ActionComplete {
 		ranges = s.outcome.Unsuccessful()
 	}
 	shape, e, err := a.Again(ctx, ranges)
@@ -337,15 +336,15 @@ func (r *workflowRepair) copyElements(ctx context.Context, s *repairStep, step *
 }
 
 // fullRun returns the newest run of an array that has all elements, starting from the given run. If the search ends at a
-// run that is not stored, the error wraps [read.ErrNotAgain], and the result is the largest run so far, or nil.
-func (c *Repairer) fullRun(ctx context.Context, id task.ID) (full *Array, ranges []array.Range, _ error) {
+// run that is not stored, the error wraps [client.ErrNotAgain], and the result is the largest run so far, or nil.
+func (c *Repairer) fullRun(ctx context.Context, id task.ID) (full *client.Array, ranges []array.Range, _ error) {
 	for id != "" {
 		a, own, err := c.openArray(ctx, id)
-		if errors.Is(err, read.ErrNoArray) && full != nil { // a fan-out that never got its items
+		if errors.Is(err, client.ErrNoArray) && full != nil { // a fan-out that never got its items
 			break
 		}
 		if errors.Is(err, taskstore.ErrNoTask) {
-			err = fmt.Errorf("%s %w: %v", id, read.ErrNotAgain, read.ErrElementsGone) // Wrapping would change the API's stable code.
+			err = fmt.Errorf("%s %w: %v", id, client.ErrNotAgain, client.ErrElementsGone) // Wrapping would change the API's stable code.
 		}
 		if err != nil {
 			return full, ranges, err
@@ -356,7 +355,7 @@ func (c *Repairer) fullRun(ctx context.Context, id task.ID) (full *Array, ranges
 		if retries.Count(own) == a.Spec.Array.Count {
 			break
 		}
-		id = rerun.Earlier(id, a.Spec)
+		id = retries.Earlier(id, a.Spec)
 	}
 	return full, ranges, nil
 }

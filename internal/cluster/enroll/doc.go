@@ -1,4 +1,4 @@
-// Package enroll admits hosts to a cluster that "mw cluster" manages, and renews their credentials.
+// Package enroll admits hosts to a cluster that "mw cluster" manages, renews their credentials, and plans a restore.
 //
 //	token, err := registry.CreateToken(ctx, enroll.Worker, time.Hour)   // on a server
 //	grant, err := enroll.Join(ctx, token, addresses, request)           // on the new host

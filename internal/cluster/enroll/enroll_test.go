@@ -75,6 +75,7 @@ func request(name string, role Role) JoinRequest {
 }
 
 func TestRefusals(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t)
 	worker, server, revoked := f.token(Worker), f.token(Server), f.token(Worker)
 	must(0, f.RevokeToken(t.Context(), revoked.ID))
@@ -110,6 +111,7 @@ func TestRefusals(t *testing.T) {
 }
 
 func TestWorkerLifecycle(t *testing.T) {
+	t.Parallel()
 	f, ctx, q := newFixture(t), t.Context(), request("w1", Worker)
 	token := f.token(Worker)
 	must(f.send(token, q)) // The host loses this reply.
@@ -147,6 +149,7 @@ func TestWorkerLifecycle(t *testing.T) {
 }
 
 func TestServersGetDistinctAndStableIDs(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t)
 	token := f.token(Server)
 	var wg sync.WaitGroup
@@ -198,6 +201,7 @@ func FuzzParseToken(f *testing.F) {
 }
 
 func TestOnlyARecordedRemovalCounts(t *testing.T) {
+	t.Parallel()
 	f, ctx := newFixture(t), t.Context()
 	token, lost, replaced, server := f.token(Worker), request("w1", Worker), request("w2", Worker), request("h2", Server)
 	file := must(access.Parse("grant", []byte(must(f.send(token, lost)).Access)))
@@ -244,6 +248,7 @@ func TestAuthoritiesAreOrdered(t *testing.T) {
 }
 
 func TestRestoredDataDoesNotUndoARotation(t *testing.T) {
+	t.Parallel()
 	f, ctx, q := newFixture(t), t.Context(), request("w1", Worker)
 	token := f.token(Worker)
 	old := must(access.Parse("grant", []byte(must(f.send(token, q)).Access)))
@@ -271,6 +276,7 @@ func TestRestoredDataDoesNotUndoARotation(t *testing.T) {
 }
 
 func TestJoinCanAskBeforeItReplacesAHost(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t)
 	token, first, second := f.token(Worker), request("w1", Worker), request("w1", Worker)
 	first.KeepsOthers, second.KeepsOthers = true, true
@@ -292,6 +298,7 @@ func TestJoinCanAskBeforeItReplacesAHost(t *testing.T) {
 // A restored server answers clients before it has stored its own member list. A standalone server never stores a list,
 // so it stays in that state for the whole test.
 func TestRestoreRemovesServersBeforeTheMemberListIsStored(t *testing.T) {
+	t.Parallel()
 	f, ctx := newFixture(t), t.Context()
 	must(f.send(f.token(Server), request("h2", Server)))
 	old := must(f.send(f.token(Server), request("h3", Server))).Cluster
@@ -329,6 +336,7 @@ func TestRestoreRemovesServersBeforeTheMemberListIsStored(t *testing.T) {
 }
 
 func TestFinishedRotationRemovesJoinTokensFromTheList(t *testing.T) {
+	t.Parallel()
 	f, ctx := newFixture(t), t.Context()
 	f.token(Worker)
 	must(0, f.Rotate(ctx, false))
@@ -344,6 +352,7 @@ func TestFinishedRotationRemovesJoinTokensFromTheList(t *testing.T) {
 }
 
 func TestOnlyAWorkersAddressFollowsItsRenewals(t *testing.T) {
+	t.Parallel()
 	f, ctx, q := newFixture(t), t.Context(), request("w1", Worker)
 	token := f.token(Worker)
 	file := must(access.Parse("grant", []byte(must(f.send(token, q)).Access)))

@@ -6,29 +6,29 @@ import (
 
 	"github.com/mwqueue/mw/internal/security/audit"
 	"github.com/mwqueue/mw/internal/security/auth"
-	"github.com/mwqueue/mw/internal/store/accounts"
+	"github.com/mwqueue/mw/internal/store/inventory"
 )
 
 // AccountMode returns the cluster's account mode. It also works for a cluster that was set up manually.
-func (r *Registry) AccountMode(ctx context.Context) (accounts.Mode, error) {
+func (r *Registry) AccountMode(ctx context.Context) (inventory.AccountMode, error) {
 	s, err := r.sessions.Session(ctx)
 	if err == nil {
 		err = s.Sync(ctx, "/")
 	}
 	if err != nil {
-		return accounts.Unset, err
+		return inventory.AccountsUnset, err
 	}
-	return accounts.ReadMode(ctx, s)
+	return inventory.ReadAccountMode(ctx, s)
 }
 
 // SetAccounts replaces the cluster's choice of accounts. It also works for a cluster that was set up manually.
-func (r *Registry) SetAccounts(ctx context.Context, settings accounts.Settings) error {
+func (r *Registry) SetAccounts(ctx context.Context, settings inventory.AccountSettings) error {
 	s, err := r.sessions.Session(ctx)
 	if err != nil {
 		return err
 	}
-	err = accounts.Write(ctx, s, settings)
-	entry := audit.Entry{Action: "cluster accounts", Target: string(cmp.Or(settings.Mode, accounts.Shared))}
+	err = inventory.WriteAccounts(ctx, s, settings)
+	entry := audit.Entry{Action: "cluster accounts", Target: string(cmp.Or(settings.Mode, inventory.AccountsShared))}
 	audit.Log{Sessions: r.sessions, Log: r.log}.RecordOutcome(ctx, err, entry)
 	return err
 }

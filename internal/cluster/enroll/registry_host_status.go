@@ -7,22 +7,22 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/store/hosts"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/store/inventory"
+	"github.com/mwqueue/mw/internal/sys/async"
 )
 
 // publishInterval is the time between two comparisons of the registry with the public records.
 const publishInterval = 3 * time.Second
 
-func (h Host) publicRecord() hosts.Record {
-	return hosts.Record{Name: h.Name, Role: string(h.Role), Address: h.Address, Worker: h.Role == Worker}
+func (h Host) publicRecord() inventory.Host {
+	return inventory.Host{Name: h.Name, Role: string(h.Role), Address: h.Address, Worker: h.Role == Worker}
 }
 
 // recordCall records that a host's agent is running. A failure must not keep the host from its credentials.
 func (r *Registry) recordCall(ctx context.Context, s *coordinator.Session, h Host, q Renewal) {
 	record := h.publicRecord()
 	record.Worker, record.Seen = record.Worker || q.RunsWorker, time.Now().UTC()
-	if err := hosts.Save(ctx, s, record); err != nil {
+	if err := inventory.SaveHost(ctx, s, record); err != nil {
 		r.log.Debug().Str("host", h.Name).Err(err).Msg("cannot record the agent's call")
 	}
 }
@@ -34,7 +34,7 @@ func (r *Registry) PublishHosts(ctx context.Context) error {
 		if err := r.publishHosts(ctx); err != nil {
 			r.log.Debug().Err(err).Msg("cannot publish the list of hosts")
 		}
-		if ctxtime.Sleep(ctx, publishInterval) != nil {
+		if async.Sleep(ctx, publishInterval) != nil {
 			return nil
 		}
 	}
@@ -45,7 +45,7 @@ func (r *Registry) publishHosts(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	published, err := hosts.Names(ctx, s) // Read first, so that a host that joins meanwhile keeps its record.
+	published, err := inventory.HostNames(ctx, s) // Read first, so that a host that joins meanwhile keeps its record.
 	if err != nil {
 		return err
 	}
@@ -57,7 +57,7 @@ func (r *Registry) publishHosts(ctx context.Context) error {
 	var failures error
 	for _, name := range published {
 		if _, isListed := slices.BinarySearch(names, name); !isListed {
-			failures = errors.Join(failures, hosts.Delete(ctx, s, name))
+			failures = errors.Join(failures, inventory.DeleteHost(ctx, s, name))
 		}
 	}
 	for _, name := range names {
@@ -66,7 +66,7 @@ func (r *Registry) publishHosts(ctx context.Context) error {
 		}
 		h, _, err := read[Host](ctx, s, hostPath(name))
 		if err == nil {
-			err = hosts.Add(ctx, s, h.publicRecord())
+			err = inventory.AddHost(ctx, s, h.publicRecord())
 		}
 		failures = errors.Join(failures, err)
 	}

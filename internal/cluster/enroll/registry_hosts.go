@@ -11,7 +11,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/security/audit"
-	"github.com/mwqueue/mw/internal/store/nodes"
+	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -279,7 +279,7 @@ func (r *Registry) Remove(ctx context.Context, name string) error {
 			v.removeMember(name)
 			ops = append(ops, v.save())
 		}
-		node, err := nodes.Get(ctx, v.s, name)
+		node, err := inventory.GetNode(ctx, v.s, name)
 		if err != nil {
 			return err
 		}

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/mwqueue/mw/internal/security/auth"
-	"github.com/mwqueue/mw/internal/store/accounts"
+	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -27,7 +27,7 @@ func loginName(server string) string {
 	return loginPrefix + server
 }
 
-// Login returns the API token for root on a server, so that root is the owner [accounts.Admin] on every server. It returns
+// Login returns the API token for root on a server, so that root is the owner [inventory.AdminOwner] on every server. It returns
 // the server's current token, which may be empty, if that token is valid or the cluster does not separate owners.
 func (r *Registry) Login(ctx context.Context, server, current string) (string, error) {
 	if err := r.revokeFormerLogins(ctx); err != nil {
@@ -48,7 +48,7 @@ func (r *Registry) Login(ctx context.Context, server, current string) (string, e
 		return "", err
 	}
 	// The token takes over the tasks and schedules of an earlier server with this name.
-	token := auth.Token{Name: name, Owner: accounts.Admin, Role: auth.Admin, Replaces: name}
+	token := auth.Token{Name: name, Owner: inventory.AdminOwner, Role: auth.Admin, Replaces: name}
 	secret, err := tokens.CreateToken(ctx, token)
 	if errors.Is(err, auth.ErrNoToken) || errors.Is(err, auth.ErrNotReplaceable) {
 		token.Replaces = ""
@@ -71,7 +71,7 @@ func (r *Registry) revokeFormerLogins(ctx context.Context) error {
 	}
 	for _, token := range tokens {
 		isHolder := func(m Member) bool { return loginName(m.Name) == token.Name }
-		isLogin := strings.HasPrefix(token.Name, loginPrefix) && token.Owner == accounts.Admin && token.Role == auth.Admin
+		isLogin := strings.HasPrefix(token.Name, loginPrefix) && token.Owner == inventory.AdminOwner && token.Role == auth.Admin
 		if !isLogin || slices.ContainsFunc(v.Members, isHolder) {
 			continue
 		}

@@ -8,11 +8,12 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/security/seal"
-	"github.com/mwqueue/mw/internal/store/accounts"
+	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/task"
 )
 
 func TestRootIsOneOwnerOnEveryServer(t *testing.T) {
+	t.Parallel()
 	f, ctx := newFixture(t), t.Context()
 	verify := func(secret string) (*auth.Grant, error) { return auth.NewVerifier(f.sessions).Verify(ctx, secret) }
 	must(f.send(f.token(Server), request("h2", Server)))
@@ -20,10 +21,10 @@ func TestRootIsOneOwnerOnEveryServer(t *testing.T) {
 		t.Error("a cluster without an account mode has created a login")
 	}
 
-	must(0, f.SetAccounts(ctx, accounts.Settings{Mode: accounts.Isolated}))
+	must(0, f.SetAccounts(ctx, inventory.AccountSettings{Mode: inventory.AccountsIsolated}))
 	first, second := must(f.Login(ctx, "h1", "")), must(f.Login(ctx, "h2", ""))
 	for _, secret := range []string{first, second} {
-		if g := must(verify(secret)); g.Owner != accounts.Admin || g.Role != auth.Admin {
+		if g := must(verify(secret)); g.Owner != inventory.AdminOwner || g.Role != auth.Admin {
 			t.Errorf("the login is %+v", g.Token)
 		}
 	}
@@ -47,9 +48,10 @@ func TestRootIsOneOwnerOnEveryServer(t *testing.T) {
 }
 
 func TestRootsWorkOutlastsItsServer(t *testing.T) {
+	t.Parallel()
 	f, ctx := newFixture(t), t.Context()
 	verify := func(secret string) (*auth.Grant, error) { return auth.NewVerifier(f.sessions).Verify(ctx, secret) }
-	must(0, f.SetAccounts(ctx, accounts.Settings{Mode: accounts.Isolated}))
+	must(0, f.SetAccounts(ctx, inventory.AccountSettings{Mode: inventory.AccountsIsolated}))
 	s := must(f.sessions.Session(ctx))
 	key := must(new(seal.KeyCache).Ensure(ctx, s))
 	must(s.Create(ctx, task.AssignmentsPath("w"), nil, coordinator.Persistent))
@@ -60,7 +62,7 @@ func TestRootsWorkOutlastsItsServer(t *testing.T) {
 	expectRights := func(event string) {
 		t.Helper()
 		for i, secret := range attempts {
-			if g, err := verify(secret); err != nil || g.Owner != accounts.Admin || g.Role != auth.Admin {
+			if g, err := verify(secret); err != nil || g.Owner != inventory.AdminOwner || g.Role != auth.Admin {
 				t.Errorf("after %s, the task of login %d has the grant %+v, %v", event, i, g, err)
 			}
 		}
@@ -69,7 +71,7 @@ func TestRootsWorkOutlastsItsServer(t *testing.T) {
 		must(f.send(f.token(Server), request("h2", Server)))
 		login := must(verify(must(f.Login(ctx, "h2", ""))))
 		attempts = append(attempts, key.AttemptToken(seal.Attempt{
-			Owner: accounts.Admin, Submitter: login.ID, Instance: "w", Assignment: "task-0000000001", Fence: assignment.Czxid,
+			Owner: inventory.AdminOwner, Submitter: login.ID, Instance: "w", Assignment: "task-0000000001", Fence: assignment.Czxid,
 		}))
 		expectRights("a join")
 		if isRemoved {

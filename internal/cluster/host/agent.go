@@ -9,7 +9,7 @@ import (
 	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/cluster/enroll"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/rs/zerolog"
 	"golang.org/x/sync/errgroup"
 )
@@ -89,7 +89,7 @@ func (h *Host) keepFresh(ctx context.Context, log zerolog.Logger) error {
 		if g, _ := h.Grant(); h.Role == enroll.Worker && len(g.Members) >= 3 && !renewed {
 			interval = min(longPoll, g.Lifetime/6)
 		}
-		if ctxtime.Sleep(ctx, interval) != nil {
+		if async.Sleep(ctx, interval) != nil {
 			return nil
 		}
 	}
@@ -110,7 +110,7 @@ func (h *Host) watchForRemoval(ctx context.Context) error {
 				return err
 			}
 		}
-		if ctxtime.Sleep(ctx, longPoll) != nil {
+		if async.Sleep(ctx, longPoll) != nil {
 			return nil
 		}
 	}

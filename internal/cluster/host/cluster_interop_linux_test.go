@@ -2,7 +2,6 @@ package host_test
 
 import (
 	"fmt"
-	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -35,11 +34,7 @@ func awaitServers(h *testbed.Host, n int) {
 func TestInteropBedManualPage(t *testing.T) {
 	t.Parallel()
 	bed := testbed.New(t, testbed.Config{})
-	page, err := os.ReadFile("../../../docs/operations/cluster.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	blocks := regexp.MustCompile("(?s)```sh\n(.*?)\n```").FindAllStringSubmatch(string(page), -1)
+	blocks := regexp.MustCompile("(?s)```sh\n(.*?)\n```").FindAllStringSubmatch(readProcedures(t, "cluster.md"), -1)
 	hosts := []*testbed.Host{bed.AddHost("h1"), bed.AddHost("h2"), bed.AddHost("h3"), bed.AddHost("w1")}
 	h1, w1, printed := hosts[0], hosts[3], ""
 	w1.Run("userdel mw")

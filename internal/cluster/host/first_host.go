@@ -9,7 +9,7 @@ import (
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/security/auth"
-	"github.com/mwqueue/mw/internal/store/accounts"
+	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/submit"
 )
 
@@ -44,7 +44,7 @@ func (h *Host) CreateLogin(ctx context.Context) error {
 	}
 	sessions := coordinator.NewClient(cfg)
 	defer sessions.Close()
-	tokens, admin := auth.Store{Sessions: sessions}, auth.Token{Name: accounts.Admin, Role: auth.Admin}
+	tokens, admin := auth.Store{Sessions: sessions}, auth.Token{Name: inventory.AdminOwner, Role: auth.Admin}
 	if err := tokens.RevokeToken(ctx, admin.Name); err != nil && !errors.Is(err, auth.ErrNoToken) {
 		return err
 	}

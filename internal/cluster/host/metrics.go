@@ -11,7 +11,6 @@ import (
 	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/cluster/enroll"
-	"github.com/mwqueue/mw/internal/cluster/scrape"
 	"github.com/rs/zerolog"
 )
 
@@ -48,14 +47,14 @@ func metricsVariable(process string) string { return "MW_" + strings.ToUpper(pro
 
 // metricsHandler returns the handler through which Prometheus reads the cluster's metrics.
 func (h *Host) metricsHandler(self enroll.Member, sessions *coordinator.Client, servers []string) http.Handler {
-	return scrape.Handler(scrape.Config{
+	return MetricsHandler(MetricsConfig{
 		Sessions: sessions, Servers: servers, Port: enroll.JoinPort,
 		Server: h.metricsSource(self, "server"), Master: h.metricsSource(self, "master"),
 	})
 }
 
 // metricsSource returns the metrics of one of the host's processes, which has the same variables as the agent.
-func (h *Host) metricsSource(self enroll.Member, process string) scrape.Source {
+func (h *Host) metricsSource(self enroll.Member, process string) MetricsSource {
 	address := cmp.Or(os.Getenv(metricsVariable(process)), metricsAddress(self, process))
 	name, port, _ := net.SplitHostPort(address) // The process rejects an invalid address.
 	address = net.JoinHostPort(cmp.Or(name, "127.0.0.1"), port)

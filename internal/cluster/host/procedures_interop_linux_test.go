@@ -94,7 +94,6 @@ func operateCluster(t *testing.T, m *manual) {
 	h1.Await("(" + doctor + ` --ignore lasting,slow || true) > found; cat found; grep "not replicated" found; grep "^1 finding" found`)
 
 	t.Log("log in")
-	cluster.step("Ports", "All of these connections use TLS") // The bed's firewalls block all other ports.
 	laptop, ca := bed.AddHost("laptop"), h1.Run("cat /var/lib/mw-cluster/ca.pem")
 	urls := regexp.MustCompile(`https://[^\s,]+,https://[^\s,]+,https://[^\s,]+:7181`).FindString(printed)
 	login := cluster.step("Create the cluster", "then opens the web UI")

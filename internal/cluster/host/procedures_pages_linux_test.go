@@ -14,12 +14,11 @@ import (
 
 // descriptiveSections lists the sections that need no scenario, as long as they have no step and no code block.
 var descriptiveSections = []string{
-	"Set up a production cluster", "Backup and disaster recovery", "Automatic recovery", "Failure detection", "Silent masters",
-	"The task counter",
+	"Set up a production cluster", "Backup and disaster recovery", "Direct connections", "The task counter",
 }
 
 // descriptiveTables lists the first column headings of the tables whose rows are not steps.
-var descriptiveTables = []string{"Goal", "TCP port", "Event", "Situation"}
+var descriptiveTables = []string{"Goal"}
 
 var (
 	headingPattern = regexp.MustCompile(`^#+ (.*)`)
@@ -53,13 +52,20 @@ type passage struct {
 func readManual(t *testing.T) *manual {
 	m := new(manual)
 	for _, name := range []string{"cluster.md", "disaster-recovery.md"} {
-		text, err := os.ReadFile("../../../docs/operations/" + name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		m.sections = append(m.sections, parsePage(name, string(text))...)
+		m.sections = append(m.sections, parsePage(name, readProcedures(t, name))...)
 	}
 	return m
+}
+
+// readProcedures returns a page without its last part, on the installation and the units, whose commands need the
+// release files.
+func readProcedures(t *testing.T, name string) string {
+	text, err := os.ReadFile("../../../docs/operations/" + name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	procedures, _, _ := strings.Cut(string(text), "\n## Install mw\n")
+	return procedures
 }
 
 // parsePage splits a page that starts with a heading.
@@ -251,12 +257,12 @@ func TestNewProcedureIsAGap(t *testing.T) {
 	for addition, want := range map[string]string{
 		"": "",
 		"The flag ~--paused~ is optional. ~mw ps~ lists tasks.": "",
-		"| Event | Behavior |\n|---|---|\n| A crash | None |":   "",
-		"## Failure detection\n\nIt is automatic.":              "",
+		"| Goal | Flags |\n|---|---|\n| Speed | None |":         "",
+		"## Direct connections\n\nIt is automatic.":             "",
 
 		"## Move a host\n\nCarry it.":                          "follows this section",
 		"## Repair\n\nRepeat it.":                              "follows this section",
-		"## Failure detection\n\n1. Wait.":                     "follows this step: 1. Wait.",
+		"## Direct connections\n\n1. Wait.":                    "follows this step: 1. Wait.",
 		"2. Reboot.":                                           "follows this step: 2. Reboot.",
 		"| Failure | Action |\n|---|---|\n| A fire | Leave. |": "follows this step: | A fire | Leave. |",
 		"  ~~~ini\n  a=b\n  ~~~":                               "follows this step: a=b",

@@ -2,6 +2,7 @@ package host
 
 import (
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -9,6 +10,10 @@ import (
 	"github.com/mwqueue/mw/internal/cluster/enroll"
 	"github.com/rs/zerolog"
 )
+
+// SignInFileVariable passes a host's master the file for its sign-in link. The master must not log the link,
+// because more users can read the journal than the host's directory.
+const SignInFileVariable = "MW_HOST_SIGN_IN_FILE"
 
 // Processes returns the names of the mw commands that the host runs, in starting order.
 func (h *Host) Processes() (names []string) {
@@ -46,6 +51,7 @@ func (h *Host) settings(process string) (flags []string, defaults map[string]str
 	case "master":
 		flags = []string{"--access", h.Path(masterAccessFile), "--api-listen", listenAddress(self.Address, enroll.APIPort)}
 		defaults["MW_DATA"] = h.Path("master")
+		defaults[SignInFileVariable] = filepath.Join(h.Path("master"), "sign-in-link")
 		defaults["MW_MASTER_PORTS"] = enroll.DirectPorts
 		defaults["MW_MASTER_ADVERTISE"] = self.Address
 		defaults["MW_MASTER_API_ADVERTISE"] = self.Address

@@ -10,8 +10,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-
-	"github.com/mwqueue/mw/internal/cluster/unit"
 )
 
 // Agent is the name of the process that runs [Host.RunAgent] under systemd.
@@ -23,8 +21,8 @@ var supportFiles = []struct {
 	text []byte
 	mode os.FileMode
 }{
-	{"/etc/systemd/system-generators/mw-mounts", unit.MountsGenerator, 0o755},
-	{"/etc/needrestart/conf.d/mw-cluster.conf", unit.NeedrestartConfig, 0o644},
+	{"/etc/systemd/system-generators/mw-mounts", MountsGenerator, 0o755},
+	{"/etc/needrestart/conf.d/mw-cluster.conf", NeedrestartConfig, 0o644},
 }
 
 // Units installs a host's processes as systemd units.
@@ -36,13 +34,13 @@ type Units struct {
 	Progress func(message string) // reports the steps that take time
 }
 
-func (u Units) path(process string) string { return filepath.Join(u.Dir, unit.Name(process)) }
+func (u Units) path(process string) string { return filepath.Join(u.Dir, UnitName(process)) }
 
 func (u Units) processes() []string { return append([]string{Agent}, u.Host.Processes()...) }
 
 func (u Units) isGenerated(process string) bool {
 	text, _ := os.ReadFile(u.path(process))
-	return bytes.HasPrefix(text, []byte(unit.HostHeader))
+	return bytes.HasPrefix(text, []byte(HostHeader))
 }
 
 // Check returns an error if the units cannot be installed without replacing an operator's units.
@@ -102,16 +100,16 @@ func (u Units) write() (names []string, err error) {
 			return nil, err
 		}
 	}
-	paths := &unit.Host{Dir: u.Host.Dir, Environment: u.Host.Path(environmentFile)}
+	paths := &UnitHost{Dir: u.Host.Dir, Environment: u.Host.Path(environmentFile)}
 	for _, process := range u.processes() {
-		text, err := unit.Unit{Process: process, Program: u.Program, After: names, Host: paths}.Text()
+		text, err := Unit{Process: process, Program: u.Program, After: names, Host: paths}.Text()
 		if err != nil {
 			return nil, err
 		}
 		if err := WriteFile(u.path(process), text, 0o644); err != nil {
 			return nil, err
 		}
-		names = append(names, unit.Name(process))
+		names = append(names, UnitName(process))
 	}
 	return names, nil
 }
@@ -161,14 +159,14 @@ func (u Units) Uninstall(ctx context.Context) error {
 	}
 	return errors.Join(
 		u.Host.Forget(),
-		systemctl(ctx, "disable", unit.Name(Agent)),
+		systemctl(ctx, "disable", UnitName(Agent)),
 		os.Remove(u.path(Agent)),
-		systemctl(ctx, "stop", "--no-block", unit.Name(Agent)),
+		systemctl(ctx, "stop", "--no-block", UnitName(Agent)),
 	)
 }
 
 func (u Units) remove(ctx context.Context, process string) error {
-	if err := systemctl(ctx, "disable", "--now", unit.Name(process)); err != nil {
+	if err := systemctl(ctx, "disable", "--now", UnitName(process)); err != nil {
 		return err
 	}
 	return os.Remove(u.path(process))
@@ -183,6 +181,6 @@ func systemctl(ctx context.Context, args ...string) error {
 
 // unitProperty returns a property of a process's unit, or the empty string if systemd does not answer.
 func unitProperty(ctx context.Context, process, name string) string {
-	output, _ := exec.CommandContext(ctx, "systemctl", "show", "--value", "--property="+name, unit.Name(process)).Output()
+	output, _ := exec.CommandContext(ctx, "systemctl", "show", "--value", "--property="+name, UnitName(process)).Output()
 	return string(bytes.TrimSpace(output))
 }

@@ -12,8 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/cluster/unit"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/rs/zerolog"
 )
 
@@ -104,13 +103,13 @@ func (u Units) update(ctx context.Context, process string) error {
 // further tries fail too. A process does not wait for other hosts before it counts as started.
 func (u Units) restart(ctx context.Context, process string) error {
 	began, earlierPID := time.Now(), unitProperty(ctx, process, "MainPID")
-	err := systemctl(ctx, "restart", unit.Name(process))
+	err := systemctl(ctx, "restart", UnitName(process))
 	if err == nil || unitProperty(ctx, process, "LoadState") != "loaded" {
 		return err
 	}
 	hasStarted, err := awaitRetries(ctx, func(name string) string { return unitProperty(ctx, process, name) })
 	if err != nil {
-		return fmt.Errorf("the %s has not started yet: %w; see journalctl -u %s", process, err, unit.Name(process))
+		return fmt.Errorf("the %s has not started yet: %w; see journalctl -u %s", process, err, UnitName(process))
 	}
 	if !hasStarted {
 		return startFailure{process, firstError(readJournal(ctx, process, began), earlierPID)}
@@ -139,7 +138,7 @@ func awaitRetries(ctx context.Context, property func(name string) string) (hasSt
 				return false, nil
 			}
 		}
-		if err := ctxtime.Sleep(ctx, 200*time.Millisecond); err != nil {
+		if err := async.Sleep(ctx, 200*time.Millisecond); err != nil {
 			return false, err
 		}
 	}
@@ -147,7 +146,7 @@ func awaitRetries(ctx context.Context, property func(name string) string) (hasSt
 
 func (u Units) reloadWorker(ctx context.Context, wanted instance) error {
 	u.Progress("reloading the worker; its tasks keep running")
-	if err := systemctl(ctx, "reload", unit.Name("worker")); err != nil {
+	if err := systemctl(ctx, "reload", UnitName("worker")); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, reloadTimeout)
@@ -157,7 +156,7 @@ func (u Units) reloadWorker(ctx context.Context, wanted instance) error {
 		if now := u.running(ctx, "worker"); !now.isOutdated && slices.Equal(now.args, wanted.args) {
 			return nil
 		}
-		if err := ctxtime.Sleep(ctx, 100*time.Millisecond); err != nil {
+		if err := async.Sleep(ctx, 100*time.Millisecond); err != nil {
 			return fmt.Errorf(`the worker has not reloaded: %w; "systemctl restart mw-worker" applies the settings`, err)
 		}
 	}
@@ -173,7 +172,7 @@ func (u Units) repeatProgress(message string) (stop func()) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		for pause := progressInterval / 10; ctxtime.Sleep(ctx, pause) == nil; pause = progressInterval {
+		for pause := progressInterval / 10; async.Sleep(ctx, pause) == nil; pause = progressInterval {
 			u.Progress(message)
 		}
 	}()

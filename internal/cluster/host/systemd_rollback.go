@@ -12,8 +12,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/mwqueue/mw/internal/cluster/unit"
 )
 
 // A startFailure means that a process has exited before it has accepted its settings.
@@ -24,7 +22,7 @@ type startFailure struct {
 
 func (f startFailure) Error() string {
 	if f.reason == "" {
-		return fmt.Sprintf("the %s cannot start; see journalctl -u %s", f.process, unit.Name(f.process))
+		return fmt.Sprintf("the %s cannot start; see journalctl -u %s", f.process, UnitName(f.process))
 	}
 	return fmt.Sprintf("the %s cannot start: %s", f.process, f.reason)
 }
@@ -33,7 +31,7 @@ func (f startFailure) Error() string {
 func readJournal(ctx context.Context, process string, since time.Time) string {
 	_ = exec.CommandContext(ctx, "journalctl", "--sync").Run() // Without it, the last entries may be missing.
 	start := fmt.Sprintf("--since=@%d", since.Unix())
-	output, _ := exec.CommandContext(ctx, "journalctl", "--output=json", start, "--unit="+unit.Name(process)).Output()
+	output, _ := exec.CommandContext(ctx, "journalctl", "--output=json", start, "--unit="+UnitName(process)).Output()
 	return string(output)
 }
 

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/cluster/enroll"
-	"github.com/mwqueue/mw/internal/cluster/unit"
 )
 
 // fakeSystemctl rejects the start of a process that has a setting with the value "bad", and logs the other starts.
@@ -56,7 +55,7 @@ func TestFailedStartIsUndone(t *testing.T) {
 			u := Units{Host: h, Dir: t.TempDir(), Progress: func(string) {}}
 			check(t, errors.Join(h.Save(), h.writeJSON(grantFile, enroll.Grant{Cluster: cluster})))
 			for _, process := range all {
-				check(t, os.WriteFile(u.path(process), []byte(unit.HostHeader), 0o644))
+				check(t, os.WriteFile(u.path(process), []byte(HostHeader), 0o644))
 			}
 			check(t, u.saveEnvironment([]string{"MW_MASTER_RETENTION=2h", "MW_SERVER_WORDS=ruok"}))
 			earlier, err := u.checkpoint()
@@ -72,7 +71,7 @@ func TestFailedStartIsUndone(t *testing.T) {
 			if string(now.environment) != string(earlier.environment) || !slices.Equal(now.installed, tt.after) {
 				t.Errorf("the host has the units %v and the variables %s", now.installed, now.environment)
 			}
-			if started, _ := os.ReadFile(h.Path("started")); !strings.HasSuffix(string(started), unit.Name(tt.lastStart)+"\n") {
+			if started, _ := os.ReadFile(h.Path("started")); !strings.HasSuffix(string(started), UnitName(tt.lastStart)+"\n") {
 				t.Errorf("the started units are %q, want the %s last", started, tt.lastStart)
 			}
 		})

@@ -26,12 +26,14 @@ const (
 type Manifest []Entry
 
 // An Entry is a file, a symbolic link or a directory. It is a directory if Blob and Link are empty.
+//
+//mw:record File manifest entry: One line of a manifest in the blob store.
 type Entry struct {
-	Path     Name        `json:"path"` // relative and slash-separated
-	Blob     Ref         `json:"blob,omitempty"`
-	Link     Name        `json:"link,omitempty"`
-	Perm     fs.FileMode `json:"mode,omitempty"`
-	Modified int64       `json:"modified,omitempty"` // Unix seconds
+	Path     Name        `json:"path"`               // relative and slash-separated
+	Blob     Ref         `json:"blob,omitempty"`     // a file's content; a hard link has it too
+	Link     Name        `json:"link,omitempty"`     // the target of a symbolic link; a directory has neither Blob nor Link
+	Perm     fs.FileMode `json:"mode,omitempty"`     // the permissions
+	Modified int64       `json:"modified,omitempty"` // the modification time, in Unix seconds
 
 	// A reader that ignores the fields below still obtains the right content for every path.
 	Nanos    int  `json:"nanos,omitempty"`     // the fraction of Modified

@@ -31,7 +31,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/record/blobref"
+	"github.com/mwqueue/mw/internal/records"
 )
 
 // A Ref identifies content by its SHA-256 in hex and its size, as in "2cf24d…9824-5".
@@ -55,7 +55,7 @@ func newRef(sum []byte, size int64) Ref {
 }
 
 // Size returns the size of the content, or -1 if r is malformed.
-func (r Ref) Size() int64 { return blobref.Size(string(r)) }
+func (r Ref) Size() int64 { return records.BlobSize(string(r)) }
 
 // Valid reports whether r is well formed.
 func (r Ref) Valid() bool { return r.Size() >= 0 }
@@ -67,7 +67,7 @@ func Key(namespace string, r Ref) string { return namespace + "/" + string(r) }
 func RefOf(key string) Ref { return Ref(key[strings.LastIndexAny(key, "/.")+1:]) }
 
 // ValidPath reports whether path is safe as a namespace or key.
-func ValidPath(path string) bool { return blobref.ValidPath(path) }
+func ValidPath(path string) bool { return records.ValidBlobPath(path) }
 
 func checkKey(key string) error {
 	if !ValidPath(key) || !RefOf(key).Valid() {

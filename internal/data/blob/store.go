@@ -10,7 +10,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 )
 
 // A Backend holds objects under keys that satisfy [ValidPath]. It is safe for concurrent use.
@@ -86,7 +86,7 @@ func (s Store) Retry(ctx context.Context, try func() error) error {
 		if s.Retrying != nil {
 			s.Retrying(err)
 		}
-		if err := ctxtime.Sleep(ctx, pause-rand.N(pause/4)); err != nil {
+		if err := async.Sleep(ctx, pause-rand.N(pause/4)); err != nil {
 			return err
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 )
 
 // A Change describes new settings. A nil field keeps its setting.
@@ -108,7 +108,7 @@ func requestLocation(ctx context.Context, s *coordinator.Session, l Location, is
 
 // poll reads the settings after a short pause.
 func poll(ctx context.Context, s *coordinator.Session) (Settings, error) {
-	if err := ctxtime.Sleep(ctx, 25*time.Millisecond); err != nil {
+	if err := async.Sleep(ctx, 25*time.Millisecond); err != nil {
 		return Settings{}, err
 	}
 	data, _, err := s.Get(ctx, Path)

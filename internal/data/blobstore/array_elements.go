@@ -11,9 +11,9 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/blob"
-	"github.com/mwqueue/mw/internal/record/restorelog"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/store/taskstore"
-	"github.com/mwqueue/mw/internal/sys/gopool"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -59,7 +59,7 @@ func (c *Client) Label(ctx context.Context, namespace string, s *Segment) {
 // An origin identifies an array among the copies of a cluster.
 type origin struct {
 	submitted int64 // in Unix milliseconds on ZooKeeper's clock; 0 if unknown
-	restores  restorelog.Log
+	restores  records.RestoreLog
 }
 
 // excludes reports whether a segment belongs to another copy of the cluster.
@@ -156,7 +156,7 @@ type ElementReader struct {
 
 type rankedElement struct {
 	Element
-	rank int // see restorelog.Log.Rank; 0 if the segment is unlabeled
+	rank int // see records.RestoreLog.Rank; 0 if the segment is unlabeled
 }
 
 // replaces is like [Element.IsAfter], but an attempt after a restore also replaces the attempts that
@@ -221,7 +221,7 @@ func (r *ElementReader) list(ctx context.Context, block int) error {
 func (r *ElementReader) readAhead(ctx context.Context, from int) error {
 	r.unread = slices.DeleteFunc(r.unread, func(s segmentKey) bool { return s.last < from })
 	next := r.unread[:min(len(r.unread), Concurrency)]
-	segments, err := gopool.Map(ctx, Concurrency, next, func(ctx context.Context, k segmentKey) (Segment, error) {
+	segments, err := async.Map(ctx, Concurrency, next, func(ctx context.Context, k segmentKey) (Segment, error) {
 		return readSegment(ctx, r.store, k.key)
 	})
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/restorelog"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/task"
 )
@@ -21,27 +21,31 @@ import (
 // of the cluster's data.
 //
 // A claim has its own znode, because masters of 1.1.0 drop unknown fields from the settings.
+//
+//mw:record Store claim: The data of /blobstore/stores/<id>.
 type claim struct {
 	incarnation
 
 	// Tokens holds the latest tokens, oldest first. A token is added before it is written to the
-	// store. Earlier tokens stay valid, because a write can fail or take effect late.
+	// store. Earlier tokens stay valid, because a write can fail or take effect late. There are at most 32, and the
+	// claim is lost if the store has another token.
 	Tokens []string `json:"tokens,omitempty"`
 
 	// Lost is the reason why the claim has ended. Only an adoption clears it.
 	Lost string `json:"lost,omitempty"`
 
-	// Generations has an entry for each location at which the store has been used. See checkCurrent.
+	// Generations has the store's generation at each location that it has had. A directory with a lower generation
+	// is not used.
 	Generations map[string]int64 `json:"generations,omitempty"`
 }
 
 // An incarnation is an unbroken history of the cluster's data. It begins when the cluster creates
 // or adopts a store.
 type incarnation struct {
-	Name    string   `json:"incarnation,omitempty"`
-	Restore string   `json:"restore,omitempty"` // see restorelog.Log.Label
-	Tree    string   `json:"tree,omitempty"`    // see attempts.TreeID
-	First   task.Seq `json:"first,omitempty"`   // the first task number that the incarnation issues
+	Name    string   `json:"incarnation,omitempty"` // a random name, chosen when the cluster created or adopted the store
+	Restore string   `json:"restore,omitempty"`     // the latest restore ID at that time, or "original"; the claim is lost if it changes
+	Tree    string   `json:"tree,omitempty"`        // the czxid and the ctime of /tasks
+	First   task.Seq `json:"first,omitempty"`       // the first task number that the incarnation issues
 }
 
 // The reasons for which a claim is lost.
@@ -56,7 +60,7 @@ const maxTokens = 32
 // judge ends the claim if the cluster has been restored, or if the store has another cluster's token.
 func (c *claim) judge(restore, token string) {
 	switch {
-	case cmp.Or(c.Restore, restorelog.Original) != restore:
+	case cmp.Or(c.Restore, records.OriginalLabel) != restore:
 		c.Lost = lostByRestore
 	case c.Lost == "" && token != "" && !slices.Contains(c.Tokens, token):
 		c.Lost = lostToOther
@@ -91,12 +95,12 @@ func newIncarnation(ctx context.Context, s *coordinator.Session) (incarnation, e
 	return incarnation{rand.Text(), restores.Label(), tree, next}, err
 }
 
-func readRestores(ctx context.Context, s *coordinator.Session) (restorelog.Log, error) {
-	data, _, err := s.Get(ctx, restorelog.Path)
+func readRestores(ctx context.Context, s *coordinator.Session) (records.RestoreLog, error) {
+	data, _, err := s.Get(ctx, records.RestoreLogPath)
 	if errors.Is(err, coordinator.ErrNoNode) {
 		err = nil
 	}
-	return restorelog.Parse(data), err
+	return records.ParseRestoreLog(data), err
 }
 
 // readCounter returns the ID of the znode tree and the number of the next task.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/blob"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -191,7 +191,7 @@ func (m *claimant) establishLocked(ctx context.Context, store *openStore) (claim
 	}
 	token := before
 	for until := time.Now().Add(challengeWait); token != "" && token == before && time.Now().Before(until); {
-		if err := ctxtime.Sleep(ctx, time.Second); err != nil {
+		if err := async.Sleep(ctx, time.Second); err != nil {
 			return c, err
 		}
 		if c, token, err = m.inspect(ctx, store); err != nil || c.Lost != "" {

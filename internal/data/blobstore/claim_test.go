@@ -13,7 +13,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/data/blob/s3/s3test"
-	"github.com/mwqueue/mw/internal/record/bulk"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver/wal/waltest"
 )
@@ -97,8 +97,8 @@ func TestStoreWithoutAClaimNeedsNoAdoption(t *testing.T) {
 		defer c.stop()
 		removed, kept := Must(c.run("a", "a")), Must(c.run("b", "b"))
 		c.remove(removed)
-		_, _ = c.s.Create(c.ctx, bulk.RemovalsPath, nil, coordinator.Persistent)
-		Must(c.s.Create(c.ctx, bulk.RemovalPrefix+"0", []byte(`{"tasks":"0"}`), coordinator.Persistent))
+		_, _ = c.s.Create(c.ctx, records.RemovalsPath, nil, coordinator.Persistent)
+		Must(c.s.Create(c.ctx, records.RemovalPrefix+"0", []byte(`{"tasks":"0"}`), coordinator.Persistent))
 		Must(c.startMasters().Collect(c.ctx))
 		c.wantStored(true, kept.input, kept.output)
 		c.wantStored(false, removed.output)

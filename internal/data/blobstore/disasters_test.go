@@ -20,7 +20,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/data/blob/s3/s3test"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/zkserver/wal/waltest"
 )
 
@@ -139,7 +139,7 @@ func (f failingDisk) do(ctx context.Context, request func() error) error {
 	case s3test.SlowDown:
 		return syscall.EIO
 	case s3test.Timeout:
-		return cmp.Or(ctxtime.Sleep(ctx, time.Minute), error(syscall.ETIMEDOUT))
+		return cmp.Or(async.Sleep(ctx, time.Minute), error(syscall.ETIMEDOUT))
 	case s3test.LostResponse:
 		return cmp.Or(request(), error(syscall.ESTALE))
 	}

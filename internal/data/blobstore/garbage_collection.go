@@ -18,7 +18,7 @@ import (
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/internal/store/taskstore"
-	"github.com/mwqueue/mw/internal/sys/gopool"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -214,7 +214,7 @@ func (c *collection) markAvailable(ctx context.Context, roots []Root) (unreadabl
 	}
 	var mu sync.Mutex     // protects c.inputs, c.expanded and c.usage
 	const concurrency = 2 // a manifest can be large
-	err = gopool.Each(ctx, concurrency, slices.Collect(maps.Keys(manifests)), func(ctx context.Context, key string) error {
+	err = async.Each(ctx, concurrency, slices.Collect(maps.Keys(manifests)), func(ctx context.Context, key string) error {
 		if has, err := c.store.Has(ctx, key); !has {
 			return err
 		}

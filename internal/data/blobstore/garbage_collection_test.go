@@ -16,7 +16,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/data/blob/blobtest"
-	"github.com/mwqueue/mw/internal/record/definition"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
@@ -292,11 +292,11 @@ func TestArchivedDefinitionKeepsItsInputs(t *testing.T) {
 		f.skipGrace()
 		f.spec.Shell = strings.Repeat(": ", 2000)
 		spec := task.Spec{Workflow: &task.Workflow{Plan: []task.Step{{Name: "a", Spec: f.spec}}}}
-		block, parts := task.ParseHistory(0, nil), make(definition.Parts)
+		block, parts := task.ParseHistory(0, nil), make(records.DefinitionParts)
 		block.Add(task.Finished{ID: task.Seq(0).TaskID(), Spec: task.Inline(spec.Encode()), Status: task.StatusSkipped}.ShortWith(parts))
-		f.create(definition.Path, nil)
+		f.create(records.DefinitionsPath, nil)
 		for digest, content := range parts {
-			f.create(digest.Path(), definition.Pack(content))
+			f.create(digest.Path(), records.PackDefinition(content))
 		}
 		f.create(task.HistoryBlockPath(0), block.Encode())
 		Must(0, f.collect(f.s))

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/bulk"
+	"github.com/mwqueue/mw/internal/records"
 )
 
 // spareUnknown removes the candidates that are in their grace period, and updates the [ledger].
@@ -95,7 +95,7 @@ func (c *collection) classifyArtifacts(ctx context.Context, items map[string]evi
 	}
 	removals, err := c.readRemovals(ctx)
 	for item, n := range unexplained {
-		if slices.ContainsFunc(removals, func(s bulk.Set) bool { return s.Has(n) }) {
+		if slices.ContainsFunc(removals, func(s records.TaskSet) bool { return s.Has(n) }) {
 			items[item] = referenced
 		}
 	}
@@ -103,9 +103,9 @@ func (c *collection) classifyArtifacts(ctx context.Context, items map[string]evi
 }
 
 // readRemovals returns the numbers of the tasks that "mw rm" has removed recently.
-func (c *collection) readRemovals(ctx context.Context) (removals []bulk.Set, err error) {
-	err = readAllChildren(ctx, c.s, bulk.RemovalsPath, func(_ string, got coordinator.Got) error {
-		if set, err := bulk.ParsePayload(got.Bytes); err == nil && c.usage.Measured.Sub(got.Stat.Ctime) < UnknownGrace {
+func (c *collection) readRemovals(ctx context.Context) (removals []records.TaskSet, err error) {
+	err = readAllChildren(ctx, c.s, records.RemovalsPath, func(_ string, got coordinator.Got) error {
+		if set, err := records.ParseBulkPayload(got.Bytes); err == nil && c.usage.Measured.Sub(got.Stat.Ctime) < UnknownGrace {
 			removals = append(removals, set)
 		}
 		return nil

@@ -6,13 +6,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/bulk"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/sys/async"
 )
 
 func (v *Service) requestCollection() {
-	wakeup.Send(v.collect)
+	async.Wake(v.collect)
 }
 
 // collectInterval is the time between garbage collections.
@@ -24,7 +23,7 @@ func (v *Service) runCollector(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { v.keepClaim(ctx, c.claimant) })
-	removals := v.s.FollowChildren(ctx, bulk.RemovalsPath)
+	removals := v.s.FollowChildren(ctx, records.RemovalsPath)
 	lastRemoval := (<-removals).Stat.Pzxid
 	timer := time.NewTimer(time.Minute)
 	defer timer.Stop()
@@ -61,7 +60,7 @@ func (v *Service) runCollector(ctx context.Context) {
 		}
 		removed = false
 		timer.Reset(collectInterval)
-		_ = ctxtime.Sleep(ctx, min(time.Since(began), time.Minute)) // leaves the servers time for other work
+		_ = async.Sleep(ctx, min(time.Since(began), time.Minute)) // leaves the servers time for other work
 	}
 }
 

@@ -69,16 +69,18 @@ func (h StoreHealth) Failing() bool {
 func (h StoreHealth) Unreadable() bool { return h.State == StateMissing || h.State == StateUnavailable }
 
 // A serverRecord is the data of a master's znode under serversPath.
+//
+//mw:record Blob server: The data of /blobstore/servers/<session>, which each master writes.
 type serverRecord struct {
-	Root   string      `json:"root"` // the URL of the store that the master serves, or ""
-	Direct task.Direct `json:"direct"`
+	Root   string      `json:"root"`   // the URL of the store that the master serves, or ""
+	Direct task.Direct `json:"direct"` // the master's endpoint
 
 	// Masters of version 1.1.0 omit these fields.
 	Probed string      `json:"probed,omitempty"` // the URL of the store that Access describes
-	Access StoreAccess `json:"access,omitzero"`
+	Access StoreAccess `json:"access,omitzero"`  // the result of the master's probes
 
 	// Unreachable lists the other masters that this master, lacking the store, could not use either.
-	// The record of a dead master remains until its session expires.
+	// The record of a dead master remains until its session expires. Readers ignore the state of these sessions.
 	Unreachable []string `json:"unreachable,omitempty"`
 
 	name string // of the znode

@@ -16,8 +16,8 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/blob"
-	"github.com/mwqueue/mw/internal/sys/diskspace"
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/sys/async"
+	"github.com/mwqueue/mw/internal/sys/filetree"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -223,7 +223,7 @@ func (v *Service) probe(ctx context.Context, settings Settings, store *openStore
 		r.state = StateFull
 	}
 	if !store.root.isS3() {
-		disk := diskspace.Of(store.root.URL)
+		disk := filetree.DiskUsageOf(store.root.URL)
 		r.lowSpace = disk.Free.Bytes < min(disk.Size.Bytes/20, 10<<30)
 	}
 	return r
@@ -310,7 +310,7 @@ func (b *servedBackend) Size(ctx context.Context, key string) (int64, error) {
 
 func (b *servedBackend) observe(err error) error {
 	if err != nil && !errors.Is(err, blob.ErrNotFound) {
-		wakeup.Send(b.failures)
+		async.Wake(b.failures)
 	}
 	return err
 }

@@ -12,8 +12,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/security/caller"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
-	"github.com/mwqueue/mw/internal/sys/gopool"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -128,7 +127,7 @@ func awaitSweep(ctx context.Context, s *coordinator.Session) error {
 	}
 	first, exists, err := s.Exists(ctx, sweepPath)
 	for now := first; err == nil && exists && now.Czxid == first.Czxid; {
-		if err = ctxtime.Sleep(ctx, 20*time.Millisecond); err == nil {
+		if err = async.Sleep(ctx, 20*time.Millisecond); err == nil {
 			now, exists, err = s.Exists(ctx, sweepPath)
 		}
 	}
@@ -141,7 +140,7 @@ func (c *Client) Missing(ctx context.Context, keys []string) (missing []string, 
 	if err != nil {
 		return nil, err
 	}
-	has, err := gopool.Map(ctx, Concurrency, keys, c.Store(ClientPatience).Has)
+	has, err := async.Map(ctx, Concurrency, keys, c.Store(ClientPatience).Has)
 	if err != nil || ctx.Err() != nil {
 		return nil, errorOr(ctx, err)
 	}

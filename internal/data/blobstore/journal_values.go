@@ -11,7 +11,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/policy/journal"
-	"github.com/mwqueue/mw/internal/sys/gopool"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -100,7 +100,7 @@ func (r *references) readJournals(ctx context.Context, s *coordinator.Session) e
 		if err != nil {
 			return err
 		}
-		values, err := gopool.Map(ctx, Concurrency, names, func(ctx context.Context, name string) (references, error) {
+		values, err := async.Map(ctx, Concurrency, names, func(ctx context.Context, name string) (references, error) {
 			return readValues(ctx, s, dir, task.ID(name))
 		})
 		if err != nil {

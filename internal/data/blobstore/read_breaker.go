@@ -7,8 +7,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/data/blob"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/sys/async"
 )
 
 // Each outage that closely follows another doubles these two times. A store that is merely slow therefore
@@ -68,7 +67,7 @@ func (b *ReadBreaker) Trip(err error) bool {
 	if time.Since(b.recovered) > relapseTime {
 		b.doublings = 0
 	}
-	wakeup.Send(b.tripped)
+	async.Wake(b.tripped)
 	return true
 }
 
@@ -92,7 +91,7 @@ func (b *ReadBreaker) Run(ctx context.Context) {
 			case <-b.tripped:
 			case <-ctx.Done():
 			}
-		} else if ctxtime.Sleep(ctx, delay) == nil && b.ProbeRead(ctx, readStallLimit<<maxDoublings) == nil {
+		} else if async.Sleep(ctx, delay) == nil && b.ProbeRead(ctx, readStallLimit<<maxDoublings) == nil {
 			b.mu.Lock()
 			b.outage, b.recovered = nil, time.Now()
 			b.mu.Unlock()

@@ -92,6 +92,8 @@ func (l Location) Check() error {
 }
 
 // Settings is the data of [Path].
+//
+//mw:record Blob store settings: The data of /blobstore. Without `url`, the cluster has no store.
 type Settings struct {
 	Location        // zero if the cluster has no store
 	ID       string `json:"id"`                // the cluster's subdirectory of the location
@@ -99,14 +101,15 @@ type Settings struct {
 	Default  bool   `json:"default,omitempty"` // the location comes from a master's configuration
 	Usage
 
-	// Counted is the value that the counter of uploaded bytes had before the usage was measured.
+	// Counted is the value that the counter of uploaded bytes had before the usage was measured. The current usage
+	// is the measured size plus the counter's increase since then.
 	Counted int64 `json:"counted,omitempty"`
 
 	// A client sets Requested. The active master moves it to Location, or explains in Refused why
 	// it cannot use that location.
 	Requested    Location `json:"requested,omitzero"`
-	RequestedNew bool     `json:"requested_new,omitempty"` // see [Change].New
-	Refused      string   `json:"refused,omitempty"`
+	RequestedNew bool     `json:"requested_new,omitempty"` // asks for an empty store
+	Refused      string   `json:"refused,omitempty"`       // why the master cannot use the requested location
 
 	// A client increments Collect to request a garbage collection. The collector copies the number
 	// to Collected when it has finished.

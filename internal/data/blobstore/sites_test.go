@@ -11,7 +11,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/blob"
-	"github.com/mwqueue/mw/internal/record/restorelog"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver"
 	"github.com/mwqueue/mw/zkserver/wal/waltest"
@@ -71,8 +71,8 @@ func (c *site) connect() *coordinator.Session { return Must(coordinator.Connect(
 
 // markRestored does what "mw server restore" adds to a plain copy.
 func (c *site) markRestored() *site {
-	data, _, err := c.s.Get(c.ctx, restorelog.Path)
-	Must(c.s.Set(c.ctx, restorelog.Path, restorelog.Append(Must(data, err), rand.Text()), coordinator.AnyVersion))
+	data, _, err := c.s.Get(c.ctx, records.RestoreLogPath)
+	Must(c.s.Set(c.ctx, records.RestoreLogPath, records.AppendRestore(Must(data, err), rand.Text()), coordinator.AnyVersion))
 	return c
 }
 

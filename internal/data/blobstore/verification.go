@@ -15,8 +15,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/blob"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
-	"github.com/mwqueue/mw/internal/sys/gopool"
+	"github.com/mwqueue/mw/internal/sys/async"
 )
 
 // A Fault is a missing or damaged blob, together with one task or schedule that refers to it.
@@ -115,7 +114,7 @@ type checkKey struct {
 // checkAll checks the given blobs, and all blobs that they refer to.
 func (v *verification) checkAll(ctx context.Context, references []typedReference) ([]Fault, error) {
 	const limit = Concurrency / 2 // the calls are nested
-	faults, err := gopool.Map(ctx, limit, references, func(_ context.Context, r typedReference) (own []Fault, _ error) {
+	faults, err := async.Map(ctx, limit, references, func(_ context.Context, r typedReference) (own []Fault, _ error) {
 		found, err := v.checkOnce(ctx, checkKey{r.Key, r.kind})
 		for _, f := range found {
 			f.Referrer, f.Content = r.Referrer, strings.TrimSpace(r.Content+" "+f.Content)
@@ -213,7 +212,7 @@ func (v *verification) notePositions(namespace string, s Segment) {
 // addIncompleteArrays adds a fault for each finished array that has too few element records. No znode
 // names a segment, so only this count reveals a lost segment.
 func (v *verification) addIncompleteArrays(ctx context.Context, faults []Fault, roots references) ([]Fault, error) {
-	awaitUploads := sync.OnceFunc(func() { _ = ctxtime.Sleep(ctx, time.Second) }) // records of silent elements follow their report
+	awaitUploads := sync.OnceFunc(func() { _ = async.Sleep(ctx, time.Second) }) // records of silent elements follow their report
 	for _, r := range roots {
 		lacking := func() int { return r.elements - v.recorded[artifactNamespace(r.Key)].len() }
 		if r.elements == 0 || lacking() <= 0 {

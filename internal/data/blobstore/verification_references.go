@@ -10,10 +10,10 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/blob"
-	"github.com/mwqueue/mw/internal/record/lease"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/internal/store/taskstore"
-	"github.com/mwqueue/mw/internal/sys/gopool"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -163,7 +163,7 @@ func (r *references) readTasks(ctx context.Context, s *coordinator.Session) (tre
 	if err != nil {
 		return "", err
 	}
-	artifacts, err := gopool.Map(ctx, Concurrency, started, func(ctx context.Context, t submission) (references, error) {
+	artifacts, err := async.Map(ctx, Concurrency, started, func(ctx context.Context, t submission) (references, error) {
 		var own references
 		err := own.readAttempts(ctx, s, t)
 		return own, err
@@ -179,7 +179,7 @@ func (r *references) readAttempts(ctx context.Context, s *coordinator.Session, o
 	}
 	names = slices.DeleteFunc(names, func(name string) bool {
 		_, isAttempt := task.AttemptNumber(name)
-		return !isAttempt && !strings.HasPrefix(name, lease.FailurePrefix)
+		return !isAttempt && !strings.HasPrefix(name, records.LeaseFailurePrefix)
 	})
 	return readChildren(ctx, s, task.Path(of.id), names, func(_ string, got coordinator.Got) error {
 		r.addAttempt(of, task.ParseAttempt(got.Bytes))

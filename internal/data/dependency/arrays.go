@@ -13,12 +13,11 @@ import (
 	"github.com/mwqueue/mw/direct"
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/data/blobstore"
-	"github.com/mwqueue/mw/internal/policy/rerun"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/store/taskstore"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -212,7 +211,7 @@ func (d Reader) findSources(ctx context.Context, dependency task.After, id task.
 			}
 		}
 		completesStep := a.spec.StepOf != "" && !a.spec.RetryPartial // the last of several retries of some elements
-		if id = rerun.Earlier(id, a.spec); id == "" || a.spec.RetryOf == "" && !completesStep {
+		if id = retries.Earlier(id, a.spec); id == "" || a.spec.RetryOf == "" && !completesStep {
 			return shape, sources, nil
 		}
 	}
@@ -327,7 +326,7 @@ func (d Reader) readRecords(ctx context.Context, a finishedArray, states []array
 		if err != nil || missing == nil || !time.Now().Before(until) {
 			return cmp.Or(err, missing)
 		}
-		if err := ctxtime.Sleep(ctx, time.Second); err != nil {
+		if err := async.Sleep(ctx, time.Second); err != nil {
 			return err
 		}
 	}

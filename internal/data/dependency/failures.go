@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/record/lease"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -52,7 +52,7 @@ func (d Reader) FailedElements(ctx context.Context, id task.ID, limit int) (fail
 	}
 	known := make([]bool, len(states))
 	for i, e := range failed { // Without a blob store, the records of remote workers are in znodes.
-		data, found, err := d.get(ctx, task.Path(id)+"/"+lease.FailurePrefix+strconv.Itoa(e.Position))
+		data, found, err := d.get(ctx, task.Path(id)+"/"+records.LeaseFailurePrefix+strconv.Itoa(e.Position))
 		if err != nil {
 			return failed, err
 		}

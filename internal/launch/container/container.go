@@ -18,7 +18,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/procusage"
+	"github.com/mwqueue/mw/internal/sys/proc"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -49,6 +49,7 @@ type request struct {
 	Job
 	RawEnv  [][]byte // Job.Env, which need not be UTF-8
 	Limited bool     // the container's cgroup has a memory limit
+	Capped  bool     // the container's cgroup has Options.MemoryCap, unless Limited is set
 }
 
 // A Report is init's description of how the command ended. All of its processes are dead.
@@ -59,7 +60,7 @@ type Report struct {
 	NoDir       bool   // the reason is that Job.Dir is missing
 	OutOfMemory bool
 	Leftovers   int // the background processes that were killed when the command exited
-	Usage       procusage.Usage
+	Usage       proc.Usage
 }
 
 // terminationNotice is the byte that init sends when it receives SIGTERM, because it may be killed before
@@ -116,7 +117,7 @@ func (r *Runtime) Prepare(o Options) (_ *Container, err error) {
 		c.removed = true
 		return nil, errors.Join(fmt.Errorf("prepare the container: %w", err), c.Close())
 	}
-	req := request{Job: o.Job, Limited: c.LimitsMemory && o.Memory > 0}
+	req := request{Job: o.Job, Limited: c.LimitsMemory && o.Memory > 0, Capped: o.MemoryCap > 0 && r.isPrivileged(h)}
 	for _, entry := range slices.Concat(o.Job.Env, r.gpuVariables(&o)) {
 		req.RawEnv = append(req.RawEnv, []byte(entry))
 	}

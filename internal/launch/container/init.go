@@ -17,8 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/mwqueue/mw/internal/sys/proctree"
-	"github.com/mwqueue/mw/internal/sys/procusage"
+	"github.com/mwqueue/mw/internal/sys/proc"
 )
 
 // initVariable selects the init role. It holds the path of the control directory; see also
@@ -130,20 +129,21 @@ func run(req *request, start Starter, signals <-chan os.Signal, onTerminate func
 		return Report{Code: code, StartError: err.Error()}
 	}
 	pid := p.Pid
-	sampler := procusage.Start(func() int { return pid })
+	sampler := proc.StartSampler(func() int { return pid })
 	s := supervisor{text: append([]string{req.Spec.Shell}, req.Spec.Argv...), pid: pid, grace: req.Grace, onTerminate: onTerminate}
 	e := s.wait(signals)
-	r.Usage, r.Leftovers = sampler.Stop(), proctree.RunningChildren()
+	r.Usage, r.Leftovers = sampler.Stop(), proc.RunningChildren()
 	killRest(pid)
 	if e.err != nil {
 		return Report{Code: ExitNotStarted, StartError: e.err.Error()}
 	}
-	r.Usage, r.Code = r.Usage.Max(procusage.FromRusage(&e.used)), e.status.ExitStatus()
+	r.Usage, r.Code = r.Usage.Max(proc.UsageFromRusage(&e.used)), e.status.ExitStatus()
 	if e.status.Signaled() {
 		r.Signal = e.status.Signal()
 	}
 	// The kernel kills only one process, so the command itself may have continued and exited with 0.
-	if r.OutOfMemory = req.Limited && outOfMemoryKills() != killsBefore; r.OutOfMemory {
+	r.OutOfMemory = (req.Limited || req.Capped) && outOfMemoryKills() != killsBefore
+	if r.OutOfMemory && req.Limited {
 		r.Signal = syscall.SIGKILL
 	}
 	if r.Signal != 0 {

@@ -5,7 +5,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/proctree"
+	"github.com/mwqueue/mw/internal/sys/proc"
 )
 
 // A supervisor is init's handle for the running command.
@@ -16,7 +16,7 @@ type supervisor struct {
 	onTerminate func() // called before SIGTERM is forwarded
 
 	terminated, killed bool
-	found              []proctree.Process // the processes that have received SIGTERM
+	found              []proc.Process // the processes that have received SIGTERM
 }
 
 // An exit is the result of wait4.
@@ -36,14 +36,14 @@ func (s *supervisor) wait(signals <-chan os.Signal) (e exit) {
 	go reapChildren(s.pid, exited)
 	var exitedAt time.Time
 	var poll <-chan time.Time
-	var filters *proctree.FilterWait
-	orphans := func() []int { return proctree.Children(os.Getpid()) }
+	var filters *proc.FilterWait
+	orphans := func() []int { return proc.Children(os.Getpid()) }
 	for {
 		select {
 		case sig := <-signals:
 			s.forward(sig.(syscall.Signal), exitedAt.IsZero())
 		case e = <-exited:
-			exitedAt, filters = time.Now(), proctree.NewFilterWait(s.text)
+			exitedAt, filters = time.Now(), proc.NewFilterWait(s.text)
 		case <-poll:
 		}
 		if exitedAt.IsZero() {
@@ -59,7 +59,7 @@ func (s *supervisor) wait(signals <-chan os.Signal) (e exit) {
 		if s.killed || time.Since(exitedAt) >= limit && !hasFilters || !s.hasProcesses() {
 			return e
 		}
-		poll = time.After(proctree.PollInterval)
+		poll = time.After(proc.PollInterval)
 	}
 }
 
@@ -86,7 +86,7 @@ func (s *supervisor) forward(sig syscall.Signal, isRunning bool) {
 	case syscall.SIGTERM:
 		s.onTerminate()
 		s.terminated = true
-		s.found = append(s.found, proctree.Terminate(s.pid, proctree.Children(os.Getpid())...)...)
+		s.found = append(s.found, proc.Terminate(s.pid, proc.Children(os.Getpid())...)...)
 	case syscall.SIGKILL:
 		s.killed = true
 		_ = syscall.Kill(-s.pid, sig)
@@ -94,12 +94,12 @@ func (s *supervisor) forward(sig syscall.Signal, isRunning bool) {
 			_ = syscall.Kill(s.pid, sig) // The command may have left its process group.
 		}
 	default:
-		for _, pid := range proctree.GroupReceivers(s.pid, sig) {
+		for _, pid := range proc.GroupReceivers(s.pid, sig) {
 			_ = syscall.Kill(pid, sig)
 		}
 	}
 }
 
 func (s *supervisor) hasProcesses() bool {
-	return proctree.GroupExists(s.pid) || len(proctree.Children(os.Getpid())) > 0 || proctree.AnyRunning(s.found)
+	return proc.GroupExists(s.pid) || len(proc.Children(os.Getpid())) > 0 || proc.AnyRunning(s.found)
 }

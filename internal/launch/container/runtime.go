@@ -117,6 +117,10 @@ type Options struct {
 	CPUs   int64 // 0 means no limit
 	Memory int64 // in bytes; 0 means no limit
 
+	// MemoryCap protects the host from a container without Memory, if the runtime moves it out of the client's cgroup.
+	// The container may still use swap. 0 means no cap.
+	MemoryCap int64
+
 	GPUs []string // device indexes or UUIDs
 	AMD  bool     // the GPUs are from AMD instead of NVIDIA
 
@@ -230,6 +234,8 @@ func (r *Runtime) arguments(o *Options, h host, name, control string) ([]string,
 	if o.Memory > 0 && r.limitsMemory(h) {
 		limit := strconv.FormatInt(o.Memory+initMemory, 10)
 		own = append(own, "--memory", limit, "--memory-swap", limit)
+	} else if o.MemoryCap > 0 && r.isPrivileged(h) {
+		own = append(own, "--memory", strconv.FormatInt(o.MemoryCap, 10), "--memory-swap=-1")
 	}
 	return slices.Concat(own, r.gpuArguments(o), common, []string{o.Image}, r.init[1:]), nil
 }

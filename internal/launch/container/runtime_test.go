@@ -49,6 +49,16 @@ func TestLimitsNeedACgroup(t *testing.T) {
 	}
 }
 
+func TestContainerWithoutLimitIsCapped(t *testing.T) {
+	for name, want := range map[string]bool{Docker: true, Podman: false, Apptainer: false} {
+		r := Runtime{Name: name, init: []string{"/mw"}}
+		args, err := r.arguments(&Options{MemoryCap: 999}, host{uid: 1000}, "c", "/c")
+		if got := strings.Contains(strings.Join(args, " "), "--memory 999 --memory-swap=-1"); got != want || err != nil {
+			t.Errorf("%s: got %q, %v", name, args, err)
+		}
+	}
+}
+
 func TestOtherAccountsGetNoClientSettings(t *testing.T) {
 	t.Setenv("DOCKER_CONFIG", "/private")
 	t.Setenv("UNRELATED", "1")

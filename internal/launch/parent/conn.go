@@ -21,9 +21,9 @@ import (
 type request struct {
 	Journal *JournalCall `json:"journal,omitempty"` // gets a JournalAnswer instead
 
-	Lend    *bool    `json:"lend,omitempty"`
-	Digests []string `json:"digests,omitempty"`
-	Warning *warning `json:"warning,omitempty"`
+	Lend    *bool           `json:"lend,omitempty"`
+	Digests []string        `json:"digests,omitempty"`
+	Warning *countedWarning `json:"warning,omitempty"`
 }
 
 const (
@@ -124,7 +124,7 @@ func (s *server) respond(line []byte) error {
 		s.setLending(*r.Lend)
 	}
 	if r.Warning != nil {
-		s.attempt.Warn(r.Warning.Topic, r.Warning.Text)
+		s.attempt.Warn(r.Warning.Code, r.Warning.Text)
 	}
 	adoption, err := s.attempt.Adopt(s.attempt.lifetime(), r.Digests)
 	if err != nil {

@@ -17,7 +17,7 @@ type State struct {
 	Conns  []savedConn
 
 	Journal  journal.State
-	Warnings []warning
+	Warnings []countedWarning
 }
 
 type savedConn struct {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/policy/journal"
+	"github.com/mwqueue/mw/internal/policy/warning"
 )
 
 // A JournalHost is a [Host] that supports durable functions.
@@ -121,9 +122,6 @@ type JournalAnswer struct {
 	Origin string // set for a declared script; see [journal.Listing].Origin
 }
 
-// StepDoubtTopic is the topic of the warnings from [journal.Run.Doubt].
-const StepDoubtTopic = "step of another item"
-
 // journalPrefix starts the line of a JournalCall, which may be as long as maxJournalCall.
 const (
 	journalPrefix  = `{"journal":`
@@ -157,16 +155,15 @@ func (s *server) answer(c *JournalCall) JournalAnswer {
 	default:
 		e, err = run.FinishCommand(ctx, c.Key, c.Value, digest)
 	}
-	if c.Kind == journal.Step && c.N == 0 && err == nil {
-		if doubt := run.Doubt(e.Key, digest); doubt != "" {
-			a.Warn(StepDoubtTopic, doubt)
-		}
+	isOtherCommand := e.Done && e.Command != "" && e.Command != digest
+	if isOtherCommand {
+		a.Warn(warning.StepMismatch, e.Label()+" has the stored output of a different command; in a loop, put the item in the step's name")
 	}
 	halt, halted := errors.AsType[*journal.Halt](err)
 	isRetried := f != nil && c.Kind == journal.Step && !c.ReadsPipe && !e.IsFinal()
 	s.setInStep((begins || isRetried) && !halted && !e.Done)
 	a.killIfHalted(c.Abort != "")
-	return JournalAnswer{&e, halt, e.Done && e.Command != "" && e.Command != digest, origin}
+	return JournalAnswer{&e, halt, isOtherCommand, origin}
 }
 
 // declaredFunction returns the function of a script that has declared itself durable in this call or before, or nil.

@@ -27,8 +27,9 @@ type Parent interface {
 	// Adopt returns an idempotency key for each digest of a new child or message.
 	Adopt(ctx context.Context, digests []string) (Adoption, error)
 
-	// Warn adds a warning to the attempt's record, where "mw status" shows it. Only a topic's first text is kept.
-	Warn(topic, text string)
+	// Warn adds a warning to the attempt's record, where "mw status" shows it. Only the first text with each
+	// code is kept. Package warning lists the codes.
+	Warn(code, text string)
 }
 
 // An Adoption describes the parent to its new children.
@@ -96,7 +97,7 @@ type Attempt struct {
 	conns   map[*server]bool
 	durable durableState
 
-	warnings []warning
+	warnings []countedWarning
 }
 
 // NewAttempt returns the state of an attempt. The caller must call End.

@@ -4,7 +4,8 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
+
+	"github.com/mwqueue/mw/task"
 )
 
 // These limits bound the warnings of one attempt, because they become part of its record.
@@ -13,66 +14,68 @@ const (
 	maxWarningText = 400 // characters
 )
 
-// A warning is the first text of a topic. Later texts are only counted, so that a loop cannot crowd out other topics.
-type warning struct {
-	Topic, Text string
-	Repeats     int `json:",omitempty"`
+// A countedWarning is the first text with a code. Later texts are only counted, so that a loop cannot crowd out other codes.
+type countedWarning struct {
+	Code    string `json:"Topic"`
+	Text    string
+	Repeats int `json:",omitempty"`
 }
 
 // Warn implements [Parent].
-func (a *Attempt) Warn(topic, text string) {
-	topic, text = fmt.Sprintf("%.*s", maxWarningText, topic), fmt.Sprintf("%.*s", maxWarningText, text)
+func (a *Attempt) Warn(code, text string) {
+	code, text = fmt.Sprintf("%.*s", maxWarningText, code), fmt.Sprintf("%.*s", maxWarningText, text)
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	at := slices.IndexFunc(a.warnings, func(w warning) bool { return w.Topic == topic })
+	at := slices.IndexFunc(a.warnings, func(w countedWarning) bool { return w.Code == code })
 	switch {
 	case at < 0 && len(a.warnings) < maxWarnings:
-		a.warnings = append(a.warnings, warning{Topic: topic, Text: text})
+		a.warnings = append(a.warnings, countedWarning{Code: code, Text: text})
 	case at >= 0 && a.warnings[at].Text != text:
 		a.warnings[at].Repeats++
 	}
 }
 
-// Warnings returns the warnings of the attempt and its journal as one text, for its record. A nil Attempt has none.
-func (a *Attempt) Warnings() string {
+// Warnings returns the warnings of the attempt and its journal. The caller passes them to [warning.Reported]. A nil
+// Attempt has none.
+func (a *Attempt) Warnings() []task.Warning {
 	if a == nil {
-		return ""
+		return nil
 	}
-	texts := a.JournalState().Warnings()
+	all := a.JournalState().Warnings()
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, w := range a.warnings {
 		if w.Repeats > 0 {
 			w.Text += fmt.Sprintf(" (and %d more)", w.Repeats)
 		}
-		texts = append(texts, w.Text)
+		all = append(all, task.Warning{Code: w.Code, Message: w.Text})
 	}
-	return strings.Join(texts, "; ")
+	return all
 }
 
 // Warn implements [Parent]. It ignores errors, because a connection breaks only when the attempt has ended. A worker
 // older than 1.3 discards the warning.
-func (c *Conn) Warn(topic, text string) {
+func (c *Conn) Warn(code, text string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	_, _ = c.sendLocked(request{Warning: &warning{Topic: topic, Text: fmt.Sprintf("%.*s", maxWarningText, text)}})
+	_, _ = c.sendLocked(request{Warning: &countedWarning{Code: code, Text: fmt.Sprintf("%.*s", maxWarningText, text)}})
 }
 
 // WarnIn adds a warning to the attempt in ctx, if there is one.
-func WarnIn(ctx context.Context, topic, text string) {
+func WarnIn(ctx context.Context, code, text string) {
 	if p := From(ctx); p != nil {
-		p.Warn(topic, text)
+		p.Warn(code, text)
 	}
 }
 
 // Warn adds a warning to the attempt that owns a progress socket. It does nothing if the socket is empty or unreachable,
 // so the caller must print the warning too.
-func Warn(socket, topic, text string) {
+func Warn(socket, code, text string) {
 	if socket == "" {
 		return
 	}
 	if conn, err := Dial(socket); err == nil {
-		conn.Warn(topic, text)
+		conn.Warn(code, text)
 		_ = conn.Close()
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"github.com/mwqueue/mw/internal/launch/step"
-	"github.com/mwqueue/mw/internal/syntax/slurmoption"
 	"github.com/mwqueue/mw/jobscript"
 	"github.com/mwqueue/mw/task"
 )
@@ -27,15 +26,15 @@ const allocationOptions = `account acctg-freq bb bbf begin chdir cluster-constra
 	tmp uid usage use-min-nodes verbose version wckey x11 `
 
 func TestEveryOptionOfSlurmIsListed(t *testing.T) {
-	for context, names := range map[slurmoption.Context]string{
-		slurmoption.SrunInJob: allocationOptions + `accel-bind bcast bcast-exclude compress cpu-bind disable-status epilog error exact
+	for context, names := range map[OptionContext]string{
+		InJob: allocationOptions + `accel-bind bcast bcast-exclude compress cpu-bind disable-status epilog error exact
 			export het-group input jobid kill-on-bad-exit label mpi msg-timeout multi-prog no-allocate open-mode output overlap preserve-env
 			prolog propagate pty quit-on-interrupt relative resv-ports send-libs slurmd-debug task-epilog task-prolog test-only threads
 			unbuffered wait`,
-		slurmoption.Salloc:   allocationOptions + `bell get-user-env kill-command no-bell no-shell wait-all-nodes`,
-		slurmoption.Scontrol: `all clusters details federation future help hide local oneliner quiet sibling uid verbose version`,
+		Salloc:   allocationOptions + `bell get-user-env kill-command no-bell no-shell wait-all-nodes`,
+		Scontrol: `all clusters details federation future help hide local oneliner quiet sibling uid verbose version`,
 	} {
-		all, seen := slurmoption.Of(context), make(map[string]bool)
+		all, seen := SlurmOptions(context), make(map[string]bool)
 		for _, o := range all {
 			if seen[o.Name] || o.Letter != "" && seen[o.Letter] {
 				t.Errorf("context %d lists --%s or its letter twice", context, o.Name)
@@ -64,13 +63,13 @@ func describeJob(t *testing.T, args ...string) string {
 }
 
 // commandSource returns the code that applies the options with a direct effect.
-func commandSource(t *testing.T, context slurmoption.Context) (source string) {
+func commandSource(t *testing.T, context OptionContext) (source string) {
 	const commands = "../../../cmd/mw/internal/slurmcmd/"
-	patterns := map[slurmoption.Context][]string{
-		slurmoption.SrunInJob:   {"*.go", commands + "srun*.go"},
-		slurmoption.SrunOutside: {"*.go", commands + "srun*.go"},
-		slurmoption.Salloc:      {commands + "salloc*.go", commands + "srun.go"},
-		slurmoption.Scontrol:    {commands + "scontrol*.go"},
+	patterns := map[OptionContext][]string{
+		InJob:      {"*.go", commands + "srun*.go"},
+		OutsideJob: {"*.go", commands + "srun*.go"},
+		Salloc:     {commands + "salloc*.go", commands + "srun.go"},
+		Scontrol:   {commands + "scontrol*.go"},
 	}[context]
 	for _, pattern := range append(patterns, commands+"slurm.go") {
 		files, _ := filepath.Glob(pattern)
@@ -91,23 +90,23 @@ func TestEveryOptionWorksOrIsReported(t *testing.T) {
 		"signal": "USR1@9", "tres-bind": "gres/gpu:closest",
 	}
 	base := []string{"--ntasks=4", "--mail-type=FAIL"} // Some options only modify these.
-	for context := range slurmoption.Scontrol + 1 {
+	for context := range Scontrol + 1 {
 		source := commandSource(t, context)
-		for _, o := range slurmoption.Of(context) {
+		for _, o := range SlurmOptions(context) {
 			word := "--" + o.Name
 			if o.NeedsValue {
 				word += "=" + map[bool]string{true: samples[o.Name], false: "7"}[samples[o.Name] != ""]
 			}
 			line, err := parse(context, []string{word})
-			effect, warning := o.Effect(context), slurmoption.Warning(context, line.Settings)
-			if (err != nil) != (effect == slurmoption.Refused) || strings.Contains(warning, word) != (effect == slurmoption.Ignored) {
+			effect, warning := o.Effect(context), OptionWarning(context, line.Settings)
+			if (err != nil) != (effect == EffectRefused) || strings.Contains(warning, word) != (effect == EffectIgnored) {
 				t.Errorf("%s in context %d has the effect %d, but the error %v and the warning %q", word, context, effect, err, warning)
 			}
-			if effect&slurmoption.Direct != 0 && !strings.Contains(source, `"`+o.Key()+`"`) {
+			if effect&EffectDirect != 0 && !strings.Contains(source, `"`+o.Key()+`"`) {
 				t.Errorf("%s in context %d: no code reads the option", word, context)
 			}
 			// The sbatch command applies --propagate when it submits the job.
-			if effect&slurmoption.Job != 0 && o.Name != "propagate" && describeJob(t, slices.Concat(base, line.JobArgs)...) == describeJob(t, base...) {
+			if effect&EffectJob != 0 && o.Name != "propagate" && describeJob(t, slices.Concat(base, line.JobArgs)...) == describeJob(t, base...) {
 				t.Errorf("%s in context %d does not change the job", word, context)
 			}
 		}
@@ -132,7 +131,7 @@ func TestOptionValues(t *testing.T) {
 		"--kill-on-bad-exit=off":      "want 0 or 1",
 	} {
 		line, err := Parse([]string{word})
-		got := slurmoption.Warning(slurmoption.SrunInJob, line.Settings)
+		got := OptionWarning(InJob, line.Settings)
 		if err != nil {
 			t.Errorf("%s: %v", word, err)
 		}
@@ -169,10 +168,10 @@ func TestInvalidTasksPerGPU(t *testing.T) {
 
 func TestOptionsPage(t *testing.T) {
 	const page, header = "../../../docs/reference/slurm-options.md", "| Option | `srun` in a job | `srun` outside a job | `salloc` | `scontrol` |\n|---|---|---|---|---|\n"
-	words := map[slurmoption.Effect]string{slurmoption.Always: "default", slurmoption.Ignored: "ignored", slurmoption.Refused: "refused"}
+	words := map[OptionEffect]string{EffectAlways: "default", EffectIgnored: "ignored", EffectRefused: "refused"}
 	cells := make(map[string][4]string)
-	for context := range slurmoption.Scontrol + 1 {
-		for _, o := range slurmoption.Of(context) {
+	for context := range Scontrol + 1 {
+		for _, o := range SlurmOptions(context) {
 			row := cells[o.Name]
 			if row[context] = words[o.Effect(context)]; row[context] == "" {
 				row[context] = "works"

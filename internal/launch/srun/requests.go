@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/mwqueue/mw/internal/launch/step"
-	"github.com/mwqueue/mw/internal/syntax/hostlist"
-	"github.com/mwqueue/mw/internal/sys/ulimit"
+	"github.com/mwqueue/mw/internal/syntax/notation"
+	"github.com/mwqueue/mw/internal/sys/proc"
 )
 
 // targets builds each node's request. The stdin parameter reports whether a rank receives input.
@@ -26,9 +26,9 @@ func (s *session) targets(stdin func(rank int) bool) (targets []step.Target, err
 			return nil, fmt.Errorf("--multi-prog: %w", err)
 		}
 	}
-	var limits ulimit.Limits
+	var limits proc.Ulimits
 	if len(s.job.Nodes) > 1 {
-		limits = ulimit.Current()
+		limits = proc.CurrentUlimits()
 	}
 	if limits, err = limits.Select(s.line.Options["propagate"]); err != nil {
 		return nil, err
@@ -89,14 +89,14 @@ func (s *session) stepVariables() (env []string) {
 		}
 	}
 	set(strconv.Itoa(s.id), "STEP_ID", "STEPID")
-	set(hostlist.Compress(names), "STEP_NODELIST")
+	set(notation.CompressHosts(names), "STEP_NODELIST")
 	set(strconv.Itoa(len(names)), "STEP_NUM_NODES")
 	set(strconv.Itoa(s.shape.tasks), "STEP_NUM_TASKS")
-	set(hostlist.Counts(counts), "STEP_TASKS_PER_NODE")
+	set(notation.CompressCounts(counts), "STEP_TASKS_PER_NODE")
 	if !s.line.Has("preserve-env") {
 		set(strconv.Itoa(len(names)), "NNODES")
 		set(strconv.Itoa(s.shape.tasks), "NTASKS", "NPROCS")
-		set(hostlist.Counts(counts), "TASKS_PER_NODE")
+		set(notation.CompressCounts(counts), "TASKS_PER_NODE")
 	}
 	for option, name := range map[string]string{"cpus-per-task": "CPUS_PER_TASK", "job-name": "JOB_NAME"} {
 		if value, ok := s.line.Options[option]; ok {
@@ -158,7 +158,7 @@ func parseMultiProg(text string, tasks int, extra []string) ([][]string, error) 
 		if which == "*" {
 			which = "0-" + strconv.Itoa(tasks-1)
 		}
-		ranks, err := hostlist.Expand("[" + which + "]")
+		ranks, err := notation.ExpandHosts("[" + which + "]")
 		if err != nil {
 			return nil, fmt.Errorf("%.60q does not start with ranks such as 0,2-3", line)
 		}

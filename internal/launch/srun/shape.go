@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/launch/step"
-	"github.com/mwqueue/mw/internal/syntax/hostlist"
+	"github.com/mwqueue/mw/internal/syntax/notation"
 )
 
 // maxRanks is the largest number of ranks in a step, and of any other count in an option.
@@ -179,8 +179,8 @@ func (s shape) misfit(job *step.Job) error {
 
 // selectNodes applies --nodelist and --exclude. A node has two names: its own and its worker's.
 func selectNodes(line CommandLine, first int, nodes []step.Node) (required, allowed []int, err error) {
-	include, err := hostlist.Expand(line.Options["nodelist"])
-	exclude, excludeErr := hostlist.Expand(line.Options["exclude"])
+	include, err := notation.ExpandHosts(line.Options["nodelist"])
+	exclude, excludeErr := notation.ExpandHosts(line.Options["exclude"])
 	if err = cmp.Or(err, excludeErr); err != nil {
 		return nil, nil, err
 	}

@@ -17,7 +17,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/portrange"
+	"github.com/mwqueue/mw/internal/sys/socket"
 )
 
 // AgentVariable is the environment variable that selects the agent role.
@@ -87,7 +87,7 @@ func listen(job *Job) (a *agent, err error) {
 	if a.tls, err = a.key.tlsConfig(cfg.LauncherKey); err != nil {
 		return nil, err
 	}
-	a.listener, err = portrange.Listen(net.JoinHostPort(cfg.ListenIP, "0"), cfg.Ports)
+	a.listener, err = socket.ListenInRange(net.JoinHostPort(cfg.ListenIP, "0"), cfg.Ports)
 	return a, err
 }
 

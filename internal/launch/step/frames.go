@@ -8,7 +8,7 @@ import (
 	"io"
 	"sync"
 
-	"github.com/mwqueue/mw/internal/sys/ulimit"
+	"github.com/mwqueue/mw/internal/sys/proc"
 )
 
 // The kinds of frames. The payload is JSON unless it is the data of a stream.
@@ -45,7 +45,7 @@ type Request struct {
 	Ranks []Rank
 
 	// Limits overrides the umask and the resource limits that the ranks inherit on their node.
-	Limits ulimit.Limits
+	Limits proc.Ulimits
 
 	// Terminal, if set, gives the first rank a pseudo-terminal of this size.
 	Terminal *Window

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/proctree"
+	"github.com/mwqueue/mw/internal/sys/proc"
 )
 
 // The pause between two searches for MPI libraries is a tenth of the rank's age, within these limits.
@@ -42,7 +42,7 @@ func awaitMPILibraries(root int, exited <-chan struct{}) (paths []string) {
 			return paths
 		case <-time.After(min(max(time.Since(began)/10, minSearchPause), maxSearchPause)):
 		}
-		for _, p := range proctree.Walk(nil, root) {
+		for _, p := range proc.Walk(nil, root) {
 			maps, _ := os.ReadFile(fmt.Sprintf("/proc/%d/maps", p.PID))
 			paths = append(paths, mpiLibrariesIn(string(maps))...)
 		}

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/proctree"
+	"github.com/mwqueue/mw/internal/sys/proc"
 )
 
 // signalLag is how much later than a rank this process may receive a SIGTERM that was sent to both.
@@ -16,11 +16,11 @@ const signalLag = time.Second
 
 // A termination records the signals that end a step.
 type termination struct {
-	mu      sync.Mutex         // held while signals are sent; protects the fields below
-	begun   bool               // the ranks have received SIGTERM
-	isFinal bool               // that SIGTERM was the node's own, so the attempt is ending
-	over    bool               // the ranks have received SIGKILL
-	found   []proctree.Process // the ranks and their descendants at the time of SIGTERM
+	mu      sync.Mutex     // held while signals are sent; protects the fields below
+	begun   bool           // the ranks have received SIGTERM
+	isFinal bool           // that SIGTERM was the node's own, so the attempt is ending
+	over    bool           // the ranks have received SIGKILL
+	found   []proc.Process // the ranks and their descendants at the time of SIGTERM
 }
 
 // stop sends SIGTERM to the ranks because the attempt is ending on this node. The launcher's node also stops, and
@@ -56,7 +56,7 @@ func (n *nodeStep) signalLocked(sig syscall.Signal) {
 		case sig != syscall.SIGTERM:
 			_ = syscall.Kill(-pid, sig)
 		default:
-			t.found = append(t.found, proctree.Terminate(pid, pid)...)
+			t.found = append(t.found, proc.Terminate(pid, pid)...)
 		}
 	}
 	if t.over {
@@ -68,12 +68,12 @@ func (n *nodeStep) signalLocked(sig syscall.Signal) {
 
 // awaitFilters waits for the process substitutions of a rank that has exited, unless the step is stopped.
 func (n *nodeStep) awaitFilters(p *process) {
-	filters := proctree.NewFilterWait(p.cmd.Args)
+	filters := proc.NewFilterWait(p.cmd.Args)
 	for p.hasGroup() && filters.PendingInGroup(p.cmd.Process.Pid) {
 		if n.termination.isSignaled() {
 			return
 		}
-		time.Sleep(proctree.PollInterval)
+		time.Sleep(proc.PollInterval)
 	}
 	if filters.Unfinished() {
 		n.stream.send(frameStderr, p.id, []byte(unfinishedFilterWarning))
@@ -97,7 +97,7 @@ func (n *nodeStep) awaitCleanup(codes []int) {
 		expectUntil = time.Now().Add(signalLag)
 	}
 	for n.isCleaningUp(time.Now().Before(expectUntil)) {
-		time.Sleep(proctree.PollInterval)
+		time.Sleep(proc.PollInterval)
 	}
 }
 
@@ -108,7 +108,7 @@ func (n *nodeStep) isCleaningUp(expectsSignal bool) bool {
 	if t.over || !t.begun && !expectsSignal {
 		return false
 	}
-	return slices.ContainsFunc(n.ranks, (*process).hasGroup) || proctree.AnyRunning(t.found)
+	return slices.ContainsFunc(n.ranks, (*process).hasGroup) || proc.AnyRunning(t.found)
 }
 
 // hasGroup reports whether the rank's process group exists. A rank may exit hours before its step, and another
@@ -116,5 +116,5 @@ func (n *nodeStep) isCleaningUp(expectsSignal bool) bool {
 func (p *process) hasGroup() bool {
 	pid := p.cmd.Process.Pid
 	isReused := errors.Is(p.cmd.Process.Signal(syscall.Signal(0)), os.ErrProcessDone) && syscall.Kill(pid, 0) == nil
-	return !isReused && proctree.GroupExists(pid)
+	return !isReused && proc.GroupExists(pid)
 }

@@ -11,7 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/security/formerowner"
+	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -19,9 +19,9 @@ import (
 
 var start = time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
 
-func second(n int) time.Time                                { return start.Add(time.Duration(n) * time.Second) }
-func id(n int) task.ID                                      { return task.Seq(n).TaskID() }
-func everything(string, time.Time, formerowner.Origin) bool { return true }
+func second(n int) time.Time                         { return start.Add(time.Duration(n) * time.Second) }
+func id(n int) task.ID                               { return task.Seq(n).TaskID() }
+func everything(string, time.Time, seal.Origin) bool { return true }
 
 const w1, w2 = "w1-0a0a0a0a", "w2-0b0b0b0b"
 
@@ -93,7 +93,7 @@ func TestSearch(t *testing.T) {
 		{Filter{Cursor: id(3), Limit: 2}, "", "2 1 next 1"},
 		{Filter{Cursor: id(2), Limit: 2}, "", "1 0"},
 	} {
-		r := x.search(tt.filter, func(owner string, _ time.Time, _ formerowner.Origin) bool { return owner == tt.reader }, second(10))
+		r := x.search(tt.filter, func(owner string, _ time.Time, _ seal.Origin) bool { return owner == tt.reader }, second(10))
 		var got []string
 		for _, row := range r.Tasks {
 			got = append(got, row.ID.Short())
@@ -254,6 +254,44 @@ func TestProblems(t *testing.T) {
 	}
 	if got := titles(second(10).Add(failurePeriod)); got != nil {
 		t.Errorf("a day later: %q, want no problems", got)
+	}
+}
+
+func TestRepairedRunIsNoProblem(t *testing.T) {
+	workflow := ran(0, task.Spec{Workflow: &task.Workflow{}}, "", 0, 1, "step failed")
+	step := ran(1, task.Spec{StepOf: id(0)}, w1, 0, 1, "failed")
+	skipped := func(after ...task.After) submit.Task {
+		t := ran(2, task.Spec{StepOf: id(0), After: after}, "", 0, 1, "")
+		t.State = string(task.StatusSkipped)
+		return t
+	}
+	retry := func(n, of int, stderr string) submit.Task {
+		return ran(n, task.Spec{RetryOf: id(of), RetryRoot: id(of)}, w1, 1, 2, stderr)
+	}
+	run := func(n, at int, stderr string) submit.Task {
+		return ran(n, task.Spec{Schedule: "nightly", ScheduledAt: second(at)}, w1, 1, 2, stderr)
+	}
+	dependent := skipped(task.After{Task: id(1)})
+	for name, tt := range map[string]struct {
+		tasks []submit.Task
+		want  []string
+	}{
+		"retried step":         {[]submit.Task{workflow, step, retry(3, 1, "")}, nil},
+		"false condition":      {[]submit.Task{workflow, step, skipped(), retry(3, 1, "")}, nil},
+		"retried dependent":    {[]submit.Task{workflow, step, dependent, retry(3, 1, ""), retry(4, 2, "")}, nil},
+		"skipped dependent":    {[]submit.Task{workflow, step, dependent, retry(3, 1, "")}, []string{"0"}},
+		"failed retry":         {[]submit.Task{workflow, step, retry(3, 1, "again")}, []string{"0", "3"}},
+		"backfill":             {[]submit.Task{run(0, 1, "failed"), run(1, 1, "")}, nil},
+		"run for another time": {[]submit.Task{run(0, 1, "failed"), run(1, 2, "")}, []string{"0"}},
+		"failed repetition":    {[]submit.Task{run(0, 1, ""), run(1, 1, "failed")}, []string{"1"}},
+	} {
+		var got []string
+		for _, p := range indexOf(tt.tasks...).failures(everything, second(10)) {
+			got = append(got, p.Name)
+		}
+		if !slices.Equal(got, tt.want) {
+			t.Errorf("%s: the problems are %q, want %q", name, got, tt.want)
+		}
 	}
 }
 

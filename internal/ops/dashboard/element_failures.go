@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/security/formerowner"
+	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -25,7 +25,7 @@ type ElementFailure struct {
 
 	owner, how string
 	submitted  time.Time
-	origin     formerowner.Origin
+	origin     seal.Origin
 }
 
 // arrayFailures holds the failed attempts of one array's elements.

@@ -11,11 +11,10 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/record/bulk"
-	"github.com/mwqueue/mw/internal/record/deaths"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/security/audit"
 	"github.com/mwqueue/mw/internal/store/taskstore"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -67,7 +66,7 @@ func (f *follower) run(ctx context.Context, isIdle func() bool) {
 	defer wg.Wait()
 	defer stop()
 	wg.Go(func() {
-		for f.load(ctx) != nil && ctxtime.Sleep(ctx, syncInterval) == nil {
+		for f.load(ctx) != nil && async.Sleep(ctx, syncInterval) == nil {
 		}
 	})
 	wg.Go(func() {
@@ -76,7 +75,7 @@ func (f *follower) run(ctx context.Context, isIdle func() bool) {
 	})
 	var swept int
 	var audited audit.Entry
-	for ctxtime.Sleep(ctx, syncInterval) == nil && !isIdle() {
+	for async.Sleep(ctx, syncInterval) == nil && !isIdle() {
 		audited = f.markAudited(ctx, audited)
 		swept = f.markSweep(swept)
 		_ = f.rereadDirty(ctx)
@@ -115,15 +114,15 @@ func (f *follower) loadDeaths(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	paths, _, err := s.Children(ctx, deaths.Path)
+	paths, _, err := s.Children(ctx, records.DeathsPath)
 	if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
 		return err
 	}
 	for i, name := range paths {
-		paths[i] = deaths.Path + "/" + name
+		paths[i] = records.DeathsPath + "/" + name
 	}
 	for _, got := range s.GetEach(ctx, paths) {
-		if r := deaths.Parse(got.Bytes); r.Worker != "" {
+		if r := records.ParseDeath(got.Bytes); r.Worker != "" {
 			f.note(submit.Event{Event: submit.EventLeft, Time: got.Stat.Ctime, Worker: r.Worker, Cause: r.Cause, Tasks: r.Tasks})
 		}
 	}
@@ -144,7 +143,7 @@ func (f *follower) followEvents(ctx context.Context) {
 				f.note(e)
 			}
 		}
-		if ctxtime.Sleep(ctx, syncInterval) != nil {
+		if async.Sleep(ctx, syncInterval) != nil {
 			return
 		}
 	}
@@ -176,7 +175,7 @@ func (f *follower) markAudited(ctx context.Context, newest audit.Entry) audit.En
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, e := range entries {
-		var set bulk.Set
+		var set records.TaskSet
 		if e.Time.Before(newest.Time) || e.Time.Before(f.started) || set.UnmarshalText([]byte(strings.TrimSpace(e.Tasks))) != nil {
 			continue
 		}

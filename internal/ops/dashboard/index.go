@@ -10,7 +10,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/client/repair"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/security/formerowner"
+	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/jobscript"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -76,7 +76,7 @@ type entry struct {
 	attempts                  []attempt
 	*relations                // never nil, but most tasks share noRelations
 	array                     *arrayProgress
-	origin                    formerowner.Origin
+	origin                    seal.Origin
 	removed                   bool
 }
 
@@ -200,7 +200,7 @@ func (x *index) put(t submit.Task, attempts []submit.Attempt, now time.Time) {
 func (e *entry) setSpec(t submit.Task) {
 	s := t.Spec
 	e.name, e.command, e.kind = shorten(s.Name), commandOf(s), kindOf(s, t.Elements)
-	e.origin = formerowner.OriginOf(t.ID, &s)
+	e.origin = seal.OriginOf(t.ID, &s)
 	e.owner, e.queue, e.relations = intern(s.Owner), intern(s.QueueName()), noRelations
 	r := relations{schedule: s.Schedule, scheduledAt: millisOf(s.ScheduledAt), stepOf: s.StepOf, retryOf: repair.Replaced(s), retryRoot: s.RetryRoot, hookOf: s.HookOf, labels: s.Labels}
 	for _, a := range ops.Dependencies(s) {

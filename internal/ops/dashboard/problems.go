@@ -174,15 +174,21 @@ func (x *index) clusterProblems(now time.Time) (all []ClusterProblem) {
 	return all
 }
 
-// failures returns the recent failures that have not been retried: first workflows and arrays, and
+// failures returns the recent failures that have not been repaired: first workflows and arrays, and
 // then other tasks. Repeated failures are grouped; see failureGroup. A workflow stands for its steps.
 func (x *index) failures(mayRead MayRead, now time.Time) []ClusterProblem {
 	var large, small []ClusterProblem
 	groups := make(map[string]int) // positions in large or small
-	since := millisOf(now.Add(-failurePeriod))
+	since, repaired := millisOf(now.Add(-failurePeriod)), x.repairedWorkflows()
+	backfilled := make(map[scheduledTime]bool) // the times for which a later run has succeeded
 	for _, e := range slices.Backward(x.entries()) {
+		at := scheduledTime{e.schedule, e.owner, e.scheduledAt}
+		if at.at != 0 && e.stepOf == "" && e.hookOf == "" && e.retryRoot == "" && e.state == string(task.StatusDone) {
+			backfilled[at] = true
+		}
 		failedElements := e.ended == 0 && e.array != nil && e.array.counts.Failures() > 0
-		failed := e.ended >= since && task.Status(e.state).IsFailure() && x.retriedAs[e.id] == ""
+		isRepaired := x.retriedAs[e.id] != "" || repaired[e.id] || backfilled[at] && e.hookOf == ""
+		failed := e.ended >= since && task.Status(e.state).IsFailure() && !isRepaired
 		if workflow := x.byID[e.stepOf]; !failed && !failedElements || workflow != nil && workflow.ended != 0 {
 			continue
 		}
@@ -205,6 +211,41 @@ func (x *index) failures(mayRead MayRead, now time.Time) []ClusterProblem {
 		groups[key], *list = len(*list), append(*list, p)
 	}
 	return append(large, small...)
+}
+
+// repairedWorkflows returns the workflows whose unsuccessful steps were all retried one by one.
+func (x *index) repairedWorkflows() map[task.ID]bool {
+	repaired, isOutstanding := make(map[task.ID]bool), make(map[task.ID]bool)
+	for _, e := range x.entries() { // Dependencies precede their dependents.
+		if workflow := x.byID[e.stepOf]; workflow == nil || !task.Status(workflow.state).IsFailure() {
+			continue
+		}
+		newest := e
+		for next := x.byID[x.retriedAs[e.id]]; next != nil && task.CompareIDs(next.id, newest.id) > 0; next = x.byID[x.retriedAs[next.id]] {
+			newest = next
+		}
+		switch task.Status(newest.state) {
+		case task.StatusSkipped: // A step that its condition has skipped is not needed.
+			isOutstanding[e.id] = slices.ContainsFunc(newest.after, func(id task.ID) bool { return x.isUnsuccessful(id) || isOutstanding[id] })
+		default:
+			isOutstanding[e.id] = x.isUnsuccessful(newest.id)
+		}
+		isOutstanding[e.stepOf] = isOutstanding[e.stepOf] || isOutstanding[e.id]
+		repaired[e.stepOf] = (repaired[e.stepOf] || newest != e) && !isOutstanding[e.stepOf]
+	}
+	return repaired
+}
+
+// isUnsuccessful reports whether a task has failed or was cancelled.
+func (x *index) isUnsuccessful(id task.ID) bool {
+	e := x.byID[id]
+	return e != nil && e.ended != 0 && e.state != string(task.StatusDone) && e.state != string(task.StatusSkipped)
+}
+
+// A scheduledTime identifies the runs that a schedule has for one time: the regular run, and its backfills.
+type scheduledTime struct {
+	schedule, owner string
+	at              millis
 }
 
 // failureGroup returns the key that repeated failures share, and a plural noun for them. The runs of a schedule

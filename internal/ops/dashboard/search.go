@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/security/formerowner"
+	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -62,7 +62,7 @@ type TaskRow struct {
 
 	DisplayState string `json:"display_state" doc:"The word to display. It equals the state, except that a scheduled task can be suspended, and a running task can be disconnected."`
 
-	origin formerowner.Origin
+	origin seal.Origin
 }
 
 // A SearchResult is one page of the tasks that match a filter.

@@ -28,7 +28,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/security/formerowner"
+	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -77,9 +77,9 @@ func (s *Service) Close() {
 }
 
 // MayRead reports whether the caller may read the private data of a task.
-type MayRead func(owner string, submitted time.Time, origin formerowner.Origin) bool
+type MayRead func(owner string, submitted time.Time, origin seal.Origin) bool
 
-func nobody(string, time.Time, formerowner.Origin) bool { return false }
+func nobody(string, time.Time, seal.Origin) bool { return false }
 
 // Coverage states how much of the queue a response covers.
 type Coverage struct {
@@ -127,22 +127,32 @@ func (s *Service) isIdle() bool {
 	return time.Since(s.used) > idleTimeout
 }
 
-// maxCached limits the entries of a cache.
-const maxCached = 64
+// The size of a cached value is counted in array elements.
+const (
+	maxValueSize = 5000
+	maxCacheSize = 64 * maxValueSize
+)
 
 // A cache holds values for a limited time. The zero value is empty.
 type cache[K comparable, V any] struct {
-	mu      sync.Mutex // protects entries
+	mu      sync.Mutex // protects the fields below
 	entries map[K]cached[V]
+	size    int // of all entries
 }
 
 type cached[V any] struct {
 	value   V
+	size    int
 	expires time.Time
 }
 
 // get returns the cached value, or else calls read, which also returns how long its value is valid.
 func (c *cache[K, V]) get(key K, read func() (V, time.Duration, error)) (V, error) {
+	return c.getSized(key, maxValueSize, read)
+}
+
+// getSized is like get, for a value whose size is known.
+func (c *cache[K, V]) getSized(key K, size int, read func() (V, time.Duration, error)) (V, error) {
 	c.mu.Lock()
 	e := c.entries[key]
 	c.mu.Unlock()
@@ -155,10 +165,11 @@ func (c *cache[K, V]) get(key K, read func() (V, time.Duration, error)) (V, erro
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.entries == nil || len(c.entries) >= maxCached {
-		c.entries = make(map[K]cached[V])
+	if c.entries == nil || c.size >= maxCacheSize {
+		c.entries, c.size = make(map[K]cached[V]), 0
 	}
-	c.entries[key] = cached[V]{value, time.Now().Add(valid)}
+	c.size += size - c.entries[key].size
+	c.entries[key] = cached[V]{value, size, time.Now().Add(valid)}
 	return value, nil
 }
 

@@ -3,12 +3,14 @@ package dashboard
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
@@ -22,9 +24,11 @@ const (
 	maxBars      = 3000
 	maxLaneMarks = 50
 
-	// The elements of the newest arrays are read from the workers.
-	maxArrays           = 10
-	maxTimelineElements = 5000
+	// The elements of arrays are read from the workers, starting with the newest array.
+	maxTimelineElements = maxValueSize // of one array
+	maxReadElements     = 100_000      // of all arrays
+	minArraySize        = 100          // a smaller array counts as this many elements
+	concurrentArrays    = 32
 	elementsTimeout     = time.Second
 	maxPartial          = 20 // arrays that a response names as incomplete
 )
@@ -123,27 +127,33 @@ func (x *index) arraysDuring(f TimelineFilter, now millis) (rows []TaskRow) {
 	return rows
 }
 
-// readArrays concurrently reads data about the elements of the first arrays, unless it is cached. After
-// an error, the data may be incomplete.
+// readArrays concurrently reads data about the elements of arrays, unless it is cached. It omits the last arrays
+// beyond [maxReadElements]. After an error or the timeout, the data may be incomplete, and a later call continues.
 func readArrays[V any](ctx context.Context, c *cache[task.ID, V], arrays []TaskRow, read func(context.Context, TaskRow) (V, error)) []V {
 	ctx, cancel := context.WithTimeout(ctx, elementsTimeout)
 	defer cancel()
-	values := make([]V, min(len(arrays), maxArrays))
-	var wg sync.WaitGroup
-	for i, row := range arrays[:len(values)] {
-		wg.Go(func() {
-			values[i], _ = c.get(row.ID, func() (V, time.Duration, error) {
+	var g errgroup.Group
+	g.SetLimit(concurrentArrays)
+	values := make([]V, len(arrays))
+	n := 0
+	for left := maxReadElements; n < len(arrays) && left > 0; n++ {
+		row, value := arrays[n], &values[n]
+		size := min(max(row.Elements.All(), minArraySize), maxTimelineElements)
+		left -= size
+		g.Go(func() (err error) {
+			*value, err = c.getSized(row.ID, size, func() (V, time.Duration, error) {
 				began := time.Now()
-				value, err := read(ctx, row)
-				if row.Ended.IsZero() || err != nil {
-					return value, 2 * pollBackoff * time.Since(began), nil
+				fresh, err := read(ctx, row)
+				if row.Ended.IsZero() || err != nil && !errors.Is(err, submit.ErrNoTask) {
+					return fresh, 2 * pollBackoff * time.Since(began), nil
 				}
-				return value, idleTimeout, nil
+				return fresh, idleTimeout, nil
 			})
+			return err
 		})
 	}
-	wg.Wait()
-	return values
+	_ = g.Wait() // The values show what is missing.
+	return values[:n]
 }
 
 // elementBars returns the attempts of the arrays' elements, and the arrays that are incomplete.

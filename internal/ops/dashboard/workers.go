@@ -36,6 +36,8 @@ type WorkerPage struct {
 
 	Disconnected int `json:"disconnected,omitempty" doc:"The number of matching workers that are gone, but whose commands may still be running."`
 
+	Stopped int `json:"stopped,omitempty" doc:"The number of matching nodes that are down because their worker was shut down."`
+
 	FailedElements []ElementFailure `json:"failed_elements,omitempty" doc:"With the parameter exact, the worker's last ten failed elements, from the arrays of the last 24 hours."`
 }
 
@@ -78,9 +80,8 @@ func (s *Service) Workers(ctx context.Context, text string, exact bool, offset i
 	p.Total, p.States = len(p.Workers), make(map[string]int)
 	for _, w := range p.Workers {
 		p.States[w.State]++
-		if w.Disconnected {
-			p.Disconnected++
-		}
+		p.Disconnected += boolInt(w.Disconnected)
+		p.Stopped += boolInt(w.Stopped)
 	}
 	p.Workers = page(p.Workers, offset, workersPerPage)
 	return p, nil

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/security/formerowner"
+	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -93,7 +93,7 @@ func newStepRow(s ops.Step, mayRead MayRead) StepRow {
 	switch cause := ops.TaskCause(t.Last, !t.Ended.IsZero()); {
 	case t.Elements != nil && t.Elements.Failures() > 0:
 		r.Error = ops.ElementsCause(r.Elements)
-	case cause != "" && (mayRead(t.Owner, t.Submitted, formerowner.OriginOf(t.ID, &t.Spec)) || t.Last.SkippedFor != ""):
+	case cause != "" && (mayRead(t.Owner, t.Submitted, seal.OriginOf(t.ID, &t.Spec)) || t.Last.SkippedFor != ""):
 		r.Error = shorten(cause)
 	case cause != "":
 		r.Error = t.Last.How()

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/policy/rerun"
+	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -73,7 +73,7 @@ func (c *echoCluster) archive() {
 	c.broken, c.calls = "", nil
 }
 
-func (c *echoCluster) resume(id task.ID, how rerun.Request) {
+func (c *echoCluster) resume(id task.ID, how retries.PlanRequest) {
 	c.t.Helper()
 	check := func(_ ops.Rerun, err error) {
 		if err != nil {
@@ -108,7 +108,7 @@ func TestArchivedTaskIsResumedWithItsDependents(t *testing.T) {
 		second.After = []task.After{{Task: first}}
 		c.submit(second)
 		c.archive()
-		c.resume(first, rerun.Request{})
+		c.resume(first, retries.PlanRequest{})
 		c.wantCalls(largeText("a"), largeText("b")+" "+largeText("a"))
 	})
 }
@@ -124,7 +124,7 @@ func TestArchivedScheduledRunIsResumedFromAStep(t *testing.T) {
 		must(c.queue.PutSchedule(t.Context(), "nightly", nightly))
 		run := must(c.queue.RunSchedule(t.Context(), "nightly", nil))
 		c.archive()
-		c.resume(run.ID, rerun.Request{From: []string{"b"}})
+		c.resume(run.ID, retries.PlanRequest{From: []string{"b"}})
 		c.wantCalls(largeText("b") + " " + largeText("a"))
 	})
 }
@@ -138,7 +138,7 @@ func TestArchivedStepKeepsItsHold(t *testing.T) {
 		c.control(ops.Hold, w.Steps[1].ID)
 		c.finishAttempts(errors.New("broken"))
 		c.archive()
-		c.resume(w.ID, rerun.Request{})
+		c.resume(w.ID, retries.PlanRequest{})
 		c.settle()
 		c.finishAttempts(nil)
 		c.wantCalls()
@@ -169,7 +169,7 @@ func TestArchivedArrayIsResumed(t *testing.T) {
 		if want := []array.Range{{First: 1, Last: 1}}; !slices.Equal(failed.Ranges, want) {
 			t.Errorf("the failed elements are %v, want %v", failed.Ranges, want)
 		}
-		c.resume(id, rerun.Request{})
+		c.resume(id, retries.PlanRequest{})
 		c.wantCalls(`"y"`, `"all" "x" "y" "z"`)
 	})
 }

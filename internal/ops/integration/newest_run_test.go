@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/policy/rerun"
+	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -47,7 +47,7 @@ func TestScheduleShowsTheNewestRun(t *testing.T) {
 					return
 				}
 				var third task.ID
-				if err := c.queue.ResumeMany(ctx, []task.ID{first}, rerun.Request{From: []string{"b"}}, func(r ops.Rerun, _ error) { third = r.As.ID }); err != nil {
+				if err := c.queue.ResumeMany(ctx, []task.ID{first}, retries.PlanRequest{From: []string{"b"}}, func(r ops.Rerun, _ error) { third = r.As.ID }); err != nil {
 					t.Fatal(err)
 				}
 				c.finishAll(errors.New("broken"))

@@ -66,8 +66,8 @@ func TestRetryRedirectsDependencies(t *testing.T) {
 		t.Errorf("retry of an array whose dependency failed: got %v, want ErrWouldSkip", err)
 	}
 	var retries []ops.Ref
-	err := q.Retry(ctx, ops.Targets{IDs: []task.ID{third.ID, second.ID, first.ID}, Matched: true}, func(_ task.ID, as ops.Ref, err error) error {
-		retries = append(retries, as)
+	err := q.Retry(ctx, ops.Targets{IDs: []task.ID{third.ID, second.ID, first.ID}, Matched: true}, func(r ops.Rerun, err error) error {
+		retries = append(retries, r.As)
 		return err
 	})
 	if err != nil || len(retries) != 3 {

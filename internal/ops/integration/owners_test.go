@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/record/owners"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/internal/security/audit"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/submit"
@@ -111,8 +111,8 @@ func TestLongEveryChangeIsAudited(t *testing.T) {
 	if q.RemoveLimit(ctx, "api") == nil || ops.ControlOne(ctx, q, ops.Cancel, id) == nil {
 		t.Error("an operation on a missing target succeeded")
 	}
-	ok(q.SetOwnerLimits(ctx, "bob", owners.Limits{MaxRunning: new(1)}))
-	ok(q.SetOwnerLimits(ctx, "bob", owners.Limits{}))
+	ok(q.SetOwnerLimits(ctx, "bob", limits.Owner{MaxRunning: new(1)}))
+	ok(q.SetOwnerLimits(ctx, "bob", limits.Owner{}))
 	must(q.PutSchedule(ctx, "s", task.Schedule{Cron: "0 0 1 1 *", Spec: `{"shell":"true","env":{"PASSWORD":"hunter2"}}`}))
 	ok(q.Reschedule(ctx, "s", ops.Timing{Cron: "0 0 2 1 *"}))
 	ok(q.PauseSchedule(ctx, "s", 0))

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/policy/rerun"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/submit"
@@ -151,7 +150,7 @@ func TestLongChangedWorkflowRepairsABlockedKeyOrIsRefused(t *testing.T) {
 	split.Workflow.Plan[2].Name = "store"
 	repairs := map[string]func(*steppedCluster, task.ID, task.Spec) error{
 		"resume": func(c *steppedCluster, id task.ID, file task.Spec) (refusal error) {
-			must(0, c.queue.ResumeMany(c.t.Context(), []task.ID{id}, rerun.Request{File: &file}, func(_ ops.Rerun, err error) { refusal = err }))
+			must(0, c.queue.ResumeMany(c.t.Context(), []task.ID{id}, retries.PlanRequest{File: &file}, func(_ ops.Rerun, err error) { refusal = err }))
 			return refusal
 		},
 		"backfill": func(c *steppedCluster, _ task.ID, file task.Spec) error {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/retries"
-	"github.com/mwqueue/mw/internal/store/pastruns"
+	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -115,13 +115,13 @@ func TestResumeDoesNotRepeatABackfilledTime(t *testing.T) {
 
 func TestLedgerNeverGuessesAnOutcome(t *testing.T) {
 	daily, day := task.Schedule{Cron: "@daily"}, func(n int) time.Time { return newYear(1990).AddDate(0, 0, n) }
-	var runs pastruns.Index
+	var runs lookup.PastRunIndex
 	for n := 0; n < 220; n += 2 {
-		runs.Expired = runs.Expired.With(daily, pastruns.Run{ID: task.Seq(n).TaskID(), At: day(n), Status: task.StatusDone})
+		runs.Expired = runs.Expired.With(daily, lookup.PastRun{ID: task.Seq(n).TaskID(), At: day(n), Status: task.StatusDone})
 	}
-	for at, want := range map[time.Time]pastruns.State{
-		day(-1): pastruns.Missing, day(0): pastruns.Unknown, day(1): pastruns.Unknown,
-		day(200): pastruns.Succeeded, day(200).Add(time.Hour): pastruns.Missing, day(201): pastruns.Missing,
+	for at, want := range map[time.Time]lookup.RunState{
+		day(-1): lookup.RunMissing, day(0): lookup.RunUnknown, day(1): lookup.RunUnknown,
+		day(200): lookup.RunSucceeded, day(200).Add(time.Hour): lookup.RunMissing, day(201): lookup.RunMissing,
 	} {
 		if got, _ := runs.State(at); got != want {
 			t.Errorf("the state of %s is %d, want %d", at, got, want)

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/record/backlog"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/submit"
 )
 
@@ -29,7 +29,7 @@ const (
 func fullQueues(rows []*row) map[string]bool {
 	queues := map[string]bool{}
 	for _, r := range rows {
-		if full, ok := errors.AsType[*submit.FullError](r.err); ok && full.Scope == backlog.KindQueue && full.Wanted <= full.Limit {
+		if full, ok := errors.AsType[*submit.FullError](r.err); ok && full.Scope == limits.KindQueue && full.Wanted <= full.Limit {
 			queues[r.spec.QueueName()] = true
 		}
 	}

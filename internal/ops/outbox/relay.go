@@ -15,7 +15,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -49,15 +49,15 @@ func (r Relay) Run(ctx context.Context) {
 	working, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	defer context.AfterFunc(ctx, func() {
-		_ = ctxtime.Sleep(working, stopGrace)
+		_ = async.Sleep(working, stopGrace)
 		stop()
 	})()
 	for ctx.Err() == nil {
 		if n, err := r.round(working); err != nil {
 			r.Log.Warn().Err(err).Msg("cannot relay the outbox; retrying")
-			_ = ctxtime.Sleep(ctx, retryDelay)
+			_ = async.Sleep(ctx, retryDelay)
 		} else if n == 0 {
-			_ = ctxtime.Sleep(ctx, pollInterval)
+			_ = async.Sleep(ctx, pollInterval)
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -180,7 +180,7 @@ func (t *Table) AwaitDelivery(ctx context.Context, key string) error {
 		case failed:
 			return fmt.Errorf("row %d has failed: %s", id, reason)
 		}
-		if err := ctxtime.Sleep(ctx, pause); err != nil {
+		if err := async.Sleep(ctx, pause); err != nil {
 			return fmt.Errorf("no relay has submitted row %d: %w", id, err)
 		}
 	}

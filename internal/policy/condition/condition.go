@@ -2,6 +2,27 @@
 //
 // A condition is an expression of github.com/expr-lang/expr. Masters evaluate the conditions of all users, so
 // the language is restricted to what is deterministic and cheap: it has no loops, ranges, variables or clock.
+//
+// # Comparisons
+//
+// Parameters and results are strings, so the operators must decide what a string stands for. A comparison whose
+// answer would be wrong is an error, and a doubtful comparison gives its answer with a warning.
+//
+// For ==, != and in, two strings are equal only as text, so "05" != "5". A string equals the number or the bool that
+// it spells. Integers are exact. For <, <=, > and >=, the first matching row applies:
+//
+//	two numbers, or strings that spell numbers    by value, so "900" < "1000"
+//	a string and the literal ""                   as text
+//	a year and a date                             as text
+//	a version with and without its suffix         as text, with a warning
+//	two versions, such as "1.2.1" or "v1.3-rc1"   as text; an error if their numbers contradict the answer
+//	two RFC 3339 timestamps                       by instant
+//	two strings that are not numbers              as text
+//	two strings, of which one is a number         false with a warning if text order gives false, else an error
+//	any other operands                            an error
+//
+// A step never runs because a value is not a number, so !(steps.count.result > "1000") is an error for an empty
+// result. If the types are known in advance, as in params.limit == 5, [Compile] rejects the condition.
 package condition
 
 import (
@@ -118,17 +139,18 @@ func Compile(text string) (*Condition, error) {
 
 const usage = `compare the strings params.NAME, steps.NAME.state or steps["NAME"].result, and convert numbers with int() or float()`
 
-// Evaluate returns the condition's value, and a warning if an operation was doubtful. A missing parameter, step or
-// field is an error.
+// Evaluate returns the condition's value, and a warning if an operation was doubtful. A missing parameter or step
+// is an error. A missing field is an error only if the step would run because of it.
 func (c *Condition) Evaluate(f Facts) (isTrue bool, warning string, err error) {
 	if err := c.checkNames(f); err != nil {
 		return false, "", err
 	}
 	e := evaluator{variables: c.variables(f)}
-	if isTrue, err = e.truth(c.root); err == nil && isTrue && e.warning != "" {
-		// A step must not run because a value is not a number, as with !(result > "1000").
+	isTrue, err = e.truth(c.root)
+	if e.warning != "" && (isTrue || err != nil) {
+		// A step must not run because a field is missing or a value is not a number, as with !(result > "1000").
 		e.isStrict = true
-		_, err = e.truth(c.root)
+		isTrue, err = e.truth(c.root)
 	}
 	if err != nil {
 		return false, "", err

@@ -119,6 +119,23 @@ func TestTextThatIsNotANumberNeverRunsAStep(t *testing.T) {
 	}
 }
 
+func TestMissingFieldFailsOnlyAStepThatWouldRunBecauseOfIt(t *testing.T) {
+	for want, texts := range map[string][]string{
+		"false with a warning": {`R.gone == true`, `R["in"].gone in ["a"]`, `R.gone == true && R.n > 0`, `R.gone != 1 && false`},
+		"true with a warning":  {`R.gone == true || R.n > 0`, `R.gone != true || R.n > 0`, `R.gone > 0 || R.n > 0`},
+		"true <nil>":           {`R.n > 0 || R.gone == true`},
+		"has no field": {
+			`R.gone != true`, `!(R.gone == true)`, `R.gone == R.lost`, `R.gone == 1 ? false : true`, `R.gone > 0`, `R.gone.x == 1`,
+		},
+	} {
+		for _, text := range texts {
+			if got := evaluate(text, time.Time{}); !strings.Contains(got, want) {
+				t.Errorf("%s: got %s, want %s", text, got, want)
+			}
+		}
+	}
+}
+
 func TestConditionIsRightOrFails(t *testing.T) {
 	scheduled := time.Date(2027, 2, 1, 0, 30, 0, 0, time.FixedZone("", 3600))
 	for want, texts := range outcomes {

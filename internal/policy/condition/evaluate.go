@@ -20,7 +20,7 @@ import (
 // member and builtin can also return a [stringByte].
 type evaluator struct {
 	variables map[string]any
-	isStrict  bool   // the order of a numeric string and other text is unknown, instead of false
+	isStrict  bool   // a missing field, and the order of a numeric string and other text, are unknown
 	warning   string // describes the first doubtful operation
 }
 
@@ -173,7 +173,12 @@ func (e *evaluator) member(n *ast.MemberNode, mayBeMissing bool) (any, error) {
 	if mayBeMissing {
 		return nil, nil
 	}
-	return nil, fmt.Errorf("%.80s has no field %s; if it is optional, write ?. before it or give a default with ??", n.Node, describe(key))
+	err = fmt.Errorf("%.80s has no field %s; if it is optional, write ?. before it or give a default with ??", n.Node, describe(key))
+	if isObject && !e.isStrict {
+		e.warn("%v", err)
+		return nil, nil
+	}
+	return nil, err
 }
 
 func (e *evaluator) slice(n *ast.SliceNode, mayBeMissing bool) (any, error) {

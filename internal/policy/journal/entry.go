@@ -1,10 +1,3 @@
-// Package journal holds the records and rules of durable functions. It does no I/O; package durable stores the records.
-//
-// A durable function restarts from the top in every attempt. Each call has a [Key], under which the task's journal
-// stores an [Entry]. A [Run] replays the stored entries, and passes the other calls to its [Store].
-//
-// A [Function] applies the rules of a function that has declared itself durable. The rules of other functions are in
-// undeclared.go.
 package journal
 
 import (

@@ -11,7 +11,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -237,7 +237,7 @@ func (f *Function) backOff(ctx context.Context, reply Reply) error {
 		if isAlone && time.Until(due) > maxPause {
 			return f.run.halt(Suspend(reply.Awaits, time.Until(due)))
 		}
-		_ = ctxtime.Sleep(ctx, min(time.Until(due), time.Second))
+		_ = async.Sleep(ctx, min(time.Until(due), time.Second))
 	}
 	return f.check()
 }

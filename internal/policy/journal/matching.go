@@ -92,29 +92,6 @@ func (f *Function) unreached(kind, subject string) iter.Seq[*Entry] {
 	}
 }
 
-// Doubt returns a warning if a replay may have given a step the outcome of another call, and otherwise "". That happens
-// if a loop uses one name for items that have changed. For a command, pass its digest; for a function, pass "".
-// The journal must be loaded.
-func (r *Run) Doubt(step Key, digest string) string {
-	at := func(n int) *Entry { return r.stored[Key{Step, step.Name, n}] }
-	r.mu.Lock()
-	isDeclared := r.state.Declared
-	r.mu.Unlock()
-	// An undeclared function retries a failed step by repeating its name.
-	isReplayed := func(e *Entry) bool { return e != nil && (e.Done || isDeclared && e.IsFinal()) }
-	previous, own, next := at(step.N-1), at(step.N), at(step.N+1)
-	followsTwin := isReplayed(previous) && previous.Command == digest
-	precedesTwin := isReplayed(own) && next != nil && next.Command == digest
-	switch {
-	case own != nil && own.Done && own.Command != "" && own.Command != digest:
-		return step.Label() + " has the stored output of a different command; in a loop, put the item in the step's name"
-	case followsTwin || precedesTwin:
-		return fmt.Sprintf("the calls of step %q got their stored results by position, which is wrong if a loop's items have changed; "+
-			"put the item in the step's name", step.Name)
-	}
-	return ""
-}
-
 // Decode passes a received message to decode. It returns the entry that records a failure to decode it, or the zero Entry.
 //
 // The failure follows the rule for steps. If it runs again and the message still does not fit, the entry becomes done:

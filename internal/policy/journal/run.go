@@ -8,8 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/internal/syntax/mask"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/policy/warning"
+	"github.com/mwqueue/mw/internal/records/secret"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -62,21 +63,21 @@ type State struct {
 	Halt   *Halt
 	Masked bool // a step's result contained a secret
 
-	Warning    string // for the attempt's record
+	Warning    string // about a repeated step, for the attempt's record
 	Progressed bool   // a declared function has completed a new entry, so its retries count from zero
 	Declared   bool   // see [Run.Declare]
 	Cancelled  bool   // a call has delivered the cancellation of the task
 }
 
 // Warnings returns the warnings for the attempt's record.
-func (s State) Warnings() (texts []string) {
+func (s State) Warnings() (all []task.Warning) {
 	if s.Warning != "" {
-		texts = append(texts, s.Warning)
+		all = append(all, task.Warning{Code: warning.RepeatedStep, Message: s.Warning})
 	}
 	if s.Masked {
-		texts = append(texts, "a step's result contained the value of a secret, which was replaced with "+mask.Replacement)
+		all = append(all, warning.New(warning.MaskedStep, "a step's result contained the value of a secret, which was replaced with %s", secret.MaskReplacement))
 	}
-	return texts
+	return all
 }
 
 // A Run is the journal's state in one attempt. It is safe for concurrent use. Steps and waits return no errors
@@ -159,7 +160,7 @@ func (r *Run) FinishCommand(ctx context.Context, key Key, value []byte, digest s
 func withFinishGrace(ctx context.Context) (_ context.Context, stop func()) {
 	patient, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	stopWatching := context.AfterFunc(ctx, func() {
-		_ = ctxtime.Sleep(patient, finishGrace)
+		_ = async.Sleep(patient, finishGrace)
 		cancel(context.Cause(ctx))
 	})
 	return patient, func() {

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 )
 
 const (
@@ -85,7 +85,7 @@ func (o *stepOrder) await(ctx context.Context, t *turn) {
 	o.mu.Lock()
 	pause := time.Until(o.quietAt)
 	o.mu.Unlock()
-	_ = ctxtime.Sleep(ctx, pause)
+	_ = async.Sleep(ctx, pause)
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.quietAt = time.Now().Add(reactionTime / time.Duration(1+o.released/10))

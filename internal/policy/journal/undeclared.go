@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// This file has the rules of functions that do not declare themselves durable. See
-// docs/reference/undeclared-functions.md.
+// This file has the rules of functions that do not declare themselves durable. The package comment
+// states them.
 
 // Begin starts a step of an undeclared function. If the entry is done, it has the stored result. If it has failed instead, the call fails as it
 // did in an earlier attempt. Otherwise, the caller runs the step, and calls [Run.Finish] or [Run.Fail].

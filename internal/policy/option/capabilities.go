@@ -42,7 +42,7 @@ var orderedCapabilities = []Capability{
 	{"retry", ""},
 	{"max_mem", ""},
 	{"debounce", "s.Debounce != nil"},
-	{"key_limits", `keylimit.Find(s.Needs) != ""`},
+	{"key_limits", `limits.FindPattern(s.Needs) != ""`},
 	{"once", ""},
 	{"shell", "s.needsOtherShell()"},
 	{"nodes", ""},
@@ -66,4 +66,5 @@ var orderedCapabilities = []Capability{
 	{"step_rules", "s.usesStepRules()"},
 	{"item_variables", "s.needsItemVariables()"},
 	{"inserted_params", "s.Workflow != nil && len(s.Workflow.Inserted) > 0"},
+	{"transfer", "s.Inputs != nil && s.Inputs.Transfer"},
 }

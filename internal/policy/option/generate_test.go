@@ -43,7 +43,7 @@ func TestGeneratedFilesAreCurrent(t *testing.T) {
 	for name, generate := range map[string]func(old string) string{
 		"task/spec_fields_generated.go":                specFieldLists,
 		"task/capabilities_generated.go":               capabilityLists,
-		"spec_clone_generated.go":                      cloneFunction,
+		"internal/library/spec_clone_generated.go":     cloneFunction,
 		"internal/security/seal/unsealed_generated.go": unsealedFields,
 		"internal/api/webui/assets/lib/options.js":     copiedOptions,
 		"python/src/mwqueue/_base/options.py":          pythonOptions,
@@ -195,7 +195,7 @@ func capabilityLists(string) string {
 	return header + `package task
 
 import (
-	"github.com/mwqueue/mw/internal/record/keylimit"
+	"github.com/mwqueue/mw/internal/records/limits"
 )
 
 // fieldCapabilities lists the capabilities that a spec's fields can require.
@@ -208,7 +208,7 @@ func (s *Spec) requireForFields() {
 }
 
 func cloneFunction(string) string {
-	code := header + `package mw
+	code := header + `package library
 
 import (
 	"maps"
@@ -217,8 +217,8 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// cloneSpec copies a kind's spec with its maps, lists and hooks, so that a task's options cannot modify the kind.
-func cloneSpec(s task.Spec) task.Spec {
+// CloneSpec copies a kind's spec with its maps, lists and hooks, so that a task's options cannot modify the kind.
+func CloneSpec(s task.Spec) task.Spec {
 `
 	for _, f := range Fields() {
 		switch t := structField(f).Type; {
@@ -227,7 +227,7 @@ func cloneSpec(s task.Spec) task.Spec {
 		case t.Kind() == reflect.Slice && t.Elem().Kind() != reflect.Uint8:
 			code += fmt.Sprintf("s.%s = slices.Clone(s.%[1]s)\n", f.Name)
 		case t == reflect.TypeFor[*task.Spec]():
-			code += fmt.Sprintf("if s.%s != nil {\ns.%[1]s = new(cloneSpec(*s.%[1]s))\n}\n", f.Name)
+			code += fmt.Sprintf("if s.%s != nil {\ns.%[1]s = new(CloneSpec(*s.%[1]s))\n}\n", f.Name)
 		}
 	}
 	return code + "return s\n}\n"

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/mwqueue/mw/internal/policy/workflow"
-	"github.com/mwqueue/mw/internal/record/gnuenv"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -49,12 +49,12 @@ func TestGNUArrayMatchesItsKeyWithoutTheCallersShell(t *testing.T) {
 		env     map[string]string
 		matches bool
 	}{
-		{"bash", map[string]string{gnuenv.ImpliedShellVariable: "1"}, true},
+		{"bash", map[string]string{records.ImpliedShellVariable: "1"}, true},
 		{"sh", nil, true},
 		{"bash", nil, false},
 	} {
 		spec := task.Spec{Shell: released.Shell, Interpreter: c.shell, Array: released.Array}
-		spec.Env = map[string]string{gnuenv.SequenceVariable: "", gnuenv.SlotVariable: ""}
+		spec.Env = map[string]string{records.GNUSequenceVariable: "", records.GNUSlotVariable: ""}
 		maps.Copy(spec.Env, c.env)
 		spec.OnFailure = &task.Spec{Shell: "alert", Interpreter: c.shell, Env: c.env}
 		isReleased := func(form task.Spec) bool {

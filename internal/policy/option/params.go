@@ -24,7 +24,8 @@ var (
 	codeOption = lazyregexp.New(`^-[a-zA-Z]*c[a-zA-Z]*$`)
 
 	// foreignReference matches the references of other workflow tools, and near misses such as $( mw.params.NAME ).
-	foreignReference = lazyregexp.New(`\$?\{\{ *(?:[\w.]*\.)?(\w+) *\}\}|\$[{(]? *params\.(\w+) *[})]?|\$\{? *mw\.params\.(\w+) *\}?|\$\((?: +mw\.params\.(\w+) *|mw\.params\.(\w+) +)\)`)
+	// It does not match {{NAME}}, which is ordinary text in a template.
+	foreignReference = lazyregexp.New(`\$?\{\{ *[\w.]*\w\.(\w+) *\}\}|\$[{(]? *params\.(\w+) *[})]?|\$\{? *mw\.params\.(\w+) *\}?|\$\((?: +mw\.params\.(\w+) *|mw\.params\.(\w+) +)\)`)
 )
 
 // A ParamExpander replaces $(mw.params.NAME) in the fields of a workflow, before they are parsed. Its methods return
@@ -110,13 +111,7 @@ func (x *ParamExpander) code(field, text string, isShellCode, hasPlaceholders bo
 			x.rejectPlaceholders(field, text)
 		}
 		x.rejectCode(field, text, " ")
-		x.warnLiteral(field, variableReference().FindAllStringSubmatch(text, -1))
 		return x.insert(field, text, nil)
-	}
-	if len(x.Params) > 0 && strings.Contains(text, "'") && strings.Contains(text, "$") {
-		for _, quoted := range shellsyntax.QuotedTexts(text) {
-			x.warnLiteral(field, variableReference().FindAllStringSubmatch(quoted, -1))
-		}
 	}
 	pieces, names := x.split(field, text)
 	if len(names) == 0 {

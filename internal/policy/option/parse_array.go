@@ -91,7 +91,10 @@ func SetArray(spec *task.Spec, shape task.Array, columns []string) (err error) {
 	case len(spec.Argv) > 0:
 		spec.Argv, err = values.FitArgv(spec.Argv, columns)
 	default:
-		spec.Shell, err = FitShell(*spec, columns)
+		spec.Shell, err = FitShell(typed, columns)
+		if err != nil {
+			spec.Shell, err = FitShell(workflow.WithoutComments(typed), columns)
+		}
 	}
 	if err != nil {
 		return cmp.Or(typed.Validate(), err) // An unsupported shell explains more than a syntax error.
@@ -116,7 +119,7 @@ func FitShell(spec task.Spec, columns []string) (string, error) {
 // needsPositions reports whether a command, with any appended item, receives the fields of its item by position.
 func needsPositions(spec task.Spec) bool {
 	err := SetArray(&spec, task.Array{Count: 1}, workflow.ItemFields(spec))
-	return err != nil || workflow.UsesPositions(spec)
+	return err != nil || workflow.UsesPositions(workflow.WithoutComments(spec))
 }
 
 var errFieldsDiffer = errors.New("its fields differ from those of the first value; give them in the same order, or read MW_FIELD_name or MW_ITEM_JSON in a script")

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/mwqueue/mw/internal/syntax/units"
+	"github.com/mwqueue/mw/internal/syntax/notation"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -18,7 +18,7 @@ func parseResource(p *parser, value any) error {
 		return p.addNeed(name, text)
 	}
 	n, err := ParseNumber(cmp.Or(text, "0"))
-	_, isShare := units.ParseGPUShare(text)
+	_, isShare := notation.ParseGPUShare(text)
 	switch {
 	case err == nil && n == 0 && name == task.GPUs: // The value 0 overrides a default.
 		return nil
@@ -41,7 +41,7 @@ func parseNeeds(p *parser, value any) error {
 }
 
 func (p *parser) addNeed(name, text string) error {
-	if share, ok := units.ParseGPUShare(text); ok && name == task.GPUs {
+	if share, ok := notation.ParseGPUShare(text); ok && name == task.GPUs {
 		name, text = task.MilliGPUs, strconv.FormatInt(share, 10)
 	}
 	if _, twice := p.spec.Needs[name]; twice {
@@ -61,7 +61,7 @@ func (p *parser) addNeed(name, text string) error {
 
 func parseMaxMemory(p *parser, value any) (err error) {
 	text := value.(string)
-	if n, ok := units.ParseSize(text); text == "" || ok && n == 0 {
+	if n, ok := notation.ParseSize(text); text == "" || ok && n == 0 {
 		return nil
 	}
 	p.spec.MaxMemory, err = ParseAmount(task.Memory, text)
@@ -86,7 +86,7 @@ func ParseAmount(name, text string) (int64, error) {
 		}
 		return n, task.CheckAmount(name, n)
 	}
-	n, ok := units.ParseSize(text)
+	n, ok := notation.ParseSize(text)
 	if !ok {
 		return 0, fmt.Errorf("%.40s is %.40q, want a size such as 512M or 8G", name, text)
 	}

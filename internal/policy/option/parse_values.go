@@ -8,10 +8,9 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/policy/workflow"
-	"github.com/mwqueue/mw/internal/record/secret"
-	"github.com/mwqueue/mw/internal/record/webhook"
-	"github.com/mwqueue/mw/internal/syntax/constraint"
-	"github.com/mwqueue/mw/internal/syntax/units"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/records/secret"
+	"github.com/mwqueue/mw/internal/syntax/notation"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -107,7 +106,7 @@ func parseDelay(p *parser, value any) error {
 
 func parseConstraint(p *parser, value any) error {
 	p.spec.Constraint = value.(string)
-	return p.named(constraint.Check(p.spec.Constraint))
+	return p.named(notation.CheckConstraint(p.spec.Constraint))
 }
 
 func parseSignal(p *parser, value any) error {
@@ -123,7 +122,7 @@ func parseBackoff(p *parser, value any) error {
 	if value == "" {
 		return nil
 	}
-	first, most, ok := units.ParseRange(value.(string))
+	first, most, ok := notation.ParseRange(value.(string))
 	if !ok || first < time.Millisecond {
 		return p.errorf("--backoff: got %.40q, want a range such as 1s..10m or a duration such as 30s", value)
 	}
@@ -141,7 +140,7 @@ func parseExitCodes(p *parser, value any) error {
 
 func parseWebhook(p *parser, value any) error {
 	p.spec.Webhook = value.(string)
-	_, err := webhook.HostOf(p.spec.Webhook)
+	_, err := records.WebhookHostOf(p.spec.Webhook)
 	return p.named(err)
 }
 

@@ -60,7 +60,11 @@ func ApplyScript(spec *task.Spec, use ScriptUse) error {
 	shell, prefix := startShell(words, at)
 	if use.IsScript {
 		prefix += "set " + strictOptions[programName(words[at])] + "; "
-		text, err = bindItem(text, use)
+		script := text
+		text, err = bindItem(script, use)
+		if err != nil {
+			text, err = bindItem(shellsyntax.WithoutComments(script), use)
+		}
 	}
 	if programName(shell) == "sh" { // Without an interpreter, a worker uses sh, or bash if the text needs it.
 		shell = spec.Interpreter
@@ -69,34 +73,6 @@ func ApplyScript(spec *task.Spec, use ScriptUse) error {
 		spec.Shell, spec.Interpreter = prefix+strings.Replace(text, "\n", note+"\n", 1), shell
 	}
 	return err
-}
-
-// ScriptWarning returns a warning if the script of an "array" seems to expect an argument that it does not receive,
-// or if the shell command or shell script of a fan-out seems to contain literal braces.
-// The spec is the input of [ApplyScript].
-func ScriptWarning(spec task.Spec, use ScriptUse) string {
-	if !use.HasItems && !use.HasNumbers {
-		return ""
-	}
-	text := strings.TrimLeft(spec.Shell, "\ufeff \t\r\n")
-	words, err := interpreterOf(text, spec.Interpreter)
-	if err != nil {
-		return "" // ApplyScript reports the error.
-	}
-	isShellScript := words[0] == "" || shellIndex(words) >= 0
-	readsVariable := shellsyntax.MentionsItem(text) || strings.Contains(text, "MW_INDEX")
-	isExpanded := isShellScript || !use.IsScript && !strings.HasPrefix(text, "#!")
-	switch {
-	case isExpanded && shellsyntax.MentionsItem(text) && strings.Contains(text, "{}"):
-		return `mw replaces {} with the item, although the command reads an item variable: for literal braces, write { }, or \{\} outside quotes`
-	case !use.IsScript || !use.HasNumbers:
-		return ""
-	case isShellScript && shellsyntax.ReadsArguments(text) && !readsNumber(text):
-		return "the script has no arguments, because it does not use a plain $1: read the element's number from $MW_ITEM"
-	case !isShellScript && (!readsVariable || workflow.MentionsArguments(text)):
-		return "with array, only a shell script receives $1: read the element's number from the environment variable MW_ITEM"
-	}
-	return ""
 }
 
 // optionalArgument matches the references that also make sense without arguments, such as "$@" and ${1:-x}.

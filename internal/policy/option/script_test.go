@@ -70,19 +70,7 @@ func TestScriptWithArgumentAndBracesIsRejected(t *testing.T) {
 	}
 }
 
-func TestScriptWithItemVariableAndBracesRunsWithAWarning(t *testing.T) {
-	for text, warns := range map[string]bool{
-		`echo "$MW_ITEM" {}`:                  true,
-		`sql "$MW_ITEM, '{ }'"`:               false,
-		`echo {}`:                             false,
-		"#!/bin/perl\n$x = {}; $ENV{MW_ITEM}": false,
-	} {
-		for _, isScript := range []bool{false, true} {
-			if got := ScriptWarning(task.Spec{Shell: text}, ScriptUse{IsScript: isScript, HasItems: true}); (got != "") != warns {
-				t.Errorf("%q: warning = %q, want a warning = %v", text, got, warns)
-			}
-		}
-	}
+func TestScriptWithItemVariableAndBracesRuns(t *testing.T) {
 	if got := runElement(t, `echo "$MW_ITEM" {}`, `"a"`); got != "a a\n<nil>" {
 		t.Errorf("the script printed %q, want the item twice", got)
 	}
@@ -140,22 +128,6 @@ func TestScriptReceivesItsItem(t *testing.T) {
 	}
 	if got := runElement(t, `ls "/$MW_FIELD_dir"`, object); !strings.Contains(got, "no such field") {
 		t.Errorf("a missing field gave %q, want an error", got)
-	}
-}
-
-func TestArrayScriptThatLacksItsArgumentIsReported(t *testing.T) {
-	for text, isReported := range map[string]bool{
-		`echo $1`:                                 false,
-		`f() { echo $1; }; f $MW_INDEX`:           false,
-		`echo ${1:-0}`:                            true,
-		`./train "$@"`:                            true,
-		"#!/bin/perl\nprint shift":                true,
-		"#!/bin/perl\nprint $ENV{MW_INDEX}":       false,
-		"#!/bin/perl\nprint $ENV{MW_ITEM}, @ARGV": true,
-	} {
-		if got := ScriptWarning(task.Spec{Shell: text}, ScriptUse{IsScript: true, HasNumbers: true}); (got != "") != isReported {
-			t.Errorf("%q: warning = %q, want a warning = %v", text, got, isReported)
-		}
 	}
 }
 
@@ -250,6 +222,85 @@ func TestShellThatIgnoresItsArgumentsAcceptsAnyObjects(t *testing.T) {
 	} {
 		if err := workflow.CheckItems(tt.spec, items); (err != nil) != tt.isRejected {
 			t.Errorf("%q with stdin %q: error = %v, want rejection = %v", tt.spec.Argv, tt.spec.Stdin, err, tt.isRejected)
+		}
+	}
+}
+
+// fanOut returns the spec and the warning of a step that fans out over the items, as "each-from" or "each" does.
+func fanOut(text string, isScript bool, option string, items []json.RawMessage) (task.Spec, string, error) {
+	spec := task.Spec{Shell: text}
+	if err := ApplyScript(&spec, ScriptUse{IsScript: isScript, HasItems: true}); err != nil {
+		return spec, "", err
+	}
+	value := map[string]any{"each": items, "each-from": "list"}[option]
+	if _, err := ParseArray(Input{Values: map[string]any{option: value}}, &spec); err != nil || option == "each" {
+		return spec, "", err
+	}
+	spec.Array = &task.Array{Count: len(items)}
+	return spec, workflow.FieldOrderWarning(spec, items), workflow.CheckItems(spec, items)
+}
+
+func TestObjectsMayDifferInFieldsThatAreNotRead(t *testing.T) {
+	items := []json.RawMessage{[]byte(`{"table":"a","full":true}`), []byte(`{"table":"b","since":"2026"}`)}
+	for _, tt := range []struct {
+		text              string
+		isScript, isDoubt bool
+	}{
+		{`load {1}`, false, false},
+		{`load "$1"`, true, false},
+		{`load "${1}" | awk '{ print $2 }'`, true, false},
+		{`load {}`, false, true},
+		{`load "$1" "$2"`, true, true},
+		{`load "$1"; shift; load "$1"`, true, true},
+	} {
+		if _, warning, err := fanOut(tt.text, tt.isScript, "each-from", items); err != nil || (warning != "") != tt.isDoubt {
+			t.Errorf("%s: got %v and the warning %q, want a warning = %v", tt.text, err, warning, tt.isDoubt)
+		}
+	}
+}
+
+func TestCommentDoesNotFailAStep(t *testing.T) {
+	items := []json.RawMessage{[]byte(`{"table":"a"}`), []byte(`{"table":"b"}`)}
+	comments := []string{"$MW_FIELD_old", "it's ${MW_FIELD_old}", "{old}", "{}", "$1 {}", "{3}", `\{}`, "{= s/a/b/ =}"}
+	for code, isScript := range map[string]bool{
+		`echo "$MW_FIELD_table"`: true, `echo "$1"`: true, `echo "${1}"`: true, `echo {table}`: true,
+		`echo {table} | grep -E '.{1}'`: true, `echo $MW_FIELD_table`: false, `echo "{table}"`: false, `echo {}`: false,
+	} {
+		for _, comment := range comments {
+			for _, option := range []string{"each", "each-from"} {
+				text := "# " + comment + "\nif true; then # " + comment + "\n" + code + "\nfi # " + comment
+				spec, _, err := fanOut(text, isScript, option, items)
+				if err == nil {
+					spec, err = array.Fill(spec, 0, items[0])
+				}
+				// protectText binds the placeholders of comments too. Omitting them would change released specs.
+				if comment == "{old}" && strings.Contains(code, "{1}") {
+					if err == nil || !strings.Contains(err.Error(), "{old}") {
+						t.Errorf("%s with %q: got %v, want an error that names {old}", option, text, err)
+					}
+					continue
+				}
+				if err != nil {
+					t.Errorf("%s with %q: %v", option, text, err)
+					continue
+				}
+				cmd := exec.CommandContext(t.Context(), "bash", "-c", spec.Shell)
+				for name, value := range spec.Env {
+					cmd.Env = append(cmd.Env, name+"="+value)
+				}
+				if out, err := cmd.CombinedOutput(); string(out) != "a\n" {
+					t.Errorf("%s with %q printed %q, %v", option, text, out, err)
+				}
+			}
+		}
+	}
+}
+
+func TestCommentDecidesWhetherTheItemIsAppended(t *testing.T) {
+	for text, want := range map[string]string{"date # {}": "date # {}", "gzip # compress": "gzip {}"} {
+		spec, _, err := fanOut(text, false, "each", []json.RawMessage{[]byte(`"a"`)})
+		if spec.Shell != want || err != nil {
+			t.Errorf("%q became %q, %v, want %q", text, spec.Shell, err, want)
 		}
 	}
 }

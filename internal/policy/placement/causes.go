@@ -3,7 +3,7 @@ package placement
 import (
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/orderkey"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -24,6 +24,9 @@ const (
 	NoCapacity   Cause = "no-capacity"
 	Isolation    Cause = "isolation"
 )
+
+// OrderKey is the cause that stands for [Report].Order. Masters do not send it.
+const OrderKey Cause = "order-key"
 
 // The causes that apply to one worker. NoCapacity and Isolation can also apply to one worker.
 const (
@@ -46,6 +49,8 @@ const (
 )
 
 // A Report is the master's response to GET /place.
+//
+//mw:record Response to /place: The position of a waiting task, and the reasons why it waits.
 type Report struct {
 	task.Place
 
@@ -59,20 +64,16 @@ type Report struct {
 	Start time.Time `json:"start,omitzero"`  // the predicted start, if the time limits allow a prediction
 	Quota *Quota    `json:"quota,omitempty"` // set if the causes include OwnerQuota
 
-	Order *orderkey.Wait `json:"order,omitempty"` // set if the task waits for its order key
+	Order *records.OrderWait `json:"order,omitempty"` // set if the task waits for its order key
 }
 
 // A Quota describes the resource of an owner's quota that a task is waiting for.
 type Quota struct {
-	Resource string `json:"resource"`
-	Limit    int64  `json:"limit"`
-	Used     int64  `json:"used"`
-	Needed   int64  `json:"needed"`
+	Resource string `json:"resource"` // the resource's name
+	Limit    int64  `json:"limit"`    // the quota
+	Used     int64  `json:"used"`     // the amount that the owner's assigned tasks need
+	Needed   int64  `json:"needed"`   // the amount that this task needs
 }
-
-// CancelledByPreemption starts the warning of an attempt whose task was cancelled by a preemption. It is stored, so
-// do not change it.
-const CancelledByPreemption = "preempted by a task of another queue, and cancelled because it cannot be requeued"
 
 // An Extension is the master's response to GET /extension.
 type Extension struct {

@@ -1,5 +1,5 @@
-// Package retries defines what it means that a task has succeeded, counting its retries. It is pure;
-// package lookup reads its input from ZooKeeper.
+// Package retries defines what it means that a task has succeeded, counting its retries, and plans what a repair
+// runs again. It is pure; package lookup reads its input from ZooKeeper.
 //
 // "mw retry" never changes a task. It submits a new task, which for a job array may include only
 // some elements. A task and all of its direct and indirect retries form a family, and each member

@@ -46,21 +46,6 @@ func Unneeded(steps []FinishedStep, succeeded func(task.ID) bool) map[task.ID]bo
 	return unneeded
 }
 
-// mustRunAfter reports whether the success or allowed failure of a dependency cannot justify a skip of the step.
-// A master of version 1.1.0 can write such a skip after a failover.
-func (s FinishedStep) mustRunAfter(dependency task.ID, hasFailed bool) (must bool) {
-	for _, a := range s.After {
-		if a.Task != dependency {
-			continue
-		}
-		if a.If == task.IfFailed || a.Each == task.EachElement || a.Each == task.EachItem && hasFailed {
-			return false
-		}
-		must = true
-	}
-	return must
-}
-
 // Conclude returns the final status of a workflow and the attempt record that explains it. The
 // workflow is done if every step is done or unneeded; see [Unneeded]. Otherwise the first failed step
 // decides, then the first cancelled step, and then the first skipped step. A failure that has been reported yields

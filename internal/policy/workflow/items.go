@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -177,10 +178,32 @@ func usesWholeItem(spec task.Spec) bool {
 // CheckItems returns an error if a command would run with an unexpanded placeholder. A command that uses
 // {} may contain other words in braces, such as an awk program, unless the items are objects.
 func CheckItems(spec task.Spec, items []json.RawMessage) error {
+	if checkItems(spec, items) == nil {
+		return nil
+	}
+	return checkItems(WithoutComments(spec), items)
+}
+
+// WithoutComments returns a spec whose shell command has no comments, so that a check which has failed can be
+// repeated on the code alone. The comments stay if only they refer to the item, as in "date # {}", because such a
+// comment keeps the item from being appended.
+func WithoutComments(spec task.Spec) task.Spec {
+	refersToItem := func(s task.Spec) bool {
+		return ItemFields(s)[0] != "" || strings.Contains(s.Shell, BindItem) || UsesPositions(s) || shellsyntax.MentionsItem(s.Shell)
+	}
+	code := spec
+	code.Shell = shellsyntax.WithoutComments(spec.Shell)
+	if refersToItem(spec) && !refersToItem(code) {
+		return spec
+	}
+	return code
+}
+
+func checkItems(spec task.Spec, items []json.RawMessage) error {
 	if spec.Handler != "" {
 		return nil
 	}
-	if err := checkFieldOrder(spec, items); err != nil {
+	if _, err := checkFieldOrder(spec, items); err != nil {
 		return err
 	}
 	fields, usesWhole := ItemFields(spec), usesWholeItem(spec)
@@ -210,8 +233,9 @@ func CheckItems(spec task.Spec, items []json.RawMessage) error {
 // BindItem is the command that makes the item the arguments of a shell script.
 const BindItem = "set -- {}; "
 
-// positionPlaceholder matches the placeholders that select fields by position, such as {} and {2/}.
-var positionPlaceholder = lazyregexp.New(`\{\}|(?:^|[^$])\{\d*(?:/\.|//|/|\.)?\}`)
+// positionPlaceholder matches the placeholders that select fields by position, such as {} and {2/}, with a
+// preceding dollar sign if any.
+var positionPlaceholder = lazyregexp.New(`(\$?)\{(\d*)(?:/\.|//|/|\.)?\}`)
 
 var argumentList = lazyregexp.New(`(?i)argv|argparse|commandArgs`)
 
@@ -268,52 +292,120 @@ func withoutUnreadArguments(spec task.Spec) []string {
 
 // UsesPositions reports whether a command may depend on the order of an object's fields.
 func UsesPositions(spec task.Spec) bool {
+	positions, receivesAll := positionsRead(spec)
+	return receivesAll || len(positions) > 0
+}
+
+// firstArgument matches the start of a shell's reference to its first argument, even if quotes interrupt it.
+var firstArgument = lazyregexp.New(`(\$(?:\{'*)?)1\b`)
+
+// placeholderTexts returns the parts of a spec in which a worker expands placeholders, without the arguments
+// that a script never reads.
+func placeholderTexts(spec task.Spec) []string {
 	if ignoresArguments(spec) {
 		spec.Argv = nil
 	}
-	spec.Argv = withoutUnreadArguments(spec)
-	if before, script, isBound := strings.Cut(spec.Shell, BindItem); isBound && !mayReadArguments(script) {
+	switch before, script, isBound := strings.Cut(spec.Shell, BindItem); {
+	case !isBound:
+	case !mayReadArguments(script):
 		spec.Shell = before + script
+	case !mayReadArguments(firstArgument().ReplaceAllString(script, "${1}first")) && !shellsyntax.Mentions(script, "shift"):
+		spec.Shell = before + "{1} " + script
 	}
-	return slices.ContainsFunc(placeholderTexts(spec), positionPlaceholder().MatchString)
-}
-
-// placeholderTexts returns the parts of a spec in which a worker expands placeholders.
-func placeholderTexts(spec task.Spec) []string {
-	texts := append([]string{spec.Shell}, spec.Argv...)
+	texts := append([]string{spec.Shell}, withoutUnreadArguments(spec)...)
 	if spec.Inputs != nil {
 		texts = append(texts, spec.Inputs.ElementPaths...)
 	}
 	return texts
 }
 
-// numberedPlaceholder matches the placeholders that need a field at a certain position, such as {2}.
-var numberedPlaceholder = lazyregexp.New(`(?:^|[^$])\{-?\d+(?:/\.|//|/|\.)?\}`)
-
-// checkFieldOrder returns an error if a position would stand for different fields in different objects. An object
-// may omit the last fields, which are then optional arguments, unless the command has a numbered placeholder.
-func checkFieldOrder(spec task.Spec, items []json.RawMessage) error {
-	isObject := func(item json.RawMessage) bool { return item[0] == '{' }
-	longest := slices.IndexFunc(items, isObject)
-	if longest < 0 || !UsesPositions(spec) {
-		return nil
+// positionsRead returns the zero-based positions that a command's placeholders name, and whether the command also
+// receives all fields, as with {}.
+func positionsRead(spec task.Spec) (positions []int, receivesAll bool) {
+	for _, text := range placeholderTexts(spec) {
+		for _, found := range positionPlaceholder().FindAllStringSubmatch(text, -1) {
+			n, _ := strconv.Atoi(found[2])
+			switch {
+			case found[1] == "$" && found[0] != "${}":
+			case found[2] == "":
+				receivesAll = true
+			case n > 0:
+				positions = append(positions, n-1)
+			}
+		}
 	}
-	needsAll := slices.ContainsFunc(placeholderTexts(spec), numberedPlaceholder().MatchString)
-	want, _, _ := array.Columns(items[longest]) // CheckItems reports an invalid item.
+	return positions, receivesAll
+}
+
+// FieldOrderWarning returns a warning if a command receives objects whose later fields differ, or else "".
+func FieldOrderWarning(spec task.Spec, items []json.RawMessage) string {
+	warning, _ := checkFieldOrder(WithoutComments(spec), items) // [CheckItems] reports the error.
+	return warning
+}
+
+// checkFieldOrder returns an error if the objects have different fields at a position that the command names. If the
+// command receives all fields, the first field must be the same, and no field may have two positions. Other
+// differences cause a warning, because the command may not read those fields.
+func checkFieldOrder(spec task.Spec, items []json.RawMessage) (warning string, _ error) {
+	isObject := func(item json.RawMessage) bool { return item[0] == '{' }
+	first := slices.IndexFunc(items, isObject)
+	if first < 0 || spec.Handler != "" {
+		return "", nil
+	}
+	positions, receivesAll := positionsRead(spec)
+	if receivesAll {
+		positions = append(positions, 0)
+	}
+	if len(positions) == 0 {
+		return "", nil
+	}
+	type field struct {
+		name           string
+		item, position int
+	}
+	byName, byPosition := make(map[string]field), make(map[int]field) // the first use of each
+	want := fieldNames(items[first])
 	for i, item := range items {
 		if !isObject(item) {
 			continue
 		}
-		names, _, _ := array.Columns(item)
-		shared := min(len(names), len(want))
-		if !slices.Equal(names[:shared], want[:shared]) || needsAll && len(names) != len(want) {
-			return fmt.Errorf("the command receives fields by position, but item %d has the fields %.100s and item %d has %.100s; "+
-				"read them by name instead, from MW_FIELD_name or MW_ITEM_JSON in a script",
-				longest+FirstElement, strings.Join(want, ", "), i+FirstElement, strings.Join(names, ", "))
+		names := fieldNames(item)
+		if slices.ContainsFunc(positions, func(p int) bool { return nameAt(names, p) != nameAt(want, p) }) {
+			return "", errors.New(fieldsDifferText(items, first, i))
 		}
-		if len(names) > len(want) {
-			longest, want = i, names
+		for p := 0; p < len(names) && receivesAll; p++ {
+			if _, seen := byName[names[p]]; !seen {
+				byName[names[p]] = field{names[p], i, p}
+			}
+			if _, seen := byPosition[p]; !seen {
+				byPosition[p] = field{names[p], i, p}
+			}
+			if same := byName[names[p]]; nameAt(names, same.position) != same.name {
+				return "", errors.New(fieldsDifferText(items, same.item, i))
+			}
+			if other := byPosition[p]; other.name != names[p] && warning == "" {
+				warning = fieldsDifferText(items, other.item, i)
+			}
 		}
 	}
-	return nil
+	return warning, nil
+}
+
+func fieldNames(object json.RawMessage) []string {
+	names, _, _ := array.Columns(object) // CheckItems reports an invalid item.
+	return names
+}
+
+// nameAt returns the name at a position, or "" if the object has fewer fields.
+func nameAt(names []string, position int) string {
+	if position >= len(names) {
+		return ""
+	}
+	return names[position]
+}
+
+func fieldsDifferText(items []json.RawMessage, i, k int) string {
+	return fmt.Sprintf("the command receives fields by position, but item %d has the fields %.100s and item %d has %.100s; "+
+		"read them by name instead, from MW_FIELD_name or MW_ITEM_JSON in a script",
+		i+FirstElement, strings.Join(fieldNames(items[i]), ", "), k+FirstElement, strings.Join(fieldNames(items[k]), ", "))
 }

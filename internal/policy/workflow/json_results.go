@@ -3,13 +3,11 @@ package workflow
 import (
 	"bytes"
 	"encoding/json"
-	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
 	"github.com/mwqueue/mw/task"
-	"github.com/mwqueue/mw/task/array"
 )
 
 // ItemsFor returns the checked items of a fan-out. The lines of a result are strings, but a command that reads
@@ -26,7 +24,7 @@ func ItemsFor(spec task.Spec, result []byte) ([]json.RawMessage, error) {
 }
 
 // parseLines replaces the lines that are JSON objects with those objects, if the command reads their fields.
-// A command that uses {} receives text, and its words in braces stay literal: see [LiteralFieldWarning].
+// A command that uses {} receives text, and its words in braces stay literal.
 func parseLines(spec task.Spec, lines []json.RawMessage) []json.RawMessage {
 	command := strings.Join(append([]string{spec.Shell, string(spec.Stdin)}, spec.Argv...), " ")
 	isField := func(name string) bool { return strings.HasPrefix(name, "MW_FIELD_") }
@@ -41,26 +39,6 @@ func parseLines(spec task.Spec, lines []json.RawMessage) []json.RawMessage {
 		}
 	}
 	return items
-}
-
-// LiteralFieldWarning returns a warning if a fan-out's command receives a JSON object as text and has {name} for one
-// of its fields, or else "". That is no error, because the braces may be code for another program, such as jq.
-func LiteralFieldWarning(spec task.Spec, item json.RawMessage) string {
-	if spec.Handler != "" || spec.Source(task.EachItem) == "" || !bytes.HasPrefix(item, []byte(`"`)) {
-		return ""
-	}
-	object := objectIn(item)
-	if object == nil {
-		return ""
-	}
-	names, _, _ := array.Columns(object) // an invalid object has no fields
-	for _, field := range ItemFields(spec) {
-		if field != "" && slices.Contains(names, field) {
-			return fmt.Sprintf(`{%.60s} stays literal, because the command receives its item as text; `+
-				`for the field, replace {} or $1 with "$MW_ITEM"; for literal braces, write { %.60[1]s }`, field)
-		}
-	}
-	return ""
 }
 
 // objectIn returns the JSON object that is the text of a line, or nil.

@@ -11,7 +11,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/mwqueue/mw/internal/record/bulk"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -19,14 +19,17 @@ import (
 func ManifestPath(id task.ID) string { return task.Path(id) + "/steps" }
 
 // A Manifest lists the tasks that are the steps of a workflow.
+//
+//mw:record Workflow manifest: The data of /tasks/T/steps. It lists the steps as task sets.
 type Manifest struct {
-	Own bulk.Set `json:"own,omitempty"` // the tasks that were created for this workflow
+	Own records.TaskSet `json:"own,omitempty"` // the tasks that were created for this workflow
 
 	// Reused holds tasks that existed before the workflow: the finished steps of a run that it resumes,
 	// and tasks that a step's own idempotency key matched. Cancelling the workflow does not cancel them.
-	Reused bulk.Set `json:"reused,omitempty"`
+	Reused records.TaskSet `json:"reused,omitempty"`
 
-	// Cancelled is set only in the copy in a workflow's final record. See [FailedAfterCancel].
+	// Cancelled is set only in the copy in the final record of a workflow that was cancelled, and whose finally step
+	// then failed.
 	Cancelled bool `json:"cancelled,omitempty"`
 }
 
@@ -35,13 +38,13 @@ func NewManifest(own, reused []task.ID) Manifest {
 	return Manifest{Own: setOf(own), Reused: setOf(reused)}
 }
 
-func setOf(ids []task.ID) bulk.Set {
+func setOf(ids []task.ID) records.TaskSet {
 	numbers := make([]uint32, len(ids))
 	for i, id := range ids {
 		n, _ := id.Seq()
 		numbers[i] = uint32(n)
 	}
-	return bulk.Of(numbers)
+	return records.TaskSetOf(numbers)
 }
 
 // ParseManifest parses the data of the znode at [ManifestPath].
@@ -63,7 +66,7 @@ func (m Manifest) Encode() []byte {
 
 // IDs returns all steps, oldest first. A step is newer than its dependencies.
 func (m Manifest) IDs() (ids []task.ID) {
-	for _, set := range []bulk.Set{m.Own, m.Reused} {
+	for _, set := range []records.TaskSet{m.Own, m.Reused} {
 		for n := range set.All() {
 			ids = append(ids, task.Seq(n).TaskID())
 		}

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/mwqueue/mw/internal/record/secret"
+	"github.com/mwqueue/mw/internal/records/secret"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -158,7 +158,8 @@ func TestCheckItems(t *testing.T) {
 		{"echo {}", `["a", []]`, "item 2 is empty"},
 		{"echo {}", `[{}]`, "item 1 is empty"},
 		{"resize {}", `[{"file":1},{"file":2,"width":3},{"file":4}]`, ""},
-		{"resize {}", `[{"file":1},{"file":2,"width":3},{"file":4,"height":5}]`, "item 2 has the fields file, width and item 3 has file, height"},
+		{"resize {}", `[{"file":1},{"file":2,"width":3},{"file":4,"height":5,"width":3}]`, "item 2 has the fields file, width and item 3 has file, height, width"},
+		{"resize {1}{2}", `[{"file":1,"width":2},{"file":3,"height":4}]`, "receives fields by position"},
 		{"resize {}", `[{"file":1,"width":2},{"width":3}]`, "receives fields by position"},
 		{"resize {1} {2}", `[{"file":1,"width":2},{"file":3}]`, "receives fields by position"},
 	} {
@@ -195,35 +196,6 @@ func TestJSONLinesAreObjectsOnlyIfFieldsAreRead(t *testing.T) {
 		}
 		if err == nil && strings.Join(got, " ") != c.want || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s with %q: got %s and %v, want %s", c.command, c.result, got, err, c.want)
-		}
-	}
-}
-
-func TestLiteralFieldWarning(t *testing.T) {
-	const line = `"{\"t\":1}"`
-	for _, c := range []struct {
-		command, item string
-		warns         bool
-	}{
-		{"echo {} > {t}.csv", line, true},
-		{"echo {} | jq '{t}'", line, true},
-		{"echo {} {other} {t/}", `" {\"t\":1}"`, true},
-		{"echo {} | jq '{ t }'", line, false},
-		{"echo {} | awk '{print}'", line, false},
-		{"echo {} ${t}", line, false},
-		{"echo {}", `"{\"\":1}"`, false},
-		{"echo {} {t}", `"{t}"`, false},
-		{"echo {} {t}", `{"t":1}`, false},
-	} {
-		for _, spec := range []task.Spec{{Shell: c.command}, {Argv: strings.Fields(c.command)}} {
-			if got := LiteralFieldWarning(spec, json.RawMessage(c.item)); got != "" {
-				t.Errorf("%s with %s: got %q for an array that is not a fan-out", c.command, c.item, got)
-			}
-			spec.After = []task.After{{Task: task.Seq(0).TaskID(), Each: task.EachItem}}
-			got := LiteralFieldWarning(spec, json.RawMessage(c.item))
-			if (got != "") != c.warns || c.warns && !strings.HasPrefix(got, "{t} stays literal") {
-				t.Errorf("%s with %s: got %q, want a warning: %v", c.command, c.item, got, c.warns)
-			}
 		}
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/bulk"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -47,7 +47,7 @@ func ForTasks(action string, ids ...task.ID) Entry {
 			e.Target = string(id)
 		}
 	}
-	set := bulk.Of(numbers)
+	set := records.TaskSetOf(numbers)
 	if e.Count = set.Len(); len(set) > maxRanges {
 		set, e.Truncated = slices.Delete(set, maxRanges-1, len(set)-1), true
 	}
@@ -58,7 +58,7 @@ func ForTasks(action string, ids ...task.ID) Entry {
 
 // mayConcern reports whether the entry lists the task, or may have omitted it.
 func (e Entry) mayConcern(id task.ID) bool {
-	var set bulk.Set
+	var set records.TaskSet
 	n, ok := task.ParseSeq(string(id))
 	if !ok || set.UnmarshalText([]byte(e.Tasks)) != nil {
 		return false

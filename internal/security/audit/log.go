@@ -49,9 +49,11 @@ type Log struct {
 }
 
 // A record is the data of an entry's znode.
+//
+//mw:record Audit entry: One entry of the audit log. Its time is the ctime of its znode, and `target` and `detail` are cut to 256 bytes.
 type record struct {
 	Entry
-	ID string `json:"id"` // identifies the duplicates that a lost reply can cause
+	ID string `json:"id"` // a random string; readers ignore the duplicates that a lost reply can cause
 }
 
 // Record logs that the caller has performed an action, such as "token create", on a target. The

@@ -8,21 +8,20 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/security/formerowner"
 	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/task"
 )
 
 // readAllRemovals returns the removed predecessors of the owners of the given tokens, by name.
-func readAllRemovals(ctx context.Context, s *coordinator.Session, records []record) (map[string]formerowner.History, error) {
-	names, err := formerowner.Names(ctx, s)
+func readAllRemovals(ctx context.Context, s *coordinator.Session, records []record) (map[string]seal.OwnerHistory, error) {
+	names, err := seal.FormerOwnerNames(ctx, s)
 	if err != nil {
 		return nil, err
 	}
-	all := make(map[string]formerowner.History)
+	all := make(map[string]seal.OwnerHistory)
 	for _, name := range names {
 		if slices.ContainsFunc(records, func(r record) bool { return r.Owner == name }) {
-			if all[name], err = formerowner.Read(ctx, s, name, nil); err != nil {
+			if all[name], err = seal.ReadOwnerHistory(ctx, s, name, nil); err != nil {
 				return nil, err
 			}
 		}
@@ -59,19 +58,19 @@ func (st Store) RecordRemoval(ctx context.Context, owner string, inUse ...seal.T
 	} else if !errors.Is(err, coordinator.ErrNoNode) {
 		return fmt.Errorf("read the task counter: %w", err)
 	}
-	if err := formerowner.Add(ctx, s, owner, ids, nextTask); err != nil {
+	if err := seal.AddFormerOwner(ctx, s, owner, ids, nextTask); err != nil {
 		return err
 	}
 	return deleteRevocations(ctx, s, revoked)
 }
 
-// Holder identifies the token's owner; see [formerowner.History.Holder].
+// Holder identifies the token's owner; see [seal.OwnerHistory.Holder].
 func (g *Grant) Holder() string { return g.removals.Holder(g.Owner, g.ID) }
 
 // HasPredecessor reports whether an earlier owner with the name of the token's owner has been removed.
 func (g *Grant) HasPredecessor() bool { return len(g.removals) > 0 }
 
-// OwnsTask is like [Token.Owns], but excludes the tasks of removed owners with the same name; see [formerowner.History.HasTask].
-func (g *Grant) OwnsTask(owner string, submitted time.Time, origin formerowner.Origin) bool {
+// OwnsTask is like [Token.Owns], but excludes the tasks of removed owners with the same name; see [seal.OwnerHistory.HasTask].
+func (g *Grant) OwnsTask(owner string, submitted time.Time, origin seal.Origin) bool {
 	return g.Role == Admin || g.Owns(owner) && !g.removals.HasTask(submitted, origin)
 }

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/security/formerowner"
 	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
@@ -35,20 +34,20 @@ func TestEachRemovalStartsANewOwner(t *testing.T) {
 			rotated := create()
 			check(store.RevokeToken(ctx, "laptop")) // A revocation alone does not end the owner.
 			g := create()
-			if g.Holder() != want || !g.OwnsTask("bob", time.Now(), formerowner.Origin{Token: rotated.ID}) || g.OwnsTask("ann", time.Now(), formerowner.Origin{Token: g.ID}) {
+			if g.Holder() != want || !g.OwnsTask("bob", time.Now(), seal.Origin{Token: rotated.ID}) || g.OwnsTask("ann", time.Now(), seal.Origin{Token: g.ID}) {
 				t.Errorf("the holder is %s, want %s with exactly its own tasks", g.Holder(), want)
 			}
-			if got := g.OwnsTask("bob", time.Now().Add(-time.Second), formerowner.Origin{}); got != (want == "bob") {
+			if got := g.OwnsTask("bob", time.Now().Add(-time.Second), seal.Origin{}); got != (want == "bob") {
 				t.Errorf("%s owns an earlier task: %t", want, got)
 			}
 			for token, holder := range holders {
-				if got := g.removals.Holder("bob", token); got != holder || g.OwnsTask("bob", time.Now(), formerowner.Origin{Token: token}) {
+				if got := g.removals.Holder("bob", token); got != holder || g.OwnsTask("bob", time.Now(), seal.Origin{Token: token}) {
 					t.Errorf("a token of %s belongs to %s, or %s owns its tasks", holder, got, want)
 				}
 			}
 			// The copy of an older task stays with its owner, even if no record lists the task's token.
-			standIn, isRemoved := g.removals.TokenForCopy(time.Now().Add(-time.Hour), formerowner.Origin{Token: seal.NewTokenID("unlisted")})
-			if got := g.removals.HolderOfTask("bob", time.Now(), formerowner.Origin{Token: standIn}); got != "bob" || isRemoved != (want != "bob") {
+			standIn, isRemoved := g.removals.TokenForCopy(time.Now().Add(-time.Hour), seal.Origin{Token: seal.NewTokenID("unlisted")})
+			if got := g.removals.HolderOfTask("bob", time.Now(), seal.Origin{Token: standIn}); got != "bob" || isRemoved != (want != "bob") {
 				t.Errorf("under %s, a copy of the first owner's task belongs to %s; removed: %t", want, got, isRemoved)
 			}
 			holders[rotated.ID], holders[g.ID] = want, want

@@ -18,10 +18,12 @@ import (
 const RevokedPath = "/revoked-tokens"
 
 // A revocation records what a revoked token could do, and whether its tasks may continue. It has no hash.
+//
+//mw:record Revoked token: The data of /revoked-tokens/<id>.
 type revocation struct {
 	Token
-	ID       string   `json:"id"`
-	Inherits []string `json:"inherits,omitempty"` // see [record]
+	ID       string   `json:"id"`                 // the token's ID, in hexadecimal
+	Inherits []string `json:"inherits,omitempty"` // the IDs of the token's predecessors
 	Stopped  bool     `json:"stopped,omitempty"`  // the token's tasks get no attempt token, even if it has been replaced
 }
 

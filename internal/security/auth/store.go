@@ -34,10 +34,12 @@ type Store struct {
 }
 
 // A record is the data of a token's znode. It never changes.
+//
+//mw:record Token: The data of /tokens/<name>.
 type record struct {
 	Token
-	SHA256 string `json:"sha256"`
-	Series string `json:"series,omitempty"`
+	SHA256 string `json:"sha256"`           // the hash of the secret, in hexadecimal
+	Series string `json:"series,omitempty"` // replaces the hash as the source of the ID, so that "mw dev" keeps its ID across restarts
 
 	// ScopedSHA256 replaces SHA256 for a user token with a scope. A 1.1.0 master would ignore that scope, so it
 	// must not recognize the token.

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/security/formerowner"
 	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/task"
 )
@@ -48,9 +47,9 @@ type Grant struct {
 	Attempt  *seal.Attempt
 	verifier *Verifier // set together with Attempt
 
-	removals formerowner.History // of the earlier owners with the same name
-	inherits []string            // see [record]
-	hash     string              // of the secret; the key of the token's tickets
+	removals seal.OwnerHistory // of the earlier owners with the same name
+	inherits []string          // see [record]
+	hash     string            // of the secret; the key of the token's tickets
 	revoked  context.Context
 	revoke   context.CancelCauseFunc
 }
@@ -174,7 +173,7 @@ func (v *Verifier) reload(ctx context.Context) error {
 }
 
 // replaceGrants returns the grants for the given records, and revokes all other cached grants.
-func (v *Verifier) replaceGrants(records []record, removals map[string]formerowner.History) map[string]*Grant {
+func (v *Verifier) replaceGrants(records []record, removals map[string]seal.OwnerHistory) map[string]*Grant {
 	grants := make(map[string]*Grant, len(records))
 	for _, r := range records {
 		g := v.grants[r.SHA256]

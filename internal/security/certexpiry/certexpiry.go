@@ -11,8 +11,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/mwqueue/mw/internal/sys/certchain"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/metrics"
 )
 
@@ -39,7 +38,7 @@ func Watch(ctx context.Context, log zerolog.Logger, paths ...string) {
 	for paths = distinct(paths); len(paths) > 0; {
 		now := time.Now()
 		for _, path := range paths {
-			c := certchain.Read(path)
+			c := ReadChain(path)
 			if c == nil || !Due(c.NotBefore, c.NotAfter, now) {
 				continue
 			}
@@ -55,7 +54,7 @@ func Watch(ctx context.Context, log zerolog.Logger, paths ...string) {
 			log.WithLevel(level).Str("path", path).Str("expires", c.NotAfter.UTC().Format(time.RFC3339)).
 				Msg(text + `; replace the file ("mw access renew --days N" renews access files)`)
 		}
-		if ctxtime.Sleep(ctx, checkInterval) != nil {
+		if async.Sleep(ctx, checkInterval) != nil {
 			return
 		}
 	}
@@ -66,7 +65,7 @@ func WriteMetrics(p *metrics.Page, paths ...string) {
 	var found []string
 	var certs []*x509.Certificate
 	for _, path := range distinct(paths) {
-		if c := certchain.Read(path); c != nil {
+		if c := ReadChain(path); c != nil {
 			found, certs = append(found, path), append(certs, c)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"strings"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/secret"
+	"github.com/mwqueue/mw/internal/records/secret"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -1,4 +1,4 @@
-// Package seal proves that a task was submitted by its owner, and encrypts a task's environment.
+// Package seal proves that a task was submitted by its owner, records removed owners, and encrypts a task's environment.
 //
 // Any client that can write to ZooKeeper can put any owner into a spec. When a master accepts a
 // task from a token's user, it therefore adds a seal: an HMAC over the owner and all fields that

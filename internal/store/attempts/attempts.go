@@ -1,4 +1,4 @@
-// Package attempts holds the rules for starting an attempt that native and remote workers share.
+// Package attempts holds the rules for starting and finishing an attempt that native and remote workers share.
 package attempts
 
 import (

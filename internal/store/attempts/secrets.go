@@ -9,8 +9,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/workflow"
-	"github.com/mwqueue/mw/internal/record/secret"
-	"github.com/mwqueue/mw/internal/security/formerowner"
+	"github.com/mwqueue/mw/internal/records/secret"
 	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
@@ -67,7 +66,7 @@ func ReadSecrets(ctx context.Context, s *coordinator.Session, id task.ID, owner 
 }
 
 func hasRemovedOwner(ctx context.Context, s *coordinator.Session, id task.ID, spec task.Spec) (bool, error) {
-	removals, err := formerowner.Read(ctx, s, spec.Owner, nil)
+	removals, err := seal.ReadOwnerHistory(ctx, s, spec.Owner, nil)
 	if err != nil || len(removals) == 0 {
 		return false, err
 	}
@@ -75,7 +74,7 @@ func hasRemovedOwner(ctx context.Context, s *coordinator.Session, id task.ID, sp
 	if got.Err != nil && !errors.Is(got.Err, coordinator.ErrNoNode) { // A deleted task has the zero time, and gets no private secret.
 		return false, got.Err
 	}
-	return removals.HasTask(got.Stat.Ctime, formerowner.OriginOf(id, &spec)), nil
+	return removals.HasTask(got.Stat.Ctime, seal.OriginOf(id, &spec)), nil
 }
 
 // A missingSecretError holds the name of a shared secret that does not exist.

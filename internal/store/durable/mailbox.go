@@ -22,9 +22,11 @@ type Message struct {
 }
 
 // A storedMessage is the data of an unread message.
+//
+//mw:record Message: An unread message of a durable function.
 type storedMessage struct {
 	journal.Content
-	Topic string `json:"topic"`
+	Topic string `json:"topic"` // the topic to which the message was sent
 }
 
 // ErrFinished means that a message's task has finished.

@@ -26,12 +26,37 @@ type Blobs interface {
 }
 
 // A head is the data of a task's directories.
+//
+// # Declared functions
+//
+// OpenFailures has up to 1,000 names. A wait or a begin clears the list, except before a step's further try. A load
+// moves the names to Rerun in their entries, 32 per transaction, unless a step's backoff has suspended the previous
+// attempt. While Continuing is set, a load returns no entries and suspends the task.
+//
+// A wait for tasks ends when one of them has a status or has left "/tasks". The scheduler reads the waiting task
+// again when an awaited task ends. In a select, the event with the earliest time wins: the mtime of a message, the
+// ctime of a status, or the deadline.
+//
+// To cancel a declared function that is not held, the master creates "/tasks/T/cancelling". If the task is running,
+// the master renames its assignment as usual. The transaction that deletes the renamed assignment then creates
+// "cancelling" instead of the status. That znode ends every wait whose entry was written earlier, and the first
+// unfinished call of the next attempt. The cancel request stays unfinished. At the znode's ctime plus the task's
+// "grace", or one minute, the master cancels the task as usual.
+//
+// When the master reads a task that awaits "continue:run#1", it deletes the other entries in batches that check the
+// head's version. If there are 2,000 message keys or more, it keeps the newest 1,000. One transaction then replaces
+// the entry with "continue:input#1", and resets the head with a new "origin".
+//
+// If a declared function has not succeeded, its children stay in "/tasks" until a day after the head's last write,
+// and while the "holder" is unfinished.
+//
+//mw:record Journal head: The data of /groups/.durable/journals/J. The directories of its messages have only `root`.
 type head struct {
-	Root    task.ID `json:"root,omitempty"` // see [task.Spec].RetryRoot
-	Entries int     `json:"entries,omitempty"`
-	Bytes   int     `json:"bytes,omitempty"`
-	Holder  task.ID `json:"holder,omitempty"`  // the resumed task that last wrote the journal
-	Evicted bool    `json:"evicted,omitempty"` // see [Sweeper].MaxBytes
+	Root    task.ID `json:"root,omitempty"`    // the first run of the task; see [task.Spec].RetryRoot
+	Entries int     `json:"entries,omitempty"` // the number of entries
+	Bytes   int     `json:"bytes,omitempty"`   // their total size
+	Holder  task.ID `json:"holder,omitempty"`  // the resumed task that wrote last; other tasks are refused until it finishes
+	Evicted bool    `json:"evicted,omitempty"` // the master has deleted the entries, and all tasks are refused
 	journal.Progress
 
 	// These fields belong to declared functions.
@@ -61,10 +86,16 @@ func parseHead(got coordinator.Got) (h head) {
 }
 
 // A record is the stored form of an entry. Its times come from the znode, so only the servers' clock matters.
+//
+//mw:record Journal entry: One call of a durable function. `at` and `until` are not stored, but derived from the znode.
 type record struct {
 	journal.Entry
-	Seconds  *float64 `json:"seconds,omitempty"`
-	Declared bool     `json:"declared,omitempty"` // set for the waits of a declared function
+
+	// Seconds is the time from the znode's creation to the deadline. A step's backoff begins with the znode's last
+	// write.
+	Seconds *float64 `json:"seconds,omitempty"`
+
+	Declared bool `json:"declared,omitempty"` // set for the waits and backoffs of a declared function
 
 	written int64 // the zxid of the last write; 0 if the entry is not stored
 	size    int   // of the stored data

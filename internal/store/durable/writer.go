@@ -12,8 +12,8 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/journal"
+	"github.com/mwqueue/mw/internal/records/secret"
 	"github.com/mwqueue/mw/internal/store/taskstore"
-	"github.com/mwqueue/mw/internal/syntax/mask"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -23,7 +23,7 @@ type Attempt struct {
 	Spec     *task.Spec
 	Instance string
 	Fence    int64 // the zxid that created the assignment
-	Mask     *mask.Masker
+	Mask     *secret.Masker
 	Blobs    Blobs
 
 	IdempotencyKey string // see [journal.Progress].Origin

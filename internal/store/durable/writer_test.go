@@ -10,7 +10,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/journal"
-	"github.com/mwqueue/mw/internal/syntax/mask"
+	"github.com/mwqueue/mw/internal/records/secret"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver/wire"
 	"github.com/mwqueue/mw/zkserver/zktest"
@@ -61,7 +61,7 @@ func (f *fixture) assign() *Writer {
 	isFirst := f.s.Delete(f.Context(), path, coordinator.AnyVersion) != nil
 	f.create(path)
 	stat, _, err := f.s.Exists(f.Context(), path)
-	a := Attempt{testTask, new(task.Spec), "w", must(stat, err).Czxid, mask.New([]string{"hunter2-hunter2"}), noBlobs{}, "key"}
+	a := Attempt{testTask, new(task.Spec), "w", must(stat, err).Czxid, secret.NewMasker([]string{"hunter2-hunter2"}), noBlobs{}, "key"}
 	return NewWriter(a, isFirst)
 }
 
@@ -112,7 +112,7 @@ func TestStepCostsOneRequest(t *testing.T) {
 func TestValuesAndLimits(t *testing.T) {
 	withTask(t, func(f *fixture) {
 		w, largest := f.assign(), strings.Repeat("\x01", task.MaxResult)
-		if r := f.step(w, 1, "is hunter2-hunter2", nil); !r.Masked || string(r.Value) != "is "+mask.Replacement {
+		if r := f.step(w, 1, "is hunter2-hunter2", nil); !r.Masked || string(r.Value) != "is "+secret.MaskReplacement {
 			f.Errorf("the secret is not masked: %+v", r)
 		}
 		f.step(w, 2, largest+"x", journal.ErrRefused)
@@ -162,7 +162,7 @@ func (f *fixture) resume(id task.ID) *Writer {
 	f.create(task.Path(id), task.AssignmentPath("w", id))
 	stat, _, err := f.s.Exists(f.Context(), task.AssignmentPath("w", id))
 	spec := &task.Spec{Journal: testTask, RetryRoot: testTask}
-	return NewWriter(Attempt{id, spec, "w", must(stat, err).Czxid, mask.New(nil), noBlobs{}, "key"}, false)
+	return NewWriter(Attempt{id, spec, "w", must(stat, err).Czxid, secret.NewMasker(nil), noBlobs{}, "key"}, false)
 }
 
 func TestOnlyOneOfTwoResumesUsesTheJournal(t *testing.T) {

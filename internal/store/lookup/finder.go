@@ -1,5 +1,5 @@
-// Package lookup reads a task and its retries from ZooKeeper, for package retries. Clients, masters
-// and workers share it, so that they reach the same outcome.
+// Package lookup reads the retries of a task and the past runs of a schedule from ZooKeeper, for package retries.
+// Clients, masters and workers share it, so that they reach the same outcome.
 //
 // A retry's spec refers to its original. The active master's [Indexer] stores the opposite link under /retries. A
 // [Finder] reads those links, and scans the specs of the tasks that the index does not cover: the newest tasks, or

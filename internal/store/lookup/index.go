@@ -13,6 +13,8 @@ import (
 )
 
 // Coverage states which retries the index holds. It is the data of /retries.
+//
+//mw:record Retry index: The data of /retries.
 type Coverage struct {
 	Tree   int64    `json:"tree"`   // the creation zxid of /tasks; the statement is void for any other /tasks
 	Below  task.Seq `json:"below"`  // all retries with lower numbers are in the index

@@ -14,8 +14,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/store/taskstore"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -66,7 +65,7 @@ func (x *Indexer) Observe(n task.Seq, spec []byte) {
 		x.observed[n] = link
 	}
 	x.mu.Unlock()
-	wakeup.Send(x.wake)
+	async.Wake(x.wake)
 }
 
 // Run maintains the index until the term ends.
@@ -75,7 +74,7 @@ func (x *Indexer) Run(log zerolog.Logger) {
 		if err := x.follow(ctx); ctx.Err() == nil && x.s.Context().Err() == nil {
 			log.Warn().Err(err).Msg("cannot update the retry index; retrying in a minute")
 		}
-		_ = ctxtime.Sleep(ctx, errorPause) // the loop checks the context
+		_ = async.Sleep(ctx, errorPause) // the loop checks the context
 		x.mu.Lock()
 		clear(x.observed) // a lasting error must not fill the memory
 		x.mu.Unlock()
@@ -112,7 +111,7 @@ func (x *Indexer) follow(ctx context.Context) error {
 				gap = time.After(gapTimeout)
 			}
 			if err = x.extend(ctx, c, links); err == nil {
-				err = ctxtime.Sleep(ctx, indexInterval)
+				err = async.Sleep(ctx, indexInterval)
 			}
 		}
 	}

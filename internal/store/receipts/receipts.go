@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -93,7 +93,7 @@ func (st Store) Claim(ctx context.Context, owner, key, digest string, outcome an
 		case stored.Request != digest:
 			return nil, ErrOtherRequest
 		case stored.By != "":
-			if time.Now().After(deadline) || ctxtime.Sleep(ctx, pollInterval) != nil {
+			if time.Now().After(deadline) || async.Sleep(ctx, pollInterval) != nil {
 				return nil, fmt.Errorf("%w: it is still running, or its master has failed; "+
 					"try again later, or check the tasks and use a new key", ErrUnresolved)
 			}

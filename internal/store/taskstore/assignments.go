@@ -10,8 +10,8 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/policy/workflow"
-	"github.com/mwqueue/mw/internal/record/gang"
-	"github.com/mwqueue/mw/internal/record/workerhealth"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/records/workerhealth"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -153,7 +153,7 @@ func AssignmentsOf(workers []placement.Worker) Assignments {
 		var units []task.ID
 		cancelled := make(map[task.ID]bool)
 		for _, name := range w.Units {
-			if _, isShare := gang.CutShare(name); isShare {
+			if _, isShare := records.CutGangShare(name); isShare {
 				continue
 			}
 			if _, isOrder, _ := array.ParseUnit(name); isOrder { // The range keeps its assignment until it has stopped.

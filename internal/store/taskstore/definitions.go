@@ -6,16 +6,16 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/definition"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 )
 
-// RestoreSpecs gives history records their whole specs back; see package definition. A record keeps its shortened
+// RestoreSpecs gives history records their whole specs back; see [records.DefinitionRef]. A record keeps its shortened
 // spec if the history has no definition for it.
-func RestoreSpecs(ctx context.Context, s *coordinator.Session, records []task.Finished) error {
-	var needed []definition.Digest
-	for i := range records {
-		if ref := records[i].Definition; ref != nil {
+func RestoreSpecs(ctx context.Context, s *coordinator.Session, stored []task.Finished) error {
+	var needed []records.DefinitionDigest
+	for i := range stored {
+		if ref := stored[i].Definition; ref != nil {
 			needed = append(needed, ref.Spec...)
 		}
 	}
@@ -26,8 +26,8 @@ func RestoreSpecs(ctx context.Context, s *coordinator.Session, records []task.Fi
 	if err != nil {
 		return err
 	}
-	for i := range records {
-		f := &records[i]
+	for i := range stored {
+		f := &stored[i]
 		if f.Definition == nil {
 			continue
 		}
@@ -39,13 +39,13 @@ func RestoreSpecs(ctx context.Context, s *coordinator.Session, records []task.Fi
 }
 
 // restore converts history records to snapshots, and adds the selected parts of their definitions.
-func restore(ctx context.Context, s *coordinator.Session, records []task.Finished, selected Parts) ([]Snapshot, error) {
-	if err := RestoreSpecs(ctx, s, records); err != nil {
+func restore(ctx context.Context, s *coordinator.Session, stored []task.Finished, selected Parts) ([]Snapshot, error) {
+	if err := RestoreSpecs(ctx, s, stored); err != nil {
 		return nil, err
 	}
-	all, wanted := make([]Snapshot, len(records)), make([]definition.Ref, len(records))
-	var needed []definition.Digest
-	for i, f := range records {
+	all, wanted := make([]Snapshot, len(stored)), make([]records.DefinitionRef, len(stored))
+	var needed []records.DefinitionDigest
+	for i, f := range stored {
 		all[i] = FromHistory(f)
 		if f.Definition != nil {
 			wanted[i] = selected.of(&all[i], *f.Definition)
@@ -63,20 +63,20 @@ func restore(ctx context.Context, s *coordinator.Session, records []task.Finishe
 }
 
 // of returns the attempt and the children of a definition that p selects for the snapshot t.
-func (p Parts) of(t *Snapshot, ref definition.Ref) definition.Ref {
-	wanted := definition.Ref{Elements: ref.Elements}
+func (p Parts) of(t *Snapshot, ref records.DefinitionRef) records.DefinitionRef {
+	wanted := records.DefinitionRef{Elements: ref.Elements}
 	if p.Attempts > 0 || p.Attempt == t.LastNumber || t.Spec.Workflow != nil {
 		wanted.Attempt = ref.Attempt
 	}
 	if p.Children != nil {
 		wanted.Children = maps.Clone(ref.Children)
-		maps.DeleteFunc(wanted.Children, func(name string, _ definition.Digest) bool { return !p.Children(name) })
+		maps.DeleteFunc(wanted.Children, func(name string, _ records.DefinitionDigest) bool { return !p.Children(name) })
 	}
 	return wanted
 }
 
 // addParts adds the attempt and the children that ref lists.
-func (t *Snapshot) addParts(ref definition.Ref, parts definition.Parts) {
+func (t *Snapshot) addParts(ref records.DefinitionRef, parts records.DefinitionParts) {
 	if data, found := parts[ref.Attempt]; found {
 		last := task.ParseAttempt(data)
 		t.Attempts, t.Manifest = []Attempt{{Number: t.LastNumber, Attempt: last}}, last.Steps
@@ -96,20 +96,20 @@ func (t *Snapshot) addParts(ref definition.Ref, parts definition.Parts) {
 }
 
 // readParts reads each part once. It omits the parts that are missing, unreadable or damaged.
-func readParts(ctx context.Context, s *coordinator.Session, needed []definition.Digest) (definition.Parts, error) {
-	needed = slices.DeleteFunc(needed, func(d definition.Digest) bool { return !d.IsValid() })
+func readParts(ctx context.Context, s *coordinator.Session, needed []records.DefinitionDigest) (records.DefinitionParts, error) {
+	needed = slices.DeleteFunc(needed, func(d records.DefinitionDigest) bool { return !d.IsValid() })
 	if len(needed) == 0 {
 		return nil, nil
 	}
 	slices.Sort(needed)
 	needed = slices.Compact(needed)
-	parts := make(definition.Parts)
-	read := func(d definition.Digest) coordinator.Read { return coordinator.ReadData(d.Path()) }
+	parts := make(records.DefinitionParts)
+	read := func(d records.DefinitionDigest) coordinator.Read { return coordinator.ReadData(d.Path()) }
 	for i, got := range readEach(ctx, s, needed, read) {
 		if err := ignoreUnreadable(got.Err); err != nil {
 			return nil, err
 		}
-		if content, ok := definition.Unpack(needed[i], got.Bytes); ok {
+		if content, ok := records.UnpackDefinition(needed[i], got.Bytes); ok {
 			parts[needed[i]] = content
 		}
 	}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/placement"
-	"github.com/mwqueue/mw/internal/record/gang"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -58,8 +58,8 @@ func disconnectedUnits(ctx context.Context, s *coordinator.Session, instance str
 }
 
 func isIdleShare(name string, data []byte) bool {
-	_, isShare := gang.CutShare(name)
-	return isShare && !gang.ParseShare(data).HasStarted()
+	_, isShare := records.CutGangShare(name)
+	return isShare && !records.ParseGangShare(data).HasStarted()
 }
 
 // TaskOfUnit returns the task that a child of an assignment list belongs to.

@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/webhook"
+	"github.com/mwqueue/mw/internal/records"
 )
 
 const (
@@ -37,7 +37,7 @@ func newPoster() poster {
 
 // post signs and sends a delivery. The outcome includes neither the URL nor the response's body, because
 // every viewer can read it.
-func (p poster) post(ctx context.Context, d webhook.Delivery, secrets webhook.Secrets) webhook.Outcome {
+func (p poster) post(ctx context.Context, d records.Delivery, secrets records.WebhookSecrets) records.DeliveryOutcome {
 	now, body := time.Now(), d.Payload()
 	signature, err := secrets.Sign(d.ID, now, body)
 	if err != nil {
@@ -59,9 +59,9 @@ func (p poster) post(ctx context.Context, d webhook.Delivery, secrets webhook.Se
 	defer resp.Body.Close()
 	_, _ = io.CopyN(io.Discard, resp.Body, maxResponse) // The status decides. Reading the body frees the connection.
 	if resp.StatusCode/100 == 2 {
-		return webhook.Outcome{}
+		return records.DeliveryOutcome{}
 	}
-	o := webhook.Outcome{
+	o := records.DeliveryOutcome{
 		Error:      fmt.Sprintf("HTTP %d %s", resp.StatusCode, http.StatusText(resp.StatusCode)),
 		Permanent:  resp.StatusCode == http.StatusGone,
 		RetryAfter: retryAfter(resp.Header.Get("Retry-After"), now),
@@ -72,11 +72,11 @@ func (p poster) post(ctx context.Context, d webhook.Delivery, secrets webhook.Se
 	return o
 }
 
-func failure(err error) webhook.Outcome {
+func failure(err error) records.DeliveryOutcome {
 	if e, ok := errors.AsType[*url.Error](err); ok {
 		err = e.Err
 	}
-	return webhook.Outcome{Error: fmt.Sprintf("%.*s", maxErrorText, err.Error())}
+	return records.DeliveryOutcome{Error: fmt.Sprintf("%.*s", maxErrorText, err.Error())}
 }
 
 // retryAfter parses the header Retry-After, which has seconds or a date. It returns 0 for other text.

@@ -12,8 +12,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/webhook"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/sys/async"
 )
 
 const (
@@ -60,14 +60,14 @@ func send(s *coordinator.Session, term *coordinator.Term, log zerolog.Logger, p 
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	active := make(map[string]context.CancelFunc)
-	pause := func(ctx context.Context) { _ = ctxtime.Sleep(ctx, listInterval) }
-	for c := range s.FollowChildrenAtLeisure(term.Context(), webhook.Pending.Dir(), pause) {
+	pause := func(ctx context.Context) { _ = async.Sleep(ctx, listInterval) }
+	for c := range s.FollowChildrenAtLeisure(term.Context(), records.DeliveryPending.Dir(), pause) {
 		listed := make(map[string]context.CancelFunc, len(active))
-		for _, name := range slices.SortedFunc(slices.Values(c.Names), webhook.CompareNames)[:min(len(c.Names), maxActive)] {
+		for _, name := range slices.SortedFunc(slices.Values(c.Names), records.CompareDeliveryNames)[:min(len(c.Names), maxActive)] {
 			if listed[name] = active[name]; listed[name] == nil {
 				ctx, cancel := context.WithCancel(term.Context())
 				listed[name] = cancel
-				wg.Go(func() { d.deliver(ctx, webhook.Pending.Dir()+"/"+name) })
+				wg.Go(func() { d.deliver(ctx, records.DeliveryPending.Dir()+"/"+name) })
 			}
 			delete(active, name)
 		}
@@ -99,10 +99,10 @@ func (d *sender) attempt(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
-	r := record{webhook.ParseDelivery(data, stat.Czxid, stat.Ctime), webhook.Pending, path, data}
+	r := record{records.ParseDelivery(data, stat.Czxid, stat.Ctime), records.DeliveryPending, path, data}
 	if wait := time.Until(r.Next); wait > 0 {
 		d.retrying.Add(1)
-		err := ctxtime.Sleep(ctx, wait)
+		err := async.Sleep(ctx, wait)
 		if d.retrying.Add(-1); err != nil {
 			return err
 		}
@@ -115,11 +115,11 @@ func (d *sender) attempt(ctx context.Context, path string) error {
 		outcome.Error, outcome.Permanent = outcome.Error+"; not retried, because too many deliveries are waiting for a retry", true
 	}
 	state := r.Record(outcome, time.Now(), rand.Float64())
-	if state != webhook.Delivered {
-		host, _ := webhook.HostOf(r.URL)
+	if state != records.DeliveryDone {
+		host, _ := records.WebhookHostOf(r.URL)
 		d.log.Warn().Str("task", r.Event.ID).Str("host", host).Int("attempt", r.Attempts).Str("state", string(state)).Str("err", r.Error).Msg("cannot deliver a webhook")
 	}
-	if state == webhook.Pending {
+	if state == records.DeliveryPending {
 		return d.term.Write(ctx, coordinator.SetOp(path, r.Encode(), stat.Version))
 	}
 	return d.finish(r, state)
@@ -127,7 +127,7 @@ func (d *sender) attempt(ctx context.Context, path string) error {
 
 // finish moves a delivery to its final state. It uses the term's context, because the move cancels the
 // delivery's own context.
-func (d *sender) finish(r record, state webhook.State) error {
+func (d *sender) finish(r record, state records.DeliveryState) error {
 	ctx := d.term.Context()
 	ops := r.moveOps(state)
 	err := d.term.Write(ctx, ops...)
@@ -135,30 +135,30 @@ func (d *sender) finish(r record, state webhook.State) error {
 		err = d.term.Write(ctx, ops[0])
 	}
 	if err == nil && d.moved.Add(1)%trimEvery == 1 {
-		d.trim(ctx, webhook.Delivered)
-		d.trim(ctx, webhook.Failed)
+		d.trim(ctx, records.DeliveryDone)
+		d.trim(ctx, records.DeliveryFailed)
 	}
 	return err
 }
 
 // post sends a delivery if its host is allowed. It returns an error if it made no attempt.
-func (d *sender) post(ctx context.Context, m webhook.Delivery) (webhook.Outcome, error) {
-	host, err := webhook.HostOf(m.URL)
+func (d *sender) post(ctx context.Context, m records.Delivery) (records.DeliveryOutcome, error) {
+	host, err := records.WebhookHostOf(m.URL)
 	if err != nil {
-		return webhook.Outcome{Error: err.Error(), Permanent: true}, nil
+		return records.DeliveryOutcome{Error: err.Error(), Permanent: true}, nil
 	}
 	slots := d.slotsOf(host)
 	select {
 	case slots <- struct{}{}:
 		defer func() { <-slots }()
 	case <-ctx.Done():
-		return webhook.Outcome{}, ctx.Err()
+		return records.DeliveryOutcome{}, ctx.Err()
 	}
-	data, _, err := d.s.Get(ctx, webhook.HostPath(host))
+	data, _, err := d.s.Get(ctx, records.WebhookHostPath(host))
 	if errors.Is(err, coordinator.ErrNoNode) {
-		return webhook.Outcome{Error: webhook.NotAllowed(host).Error(), Permanent: true}, nil
+		return records.DeliveryOutcome{Error: records.HostNotAllowed(host).Error(), Permanent: true}, nil
 	} else if err != nil {
-		return webhook.Outcome{}, err
+		return records.DeliveryOutcome{}, err
 	}
 	return d.http.post(ctx, m, parseSecrets(data)), ctx.Err()
 }
@@ -173,9 +173,9 @@ func (d *sender) slotsOf(host string) chan struct{} {
 }
 
 // trim deletes the oldest records of a final state. After an error, the next call deletes them.
-func (d *sender) trim(ctx context.Context, state webhook.State) {
+func (d *sender) trim(ctx context.Context, state records.DeliveryState) {
 	names, _ := children(ctx, d.s, state.Dir())
-	slices.SortFunc(names, webhook.CompareNames)
+	slices.SortFunc(names, records.CompareDeliveryNames)
 	for some := range slices.Chunk(names[:max(0, len(names)-keptRecords)], trimEvery) {
 		var ops []coordinator.Op
 		for _, name := range some {

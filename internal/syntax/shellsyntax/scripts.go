@@ -120,27 +120,56 @@ func evaluatedCode(node syntax.Node) (_ string, ok bool) {
 	return code.String(), true
 }
 
-// IsEvaluator reports whether a program expands the variables in its arguments.
-func IsEvaluator(program string) bool {
-	return slices.Contains([]string{"sh", "bash", "dash", "ash", "ksh", "zsh", "eval", "trap", "envsubst"}, path.Base(program))
-}
-
-// QuotedTexts returns the texts in single quotes of a script, except those that are passed to an evaluator.
-func QuotedTexts(script string) (texts []string) {
+// WithoutComments returns a script in which spaces replace the comments, including those of the code that
+// it passes to eval. A script that does not parse is returned unchanged.
+func WithoutComments(script string) string {
+	if !strings.Contains(script, "#") {
+		return script
+	}
 	file, err := parseAnyShell(script)
 	if err != nil {
-		return nil
+		return script
 	}
+	text, parsed := []byte(script), standIns.Replace(script)
 	syntax.Walk(file, func(node syntax.Node) bool {
-		switch n := node.(type) {
-		case *syntax.CallExpr:
-			return !slices.ContainsFunc(n.Args, func(w *syntax.Word) bool { return IsEvaluator(w.Lit()) })
-		case *syntax.SglQuoted:
-			texts = append(texts, n.Value)
+		if comment, ok := node.(*syntax.Comment); ok {
+			start, line := min(int(comment.Hash.Offset()), len(script)), "#"+strings.TrimSuffix(comment.Text, "\n")
+			if strings.HasPrefix(parsed[start:], line) { // Offsets between backquotes can be inexact.
+				copy(text[start:], strings.Repeat(" ", len(line)))
+			}
+		}
+		if code, ok := evaluatedCode(node); ok {
+			copySpaces(text, node.(*syntax.CallExpr).Args[1], WithoutComments(code))
 		}
 		return true
 	})
-	return texts
+	return string(text)
+}
+
+// copySpaces writes the spaces of a result of [evaluatedCode] back to the quoted word in the script's text.
+func copySpaces(text []byte, word *syntax.Word, code string) {
+	for _, part := range word.Parts {
+		start := int(part.Pos().Offset())
+		quoted, isQuoted := part.(*syntax.SglQuoted)
+		if !isQuoted { // an escaped quote
+			if code[0] == ' ' {
+				copy(text[start:], "''")
+			}
+			code = code[1:]
+			continue
+		}
+		for i := range len(quoted.Value) {
+			if code[i] == ' ' {
+				text[start+1+i] = ' '
+			}
+		}
+		code = code[len(quoted.Value):]
+	}
+}
+
+// IsEvaluator reports whether a program expands the variables in its arguments.
+func IsEvaluator(program string) bool {
+	return slices.Contains([]string{"sh", "bash", "dash", "ash", "ksh", "zsh", "eval", "trap", "envsubst"}, path.Base(program))
 }
 
 // MentionsItem reports whether a command or script names a variable that holds the item of a fan-out.

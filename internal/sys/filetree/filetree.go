@@ -1,5 +1,6 @@
-// Package filetree reads and restores the metadata of directory trees. Inputs and artifacts share it, so
-// that every transfer preserves the same attributes: permissions, modification times and hard links.
+// Package filetree reads and restores the metadata of directory trees, identifies files across hosts, and
+// measures free disk space. Inputs and artifacts share it, so that
+// every transfer preserves the same attributes: permissions, modification times and hard links.
 package filetree
 
 import (

@@ -7,7 +7,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/record/signals"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -68,9 +68,9 @@ func performOnTask(ctx context.Context, c *cell, q ops.Queue) reply {
 }
 
 func (c *cell) signalRequest() ops.SignalRequest {
-	r := ops.SignalRequest{Action: signals.Action{Signal: "USR1"}}
+	r := ops.SignalRequest{Action: records.Action{Signal: "USR1"}}
 	if c.op == opRequeue {
-		r.Action = signals.Action{Requeue: true}
+		r.Action = records.Action{Requeue: true}
 	}
 	if c.kind == element {
 		r.Elements = []string{"0"}

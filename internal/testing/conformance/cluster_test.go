@@ -20,7 +20,7 @@ import (
 	"github.com/mwqueue/mw/internal/api/server"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/security/auth"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -232,7 +232,7 @@ func eventually(ctx context.Context, limit time.Duration, try func(context.Conte
 	deadline := time.Now().Add(limit)
 	for pause := 10 * time.Millisecond; ; pause = min(2*pause, time.Second) {
 		err := try(ctx)
-		if err == nil || time.Now().After(deadline) || ctxtime.Sleep(ctx, pause) != nil {
+		if err == nil || time.Now().After(deadline) || async.Sleep(ctx, pause) != nil {
 			return err
 		}
 	}

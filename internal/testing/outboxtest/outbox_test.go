@@ -4,20 +4,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"testing"
 
 	"github.com/mwqueue/mw/internal/testing/testenv"
 )
-
-// A driver imports database/sql to register itself.
-func TestBinaryLinksNoDatabaseDriver(t *testing.T) {
-	const format = `{{if not .Standard}}{{if not .Module.Main}}{{.ImportPath}} {{join .Imports " "}} {{end}}{{end}}`
-	out := run(t, exec.Command("go", "list", "-deps", "-f", format, "github.com/mwqueue/mw/cmd/mw", "github.com/mwqueue/mw"))
-	for _, match := range regexp.MustCompile(`(?m)^(\S+).* database/sql `).FindAllStringSubmatch(out, -1) {
-		t.Errorf("mw links %s, which imports database/sql", match[1])
-	}
-}
 
 func TestInteropOutbox(t *testing.T) {
 	if os.Getenv("MW_INTEROP") == "" {

@@ -12,7 +12,7 @@ import (
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/policy/rerun"
+	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/submit"
@@ -121,7 +121,7 @@ func TestWorkflowWithLostElementsIsNotRetryable(t *testing.T) {
 		must(0, must(client.Session(s.ctx)).Delete(s.ctx, array.ValuesPath(load, 0), coordinator.AnyVersion))
 		s.archive(client, load)
 
-		for _, how := range []rerun.Request{{}, {From: []string{"load"}}} {
+		for _, how := range []retries.PlanRequest{{}, {From: []string{"load"}}} {
 			_, err := s.resumeWith(w.ID, how)
 			s.expectProblem(err, "not_retryable", http.StatusConflict, "has not kept the elements")
 		}

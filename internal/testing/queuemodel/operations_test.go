@@ -267,7 +267,8 @@ func (w *world) resume(j *job) {
 // errors of the tasks that were refused.
 func (w *world) retry(targets ops.Targets, check func(of, as task.ID)) (refused []error) {
 	w.logf("retry %+v", targets)
-	w.accepted(w.queue.Retry(w.ctx, targets, func(of task.ID, as ops.Ref, err error) error {
+	w.accepted(w.queue.Retry(w.ctx, targets, func(r ops.Rerun, err error) error {
+		of, as := r.Of, r.As
 		if !w.accepted(err) {
 			refused = append(refused, err)
 			return nil

@@ -9,10 +9,9 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/gang"
-	"github.com/mwqueue/mw/internal/record/signals"
-	"github.com/mwqueue/mw/internal/store/finish"
-	"github.com/mwqueue/mw/internal/store/nodes"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/store/attempts"
+	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -141,7 +140,7 @@ func (m *machine) runWorker() {
 		}
 		m.fault = ""
 		if f == poweredOff {
-			m.check(nodes.DeclareDead(m.t.Context(), m.lab.session, m.instance, "rebooted"))
+			m.check(inventory.DeclareDead(m.t.Context(), m.lab.session, m.instance, "rebooted"))
 			m.register()
 		} else if time.Since(m.since) >= labLease {
 			m.rejoin()
@@ -258,8 +257,8 @@ func (m *machine) addRun(name string) {
 	if err != nil {
 		return
 	}
-	r := &run{machine: m, job: m.jobOf(name), fence: stat.Czxid, assigned: task.ParseAssignment(data), first: gang.ParseShare(data).First}
-	_, r.isShare = gang.CutShare(name)
+	r := &run{machine: m, job: m.jobOf(name), fence: stat.Czxid, assigned: task.ParseAssignment(data), first: records.ParseGangShare(data).First}
+	_, r.isShare = records.CutGangShare(name)
 	if r.name, r.isCancelled = task.CutCancel(name); r.isCancelled {
 		r.outcome = task.OutcomeCancelled
 	}
@@ -273,15 +272,15 @@ func (m *machine) addRun(name string) {
 func (m *machine) answerRequests() {
 	path := task.AssignmentsPath(m.instance)
 	data, stat, _ := m.lab.session.Get(m.t.Context(), path)
-	requests := signals.Requests(data)
-	if !slices.ContainsFunc(requests, func(q signals.Request) bool { return q.Answer == nil }) {
+	requests := records.SignalRequests(data)
+	if !slices.ContainsFunc(requests, func(q records.SignalRequest) bool { return q.Answer == nil }) {
 		return
 	}
 	for i, q := range requests {
 		if q.Answer != nil {
 			continue
 		}
-		requests[i].Answer = new(signals.Answer)
+		requests[i].Answer = new(records.SignalAnswer)
 		for _, r := range m.sortedRuns() {
 			if r.isAlive && !r.isShare && string(r.job.id) == q.Task && q.Covers(r.position) {
 				requests[i].Answer.Commands++
@@ -291,7 +290,7 @@ func (m *machine) answerRequests() {
 			}
 		}
 	}
-	m.write(coordinator.SetOp(path, signals.WithRequests(data, requests), stat.Version))
+	m.write(coordinator.SetOp(path, records.WithSignalRequests(data, requests), stat.Version))
 }
 
 // markStarted writes the start mark if the assignment requires it, and reports whether the process may start.
@@ -321,7 +320,7 @@ func (m *machine) advanceTask(r *run) {
 	if r.outcome == "" || !isOver && (r.isCancelled || !r.isEvicted) {
 		return
 	}
-	report := &finish.Report{
+	report := &attempts.Report{
 		Instance: m.instance, Task: r.job.id, Fence: r.fence, Attempt: r.assigned.Attempt, Spec: &r.job.spec,
 		Record: task.Attempt{Worker: m.instance, Started: r.began, Ended: time.Now(), Outcome: r.outcome},
 	}
@@ -331,7 +330,7 @@ func (m *machine) advanceTask(r *run) {
 	if r.isCancelled {
 		report.Cancel()
 	}
-	finish.Writer{Session: m.lab.session}.Write(m.t.Context(), []*finish.Report{report})
+	attempts.Writer{Session: m.lab.session}.Write(m.t.Context(), []*attempts.Report{report})
 	m.check(report.Err)
 	delete(m.runs, r.name)
 }
@@ -341,10 +340,10 @@ func (m *machine) advanceTask(r *run) {
 func (m *machine) followShares(r *run) (ready []*run, isOver bool) {
 	isOver = true
 	for instance := range strings.FieldsSeq(r.assigned.Nodes) {
-		name := r.name + gang.Suffix
+		name := r.name + records.GangSuffix
 		path := task.AssignmentsPath(instance) + "/" + name
 		data, stat, err := m.lab.session.Get(m.t.Context(), path)
-		share := gang.ParseShare(data)
+		share := records.ParseGangShare(data)
 		if err != nil || share.End != "" {
 			r.stop(task.OutcomeInterrupted)
 			continue
@@ -368,7 +367,7 @@ func (m *machine) advanceShare(r *run) {
 	if !ok {
 		return
 	}
-	share := gang.ParseShare(data)
+	share := records.ParseGangShare(data)
 	first, exists, err := m.lab.session.Exists(m.t.Context(), task.AssignmentPath(r.first, r.job.id))
 	m.check(err)
 	if !exists || first.Czxid != r.fence {
@@ -382,7 +381,7 @@ func (m *machine) advanceShare(r *run) {
 	}
 	before := share.Encode()
 	if share.AgentKey = "key"; r.outcome != "" {
-		share.End = gang.Stopped
+		share.End = records.GangStopped
 	}
 	if !slices.Equal(before, share.Encode()) {
 		m.write(coordinator.SetOp(r.path(), share.Encode(), stat.Version))
@@ -419,7 +418,7 @@ func (m *machine) advanceRange(r *run) {
 		r.turn.Mark(1)
 	}
 	spans, owed, isOver := r.turn.Report()
-	report := finish.Range{Instance: m.instance, Unit: r.unit, Path: r.path(), Fence: r.fence, Version: coordinator.AnyVersion, Spans: spans}
+	report := attempts.Range{Instance: m.instance, Unit: r.unit, Path: r.path(), Fence: r.fence, Version: coordinator.AnyVersion, Spans: spans}
 	if !isOver {
 		r.assigned.Started = time.Now().UnixMilli()
 		report.Data = array.Assignment{Assignment: r.assigned, Owed: owed}.Encode()

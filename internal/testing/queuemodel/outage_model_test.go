@@ -14,7 +14,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/record/signals"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -127,9 +127,9 @@ func (l *lab) step() {
 	case 0, 1, 2:
 		l.cancel(j)
 	case 3:
-		l.signal(j, signals.Action{Requeue: true})
+		l.signal(j, records.Action{Requeue: true})
 	case 4:
-		l.signal(j, signals.Action{Signal: "USR1"})
+		l.signal(j, records.Action{Signal: "USR1"})
 	}
 	for range 1 + l.rng.IntN(12) {
 		l.tick()
@@ -220,7 +220,7 @@ func (l *lab) cancel(j *labJob) {
 }
 
 // signal sends a request in the background. It may be refused.
-func (l *lab) signal(j *labJob, action signals.Action) {
+func (l *lab) signal(j *labJob, action records.Action) {
 	l.notef("signal %s: %+v", j.id.Short(), action)
 	go func() { _, _ = l.queue.Signal(l.t.Context(), j.id, ops.SignalRequest{Action: action}) }()
 }

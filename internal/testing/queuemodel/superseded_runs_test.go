@@ -5,13 +5,13 @@ import (
 	"testing"
 
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/policy/rerun"
+	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
 
-func (s *scene) resumeWith(id task.ID, how rerun.Request) (next task.ID, refusal error) {
+func (s *scene) resumeWith(id task.ID, how retries.PlanRequest) (next task.ID, refusal error) {
 	must(0, s.queue.ResumeMany(s.ctx, []task.ID{id}, how, func(r ops.Rerun, err error) { next, refusal = r.As.ID, err }))
 	return next, refusal
 }
@@ -31,7 +31,7 @@ func TestRetryOfAnOldStepUsesTheNewestRun(t *testing.T) {
 			}
 		}
 		s.set(`"new"`)
-		next := must(s.resumeWith(w.ID, rerun.Request{From: []string{"extract"}}))
+		next := must(s.resumeWith(w.ID, retries.PlanRequest{From: []string{"extract"}}))
 		expectRefusal("during the resume")
 		s.expect(next, "done", "extract load")
 		retry := must(ops.RetryOne(s.ctx, s.queue, w.Steps[1].ID)).ID
@@ -43,7 +43,7 @@ func TestRetryOfAnOldStepUsesTheNewestRun(t *testing.T) {
 
 		s.set(`"newest"`)
 		renamed := fileOf(step("extract", task.Spec{}), step("store", task.Spec{}, task.StepAfter{}))
-		s.expect(must(s.resumeWith(w.ID, rerun.Request{From: []string{"extract"}, File: renamed})), "done", "extract store")
+		s.expect(must(s.resumeWith(w.ID, retries.PlanRequest{From: []string{"extract"}, File: renamed})), "done", "extract store")
 		expectRefusal("after the step was dropped")
 	})
 }
@@ -58,7 +58,7 @@ func TestRetryOfOldElementsIsRefusedIfTheListHasChanged(t *testing.T) {
 			want error
 		}{{`["a"]`, nil}, {`["x"]`, submit.ErrNotAgain}} {
 			s.set(tt.list)
-			s.expect(must(s.resumeWith(w.ID, rerun.Request{From: []string{"list"}})), "done", "list load")
+			s.expect(must(s.resumeWith(w.ID, retries.PlanRequest{From: []string{"list"}})), "done", "list load")
 			old := must(s.queue.Select(s.ctx, w.Steps[1].ID))
 			retry, err := s.queue.RetryElements(s.ctx, old)
 			if !errors.Is(err, tt.want) {
@@ -77,7 +77,7 @@ func TestNewestRunFollowsTheResumeOfASuccessfulRun(t *testing.T) {
 		s.expect(w.ID, "done", "extract load")
 		for _, broken := range []string{"load", "", "load"} {
 			s.set("", broken)
-			next := must(s.resumeWith(w.ID, rerun.Request{From: []string{"load"}}))
+			next := must(s.resumeWith(w.ID, retries.PlanRequest{From: []string{"load"}}))
 			must(s.queue.Wait(s.ctx, ops.Ref{ID: next}))
 			for id, want := range map[task.ID]task.ID{
 				w.ID:          next,

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/policy/rerun"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/task"
@@ -156,8 +155,8 @@ func TestRetryOfStepRepeatsUndoneSetup(t *testing.T) {
 		s.expect(w.ID, "failed", "lock load unlock")
 		s.set("")
 		var retry task.ID
-		must(0, s.queue.Retry(s.ctx, ops.Targets{IDs: []task.ID{w.Steps[1].ID}}, func(_ task.ID, as ops.Ref, err error) error {
-			retry = as.ID
+		must(0, s.queue.Retry(s.ctx, ops.Targets{IDs: []task.ID{w.Steps[1].ID}}, func(r ops.Rerun, err error) error {
+			retry = r.As.ID
 			return err
 		}))
 		s.expect(retry, "done", "lock load unlock")
@@ -296,7 +295,7 @@ func TestTwoListsAreNeverMerged(t *testing.T) {
 		s.expect(w.ID, "failed", "list load load")
 		s.set(`["x", "y", "z"]`, "load.1")
 		var next task.ID
-		must(0, s.queue.ResumeMany(s.ctx, []task.ID{w.ID}, rerun.Request{From: []string{"list"}}, func(r ops.Rerun, err error) {
+		must(0, s.queue.ResumeMany(s.ctx, []task.ID{w.ID}, retries.PlanRequest{From: []string{"list"}}, func(r ops.Rerun, err error) {
 			next = must(r, err).As.ID
 		}))
 		s.expect(next, "failed", "list load load load")

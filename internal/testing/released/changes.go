@@ -3,14 +3,12 @@ package released
 import (
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 )
 
-// ChangesFile lists the expectations of the latest release's tests that differ on purpose. Its header
+// ChangesFile lists the expectations of the releases' own tests that differ on purpose. Its header
 // describes the format.
 const ChangesFile = "compat/changed_expectations.txt"
 
@@ -21,48 +19,88 @@ type Change struct {
 	Old, New []string // lines, including their context
 }
 
-var changeHeader = regexp.MustCompile(`^(?:reworded|corrected) ([^\s:]+)(?:::\w+)?: \S`)
-
-// Changes reads ChangesFile.
-func Changes() ([]Change, error) {
-	root, err := repository()
-	if err != nil {
-		return nil, err
-	}
-	text, err := os.ReadFile(filepath.Join(root, ChangesFile))
-	if err != nil {
-		return nil, err
-	}
-	return ParseChanges(string(text))
+// A Suite is a section of ChangesFile: a release whose own tests run against the working tree.
+type Suite struct {
+	Version, Commit string
+	Changes         []Change
 }
 
-// ParseChanges parses the content of ChangesFile.
-func ParseChanges(text string) ([]Change, error) {
-	var changes []Change
+var (
+	suiteHeader  = regexp.MustCompile(`^\[(\S+)\]$`)
+	changeHeader = regexp.MustCompile(`^(?:reworded|corrected) ([^\s:]+)(?:::\w+)?: \S`)
+)
+
+// Suites reads ChangesFile. Its sections must name the most recent releases, oldest first.
+func Suites() ([]Suite, error) {
+	releases, err := readReleases()
+	if err != nil {
+		return nil, err
+	}
+	text, err := readFile(ChangesFile)
+	if err != nil {
+		return nil, err
+	}
+	suites, err := ParseSuites(text)
+	if err != nil {
+		return nil, err
+	}
+	if len(suites) == 0 || len(suites) > len(releases) {
+		return nil, fmt.Errorf("%s has %d sections for %d releases", ChangesFile, len(suites), len(releases))
+	}
+	for i, r := range releases[len(releases)-len(suites):] {
+		if suites[i].Version != r.version {
+			return nil, fmt.Errorf("%s has the section [%s] in place of [%s]", ChangesFile, suites[i].Version, r.version)
+		}
+		suites[i].Commit = r.commit
+	}
+	return suites, nil
+}
+
+// ParseSuites parses the content of ChangesFile. It leaves the commits empty.
+func ParseSuites(text string) ([]Suite, error) {
+	var suites []Suite
+	var change *Change // the entry that is being read
 	for i, line := range strings.Split(text, "\n") {
-		header := changeHeader.FindStringSubmatch(line)
+		section, header := suiteHeader.FindStringSubmatch(line), changeHeader.FindStringSubmatch(line)
 		switch {
 		case line == "" || line[0] == '#':
-		case header != nil:
-			changes = append(changes, Change{Line: i + 1, File: header[1]})
-		case len(changes) > 0 && strings.Contains("-+ ", line[:1]):
-			c := &changes[len(changes)-1]
+		case section != nil:
+			suites, change = append(suites, Suite{Version: section[1]}), nil
+		case header != nil && len(suites) > 0:
+			s := &suites[len(suites)-1]
+			s.Changes = append(s.Changes, Change{Line: i + 1, File: header[1]})
+			change = &s.Changes[len(s.Changes)-1]
+		case change != nil && strings.Contains("-+ ", line[:1]):
 			if line[0] != '+' {
-				c.Old = append(c.Old, line[1:])
+				change.Old = append(change.Old, line[1:])
 			}
 			if line[0] != '-' {
-				c.New = append(c.New, line[1:])
+				change.New = append(change.New, line[1:])
 			}
 		default:
-			return nil, fmt.Errorf(`%s:%d: want "reworded FILE: REASON", "corrected FILE: REASON" or a line of a patch`, ChangesFile, i+1)
+			return nil, fmt.Errorf(`%s:%d: want "[VERSION]", then "reworded FILE: REASON" or "corrected FILE: REASON", then a patch`, ChangesFile, i+1)
 		}
 	}
-	for _, c := range changes {
-		if len(c.Old) == 0 || len(c.New) == 0 || slices.Equal(c.Old, c.New) {
-			return nil, fmt.Errorf("%s: the entry needs both the old and the new expectation", c)
+	for _, s := range suites {
+		for _, c := range s.Changes {
+			if len(c.Old) == 0 || len(c.New) == 0 || slices.Equal(c.Old, c.New) {
+				return nil, fmt.Errorf("%s: the entry needs both the old and the new expectation", c)
+			}
 		}
 	}
-	return changes, nil
+	return suites, nil
+}
+
+// Inherit returns a file's text with those changes of later releases whose old lines occur once in it.
+func Inherit(file, text string, later []Suite) string {
+	for _, s := range later {
+		for _, c := range s.Changes {
+			if c.File == file {
+				text, _ = Apply(text, []Change{c}) // A change that does not match leaves the text as it is.
+			}
+		}
+	}
+	return text
 }
 
 // String returns the entry's position.

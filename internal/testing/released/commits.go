@@ -1,4 +1,4 @@
-// Package released reads the list of releases, and the changed expectations of the latest release's tests.
+// Package released reads the list of releases, and the changed expectations of their tests.
 // See package compat.
 package released
 
@@ -9,22 +9,39 @@ import (
 	"strings"
 )
 
-// Commits returns the commits of all releases, oldest first, from compat/releases.txt.
+// A release is a line of compat/releases.txt.
+type release struct{ commit, version string }
+
+// Commits returns the commits of all releases, oldest first.
 func Commits() ([]string, error) {
+	releases, err := readReleases()
+	var commits []string
+	for _, r := range releases {
+		commits = append(commits, r.commit)
+	}
+	return commits, err
+}
+
+func readReleases() ([]release, error) {
+	text, err := readFile("compat/releases.txt")
+	var releases []release
+	for line := range strings.Lines(text) {
+		commit, version, _ := strings.Cut(line, "#")
+		if strings.TrimSpace(commit) != "" {
+			releases = append(releases, release{strings.TrimSpace(commit), strings.TrimSpace(version)})
+		}
+	}
+	return releases, err
+}
+
+// readFile reads a file by its path in the repository.
+func readFile(name string) (string, error) {
 	root, err := repository()
 	if err != nil {
-		return nil, err
+		return "", err
 	}
-	text, err := os.ReadFile(filepath.Join(root, "compat", "releases.txt"))
-	if err != nil {
-		return nil, err
-	}
-	var commits []string
-	for line := range strings.Lines(string(text)) {
-		line, _, _ = strings.Cut(line, "#")
-		commits = append(commits, strings.Fields(line)...)
-	}
-	return commits, nil
+	text, err := os.ReadFile(filepath.Join(root, name))
+	return string(text), err
 }
 
 // repository returns the root of the module that contains the working directory.

@@ -7,7 +7,7 @@ import (
 )
 
 // sharedByRoles lists the packages that the master, the worker and the client may all import.
-const sharedByRoles = "internal/policy/journal internal/store/durable internal/policy/lostfiles internal/policy/rerun internal/store/ledger internal/store/pastruns internal/store/nodes internal/launch/parent internal/data/blobstore internal/store/attempts internal/data/dependency internal/policy/retries internal/store/lookup internal/store/taskstore internal/policy/workflow coordinator task/... direct httpguard boottime machine metrics internal/security/certexpiry internal/sys/procmetrics internal/security/seal internal/security/formerowner internal/store/webhooks"
+const sharedByRoles = "internal/policy/journal internal/store/durable internal/store/inventory internal/launch/parent internal/data/blobstore internal/store/attempts internal/data/dependency internal/policy/retries internal/store/lookup internal/store/taskstore internal/policy/workflow coordinator task/... direct httpguard boottime machine metrics internal/security/certexpiry internal/sys/procmetrics internal/security/seal internal/store/webhooks"
 
 // importRules limits which packages of this module a package may import. Every rule that matches
 // a package applies to it. Test files are exempt.
@@ -16,35 +16,33 @@ const sharedByRoles = "internal/policy/journal internal/store/durable internal/p
 // follows the rules of PKG. Any package may import a utility under internal/; see [isUtility].
 var importRules = []struct{ packages, mayImport, reason string }{
 	// The library, the master, the worker and the client.
-	{".", "submit worker internal/policy/journal internal/store/durable coordinator access task/... internal/policy/condition internal/store/attempts internal/policy/workflow internal/policy/retries internal/store/lookup internal/launch/parent internal/ops/children internal/ops/outbox internal/ops internal/api internal/api/client internal/api/runner internal/security/auth", "the library is built on the client and the worker"},
+	{". internal/library", "internal/library submit worker internal/policy/journal internal/store/durable coordinator access task/... internal/policy/condition internal/store/attempts internal/policy/workflow internal/policy/retries internal/store/lookup internal/launch/parent internal/ops/outbox internal/ops internal/api internal/api/client internal/security/auth", "the library is built on the client and the worker"},
 	{"master/...", "master/... internal/policy/condition internal/policy/placement " + sharedByRoles, "roles import neither each other nor the server"},
-	{"submit/...", "submit/... internal/client/... internal/security/audit internal/policy/placement " + sharedByRoles, "roles import neither each other nor the server"},
-	{"worker/...", "worker/... internal/policy/placement internal/store/finish internal/launch/container internal/launch/step internal/store/endpoints internal/store/accounts " + sharedByRoles, "roles import neither each other nor the server"},
+	{"submit/... internal/client/...", "submit/... internal/client/... internal/security/audit internal/policy/placement " + sharedByRoles, "roles import neither each other nor the server"},
+	{"worker/...", "worker/... internal/policy/placement internal/launch/container internal/launch/step " + sharedByRoles, "roles import neither each other nor the server"},
 	{"worker/guard", "boottime worker/account", "the task supervisor needs only the clock and Unix accounts"},
 	{"coordinator/...", "coordinator/... task httpguard zkserver/wire", "the coordinator shares only the wire format with the server"},
-	{"internal/ops/...", "internal/ops/... internal/client/... internal/data/inputs internal/security/audit internal/security/auth internal/policy/placement submit/... jobscript taskfile values " + sharedByRoles, "operations are built on the client"},
+	{"internal/ops/...", "internal/ops/... internal/client/... internal/security/audit internal/security/auth internal/policy/placement submit/... doctor jobscript taskfile values " + sharedByRoles, "operations are built on the client"},
 
 	{"internal/autoscale", "internal/policy/placement coordinator task metrics", "the autoscaler needs only a session and the placement rules"},
 	{"internal/store/taskstore", "internal/policy/journal internal/policy/placement internal/policy/workflow coordinator task/...", "all roles share the task store"},
-	{"internal/store/lookup", "internal/store/taskstore internal/policy/retries coordinator task/...", "all roles share the search for retries"},
-	{"internal/store/pastruns", "internal/store/lookup internal/security/formerowner internal/security/seal coordinator task/...", "the master and clients share the record of past runs"},
+	{"internal/store/lookup", "internal/store/taskstore internal/policy/retries internal/security/seal coordinator task/...", "all roles share the search for retries and past runs"},
 
 	{"internal/data/blobstore", "coordinator task/... direct metrics internal/store/attempts internal/store/taskstore internal/policy/journal", "every role uses the blob store"},
 
 	// Pure packages, which do no I/O.
 	{"internal/policy/workflow", "task/...", "the rules of workflows are pure"},
-	{"internal/policy/rerun", "internal/policy/retries task/...", "the planner of repairs is pure"},
-	{"internal/policy/retries", "task/...", "the definition of success is pure"},
+	{"internal/policy/retries", "task/...", "the definition of success and the planner of repairs are pure"},
 	{"master/board", "task task/array master/arrays internal/policy/placement", "the scheduler is pure"},
 	{"internal/policy/placement master/arrays master/schedule values", "task/...", "a pure package needs only the task types"},
 	{"internal/security/seal", "task coordinator", "seals need only the task types and a session"},
 	{"internal/policy/journal", "task", "the rules of a journal do no I/O"},
 	{"internal/launch/parent", "task internal/policy/journal", "workers and clients share the state of a parent"},
-	{"internal/record/webhook", "", "the rules of webhooks are pure"},
+	{"internal/records/...", "", "records and their rules are pure"},
 	{"internal/store/webhooks", "coordinator", "webhook delivery needs only a session"},
 	{"internal/security/audit", "coordinator task", "the audit log needs only a session"},
-	{"internal/record/workerhealth", "", "the quarantine policy is pure"},
-	{"task/array access direct jobscript taskfile", "task", "a data format needs only the task types"},
+	{"task/array access direct taskfile", "task", "a data format needs only the task types"},
+	{"jobscript", "task internal/policy/workflow", "the parser of job scripts is pure"},
 
 	// The coordination server and its clients.
 	{"zkserver/...", "zkserver/... metrics httpguard internal/security/certexpiry internal/sys/procmetrics", "the server does not depend on the queue"},
@@ -52,7 +50,7 @@ var importRules = []struct{ packages, mayImport, reason string }{
 	{"zkshell", "zkserver/wire zkserver/client", "the shell is an ordinary client"},
 
 	// Leaf packages.
-	{"task task/timetable httpguard boottime machine metrics", "metrics", "a leaf package may only export metrics"},
+	{"task task/timetable httpguard boottime machine metrics", "metrics internal/security/certexpiry", "a leaf package may only export metrics"},
 	{"zkserver/wire zkserver/tree zkserver/watch zkserver/await zkserver/session zkserver/wal", "metrics", "a leaf package may only export metrics"},
 	{"zkserver/operators", "metrics httpguard internal/security/certexpiry internal/sys/procmetrics", "the admin endpoints need only metrics and HTTP middleware"},
 	{"internal/security/certexpiry internal/sys/procmetrics zkserver/gctune zkserver/zoocfg zkserver/certs/...", "metrics", "a leaf package may only export metrics"},
@@ -78,6 +76,9 @@ func TestImportRules(t *testing.T) {
 				continue
 			}
 			for _, imp := range moduleImports(p) {
+				if imp == "internal/policy/warning" { // It only reads and writes a field of task.Attempt.
+					imp = "task"
+				}
 				if owner(imp) != pkg && !matches(owner(imp), rule.mayImport) && !isUtility(all, imp) {
 					t.Errorf("%s must not import %s: %s", dir, imp, rule.reason)
 				}
@@ -93,15 +94,35 @@ func TestImportRules(t *testing.T) {
 	}
 }
 
+// libraryLinks lists the packages of this module that a program links if it imports only package mw.
+const libraryLinks = ". internal/library internal/api internal/api/client internal/ops internal/ops/outbox " +
+	"submit/... internal/client/... worker/... internal/launch/container internal/launch/parent internal/launch/step " +
+	"internal/policy/condition internal/policy/journal internal/policy/placement " +
+	"internal/policy/retries internal/policy/warning internal/policy/workflow " +
+	"internal/data/blob internal/data/blobstore internal/data/dependency " +
+	"internal/store/... internal/security/... internal/records/... internal/syntax/... internal/sys/... " +
+	"task/... coordinator/... zkserver/wire access boottime direct httpguard machine metrics"
+
+// libraryDependencies lists the packages of other modules that those packages import.
+const libraryDependencies = "github.com/go-zookeeper/zk github.com/rs/zerolog github.com/google/uuid github.com/cespare/xxhash/v2 " +
+	"github.com/creack/pty github.com/git-pkgs/gitignore github.com/netresearch/go-cron github.com/expr-lang/expr/... " +
+	"mvdan.cc/sh/v3/syntax golang.org/x/sync/... golang.org/x/sys/unix"
+
 // A program that imports only package mw must stay small.
-func TestLibraryLinksNeitherServerNorWebUI(t *testing.T) {
+func TestLibraryLinksOnlyWhatItNeeds(t *testing.T) {
 	all := packages(t)
 	visited := make(map[string]bool)
 	var visit func(dir, chain string)
 	visit = func(dir, chain string) {
-		if matches(dir, "zkserver/... web/... master/... internal/api/server internal/api/webui internal/data/blob/s3") && !matches(dir, "zkserver/wire/...") {
+		if !matches(dir, libraryLinks) {
 			t.Errorf("package mw links %s: %s", dir, chain)
 			return
+		}
+		for _, imp := range all[dir].Imports {
+			host, _, _ := strings.Cut(imp, "/")
+			if strings.Contains(host, ".") && !matches(imp, module+"/... "+libraryDependencies) {
+				t.Errorf("package mw links %s: %s", imp, chain)
+			}
 		}
 		for _, imp := range moduleImports(all[dir]) {
 			if !visited[imp] {

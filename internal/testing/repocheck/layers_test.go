@@ -2,6 +2,7 @@ package repocheck
 
 import (
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -11,17 +12,18 @@ import (
 var layers = [][]string{
 	{"internal/sys"},
 	{"internal/syntax"},
-	{"internal/record"},
+	{"internal/records"},
 	{"task"},
 	{"internal/policy"},
 	{"coordinator", "direct"},
 	{"internal/security"},
 	{"internal/store"},
-	{"internal/data", "internal/launch"},
+	{"internal/data", "internal/launch", "submit/output"},
 	{"internal/client"},
 	{"master", "worker", "submit", "internal/autoscale"},
 	{"internal/ops"},
 	{"internal/api", "internal/slurm", "internal/cluster"},
+	{"internal/library"},
 	{"internal/testing"},
 }
 
@@ -61,5 +63,17 @@ func TestTaskDoesNotDependOnHTTP(t *testing.T) {
 	}
 	if slices.Contains(strings.Fields(string(out)), "net/http") {
 		t.Error("package task depends on net/http")
+	}
+}
+
+// A driver imports database/sql to register itself.
+func TestBinaryLinksNoDatabaseDriver(t *testing.T) {
+	const format = `{{if not .Standard}}{{if not .Module.Main}}{{.ImportPath}} {{join .Imports " "}} {{end}}{{end}}`
+	out, err := exec.Command("go", "list", "-deps", "-f", format, module+"/cmd/mw", module).Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, match := range regexp.MustCompile(`(?m)^(\S+).* database/sql `).FindAllStringSubmatch(string(out), -1) {
+		t.Errorf("mw links %s, which imports database/sql", match[1])
 	}
 }

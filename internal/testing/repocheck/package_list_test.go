@@ -26,12 +26,12 @@ const (
 var packageGroups = []struct{ title, patterns string }{
 	{"Packages for users", userPackages},
 	{"Command-line program", "cmd/..."},
-	{"Operations and front ends", "internal/ops/... internal/api/... internal/slurm/... internal/cluster/... " +
+	{"Operations and front ends", "internal/ops/... internal/api/... internal/library internal/slurm/... internal/cluster/... " +
 		"web top zkshell doctor taskfile jobscript values"},
 	{"Master, worker and client", "master/... worker/... submit/... internal/autoscale/... internal/client/..."},
 	{"Data, processes and shared storage", "internal/data/... internal/launch/... internal/store/..."},
 	{"Security and connections", "internal/security/... access/... httpguard coordinator/... direct"},
-	{"Rules, records and parsers", "internal/policy/... task/... internal/record/... internal/syntax/..."},
+	{"Rules, records and parsers", "internal/policy/... task/... internal/records/... internal/syntax/..."},
 	{"Tests and benchmarks", "internal/testing/... compat/... bench/... zkserver/difftest zkserver/suites/... " +
 		"zkserver/programs zkserver/reference zkserver/storm/... zkserver/zkbench"},
 	{"Coordination server", "zkserver/..."},

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/policy/journal"
-	"github.com/mwqueue/mw/internal/record/deaths"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/security/audit"
 	"github.com/mwqueue/mw/mwtest"
 )
@@ -37,7 +37,7 @@ var tolerances = map[string]Tolerance{
 // batches, so each limit has a margin.
 var fixedLimits = map[string]float64{
 	"znodes of /groups":   2.2 * audit.Keep, // the two parts of the audit log
-	"znodes of /deaths":   1.2 * deaths.Keep,
+	"znodes of /deaths":   1.2 * records.KeepDeaths,
 	"znodes of /removals": 1.2 * 1000,
 	"znodes of /webhooks": 1.2 * 1000,
 }

@@ -9,6 +9,8 @@
 //
 // [NewCluster] returns a bed with a secured three-host cluster and logged-in users.
 //
+// [NewVM] returns a single machine with its own kernel, for tests of cgroups, the clock and power cuts.
+//
 // # Hosts
 //
 // A host has its own network, mount, PID, IPC and UTS namespaces. Its root file system is a

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// The encodings of batches and forwarded frames must match those of release a6edfd5.
+// The encodings of batches and forwarded frames must match those of release 0.1.0.
 func TestBatchAndFrameEncodingsAreStable(t *testing.T) {
 	for name, tt := range map[string]struct {
 		got  []byte

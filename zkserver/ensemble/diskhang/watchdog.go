@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/aligntick"
+	"github.com/mwqueue/mw/internal/sys/async"
 )
 
 const (
@@ -72,7 +72,7 @@ func (w *Watch) Age() time.Duration { return time.Duration(w.age.Load()) }
 func (w *Watch) Wait(goroutines context.Context, cancel context.CancelCauseFunc, group func() error) error {
 	ended := make(chan error, 1)
 	go func() { ended <- group() }()
-	ticker := aligntick.NewTicker(pollInterval)
+	ticker := async.NewAlignedTicker(pollInterval)
 	defer ticker.Stop()
 	for w.poll(goroutines.Err() != nil) < limit {
 		select {

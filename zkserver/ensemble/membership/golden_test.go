@@ -7,7 +7,7 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// The encodings of replicated data and frames must match those of release a6edfd5, which runs in
+// The encodings of replicated data and frames must match those of release 0.1.0, which runs in
 // the same ensemble during a rolling upgrade.
 func TestEncodingsAreStable(t *testing.T) {
 	servers := []Server{

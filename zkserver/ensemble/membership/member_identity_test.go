@@ -22,7 +22,7 @@ func FuzzIdentity(f *testing.F) {
 	})
 }
 
-// The encoding of a standalone server's identity must match that of release a6edfd5.
+// The encoding of a standalone server's identity must match that of release 0.1.0.
 func TestStandaloneIdentityEncodingIsStable(t *testing.T) {
 	const golden = "member 0123456789abcdef\ncluster fedcba9876543210\nvoter 0123456789abcdef\n"
 	id, err := DecodeIdentity([]byte(golden))

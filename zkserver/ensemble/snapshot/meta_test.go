@@ -41,7 +41,7 @@ func TestMetaHasVersionByteFromVersion2(t *testing.T) {
 	}
 }
 
-// The encoding of a standalone server's metadata must match that of release a6edfd5.
+// The encoding of a standalone server's metadata must match that of release 0.1.0.
 func TestStandaloneMetaEncodingIsStable(t *testing.T) {
 	const snapshot = "0100000000000004d208ef9bafcdf8acd19101" // format, time, a ConfState of one voter
 	b, _ := hex.DecodeString(snapshot)

@@ -4,13 +4,13 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/zkserver/wal"
 )
 
 // FreeSpace requests a snapshot so that the log can be truncated. The caller repeats the call while
 // the disk is full.
-func (t *Store) FreeSpace() { wakeup.Send(t.NeedSpace) }
+func (t *Store) FreeSpace() { async.Wake(t.NeedSpace) }
 
 // CaptureForSpace starts a job that frees disk space. If the state machine has changed since the
 // last snapshot, the job also takes a new snapshot. Call it when the NeedSpace channel is signaled.

@@ -3,7 +3,7 @@ package snapshot
 import (
 	"context"
 
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/zkserver/ensemble/membership"
 	"github.com/mwqueue/mw/zkserver/wal"
 )
@@ -75,7 +75,7 @@ func (t *Store) Retry(p Position, m Machine) {
 // goroutine.
 func (t *Store) Tick() {
 	if t.retryIn.Load() > 0 && t.retryIn.Add(-1) == 0 {
-		wakeup.Send(t.Idle)
+		async.Wake(t.Idle)
 	}
 }
 

@@ -16,8 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/zkserver/ensemble/raftlog"
 	"github.com/mwqueue/mw/zkserver/wal"
 )
@@ -62,7 +61,7 @@ func (t *Sender) Add(m *pb.Message) {
 	t.mu.Lock()
 	t.waiting = append(slices.DeleteFunc(t.waiting, func(w *pb.Message) bool { return w.GetTo() == m.GetTo() }), m)
 	t.mu.Unlock()
-	wakeup.Send(t.Wake)
+	async.Wake(t.Wake)
 }
 
 // Take removes and returns the queued transfers.
@@ -93,7 +92,7 @@ func (t *Sender) Run(ctx context.Context) error {
 				}
 				err := t.send(ctx, m)
 				<-t.slots
-				_ = ctxtime.Sleep(ctx, t.backoff(m.GetTo(), err))
+				_ = async.Sleep(ctx, t.backoff(m.GetTo(), err))
 				t.Ended(m, err)
 				return nil
 			})

@@ -11,7 +11,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/zkserver/ensemble/membership"
 	"github.com/mwqueue/mw/zkserver/ensemble/raftlog"
 	"github.com/mwqueue/mw/zkserver/wal"
@@ -133,7 +133,7 @@ func (t *Store) Turn(ctx context.Context, c capture) error {
 		c.request.done <- result{id: wal.SnapshotID{Index: c.Index, Term: c.Term}, err: err}
 	}
 	t.busy.Store(false)
-	wakeup.Send(t.Idle)
+	async.Wake(t.Idle)
 	return nil
 }
 
@@ -176,4 +176,33 @@ func discard(state io.WriterTo) {
 	if d, ok := state.(interface{ Discard() }); ok {
 		d.Discard()
 	}
+}
+
+const (
+	burstBytes = 256 << 10             // bytes written between pauses
+	maxRest    = 20 * time.Millisecond // limits each pause, so that pauses do not further delay a snapshot on a slow disk
+)
+
+// A throttledWriter pauses after each burst for as long as the burst took. Otherwise encoding and
+// syncing a large state would use a whole core and most of the disk bandwidth, which would delay
+// clients' writes.
+type throttledWriter struct {
+	ctx         context.Context // writes fail once ctx is done
+	w           io.Writer
+	unthrottled bool // disables pauses, because a caller is waiting for the snapshot or for disk space
+	bytes       int  // bytes written since the last pause
+	rested      time.Time
+}
+
+func (p *throttledWriter) Write(b []byte) (int, error) {
+	if p.ctx.Err() != nil {
+		return 0, context.Cause(p.ctx)
+	}
+	n, err := p.w.Write(b)
+	if p.bytes += n; p.bytes >= burstBytes && !p.unthrottled {
+		p.bytes = 0
+		_ = async.Sleep(p.ctx, min(time.Since(p.rested), maxRest))
+		p.rested = time.Now()
+	}
+	return n, err
 }

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/zkserver/ensemble"
 	"github.com/mwqueue/mw/zkserver/ensemble/membership"
 )
@@ -64,7 +64,7 @@ func (t *Transport) accept(ctx context.Context, r ensemble.Receiver) error {
 				return fmt.Errorf("tcp: accept: %w", err)
 			}
 			t.cfg.Log.Warn().Err(err).Msg("cannot accept member connection")
-			_ = ctxtime.Sleep(ctx, redialMax) // the process may have run out of file descriptors
+			_ = async.Sleep(ctx, redialMax) // the process may have run out of file descriptors
 			continue
 		}
 		g.Go(func() error {

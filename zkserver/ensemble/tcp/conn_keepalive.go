@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/aligntick"
-	"github.com/mwqueue/mw/internal/sys/rawio"
+	"github.com/mwqueue/mw/internal/sys/async"
+	"github.com/mwqueue/mw/internal/sys/socket"
 )
 
 // A conn is a connection that has completed the handshake. Each read and write must make progress
@@ -38,7 +38,7 @@ const (
 
 // accept wraps the acceptor's side of a connection.
 func (h hello) accept(c net.Conn) *conn {
-	return &conn{Conn: rawio.WrapTCP(c), joining: h.from.Cluster == 0, accepted: time.Now(), ping: make(chan struct{}, 1)}
+	return &conn{Conn: socket.WrapTCP(c), joining: h.from.Cluster == 0, accepted: time.Now(), ping: make(chan struct{}, 1)}
 }
 
 // idleTime returns the time since the last read.
@@ -88,7 +88,7 @@ func (c *conn) readKeepalives() error {
 
 // keepAlive sends the acceptor's keepalives until done is closed or a write fails.
 func (c *conn) keepAlive(done <-chan struct{}) {
-	every := aligntick.NewTicker(keepaliveEvery)
+	every := async.NewAlignedTicker(keepaliveEvery)
 	defer every.Stop()
 	for {
 		select {

@@ -46,7 +46,7 @@
 // # Versions
 //
 // The acceptor picks the newest protocol version that both sides support. The current version is 4,
-// the same as in release a6edfd5. Frames and messages of unknown kinds are dropped without closing
+// the same as in release 0.1.0. Frames and messages of unknown kinds are dropped without closing
 // the connection.
 //
 // # Snapshots

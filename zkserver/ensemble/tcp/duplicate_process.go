@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/zkserver/ensemble"
 )
 
@@ -90,7 +90,7 @@ func (t *Transport) enter(ctx context.Context, c *acceptedConn) error {
 		late, cancel := context.WithTimeout(ctx, pingTimeout)
 		defer cancel()
 		for rival != nil && late.Err() == nil {
-			wakeup.Send(rival.ping)
+			async.Wake(rival.ping)
 			select {
 			case <-rival.done:
 			case <-late.Done():

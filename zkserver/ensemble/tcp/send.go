@@ -11,9 +11,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/aligntick"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
-	"github.com/mwqueue/mw/internal/sys/rawio"
+	"github.com/mwqueue/mw/internal/sys/async"
+	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/mwqueue/mw/zkserver/ensemble"
 )
 
@@ -67,7 +66,7 @@ func (t *Transport) send(ctx context.Context, r ensemble.Receiver, m *member, s 
 				log.Warn().Err(err).Msg("member not reached")
 			}
 		}
-		_ = ctxtime.Sleep(ctx, wait)
+		_ = async.Sleep(ctx, wait)
 		wait = min(2*wait, redialMax)
 	}
 }
@@ -85,7 +84,7 @@ func (t *Transport) dial(ctx context.Context, r ensemble.Receiver, to ensemble.M
 		return nil, fmt.Errorf("handshake: %w", err)
 	}
 	t.limiter.remember(c.RemoteAddr()) // the member probably dials this server from the same IP address
-	return &conn{Conn: rawio.WrapTCP(c)}, nil
+	return &conn{Conn: socket.WrapTCP(c)}, nil
 }
 
 // connectWithFallback connects to a member, and returns the member with the address that it has used. If
@@ -160,7 +159,7 @@ func (t *Transport) sendOn(ctx context.Context, c *conn, q *queue) error {
 // pump writes queued items, and keepalives.
 func pump(ctx context.Context, c *conn, q *queue) error {
 	w := bufio.NewWriterSize(c, 64<<10)
-	every := aligntick.NewTicker(keepaliveEvery)
+	every := async.NewAlignedTicker(keepaliveEvery)
 	defer every.Stop()
 	socket, _ := c.Conn.(tryWriter)
 	q.attach(socket)

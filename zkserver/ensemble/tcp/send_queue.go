@@ -10,7 +10,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/sys/async"
 )
 
 var errDropped = errors.New("tcp: the queue was full, and frames were dropped")
@@ -71,7 +71,7 @@ func (q *queue) put(o outgoing) {
 }
 
 func (q *queue) signal() {
-	wakeup.Send(q.wake)
+	async.Wake(q.wake)
 }
 
 // take removes and returns all items. The spent parameter is a slice from an earlier call, which

@@ -10,7 +10,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/zkserver/ensemble"
 )
 
@@ -91,7 +91,7 @@ func (t *Transport) sendChunks(ctx context.Context, c *conn, in *bufio.Reader, r
 		if last {
 			return finish(c, in, w)
 		}
-		_ = ctxtime.Sleep(ctx, p.sent(n, time.Since(began)))
+		_ = async.Sleep(ctx, p.sent(n, time.Since(began)))
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/mwqueue/mw/internal/sys/wakeup"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/zkserver/ensemble"
 )
 
@@ -208,7 +208,7 @@ func (t *Transport) SetMembers(others []ensemble.Member) {
 			}
 		}
 	}
-	wakeup.Send(t.membersChanged)
+	async.Wake(t.membersChanged)
 }
 
 // SendRaft implements ensemble.Transport.

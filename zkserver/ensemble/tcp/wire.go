@@ -21,7 +21,7 @@ const (
 
 const (
 	magic          = "mwpeer\r\n"
-	oldestVersion  = 4 // oldest supported protocol version, used by release a6edfd5
+	oldestVersion  = 4 // oldest supported protocol version, used by release 0.1.0
 	newestVersion  = 4
 	beginBytes     = len(magic) + 2
 	helloBytes     = beginBytes + 1 + 4 + 4 + 8 + 8 + 8 + 8 + 2

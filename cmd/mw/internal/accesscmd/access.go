@@ -1,4 +1,4 @@
-// Package accesscmd implements "mw access", which issues, rotates and enforces credentials.
+// Package accesscmd implements the commands for credentials: access, token, login, logout and ui.
 package accesscmd
 
 import (

@@ -13,7 +13,6 @@ import (
 	"github.com/mwqueue/mw/bench"
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
-	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/rs/zerolog"
 	"github.com/urfave/cli/v2"
@@ -100,7 +99,7 @@ func benchConfig(c *cli.Context) (bench.Config, error) {
 	if cfg.Log, err = cmdline.NewLogger(c, zerolog.ErrorLevel); err != nil {
 		return cfg, err
 	}
-	cfg.Guard, err = daemon.GuardArgv()
+	cfg.Guard, err = cmdline.GuardArgv()
 	return cfg, err
 }
 

@@ -9,7 +9,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/record/keylimit"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )
@@ -105,18 +105,18 @@ func changeAndList(c *cli.Context, list func(*cli.Context, ops.Queue) error, cha
 }
 
 func printLimits(c *cli.Context, client ops.Queue) error {
-	limits, counted, err := client.Limits(c.Context)
+	bounds, counted, err := client.Limits(c.Context)
 	if err != nil {
 		return err
 	}
-	if !counted && len(limits) > 0 {
+	if !counted && len(bounds) > 0 {
 		noteUncounted()
 	}
-	rows := make([]limitJSON, len(limits))
-	for i, l := range limits {
+	rows := make([]limitJSON, len(bounds))
+	for i, l := range bounds {
 		rows[i] = limitJSON{Name: l.Name, Limit: l.Text, Most: l.Most, Starts: l.Starts, Per: l.Per, By: l.By, Next: l.NextStart, Keys: l.Keys, Busiest: l.Busiest}
 		if counted {
-			rows[i].Used = &limits[i].Used
+			rows[i].Used = &bounds[i].Used
 		}
 	}
 	return cmdline.Listing[limitJSON]{
@@ -131,7 +131,7 @@ func printLimits(c *cli.Context, client ops.Queue) error {
 			for _, id := range l.By {
 				by = append(by, id.Short())
 			}
-			if keylimit.IsPattern(l.Name) && l.Used != nil {
+			if limits.IsPattern(l.Name) && l.Used != nil {
 				by = []string{fmt.Sprintf("keys=%d", l.Keys)}
 				for _, k := range l.Busiest {
 					by = append(by, fmt.Sprintf("%s=%d", k.Name, k.Used))

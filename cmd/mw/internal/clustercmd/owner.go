@@ -12,7 +12,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/option"
-	"github.com/mwqueue/mw/internal/record/owners"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )
@@ -58,7 +58,7 @@ Examples:
 				Name: "reset", Usage: "remove an owner's limits", UsageText: "mw owner reset [flags] NAME|--default",
 				Description: "Removes the owner's own limits, so that the default limits apply. It then lists\nall owners.",
 				Flags:       append([]cli.Flag{defaultFlag()}, cmdline.GlobalFlags()...),
-				Action:      func(c *cli.Context) error { return changeOwner(c, owners.Limits{}) },
+				Action:      func(c *cli.Context) error { return changeOwner(c, limits.Owner{}) },
 			},
 			{
 				Name: "rm", Usage: "remove an owner's tokens, schedules, secrets and waiting tasks", UsageText: "mw owner rm [flags] NAME",
@@ -83,12 +83,12 @@ func setOwnerLimits(c *cli.Context) error {
 	if err := cmdline.NotNegative(c, "max-running", "max-waiting"); err != nil {
 		return err
 	}
-	l := owners.Limits{MaxRunning: cmdline.IfSet[int](c, "max-running"), MaxWaiting: cmdline.IfSet[int](c, "max-waiting")}
+	l := limits.Owner{MaxRunning: cmdline.IfSet[int](c, "max-running"), MaxWaiting: cmdline.IfSet[int](c, "max-waiting")}
 	var err error
 	if l.Quota, err = parseQuota(c.StringSlice("quota")); err != nil {
 		return cmdline.Usagef(c, "--%v", err)
 	}
-	if l == (owners.Limits{}) {
+	if l == (limits.Owner{}) {
 		return cmdline.Usagef(c, "set needs --max-running or --max-waiting, or a --quota")
 	}
 	return changeOwner(c, l)
@@ -110,12 +110,12 @@ func parseQuota(lists []string) (*map[string]int64, error) {
 			quota[name] = n
 		}
 	}
-	return owners.NewQuota(quota), ops.CheckQuota(quota)
+	return limits.NewQuota(quota), ops.CheckQuota(quota)
 }
 
 // changeOwner stores the limits of the owner that the command line names, and lists all owners.
-func changeOwner(c *cli.Context, l owners.Limits) error {
-	name := cmp.Or(c.Args().First(), owners.Default)
+func changeOwner(c *cli.Context, l limits.Owner) error {
+	name := cmp.Or(c.Args().First(), limits.DefaultOwner)
 	if c.NArg() > 1 || c.Args().Present() == c.Bool("default") {
 		return cmdline.Usagef(c, "%s needs either one owner or --default", c.Command.Name)
 	}
@@ -149,7 +149,7 @@ func removeOwner(c *cli.Context) error {
 
 // ownerJSON is the JSON output for an owner. Its own fields are nil if no master responded.
 type ownerJSON struct {
-	owners.State
+	limits.OwnerState
 	Waiting  *int     `json:"waiting,omitempty"`
 	Assigned *int     `json:"assigned,omitempty"`
 	Usage    *float64 `json:"usage,omitempty"`
@@ -170,26 +170,26 @@ func printOwners(c *cli.Context, client ops.Queue) error {
 		return strconv.Itoa(n)
 	}
 	header := []string{"OWNER", "WAITING", "ASSIGNED", "USAGE", "MAX-RUNNING", "MAX-WAITING"}
-	if slices.ContainsFunc(all, func(o owners.State) bool { return o.Quota != nil }) {
+	if slices.ContainsFunc(all, func(o limits.OwnerState) bool { return o.Quota != nil }) {
 		header = append(header, "QUOTA")
 	}
-	return cmdline.Listing[owners.State]{
+	return cmdline.Listing[limits.OwnerState]{
 		Rows:   all,
 		Header: header,
-		Cells: func(o owners.State) []string {
+		Cells: func(o limits.OwnerState) []string {
 			waiting, assigned, usage := "?", "?", "?"
-			if o.Name == owners.Default {
+			if o.Name == limits.DefaultOwner {
 				waiting, assigned, usage = "", "", ""
 			} else if counted {
 				waiting, assigned, usage = strconv.Itoa(o.Waiting), strconv.Itoa(o.Assigned), strconv.FormatFloat(o.Usage, 'f', 1, 64)
 			}
-			quota := cmp.Or(task.Amounts(owners.Amounts(o.Quota)).String(), "none")
+			quota := cmp.Or(task.Amounts(limits.Amounts(o.Quota)).String(), "none")
 			return []string{o.Name, waiting, assigned, usage, limit(o.MaxRunning), limit(o.MaxWaiting), quota}[:len(header)]
 		},
-		ID: func(o owners.State) string { return o.Name },
-		JSON: func(o owners.State) any {
+		ID: func(o limits.OwnerState) string { return o.Name },
+		JSON: func(o limits.OwnerState) any {
 			if !counted {
-				return ownerJSON{State: o}
+				return ownerJSON{OwnerState: o}
 			}
 			return ownerJSON{o, &o.Waiting, &o.Assigned, &o.Usage}
 		},

@@ -16,7 +16,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/record/secret"
+	"github.com/mwqueue/mw/internal/records/secret"
 	"github.com/mwqueue/mw/submit"
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"

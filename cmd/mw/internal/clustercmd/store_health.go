@@ -6,7 +6,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/urfave/cli/v2"
 )
 
@@ -23,7 +23,7 @@ const firstProbeWait = 2 * time.Second
 func reportHealth(c *cli.Context, client ops.Queue, info ops.StoreInfo) blobstore.StoreHealth {
 	h, err := client.StoreHealth(c.Context)
 	for until := time.Now().Add(firstProbeWait); err == nil && h.State == blobstore.StateUnknown && time.Now().Before(until); {
-		if err = ctxtime.Sleep(c.Context, 25*time.Millisecond); err == nil {
+		if err = async.Sleep(c.Context, 25*time.Millisecond); err == nil {
 			h, err = client.StoreHealth(c.Context)
 		}
 	}

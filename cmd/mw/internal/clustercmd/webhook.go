@@ -10,7 +10,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/record/webhook"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/store/webhooks"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
@@ -84,8 +84,8 @@ func withWebhookHost(action func(*cli.Context, ops.Queue, string) error) cli.Act
 		if c.NArg() != 1 {
 			return cmdline.Usagef(c, "%s takes one host, such as hooks.example.com", c.Command.Name)
 		}
-		host, err := webhook.ParseHost(c.Args().First())
-		if ofURL, invalid := webhook.HostOf(c.Args().First()); invalid == nil {
+		host, err := records.ParseWebhookHost(c.Args().First())
+		if ofURL, invalid := records.WebhookHostOf(c.Args().First()); invalid == nil {
 			return cmdline.Usagef(c, "%s takes a host, not a URL; use %s", c.Command.Name, ofURL)
 		} else if err != nil {
 			return cmdline.Usagef(c, "%v", err)
@@ -125,7 +125,7 @@ func printWebhookHosts(c *cli.Context, client ops.Queue) error {
 }
 
 func printDeliveries(c *cli.Context, client ops.Queue) error {
-	all, err := client.WebhookDeliveries(c.Context, webhooks.Query{State: webhook.State(c.String("state")), Limit: c.Int("limit")})
+	all, err := client.WebhookDeliveries(c.Context, webhooks.Query{State: records.DeliveryState(c.String("state")), Limit: c.Int("limit")})
 	if err != nil {
 		return err
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/syntax/hostlist"
+	"github.com/mwqueue/mw/internal/syntax/notation"
 	"github.com/urfave/cli/v2"
 )
 
@@ -39,14 +39,16 @@ The states are:
    drained       gets no new tasks until you run "mw undrain"
    disconnected  has lost its session; keeps its tasks during their tolerance
    gone          has lost its session; its tasks are about to be reassigned
-   down          has stopped or died; listed with --all until it is removed
+   down          has died; listed with --all until it is removed
+   stopped       was shut down; listed with --all until it is removed
 
 In JSON, a disconnected worker has the state "gone" and "disconnected": true.
+A stopped worker has the state "down" and "stopped": true.
 
 Examples:
    mw workers
    mw workers -o json | jq '.[] | {name, tasks}'`,
-		Flags: append([]cli.Flag{&cli.BoolFlag{Name: "all", Usage: "also list the nodes that are down"}}, cmdline.GlobalFlags()...),
+		Flags: append([]cli.Flag{&cli.BoolFlag{Name: "all", Usage: "also list the nodes that are down or stopped"}}, cmdline.GlobalFlags()...),
 		Subcommands: []*cli.Command{{
 			Name: "rm", Usage: "remove nodes that are down", UsageText: "mw workers rm [flags] NAME…",
 			Description: "Deletes the records of nodes that are down, including their drains. A node is\nlisted again when its worker starts.",
@@ -80,14 +82,14 @@ func printWorkers(c *cli.Context, client ops.Queue) error {
 	var down []string
 	nodes = slices.DeleteFunc(nodes, func(w ops.Worker) bool {
 		isHidden := w.State == ops.WorkerDown && !c.Bool("all")
-		if isHidden {
+		if isHidden && !w.Stopped {
 			down = append(down, w.Name)
 		}
 		return isHidden
 	})
 	err = view.WorkerListing(nodes).Print(c)
 	if err == nil && len(down) > 0 && cmdline.IsTableOutput(c) {
-		console.Notef(`down: %s; see "mw workers --all"`, console.Abbreviate(hostlist.Compress(down), 200))
+		console.Notef(`down: %s; see "mw workers --all"`, console.Abbreviate(notation.CompressHosts(down), 200))
 	}
 	return err
 }

@@ -145,7 +145,7 @@ Commands:{{range .VisibleCommands}}
 {{with $group.Name}}{{.}}:{{else}}Flags:{{end}}
 {{list $group.Flags $own}}{{end}}{{with globals .VisibleFlags}}
 
-Global flags (see "mw --help"):
+Global flags (see "mw help"):
 {{.}}{{end}}
 `
 

@@ -13,7 +13,7 @@ import (
 	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/security/auth"
-	"github.com/mwqueue/mw/internal/sys/peeruser"
+	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/worker"
 )
@@ -42,8 +42,8 @@ func HintFor(err error) string {
 		return hint
 	}
 	switch {
-	case errors.Is(err, peeruser.ErrRefused):
-		return peeruser.Remedy
+	case errors.Is(err, socket.ErrPeerRefused):
+		return socket.PeerRemedy
 	case errors.Is(err, coordinator.ErrNoServer) && WasConnected(err) && errors.Is(err, os.ErrDeadlineExceeded):
 		return `the port is open but does not respond: the server is paused or overloaded, or another program uses the port`
 	case errors.Is(err, coordinator.ErrNoServer) && WasConnected(err):

@@ -7,12 +7,12 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
-	"github.com/mwqueue/mw/internal/syntax/units"
+	"github.com/mwqueue/mw/internal/syntax/notation"
 	"github.com/urfave/cli/v2"
 )
 
-// ParseDuration parses the value of a duration flag; see [units.ParseDuration].
-func ParseDuration(text string) (time.Duration, error) { return units.ParseDuration(text) }
+// ParseDuration parses the value of a duration flag; see [notation.ParseDuration].
+func ParseDuration(text string) (time.Duration, error) { return notation.ParseDuration(text) }
 
 // A DurationFlag is a cli flag whose value is parsed by ParseDuration.
 type DurationFlag struct{ *cli.DurationFlag }

@@ -5,8 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mwqueue/mw/cmd/mw/internal/console"
-	"github.com/mwqueue/mw/internal/policy/parallel"
+	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/urfave/cli/v2"
 )
 
@@ -52,7 +51,7 @@ func NormalizeArgs(app *cli.App, argv []string) []string {
 			return append(line, word) // Drop the remaining words, which urfave/cli would treat as a help topic.
 		}
 		if command == "each" {
-			word = parallel.CanonicalFlag(word)
+			word = option.CanonicalParallelFlag(word)
 		}
 		words, wants := SplitShortFlags(flags, word)
 		if command == "each" && (words[0] == "-j" || words[0] == "-P") {
@@ -133,20 +132,6 @@ const ParallelCategory = "GNU parallel"
 func isOwnFlag(f cli.Flag) bool {
 	categorized, ok := f.(cli.CategorizableFlag)
 	return f != nil && !(ok && categorized.GetCategory() == ParallelCategory)
-}
-
-// WarnMisplacedFlag prints a warning if a program's arguments contain a flag that was probably
-// meant for mw.
-func WarnMisplacedFlag(c *cli.Context, program []string) {
-	WarnMisplacedFlagWith(c, program, "--")
-}
-
-// WarnMisplacedFlagWith is like [WarnMisplacedFlag], but advises the user to put remedy, rather
-// than a plain "--", before the command.
-func WarnMisplacedFlagWith(c *cli.Context, program []string, remedy string) {
-	if flag := MisplacedFlag(c, program); flag != "" {
-		console.Notef(`%s is passed to %s; flags for "mw %s" go before the command. Put %s before the command to silence this warning`, flag, console.Abbreviate(program[0], 40), CommandName(c), remedy)
-	}
 }
 
 // hasScriptFlag reports whether the raw command line contains --script. It works even if flag

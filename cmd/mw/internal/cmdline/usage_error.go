@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/policy/parallel"
+	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 	"github.com/urfave/cli/v2"
 )
@@ -59,8 +59,8 @@ func unknownFlag(c *cli.Context, name string) string {
 	}
 	equivalent, similar := suggestFrom(FlagSuggestions, name, names), ClosestName(name, names)
 	switch {
-	case CommandName(c) == "each" && parallel.Hint(name) != "" && !hasScriptFlag(c):
-		return text + "; " + parallel.Hint(name)
+	case CommandName(c) == "each" && option.ParallelHint(name) != "" && !hasScriptFlag(c):
+		return text + "; " + option.ParallelHint(name)
 	case equivalent != "" && hasScriptFlag(c):
 		return fmt.Sprintf("%s; use %s, or put the script's own arguments after --", text, FlagWithDashes(equivalent))
 	case equivalent != "":

@@ -5,7 +5,7 @@ import (
 	"strconv"
 
 	"github.com/mwqueue/mw/internal/policy/option"
-	"github.com/mwqueue/mw/internal/record/backlog"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
@@ -34,11 +34,11 @@ func SizeFlag(c *cli.Context, name string) (int64, error) {
 
 // fullHint returns the remedies for a submit that exceeds a limit on waiting tasks.
 func fullHint(e *submit.FullError) string {
-	if scope := (backlog.Scope{Kind: e.Scope}); scope.IsReservation() {
+	if scope := (limits.Scope{Kind: e.Scope}); scope.IsReservation() {
 		return scope.ReservationRemedy()
 	}
 	command := "mw master --max-waiting"
-	if e.Scope != backlog.KindCluster {
+	if e.Scope != limits.KindCluster {
 		command = "mw " + e.Scope + " set " + e.Name + " --max-waiting"
 	}
 	if e.Bytes {

@@ -19,7 +19,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/security/caller"
-	"github.com/mwqueue/mw/internal/sys/peeruser"
+	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/rs/zerolog"
@@ -93,7 +93,7 @@ func WithTimeout(c *cli.Context, connect func(context.Context) error) error {
 	}
 	err = connect(ctx)
 	if err != nil && c.Context.Err() == nil && deadline.refused.Load() {
-		return fmt.Errorf("%w: %s: %w", coordinator.ErrNoServer, Servers(c), peeruser.ErrRefused)
+		return fmt.Errorf("%w: %s: %w", coordinator.ErrNoServer, Servers(c), socket.ErrPeerRefused)
 	}
 	if err != nil && c.Context.Err() == nil && ctx.Err() != nil && !errors.Is(err, coordinator.ErrNoServer) {
 		err = fmt.Errorf("%w: %w", coordinator.ErrNoServer, err)

@@ -15,8 +15,8 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
-	"github.com/mwqueue/mw/internal/sys/peeruser"
+	"github.com/mwqueue/mw/internal/sys/async"
+	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/urfave/cli/v2"
 )
 
@@ -70,7 +70,7 @@ func (d *connectDeadline) start(ctx context.Context) (_ context.Context, stop fu
 	wg.Go(func() {
 		switch atLimit := d.awaitLimit(ctx); {
 		case d.refused.Load():
-			cancel(peeruser.ErrRefused)
+			cancel(socket.ErrPeerRefused)
 		case atLimit && d.extended > d.timeout && timer.Stop():
 			timer = giveUp(d.extended)
 			d.notef("waiting up to %s for a connection: %s", d.extended, limitHint)
@@ -85,7 +85,7 @@ func (d *connectDeadline) start(ctx context.Context) (_ context.Context, stop fu
 
 // awaitLimit probes the servers until one is at its connection limit, the only server refuses this account, or ctx is done.
 func (d *connectDeadline) awaitLimit(ctx context.Context) bool {
-	for !d.atLimit.Load() && !d.refused.Load() && ctxtime.Sleep(ctx, probeInterval) == nil {
+	for !d.atLimit.Load() && !d.refused.Load() && async.Sleep(ctx, probeInterval) == nil {
 		var wg sync.WaitGroup
 		for _, addr := range d.servers {
 			wg.Go(func() { d.probe(ctx, addr) })
@@ -102,7 +102,7 @@ func (d *connectDeadline) probe(ctx context.Context, addr string) {
 	if err == nil {
 		context.AfterFunc(ctx, func() { nc.Close() })
 		var isRefusal bool
-		isRefusal, err = peeruser.IsRefusal(nc)
+		isRefusal, err = socket.IsPeerRefusal(nc)
 		d.refused.Store(isRefusal && len(d.servers) == 1)
 	}
 	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {

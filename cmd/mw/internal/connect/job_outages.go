@@ -13,8 +13,8 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/launch/step"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/record/signals"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )
@@ -78,7 +78,7 @@ func AskWorker(ctx context.Context, q ops.Queue, id task.ID, isForOneElement boo
 	deadline := time.Now().Add(outageLimit())
 	for mayRepeat := true; ; {
 		err := request()
-		if !errors.Is(err, signals.ErrRefused) || !mayRepeat || !time.Now().Before(deadline) {
+		if !errors.Is(err, records.ErrSignalRefused) || !mayRepeat || !time.Now().Before(deadline) {
 			return err
 		}
 		t, describeErr := q.Describe(ctx, id, ops.Lookups{})
@@ -86,7 +86,7 @@ func AskWorker(ctx context.Context, q ops.Queue, id task.ID, isForOneElement boo
 			return err
 		}
 		mayRepeat = t.Disconnected // Otherwise the worker may have just returned, so one more request follows.
-		if mayRepeat && ctxtime.Sleep(ctx, reconnectPoll) != nil {
+		if mayRepeat && async.Sleep(ctx, reconnectPoll) != nil {
 			return err
 		}
 	}

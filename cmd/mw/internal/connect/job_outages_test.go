@@ -10,7 +10,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/launch/step"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/record/signals"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )
@@ -58,7 +58,7 @@ func (q outageQueue) Describe(context.Context, task.ID, ops.Lookups) (d ops.Deta
 
 func (q outageQueue) Signal(context.Context, task.ID, ops.SignalRequest) (int, error) {
 	if q.refuses || time.Now().Before(q.returns) {
-		return 0, signals.ErrRefused
+		return 0, records.ErrSignalRefused
 	}
 	return 1, nil
 }
@@ -74,10 +74,10 @@ func TestSignalInsideAJobWaitsForTheWorker(t *testing.T) {
 	}{
 		"worker returns":   {tolerance: "5m", outage: time.Minute, wantWait: time.Minute},
 		"one element":      {tolerance: "5m", outage: time.Minute, elements: []string{"3-3"}, wantWait: time.Minute},
-		"several elements": {tolerance: "5m", outage: time.Minute, elements: []string{"3-4"}, wantErr: signals.ErrRefused},
-		"outside a job":    {outage: time.Minute, wantErr: signals.ErrRefused},
-		"other refusal":    {tolerance: "5m", refuses: true, wantErr: signals.ErrRefused},
-		"tolerance ends":   {tolerance: "20s", outage: time.Hour, wantErr: signals.ErrRefused, wantWait: time.Minute},
+		"several elements": {tolerance: "5m", outage: time.Minute, elements: []string{"3-4"}, wantErr: records.ErrSignalRefused},
+		"outside a job":    {outage: time.Minute, wantErr: records.ErrSignalRefused},
+		"other refusal":    {tolerance: "5m", refuses: true, wantErr: records.ErrSignalRefused},
+		"tolerance ends":   {tolerance: "20s", outage: time.Hour, wantErr: records.ErrSignalRefused, wantWait: time.Minute},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv(step.ToleranceVariable, tt.tolerance)

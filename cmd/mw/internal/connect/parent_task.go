@@ -8,7 +8,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/internal/launch/parent"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/ops/children"
+	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/store/durable"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -38,8 +38,8 @@ func withinTask(q ops.Queue) ops.Queue {
 func (q parentQueue) Close() error { return errors.Join(q.parent.Close(), q.Queue.Close()) }
 
 // childrenOf returns the submitter for one type of result. The refOf function extracts the result's task.
-func childrenOf[R any](q parentQueue, refOf func(R) ops.Ref) children.Submitter[R] {
-	return children.Submitter[R]{
+func childrenOf[R any](q parentQueue, refOf func(R) ops.Ref) ops.ChildSubmitter[R] {
+	return ops.ChildSubmitter[R]{
 		Parent:  parent.InStep(q.parent, os.Getenv(parent.StepVariable)),
 		NoReuse: os.Getenv("MW_NO_REUSE") != "",
 		Joined:  func(r R) (task.ID, bool) { return refOf(r).ID, refOf(r).Joined },
@@ -48,16 +48,13 @@ func childrenOf[R any](q parentQueue, refOf func(R) ops.Ref) children.Submitter[
 			o, err := q.Outcome(ctx, id)
 			return o.Failed(), err
 		},
-		Unverified: func(warning string) {
+		Unverified: func(text string) {
 			if _, direct := q.Queue.(ops.Direct); direct {
-				console.Notef("warning: %s", warning)
-				q.parent.Warn(warning, warning)
+				console.Notef("warning: %s", text)
+				q.parent.Warn(warning.UnverifiedChild, text)
 			}
 		},
-		Reused: func(id task.ID) {
-			console.Notef("reusing %s, which an earlier attempt of this task submitted; to run the command again, set MW_NO_REUSE=1", id)
-			q.parent.Warn(children.ReuseWarning(id, "set MW_NO_REUSE=1"))
-		},
+		Reused: func(id task.ID) { q.parent.Warn(ops.ReuseWarning(id, "set MW_NO_REUSE=1")) },
 	}
 }
 
@@ -88,7 +85,7 @@ func (q parentQueue) Send(ctx context.Context, id task.ID, m durable.Message) er
 }
 
 func (q parentQueue) Wait(ctx context.Context, ref ops.Ref) (submit.Result, error) {
-	if err := children.CheckWait(ctx, q.parent, q.Queue, ref.ID); err != nil {
+	if err := ops.CheckWait(ctx, q.parent, q.Queue, ref.ID); err != nil {
 		return submit.Result{}, err
 	}
 	defer q.parent.Lend()()
@@ -96,7 +93,7 @@ func (q parentQueue) Wait(ctx context.Context, ref ops.Ref) (submit.Result, erro
 }
 
 func (q parentQueue) WaitWithRetries(ctx context.Context, ref ops.Ref) (submit.Result, error) {
-	if err := children.CheckWait(ctx, q.parent, q.Queue, ref.ID); err != nil {
+	if err := ops.CheckWait(ctx, q.parent, q.Queue, ref.ID); err != nil {
 		return submit.Result{}, err
 	}
 	defer q.parent.Lend()()
@@ -104,7 +101,7 @@ func (q parentQueue) WaitWithRetries(ctx context.Context, ref ops.Ref) (submit.R
 }
 
 func (q parentQueue) Follow(ctx context.Context, ref ops.Ref, f submit.Follower) (submit.Result, error) {
-	if err := children.CheckWait(ctx, q.parent, q.Queue, ref.ID); err != nil {
+	if err := ops.CheckWait(ctx, q.parent, q.Queue, ref.ID); err != nil {
 		return submit.Result{}, err
 	}
 	defer q.parent.Lend()()

@@ -17,7 +17,6 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
-	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/api/server"
@@ -115,7 +114,7 @@ func serveAPI(c *cli.Context, m *master.Master, servers coordinator.Config, data
 func listenAPI(host, port string) (net.Listener, error) {
 	listen := func(port string) (net.Listener, error) { return net.Listen("tcp", net.JoinHostPort(host, port)) }
 	if port != "" {
-		return daemon.RetryBind(listen, port)
+		return cmdline.RetryBind(listen, port)
 	}
 	l, err := listen(api.DefaultPort)
 	if errors.Is(err, syscall.EADDRINUSE) {
@@ -135,7 +134,7 @@ func apiTLS(c *cli.Context, host string, log zerolog.Logger) (*tls.Config, error
 		return files.Server(), nil
 	case c.String("api-key") != "":
 		return nil, cmdline.Usagef(c, "--api-key requires --api-cert")
-	case daemon.IsLoopback(host):
+	case cmdline.IsLoopback(host):
 		return nil, nil
 	}
 	hint := "give a certificate with --api-cert, or add --insecure on a trusted network"

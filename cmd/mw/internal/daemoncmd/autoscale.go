@@ -14,12 +14,11 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
-	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/internal/autoscale"
 	"github.com/mwqueue/mw/internal/launch/container"
-	"github.com/mwqueue/mw/internal/record/ticket"
-	"github.com/mwqueue/mw/internal/sys/allocation"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/sys/hostinfo"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/rs/zerolog"
@@ -70,9 +69,9 @@ Examples:
 			&cli.DurationFlag{Name: "grace", Value: 10 * time.Second, Usage: "a worker waits `D` between SIGTERM and SIGKILL when it stops a command"},
 			&cli.DurationFlag{Name: "start-timeout", Value: 10 * time.Minute, Usage: "give up on a worker that has not registered after `D`, not counting the wait in Slurm's queue"},
 			&cli.DurationFlag{Name: "interval", Value: time.Second, Usage: "check for waiting tasks every `D`"},
-			daemon.DataFlag("autoscale-POOL", "store the workers' logs in `DIR`"),
+			cmdline.DataFlag("autoscale-POOL", "store the workers' logs in `DIR`"),
 			metricsFlag(),
-			daemon.InsecureFlag(),
+			cmdline.InsecureFlag(),
 		}, cmdline.ServiceFlags()...),
 		Action: runAutoscaler,
 	}
@@ -114,7 +113,7 @@ func autoscaleConfig(c *cli.Context) (cfg autoscale.Config, err error) {
 	}
 	if limit := c.Duration("time-limit"); limit > 0 {
 		startup := min(30*time.Second, limit/20)
-		cfg.WorkingTime = limit - allocation.ShutdownTime(limit, c.Duration("grace")) - startup
+		cfg.WorkingTime = limit - hostinfo.ShutdownTime(limit, c.Duration("grace")) - startup
 	}
 	if cfg.Worker, err = poolWorker(c); err != nil {
 		return cfg, err
@@ -236,7 +235,7 @@ func poolRuntime(c *cli.Context) (string, error) {
 			return "", nil
 		}
 	}
-	guard, err := daemon.GuardArgv()
+	guard, err := cmdline.GuardArgv()
 	if err != nil {
 		return "", err
 	}
@@ -288,7 +287,7 @@ func newLaunch(c *cli.Context, w task.Registration) (l autoscale.Launch, err err
 	if limit := c.Duration("time-limit"); limit > 0 {
 		common = append(common, "--time-limit="+limit.String())
 	}
-	l.Argv = func(t ticket.Ticket) []string {
+	l.Argv = func(t records.Ticket) []string {
 		own := []string{"--name=" + t.WorkerName(), "--ticket=" + t.String()}
 		if !t.Permanent {
 			own = append(own, "--idle-timeout="+c.Duration("idle-timeout").String())
@@ -302,7 +301,7 @@ func newLaunch(c *cli.Context, w task.Registration) (l autoscale.Launch, err err
 	if file := cmdline.Global(c, "access"); file != "" {
 		l.Env = append(l.Env, "MW_ACCESS="+file)
 	}
-	if l.LogDir, err = daemon.DataDir(c, "autoscale-"+c.String("pool")); err != nil {
+	if l.LogDir, err = cmdline.DataDir(c, "autoscale-"+c.String("pool")); err != nil {
 		return l, err
 	}
 	return l, os.MkdirAll(l.LogDir, 0o700)

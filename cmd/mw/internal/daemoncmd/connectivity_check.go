@@ -10,9 +10,8 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
-	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 	"github.com/rs/zerolog"
 	"github.com/urfave/cli/v2"
@@ -36,7 +35,7 @@ func checkConnectivity(c *cli.Context, cfg coordinator.Config) error {
 	err := connect.WithTimeout(c, check)
 	if err == nil && open {
 		go func() {
-			for open && ctxtime.Sleep(c.Context, 24*time.Hour) == nil {
+			for open && async.Sleep(c.Context, 24*time.Hour) == nil {
 				_ = check(c.Context)
 			}
 		}()
@@ -75,7 +74,7 @@ func warnIfOpen(ctx context.Context, s *coordinator.Session, role task.Role, cer
 	if server == nil {
 		return false
 	}
-	if host, _, err := net.SplitHostPort(server.String()); role == 0 && (certified || err != nil || daemon.IsLoopback(host)) {
+	if host, _, err := net.SplitHostPort(server.String()); role == 0 && (certified || err != nil || cmdline.IsLoopback(host)) {
 		return false
 	}
 	open, err := s.OpenToAll(ctx, task.TasksPath)

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
-	"github.com/mwqueue/mw/cmd/mw/internal/zkcmd"
+	"github.com/mwqueue/mw/cmd/mw/internal/servercmd"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver/zktest"
@@ -53,7 +53,7 @@ func TestWarnsAboutUnsecuredQueue(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			server := zktest.NewServer(t).Addr()
 			if tt.acl != "" {
-				app := cmdline.NewApp(cmdline.Program{Version: func() string { return "test" }}, zkcmd.ZkCommand())
+				app := cmdline.NewApp(cmdline.Program{Version: func() string { return "test" }}, servercmd.ZkCommand())
 				app.Writer = io.Discard
 				if err := app.Run([]string{"mw", "zk", "--servers", server, "create", task.TasksPath, "", tt.acl}); err != nil {
 					t.Fatal(err)

@@ -13,7 +13,6 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
-	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api/webui"
@@ -50,7 +49,7 @@ Examples:
 			&cli.BoolFlag{Name: "shared", Usage: "let every account on this machine connect, and thereby run commands as you"},
 			apiListenFlag(),
 			containerRuntimeFlag(),
-			daemon.InsecureFlag(),
+			cmdline.InsecureFlag(),
 		}, cmdline.LogFlags()...),
 		Action: cmdline.WithoutArguments(func(c *cli.Context) (err error) {
 			cfg, err := devConfig(c)
@@ -80,7 +79,7 @@ Examples:
 			}
 			started := sync.OnceFunc(connect.AnnounceDevStartup())
 			defer started()
-			q, err := daemon.RetryBind(local.Open, cfg)
+			q, err := cmdline.RetryBind(local.Open, cfg)
 			if err != nil {
 				return cmdline.WithHint(err, "use --listen 127.0.0.1:0 for a free port, or --data for another directory")
 			}
@@ -145,7 +144,7 @@ func devConfig(c *cli.Context) (local.Config, error) {
 	if timeout, err := cmdline.GlobalDuration(c, "session-timeout", 0); err == nil && timeout > 5*time.Second {
 		cfg.SessionTimeout = min(timeout, time.Minute) // the server's maximum
 	}
-	err := daemon.CheckListen(c, cfg.Listen, "anyone who connects can run commands on this machine")
+	err := cmdline.CheckListen(c, cfg.Listen, "anyone who connects can run commands on this machine")
 	if err != nil {
 		return cfg, err
 	}
@@ -154,7 +153,7 @@ func devConfig(c *cli.Context) (local.Config, error) {
 			return cfg, err
 		}
 	}
-	if cfg.Guard, err = daemon.GuardArgv(); err != nil {
+	if cfg.Guard, err = cmdline.GuardArgv(); err != nil {
 		return cfg, err
 	}
 	if cfg.ContainerRuntime, err = readContainerRuntime(c, cfg.Guard); err != nil {

@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"sync"
 
-	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
-	"github.com/mwqueue/mw/internal/sys/peeruser"
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/rs/zerolog"
 	"github.com/urfave/cli/v2"
 )
@@ -25,11 +25,11 @@ type devAccess struct {
 func newDevAccess(c *cli.Context, log zerolog.Logger) *devAccess {
 	a, owner := &devAccess{log: log}, accountName(os.Geteuid())
 	everyone := "every account on this machine can run commands as " + owner
-	if host, _, _ := net.SplitHostPort(c.String("listen")); !daemon.IsLoopback(host) {
+	if host, _, _ := net.SplitHostPort(c.String("listen")); !cmdline.IsLoopback(host) {
 		a.summary = "anyone who can connect can run commands as " + owner
 	} else if c.Bool("shared") {
 		a.summary = everyone
-	} else if err := peeruser.Check(); err != nil {
+	} else if err := socket.CheckPeer(); err != nil {
 		a.summary = everyone + " (" + err.Error() + ")"
 	} else {
 		if os.Geteuid() != 0 {
@@ -42,13 +42,13 @@ func newDevAccess(c *cli.Context, log zerolog.Logger) *devAccess {
 
 // restrict applies the decision to a listener. An API that is open to other machines relies on its tokens.
 func (a *devAccess) restrict(l net.Listener) net.Listener {
-	if host, _, _ := net.SplitHostPort(l.Addr().String()); !a.isPrivate || !daemon.IsLoopback(host) {
+	if host, _, _ := net.SplitHostPort(l.Addr().String()); !a.isPrivate || !cmdline.IsLoopback(host) {
 		return l
 	}
-	return peeruser.Restrict(l, func(uid int) {
+	return socket.RestrictToOwnUser(l, func(uid int) {
 		switch _, isReported := a.reported.LoadOrStore(uid, true); {
 		case isReported:
-		case uid == peeruser.Unknown:
+		case uid == socket.UnknownPeer:
 			a.log.Warn().Msg("refused a connection whose account is unknown, as behind address translation; --shared allows it")
 		default:
 			a.log.Warn().Str("account", accountName(uid)).Msg("refused a connection from another account; --shared allows it")

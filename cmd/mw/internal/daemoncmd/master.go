@@ -4,16 +4,17 @@ package daemoncmd
 
 import (
 	"cmp"
+	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
-	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/cluster/unit"
-	"github.com/mwqueue/mw/internal/record/backlog"
+	"github.com/mwqueue/mw/internal/cluster/host"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/task"
@@ -48,8 +49,8 @@ Examples:
    mw master --retention 24h --retain-tasks 50000`,
 		Flags: slices.Concat([]cli.Flag{
 			&cli.StringFlag{Name: "listen", Value: "127.0.0.1:0", Usage: "serve the web UI, health check and metrics on `ADDR`; port 0 picks a free port"},
-			&cli.IntFlag{Name: "max-waiting", Value: backlog.DefaultTasks, Usage: "reject submits while `N` tasks are waiting in the cluster"},
-			&cli.StringFlag{Name: "max-waiting-bytes", Value: task.SizeText(backlog.DefaultBytes), Usage: "reject submits while the waiting tasks take `SIZE` in total"},
+			&cli.IntFlag{Name: "max-waiting", Value: limits.DefaultBacklogTasks, Usage: "reject submits while `N` tasks are waiting in the cluster"},
+			&cli.StringFlag{Name: "max-waiting-bytes", Value: task.SizeText(limits.DefaultBacklogBytes), Usage: "reject submits while the waiting tasks take `SIZE` in total"},
 			&cli.DurationFlag{Name: "retention", Value: time.Hour, Usage: "move finished tasks to the history after `D`"},
 			&cli.IntFlag{Name: "retain-tasks", Value: 10_000, Usage: "move the oldest finished tasks to the history early if there are more than `N`"},
 			&cli.IntFlag{Name: "retain-bytes", Value: 256 << 20, Usage: "exempt up to `N` bytes of tasks with results over 1 KiB from --retain-tasks; servers keep them in memory"},
@@ -61,7 +62,7 @@ Examples:
 			advertiseFlag(),
 			portsFlag(),
 			metricsFlag(),
-			daemon.InsecureFlag(),
+			cmdline.InsecureFlag(),
 		}, apiFlags(), cmdline.ServiceFlags()),
 		Action: func(c *cli.Context) error {
 			cfg, err := MasterConfig(c)
@@ -70,7 +71,7 @@ Examples:
 			}
 			ctx, stop := interrupt.ServiceContext(c.Context)
 			defer stop()
-			m, err := daemon.RetryBind(master.New, cfg)
+			m, err := cmdline.RetryBind(master.New, cfg)
 			if err != nil {
 				return err
 			}
@@ -95,7 +96,7 @@ Examples:
 				return err
 			}
 			defer page.Close()
-			unit.NotifyStarted(cfg.Log)
+			host.NotifyStarted(cfg.Log)
 			c.Context = ctx
 			if err := checkConnectivity(c, cfg.Coordinator); err != nil {
 				return interrupt.IgnoreCancellation(ctx, err)
@@ -123,7 +124,7 @@ func MasterConfig(c *cli.Context) (master.Config, error) {
 	if err := cmdline.NoArguments(c); err != nil {
 		return cfg, err
 	}
-	if err := daemon.CheckListen(c, cfg.Listen, "anyone who connects can see the master's status"); err != nil {
+	if err := cmdline.CheckListen(c, cfg.Listen, "anyone who connects can see the master's status"); err != nil {
 		return cfg, err
 	}
 	counts := []string{"retain-tasks", "retain-bytes", "reserve-bytes", "history-tasks", "history-bytes", "max-lost", "max-waiting"}
@@ -157,17 +158,31 @@ func MasterConfig(c *cli.Context) (master.Config, error) {
 	return cfg, err
 }
 
-// servePage enables the master's web UI and logs its one-time sign-in link.
+// servePage enables the master's web UI and announces its one-time sign-in link.
 func servePage(m *master.Master, cfg master.Config) (*web.Page, error) {
 	page, err := web.New(web.Config{
 		Board:       m.View,
 		Coordinator: cfg.Coordinator,
 		Addr:        coordinator.Advertise(m.Addr()),
-		Tell:        func(address string) { cfg.Log.Info().Str("addr", address).Msg("web UI sign-in link") },
+		Tell:        func(link string) { announceSignIn(cfg.Log, link) },
 		Log:         cfg.Log,
 	})
 	if err == nil {
 		m.ServePage(page)
 	}
 	return page, err
+}
+
+// announceSignIn logs a sign-in link. On a host of "mw cluster", it stores the link in a private file instead.
+func announceSignIn(log zerolog.Logger, link string) {
+	file := os.Getenv(host.SignInFileVariable)
+	if file == "" {
+		log.Info().Str("addr", link).Msg("web UI sign-in link")
+		return
+	}
+	if err := cmp.Or(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, []byte(link+"\n"), 0o600)); err != nil {
+		log.Warn().Err(err).Msg("cannot store the web UI sign-in link")
+		return
+	}
+	log.Info().Str("path", file).Msg("web UI sign-in link stored")
 }

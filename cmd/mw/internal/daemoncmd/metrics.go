@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
-	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
 	"github.com/mwqueue/mw/httpguard"
 	"github.com/urfave/cli/v2"
 )
@@ -31,14 +30,14 @@ func serveMetrics(c *cli.Context, metrics http.Handler) (stop func(), err error)
 	if err != nil {
 		return nil, cmdline.Usagef(c, "--metrics: %q is not an address such as 127.0.0.1:9101", addr)
 	}
-	if !daemon.IsLoopback(host) && !c.Bool("insecure") {
+	if !cmdline.IsLoopback(host) && !c.Bool("insecure") {
 		return nil, &cmdline.Failure{
 			Err:  errors.New("--metrics " + addr + " is reachable from other machines and would expose the names of queues and tasks"),
 			Code: cmdline.ExitUsage,
 			Hint: "use 127.0.0.1, or add --insecure on a trusted network",
 		}
 	}
-	l, err := daemon.RetryBind(func(addr string) (net.Listener, error) { return net.Listen("tcp", addr) }, addr)
+	l, err := cmdline.RetryBind(func(addr string) (net.Listener, error) { return net.Listen("tcp", addr) }, addr)
 	if err != nil {
 		return nil, cmdline.WithHint(fmt.Errorf("--metrics: %w", err), "set --metrics to a local address with a free port")
 	}

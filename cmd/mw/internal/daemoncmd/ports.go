@@ -5,7 +5,7 @@ import (
 
 	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
-	"github.com/mwqueue/mw/internal/sys/portrange"
+	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/urfave/cli/v2"
 )
 
@@ -15,7 +15,7 @@ func portsFlag() cli.Flag {
 
 func readPorts(c *cli.Context) (string, error) {
 	ports := c.String("ports")
-	if _, _, err := portrange.Parse(ports); ports != "" && err != nil {
+	if _, _, err := socket.ParsePortRange(ports); ports != "" && err != nil {
 		return "", cmdline.Usagef(c, "--ports: %v", err)
 	}
 	return ports, nil

@@ -16,9 +16,8 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
-	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
-	"github.com/mwqueue/mw/internal/cluster/unit"
+	"github.com/mwqueue/mw/internal/cluster/host"
 	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/task"
@@ -64,11 +63,13 @@ Examples:
 			&cli.StringSliceFlag{Name: "queue", Usage: "accept only tasks from the queue `NAME`; repeatable or comma-separated", DefaultText: "all queues"},
 			&cli.StringSliceFlag{Name: "label", Usage: "set the label `K=V`, which tasks select with --on; repeatable. arch and os are set automatically"},
 			&cli.StringSliceFlag{Name: "offer", Usage: "offer the resource `NAME=N`, such as license=2; list specific GPUs as gpus=0,1,3; repeatable", DefaultText: "the detected mem and gpus"},
+			&cli.StringFlag{Name: "reserve-mem", Usage: "keep `SIZE` of the machine's memory from tasks, for the system and mw's own processes", DefaultText: "384M plus 1%"},
+			&cli.BoolFlag{Name: "hide-gpus", Usage: "hide all GPUs from tasks that do not request one with --gpus"},
 			&cli.StringSliceFlag{Name: "handler", Usage: "register a handler as `NAME=PROGRAM`; the program reads the task's arguments from stdin and prints the result; repeatable"},
 			&cli.StringFlag{Name: "run-as", Usage: "run commands as `USER` or USER:GROUP, without access to the worker's data and keys; requires root", DefaultText: "the worker's user"},
 			&cli.BoolFlag{Name: "run-as-owner", Usage: "run each command as the Unix account of its verified owner; other tasks need --run-as; requires root"},
 			containerRuntimeFlag(),
-			daemon.DataFlag("worker-NAME", "store data in `DIR`"),
+			cmdline.DataFlag("worker-NAME", "store data in `DIR`"),
 			&cli.StringFlag{Name: "listen", Value: "127.0.0.1:0", Usage: "also serve task output over plain HTTP on `ADDR`; port 0 picks a free port"},
 			&cli.Int64Flag{Name: "output-limit", DefaultText: "all", Usage: "keep only the first `N` bytes of each output; the last 16 KiB are still stored with the task"},
 			&cli.Int64Flag{Name: "output-total", Value: 1 << 30, Usage: "use at most `N` bytes of disk for all output; the oldest output is deleted first"},
@@ -86,7 +87,7 @@ Examples:
 			portsFlag(),
 			metricsFlag(),
 			&cli.StringFlag{Name: "traces", Usage: "export spans of tasks that have a TRACEPARENT to the OpenTelemetry collector at `URL`, such as http://127.0.0.1:4318"},
-			daemon.InsecureFlag(),
+			cmdline.InsecureFlag(),
 		}, cmdline.ServiceFlags()...),
 		Action: func(c *cli.Context) error {
 			if c.Args().First() == reloadCheck {
@@ -124,7 +125,7 @@ Examples:
 				return err
 			}
 			defer stopMetrics()
-			unit.NotifyStarted(cfg.Log)
+			host.NotifyStarted(cfg.Log)
 			if !isReloaded { // Adopted commands must not depend on the servers.
 				if err := checkConnectivity(c, cfg.Coordinator); err != nil {
 					return interrupt.IgnoreCancellation(c.Context, err)
@@ -153,6 +154,7 @@ func WorkerConfig(c *cli.Context) (worker.Config, error) {
 		RunAsOwner:  c.Bool("run-as-owner"),
 		Version:     cmdline.Version(c),
 		LimitMemory: true,
+		HideGPUs:    c.Bool("hide-gpus"),
 		Ticket:      c.String("ticket"),
 		IdleTimeout: c.Duration("idle-timeout"),
 		TimeLimit:   c.Duration("time-limit"),
@@ -184,10 +186,10 @@ func WorkerConfig(c *cli.Context) (worker.Config, error) {
 	if strings.ContainsAny(cfg.Name, "/\x00") || cfg.Name == "." || cfg.Name == ".." {
 		return cfg, cmdline.Usagef(c, "--name %q is not a valid znode name", cfg.Name)
 	}
-	if cfg.Dir, err = daemon.WorkerDir(c, cfg); err != nil {
+	if cfg.Dir, err = cmdline.WorkerDir(c, cfg); err != nil {
 		return cfg, err
 	}
-	if cfg.Guard, err = daemon.GuardArgv(); err != nil {
+	if cfg.Guard, err = cmdline.GuardArgv(); err != nil {
 		return cfg, err
 	}
 	if cfg.ContainerRuntime, err = readContainerRuntime(c, cfg.Guard); err != nil {
@@ -201,6 +203,12 @@ func WorkerConfig(c *cli.Context) (worker.Config, error) {
 			return cfg, err
 		}
 		cfg.InputCache = max(cfg.InputCache, 1) // In worker.Config, 0 selects the default.
+	}
+	if c.IsSet("reserve-mem") {
+		if cfg.ReserveMemory, err = cmdline.SizeFlag(c, "reserve-mem"); err != nil {
+			return cfg, err
+		}
+		cfg.ReserveMemory = max(cfg.ReserveMemory, 1) // In worker.Config, 0 selects the default.
 	}
 	if cfg.Advertise, err = readHost(c, "advertise"); err != nil {
 		return cfg, err
@@ -238,7 +246,7 @@ func checkWorkerFlags(c *cli.Context) error {
 	if (c.IsSet("health-check") || c.IsSet("health-interval")) && strings.TrimSpace(c.String("health-check")) == "" {
 		return cmdline.Usagef(c, "--health-check needs a command, such as 'mountpoint -q /data'")
 	}
-	if err := daemon.CheckListen(c, c.String("listen"), "anyone who connects can read task output"); err != nil {
+	if err := cmdline.CheckListen(c, c.String("listen"), "anyone who connects can read task output"); err != nil {
 		return err
 	}
 	if url := c.String("traces"); url != "" {

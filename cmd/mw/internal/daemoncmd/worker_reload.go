@@ -13,7 +13,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/internal/cluster/host"
 	"github.com/mwqueue/mw/worker"
@@ -33,7 +33,7 @@ func reloadProgram(isReloaded bool) (string, error) {
 	if isReloaded && filepath.IsAbs(os.Args[0]) { // The path's links may have been switched again.
 		return os.Args[0], nil
 	}
-	path, err := daemon.InstalledPath()
+	path, err := cmdline.InstalledPath()
 	if err == nil {
 		os.Args[0] = path
 	}

@@ -7,9 +7,9 @@ import (
 	"math"
 	"time"
 
-	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
-	"github.com/mwqueue/mw/internal/sys/allocation"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/internal/sys/async"
+	"github.com/mwqueue/mw/internal/sys/hostinfo"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker"
 	"github.com/rs/zerolog"
@@ -24,7 +24,7 @@ func fitToAllocation(ctx context.Context, c *cli.Context, cfg *worker.Config, st
 	if worker.IsReloaded() { // The lease of the adopted commands is running out.
 		patience = 0
 	}
-	job, err := allocation.Retry(c.Context, patience, allocation.Detect)
+	job, err := hostinfo.RetryAllocation(c.Context, patience, hostinfo.DetectAllocation)
 	if job.Job == "" {
 		return nil
 	}
@@ -54,13 +54,13 @@ func fitToAllocation(ctx context.Context, c *cli.Context, cfg *worker.Config, st
 // stopAtLateLimit queries the batch system until it responds, and calls stop before the job's time limit.
 // It returns early if ctx is done.
 func stopAtLateLimit(ctx context.Context, log zerolog.Logger, grace time.Duration, stop func()) {
-	job, err := allocation.Retry(ctx, math.MaxInt64, allocation.Detect)
+	job, err := hostinfo.RetryAllocation(ctx, math.MaxInt64, hostinfo.DetectAllocation)
 	if err != nil || job.End.IsZero() {
 		return
 	}
 	left := time.Until(job.End)
 	log.Info().Stringer("time_limit", left.Round(time.Second)).Msg("read the time limit of " + job.Job)
-	if ctxtime.Sleep(ctx, left-allocation.ShutdownTime(left, grace)) == nil {
+	if async.Sleep(ctx, left-hostinfo.ShutdownTime(left, grace)) == nil {
 		log.Info().Msg("the time limit is near; stopping running tasks and handing them back")
 		stop()
 	}
@@ -72,14 +72,14 @@ const maxUnnamedWorkers = 1000
 // openWorker creates the worker. Without --name and --data, it takes the first of the names HOST,
 // HOST-2, HOST-3, … whose data directory is not in use.
 func openWorker(c *cli.Context, cfg worker.Config) (*worker.Worker, error) {
-	w, err := daemon.RetryBind(worker.New, cfg)
+	w, err := cmdline.RetryBind(worker.New, cfg)
 	if c.String("name") != "" || c.String("data") != "" {
 		return w, err
 	}
 	host := cfg.Name
 	for n := 2; errors.Is(err, worker.ErrInUse) && n <= maxUnnamedWorkers; n++ {
 		cfg.Name = fmt.Sprintf("%s-%d", host, n)
-		if cfg.Dir, err = daemon.WorkerDir(c, cfg); err == nil {
+		if cfg.Dir, err = cmdline.WorkerDir(c, cfg); err == nil {
 			w, err = worker.New(cfg)
 		}
 	}

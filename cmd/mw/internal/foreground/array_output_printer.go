@@ -6,8 +6,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"maps"
-	"slices"
 	"strings"
 	"time"
 
@@ -17,7 +15,6 @@ import (
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/retries"
-	"github.com/mwqueue/mw/internal/sys/dirid"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -45,14 +42,11 @@ type ElementPrinter struct {
 	Record   Recorder  // may be nil
 	Download *Download // if not nil, receives the files of each recorded element immediately
 
-	missing  []array.Range // elements whose output no worker returned; unsorted
-	partial  int           // number of elements with incomplete output
-	warnings int           // number of elements with a warning
-	Named    int           // number of failed elements reported so far
-	Files    int           // number of files that the printed elements have left
-	warned   bool          // an unreachable worker has been reported
-
-	unshared map[string]int // number of elements by host, for hosts with another working directory
+	missing []array.Range // elements whose output no worker returned; unsorted
+	partial int           // number of elements with incomplete output
+	Named   int           // number of failed elements reported so far
+	Files   int           // number of files that the printed elements have left
+	warned  bool          // an unreachable worker has been reported
 
 	live *liveElement // set by Stream
 }
@@ -112,12 +106,8 @@ func (p *ElementPrinter) retryMissing(ctx context.Context) error {
 }
 
 // ReportMissing prints the number of lost or incomplete outputs, and returns [ErrIncomplete] if
-// there are any. It also names the hosts on which elements may have left files.
+// there are any.
 func (p *ElementPrinter) ReportMissing() error {
-	for _, host := range slices.Sorted(maps.Keys(p.unshared)) {
-		console.Notef("warning: elements that ran in the unshared directory on %s: %d", console.Abbreviate(host, 80), p.unshared[host])
-	}
-	clear(p.unshared)
 	n := ops.Count(p.missing)
 	if n > 0 {
 		console.Notef("the output of %d elements is missing: no reachable worker has it", n)
@@ -233,12 +223,8 @@ func (p *ElementPrinter) printOne(ctx context.Context, e ops.ElementOutput, stdo
 	if !isWhole {
 		p.partial++
 	}
-	if e.Warning != "" && !p.countUnshared(e.Warning) {
-		if p.warnings++; p.warnings <= MaxNamed {
-			console.Notef("warning: %s: %s", p.Elements.ElementName(e.Position), console.Abbreviate(e.Warning, 400))
-		} else if p.warnings == MaxNamed+1 {
-			console.Notef("more elements have warnings")
-		}
+	if e.Warning != "" { // saves formatting the name of every element
+		NoteWarnings(p.Elements.ElementName(e.Position), e.Attempt)
 	}
 	if !named {
 		return nil
@@ -256,19 +242,6 @@ func (p *ElementPrinter) printOne(ctx context.Context, e ops.ElementOutput, stdo
 	}
 	console.Notef("%s", text)
 	return nil
-}
-
-// countUnshared counts a warning about an unshared working directory, and reports whether it is a repeat.
-func (p *ElementPrinter) countUnshared(warning string) bool {
-	host, ok := dirid.WarnedHost(warning)
-	if !ok {
-		return false
-	}
-	if p.unshared == nil {
-		p.unshared = make(map[string]int)
-	}
-	p.unshared[host]++
-	return p.unshared[host] > 1
 }
 
 // An errorRecorder is a writer that records the error of its last write.

@@ -20,8 +20,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/policy/lostfiles"
-	"github.com/mwqueue/mw/internal/sys/dirid"
+	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -209,31 +208,42 @@ func printResult(r submit.Result, stdout io.Writer) (err error) {
 	return err
 }
 
-// unsharedHosts holds the hosts whose unshared working directory has been reported.
-var unsharedHosts sync.Map
-
-// noteOwnWarning is like [NoteWarning], but ignores an array, whose warnings are printed with its elements' output.
+// noteOwnWarning calls [NoteWarnings] unless the task is an array, whose warnings are printed with its elements' output.
 func noteOwnWarning(r submit.Result) {
 	if len(r.Last.Elements) == 0 {
-		NoteWarning(r)
+		NoteWarnings(string(r.ID), r.Last)
 	}
 }
 
-// NoteWarning prints the warning of a task's last attempt, if it has one.
-func NoteWarning(r submit.Result) {
-	if host, ok := dirid.WarnedHost(r.Last.Warning); ok {
-		if _, reported := unsharedHosts.LoadOrStore(host, true); reported {
-			return
-		}
+// printed holds the kinds of warnings that this process has printed.
+var printed = struct {
+	sync.Mutex
+	kinds      warning.Kinds
+	hasOmitted bool
+}{kinds: make(warning.Kinds)}
+
+// NoteWarnings prints the warnings of an attempt of the named task or element. The process prints each kind of
+// warning once, and notes the first omission.
+func NoteWarnings(name string, a task.Attempt) {
+	all := warning.Of(a)
+	if len(all) == 0 {
+		return
 	}
-	if r.Last.Warning != "" {
-		console.Notef("warning: %s: %s", r.ID, console.Abbreviate(r.Last.Warning, 400))
+	printed.Lock()
+	defer printed.Unlock()
+	added := printed.kinds.AddNew(all)
+	if len(added) > 0 {
+		console.Notef("warning: %s: %s", name, console.Abbreviate(warning.Text(added), 400*len(added)))
+	}
+	if len(added) < len(all) && !printed.hasOmitted {
+		printed.hasOmitted = true
+		console.Notef(`further warnings of the same kind are not printed; "mw status ID" shows them`)
 	}
 }
 
 // noteFiles prints a notice if the task produced output files, or if those files could not be kept.
 func noteFiles(r submit.Result) {
-	if strings.Contains(r.Last.Error, lostfiles.NotKept) && r.Status == task.StatusDone {
+	if strings.Contains(r.Last.Error, warning.FilesNotKept) && r.Status == task.StatusDone {
 		console.Notef("%s: %s", r.ID, r.Last.Error)
 	}
 	if r.Last.Files > 0 {

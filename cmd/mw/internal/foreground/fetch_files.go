@@ -13,8 +13,8 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/policy/lostfiles"
 	"github.com/mwqueue/mw/internal/policy/retries"
+	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -96,8 +96,8 @@ func (s *Canceller) fetch(ctx context.Context, r submit.Result) error {
 		return d.report(d.saveArray(ctx, s.Task.ID))
 	case r.Last.Files > 0:
 		return d.report(d.save(ctx, TaskFiles(ctx, s.Client, r), func(string) ending { return endingOf(r.Status, &r.Last) }))
-	case lostfiles.Reason(r.Last) != "":
-		return fmt.Errorf("--fetch: %s: %s", r.ID, lostfiles.Reason(r.Last))
+	case warning.LostFiles(r.Last) != "":
+		return fmt.Errorf("--fetch: %s: %s", r.ID, warning.LostFiles(r.Last))
 	case r.Status == task.StatusDone:
 		console.Notef("%s left no files to fetch", r.ID)
 	}

@@ -94,7 +94,7 @@ func (c *Group) Expect(ref ops.Ref) {
 // task print after other tasks, pass the channels of those tasks in the "before" parameter.
 func (c *Group) Attach(ctx context.Context, ref ops.Ref, spec task.Spec, label string, before ...<-chan struct{}) (ended <-chan struct{}) {
 	// Shorten the label to save memory: commands can be long, and a group can have many tasks.
-	label = console.Abbreviate(label, 60)
+	label, source := console.Abbreviate(label, 60), spec.Source(task.EachItem)
 	spec = task.Spec{Shell: console.Abbreviate(spec.Shell, 60), Dir: spec.Dir, Handler: spec.Handler, Array: spec.Array, Inputs: spec.Inputs, AllowFailure: spec.AllowFailure}
 	c.progress.begin(ref.ID, spec.Array != nil)
 	c.hint.Do(func() {
@@ -133,6 +133,8 @@ func (c *Group) Attach(ctx context.Context, ref ops.Ref, spec task.Spec, label s
 		case err != nil:
 			console.Notef("%s", cmdline.ErrorText(err))
 			c.code = max(c.code, cmdline.ExitCode(err))
+		case source != "" && r.Status == task.StatusDone && len(r.Last.Elements) == 0:
+			console.Notef("%s: nothing ran, because the result of %s has no items", r.ID, source)
 		case spec.Tolerates(r.Status):
 			console.Notef("%s: %s (allowed failure)", failureText(r), label)
 		case r.ExitCode() != 0:

@@ -9,16 +9,16 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/internal/cluster/enroll"
-	"github.com/mwqueue/mw/internal/store/accounts"
+	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/worker/account"
 	"github.com/urfave/cli/v2"
 )
 
 // modeEffects holds the message that is printed for each account mode.
-var modeEffects = map[accounts.Mode]string{
-	accounts.Isolated: "each owner's commands run in an account of their own, which the cluster allocates",
-	accounts.Existing: "each owner's commands run in the Unix account of that name, which every worker must have",
-	accounts.Shared:   "all commands on a worker run in one account, so each owner can read the other owners' secrets and output",
+var modeEffects = map[inventory.AccountMode]string{
+	inventory.AccountsIsolated: "each owner's commands run in an account of their own, which the cluster allocates",
+	inventory.AccountsExisting: "each owner's commands run in the Unix account of that name, which every worker must have",
+	inventory.AccountsShared:   "all commands on a worker run in one account, so each owner can read the other owners' secrets and output",
 }
 
 func accountsCommand() *cli.Command {
@@ -47,17 +47,17 @@ func chooseAccounts(c *cli.Context) error {
 		return withRegistry(c, func(r *enroll.Registry) error {
 			mode, err := r.AccountMode(c.Context)
 			if err == nil {
-				_, err = fmt.Fprintln(c.App.Writer, cmp.Or(mode, accounts.Shared))
+				_, err = fmt.Fprintln(c.App.Writer, cmp.Or(mode, inventory.AccountsShared))
 			}
 			return err
 		})
 	}
-	mode := accounts.Mode(c.Args().First())
+	mode := inventory.AccountMode(c.Args().First())
 	if err := mode.Check(); err != nil {
 		return cmdline.Usagef(c, "%v", err)
 	}
 	return withRegistry(c, func(r *enroll.Registry) error {
-		if err := r.SetAccounts(c.Context, accounts.Settings{Mode: mode}); err != nil {
+		if err := r.SetAccounts(c.Context, inventory.AccountSettings{Mode: mode}); err != nil {
 			return err
 		}
 		console.Notef("%s", modeEffects[mode])
@@ -70,14 +70,14 @@ func chooseAccounts(c *cli.Context) error {
 
 // checkAccountsFlag validates the --accounts of "mw cluster init". It requires the worker's settings.
 func (m *machine) checkAccountsFlag(c *cli.Context) error {
-	mode := accounts.Mode(c.String("accounts"))
-	if mode == accounts.Unset {
+	mode := inventory.AccountMode(c.String("accounts"))
+	if mode == inventory.AccountsUnset {
 		return nil
 	}
 	if err := mode.Check(); err != nil {
 		return cmdline.Usagef(c, "--accounts: %v", err)
 	}
-	if m.workerMode == accounts.Existing && mode != accounts.Existing {
+	if m.workerMode == inventory.AccountsExisting && mode != inventory.AccountsExisting {
 		return cmdline.Usagef(c, "--accounts %s cannot be combined with --run-as-owner", mode)
 	}
 	return nil
@@ -91,28 +91,28 @@ func (m *machine) initAccounts(ctx context.Context, c *cli.Context) error {
 	}
 	registry := enroll.Open(cfg, m.log)
 	defer registry.Close()
-	settings := accounts.Settings{Mode: accounts.Mode(c.String("accounts"))}
-	if settings.Mode == accounts.Unset && !m.Initialized {
+	settings := inventory.AccountSettings{Mode: inventory.AccountMode(c.String("accounts"))}
+	if settings.Mode == inventory.AccountsUnset && !m.Initialized {
 		settings, err = m.defaultAccounts(ctx, registry)
 	}
-	if err != nil || settings == (accounts.Settings{}) {
+	if err != nil || settings == (inventory.AccountSettings{}) {
 		return err
 	}
 	if err := registry.SetAccounts(ctx, settings); err != nil {
 		return fmt.Errorf("store the account mode: %w", err)
 	}
-	if settings.Mode != accounts.Unset {
+	if settings.Mode != inventory.AccountsUnset {
 		console.Notef(`%s; see "mw cluster accounts"`, modeEffects[settings.Mode])
 	}
-	if settings.AdminAccount != "" && m.workerMode == accounts.Existing {
+	if settings.AdminAccount != "" && m.workerMode == inventory.AccountsExisting {
 		console.Notef(`root's commands on this host run as %s, until you run "mw cluster accounts existing"`, settings.AdminAccount)
 	}
 	return nil
 }
 
 // defaultAccounts returns the settings that init stores without --accounts. They are zero if the cluster has a mode.
-func (m *machine) defaultAccounts(ctx context.Context, registry *enroll.Registry) (settings accounts.Settings, err error) {
-	if mode, err := registry.AccountMode(ctx); err != nil || mode != accounts.Unset {
+func (m *machine) defaultAccounts(ctx context.Context, registry *enroll.Registry) (settings inventory.AccountSettings, err error) {
+	if mode, err := registry.AccountMode(ctx); err != nil || mode != inventory.AccountsUnset {
 		return settings, err
 	}
 	// Workers with --run-as-owner need an account for root's commands, and do not accept root's own.
@@ -124,10 +124,10 @@ func (m *machine) defaultAccounts(ctx context.Context, registry *enroll.Registry
 	if isUnused, err := registry.IsUnused(ctx); err != nil || !isUnused {
 		return settings, err
 	}
-	settings.Mode = cmp.Or(m.workerMode, accounts.Isolated)
-	if settings.Mode == accounts.Isolated && !m.NoWorker && isRoot() && !canUseAllocatedIDs() {
+	settings.Mode = cmp.Or(m.workerMode, inventory.AccountsIsolated)
+	if settings.Mode == inventory.AccountsIsolated && !m.NoWorker && isRoot() && !canUseAllocatedIDs() {
 		console.Notef("warning: this container cannot use the Unix IDs that isolate owners")
-		settings.Mode = accounts.Shared
+		settings.Mode = inventory.AccountsShared
 	}
 	return settings, nil
 }
@@ -135,5 +135,5 @@ func (m *machine) defaultAccounts(ctx context.Context, registry *enroll.Registry
 // canUseAllocatedIDs reports whether this process's user namespace maps the IDs that the cluster allocates.
 func canUseAllocatedIDs() bool {
 	idMap, err := os.ReadFile("/proc/self/uid_map")
-	return err != nil || accounts.AreMapped(string(idMap))
+	return err != nil || inventory.AreIDsMapped(string(idMap))
 }

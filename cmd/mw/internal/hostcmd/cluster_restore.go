@@ -18,7 +18,6 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/servercmd"
 	"github.com/mwqueue/mw/internal/cluster/enroll"
 	"github.com/mwqueue/mw/internal/cluster/host"
-	"github.com/mwqueue/mw/internal/cluster/restore"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver"
 	"github.com/mwqueue/mw/zkserver/wal"
@@ -96,7 +95,7 @@ func restoreCluster(c *cli.Context, parseWorker WorkerParser) error {
 	if err != nil {
 		return err
 	}
-	if err := requireStopped(c.Context, r.Plan); err != nil {
+	if err := requireStopped(c.Context, r.RestorePlan); err != nil {
 		return err
 	}
 	if err := printEffects(c, append(r.Effects(m.Name, address), r.logEnd...)); err != nil {
@@ -120,11 +119,11 @@ func restoreCluster(c *cli.Context, parseWorker WorkerParser) error {
 
 // A restoration is a plan with the data that it restores.
 type restoration struct {
-	*restore.Plan
-	data       *zkserver.Backup // the source of the tasks
-	stopped    map[task.ID]bool // the tasks that stay cancelled
-	isComplete bool             // the data has every write, because it belongs to the only server
-	logEnd     []restore.Effect // lets the operator compare the surviving servers
+	*enroll.RestorePlan
+	data       *zkserver.Backup       // the source of the tasks
+	stopped    map[task.ID]bool       // the tasks that stay cancelled
+	isComplete bool                   // the data has every write, because it belongs to the only server
+	logEnd     []enroll.RestoreEffect // lets the operator compare the surviving servers
 }
 
 // planRestore reads the backup, if there is one, and what the host still has of the cluster.
@@ -149,13 +148,13 @@ func (m *machine) planRestore(c *cli.Context, file string) (r restoration, err e
 	case err != nil && m.Has("server"):
 		console.Notef("warning: this server's own data cannot be used: %v", err)
 	}
-	var backup *restore.Source
+	var backup *enroll.RestoreSource
 	if r.data = ownData; file != "" {
 		if r.data, backup, err = readBackup(c.Context, file); err != nil {
 			return r, err
 		}
 	}
-	if r.Plan, err = restore.NewPlan(backup, own, granted); err != nil {
+	if r.RestorePlan, err = enroll.NewRestorePlan(backup, own, granted); err != nil {
 		return r, cmdline.WithHint(err, "to replace that cluster, move %s away", m.Dir)
 	}
 	r.stopped = r.StopTasks(servercmd.UnfinishedTasks(r.data))
@@ -165,12 +164,12 @@ func (m *machine) planRestore(c *cli.Context, file string) (r restoration, err e
 	r.isComplete = file == "" && len(r.Servers) == 1
 	if file == "" && !r.isComplete {
 		text := fmt.Sprintf("ends in term %d at entry %d; use the surviving server with the highest term, and then the highest entry", end.Term, end.Index)
-		r.logEnd = []restore.Effect{{Subject: "log", Text: text}}
+		r.logEnd = []enroll.RestoreEffect{{Subject: "log", Text: text}}
 	}
 	return r, nil
 }
 
-func (m *machine) readOwnData(ctx context.Context) (end zkserver.LogEnd, b *zkserver.Backup, s *restore.Source, err error) {
+func (m *machine) readOwnData(ctx context.Context) (end zkserver.LogEnd, b *zkserver.Backup, s *enroll.RestoreSource, err error) {
 	if end, err = zkserver.ReadLogEnd(m.Path("server")); err != nil {
 		return end, nil, nil, err
 	}
@@ -181,18 +180,18 @@ func (m *machine) readOwnData(ctx context.Context) (end zkserver.LogEnd, b *zkse
 	if _, cause := io.Copy(io.Discard, r); cause != nil || err != nil {
 		return end, nil, nil, cmp.Or(cause, err)
 	}
-	if s, err = restore.NewSource("this server's data", b.Tree, b.Time); err != nil {
+	if s, err = enroll.NewRestoreSource("this server's data", b.Tree, b.Time); err != nil {
 		return end, nil, nil, err
 	}
 	return end, b, s, nil
 }
 
-func readBackup(ctx context.Context, file string) (*zkserver.Backup, *restore.Source, error) {
+func readBackup(ctx context.Context, file string) (*zkserver.Backup, *enroll.RestoreSource, error) {
 	b, err := servercmd.ReadBackup(ctx, file)
 	if err != nil {
 		return nil, nil, err
 	}
-	s, err := restore.NewSource(file, b.Tree, b.Time)
+	s, err := enroll.NewRestoreSource(file, b.Tree, b.Time)
 	if errors.Is(err, enroll.ErrNotManaged) {
 		err = fmt.Errorf(`%s is not from a cluster that "mw cluster init" has created; use "mw server restore"`, file)
 	}
@@ -233,7 +232,7 @@ func (m *machine) restoredAddress(c *cli.Context) (address string, err error) {
 }
 
 // requireStopped fails if one of the earlier servers is running, because the cluster would then exist twice.
-func requireStopped(ctx context.Context, p *restore.Plan) error {
+func requireStopped(ctx context.Context, p *enroll.RestorePlan) error {
 	running, err := host.RunningServers(ctx, p.Cluster, p.Servers)
 	if err != nil || len(running) == 0 {
 		return cmp.Or(err, ctx.Err())
@@ -246,7 +245,7 @@ func requireStopped(ctx context.Context, p *restore.Plan) error {
 		`run "systemctl stop 'mw-*'" on them first; while a majority is running, replace a server with "mw cluster join" instead`)
 }
 
-func printEffects(c *cli.Context, effects []restore.Effect) error {
+func printEffects(c *cli.Context, effects []enroll.RestoreEffect) error {
 	table := console.NewTable(c.App.Writer)
 	for _, e := range effects {
 		table.Field(e.Subject, e.Text)

@@ -9,8 +9,8 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/cmd/mw/internal/servercmd"
+	"github.com/mwqueue/mw/internal/cluster/enroll"
 	"github.com/mwqueue/mw/internal/cluster/host"
-	"github.com/mwqueue/mw/internal/cluster/restore"
 	"github.com/urfave/cli/v2"
 )
 
@@ -26,12 +26,12 @@ func (m *machine) drill(c *cli.Context, file string, workerFlags []string) error
 	if err != nil {
 		return err
 	}
-	plan, err := restore.NewPlan(source, nil, nil)
+	plan, err := enroll.NewRestorePlan(source, nil, nil)
 	if err != nil {
 		return err
 	}
 	b.EndSessions()
-	if b.Tree, err = restore.DrillTree(b.Tree, b.Zxid); err != nil {
+	if b.Tree, err = enroll.DrillTree(b.Tree, b.Zxid); err != nil {
 		return err
 	}
 	if _, err := servercmd.PrepareQueues(b, servercmd.IDsToSkip(c, b, true), true); err != nil {

@@ -14,7 +14,6 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/internal/cluster/enroll"
 	"github.com/mwqueue/mw/internal/cluster/host"
-	"github.com/mwqueue/mw/internal/cluster/unit"
 	"github.com/urfave/cli/v2"
 	"golang.org/x/sync/errgroup"
 )
@@ -72,7 +71,7 @@ func runHost(c *cli.Context) error {
 	if process == "" {
 		return m.runInForeground(c, nil)
 	}
-	unit.NotifyStarted(m.log)
+	host.NotifyStarted(m.log)
 	interrupt.SurviveClosedPipes()
 	if err = m.RunAgent(c.Context, m.log); errors.Is(err, enroll.ErrRemoved) && m.Systemd {
 		console.Notef("%v; removing its units", err)

@@ -15,11 +15,10 @@ import (
 	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
-	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/internal/cluster/enroll"
 	"github.com/mwqueue/mw/internal/cluster/host"
-	"github.com/mwqueue/mw/internal/store/accounts"
+	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/worker/account"
 	"github.com/rs/zerolog"
 	"github.com/urfave/cli/v2"
@@ -71,7 +70,7 @@ type machine struct {
 	log     zerolog.Logger
 	lock    *os.File // nil unless this process has locked the directory
 
-	workerMode accounts.Mode // the account mode that the worker's flags imply, if any
+	workerMode inventory.AccountMode // the account mode that the worker's flags imply, if any
 }
 
 func isRoot() bool { return os.Geteuid() == 0 }
@@ -79,7 +78,7 @@ func isRoot() bool { return os.Geteuid() == 0 }
 func openMachine(c *cli.Context) (m *machine, err error) {
 	m, dir := new(machine), systemDir
 	if !isRoot() || c.String("data") != "" || os.Getenv("MW_DATA") != "" {
-		if dir, err = daemon.DataDir(c, "cluster"); err != nil {
+		if dir, err = cmdline.DataDir(c, "cluster"); err != nil {
 			return nil, err
 		}
 	}
@@ -91,7 +90,7 @@ func openMachine(c *cli.Context) (m *machine, err error) {
 			os.Setenv("MW_"+cmdline.EnvName(flag), value) // for the host's processes
 		}
 	}
-	if m.program, err = daemon.InstalledPath(); err != nil {
+	if m.program, err = cmdline.InstalledPath(); err != nil {
 		return nil, err
 	}
 	m.Host, err = host.Open(dir)
@@ -202,9 +201,9 @@ func (m *machine) configureWorker(c *cli.Context, parse WorkerParser) error {
 	}
 	cfg, err := parse(c, append([]string{"--access", access.None, "--data", m.Path("worker")}, m.WorkerFlags...))
 	if cfg.RunAsOwner {
-		m.workerMode = accounts.Existing
+		m.workerMode = inventory.AccountsExisting
 	} else if cfg.RunAs != "" {
-		m.workerMode = accounts.Shared
+		m.workerMode = inventory.AccountsShared
 	}
 	switch {
 	case err != nil:

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 )
 
 // DuplicateWindow is the period after a signal in which another signal counts as a duplicate.
@@ -179,7 +179,7 @@ func ReadAll(ctx context.Context, source io.Reader, limit int64) ([]byte, error)
 }
 
 // Sleep waits for d and reports whether ctx is still active.
-func Sleep(ctx context.Context, d time.Duration) bool { return ctxtime.Sleep(ctx, d) == nil }
+func Sleep(ctx context.Context, d time.Duration) bool { return async.Sleep(ctx, d) == nil }
 
 // IsCancellation reports whether err was caused by the cancellation of ctx.
 func IsCancellation(ctx context.Context, err error) bool {

@@ -9,11 +9,13 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/internal/sys/filetree"
 	"github.com/mwqueue/mw/zkserver/apache"
+	"github.com/urfave/cli/v2"
 )
 
 // apacheRecordFile is the name of the [apacheRecord] in mw's data directory. Older releases ignore it.
@@ -70,6 +72,9 @@ func (s *settings) apacheDirs() []string {
 // checkApacheData fails if the dataDir of the zoo.cfg has transactions of Apache ZooKeeper that dir lacks.
 func (s *settings) checkApacheData(dir string) error {
 	identity, err := os.Stat(filepath.Join(dir, "IDENTITY"))
+	if errors.Is(err, fs.ErrPermission) {
+		return ownershipHint(err, dir)
+	}
 	if err != nil {
 		s.startsEmpty = true
 		return s.checkImported(dir)
@@ -96,15 +101,62 @@ func (s *settings) checkApacheData(dir string) error {
 
 // checkImported fails if Apache ZooKeeper has data. It applies while mw's data directory, dir, is empty.
 func (s *settings) checkImported(dir string) error {
-	i := slices.IndexFunc(s.apacheDirs(), hasApacheData)
-	if i < 0 {
-		return nil
+	found, err := s.findApacheData()
+	if err != nil || found == "" {
+		return err
 	}
 	return &cmdline.Failure{
-		Err:  fmt.Errorf("%s contains Apache ZooKeeper's data, which has not been imported into %s", s.apacheDirs()[i], dir),
+		Err:  fmt.Errorf("%s contains Apache ZooKeeper's data, which has not been imported into %s", found, dir),
 		Code: cmdline.ExitUsage,
 		Hint: s.importHint(dir) + ", or set dataDir to a new directory",
 	}
+}
+
+// findApacheData returns a version-2 directory that contains snapshots or logs, or "".
+func (s *settings) findApacheData() (string, error) {
+	isData := func(e fs.DirEntry) bool {
+		return strings.HasPrefix(e.Name(), "snapshot.") || strings.HasPrefix(e.Name(), "log.")
+	}
+	for _, dir := range s.apacheDirs() {
+		entries, err := os.ReadDir(dir)
+		if errors.Is(err, fs.ErrPermission) {
+			err = fmt.Errorf("cannot check for Apache ZooKeeper's data: %w", err)
+			return "", cmdline.WithHint(err, "run the server as the user that owns dataDir")
+		}
+		if slices.ContainsFunc(entries, isData) {
+			return dir, nil
+		}
+	}
+	return "", nil
+}
+
+// checkOverriddenData fails if the --data of a systemd unit would start an empty server, although the zoo.cfg in
+// MW_SERVER_CONFIG has a dataDir with data. If both settings come from the same place, the override is deliberate.
+// A member that joins a running ensemble receives that ensemble's data.
+func (s *settings) checkOverriddenData(c *cli.Context, dir string) error {
+	isHidden := s.name != "" && s.name == os.Getenv("MW_SERVER_CONFIG") && c.String("data") != os.Getenv("MW_SERVER_DATA")
+	_, err := os.Stat(filepath.Join(dir, "IDENTITY"))
+	if !isHidden || !s.Given("dataDir") || c.Bool("join") || !errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	found, err := s.findApacheData()
+	if err != nil || found == "" {
+		return err
+	}
+	startEmpty := "to start empty, set dataDir to a new directory"
+	if s.isEnsemble(c) {
+		startEmpty = "if another member has imported the data, move version-2 away"
+	}
+	return &cmdline.Failure{
+		Err:  fmt.Errorf("--data overrides dataDir with the empty directory %s, but %s contains Apache ZooKeeper's data", dir, found),
+		Code: cmdline.ExitUsage,
+		Hint: "remove --data (in a systemd unit, override ExecStart); " + startEmpty,
+	}
+}
+
+// ownershipHint adds the remedy to a permission error in the data directory dir.
+func ownershipHint(err error, dir string) error {
+	return cmdline.WithHint(err, "the user that runs the server must own the data; after a restore or an import as root, run chown -R USER %s", dir)
 }
 
 // warnIfImportIsOutdated warns if the source of the import in dir has newer transactions. It applies to a

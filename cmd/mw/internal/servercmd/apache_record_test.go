@@ -92,3 +92,35 @@ func TestImportHintForEnsembleMember(t *testing.T) {
 		t.Errorf("got %#v", err)
 	}
 }
+
+func TestDataFlagOfAUnitCannotHideApacheData(t *testing.T) {
+	inConfigDir(t, "myid", "1")
+	err := errors.Join(os.MkdirAll("data/version-2", 0o700), os.WriteFile("data/version-2/log.1", nil, 0o600),
+		os.Mkdir("imported", 0o700), os.WriteFile("imported/IDENTITY", nil, 0o600))
+	if err != nil {
+		t.Fatal(err)
+	}
+	const member = " --id 1 --member 1=127.0.0.1:1,2=127.0.0.1:2,3=127.0.0.1:3"
+	for _, tt := range []struct {
+		config, data, flags string // the two variables, and the command line
+		hint                string // empty if the server starts
+	}{
+		{"zoo.cfg", "", "--data empty", "set dataDir to a new directory"},
+		{"zoo.cfg", "", "--data empty" + member, "move version-2 away"},
+		{"zoo.cfg", "", "--data empty --join" + member, ""},
+		{"zoo.cfg", "", "--data empty --set dataDir=other", ""},
+		{"zoo.cfg", "", "--data imported", ""},
+		{"zoo.cfg", "empty", "", ""},
+		{"", "", "--config zoo.cfg --data empty", ""},
+		{"", "", "--config zoo.cfg --data empty" + member, ""},
+		{"other.cfg", "", "--config zoo.cfg --data empty", ""},
+	} {
+		t.Setenv("MW_SERVER_CONFIG", tt.config)
+		t.Setenv("MW_SERVER_DATA", tt.data)
+		_, err := configure(t, strings.Fields(tt.flags)...)
+		failure, refused := errors.AsType[*cmdline.Failure](err)
+		if tt.hint == "" && err != nil || tt.hint != "" && (!refused || !strings.Contains(failure.Hint, tt.hint)) {
+			t.Errorf("%q: got %#v", tt, err)
+		}
+	}
+}

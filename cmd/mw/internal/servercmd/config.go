@@ -11,7 +11,6 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
-	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
 	"github.com/mwqueue/mw/zkserver"
 	"github.com/mwqueue/mw/zkserver/operators"
 	"github.com/mwqueue/mw/zkserver/zoocfg"
@@ -41,11 +40,15 @@ func settingsAndConfig(c *cli.Context) (*settings, zkserver.Config, error) {
 		return s, cfg, err
 	}
 	if s.ownData(c) {
-		cfg.Dir, err = daemon.DataDir(c, "server")
+		cfg.Dir, err = cmdline.DataDir(c, "server")
+		if err == nil {
+			err = s.checkOverriddenData(c, cfg.Dir)
+		}
 		s.warnIfImportIsOutdated(cfg.Dir)
 	} else {
 		cfg.Dir, err = s.zooData()
 	}
+	s.warnDebianRestrictions(cfg)
 	s.warnUnknownWords(c)
 	for _, notice := range s.jvmNotices() {
 		console.Notef("%s", notice)
@@ -96,6 +99,9 @@ func (s *settings) baseConfig() zkserver.Config {
 		ReadOnlyMode: s.ReadOnly, LinearizableReads: s.Linearizable,
 		SASL:    zkserver.SASL(s.SASL),
 		Control: true, OwnProcess: true,
+	}
+	if s.SkipACL {
+		s.warnf("skipACL", "is yes, so every client can read and change every znode; remove the setting to enforce ACLs")
 	}
 	if s.EnforceAuth {
 		cfg.EnforceAuth = s.AuthSchemes
@@ -177,12 +183,12 @@ func (s *settings) tlsConfig(c *cli.Context) (zkserver.TLS, error) {
 	if err != nil {
 		return t, cmdline.Usagef(c, "--tls-listen: %q is not an address such as 127.0.0.1:2281", t.Listen)
 	}
-	if daemon.IsLoopback(host) || s.allowExposure("TLS at "+t.Listen, true) {
+	if cmdline.IsLoopback(host) || s.allowExposure("TLS at "+t.Listen, true) {
 		return t, nil
 	}
 	const hint = "require client certificates with --tls-ca, or with ssl.trustStore.location and ssl.clientAuth=need; or add --insecure"
 	risk := t.Listen + " is reachable from other machines and does not require client certificates: " + danger
-	return t, daemon.RequireInsecure(c, "", risk, hint)
+	return t, cmdline.RequireInsecure(c, "", risk, hint)
 }
 
 // tlsVersionRange returns the lowest and highest of the named TLS versions. Zero selects Go's

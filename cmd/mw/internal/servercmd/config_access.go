@@ -13,7 +13,6 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
-	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver"
@@ -209,7 +208,7 @@ type listedServer struct{ zoocfg.Server }
 // host returns the host to listen on: the listed address if it is a loopback address, and otherwise
 // "" for all interfaces.
 func (l listedServer) host() string {
-	if len(l.Addresses) > 0 && daemon.IsLoopback(l.Addresses[0].Host) {
+	if len(l.Addresses) > 0 && cmdline.IsLoopback(l.Addresses[0].Host) {
 		return l.Addresses[0].Host
 	}
 	return ""

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
-	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
 	"github.com/mwqueue/mw/zkserver"
 	"github.com/mwqueue/mw/zkserver/zoocfg"
 	"github.com/urfave/cli/v2"
@@ -148,7 +147,7 @@ func (s *settings) ensemble(c *cli.Context) (e zkserver.Ensemble, err error) {
 	if !e.Join { // with --join, the member list is incomplete
 		s.warnAboutMembers()
 	}
-	if !daemon.IsLoopback(host) && !s.peersAuthenticated() && s.allowExposure("members at "+e.Listen, true) {
+	if !cmdline.IsLoopback(host) && !s.peersAuthenticated() && s.allowExposure("members at "+e.Listen, true) {
 		return e, nil
 	}
 	return e, s.checkPeerSecurity(c, "this member's listen address", host)
@@ -170,14 +169,14 @@ func (s *settings) peerListen(c *cli.Context, self zoocfg.Server) string {
 // member's own address resolves only to loopback. That happens when /etc/hosts maps the machine's
 // name to a loopback address.
 func (s *settings) unreachable(ctx context.Context, self zoocfg.Server) bool {
-	elsewhere := func(m zoocfg.Server) bool { return m.ID != self.ID && !daemon.IsLoopback(m.Addresses[0].Host) }
+	elsewhere := func(m zoocfg.Server) bool { return m.ID != self.ID && !cmdline.IsLoopback(m.Addresses[0].Host) }
 	if !slices.ContainsFunc(s.Servers, elsewhere) {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	addrs, err := net.DefaultResolver.LookupHost(ctx, self.Addresses[0].Host)
-	return err == nil && !slices.ContainsFunc(addrs, func(a string) bool { return !daemon.IsLoopback(a) })
+	return err == nil && !slices.ContainsFunc(addrs, func(a string) bool { return !cmdline.IsLoopback(a) })
 }
 
 // warnAboutMembers adds warnings about likely mistakes in the member list.
@@ -216,7 +215,7 @@ func (s *settings) peersAuthenticated() bool { return s.PeerTLS.On && !s.PeerTLS
 // checkPeerSecurity rejects a non-loopback peer address, unless peers use TLS, --insecure is set,
 // or the configuration comes from a zoo.cfg.
 func (s *settings) checkPeerSecurity(c *cli.Context, who, host string) error {
-	if daemon.IsLoopback(host) || c.Bool("insecure") || s.name != "" || s.peersAuthenticated() {
+	if cmdline.IsLoopback(host) || c.Bool("insecure") || s.name != "" || s.peersAuthenticated() {
 		return nil
 	}
 	return &cmdline.Failure{

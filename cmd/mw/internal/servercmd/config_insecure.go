@@ -11,7 +11,6 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
-	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
 	"github.com/urfave/cli/v2"
 )
 
@@ -54,7 +53,7 @@ func (s *settings) warnExposures() {
 	}
 	then := "anyone who connects can read all znodes"
 	if s.openToClients() {
-		then = danger
+		then = "anyone who connects can read and write the znodes that no ACL protects"
 	}
 	console.Notef("warning: %s: other machines can connect without a certificate to %s: %s", s.name, strings.Join(all, ", "), then)
 }
@@ -63,21 +62,21 @@ func (s *settings) warnExposures() {
 // the top of this file.
 func (s *settings) checkListen(c *cli.Context, addr string) error {
 	host, _, err := net.SplitHostPort(addr)
-	if err == nil && !daemon.IsLoopback(host) && s.allowExposure("clients' port "+addr, true) {
+	if err == nil && !cmdline.IsLoopback(host) && s.allowExposure("clients' port "+addr, true) {
 		return nil
 	}
-	return daemon.CheckListen(c, addr, danger)
+	return cmdline.CheckListen(c, addr, danger)
 }
 
 // checkConfiguredAddr is like checkListen, for an address that comes from a zoo.cfg key. The closed
 // parameter is a safe setting, which the error suggests as an alternative.
 func (s *settings) checkConfiguredAddr(c *cli.Context, host, key string, port int, closed string) error {
 	what := fmt.Sprintf("%s %d on %s", key, port, cmp.Or(host, "all addresses"))
-	if daemon.IsLoopback(host) || s.allowExposure(what, true) {
+	if cmdline.IsLoopback(host) || s.allowExposure(what, true) {
 		return nil
 	}
 	risk := what + " is reachable from other machines without TLS or authentication: " + danger
-	return daemon.RequireInsecure(c, s.from()+": ", risk, "set "+closed+", or add --insecure on a trusted network")
+	return cmdline.RequireInsecure(c, s.from()+": ", risk, "set "+closed+", or add --insecure on a trusted network")
 }
 
 func joinPort(host string, port int) string { return net.JoinHostPort(host, strconv.Itoa(port)) }
@@ -94,7 +93,7 @@ func (s *settings) operatorAddr(c *cli.Context, what, key, host string, port int
 }
 
 func (s *settings) checkAdminAddr(c *cli.Context, given, what, host string) error {
-	if daemon.IsLoopback(host) || s.allowExposure(what, false) || c.Bool("insecure") || s.access != nil && s.access.closed {
+	if cmdline.IsLoopback(host) || s.allowExposure(what, false) || c.Bool("insecure") || s.access != nil && s.access.closed {
 		return nil
 	}
 	return &cmdline.Failure{

@@ -181,12 +181,19 @@ var serverProperty = lazyregexp.New(serverPropertyPattern)
 
 var errNeedsShell = errors.New("it depends on a command or a condition, and mw runs no shell: set it in zoo.cfg")
 
+// enabledKey returns the key that a flag enables. It fails if the flag turns its setting off, or if the
+// key is already set.
+func (s *settings) enabledKey(name, value string) (key string, ok bool) {
+	key, ok = strings.CutPrefix(name, "zookeeper.")
+	off := slices.Contains([]string{"", "false", "no", "off", "0", "-1"}, strings.ToLower(value))
+	return key, ok && !off && !s.Given(key)
+}
+
 // noteUnapplied records a flag that is not applied, unless the flag turns its setting off or a key
 // overrides it. It must be called before any flag is applied.
 func (s *settings) noteUnapplied(name, value string, reason error) {
-	key, ok := strings.CutPrefix(name, "zookeeper.")
-	off := slices.Contains([]string{"", "false", "no", "off", "0", "-1"}, strings.ToLower(value))
-	if !ok || off || s.Given(key) {
+	key, ok := s.enabledKey(name, value)
+	if !ok {
 		return
 	}
 	if s.unapplied == nil {
@@ -208,6 +215,42 @@ func (s *settings) checkRestrictions(cfg zkserver.Config) error {
 			"to start without the restriction, add --set %s=false", name, s.unapplied[key], key))
 	}
 	return nil
+}
+
+// warnDebianRestrictions warns about each restriction in /etc/default/zookeeper that is not in effect. The
+// server does not apply that file, because it may be left over from a service that no longer runs.
+func (s *settings) warnDebianRestrictions(cfg zkserver.Config) {
+	dir := filepath.Dir(s.name)
+	path, ok := debianDefaults(dir)
+	if s.name == "" || !ok || !exists(path) {
+		return
+	}
+	missing := map[string]bool{}
+	for _, flags := range possibleJVMFlags(dir, []string{path}) {
+		for name, value := range maps.Collect(systemProperties(flags)) {
+			if key, ok := s.enabledKey(name, value); ok && s.isOpenWithout(key, cfg) {
+				missing[name] = true
+			}
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(missing)) {
+		s.Warnings = append(s.Warnings, zoocfg.Warning{
+			File: path, Key: name, Text: "restricts access, but has no effect: pass this file's JAVA_OPTS to mw in JVMFLAGS, or remove the flag",
+		})
+	}
+}
+
+// debianDefaults returns the path of /etc/default/zookeeper, if dir is the directory that Debian's service
+// uses: /etc/zookeeper/conf, or the target of that link.
+func debianDefaults(dir string) (path string, ok bool) {
+	dir, err := filepath.Abs(dir)
+	root, inEtc := strings.CutSuffix(filepath.Dir(dir), "/etc/zookeeper")
+	if err != nil || !inEtc {
+		return "", false
+	}
+	given, _ := os.Stat(dir)
+	used, _ := os.Stat(root + "/etc/zookeeper/conf")
+	return root + "/etc/default/zookeeper", os.SameFile(given, used)
 }
 
 // isOpenWithout reports whether enabling a key would restrict access to a server with the given

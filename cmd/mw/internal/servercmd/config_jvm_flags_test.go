@@ -1,6 +1,7 @@
 package servercmd
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -48,6 +49,43 @@ func TestJAASFileIsFoundInJVMFlags(t *testing.T) {
 		}
 		if cfg, err := configure(t, "--data", "data"); err != nil || cfg.SASL.Passwords != nil {
 			t.Errorf("%q without a zoo.cfg: got %v, %v", tt, cfg.SASL, err)
+		}
+	}
+}
+
+func TestDebianDefaultsAreReportedUnlessTheyArePassed(t *testing.T) {
+	const flags = jaasFlag + "jaas.conf -Dzookeeper.sessionRequireClientSASLAuth=true"
+	inConfigDir(t, "environment", `JAVA_OPTS=""`)
+	err := errors.Join(
+		os.MkdirAll("etc/default", 0o700),
+		os.WriteFile("etc/default/zookeeper", []byte(`JAVA_OPTS="`+flags+` -Dzookeeper.skipACL=yes"`), 0o600),
+	)
+	for _, dir := range []string{"etc/zookeeper/conf_example", "etc/zookeeper/second"} {
+		err = errors.Join(err, os.MkdirAll(dir, 0o700), os.Link("zoo.cfg", dir+"/zoo.cfg"), os.Link("environment", dir+"/environment"))
+	}
+	if err := errors.Join(err, os.Symlink("conf_example", "etc/zookeeper/conf")); err != nil {
+		t.Fatal(err)
+	}
+	for _, tt := range []struct {
+		dir, passed, schemes string
+		warnings             int
+	}{
+		{"conf", "", "[]", 1},
+		{"conf_example", "", "[]", 1},
+		{"second", "", "[]", 0},
+		{"conf", flags, "[sasl]", 0},
+	} {
+		t.Setenv("JVMFLAGS", tt.passed)
+		name := "etc/zookeeper/" + tt.dir + "/zoo.cfg"
+		cfg, err := configure(t, "--config", name)
+		if got := fmt.Sprint(cfg.EnforceAuth); err != nil || got != tt.schemes || cfg.SkipACL {
+			t.Errorf("%+v: got the schemes %s, skipACL %t and error %v", tt, got, cfg.SkipACL, err)
+		}
+		s := settings{name: name}
+		s.warnDebianRestrictions(cfg)
+		got := strings.Count(fmt.Sprint(s.Warnings), "/etc/default/zookeeper: zookeeper."+requireKey)
+		if got != tt.warnings || len(s.Warnings) != tt.warnings {
+			t.Errorf("%+v: got the warnings %v", tt, s.Warnings)
 		}
 	}
 }
@@ -296,6 +334,23 @@ func TestAppliedJVMFlagsAreLoggedWithoutValues(t *testing.T) {
 		"using the JVM flag -Dzookeeper.skipACL from SERVER_JVMFLAGS"
 	if got := strings.Join(s.jvmNotices(), "\n"); got != want {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestSkipACLCausesAWarning(t *testing.T) {
+	for _, tt := range []struct {
+		file, flags string
+		want        bool
+	}{
+		{"skipACL=yes", "", true},
+		{"", "-Dzookeeper.skipACL=yes", true},
+		{"skipACL=no", "", false},
+	} {
+		s := loadJVMFlags(t, tt.file, tt.flags)
+		s.baseConfig()
+		if got := fmt.Sprint(s.Warnings); strings.Contains(got, "skipACL is yes, so every client") != tt.want {
+			t.Errorf("%q with %q: got the warnings %s", tt.file, tt.flags, got)
+		}
 	}
 }
 

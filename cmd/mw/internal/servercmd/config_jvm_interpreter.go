@@ -16,6 +16,10 @@ import (
 // It is an abstract interpreter: each variable has a set of possible values. It rules out a branch
 // or a value only through constructs on its allowlists. Every other construct goes to
 // [scriptInterpreter.unknown], after which no condition is decided.
+//
+// Its result sets nothing: it only makes the server refuse to start without a restriction. The interpreter of
+// mvdan.cc/sh cannot replace it, because that follows one branch, and would miss a restriction that depends on
+// a command. A search of the text would refuse scripts whose restriction is inactive.
 type scriptInterpreter struct {
 	values    map[string][]string // the possible values of each variable that a script assigns
 	history   map[string][]string // the values that each variable has had at any time

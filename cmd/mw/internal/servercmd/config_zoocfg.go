@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -243,14 +242,6 @@ func (s *settings) checkDataLocation(dir string) error {
 		return err
 	}
 	return os.WriteFile(note, []byte(dir+"\n"), 0o600)
-}
-
-// hasApacheData reports whether a version-2 directory contains snapshots or logs.
-func hasApacheData(dir string) bool {
-	entries, err := os.ReadDir(dir)
-	return err == nil && slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
-		return strings.HasPrefix(e.Name(), "snapshot.") || strings.HasPrefix(e.Name(), "log.")
-	})
 }
 
 func exists(name string) bool {

@@ -15,7 +15,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/doctor"
-	"github.com/mwqueue/mw/internal/record/taskcounter"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -61,7 +61,7 @@ func TestInteropCounterCrossing(t *testing.T) {
 		t.Parallel()
 		s, dir := startApache(t, 1<<31-10_000_000-half)
 		cross(t, s.Addr(), 1<<31, func(c *submit.Client) {
-			if _, err := c.Submit(t.Context(), task.Spec{Shell: "true"}); !errors.Is(err, taskcounter.ErrExhausted) {
+			if _, err := c.Submit(t.Context(), task.Spec{Shell: "true"}); !errors.Is(err, records.ErrCounterExhausted) {
 				t.Fatalf("submit near the limit: %v, want ErrExhausted", err)
 			}
 			facts := doctor.Look(t.Context(), doctor.Config{Coordinator: config(s.Addr()), Servers: []doctor.Server{{Addr: s.Addr()}}})
@@ -100,7 +100,7 @@ func TestInteropApacheCounterSticks(t *testing.T) {
 		}
 		check(t, s.Delete(t.Context(), path, coordinator.AnyVersion))
 	}
-	if _, err := open(t, server.Addr()).Submit(t.Context(), task.Spec{Shell: "true"}); !errors.Is(err, taskcounter.ErrExhausted) {
+	if _, err := open(t, server.Addr()).Submit(t.Context(), task.Spec{Shell: "true"}); !errors.Is(err, records.ErrCounterExhausted) {
 		t.Errorf("submit: %v, want ErrExhausted", err)
 	}
 }

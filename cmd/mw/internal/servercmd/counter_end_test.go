@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/taskcounter"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -83,7 +83,7 @@ func TestInteropNoTaskAtTheEndOfTheCounter(t *testing.T) {
 	} {
 		for range 4 {
 			submits.Go(func() {
-				if _, err := send(); !errors.Is(err, taskcounter.ErrExhausted) {
+				if _, err := send(); !errors.Is(err, records.ErrCounterExhausted) {
 					t.Errorf("%s: %v, want ErrExhausted", kind, err)
 				}
 			})
@@ -109,7 +109,7 @@ func TestConcurrentWritersStopAtTheCounterLimit(t *testing.T) {
 			for n := 0; err == nil && n <= left; n++ {
 				_, err = s.Commit(t.Context(), coordinator.CreateOp(task.PathPrefix, nil, coordinator.Sequential))
 			}
-			if !errors.Is(err, taskcounter.ErrExhausted) {
+			if !errors.Is(err, records.ErrCounterExhausted) {
 				t.Errorf("got %v, want ErrExhausted", err)
 			}
 		})

@@ -3,6 +3,7 @@ package servercmd
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -20,6 +21,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/doctor"
 	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/ops/dashboard"
 	"github.com/rs/zerolog"
 	"github.com/urfave/cli/v2"
 )
@@ -106,7 +108,11 @@ func diagnose(c *cli.Context) (report doctor.Report, at string, err error) {
 		return report, "", err
 	}
 	defer client.Close()
-	diagnosis, err := client.Diagnose(c.Context)
+	var diagnosis dashboard.Diagnosis
+	response, err := client.Diagnose(c.Context)
+	if err == nil {
+		err = json.Unmarshal(response, &diagnosis)
+	}
 	if errors.Is(err, api.ErrNoRoute) {
 		err = errors.New("the master is too old to run the checks; upgrade it, or run mw doctor with an access file")
 	}
@@ -193,7 +199,7 @@ func printDoctor(c *cli.Context, r doctor.Report, at string) error {
 	out := c.App.Writer
 	switch cmdline.Global(c, "output") {
 	case "json":
-		return cmdline.WriteJSON(out, api.NewDiagnosis(r))
+		return cmdline.WriteJSON(out, dashboard.NewDiagnosis(r))
 	case "jsonl", "id":
 		id := func(f doctor.Finding) string { return f.Check }
 		return cmdline.Listing[doctor.Finding]{Rows: r.Findings, ID: id}.Print(c)

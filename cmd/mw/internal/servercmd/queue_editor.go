@@ -11,8 +11,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/data/blobstore"
-	"github.com/mwqueue/mw/internal/record/restorelog"
-	"github.com/mwqueue/mw/internal/record/taskcounter"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver/tree"
 )
@@ -98,11 +97,11 @@ func (e *queueEditor) Skip(c *storedCluster, n uint32) {
 // Wrap moves a cluster's task counter past the number at which Apache ZooKeeper stops counting. It
 // returns false and changes nothing if the counter is far from that number.
 func (e *queueEditor) Wrap(c *storedCluster) bool {
-	if c.Next < taskcounter.Earliest || c.Next >= taskcounter.Wrapped {
+	if c.Next < records.EarliestCounter || c.Next >= records.CounterWrapped {
 		return false
 	}
-	to := task.Seq(taskcounter.Wrapped)
-	if c.Next == taskcounter.Wrapped-1 {
+	to := task.Seq(records.CounterWrapped)
+	if c.Next == records.CounterWrapped-1 {
 		// A stuck server issues negative numbers to pipelined requests, without storing the counter.
 		to += task.Seq(defaultSkip(0))
 	}
@@ -167,7 +166,7 @@ func childACL(parent []tree.ACL) []tree.ACL {
 	return acl
 }
 
-// MarkRestored adds a restore to a cluster's [restorelog.Log]. The cluster then deletes no blobs until
+// MarkRestored adds a restore to a cluster's [records.RestoreLog]. The cluster then deletes no blobs until
 // an operator hands the store over. MarkRestored reports whether the cluster has a blob store.
 func (e *queueEditor) MarkRestored(c *storedCluster) (hasStore bool) {
 	for r := range e.original.Records() {
@@ -175,9 +174,9 @@ func (e *queueEditor) MarkRestored(c *storedCluster) (hasStore bool) {
 		case c.root + blobstore.Path:
 			var settings blobstore.Settings
 			hasStore = json.Unmarshal(r.Data, &settings) == nil && settings.URL != ""
-		case c.root + restorelog.Path:
+		case c.root + records.RestoreLogPath:
 			r.Version++
-			r.Data, r.Mzxid, r.Mtime = restorelog.Append(r.Data, rand.Text()), e.zxid, time.Now().UnixMilli()
+			r.Data, r.Mzxid, r.Mtime = records.AppendRestore(r.Data, rand.Text()), e.zxid, time.Now().UnixMilli()
 			e.changed[r.Path] = r
 		}
 	}

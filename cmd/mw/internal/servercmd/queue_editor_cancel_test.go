@@ -14,9 +14,8 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/cluster/enroll"
-	"github.com/mwqueue/mw/internal/cluster/restore"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/record/secret"
+	"github.com/mwqueue/mw/internal/records/secret"
 	"github.com/mwqueue/mw/internal/security/audit"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/security/seal"
@@ -79,8 +78,8 @@ func (q queue) children(dir string) string {
 // restored returns the result of restoring a backup beside a server's own data, and its description.
 func restored(t *testing.T, file, ownData []byte) (*zkserver.Backup, string) {
 	b, own := must(zkserver.ReadBackup(bytes.NewReader(file)))(t), must(zkserver.ReadBackup(bytes.NewReader(ownData)))(t)
-	older, newer := must(restore.NewSource("the backup", b.Tree, b.Time))(t), must(restore.NewSource("own data", own.Tree, own.Time))(t)
-	p := must(restore.NewPlan(older, newer, nil))(t)
+	older, newer := must(enroll.NewRestoreSource("the backup", b.Tree, b.Time))(t), must(enroll.NewRestoreSource("own data", own.Tree, own.Time))(t)
+	p := must(enroll.NewRestorePlan(older, newer, nil))(t)
 	stopped := p.StopTasks(UnfinishedTasks(b))
 	effects := fmt.Sprint(p.Effects("h1", "h1.test"))
 	b.Zxid = max(b.Zxid, own.Zxid)

@@ -1,5 +1,5 @@
-// Package servercmd implements "mw server" with its subcommands, and "mw doctor", which shares
-// their status queries. The files config*.go build a server's configuration from flags,
+// Package servercmd implements the commands for the coordination service: "mw server" with its subcommands,
+// "mw zk", "mw lock", and "mw doctor", which shares their status queries. The files config*.go build a server's configuration from flags,
 // zoo.cfg and the access file.
 package servercmd
 
@@ -19,10 +19,9 @@ import (
 	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
-	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/cluster/unit"
+	"github.com/mwqueue/mw/internal/cluster/host"
 	"github.com/mwqueue/mw/zkserver"
 	"github.com/rs/zerolog"
 	"github.com/urfave/cli/v2"
@@ -105,7 +104,7 @@ func serverFlags() []cli.Flag {
 		&cli.StringFlag{Name: "config", Usage: "read the configuration from `FILE`, in Apache ZooKeeper's zoo.cfg format"},
 		&cli.StringSliceFlag{Name: "set", Aliases: []string{"D"}, Usage: "set a zoo.cfg key as `KEY=VALUE`; repeatable"},
 		&cli.StringFlag{Name: "listen", Usage: "listen on `ADDR`; port 0 picks a free port", DefaultText: "127.0.0.1:2181"},
-		daemon.DataFlag("server", "store data in `DIR`"),
+		cmdline.DataFlag("server", "store data in `DIR`"),
 		&cli.StringSliceFlag{Name: "member", Category: ensembleFlags, Usage: "an ensemble member as `N=HOST:PORT`; repeatable or comma-separated"},
 		&cli.IntFlag{Name: "id", Category: ensembleFlags, Usage: "this server's member ID `N`", DefaultText: "from dataDir/myid"},
 		&cli.BoolFlag{Name: "join", Category: ensembleFlags, Usage: "join a running ensemble; --member must list this server and one running member"},
@@ -122,7 +121,7 @@ func serverFlags() []cli.Flag {
 		&cli.StringFlag{Name: "admin", Category: operatorFlags, Usage: "serve the AdminServer's /commands on `ADDR`"},
 		&cli.StringFlag{Name: "metrics", Category: operatorFlags, Usage: "serve Prometheus /metrics on `ADDR`"},
 		cmdline.AccessFlag(),
-		daemon.InsecureFlag(),
+		cmdline.InsecureFlag(),
 	}, cmdline.LogFlags()...)
 }
 
@@ -138,7 +137,7 @@ func runServer(c *cli.Context) error {
 	cfg.Log = log
 	running, stop := interrupt.ServiceContext(c.Context)
 	defer stop()
-	s, err := daemon.RetryBind(zkserver.Open, cfg)
+	s, err := cmdline.RetryBind(zkserver.Open, cfg)
 	if errors.Is(err, zkserver.ErrMemberDirectory) {
 		return cmdline.WithHint(err, "restore the member list; if the other members are permanently gone, \"mw server standalone --data %s\" converts this member to a standalone server", cfg.Dir)
 	}
@@ -146,10 +145,10 @@ func runServer(c *cli.Context) error {
 		return cmdline.WithHint(err, "a server's member ID cannot change; fix --id and --member, or the \"members:\" line in every server's access file")
 	}
 	if file, ok := errors.AsType[*fs.PathError](err); ok && errors.Is(err, fs.ErrPermission) && strings.HasPrefix(file.Path, cfg.Dir) {
-		return cmdline.WithHint(err, "the user that runs the server must own the data; after a restore as root, run chown -R USER %s", cfg.Dir)
+		return ownershipHint(err, cfg.Dir)
 	}
 	if err != nil {
-		return portHint(err)
+		return portHint(err, given.name != "")
 	}
 	if given.startsEmpty {
 		record := apacheRecord{Time: time.Now().UTC()}
@@ -158,7 +157,7 @@ func runServer(c *cli.Context) error {
 		}
 	}
 	printServer(c, s, &cfg)
-	unit.NotifyStarted(log)
+	host.NotifyStarted(log)
 	// This condition holds if every client needs an access file.
 	if _, file, _ := connect.AccessFile(c); cfg.TLS.Operators && file != nil {
 		ctx, cancel := context.WithCancel(running)
@@ -170,8 +169,8 @@ func runServer(c *cli.Context) error {
 	return cmp.Or(interrupt.IgnoreCancellation(running, s.Run(running)), interrupt.Hangup(running))
 }
 
-// portHint adds a remedy if the AdminServer, peer or metrics port is in use.
-func portHint(err error) error {
+// portHint adds a remedy if a port is in use.
+func portHint(err error, hasZooCfg bool) error {
 	if !errors.Is(err, syscall.EADDRINUSE) {
 		return err
 	}
@@ -182,6 +181,8 @@ func portHint(err error) error {
 		return cmdline.WithHint(err, "choose another port with --peer-listen ADDR, or in this member's entry in the member list")
 	case strings.HasPrefix(text, "metrics: "):
 		return cmdline.WithHint(err, "choose another port with --metrics ADDR or metricsProvider.httpPort=N")
+	case hasZooCfg:
+		return cmdline.WithHint(err, "stop Apache ZooKeeper or the other server on that port, or change clientPort")
 	}
 	return err
 }
@@ -204,7 +205,7 @@ func printServer(c *cli.Context, s *zkserver.Server, cfg *zkserver.Config) {
 }
 
 func operatorURL(cfg *zkserver.Config, addr net.Addr) string {
-	if host, _, _ := net.SplitHostPort(addr.String()); cfg.TLS.Operators && !daemon.IsLoopback(host) {
+	if host, _, _ := net.SplitHostPort(addr.String()); cfg.TLS.Operators && !cmdline.IsLoopback(host) {
 		return "https://" + addr.String()
 	}
 	return "http://" + addr.String()

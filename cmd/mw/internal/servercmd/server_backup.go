@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
-	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
 	"github.com/mwqueue/mw/internal/sys/filetree"
 	"github.com/mwqueue/mw/zkserver"
 	"github.com/urfave/cli/v2"
@@ -30,7 +29,7 @@ the znodes and sessions. It is verified before it is renamed to FILE.
 Examples:
    mw server backup /backup/mw-$(date +%F)
    mw server backup - | ssh vault 'cat > mw.backup'`,
-		Flags: append([]cli.Flag{daemon.DataFlag("server", "read the data in `DIR`")}, cmdline.LogFlags()...),
+		Flags: append([]cli.Flag{cmdline.DataFlag("server", "read the data in `DIR`")}, cmdline.LogFlags()...),
 		Action: func(c *cli.Context) error {
 			file, dir, err := argumentAndData(c, "FILE")
 			if err != nil {
@@ -142,7 +141,7 @@ func argumentAndData(c *cli.Context, name string) (arg, dir string, err error) {
 	if arg, err = oneArgument(c, name); err != nil {
 		return "", "", err
 	}
-	dir, err = daemon.DataDir(c, "server")
+	dir, err = cmdline.DataDir(c, "server")
 	return arg, dir, err
 }
 

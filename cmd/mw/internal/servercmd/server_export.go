@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
-	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
 	"github.com/mwqueue/mw/zkserver"
 	"github.com/mwqueue/mw/zkserver/apache"
 	"github.com/urfave/cli/v2"
@@ -33,7 +32,7 @@ Examples:
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "backup", Usage: "read the backup `FILE` instead of --data; - for stdin"},
 			SkipIDsFlag("0 without --backup"),
-			daemon.DataFlag("server", "read the data in `DIR`"),
+			cmdline.DataFlag("server", "read the data in `DIR`"),
 		}, cmdline.LogFlags()...),
 		Action: func(c *cli.Context) error {
 			to, err := oneArgument(c, "DATADIR")
@@ -69,7 +68,7 @@ func treeToExport(c *cli.Context) (*zkserver.Backup, error) {
 	if file := c.String("backup"); file != "" {
 		return ReadBackup(c.Context, file)
 	}
-	dir, err := daemon.DataDir(c, "server")
+	dir, err := cmdline.DataDir(c, "server")
 	if err != nil {
 		return nil, err
 	}

@@ -11,7 +11,6 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
-	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
 	"github.com/mwqueue/mw/zkserver"
 	"github.com/mwqueue/mw/zkserver/apache"
 	"github.com/urfave/cli/v2"
@@ -41,7 +40,7 @@ Examples:
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "log-dir", Usage: "read the log from `DIR`, the server's dataLogDir", DefaultText: "DATADIR"},
 			&cli.BoolFlag{Name: "no-log", Usage: "import without the log, losing all writes after the last snapshot"},
-			daemon.DataFlag("server", "store data in `DIR`"),
+			cmdline.DataFlag("server", "store data in `DIR`"),
 		}, cmdline.LogFlags()...),
 		Action: func(c *cli.Context) error {
 			from, dir, err := argumentAndData(c, "DATADIR")

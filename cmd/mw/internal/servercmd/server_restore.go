@@ -8,7 +8,6 @@ import (
 	"os"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
-	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/zkserver"
 	"github.com/urfave/cli/v2"
@@ -39,7 +38,7 @@ Examples:
    mw server restore --data /var/lib/mw/new /backup/mw-2026-11-22
    mw server --data /var/lib/mw/new`,
 		Flags: append([]cli.Flag{
-			daemon.DataFlag("server", "store data in `DIR`"),
+			cmdline.DataFlag("server", "store data in `DIR`"),
 			&cli.BoolFlag{Name: "sessions", Usage: "keep the backup's client sessions; safe only if no client has seen a write that is newer than the backup"},
 			&cli.BoolFlag{Name: "paused", Usage: "pause all queues, so that you can cancel tasks that must not run again"},
 			SkipIDsFlag("0 with --sessions"),

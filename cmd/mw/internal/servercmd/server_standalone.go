@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
-	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
 	"github.com/mwqueue/mw/zkserver"
 	"github.com/urfave/cli/v2"
 )
@@ -27,9 +26,9 @@ and run "mw server backup" on each to see which has the latest writes.
 
 Example:
    mw server standalone --data /var/lib/zookeeper/mw`,
-		Flags: append([]cli.Flag{daemon.DataFlag("server", "convert the data directory `DIR`")}, cmdline.LogFlags()...),
+		Flags: append([]cli.Flag{cmdline.DataFlag("server", "convert the data directory `DIR`")}, cmdline.LogFlags()...),
 		Action: cmdline.WithoutArguments(func(c *cli.Context) error {
-			dir, err := daemon.DataDir(c, "server")
+			dir, err := cmdline.DataDir(c, "server")
 			if err != nil {
 				return err
 			}

@@ -16,7 +16,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/sys/fourletter"
+	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/rs/zerolog"
 	"github.com/urfave/cli/v2"
 )
@@ -147,7 +147,7 @@ func QueryStatus(ctx context.Context, dial connect.Dialer, addr string) (*server
 
 // SendFourLetterWord sends a four-letter word to a server and returns the response.
 func SendFourLetterWord(ctx context.Context, dial connect.Dialer, addr, word string) (string, error) {
-	return fourletter.Client{Dial: dial, Timeout: statusTimeout, Nudge: 500 * time.Millisecond}.Send(ctx, addr, word)
+	return socket.FourLetterClient{Dial: dial, Timeout: statusTimeout, Nudge: 500 * time.Millisecond}.Send(ctx, addr, word)
 }
 
 // These errors mean that the server is running but did not report its status.
@@ -165,7 +165,7 @@ func (st *serverStatus) parseServer(text string) error {
 		return errNotServing
 	}
 	found := false
-	for key, value := range fourletter.Fields(text) {
+	for key, value := range socket.FourLetterFields(text) {
 		n, _ := strconv.ParseInt(value, 10, 64)
 		switch key {
 		case "Zookeeper version":
@@ -202,7 +202,7 @@ func (st *serverStatus) parseMonitor(text string) {
 		"zk_approximate_data_size": &st.DataBytes, "zk_open_file_descriptor_count": &st.OpenFiles, "zk_uptime": &st.UptimeMilli,
 		"zk_raft_term": &st.Term, "zk_raft_leader": &st.Leader, "zk_quorum_size": &st.Voters, "zk_synced_followers": &st.Synced,
 	}
-	for key, value := range fourletter.Fields(text) {
+	for key, value := range socket.FourLetterFields(text) {
 		if field := rows[key]; field != nil {
 			if n, err := strconv.ParseInt(value, 10, 64); err == nil {
 				*field = &n

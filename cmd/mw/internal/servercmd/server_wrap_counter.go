@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
-	"github.com/mwqueue/mw/internal/record/taskcounter"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/zkserver/apache"
 	"github.com/urfave/cli/v2"
 )
@@ -70,7 +70,7 @@ func wrapCounter(c *cli.Context) error {
 		}
 	}
 	if report.Len() == 0 {
-		return fmt.Errorf("%s has no task counter between %d and 2147483647, so there is nothing to do", from, taskcounter.Earliest)
+		return fmt.Errorf("%s has no task counter between %d and 2147483647, so there is nothing to do", from, records.EarliestCounter)
 	}
 	if t, err = e.Tree(); err != nil {
 		return err

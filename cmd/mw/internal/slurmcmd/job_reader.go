@@ -15,7 +15,7 @@ import (
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/slurm"
-	"github.com/mwqueue/mw/internal/sys/gopool"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -74,7 +74,7 @@ func (r *jobReader) read() (jobs []slurm.Job, err error) {
 	if err != nil {
 		return nil, err
 	}
-	rows, err := gopool.Map(r.ctx, readsInFlight, targets, func(_ context.Context, t *target) ([]slurm.Job, error) {
+	rows, err := async.Map(r.ctx, readsInFlight, targets, func(_ context.Context, t *target) ([]slurm.Job, error) {
 		current, err := r.rowsOf(t)
 		if err != nil || !r.readsEarlier || len(current) == 0 {
 			return current, err
@@ -99,7 +99,7 @@ func (r *jobReader) targets() ([]*target, error) {
 		err := r.search(func(t ops.Task) { byID[t.ID] = &target{Task: t} })
 		return slices.Collect(maps.Values(byID)), err
 	}
-	named, err := gopool.Map(r.ctx, readsInFlight, r.filter.IDs, r.lookUp)
+	named, err := async.Map(r.ctx, readsInFlight, r.filter.IDs, r.lookUp)
 	for _, t := range named {
 		if t == nil {
 			continue
@@ -169,7 +169,7 @@ func (r *jobReader) search(add func(ops.Task)) error {
 
 func (r *jobReader) rowsOf(t *target) ([]slurm.Job, error) {
 	if t.Spec.Array != nil {
-		// The history keeps no elements, and a token may not read the elements of other owners.
+		// The history keeps no elements, and masters before 1.4.0 hide the elements of other owners.
 		rows, err := r.elementRows(t)
 		if !errors.Is(err, submit.ErrNoTask) && !errors.Is(err, api.ErrForbidden) {
 			return rows, err

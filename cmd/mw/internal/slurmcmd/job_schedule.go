@@ -3,11 +3,14 @@ package slurmcmd
 import (
 	"context"
 	"errors"
+	"fmt"
+	"maps"
 	"slices"
+	"time"
 
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/slurm"
-	"github.com/mwqueue/mw/internal/sys/gopool"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -27,8 +30,8 @@ func (r *jobReader) addPartitions(jobs []slurm.Job) error {
 	return err
 }
 
-// maxExpectedStarts is the number of jobs whose predicted start is read. Each takes several requests.
-const maxExpectedStarts = 300
+// maxExplained is the number of jobs whose explanation is read for one purpose. Each takes several requests.
+const maxExplained = 300
 
 // addExpectedStarts reads the predicted start times of the oldest pending jobs.
 func (r *jobReader) addExpectedStarts(jobs []slurm.Job) error {
@@ -39,12 +42,50 @@ func (r *jobReader) addExpectedStarts(jobs []slurm.Job) error {
 		}
 	}
 	slices.SortStableFunc(pending, func(j, k *slurm.Job) int { return task.CompareIDs(j.Task.ID, k.Task.ID) })
-	pending = pending[:min(len(pending), maxExpectedStarts)]
-	return gopool.Each(r.ctx, readsInFlight, pending, func(ctx context.Context, j *slurm.Job) error {
+	pending = pending[:min(len(pending), maxExplained)]
+	return async.Each(r.ctx, readsInFlight, pending, func(ctx context.Context, j *slurm.Job) error {
 		e, err := r.q.Explain(ctx, j.Task.ID)
 		if j.ExpectedStart = e.ExpectedStart; errors.Is(err, submit.ErrNoTask) {
 			return nil
 		}
 		return err
 	})
+}
+
+// addCauses reads the scheduler's reasons for the pending jobs. Jobs with the same requirements wait for the same
+// reason, so it asks only about the oldest of them.
+func (r *jobReader) addCauses(jobs []slurm.Job) error {
+	now := time.Now()
+	alike := make(map[string][]*slurm.Job)
+	for i, j := range jobs {
+		if j.NeedsCauses(now) {
+			key := requirementsOf(j.Task)
+			alike[key] = append(alike[key], &jobs[i])
+		}
+	}
+	byAge := func(j, k *slurm.Job) int { return task.CompareIDs(j.Task.ID, k.Task.ID) }
+	groups := slices.Collect(maps.Values(alike))
+	for _, group := range groups {
+		slices.SortFunc(group, byAge)
+	}
+	slices.SortFunc(groups, func(a, b []*slurm.Job) int { return byAge(a[0], b[0]) })
+	return async.Each(r.ctx, readsInFlight, groups[:min(len(groups), maxExplained)], func(ctx context.Context, group []*slurm.Job) error {
+		e, err := r.q.Explain(ctx, group[0].Task.ID)
+		if errors.Is(err, submit.ErrNoTask) {
+			return nil
+		}
+		for _, j := range group {
+			j.Causes = e.Causes
+		}
+		return err
+	})
+}
+
+// requirementsOf returns a text that is equal for tasks that the scheduler treats alike.
+func requirementsOf(t *ops.Task) string {
+	s := &t.Spec
+	if s.Array != nil || s.OrderKey != "" || s.Singleton || t.State != submit.StateWaiting {
+		return string(t.ID)
+	}
+	return fmt.Sprintf("%q %q %v %d %v %q", t.Owner, s.QueueName(), s.Demand(), s.Nodes, s.Timeout, s.Requires)
 }

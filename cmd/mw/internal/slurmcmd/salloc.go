@@ -18,9 +18,8 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/internal/launch/srun"
-	"github.com/mwqueue/mw/internal/record/signals"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/slurm"
-	"github.com/mwqueue/mw/internal/syntax/slurmoption"
 	"github.com/urfave/cli/v2"
 	"golang.org/x/sys/unix"
 )
@@ -63,7 +62,7 @@ func salloc(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	warnAboutOptions(c, slurmoption.Salloc, line)
+	warnAboutOptions(c, srun.Salloc, line)
 	received, stop := foreground.NotifySignals(c)
 	defer stop()
 	interrupt.SurviveClosedPipes() // SIGPIPE must not kill salloc before it has released the allocation.
@@ -111,7 +110,7 @@ func newSallocCall(line srun.CommandLine) (call sallocCall, err error) {
 		}
 	}
 	if text, ok := line.Options["kill-command"]; ok {
-		signal, err := signals.Parse(cmp.Or(text, "TERM"))
+		signal, err := records.ParseSignal(cmp.Or(text, "TERM"))
 		if err != nil {
 			return call, fmt.Errorf("--kill-command: %w", err)
 		}

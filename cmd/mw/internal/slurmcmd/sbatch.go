@@ -21,7 +21,7 @@ import (
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/slurm"
-	"github.com/mwqueue/mw/internal/sys/ulimit"
+	"github.com/mwqueue/mw/internal/sys/proc"
 	"github.com/mwqueue/mw/jobscript"
 	"github.com/mwqueue/mw/task"
 )
@@ -190,7 +190,7 @@ func create(ctx context.Context, q ops.Queue, s slurm.Submission, warn func(*slu
 		return ref, err
 	}
 	spec := s.Spec
-	spec.Env[ulimit.Variable] = string(limits)
+	spec.Env[proc.UlimitVariable] = string(limits)
 	if spec.Singleton {
 		namesakes, err := ops.SingletonDependencies(ctx, q, spec.Name, caller.From(ctx).Name)
 		if err != nil {
@@ -219,12 +219,12 @@ func create(ctx context.Context, q ops.Queue, s slurm.Submission, warn func(*slu
 }
 
 // propagatedLimits returns the caller's umask, and the resource limits that --propagate selects.
-func propagatedLimits(options map[string]string) (ulimit.Limits, error) {
+func propagatedLimits(options map[string]string) (proc.Ulimits, error) {
 	list, ok := options["propagate"]
 	if !ok {
-		list = ulimit.Portable
+		list = proc.PortableUlimits
 	}
-	return ulimit.Current().Select(list)
+	return proc.CurrentUlimits().Select(list)
 }
 
 // warnIfUnschedulable prints a warning if no current worker can run a job. Slurm rejects such a job,

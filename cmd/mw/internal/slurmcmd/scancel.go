@@ -10,7 +10,7 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/record/signals"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/slurm"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -57,7 +57,7 @@ func scancel(c *cli.Context, o slurm.Options) error {
 	}
 	signal := "KILL" // As in Slurm, this signal cancels the job.
 	if o.Has("signal") {
-		if signal, err = signals.Parse(o.Value("signal")); err != nil {
+		if signal, err = records.ParseSignal(o.Value("signal")); err != nil {
 			return err
 		}
 	}
@@ -188,15 +188,15 @@ func unlessSettled(err error) error {
 }
 
 func signalJob(ctx context.Context, c *cli.Context, q ops.Queue, id slurm.JobID, signal string, o slurm.Options) error {
-	r := ops.SignalRequest{Action: signals.Action{Signal: signal, To: signals.Steps}, Elements: id.ElementRanges()}
+	r := ops.SignalRequest{Action: records.Action{Signal: signal, To: records.SignalSteps}, Elements: id.ElementRanges()}
 	switch {
 	case o.Has("full"):
-		r.To = signals.Group
+		r.To = records.SignalGroup
 	case o.Has("batch"):
-		r.To = signals.Main
+		r.To = records.SignalMain
 	}
 	_, err := connect.Signal(ctx, q, id.Task, r)
-	if errors.Is(err, signals.ErrNotRunning) && r.To == signals.Steps {
+	if errors.Is(err, records.ErrNotRunning) && r.To == records.SignalSteps {
 		if n, _ := q.Running(ctx, []task.ID{id.Task}); n > 0 { // Slurm treats this as a success.
 			notef(c, "warning", "job %s is not running srun, so no process received the signal: add --batch to signal the script", id.Task.Short())
 			return nil

@@ -13,9 +13,9 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/record/signals"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/slurm"
-	"github.com/mwqueue/mw/internal/syntax/hostlist"
+	"github.com/mwqueue/mw/internal/syntax/notation"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
@@ -113,6 +113,9 @@ func show(c *cli.Context, args []string, oneLine bool, warn func(string)) error 
 			if err != nil || len(jobs) == 0 && list != "" {
 				return cmp.Or(err, errInvalidJob)
 			}
+			if err := r.addCauses(jobs); err != nil {
+				return err
+			}
 			return write(c, slurm.ShowJobs(jobs, oneLine, time.Now()))
 		})
 	case "config":
@@ -123,7 +126,7 @@ func show(c *cli.Context, args []string, oneLine bool, warn func(string)) error 
 	case "":
 		return cmdline.Usagef(c, "invalid or unsupported entity: %s", args[0])
 	}
-	names, err := hostlist.Expand(list)
+	names, err := notation.ExpandHosts(list)
 	switch {
 	case err != nil:
 		return err
@@ -132,7 +135,7 @@ func show(c *cli.Context, args []string, oneLine bool, warn func(string)) error 
 	case entity == "hostnames":
 		return write(c, strings.Join(names, "\n")+"\n")
 	case entity == "hostlist":
-		return write(c, hostlist.Compress(names)+"\n")
+		return write(c, notation.CompressHosts(names)+"\n")
 	}
 	return connect.WithClient(c, func(q ops.Queue) error {
 		cluster, err := readCluster(c.Context, q)
@@ -149,7 +152,7 @@ func show(c *cli.Context, args []string, oneLine bool, warn func(string)) error 
 		}
 		missing := slices.DeleteFunc(names, func(name string) bool { return format([]string{name}, oneLine) != "" })
 		if len(missing) > 0 {
-			warn(fmt.Sprintf("ignored names that were not found: %.400s", hostlist.Compress(missing)))
+			warn(fmt.Sprintf("ignored names that were not found: %.400s", notation.CompressHosts(missing)))
 		}
 		return write(c, text)
 	})
@@ -179,7 +182,7 @@ func changeJobs(c *cli.Context, args []string, change func(context.Context, ops.
 }
 
 func requeue(ctx context.Context, q ops.Queue, id slurm.JobID) error {
-	_, err := connect.Signal(ctx, q, id.Task, ops.SignalRequest{Action: signals.Action{Requeue: true}, Elements: id.ElementRanges()})
+	_, err := connect.Signal(ctx, q, id.Task, ops.SignalRequest{Action: records.Action{Requeue: true}, Elements: id.ElementRanges()})
 	if errors.Is(err, submit.ErrFinal) {
 		return cmdline.WithHint(err, `only a running job can be requeued; "mw retry %s" runs a finished job again under a new ID`, id.Task.Short())
 	}
@@ -234,7 +237,7 @@ func relativeEdit(ctx context.Context, q ops.Queue, id task.ID, settings map[str
 }
 
 func updateNodes(c *cli.Context, settings map[string]string, warn func(string)) error {
-	names, err := hostlist.Expand(settings["nodename"])
+	names, err := notation.ExpandHosts(settings["nodename"])
 	state := slurm.Keyword(settings["state"], "drain", "down", "resume", "undrain", "idle")
 	for key := range settings {
 		if key != "nodename" && key != "state" && key != "reason" {

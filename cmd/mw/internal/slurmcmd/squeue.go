@@ -37,6 +37,9 @@ func squeue(c *cli.Context, o slurm.Options) error {
 			}
 		}
 		jobs, err := r.read()
+		if err == nil && s.ShowsReasons() {
+			err = r.addCauses(jobs)
+		}
 		if err == nil && s.ShowsStarts() {
 			err = r.addExpectedStarts(jobs)
 		}

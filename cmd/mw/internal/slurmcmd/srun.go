@@ -18,7 +18,6 @@ import (
 	"github.com/mwqueue/mw/internal/launch/step"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/slurm"
-	"github.com/mwqueue/mw/internal/syntax/slurmoption"
 	"github.com/mwqueue/mw/jobscript"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
@@ -72,7 +71,7 @@ func runSrun(c *cli.Context) error {
 		return err
 	}
 	if os.Getenv(reportedVariable) == "" {
-		warnAboutOptions(c, slurmoption.SrunInJob, line)
+		warnAboutOptions(c, srun.InJob, line)
 	}
 	_ = os.Unsetenv(reportedVariable)
 	code, err := srun.Run(line, job, ownProcess())
@@ -83,8 +82,8 @@ func runSrun(c *cli.Context) error {
 // reportedVariable is set for the call of srun that is a job's command. The submitter has reported its options.
 const reportedVariable = "SRUN_OPTIONS_REPORTED"
 
-func warnAboutOptions(c *cli.Context, in slurmoption.Context, line srun.CommandLine) {
-	if text := slurmoption.Warning(in, line.Settings); text != "" {
+func warnAboutOptions(c *cli.Context, in srun.OptionContext, line srun.CommandLine) {
+	if text := srun.OptionWarning(in, line.Settings); text != "" {
 		notef(c, "warning", "%s", text)
 	}
 }
@@ -110,7 +109,7 @@ func submitStep(c *cli.Context, line srun.CommandLine) error {
 	if err != nil {
 		return err
 	}
-	warnAboutOptions(c, slurmoption.SrunOutside, line)
+	warnAboutOptions(c, srun.OutsideJob, line)
 	var key step.PrivateKey
 	if line.Has("pty") || !line.Has("input") && stdinHasData() {
 		key = foreground.MakeInteractive(&s.Spec)

@@ -14,7 +14,8 @@ import (
 	"github.com/mwqueue/mw/internal/launch/srun"
 	"github.com/mwqueue/mw/internal/launch/step"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/record/signals"
+	"github.com/mwqueue/mw/internal/policy/warning"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/slurm"
 	"github.com/mwqueue/mw/submit"
 	"github.com/urfave/cli/v2"
@@ -68,13 +69,13 @@ func requestAgent(ctx context.Context, q ops.Queue, id string, key step.PrivateK
 		if e := job.Elements; len(e) == 1 && e[0].First == e[0].Last {
 			r.Element = &e[0].First
 		}
-		var agent signals.Agent
+		var agent records.StepAgent
 		err := connect.AskWorker(ctx, q, job.Task, r.Element != nil, func() (err error) {
 			agent, err = q.Join(ctx, job.Task, r)
 			return err
 		})
 		switch {
-		case errors.Is(err, signals.ErrNotRunning):
+		case errors.Is(err, records.ErrNotRunning):
 			return step.Endpoint{}, errors.New("the job is not running; try again when squeue shows the state R")
 		case !errors.Is(err, submit.ErrNoTask):
 			return step.Endpoint{Addrs: agent.Addrs, Key: agent.Key, LostAfter: agent.LostAfter}, err
@@ -84,6 +85,6 @@ func requestAgent(ctx context.Context, q ops.Queue, id string, key step.PrivateK
 }
 
 func ownProcess() srun.Process {
-	warn := func(text string) { parent.Warn(os.Getenv("MW_REPORT"), text, text) }
+	warn := func(text string) { parent.Warn(os.Getenv("MW_REPORT"), warning.MPIWithoutPMI, text) }
 	return srun.Process{Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Env: os.Environ(), Warn: warn}
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/workflow"
-	"github.com/mwqueue/mw/internal/sys/localzone"
+	"github.com/mwqueue/mw/internal/sys/hostinfo"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/timetable"
@@ -106,6 +106,13 @@ func addSchedule(c *cli.Context) error {
 	}
 	if before != nil {
 		console.Notef("replaced the existing schedule: %s %s", strings.TrimSpace(before.Cron+" "+before.Zone), before.Command)
+		after, err := client.Schedule(c.Context, first.name)
+		if err != nil {
+			return err
+		}
+		for _, change := range replacedSettings(*before, after) {
+			console.Notef("%s", change)
+		}
 	}
 	spec := specOf(schedule)
 	hintLocalProgram(spec)
@@ -207,7 +214,7 @@ func parseTimes(c *cli.Context, first cronArgs, zone string) (s task.Schedule, e
 		s.Zone = zone
 	}
 	if s.Zone == "" && !strings.HasPrefix(s.Cron, "@every ") {
-		if s.Zone, err = localzone.Name(time.Now()); err != nil {
+		if s.Zone, err = hostinfo.LocalZoneName(time.Now()); err != nil {
 			return s, cmdline.Usagef(c, "%v: pass --zone, such as Europe/Berlin", err)
 		}
 	}

@@ -10,8 +10,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/sys/localzone"
-	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/internal/sys/hostinfo"
 	"github.com/urfave/cli/v2"
 )
 
@@ -80,7 +79,6 @@ func backfill(c *cli.Context, client ops.Queue, name string) error {
 	}
 	if err == nil && omitted < len(times) {
 		warnOfOtherTimes(c, client, name, b, times)
-		warnOfOverlap(s)
 	}
 	return err
 }
@@ -101,22 +99,6 @@ func warnOfOtherTimes(c *cli.Context, client ops.Queue, name string, b ops.Backf
 	}
 }
 
-// warnOfOverlap explains how a backfill interferes with the schedule's regular runs.
-func warnOfOverlap(s ops.Schedule) {
-	if len(s.Next) == 0 {
-		return
-	}
-	next := s.Next[0].Format(time.RFC3339)
-	switch s.Overlap {
-	case task.OverlapQueue:
-		console.Notef("the regular run at %s waits for the backfill; if further runs become due meanwhile, only the latest runs, so backfill the others afterwards", next)
-	case task.OverlapSkip:
-		console.Notef("--overlap skip drops the regular runs that are due before the backfill ends (next: %s); backfill those times afterwards", next)
-	case task.OverlapReplace:
-		console.Notef("with --overlap replace, the regular run at %s cancels the rest of the backfill; pause the schedule to prevent that", next)
-	}
-}
-
 // readPeriodEnd parses --from or --to.
 func readPeriodEnd(c *cli.Context, flag string, zone *time.Location) (time.Time, error) {
 	text := strings.ToUpper(strings.Join(strings.Fields(c.String(flag)), " "))
@@ -128,7 +110,7 @@ func readPeriodEnd(c *cli.Context, flag string, zone *time.Location) (time.Time,
 		return wall, cmdline.Usagef(c, "--%s: invalid time %q: use a form such as 2027-01-05 or '2027-01-05 03:00'", flag, c.String(flag))
 	}
 	if flag == "to" && len(text) == len(time.DateOnly) { // A day ends where the next day starts.
-		return localzone.FirstInstant(wall.AddDate(0, 0, 1), zone).Add(-1), nil
+		return hostinfo.FirstInstant(wall.AddDate(0, 0, 1), zone).Add(-1), nil
 	}
-	return localzone.Instant(wall, zone), nil
+	return hostinfo.Instant(wall, zone), nil
 }

@@ -186,9 +186,6 @@ func applyImport(c *cli.Context, client ops.Queue, steps []importStep) error {
 		}
 	}
 	console.Notef("%d added, %d changed, %d removed, %d unchanged", counts["add"], counts["change"], counts["remove"], counts["keep"])
-	if counts["add"] > 0 {
-		console.Notef("if cron also runs these entries, they will run twice; keep them in a file that cron does not read")
-	}
 	if len(rows) > 0 {
 		foreground.HintNoMaster(c.Context, client, idleSchedules)
 		if err := warnUnavailableResources(c.Context, client, rows[0].Spec.Needs); err != nil {

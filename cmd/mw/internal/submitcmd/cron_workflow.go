@@ -4,10 +4,8 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
-	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/task"
-	"github.com/mwqueue/mw/taskfile"
 	"github.com/urfave/cli/v2"
 )
 
@@ -26,9 +24,6 @@ func scheduledWorkflow(c *cli.Context, withClient connector) (task.Spec, error) 
 		return task.Spec{}, cmdline.Usagef(c, "%s: a recurring workflow cannot have key or unique; to prevent concurrent runs, use --overlap", w.name)
 	case i >= 0:
 		return task.Spec{}, cmdline.Usagef(c, "%s: %s: a step of a recurring workflow can depend only on other steps", w.name, w.tasks[i].Name)
-	}
-	if slices.ContainsFunc(w.file.Values, func(v taskfile.Value) bool { return v.Field == "name" }) {
-		console.Notef("warning: the workflow's name has no effect, because each run is named after the schedule")
 	}
 	w.spec.Name, w.spec.Workflow.Inserted = "", w.params.Inserted()
 	if slices.ContainsFunc(w.tasks, func(t fileTask) bool { return scratchFlag(t.flags) != "" }) {

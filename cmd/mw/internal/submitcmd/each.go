@@ -35,8 +35,7 @@ func EachCommand() *cli.Command {
 working directory is the current directory, which must also exist on the
 workers. Without :::, each line of stdin is a value. The command gets your PATH,
 your exported bash functions, and the environment variables that it mentions.
-With --input or --fetch, each element runs in a scratch directory instead.
-
+With --transfer, --input or --fetch, each element runs in a scratch directory.
 Values are never split into several arguments. If the command contains none of
 these placeholders, the value is appended to it:
 
@@ -58,7 +57,7 @@ Examples:
    mw each gzip ::: *.log
    ls | mw each 'wc -l < {} > counts/{/.}'
    mw each -j 8 --retries 2 -- ./conv.sh {} out/{/.}.jpg ::: in/*
-   mw each --input {} --fetch out -- convert {} {/.}.jpg ::: in/*.png
+   mw each --transfer --fetch out -- convert {} {/.}.jpg ::: in/*.png
    mw each --rows runs.csv -- python3 sim.py {lr} {seed}
    mw each --var lr=0.01,0.02 --var seed=1-20 -- ./sim {lr} {seed}`,
 		Flags:  eachFlags(),
@@ -90,6 +89,7 @@ func eachFlags() []cli.Flag {
 		&cli.BoolFlag{Category: category, Name: "no-header", Usage: "read the first row of --rows as values, for a table without column names"},
 		&cli.StringSliceFlag{Category: category, KeepSpace: true, Name: "var", Usage: "define a parameter as `NAME=VALUES`, such as lr=0.01,0.02 or seed=1-20; several parameters produce all combinations"},
 		&cli.BoolFlag{Category: category, Name: "null", Aliases: []string{"0"}, Usage: "split files and stdin at NUL bytes instead of newlines, as for \"find -print0\""},
+		&cli.BoolFlag{Category: category, Name: "transfer", Usage: "upload each value, a file or directory, to its worker; {} names the uploaded copy"},
 		&cli.BoolFlag{Category: category, Name: "dry-run", Usage: "print the commands without running them"},
 		&cli.StringFlag{Category: category, Name: "jobs", Aliases: []string{"j", "P"}, Usage: "run at most `N` elements concurrently across all workers (a concurrency limit)", DefaultText: "no limit"},
 	}, likeSubmit, parallelFlags())
@@ -138,9 +138,13 @@ func runEach(c *cli.Context) error {
 	if err := applyValues(c, &spec, a, table.Columns); err != nil {
 		return err
 	}
+	if err := applyTransfer(c, &spec, blocks); err != nil {
+		return err
+	}
 	if err := checkEndMarker(c, a, blocks); err != nil {
 		return err
 	}
+	warnValuesAsCode(spec, func() bool { return hasValue(a, blocks, isShellSyntax) })
 	warnEchoedBackslashes(spec, func() bool { return hasValue(a, blocks, hasBackslash) })
 	if err := script.complete(c, &spec, submit.Elements{}); err != nil {
 		return err
@@ -169,9 +173,6 @@ func applyValues(c *cli.Context, spec *task.Spec, a task.Array, columns []string
 	a.MaxFails = cmp.Or(a.MaxFails, c.Int("max-fails"))
 	err := option.SetArray(spec, a, columns)
 	warnUnreplacedPlaceholders(c)
-	if len(columns) > 0 {
-		warnValuesAsCode(*spec)
-	}
 	return cmdline.AsUsage(c, err)
 }
 
@@ -252,7 +253,6 @@ func parseEach(c *cli.Context, argv []string) (spec task.Spec, inputs []values.I
 				Hint: fmt.Sprintf("flags of \"mw each\" go before the command. To pass the flag to %s: mw each -- %s", console.Abbreviate(words[0], 40), console.Abbreviate(strings.Join(words, " "), 60)),
 			}
 		}
-		cmdline.WarnMisplacedFlag(c, words)
 		if i := slices.IndexFunc(words, isShellOperator); i > 0 {
 			return spec, nil, &cmdline.Failure{
 				Err: errors.New("the command contains the shell operator " + words[i]), Code: cmdline.ExitUsage,

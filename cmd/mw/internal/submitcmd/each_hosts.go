@@ -8,8 +8,8 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
-	"github.com/mwqueue/mw/internal/policy/parallel"
-	"github.com/mwqueue/mw/internal/syntax/constraint"
+	"github.com/mwqueue/mw/internal/policy/option"
+	"github.com/mwqueue/mw/internal/syntax/notation"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )
@@ -33,12 +33,12 @@ func applyHosts(c *cli.Context, spec *task.Spec) error {
 		lists = append(lists, text)
 	}
 	local, _ := os.Hostname() // ParseLogins rejects an empty name
-	logins, err := parallel.ParseLogins(strings.Join(lists, "\n"), local)
+	logins, err := option.ParseLogins(strings.Join(lists, "\n"), local)
 	if err != nil {
 		return cmdline.Usagef(c, "--sshlogin or --sshloginfile: %v", err)
 	}
-	spec.Constraint = constraint.All(spec.Constraint, constraint.AnyNode(logins.Hosts))
-	if len(spec.Constraint) > constraint.MaxLength {
+	spec.Constraint = notation.AllConstraints(spec.Constraint, notation.AnyNode(logins.Hosts))
+	if len(spec.Constraint) > notation.MaxConstraintLength {
 		return cmdline.Usagef(c, "the list of %d hosts is too long: give their workers a label, and select it with --on", len(logins.Hosts))
 	}
 	if logins.Ignored != "" {

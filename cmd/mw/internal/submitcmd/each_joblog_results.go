@@ -18,7 +18,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/policy/parallel"
+	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 	"github.com/mwqueue/mw/values"
@@ -91,7 +91,7 @@ func newJobRecorder(c *cli.Context, spec task.Spec, columns []string, blocks [][
 
 var errNothingLeft = errors.New("the job log lists every element as finished")
 
-func (r *jobRecorder) readLog() (jobs map[int]parallel.Job, err error) {
+func (r *jobRecorder) readLog() (jobs map[int]option.LoggedJob, err error) {
 	f, err := os.Open(r.logPath)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -100,12 +100,12 @@ func (r *jobRecorder) readLog() (jobs map[int]parallel.Job, err error) {
 		return nil, err
 	}
 	defer f.Close()
-	jobs, r.logSize, err = parallel.ReadJobLog(f)
+	jobs, r.logSize, err = option.ReadJobLog(f)
 	return jobs, err
 }
 
 // remaining returns the elements that must still run, or nil for all of them.
-func (r *jobRecorder) remaining(logged map[int]parallel.Job, rerunFailed bool) (left []array.Range, err error) {
+func (r *jobRecorder) remaining(logged map[int]option.LoggedJob, rerunFailed bool) (left []array.Range, err error) {
 	changed, commands := 0, sync.OnceValue(r.commands)
 	for position := range r.values {
 		j, found := logged[position+1]
@@ -134,10 +134,10 @@ func (r *jobRecorder) remaining(logged map[int]parallel.Job, rerunFailed bool) (
 
 // isLogged reports whether a line of the log belongs to the element. The command may have been corrected
 // since, so it is enough that the line contains the element's values, unless it is another element's command.
-func (r *jobRecorder) isLogged(position int, j parallel.Job, commands func() map[string]bool) bool {
+func (r *jobRecorder) isLogged(position int, j option.LoggedJob, commands func() map[string]bool) bool {
 	_, row, _ := array.Columns(r.values[position])
 	isAbsent := func(value string) bool { return array.Blank(j.Command, []string{value}) == j.Command }
-	return parallel.SameCommand(j.Command, r.command(position)) || !slices.ContainsFunc(row, isAbsent) && !commands()[j.Command]
+	return option.SameCommand(j.Command, r.command(position)) || !slices.ContainsFunc(row, isAbsent) && !commands()[j.Command]
 }
 
 // commands returns the set of all elements' commands.
@@ -184,7 +184,7 @@ func (r *jobRecorder) Rollback() (err error) {
 		err = r.log.Truncate(r.logSize)
 	}
 	if err == nil && r.logSize == 0 {
-		_, err = r.log.WriteString(parallel.JobLogHeader)
+		_, err = r.log.WriteString(option.JobLogHeader)
 	}
 	return err
 }
@@ -236,7 +236,7 @@ func (r *jobRecorder) record(e ops.ElementOutput, print foreground.PrintFunc) er
 	if err != nil || !complete || r.log == nil || !e.Failed && e.Outcome != task.OutcomeDone { // a cancelled element has not finished
 		return err
 	}
-	j := parallel.Job{
+	j := option.LoggedJob{
 		Seq: e.Position + 1, Host: cmp.Or(e.Worker, ":"), Started: e.Started, Took: e.Ended.Sub(e.Started),
 		Received: e.StdoutBytes + e.StderrBytes, Exit: e.Exit, Command: r.command(e.Position),
 	}
@@ -254,14 +254,14 @@ func (r *jobRecorder) record(e ops.ElementOutput, print foreground.PrintFunc) er
 	return err
 }
 
-func (r *jobRecorder) resultFiles(position int) parallel.ResultFiles {
+func (r *jobRecorder) resultFiles(position int) option.ResultFiles {
 	if r.template != nil {
 		one, _ := array.Fill(task.Spec{Argv: r.template, Array: r.spec.Array}, position, r.values[position])
-		return parallel.ResultsNamed(strings.Join(one.Argv, " "))
+		return option.ResultsNamed(strings.Join(one.Argv, " "))
 	}
 	names, row, _ := array.Columns(r.values[position])
 	if r.values[position][0] != '{' {
 		names = nil
 	}
-	return parallel.ResultsByValue(r.results, names, row)
+	return option.ResultsByValue(r.results, names, row)
 }

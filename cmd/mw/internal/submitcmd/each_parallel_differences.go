@@ -10,8 +10,8 @@ import (
 	"syscall"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
-	"github.com/mwqueue/mw/internal/policy/parallel"
-	"github.com/mwqueue/mw/internal/record/gnuenv"
+	"github.com/mwqueue/mw/internal/policy/option"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -31,14 +31,14 @@ func requestParallelVariables(c *cli.Context, spec *task.Spec) {
 	}
 	mentioned, given := mentionedVariables(text, os.Environ()), givenVariables(spec)
 	explicit, _ := readEnv(c) // parseSpecArgs has reported any error
-	for _, name := range []string{gnuenv.SequenceVariable, gnuenv.SlotVariable} {
+	for _, name := range []string{records.GNUSequenceVariable, records.GNUSlotVariable} {
 		_, isExplicit := explicit[name]
 		_, isGiven := given[name] // With --gnu, the value of an enclosing GNU parallel does not apply.
 		if c.Bool("gnu") && !isExplicit || mentioned[name] && !isGiven {
 			setVariable(spec, name, "")
 		}
 	}
-	for name := range strings.FieldsSeq(gnuenv.UnsupportedVariables) {
+	for name := range strings.FieldsSeq(records.GNUUnsupportedVariables) {
 		if _, isGiven := given[name]; mentioned[name] && !isGiven {
 			noteOnce("warning: mw does not set GNU parallel's $%s; use $MW_TASK_ID, $MW_WORKER or mktemp instead", name)
 		}
@@ -77,7 +77,7 @@ func checkEndMarker(c *cli.Context, a task.Array, blocks [][]byte) error {
 		}
 		if hasValue(a, blocks, func(value string) bool { return value == word }) {
 			err := fmt.Errorf("-e means --env in mw, so the input does not end at %.40q", word)
-			return &cmdline.Failure{Err: err, Code: cmdline.ExitUsage, Hint: parallel.Hint("eof")}
+			return &cmdline.Failure{Err: err, Code: cmdline.ExitUsage, Hint: option.ParallelHint("eof")}
 		}
 	}
 	return nil

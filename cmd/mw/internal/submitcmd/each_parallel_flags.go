@@ -13,7 +13,7 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
-	"github.com/mwqueue/mw/internal/policy/parallel"
+	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )
@@ -62,16 +62,16 @@ const (
 // parallelCommand applies -I and --gnu to the words of a command. If GNU parallel would pass the
 // words to a shell, and they cannot work as a program and its arguments, it joins them into one line.
 func parallelCommand(c *cli.Context, words []string, afterDoubleDash bool) (_ []string, err error) {
-	if len(words) > 0 && parallel.IsDelimiter(words[0]) && c.Bool("detach") && !afterDoubleDash {
-		return nil, &cmdline.Failure{Err: errors.New(strconv.Quote(words[0]) + " is not a command"), Code: cmdline.ExitUsage, Hint: parallel.DelimiterHint}
+	if len(words) > 0 && option.IsDelimiter(words[0]) && c.Bool("detach") && !afterDoubleDash {
+		return nil, &cmdline.Failure{Err: errors.New(strconv.Quote(words[0]) + " is not a command"), Code: cmdline.ExitUsage, Hint: option.DelimiterHint}
 	}
 	if c.IsSet("replace") {
-		if words, err = parallel.Replace(words, c.String("replace")); err != nil {
+		if words, err = option.ReplaceGNUPlaceholders(words, c.String("replace")); err != nil {
 			return nil, cmdline.Usagef(c, "-I: %v", err)
 		}
 	}
 	if (c.Int("max-args") > 1 || c.Bool("xargs")) && !c.IsSet("handler") {
-		if err := parallel.CheckGrouped(words); err != nil {
+		if err := option.CheckGrouped(words); err != nil {
 			return nil, cmdline.Usagef(c, "%v", err)
 		}
 	}
@@ -99,7 +99,7 @@ func applyDirectories(c *cli.Context, spec *task.Spec) (err error) {
 	switch dir := c.String("workdir"); {
 	case dir == "":
 	case spec.Dir != "" || scratchFlag(c) != "":
-		return cmdline.Usagef(c, "--workdir cannot be used with --dir, --here, --input or --fetch")
+		return cmdline.Usagef(c, "--workdir cannot be used with --dir, --here, --input, --transfer or --fetch")
 	case dir == "...":
 		return cmdline.Usagef(c, "--workdir ... is not supported: with --input or --fetch, each element runs in a scratch directory")
 	case strings.Contains(dir, "{"):
@@ -133,8 +133,8 @@ func isCommandLine(word string) bool {
 }
 
 // readShape parses the flags that reshape the input values.
-func readShape(c *cli.Context) (s parallel.Shape, err error) {
-	s = parallel.Shape{Header: c.IsSet("header"), Link: c.Bool("link"), Group: c.Int("max-args"), Pad: parallel.UsesPositions(c.Args().Slice())}
+func readShape(c *cli.Context) (s option.RowShape, err error) {
+	s = option.RowShape{Header: c.IsSet("header"), Link: c.Bool("link"), Group: c.Int("max-args"), Pad: option.UsesPositions(c.Args().Slice())}
 	switch {
 	case s.Header && c.String("header") != ":":
 		return s, cmdline.Usagef(c, "--header: got %q, want a colon, as in: --header : --colsep ,", c.String("header"))
@@ -152,7 +152,7 @@ func readShape(c *cli.Context) (s parallel.Shape, err error) {
 		}
 	}
 	if c.Bool("xargs") {
-		jobs, _, _ := parallel.ParseJobs(jobsText(c)) // readPacing reports an invalid value
+		jobs, _, _ := option.ParseJobs(jobsText(c)) // readPacing reports an invalid value
 		s.Spread = cmp.Or(jobs, runtime.NumCPU())
 	}
 	return s, nil
@@ -162,7 +162,7 @@ func readShape(c *cli.Context) (s parallel.Shape, err error) {
 func jobsText(c *cli.Context) string {
 	const maxSize = 64
 	text := c.String("jobs")
-	if _, _, err := parallel.ParseJobs(text); err == nil {
+	if _, _, err := option.ParseJobs(text); err == nil {
 		return text
 	}
 	if info, err := os.Stat(text); err != nil || !info.Mode().IsRegular() || info.Size() > maxSize {
@@ -175,7 +175,7 @@ func jobsText(c *cli.Context) string {
 // readPacing stores --jobs, --delay and --halt in an array whose size is known.
 func readPacing(c *cli.Context, a *task.Array) error {
 	if c.IsSet("jobs") {
-		limit, exact, err := parallel.ParseJobs(jobsText(c))
+		limit, exact, err := option.ParseJobs(jobsText(c))
 		if err != nil {
 			return cmdline.Usagef(c, "--jobs: %v", err)
 		}
@@ -194,7 +194,7 @@ func readPacing(c *cli.Context, a *task.Array) error {
 		return cmdline.Usagef(c, "--delay must not be negative")
 	}
 	if c.IsSet("halt") {
-		halt, err := parallel.ParseHalt(c.String("halt"))
+		halt, err := option.ParseHalt(c.String("halt"))
 		if err != nil {
 			return cmdline.Usagef(c, "--halt: %v", err)
 		}

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/record/gnuenv"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
-	"github.com/mwqueue/mw/internal/sys/parentshell"
+	"github.com/mwqueue/mw/internal/sys/proc"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )
@@ -23,7 +23,7 @@ func useCallersShell(c *cli.Context) error {
 	}
 	shell := os.Getenv("PARALLEL_SHELL")
 	if shell == "" {
-		shell = path.Base(cmp.Or(parentshell.Name(), os.Getenv("SHELL"), "sh"))
+		shell = path.Base(cmp.Or(proc.ParentShell(), os.Getenv("SHELL"), "sh"))
 	}
 	if !supportsArrays(shell) {
 		noteOnce("warning: the commands run with bash, because a job array cannot pass its values to %.40q; choose a shell with --shell", shell)
@@ -42,7 +42,7 @@ func supportsArrays(shell string) bool {
 func markImpliedShell(spec *task.Spec) {
 	for _, s := range []*task.Spec{spec, spec.OnSuccess, spec.OnFailure} {
 		if s != nil && s.Interpreter != "" && s.Interpreter != "sh" {
-			setVariable(s, gnuenv.ImpliedShellVariable, "1")
+			setVariable(s, records.ImpliedShellVariable, "1")
 		}
 	}
 }

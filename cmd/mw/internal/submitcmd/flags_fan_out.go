@@ -56,6 +56,6 @@ func readFanOutStep(c *cli.Context, name string, spec *task.Spec) error {
 			spec.Shell = line + spec.Shell[len(strings.TrimRight(spec.Shell, " \t\r\n")):] // for workflow.TrimItem
 		}
 	}
-	warnValuesAsCode(*spec)
+	warnValuesAsCode(*spec, func() bool { return true }) // The items are not known yet.
 	return cmdline.AsUsage(c, err)
 }

@@ -20,9 +20,8 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/data/blobstore"
-	"github.com/mwqueue/mw/internal/data/inputs"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/sys/diskspace"
+	"github.com/mwqueue/mw/internal/sys/filetree"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -32,6 +31,8 @@ import (
 // scratchFlag returns the name of a flag that requires a scratch directory, or "".
 func scratchFlag(c *cli.Context) string {
 	switch {
+	case c.Bool("transfer"):
+		return "transfer"
 	case len(c.StringSlice("input")) > 0:
 		return "input"
 	case c.Bool("inherit-files"):
@@ -69,7 +70,7 @@ func readInputs(c *cli.Context, spec *task.Spec) error {
 type uploader struct {
 	client  ops.Queue
 	blobs   *ops.Uploader
-	scanner inputs.Scanner
+	scanner blobstore.InputScanner
 	store   *ops.StoreInfo      // nil until the first input
 	stored  map[blob.Ref]string // the namespace of each input that has been uploaded
 }
@@ -117,9 +118,12 @@ func checkInheritance(c *cli.Context, spec task.Spec, steps []task.StepAfter) er
 	return nil
 }
 
-// upload uploads the paths of --input, and a stdin that [readStdinPrefix] has found too long.
+// upload uploads the paths of --input and --transfer, and a stdin that [readStdinPrefix] has found too long.
 func (u *uploader) upload(c *cli.Context, spec *task.Spec, e submit.Elements) (err error) {
-	paths := c.StringSlice("input")
+	paths, addForElement := c.StringSlice("input"), u.scanner.AddForElement
+	if c.Bool("transfer") {
+		paths, addForElement = append(slices.Clone(paths), "{}"), u.scanner.AddTransferred
+	}
 	if len(paths) == 0 && len(spec.Stdin) <= task.MaxStdin {
 		return nil
 	}
@@ -135,7 +139,7 @@ func (u *uploader) upload(c *cli.Context, spec *task.Spec, e submit.Elements) (e
 	case len(paths) == 0:
 		return errLongStdin
 	default:
-		return &cmdline.Failure{Err: fmt.Errorf("--input: %w", blobstore.ErrNoStore), Code: cmdline.ExitUsage, Hint: "with a shared file system, use --here instead"}
+		return &cmdline.Failure{Err: fmt.Errorf("--%s: %w", scratchFlag(c), blobstore.ErrNoStore), Code: cmdline.ExitUsage, Hint: "with a shared file system, use --here instead"}
 	}
 	in := cmp.Or(spec.Inputs, &task.Inputs{})
 	if len(spec.Stdin) > task.MaxStdin {
@@ -146,10 +150,10 @@ func (u *uploader) upload(c *cli.Context, spec *task.Spec, e submit.Elements) (e
 	}
 	shared, expanded, err := splitInputs(spec, paths, in, e)
 	if err == nil && len(shared) > 0 {
-		in.Files, in.FilesDigest, err = u.uploadPaths(c, in, shared, u.scanner.Add)
+		in.Files, in.FilesDigest, err = u.uploadPaths(c, in, "input", shared, u.scanner.Add)
 	}
 	if err == nil && len(in.ElementPaths) > 0 {
-		in.ElementFiles, in.ElementFilesDigest, err = u.uploadPaths(c, in, expanded, u.scanner.AddForElement)
+		in.ElementFiles, in.ElementFilesDigest, err = u.uploadPaths(c, in, scratchFlag(c), expanded, addForElement)
 	}
 	spec.Inputs = in
 	return err
@@ -168,7 +172,8 @@ func splitInputs(spec *task.Spec, paths []string, in *task.Inputs, e submit.Elem
 			if err != nil {
 				return err
 			}
-			if isPattern[i] = isPattern[i] || !slices.Equal(filled.Argv, []string{path}); isPattern[i] {
+			isPattern[i] = isPattern[i] || path == "{}" || !slices.Equal(filled.Argv, []string{path})
+			if isPattern[i] {
 				expanded = append(expanded, filled.Argv...)
 			}
 		}
@@ -223,7 +228,8 @@ func forEachElement(a task.Array, e submit.Elements, visit func(position int, va
 }
 
 // uploadPaths uploads one manifest and its files, and returns the manifest's reference and digest.
-func (u *uploader) uploadPaths(c *cli.Context, in *task.Inputs, paths []string, add func(context.Context, string) error) (ref, digest string, err error) {
+// The flag is the one that has named the paths.
+func (u *uploader) uploadPaths(c *cli.Context, in *task.Inputs, flag string, paths []string, add func(context.Context, string) error) (ref, digest string, err error) {
 	bar := console.ShowTransfer("hashing")
 	defer bar.Hide()
 	u.scanner.Hashed, u.scanner.Warn = bar.Add, func(text string) { console.Notef("warning: %s", text) }
@@ -233,7 +239,7 @@ func (u *uploader) uploadPaths(c *cli.Context, in *task.Inputs, paths []string, 
 			renamed = paths[i]
 		}
 	}
-	var set inputs.Set
+	var set blobstore.InputSet
 	if err == nil {
 		set, err = u.scanner.Finish()
 	}
@@ -243,13 +249,16 @@ func (u *uploader) uploadPaths(c *cli.Context, in *task.Inputs, paths []string, 
 	switch bar.Hide(); {
 	case c.Context.Err() != nil:
 		return "", "", context.Cause(c.Context)
+	case flag == "transfer" && errors.Is(err, fs.ErrNotExist):
+		return "", "", cmdline.WithHint(cmdline.Usagef(c, "--transfer: %v", err),
+			"every value must be a file or a directory; to upload only the first of several values, use --input {1} instead")
 	case err != nil:
-		return "", "", cmdline.Usagef(c, "--input: %v", err)
-	case renamed != "":
-		name, _ := inputs.Destination(renamed)
+		return "", "", cmdline.Usagef(c, "--%s: %v", flag, err)
+	case renamed != "" && flag == "input":
+		name, _ := blobstore.InputDestination(renamed)
 		advice := ""
 		if given := c.StringSlice("input"); slices.Contains(in.ElementPaths, "{}") && !slices.Contains(given, renamed) {
-			advice = "; in the command, refer to it as {/}"
+			advice = `; in the command, refer to it as {/}, or use "mw each --transfer"`
 		}
 		console.Notef("%s is not a relative path below the current directory, so the task receives it as %s%s", renamed, name, advice)
 	}
@@ -258,7 +267,7 @@ func (u *uploader) uploadPaths(c *cli.Context, in *task.Inputs, paths []string, 
 	return ref, string(set.Digest), err
 }
 
-func (u *uploader) uploadSet(ctx context.Context, in *task.Inputs, set inputs.Set) (ref string, err error) {
+func (u *uploader) uploadSet(ctx context.Context, in *task.Inputs, set blobstore.InputSet) (ref string, err error) {
 	if in.Namespace = u.stored[set.Root.Ref]; in.Namespace != "" {
 		return string(set.Root.Ref), nil
 	}
@@ -306,7 +315,7 @@ func (u *uploader) uploadStdin(ctx context.Context, in *task.Inputs, prefix []by
 	if bar.Hide(); ref.Size() > limit {
 		return "", &cmdline.Failure{Err: fmt.Errorf("stdin exceeds %s, which is %s", console.FormatBytes(limit), tooLarge), Code: cmdline.ExitUsage}
 	}
-	return u.uploadSet(ctx, in, inputs.Set{Root: inputs.Blob{Ref: ref, Name: "stdin", Source: func() (io.ReadCloser, error) {
+	return u.uploadSet(ctx, in, blobstore.InputSet{Root: blobstore.InputBlob{Ref: ref, Name: "stdin", Source: func() (io.ReadCloser, error) {
 		return io.NopCloser(io.NewSectionReader(file, start, ref.Size())), nil
 	}}})
 }
@@ -325,7 +334,7 @@ func (w *spoolWriter) Write(p []byte) (int, error) {
 	const step = 16 << 20
 	if w.allowed < int64(len(p)) {
 		dir := filepath.Dir(w.file.Name())
-		if err := diskspace.Of(dir).Check(dir, diskspace.Amount{Bytes: step}); err != nil {
+		if err := filetree.DiskUsageOf(dir).Check(dir, filetree.DiskAmount{Bytes: step}); err != nil {
 			return 0, fmt.Errorf("%w; redirect stdin from a file, or set TMPDIR", err)
 		}
 		w.allowed = step

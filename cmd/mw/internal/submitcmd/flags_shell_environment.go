@@ -2,7 +2,6 @@ package submitcmd
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"os"
 	"slices"
@@ -12,8 +11,7 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
-	"github.com/mwqueue/mw/internal/record/secret"
-	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
+	"github.com/mwqueue/mw/internal/records/secret"
 	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
@@ -150,34 +148,43 @@ func warnUnsentVariables(c *cli.Context, spec task.Spec) {
 	if c.IsSet("handler") {
 		spec.Shell = ""
 	}
-	for _, s := range []*task.Spec{&spec, spec.OnSuccess, spec.OnFailure} {
-		if s == nil || !strings.Contains(s.Shell, "$") {
-			continue
-		}
-		for _, name := range shellsyntax.Inputs(s.Shell) {
-			_, sent := givenVariables(s)[name]
-			switch {
-			case !sent && !isParam(c, name) && s == &spec && os.Getenv(name) != "" && localVars().MatchString(name):
-				noteOnce("warning: $%s is not sent, so the task gets the worker's value, which may be empty; add --env %[1]s to send yours", name)
-			case sent, isParam(c, name), os.Getenv(name) == "", sessionVars().MatchString(name), slices.Contains([]string{"PATH", "LANG", "TRACEPARENT"}, name):
-			case s != &spec:
-				noteOnce("warning: $%s is set in this shell, but hooks do not inherit it; write its value into the hook", name)
-			case !isEach(c) && c.String("export") == "": // Otherwise, readExport has named what it withheld.
-				noteOnce("warning: $%s is set in this shell, but the task does not inherit it; add --env %[1]s to send it", name)
-			}
-		}
+	if names := unsentVariables(c, &spec); len(names) > 0 && !isEach(c) && c.String("export") == "" { // Otherwise, readExport names them.
+		noteOnce("warning: $%s is set in this shell, but the task does not inherit it; add --env %s to send it%s", names[0], names[0], likewise(names))
+	}
+	if names := append(unsentVariables(c, spec.OnSuccess), unsentVariables(c, spec.OnFailure)...); len(names) > 0 {
+		noteOnce("warning: $%s is set in this shell, but hooks do not inherit it; write its value into the hook%s", names[0], likewise(names))
 	}
 }
 
-// localVars matches the variables of a login session that a worker often lacks.
-var localVars = lazyregexp.New(`^(TMPDIR|DISPLAY|WAYLAND_DISPLAY|XAUTHORITY|EDITOR|VISUAL|PAGER|(SSH|XDG|DBUS|GPG)_.*)$`)
+// unsentVariables returns the variables of this shell that a spec's command line reads, but does not receive.
+func unsentVariables(c *cli.Context, s *task.Spec) []string {
+	if s == nil || !strings.Contains(s.Shell, "$") {
+		return nil
+	}
+	return slices.DeleteFunc(shellsyntax.Inputs(s.Shell), func(name string) bool {
+		_, isSent := givenVariables(s)[name]
+		isWorkers := sessionVars().MatchString(name) || slices.Contains([]string{"PATH", "LANG", "TRACEPARENT"}, name)
+		return isSent || isWorkers || isParam(c, name) || os.Getenv(name) == ""
+	})
+}
+
+// likewise returns a suffix that names the variables other than the first, or "" if there are none.
+func likewise(names []string) string {
+	others := slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(names))), func(name string) bool { return name == names[0] })
+	if len(others) == 0 {
+		return ""
+	}
+	return " (likewise $" + console.Abbreviate(strings.Join(others, ", $"), 200) + ")"
+}
 
 var printedNotes sync.Map
 
-// noteOnce prints a notice unless it was printed before, as for another task of a workflow.
-func noteOnce(format string, args ...any) {
-	text := fmt.Sprintf(format, args...)
-	if _, printed := printedNotes.LoadOrStore(text, true); !printed {
-		console.Notef("%s", text)
+// noteOnce prints a notice unless one with the same format was printed before, as for another task of a workflow.
+func noteOnce(format string, args ...any) { noteOncePerFlag("", format, args...) }
+
+// noteOncePerFlag is like [noteOnce], but treats the notices about different flags as different.
+func noteOncePerFlag(flag, format string, args ...any) {
+	if _, printed := printedNotes.LoadOrStore([2]string{flag, format}, true); !printed {
+		console.Notef(format, args...)
 	}
 }

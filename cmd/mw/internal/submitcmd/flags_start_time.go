@@ -8,7 +8,7 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
-	"github.com/mwqueue/mw/internal/sys/localzone"
+	"github.com/mwqueue/mw/internal/sys/hostinfo"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )
@@ -20,7 +20,7 @@ func readTimeFlag(c *cli.Context, name string) (at time.Time, err error) {
 		return at, nil
 	}
 	if _, zoned := parseAny(zonedLayouts, strings.ToUpper(strings.TrimSpace(text))); !zoned {
-		if _, err := localzone.Load(); err != nil {
+		if _, err := hostinfo.LoadZone(); err != nil {
 			return at, cmdline.Usagef(c, "--%s: %v: correct TZ, or give a UTC offset, as in 2027-01-05T03:00+09:00", name, err)
 		}
 	}
@@ -53,7 +53,7 @@ func readTime(text string, now time.Time) (at time.Time, err error) {
 	plain := strings.ToUpper(strings.Join(strings.Fields(text), " "))
 	for days, name := range []string{"TODAY ", "TOMORROW "} {
 		if clock, ok := strings.CutPrefix(plain, name); ok {
-			plain = localzone.Date(now).AddDate(0, 0, days).Format(time.DateOnly) + " " + clock
+			plain = hostinfo.Date(now).AddDate(0, 0, days).Format(time.DateOnly) + " " + clock
 		}
 	}
 	if clock, ok := parseAny(clockLayouts, plain); ok {
@@ -71,7 +71,7 @@ func readTime(text string, now time.Time) (at time.Time, err error) {
 			return at, fmt.Errorf("invalid time %q: use a form such as 03:00, 'tomorrow 3:00' or '2027-01-05 03:00'", text)
 		}
 		if len(plain) == len(time.DateOnly) { // A day starts even if a clock change skips its midnight.
-			at = localzone.FirstInstant(wall, now.Location())
+			at = hostinfo.FirstInstant(wall, now.Location())
 		} else if at, err = inZone(wall, now.Location()); err != nil {
 			return at, err
 		}

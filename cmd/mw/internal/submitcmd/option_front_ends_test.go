@@ -11,6 +11,7 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/api/server"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/internal/policy/retries"
@@ -130,8 +131,8 @@ func fromJSON(_ *testing.T, s settings) (p parsedTask, err error) {
 	if err := api.DecodeStrict([]byte(s.document()), &batch); err != nil {
 		return p, err
 	}
-	if p.After, _, err = batch[0].Dependencies(nil); err == nil {
-		p.Spec, p.Elements, err = batch[0].Spec()
+	if p.After, _, err = server.ParseDependencies(batch[0], nil); err == nil {
+		p.Spec, p.Elements, err = server.ParseSpec(batch[0])
 	}
 	return p, err
 }
@@ -157,8 +158,8 @@ func workflowFromJSON(_ *testing.T, s settings) (p parsedTask, err error) {
 	if err := api.DecodeStrict([]byte(s.workflow()), &w); err != nil {
 		return p, err
 	}
-	if p.After, _, err = w.Options().Dependencies(nil); err == nil {
-		p.Spec, _, err = w.Options().Spec()
+	if p.After, _, err = server.ParseDependencies(w.Options(), nil); err == nil {
+		p.Spec, _, err = server.ParseSpec(w.Options())
 	}
 	return p, err
 }

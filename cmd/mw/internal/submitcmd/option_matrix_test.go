@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/api/server"
 	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/task"
@@ -170,11 +171,11 @@ func TestFileErrorKeepsFlagsInAdvice(t *testing.T) {
 
 func TestNullValueIsOnlyForHandlers(t *testing.T) {
 	values := []json.RawMessage{[]byte(`"a"`), []byte("null")}
-	if _, _, err := (api.TaskRequest{Run: []byte(`"echo"`), Values: values}).Spec(); err == nil || !strings.Contains(err.Error(), "value 2") {
+	if _, _, err := server.ParseSpec(api.TaskRequest{Run: []byte(`"echo"`), Values: values}); err == nil || !strings.Contains(err.Error(), "value 2") {
 		t.Errorf("command: got %v", err)
 	}
 	_, want, _ := workflow.Pack(values)
-	if _, got, err := (api.TaskRequest{Handler: "call", Values: values}).Spec(); err != nil || !reflect.DeepEqual(got.Values, want) {
+	if _, got, err := server.ParseSpec(api.TaskRequest{Handler: "call", Values: values}); err != nil || !reflect.DeepEqual(got.Values, want) {
 		t.Errorf("handler: got %v, %v", got, err)
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
-	"github.com/mwqueue/mw/internal/sys/dirid"
+	"github.com/mwqueue/mw/internal/sys/filetree"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )
@@ -42,7 +42,7 @@ func hintLocalProgram(spec task.Spec) {
 // the current directory. A path that the user typed refers to the worker's own file system.
 func identifyDirectory(c *cli.Context, spec *task.Spec) {
 	if spec.Dir != "" && spec.Handler == "" && !c.IsSet("dir") && !filepath.IsAbs(c.String("workdir")) {
-		spec.DirID = dirid.Of(spec.Dir)
+		spec.DirID = filetree.DirID(spec.Dir)
 	}
 }
 
@@ -51,7 +51,7 @@ func identifyDirectory(c *cli.Context, spec *task.Spec) {
 func warnEmptyFlags(c *cli.Context) {
 	for _, name := range []string{"at", "dir", "workdir"} {
 		if !isSchedule(c) && c.IsSet(name) && c.String(name) == "" && mentionsFlag(c, name) {
-			noteOnce("warning: --%s is empty, so it is ignored", name)
+			noteOncePerFlag(name, "warning: --%s is empty, so it is ignored", name)
 		}
 	}
 }
@@ -67,7 +67,7 @@ var valuePlaceholder = lazyregexp.New(`\{(\.|/|//|/\.)?\}`)
 func warnUnreplacedPlaceholders(c *cli.Context) {
 	for _, flag := range []string{"on-success", "on-failure", "dir", "fetch"} {
 		if found := valuePlaceholder().FindString(c.String(flag)); found != "" {
-			noteOnce("warning: %s is not replaced in --%s, which applies to the whole array", found, flag)
+			noteOncePerFlag(flag, "warning: %s is not replaced in --%s, which applies to the whole array", found, flag)
 		}
 	}
 	if found := valuePlaceholder().FindString(strings.Join(c.StringSlice("env"), " ")); found != "" {
@@ -78,18 +78,22 @@ func warnUnreplacedPlaceholders(c *cli.Context) {
 // innerShell matches the start of a command that runs its next argument as shell code.
 var innerShell = lazyregexp.New(`^(eval|trap|(\S*/)?(ba|da|k|z)?sh( -\w+)* -[a-z]*c)$`)
 
-// warnValuesAsCode warns about a placeholder inside the code for a second shell, which mw cannot quote. A
-// placeholder that is the whole code is meant to run.
-func warnValuesAsCode(spec task.Spec) {
+// warnValuesAsCode warns about a placeholder inside the code for a second shell, which mw cannot quote, if that
+// shell would interpret a value. A placeholder that is the whole code is meant to run.
+func warnValuesAsCode(spec task.Spec, valuesHaveSyntax func() bool) {
 	for _, words := range append(shellsyntax.Calls(spec.Shell), spec.Argv) {
 		for i, word := range words {
 			found := valuePlaceholder().FindString(word)
-			if found != "" && found != word && innerShell().MatchString(strings.Join(words[:i], " ")) {
+			isInCode := found != "" && found != word && innerShell().MatchString(strings.Join(words[:i], " "))
+			if isInCode && valuesHaveSyntax() {
 				noteOnce(`warning: %s runs the value of %s as shell code; pass it as an argument, as in: sh -c 'wc "$1"' sh {}`, words[0], found)
 			}
 		}
 	}
 }
+
+// isShellSyntax reports whether a shell may split or interpret a value.
+func isShellSyntax(value string) bool { return strings.ContainsAny(value, " \t\n'\"`$\\;&|<>()*?[{~#") }
 
 // isWorkflowFile reports whether name is a local YAML or JSON file that is not executable.
 func isWorkflowFile(name string) bool {

@@ -19,7 +19,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/launch/container"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/policy/rerun"
+	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -81,10 +81,11 @@ func newRepairCluster(t *testing.T) *repairCluster {
 	return c
 }
 
-func guardCommand() []string { return []string{must(os.Executable()), "guard"} }
+// guardCommand uses the binary of "make build", because a container needs a static guard.
+func guardCommand() []string { return []string{must(filepath.Abs("../../../../bin/mw")), "guard"} }
 
 // checkContainers returns an error unless a worker can use the stand-in runtime in testdata/bin. That requires
-// Linux and a statically linked test binary, which "make long" builds.
+// Linux.
 func checkContainers() error {
 	_, err := container.Find(container.Apptainer, guardCommand(), false, "")
 	return err
@@ -188,7 +189,7 @@ func (c *repairCluster) spec(id task.ID) task.Spec {
 	return must(c.queue.Describe(c.ctx, id, ops.Lookups{})).Spec
 }
 
-func (c *repairCluster) resume(id task.ID, how rerun.Request) (result ops.Rerun, refusal error) {
+func (c *repairCluster) resume(id task.ID, how retries.PlanRequest) (result ops.Rerun, refusal error) {
 	must(0, c.queue.ResumeMany(c.ctx, []task.ID{id}, how, func(r ops.Rerun, err error) { result, refusal = r, err }))
 	return result, refusal
 }

@@ -17,7 +17,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/option"
-	"github.com/mwqueue/mw/internal/policy/rerun"
+	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -220,11 +220,11 @@ func (m *repairModel) repair(run task.ID) task.ID {
 }
 
 // request returns a resume with or without the unchanged file. It checks that the file does not change the plan.
-func (m *repairModel) request(run task.ID, from ...string) rerun.Request {
-	plain, withFile := rerun.Request{From: from}, rerun.Request{From: from, File: m.correction(m.file, run)}
-	actions := func(how rerun.Request) map[string]rerun.Action {
+func (m *repairModel) request(run task.ID, from ...string) retries.PlanRequest {
+	plain, withFile := retries.PlanRequest{From: from}, retries.PlanRequest{From: from, File: m.correction(m.file, run)}
+	actions := func(how retries.PlanRequest) map[string]retries.Action {
 		how.DryRun = true
-		all := make(map[string]rerun.Action)
+		all := make(map[string]retries.Action)
 		for _, d := range must(m.resume(run, how)).Plan {
 			all[d.Name] = d.Action
 		}
@@ -233,7 +233,7 @@ func (m *repairModel) request(run task.ID, from ...string) rerun.Request {
 	if got, want := actions(withFile), actions(plain); !maps.Equal(got, want) {
 		m.t.Errorf("with the unchanged file, the plan is\n%v, want\n%v", got, want)
 	}
-	return []rerun.Request{plain, withFile}[m.rand.IntN(2)]
+	return []retries.PlanRequest{plain, withFile}[m.rand.IntN(2)]
 }
 
 // finish pauses and continues a run, opens its gates, and waits for its end.
@@ -321,7 +321,7 @@ func TestLongCorrectionKeepsEveryFlag(t *testing.T) {
 			}
 			want, first := settings(run), must(ops.FindStep(c.ctx, c.queue, run, "a"))
 			for range 2 {
-				run = must(c.resume(run, rerun.Request{File: c.correction(file, run)})).As.ID
+				run = must(c.resume(run, retries.PlanRequest{File: c.correction(file, run)})).As.ID
 				c.wait(run)
 			}
 			if got := settings(run); got != want || must(ops.FindStep(c.ctx, c.queue, run, "a")) != first {
@@ -333,7 +333,7 @@ func TestLongCorrectionKeepsEveryFlag(t *testing.T) {
 	file := fields{"tasks": fields{"a": "false"}}
 	run := c.submit(file, "--secret", "GIVEN=given")
 	c.wait(run)
-	if _, err := c.resume(run, rerun.Request{File: c.correction(file, failed)}); !errors.Is(err, submit.ErrNotAgain) {
+	if _, err := c.resume(run, retries.PlanRequest{File: c.correction(file, failed)}); !errors.Is(err, submit.ErrNotAgain) {
 		t.Errorf("a correction without the run's secret: got %v, want a refusal", err)
 	}
 }
@@ -344,7 +344,7 @@ func TestLongCorrectionAcceptsPastStartTime(t *testing.T) {
 	run := c.submit(fields{"tasks": fields{"a": "false"}})
 	c.wait(run)
 	file := c.correction(fields{"tasks": fields{"a": fields{"run": "true", "at": "2020-01-01T00:00:00Z"}}}, run)
-	if r := c.wait(must(c.resume(run, rerun.Request{File: file})).As.ID); r.Status != task.StatusDone {
+	if r := c.wait(must(c.resume(run, retries.PlanRequest{File: file})).As.ID); r.Status != task.StatusDone {
 		t.Errorf("the corrected run is %s: %s", r.Status, r.Last.Error)
 	}
 }

@@ -48,17 +48,7 @@ func SubmitCommand() *cli.Command {
 	}
 }
 
-const submitHelp = `Common flags (all flags are described below):
-   Waiting       --detach, --follow
-   Files         --input PATH, --fetch DIR, --here, --stdin
-   Environment   --env K=V, --secret NAME
-   Failures      --retries N, --timeout D, --on-failure CMD
-   Resources     --cpus N, --mem SIZE, --gpus N
-   Scheduling    --queue NAME, --priority N, --after TASKS, --at TIME
-   Naming        --name NAME, --key K
-   Workflows     --file FILE, --param K=V
-
-A single string is run with sh -c on the worker, or with bash if it uses bash
+const submitHelp = `A single string is run with sh -c on the worker, or with bash if it uses bash
 syntax. Several arguments, or arguments after --, are run as a program, without
 a shell. Flags for mw go before the command. The command does not inherit this
 shell's environment variables, working directory or stdin; use --env, --here and
@@ -331,7 +321,7 @@ func readCommand(c *cli.Context, argv, args []string) (spec task.Spec, err error
 		if strings.ContainsAny(args[0], " \t\n|&;<>()$`'\"\\*?[") {
 			spec.Shell = shellQuote(args[0])
 		}
-		if _, err := implyHere(c, &spec, args[0]); err != nil {
+		if err := implyHere(c, &spec, args[0]); err != nil {
 			return spec, err
 		}
 	default:
@@ -370,13 +360,7 @@ func readProgram(c *cli.Context, spec *task.Spec, args []string) (err error) {
 		return err
 	}
 	spec.Argv = args
-	remedy := "--"
-	isImplied, err := implyHere(c, spec, program)
-	if isImplied {
-		remedy = "--here --" // A plain "--" would turn off the implied --here.
-	}
-	cmdline.WarnMisplacedFlagWith(c, args, remedy)
-	return err
+	return implyHere(c, spec, program)
 }
 
 // isLocalProgram reports whether a word is the path of a file on this machine, as opposed to a name on PATH.
@@ -389,13 +373,13 @@ func isLocalProgram(word string) bool {
 }
 
 // implyHere runs a local program in the current directory, because its relative path would not exist in an
-// empty scratch directory. It reports whether it has changed the spec.
-func implyHere(c *cli.Context, spec *task.Spec, program string) (isImplied bool, err error) {
+// empty scratch directory.
+func implyHere(c *cli.Context, spec *task.Spec, program string) (err error) {
 	if spec.Dir != "" || scratchFlag(c) != "" || filepath.IsAbs(program) || !isLocalProgram(program) {
-		return false, nil
+		return nil
 	}
 	spec.Dir, err = os.Getwd()
-	return true, err
+	return err
 }
 
 // checkFollowedFile detects "mw submit -f etl.yaml", where -f was meant as --file. It returns a

@@ -58,8 +58,8 @@ func readArrayOf(c *cli.Context, spec *task.Spec, isJSON bool) (submit.Elements,
 	if isFanOut(c) || c.IsSet("array") {
 		warnUnreplacedPlaceholders(c)
 	}
-	if isFanOut(c) {
-		warnValuesAsCode(*spec)
+	if isFanOut(c) && err == nil && spec.Array != nil {
+		warnValuesAsCode(*spec, func() bool { return hasValue(*spec.Array, e.Values, isShellSyntax) })
 	}
 	return submit.Elements(e), cmdline.AsUsage(c, err)
 }

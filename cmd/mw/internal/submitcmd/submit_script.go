@@ -73,8 +73,6 @@ func submitScript(c *cli.Context) error {
 	line := cmdline.Argv(c)
 	if line = line[:len(line)-len(args)]; cmdline.AfterDoubleDash(cmdline.Argv(c), args) {
 		line = line[:len(line)-1]
-	} else {
-		cmdline.WarnMisplacedFlag(c, append([]string{filepath.Base(file)}, args...))
 	}
 	line = slices.Clone(line)
 	for _, f := range s.flags {

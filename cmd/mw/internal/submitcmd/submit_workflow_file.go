@@ -231,9 +231,6 @@ func parseTask(c *cli.Context, t taskfile.Task, cache flagCache) (fileTask, erro
 	ft.typed = ft.spec
 	fansOut := slices.ContainsFunc(t.After, func(l taskfile.Link) bool { return l.Field == "each-from" })
 	use := option.ScriptUse{IsScript: t.IsScript, HasItems: fansOut || isFanOut(ft.flags), HasNumbers: ft.flags.IsSet("array")}
-	if text := option.ScriptWarning(ft.spec, use); text != "" {
-		noteOnce("warning: step %s: %s", t.Name, text)
-	}
 	if err := option.ApplyScript(&ft.spec, use); err != nil {
 		return ft, cmdline.AsUsage(c, err)
 	}
@@ -351,10 +348,12 @@ func attachAll(c *cli.Context, client ops.Queue, plan []task.Step, w ops.Workflo
 	ended := make([]<-chan struct{}, len(refs))
 	for _, i := range order {
 		var before []<-chan struct{}
+		spec := plan[i].Spec
 		for _, a := range plan[i].After {
 			before = append(before, ended[a.Step])
+			spec.After = append(slices.Clip(spec.After), task.After{Task: refs[a.Step].ID, Each: a.Each})
 		}
-		ended[i] = all.Attach(ctx, refs[i], plan[i].Spec, plan[i].Name, before...)
+		ended[i] = all.Attach(ctx, refs[i], spec, plan[i].Name, before...)
 	}
 	return cmdline.Exit(all.Wait(ctx))
 }

@@ -4,7 +4,7 @@ import (
 	"io"
 	"os"
 
-	"github.com/mwqueue/mw/internal/sys/parentshell"
+	"github.com/mwqueue/mw/internal/sys/proc"
 	"golang.org/x/sys/unix"
 )
 
@@ -29,11 +29,11 @@ func hintUnusedStdin() (recheck func()) {
 		if isClosed && !hasData {
 			break
 		}
-		source := parentshell.Stdin()
-		hintIf(source == parentshell.Redirected || source == parentshell.Unknown && hasData)
+		source := proc.Stdin()
+		hintIf(source == proc.StdinRedirected || source == proc.StdinUnknown && hasData)
 		return func() {
 			hasData, _ := pollStdin()
-			hintIf(source == parentshell.Unknown && hasData)
+			hintIf(source == proc.StdinUnknown && hasData)
 		}
 	}
 	return func() {}

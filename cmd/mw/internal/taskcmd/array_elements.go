@@ -209,21 +209,11 @@ func (e elementSelection) status(c *cli.Context) error {
 	}.Print(c)
 }
 
-// maxElementWarnings limits the warnings that precede a table of elements, because all elements can have the same one.
-const maxElementWarnings = 3
-
-// noteElementWarnings prints the warnings of the first few elements that have one, and counts the others.
+// noteElementWarnings prints each kind of warning that the elements have.
 func noteElementWarnings(elements []ops.Element) {
-	warned := 0
 	for _, e := range elements {
-		if e.Record == nil || e.Record.Warning == "" {
-			continue
+		if e.Record != nil {
+			foreground.NoteWarnings(e.ID, *e.Record)
 		}
-		if warned++; warned <= maxElementWarnings {
-			console.Notef("warning: %s: %s", e.ID, console.Abbreviate(e.Record.Warning, maxWarningText))
-		}
-	}
-	if warned > maxElementWarnings {
-		console.Notef("%d of the listed elements have warnings; -o json prints all of them", warned)
 	}
 }

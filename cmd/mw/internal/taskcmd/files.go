@@ -13,7 +13,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/policy/lostfiles"
+	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -162,7 +162,7 @@ func showFiles(c *cli.Context, source foreground.FileSource) error {
 func attemptWithFiles(t ops.Details, number int) (submit.Result, error) {
 	r := submit.Result{ID: t.ID, Ended: t.Ended}
 	for _, a := range t.Runs {
-		leftFiles := a.Files > 0 || lostfiles.Reason(a.Attempt) != ""
+		leftFiles := a.Files > 0 || warning.LostFiles(a.Attempt) != ""
 		if a.Number == number || number == 0 && (leftFiles || r.Attempts == 0) {
 			r.Attempts, r.Last = a.Number, a.Attempt
 		}
@@ -172,8 +172,8 @@ func attemptWithFiles(t ops.Details, number int) (submit.Result, error) {
 		return r, nil
 	case t.Ended.IsZero():
 		return r, fmt.Errorf("%s has not finished; its files are available once it finishes", t.ID)
-	case lostfiles.Reason(r.Last) != "":
-		return r, fmt.Errorf("%s: %s", t.ID, lostfiles.Reason(r.Last))
+	case warning.LostFiles(r.Last) != "":
+		return r, fmt.Errorf("%s: %s", t.ID, warning.LostFiles(r.Last))
 	}
 	return r, fmt.Errorf("%s has no files", t.ID)
 }

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"io"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -158,7 +158,7 @@ func showLogs(c *cli.Context, client ops.Queue, id task.ID, merge bool, out *log
 
 // noteMaskedStdout prints a warning if stdout is selected and masking has changed it.
 func noteMaskedStdout(r submit.Result, out *logOutput) {
-	if out.stdout.w != io.Discard && strings.Contains(r.Last.Warning, attempts.MaskedStdoutWarning) {
+	if out.stdout.w != io.Discard && warning.Has(r.Last, warning.MaskedStdout) {
 		console.Notef("warning: %s: %s", r.ID, attempts.MaskedStdoutWarning)
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/journal"
-	"github.com/mwqueue/mw/internal/policy/rerun"
+	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/store/durable"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -55,7 +55,7 @@ Examples:
 }
 
 func resume(c *cli.Context) (err error) {
-	how := rerun.Request{From: c.StringSlice("from"), DryRun: c.Bool("dry-run")}
+	how := retries.PlanRequest{From: c.StringSlice("from"), DryRun: c.Bool("dry-run")}
 	switch how.Changes, err = submitcmd.ReadChanges(c); {
 	case err != nil:
 		return err
@@ -77,8 +77,9 @@ func resume(c *cli.Context) (err error) {
 	for _, id := range ids {
 		noteLaterEffects(c.Context, client, id, how.From)
 	}
-	var plan []rerun.Decision
+	var plan []retries.Decision
 	var failed error
+	reusesUploads := false
 	err = client.ResumeMany(c.Context, ids, how, func(r ops.Rerun, err error) {
 		if r.As.ID != "" {
 			err = cmp.Or(err, foreground.Detach(c, r.As)) // The ID is printed even after an error.
@@ -86,13 +87,16 @@ func resume(c *cli.Context) (err error) {
 		}
 		switch {
 		case err == nil:
-			plan = append(plan, r.Plan...)
+			plan, reusesUploads = append(plan, r.Plan...), reusesUploads || r.ReusesUploads
 		case failed != nil || errors.Is(err, submit.ErrSucceeded):
 			console.Notef("%s", cmdline.ErrorText(err))
 		default:
 			failed = err
 		}
 	})
+	if reusesUploads {
+		console.Notef("reusing the files that were uploaded for the original; if you have changed them, submit again instead")
+	}
 	if how.DryRun && len(plan) > 0 {
 		err = cmp.Or(err, planListing(plan).Print(c))
 	}
@@ -154,7 +158,7 @@ func readCorrection(c *cli.Context, client ops.Queue, id task.ID) (*task.Spec, e
 	}
 }
 
-// notePlan reports the parts of a resume that the user may not expect.
+// notePlan reports the parts of a resume or retry that the user may not expect.
 func notePlan(r ops.Rerun) {
 	for _, d := range r.Plan {
 		target := r.As.ID.Short()
@@ -166,7 +170,7 @@ func notePlan(r ops.Rerun) {
 		} else if d.Repeats {
 			console.Notef("%s runs again: %s", d.Name, d.Reason)
 		}
-		if d.Action == rerun.Drop {
+		if d.Action == retries.ActionDrop {
 			console.Notef("%s is dropped: %s", d.Name, d.Reason)
 		}
 		if d.Held {
@@ -178,11 +182,11 @@ func notePlan(r ops.Rerun) {
 	}
 }
 
-func planListing(plan []rerun.Decision) cmdline.Listing[rerun.Decision] {
-	return cmdline.Listing[rerun.Decision]{
+func planListing(plan []retries.Decision) cmdline.Listing[retries.Decision] {
+	return cmdline.Listing[retries.Decision]{
 		Rows:   plan,
 		Header: []string{"NAME", "ID", "ACTION", "REASON"},
-		Cells: func(d rerun.Decision) []string {
+		Cells: func(d retries.Decision) []string {
 			if d.Conditional {
 				d.Reason += "; a condition may skip it"
 			}
@@ -194,6 +198,6 @@ func planListing(plan []rerun.Decision) cmdline.Listing[rerun.Decision] {
 			}
 			return []string{d.Name, cmp.Or(d.Task.Short(), "-"), string(d.Action), d.Reason}
 		},
-		ID: func(d rerun.Decision) string { return string(d.Task) },
+		ID: func(d retries.Decision) string { return string(d.Task) },
 	}
 }

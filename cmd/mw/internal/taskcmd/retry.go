@@ -68,11 +68,16 @@ Examples:
 
 // retryNamed retries the tasks that the arguments name, and prints the new IDs.
 func retryNamed(c *cli.Context, client ops.Queue, targets ops.Targets) error {
-	code := 0
-	err := client.Retry(c.Context, targets, func(of task.ID, as ops.Ref, err error) error {
-		switch as, err = foreground.ResolveInterrupted(c.Context, client, as, err); {
+	code, noted := 0, make(map[task.ID]bool) // Several steps can share one new run.
+	err := client.Retry(c.Context, targets, func(r ops.Rerun, err error) error {
+		r.As, err = foreground.ResolveInterrupted(c.Context, client, r.As, err)
+		switch {
 		case err == nil:
-			return foreground.Detach(c, as)
+			if !noted[r.As.ID] {
+				notePlan(r)
+			}
+			noted[r.As.ID] = true
+			return foreground.Detach(c, r.As)
 		case errors.Is(err, submit.ErrNotEnded):
 			code = max(code, 1)
 		case len(targets.IDs) > 1 && (errors.Is(err, submit.ErrNoTask) || errors.Is(err, submit.ErrNotAgain)):
@@ -80,7 +85,7 @@ func retryNamed(c *cli.Context, client ops.Queue, targets ops.Targets) error {
 		case errors.Is(err, ops.ErrWouldSkip):
 			return cmdline.WithHint(err, "retry the dependency first")
 		case errors.Is(err, coordinator.ErrUnknownOutcome):
-			return cmdline.WithHint(err, `"mw ps" shows whether %s has been retried`, of)
+			return cmdline.WithHint(err, `"mw ps" shows whether %s has been retried`, r.Of)
 		default:
 			return err
 		}
@@ -93,10 +98,11 @@ func retryNamed(c *cli.Context, client ops.Queue, targets ops.Targets) error {
 // retryMatched retries the tasks that the filters match, and prints the new IDs.
 func retryMatched(c *cli.Context, client ops.Queue, targets ops.Targets) error {
 	code, skipped := 0, 0
-	err := client.Retry(c.Context, targets, func(_ task.ID, as ops.Ref, err error) error {
+	err := client.Retry(c.Context, targets, func(r ops.Rerun, err error) error {
 		switch {
 		case err == nil:
-			fmt.Fprintln(c.App.Writer, as.ID)
+			notePlan(r)
+			fmt.Fprintln(c.App.Writer, r.As.ID)
 		case errors.Is(err, ops.ErrWouldSkip):
 			skipped++
 		case c.Context.Err() != nil:

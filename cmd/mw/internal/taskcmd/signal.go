@@ -11,7 +11,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/record/signals"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -35,14 +35,14 @@ Examples:
    mw signal 42 USR1
    mw signal --to group 42.7 STOP`,
 		Flags: append([]cli.Flag{
-			&cli.StringFlag{Name: "to", Usage: "send the signal to `TARGET`: main (the command's program), group (its process group) or steps (programs that srun started)", DefaultText: signals.Main},
+			&cli.StringFlag{Name: "to", Usage: "send the signal to `TARGET`: main (the command's program), group (its process group) or steps (programs that srun started)", DefaultText: records.SignalMain},
 		}, cmdline.ServiceFlags()...),
 		Action: func(c *cli.Context) error {
 			args := c.Args().Slice()
 			if len(args) < 2 {
 				return cmdline.Usagef(c, "signal needs a task ID and a signal")
 			}
-			return signalTasks(c, args[:len(args)-1], signals.Action{Signal: args[len(args)-1], To: c.String("to")})
+			return signalTasks(c, args[:len(args)-1], records.Action{Signal: args[len(args)-1], To: c.String("to")})
 		},
 	}
 }
@@ -73,13 +73,13 @@ Examples:
 			if os.Getenv("MW_TASK_ID") != "" { // A task that requeues itself receives SIGTERM.
 				c.Context = context.WithoutCancel(c.Context)
 			}
-			return signalTasks(c, c.Args().Slice(), signals.Action{Requeue: true})
+			return signalTasks(c, c.Args().Slice(), records.Action{Requeue: true})
 		},
 	}
 }
 
 // signalTasks applies an action to each named task or range of elements.
-func signalTasks(c *cli.Context, names []string, action signals.Action) error {
+func signalTasks(c *cli.Context, names []string, action records.Action) error {
 	if err := action.Check(); err != nil {
 		return cmdline.Usagef(c, "%v", err)
 	}
@@ -101,7 +101,7 @@ func signalTasks(c *cli.Context, names []string, action signals.Action) error {
 				r.Elements, name = []string{elements[i]}, name+"."+elements[i]
 			}
 			switch _, err := connect.Signal(c.Context, client, id, r); {
-			case errors.Is(err, submit.ErrFinal), errors.Is(err, signals.ErrNotRunning), errors.Is(err, signals.ErrRefused):
+			case errors.Is(err, submit.ErrFinal), errors.Is(err, records.ErrNotRunning), errors.Is(err, records.ErrSignalRefused):
 				console.Notef("%s", cmdline.ErrorText(err))
 				failure = cmdline.Exit(1)
 			case err != nil:

@@ -268,6 +268,23 @@ func printFailures(c *cli.Context, idHeading string, rows []failureGroup) error 
 	}.Print(c)
 }
 
+// printFailedValues lists the first failed elements of an array with their values.
+func printFailedValues(c *cli.Context, t ops.Task, f *ops.Failures) error {
+	if len(f.Values) == 0 {
+		return nil
+	}
+	fmt.Fprintln(c.App.Writer)
+	err := cmdline.Listing[ops.FailedValue]{
+		Rows:   f.Values,
+		Header: []string{"FAILED ELEMENT", "VALUE"},
+		Cells:  func(v ops.FailedValue) []string { return []string{v.ID, console.Abbreviate(v.Value, 400)} },
+	}.Print(c)
+	if more := f.Failed - len(f.Values); more > 0 {
+		fmt.Fprintf(c.App.Writer, "and %d more: \"mw results %s.failed\" lists all\n", more, t.ID.Short())
+	}
+	return err
+}
+
 // printElementFailures prints the failure groups of an array, and the command that repairs them.
 func printElementFailures(c *cli.Context, t ops.Task, f *ops.Failures) error {
 	out := c.App.Writer
@@ -275,7 +292,7 @@ func printElementFailures(c *cli.Context, t ops.Task, f *ops.Failures) error {
 	for _, group := range f.Groups {
 		rows = append(rows, failureGroup{group.Count, group.How, firstNames(firstRanges(group)), group.Text, group.Variants})
 	}
-	if err := printFailures(c, "ELEMENTS", rows); err != nil {
+	if err := cmp.Or(printFailedValues(c, t, f), printFailures(c, "ELEMENTS", rows)); err != nil {
 		return err
 	}
 	fmt.Fprintln(out)

@@ -6,12 +6,12 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/record/webhook"
+	"github.com/mwqueue/mw/internal/records"
 )
 
 // webhookText describes a task's webhook and its delivery. It omits the URL, which may contain a token.
 func webhookText(t ops.Details, now time.Time) string {
-	host, _ := webhook.HostOf(t.Spec.Webhook) // The host is empty if the task has no webhook.
+	host, _ := records.WebhookHostOf(t.Spec.Webhook) // The host is empty if the task has no webhook.
 	switch d := t.Delivery; {
 	case d == nil && (host == "" || t.Ended.IsZero()):
 		return host
@@ -19,7 +19,7 @@ func webhookText(t ops.Details, now time.Time) string {
 		return host + ": there is no record of the delivery"
 	case d.Error == "":
 		return fmt.Sprintf("%s: %s", d.Host, d.State)
-	case d.State == webhook.Pending:
+	case d.State == records.DeliveryPending:
 		return fmt.Sprintf("%s: attempt %d failed: %s; next attempt in %s", d.Host, d.Attempts, d.Error, console.FormatUntil(d.Next, now))
 	default:
 		return fmt.Sprintf("%s: failed in attempt %d: %s; see \"mw webhook retry %s\"", d.Host, d.Attempts, d.Error, t.ID.Short())

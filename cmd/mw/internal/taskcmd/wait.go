@@ -121,7 +121,7 @@ func waitAll(ctx context.Context, c *cli.Context, client ops.Queue, ids []task.I
 			if text := r.Explain(); text != "" && !several {
 				console.Notef("%s", text)
 			}
-			foreground.NoteWarning(r)
+			foreground.NoteWarnings(string(r.ID), r.Last)
 			code = cmp.Or(r.ExitCode(), code)
 			awaited := r
 			awaited.ID = id // r may be the result of a retry

@@ -120,6 +120,8 @@ func stepDetails(s ops.Step) string {
 		parts = append(parts, view.ElementsText(t))
 	case t.Last.Error+t.Last.Warning != "":
 		parts = append(parts, console.Abbreviate(t.Last.Error+t.Last.Warning, 80))
+	case t.Group == ops.GroupDone && t.Spec.AwaitsItems():
+		parts = append(parts, "no items")
 	case t.Exit != nil && *t.Exit != 0:
 		parts = append(parts, "exit code "+view.ExitText(t.Exit))
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -19,7 +20,7 @@ func UsageText(a task.Attempt, needs task.Amounts) string {
 		cpus := task.Demand{Needs: needs}.Slots()
 		cpu += fmt.Sprintf(" (%.1f of %d CPUs)", float64(a.CPUMillis)/1000/took.Seconds(), cpus)
 	}
-	if n := needs[task.Memory]; n > 0 {
+	if n := ops.AttemptNeeds(&a, needs)[task.Memory]; n > 0 {
 		memory += " of " + task.SizeText(n)
 	}
 	return "CPU time " + cpu + ", peak memory " + memory

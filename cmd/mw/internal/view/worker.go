@@ -9,7 +9,6 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
-	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/task"
 )
@@ -59,7 +58,7 @@ func timeLeft(deadline, now time.Time) string {
 // machine.
 func httpAddr(addr, host string) string {
 	at, _, _ := net.SplitHostPort(addr)
-	if here, err := os.Hostname(); daemon.IsLoopback(at) && err == nil && host != "" && host != here {
+	if here, err := os.Hostname(); cmdline.IsLoopback(at) && err == nil && host != "" && host != here {
 		return ""
 	}
 	return addr

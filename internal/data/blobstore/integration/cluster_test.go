@@ -21,7 +21,6 @@ import (
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/data/blob/blobtest"
 	"github.com/mwqueue/mw/internal/data/blobstore"
-	"github.com/mwqueue/mw/internal/data/inputs"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/master"
@@ -130,18 +129,18 @@ func (c mortalConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-func blobOf(content []byte) inputs.Blob {
-	return inputs.Blob{Ref: blob.Sum(content), Source: blob.Bytes(content)}
+func blobOf(content []byte) blobstore.InputBlob {
+	return blobstore.InputBlob{Ref: blob.Sum(content), Source: blob.Bytes(content)}
 }
 
-func (c *cluster) upload(u *ops.Uploader, set inputs.Set) *task.Inputs {
+func (c *cluster) upload(u *ops.Uploader, set blobstore.InputSet) *task.Inputs {
 	namespace := must(u.Upload(c.ctx, set, ops.UploadProgress{Expect: func(int, int64) {}, Sent: func(int) {}}))
 	return &task.Inputs{Namespace: namespace}
 }
 
 // command uploads files with the given contents, and returns a task that needs them.
 func (c *cluster) command(u *ops.Uploader, contents ...int) task.Spec {
-	set, m, keys := inputs.Set{IsManifest: true}, blob.Manifest{}, []string{}
+	set, m, keys := blobstore.InputSet{IsManifest: true}, blob.Manifest{}, []string{}
 	for i, content := range contents {
 		file := blobOf(fmt.Append(nil, "file ", content))
 		set.Files, m = append(set.Files, file), append(m, blob.Entry{Path: blob.Name(fmt.Sprint(i)), Blob: file.Ref})
@@ -159,7 +158,7 @@ func (c *cluster) command(u *ops.Uploader, contents ...int) task.Spec {
 // call uploads a payload, and returns a task that passes it to the handler.
 func (c *cluster) call(u *ops.Uploader, payload int) task.Spec {
 	arguments := blobOf(fmt.Appendf(nil, `{"payload":%d}`, payload))
-	in := c.upload(u, inputs.Set{Root: arguments})
+	in := c.upload(u, blobstore.InputSet{Root: arguments})
 	in.Arguments = string(arguments.Ref)
 	return task.Spec{Handler: "work", Inputs: in}
 }
@@ -339,7 +338,7 @@ func (c *cluster) operate(rng *rand.Rand, tasks []submit.Task) {
 		if op == 8 {
 			_, refused = c.Resume(c.ctx, old.ID, retries.Changes{})
 		} else {
-			_ = c.Retry(c.ctx, ops.Targets{IDs: []task.ID{old.ID}}, func(_ task.ID, _ ops.Ref, err error) error { refused = err; return nil })
+			_ = c.Retry(c.ctx, ops.Targets{IDs: []task.ID{old.ID}}, func(_ ops.Rerun, err error) error { refused = err; return nil })
 		}
 		if errors.Is(refused, blob.ErrNotFound) {
 			err = refused

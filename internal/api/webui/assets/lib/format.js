@@ -71,7 +71,8 @@ export const excerpt = text => text.replace(/\x1b\[[0-9;]*[mK]/g, '').replace(/\
 export const pairs = map => Object.entries(map ?? {}).map(([key, value]) => `${key}=${value}`);
 
 /**
- * workerState returns the word for a worker's state. The API reports a disconnected worker as "gone".
- * @param {{state: string, disconnected?: boolean}} worker
+ * workerState returns the word for a worker's state. The API reports a disconnected worker as "gone", and a stopped
+ * worker as "down".
+ * @param {{state: string, disconnected?: boolean, stopped?: boolean}} worker
  */
-export const workerState = ({state, disconnected}) => disconnected ? 'disconnected' : state;
+export const workerState = ({state, disconnected, stopped}) => disconnected ? 'disconnected' : stopped ? 'stopped' : state;

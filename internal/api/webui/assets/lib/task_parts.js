@@ -44,11 +44,12 @@ export const Private = ({owner}) => html`<${Card}><${Empty}>Only ${owner ? `${ow
 /** @param {wire.TaskAttempt} attempt */
 export function usageFacts(attempt, needs = {}) {
   const seconds = (+new Date(attempt.ended) - +new Date(attempt.started)) / 1000;
+  const memory = attempt.allocation ? (attempt.allocation.mem ?? 0) / (attempt.allocation.nodes || 1) : needs.mem;
   return [
     ['Worker', attempt.worker && html`<${WorkerLink} instance=${attempt.worker} />`],
     ['Duration', elapsed(attempt.started, attempt.ended)],
     ['CPU time', attempt.peak_memory && duration((attempt.cpu_ms ?? 0) / 1000) + (seconds >= 1 ? ` (${((attempt.cpu_ms ?? 0) / 1000 / seconds).toFixed(1)} of ${needs.cpus ?? 1} CPUs)` : '')],
-    ['Peak memory', attempt.peak_memory && bytes(attempt.peak_memory) + (needs.mem ? ' of ' + bytes(needs.mem) : '')],
+    ['Peak memory', attempt.peak_memory && bytes(attempt.peak_memory) + (memory ? ' of ' + bytes(memory) : '')],
   ];
 }
 

@@ -30,8 +30,8 @@ export function DrainButton({worker: {name, instance, state, disconnected}}) {
 export const Usage = ({worker, resource}) => html`<${Meter} used=${usedOf(worker.used, resource)} total=${worker.capacity?.[resource]} format=${n => amount(resource, n)} />`;
 
 /** @param {wire.DashboardWorkerPage} page */
-function stateCounts({states, disconnected = 0}) {
-  const counts = {...states, disconnected, gone: (states.gone ?? 0) - disconnected};
+function stateCounts({states, disconnected = 0, stopped = 0}) {
+  const counts = {...states, disconnected, gone: (states.gone ?? 0) - disconnected, stopped, down: (states.down ?? 0) - stopped};
   return Object.entries(counts).filter(([, n]) => n > 0).map(([state, n]) => `${count(n)} ${state}`).join(' · ');
 }
 

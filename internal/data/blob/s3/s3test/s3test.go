@@ -26,7 +26,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/data/blob/s3"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/async"
 )
 
 // A Fault is the way in which one request fails.
@@ -163,7 +163,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) (err error) {
 	sum, digest := md5.Sum(body), r.Header.Get("Content-MD5")
 	switch {
 	case fault == Timeout:
-		return cmp.Or(ctxtime.Sleep(r.Context(), time.Minute), os.ErrDeadlineExceeded)
+		return cmp.Or(async.Sleep(r.Context(), time.Minute), os.ErrDeadlineExceeded)
 	case fault == Denied, request.Query.Has("location"):
 		s.fail(w, http.StatusForbidden, "AccessDenied")
 	case fault == SlowDown:

@@ -1,0 +1,133 @@
+package accesscmd
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/cmd/mw/internal/connect"
+	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
+	"github.com/mwqueue/mw/internal/api/client"
+	"github.com/urfave/cli/v2"
+	"golang.org/x/term"
+)
+
+// LoginCommand returns the "mw login" command.
+func LoginCommand() *cli.Command {
+	return &cli.Command{
+		Name:      "login",
+		Usage:     "store a token, so that commands use the HTTP API",
+		UsageText: "mw login [flags] URL",
+		Description: `Reads a token from MW_TOKEN, stdin or the terminal, verifies it, and stores it
+in ~/.config/mw/login.json together with the URL and the certificates from
+--tls-ca. Commands for tasks and queues then use the HTTP API, unless --servers
+or --access selects a direct connection.
+
+URL is the address of a master or a load balancer. Separate several addresses
+with commas.
+
+Examples:
+   mw login https://mw.example.com:7181
+   mw login --tls-ca ca.pem https://m1:7181,https://m2:7181 < token.txt`,
+		Flags:  cmdline.ServiceFlags(),
+		Action: logIn,
+	}
+}
+
+func logIn(c *cli.Context) (err error) {
+	login := connect.Login{URL: cmp.Or(c.Args().First(), cmdline.Global(c, "url"))}
+	if c.NArg() > 1 || login.URL == "" {
+		return cmdline.Usagef(c, "login takes one URL, such as https://mw.example.com:7181; the token is read from stdin")
+	}
+	if login, err = login.WithCA(c); err != nil {
+		return err
+	}
+	if login.Token, err = readToken(c.Context); err != nil {
+		return err
+	}
+	if login.Token == "" {
+		return cmdline.Usagef(c, `no token was given; an administrator creates one with "mw token create"`)
+	}
+	api, token, err := connect.OpenAPI(c, login)
+	if err != nil {
+		return err
+	}
+	defer api.Close()
+	if err := login.Save(connect.LoginPath()); err != nil {
+		return err
+	}
+	console.Notef("logged in to %s as %s, with the role %s", login.URL, token.Owner, token.Role)
+	if !strings.Contains(login.URL, ",") && isOneOfSeveralMasters(c.Context, api) {
+		console.Notef("hint: this login works only while that master is up; list every master's URL, separated by commas")
+	}
+	if cmdline.Global(c, "url") == "" && os.Getenv("MW_SERVERS")+os.Getenv("MW_ACCESS") != "" {
+		console.Notef("warning: MW_SERVERS or MW_ACCESS is set, so commands still connect directly; unset both, or set MW_URL")
+	}
+	return nil
+}
+
+// isOneOfSeveralMasters reports whether the client's URL is a master's own address, and another master also serves
+// the API. NB: any direct client can announce itself as a standby, so the other URLs must not be added to a login.
+func isOneOfSeveralMasters(ctx context.Context, api *client.Client) bool {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	list, _ := api.Masters(ctx) // The result only selects a hint.
+	urls := make(map[string]bool)
+	for _, m := range list.Masters {
+		if m.API != "" {
+			urls[m.API] = true
+		}
+	}
+	return len(urls) > 1 && urls[api.CurrentURL()]
+}
+
+// readToken blocks until the user has entered a token or ctx is done.
+func readToken(ctx context.Context) (string, error) {
+	if token := os.Getenv("MW_TOKEN"); token != "" {
+		return strings.TrimSpace(token), nil
+	}
+	fd := int(os.Stdin.Fd())
+	read := func() (string, error) { return bufio.NewReader(io.LimitReader(os.Stdin, 4096)).ReadString('\n') }
+	if state, err := term.GetState(fd); err == nil {
+		fmt.Fprint(os.Stderr, "Token: ")
+		defer fmt.Fprintln(os.Stderr)
+		defer term.Restore(fd, state) // Turn the echo on again after Ctrl-C.
+		read = func() (string, error) {
+			token, err := term.ReadPassword(fd)
+			return string(token), err
+		}
+	}
+	token, err := interrupt.Await(ctx, read)
+	if errors.Is(err, io.EOF) {
+		err = nil
+	}
+	return strings.TrimSpace(strings.TrimPrefix(token, "\ufeff")), err
+}
+
+// LogoutCommand returns the "mw logout" command.
+func LogoutCommand() *cli.Command {
+	return &cli.Command{
+		Name:        "logout",
+		Usage:       "delete the token that \"mw login\" stored",
+		UsageText:   "mw logout",
+		Description: "The token stays valid until it expires or an administrator revokes it.\n\nExample:\n   mw logout",
+		Action: cmdline.WithoutArguments(func(c *cli.Context) error {
+			os.Remove(signInPagePath()) // The page from "mw ui" contains the token too. It rarely exists.
+			err := os.Remove(connect.LoginPath())
+			if errors.Is(err, fs.ErrNotExist) {
+				console.Notef("not logged in")
+				return nil
+			}
+			return err
+		}),
+	}
+}

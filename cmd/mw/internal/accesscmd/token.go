@@ -1,0 +1,231 @@
+package accesscmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/cmd/mw/internal/connect"
+	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/security/auth"
+	"github.com/urfave/cli/v2"
+)
+
+// TokenCommand returns the "mw token" command.
+func TokenCommand() *cli.Command {
+	return &cli.Command{
+		Name:      "token",
+		Usage:     "create, list and revoke tokens for the HTTP API",
+		UsageText: "mw token [ls]\n   mw token create NAME [--role ROLE] [--expires D]\n   mw token revoke NAME",
+		Description: `A token lets a person or a program use the HTTP API. Its role is one of these:
+
+   viewer   lists tasks and reads the cluster's state
+   user     also submits tasks, and reads and changes the owner's tasks
+   worker   runs tasks as a remote worker, and nothing else
+   admin    has every permission
+
+Managing tokens requires an admin token, or a direct connection to the servers.
+With access files, that connection needs the role master or server.
+
+Examples:
+   mw token create alice
+   mw token create alice-ci --owner alice --expires 90d
+   mw token create dashboard --role viewer
+   mw token create resizer --role worker --handler resize --for alice
+   mw token create alice-ci-2 --replaces alice-ci
+   mw token revoke alice-ci`,
+		Flags: cmdline.GlobalFlags(),
+		Subcommands: []*cli.Command{
+			{
+				Name: "create", Usage: "create a token and print it", UsageText: "mw token create [flags] NAME",
+				Description: "The token is printed only once, because the cluster stores only its hash. See\n\"mw help token\" for the roles.",
+				Flags: append([]cli.Flag{
+					&cli.StringFlag{Name: "role", Value: string(auth.User), Usage: "grant the `ROLE` viewer, user, worker or admin"},
+					&cli.StringFlag{Name: "owner", Usage: "make `USER` the owner of the token's tasks", DefaultText: "the token's name"},
+					&cli.StringSliceFlag{Name: "queue", Usage: "restrict the token to the queue `QUEUE`; repeatable"},
+					&cli.StringSliceFlag{Name: "handler", Usage: "restrict the token to the handler `NAME`; repeatable"},
+					&cli.StringSliceFlag{Name: "for", Usage: "restrict a worker token to the tasks of `USER`; repeatable"},
+					&cli.DurationFlag{Name: "expires", Usage: "let the token expire after `D`", DefaultText: "never"},
+					&cli.StringFlag{Name: "replaces", Usage: "take over the tasks and schedules of the token `NAME` once it is invalid; the owner and the scope default to that token's"},
+				}, cmdline.ServiceFlags()...),
+				Action: createToken,
+			},
+			cmdline.ListCommand("token", "list the tokens", listTokens),
+			{
+				Name: "revoke", Usage: "revoke a token", UsageText: "mw token revoke [flags] NAME",
+				Description: `Every master rejects the token within a few seconds and ends its open requests.
+The owner's tasks and schedules continue.
+
+To rotate a token, first run "mw token create NEW --replaces NAME". Otherwise
+the token's tasks cannot use the API, except for declared durable functions.
+If the token has leaked, add --stop-work, which also accepts a revoked token.`,
+				Flags: append([]cli.Flag{
+					&cli.BoolFlag{Name: "stop-work", Usage: "also cancel the token's tasks and delete its schedules"},
+				}, cmdline.ServiceFlags()...),
+				Action: revokeToken,
+			},
+		},
+		Action: listTokens,
+	}
+}
+
+const accessHint = "managing tokens requires an access file with the role master or server, or an admin token"
+
+// withTokens connects to the API or to the servers, and calls the do function.
+func withTokens(c *cli.Context, do func(auth.Tokens) error) error {
+	switch login, err := connect.SelectedLogin(c); {
+	case err != nil:
+		return err
+	case login.URL != "":
+		client, _, err := connect.OpenAPI(c, login)
+		if err != nil {
+			return err
+		}
+		defer client.Close()
+		return do(client)
+	}
+	cfg, connected, err := connect.QuietConfig(c)
+	if err != nil {
+		return err
+	}
+	sessions := coordinator.NewClient(cfg)
+	defer sessions.Close()
+	if err := connect.WithTimeout(c, func(ctx context.Context) error {
+		_, err := sessions.Session(ctx)
+		return err
+	}); err != nil {
+		return err
+	}
+	connected()
+	if err = do(auth.Store{Sessions: sessions, Log: cfg.Log}); errors.Is(err, coordinator.ErrNoAuth) {
+		return cmdline.WithHint(err, accessHint)
+	}
+	return err
+}
+
+func tokenName(c *cli.Context) (string, error) {
+	if c.NArg() != 1 {
+		return "", cmdline.Usagef(c, "%s takes the name of one token", cmdline.CommandName(c))
+	}
+	return c.Args().First(), nil
+}
+
+func createToken(c *cli.Context) error {
+	name, err := tokenName(c)
+	if err != nil {
+		return err
+	}
+	t := auth.Token{Name: name, Owner: c.String("owner"), Role: auth.Role(c.String("role")), Replaces: c.String("replaces")}
+	t.Scope = auth.Scope{Queues: c.StringSlice("queue"), Handlers: c.StringSlice("handler"), Owners: c.StringSlice("for")}
+	if c.IsSet("expires") {
+		t.Expires = time.Now().Add(c.Duration("expires"))
+	}
+	if err := t.Validate(); err != nil {
+		return cmdline.Usagef(c, "%v", err)
+	}
+	return withTokens(c, func(tokens auth.Tokens) error {
+		secret, err := tokens.CreateToken(c.Context, t)
+		if errors.Is(err, auth.ErrTokenExists) {
+			return &cmdline.Failure{Err: err, Code: cmdline.ExitUsage, Hint: fmt.Sprintf("revoke it first, or choose another name and add --owner %s", cmp.Or(t.Owner, name))}
+		}
+		if err == nil && t.Role == auth.Worker && t.Scope.IsZero() {
+			console.Notef("this token can receive every owner's payloads and secrets; restrict a worker token with --for, --queue or --handler")
+		}
+		if err == nil {
+			_, err = fmt.Fprintln(c.App.Writer, secret)
+		}
+		return err
+	})
+}
+
+func revokeToken(c *cli.Context) error {
+	name, err := tokenName(c)
+	if err != nil {
+		return err
+	}
+	if c.Bool("stop-work") {
+		return revokeWithWork(c, name)
+	}
+	return withTokens(c, func(tokens auth.Tokens) error {
+		all, _ := tokens.Tokens(c.Context) // The list only selects the note, so it must not prevent a revocation.
+		err := tokens.RevokeToken(c.Context, name)
+		if errors.Is(err, auth.ErrNoToken) {
+			return cmdline.WithHint(err, `"mw token" lists the tokens`)
+		}
+		if err == nil {
+			console.Notef("revoked the token %s", name)
+			noteRemainingWork(name, all)
+		}
+		return err
+	})
+}
+
+// noteRemainingWork prints what continues after a plain revocation. The list is from before the revocation.
+func noteRemainingWork(name string, all []auth.Token) {
+	access := "declared durable functions keep its API access while their owner has a token with the same rights"
+	for _, t := range all {
+		if t.Name == name && !t.Role.Includes(auth.User) {
+			return
+		}
+		if t.Replaces == name && !t.Expired(time.Now()) {
+			access = "they have the API access of " + t.Name
+		}
+	}
+	console.Notef("its tasks and schedules continue, and %s", access)
+	console.Notef(`if the token has leaked, run "mw token revoke --stop-work %s"`, name)
+}
+
+func revokeWithWork(c *cli.Context, name string) error {
+	return connect.WithClient(c, func(client ops.Queue) error {
+		stopped, err := client.RevokeWithWork(c.Context, name)
+		switch {
+		case errors.Is(err, auth.ErrNoToken):
+			return cmdline.WithHint(err, `"mw token" lists the tokens`)
+		case errors.Is(err, api.ErrNoRoute):
+			return cmdline.WithHint(err, "the token is still valid, because --stop-work needs mw 1.3 on the masters; revoke it without that flag")
+		case errors.Is(err, coordinator.ErrNoAuth):
+			return cmdline.WithHint(err, accessHint)
+		case err != nil:
+			return err
+		}
+		console.Notef("revoked the token %s", name)
+		_, err = fmt.Fprintf(c.App.Writer, "schedules deleted: %d\ntasks cancelled: %d\n", stopped.Schedules, stopped.Tasks)
+		return err
+	})
+}
+
+func listTokens(c *cli.Context) error {
+	if err := cmp.Or(cmdline.NoArguments(c), cmdline.CheckOutput(c)); err != nil {
+		return err
+	}
+	return withTokens(c, func(tokens auth.Tokens) error {
+		all, err := tokens.Tokens(c.Context)
+		if err != nil {
+			return err
+		}
+		return cmdline.Listing[auth.Token]{
+			Rows:   all,
+			Header: []string{"NAME", "ROLE", "OWNER", "CREATED", "EXPIRES", "SCOPE"},
+			Cells: func(t auth.Token) []string {
+				return []string{t.Name, string(t.Role), t.Owner, t.Created.Local().Format(time.DateOnly), expiryText(t), t.Scope.String()}
+			},
+			ID: func(t auth.Token) string { return t.Name },
+		}.Print(c)
+	})
+}
+
+func expiryText(t auth.Token) string {
+	switch {
+	case t.Expires.IsZero():
+		return "never"
+	case t.Expired(time.Now()):
+		return "expired"
+	}
+	return t.Expires.Local().Format("2006-01-02 15:04")
+}

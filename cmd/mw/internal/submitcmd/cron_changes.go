@@ -1,0 +1,99 @@
+package submitcmd
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/option"
+	"github.com/mwqueue/mw/task"
+)
+
+// A setting is the value of one option of a schedule.
+type setting struct {
+	value    string
+	isHidden bool // the value may be secret, or means nothing to a reader
+}
+
+// replacedSettings describes each setting of a schedule that its new version has changed or dropped. It omits
+// the times, the commands, and the steps that the new version lacks.
+func replacedSettings(before, after ops.Schedule) (changes []string) {
+	changes = describeChanges("", scheduleSettings(before), scheduleSettings(after))
+	for _, step := range before.Steps {
+		i := slices.IndexFunc(after.Steps, func(s ops.StoredStep) bool { return s.Name == step.Name })
+		if i >= 0 && !isSingleArray(before) {
+			changes = append(changes, describeChanges("step "+step.Name+": ", specSettings(step.Spec), specSettings(after.Steps[i].Spec))...)
+		}
+	}
+	return changes
+}
+
+func describeChanges(prefix string, before, after map[string]setting) (changes []string) {
+	for _, name := range slices.Sorted(maps.Keys(before)) {
+		old, now := before[name], after[name]
+		was := console.Abbreviate(old.value, 100)
+		switch {
+		case old.value == "" || old.value == now.value:
+		case old.isHidden && now.value == "":
+			changes = append(changes, fmt.Sprintf("%sremoved %s", prefix, name))
+		case old.isHidden:
+			changes = append(changes, fmt.Sprintf("%schanged %s", prefix, name))
+		case now.value == "":
+			changes = append(changes, fmt.Sprintf("%sremoved %s, which was %s", prefix, name, was))
+		default:
+			changes = append(changes, fmt.Sprintf("%schanged %s from %s to %s", prefix, name, was, console.Abbreviate(now.value, 100)))
+		}
+	}
+	return changes
+}
+
+// isSingleArray reports whether a schedule's workflow only holds an array; see workflow.Recurring.
+func isSingleArray(s ops.Schedule) bool {
+	return len(s.Steps) == 1 && s.Steps[0].Name == "array" && s.Steps[0].Spec.Array != nil
+}
+
+func scheduleSettings(s ops.Schedule) map[string]setting {
+	settings := specSettings(s.Spec)
+	if isSingleArray(s) {
+		maps.Copy(settings, specSettings(s.Steps[0].Spec))
+	}
+	settings["zone"], settings["overlap"], settings["missed"] = setting{value: s.Zone}, setting{value: s.Overlap}, setting{value: s.Missed}
+	if s.Jitter > 0 {
+		settings["jitter"] = setting{value: cmdline.DurationArg(time.Duration(s.Jitter))}
+	}
+	if s.Spec.Workflow != nil {
+		for name, value := range s.Spec.Workflow.Params {
+			settings["param "+name] = setting{value: cmp.Or(value, `""`)}
+		}
+	}
+	return settings
+}
+
+// specSettings returns the options of a spec, by their JSON names. Every field counts unless it is excluded here, so
+// a new option needs no change.
+func specSettings(spec task.Spec) map[string]setting {
+	settings := make(map[string]setting)
+	for name, value := range spec.Env {
+		settings["env "+name] = setting{value: "=" + value, isHidden: true}
+	}
+	for _, f := range option.Fields() {
+		if f.Is(option.Managed | option.Ambient) {
+			f.In(&spec).SetZero()
+		}
+	}
+	spec.Shell, spec.Argv, spec.Env, spec.Workflow, spec.Requires = "", nil, nil, nil, nil
+	var fields map[string]json.RawMessage
+	_ = json.Unmarshal(spec.WithoutFileMetadata().Encode(), &fields) // a spec is a JSON object
+	for name, value := range fields {
+		isHidden := slices.Contains([]string{"stdin", "payload", "inputs", "encrypted_env", "on_success", "on_failure", "webhook"}, name)
+		settings[strings.ReplaceAll(name, "_", "-")] = setting{strings.Trim(string(value), `"`), isHidden}
+	}
+	return settings
+}

@@ -1,2 +1,0 @@
-// Package integration tests the guards of package create with a server, a master and a worker. It has only tests.
-package integration

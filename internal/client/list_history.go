@@ -1,0 +1,139 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/store/taskstore"
+	"github.com/mwqueue/mw/task"
+	"golang.org/x/sync/errgroup"
+)
+
+// A taskIterator yields tasks newest first. It merges the tasks in /tasks with the tasks in the
+// history.
+type taskIterator struct {
+	ids      []task.ID       // unread tasks in /tasks, newest first
+	blocks   []task.Seq      // unread history blocks, newest first
+	buffered []task.Finished // buffered tasks from the history, newest first
+
+	// If substring is not empty, the iterator skips history records that do not contain it.
+	substring string
+
+	// Reports whether a history task belongs to an earlier page and must be skipped; see
+	// [Query].Before.
+	onEarlierPage func(task.ID) bool
+}
+
+// newTaskIterator returns an iterator over the given tasks and over the history blocks that can
+// match q. The IDs must be sorted newest first. The second result is the total number of tasks.
+func newTaskIterator(ctx context.Context, s *coordinator.Session, ids []task.ID, q Query) (*taskIterator, int, error) {
+	w := &taskIterator{ids: ids, substring: q.Name, onEarlierPage: q.onEarlierPage}
+	names, err := Children(ctx, s, task.HistoryPath)
+	if err != nil || len(names) == 0 {
+		return w, len(ids), err
+	}
+	for _, name := range names {
+		if n, ok := task.ParseHistoryBlock(name); ok && q.matchesFinished() && !q.onEarlierPage((n * task.HistoryBlock).TaskID()) {
+			w.blocks = append(w.blocks, n)
+		}
+	}
+	slices.SortFunc(w.blocks, compareBlocks)
+	slices.Reverse(w.blocks)
+	data, _, err := s.Get(ctx, task.HistoryPath)
+	if errors.Is(err, coordinator.ErrNoNode) {
+		err = nil
+	}
+	return w, len(ids) + task.ParseHistoryTotal(data).Tasks, err
+}
+
+// compareBlocks orders the numbers of history blocks, oldest first.
+func compareBlocks(a, b task.Seq) int { return (a * task.HistoryBlock).Compare(b * task.HistoryBlock) }
+
+// done reports whether the iterator is exhausted.
+func (w *taskIterator) done() bool { return len(w.ids)+len(w.blocks)+len(w.buffered) == 0 }
+
+// next reads up to n tasks, and at least one unless none remain. It may be called again after an
+// error.
+func (w *taskIterator) next(ctx context.Context, s *coordinator.Session, n int, assignments taskstore.Assignments) ([]Task, error) {
+	v := *w
+	if err := v.fillBuffer(ctx, s, n); err != nil {
+		return nil, fmt.Errorf("read the history: %w", err)
+	}
+	var records []task.Finished
+	var live []task.ID
+	for len(records)+len(live) < n {
+		order := 0 // positive if the next task comes from the history
+		switch {
+		case len(v.buffered) > 0 && len(v.ids) > 0:
+			order = task.CompareIDs(v.buffered[0].ID, v.ids[0])
+		case len(v.buffered) > 0:
+			order = 1
+		case len(v.ids) > 0 && !v.isInFirstBlock():
+			order = -1
+		}
+		if order == 0 && len(v.buffered) > 0 { // the task moved to the history after it was listed
+			v.ids = v.ids[1:]
+			order = 1
+		}
+		if order == 0 {
+			break
+		}
+		if order > 0 {
+			records, v.buffered = append(records, v.buffered[0]), v.buffered[1:]
+		} else {
+			live, v.ids = append(live, v.ids[0]), v.ids[1:]
+		}
+	}
+	tasks, err := ReadSpecs(ctx, s, live, assignments)
+	if err == nil {
+		err = taskstore.RestoreSpecs(ctx, s, records)
+	}
+	if err != nil {
+		return nil, err
+	}
+	*w = v
+	for _, f := range records {
+		tasks = append(tasks, FromSnapshot(taskstore.FromHistory(f)))
+	}
+	slices.SortFunc(tasks, func(a, b Task) int { return task.CompareIDs(b.ID, a.ID) })
+	return tasks, nil
+}
+
+// isInFirstBlock reports whether the next unread history block may contain tasks that are newer
+// than w.ids[0], and must therefore be yielded before it.
+func (w *taskIterator) isInFirstBlock() bool {
+	if len(w.blocks) == 0 {
+		return false
+	}
+	seq, ok := w.ids[0].Seq()
+	return !ok || compareBlocks(task.HistoryOf(seq), w.blocks[0]) <= 0
+}
+
+// fillBuffer reads history blocks if the next task may come from the history. For a large n, it
+// reads several blocks concurrently.
+func (w *taskIterator) fillBuffer(ctx context.Context, s *coordinator.Session, n int) error {
+	for len(w.buffered) == 0 && len(w.blocks) > 0 && (len(w.ids) == 0 || w.isInFirstBlock()) {
+		blocks := w.blocks[:min(len(w.blocks), 1+n/task.HistoryBlock, taskstore.BlocksInFlight)]
+		tasks := make([][]task.Finished, len(blocks))
+		var g errgroup.Group
+		for i, block := range blocks {
+			g.Go(func() error {
+				h, err := taskstore.History(ctx, s, block)
+				for _, f := range slices.Backward(h.Having(w.substring)) {
+					if !w.onEarlierPage(f.ID) {
+						tasks[i] = append(tasks[i], f)
+					}
+				}
+				return err
+			})
+		}
+		if err := g.Wait(); err != nil {
+			return err
+		}
+		w.buffered, w.blocks = slices.Concat(tasks...), w.blocks[len(blocks):]
+	}
+	return nil
+}

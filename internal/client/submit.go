@@ -1,0 +1,81 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/mwqueue/mw/internal/security/seal"
+	"github.com/mwqueue/mw/task"
+)
+
+// Options apply to all tasks of one submit.
+type Options struct {
+	// Guards apply in addition to the guards that follow from the spec. They require a submit of one task or workflow.
+	Guards []Guard
+
+	// StepKey, if set, seals new steps although they are retries. A caller sets it after it has checked that the user
+	// may replace the commands of a sealed workflow.
+	StepKey seal.Key
+
+	// The values field holds the element values of an array, which its seal covers.
+	values [][]byte
+
+	// The generation field, if set, is the generation of /tasks that holds a task to which the specs refer. If /tasks
+	// has been recreated since, the error is [ErrGone].
+	generation *generation
+}
+
+// submit is the path of every task into the queue. It modifies specs, and returns one handle per spec. The handle
+// of a task that may not exist is nil. If an error occurs before the first write, there are no handles.
+func (c *Client) submit(ctx context.Context, specs []task.Spec, o Options) ([]*Handle, error) {
+	// Validate.
+	for i := range specs {
+		specs[i] = c.owned(ctx, specs[i])
+		if err := validate(specs[i]); err != nil {
+			return nil, fmt.Errorf("submit: %w", err)
+		}
+	}
+
+	// Upload what is too large for a znode, and keep all inputs in the blob store until the tasks exist.
+	inputs, err := c.upload(ctx, specs)
+	if err != nil {
+		return nil, fmt.Errorf("submit: %w", err)
+	}
+
+	// Seal.
+	removals := make(removalCache)
+	for i := range specs {
+		if specs[i], err = c.seal(ctx, specs[i], o, removals); err != nil {
+			return nil, err
+		}
+	}
+
+	// Create.
+	return c.creator.create(ctx, specs, inputs, o)
+}
+
+// validate checks a spec before its upload, which can still remove an oversized stdin.
+func validate(spec task.Spec) error {
+	spec.Stdin = spec.Stdin[:min(len(spec.Stdin), task.MaxStdin)]
+	return spec.WithRequires().Validate()
+}
+
+// Submit adds a task to the queue, and returns once the task is durable.
+func (c *Client) Submit(ctx context.Context, spec task.Spec) (*Handle, error) {
+	return c.SubmitOne(ctx, spec, Options{})
+}
+
+// SubmitMany adds many tasks to the queue, in concurrent transactions of up to 100 tasks.
+func (c *Client) SubmitMany(ctx context.Context, specs []task.Spec) ([]*Handle, error) {
+	return c.submit(ctx, slices.Clone(specs), Options{})
+}
+
+// SubmitOne is like [Client.Submit], with options.
+func (c *Client) SubmitOne(ctx context.Context, spec task.Spec, o Options) (*Handle, error) {
+	handles, err := c.submit(ctx, []task.Spec{spec}, o)
+	if err != nil {
+		return nil, err
+	}
+	return handles[0], nil
+}

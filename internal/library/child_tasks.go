@@ -1,0 +1,133 @@
+package library
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/mwqueue/mw/internal/launch/parent"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/journal"
+	"github.com/mwqueue/mw/internal/policy/warning"
+	"github.com/mwqueue/mw/internal/store/durable"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+)
+
+type noReuseKey struct{}
+
+// WithoutReuse implements mw.WithoutReuse.
+func WithoutReuse(ctx context.Context) context.Context {
+	return context.WithValue(ctx, noReuseKey{}, true)
+}
+
+// A CreateFunc submits one task, array or workflow.
+type CreateFunc func(context.Context, ops.Queue, task.Spec) (ops.Ref, error)
+
+// A BatchFunc submits independent tasks.
+type BatchFunc func(context.Context, ops.Queue, []task.Spec) ([]ops.Ref, error)
+
+// CreateTask returns the function that submits one task, with or without the option mw.Join.
+func CreateTask(joins bool) CreateFunc {
+	return func(ctx context.Context, via ops.Queue, spec task.Spec) (ops.Ref, error) {
+		if !joins {
+			return via.Submit(ctx, spec)
+		}
+		refs, err := ops.JoinEach(ctx, via, []task.Spec{spec}, []bool{true})
+		return refs[0], err
+	}
+}
+
+// createBatch is like CreateTask, for several tasks.
+func createBatch(joins bool) BatchFunc {
+	return func(ctx context.Context, via ops.Queue, all []task.Spec) ([]ops.Ref, error) {
+		if joins {
+			return ops.JoinEach(ctx, via, all, slices.Repeat([]bool{true}, len(all)))
+		}
+		return via.SubmitMany(ctx, all)
+	}
+}
+
+// SubmitOne submits a task, an array or a workflow, unless an earlier attempt of the calling handler has done so.
+func (c *Client) SubmitOne(ctx context.Context, spec task.Spec, e submit.Elements, create CreateFunc) (ops.Ref, error) {
+	if f := recorderOf(ctx); f != nil {
+		refs, err := f.submitChildren(ctx, c, []task.Spec{spec}, e.Values, create, nil)
+		return refs[0], err
+	}
+	if err := checkDeclaration(ctx, journal.Key{Kind: journal.Child, Name: spec.Name}); err != nil {
+		return ops.Ref{}, err
+	}
+	children, via := c.submitter(ctx)
+	return children.Submit(ctx, spec, e, func(s task.Spec) (ops.Ref, error) { return create(ctx, via, s) })
+}
+
+// SubmitMany is like SubmitOne, for independent tasks. It returns one reference per spec, even after an error.
+func (c *Client) SubmitMany(ctx context.Context, specs []task.Spec, joins bool) ([]ops.Ref, error) {
+	create, createAll := CreateTask(joins), createBatch(joins)
+	if f := recorderOf(ctx); f != nil {
+		return f.submitChildren(ctx, c, specs, nil, create, createAll)
+	}
+	if err := checkDeclaration(ctx, journal.Key{Kind: journal.Child, Name: "batch"}); err != nil {
+		return make([]ops.Ref, len(specs)), err
+	}
+	children, via := c.submitter(ctx)
+	return children.SubmitMany(ctx, specs,
+		func(all []task.Spec) ([]ops.Ref, error) { return createAll(ctx, via, all) },
+		func(s task.Spec) (ops.Ref, error) { return create(ctx, via, s) })
+}
+
+// submitter returns the submitter for new tasks, and its queue. If ctx belongs to a handler, the submitter
+// finds the children of the handler's earlier attempts.
+func (c *Client) submitter(ctx context.Context) (ops.ChildSubmitter[ops.Ref], ops.Queue) {
+	t := c.Queue(ctx)
+	s := ops.ChildSubmitter[ops.Ref]{
+		Parent:  parent.From(ctx),
+		NoReuse: ctx.Value(noReuseKey{}) != nil,
+		Joined:  func(r ops.Ref) (task.ID, bool) { return r.ID, r.Joined },
+		Failed: func(ctx context.Context, id task.ID) (bool, error) {
+			o, err := t.Outcome(ctx, id)
+			return o.Failed(), err
+		},
+	}
+	if s.Parent == nil {
+		return s, t
+	}
+	s.Find = t.TaskWithKey
+	s.Reused = func(id task.ID) { s.Parent.Warn(ops.ReuseWarning(id, "pass mw.WithoutReuse(ctx)")) }
+	if _, isDirect := t.(*ops.Direct); isDirect {
+		s.Unverified = func(text string) {
+			c.coordinator.Log.Warn().Msg(text)
+			s.Parent.Warn(warning.UnverifiedChild, text)
+		}
+	}
+	return s, t
+}
+
+// Wait waits for a task or a workflow, unless the order key of the calling handler blocks it.
+func (c *Client) Wait(ctx context.Context, r ops.Ref) (submit.Result, error) {
+	via := c.QueueOf(ctx, r)
+	if err := ops.CheckWait(ctx, parent.From(ctx), via, r.ID); err != nil {
+		return submit.Result{}, err
+	}
+	return via.Wait(ctx, r)
+}
+
+// Send sends a message, unless an earlier attempt of the calling handler has done so.
+func (c *Client) Send(ctx context.Context, to task.ID, m durable.Message) error {
+	f := recorderOf(ctx)
+	if f == nil {
+		if err := checkDeclaration(ctx, journal.Key{Kind: journal.Send, Name: m.Topic}); err != nil {
+			return err
+		}
+		sender, _ := c.submitter(ctx)
+		if a, ok := ctx.Value(attemptKey{}).(*Attempt); ok && a.running != nil && !isInStep(ctx) {
+			sender.Journal = a.running.Journal()
+		}
+		return sender.Send(ctx, c.Lookups(ctx), to, m)
+	}
+	_, err := f.record(ctx, sendCall(to, m.Topic, m.Key, m.Value), func(ctx context.Context, key string) ([]byte, error) {
+		m.Key = cmp.Or(m.Key, key)
+		return nil, c.Lookups(ctx).Send(ctx, to, m)
+	})
+	return err
+}

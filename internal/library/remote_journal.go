@@ -1,0 +1,98 @@
+package library
+
+import (
+	"context"
+	"errors"
+	"net/http"
+
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/api/client"
+	"github.com/mwqueue/mw/internal/policy/journal"
+)
+
+// NewJournal implements [parent.JournalHost]. An older master does not set Replay.
+func (j *remoteJob) NewJournal() *journal.Run {
+	return journal.NewRun(journalStore{j}, j.Replay || j.Attempt > 1)
+}
+
+// A journalStore implements [journal.Store] over the API.
+type journalStore struct{ job *remoteJob }
+
+func (s journalStore) Load(ctx context.Context) (entries []journal.Entry, err error) {
+	err = s.insist(ctx, func() error {
+		entries, err = s.job.worker.Client.LoadJournal(ctx, s.job.Instance, s.job.ID)
+		return err
+	})
+	return entries, err
+}
+
+func (s journalStore) Open(ctx context.Context) (l journal.Listing, err error) {
+	if !s.job.Durable {
+		return l, journal.ErrOldMaster
+	}
+	err = s.insist(ctx, func() error {
+		l, err = s.job.worker.Client.OpenJournal(ctx, s.job.Instance, s.job.ID)
+		return err
+	})
+	return l, err
+}
+
+func (s journalStore) Peek(ctx context.Context) (p journal.Progress, err error) {
+	err = s.insist(ctx, func() error {
+		p, err = s.job.worker.Client.PeekJournal(ctx, s.job.Instance, s.job.ID)
+		return err
+	})
+	return p, err
+}
+
+func (s journalStore) Apply(ctx context.Context, r journal.Request) (reply journal.Reply, err error) {
+	if !s.job.Durable { // An older master rejects these fields.
+		r.Detail, r.Sent = "", nil
+	}
+	err = s.insist(ctx, func() error {
+		reply, err = s.job.worker.Client.WriteEntry(ctx, s.job.Instance, s.job.ID, r)
+		return err
+	})
+	return reply, err
+}
+
+// insist repeats a request until it succeeds or is refused.
+func (s journalStore) insist(ctx context.Context, request func() error) (err error) {
+	answered := s.job.worker.retry(ctx, func() error {
+		err = request()
+		problem, isProblem := errors.AsType[*api.Problem](err)
+		switch {
+		case errors.Is(err, journal.ErrRefused), errors.Is(err, journal.ErrStale):
+		case errors.Is(err, api.ErrNoRoute):
+			err = journal.Refusef("durable functions need mw 1.2: upgrade the masters")
+		case errors.Is(err, client.ErrProxyLimit), isProblem && isRejection(problem.Status):
+			err = journal.Refusef("%v", err)
+		default:
+			return err
+		}
+		return nil
+	})
+	if !answered {
+		return context.Cause(ctx)
+	}
+	return err
+}
+
+func isRejection(status int) bool {
+	return status == http.StatusBadRequest || status == http.StatusRequestEntityTooLarge || status == http.StatusUnprocessableEntity
+}
+
+// haltReport returns the report of a job that its journal has halted.
+func haltReport(h *journal.Halt) api.JobReport {
+	switch {
+	case h.Awaits != "":
+		return api.JobReport{Outcome: "snoozed", Awaits: h.Awaits, RetryAfter: api.Duration(h.Delay)}
+	case h.Stale:
+		return api.JobReport{Outcome: "cancelled"}
+	case h.Cancelled:
+		return api.JobReport{Outcome: "cancelled", Error: h.Reason}
+	case h.Stopped:
+		return api.JobReport{Outcome: "interrupted"}
+	}
+	return api.JobReport{Outcome: "failed", Error: h.Reason, Permanent: h.Refused}
+}

@@ -1,0 +1,56 @@
+package retries
+
+import "testing"
+
+func TestPlanFollowsDependencies(t *testing.T) {
+	done, failed, partly := Node{State: NodeSucceeded}, Node{}, Node{Elements: 3, Undone: 1}
+	for _, tt := range []struct {
+		name             string
+		input, dependent Node
+		edge             Edge
+		want             Action
+	}{
+		{"unaffected", done, done, Edge{}, ActionReuse},
+		{"stale", failed, done, Edge{}, ActionRun},
+		{"stale elements", partly, partly, Edge{}, ActionRun},
+		{"own failure", done, partly, Edge{}, ActionComplete},
+		{"counterparts", partly, partly, Edge{ElementWise: true}, ActionComplete},
+		{"forced counterparts", Node{State: NodeSucceeded, Forced: "changed"}, partly, Edge{ElementWise: true}, ActionRun},
+		{"allowed failure", Node{State: NodeAccepted}, done, Edge{}, ActionReuse},
+		{"false condition", failed, Node{State: NodeAccepted}, Edge{}, ActionRun},
+		{"manual retry", done, done, Edge{Outdated: true}, ActionRun},
+	} {
+		tt.dependent.After = []Edge{tt.edge}
+		if got := Plan([]Node{tt.input, tt.dependent})[1].Action; got != tt.want {
+			t.Errorf("%s: got %s, want %s", tt.name, got, tt.want)
+		}
+	}
+}
+
+func TestPlanRepeatsUndoneSetup(t *testing.T) {
+	const ok, bad = NodeSucceeded, NodeUnsuccessful
+	for _, tt := range []struct {
+		name                       string
+		first, load, other, unlock NodeState
+		want                       [5]Action // lock, first, load, other, unlock
+	}{
+		{"a dependent has failed", ok, bad, ok, ok, [5]Action{ActionRun, ActionRun, ActionRun, ActionReuse, ActionRun}},
+		{"a dependent and the teardown have failed", ok, bad, ok, bad, [5]Action{ActionRun, ActionRun, ActionRun, ActionReuse, ActionRun}},
+		{"another step has failed", ok, ok, bad, ok, [5]Action{ActionRun, ActionReuse, ActionReuse, ActionRun, ActionRun}},
+		{"another step and the teardown have failed", ok, ok, bad, bad, [5]Action{ActionReuse, ActionReuse, ActionReuse, ActionRun, ActionRun}},
+		{"the teardown has failed", ok, ok, ok, bad, [5]Action{ActionReuse, ActionReuse, ActionReuse, ActionReuse, ActionRun}},
+	} {
+		plan := Plan([]Node{
+			{State: ok, UndoneBy: "unlock"},
+			{State: tt.first, After: []Edge{{Node: 0}}},
+			{State: tt.load, After: []Edge{{Node: 1}}},
+			{State: tt.other},
+			{State: tt.unlock, Finally: true, After: []Edge{{Node: 0, TornDown: tt.unlock == ok}, {Node: 1}, {Node: 2}, {Node: 3}}},
+		})
+		for i, d := range plan {
+			if d.Action != tt.want[i] {
+				t.Errorf("%s: node %d: got %s, want %s", tt.name, i, d.Action, tt.want[i])
+			}
+		}
+	}
+}

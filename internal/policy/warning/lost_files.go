@@ -1,0 +1,25 @@
+package warning
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/mwqueue/mw/task"
+)
+
+// FilesNotKept in an attempt's error means that all of its files are missing. The text is part of the record's format, and
+// the history keeps it.
+const FilesNotKept = "files not kept"
+
+// LostFiles returns why files of the attempt are missing, or "" if the worker has kept all of them. An attempt with
+// missing files can succeed, so every reader of its files must call LostFiles.
+func LostFiles(a task.Attempt) string {
+	if strings.Contains(a.Error, FilesNotKept) {
+		return a.Error
+	}
+	w, found := Find(a, UnreadableFiles)
+	if !found || len(a.Elements) > 0 { // An array only quotes its elements' warnings.
+		return ""
+	}
+	return cmp.Or(w.Message, UnreadableFilesPhrase)
+}

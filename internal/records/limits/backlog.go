@@ -1,0 +1,202 @@
+package limits
+
+import (
+	"encoding/json"
+	"slices"
+)
+
+// This file implements backpressure: limits on the number and size of waiting tasks.
+//
+// Clients create tasks directly in ZooKeeper, so the master cannot reject a submit. Instead, the
+// master publishes a [Backlog] with the usage of each limited [Scope]. Each client adds its own recent
+// submits to that usage in a [Ledger], and rejects the tasks that do not fit.
+//
+// A new kind of scope needs a case in [ScopesOf], and usage and limits from the scheduler.
+
+const (
+	// BacklogPath is the znode that holds the [Backlog]. It does not exist until a limit is in effect.
+	BacklogPath = "/backlog"
+
+	// BacklogCapability is the capability of masters to maintain the [Backlog]. No task requires it.
+	BacklogCapability = "backlog"
+
+	// DefaultBacklogTasks and DefaultBacklogBytes are the default limits of a cluster.
+	DefaultBacklogTasks = 2_000_000
+	DefaultBacklogBytes = 2 << 30
+)
+
+// A Scope is a set of tasks that share a limit.
+type Scope struct {
+	// Kind is "cluster", or else "queue" or "owner" with a Name. The limit of the owner "*" applies to each owner
+	// without an entry. The kinds "keys" and "children" count reserved tasks, and apply to specs with "key_for" and
+	// "parent"; with a Name, they apply to that owner. Clients ignore other kinds.
+	Kind string `json:"scope"`
+	Name string `json:"name,omitempty"`
+}
+
+// The kinds of scopes.
+const (
+	KindCluster = "cluster"
+	KindQueue   = "queue"
+	KindOwner   = "owner"
+
+	// These scopes count finished tasks that the master must not evict. With a name, they are one owner's share.
+	KindChildren = "children" // the descendants of unfinished tasks
+	KindKeys     = "keys"     // tasks whose idempotency keys have a requested lifetime
+)
+
+// IsReservation reports whether the scope counts finished tasks instead of waiting tasks.
+func (s Scope) IsReservation() bool { return s.Kind == KindChildren || s.Kind == KindKeys }
+
+// ReservationRemedy returns advice for a full scope of finished tasks.
+func (s Scope) ReservationRemedy() string {
+	const raise = `, or raise the budget with "mw master --reserve-bytes"`
+	if s.Kind == KindKeys {
+		return "wait until keys expire, use a shorter --key-for" + raise
+	}
+	return "finish or cancel the parents, delete finished children with mw rm" + raise
+}
+
+// String returns the scope as a noun phrase, such as "queue nightly".
+func (s Scope) String() string {
+	if s.IsReservation() && s.Name != "" {
+		return s.Name + "'s share of " + Scope{Kind: s.Kind}.String()
+	}
+	switch s.Kind {
+	case KindCluster:
+		return "the cluster"
+	case KindChildren:
+		return "the budget for children of unfinished tasks"
+	case KindKeys:
+		return "the budget for reserved idempotency keys"
+	}
+	return s.Kind + " " + s.Name
+}
+
+// A BacklogTask holds the properties that determine a task's scopes and its usage.
+type BacklogTask struct {
+	Queue string
+	Owner string
+	Bytes int64 // see [BacklogSize]
+
+	IsChild, ReservesKey bool // the task needs room in [KindChildren] or [KindKeys]
+}
+
+// ScopesOf returns the scopes that a task counts against while it waits.
+func ScopesOf(t BacklogTask) [3]Scope {
+	return [...]Scope{{Kind: KindCluster}, {KindQueue, t.Queue}, {KindOwner, t.Owner}}
+}
+
+// anyOwner is the scope of the default limit. It applies to every owner without an entry.
+var anyOwner = Scope{KindOwner, DefaultOwner}
+
+// valueBlockBytes is the typical size of a full znode of array values.
+const valueBlockBytes = 128 << 10
+
+// BacklogSize returns the bytes that a task counts for, given the size of its spec and the number of znodes
+// with its array values. Only the last of those znodes can be small, and it is not counted.
+func BacklogSize(specBytes, valueBlocks int) int64 {
+	return int64(specBytes) + int64(max(0, valueBlocks-1))*valueBlockBytes
+}
+
+// BacklogUsage is an amount of waiting tasks. In a limit, a zero field means no limit.
+type BacklogUsage struct {
+	Tasks int64 `json:"tasks"` // the number of tasks
+	Bytes int64 `json:"bytes"` // the size of their specs, plus 128 KiB for each znode of array values after the first
+}
+
+// Plus returns the sum of two amounts.
+func (u BacklogUsage) Plus(v BacklogUsage) BacklogUsage {
+	return BacklogUsage{u.Tasks + v.Tasks, u.Bytes + v.Bytes}
+}
+
+// Exceeds reports whether the amount is above a limit.
+func (u BacklogUsage) Exceeds(limit BacklogUsage) bool {
+	return limit.Tasks > 0 && u.Tasks > limit.Tasks || limit.Bytes > 0 && u.Bytes > limit.Bytes
+}
+
+// A BacklogEntry is the limit and the usage of one scope.
+type BacklogEntry struct {
+	Scope
+	Limit BacklogUsage `json:"limit"` // the scope's limit
+	Used  BacklogUsage `json:"used"`  // its waiting tasks
+}
+
+// smallTask is the size of a small spec. A scope without room for it counts as full.
+const smallTask = 128
+
+// IsFull reports whether the scope has no room for another task.
+func (e BacklogEntry) IsFull() bool { return e.Used.Plus(BacklogUsage{1, smallTask}).Exceeds(e.Limit) }
+
+// IsHigh reports whether the usage deserves a warning. The threshold is three quarters of a limit.
+// For the cluster it is one quarter, because that limit is far above ordinary use.
+func (e BacklogEntry) IsHigh() bool {
+	quarters := int64(3)
+	if e.Kind == KindCluster {
+		quarters = 1
+	}
+	return e.IsFull() || BacklogUsage{e.Used.Tasks * 4 / quarters, e.Used.Bytes * 4 / quarters}.Exceeds(e.Limit)
+}
+
+// IsLow reports whether the usage is so far below the threshold of [BacklogEntry.IsHigh] that a warning is over.
+func (e BacklogEntry) IsLow() bool {
+	e.Used = e.Used.Plus(BacklogUsage{e.Used.Tasks / 2, e.Used.Bytes / 2})
+	return !e.IsHigh()
+}
+
+// margin is more than clients can submit between two scans of the master.
+var margin = BacklogUsage{Tasks: 200_000, Bytes: 256 << 20}
+
+// IsWithinReach reports whether the usage is high, or clients could fill the scope before the master notices.
+func (e BacklogEntry) IsWithinReach() bool { return e.IsHigh() || e.Used.Plus(margin).Exceeds(e.Limit) }
+
+// A Backlog is the data of [BacklogPath].
+//
+//mw:record Backlog: The data of /backlog.
+type Backlog struct {
+	Next   uint32         `json:"next"`   // the usage includes all lower task numbers; a client adds its own later tasks
+	Scopes []BacklogEntry `json:"scopes"` // one entry for each scope that clients must check
+}
+
+// ParseBacklog parses a record. Invalid data gives a record without limits.
+func ParseBacklog(data []byte) (r Backlog) {
+	if len(data) == 0 || json.Unmarshal(data, &r) != nil {
+		return Backlog{}
+	}
+	return r
+}
+
+// Encode is the inverse of [ParseBacklog].
+func (r Backlog) Encode() []byte {
+	data, _ := json.Marshal(r) // cannot fail: a record has only strings and numbers
+	return data
+}
+
+// Find returns the entry of a scope, and reports whether the record has it. An owner without an entry
+// has the default limit, if there is one, and no usage.
+func (r Backlog) Find(s Scope) (BacklogEntry, bool) {
+	i := slices.IndexFunc(r.Scopes, func(e BacklogEntry) bool { return e.Scope == s })
+	if i < 0 && s.Kind == KindOwner && s.Name != "" && s != anyOwner {
+		if e, ok := r.Find(anyOwner); ok {
+			return BacklogEntry{Scope: s, Limit: e.Limit}, true
+		}
+	}
+	if i < 0 {
+		return BacklogEntry{}, false
+	}
+	return r.Scopes[i], true
+}
+
+// Equal reports whether two records have the same effect on clients.
+func (r Backlog) Equal(other Backlog) bool {
+	return slices.Equal(r.Scopes, other.Scopes) && (r.Next == other.Next || len(r.Scopes) == 0)
+}
+
+// Restricts reports whether r has a new limit or a newly full scope, compared with an older record.
+// Clients must then discard their cached records.
+func (r Backlog) Restricts(old Backlog) bool {
+	return slices.ContainsFunc(r.Scopes, func(e BacklogEntry) bool {
+		was, _ := old.Find(e.Scope)
+		return was.Limit != e.Limit || e.IsFull() && !was.IsFull()
+	})
+}

@@ -1,0 +1,2 @@
+// Package async holds small tools for goroutines: sleeps, tickers, wake-ups, inboxes, pools and bounded fan-outs.
+package async

@@ -1,5 +1,0 @@
-//go:build !linux && !darwin
-
-package dirid
-
-func kindOf(string) kind { return unknown }

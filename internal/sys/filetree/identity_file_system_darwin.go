@@ -1,0 +1,17 @@
+package filetree
+
+import "golang.org/x/sys/unix"
+
+func kindOf(dir string) kind {
+	var fs unix.Statfs_t
+	if unix.Statfs(dir, &fs) != nil {
+		return unknown
+	}
+	switch unix.ByteSliceToString(fs.Fstypename[:]) {
+	case "apfs", "hfs":
+		return local
+	case "nfs":
+		return network
+	}
+	return unknown
+}

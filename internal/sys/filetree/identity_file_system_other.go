@@ -1,0 +1,5 @@
+//go:build !linux && !darwin
+
+package filetree
+
+func kindOf(string) kind { return unknown }

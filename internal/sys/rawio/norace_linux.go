@@ -1,9 +1,0 @@
-//go:build !race
-
-package rawio
-
-// These hooks do nothing without the race detector. See race_linux.go.
-
-func raceBeforeWrite([]byte) {}
-
-func raceAfterRead([]byte) {}

@@ -1,0 +1,52 @@
+package socket
+
+import (
+	"net"
+	"syscall"
+)
+
+// RawTCPConn is a TCP connection that uses a [RawStream]. It supports one concurrent reader and one
+// concurrent writer.
+type RawTCPConn struct {
+	*net.TCPConn
+	stream *RawStream
+}
+
+// WrapTCP wraps a plain TCP connection in a *[RawTCPConn]. It returns any other connection unchanged.
+func WrapTCP(nc net.Conn) net.Conn {
+	tcp, ok := nc.(*net.TCPConn)
+	if !ok {
+		return nc
+	}
+	stream, err := NewRawStream(tcp)
+	if err != nil {
+		return nc
+	}
+	return &RawTCPConn{TCPConn: tcp, stream: stream}
+}
+
+// Read implements [net.Conn].
+func (c *RawTCPConn) Read(b []byte) (int, error) {
+	n, err := c.stream.Read(b)
+	switch e := err.(type) {
+	case syscall.Errno:
+		err = &net.OpError{Op: "read", Net: "tcp", Source: c.LocalAddr(), Addr: c.RemoteAddr(), Err: e}
+	case *net.OpError:
+		e.Op = "read" // replaces "raw-read", which would confuse users
+	}
+	return n, err
+}
+
+// TryWrite writes as much of b as possible without blocking, and returns the number of bytes
+// written. On an error it returns 0; a following Write reports the error.
+func (c *RawTCPConn) TryWrite(b []byte) int { return c.stream.TryWrite(b) }
+
+// Write implements [net.Conn].
+func (c *RawTCPConn) Write(b []byte) (int, error) {
+	n := c.TryWrite(b)
+	if n == len(b) {
+		return n, nil
+	}
+	more, err := c.TCPConn.Write(b[n:])
+	return n + more, err
+}

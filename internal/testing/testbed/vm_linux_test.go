@@ -1,0 +1,167 @@
+package testbed
+
+import (
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"strings"
+	"testing"
+
+	"github.com/mwqueue/mw/compat"
+	"github.com/mwqueue/mw/zkserver/reference"
+)
+
+// lastReleaseWithoutCgroups is 1.3.0, in which only commands with --mem have a cgroup.
+const lastReleaseWithoutCgroups = "3a14e556"
+
+const initVM = "mw cluster init --systemd --address 127.0.0.1 -- --slots 4"
+
+// A boot takes long, so the subtests share one machine.
+func TestInteropVM(t *testing.T) {
+	reference.Interop(t)
+	if runtime.GOARCH != "amd64" {
+		t.Skip("the machine is an amd64; not tested: a host with its own kernel")
+	}
+	release, err := compat.Program(lastReleaseWithoutCgroups)
+	if err != nil {
+		t.Fatal(err)
+	}
+	vm := NewVM(t, map[string]string{"old": release, "new": filepath.Join(Repository(t), "bin", "mw")})
+	t.Run("reload", func(t *testing.T) { testReload(t, vm.For(t)) })
+	vm.Run("install /opt/new /usr/local/bin/mw; sync; " + initVM)
+	for _, test := range []struct {
+		name string
+		run  func(*testing.T, *VM)
+	}{
+		{"settings", testSettings}, {"leak", testLeak}, {"fork loop", testForkLoop}, {"daemon", testDaemon},
+		{"power cut", testPowerCut}, {"clock step", testClockStep},
+	} {
+		t.Run(test.name, func(t *testing.T) { test.run(t, vm.For(t)) })
+	}
+}
+
+// submit submits a command without waiting, and returns the task's ID.
+func submit(vm *VM, flags, command string) string {
+	vm.t.Helper()
+	return vm.Run("mw submit --detach " + flags + " " + Quote(command) + " 2> /dev/null")
+}
+
+// start submits a command that runs the script and then waits. The returned function lets the command finish, and checks
+// that it succeeds in its first attempt.
+func start(vm *VM, flags, script string) (finish func()) {
+	vm.t.Helper()
+	dir := vm.Run("dir=$(mktemp -d); chmod 777 $dir; mkfifo -m 666 $dir/finish; echo $dir")
+	id := submit(vm, flags, script+"\ntouch "+dir+"/ready; read _ < "+dir+"/finish; /bin/true")
+	vm.Await("test -e " + dir + "/ready")
+	return func() {
+		vm.t.Helper()
+		expect(vm.t, vm.Run("mw status "+id), `attempt 1 +running`)
+		expect(vm.t, vm.Run("echo > "+dir+"/finish; mw wait "+id+"; mw status "+id), `attempt 1 +done`)
+	}
+}
+
+func expect(t testing.TB, text, pattern string) {
+	t.Helper()
+	if !regexp.MustCompile(pattern).MatchString(text) {
+		t.Fatalf("no match for %q in:\n%s", pattern, text)
+	}
+}
+
+// watchServices fails the test if one of mw's services restarts during it.
+func watchServices(t *testing.T, vm *VM) {
+	const script = "systemctl show --property MainPID mw-server mw-master mw-worker; pgrep task-guard"
+	before := vm.Run(script)
+	t.Cleanup(func() {
+		if after := vm.Run(script); after != before {
+			t.Errorf("the processes have changed from\n%s\nto\n%s", before, after)
+		}
+	})
+}
+
+// daemon is a command that leaves a process with a new session and title. Setting the title overwrites the environment.
+const daemon = `perl -MPOSIX -e 'pipe R, W; if (fork) { close W; <R>; exit } setsid; $0 = "the-daemon"; close W; sleep' > /dev/null 2>&1`
+
+func testReload(t *testing.T, vm *VM) {
+	vm.Run("install /opt/old /usr/local/bin/mw; " + initVM)
+	running := []func(){start(vm, "", ""), start(vm, "--mem 50M", "")}
+	for _, count := range []string{"1", "2"} { // from the release, and then from the working tree; each starts one more task
+		vm.Run("install /opt/new /usr/local/bin/mw; systemctl reload mw-worker")
+		vm.Await("test $(journalctl --unit mw-worker | grep -c 'worker reloaded') = " + count)
+		running = append(running, start(vm, "", "grep -q tasks/mw- /proc/self/cgroup || exit 1"))
+		if count == "1" {
+			vm.Run("mw submit " + Quote(daemon) + "; ! pgrep -f '^the-daemon'")
+		}
+	}
+	for _, finish := range running {
+		finish()
+	}
+}
+
+func testSettings(t *testing.T, vm *VM) {
+	show := Quote(`cd /sys/fs/cgroup$(cut -d: -f3 /proc/self/cgroup); sleep 1; echo $(cat cpu.weight cpu.max memory.max /proc/self/oom_score_adj)`)
+	expect(t, vm.Run("mw submit --cpus 3 "+show), `(?m)^300 max \d+ max 500$`)
+	expect(t, vm.Run("mw submit "+show), `(?m)^100 max \d+ max 500$`)
+	expect(t, vm.Run("mw submit --mem 64M "+show), `(?m)^100 max \d+ 67108864 0$`)
+	expect(t, vm.Run("for pid in $(pgrep -x 'mw|task-guard'); do cat /proc/$pid/oom_score_adj; done | sort -u"), `^-900$`)
+}
+
+func testLeak(t *testing.T, vm *VM) {
+	const leak = `perl -e 'push @all, "x" x (1e7 + $_) for 1 .. 1e6'`
+	watchServices(t, vm)
+	small := start(vm, "", "")
+	// This task has more than half of the memory, so it is larger than the leak can become.
+	large := start(vm, "--mem 700M", `mkfifo full; perl -e 'vec($x, 600e6, 8) = 1; open F, ">full"; close F; sleep' & cat full; trap 'kill $! || exit 1' EXIT`)
+
+	status := vm.Run("id=" + submit(vm, "", leak) + "; mw wait $id || mw status $id")
+	expect(t, status, `(?s)attempt 1 +failed.*host ran out of memory`)
+	large()
+	small()
+	status = vm.Run("id=" + submit(vm, "--mem 50M", leak) + "; mw wait $id || mw status $id")
+	expect(t, status, `(?s)attempt 1 +failed.*used more than its --mem 50M`)
+	expect(t, vm.Run("id="+submit(vm, "", "exit 3")+"; mw wait $id || mw status $id | grep -c 'out of memory' || true"), `(?m)^0$`)
+}
+
+func testForkLoop(t *testing.T, vm *VM) {
+	watchServices(t, vm)
+	other := start(vm, "", "")
+	id := submit(vm, "", `perl -MPOSIX -e '$0 = "fork-loop"; $SIG{TERM} = "IGNORE"; while (1) { setsid; defined fork or sleep 300 }'`)
+	vm.Await("grep -v '^max 0' /sys/fs/cgroup/system.slice/mw-worker.service/mw-*-tasks/*/pids.events")
+	expect(t, vm.Run("mw submit 'echo alive | cat'"), "alive")
+	vm.Run("mw cancel " + id + "; ! mw wait " + id)
+	vm.Await("! pgrep -f '^fork-loop'")
+	other()
+}
+
+func testDaemon(t *testing.T, vm *VM) {
+	const count = "pgrep -cf '^the-daemon'"
+	other := start(vm, "", daemon)
+	expect(t, vm.Run("mw submit "+Quote(daemon)), "killed 1 process")
+	expect(t, vm.Run(count), "^1$")
+	other()
+	expect(t, vm.Try(count).Stdout, "^0")
+}
+
+func testPowerCut(t *testing.T, vm *VM) {
+	running := submit(vm, "", `test $MW_ATTEMPT = 2 || { touch /tmp/running; sleep 1d; }`)
+	vm.Await("test -e /tmp/running")
+	done := submit(vm, "", `echo 4711 > "$MW_RESULT"`)
+	vm.Run("mw wait " + done)
+	accepted := submit(vm, "--after "+running, "true")
+	vm.PowerOff()
+
+	vm.PowerOn()
+	expect(t, vm.Await("mw results "+done), "4711")
+	expect(t, vm.Run("mw wait "+accepted+"; mw status "+running), `attempt 2 +done`)
+}
+
+func testClockStep(t *testing.T, vm *VM) {
+	at := func(offset string) string { return "--at $(date -u -d '" + offset + "' +%FT%TZ)" }
+	vm.Run("date -s '+2 days'; mw submit true; date -s '-2 days'")
+	later := submit(vm, at("+1 day"), "true")
+	due := vm.Run("date -d '+30 seconds' +%s")
+	vm.Run("mw submit " + at("@"+due) + " 'test $(date +%s) -ge " + due + "'")
+	if status := vm.Run("mw status " + later); strings.Contains(status, "attempt 1") {
+		t.Errorf("a task has started a day early:\n%s", status)
+	}
+	expect(t, vm.Try("mw doctor").Stdout, `(?m)^clocks`)
+}

@@ -1,0 +1,227 @@
+package mw
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"strconv"
+
+	"github.com/mwqueue/mw/internal/library"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+)
+
+// A Kind is a type of task, with arguments of type A and a result of type R. Programs that submit
+// tasks and workers that run them share the same definition.
+type Kind[A, R any] struct {
+	name string
+	settings
+	err error // set if the definition is invalid; every use of the kind returns it
+}
+
+// Define returns a kind of task. The name routes tasks to their handler, and the mw command
+// displays it. The options are the defaults for every task of the kind.
+//
+// If the name or an option is invalid, the error is returned when a task is submitted or a worker
+// is run.
+func Define[A, R any](name string, options ...Option) *Kind[A, R] {
+	k := &Kind[A, R]{name: name, settings: settings{codec: library.JSONCodec{}}}
+	err := k.apply(options)
+	k.spec.Handler, k.spec.Name = name, name
+	if err == nil {
+		defaults := k.spec
+		defaults.OrderContinue = false // The order key usually comes with each submit.
+		err = defaults.Validate()
+	}
+	if err != nil {
+		k.err = fmt.Errorf("mw: define %q: %w", name, err)
+	}
+	return k
+}
+
+// Name returns the name that the kind was defined with.
+func (k *Kind[A, R]) Name() string { return k.name }
+
+// Handle registers the handle function in mux as the handler for tasks of this kind. The package
+// documentation describes the effect of the errors that a handler returns.
+func (k *Kind[A, R]) Handle(mux *Mux, handle func(ctx context.Context, args A) (R, error)) {
+	err := k.err
+	if handle == nil {
+		err = fmt.Errorf("mw: the handler of %s is nil", k.name)
+	}
+	mux.add(k.name, k.isDurable, err, func(ctx context.Context, a *library.Attempt) error {
+		a.EnterHandler()
+		var args A
+		if err := library.DecodeArgs(k.codec, a.Payload, &args); err != nil {
+			return Permanent(err)
+		}
+		result, err := handle(ctx, args)
+		if err != nil {
+			return err
+		}
+		if a.Result, err = library.EncodeResult(k.codec, result, a.MaxResult); err != nil {
+			return Permanent(err)
+		}
+		return nil
+	})
+}
+
+// None is the result type for tasks that have no result, as in Define[Mail, mw.None]("mail"). See
+// [Kind.Do].
+type None struct{}
+
+// Do is like [Kind.Handle], for a function that returns no result.
+func (k *Kind[A, R]) Do(mux *Mux, do func(ctx context.Context, args A) error) {
+	if do == nil {
+		k.Handle(mux, nil)
+		return
+	}
+	k.Handle(mux, func(ctx context.Context, args A) (none R, err error) { return none, do(ctx, args) })
+}
+
+// Submit enqueues a task and returns when it is stored durably. Submit retries until ctx is done,
+// and its retries never create a duplicate. The error wraps [ErrUnknown] if ctx ended while the
+// outcome was still unknown.
+//
+// If ctx belongs to a [Durable] function, a later attempt gets the same task instead of a duplicate. So does a later
+// attempt of any other handler, unless the task has failed; see [WithoutReuse].
+func (k *Kind[A, R]) Submit(ctx context.Context, c *Client, args A, options ...Option) (*Task[A, R], error) {
+	var joins bool
+	spec, err := k.specOf(args, options, settings{joins: &joins})
+	if err != nil {
+		return nil, err
+	}
+	ref, err := c.conn.SubmitOne(ctx, spec, submit.Elements{}, library.CreateTask(joins))
+	if err != nil {
+		return nil, fmt.Errorf("mw: submit %s: %w", k.name, err)
+	}
+	return &Task[A, R]{kind: k, c: c, ref: ref, fromID: joins && ref.Joined}, nil
+}
+
+// SubmitMany submits one task for each element of args, in batches of about 100 per transaction. It
+// returns the tasks in the order of args. After an error, the entries are nil for tasks that were
+// not created or whose outcome is unknown.
+//
+// With the [Key] option, each task's key is that key plus the task's index: "import-7/0",
+// "import-7/1" and so on. This makes the whole call safe to repeat.
+func (k *Kind[A, R]) SubmitMany(ctx context.Context, c *Client, args []A, options ...Option) ([]*Task[A, R], error) {
+	specs := make([]task.Spec, len(args))
+	var joins bool
+	for i, a := range args {
+		var err error
+		if specs[i], err = k.specOf(a, options, settings{joins: &joins}); err != nil {
+			return make([]*Task[A, R], len(args)), err
+		}
+		if specs[i].Key != "" {
+			specs[i].Key += "/" + strconv.Itoa(i)
+		}
+	}
+	refs, err := c.conn.SubmitMany(ctx, specs, joins)
+	tasks := make([]*Task[A, R], len(args))
+	for i, ref := range refs {
+		if ref.ID != "" {
+			tasks[i] = &Task[A, R]{kind: k, c: c, ref: ref, fromID: joins && ref.Joined}
+		}
+	}
+	if err != nil {
+		err = fmt.Errorf("mw: submit many %s: %w", k.name, err)
+	}
+	return tasks, err
+}
+
+// specOf returns the spec of one task. The caller sets base.schedule if the task is the recurring
+// task of a schedule.
+func (k *Kind[A, R]) specOf(args A, options []Option, base settings) (task.Spec, error) {
+	payload, err := library.EncodeArgs(k.codec, args)
+	if err != nil {
+		return task.Spec{}, fmt.Errorf("mw: submit %s: %w", k.name, err)
+	}
+	base.spec.Payload = payload
+	return k.buildSpec(base, options)
+}
+
+// buildSpec returns a task's spec. It starts from the base settings, which hold the payload or the
+// array, and applies the kind's options and then the given options.
+func (k *Kind[A, R]) buildSpec(base settings, options []Option) (task.Spec, error) {
+	if k.err != nil {
+		return task.Spec{}, k.err
+	}
+	one := settings{spec: library.CloneSpec(k.spec), schedule: base.schedule, step: base.step, join: k.join}
+	one.spec.Payload, one.spec.Array = base.spec.Payload, base.spec.Array
+	if err := one.apply(options); err != nil {
+		return task.Spec{}, fmt.Errorf("mw: submit %s: %w", k.name, err)
+	}
+	if one.join {
+		if base.joins == nil {
+			return task.Spec{}, fmt.Errorf("mw: submit %s: the Join option is not valid for a step, a schedule or an outbox", k.name)
+		}
+		if err := ops.CheckJoin(one.spec); err != nil {
+			return task.Spec{}, fmt.Errorf("mw: submit %s: %w", k.name, err)
+		}
+		*base.joins = true
+	}
+	one.spec.Handler, one.spec.Name = k.name, k.name
+	return one.spec, nil
+}
+
+// Task returns a handle for a previously submitted task. The ID may be "task-0000000042" or "42".
+// Task does not contact the server: if the task does not exist or has another kind, the handle's
+// methods return errors that wrap [ErrNoTask].
+func (k *Kind[A, R]) Task(c *Client, id string) (*Task[A, R], error) {
+	parsed, err := task.ParseID(id)
+	if err != nil {
+		return nil, fmt.Errorf("mw: %w", err)
+	}
+	return &Task[A, R]{kind: k, c: c, ref: c.conn.RefOf(parsed), fromID: true}, nil
+}
+
+// Tasks yields the tasks of this kind that are in one of the given states, newest first. Without
+// states, it yields all tasks of the kind. Finished tasks are included while they are in the
+// history, 30 days by default. A token with the role user lists only its owner's tasks. An error
+// ends the iteration.
+func (k *Kind[A, R]) Tasks(ctx context.Context, c *Client, states ...State) iter.Seq2[*Task[A, R], error] {
+	q := submit.Query{Name: k.name, NoControl: true}
+	for _, s := range states {
+		if s == Running {
+			s = submit.StateAssigned
+		}
+		q.States = append(q.States, string(s))
+	}
+	return func(yield func(*Task[A, R], error) bool) {
+		via, q := c.conn.Lookups(ctx), q
+		var err error
+		if q.Owner, err = library.ListedOwner(ctx, via); err != nil {
+			yield(nil, fmt.Errorf("mw: tasks of %s: %w", k.name, err))
+			return
+		}
+		for t, err := range via.All(ctx, q) {
+			if err != nil {
+				yield(nil, fmt.Errorf("mw: tasks of %s: %w", k.name, err))
+				return
+			}
+			if t.Spec.Handler != k.name && !t.SpecGone { // Skip shell commands that have the same name as this kind.
+				continue
+			}
+			found := &Task[A, R]{kind: k, c: c, ref: c.conn.RefOf(t.ID)}
+			if !t.Ended.IsZero() {
+				found.final = &t
+			}
+			if !yield(found, nil) {
+				return
+			}
+		}
+	}
+}
+
+// MaxResult is the maximum size of an encoded result, in bytes. The limit for an [Array] element is
+// 1 KiB. If the cluster has a blob store, both limits are 64 MiB. Store larger results elsewhere and
+// return a reference to them.
+const MaxResult = task.MaxResult
+
+// A Codec encodes and decodes arguments and results. It must be safe for concurrent use. See
+// [Encoding].
+type Codec interface {
+	Marshal(v any) ([]byte, error)
+	Unmarshal(data []byte, v any) error
+}

@@ -1,0 +1,176 @@
+package submit
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/client"
+	"github.com/mwqueue/mw/internal/policy/placement"
+	"github.com/mwqueue/mw/internal/security/caller"
+	"github.com/mwqueue/mw/internal/store/inventory"
+	"github.com/mwqueue/mw/task"
+)
+
+// A Worker describes a registered worker instance, or a dead instance that still has assignments.
+type Worker = client.Worker
+
+// Workers lists the workers and their assignments, sorted by instance. It includes dead workers
+// whose tasks the master has not reassigned yet.
+func (c *Client) Workers(ctx context.Context) ([]Worker, error) {
+	return client.Fetch(ctx, c.core(), "list workers", func(s *coordinator.Session) ([]Worker, error) {
+		return client.ReadWorkers(ctx, s)
+	})
+}
+
+// Leads reports whether there is an active master.
+func (c *Client) Leads(ctx context.Context) (bool, error) {
+	return client.Fetch(ctx, c.core(), "check for an active master", func(s *coordinator.Session) (bool, error) {
+		_, leads, err := s.Exists(ctx, task.MasterPath)
+		return leads, err
+	})
+}
+
+// ErrNoWorker reports that no registered worker has the given name.
+var ErrNoWorker = errors.New("submit: no such worker")
+
+// Drain stops or resumes new assignments to a worker, and returns the affected workers. The name is
+// either an instance name, or a worker name that selects all instances of that worker. Running
+// tasks continue, at most until d.HandBack has elapsed. The master applies the change within
+// moments. The error wraps [ErrNoWorker] if no worker matches, and [ErrNotUnderstood] if the master
+// does not support draining. A drain with a reason also applies to later instances with the same name.
+func (c *Client) Drain(ctx context.Context, name string, d task.Drain) ([]Worker, error) {
+	verb := "drain"
+	if !d.Draining {
+		verb = "undrain"
+	}
+	return client.Fetch(ctx, c.core(), fmt.Sprintf("%s %.100q", verb, name), func(s *coordinator.Session) (drained []Worker, _ error) {
+		if _, err := c.core().CheckMasterSupports(ctx, s, []string{task.WordDrain}); err != nil {
+			return nil, err
+		}
+		// The record is written first, so that an instance that registers concurrently either reads it or is listed.
+		isRecorded, err := drainNode(ctx, s, name, &d)
+		if err != nil {
+			return nil, err
+		}
+		workers, err := client.ReadWorkers(ctx, s)
+		if err != nil {
+			return nil, err
+		}
+		for _, w := range workers {
+			if !w.Alive && !isRecorded || w.Instance != name && w.Name != name && task.InstanceName(w.Instance) != name {
+				continue
+			}
+			update := func(old []byte) []byte {
+				if !w.Alive && inventory.IsDeclaredDead(w.Instance, old) { // An undrain must not withdraw the declaration.
+					return old
+				}
+				return d.Update(old)
+			}
+			if err := updateWorkerRecord(ctx, s, w.Instance, update); errors.Is(err, coordinator.ErrNoNode) {
+				continue // the worker left after it was listed
+			} else if err != nil {
+				return nil, err
+			}
+			w.Drained = d.Draining
+			drained = append(drained, w)
+		}
+		if len(drained) == 0 && !isRecorded {
+			return nil, ErrNoWorker
+		}
+		return drained, nil
+	})
+}
+
+// updateWorkerRecord rewrites the record that holds a worker's drain setting and signal requests. It retries
+// after a version conflict or a lost reply.
+func updateWorkerRecord(ctx context.Context, s *coordinator.Session, instance string, update func([]byte) []byte) error {
+	path := task.AssignmentsPath(instance)
+	for {
+		old, stat, err := s.Get(ctx, path)
+		if err != nil {
+			return err
+		}
+		_, err = s.Set(ctx, path, update(old), stat.Version)
+		if ctx.Err() != nil || !errors.Is(err, coordinator.ErrBadVersion) && !errors.Is(err, coordinator.ErrUnknownOutcome) {
+			return err
+		}
+	}
+}
+
+// drainNode stores a drain that has a reason in the node record of a worker or instance, or removes the stored drain.
+// It reports whether the request applies to a record. A drain without a reason gets the stored reason, if any.
+func drainNode(ctx context.Context, s *coordinator.Session, name string, d *task.Drain) (isRecorded bool, err error) {
+	instances, err := client.Children(ctx, s, task.AssignPath)
+	if err != nil {
+		return false, err
+	}
+	if slices.Contains(instances, name) {
+		name = task.InstanceName(name)
+	}
+	hasInstance := slices.ContainsFunc(instances, func(instance string) bool { return task.InstanceName(instance) == name })
+	reason, now := d.Reason, time.Now().UTC()
+	isDown := false
+	err = inventory.UpdateNode(ctx, s, name, func(r *inventory.Node) {
+		isDown = !hasInstance && r.Exists()
+		switch {
+		case !d.Draining:
+			r.Reason, r.DrainedBy, r.DrainedAt = "", "", time.Time{}
+			isRecorded = isRecorded || r.Exists()
+		case reason != "" && (hasInstance || r.Exists()):
+			r.Reason, r.DrainedBy, r.DrainedAt = reason, caller.From(ctx).Name, now
+			isRecorded = true
+		}
+		d.Reason = r.Reason
+	})
+	if err == nil && isDown && !isRecorded {
+		err = nodeDownError{}
+	}
+	return isRecorded, err
+}
+
+// A nodeDownError reports a drain without a reason, which needs a running worker.
+type nodeDownError struct{}
+
+func (nodeDownError) Error() string {
+	return "the node is down; give a reason (--reason) to keep it drained when its worker starts"
+}
+
+func (nodeDownError) Unwrap() error { return ErrNoWorker }
+
+// Startable asks the active master which waiting tasks would start if enough workers like w joined.
+// It needs a direct connection to the master.
+func (c *Client) Startable(ctx context.Context, w task.Registration) (s placement.Startable, err error) {
+	err = c.core().WithSession(ctx, func(session *coordinator.Session) error {
+		return c.core().Master().QueryWithin(ctx, session, client.LongQueryTimeout, "/startable?worker="+url.QueryEscape(string(w.Encode())), &s)
+	})
+	if errors.Is(err, client.ErrUnsupportedQuery) {
+		err = errors.New("the master is too old for autoscaling: upgrade it")
+	}
+	if err != nil {
+		return placement.Startable{}, fmt.Errorf("submit: ask the master for waiting tasks: %w", err)
+	}
+	return s, nil
+}
+
+// An Answer is a master's or worker's report about its process and machine.
+type Answer = client.Answer
+
+// AskMaster fetches the machine report of the active or most recent master.
+func (c *Client) AskMaster(ctx context.Context) Answer {
+	return c.core().AskMaster(ctx)
+}
+
+// AskWorkers fetches the machine reports of all registered workers, keyed by instance. It waits at
+// most six seconds for the workers, and omits workers that exit before they respond.
+func (c *Client) AskWorkers(ctx context.Context) (map[string]Answer, error) {
+	return c.core().AskWorkers(ctx)
+}
+
+// ErrNotAsked reports that AskWorkers timed out before it could query a worker, because too many
+// other workers did not respond.
+var ErrNotAsked = client.ErrNotAsked

@@ -1,0 +1,319 @@
+package mw
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"reflect"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/launch/parent"
+	"github.com/mwqueue/mw/internal/library"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+)
+
+// A State is the current or final state of a task.
+type State string
+
+// These are the states of a task. The first four are the states of an unfinished task.
+const (
+	Waiting    State = submit.StateWaiting    // not assigned to a worker yet
+	Held       State = submit.StateHeld       // cannot start until it is released
+	Running    State = submit.StateRunning    // assigned to a worker
+	Cancelling State = submit.StateCancelling // cancelled, but its handler may still be running
+
+	Done      State = State(task.StatusDone)      // succeeded
+	Failed    State = State(task.StatusFailed)    // the last attempt returned an error
+	TimedOut  State = State(task.StatusTimedOut)  // the last attempt exceeded its [Timeout]
+	Cancelled State = State(task.StatusCancelled) // cancelled on request
+	Dead      State = State(task.StatusDead)      // too many workers crashed while running it
+	Lost      State = State(task.StatusLost)      // an [AtMostOnce] task whose worker crashed or shut down
+	Expired   State = State(task.StatusExpired)   // exceeded its [Expire] limit
+	Skipped   State = State(task.StatusSkipped)   // a dependency did not end as required
+
+	// Retried is not a state of a task, but a filter for [Kind.Tasks]. It selects tasks that failed
+	// and were submitted again. Filtering by Failed leaves those tasks out.
+	Retried State = submit.StateRetried
+)
+
+// These errors concern a single task. Test for them with [errors.Is].
+var (
+	// ErrNoTask means that the task does not exist, or has been removed from the history.
+	ErrNoTask = submit.ErrNoTask
+
+	// ErrEnded means that the task finished before it could be cancelled.
+	ErrEnded = submit.ErrFinal
+
+	// ErrNotEnded means that the task cannot be retried because it has not finished.
+	ErrNotEnded = submit.ErrNotEnded
+
+	// ErrKeyUsed means that the [Key] belongs to a task with different arguments or options.
+	ErrKeyUsed = submit.ErrKeyUsed
+
+	// ErrUnknown means that the context ended during a submit, so the task may or may not exist.
+	// Submitting again with the same [Key] is safe.
+	ErrUnknown = coordinator.ErrUnknownOutcome
+)
+
+// A Task is a handle for a submitted task. It is safe for concurrent use.
+type Task[A, R any] struct {
+	kind  *Kind[A, R]
+	c     *Client
+	ref   ops.Ref
+	final *ops.Task // the final record, if [Kind.Tasks] listed the task as finished
+	// fromID is true if the handle comes from [Kind.Task] or [Join]. The task's actual kind may then
+	// differ from the handle's kind.
+	fromID bool
+}
+
+// ID returns the task's ID, such as "task-0000000042". [Kind.Task] and the mw command accept it.
+func (t *Task[A, R]) ID() string { return string(t.ref.ID) }
+
+// Found reports whether Submit returned an existing task with the same [Key] instead of creating
+// one.
+func (t *Task[A, R]) Found() bool { return t.ref.Joined }
+
+// Wait blocks until the task has finished and returns its result. It keeps waiting through server
+// outages and failovers. If the final state is not [Done], the error is a [*TaskError].
+//
+// In a [Durable] function, Wait suspends the calling task like [Sleep], and stores the outcome in its journal.
+func (t *Task[A, R]) Wait(ctx context.Context) (result R, err error) {
+	if f := library.FunctionOf(ctx); f != nil {
+		return t.waitDurably(ctx, f)
+	}
+	if err := t.checkKind(ctx); err != nil {
+		return result, err
+	}
+	r, err := t.c.conn.Wait(ctx, t.ref)
+	if err != nil {
+		return result, fmt.Errorf("mw: %w", err)
+	}
+	if r.Status != task.StatusDone {
+		return result, &TaskError{
+			Kind: t.kind.name, ID: t.ID(), Status: State(r.Status), Attempts: r.Attempts,
+			Message: r.Last.Error, Stack: string(r.Last.Stderr),
+		}
+	}
+	t.c.conn.WarnIfMasked(ctx, t.ID(), r.Last)
+	if r.Last, err = ops.LoadResult(ctx, t.c.conn.QueueOf(ctx, t.ref), t.ref.ID, r.Last); err == nil {
+		err = library.DecodeResult(t.kind.codec, r.Last, &result)
+	}
+	if err != nil {
+		return result, fmt.Errorf("mw: %s %s: %w", t.kind.name, t.ID(), err)
+	}
+	return result, nil
+}
+
+// A TaskError describes a task that did not succeed.
+type TaskError struct {
+	Kind     string
+	ID       string
+	Status   State
+	Attempts int    // the number of attempts
+	Message  string // the last attempt's error message
+	Stack    string // the last attempt's stack trace, if it panicked
+}
+
+func (e *TaskError) Error() string {
+	text := fmt.Sprintf("mw: %s %s: %s", e.Kind, e.ID, e.Status)
+	if e.Attempts > 1 {
+		text += fmt.Sprintf(" after %d attempts", e.Attempts)
+	}
+	if e.Message != "" {
+		text += ": " + e.Message
+	}
+	return text
+}
+
+// Cancel cancels the task and waits until the cancellation is recorded. By then, a running handler
+// has returned. The error wraps [ErrEnded] if the task had already finished. If the task was resumed, Cancel
+// cancels the task that continues it.
+func (t *Task[A, R]) Cancel(ctx context.Context) error {
+	if err := t.checkKind(ctx); err != nil {
+		return err
+	}
+	defer parent.Lend(ctx)() // A durable function needs a slot for its compensation.
+	if err := ops.CancelOne(ctx, t.c.conn.QueueOf(ctx, t.ref), t.ref); err != nil {
+		return fmt.Errorf("mw: %w", err)
+	}
+	return nil
+}
+
+// Status is a snapshot of a task's state and progress. It has JSON tags, so that a web server can
+// return it directly.
+type Status struct {
+	State    State  `json:"state"`
+	Attempts int    `json:"attempts"`          // the number of finished attempts
+	Worker   string `json:"worker,omitempty"`  // the current or most recent worker
+	Message  string `json:"message,omitempty"` // the last attempt's error message
+
+	// Part is the completed fraction, from 0 to 1, and Text describes the progress. The handler
+	// sets both with [Report].
+	Part float64 `json:"part"`
+	Text string  `json:"text,omitempty"`
+
+	// These times come from the server's clock. A time is zero if it does not apply yet.
+	Submitted time.Time `json:"submitted,omitzero"`
+	Ended     time.Time `json:"ended,omitzero"`
+	Next      time.Time `json:"next,omitzero"` // the earliest start of a waiting task
+}
+
+// Status returns the task's current status.
+func (t *Task[A, R]) Status(ctx context.Context) (Status, error) {
+	current, err := t.read(ctx)
+	if err != nil {
+		return Status{}, err
+	}
+	s := Status{
+		State: State(current.State), Attempts: current.Attempts, Worker: current.Worker, Message: current.Last.Error,
+		Submitted: current.Submitted, Ended: current.Ended, Next: current.Again,
+	}
+	if current.State == submit.StateAssigned {
+		s.State = Running
+	}
+	switch {
+	case current.State == string(Done):
+		s.Part = 1
+	case current.Progress != nil:
+		s.Part, s.Text = current.Progress.Part, current.Progress.Text
+	}
+	if s.Next.IsZero() {
+		s.Next = current.Starts
+	}
+	return s, nil
+}
+
+// Progress returns the Part and Text fields of the task's [Status].
+func (t *Task[A, R]) Progress(ctx context.Context) (part float64, text string, err error) {
+	s, err := t.Status(ctx)
+	return s.Part, s.Text, err
+}
+
+// Args returns the arguments that the task was submitted with. They are available for as long as the
+// task is in the history.
+func (t *Task[A, R]) Args(ctx context.Context) (args A, err error) {
+	current, err := t.read(ctx)
+	if err == nil && current.SpecGone {
+		err = errors.New("the arguments were discarded: the history has not kept them")
+	}
+	if err == nil && len(current.Spec.Payload) == 0 { // The arguments may be in the blob store, or hidden.
+		current.Spec.Payload, err = t.c.conn.QueueOf(ctx, t.ref).Payload(ctx, t.ref.ID)
+	}
+	if err == nil {
+		err = library.DecodeArgs(t.kind.codec, current.Spec.Payload, &args)
+	}
+	if err != nil {
+		return args, fmt.Errorf("mw: %s %s: %w", t.kind.name, t.ID(), err)
+	}
+	return args, nil
+}
+
+// read fetches the task from the server, unless its final record is cached.
+func (t *Task[A, R]) read(ctx context.Context) (ops.Task, error) {
+	if t.final != nil {
+		return *t.final, nil
+	}
+	details, err := t.c.conn.QueueOf(ctx, t.ref).Describe(ctx, t.ref.ID, ops.Lookups{})
+	current := details.Task
+	if err != nil {
+		return current, fmt.Errorf("mw: %w", err)
+	}
+	kind := current.Spec.Handler
+	if current.SpecGone {
+		kind = current.Spec.Name
+	}
+	if t.fromID && kind != t.kind.name {
+		return current, fmt.Errorf("mw: %s is not of kind %s: %w", t.ID(), t.kind.name, ErrNoTask)
+	}
+	return current, nil
+}
+
+// checkKind returns an error if the stored task's kind differs from the handle's kind.
+func (t *Task[A, R]) checkKind(ctx context.Context) error {
+	if !t.fromID {
+		return nil
+	}
+	_, err := t.read(ctx)
+	return err
+}
+
+// Resume continues a task that did not succeed, and returns the new task. Unlike [Task.Retry], it keeps the journal
+// of a durable function, so completed steps do not run again. Skipped dependents run again too. Resuming a step
+// resumes its workflow. The error wraps [ErrNotEnded] if the task has not finished. It is an error if nothing
+// is left to run.
+func (t *Task[A, R]) Resume(ctx context.Context) (*Task[A, R], error) {
+	if err := t.checkKind(ctx); err != nil {
+		return nil, err
+	}
+	ref, err := ops.ResumeOne(ctx, t.c.conn.QueueOf(ctx, t.ref), t.ref.ID)
+	if err != nil {
+		return nil, fmt.Errorf("mw: resume %s %s: %w", t.kind.name, t.ID(), err)
+	}
+	return &Task[A, R]{kind: t.kind, c: t.c, ref: ref}, nil
+}
+
+// Retry submits a finished task again and returns the new task. The new task has the same arguments
+// and options, but no [Key]. It keeps a [Unique] key. The retry of a skipped task keeps its hold and its
+// start time. The error wraps [ErrNotEnded] if the task has not finished, or if a unique key or a schedule's
+// overlap policy excludes another run.
+func (t *Task[A, R]) Retry(ctx context.Context) (*Task[A, R], error) {
+	if err := t.checkKind(ctx); err != nil {
+		return nil, err
+	}
+	ref, err := ops.RetryOne(ctx, t.c.conn.QueueOf(ctx, t.ref), t.ref.ID)
+	if err != nil {
+		return nil, fmt.Errorf("mw: retry %s %s: %w", t.kind.name, t.ID(), err)
+	}
+	return &Task[A, R]{kind: t.kind, c: t.c, ref: ref}, nil
+}
+
+// ErrStarted means that a task was not edited, because it had already started.
+var ErrStarted = submit.ErrStarted
+
+// Edit changes a waiting task, which keeps its ID. It accepts the options [Priority], [Queue], [At],
+// [In] and [Timeout], and a [Spec] option that sets Needs or On. If Edit returns nil, the task's next
+// attempt uses the new settings. The error wraps [ErrStarted] or [ErrEnded] if it is too late.
+// The start time of a suspended durable function cannot change.
+func (t *Task[A, R]) Edit(ctx context.Context, options ...Option) error {
+	if err := t.checkKind(ctx); err != nil {
+		return err
+	}
+	e, err := editOf(options)
+	if err == nil {
+		err = ops.EditOne(ctx, t.c.conn.QueueOf(ctx, t.ref), t.ref.ID, e)
+	}
+	if err != nil {
+		return fmt.Errorf("mw: edit %s %s: %w", t.kind.name, t.ID(), err)
+	}
+	return nil
+}
+
+// editOf converts options to an edit. It applies them to a spec with impossible values, so that it also
+// detects an option that sets a zero value.
+func editOf(options []Option) (e task.Edit, err error) {
+	const unset = math.MinInt32
+	s := settings{spec: task.Spec{Priority: unset, Delay: unset, Timeout: unset, Needs: task.Amounts{}, On: map[string]string{}}}
+	if err := s.apply(options); err != nil {
+		return e, err
+	}
+	set, rest := s.spec, s.spec
+	rest.Priority, rest.Queue, rest.At, rest.Delay, rest.Timeout, rest.Needs, rest.On = 0, "", time.Time{}, 0, 0, nil, nil
+	if !reflect.ValueOf(rest).IsZero() || s.join {
+		return e, errors.New("edit: only the priority, queue, start time, timeout, resources and worker labels can change")
+	}
+	e = task.Edit{Queue: set.Queue, At: set.At, Needs: set.Needs, On: set.On}
+	if set.Priority != unset {
+		e.Priority = &set.Priority
+	}
+	if set.Delay != unset && set.At.IsZero() {
+		e.Delay = &set.Delay
+	}
+	if set.Timeout != unset {
+		e.Timeout = &set.Timeout
+	}
+	return e, nil
+}
