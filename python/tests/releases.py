@@ -8,7 +8,9 @@ from pathlib import Path
 
 from support import REPOSITORY, run
 
-COMMITS: list[str] = re.findall(r"^\w+", (REPOSITORY / "compat/releases.txt").read_text(), re.MULTILINE)
+_RELEASES = re.findall(r"^(\w+) # (\S+)", (REPOSITORY / "compat/releases.txt").read_text(), re.MULTILINE)
+COMMIT_OF: dict[str, str] = {version: commit for commit, version in _RELEASES}
+COMMITS: list[str] = list(COMMIT_OF.values())
 CHANGES_FILE = "compat/changed_expectations.txt"
 
 
@@ -29,22 +31,32 @@ class Change:
     old: list[str] = field(default_factory=list)
     new: list[str] = field(default_factory=list)
 
+    def matches(self, text: str) -> bool:
+        return text.count(_block(self.old)) == 1
+
     def apply(self, text: str) -> str:
-        old, new = ("\n" + "\n".join(lines) + "\n" for lines in (self.old, self.new))
-        assert text.count(old) == 1, f"{self.position}: the old lines must occur once in {self.file}"
-        return text.replace(old, new)
+        assert self.matches(text), f"{self.position}: the old lines must occur once in {self.file}"
+        return text.replace(_block(self.old), _block(self.new))
 
 
-def python_changes() -> list[Change]:
+def _block(lines: list[str]) -> str:
+    return "\n" + "\n".join(lines) + "\n"
+
+
+def python_changes() -> dict[str, list[Change]]:
+    """Return the entries for Python files by the version of their section, oldest first."""
+    sections: dict[str, list[Change]] = {}
     changes: list[Change] = []
     for number, line in enumerate((REPOSITORY / CHANGES_FILE).read_text().splitlines(), 1):
+        if section := re.fullmatch(r"\[(\S+)\]", line):
+            changes = sections[section[1]] = []
         if header := re.match(r"(?:reworded|corrected) ([^\s:]+)(?:::(\w+))?: ", line):
             changes.append(Change(f"{CHANGES_FILE}:{number}", header[1], header[2] or ""))
         if line.startswith(("-", " ")):
             changes[-1].old.append(line[1:])
         if line.startswith(("+", " ")):
             changes[-1].new.append(line[1:])
-    return [change for change in changes if change.file.endswith(".py")]
+    return {version: [each for each in found if each.file.endswith(".py")] for version, found in sections.items()}
 
 
 _PRIVATE_PATH = re.compile(r"\bmwqueue(\.\w+)*(\.| import )_[a-z]")
@@ -94,6 +106,9 @@ def _is_private(statement: ast.stmt, private_names: set[str], in_helpers: Collec
                 return True
             case ast.Attribute(attr=name) | ast.alias(name=name) if name in in_helpers:
                 return True
+            case ast.Call(func=ast.Attribute(attr="usefixtures"), args=fixtures):
+                if private_names.union(in_helpers).intersection(map(ast.literal_eval, fixtures)):
+                    return True
             case ast.Attribute(value=ast.Name(id="os" | "self")):
                 pass
             case ast.Attribute(attr=name) if re.match("_[a-zA-Z]", name):

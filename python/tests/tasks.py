@@ -256,6 +256,14 @@ def snooze_after_submit():
 
 
 @mw.task
+def snooze_after_submits():
+    for n in range(3):
+        add.submit(n, 2)
+    if mw.current_job().attempt == 1:
+        raise mw.Snooze(0)
+
+
+@mw.task
 def save_user(user, dry_run=False):
     return user
 

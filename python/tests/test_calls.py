@@ -165,7 +165,7 @@ def test_fan_out_items(anywhere):
     assert (run[whole].result(), run[by_name].result()) == (rows, [3])
 
 
-def test_fan_out_warns_if_the_keys_decide_the_binding(cluster):
+def test_the_keys_decide_the_binding_without_a_warning(cluster):
     flow = mw.Workflow()
     rows = [{"user": "ada"}, {"user": "bob", "vip": True}, {"id": 1}]
     step = flow.map(tasks.save_user, flow.add(tasks.echo, rows).output)
@@ -173,7 +173,7 @@ def test_fan_out_warns_if_the_keys_decide_the_binding(cluster):
     assert saved.result(PATIENCE) == ["ada", *rows[1:]]
     elements = cluster.request("GET", f"/v1/tasks/{saved.id}/elements")["elements"]
     by_name, whole, unambiguous = (element["record"].get("warning", "") for element in elements)
-    assert "as arguments by name" in by_name and "whole as 'user'" in whole and not unambiguous
+    assert not by_name and not whole and not unambiguous
 
 
 @pytest.mark.parametrize("result", [{"a": 1}, {}, "text"], ids=repr)

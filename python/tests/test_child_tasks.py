@@ -44,6 +44,13 @@ def test_reuse_after_a_snooze_warns(cluster):
     assert warning in handle.status().details["last"]["warning"]
 
 
+def test_reused_children_are_one_warning_with_a_code(cluster):
+    handle = tasks.snooze_after_submits.submit()
+    handle.result(PATIENCE)
+    assert handle.logs("stderr").count("reusing the child") == 1
+    assert [each["code"] for each in handle.status().details["last"]["warnings"]] == ["reused_child"]
+
+
 def test_unique_task_that_submits_its_own_key_warns(cluster, queue):
     handle = tasks.submit_next_run.options(unique=queue).submit(queue, False)
     assert handle.result(PATIENCE) == handle.id

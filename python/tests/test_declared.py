@@ -83,7 +83,7 @@ def test_only_an_operator_repeats_a_compensated_step(path):
     assert "declined" in str(first.exception(PATIENCE))
     assert "declined" in str((second := resume(first)).exception(PATIENCE))
     assert effects(path) == ["ship", "refund"]
-    assert "the failed step 'ship' did not run again" in second.status().details["last"]["warning"]
+    assert "warning" not in second.status().details["last"]
     assert resume(second, "--from=ship").exception(PATIENCE) is None
 
 
@@ -426,11 +426,11 @@ def test_an_added_call_fails_until_the_code_decides(worker, path, suspended, kin
 
 @on_one_worker
 @pytest.mark.parametrize("task", [tasks.declared_uploads, tasks.undeclared_uploads], ids=lambda task: task.handler)
-def test_a_step_that_may_have_another_items_result_is_a_warning(task):
+def test_only_a_step_with_other_arguments_is_a_warning(task):
     expected = {
         ("argument", "a", "b"): "got the stored result of a call with other arguments",
-        ("closure", "a", "bc"): "got their stored results by position",
-        ("opaque", "ab", "b"): "got their stored results by position",
+        ("closure", "a", "bc"): "",
+        ("opaque", "ab", "b"): "",
         ("dict", "a", "b"): "got the stored result of a call with other arguments",
         ("dict", "ab", "abc"): "",
         ("argument", "aab", "aabc"): "",
@@ -472,13 +472,13 @@ def test_a_step_digest_loads_no_lazy_field():
 
     loads = []
     Order.customer = property(loads.append)
-    digests = {identify_step(Journal({"attempt": 1}, None), print, (Order(Line(n)),), {})[0] for n in (1, 2)}
+    digests = {identify_step(Journal({"attempt": 1}, None), (Order(Line(n)),), {}) for n in (1, 2)}
     assert len(digests) == 2 and not loads
 
 
 def test_a_step_digest_covers_nested_items_but_no_times():
     def digest(argument):
-        return identify_step(Journal({"attempt": 1}, None), print, (argument,), {})[0]
+        return identify_step(Journal({"attempt": 1}, None), (argument,), {})
 
     assert digest({"id": 1, "at": datetime(2000, 1, 1)}) == digest({"at": datetime(2001, 1, 1), "id": 1})
     assert len({digest(each) for each in ({"id": 1}, {"id": 2}, [{1}], [{2}], receipt())} - {""}) == 5
@@ -488,7 +488,7 @@ def test_a_step_digest_covers_nested_items_but_no_times():
 
 def test_a_step_digest_has_the_names_of_secrets_instead_of_their_values():
     def digest(argument, **secrets):
-        return identify_step(Journal({"attempt": 1, "secrets": secrets}, None), print, ([argument],), {})
+        return identify_step(Journal({"attempt": 1, "secrets": secrets}, None), ([argument],), {})
 
     assert digest("Bearer old-token", A="old-token") == digest("Bearer new-token", A="new-token")
     assert digest("old-token", A="old-token", B="new-token") != digest("new-token", A="old-token", B="new-token")

@@ -99,7 +99,7 @@ def test_next_attempt_enqueues_again(app, mw_client, tmp_path, ending):
 def test_next_inline_attempt_enqueues_again(app, mw_inline, tmp_path, caplog):
     app.enqueue_children.enqueue(str(tmp_path / "snooze"))
     assert len(set((tmp_path / "snooze").read_text().split())) == 10
-    assert caplog.text.count("an earlier attempt has already enqueued") == 4
+    assert caplog.text.count("an earlier attempt has already enqueued") == 1
 
 
 def test_new_or_intended_enqueue_does_not_warn(app, mw_client):
@@ -184,13 +184,23 @@ def test_schedule(app, mw_client):
     assert result.return_value == [1, 2] and result.enqueued_at
 
 
+def test_schedule_of_a_function_without_arguments(app, mw_client, monkeypatch):
+    mw_client.schedules.put("plain", "@every 1s", app.complex_result)
+    task_id = eventually(lambda: mw_client.schedules.get("plain").last_task_id)
+    mw_client.schedules.delete("plain")
+    assert app.complex_result.get_result(task_id).args == []
+    monkeypatch.setattr(type(app.complex_result), "get_backend", lambda _: object())
+    with pytest.raises(TypeError, match=r"whose backend is mwqueue\.django\.Backend"):
+        mw_client.schedules.put("plain", "@every 1s", app.complex_result)
+
+
 def outside_of_apps():
     pass
 
 
-def test_task_outside_of_apps_is_reported(app, mw_client, caplog):
+def test_task_outside_of_apps_is_accepted(app, mw_client, caplog):
     mw_client.attach(task(outside_of_apps).enqueue().id).cancel()
-    assert "does not find the tasks in test_django" in caplog.text
+    assert "does not find the tasks" not in caplog.text
 
 
 @pytest.mark.parametrize("name", ["durable", "async_durable"])

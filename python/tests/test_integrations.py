@@ -92,4 +92,5 @@ def test_a_trace_continues_into_the_task(mw_worker, queue, pool):
 
 
 def test_the_guides_code():
-    run(sys.executable, "-c", "\n".join(code_blocks("docs/guides/python-monitoring.md")))
+    sentry, opentelemetry = (block for block in code_blocks("docs/guides/python.md") if "mwqueue.integrations" in block)
+    run(sys.executable, "-c", sentry + opentelemetry)

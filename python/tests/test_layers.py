@@ -17,7 +17,7 @@ MODULES = {
 
 
 def imports_of(module):
-    """Returns the package's modules that a module imports, including imports in functions and for type checkers."""
+    """Returns the package's modules that a module imports: also in functions, for type checkers, and by name."""
     path = MODULES[module]
     package = module if path.name == "__init__.py" else module.rpartition(".")[0]
     imported = set()
@@ -28,7 +28,13 @@ def imports_of(module):
             source = importlib.util.resolve_name("." * node.level + (node.module or ""), package)
             names = (f"{source}.{alias.name}" for alias in node.names if alias.name != "__version__")
             imported.update(name if name in MODULES else source for name in names)
+        elif isinstance(node, ast.Call) and ast.unparse(node.func).endswith("import_module"):
+            imported.update(name for name in map(literal, node.args) if name.startswith("mwqueue."))
     return imported & MODULES.keys()
+
+
+def literal(node):
+    return node.value if isinstance(node, ast.Constant) else ""
 
 
 def layer_of(module):
@@ -45,6 +51,5 @@ def test_no_layer_imports_a_higher_layer():
         assert [other for other in imports_of(module) if layer_of(other) > layer_of(module)] == [], module
 
 
-def test_private_modules_have_no_import_cycle():
-    private = [module for module in MODULES if layer_of(module) < len(LAYERS)]
-    graphlib.TopologicalSorter({module: imports_of(module) - {module} for module in private}).prepare()
+def test_modules_have_no_import_cycle():
+    graphlib.TopologicalSorter({module: imports_of(module) - {module} for module in MODULES}).prepare()

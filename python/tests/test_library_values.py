@@ -271,9 +271,10 @@ print(json.dumps(task.prepare(Checked(), s.Order(Item=(1,)), s.Price(1), "0001-0
 """
 
 
-def test_keyed_payloads_equal_those_of_the_last_release(tmp_path):
+@pytest.mark.parametrize("commit", releases.COMMITS[3:])
+def test_keyed_payloads_equal_those_of_the_releases(commit, tmp_path):
     requests = []
-    for root in releases.extract(releases.COMMITS[-1], tmp_path, "python/src"), REPOSITORY:
+    for root in releases.extract(commit, tmp_path, "python/src"), REPOSITORY:
         env = {**os.environ, "PYTHONPATH": f"{root}/python/src:{REPOSITORY}/python/tests"}
         requests.append(run(sys.executable, "-c", PAYLOADS, env=env).splitlines())
     assert requests[0] == requests[1]

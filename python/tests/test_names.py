@@ -238,6 +238,24 @@ def test_worker_refuses_two_instances(write, mw_worker):
         mw_worker(write(f"from {name} import create_app\ncreate_app('other')"), "-c1")
 
 
+def test_worker_accepts_equal_instances(write, mw_client, mw_worker):
+    factory = write(
+        "import mwqueue as mw\n"
+        "def create_app(greeting):\n"
+        "    config = {'greeting': greeting}\n"
+        "    @mw.task\n"
+        "    def greet(name): return config['greeting'] + ' ' + name\n"
+        "    return greet"
+    )
+    web, other, jobs = (
+        write(f"from {factory} import create_app\ngreet = create_app({text!r})") for text in ("hi", "bye", "hi")
+    )
+    with pytest.raises(mw.Error, match=rf"is used at .*{web}\.py:\d+ and at .*{other}\.py"):
+        mw_worker(web, other, jobs, "-c1")
+    mw_worker(web, jobs, "-c1")
+    assert importlib.import_module(jobs).greet.submit("ada").result(PATIENCE) == "hi ada"
+
+
 def test_same_function_can_have_several_tasks(write, mw_inline):
     source = "def f(): return 1\na, b = mw.task(f), mw.task(retries=1)(f)\nc, d = exporter('csv'), exporter('csv')"
     module = importlib.import_module(write(LIBRARY + source))

@@ -1,10 +1,13 @@
 """The calls, journals and outbox rows that a release wrote, with the working tree's package and server."""
 
+import contextlib
 import os
 import re
 import shutil
 import subprocess
 import sys
+from collections.abc import Iterator
+from pathlib import Path
 from urllib.parse import quote
 
 import pytest
@@ -29,22 +32,29 @@ def module(request):
 
 @pytest.fixture(scope="module", params=RECORDED)
 def queue_env(request, module, tmp_path_factory):
-    """Resume a recorded queue, and return the variables of its user and of its workers."""
-    recording, directory = REPOSITORY / "compat/testdata" / request.param, tmp_path_factory.mktemp("queue")
-    shutil.copytree(recording / "durable", directory / "server")
-    shutil.copytree(recording / "durable-blobs", directory / "blobs")
+    with resumed_queue(request.param, "durable", tmp_path_factory.mktemp("queue")) as variables:
+        yield variables
+
+
+@contextlib.contextmanager
+def resumed_queue(commit: str, name: str, directory: Path) -> Iterator[tuple[dict[str, str], dict[str, str]]]:
+    """Resume a recorded queue, and yield the variables of its user and of its workers."""
+    recording = REPOSITORY / "compat/testdata" / commit
+    shutil.copytree(recording / name, directory / "server")
     for segment in directory.glob("server/*.log"):
         os.truncate(segment, SEGMENT_SIZE)
     env = {"MW_ACCESS": "none", "MW_DATA": str(directory), "MW_SESSION_TIMEOUT": "40s"}
     with daemon("server", "--listen=127.0.0.1:0", f"--data={directory}/server", env=env) as server:
         env["MW_SERVERS"] = server.stdout.readline().split()[-1]
-        store = run(find_mw(), "zk", "get", "/blobstore", env=env)
-        old_path = re.search(r'"url":"([^"]+)"', store)[1]
-        run(find_mw(), "zk", "set", "/blobstore", store.strip().replace(old_path, str(directory / "blobs")), env=env)
+        if (recording / f"{name}-blobs").exists():
+            blobs = shutil.copytree(recording / f"{name}-blobs", directory / "blobs")
+            store = run(find_mw(), "zk", "get", "/blobstore", env=env)
+            old_path = re.search(r'"url":"([^"]+)"', store)[1]
+            run(find_mw(), "zk", "set", "/blobstore", store.strip().replace(old_path, str(blobs)), env=env)
         api = free_address()
         flags = f"--api-listen={api}", "--listen=127.0.0.1:0", f"--retention={FOREVER}", f"--history={FOREVER}"
         with daemon("master", *flags, env=env):
-            tokens = (recording / "durable-tokens.txt").read_text().split()
+            tokens = (recording / f"{name}-tokens.txt").read_text().split()
             user, worker = ({"MW_URL": f"http://{api}", "MW_TOKEN": token} for token in tokens)
             eventually(lambda: subprocess.run([find_mw(), "ps"], env=user, capture_output=True).returncode == 0)
             yield user, worker
@@ -76,6 +86,31 @@ def test_suspended_and_failed_functions_finish_without_repeating_a_step(client, 
     mailbox = with_key(client, "python-mailbox")
     mailbox.release()
     assert mailbox.result(PATIENCE) == names
+
+
+@pytest.mark.parametrize("commit", releases.COMMITS[4:])
+def test_declared_functions_finish_without_repeating_a_call(commit, tmp_path):
+    """compat/declared_data_upgrade_test.go describes the recording."""
+    with (
+        resumed_queue(commit, "declared", tmp_path) as (user, worker),
+        Worker(["released_booking"], {**worker, "STEP_LOG": str(tmp_path / "steps")}),
+        mw.Client(*user.values()) as client,
+    ):
+        selecting, parent, cancelled = (with_key(client, f"python-{stop}") for stop in ("select", "child", "cancel"))
+        selecting.send("veto", "too late")
+        selecting.send("approval", "alice")
+        with_key(client, "python-child-gate").release()
+        resumed = client.attach(run(find_mw(), "resume", "key=python-failure", env=user).strip())
+        expected = "2026-01-02 declined retried packed lost ab vetoed-False alice shipped"
+        assert [each.result(PATIENCE) for each in (selecting, parent, resumed)] == [expected] * 3
+        cancelled.cancel()
+        eventually(lambda: cancelled.status().state == "cancelled")
+
+        steps = ["cancel refund", "child gate", "child ship", "failure ship", "select ship"]
+        assert sorted((tmp_path / "steps").read_text().splitlines()) == [f"python-{step}" for step in steps]
+        mailbox = with_key(client, "python-mailbox")
+        mailbox.release()
+        assert mailbox.result(PATIENCE) == ["python-cancel", "python-child", "python-failure", "python-select"]
 
 
 def test_envelopes_keep_their_types_and_match_their_keys(client, queue_env):

@@ -11,13 +11,11 @@ import contextlib
 import functools
 import inspect
 import json
-import logging
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, cast
 from urllib.parse import quote
 
-from django.apps import apps
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 from django.tasks.backends.base import BaseTaskBackend
@@ -119,10 +117,14 @@ class Backend(BaseTaskBackend):  # type: ignore[misc]
         task_enqueued.send(type(self), task_result=result)
         return result
 
+    def _prepare(self, task: Task, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Call[Any]:
+        """Implements `prepare`. `Schedules.put` also calls it, for a function without arguments."""
+        context = [None] if task.takes_context else []
+        inspect.signature(task.func, follow_wrapped=False).bind(*context, *args, **kwargs)
+        return Call(self._request(task, args, kwargs, None), json_decoder(Any))
+
     def _request(self, task: Task, args: Sequence[Any], kwargs: Mapping[str, Any], now: str | None) -> Document:
         self.validate_task(task)
-        if apps.ready:
-            _check_discoverable(task.func.__module__)
         run_after = task.run_after.astimezone().isoformat() if task.run_after else None
         payload = {
             "args": normalize_json(args),
@@ -190,9 +192,7 @@ def prepare(task: Task, /, *args: Any, **kwargs: Any) -> Call[Any]:
     """Bind the arguments of a `django.tasks` function, for `Schedules.put`."""
     if not isinstance(task, Task) or not isinstance(backend := task.get_backend(), Backend):
         raise TypeError(f"{task!r} is not a django.tasks function whose backend is mwqueue.django.Backend")
-    context = [None] if task.takes_context else []
-    inspect.signature(task.func, follow_wrapped=False).bind(*context, *args, **kwargs)
-    return Call(backend._request(task, args, kwargs, None), json_decoder(Any))
+    return backend._prepare(task, args, kwargs)
 
 
 class _LargeResult(TaskResult):  # type: ignore[misc]
@@ -213,16 +213,6 @@ class _LargeResult(TaskResult):  # type: ignore[misc]
 
     def __repr__(self) -> str:
         return f"<TaskResult {self.id} {self.status}>"
-
-
-@functools.cache
-def _check_discoverable(module: str) -> None:
-    if not apps.get_containing_app_config(module):
-        logging.getLogger("mwqueue.django").warning(
-            "worker --django does not find the tasks in %s by itself; "
-            "they wait unless an app or the URLconf imports that module, or the worker's command line names it",
-            module,
-        )
 
 
 @functools.cache

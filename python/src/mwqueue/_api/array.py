@@ -195,7 +195,8 @@ class AttachedArray(ArrayHandle[R]):
         if self._is_single_run or not (repaired := self._backend.repaired(self._ref)):
             return None
         if gone := repaired.get("gone"):
-            warn(f"{self.id} may hold only some elements: it retries {gone}, whose elements are not stored")
+            message = f"{self.id} may hold only some elements: it retries {gone}, whose elements are not stored"
+            warn("partial_input", message)
         self._is_single_run = repaired["array"] == self.id and not self._with_retries
         return None if self._is_single_run else repaired
 

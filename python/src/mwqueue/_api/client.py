@@ -60,7 +60,7 @@ def _warn_if_own_task(ref: Document) -> None:
     """Warn if a submit has returned the task that made it, or that task's workflow."""
     if (job := running_job.get()) and ref["id"] and ref["id"] in (job.task_id, job._job.get("workflow")):
         log(
-            "own task",
+            "own_task",
             f"this submit creates no task, because the running task {ref['id']} has the same key; "
             "to run again, raise mwqueue.Snooze, or submit with the options unique and successor=True",
         )
@@ -71,7 +71,8 @@ class Client:
 
     Without arguments, the client uses MW_URL and MW_TOKEN, the credentials of `mw login`, or a
     running `mw dev`, in that order. `url` can list several masters, separated by commas. Requests
-    are retried during an outage, and raise `Unavailable` after `retry_for` seconds.
+    are retried during an outage, and raise `Unavailable` after `retry_for` seconds. The masters always have
+    2 seconds to respond, and a wait without a timeout can take about 20 seconds longer to detect a frozen master.
 
     In a running task, a client without `url` and `token` acts as the task's owner.
 

@@ -14,7 +14,7 @@ from .._context.journal import Key, check_name
 from .._replay.declared import calls, children
 from .._replay.declared.drivers import arun, run
 from .._replay.declared.journal import DeclaredJournal, recording_effects
-from .._replay.declared.matching import warn_if_in_doubt
+from .._replay.declared.matching import warn_if_other_arguments
 from .._replay.declared.retries import NO_RETRIES, policy_of
 from .._replay.journal_values import call_async, call_plain, decode_message, decode_step, encode_step, result_hint
 from .._replay.step_arguments import identify_step
@@ -39,7 +39,7 @@ def step(name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwar
     """
     hint, journal = _checked_hint(function), _journal()
     call = functools.partial(function, *args, **kwargs)
-    identity, is_whole = identify_step(journal, function, args, kwargs)
+    identity = identify_step(journal, args, kwargs)
 
     def action() -> str:
         return encode_step(journal, name, call_plain(name, call), hint)
@@ -48,7 +48,7 @@ def step(name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwar
         entry = journal.step(name, call, hint, identity)
     else:
         entry = run(journal, calls.step, name, action, policy_of(function), identity)
-    warn_if_in_doubt(journal, Key.of(entry), identity, is_whole)
+    warn_if_other_arguments(journal, Key.of(entry), identity)
     return cast(T, _step_result(journal, entry, hint))
 
 
@@ -56,7 +56,7 @@ async def astep(name: str, function: Callable[P, Awaitable[T]], /, *args: P.args
     """Like `step`, for an `async def` function. Steps can run concurrently."""
     hint, journal = _checked_hint(function), _journal()
     call = functools.partial(function, *args, **kwargs)
-    identity, is_whole = identify_step(journal, function, args, kwargs)
+    identity = identify_step(journal, args, kwargs)
 
     async def action() -> str:
         return encode_step(journal, name, await call_async(call), hint)
@@ -65,7 +65,7 @@ async def astep(name: str, function: Callable[P, Awaitable[T]], /, *args: P.args
         entry = await journal.astep(name, call, hint, identity)
     else:
         entry = await arun(journal, calls.step, name, action, policy_of(function), identity)
-    warn_if_in_doubt(journal, Key.of(entry), identity, is_whole)
+    warn_if_other_arguments(journal, Key.of(entry), identity)
     return cast(T, _step_result(journal, entry, hint))
 
 

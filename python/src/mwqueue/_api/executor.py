@@ -51,6 +51,7 @@ class Executor(concurrent.futures.Executor):
 
     At most `max_workers` tasks are on the cluster at a time; the default is no limit. The program does
     not exit until all futures are done. Ctrl-C in a `with` block stops all calls, even running calls.
+    `Future.cancel` cannot cancel a call that is running, or that a worker has prefetched.
     """
 
     def __init__(
@@ -80,7 +81,8 @@ class Executor(concurrent.futures.Executor):
     ) -> Iterator[T]:
         """Like the built-in `map`. Each task runs `chunksize` calls; the default makes about 256 tasks.
 
-        A large function, such as a closure over a data set, is sent only once.
+        Set `chunksize=1` for slow functions. A function of 48 KiB or more, such as a closure over a data set,
+        is sent only once, in an additional task named "function of Executor.map".
         With `buffersize`, the input is read lazily, that many tasks ahead, and the default `chunksize` is 1.
         """
         for name, value in ("chunksize", chunksize), ("buffersize", buffersize):

@@ -214,6 +214,7 @@ class Handle(Generic[R]):
 
         If the task was resumed, this method cancels the task that continues it.
         With `unless_started`, a task that a worker has received is not affected, and the result is False.
+        A task that waits for a retry has started, and an unfinished job array or workflow raises `Error`.
         """
         if journal := self._recording():
             name = "cancel unless started" if unless_started else "cancel"

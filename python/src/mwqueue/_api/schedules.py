@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import builtins
-import importlib
 from dataclasses import dataclass
 from datetime import datetime
-from typing import TYPE_CHECKING, Literal, Protocol
+from typing import TYPE_CHECKING, Any, Literal, Protocol
 from urllib.parse import quote
 
 from .._base.http import Document, Transport
@@ -47,6 +46,14 @@ def _parse(schedule: wire.OpsSchedule) -> Schedule:
     )
 
 
+def _prepare_django_task(task: Any) -> Schedulable:
+    backend: Any = task.get_backend() if hasattr(task, "get_backend") else None
+    if not hasattr(backend, "_prepare"):
+        raise TypeError(f"{task!r} is not a django.tasks function whose backend is mwqueue.django.Backend")
+    call: Schedulable = backend._prepare(task, (), {})
+    return call
+
+
 def _path(name: str) -> str:
     return "/schedules/" + quote(name, safe="")
 
@@ -74,7 +81,7 @@ class Schedules:
         `Task.prepare` or `mwqueue.django.prepare`, a `Workflow` or a command line.
         """
         if hasattr(work, "enqueue"):  # a function of django.tasks, without arguments
-            work = importlib.import_module("mwqueue.django").prepare(work)
+            work = _prepare_django_task(work)
         if not isinstance(work, str) and not hasattr(work, "_schedule_fields"):
             raise TypeError(f"cannot schedule {work!r}: pass task.prepare(...), a Workflow or a command line")
         fields = {"task": {"run": work}} if isinstance(work, str) else work._schedule_fields()

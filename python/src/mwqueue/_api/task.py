@@ -236,6 +236,9 @@ def task(
     so that a replay makes the same decisions. With `ignore_result=True`, the worker discards the return value,
     and the task's result is None. The other options are the defaults of every submit.
 
+    `retry_timeouts` is recorded by the submit, so it does not apply to `Client.call`. `backoff=0` retries after 1 ms.
+    `expire` counts from the submit, or from the start time of a delayed task. A negative `delay` adds no wait.
+
     Without a function, the result is a decorator that modules can share. Calling it with options overrides its own.
     """
     to_fields(options)

@@ -7,42 +7,44 @@ import sys
 import warnings
 from contextvars import ContextVar
 
-_MAX_TOPICS = 5
+_MAX_CODES = 8  # A master keeps no more.
 
 
 class AttemptWarnings:
     """The warnings for an attempt's record, which "mw status" shows even if the application disables its loggers."""
 
     def __init__(self) -> None:
-        self._texts: dict[object, str] = {}
+        self._messages: dict[str, str] = {}
 
-    def add(self, topic: object, text: str) -> None:
-        """Keep the first text of each topic, so that a loop cannot crowd out other topics."""
-        if len(self._texts) < _MAX_TOPICS:
-            self._texts.setdefault(topic, text)
+    def add(self, code: str, message: str) -> bool:
+        """Keep the first message with each code, and report whether the code is new. Codes are stored forever."""
+        is_new = code not in self._messages
+        self._messages.setdefault(code, message)
+        return is_new
 
-    def __str__(self) -> str:
-        return "; ".join(list(self._texts.values()))
+    def listed(self) -> list[tuple[str, str]]:
+        """Return the codes with their messages."""
+        return list(self._messages.items())[:_MAX_CODES]
 
 
 attempt_warnings: ContextVar[AttemptWarnings | None] = ContextVar("mwqueue.warnings", default=None)
 
 
-def record(topic: object, message: str) -> None:
-    """Add a warning to the running attempt, if there is one. Unlike `warn`, it cannot raise an exception."""
-    if running := attempt_warnings.get():
-        running.add(topic, message)
+def record(code: str, message: str) -> bool:
+    """Add a warning to the running attempt, if there is one. Return False if that attempt already has the code."""
+    running = attempt_warnings.get()
+    return running is None or running.add(code, message)
 
 
-def log(topic: object, message: str) -> None:
-    """Log a warning, and add it to the running attempt. The filters of the `warnings` module do not apply."""
-    record(topic, message)
-    logging.getLogger("mwqueue").warning("%s", message)
+def log(code: str, message: str) -> None:
+    """Record a warning, and log it once per attempt. The filters of the `warnings` module do not apply."""
+    if record(code, message):
+        logging.getLogger("mwqueue").warning("%s", message)
 
 
-def warn(message: str) -> None:
+def warn(code: str, message: str) -> None:
     """Issue a `RuntimeWarning` for the first caller outside this package. A running attempt records it too."""
-    record(sys._getframe(1).f_code, message)  # Each calling function is one topic.
+    record(code, message)
     frame, level = sys._getframe(), 1
     while frame.f_back and frame.f_globals.get("__name__", "").startswith("mwqueue."):
         frame, level = frame.f_back, level + 1
@@ -51,4 +53,4 @@ def warn(message: str) -> None:
 
 def warn_masked(task_id: str) -> None:
     """Warn that a stored result differs from the value that the task returned."""
-    warn(f"the result of {task_id} contained the value of a secret, which was replaced with ***")
+    warn("masked_input", f"the result of {task_id} contained the value of a secret, which was replaced with ***")

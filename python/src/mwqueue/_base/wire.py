@@ -276,6 +276,7 @@ OpsRun = TypedDict("OpsRun", {
     "steps": NotRequired['Any'],
     "store": NotRequired['str'],
     "warning": NotRequired['str'],
+    "warnings": NotRequired['list[TaskWarning]'],
     "worker": NotRequired['str'],
 })
 
@@ -437,6 +438,7 @@ TaskAttempt = TypedDict("TaskAttempt", {
     "steps": NotRequired['Any'],
     "store": NotRequired['str'],
     "warning": NotRequired['str'],
+    "warnings": NotRequired['list[TaskWarning]'],
     "worker": NotRequired['str'],
 })
 
@@ -472,6 +474,7 @@ TaskInputs = TypedDict("TaskInputs", {
     "metadata": NotRequired['bool'],
     "namespace": NotRequired['str'],
     "stdin": NotRequired['str'],
+    "transfer": NotRequired['bool'],
 })
 
 TaskOverrides = TypedDict("TaskOverrides", {
@@ -598,6 +601,11 @@ TaskStepAfter = TypedDict("TaskStepAfter", {
 TaskTeardown = TypedDict("TaskTeardown", {
     "after_any": NotRequired['list[str]'],
     "optional_secrets": NotRequired['list[str]'],
+})
+
+TaskWarning = TypedDict("TaskWarning", {
+    "code": 'str',
+    "message": 'str',
 })
 
 TaskWorkflow = TypedDict("TaskWorkflow", {

@@ -1,4 +1,12 @@
-"""The asyncio tasks that an attempt starts. A worker's event loop outlives the attempt, so they must be ended."""
+"""The asyncio tasks that an attempt starts. A worker's event loop outlives the attempt, so they must be ended.
+
+When a function ends, the worker cancels the tasks that have used the journal or that an unfinished step has started,
+and waits up to 30 seconds for them. Tasks that a finished step has started continue. Any other task is cancelled only
+if the function has `durable=True`, and the worker then replaces the process.
+
+In the process pool, the loop stops between jobs. A failed function without `durable=True` therefore gives its other
+tasks five seconds to finish, or half of the time until its timeout if that is less.
+"""
 
 from __future__ import annotations
 

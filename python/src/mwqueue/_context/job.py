@@ -89,7 +89,8 @@ class Job:
     def _tagged_result_of(self, dependency: str) -> Any:
         found = self._dependency(dependency)
         if gaps := found.get("without_result"):
-            warn(f"the results of {dependency} omit the elements that failed or returned nothing: {gaps}")
+            message = f"the results of {dependency} omit the elements that failed or returned nothing: {gaps}"
+            warn("partial_input", message)
         if "elements" in found:
             return [_parse_result(element["result"]) for element in found["elements"]]
         return _parse_result(found.get("result"))

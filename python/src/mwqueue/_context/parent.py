@@ -1,9 +1,10 @@
-"""A running job as the parent of other tasks. See docs/guides/child-tasks.md."""
+"""A running job as the parent of other tasks. See docs/guides/durable-functions.md."""
 
 from __future__ import annotations
 
 import contextlib
 import hashlib
+import logging
 import os
 import threading
 from collections import Counter
@@ -59,15 +60,15 @@ class Parent:
         """Report whether the caller is being replayed after a suspension."""
         return bool(self.journal.progress().get("waiting")) and not running_step.get()
 
-    def note_reuse(self, child: str, request: Document) -> str:
-        """Record that a submit has returned the child of an earlier attempt, and return the warning."""
+    def note_reuse(self, child: str, request: Document) -> None:
+        """Warn that a submit has returned the child of an earlier attempt. An attempt names only its first."""
         kind = request.get("handler") or ("workflow" if "tasks" in request else "command")
         text = (
             f"reusing the child {child} ({kind}) of an earlier attempt, so this submit creates no task; "
             'to create one in every attempt, submit inside "with mwqueue.without_reuse():"'
         )
-        self.journal.warnings.add("reused child", text)
-        return text
+        if self.journal.warnings.add("reused_child", text):
+            logging.getLogger("mwqueue").warning("%s", text)
 
     def child_key(self, request: str) -> str:
         """Return an idempotency key that is the same in every attempt. Equal requests get different keys."""
@@ -93,7 +94,7 @@ class TimestampedRequest(dict[str, Any]):
     def warn_repeated(self) -> None:
         """Warn that this request creates a task, although an earlier attempt has made the same request."""
         log(
-            "repeated enqueue",
+            "repeated_enqueue",
             f"an earlier attempt has already enqueued {self['handler']} with these arguments, and this enqueue "
             "creates another task; to reuse the first task, declare the parent durable; "
             'to confirm the repetition, enqueue inside "with mwqueue.without_reuse():"',

@@ -2,6 +2,10 @@
 
 An application factory can also create further instances of a task, typically in a test. Workers have only the
 instance that owns the name, so each submit checks its instance. The inline mode can run any instance.
+
+A submit to a cluster fails if the two instances have captured unequal values. If the values are equal, or are
+objects of one class without equality, such as two Flask applications, the worker runs its own instance, and the first
+submit logs a warning. A worker does not start if its imports create two instances of a task.
 """
 
 from __future__ import annotations
@@ -37,7 +41,7 @@ class Definition:
         self._load = frames[-1]
         self._successor: Definition | None = None
         self._is_extra = False  # whether this is a further instance, which has never owned the name
-        self._extra_position = ""  # of a further instance, if there is one
+        self._extra: Definition | None = None  # a further instance; one that differs, if there is any
         self._alias = ""
         self._has_warned = False
 
@@ -64,6 +68,10 @@ class Definition:
             return False
         # After a module is loaded again, the earlier version of a top-level function stands for the new version.
         return "<" in self._origin or not _is_top_level(self._load) or self._successor._load is self._load
+
+    def _conflicting_extra(self) -> Definition | None:
+        """Return a further instance that has captured other values, if there is one."""
+        return self._extra if self._extra and _differ(self._extra._function, self._function) else None
 
     def _may_accompany(self, owner: Definition) -> bool:
         """Report whether this is a further instance of the owner's code, so that the check can wait for a submit."""
@@ -142,7 +150,7 @@ def register(name: str, function: Callable[..., Any], handler: Handler, *, is_ch
         elif definition._may_replace(earlier):
             earlier._successor = definition
         elif definition._may_accompany(earlier):
-            definition._is_extra, earlier._extra_position = True, definition._position
+            definition._is_extra, earlier._extra = True, earlier._conflicting_extra() or definition
             return definition
         else:
             owner = f"{earlier._origin} at {earlier._position}"
@@ -152,10 +160,10 @@ def register(name: str, function: Callable[..., Any], handler: Handler, *, is_ch
 
 
 def check_one_instance_per_name() -> None:
-    """Raise `ValueError` if a task has several instances. A worker cannot determine which instance a call means."""
+    """Raise `ValueError` if a task has instances that differ. A worker cannot determine which one a call means."""
     for name, owner in _definitions.items():
-        if owner._extra_position:
-            positions = f"{owner._position} and at {owner._extra_position}"
+        if extra := owner._conflicting_extra():
+            positions = f"{owner._position} and at {extra._position}"
             raise ValueError(f"the handler name {name!r} is used at {positions}; {_REMEDY}")
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import functools
-import logging
 import os
 from collections.abc import Generator, Sequence
 from concurrent.futures import Future
@@ -28,7 +27,6 @@ if TYPE_CHECKING:
     from .._base import wire
 
 _MAX_REQUEST = 64 << 20
-_log = logging.getLogger("mwqueue")
 
 
 class Backend(Protocol):
@@ -148,7 +146,7 @@ class HTTPBackend:
                 return key, False
             if state in ("unfinished", "done") or request.get("at-most-once") or blocks_key:
                 if not parent.is_woken():
-                    _log.warning("%s", parent.note_reuse(child, request))
+                    parent.note_reuse(child, request)
                 return key, True
             is_kept = parent.is_woken() or parent.journal.has_passed(child, lambda: self._was_interrupted(parent))
             if is_kept and self._state_of(f"{prefix}-{number + 1}")[1] is None:

@@ -1,4 +1,4 @@
-"""The stored form of a step's exception. docs/reference/python-payloads.md specifies it.
+"""The stored form of a step's exception. docs/reference/remote-workers.md specifies it.
 
 Decoding imports nothing. It constructs only exceptions, and the types that a step's result can have.
 """

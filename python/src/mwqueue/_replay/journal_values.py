@@ -54,7 +54,8 @@ def encode_step(journal: Journal, name: str, value: object, hint: Any) -> str:
 def decode_step(entry: Document, hint: Any) -> Any:
     """Return a step's stored result. Unlike a task's result, it never falls back to its JSON form."""
     if entry.get("masked"):
-        warn("the value of a secret was replaced with *** in a step's result; read secrets outside of steps")
+        message = "the value of a secret was replaced with *** in a step's result; read secrets outside of steps"
+        warn("masked_step", message)
     try:
         value = json.loads(wire_bytes(entry.get("value")) or "null")
         if not is_tagged(value):

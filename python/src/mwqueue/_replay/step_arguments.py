@@ -1,4 +1,8 @@
-"""The digest that distinguishes steps with the same name."""
+"""The digest that distinguishes steps with the same name.
+
+A declared function prefers the stored result with the same digest. If a loop has a new item and another item has
+moved, the task fails, because the new item would get another item's result.
+"""
 
 from __future__ import annotations
 
@@ -20,31 +24,27 @@ _MAX_DEPTH = 10
 _OMITTED = ...
 
 
-def identify_step(
-    journal: Journal, function: object, args: tuple[object, ...], kwargs: Mapping[str, object]
-) -> tuple[str, bool]:
-    """Return a digest of a step's arguments, and whether it covers the whole call.
+def identify_step(journal: Journal, args: tuple[object, ...], kwargs: Mapping[str, object]) -> str:
+    """Return a digest of a step's arguments.
 
     The digest omits values without a stable form, such as connections, and values that usually change in a replay,
-    such as times. A closure or a bound method can hide a loop's item too.
+    such as times.
 
     If the arguments contain dates, a space and their digest follow. A date can be an item or today's date, so it
     causes a warning if it changes, but does not select an entry.
     """
-    is_whole = inspect.isfunction(function) and "<" not in function.__qualname__
     forms, dates = [], []
     for name, value in (*enumerate(args), *sorted(kwargs.items())):
         reader = _Reader(journal)
         try:
             form = reader.form(value, 0)
         except Exception:  # The value is too large, or the application's attributes can raise anything.
-            form, reader.is_whole = _OMITTED, False
-        is_whole = is_whole and reader.is_whole
+            form = _OMITTED
         if form is not _OMITTED:
             forms.append((name, form))
         dates += [(name, day) for day in sorted(reader.dates)]
     identity = digest(ascii(forms)) if forms else ""
-    return f"{identity} {digest(ascii(dates))}" if dates else identity, is_whole
+    return f"{identity} {digest(ascii(dates))}" if dates else identity
 
 
 class _Reader:
@@ -52,7 +52,6 @@ class _Reader:
 
     def __init__(self, journal: Journal) -> None:
         self._journal, self._count = journal, 0
-        self.is_whole = True
         self.dates: list[int] = []
 
     def form(self, value: Any, depth: int) -> object:
@@ -82,7 +81,6 @@ class _Reader:
             return cls.__name__, self.form(value.pk, depth + 1)
         if issubclass(cls, date) and not issubclass(cls, datetime):
             self.dates.append(value.toordinal())
-        self.is_whole = False
         return _OMITTED
 
     def _unordered(self, values: Iterable[object], depth: int) -> object:

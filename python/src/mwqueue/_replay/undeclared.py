@@ -1,6 +1,12 @@
-"""The journal of a function without `durable=True`. docs/reference/undeclared-functions.md specifies its rules.
+"""The journal of a function without `durable=True`. The Go package internal/policy/journal specifies its rules.
 
 Such a function stores a failure only if it continues, and infers from its final exception which steps run again.
+Steps with one name are matched by position, with a warning if their arguments have changed. After a crash or a
+shutdown, the function keeps an unsuccessful child if the journal has later entries.
+
+These mistakes only add a warning to the attempt: concurrent waits, of which only the first wakes the task; a step or a
+wait inside a Django transaction; and an enqueue of the outbox or of `django.tasks` outside a step, which every replay
+repeats.
 """
 
 from __future__ import annotations
@@ -38,7 +44,6 @@ class UndeclaredJournal(Journal):
         self._reopened: set[Key] = set()  # the failures that run again
         self._unstored: list[FailedStep] = []
         self._storing: list[Future[Document]] = []  # the requests that store failures
-        self._has_warned_of_transaction = False
         self._enqueued = ""  # see note_enqueue
 
     def step(self, name: str, function: Callable[[], Any], hint: Any, identity: str) -> Document:
@@ -102,9 +107,7 @@ class UndeclaredJournal(Journal):
             return key
 
     def _called_in_transaction(self, problem: str) -> None:
-        if not self._has_warned_of_transaction:
-            self._has_warned_of_transaction = True
-            self._warn("transaction", problem)
+        self._warn("step_in_transaction", problem)
 
     def note_enqueue(self, handler: str) -> None:
         self._enqueued = handler
@@ -174,10 +177,11 @@ class UndeclaredJournal(Journal):
             delay = format_duration(max(0, reply.get("retry_after", 0)))
             self.report = {"outcome": "snoozed", "awaits": reply["awaits"], "retry_after": delay}
             if self._enqueued:  # This is not an error, because the function may skip the enqueue in a replay.
-                self._warn("outbox", f"a replay repeats the outbox enqueue of {self._enqueued}; move it into a step")
+                text = f"a replay repeats the outbox enqueue of {self._enqueued}; move it into a step"
+                self._warn("repeated_enqueue", text)
         elif reply.get("awaits") and self.report and (first := self.report.get("awaits")):
             remedy = "to wait for either, use durable=True and mwqueue.select"
-            self._warn("concurrent waits", f"only {first} wakes the task, not {reply['awaits']}; {remedy}")
+            self._warn("concurrent_waits", f"only {first} wakes the task, not {reply['awaits']}; {remedy}")
         if reply.get("done"):
             with self._lock:
                 self._trail.complete(reply)
@@ -207,15 +211,15 @@ class UndeclaredJournal(Journal):
         unreached = (each for each in self.entries if each.kind == "step" and each.n > self._calls["step", each.name])
         if later := next(unreached, None):
             self._warn(
-                "compensation",
+                "repeated_step",
                 f"the failed step {key.name!r} runs again although the later step {later.name!r} has finished; "
                 "if that step is a compensation, declare the function with durable=True",
             )
 
-    def _warn(self, topic: str, text: str) -> None:
-        """Log a warning, and add it to the attempt's record."""
-        _log.warning("%s", text)
-        self.warnings.add(topic, text)
+    def _warn(self, code: str, text: str) -> None:
+        """Add a warning to the attempt's record, and log it if its code is new."""
+        if self.warnings.add(code, text):
+            _log.warning("%s", text)
 
     def _note_failure(self, key: Key, error: BaseException, fields: Document) -> None:
         """Remember a failed call. It is stored when the task continues with another call."""

@@ -141,7 +141,7 @@ class Attempt:
             # Later jobs may share the tasks of an undeclared function, such as those of a connection pool.
             await self.tasks.end(journal, all_tasks=self._handler.is_durable)
             if has_failed and owns_loop and not await self.tasks.let_others_finish(self._time_left()):
-                log("unfinished asyncio tasks", _UNFINISHED_TASKS)
+                log("unfinished_asyncio_tasks", _UNFINISHED_TASKS)
             journal.is_closed = False  # A middleware can still run a step.
             if isinstance(journal, DeclaredJournal):
                 await drivers.arun(journal, children.watch_all_pending)
@@ -219,7 +219,7 @@ class Attempt:
         self.error = error
         self.output.write("stderr", traceback)
         if isinstance(self._journal, DeclaredJournal):
-            self._journal.warn_if_retries_cannot_help(error)
+            self._journal.warn_if_compensation_failed(error)
         if self._journal.is_cancelled:  # The cleanup has failed.
             return self._report(outcome="cancelled", error=self.output.sanitize(message))
         fields = self._failure_fields
@@ -229,7 +229,7 @@ class Attempt:
             fields["permanent"] = True
         if not fields.get("permanent") and (kind := overruled_kind(error, decider)):
             self._journal.warnings.add(
-                "exception group",
+                "exception_group",
                 f"mwqueue.{kind} has no effect in a group with other kinds of exceptions; "
                 "catch the group, and raise one exception",
             )
@@ -237,8 +237,8 @@ class Attempt:
 
     def _report(self, **fields: Any) -> Document:
         self._journal.is_closed = True
-        warning = str(self._journal.warnings)
-        if warning and self._job._job.get("durable"):  # A 1.2 master rejects the field.
-            fields["warning"] = self.output.sanitize(warning)
+        warnings = self._journal.warnings.listed()
+        if warnings and self._job._job.get("durable"):  # A 1.2 master has no field for warnings.
+            fields["warnings"] = [{"code": code, "message": self.output.sanitize(text)} for code, text in warnings]
         took = max(0.0, time.perf_counter() - self._started)  # A test can move the clock back.
         return {**self.output.close(), **fields, "took": format_duration(took)}

@@ -13,7 +13,6 @@ from typing import Any
 
 from .._base.errors import IncompatibleCall
 from .._base.http import Document
-from .._base.warnings import log
 from .._context.job import Job, current_job
 from .._context.parent import running_parent
 from .._values.classes import Classes, annotations_of, declared_by
@@ -192,8 +191,6 @@ class Signature:
     def _from_item(self, item: Any) -> Arguments:
         """An item is the first argument, unless the signature shows that its fields are the arguments."""
         value = restore_result(item, self.classes, self.first_hint) if is_tagged(item) else item
-        if type(value) is dict and self._is_ambiguous(value):
-            self._warn_of_binding(value)
         if type(value) is dict and self.unpacks(value):
             return self._from_fields(value)
         return [(from_json_form if is_tagged(item) else decode)(value, self.first_hint)], {}
@@ -214,16 +211,6 @@ class Signature:
         """Report whether only an item's keys, instead of the signature, can decide how the item is passed."""
         names = list(self._parameters)
         return self.first_hint is Any and len(names) > 1 and names[0] in item and self._accepts_whole(item)
-
-    def _warn_of_binding(self, item: Document) -> None:
-        """Workflows of mwqueue 1.2 rely on both bindings, and an element cannot compare its item with the others."""
-        first = next(iter(self._parameters))
-        binding = "as arguments by name" if self.unpacks(item) else f"whole as {first!r}"
-        log(
-            "item binding",
-            f"{self._function.__qualname__}() receives this item {binding}, but other keys would change that; "
-            f"annotate {first!r} as dict to receive every item whole, or as a type such as str to receive its fields",
-        )
 
     def _from_plain(self, job: Job) -> Arguments:
         payload = job.payload

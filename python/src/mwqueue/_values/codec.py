@@ -40,8 +40,9 @@ class ResultOf:
 
     def __bool__(self) -> bool:
         warn(
+            "placeholder_truth",
             f"the output of step {self.step!r} is a placeholder, which is always true; "
-            'test the result with the option if_, or the variable with "is not None"'
+            'test the result with the option if_, or the variable with "is not None"',
         )
         return True
 

@@ -1,4 +1,4 @@
-"""The markers in payloads and results. docs/reference/python-payloads.md specifies the format."""
+"""The markers in payloads and results. docs/reference/remote-workers.md specifies the format."""
 
 from __future__ import annotations
 

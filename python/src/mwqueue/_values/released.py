@@ -3,6 +3,26 @@
 Those releases convert Python values to their annotations, and omit a result's tags after a trial decoding.
 `MW_PYTHON_CALLS` selects their behavior. With `tagged`, no value is converted, and the only trial is for a payload
 that an idempotency key identifies.
+
+    Mode      Conversions   Results
+    not set   yes           plain JSON if the return annotation restores them
+    exact     no            plain JSON if the return annotation restores them
+    tagged    no            tagged, unless JSON preserves them
+    plain     yes           plain JSON; calls outside workflows have no envelope, so annotations convert them
+
+There are two conversions, each with a RuntimeWarning. The JSON form of an annotated type is converted, such as a
+string for a `date`. An undeclared dataclass or collection arrives as plain JSON, unless the annotation names another
+dataclass or model. A step's output is converted in every mode.
+
+To omit a result's tags, the worker constructs the result once more, and each reader constructs it too. If a validator
+later rejects the stored result, the reader gets the stored fields and a RuntimeWarning.
+
+The payload of a child task, or of a call with an idempotency key, identifies the call. Except with `tagged`, it
+therefore equals the payload of mwqueue 1.2 and has no `defaults`, so a worker drops only the fields of a model that
+were never set. A worker with mwqueue 1.2 drops no field. A `tagged` submit still matches a key or a child that was
+stored without `defaults`, but another mode cannot repeat a key that was stored with them.
+
+Workers with mwqueue 1.1 ignore the envelope. If that could change the call, the payload has the field `$requires`.
 """
 
 from __future__ import annotations
@@ -127,7 +147,7 @@ def decode_stored(value: Any, hint: Any) -> Any:
     except Exception as error:
         with contextlib.suppress(TypeError, ValueError, ArithmeticError):
             rebuilt = _UnvalidatedDecoder().decode(value, hint)
-            warn(f"a stored result is returned although its class rejects it: {error}")
+            warn("invalid_result", f"a stored result is returned although its class rejects it: {error}")
             return rebuilt
         raise
 
@@ -168,7 +188,8 @@ def to_annotated(value: Any, hint: Any, subject: str) -> Any:
     """Apply `from_json_form` with a warning, if the mode allows it."""
     if not _converts() or (converted := from_json_form(value, hint)) is value:
         return value
-    warn(f"{subject} is converted to {inspect.formatannotation(hint)}; use that type, or correct the annotation")
+    message = f"{subject} is converted to {inspect.formatannotation(hint)}; use that type, or correct the annotation"
+    warn("converted_value", message)
     return converted
 
 
@@ -177,7 +198,7 @@ def allow_json_form(error: TypeError, hint: Any) -> None:
     classes = declared_by([hint]).values()
     if not _converts() or any(dataclasses.is_dataclass(c) or is_model(c) or c in codecs for c in classes):
         raise error
-    warn(f"a value arrives in its JSON form: {error}")
+    warn("lost_class", f"a value arrives in its JSON form: {error}")
 
 
 def _through_json(value: Any, hint: Any, error: TypeError) -> Any:

@@ -1,6 +1,6 @@
 """Exact encoding of values, as plain JSON and a separate tag that records the Python types.
 
-The tag is None if JSON preserves the value. docs/reference/python-payloads.md specifies the other tags.
+The tag is None if JSON preserves the value. docs/reference/remote-workers.md specifies the other tags.
 """
 
 from __future__ import annotations
@@ -211,7 +211,7 @@ class Tagger:
                 )
             # The reader may not need the relationship, so a filter that makes warnings errors must not fail the task.
             text = f"a {name} is stored without its relationship {related[0]!r}; use a model without a table"
-            record("relationship", text)
+            record("lost_relationship", text)
         self.objects.append(value)
         plain, tag = self.split(state)
         return plain, ["class", name, tag, *(self.split(rest) if rest else ())]
@@ -334,7 +334,8 @@ class Restorer:
         """The submit could not detect a missing class, so an equal value is better than a failure."""
         if is_exact and (name in self._classes or name in registered or imported_codec(name)):
             return self._object(name, builtin, {})
-        warn(f"a {name} arrived as a plain {type(builtin).__name__}; to keep the class, call mwqueue.register_type")
+        message = f"a {name} arrived as a plain {type(builtin).__name__}; to keep the class, call mwqueue.register_type"
+        warn("lost_class", message)
         return builtin
 
     def _object(self, name: str, state: Any, rest: dict[str, Any]) -> Any:

@@ -1,4 +1,7 @@
-"""Importing the modules that define a Django project's tasks."""
+"""Importing the modules that define a Django project's tasks.
+
+A failed import of an app's module `tasks` ends the worker. The worker logs any other failed import, and continues.
+"""
 
 from __future__ import annotations
 

@@ -288,7 +288,8 @@ class Lease:
             return caller.call("POST", path, body, _FETCH_WAIT + 10, unavailable=lambda: self._defer(self._in_fetch))
 
         while True:
-            self._in_fetch = [] if self._draining else self._take_reports(_MAX_FETCH_BYTES)
+            has_warnings = any("warnings" in report for report in self._reports)  # `_deliver` handles their rejection.
+            self._in_fetch = [] if self._draining or has_warnings else self._take_reports(_MAX_FETCH_BYTES)
             # A worker with a backlog of short jobs polls, so that its reports can travel in the fetches.
             self._lingering = is_busy = bool(self._in_fetch) and not self._reports and self._pool.has_backlog
             if self._reports:
@@ -354,6 +355,8 @@ class Lease:
                 "POST", self._path + "/reports", lambda: {"reports": batch}, 60, unavailable=lambda: self._defer(batch)
             )
         except APIError as error:
+            if 'unknown field "warnings"' in str(error):  # The master is older than 1.4.0.
+                return await self._deliver(caller, [_without_warning_codes(report) for report in batch])
             if error.status in (401, 403) or not any("result" in report for report in batch):
                 raise
             for report in batch:
@@ -375,6 +378,14 @@ class Lease:
             asyncio.get_running_loop().call_later(delay, self.report, report)
         deferred = {report["id"] for report in later}
         batch[:] = [report for report in batch if report["id"] not in deferred]
+
+
+def _without_warning_codes(report: Document) -> Document:
+    """Return a report that has its warnings as one string."""
+    plain = {name: value for name, value in report.items() if name != "warnings"}
+    if warnings := report.get("warnings"):
+        plain["warning"] = "; ".join(each["message"] for each in warnings)
+    return plain
 
 
 def _size(report: Document) -> int:

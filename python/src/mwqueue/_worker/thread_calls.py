@@ -2,6 +2,9 @@
 
 Cancelling the caller does not end such a call. It keeps its thread, which can be the only thread of an executor
 that all jobs share, as with Django's async ORM.
+
+If a call outlives its stopped job by a second, a new process takes the new jobs, and the old process ends when its
+jobs have finished. A process in which an abandoned call still blocks other jobs after `--grace` is killed.
 """
 
 from __future__ import annotations

@@ -180,7 +180,7 @@ def _warn_if_in_race(driver: Driver, task: Awaited) -> None:
     """Warn that concurrent waits get their results in the order of the reads, not in the order of the tasks' ends."""
     if driver.is_in_race():
         driver.journal.warnings.add(
-            "race of tasks",
+            "task_race",
             f"the function awaits {task.id} in asyncio.wait or asyncio.as_completed, which may not return the task "
             "that finished first; use mwqueue.aselect to wait for the first of several tasks",
         )

@@ -145,19 +145,13 @@ class DeclaredJournal(Journal):
             self._step_errors[Key.of(entry)] = error
         raise error
 
-    def warn_if_retries_cannot_help(self, error: BaseException) -> None:
-        """Name the remedy for a function's exception that the task's retries do not cure."""
+    def warn_if_compensation_failed(self, error: BaseException) -> None:
+        """Name the remedy for a step that has failed after the task's cancellation."""
         chain = chain_of(error)
         for key in [key for key, raised in self._step_errors.copy().items() if id(raised) in chain]:
-            if is_settled(self.entries.get(key, {})):
+            if self.is_cancelled and not is_settled(self.entries.get(key, {})):
                 self.warnings.add(
-                    "final failure",
-                    f"the failed step {key.name!r} did not run again, because the function had continued after it; "
-                    'if no later call has compensated for it, use "mw resume --from" with its name',
-                )
-            elif self.is_cancelled:
-                self.warnings.add(
-                    "compensation",
+                    "failed_compensation",
                     f"the step {key.name!r} failed after the cancellation, so the compensation is incomplete; "
                     'complete it with "mw resume"',
                 )

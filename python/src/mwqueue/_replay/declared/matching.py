@@ -66,22 +66,17 @@ def is_settled(entry: Document) -> bool:
     return bool(entry.get("done") or (entry.get("failed") and not entry.get("rerun")))
 
 
-def warn_if_in_doubt(journal: Journal, key: Key, identity: str, is_whole: bool) -> None:
-    """Warn if a replay may have given a step another call's outcome. See `identify_step`."""
-    previous, own, following = (journal.entries.get(key._replace(n=key.n + step), {}) for step in (-1, 0, 1))
+def warn_if_other_arguments(journal: Journal, key: Key, identity: str) -> None:
+    """Warn if a replay has given a step the outcome of a call with other arguments. See `identify_step`."""
+    own = journal.entries.get(key, {})
     identity, _, dates = identity.partition(" ")
-    # A failure has no identity, so it is no twin of a call with simple arguments.
-    follows_twin = is_settled(previous) and _step_identity(previous) == identity
-    precedes_twin = is_settled(own) and bool(following) and _step_identity(following) == identity
-    if _step_identity(own) not in ("", identity) or _step_dates(own) not in ("", dates):
-        problem = f"the step {key.name!r} got the stored result of a call with other arguments"
-    elif (follows_twin or precedes_twin) and not is_whole:
-        problem = f"the calls of step {key.name!r} got their stored results by position"
-    else:
-        return
-    if _rule.get() != _BY_ORDER:
-        remedy = "put the item in the step's name, or use mwqueue.match_by_order() if the order is fixed"
-        journal.warnings.add("step of another item", f"{problem}, which is wrong if a loop's items change; {remedy}")
+    differs = _step_identity(own) not in ("", identity) or _step_dates(own) not in ("", dates)
+    if differs and _rule.get() != _BY_ORDER:
+        journal.warnings.add(
+            "step_mismatch",
+            f"the step {key.name!r} got the stored result of a call with other arguments, which is wrong if a loop's "
+            "items change; put the item in the step's name, or use mwqueue.match_by_order() if the order is fixed",
+        )
 
 
 class Mismatch(Exception):

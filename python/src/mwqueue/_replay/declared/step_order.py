@@ -55,7 +55,7 @@ class StepOrder:
         with self._lock:
             if is_concurrent:
                 if self._released:
-                    self._warnings.add("race of threads", _UNCERTAIN_WINNER.format(key.name))
+                    self._warnings.add("thread_race", _UNCERTAIN_WINNER.format(key.name))
                 self._quiet_at = time.monotonic() + _REACTION_TIME / (1 + self._released // 10)
                 self._released += 1
             turn.is_over = True
