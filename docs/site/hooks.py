@@ -21,14 +21,14 @@ OUTSIDE_PAGES = {
 }
 
 RELATIVE_LINK = re.compile(r'(?<=\]\()[^)#:"\s]+(?=[#)])')
-INDEX_ROW = re.compile(r"\| \[(?P<title>[^]]+)\]\((?P<target>[^)]+)\)")
+INDEX_ENTRY = re.compile(r"[|-] \[(?P<title>[^]]+)\]\((?P<target>[^)]+)\)")
 CODE_SPAN = re.compile(r"`[^`]*`")
 
 log = logging.getLogger("mkdocs.hooks")
 
 
 def on_config(config: MkDocsConfig) -> None:
-    """Builds the navigation from the index: its headings are sections, and its table rows are pages."""
+    """Builds the navigation from the index: its headings are sections, and its table rows and list items are pages."""
     nav: list[Any] = [{"Home": "README.md"}]
     part = section = nav
     for line in (REPOSITORY / "docs/README.md").read_text().splitlines():
@@ -38,8 +38,8 @@ def on_config(config: MkDocsConfig) -> None:
         elif line.startswith("### "):
             section = []
             part.append({line.removeprefix("### "): section})
-        elif row := INDEX_ROW.match(line):
-            section.append({row["title"]: site_path(posixpath.normpath("docs/" + row["target"]))})
+        elif entry := INDEX_ENTRY.match(line):
+            section.append({entry["title"]: site_path(posixpath.normpath("docs/" + entry["target"]))})
     config.nav = nav
 
 

@@ -6,6 +6,7 @@ site_dir: ../../site
 exclude_docs: |
   /site/*
   !/site/extra.css
+not_in_nav: /operations/upgrades/* # operations/upgrading.md lists them
 extra_css: [site/extra.css]
 hooks: [hooks.py]
 extra:
