@@ -32,10 +32,14 @@ type call struct {
 
 	// scheduleRuns holds the runs that the call has submitted, by schedule. They queue up behind each other.
 	scheduleRuns map[string][]task.ID
+
+	// submitted holds the retries that the call has submitted. They count as unfinished, so that the call's result
+	// does not depend on how soon they fail.
+	submitted map[task.ID]bool
 }
 
 func (c *Repairer) newCall(onlyMissing bool) *call {
-	return &call{c, onlyMissing, make(map[string][]task.ID)}
+	return &call{c, onlyMissing, make(map[string][]task.ID), make(map[task.ID]bool)}
 }
 
 // recordRun notes a new task that may belong to a schedule.
@@ -65,6 +69,10 @@ func (c *Repairer) all(ctx context.Context, name, owner string) iter.Seq2[client
 // and Renew adds the retries that it finds. If such a dependency has no retry, the new task would
 // be skipped, and the "why" result explains the reason.
 func (c *Repairer) Renew(ctx context.Context, after []task.After, renewed map[task.ID]task.ID) (now []task.After, why string, err error) {
+	return c.newCall(false).renew(ctx, after, renewed)
+}
+
+func (c *call) renew(ctx context.Context, after []task.After, renewed map[task.ID]task.ID) (now []task.After, why string, err error) {
 	now = slices.Clone(after)
 	ids := make([]task.ID, len(now))
 	for i := range now {
@@ -76,7 +84,7 @@ func (c *Repairer) Renew(ctx context.Context, after []task.After, renewed map[ta
 	found, err := c.client.SpecsByID(ctx, ids...)
 	for i := range now {
 		a := &now[i]
-		if err != nil || mayMeet(found[a.Task], a.If) {
+		if err != nil || c.submitted[a.Task] || mayMeet(found[a.Task], a.If) {
 			continue
 		}
 		var id task.ID

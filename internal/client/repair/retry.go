@@ -144,6 +144,12 @@ type retrier struct {
 	merged map[task.ID]bool      // The families whose arrays share one retry.
 }
 
+// recordRetry notes a retry that includes all elements of its original.
+func (r *retrier) recordRetry(of task.ID, as *client.Handle) {
+	r.retries[of] = as.ID()
+	r.submitted[as.ID()] = true
+}
+
 // retryNamed submits the tasks in the given order, and then reports them in the order of ids. An error
 // that is not specific to one task stops it, and is reported last.
 func (r *retrier) retryNamed(ctx context.Context, ids []task.ID, order []int) error {
@@ -201,7 +207,7 @@ func (r *retrier) resubmit(ctx context.Context, id task.ID) (h *client.Handle, e
 	if err != nil {
 		return nil, fmt.Errorf("retry %s: %w", id, err)
 	}
-	r.retries[id] = h.ID()
+	r.recordRetry(id, h)
 	return h, nil
 }
 
@@ -284,7 +290,7 @@ func (r *retrier) resubmitArray(ctx context.Context, id task.ID, spec task.Spec)
 	if err == nil {
 		r.partial[spec.RetryRoot] = h.ID()
 		if retries.Count(ranges) == all {
-			r.retries[id] = h.ID()
+			r.recordRetry(id, h)
 		}
 	}
 	return h, err
@@ -333,12 +339,12 @@ func (r *retrier) prepare(ctx context.Context, t client.Task) (task.Spec, error)
 }
 
 // renewDependencies replaces each dependency of a retry that was itself retried.
-func (c *Repairer) renewDependencies(ctx context.Context, spec task.Spec, renewed map[task.ID]task.ID) (_ task.Spec, err error) {
+func (c *call) renewDependencies(ctx context.Context, spec task.Spec, renewed map[task.ID]task.ID) (_ task.Spec, err error) {
 	if len(spec.After) == 0 {
 		return spec, nil
 	}
 	var unmet string
-	if spec.After, unmet, err = c.Renew(ctx, spec.After, renewed); err == nil && unmet != "" {
+	if spec.After, unmet, err = c.renew(ctx, spec.After, renewed); err == nil && unmet != "" {
 		err = fmt.Errorf("%s %w: %s", spec.RetryOf, ErrWouldSkip, unmet)
 	}
 	return spec, err
@@ -395,7 +401,7 @@ func (r *retrier) flush(ctx context.Context) error {
 		if h == nil {
 			continue
 		}
-		r.retries[specs[i].RetryOf] = h.ID()
+		r.recordRetry(specs[i].RetryOf, h)
 		if err := r.report(specs[i].RetryOf, h, nil); err != nil {
 			return err
 		}

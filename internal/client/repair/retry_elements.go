@@ -82,7 +82,7 @@ func (c *Repairer) RetryElements(ctx context.Context, s *Selection, changes ...r
 		spec, err = c.withNewestInputs(ctx, spec, true)
 	}
 	if err == nil {
-		spec, err = c.renewDependencies(ctx, spec, make(map[task.ID]task.ID))
+		spec, err = c.newCall(false).renewDependencies(ctx, spec, make(map[task.ID]task.ID))
 	}
 	if err != nil {
 		return nil, err

@@ -113,7 +113,7 @@ func (r *retrier) repeatWorkflow(ctx context.Context, t client.Task) (*client.Ha
 		r.plans[t.ID] = plan
 	}
 	if err == nil {
-		r.retries[t.ID] = h.ID()
+		r.recordRetry(t.ID, h)
 	}
 	if r.matched && errors.Is(err, ErrSucceeded) {
 		err = nil

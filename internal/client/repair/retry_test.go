@@ -54,6 +54,29 @@ func TestRetrySubmitsDependenciesFirst(t *testing.T) {
 	})
 }
 
+func TestRetryIncludesDependentsOfARetryThatFailsImmediately(t *testing.T) {
+	withCluster(t, func(t *testing.T, q *queue) {
+		q.fail("build")
+		build := q.submit(job("build"))
+		deploy := q.submit(after(build, job("deploy")))
+		q.wantRuns("build")
+
+		var as []task.ID
+		targets := repair.Targets{IDs: []task.ID{build, deploy}, Matched: true}
+		check(t, q.Retry(t.Context(), targets, func(r repair.Rerun, err error) error {
+			settle() // The first retry fails before the second is submitted.
+			if err == nil {
+				as = append(as, r.As.ID())
+			}
+			return err
+		}))
+
+		if len(as) != 2 || q.task(as[1]).Spec.After[0].Task != as[0] {
+			t.Errorf("the retries are %v, want two, of which the second depends on the first", as)
+		}
+	})
+}
+
 func TestRetryOfArrayByFilterRunsOnlyFailedElements(t *testing.T) {
 	withCluster(t, func(t *testing.T, q *queue) {
 		q.fail("b")
