@@ -34,6 +34,6 @@ export MW_BINARY=${MW_BINARY:-$PWD/../bin/mw} MW_TEST_PYTHON=${MW_TEST_PYTHON:-$
 "$newest/bin/ruff" check ..
 "$newest/bin/ruff" format --check . ../bench/python
 "$newest/bin/mypy" --strict
-PATH=$newest/bin:$PATH pytest --numprocesses 4 --dist loadfile "$@"
+PATH=$newest/bin:$PATH pytest --numprocesses 4 --dist loadgroup "$@"
 # Slow tests that mostly exercise other programs run only once. Status 5 means that the arguments select no other test.
-PATH=$oldest/bin:$PATH pytest --numprocesses 4 --dist loadfile --ignore=tests/test_{chaos,docs,library_values,packaging,released_package,released_tests,typing,web_servers}.py "$@" || [ $? = 5 ]
+PATH=$oldest/bin:$PATH pytest --numprocesses 4 --dist loadgroup --ignore=tests/test_{chaos,docs,library_values,packaging,released_package,released_tests,typing,web_servers}.py "$@" || [ $? = 5 ]

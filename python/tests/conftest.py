@@ -15,6 +15,14 @@ def pytest_addoption(parser):
     parser.addoption("--update", action="store_true", help="regenerate the manual's page of the Python API")
 
 
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(items):
+    """Run each file in one process, except the releases' tests, which are independent and take the longest."""
+    for item in items:
+        if item.path.name != "test_released_tests.py":
+            item.add_marker(pytest.mark.xdist_group(item.path.stem))
+
+
 def pytest_collection_finish():
     """Freeze the constants that Hypothesis takes from imported modules, so that earlier tests change no examples."""
     providers = sys.modules.get("hypothesis.internal.conjecture.providers")
