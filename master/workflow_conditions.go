@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/dependency"
@@ -18,6 +19,7 @@ import (
 	"github.com/mwqueue/mw/internal/syntax/jsonfields"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
 )
 
 // An unknownFactError reports that an input of a condition will never be available.
@@ -29,11 +31,17 @@ func (j jobRunner) decide(ctx context.Context, id task.ID, spec task.Spec, store
 	fail := func(why error) (board.JobResult, error) {
 		return ending(task.StatusFailed, "cannot evaluate its condition: %v", why), nil
 	}
-	c, err := condition.Compile(spec.If)
+	if needed, err := j.hasWorkToUndo(ctx, spec); err != nil || !needed {
+		return skipping(id, "no step that it undoes has succeeded"), err
+	}
+	c, err := condition.CompileVersion(cmp.Or(spec.If, "true"), spec.Version)
 	if err != nil {
 		return fail(err)
 	}
-	facts, err := j.readFacts(ctx, c, spec)
+	var facts condition.Facts
+	if spec.If != "" {
+		facts, err = j.readFacts(ctx, c, spec)
+	}
 	if _, isUnknown := errors.AsType[unknownFactError](err); isUnknown || dependency.IsPermanent(err) {
 		return fail(err)
 	} else if err != nil {
@@ -57,6 +65,47 @@ func (j jobRunner) decide(ctx context.Context, id task.ID, spec task.Spec, store
 	return board.JobResult{}, err
 }
 
+// hasWorkToUndo reports whether a step in [task.Spec].Undoes, or one of its elements, has succeeded. It returns true if
+// the list is empty.
+func (j jobRunner) hasWorkToUndo(ctx context.Context, spec task.Spec) (bool, error) {
+	if len(spec.Undoes) == 0 {
+		return true, nil
+	}
+	for _, a := range spec.After {
+		f, err := j.readOutcome(ctx, a.Task)
+		if err != nil {
+			return false, err
+		}
+		hasSuccess := f.Status == task.StatusDone || array.ParseCounts(f.Last().Elements).Done > 0
+		if hasSuccess && slices.Contains(spec.Undoes, f.Spec.Step) {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+// startDelay gives a step whose dependencies are met its start time; see [task.Spec].DelayAfter.
+func (j jobRunner) startDelay(ctx context.Context, job board.Job, spec task.Spec, stored coordinator.Got) (board.JobResult, error) {
+	var ended time.Time
+	for _, a := range spec.After {
+		f, err := j.readOutcome(ctx, a.Task)
+		if err != nil {
+			return board.JobResult{}, err
+		}
+		ended = laterOf(ended, f.Ended)
+	}
+	if ended.IsZero() {
+		ended = job.Now
+	}
+	spec.At = ended.Add(time.Duration(spec.DelayAfter)).UTC()
+	data := jsonfields.KeepUnknown[task.Spec](stored.Bytes, spec.Encode())
+	err := j.term.Write(ctx, coordinator.SetOp(task.Path(job.Unit.ID()), data, stored.Stat.Version))
+	if isDefinite(err) {
+		return ending(task.StatusFailed, "cannot start its delay: %v", err), nil
+	}
+	return board.JobResult{}, err
+}
+
 // conditionWarnings returns the warnings that decide has stored for a task.
 func (j jobRunner) conditionWarnings(ctx context.Context, id task.ID, spec task.Spec) (taskstore.EarlyWarnings, error) {
 	if !spec.IfMet {
@@ -76,7 +125,7 @@ func skipping(because task.ID, why string) board.JobResult {
 func (j jobRunner) readFacts(ctx context.Context, c *condition.Condition, spec task.Spec) (condition.Facts, error) {
 	facts := condition.Facts{Params: spec.Env, Steps: make(map[string]condition.Step), Scheduled: condition.ScheduledAt(spec.ScheduledAt)}
 	for _, a := range spec.After { // The workflow's own steps come last, so their names override others.
-		if a.Each == task.EachElement {
+		if a.Each == task.EachElement || a.OrderOnly {
 			continue
 		}
 		f, err := j.readOutcome(ctx, a.Task)
@@ -123,6 +172,8 @@ func (j jobRunner) resultText(ctx context.Context, f taskstore.Snapshot) (string
 	switch a := f.Last().Attempt; {
 	case len(a.Elements) > 0:
 		problem = "an array has no single result"
+	case f.Spec.Version >= 2 && f.Status != task.StatusDone:
+		return "", nil
 	case a.ResultMasked:
 		problem = attempts.MaskedResultWarning
 	case a.ResultBytes > task.MaxResult:

@@ -136,7 +136,7 @@ func (j jobRunner) readItems(ctx context.Context, spec task.Spec, source task.ID
 		return itemList{}, err
 	}
 	var doubt task.Warning
-	if needsList(spec, f.Spec) && isSingleValue(result) {
+	if spec.Version < 2 && needsList(spec, f.Spec) && isSingleValue(result) {
 		if !isNumber(result) {
 			return fail("a fan-out needs a list, but the function returned a single value; return a list, such as list(result) for the keys of a dict")
 		}
@@ -146,7 +146,7 @@ func (j jobRunner) readItems(ctx context.Context, spec task.Spec, source task.ID
 	if err != nil {
 		return fail(err)
 	}
-	if doubt.Message == "" {
+	if doubt.Message == "" && spec.Version < 2 {
 		doubt = task.Warning{Code: warning.FieldOrder, Message: workflow.FieldOrderWarning(spec, items)}
 	}
 	return itemList{items: items, warning: doubt}, nil

@@ -83,6 +83,8 @@ func (j jobRunner) advance(ctx context.Context, job board.Job) (board.JobResult,
 		return ending(task.StatusFailed, "%v", err), nil
 	case spec.AwaitsCondition():
 		return j.decide(ctx, id, spec, data)
+	case spec.AwaitsDelay():
+		return j.startDelay(ctx, job, spec, data)
 	case spec.AwaitsItems():
 		return j.fanOut(ctx, id, spec, data)
 	case spec.Workflow == nil:

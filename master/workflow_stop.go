@@ -73,7 +73,7 @@ func (j jobRunner) conclude(ctx context.Context, job board.Job, spec task.Spec, 
 	if job.Stop != "" {
 		status, attempt = workflow.ConcludeStopped(steps, hasSucceeded, job.Stop)
 	}
-	if !spec.ScheduledAt.IsZero() && job.Stop != task.StatusCancelled {
+	if spec.Schedule != "" && !spec.ScheduledAt.IsZero() && job.Stop != task.StatusCancelled {
 		text := workflow.OrderWarning(job.Unit.ID(), steps, hasSucceeded)
 		warning.Add(&attempt, task.Warning{Code: warning.OrderKeyReleased, Message: text})
 	}

@@ -165,5 +165,9 @@ func (s *Spec) validateArray() error {
 const SlotPlaceholder = "{%}"
 
 func (s *Spec) needsPacing() bool {
-	return s.Array != nil && (s.Array.Interval > 0 || s.Array.PerWorker > 0 || s.Array.FinishRunning || strings.Contains(s.Shell+" "+strings.Join(s.Argv, " "), SlotPlaceholder))
+	if s.Array == nil {
+		return false
+	}
+	usesSlot := s.Version < 2 && strings.Contains(s.Shell+" "+strings.Join(s.Argv, " "), SlotPlaceholder)
+	return s.Array.Interval > 0 || s.Array.PerWorker > 0 || s.Array.FinishRunning || usesSlot
 }

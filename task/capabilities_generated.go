@@ -43,6 +43,7 @@ var fieldCapabilities = [...]string{
 	"transfer",
 	"order",
 	"lost_after",
+	"workflow_v2",
 }
 
 // requireForFields adds the capabilities that the spec's fields need.
@@ -151,5 +152,8 @@ func (s *Spec) requireForFields() {
 	}
 	if s.LostAfter > 0 {
 		s.require("lost_after")
+	}
+	if s.Version >= 2 {
+		s.require("workflow_v2")
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
 	"unicode"
 
 	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
@@ -20,7 +21,7 @@ const wordShell = "shell"
 // that always uses sh.
 func (s *Spec) needsOtherShell() bool {
 	switch {
-	case s == nil:
+	case s == nil || s.Version >= 2:
 		return false
 	case s.OnSuccess.needsOtherShell() || s.OnFailure.needsOtherShell():
 		return true
@@ -39,7 +40,7 @@ var bracedWord = lazyregexp.New(`\$?\{(#|[\pL\pN_./-]*)\}`)
 // needsParsedPlaceholders reports whether an array could run incorrectly on a worker that only matches
 // quotes and parentheses to quote its placeholders.
 func (s *Spec) needsParsedPlaceholders() bool {
-	if s.Array == nil || s.Shell == "" {
+	if s.Array == nil || s.Shell == "" || s.Version >= 2 {
 		return false
 	}
 	var pieces []string
@@ -54,6 +55,9 @@ func (s *Spec) needsParsedPlaceholders() bool {
 
 // needsItemVariables reports whether the spec or its plan requires the capability item_variables.
 func (s *Spec) needsItemVariables() bool {
+	if s.Version >= 2 {
+		return false
+	}
 	if w := s.Workflow; w != nil {
 		return slices.ContainsFunc(w.Plan, func(step Step) bool { return step.Spec.needsItemVariables() })
 	}
@@ -75,7 +79,7 @@ func (s *Spec) validateInterpreter() error {
 		return errors.New("task: spec: interpreter is only allowed for a command line")
 	case strings.ContainsFunc(s.Interpreter, func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) || r == unicode.ReplacementChar }):
 		return fmt.Errorf("task: spec: the shell %.40q must be one program without arguments, such as bash or /bin/zsh", s.Interpreter)
-	case s.Array != nil && !slices.Contains(bourneShells, path.Base(s.Interpreter)):
+	case s.Array != nil && s.Version < 2 && !slices.Contains(bourneShells, path.Base(s.Interpreter)):
 		return fmt.Errorf("task: spec: a job array cannot pass its values to the shell %.40q: use one of %s", s.Interpreter, strings.Join(bourneShells, ", "))
 	}
 	return nil
@@ -91,6 +95,12 @@ func (s Spec) withoutAmbient() Spec {
 	if s.PathPrefix != "" {
 		s.Env = maps.Clone(s.Env)
 		maps.DeleteFunc(s.Env, func(name, _ string) bool { _, is := shellsyntax.FunctionName(name); return is })
+	}
+	if s.Version >= 2 {
+		s.ScheduledAt = time.Time{}
+	}
+	if s.DelayAfter > 0 {
+		s.At = time.Time{}
 	}
 	s.clearAmbient()
 	return s.withoutSeals()

@@ -7,6 +7,10 @@ type After struct {
 	Task ID     `json:"task"`           // the task that must finish first
 	If   Ending `json:"if,omitempty"`   // the required outcome: [IfDone], the default, [IfFailed] or [IfAny]
 	Each Each   `json:"each,omitempty"` // [EachItem] for a fan-out, or [EachElement] for an element-wise dependency
+
+	// OrderOnly hides the dependency's result, files and state from a step of version 2. A resume adds such a
+	// dependency on a setup that runs again, if the steps between the two are reused.
+	OrderOnly bool `json:"order_only,omitempty"`
 }
 
 // scanAfter decodes a list of dependencies for scanFields. It rejects a repeated field, which encoding/json merges.

@@ -215,6 +215,38 @@ type Spec struct {
 	StepOf   ID        `json:"step_of,omitempty"`
 	Step     string    `json:"step,omitempty"`
 
+	// Version is 2 in a workflow of version 2, and in its steps and hooks. Nothing then interprets the text of the
+	// command: it has no placeholders, and Shell runs in bash with -eo pipefail. If is strictly typed. Only a successful
+	// task or element passes on its result, and only its Outputs as files.
+	Version int `json:"version,omitempty"`
+
+	// RunWith replaces bash in version 2. It is a program and its arguments, which the path of a file with the
+	// text of Shell follows.
+	RunWith []string `json:"run_with,omitempty"`
+
+	// Outputs lists the patterns of the files that a step of version 2 keeps after a success. The attempt fails if a
+	// pattern matches nothing.
+	Outputs []string `json:"outputs,omitempty"`
+
+	// ItemFormat is the format of the result over which a step of version 2 fans out: "lines", "json" or "jsonl".
+	ItemFormat string `json:"item_format,omitempty"`
+
+	// ItemIn lists the places of an array of version 2 in which $(mw.item) and $(mw.item.NAME) stand for the item:
+	// "run.N" in Argv, "run" for Payload, "env.NAME", "outputs.N", "dir" and "stdin". Element paths always count.
+	// In such a place, each $$ directly before "(mw." stands for one $.
+	ItemIn []string `json:"item_in,omitempty"`
+
+	// Undoes names the dependencies whose work a finally step of version 2 reverses. The step is skipped unless one of
+	// them has succeeded, and IfMet records that check.
+	Undoes []string `json:"undoes,omitempty"`
+
+	// OptionalSecrets lists the variables in Secrets that stay unset if their secret does not exist, in version 2.
+	OptionalSecrets []string `json:"optional_secrets,omitempty"`
+
+	// DelayAfter is the time between the end of the dependencies and the start of a step of version 2. The master
+	// sets At when the dependencies are met.
+	DelayAfter Duration `json:"delay_after,omitzero"`
+
 	// WorkflowTimeout limits a workflow's run time, which begins when its steps may start. At the limit, the
 	// steps are cancelled and the workflow ends as [StatusExpired].
 	WorkflowTimeout Duration `json:"workflow_timeout,omitzero"`
@@ -246,7 +278,8 @@ type Spec struct {
 	EachMaxFails int `json:"each_max_fails,omitempty"`
 
 	// Schedule names the schedule that submitted this task, if any. ScheduledAt is the time for which
-	// the run was scheduled. Steps, hooks and retries inherit ScheduledAt.
+	// the run was scheduled. Steps, hooks and retries inherit ScheduledAt. Any other workflow of version 2 gets the
+	// ScheduledAt of its parent, or else the time of its submit.
 	Schedule    string    `json:"schedule,omitempty"`
 	ScheduledAt time.Time `json:"scheduled_at,omitzero"`
 
@@ -442,7 +475,7 @@ func (s Spec) Validate() error {
 			return fmt.Errorf("task: spec: %w", err)
 		}
 	}
-	if err := cmp.Or(s.validateOwner(), s.validateLabels(), s.validateWebhook(), s.validateInputs(), s.validateInterpreter(), s.validateImage(), s.validateNodes(), s.validateGPUShare(), s.validateEnv(), s.validateSecrets(), s.validateSignal(), s.validateAfter(), s.validateHeldWith(), s.validateRequires(), s.validateRetries(), s.validateHooks(), s.validateNeeds(), s.validateStart(), s.validateArray(), s.validateWorkflow(), s.validateStepRules(), s.validateMaxMemory(), s.validateDebounce(), s.validateOrderKey()); err != nil {
+	if err := cmp.Or(s.validateOwner(), s.validateLabels(), s.validateWebhook(), s.validateInputs(), s.validateInterpreter(), s.validateImage(), s.validateNodes(), s.validateGPUShare(), s.validateEnv(), s.validateSecrets(), s.validateSignal(), s.validateAfter(), s.validateHeldWith(), s.validateRequires(), s.validateRetries(), s.validateHooks(), s.validateNeeds(), s.validateStart(), s.validateArray(), s.validateWorkflow(), s.validateStepRules(), s.validateVersion(), s.validateMaxMemory(), s.validateDebounce(), s.validateOrderKey()); err != nil {
 		return err
 	}
 	return s.validateText()
@@ -531,9 +564,9 @@ func (s Spec) Starts(created time.Time) time.Time {
 }
 
 // Expires returns the time at which the task ends as [StatusExpired], given its creation time. It
-// returns the zero time if the task never expires.
+// returns the zero time if the task never expires, or if its start time is not known yet.
 func (s Spec) Expires(created time.Time) time.Time {
-	if s.Expire <= 0 {
+	if s.Expire <= 0 || s.AwaitsDelay() {
 		return time.Time{}
 	}
 	return s.Starts(created).Add(time.Duration(s.Expire))

@@ -28,6 +28,12 @@ func (s *Spec) isSimple() bool {
 		s.EachMaxFails == 0 &&
 		s.Teardown == nil &&
 		s.Overrides == nil &&
+		s.Version == 0 &&
+		s.RunWith == nil &&
+		s.ItemFormat == "" &&
+		s.ItemIn == nil &&
+		s.OptionalSecrets == nil &&
+		s.DelayAfter == 0 &&
 		!s.IfMet &&
 		s.Edited == nil &&
 		s.Control == "" &&
@@ -57,12 +63,14 @@ func (s *Spec) isSimple() bool {
 		s.KeyFor == 0 &&
 		!s.Unique &&
 		s.Interpreter == "" &&
+		s.Outputs == nil &&
 		s.OrderKey == "" &&
 		!s.OrderContinue &&
 		s.If == "" &&
 		s.SkipOn == nil &&
 		!s.AllowFailure &&
 		!s.Finally &&
+		s.Undoes == nil &&
 		s.MaxMemory == 0 &&
 		s.Nodes == 0 &&
 		s.Image == "" &&
@@ -129,6 +137,10 @@ func (s *Spec) validateText() error {
 		checkText(s.EncryptedEnv),
 		checkText(string(s.Parent)),
 		checkTexts(s.Requires),
+		checkTexts(s.RunWith),
+		checkText(s.ItemFormat),
+		checkTexts(s.ItemIn),
+		checkTexts(s.OptionalSecrets),
 		checkText(s.Control),
 		checkText(string(s.Task)),
 		checkText(s.Schedule),
@@ -138,8 +150,10 @@ func (s *Spec) validateText() error {
 		checkText(s.Dir),
 		checkText(s.Handler),
 		checkText(s.Key),
+		checkTexts(s.Outputs),
 		checkText(s.OrderKey),
 		checkText(s.If),
+		checkTexts(s.Undoes),
 		checkTextPairs(s.On),
 		checkText(s.Constraint),
 		checkText(s.Webhook),

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/mwqueue/mw/internal/syntax/notation"
 )
 
 // maxCondition is the maximum length of [Spec].If, in bytes.
@@ -27,8 +29,11 @@ type Overrides struct {
 	Secrets map[string]string `json:"secrets,omitempty"` // the secrets from flags, by environment variable
 }
 
-// AwaitsCondition reports whether the master has yet to find the task's condition true.
-func (s Spec) AwaitsCondition() bool { return s.If != "" && !s.IfMet }
+// AwaitsCondition reports whether the master has yet to find that the task must run; see [Spec].If and [Spec].Undoes.
+func (s Spec) AwaitsCondition() bool { return (s.If != "" || len(s.Undoes) > 0) && !s.IfMet }
+
+// AwaitsDelay reports whether the master has yet to convert [Spec].DelayAfter to a start time.
+func (s Spec) AwaitsDelay() bool { return s.DelayAfter > 0 && s.At.IsZero() }
 
 // Tolerates reports whether a final state of the task is an allowed failure; see [Spec].AllowFailure.
 func (s Spec) Tolerates(status Status) bool { return s.AllowFailure && status.IsFailure() }
@@ -60,4 +65,39 @@ func (s *Spec) validateStepRules() error {
 		return errors.New("task: spec: workflow_timeout is only allowed for workflows")
 	}
 	return s.SkipOn.validate()
+}
+
+// maxOutputs limits [Spec].Outputs, because each pattern is compared with each file.
+const maxOutputs = 100
+
+// validateVersion checks the fields that depend on [Spec].Version.
+func (s *Spec) validateVersion() error {
+	lists := len(s.RunWith) + len(s.Outputs) + len(s.ItemIn) + len(s.Undoes) + len(s.OptionalSecrets)
+	switch {
+	case s.Version == 0 && lists == 0 && s.ItemFormat == "" && s.DelayAfter == 0:
+		return nil
+	case s.Version != 2:
+		return errors.New("task: spec: version must be omitted or 2, and only version 2 has run_with, outputs, item_format, " +
+			"item_in, undoes, optional_secrets and delay_after")
+	case len(s.RunWith) > 0 && (s.Shell == "" || s.RunWith[0] == ""):
+		return errors.New("task: spec: run_with needs a program and a command line")
+	case !slices.Contains([]string{"", "lines", "json", "jsonl"}, s.ItemFormat):
+		return fmt.Errorf("task: spec: the format of each-from is %.40q, want lines, json or jsonl", s.ItemFormat)
+	case len(s.Undoes) > 0 && !s.Finally:
+		return errors.New("task: spec: undoes requires finally")
+	case s.DelayAfter < 0:
+		return errors.New("task: spec: delay_after is negative")
+	case s.DelayAfter > 0 && s.Source(EachElement) != "":
+		return errors.New("task: spec: a step with after-each cannot have a delay (in), because each element has its own dependency")
+	case len(s.Outputs) > 0 && (s.Dir != "" || s.Shell == "" && len(s.Argv) == 0):
+		return errors.New("task: spec: outputs needs a command in a scratch directory, so it cannot be used with here, dir or handler")
+	case len(s.Outputs) > maxOutputs:
+		return fmt.Errorf("task: spec: outputs has more than %d patterns: name their directory instead", maxOutputs)
+	}
+	for _, pattern := range s.Outputs {
+		if _, err := notation.ParseGlob(pattern); err != nil {
+			return fmt.Errorf("task: spec: outputs: %w", err)
+		}
+	}
+	return nil
 }

@@ -57,6 +57,8 @@ type StepAfter struct {
 	Step int    `json:"step"`         // an index into the plan
 	If   Ending `json:"if,omitempty"` // as in a dependency
 	Each Each   `json:"each,omitempty"`
+
+	OrderOnly bool `json:"order_only,omitempty"` // as in a dependency
 }
 
 // Each makes a dependency apply to each element of the dependent.
@@ -91,6 +93,9 @@ var workflowVariables = []string{"MW_STEPS", "MW_WORKFLOW_ID", "MW_SCHEDULED_TIM
 // needsWorkflows reports whether the spec requires WordWorkflow. An ordinary step does not, so that
 // older workers can run it.
 func (s *Spec) needsWorkflows() bool {
+	if s.Version >= 2 {
+		return true
+	}
 	mentions := func(text string) bool {
 		return strings.Contains(text, "MW_") && slices.ContainsFunc(workflowVariables, func(name string) bool { return strings.Contains(text, name) })
 	}

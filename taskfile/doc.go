@@ -2,11 +2,12 @@
 // is part of mw's implementation and is not meant for users. Its exported names are kept for
 // compatibility.
 //
+//	version: 2
 //	defaults: {retries: 2}
 //	tasks:
 //	  fetch: ./fetch.sh               # a string is a shell command
 //	  convert:
-//	    run: [./convert.sh, "{}"]     # a list is a program and its arguments
+//	    run: [./crop, $(mw.item)]      # a list is a program and its arguments
 //	    array: 0-99
 //	    after: fetch
 //

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/base64"
 	"fmt"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -24,12 +25,15 @@ func (f Format) Encode(file *File) ([]byte, error) {
 		tasks.Content = append(tasks.Content, textNode(t.Name), node)
 	}
 	root := &yaml.Node{Kind: yaml.MappingNode}
+	if file.Version != 0 {
+		root.Content = append(root.Content, textNode(versionField), plainNode(strconv.Itoa(file.Version)))
+	}
 	if file.Key != "" {
 		root.Content = append(root.Content, textNode("key"), textNode(file.Key))
 	}
-	for _, v := range file.Values {
-		field, _ := f.field(v.Field)
-		root.Content = append(root.Content, textNode(v.Field), valueNode(field.Kind, v.Texts))
+	root.Content = append(root.Content, f.valueNodes(file.Values)...)
+	if len(file.HookDefaults) > 0 {
+		root.Content = append(root.Content, textNode("defaults"), &yaml.Node{Kind: yaml.MappingNode, Content: f.valueNodes(file.HookDefaults)})
 	}
 	if len(file.Params) > 0 {
 		root.Content = append(root.Content, textNode("params"), valueNode(Pairs, file.Params))
@@ -42,6 +46,15 @@ func (f Format) Encode(file *File) ([]byte, error) {
 		return nil, fmt.Errorf("taskfile: %w", err)
 	}
 	return b.Bytes(), encoder.Close()
+}
+
+// valueNodes returns the content of a map with the given fields.
+func (f Format) valueNodes(values []Value) (content []*yaml.Node) {
+	for _, v := range values {
+		field, _ := f.field(v.Field)
+		content = append(content, textNode(v.Field), valueNode(field.Kind, v.Texts))
+	}
+	return content
 }
 
 func (f Format) taskNode(file *File, t Task) (*yaml.Node, error) {
@@ -77,6 +90,8 @@ func (f Format) taskNode(file *File, t Task) (*yaml.Node, error) {
 				return nil, fmt.Errorf("taskfile: %s: %w", field.Name, err)
 			}
 			node.Content = append(node.Content, textNode(field.Name), list.Content[0])
+		case has && field.Name == sourceField && t.ItemFormat != "":
+			node.Content = append(node.Content, textNode(field.Name), sourceNode(v.Texts[0], t.ItemFormat))
 		case has:
 			node.Content = append(node.Content, textNode(field.Name), valueNode(field.Kind, v.Texts))
 		}

@@ -37,6 +37,9 @@ type Field struct {
 
 	// Items is true if the entries of a [List] can also be maps and lists; see [Value].IsJSON.
 	Items bool
+
+	// Version is the first [File].Version that has the field.
+	Version int
 }
 
 // Kind is the type of a field's value.
@@ -60,6 +63,9 @@ type File struct {
 
 	Params []string // the parameters, as NAME=DEFAULT, or as NAME if there is no default
 	Values []Value  // the fields that [Format].TopLevel names
+
+	Version      int     // 2, or 0 for version 1
+	HookDefaults []Value // in version 2, the defaults that also apply to hooks
 }
 
 // A Task is one task in a workflow file. At most one of Shell, Argv and Payload is set. Shell and
@@ -71,6 +77,8 @@ type Task struct {
 	Payload json.RawMessage // the handler's input
 
 	IsScript bool // Shell comes from the field "script" instead of "run"
+
+	ItemFormat string // the format in the field "each-from", if any
 
 	Values []Value // field values, including defaults, in the order of [Format].Fields
 	After  []Link  // dependencies within this file

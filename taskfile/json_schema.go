@@ -13,7 +13,7 @@ func (f Format) Schema() []byte {
 	texts := object{"type": []string{"string", "number", "boolean"}}
 	command := object{"oneOf": []any{object{"type": "string", "minLength": 1}, object{"type": "array", "minItems": 1, "items": texts}}}
 	run := object{"description": "The command: a string is run by a shell, and a list is a program with its arguments. For a handler, this is its payload and can have any type"}
-	script := object{"type": "string", "description": "A script, instead of run. A #! line selects the interpreter. A shell script stops at the first failing command"}
+	script := object{"type": "string", "description": "Version 1 only: a script, instead of run. A #! line selects the interpreter. A shell script stops at the first failing command"}
 	description := object{"type": "string", "description": "A comment for readers, which has no effect"}
 	fields := object{runField: run, scriptField: script, descriptionField: description}
 	for _, field := range f.Fields {
@@ -42,6 +42,7 @@ func (f Format) Schema() []byte {
 	for _, name := range f.TopLevel {
 		top[name] = fields[name]
 	}
+	f.addVersions(schema, fields)
 	data, err := json.MarshalIndent(schema, "", "  ")
 	if err != nil {
 		panic(fmt.Sprintf("taskfile: schema: %v", err)) // the schema contains only plain JSON types

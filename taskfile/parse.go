@@ -114,9 +114,13 @@ func (r *parser) file(root *yaml.Node) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	file, tasks, defaults := &File{}, (*yaml.Node)(nil), &rawTask{}
+	if err := r.readVersion(top); err != nil {
+		return nil, err
+	}
+	file, tasks, defaults := &File{Version: r.version}, (*yaml.Node)(nil), &rawTask{}
 	for _, p := range top {
 		switch p.name {
+		case versionField:
 		case "key":
 			if file.Key, err = r.text(p.value, "key"); err == nil && file.Key == "" {
 				err = placeOf(p.value).errorf("key is empty")
@@ -140,6 +144,11 @@ func (r *parser) file(root *yaml.Node) (*File, error) {
 	}
 	if tasks == nil {
 		return nil, placeOf(root).errorf("the file has no tasks")
+	}
+	for _, name := range hookDefaults {
+		if v, ok := defaults.values[name]; ok && r.version >= 2 {
+			file.HookDefaults = append(file.HookDefaults, v)
+		}
 	}
 	all, err := r.pairs(tasks, "tasks", 0)
 	switch {
@@ -171,8 +180,11 @@ func (r *parser) file(root *yaml.Node) (*File, error) {
 func (r *parser) topLevelValue(file *File, p pair) error {
 	f, ok := r.field(p.name)
 	if !ok || !slices.Contains(r.TopLevel, p.name) {
-		names := append([]string{"tasks", "defaults", "params", "key", descriptionField}, r.TopLevel...)
+		names := append([]string{versionField, "tasks", "defaults", "params", "key", descriptionField}, r.TopLevel...)
 		return p.at.errorf("there is no field %.60q here%s; a file has %s", p.name, r.suggestion(p.name, names), strings.Join(names, ", "))
+	}
+	if err := r.checkVersion(p); err != nil {
+		return err
 	}
 	texts, err := r.value(f, p.value)
 	file.Values = append(file.Values, Value{Field: f.Name, Texts: texts, At: placeOf(p.value)})
@@ -185,6 +197,8 @@ type rawTask struct {
 	run      *yaml.Node // nil if not set
 	isScript bool       // run is the value of the field "script"
 	values   map[string]Value
+
+	itemFormat string
 }
 
 func (r *parser) rawTask(n *yaml.Node, what string) (*rawTask, error) {
@@ -198,6 +212,9 @@ func (r *parser) rawTask(n *yaml.Node, what string) (*rawTask, error) {
 		return nil, err
 	}
 	for _, p := range pairs {
+		if err := r.checkVersion(p); err != nil {
+			return nil, err
+		}
 		f, ok := r.field(p.name)
 		if p.name == runField || p.name == scriptField && !ok {
 			if d.run != nil {
@@ -216,9 +233,12 @@ func (r *parser) rawTask(n *yaml.Node, what string) (*rawTask, error) {
 			return nil, p.at.errorf("there is no field %.60q%s", p.name, r.suggestion(p.name, r.names()))
 		}
 		v := Value{Field: f.Name, At: placeOf(p.value), IsJSON: f.Items && hasStructuredItems(p.value)}
-		if v.IsJSON {
+		switch {
+		case v.IsJSON:
 			v.Texts, err = r.items(p.value)
-		} else {
+		case p.name == sourceField && resolveAlias(p.value).Kind == yaml.MappingNode:
+			v.Texts, d.itemFormat, err = r.source(p.value)
+		default:
 			v.Texts, err = r.value(f, p.value)
 		}
 		if err != nil {
@@ -323,6 +343,10 @@ func (r *parser) task(named pair, d, defaults *rawTask) (Task, error) {
 		return t, err
 	}
 	has := func(field string) bool { _, ok := d.values[field]; return ok }
+	t.ItemFormat = defaults.itemFormat
+	if has(sourceField) {
+		t.ItemFormat = d.itemFormat
+	}
 	for _, f := range r.Fields {
 		v, own := d.values[f.Name]
 		def, ok := defaults.values[f.Name]

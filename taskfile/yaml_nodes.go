@@ -18,6 +18,7 @@ type parser struct {
 	Format
 	values, texts int  // nodes and string bytes read so far
 	isJSON        bool // the file is JSON, in which null is never meant as text
+	version       int  // see [File].Version
 }
 
 // A pair is one entry of a YAML map.

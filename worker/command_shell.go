@@ -15,6 +15,34 @@ import (
 
 const systemShell = "/bin/sh"
 
+// strictBash runs the command lines of version 2.
+var strictBash = []string{"bash", "--norc", "-eo", "pipefail"}
+
+// withScriptFile writes a command line of version 2 to a file, if it has its own interpreter or does not fit into an
+// argument. It then returns a copy of the attempt that runs the file. The file is beside the result file, so that a
+// container has it too, and it is removed with that directory.
+func withScriptFile(a *attempt) (*attempt, error) {
+	s := &a.spec
+	if s.Version < 2 || s.Shell == "" || len(s.RunWith) == 0 && !shellsyntax.IsTooLong(s.Shell) {
+		return a, nil
+	}
+	path := filepath.Join(filepath.Dir(a.result), "script")
+	err := a.runAs().Do(func() error {
+		_ = os.Remove(path) // The elements of a unit share the directory.
+		return os.WriteFile(path, []byte(s.Shell), 0o600)
+	})
+	if err != nil {
+		return nil, fmt.Errorf("write the script: %w", err)
+	}
+	runWith := s.RunWith
+	if len(runWith) == 0 {
+		runWith = strictBash
+	}
+	script := *a
+	script.spec.Shell, script.spec.Argv = "", append(slices.Clip(runWith), path)
+	return &script, nil
+}
+
 // commandOf returns the executable and the arguments that run a task's command with the environment
 // env in the directory dir. It first applies the task's PathPrefix to env, in place.
 func commandOf(user *account.Account, s *task.Spec, env []string, dir string) (path string, argv []string, err error) {
@@ -29,7 +57,20 @@ func commandOf(user *account.Account, s *task.Spec, env []string, dir string) (p
 		})
 		return path, err
 	}
-	callsFunction := shellsyntax.CallsExportedFunction(s.Shell, s.Argv, s.Env)
+	findBash := func() (path string, err error) {
+		if path, err = find("bash"); err != nil { // The task may have its own PATH.
+			path = "/bin/bash"
+			err = user.Do(func() error { return checkExecutable(user, path) })
+		}
+		return path, err
+	}
+	if s.Version >= 2 && len(s.Argv) == 0 {
+		if path, err = findBash(); err != nil {
+			return "", nil, fmt.Errorf("the command needs bash: install it on the worker or in the image, or set shell to sh: %w", err)
+		}
+		return path, slices.Concat(strictBash, []string{"-c", "--", s.Shell}), nil
+	}
+	callsFunction := s.Version < 2 && shellsyntax.CallsExportedFunction(s.Shell, s.Argv, s.Env)
 	if len(s.Argv) > 0 && !callsFunction {
 		path, err = find(s.Argv[0])
 		return path, s.Argv, err
@@ -57,10 +98,7 @@ func commandOf(user *account.Account, s *task.Spec, env []string, dir string) (p
 		return path, append([]string{shell}, shellsyntax.Arguments(shell, s.Shell)...), err
 	}
 	if feature != "" {
-		if path, err = find("bash"); err != nil { // The task may have its own PATH.
-			path = "/bin/bash"
-			err = user.Do(func() error { return checkExecutable(user, path) })
-		}
+		path, err = findBash()
 		// Without --norc, bash reads ~/.bashrc if it appears to have been started by sshd.
 		switch {
 		case err == nil && len(s.Argv) > 0:

@@ -170,7 +170,7 @@ func (w *Worker) withArguments(ctx context.Context, a *attempt) (_ *attempt, err
 // fillElement is like [array.Fill], but also expands the placeholders in the paths of inputs.
 func fillElement(spec task.Spec, position int, value json.RawMessage) (task.Spec, error) {
 	spec, err := array.Fill(spec, position, value)
-	if err != nil || spec.Inputs == nil || len(spec.Inputs.ElementPaths) == 0 {
+	if err != nil || spec.Version >= 2 || spec.Inputs == nil || len(spec.Inputs.ElementPaths) == 0 {
 		return spec, err
 	}
 	in := *spec.Inputs
@@ -228,7 +228,9 @@ func (w *Worker) listInputs(ctx context.Context, a *attempt) (l fileList, err er
 	if l.entries, err = blob.NewManifest(l.entries); err != nil {
 		return l, err
 	}
-	l.pathProblem = checkInputPaths(ctx, a, l.entries)
+	if a.spec.Version < 2 {
+		l.pathProblem = checkInputPaths(ctx, a, l.entries)
+	}
 	return l, nil
 }
 

@@ -141,6 +141,7 @@ func (c *runningCommand) save(h *handover.Handover) (s savedAttempt, ok bool) {
 	}
 	l, spec := c.launch, c.assignment.attempt.spec
 	spec.Timeout, spec.Needs = task.Duration(c.timeout()), c.spec.Needs
+	spec.Outputs = c.spec.Outputs // An element's patterns have its item.
 	s = savedAttempt{
 		Name: c.assignment.task, Assignment: c.assigned.Encode(), Spec: spec.Encode(), Fence: c.fence,
 		Number: c.number, Charged: c.charged, Element: c.element, First: c.first, NodeSlots: c.assignment.nodeSlots.Load(),

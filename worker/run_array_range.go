@@ -344,6 +344,9 @@ func (s *elementSlots) take(id task.ID, least int) (slot int, release func()) {
 // fillSlot replaces {%} in a command. It must run before the element's value is filled in, because a
 // value may contain the same characters.
 func fillSlot(spec task.Spec, slot int) task.Spec {
+	if spec.Version >= 2 {
+		return spec
+	}
 	replace := func(text string) string { return strings.ReplaceAll(text, task.SlotPlaceholder, strconv.Itoa(slot)) }
 	spec.Shell, spec.Argv = replace(spec.Shell), slices.Clone(spec.Argv)
 	for i, word := range spec.Argv {

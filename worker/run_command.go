@@ -65,6 +65,9 @@ func (w *Worker) runCommand(live, ctx context.Context, a *attempt, deadline time
 			return startFailure(err)
 		}
 	}
+	if a, err = withScriptFile(a); err != nil {
+		return startFailure(err)
+	}
 	req, err := w.guardRequest(a, dir, deadline)
 	if err != nil {
 		return startFailureIn(a.runAs(), dir, scratch != nil, err)
@@ -134,6 +137,31 @@ func (l *launch) leftFiles() bool {
 		l.inputs.removeUnchanged()
 	}
 	return !l.scratch.isPristine()
+}
+
+// selectFiles removes the files that the attempt does not keep from its scratch directory, and returns the inherited
+// files that it passes on. After a success in version 2, only the outputs remain.
+func (l *launch) selectFiles(a *attempt, r *task.Attempt) (passed []passedFile) {
+	if l.inputs != nil {
+		warning.Add(r, l.inputs.warnings...)
+	}
+	if a.spec.Version >= 2 && r.Outcome == task.OutcomeDone && l.scratch != nil {
+		if len(a.spec.Outputs) == 0 && l.scratch.isPristine() {
+			return nil
+		}
+		err := keepOutputs(l.dir, a.spec.Outputs)
+		if err == nil {
+			return nil
+		}
+		r.Outcome, r.Error = task.OutcomeFailed, strings.TrimPrefix(r.Error+"; outputs: "+err.Error(), "; ")
+	}
+	if l.inputs != nil {
+		passed = l.inputs.removeUnchanged()
+	}
+	if a.spec.Version >= 2 {
+		return nil
+	}
+	return passed
 }
 
 // release removes everything that was set up for a command.
@@ -227,11 +255,7 @@ func (w *Worker) awaitCommand(live, ctx context.Context, a *attempt, l *launch) 
 	if r.Outcome == task.OutcomeFailed && memory == proc.EnoughMemory && r.Awaits == "" {
 		w.dir.excuseFailure(a, scratch, l.began, &r)
 	}
-	var passed []passedFile
-	if l.inputs != nil {
-		passed = l.inputs.removeUnchanged()
-		warning.Add(&r, l.inputs.warnings...)
-	}
+	passed := l.selectFiles(a, &r)
 	if scratch != nil && !scratch.isPristine() {
 		warnAboutUnreadableFiles(dir, &r)
 		if !w.storeFiles(live, a, dir, &r) {
@@ -510,11 +534,11 @@ func startFailureIn(user *account.Account, dir string, isScratch bool, err error
 	return startFailure(err)
 }
 
-// hookLacksDir reports whether a hook must run in a scratch directory instead of its own. A missing directory may
+// hookLacksDir reports whether a hook of version 1 must run in a scratch directory. A missing directory may
 // be the failure that the hook reports. A hook that names a file in the directory needs another worker instead.
 func (a *attempt) hookLacksDir() bool {
 	s := &a.spec
-	if s.HookOf == "" || s.Shell == "" || s.Image != "" || strings.Contains(s.Shell, "./") {
+	if s.HookOf == "" || s.Shell == "" || s.Image != "" || s.Version >= 2 || strings.Contains(s.Shell, "./") {
 		return false
 	}
 	_, err := statAsUser(a.runAs(), s.Dir)

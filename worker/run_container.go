@@ -80,8 +80,10 @@ func (w *Worker) prepareContainer(a *attempt, req *guard.Request) (*container.Co
 		Image: s.Image, CPUs: s.Needs[task.CPUs], Memory: s.Needs[task.Memory], MemoryCap: w.cgroups.memory, GPUs: a.gpus.IDs, AMD: amd,
 		As: req.As, Env: dedupEnv(slices.Clone(a.user.env)),
 		Job: container.Job{
-			Spec: task.Spec{Shell: s.Shell, Argv: s.Argv, Interpreter: s.Interpreter, Schedule: s.Schedule, Env: s.Env, PathPrefix: a.job.Bin},
-			Env:  containerEnviron(req.Env, a), Dir: req.Dir, Stdin: req.Stdin, Grace: w.grace(a),
+			Spec: task.Spec{
+				Shell: s.Shell, Argv: s.Argv, Interpreter: s.Interpreter, Schedule: s.Schedule, Env: s.Env, PathPrefix: a.job.Bin, Version: s.Version,
+			},
+			Env: containerEnviron(req.Env, a), Dir: req.Dir, Stdin: req.Stdin, Grace: w.grace(a),
 		},
 		Mounts: append(jobMounts, []container.Mount{
 			{Path: filepath.Dir(a.result)}, {Path: a.afterDir}, {Path: a.stepsDir()}, {Path: a.progressSocket},

@@ -31,6 +31,9 @@ func DecodingCost(t reflect.Type, data []byte) int64 {
 }
 
 func valueCost(t reflect.Type, data []byte, depth int) (cost int64) {
+	if t == reflect.TypeFor[ItemSource]() {
+		t = reflect.TypeFor[List]()
+	}
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()
 		cost = int64(t.Size())

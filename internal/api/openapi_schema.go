@@ -78,6 +78,8 @@ func (s *schemas) customSchema(t reflect.Type) object {
 		return text
 	case List:
 		return anyOf(text, listOf(text))
+	case ItemSource:
+		return anyOf(text, listOf(text), s.of(reflect.TypeFor[FormattedSource]()))
 	case IDs:
 		return object{"type": []string{"array", "null"}, "items": ofType("string", "integer")}
 	case TaskOrBatch:

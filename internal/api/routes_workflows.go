@@ -35,6 +35,9 @@ var (
 
 // A Workflow is a set of named tasks. Their dependency fields can contain those names.
 type Workflow struct {
+	Version  int       `json:"version,omitempty" doc:"The version of the workflow's rules, as in a workflow file: 1 or 2. Default: 1."`
+	Defaults *Defaults `json:"defaults,omitempty" doc:"In version 2, the settings of all hooks, and of the steps that lack their own."`
+
 	Name   string                 `json:"name,omitempty"` // The workflow's display name.
 	Key    string                 `json:"key,omitempty" doc:"The workflow's idempotency key. It overrides the header."`
 	Unique string                 `json:"unique,omitempty" doc:"An idempotency key that is in use only while the workflow is unfinished."`
@@ -45,6 +48,8 @@ type Workflow struct {
 
 	Timeout Duration        `json:"timeout,omitempty" doc:"The time limit of the whole workflow, from its start."`
 	Secret  map[string]Text `json:"secret,omitempty" doc:"Environment variables for all tasks and hooks, each with the name of a stored secret."`
+
+	OptionalSecret map[string]Text `json:"optional-secret,omitempty" doc:"In version 2, like secret, but a variable stays unset if its secret does not exist."`
 
 	Debouncing
 	Lineage
@@ -59,10 +64,17 @@ type Workflow struct {
 	Webhook string          `json:"webhook,omitempty" doc:"A URL to which the workflow's final state is posted."`
 }
 
+// Defaults holds the settings that the steps and the hooks of a workflow share.
+type Defaults struct {
+	Dir   string `json:"dir,omitempty" doc:"An absolute working directory on the worker."`
+	Queue string `json:"queue,omitempty" doc:"The queue's name."`
+}
+
 // Options returns the settings of the whole workflow, as a task with a placeholder handler.
 func (w Workflow) Options() TaskRequest {
 	return TaskRequest{Handler: "workflow", Name: w.Name, Key: w.Key, Unique: w.Unique, Debouncing: w.Debouncing, Env: w.Params, After: w.After, OnFailure: w.OnFailure, OnSuccess: w.OnSuccess,
-		Label: w.Label, Webhook: w.Webhook, Lineage: w.Lineage, Timeout: w.Timeout, Secret: w.Secret, OnFailureHandler: w.OnFailureHandler}
+		Label: w.Label, Webhook: w.Webhook, Lineage: w.Lineage, Timeout: w.Timeout, Secret: w.Secret, OnFailureHandler: w.OnFailureHandler,
+		OptionalSecret: w.OptionalSecret}
 }
 
 // SubmittedWorkflow identifies a workflow, and its tasks by name.

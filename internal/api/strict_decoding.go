@@ -112,6 +112,8 @@ func (c lossCheck) value(t reflect.Type, data []byte) error {
 		if data[0] == '{' && !isBinary(data) {
 			return fmt.Errorf(`got %.40s, want a string or {"base64":"…"}`, data)
 		}
+	case reflect.TypeFor[ItemSource]():
+		t = reflect.TypeFor[List]() // The object form has checked itself.
 	case reflect.TypeFor[TaskOrBatch]():
 		if data[0] == '{' {
 			t = t.Elem()

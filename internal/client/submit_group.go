@@ -241,6 +241,12 @@ func equalExceptDependencies(a, b task.Spec) bool {
 		*s = seal.Remove(*s).WithoutFileMetadata()
 		s.Parent, s.Depth, s.DirID, s.Behind, s.BehindOlder = "", 0, "", "", false
 		s.Teardown = nil // A step from version 1.2.0 has none.
+		if s.Version >= 2 {
+			s.ScheduledAt, s.IfMet = time.Time{}, false
+		}
+		if s.DelayAfter > 0 {
+			s.At = time.Time{}
+		}
 		if s.Array != nil {
 			shape := *s.Array
 			shape.Digest, shape.Chosen = "", false

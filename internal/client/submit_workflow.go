@@ -1,12 +1,14 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
@@ -27,6 +29,13 @@ func (c *Client) SubmitWorkflowWith(ctx context.Context, spec task.Spec, reused 
 	}
 	if err := spec.Validate(); err != nil {
 		return nil, nil, fmt.Errorf("submit: %w", err)
+	}
+	if spec.Version >= 2 && spec.ScheduledAt.IsZero() {
+		inherited, err := c.timeOf(ctx, spec.Parent)
+		if err != nil {
+			return nil, nil, err
+		}
+		spec.ScheduledAt = cmp.Or(inherited, time.Now().UTC().Truncate(time.Second))
 	}
 	t := &groupSubmit{
 		c: c, members: membersOf(spec.Workflow, spec.Labels), handles: make([]*Handle, len(spec.Workflow.Plan)),
@@ -111,12 +120,30 @@ func withoutPlan(spec task.Spec) (task.Spec, error) {
 			if err != nil {
 				return spec, fmt.Errorf("submit: %s: %w", step.Name, err)
 			}
-			fmt.Fprintf(sum, "%q %s %v %s\n", step.Name, task.DigestSpec(step.Spec.Encode()), step.After, elements)
+			fmt.Fprintf(sum, "%q %s %v %s\n", step.Name, task.DigestSpec(step.Spec.Encode()), digestedEdges(step.After), elements)
 		}
 		w.Digest = hex.EncodeToString(sum.Sum(nil)[:16])
 	}
 	w.Plan, spec.Workflow = nil, &w
 	return spec.WithParams(w.Params), nil
+}
+
+// digestedEdges returns the fields of each dependency on which stored digests depend.
+func digestedEdges(after []task.StepAfter) (edges []any) {
+	for _, a := range after {
+		edges = append(edges, fmt.Sprintf("{%d %s %s}", a.Step, a.If, a.Each))
+	}
+	return edges
+}
+
+// timeOf returns the [task.Spec].ScheduledAt of a task or of an element's array, or the zero time if it has none.
+func (c *Client) timeOf(ctx context.Context, id task.ID) (time.Time, error) {
+	whole, _, _ := strings.Cut(string(id), ".")
+	if _, isValid := task.ID(whole).Seq(); !isValid {
+		return time.Time{}, nil
+	}
+	found, err := c.SpecsByID(ctx, task.ID(whole))
+	return found[task.ID(whole)].Spec.ScheduledAt, err
 }
 
 // completeWorkflow creates the missing steps of the workflow t.start, and then its manifest.
@@ -125,6 +152,13 @@ func (t *groupSubmit) completeWorkflow(ctx context.Context, reused []task.ID) er
 		if found, err := t.findSteps(ctx); found || err != nil {
 			return err
 		}
+	}
+	if t.start.joined && t.workflow.Version >= 2 { // The missing steps get the time of the interrupted submit.
+		first, err := t.c.timeOf(ctx, t.start.id)
+		if err != nil {
+			return err
+		}
+		t.workflow.ScheduledAt = first
 	}
 	var own []task.ID
 	existed := slices.Clone(t.handles)

@@ -21,7 +21,7 @@ type classKey struct {
 	variant    uint8 // see [classTable.intern]
 	isManaged  bool  // see managedTable
 	isWorkflow bool
-	undecided  bool // the condition has not been evaluated
+	undecided  bool // the condition has not been evaluated, or the delay has not started
 	isHook     bool // see [Board.Hooks]
 	isOrdered  bool // the units have order keys
 	queueName  string
@@ -38,7 +38,7 @@ type classKey struct {
 func classKeyOf(s task.Spec) classKey {
 	k := classKey{priority: int8(s.Urgency()), isArray: s.Array != nil, isHook: s.HookOf != "", queueName: s.QueueName(), ownerName: ownerOf(&s), needs: s.Demand().Key()}
 	k.isOrdered = s.OrderKey != ""
-	k.undecided = s.AwaitsCondition()
+	k.undecided = s.AwaitsCondition() || s.AwaitsDelay()
 	k.isWorkflow, k.isManaged = s.Workflow != nil, s.Workflow != nil || s.AwaitsItems() || k.undecided
 	k.depth = int8(min(max(0, s.Depth), task.MaxDepth))
 	if s.Nodes > 1 && s.Array == nil {

@@ -159,7 +159,7 @@ func (b *Board) updateRecord(u Unit, r *record, a *Answer) bool {
 	if !ok {
 		return false
 	}
-	if a.Spec.Expire > 0 && r.class == unread {
+	if a.Spec.Expire > 0 && !a.Spec.AwaitsDelay() && (r.class == unread || a.Spec.DelayAfter > 0 && b.classes.of(r).undecided) {
 		b.timers.expireAt(u, a.Spec.Expires(a.Submitted))
 	}
 	isFirst := b.classes.all[id].ready == 0 && r.state == waiting

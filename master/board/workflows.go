@@ -10,7 +10,7 @@ import (
 )
 
 // A managedTable tracks the tasks that no worker runs: workflows, fan-outs that are not arrays yet, and
-// steps whose condition has not been evaluated.
+// steps whose condition has not been evaluated or whose delay has not started.
 //
 // A managed task waits for its start time, hold and dependencies like any other task. Instead of
 // joining a ready queue, it then gets a [Job]. A workflow gets another job when its steps have

@@ -3,11 +3,9 @@ package array
 import (
 	"bytes"
 	"encoding/json"
-	"fmt"
 	"strings"
 
 	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
-	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
 )
 
 const fieldPrefix = "MW_FIELD_"
@@ -43,28 +41,4 @@ func addItemVariables(env map[string]string, value json.RawMessage, fields []val
 			set(fieldPrefix+names[i], f.text)
 		}
 	}
-}
-
-// fieldReference matches a field's variable without a default.
-var fieldReference = lazyregexp.New(`\$MW_FIELD_\w+|\$\{'*MW_FIELD_\w+\}`)
-
-// checkFieldReferences returns an error if a shell would read a missing field as empty text.
-func checkFieldReferences(command string, env map[string]string) error {
-	if !strings.Contains(command, fieldPrefix) {
-		return nil
-	}
-	for _, at := range fieldReference().FindAllStringIndex(command, -1) {
-		name := strings.Trim(command[at[0]:at[1]], "${'}")
-		if _, isSet := env[name]; isSet {
-			continue
-		}
-		isOptional := strings.Contains(strings.ReplaceAll(command, "{''", "{"), "${"+name+":-")
-		if isOptional || shellsyntax.Assigns(command, name) {
-			continue
-		}
-		if code := shellsyntax.WithoutComments(command); code[at[0]:at[1]] == command[at[0]:at[1]] {
-			return fmt.Errorf("the command reads $%s, but the item has no such field; if the field is optional, write ${%[1]s:-}", name)
-		}
-	}
-	return nil
 }

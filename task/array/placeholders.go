@@ -14,6 +14,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
 	"github.com/mwqueue/mw/task"
 )
@@ -41,6 +42,8 @@ import (
 // receives the value as its payload.
 //
 // With [task.Inputs].Transfer, the placeholders and variables name the uploaded copy of the value.
+//
+// A spec of version 2 has no placeholders. It receives the same variables, and the value in [task.Spec].ItemIn.
 func Fill(s task.Spec, position int, value json.RawMessage) (task.Spec, error) {
 	if s.Array == nil {
 		return s, nil
@@ -48,6 +51,15 @@ func Fill(s task.Spec, position int, value json.RawMessage) (task.Spec, error) {
 	number := strconv.Itoa(s.Array.Number(position))
 	if len(value) == 0 {
 		value = json.RawMessage(number)
+	}
+	if s.Version >= 2 {
+		var err error
+		if s, err = fillReferences(s, number, value); err != nil {
+			return s, fmt.Errorf("array: element %s: %w", number, err)
+		}
+		if s.Handler == "" {
+			return s, nil
+		}
 	}
 	if s.Handler != "" {
 		var err error
@@ -83,6 +95,30 @@ func Fill(s task.Spec, position int, value json.RawMessage) (task.Spec, error) {
 	}
 	s.Env = env
 	return s, nil
+}
+
+// fieldReference matches a field's variable without a default.
+var fieldReference = lazyregexp.New(`\$MW_FIELD_\w+|\$\{'*MW_FIELD_\w+\}`)
+
+// checkFieldReferences returns an error if a shell would read a missing field as empty text.
+func checkFieldReferences(command string, env map[string]string) error {
+	if !strings.Contains(command, fieldPrefix) {
+		return nil
+	}
+	for _, at := range fieldReference().FindAllStringIndex(command, -1) {
+		name := strings.Trim(command[at[0]:at[1]], "${'}")
+		if _, isSet := env[name]; isSet {
+			continue
+		}
+		isOptional := strings.Contains(strings.ReplaceAll(command, "{''", "{"), "${"+name+":-")
+		if isOptional || shellsyntax.Assigns(command, name) {
+			continue
+		}
+		if code := shellsyntax.WithoutComments(command); code[at[0]:at[1]] == command[at[0]:at[1]] {
+			return fmt.Errorf("the command reads $%s, but the item has no such field; if the field is optional, write ${%[1]s:-}", name)
+		}
+	}
+	return nil
 }
 
 // A valueField is one field of an element's value, such as one column of a row.

@@ -12,12 +12,15 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// explainOlderMaster rewords an older master's rejection of a field of [task.Inputs]. Submitting without the
+// explainOlderMaster rewords an older master's rejection of a field of a spec. Submitting without the
 // field would change what the task receives.
 func explainOlderMaster(p *api.Problem) {
 	if strings.Contains(p.Detail, `unknown field "metadata"`) {
 		p.Detail = "the master is too old for this client's --input and --inherit-files (capability file_metadata): " +
 			"upgrade the masters and workers to 1.2.0, or submit with mw 1.1.0"
+	}
+	if strings.Contains(p.Detail, `unknown field "version"`) {
+		p.Detail = "the master is too old for workflows of version 2 (capability workflow_v2): upgrade the masters and workers to 1.4.0"
 	}
 	if strings.Contains(p.Detail, `unknown field "transfer"`) {
 		p.Detail = "the master is too old for --transfer with absolute or ../ paths (capability transfer): " +

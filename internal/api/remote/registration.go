@@ -20,6 +20,7 @@ import (
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/policy/option"
+	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/internal/security/auth"
@@ -33,7 +34,7 @@ import (
 // capabilities lists what remote workers support. The master assigns them no task that requires more.
 var capabilities = append(option.HandlerCapabilities(), "requires", "held_with", "pacing", limits.PerKeyCapability, task.WordDrain,
 	task.WordWorkflow, task.WordAfterRetries, blobstore.Capability, records.LeaseRemote, records.PayloadListCapability, limits.PolicyCapability,
-	journal.Capability, journal.DeclaredCapability)
+	journal.Capability, journal.DeclaredCapability, workflow.Version2Capability)
 
 const (
 	maxSlots          = 10_000

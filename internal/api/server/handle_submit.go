@@ -69,13 +69,13 @@ func (c *call) submitTasks(ctx context.Context, in api.Submission[api.TaskOrBatc
 
 // parseTask converts a request to a task, and resolves its dependencies.
 func (c *call) parseTask(ctx context.Context, request api.TaskRequest) (submit.Member, error) {
-	m, _, err := c.parseStep(ctx, request, nil)
+	m, _, err := c.parseStep(ctx, request, task.Spec{}, nil)
 	return m, err
 }
 
-// parseStep is like parseTask for a step of a workflow; see [api.TaskRequest.Dependencies].
-func (c *call) parseStep(ctx context.Context, request api.TaskRequest, steps map[string]int) (m submit.Member, within []task.StepAfter, err error) {
-	if m.Spec, m.Elements, err = ParseSpec(request); err != nil {
+// parseStep is like parseTask for a step of a workflow; see [parseRequest] and [ParseDependencies].
+func (c *call) parseStep(ctx context.Context, request api.TaskRequest, base task.Spec, steps map[string]int) (m submit.Member, within []task.StepAfter, err error) {
+	if m.Spec, m.Elements, err = parseRequest(request, base); err != nil {
 		return m, nil, invalid(err)
 	}
 	if steps == nil && (request.If != "" || len(request.SkipOn) > 0 || request.AllowFailure || request.Finally) {

@@ -54,11 +54,11 @@ func (c *call) parseWorkflow(ctx context.Context, w api.Workflow, isScheduled bo
 	if err := checkBatch(len(w.Tasks)); err != nil {
 		return task.Spec{}, err
 	}
-	inserted, warnings, err := expandParams(&w)
+	x, err := expandWorkflow(&w)
 	if err != nil {
 		return task.Spec{}, invalid(err)
 	}
-	for _, text := range warnings {
+	for _, text := range x.warnings {
 		c.warn(text)
 	}
 	names := slices.Sorted(maps.Keys(w.Tasks))
@@ -68,23 +68,28 @@ func (c *call) parseWorkflow(ctx context.Context, w api.Workflow, isScheduled bo
 	}
 	plan := make([]task.Step, len(names))
 	for i, name := range names {
-		m, after, err := c.parseStep(ctx, w.Tasks[name], indexes)
+		m, after, err := c.parseStep(ctx, w.Tasks[name], task.Spec{Version: x.version, ItemIn: x.itemIn[name]}, indexes)
 		if err != nil {
 			return task.Spec{}, fmt.Errorf("%.80s: %w", name, err)
 		}
 		m.Spec.Name = cmp.Or(m.Spec.Name, name)
 		plan[i] = task.Step{Name: name, Spec: m.Spec, After: after, Values: m.Elements.Values, Chosen: workflow.Chosen(m.Elements.Chosen)}
 	}
-	m, err := c.parseTask(ctx, w.Options())
+	m, _, err := c.parseStep(ctx, w.Options(), task.Spec{Version: x.version}, nil)
 	if err != nil {
 		return task.Spec{}, err
 	}
 	spec := m.Spec
 	spec.Workflow, spec.Handler, spec.Env = &task.Workflow{Params: spec.Env, Plan: plan}, "", nil
 	if isScheduled {
-		spec.Workflow.Inserted = inserted
+		spec.Workflow.Inserted = x.inserted
 	}
-	if spec, err = workflow.Prepare(spec); err != nil {
+	if x.version >= 2 {
+		spec, err = workflow.PrepareVersion2(spec, x.defaults)
+	} else {
+		spec, err = workflow.Prepare(spec)
+	}
+	if err != nil {
 		return spec, invalid(err)
 	}
 	return spec, nil

@@ -23,12 +23,25 @@ import (
 )
 
 // ParseSpec converts a request to a task, without its dependencies.
-func ParseSpec(r api.TaskRequest) (spec task.Spec, _ submit.Elements, err error) {
+func ParseSpec(r api.TaskRequest) (task.Spec, submit.Elements, error) {
+	return parseRequest(r, task.Spec{})
+}
+
+// parseRequest is like [ParseSpec]. The base has the fields that a workflow adds, such as its version.
+func parseRequest(r api.TaskRequest, base task.Spec) (spec task.Spec, _ submit.Elements, err error) {
+	switch {
+	case base.Version >= 2 && r.Script != "":
+		return spec, submit.Elements{}, errors.New(`version 2 has no "script": send the text as "run", and read an item from $MW_ITEM instead of $1`)
+	case base.Version < 2 && r.EachFrom.Format != "":
+		return spec, submit.Elements{}, errors.New(`the format of "each-from" is only for workflows of version 2`)
+	}
 	in := requestOptions(&r)
+	base.ItemFormat = r.EachFrom.Format
+	in.Command = base
 	if err = cmp.Or(readRun(r, &in.Command), readLineage(r.Lineage, &in.Command), readFailureHandler(r, &in.Command), readValues(r, &in)); err == nil {
 		spec, err = option.Parse(in)
 	}
-	if err == nil {
+	if err == nil && spec.Version < 2 {
 		err = option.ApplyScript(&spec, scriptUse(r))
 	}
 	if err != nil {
@@ -42,7 +55,7 @@ func ParseSpec(r api.TaskRequest) (spec task.Spec, _ submit.Elements, err error)
 }
 
 func scriptUse(r api.TaskRequest) option.ScriptUse {
-	return option.ScriptUse{IsScript: r.Script != "", HasItems: len(r.Values)+len(r.EachFrom) > 0, HasNumbers: len(r.Array) > 0}
+	return option.ScriptUse{IsScript: r.Script != "", HasItems: len(r.Values)+len(r.EachFrom.Tasks) > 0, HasNumbers: len(r.Array) > 0}
 }
 
 // hasUnusedShell reports whether the request names a shell, although neither the task nor a hook is a command line.
@@ -119,7 +132,7 @@ func readRun(r api.TaskRequest, spec *task.Spec) error {
 
 // ParseDependencies parses a request's dependency fields; see [option.ParseDependencies].
 func ParseDependencies(r api.TaskRequest, steps map[string]int) ([]ops.Dependency, []task.StepAfter, error) {
-	if len(r.After)+len(r.AfterAny)+len(r.AfterFailed)+len(r.AfterEach)+len(r.EachFrom) == 0 {
+	if len(r.After)+len(r.AfterAny)+len(r.AfterFailed)+len(r.AfterEach)+len(r.EachFrom.Tasks) == 0 {
 		return nil, nil, nil // A plain task avoids a second pass over its fields.
 	}
 	existing, within, err := option.ParseDependencies(requestOptions(&r), steps)
@@ -169,8 +182,10 @@ func optionValue(name string, field any) any {
 		return string(v)
 	case api.Duration:
 		return time.Duration(v)
+	case api.ItemSource:
+		return []string(v.Tasks)
 	case api.List:
-		if option.Find(name).Type == option.Tasks {
+		if option.Find(name).Type != option.Ranges {
 			return []string(v)
 		}
 		return strings.Join(v, ",")

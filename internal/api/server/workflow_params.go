@@ -2,7 +2,9 @@ package server
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"reflect"
@@ -11,55 +13,71 @@ import (
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/policy/option"
+	"github.com/mwqueue/mw/internal/policy/workflow"
 )
 
-// expandParams replaces $(mw.params.NAME) in the workflow's fields and steps. It returns the parameters whose values
-// it has inserted, and a warning for each reference that stays literal.
-func expandParams(w *api.Workflow) (inserted, warnings []string, err error) {
-	x := &option.ParamExpander{Params: texts(w.Params)}
-	expandFields(x, reflect.ValueOf(w).Elem(), "")
-	if x.Err != nil {
-		return nil, nil, x.Err
-	}
-	warnings = slices.Clone(x.Warnings)
-	for _, name := range slices.Sorted(maps.Keys(w.Tasks)) {
-		r := w.Tasks[name]
-		expandStep(&r, x)
-		if x.Err != nil {
-			return nil, nil, fmt.Errorf("%.80s: %w", name, x.Err)
-		}
-		for _, text := range x.Warnings[len(warnings):] {
-			warnings = append(warnings, fmt.Sprintf("%.80s: %s", name, text))
-		}
-		w.Tasks[name] = r
-	}
-	return x.Inserted(), warnings, nil
+// An expansion holds what [expandWorkflow] has found in a request.
+type expansion struct {
+	version  int      // as in a spec
+	inserted []string // see task.Workflow.Inserted
+	warnings []string
+	itemIn   map[string][]string // by step; see task.Spec.ItemIn
+	defaults workflow.HookDefaults
 }
 
-func expandStep(r *api.TaskRequest, x *option.ParamExpander) {
-	shell, isFanOut := x.Field("shell", r.Shell, ""), len(r.Array)+len(r.Values)+len(r.EachFrom) > 0
-	expandFields(x, reflect.ValueOf(r).Elem(), shell)
-	for i, value := range r.Values {
-		r.Values[i] = x.JSON("values", value)
+// expandWorkflow inserts the parameters into a workflow's fields and steps, and applies its defaults.
+func expandWorkflow(w *api.Workflow) (e expansion, err error) {
+	switch {
+	case w.Version < 0 || w.Version > 2:
+		return e, fmt.Errorf(`"version" is %d, but this master supports only 1 and 2`, w.Version)
+	case w.Version < 2 && w.Defaults != nil:
+		return e, errors.New(`"defaults" is only for workflows of version 2`)
+	case w.Version < 2:
+		e.inserted, e.warnings, err = expandParams(w)
+		return e, err
 	}
-	if len(r.Stdin) > 0 {
-		r.Stdin = []byte(x.Field("stdin", string(r.Stdin), shell))
+	x, defaults := &option.ParamExpander{Params: texts(w.Params)}, *cmp.Or(w.Defaults, new(api.Defaults))
+	in := x.Inserter(false)
+	insertIntoFields(in, reflect.ValueOf(w).Elem())
+	e = expansion{version: w.Version, itemIn: make(map[string][]string)}
+	e.defaults = workflow.HookDefaults{Dir: in.Text("dir", defaults.Dir), Queue: in.Text("queue", defaults.Queue)}
+	if x.Err != nil {
+		return e, x.Err
 	}
-	r.Script = x.Command("script", r.Script, shell, isFanOut)
+	for _, name := range slices.Sorted(maps.Keys(w.Tasks)) {
+		r := w.Tasks[name]
+		r.Dir, r.Queue = cmp.Or(r.Dir, defaults.Dir), cmp.Or(r.Queue, defaults.Queue)
+		in := x.Inserter(len(r.Array)+len(r.Values)+len(r.EachFrom.Tasks) > 0)
+		insertIntoStep(in, &r)
+		if x.Err != nil {
+			return e, fmt.Errorf("%.80s: %w", name, x.Err)
+		}
+		w.Tasks[name], e.itemIn[name] = r, in.ItemIn
+	}
+	e.inserted = x.Inserted()
+	return e, nil
+}
+
+func insertIntoStep(in *option.Inserter, r *api.TaskRequest) {
 	var words api.List
 	switch {
 	case r.Handler != "":
-		r.Run = x.JSON("run", r.Run)
-	case len(r.Run) == 0 || json.Unmarshal(r.Run, &words) != nil || api.CheckSurrogates(r.Run) != nil: // ParseSpec reports the error.
-	case bytes.HasPrefix(r.Run, []byte(`"`)):
-		r.Run, _ = json.Marshal(x.Command("run", words[0], shell, isFanOut)) // a string always has an encoding
-	case bytes.HasPrefix(r.Run, []byte("[")):
-		r.Run, _ = json.Marshal(x.Arguments(words, isFanOut))
+		r.Run = in.JSON("run", r.Run)
+	case !bytes.HasPrefix(r.Run, []byte("[")):
+	case json.Unmarshal(r.Run, &words) == nil && api.CheckSurrogates(r.Run) == nil: // Otherwise parseRequest reports the error.
+		r.Run, _ = json.Marshal(in.List("run", words)) // A list of strings always has an encoding.
+	}
+	insertIntoFields(in, reflect.ValueOf(r).Elem())
+	for i, value := range r.Values {
+		r.Values[i] = in.JSON("values", value)
+	}
+	if len(r.Stdin) > 0 {
+		r.Stdin = []byte(in.Text("stdin", string(r.Stdin)))
 	}
 }
 
-// expandFields expands the options in a struct that are strings, or lists or maps of strings.
-func expandFields(x *option.ParamExpander, request reflect.Value, shell string) {
+// insertIntoFields expands the options in a struct that are strings, or lists or maps of strings.
+func insertIntoFields(in *option.Inserter, request reflect.Value) {
 	for _, f := range reflect.VisibleFields(request.Type()) {
 		field := request.FieldByIndex(f.Index)
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
@@ -68,15 +86,16 @@ func expandFields(x *option.ParamExpander, request reflect.Value, shell string) 
 		}
 		switch value := field.Interface().(type) {
 		case string, api.Text:
-			field.SetString(x.Field(name, field.String(), shell))
+			field.SetString(in.Text(name, field.String()))
 		case api.List:
-			for i, text := range value {
-				value[i] = x.Field(name, text, shell)
-			}
+			copy(value, in.List(name, value))
+		case api.ItemSource:
+			copy(value.Tasks, in.List(name, value.Tasks))
 		case map[string]api.Text:
 			expanded := make(map[string]api.Text, len(value))
 			for _, key := range slices.Sorted(maps.Keys(value)) {
-				expanded[x.Field(name, key, shell)] = api.Text(x.Field(name, string(value[key]), shell))
+				key, text := in.Pair(name, key, string(value[key]))
+				expanded[key] = api.Text(text)
 			}
 			field.Set(reflect.ValueOf(expanded))
 		}

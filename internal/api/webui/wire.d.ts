@@ -29,6 +29,11 @@ export interface Count {
   "count": number;
 }
 
+export interface Defaults {
+  "dir"?: string;
+  "queue"?: string;
+}
+
 export interface Dependencies {
   "dependencies": Array<OpsDependency> | null;
 }
@@ -209,6 +214,11 @@ export interface FileEntry {
 
 export interface FinishedElements {
   "positions": Array<Array<number>> | null;
+}
+
+export interface FormattedSource {
+  "format"?: string;
+  "step": string | number | boolean;
 }
 
 export interface Group {
@@ -569,7 +579,7 @@ export interface TaskRequest {
   "depth"?: number;
   "description"?: string;
   "dir"?: string;
-  "each-from"?: string | number | boolean | Array<string | number | boolean>;
+  "each-from"?: string | number | boolean | Array<string | number | boolean> | FormattedSource;
   "env"?: Record<string, string | number | boolean>;
   "exclusive"?: boolean;
   "expire"?: string | number;
@@ -600,8 +610,10 @@ export interface TaskRequest {
   "on-failure"?: string;
   "on-failure-handler"?: string;
   "on-success"?: string;
+  "optional-secret"?: Record<string, string | number | boolean>;
   "order-continue"?: boolean;
   "order-key"?: string;
+  "outputs"?: string | number | boolean | Array<string | number | boolean>;
   "parent"?: string;
   "priority"?: number;
   "queue"?: string;
@@ -616,6 +628,7 @@ export interface TaskRequest {
   "stdin"?: string | Record<string, any>;
   "successor"?: boolean;
   "timeout"?: string | number;
+  "undoes"?: string | number | boolean | Array<string | number | boolean>;
   "unique"?: string;
   "values"?: Array<any>;
   "webhook"?: string;
@@ -702,6 +715,7 @@ export interface Workers {
 export interface Workflow {
   "after"?: string | number | boolean | Array<string | number | boolean>;
   "debounce"?: string | number;
+  "defaults"?: Defaults;
   "depth"?: number;
   "description"?: string;
   "key"?: string;
@@ -711,6 +725,7 @@ export interface Workflow {
   "on-failure"?: string;
   "on-failure-handler"?: string;
   "on-success"?: string;
+  "optional-secret"?: Record<string, string | number | boolean>;
   "params"?: Record<string, string | number | boolean>;
   "parent"?: string;
   "secret"?: Record<string, string | number | boolean>;
@@ -718,6 +733,7 @@ export interface Workflow {
   "tasks": Record<string, TaskRequest> | null;
   "timeout"?: string | number;
   "unique"?: string;
+  "version"?: number;
   "webhook"?: string;
 }
 
@@ -1217,6 +1233,7 @@ export interface OpsDependency {
   "if"?: "done" | "any" | "failed";
   "key"?: string;
   "name"?: string;
+  "order_only"?: boolean;
   "source"?: string;
   "task": string;
 }
@@ -1832,6 +1849,7 @@ export interface SubmitSecret {
 export interface TaskAfter {
   "each"?: "item" | "element";
   "if"?: "done" | "any" | "failed";
+  "order_only"?: boolean;
   "task": string;
 }
 
@@ -2005,6 +2023,7 @@ export interface TaskSpec {
   "control"?: string;
   "debounce"?: TaskDebounce;
   "delay"?: string | number;
+  "delay_after"?: string | number;
   "depth"?: number;
   "dir"?: string;
   "dir_id"?: string;
@@ -2027,6 +2046,8 @@ export interface TaskSpec {
   "image"?: string;
   "inputs"?: TaskInputs;
   "interpreter"?: string;
+  "item_format"?: string;
+  "item_in"?: Array<string>;
   "journal"?: string;
   "key"?: string;
   "key_for"?: string | number;
@@ -2039,8 +2060,10 @@ export interface TaskSpec {
   "on"?: Record<string, string>;
   "on_failure"?: TaskSpec;
   "on_success"?: TaskSpec;
+  "optional_secrets"?: Array<string>;
   "order_continue"?: boolean;
   "order_key"?: string;
+  "outputs"?: Array<string>;
   "overrides"?: TaskOverrides;
   "owner"?: string;
   "parent"?: string;
@@ -2056,6 +2079,7 @@ export interface TaskSpec {
   "retry_partial"?: boolean;
   "retry_remaining"?: boolean;
   "retry_root"?: string;
+  "run_with"?: Array<string>;
   "schedule"?: string;
   "scheduled_at"?: string;
   "seal"?: string;
@@ -2070,7 +2094,9 @@ export interface TaskSpec {
   "task"?: string;
   "teardown"?: TaskTeardown;
   "timeout"?: string | number;
+  "undoes"?: Array<string>;
   "unique"?: boolean;
+  "version"?: number;
   "webhook"?: string;
   "workflow"?: TaskWorkflow;
   "workflow_timeout"?: string | number;
@@ -2087,6 +2113,7 @@ export interface TaskStep {
 export interface TaskStepAfter {
   "each"?: "item" | "element";
   "if"?: "done" | "any" | "failed";
+  "order_only"?: boolean;
   "step": number;
 }
 

@@ -92,9 +92,12 @@ func (s *repairStep) definition() *task.Spec {
 	return &s.old.Spec
 }
 
-// isSetup reports whether s is a finally step, and lists the dependency under "after". The other kinds of
-// dependency only order the step or pass data to it.
+// isSetup reports whether s is a finally step that undoes the dependency. Version 1 lists such a dependency under
+// "after". The other kinds of dependency only order the step or pass data to it.
 func (s *repairStep) isSetup(e repairEdge) bool {
+	if d := s.definition(); d.Version >= 2 {
+		return slices.Contains(d.Undoes, e.step.node.Name)
+	}
 	isAfter := needsSuccess(e.After) && e.Each == ""
 	return s.definition().Finally && isAfter && !e.step.definition().Finally
 }
@@ -126,6 +129,9 @@ func (r *workflowRepair) readEdges(ctx context.Context) error {
 	}
 	for _, s := range r.steps {
 		for _, a := range s.old.Spec.After {
+			if a.OrderOnly { // The new run derives its own.
+				continue
+			}
 			if input := byID[a.Task]; input != nil && input != s {
 				s.after = append(s.after, repairEdge{After: a, step: input})
 			} else {
@@ -196,6 +202,7 @@ func (r *workflowRepair) nodes() (nodes []retries.Node) {
 		position[s] = 0
 		n := s.node
 		n.Conditional, n.Finally = s.definition().If != "", s.definition().Finally
+		n.OutlivesSetup = s.definition().Version >= 2
 		for _, e := range s.after {
 			visit(e.step)
 			n.Conditional = n.Conditional || e.If == task.IfFailed
@@ -292,7 +299,34 @@ func (r *workflowRepair) linkDependencies(ctx context.Context, s *repairStep, st
 		}
 		step.Spec.After = append(step.Spec.After, a)
 	}
+	for _, setup := range s.indirectSetups() {
+		if !slices.ContainsFunc(step.After, func(a task.StepAfter) bool { return a.Step == setup.index }) {
+			step.After = append(step.After, task.StepAfter{Step: setup.index, OrderOnly: true})
+		}
+	}
 	return nil
+}
+
+// indirectSetups returns the undone setups that run again, and on which a step of version 2 depends through reused
+// steps. A reused step has finished, so it cannot make the step wait for them.
+func (s *repairStep) indirectSetups() (setups []*repairStep) {
+	if d := s.definition(); d.Version < 2 || d.Finally {
+		return nil
+	}
+	seen := make(map[*repairStep]bool)
+	for queue := []*repairStep{s}; len(queue) > 0; queue = queue[1:] {
+		for _, e := range queue[0].after {
+			switch input := e.step; {
+			case seen[input]:
+			case input.action == retries.ActionReuse:
+				queue = append(queue, input)
+			case input.node.UndoneBy != "":
+				setups = append(setups, input)
+			}
+			seen[e.step] = true
+		}
+	}
+	return setups
 }
 
 // renew updates the dependencies of a task on tasks outside the workflow.

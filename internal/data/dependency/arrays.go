@@ -39,7 +39,7 @@ func (d Reader) Elements(ctx context.Context, dependency task.After, id task.ID,
 			return err
 		}
 		hasGaps = hasGaps || a.spec.Handler != "" && a.spec.StepOf != "" && slices.ContainsFunc(states, isUnsuccessful)
-		if err := d.readElementResults(ctx, a, states, func(position int, result []byte) error {
+		if err := d.readElementResults(ctx, a, a.passing(states), func(position int, result []byte) error {
 			if len(result) == 0 && !written[position] {
 				return nil
 			}
@@ -116,7 +116,7 @@ func (d Reader) VisitElements(ctx context.Context, dependency task.After, id tas
 		if err != nil {
 			return err
 		}
-		if err := d.readRecords(ctx, a, states, make([]bool, len(states)), func(position int, r task.Attempt) error {
+		if err := d.readRecords(ctx, a, a.passing(states), make([]bool, len(states)), func(position int, r task.Attempt) error {
 			return visit(fmt.Sprintf("%s.%d", run.Short(), shape.Number(position)), r)
 		}); err != nil {
 			return err
@@ -130,6 +130,20 @@ type finishedArray struct {
 	id     task.ID
 	spec   task.Spec
 	counts array.Counts
+}
+
+// passing returns the states of the elements that pass on their data. The other elements are [array.NotChosen].
+func (a finishedArray) passing(states []array.Letter) []array.Letter {
+	if a.spec.Version < 2 {
+		return states
+	}
+	states = slices.Clone(states)
+	for position, l := range states {
+		if l != array.Done {
+			states[position] = array.NotChosen
+		}
+	}
+	return states
 }
 
 // readArraySpec returns the spec of a task in /tasks, or of an archived array whose elements are kept. It returns the

@@ -105,8 +105,12 @@ func needsSuccess(a task.After) bool { return a.If == "" || a.If == task.IfDone 
 
 // Resolve returns the ID and the last attempt of a dependency, or of the retry that succeeded in its
 // place. For an array whose elements must be read, it returns only the ID. For a dependency that may
-// be missing and is, it returns neither.
+// be missing and is, or that only orders, it returns neither. An unsuccessful step of version 2 has an attempt
+// without a result and files.
 func (d Reader) Resolve(ctx context.Context, a task.After) (task.ID, *task.Attempt, error) {
+	if a.OrderOnly {
+		return "", nil, nil
+	}
 	id := a.Task
 	last, place, err := d.LastAttempt(ctx, id)
 	if place != taskstore.Gone && needsSuccess(a) && last.Outcome != task.OutcomeDone {
@@ -146,6 +150,11 @@ func (d Reader) Resolve(ctx context.Context, a task.After) (task.ID, *task.Attem
 	case len(last.Elements) > 0:
 		if c := array.ParseCounts(last.Elements); c.Done+c.Failed+c.TimedOut > 0 {
 			return id, nil, nil
+		}
+	}
+	if last.Outcome != task.OutcomeDone && last.Outcome != "" {
+		if spec, err := d.ReadSpec(ctx, id); err != nil || spec.Version >= 2 {
+			return id, &task.Attempt{Outcome: last.Outcome}, err
 		}
 	}
 	hasResult := len(last.Result) > 0 || last.ResultBytes > 0

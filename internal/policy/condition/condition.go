@@ -3,26 +3,8 @@
 // A condition is an expression of github.com/expr-lang/expr. Masters evaluate the conditions of all users, so
 // the language is restricted to what is deterministic and cheap: it has no loops, ranges, variables or clock.
 //
-// # Comparisons
-//
-// Parameters and results are strings, so the operators must decide what a string stands for. A comparison whose
-// answer would be wrong is an error, and a doubtful comparison gives its answer with a warning.
-//
-// For ==, != and in, two strings are equal only as text, so "05" != "5". A string equals the number or the bool that
-// it spells. Integers are exact. For <, <=, > and >=, the first matching row applies:
-//
-//	two numbers, or strings that spell numbers    by value, so "900" < "1000"
-//	a string and the literal ""                   as text
-//	a year and a date                             as text
-//	a version with and without its suffix         as text, with a warning
-//	two versions, such as "1.2.1" or "v1.3-rc1"   as text; an error if their numbers contradict the answer
-//	two RFC 3339 timestamps                       by instant
-//	two strings that are not numbers              as text
-//	two strings, of which one is a number         false with a warning if text order gives false, else an error
-//	any other operands                            an error
-//
-// A step never runs because a value is not a number, so !(steps.count.result > "1000") is an error for an empty
-// result. If the types are known in advance, as in params.limit == 5, [Compile] rejects the condition.
+// Version 2 is strictly typed: an operator accepts the kinds that [checkOperands] lists, and nothing is converted
+// implicitly. The files version1_*.go hold the rules of version 1, which guess what a string stands for.
 package condition
 
 import (
@@ -79,17 +61,23 @@ func (c *Condition) variables(f Facts) map[string]any {
 		params[name] = f.Params[name]
 	}
 	for _, name := range c.Steps {
-		steps[name] = map[string]any{"state": f.Steps[name].State, "result": f.Steps[name].Result}
+		steps[name] = f.Steps[name].fields()
 	}
 	all := map[string]any{"params": params, "steps": steps, "states": toList(f.States)}
-	if s := f.Scheduled; s != nil {
-		all["scheduled"] = map[string]any{
-			"time": s.Time, "date": s.Date, "weekday": s.Weekday, "year": integer(s.Year), "month": integer(s.Month),
-			"day": integer(s.Day), "hour": integer(s.Hour), "minute": integer(s.Minute),
-		}
+	if f.Scheduled != nil {
+		all["scheduled"] = f.Scheduled.fields()
 	}
 	return all
 }
+
+func (s *Scheduled) fields() map[string]any {
+	return map[string]any{
+		"time": s.Time, "date": s.Date, "weekday": s.Weekday, "year": integer(s.Year), "month": integer(s.Month),
+		"day": integer(s.Day), "hour": integer(s.Hour), "minute": integer(s.Minute),
+	}
+}
+
+func (s Step) fields() map[string]any { return map[string]any{"state": s.State, "result": s.Result} }
 
 // A Step is a finished dependency.
 type Step struct {
@@ -114,16 +102,25 @@ type Condition struct {
 	Steps   []string // the dependencies that it names
 	Results []string // the dependencies whose results it reads
 
-	root ast.Node
+	root    ast.Node
+	isTyped bool // the rules of version 2 apply
 }
 
-// Compile parses and type-checks a condition.
+// CompileVersion parses and type-checks a condition. The version is that of [task.Spec].
+func CompileVersion(text string, version int) (*Condition, error) {
+	if version >= 2 {
+		return compileTyped(text)
+	}
+	return Compile(text)
+}
+
+// Compile is [CompileVersion] for version 1.
 func Compile(text string) (*Condition, error) {
 	tree, err := parser.Parse(text)
 	if err != nil {
 		return nil, withoutExcerpt(err)
 	}
-	c, err := inspect(tree.Node)
+	c, err := inspect(tree.Node, functions)
 	if err != nil {
 		return nil, err
 	}
@@ -139,11 +136,15 @@ func Compile(text string) (*Condition, error) {
 
 const usage = `compare the strings params.NAME, steps.NAME.state or steps["NAME"].result, and convert numbers with int() or float()`
 
-// Evaluate returns the condition's value, and a warning if an operation was doubtful. A missing parameter or step
-// is an error. A missing field is an error only if the step would run because of it.
+// Evaluate returns the condition's value, or an error if a parameter or step is missing. Only version 1 returns a
+// warning, for a doubtful operation. In that version, a missing field is an error only if the step would run because of it.
 func (c *Condition) Evaluate(f Facts) (isTrue bool, warning string, err error) {
 	if err := c.checkNames(f); err != nil {
 		return false, "", err
+	}
+	if c.isTyped {
+		isTrue, err = typedEvaluator(c.variables(f)).truth(c.root)
+		return isTrue && err == nil, "", err
 	}
 	e := evaluator{variables: c.variables(f)}
 	isTrue, err = e.truth(c.root)
@@ -195,7 +196,7 @@ func CheckPlan(w *task.Workflow) error {
 }
 
 func checkStep(w *task.Workflow, step task.Step) error {
-	c, err := Compile(step.Spec.If)
+	c, err := CompileVersion(step.Spec.If, step.Spec.Version)
 	if err != nil {
 		return err
 	}

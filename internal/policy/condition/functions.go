@@ -5,12 +5,13 @@ import (
 	"fmt"
 	"math"
 	"math/big"
+	"regexp"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 )
 
-// functions lists the built-in functions that a condition may call.
+// functions lists the built-in functions that a condition of version 1 may call.
 var functions = []string{"int", "float", "len", "abs", "lower", "upper", "trim", "split", "fromJSON"}
 
 // call applies one of the functions.
@@ -142,4 +143,39 @@ func withExactNumbers(value any) any {
 		}
 	}
 	return value
+}
+
+func matchText(operator string, left, right any) (bool, error) {
+	text, isText := left.(string)
+	part, isPart := right.(string)
+	switch {
+	case left == nil || right == nil:
+		return false, nil
+	case !isText || !isPart:
+		return false, fmt.Errorf("%s needs two strings, but got %s and %s", operator, describe(left), describe(right))
+	case operator == "contains":
+		return strings.Contains(text, part), nil
+	case operator == "startsWith":
+		return strings.HasPrefix(text, part), nil
+	case operator == "endsWith":
+		return strings.HasSuffix(text, part), nil
+	}
+	return regexp.MatchString(part, text)
+}
+
+// describe formats a value for an error message.
+func describe(value any) string {
+	switch v := value.(type) {
+	case nil:
+		return "nil"
+	case string:
+		return fmt.Sprintf("%.40q", v)
+	case *big.Int:
+		return fmt.Sprintf("%.40s", v.String())
+	case []any:
+		return "a list"
+	case map[string]any:
+		return "an object"
+	}
+	return fmt.Sprint(value)
 }

@@ -16,14 +16,15 @@ const maxPatternSize = 300
 
 // An inspector collects the names that an expression uses, and rejects unsupported syntax.
 type inspector struct {
+	functions   []string // the functions that the expression may call
 	found       Condition
 	unresolved  int // uses of "params" and "steps" that have no constant name
 	patternSize int
 	err         error
 }
 
-func inspect(root ast.Node) (*Condition, error) {
-	var in inspector
+func inspect(root ast.Node, functions []string) (*Condition, error) {
+	in := inspector{functions: functions}
 	if ast.Walk(&root, &in); in.err == nil && in.unresolved > 0 {
 		return nil, errors.New(usage)
 	}
@@ -44,8 +45,8 @@ func (in *inspector) check(node ast.Node) error {
 	case *ast.MemberNode:
 		in.noteName(pathOf(n))
 	case *ast.BuiltinNode:
-		if !slices.Contains(functions, n.Name) {
-			return fmt.Errorf("the function %s is not available: use one of %s", n.Name, strings.Join(functions, ", "))
+		if !slices.Contains(in.functions, n.Name) {
+			return fmt.Errorf("the function %s is not available: use one of %s", n.Name, strings.Join(in.functions, ", "))
 		}
 	case *ast.BinaryNode:
 		return in.checkOperator(n)

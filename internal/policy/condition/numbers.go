@@ -139,3 +139,16 @@ func calculateExactly(operator string, a, b any) *big.Int {
 	}
 	return nil
 }
+
+// satisfies reports whether an operator is true for the result of a three-way comparison.
+func satisfies(operator string, order int) bool {
+	switch operator {
+	case "<":
+		return order < 0
+	case "<=":
+		return order <= 0
+	case ">":
+		return order > 0
+	}
+	return order >= 0
+}

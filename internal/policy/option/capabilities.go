@@ -1,6 +1,10 @@
 package option
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/mwqueue/mw/internal/policy/workflow"
+)
 
 // A Capability is a value in the Requires field of a spec.
 type Capability struct {
@@ -67,4 +71,7 @@ var orderedCapabilities = []Capability{
 	{"item_variables", "s.needsItemVariables()"},
 	{"inserted_params", "s.Workflow != nil && len(s.Workflow.Inserted) > 0"},
 	{"transfer", "s.Inputs != nil && s.Inputs.Transfer"},
+	{"order", ""},
+	{"lost_after", ""},
+	{workflow.Version2Capability, "s.Version >= 2"},
 }

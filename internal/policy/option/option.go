@@ -49,7 +49,7 @@ const (
 	Duration Type = "duration" // time.Duration
 	Time     Type = "time"     // time.Time
 	Pairs    Type = "pairs"    // map[string]string
-	List     Type = "list"     // []json.RawMessage
+	List     Type = "list"     // []string, or []json.RawMessage for the values of an array
 	Tasks    Type = "tasks"    // []string
 )
 
@@ -79,6 +79,7 @@ const (
 	NoCron                        // "mw cron add" has no such flag.
 	Editable                      // "mw edit" can change it.
 	Resizes                       // Like Editable, and "mw retry" and "mw resume" can change it too.
+	Version2                      // Only workflows of version 2 have it.
 )
 
 // Is reports whether any of the rules applies to the option.

@@ -5,31 +5,15 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
-	"unicode"
 
-	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
-	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
-)
-
-var (
-	// paramReference matches $(mw.params.NAME), and its escaped form $$(mw.params.NAME). Without the prefix "mw.",
-	// the form belongs to Tekton, and a workflow must be able to pass it on as text.
-	paramReference = lazyregexp.New(`(\$?)\$\(mw\.params\.(\w+)\)`)
-
-	// variableReference matches $NAME and ${NAME}, which only a shell expands.
-	variableReference = lazyregexp.New(`\$(\w+)|\$\{(\w+)\}`)
-
-	// codeOption matches the option that precedes a shell's command line, such as -c and -ec.
-	codeOption = lazyregexp.New(`^-[a-zA-Z]*c[a-zA-Z]*$`)
-
-	// foreignReference matches the references of other workflow tools, and near misses such as $( mw.params.NAME ).
-	// It does not match {{NAME}}, which is ordinary text in a template.
-	foreignReference = lazyregexp.New(`\$?\{\{ *[\w.]*\w\.(\w+) *\}\}|\$[{(]? *params\.(\w+) *[})]?|\$\{? *mw\.params\.(\w+) *\}?|\$\((?: +mw\.params\.(\w+) *|mw\.params\.(\w+) +)\)`)
+	"github.com/mwqueue/mw/internal/policy/workflow"
+	"github.com/mwqueue/mw/internal/syntax/notation"
 )
 
 // A ParamExpander replaces $(mw.params.NAME) in the fields of a workflow, before they are parsed. Its methods return
-// the expanded field. The caller checks Err after each step.
+// the expanded field of version 1, and [ParamExpander.Inserter] serves version 2. The caller checks Err after each step.
 type ParamExpander struct {
 	Params map[string]string
 
@@ -47,113 +31,6 @@ const maxInsertedBytes = 32 << 20
 // Inserted returns the parameters whose values have been copied into a field; see task.Workflow.Inserted.
 func (x *ParamExpander) Inserted() []string { return slices.Sorted(maps.Keys(x.inserted)) }
 
-// Field expands one text of an option. The shell parameter is the step's option "shell".
-func (x *ParamExpander) Field(name, text, shell string) string {
-	switch name {
-	case "on-failure", "on-success":
-		return x.code(name, text, isShell(shell), false)
-	case "key", "unique": // workflow.ExpandKeys replaces $NAME.
-	case "if":
-		x.rejectValues(name, text, func(value string) bool { return strings.ContainsAny(value, "\"'`\\") }, "write params.%s without $( )")
-		fallthrough
-	default:
-		x.warnLiteral(name, variableReference().FindAllStringSubmatch(text, -1))
-	}
-	return x.insert(name, text, nil)
-}
-
-// Command expands the text of the field "run" or "script".
-func (x *ParamExpander) Command(field, text, shell string, isFanOut bool) string {
-	if first, _, _ := strings.Cut(strings.TrimLeft(text, "\ufeff \t\r\n"), "\n"); strings.HasPrefix(first, "#!") && (field == "script" || isShell(shell)) {
-		words, err := interpreterOf(first+"\n:", shell)
-		return x.code(field, text, err == nil && shellIndex(words) >= 0, false)
-	}
-	return x.code(field, text, isShell(shell), isFanOut && field != "script")
-}
-
-func isShell(program string) bool { return strictOptions[programName(program)] != "" }
-
-// Arguments expands a command that is a list.
-func (x *ParamExpander) Arguments(argv []string, isFanOut bool) []string {
-	expanded := slices.Clone(argv)
-	for i, word := range argv {
-		if !slices.ContainsFunc(argv[:i], shellsyntax.IsEvaluator) {
-			x.warnLiteral("run", variableReference().FindAllStringSubmatch(word, -1))
-		} else if codeOption().MatchString(argv[i-1]) {
-			x.rejectCode("run", word, "")
-		}
-		if isFanOut {
-			x.rejectPlaceholders("run", word)
-		}
-		expanded[i] = x.insert("run", word, nil)
-	}
-	return expanded
-}
-
-// JSON expands the strings in a JSON value.
-func (x *ParamExpander) JSON(field string, value json.RawMessage) json.RawMessage {
-	if len(value) == 0 || len(x.Params) == 0 { // Without parameters, a handler's arguments are only data.
-		return value
-	}
-	text := string(value)
-	x.warnLiteral(field, variableReference().FindAllStringSubmatch(text, -1))
-	return json.RawMessage(x.insert(field, text, func(value string) string {
-		quoted, _ := json.Marshal(value) // a string always has an encoding
-		return string(quoted[1 : len(quoted)-1])
-	}))
-}
-
-// code expands a program's text. In a shell's code, a reference becomes the parameter's variable, quoted to suit
-// its context, so that the shell never runs a part of the value. Code that may change the variable reads a copy.
-func (x *ParamExpander) code(field, text string, isShellCode, hasPlaceholders bool) string {
-	if !isShellCode {
-		if hasPlaceholders {
-			x.rejectPlaceholders(field, text)
-		}
-		x.rejectCode(field, text, " ")
-		return x.insert(field, text, nil)
-	}
-	pieces, names := x.split(field, text)
-	if len(names) == 0 {
-		return pieces[0]
-	}
-	template, err := shellsyntax.ParseTemplate(pieces)
-	variables, preserved := make([][]string, len(names)), make(map[string]string)
-	for i := 0; i < len(names) && err == nil; i++ {
-		if preserved[names[i]] == "" {
-			preserved[names[i]] = template.Preserve(names[i], "mw_param_"+names[i])
-		}
-		variables[i], err = []string{preserved[names[i]]}, template.Places[i].Check(x.Params[names[i]])
-		if template.Places[i].Arithmetic != "" { // Another value would need the same check.
-			x.noteInserted(names[i])
-		}
-	}
-	if err != nil {
-		x.fail("%s: $(mw.params.%s): %w", field, names[0], err)
-		return text
-	}
-	return template.Expand(variables)
-}
-
-// insert replaces each reference with its value. The escape function may be nil.
-func (x *ParamExpander) insert(field, text string, escape func(string) string) string {
-	pieces, names := x.split(field, text)
-	for i, name := range names {
-		value := x.Params[name]
-		if escape != nil {
-			value = escape(value)
-		}
-		x.insertedBytes += len(value)
-		if x.insertedBytes > maxInsertedBytes {
-			x.fail("%s: the inserted parameters take more than %d MiB: pass large values in a file", field, maxInsertedBytes>>20)
-			return text
-		}
-		pieces[i] += value
-		x.noteInserted(name)
-	}
-	return strings.Join(pieces, "")
-}
-
 func (x *ParamExpander) noteInserted(name string) {
 	if x.inserted == nil {
 		x.inserted = make(map[string]bool)
@@ -161,80 +38,139 @@ func (x *ParamExpander) noteInserted(name string) {
 	x.inserted[name] = true
 }
 
-// split returns the parameters that a text refers to, and the text around the references.
-func (x *ParamExpander) split(field, text string) (pieces, names []string) {
-	if len(x.Params) > 0 && strings.ContainsAny(text, "${") {
-		x.warnLiteral(field, foreignReference().FindAllStringSubmatch(text, -1))
-	}
-	if !strings.Contains(text, "$(mw.params.") {
-		return []string{text}, nil
-	}
-	var piece strings.Builder
-	done := 0
-	for _, at := range paramReference().FindAllStringSubmatchIndex(text, -1) {
-		name, isEscaped := text[at[4]:at[5]], at[3] > at[2]
-		_, isKnown := x.Params[name]
-		piece.WriteString(text[done:at[0]])
-		done = at[0]
-		switch {
-		case isEscaped:
-			done++
-		case isKnown:
-			pieces, names, done = append(pieces, piece.String()), append(names, name), at[1]
-			piece.Reset()
-		default:
-			x.fail("%s: there is no parameter %.60q: declare it under params, or write $$(mw.params.%.60[2]s) for the text itself", field, name)
-		}
-	}
-	return append(pieces, piece.String()+text[done:]), names
-}
-
-// rejectPlaceholders rejects a value that a fan-out would replace with its item.
-func (x *ParamExpander) rejectPlaceholders(field, text string) {
-	x.rejectValues(field, text, func(value string) bool {
-		return scriptPlaceholder().MatchString(value) || scriptText().MatchString(value)
-	}, "it looks like a placeholder, so read the variable $%s instead")
-}
-
-// rejectCode rejects a value that could end a string or start a command in source code that mw cannot quote for.
-func (x *ParamExpander) rejectCode(field, text, alsoAllowed string) {
-	isSpecial := func(r rune) bool {
-		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("_./:=@%+,-"+alsoAllowed, r)
-	}
-	x.rejectValues(field, text, func(value string) bool { return strings.ContainsFunc(value, isSpecial) },
-		"it could run as code, so read the environment variable %s instead")
-}
-
-// rejectValues fails if the text refers to an unsuitable value. The remedy is a format for the parameter's name.
-func (x *ParamExpander) rejectValues(field, text string, isUnsuitable func(string) bool, remedy string) {
-	for _, found := range paramReference().FindAllStringSubmatch(text, -1) {
-		if value := x.Params[found[2]]; found[1] == "" && isUnsuitable(value) {
-			x.fail("%s: cannot insert %.60q: %s", field, value, fmt.Sprintf(remedy, found[2]))
-		}
-	}
-}
-
-// warnLiteral warns about each match that names a parameter. One group of a match has the name.
-func (x *ParamExpander) warnLiteral(field string, matches [][]string) {
-	for _, found := range matches {
-		name := strings.Join(found[1:], "")
-		if _, ok := x.Params[name]; ok {
-			x.warn("%s: %.80s is not expanded here; write $(mw.params.%s) to insert the parameter", field, found[0], name)
-		}
-	}
-}
-
-// maxWarnings limits the warnings of a workflow, which may have thousands of similar steps.
-const maxWarnings = 10
-
-func (x *ParamExpander) warn(format string, args ...any) {
-	if text := fmt.Sprintf(format, args...); len(x.Warnings) < maxWarnings && !slices.Contains(x.Warnings, text) {
-		x.Warnings = append(x.Warnings, text)
-	}
-}
-
 func (x *ParamExpander) fail(format string, args ...any) {
 	if x.Err == nil {
 		x.Err = fmt.Errorf(format, args...)
 	}
+}
+
+// itemFields lists the fields in which each element of an array can have its own value.
+var itemFields = []string{"run", "env", "dir", "stdin", "input", "outputs"}
+
+// An Inserter inserts the parameters into the fields of one step or workflow of version 2. It leaves the references
+// to the item for the workers. An inserted value is never read again.
+type Inserter struct {
+	ItemIn []string // see task.Spec.ItemIn
+
+	x       *ParamExpander
+	isArray bool
+}
+
+// Inserter returns an Inserter that reports its errors in x.Err.
+func (x *ParamExpander) Inserter(isArray bool) *Inserter { return &Inserter{x: x, isArray: isArray} }
+
+// Text expands a field that has one text.
+func (in *Inserter) Text(field, text string) string {
+	switch field {
+	case "on-failure", "on-success":
+		return text
+	case "if":
+		if strings.Contains(text, "$(mw.") {
+			in.x.fail("if: a condition cannot contain $(mw.…): write params.NAME, as in int(params.NAME) > 0")
+		}
+		return text
+	case "key", "unique":
+		if expanded, _ := workflow.ExpandKey(text, in.x.Params); expanded != text {
+			in.x.fail("%s: version 2 does not expand $NAME: write $(mw.params.NAME)", field)
+		}
+	}
+	return in.expand(field, field, text)
+}
+
+// List expands a field that has several texts.
+func (in *Inserter) List(field string, texts []string) []string {
+	expanded := slices.Clone(texts)
+	for i, text := range texts {
+		expanded[i] = in.expand(field, field+"."+strconv.Itoa(i), text)
+	}
+	return expanded
+}
+
+// Pair expands one entry of a map. Its name cannot refer to the item.
+func (in *Inserter) Pair(field, name, value string) (string, string) {
+	name = in.expand("a name in "+field, "", name)
+	return name, in.expand(field, field+"."+name, value)
+}
+
+// JSON expands the strings in a handler's argument or in an item.
+func (in *Inserter) JSON(field string, value json.RawMessage) json.RawMessage {
+	if len(value) == 0 {
+		return value
+	}
+	var all [][]notation.Piece
+	notation.MapStrings(value, func(text string) string {
+		all = append(all, in.bind(field, text))
+		return text
+	})
+	hasItem := slices.ContainsFunc(all, func(pieces []notation.Piece) bool { return len(pieces) > 1 })
+	if hasItem {
+		in.note(field)
+	}
+	return notation.MapStrings(value, func(string) string {
+		pieces := all[0]
+		all = all[1:]
+		if hasItem {
+			return notation.JoinReferences(pieces)
+		}
+		return pieces[0].Text
+	})
+}
+
+func (in *Inserter) expand(field, place, text string) string {
+	pieces := in.bind(field, text)
+	if len(pieces) == 1 {
+		return pieces[0].Text
+	}
+	in.note(place)
+	return notation.JoinReferences(pieces)
+}
+
+// note keeps ItemIn sorted, so that all front ends build the same spec.
+func (in *Inserter) note(place string) {
+	if i, found := slices.BinarySearch(in.ItemIn, place); !found {
+		in.ItemIn = slices.Insert(in.ItemIn, i, place)
+	}
+}
+
+// bind splits a text at its references to the item, with the parameters' values as literal text. It returns at least
+// one piece.
+func (in *Inserter) bind(field, text string) (bound []notation.Piece) {
+	pieces, err := notation.SplitReferences(text)
+	if err != nil {
+		in.x.fail("%s: %w", field, err)
+	}
+	var literal strings.Builder
+	for _, p := range pieces {
+		literal.WriteString(p.Text)
+		switch name, isParam := strings.CutPrefix(p.Reference, "params."); {
+		case p.Reference == "":
+		case isParam:
+			literal.WriteString(in.valueOf(field, name))
+		case !slices.Contains(itemFields, field):
+			in.x.fail("%s cannot contain $(mw.%s), because only %s can differ between elements", field, p.Reference, strings.Join(itemFields, ", "))
+		case !in.isArray:
+			in.x.fail("%s: $(mw.%s) needs each, each-from or array", field, p.Reference)
+		default:
+			bound = append(bound, notation.Piece{Text: literal.String(), Reference: p.Reference})
+			literal.Reset()
+		}
+	}
+	return append(bound, notation.Piece{Text: literal.String()})
+}
+
+func (in *Inserter) valueOf(field, name string) string {
+	x := in.x
+	value, isKnown := x.Params[name]
+	x.insertedBytes += len(value)
+	switch {
+	case !isKnown:
+		x.fail("%s: there is no parameter %.60q: declare it under params, or write $$(mw.params.%.60[2]s) for the text itself", field, name)
+	case x.insertedBytes > maxInsertedBytes:
+		x.fail("%s: the inserted parameters take more than %d MiB: pass large values in a file", field, maxInsertedBytes>>20)
+		return ""
+	case field == "outputs":
+		value = notation.QuoteGlob(value)
+	}
+	x.noteInserted(name)
+	return value
 }

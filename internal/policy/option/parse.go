@@ -76,6 +76,9 @@ func (p *parser) checkConflicts() error {
 // apply parses the value of the current option.
 func (p *parser) apply(value any) error {
 	o := p.option
+	if o.Is(Version2) && p.spec.Version < 2 {
+		return p.errorf("--%s is only for workflows of version 2", o.Name)
+	}
 	if len(o.Requires) > 0 && value != "" && !slices.ContainsFunc(o.Requires, p.isOn) {
 		switch p.Unmet(o.Name) {
 		case Refuse:

@@ -26,6 +26,9 @@ func ParseArray(in Input, spec *task.Spec) (e Elements, err error) {
 	if err := CheckArray(in); err != nil {
 		return e, err
 	}
+	if spec.Version >= 2 {
+		return parseItems(in, spec)
+	}
 	var shape task.Array
 	var columns []string
 	switch {
@@ -54,6 +57,34 @@ func ParseArray(in Input, spec *task.Spec) (e Elements, err error) {
 	}
 	shape.Together, shape.MaxFails = cmp.Or(valueOf[int](in, "jobs"), shape.Together), valueOf[int](in, "max-fails")
 	return e, SetArray(spec, shape, columns)
+}
+
+// parseItems implements [ParseArray] for version 2, in which an array does not change its command.
+func parseItems(in Input, spec *task.Spec) (e Elements, err error) {
+	var shape task.Array
+	switch {
+	case in.has("each-from"):
+		LimitFanOut(in, spec)
+		if slices.ContainsFunc(spec.ItemIn, func(place string) bool { return strings.HasPrefix(place, "input.") }) {
+			return e, errors.New("input cannot refer to an item of each-from, because the files are uploaded before the items are known")
+		}
+		asArray := *spec
+		asArray.Array = &task.Array{Count: 1}
+		return e, asArray.Validate()
+	case in.has("array"):
+		if shape, e.Chosen, err = values.ParseNumbers(valueOf[string](in, "array")); err != nil {
+			return e, in.errorf("--array: %v", err)
+		}
+	case in.has("each"):
+		if shape, e.Values, err = workflow.Pack(valueOf[[]json.RawMessage](in, "each")); err != nil {
+			return e, err
+		}
+	default:
+		return e, nil
+	}
+	shape.Together, shape.MaxFails = cmp.Or(valueOf[int](in, "jobs"), shape.Together), valueOf[int](in, "max-fails")
+	spec.Array = &shape
+	return e, spec.Validate()
 }
 
 // LimitFanOut stores the options "jobs" and "max-fails" in a fan-out.

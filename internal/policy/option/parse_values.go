@@ -159,6 +159,20 @@ func parseSecrets(p *parser, value any) error {
 	return nil
 }
 
+func parseOptionalSecrets(p *parser, value any) error {
+	optional, all := value.(map[string]string), make(map[string]string)
+	maps.Copy(all, p.spec.Secrets)
+	p.spec.OptionalSecrets = slices.Sorted(maps.Keys(optional))
+	for _, variable := range p.spec.OptionalSecrets {
+		if _, isRequired := all[variable]; isRequired {
+			return p.errorf("--secret and --optional-secret both set the variable %s; remove one of them", variable)
+		}
+		all[variable] = optional[variable]
+	}
+	p.spec.Secrets = all
+	return nil
+}
+
 // parseShell sets the shell of a command line. For other tasks, the shell applies only to hooks.
 func parseShell(p *parser, value any) error {
 	if p.spec.Shell != "" && !p.has("handler") {
@@ -175,9 +189,13 @@ func parseInheritFiles(p *parser, value any) error {
 }
 
 func parseHook(p *parser, value any) error {
-	hook := &task.Spec{Shell: value.(string)}
+	hook := &task.Spec{Shell: value.(string), Version: p.spec.Version}
 	if err := hook.Validate(); err != nil {
 		return p.named(err)
+	}
+	if hook.Version >= 2 { // [workflow.PrepareVersion2] completes the hook.
+		p.store(hook)
+		return nil
 	}
 	hook.Interpreter, hook.Secrets = valueOf[string](p.Input, "shell"), secret.ForHook(p.spec.Secrets, hook.Shell)
 	if workflow.IsRelative(hook.Shell) && !strings.Contains(p.spec.Dir, "{") { // The program cannot be in a scratch directory.

@@ -72,6 +72,12 @@ var otherFields = []Field{
 	{"EachMaxFails", Public | Unsealed},
 	{"Teardown", Public | Unsealed | Ambient},
 	{"Overrides", Unsealed | Ambient},
+	{"Version", Public},
+	{"RunWith", Public},
+	{"ItemFormat", Public},
+	{"ItemIn", Private},
+	{"OptionalSecrets", Private},
+	{"DelayAfter", Public | Unsealed},
 
 	{"IfMet", Managed | Public | Unsealed | FirstRun | Ambient},
 	{"Seal", Managed | Unsealed | RawText},

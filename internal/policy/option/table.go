@@ -16,6 +16,10 @@ var Table = []Option{{
 	Help:  "put the secret `NAME` into the environment variable NAME; VAR=NAME chooses the variable; see \"mw secret\"; repeatable",
 	Field: Field{"Secrets", RawText}, Use: TopLevel, Python: "secrets", parse: parseSecrets,
 }, {
+	Name: "optional-secret", Type: Pairs, Example: "PAGER=pager-url",
+	Help: "like secret, but leave the variable unset if the secret `NAME` does not exist",
+	Use:  TopLevel | NoFlag | NoPython | Version2, parse: parseOptionalSecrets,
+}, {
 	Name: "label", Type: Pairs, Example: "tenant=acme",
 	Help:  "attach the label `K=V`, for filters such as \"mw ps --label\"; repeatable; to select workers by their labels, use --on",
 	Field: Field{"Labels", Public | RawText}, Use: TopLevel | Verbatim, Python: "labels", parse: parseLabels,
@@ -88,6 +92,10 @@ var Table = []Option{{
 	Help: "copy the files that the task's dependencies left into its scratch directory",
 	Use:  Command | NoCron, parse: parseInheritFiles,
 }, {
+	Name: "outputs", Type: List, Group: Inputs, Example: "*.csv",
+	Help:  "keep and pass on the files that match these `PATTERNS`; a pattern that matches nothing fails the step",
+	Field: Field{"Outputs", Public}, Use: Command | NoFlag | NoPython | Verbatim | Version2,
+}, {
 	Name: "after", Type: Tasks, Group: Dependencies, Example: "41", Capability: "after",
 	Help: "start after these `TASKS` have succeeded; give comma-separated IDs, key=K, or name=NAME for all tasks with that name; repeatable",
 	Use:  Custom | WholeWorkflow | NoCron, After: task.After{If: task.IfDone},
@@ -127,6 +135,10 @@ var Table = []Option{{
 	Name: "finally", Type: Switch, Group: Dependencies, Example: "true", Capability: "step_rules",
 	Help:  "run the step after all other steps, even if the workflow fails, is cancelled or times out",
 	Field: Field{"Finally", Public}, Use: NoFlag, Python: "finally_",
+}, {
+	Name: "undoes", Type: List, Group: Dependencies, Example: "lock",
+	Help:  "run the finally step only if one of these `STEPS` has succeeded; a resume that needs them runs them again",
+	Field: Field{"Undoes", Public | Unsealed}, Use: NoFlag | NoPython | Version2, Requires: []string{"finally"},
 }, {
 	Name: "cpus", Type: Number, Group: Resources, Example: "10", Default: "1",
 	Help: "reserve `N` of the worker's slots",

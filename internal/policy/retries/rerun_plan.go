@@ -54,6 +54,10 @@ type Node struct {
 
 	Finally  bool
 	UndoneBy string // the finally step that names this node as its setup and has run, if any
+
+	// OutlivesSetup is set if the node's success stays valid although a setup before it was undone. That is the rule
+	// of version 2, in which a finally step lists everything that it undoes.
+	OutlivesSetup bool
 }
 
 // An Edge is a dependency on an earlier node.
@@ -94,7 +98,8 @@ type Decision struct {
 	// NeedsSetup is true if the node is downstream of a setup that runs again after its teardown.
 	NeedsSetup bool `json:"-"`
 
-	repeat setupRepeat
+	repeat   setupRepeat
+	restores bool // the node runs only because it was undone
 }
 
 // Runs reports whether the decision creates a task.
@@ -156,7 +161,7 @@ func decideAction(n Node, repeat setupRepeat, earlier []Decision) Decision {
 	incomplete, invalid := n.State == NodeUnsuccessful, ""
 	for _, e := range n.After {
 		input := earlier[e.Node]
-		if input.repeat == forTeardown && !n.Finally {
+		if !n.Finally && (input.repeat == forTeardown || input.restores && n.OutlivesSetup) {
 			input.Action, input.Repeats, input.Conditional = ActionReuse, false, false
 		}
 		d.NeedsSetup = d.NeedsSetup || input.NeedsSetup || input.repeat != notRepeated
@@ -177,6 +182,7 @@ func decideAction(n Node, repeat setupRepeat, earlier []Decision) Decision {
 		d.Reason, d.Repeats = cmp.Or(n.Forced, invalid), hasSuccess
 	case repeat != notRepeated && (hasSuccess || !incomplete):
 		d.Reason, d.Repeats, d.repeat = n.UndoneBy+" has undone it", hasSuccess, repeat
+		d.restores = !incomplete
 	case !incomplete:
 		d.Action = ActionReuse
 	case hasSuccess && n.Undone > 0:
@@ -201,7 +207,7 @@ func (n *Node) SetOutcome(o Outcome) {
 // KeepGates gives a retry the hold of its original, and the original's start time if that has not come.
 func KeepGates(retry, original task.Spec, submitted, now time.Time) task.Spec {
 	retry.Held = retry.Held || original.Held
-	isTimed := original.Debounce == nil && (original.Delay > 0 || !original.At.IsZero())
+	isTimed := original.Debounce == nil && original.DelayAfter == 0 && (original.Delay > 0 || !original.At.IsZero())
 	if at := original.Starts(submitted); isTimed && at.After(now) {
 		retry.At, retry.Delay = at.UTC(), 0
 	}

@@ -13,6 +13,9 @@ import (
 // KeyForms returns the specs that earlier versions may have built from the same input, the most likely first. The
 // digests of their idempotency keys must stay valid. The result is empty if no difference can apply.
 func KeyForms(spec task.Spec) []task.Spec {
+	if spec.Version >= 2 {
+		return nil
+	}
 	forms, released := commandForms(spec), gnuForms(spec)
 	if unbound, differs := withoutNumberArgument(spec); differs {
 		released = append(released, unbound)
@@ -125,6 +128,9 @@ func itemForms(spec task.Spec) (forms []task.Spec) {
 
 // TrimItem removes a command's last argument if that is its only placeholder for the item, and reports whether it did.
 func TrimItem(s *task.Spec) bool {
+	if s.Version >= 2 {
+		return false
+	}
 	if last := len(s.Argv) - 1; last > 0 && s.Argv[last] == "{}" && !slices.ContainsFunc(s.Argv[:last], wholeItem().MatchString) {
 		s.Argv = s.Argv[:last]
 		return true
@@ -239,6 +245,9 @@ func notedCode(s *task.Spec) string {
 
 // AsWritten undoes option.ApplyScript for a "run" field. It returns any other spec unchanged.
 func AsWritten(spec task.Spec) task.Spec {
+	if spec.Version >= 2 {
+		return spec
+	}
 	note := notePattern().FindStringSubmatch(notedCode(&spec))
 	if note == nil {
 		return spec

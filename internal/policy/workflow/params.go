@@ -15,8 +15,11 @@ import (
 var variable = lazyregexp.New(`\$(?:[A-Za-z_]\w*|\{[A-Za-z_]\w*\})`)
 
 // ExpandKeys replaces $NAME and ${NAME} with the parameter's value in the idempotency keys of a workflow and its
-// steps. It returns the variables that are not parameters, which stay in the keys.
+// steps. It returns the variables that are not parameters, which stay in the keys. Version 2 has no such form.
 func ExpandKeys(spec *task.Spec) (unknown []string) {
+	if spec.Version >= 2 {
+		return nil
+	}
 	keys := Keys(*spec)
 	for i, key := range keys {
 		expanded, others := ExpandKey(key, spec.Workflow.Params)

@@ -14,7 +14,7 @@ func StepSpec(id task.ID, workflow task.Spec, step task.Step, idOf func(step int
 	spec := step.Spec.WithParams(workflow.Workflow.Params).WithLabels(workflow.Labels)
 	spec.After = slices.Clip(spec.After)
 	for _, a := range step.After {
-		spec.After = append(spec.After, task.After{Task: idOf(a.Step), If: a.If, Each: a.Each})
+		spec.After = append(spec.After, task.After{Task: idOf(a.Step), If: a.If, Each: a.Each, OrderOnly: a.OrderOnly})
 	}
 	if spec.Array != nil {
 		shape := *spec.Array

@@ -1,11 +1,13 @@
 package workflow
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
-	"github.com/mwqueue/mw/internal/records/secret"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -13,9 +15,124 @@ import (
 // fan-out and the timeout of a workflow.
 const RulesCapability = "step_rules"
 
-// Prepare converts a workflow as its author wrote it to the spec that is submitted. It applies the workflow's
-// timeout and secrets, and orders the finally steps. It modifies the plan in place.
-func Prepare(spec task.Spec) (task.Spec, error) {
+// Version2Capability is the capability to apply [task.Spec].Version and the fields that depend on it.
+const Version2Capability = "workflow_v2"
+
+// HookDefaults holds the settings that all hooks of a workflow take from its defaults.
+type HookDefaults struct{ Dir, Queue string }
+
+// PrepareVersion2 converts a workflow as its author wrote it to the spec that is submitted. It chooses each command's
+// interpreter, orders the finally steps, and passes on the workflow's secrets. It modifies the plan in place.
+func PrepareVersion2(spec task.Spec, defaults HookDefaults) (task.Spec, error) {
+	plan := spec.Workflow.Plan
+	index := make(map[string]int, len(plan))
+	for i, step := range plan {
+		index[step.Name] = i
+	}
+	for i := range plan {
+		step := &plan[i]
+		step.Spec = withSecrets(step.Spec, spec.Secrets, spec.OptionalSecrets...)
+		step.Spec.DelayAfter, step.Spec.Delay = step.Spec.Delay, 0
+		err := cmp.Or(
+			chooseInterpreter(&step.Spec), completeHooks(&step.Spec, defaults), chooseItemFormat(step, plan),
+			linkCleanup(step, plan, index), checkVariables(step.Spec, spec.Workflow.Params))
+		if err != nil {
+			return spec, fmt.Errorf("step %.60s: %w", step.Name, err)
+		}
+	}
+	if err := completeHooks(&spec, defaults); err != nil {
+		return spec, err
+	}
+	if spec.OnFailure != nil || spec.OnSuccess != nil { // A token's scope may exclude the default queue.
+		spec.Queue = defaults.Queue
+	}
+	spec.Secrets, spec.OptionalSecrets = nil, nil
+	spec, err := applyStepRules(spec)
+	return withOverrides(spec).WithParams(spec.Workflow.Params), err
+}
+
+// chooseInterpreter sets RunWith from the command's #! line, or else from its shell.
+func chooseInterpreter(s *task.Spec) error {
+	if s.Interpreter != "" {
+		s.RunWith, s.Interpreter = []string{s.Interpreter}, ""
+	}
+	line, hasShebang := strings.CutPrefix(s.Shell, "#!")
+	if !hasShebang {
+		return nil
+	}
+	line, rest, _ := strings.Cut(line, "\n")
+	if s.RunWith = strings.Fields(line); len(s.RunWith) == 0 || strings.TrimSpace(rest) == "" {
+		return errors.New("a #! line needs a program and further lines: in YAML, start the text with | to keep its line breaks")
+	}
+	return nil
+}
+
+// completeHooks gives the hooks of a step or workflow its secrets, and the defaults.
+func completeHooks(s *task.Spec, defaults HookDefaults) error {
+	for _, hook := range []**task.Spec{&s.OnSuccess, &s.OnFailure} {
+		if *hook == nil {
+			continue
+		}
+		h := withSecrets(**hook, s.Secrets, s.OptionalSecrets...)
+		h.Version, h.Queue = s.Version, cmp.Or(defaults.Queue, task.DefaultQueue)
+		if h.Handler == "" {
+			h.Dir = defaults.Dir
+		}
+		if err := chooseInterpreter(&h); err != nil {
+			return fmt.Errorf("hook: %w", err)
+		}
+		*hook = &h
+	}
+	return nil
+}
+
+// chooseItemFormat sets the default format of a fan-out. A handler's JSON would silently become a single line.
+func chooseItemFormat(step *task.Step, plan []task.Step) error {
+	i := slices.IndexFunc(step.After, func(a task.StepAfter) bool { return a.Each == task.EachItem })
+	switch {
+	case step.Spec.ItemFormat != "" || i < 0 && !step.Spec.AwaitsItems():
+	case i >= 0 && plan[step.After[i].Step].Spec.Handler != "":
+		return fmt.Errorf("the items come from a handler, so name their format: write each-from: {step: %.60s, format: json}", plan[step.After[i].Step].Name)
+	default:
+		step.Spec.ItemFormat = "lines"
+	}
+	return nil
+}
+
+// linkCleanup makes a finally step wait for the steps under after and undoes, whatever their outcome.
+func linkCleanup(step *task.Step, plan []task.Step, index map[string]int) error {
+	if !step.Spec.Finally {
+		return nil
+	}
+	for i, a := range step.After {
+		if a.Each == "" && a.If != task.IfFailed {
+			step.After[i].If = task.IfAny
+		}
+	}
+	for _, name := range step.Spec.Undoes {
+		setup, exists := index[name]
+		if !exists || plan[setup].Spec.Finally {
+			return fmt.Errorf("undoes: %.60q must be a step of this workflow without finally", name)
+		}
+		if !slices.ContainsFunc(step.After, func(a task.StepAfter) bool { return a.Step == setup }) {
+			step.After = append(step.After, task.StepAfter{Step: setup, If: task.IfAny})
+		}
+	}
+	return nil
+}
+
+// checkVariables rejects an environment variable that a parameter would override.
+func checkVariables(s task.Spec, params map[string]string) error {
+	for _, name := range slices.Sorted(maps.Keys(s.Env)) {
+		if _, isParam := params[name]; isParam {
+			return fmt.Errorf("env: %.60s is a parameter, which every step receives already; remove or rename the variable", name)
+		}
+	}
+	return nil
+}
+
+// applyStepRules applies the workflow's timeout, and orders the finally steps.
+func applyStepRules(spec task.Spec) (task.Spec, error) {
 	if spec.Timeout != 0 {
 		spec.WorkflowTimeout, spec.Timeout = spec.Timeout, 0
 	}
@@ -37,13 +154,16 @@ func Prepare(spec task.Spec) (task.Spec, error) {
 	if slices.Contains(spec.WithRequires().Requires, RulesCapability) { // The stored spec may have no plan.
 		requireRules(&spec)
 	}
-	markOptionalSecrets(spec)
-	spec = shareSecrets(spec)
-	hasSecrets := slices.ContainsFunc(plan, func(s task.Step) bool { return len(s.Spec.Secrets) > 0 })
-	if hasSecrets && spec.Overrides == nil { // An empty record shows that no secret came from a flag.
+	return spec, nil
+}
+
+// withOverrides adds an empty record to a workflow with secrets, which shows that no secret came from a flag.
+func withOverrides(spec task.Spec) task.Spec {
+	hasSecrets := slices.ContainsFunc(spec.Workflow.Plan, func(s task.Step) bool { return len(s.Spec.Secrets) > 0 })
+	if hasSecrets && spec.Overrides == nil {
 		spec.Overrides = new(task.Overrides)
 	}
-	return PrepareHooks(spec), nil
+	return spec
 }
 
 func requireRules(spec *task.Spec) {
@@ -90,33 +210,13 @@ func orderFinally(plan []task.Step) error {
 	return nil
 }
 
-// shareSecrets moves a workflow's secrets to its steps and its hooks. As for any task, the hook of a step gets
-// only the secrets that it mentions.
-func shareSecrets(spec task.Spec) task.Spec {
-	shared := spec.Secrets
-	if len(shared) == 0 {
-		return spec
-	}
-	for i := range spec.Workflow.Plan {
-		step := &spec.Workflow.Plan[i].Spec
-		*step = withSecrets(*step, shared)
-		for _, hook := range []**task.Spec{&step.OnSuccess, &step.OnFailure} {
-			if *hook != nil {
-				*hook = new(withSecrets(**hook, secret.ForHook(shared, (*hook).Shell)))
-			}
-		}
-	}
-	for _, hook := range []**task.Spec{&spec.OnSuccess, &spec.OnFailure} {
-		if *hook != nil {
-			*hook = new(withSecrets(**hook, shared))
-		}
-	}
-	spec.Secrets = nil
-	return spec
-}
-
 // withSecrets adds the secrets whose variables the spec does not set itself.
-func withSecrets(spec task.Spec, secrets map[string]string) task.Spec {
+func withSecrets(spec task.Spec, secrets map[string]string, optional ...string) task.Spec {
+	for _, variable := range optional {
+		if _, isSet := spec.Env[variable]; !isSet && spec.Secrets[variable] == "" {
+			spec.OptionalSecrets = append(slices.Clip(spec.OptionalSecrets), variable)
+		}
+	}
 	all := make(map[string]string)
 	for variable, name := range secrets {
 		if _, isSet := spec.Env[variable]; !isSet {

@@ -21,6 +21,7 @@ func clearUnsealed(s *task.Spec) {
 	s.EachMaxFails = 0
 	s.Teardown = nil
 	s.Overrides = nil
+	s.DelayAfter = 0
 	s.IfMet = false
 	s.Seal = ""
 	s.Edited = nil
@@ -42,6 +43,7 @@ func clearUnsealed(s *task.Spec) {
 	s.Key = ""
 	s.KeyFor = 0
 	s.Unique = false
+	s.Undoes = nil
 	s.MaxMemory = 0
 	s.On = nil
 	s.Constraint = ""

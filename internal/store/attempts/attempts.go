@@ -22,7 +22,7 @@ func ParseSpec(data []byte, isUnit bool, knows []string) (task.Spec, error) {
 	if err == nil {
 		err = spec.Validate()
 	}
-	if err == nil && (spec.Control != "" || spec.Workflow != nil || spec.AwaitsItems() || spec.AwaitsCondition()) {
+	if err == nil && (spec.Control != "" || spec.Workflow != nil || spec.AwaitsItems() || spec.AwaitsCondition() || spec.AwaitsDelay()) {
 		err = errors.New("worker: a control task can only be handled by the master")
 	}
 	if err == nil && isUnit != (spec.Array != nil) {

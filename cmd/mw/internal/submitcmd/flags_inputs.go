@@ -165,6 +165,9 @@ func splitInputs(spec *task.Spec, paths []string, in *task.Inputs, e submit.Elem
 	if spec.Array == nil {
 		return paths, nil, nil
 	}
+	if spec.Version >= 2 {
+		return splitItemInputs(spec, paths, in, e)
+	}
 	isPattern := make([]bool, len(paths))
 	err = forEachElement(*spec.Array, e, func(position int, value json.RawMessage) error {
 		for i, path := range paths {

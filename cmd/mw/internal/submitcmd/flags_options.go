@@ -93,8 +93,8 @@ func optionValue(c *cli.Context, o option.Option) (any, error) {
 	switch o.Name {
 	case "env":
 		return readEnv(c)
-	case "secret":
-		return readSecrets(c)
+	case "secret", "optional-secret":
+		return readSecrets(c, o.Name)
 	case "each":
 		return readItems(c)
 	case "stdin": // The caller reads the input after all flags have been validated.
@@ -105,7 +105,7 @@ func optionValue(c *cli.Context, o option.Option) (any, error) {
 		return hook.Shell, nil
 	}
 	switch o.Type {
-	case option.Tasks:
+	case option.Tasks, option.List:
 		return c.StringSlice(o.Name), nil
 	case option.Time:
 		return readTimeFlag(c, o.Name)

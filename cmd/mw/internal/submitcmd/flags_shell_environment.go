@@ -46,10 +46,10 @@ func readEnv(c *cli.Context) (env map[string]string, _ error) {
 	return env, nil
 }
 
-// readSecrets decodes the --secret flags.
-func readSecrets(c *cli.Context) (map[string]string, error) {
+// readSecrets decodes the values of --secret, or of another flag with the same syntax.
+func readSecrets(c *cli.Context, flag string) (map[string]string, error) {
 	secrets := make(map[string]string)
-	for _, text := range c.StringSlice("secret") {
+	for _, text := range c.StringSlice(flag) {
 		variable, name, renamed := strings.Cut(text, "=")
 		if !renamed {
 			name = variable
@@ -107,7 +107,10 @@ func readExport(c *cli.Context, spec *task.Spec) error {
 	if script != nil {
 		text = string(script.Text)
 	}
-	mentioned := mentionedVariables(text, os.Environ())
+	var mentioned map[string]bool
+	if mode != "ALL" {
+		mentioned = mentionedVariables(text, os.Environ())
+	}
 	wanted := func(name string) bool {
 		_, isFunction := shellsyntax.FunctionName(name)
 		return mode == "ALL" || isFunction || name == "PATH" || mentioned[name]

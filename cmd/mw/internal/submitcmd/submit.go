@@ -258,7 +258,23 @@ func parseSpecArgs(c *cli.Context, argv, args []string) (task.Spec, error) {
 	if err != nil {
 		return spec, err
 	}
-	spec, err = parseOptions(c, spec, func(o option.Option) bool { return !o.Is(option.Custom) || o.Name == "handler" })
+	if spec, err = applyFlags(c, spec); err != nil {
+		return spec, err
+	}
+	warnEmptyFlags(c)
+	warnEchoedBackslashes(spec, func() bool { return slices.ContainsFunc(c.StringSlice("each"), hasBackslash) })
+	warnUnusedShell(c, spec)
+	warnUnsentVariables(c, spec)
+	if !utf8.ValidString(spec.Shell) && (isEach(c) || isFanOut(c)) { // The escaped line would run the values as code.
+		return spec, cmdline.Usagef(c, "the command line is not valid UTF-8: write other bytes as $'\\xe9'")
+	}
+	escapeInvalidUTF8(&spec)
+	return spec, cmdline.AsUsage(c, spec.Validate())
+}
+
+// applyFlags adds the flags of c to a command.
+func applyFlags(c *cli.Context, command task.Spec) (task.Spec, error) {
+	spec, err := parseOptions(c, command, func(o option.Option) bool { return !o.Is(option.Custom) || o.Name == "handler" })
 	switch {
 	case err != nil:
 		return spec, err
@@ -275,29 +291,29 @@ func parseSpecArgs(c *cli.Context, argv, args []string) (task.Spec, error) {
 	if _, err := parseDependencies(c); err != nil {
 		return spec, err
 	}
-	if err := readExport(c, &spec); err != nil {
-		return spec, err
+	err = readExport(c, &spec)
+	return spec, err
+}
+
+// readDirectory returns the working directory that --here or --dir names, or "".
+func readDirectory(c *cli.Context) (string, error) {
+	switch {
+	case !c.Bool("here"):
+		return c.String("dir"), nil
+	case c.String("dir") != "":
+		return "", cmdline.Usagef(c, "give --here or --dir, not both")
 	}
-	warnEmptyFlags(c)
-	warnEchoedBackslashes(spec, func() bool { return slices.ContainsFunc(c.StringSlice("each"), hasBackslash) })
-	warnUnusedShell(c, spec)
-	warnUnsentVariables(c, spec)
-	if !utf8.ValidString(spec.Shell) && (isEach(c) || isFanOut(c)) { // The escaped line would run the values as code.
-		return spec, cmdline.Usagef(c, "the command line is not valid UTF-8: write other bytes as $'\\xe9'")
+	dir, err := os.Getwd()
+	if err != nil {
+		return "", fmt.Errorf("--here: %w", err)
 	}
-	escapeInvalidUTF8(&spec)
-	return spec, cmdline.AsUsage(c, spec.Validate())
+	return dir, nil
 }
 
 // readCommand returns the command or handler call in args, with its working directory.
 func readCommand(c *cli.Context, argv, args []string) (spec task.Spec, err error) {
-	switch spec.Dir = c.String("dir"); {
-	case c.Bool("here") && spec.Dir != "":
-		return spec, cmdline.Usagef(c, "give --here or --dir, not both")
-	case c.Bool("here"):
-		if spec.Dir, err = os.Getwd(); err != nil {
-			return spec, fmt.Errorf("--here: %w", err)
-		}
+	if spec.Dir, err = readDirectory(c); err != nil {
+		return spec, err
 	}
 	switch {
 	case c.IsSet("handler"):

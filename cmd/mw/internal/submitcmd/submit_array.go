@@ -40,19 +40,12 @@ func readArray(c *cli.Context, spec *task.Spec) (submit.Elements, error) {
 
 // readArrayOf is like readArray. If isJSON is true, each value of --each is JSON instead of text.
 func readArrayOf(c *cli.Context, spec *task.Spec, isJSON bool) (submit.Elements, error) {
-	in, err := readOptions(c, isArrayOption)
+	in, err := readArrayOptions(c, isJSON)
 	if err := cmp.Or(err, checkElementOutput(c, *spec)); err != nil {
 		return submit.Elements{}, err
 	}
-	if isJSON {
-		var items []json.RawMessage
-		for _, text := range c.StringSlice("each") {
-			items = append(items, json.RawMessage(text))
-		}
-		in.Values["each"] = items
-		if spec.Handler == "" { // Any program that the command calls may read the fields from variables.
-			spec.Requires = append(spec.Requires, "item_variables")
-		}
+	if isJSON && spec.Handler == "" { // Any program that the command calls may read the fields from variables.
+		spec.Requires = append(spec.Requires, "item_variables")
 	}
 	e, err := option.ParseArray(in, spec)
 	if isFanOut(c) || c.IsSet("array") {
@@ -62,6 +55,19 @@ func readArrayOf(c *cli.Context, spec *task.Spec, isJSON bool) (submit.Elements,
 		warnValuesAsCode(*spec, func() bool { return hasValue(*spec.Array, e.Values, isShellSyntax) })
 	}
 	return submit.Elements(e), cmdline.AsUsage(c, err)
+}
+
+// readArrayOptions decodes the flags of arrays. If isJSON is true, each value of --each is JSON instead of text.
+func readArrayOptions(c *cli.Context, isJSON bool) (option.Input, error) {
+	in, err := readOptions(c, isArrayOption)
+	if isJSON {
+		var items []json.RawMessage
+		for _, text := range c.StringSlice("each") {
+			items = append(items, json.RawMessage(text))
+		}
+		in.Values["each"] = items
+	}
+	return in, err
 }
 
 // checkElementOutput rejects the ways to print output that need an array, or that exclude an array.

@@ -2,7 +2,6 @@ package submitcmd
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -67,7 +66,7 @@ func submitFile(c *cli.Context) error {
 	}
 	ref, err := ops.SubmitExpanded(c.Context, client, w.spec, w.keys)
 	if err != nil {
-		return withWorkflowHint(c, w.file.Key, err)
+		return withWorkflowHint(c, w.key, err)
 	}
 	joined := ref.Joined && w.spec.Unique
 	if joined {
@@ -190,10 +189,9 @@ type fileTask struct {
 	elements submit.Elements
 }
 
-// parseTask parses a task from a workflow file by treating its fields as flags of "mw submit".
-func parseTask(c *cli.Context, t taskfile.Task, cache flagCache) (fileTask, error) {
-	ft := fileTask{Task: t}
-	var stdin task.Stdin
+// newFileTask converts a task's fields to flags of "mw submit". It returns the stdin separately, because that flag
+// takes no text.
+func newFileTask(c *cli.Context, t taskfile.Task, cache flagCache) (ft fileTask, stdin task.Stdin, err error) {
 	var given []taskfile.Value
 	for _, v := range t.Values {
 		switch {
@@ -205,42 +203,35 @@ func parseTask(c *cli.Context, t taskfile.Task, cache flagCache) (fileTask, erro
 		}
 		given = append(given, v)
 	}
-	var err error
-	if ft.flags, err = cache.parse(c, given); err != nil {
-		return ft, err
-	}
-	words := append([]string{"--"}, t.Argv...)
-	if t.Shell != "" {
-		words = []string{"", t.Shell}
-	} else if t.Payload != nil {
-		words = append(words, string(t.Payload))
-	}
-	if ft.spec, err = parseSpecArgs(ft.flags, words, words[1:]); err != nil {
-		return ft, err
-	}
-	ft.spec.Stdin = stdin
-	if !ft.flags.IsSet("name") {
-		ft.spec.Name = t.Name
+	ft.Task = t
+	ft.flags, err = cache.parse(c, given)
+	return ft, stdin, err
+}
+
+// complete adds the settings that are not flags to a parsed spec.
+func (t *fileTask) complete(stdin task.Stdin) {
+	t.spec.Stdin = stdin
+	if !t.flags.IsSet("name") {
+		t.spec.Name = t.Name
 	}
 	_, hasKey := t.Value("key")
 	// The task has no key field, so any idempotency key came from the environment. Such a key
 	// belongs to the whole workflow, not to this task.
 	if _, isUnique := t.Value("unique"); !hasKey && !isUnique {
-		ft.spec.Key, ft.spec.Unique, ft.spec.KeyFor = "", false, 0
+		t.spec.Key, t.spec.Unique, t.spec.KeyFor = "", false, 0
 	}
-	ft.typed = ft.spec
-	fansOut := slices.ContainsFunc(t.After, func(l taskfile.Link) bool { return l.Field == "each-from" })
-	use := option.ScriptUse{IsScript: t.IsScript, HasItems: fansOut || isFanOut(ft.flags), HasNumbers: ft.flags.IsSet("array")}
-	if err := option.ApplyScript(&ft.spec, use); err != nil {
-		return ft, cmdline.AsUsage(c, err)
-	}
-	if fansOut {
-		err = readFanOutStep(ft.flags, t.Name, &ft.spec)
-	} else {
-		each, _ := t.Value("each")
-		ft.elements, err = readArrayOf(ft.flags, &ft.spec, each.IsJSON)
-	}
-	return ft, cmp.Or(err, ft.spec.Validate())
+	t.typed = t.spec
+}
+
+// hasLink reports whether a field of the task names another step.
+func hasLink(t taskfile.Task, field string) bool {
+	return slices.ContainsFunc(t.After, func(l taskfile.Link) bool { return l.Field == field })
+}
+
+// isArrayStep reports whether a step runs once per item.
+func isArrayStep(t taskfile.Task) bool {
+	return hasLink(t, "each-from") ||
+		slices.ContainsFunc(t.Values, func(v taskfile.Value) bool { return slices.Contains([]string{"array", "each", "each-from"}, v.Field) })
 }
 
 // step returns the task as a step of a workflow's plan.
@@ -249,10 +240,6 @@ func (t fileTask) step() task.Step {
 	for _, l := range t.After {
 		after := option.Find(l.Field).After
 		s.After = append(s.After, task.StepAfter{Step: l.Task, If: after.If, Each: after.Each})
-	}
-	secrets, _ := t.Value("secret")
-	for _, pair := range secrets.Texts[:secrets.FromDefaults] {
-		workflow.InheritSecrets(&s.Spec, []string{pairName(pair)})
 	}
 	// A placeholder stands for an existing task until its reference is resolved, so that the plan is valid.
 	if _, ok := t.Value("each-from"); ok {

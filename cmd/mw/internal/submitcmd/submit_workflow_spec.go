@@ -33,6 +33,7 @@ type workflowFile struct {
 	file  *taskfile.File
 	tasks []fileTask
 	spec  task.Spec    // has a plan, but no dependencies on existing tasks yet
+	key   string       // the workflow's idempotency key, with the parameters inserted
 	keys  []string     // the idempotency keys before their expansion
 	flags *cli.Context // the flags that apply to the whole workflow
 
@@ -82,10 +83,14 @@ func readWorkflow(c *cli.Context) (*workflowFile, error) {
 	c.Context = context.WithValue(c.Context, paramsKey{}, sharedVariables(c, w.file, params))
 	plan, cache := make([]task.Step, len(w.file.Tasks)), make(flagCache)
 	for i, t := range w.file.Tasks {
-		if err := w.expandTask(c, &t); err != nil {
+		var parsed fileTask
+		if w.file.Version >= 2 {
+			parsed, err = w.compileStep(c, t, cache)
+		} else if err = w.expandTask(c, &t); err != nil {
 			return nil, err
+		} else {
+			parsed, err = parseTask(c, t, cache)
 		}
-		parsed, err := parseTask(c, t, cache)
 		if err != nil {
 			return nil, fileError(c, w.name, t, err)
 		}
@@ -124,22 +129,13 @@ func (w *workflowFile) readOptions(c *cli.Context, format taskfile.Format) (err 
 			values[i].Texts = slices.Concat(v.Texts, values[i].Texts)
 		}
 	}
-	values, w.file.Key = expandValues(&w.params, values, ""), w.params.Field("key", cmp.Or(c.String("key"), w.file.Key), "")
-	if err := w.reportParams(c, w.name); err != nil {
-		return err
-	}
-	if w.flags, err = withFlags(c, values); err != nil {
-		return err
-	}
-	given, err := parseSpecArgs(w.flags, []string{"", "true"}, []string{"true"})
+	values, given, err := w.parseTopLevel(c, values)
 	if err != nil {
 		return err
 	}
-	w.runHooksHere(given)
 	// Copy only what was given. An environment variable such as MW_SUBMIT_NAME applies to the steps.
 	s := &w.spec
-	w.file.Values = values
-	if s.Key = w.file.Key; w.name != fromStdin {
+	if s.Key, s.Version = w.key, w.file.Version; w.name != fromStdin {
 		s.Name = strings.ToValidUTF8(filepath.Base(w.name), "?")
 	}
 	for _, v := range values {
@@ -151,16 +147,50 @@ func (w *workflowFile) readOptions(c *cli.Context, format taskfile.Format) (err 
 			s.Key, s.Unique = given.Key, true
 		case "at", "in", "debounce", "successor":
 			s.At, s.Delay, s.Debounce = given.At, given.Delay, given.Debounce
+		case "secret", "optional-secret":
+			s.Secrets, s.OptionalSecrets = given.Secrets, given.OptionalSecrets
 		default:
 			if field := option.Find(v.Field).Field; field.Name != "" {
 				field.In(s).Set(field.In(&given))
 			}
 		}
 	}
-	if w.spec, err = workflow.Prepare(w.spec); err != nil {
+	if s.Version >= 2 {
+		w.spec, err = w.prepareVersion2(c)
+	} else {
+		w.runHooksHere(given)
+		w.spec, err = workflow.Prepare(w.spec)
+	}
+	if err != nil {
 		return cmdline.Usagef(c, "%s: %v", w.name, err)
 	}
 	return nil
+}
+
+// parseTopLevel inserts the parameters into the settings of the whole workflow, and sets w.key and w.flags. It returns
+// the settings as values, and as the spec of a command. It also stores them in w.file for --dry-run, which prints the
+// references of version 2 as they were written.
+func (w *workflowFile) parseTopLevel(c *cli.Context, values []taskfile.Value) (_ []taskfile.Value, given task.Spec, err error) {
+	w.file.Values, w.file.Key = values, cmp.Or(c.String("key"), w.file.Key)
+	if w.file.Version >= 2 {
+		in := w.params.Inserter(false)
+		values, w.key = insertParams(in, values), in.Text("key", w.file.Key)
+	} else {
+		values, w.key = expandValues(&w.params, values, ""), w.params.Field("key", w.file.Key, "")
+		w.file.Values, w.file.Key = values, w.key
+	}
+	if err := w.reportParams(c, w.name); err != nil {
+		return nil, given, err
+	}
+	if w.flags, err = withFlags(c, values); err != nil {
+		return nil, given, err
+	}
+	if w.file.Version >= 2 {
+		given, err = compileCommand(w.flags, task.Spec{Version: w.file.Version, Shell: "true"})
+	} else {
+		given, err = parseSpecArgs(w.flags, []string{"", "true"}, []string{"true"})
+	}
+	return values, given, err
 }
 
 // warnUnusedShell warns about each "shell" field that affects no command line. Steps can share a field through
@@ -168,7 +198,8 @@ func (w *workflowFile) readOptions(c *cli.Context, format taskfile.Format) (err 
 func (w *workflowFile) warnUnusedShell() {
 	isHandled := make(map[taskfile.Place]bool)
 	for _, t := range w.tasks {
-		if v, ok := t.Value("shell"); ok && (t.typed.Shell != "" || t.typed.OnSuccess != nil || t.typed.OnFailure != nil) {
+		runsHooks := t.typed.Version < 2 && (t.typed.OnSuccess != nil || t.typed.OnFailure != nil)
+		if v, ok := t.Value("shell"); ok && (t.typed.Shell != "" || runsHooks) {
 			isHandled[v.At] = true
 		}
 	}
@@ -176,16 +207,6 @@ func (w *workflowFile) warnUnusedShell() {
 		if v, ok := t.Value("shell"); ok && !isHandled[v.At] {
 			isHandled[v.At] = true
 			noteOnce("warning: %s:%d: shell has no effect, because %s has no command line; write run as a string", w.name, v.At.Line, t.Name)
-		}
-	}
-}
-
-// runHooksHere gives the workflow's hooks the current directory, if any step has the field "here".
-func (w *workflowFile) runHooksHere(given task.Spec) {
-	i := slices.IndexFunc(w.tasks, func(t fileTask) bool { return t.flags.Bool("here") })
-	for _, hook := range []*task.Spec{given.OnSuccess, given.OnFailure} {
-		if hook != nil && i >= 0 {
-			hook.Dir = w.tasks[i].typed.Dir
 		}
 	}
 }
@@ -233,6 +254,8 @@ func readParams(c *cli.Context, file *taskfile.File) (map[string]string, error) 
 		switch {
 		case !ok:
 			return nil, cmdline.Usagef(c, "--param: got %.60q, want NAME=VALUE", pair)
+		case len(declared) == 0 && file.Version >= 2:
+			return nil, cmdline.Usagef(c, "--param: the workflow has no parameter %.60q; declare it under params", name)
 		case len(declared) > 0 && !declared[name]:
 			return nil, cmdline.Usagef(c, "--param: the workflow has no parameter %.60q; it has %s", name, strings.Join(slices.Sorted(maps.Keys(declared)), ", "))
 		}
@@ -278,9 +301,34 @@ func (w *workflowFile) complete(c *cli.Context, client ops.Queue) error {
 func (w *workflowFile) print(c *cli.Context) error {
 	format := taskFormat()
 	for i, t := range w.tasks {
-		w.file.Tasks[i] = t.resolved(format, t.Name)
-		w.file.Tasks[i].After = t.After
+		if w.file.Version < 2 { // Version 2 prints its references, so that no value is read as one.
+			w.file.Tasks[i] = t.resolved(format, t.Name)
+			w.file.Tasks[i].After = t.After
+		}
 	}
 	w.file.Values = slices.DeleteFunc(w.file.Values, func(v taskfile.Value) bool { return !slices.Contains(topLevelFields, v.Field) })
 	return printFile(c, format, w.file)
+}
+
+// checkDefaults rejects a reference in the default of a parameter. A resume keeps the values of its run, so a
+// derived value could not follow its source.
+func checkDefaults(c *cli.Context, file *taskfile.File) error {
+	for _, pair := range file.Params {
+		if name, value, _ := strings.Cut(pair, "="); strings.Contains(value, "$(mw.params.") {
+			return cmdline.Usagef(c, "the default of the parameter %s cannot refer to a parameter: combine the two under defaults, in env", name)
+		}
+	}
+	return nil
+}
+
+// reportParams prints the warnings since its last call, and returns the error about a reference, if any.
+func (w *workflowFile) reportParams(c *cli.Context, where string) error {
+	for _, text := range w.params.Warnings[w.warned:] {
+		noteOnce("warning: %s: %s", where, text)
+	}
+	w.warned = len(w.params.Warnings)
+	if err := w.params.Err; err != nil {
+		return cmdline.Usagef(c, "%s: %v", where, err)
+	}
+	return nil
 }

@@ -368,6 +368,7 @@ SubmitFullError = TypedDict("SubmitFullError", {
 TaskAfter = TypedDict("TaskAfter", {
     "each": NotRequired['Literal["item", "element"]'],
     "if": NotRequired['Literal["done", "any", "failed"]'],
+    "order_only": NotRequired['bool'],
     "task": 'str',
 })
 
@@ -513,6 +514,7 @@ TaskSpec = TypedDict("TaskSpec", {
     "control": NotRequired['str'],
     "debounce": NotRequired['TaskDebounce'],
     "delay": NotRequired['str | float'],
+    "delay_after": NotRequired['str | float'],
     "depth": NotRequired['int'],
     "dir": NotRequired['str'],
     "dir_id": NotRequired['str'],
@@ -535,6 +537,8 @@ TaskSpec = TypedDict("TaskSpec", {
     "image": NotRequired['str'],
     "inputs": NotRequired['TaskInputs'],
     "interpreter": NotRequired['str'],
+    "item_format": NotRequired['str'],
+    "item_in": NotRequired['list[str]'],
     "journal": NotRequired['str'],
     "key": NotRequired['str'],
     "key_for": NotRequired['str | float'],
@@ -547,8 +551,10 @@ TaskSpec = TypedDict("TaskSpec", {
     "on": NotRequired['dict[str, str]'],
     "on_failure": NotRequired['TaskSpec'],
     "on_success": NotRequired['TaskSpec'],
+    "optional_secrets": NotRequired['list[str]'],
     "order_continue": NotRequired['bool'],
     "order_key": NotRequired['str'],
+    "outputs": NotRequired['list[str]'],
     "overrides": NotRequired['TaskOverrides'],
     "owner": NotRequired['str'],
     "parent": NotRequired['str'],
@@ -564,6 +570,7 @@ TaskSpec = TypedDict("TaskSpec", {
     "retry_partial": NotRequired['bool'],
     "retry_remaining": NotRequired['bool'],
     "retry_root": NotRequired['str'],
+    "run_with": NotRequired['list[str]'],
     "schedule": NotRequired['str'],
     "scheduled_at": NotRequired['str'],
     "seal": NotRequired['str'],
@@ -578,7 +585,9 @@ TaskSpec = TypedDict("TaskSpec", {
     "task": NotRequired['str'],
     "teardown": NotRequired['TaskTeardown'],
     "timeout": NotRequired['str | float'],
+    "undoes": NotRequired['list[str]'],
     "unique": NotRequired['bool'],
+    "version": NotRequired['int'],
     "webhook": NotRequired['str'],
     "workflow": NotRequired['TaskWorkflow'],
     "workflow_timeout": NotRequired['str | float'],
@@ -595,6 +604,7 @@ TaskStep = TypedDict("TaskStep", {
 TaskStepAfter = TypedDict("TaskStepAfter", {
     "each": NotRequired['Literal["item", "element"]'],
     "if": NotRequired['Literal["done", "any", "failed"]'],
+    "order_only": NotRequired['bool'],
     "step": 'int',
 })
 

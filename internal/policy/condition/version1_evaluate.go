@@ -4,10 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"math/big"
-	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/expr-lang/expr/ast"
 	"github.com/expr-lang/expr/vm/runtime"
@@ -319,39 +316,4 @@ func isIn(needle, collection any) (bool, error) {
 		}
 	}
 	return false, fmt.Errorf("cannot search for %s in %s", describe(needle), describe(collection))
-}
-
-func matchText(operator string, left, right any) (bool, error) {
-	text, isText := left.(string)
-	part, isPart := right.(string)
-	switch {
-	case left == nil || right == nil:
-		return false, nil
-	case !isText || !isPart:
-		return false, fmt.Errorf("%s needs two strings, but got %s and %s", operator, describe(left), describe(right))
-	case operator == "contains":
-		return strings.Contains(text, part), nil
-	case operator == "startsWith":
-		return strings.HasPrefix(text, part), nil
-	case operator == "endsWith":
-		return strings.HasSuffix(text, part), nil
-	}
-	return regexp.MatchString(part, text)
-}
-
-// describe formats a value for an error message.
-func describe(value any) string {
-	switch v := value.(type) {
-	case nil:
-		return "nil"
-	case string:
-		return fmt.Sprintf("%.40q", v)
-	case *big.Int:
-		return fmt.Sprintf("%.40s", v.String())
-	case []any:
-		return "a list"
-	case map[string]any:
-		return "an object"
-	}
-	return fmt.Sprint(value)
 }

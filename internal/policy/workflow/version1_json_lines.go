@@ -10,9 +10,9 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// ItemsFor returns the checked items of a fan-out. The lines of a result are strings, but a command that reads
+// guessItems implements [ItemsFor] for version 1. The lines of a result are strings, but a command that reads
 // fields by name receives JSON Lines as objects.
-func ItemsFor(spec task.Spec, result []byte) ([]json.RawMessage, error) {
+func guessItems(spec task.Spec, result []byte) ([]json.RawMessage, error) {
 	items, err := Items(result)
 	if err == nil && spec.Handler == "" && !isList(trimResult(result)) {
 		items = parseLines(spec, items)

@@ -12,6 +12,27 @@ import (
 	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 )
 
+// The comparisons of version 1.
+//
+// Parameters and results are strings, so the operators must decide what a string stands for. A comparison whose
+// answer would be wrong is an error, and a doubtful comparison gives its answer with a warning.
+//
+// For ==, != and in, two strings are equal only as text, so "05" != "5". A string equals the number or the bool that
+// it spells. Integers are exact. For <, <=, > and >=, the first matching row applies:
+//
+//	two numbers, or strings that spell numbers    by value, so "900" < "1000"
+//	a string and the literal ""                   as text
+//	a year and a date                             as text
+//	a version with and without its suffix         as text, with a warning
+//	two versions, such as "1.2.1" or "v1.3-rc1"   as text; an error if their numbers contradict the answer
+//	two RFC 3339 timestamps                       by instant
+//	two strings that are not numbers              as text
+//	two strings, of which one is a number         false with a warning if text order gives false, else an error
+//	any other operands                            an error
+//
+// A step never runs because a value is not a number, so !(steps.count.result > "1000") is an error for an empty
+// result. If the types are known in advance, as in params.limit == 5, [Compile] rejects the condition.
+
 // equal reports whether two values are equal. Parameters and results are always strings, so a string equals
 // the number or the bool that it spells. Two strings are equal only if their text is equal.
 func equal(a, b any) bool {
@@ -68,19 +89,6 @@ func (e *evaluator) isOrdered(operator string, a, b any, asText bool) (bool, err
 		return false, fmt.Errorf("cannot evaluate %s %s %s: compare two numbers, two dates or two words", describe(a), operator, describe(b))
 	}
 	return satisfies(operator, order), nil
-}
-
-// satisfies reports whether an operator is true for the result of a three-way comparison.
-func satisfies(operator string, order int) bool {
-	switch operator {
-	case "<":
-		return order < 0
-	case "<=":
-		return order <= 0
-	case ">":
-		return order > 0
-	}
-	return order >= 0
 }
 
 // version matches digits and dots with an optional "v" and suffix. Without a dot, the suffix must start with a letter, which

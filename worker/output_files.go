@@ -1,0 +1,115 @@
+package worker
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"slices"
+	"syscall"
+
+	"github.com/mwqueue/mw/internal/syntax/notation"
+	"github.com/mwqueue/mw/internal/sys/filetree"
+)
+
+// keepOutputs removes everything from a scratch directory that no pattern selects. A directory is selected with all its
+// contents. If a pattern matches nothing, keepOutputs returns an error and removes nothing.
+func keepOutputs(dir string, patterns []string) error {
+	info, err := os.Lstat(dir)
+	if err != nil || !info.IsDir() {
+		if len(patterns) == 0 {
+			return nil
+		}
+		return errors.New("the command has removed its scratch directory")
+	}
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	matches, err := findOutputs(root, patterns)
+	if err != nil {
+		return err
+	}
+	_, err = removeOthers(root, ".", matches)
+	return err
+}
+
+// findOutputs returns the paths that match a pattern. It follows no symbolic links.
+func findOutputs(root *os.Root, patterns []string) (matches map[string]bool, err error) {
+	if len(patterns) == 0 {
+		return nil, nil
+	}
+	globs, isUsed := make([]notation.Glob, len(patterns)), make([]bool, len(patterns))
+	for i, pattern := range patterns {
+		if globs[i], err = notation.ParseGlob(pattern); err != nil {
+			return nil, err
+		}
+	}
+	matches = make(map[string]bool)
+	err = filetree.Walk(root, func(name string, e fs.DirEntry, err error) error {
+		if err != nil && !errors.Is(err, fs.ErrPermission) {
+			return err
+		}
+		if name == "." || e.Type()&^(fs.ModeDir|fs.ModeSymlink) != 0 { // Special files are never kept.
+			return nil
+		}
+		for i, g := range globs {
+			if g.Matches(name) {
+				matches[name], isUsed[i] = true, true
+			}
+		}
+		return nil
+	})
+	if i := slices.Index(isUsed, false); i >= 0 && err == nil {
+		err = fmt.Errorf("no file matches %.200q", patterns[i])
+	}
+	return matches, err
+}
+
+// removeOthers removes the entries of a directory that neither match nor contain a match. It reports whether any
+// entry remains.
+func removeOthers(root *os.Root, dir string, matches map[string]bool) (remains bool, _ error) {
+	entries, restore, err := openUp(root, dir)
+	if err != nil {
+		return false, err
+	}
+	defer restore()
+	for _, e := range entries {
+		name := path.Join(dir, e.Name())
+		isKept := matches[name]
+		if !isKept && e.IsDir() {
+			isKept, err = removeOthers(root, name, matches)
+		}
+		if !isKept && err == nil {
+			err = root.Remove(name)
+		}
+		if err != nil {
+			return false, err
+		}
+		remains = remains || isKept
+	}
+	return remains, nil
+}
+
+// openUp lists a directory, and makes it writable until restore is called. Tools such as Go's module cache leave
+// read-only directories.
+func openUp(root *os.Root, dir string) (entries []fs.DirEntry, restore func(), _ error) {
+	info, err := root.Lstat(dir)
+	if err != nil {
+		return nil, nil, err
+	}
+	restore = func() {}
+	if info.Mode()&0o700 != 0o700 && os.Geteuid() != 0 { // Root needs no permission, and must not change another user's files.
+		_ = root.Chmod(dir, 0o700)
+		restore = func() { _ = root.Chmod(dir, info.Mode()) }
+	}
+	f, err := root.OpenFile(dir, os.O_RDONLY|syscall.O_DIRECTORY, 0)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer f.Close()
+	entries, err = f.ReadDir(-1)
+	return entries, restore, err
+}
