@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"reflect"
 	"time"
 
 	"github.com/mwqueue/mw/internal/library"
@@ -33,8 +34,10 @@ const Forever time.Duration = math.MaxInt64
 //
 // The task's journal records the outcome of every [Step], [Sleep], [Receive], [Select], submit, send and wait for
 // another task. After a suspension, a crash or a retry, the handler starts again from the top, and these calls return
-// their recorded outcomes. Only steps may run on other goroutines. Submits, sends and waits ignore the cancellation of a
-// context that the handler has derived.
+// their recorded outcomes. Submits, sends and waits ignore the cancellation of a context that the handler has derived.
+//
+// Only steps may run on other goroutines. The journal does not record a race between goroutines, so a replay can have
+// another winner. Run the whole race inside one step, or race child tasks with [Select].
 //
 // If the task is cancelled, a running attempt is stopped. The handler starts again, and its unfinished step or wait
 // returns [ErrCancelled]. It can then run further steps for one minute, or for the task's Grace. The task ends as
@@ -113,12 +116,36 @@ func (c *Client) Send(ctx context.Context, id, topic string, value any, key stri
 		m.Value, err = json.Marshal(value)
 	}
 	if err == nil {
-		err = c.conn.Send(ctx, to, m)
+		err = c.conn.Send(ctx, to, m, reflect.TypeOf(value))
 	}
 	if err != nil {
 		return fmt.Errorf("mw: send: %w", err)
 	}
 	return nil
+}
+
+// PublishState stores a value as JSON in the journal of a [Durable] function, where it replaces the previous state.
+// [Task.PublishedState] reads it. A replay does not publish earlier states again.
+//
+// Call PublishState outside steps, on the handler's goroutine. A state of more than 64 KiB fails the task.
+func PublishState(ctx context.Context, state any) error { return library.PublishState(ctx, state) }
+
+// PublishedState decodes the latest value of [PublishState] into state, which must be a pointer. The task may be running,
+// suspended or finished. The result is false if the task has published nothing.
+//
+// A [Durable] function must read another task's state inside a [Step].
+func (t *Task[A, R]) PublishedState(ctx context.Context, state any) (found bool, _ error) {
+	if err := t.checkKind(ctx); err != nil {
+		return false, err
+	}
+	published, err := t.c.conn.QueueOf(ctx, t.ref).PublishedState(ctx, t.ref.ID)
+	if err == nil && len(published.Value) > 0 {
+		found, err = true, json.Unmarshal(published.Value, state)
+	}
+	if err != nil {
+		return false, fmt.Errorf("mw: published state of %s %s: %w", t.kind.name, t.ID(), err)
+	}
+	return found, nil
 }
 
 // A Case is an event that [Select] can wait for.

@@ -92,6 +92,32 @@ func ExampleStepError() {
 	// Output: ask the bank about charge <nil>
 }
 
+// This example publishes an order's stage, which a client reads after the task has finished.
+func ExamplePublishState() {
+	mux, ship := mw.NewMux(), mw.Define[int, mw.None]("ship", mw.Durable())
+	ship.Do(mux, func(ctx context.Context, order int) error {
+		if err := mw.PublishState(ctx, "packing"); err != nil {
+			return err
+		}
+		if err := mw.Sleep(ctx, "pack", 10*time.Millisecond); err != nil {
+			return err
+		}
+		return mw.PublishState(ctx, "shipped")
+	})
+	defer serve(mux)()
+	t, err := ship.Submit(ctx, client, 17)
+	if err == nil {
+		_, err = t.Wait(ctx)
+	}
+	if err != nil {
+		log.Fatal(err)
+	}
+	var stage string
+	found, err := t.PublishedState(ctx, &stage)
+	fmt.Println(stage, found, err)
+	// Output: shipped true <nil>
+}
+
 // This example waits for a child task, a message or a timer, whichever comes first.
 func ExampleSelect() {
 	mux := mw.NewMux()

@@ -185,6 +185,11 @@ type Info struct {
 	EndedName   string
 	EndedState  State
 	EndedOutput string
+
+	// LastAttempt is true if the task has no [Retry] left, so that an error of the handler fails it. A snooze, a
+	// suspension or a worker's crash still leads to another attempt. The progress of a [Durable] function renews its
+	// retries, so call [FromContext] after the error has occurred.
+	LastAttempt bool
 }
 
 // FromContext returns the [Info] of the running attempt. ctx must be a handler's context or derived
@@ -196,6 +201,7 @@ func publicInfo(i library.Info) Info {
 		ID: i.ID, Kind: i.Kind, Attempt: i.Attempt, Key: i.Key, IdempotencyKey: i.IdempotencyKey, StepKey: i.StepKey,
 		Fence: i.Fence, Worker: i.Worker, Deadline: i.Deadline, ScheduledAt: i.ScheduledAt,
 		EndedID: i.EndedID, EndedName: i.EndedName, EndedState: State(i.EndedState), EndedOutput: i.EndedOutput,
+		LastAttempt: i.LastAttempt,
 	}
 }
 

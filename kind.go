@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"reflect"
 	"strconv"
 
 	"github.com/mwqueue/mw/internal/library"
@@ -17,7 +18,8 @@ import (
 type Kind[A, R any] struct {
 	name string
 	settings
-	err error // set if the definition is invalid; every use of the kind returns it
+	types library.ArgumentTypes
+	err   error // set if the definition is invalid; every use of the kind returns it
 }
 
 // Define returns a kind of task. The name routes tasks to their handler, and the mw command
@@ -27,6 +29,7 @@ type Kind[A, R any] struct {
 // is run.
 func Define[A, R any](name string, options ...Option) *Kind[A, R] {
 	k := &Kind[A, R]{name: name, settings: settings{codec: library.JSONCodec{}}}
+	k.types = library.ArgumentTypes{name: reflect.TypeFor[A]()}
 	err := k.apply(options)
 	k.spec.Handler, k.spec.Name = name, name
 	if err == nil {
@@ -92,7 +95,7 @@ func (k *Kind[A, R]) Submit(ctx context.Context, c *Client, args A, options ...O
 	if err != nil {
 		return nil, err
 	}
-	ref, err := c.conn.SubmitOne(ctx, spec, submit.Elements{}, library.CreateTask(joins))
+	ref, err := c.conn.SubmitOne(ctx, spec, submit.Elements{}, k.types, library.CreateTask(joins))
 	if err != nil {
 		return nil, fmt.Errorf("mw: submit %s: %w", k.name, err)
 	}
@@ -117,7 +120,7 @@ func (k *Kind[A, R]) SubmitMany(ctx context.Context, c *Client, args []A, option
 			specs[i].Key += "/" + strconv.Itoa(i)
 		}
 	}
-	refs, err := c.conn.SubmitMany(ctx, specs, joins)
+	refs, err := c.conn.SubmitMany(ctx, specs, k.types, joins)
 	tasks := make([]*Task[A, R], len(args))
 	for i, ref := range refs {
 		if ref.ID != "" {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 
@@ -25,6 +26,7 @@ import (
 type Workflow struct {
 	name  string
 	steps []workflowStep
+	types library.ArgumentTypes
 	err   error // the first error from adding a step
 }
 
@@ -138,6 +140,10 @@ func (k *Kind[A, R]) addStep(w *Workflow, name string, step workflowStep, spec t
 	_, step.isJSON = k.codec.(library.JSONCodec)
 	step.Name, step.Spec = name, spec
 	w.steps = append(w.steps, step)
+	if w.types == nil {
+		w.types = make(library.ArgumentTypes)
+	}
+	maps.Copy(w.types, k.types)
 }
 
 // spec returns the workflow's spec. The caller sets base.schedule if the workflow recurs.
@@ -183,7 +189,7 @@ func (w *Workflow) Submit(ctx context.Context, c *Client, options ...Option) (*W
 	}
 	// The handle is the only way to reach the steps, so this rules out the fallback for older masters.
 	spec.Requires = append(spec.Requires, task.WordWorkflow)
-	ref, err := c.conn.SubmitOne(ctx, spec, submit.Elements{}, func(ctx context.Context, via ops.Queue, s task.Spec) (ops.Ref, error) {
+	ref, err := c.conn.SubmitOne(ctx, spec, submit.Elements{}, w.types, func(ctx context.Context, via ops.Queue, s task.Spec) (ops.Ref, error) {
 		created, err := via.SubmitWorkflow(ctx, s)
 		return created.Ref, err
 	})

@@ -46,6 +46,8 @@ func (h parentHost) Identity() (parent.Adoption, string) {
 	}, a.idempotencyKey()
 }
 
+func (h parentHost) Retries() (used, total int) { return h.attempt.charged, h.attempt.spec.Retries }
+
 func (h parentHost) SetLending(lending bool) {
 	if h.attempt.spec.Exclusive { // The task has reserved its whole worker.
 		return

@@ -12,6 +12,10 @@ var (
 		Name: "getJournal", Method: "GET", Path: "/v1/tasks/{id}/journal", Role: auth.User, Own: true,
 		Summary: "List a task's steps, sleeps and receives, with the first 200 bytes of each value",
 	}
+	GetPublishedState = Call[TaskPath, journal.PublishedState]{
+		Name: "getPublishedState", Method: "GET", Path: "/v1/tasks/{id}/published-state", Role: auth.User, Own: true,
+		Summary: "Read the latest state that a durable function has published",
+	}
 	SendMessage = Call[MessageQuery, None]{
 		Name: "sendMessage", Method: "POST", Path: "/v1/tasks/{id}/messages", Role: auth.User, Own: true, MaxBody: MaxArrayBody,
 		Summary: "Send a message to a task",
@@ -30,7 +34,7 @@ var (
 	}
 	WriteEntry = Call[Named[EntryRequest], journal.Reply]{
 		Name: "writeEntry", Method: "POST", Path: "/v1/remote-workers/{name}/entries", Role: auth.Worker, MaxBody: MaxArrayBody,
-		Summary: "Store the outcome of a job's step, child or send, or perform a wait",
+		Summary: "Store the outcome of a job's step, child or send, perform a wait, or publish a state",
 	}
 )
 
@@ -54,12 +58,12 @@ type JournalRequest struct {
 	Durable bool   `json:"durable,omitempty" doc:"The job's function is declared durable."`
 }
 
-// An EntryRequest is one step, sleep or receive of a job. It has no effect on an entry that is done.
+// An EntryRequest is one call of a job. Unless it publishes a state, it has no effect on an entry that is done.
 type EntryRequest struct {
 	Job string `json:"job"` // The job's ID.
 	journal.Key
 	journal.Failure
-	Value   Result   `json:"value,omitempty" doc:"A step's result: text, bytes in base64, or any other JSON value. At most 16 MiB."`
+	Value   Result   `json:"value,omitempty" doc:"A step's result: text, bytes in base64, or any other JSON value. At most 16 MiB. For a state, JSON text of at most 64 KiB."`
 	Seconds *float64 `json:"seconds,omitempty" doc:"The duration of a sleep, the optional timeout of a receive, or the backoff of a step."`
 	Sent    []string `json:"sent,omitempty" doc:"Up to 500 digests of accepted messages, which a new entry stores. Send it only if the job has the field durable."`
 

@@ -37,6 +37,7 @@ type Info struct {
 	Worker                                      string
 	Deadline, ScheduledAt                       time.Time
 	EndedID, EndedName, EndedState, EndedOutput string
+	LastAttempt                                 bool
 }
 
 type attemptKey struct{}
@@ -73,6 +74,7 @@ func InfoFrom(ctx context.Context) Info {
 		return Info{}
 	}
 	info := a.Info
+	info.LastAttempt = info.LastAttempt && a.running.IsLast()
 	if step, ok := ctx.Value(inStepKey{}).(journal.Key); ok {
 		info.IdempotencyKey = a.origin()
 		info.StepKey = journal.IdempotencyKey(info.IdempotencyKey, step)
@@ -92,7 +94,7 @@ func Report(ctx context.Context, part float64, text string) {
 // run calls a handler with the attempt's context.
 func (a *Attempt) run(ctx context.Context, handle Handler) error {
 	a.running, _ = parent.From(ctx).(*parent.Attempt)
-	a.live = ctx
+	a.live, a.Info.LastAttempt = ctx, a.running.IsLast()
 	return handle(ctx, a)
 }
 

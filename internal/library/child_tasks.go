@@ -3,6 +3,7 @@ package library
 import (
 	"cmp"
 	"context"
+	"reflect"
 	"slices"
 
 	"github.com/mwqueue/mw/internal/launch/parent"
@@ -49,9 +50,10 @@ func createBatch(joins bool) BatchFunc {
 }
 
 // SubmitOne submits a task, an array or a workflow, unless an earlier attempt of the calling handler has done so.
-func (c *Client) SubmitOne(ctx context.Context, spec task.Spec, e submit.Elements, create CreateFunc) (ops.Ref, error) {
+func (c *Client) SubmitOne(ctx context.Context, spec task.Spec, e submit.Elements, types ArgumentTypes, create CreateFunc) (ops.Ref, error) {
 	if f := recorderOf(ctx); f != nil {
-		refs, err := f.submitChildren(ctx, c, []task.Spec{spec}, e.Values, create, nil)
+		specs := []task.Spec{spec}
+		refs, err := f.submitChildren(ctx, c, specs, childCall(specs, e.Values, types), create, nil)
 		return refs[0], err
 	}
 	if err := checkDeclaration(ctx, journal.Key{Kind: journal.Child, Name: spec.Name}); err != nil {
@@ -62,10 +64,13 @@ func (c *Client) SubmitOne(ctx context.Context, spec task.Spec, e submit.Element
 }
 
 // SubmitMany is like SubmitOne, for independent tasks. It returns one reference per spec, even after an error.
-func (c *Client) SubmitMany(ctx context.Context, specs []task.Spec, joins bool) ([]ops.Ref, error) {
+func (c *Client) SubmitMany(ctx context.Context, specs []task.Spec, types ArgumentTypes, joins bool) ([]ops.Ref, error) {
 	create, createAll := CreateTask(joins), createBatch(joins)
 	if f := recorderOf(ctx); f != nil {
-		return f.submitChildren(ctx, c, specs, nil, create, createAll)
+		if len(specs) == 0 {
+			return nil, nil
+		}
+		return f.submitChildren(ctx, c, specs, childCall(specs, nil, types), create, createAll)
 	}
 	if err := checkDeclaration(ctx, journal.Key{Kind: journal.Child, Name: "batch"}); err != nil {
 		return make([]ops.Ref, len(specs)), err
@@ -112,8 +117,8 @@ func (c *Client) Wait(ctx context.Context, r ops.Ref) (submit.Result, error) {
 	return via.Wait(ctx, r)
 }
 
-// Send sends a message, unless an earlier attempt of the calling handler has done so.
-func (c *Client) Send(ctx context.Context, to task.ID, m durable.Message) error {
+// Send sends a message, unless an earlier attempt of the calling handler has done so. Its value has the type t.
+func (c *Client) Send(ctx context.Context, to task.ID, m durable.Message, t reflect.Type) error {
 	f := recorderOf(ctx)
 	if f == nil {
 		if err := checkDeclaration(ctx, journal.Key{Kind: journal.Send, Name: m.Topic}); err != nil {
@@ -125,7 +130,7 @@ func (c *Client) Send(ctx context.Context, to task.ID, m durable.Message) error 
 		}
 		return sender.Send(ctx, c.Lookups(ctx), to, m)
 	}
-	_, err := f.record(ctx, sendCall(to, m.Topic, m.Key, m.Value), func(ctx context.Context, key string) ([]byte, error) {
+	_, err := f.record(ctx, sendCall(to, m.Topic, m.Key, m.Value, t), func(ctx context.Context, key string) ([]byte, error) {
 		m.Key = cmp.Or(m.Key, key)
 		return nil, c.Lookups(ctx).Send(ctx, to, m)
 	})

@@ -110,7 +110,7 @@ func (f *Function) checkGoroutine(kind, name string) error {
 	if goroutineID() == f.goroutine.Load() {
 		return nil
 	}
-	return f.Refuse(journal.Key{Kind: kind, Name: name}, "a durable function can wait, submit and send only on the handler's goroutine: "+
+	return f.Refuse(journal.Key{Kind: kind, Name: name}, "a durable function can wait, submit, send and publish only on the handler's goroutine: "+
 		"make the calls one after another, or wait for the first of several events with mw.Select")
 }
 
@@ -171,8 +171,9 @@ func durableStep[T any](ctx context.Context, f *Function, name string, policy ta
 		}
 		return o
 	})
-	if err == nil {
-		f.TakeTurn(e.Key, func() bool { return goroutineID() != f.goroutine.Load() })
+	if err == nil && f.TakeTurn(e.Key, func() bool { return goroutineID() != f.goroutine.Load() }) {
+		parent.WarnIn(ctx, warning.ThreadRace, "steps were replayed on goroutines, so a race between them may have another winner; "+
+			"if the function depends on which step finishes first, run the whole race inside one step, or race tasks with mw.Select")
 	}
 	err = f.errorOf(e, err)
 	// The failure that has cancelled an errgroup must be the group's first error in a replay too.

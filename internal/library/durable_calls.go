@@ -65,6 +65,22 @@ func ContinueAsNew(ctx context.Context, kind string, codec Codec, args any) erro
 	return f.errorOf(journal.Entry{}, f.Continue(payload))
 }
 
+// PublishState stores the state of the calling function.
+func PublishState(ctx context.Context, state any) error {
+	f, err := requireFunction(ctx, journal.StateKey)
+	if err != nil {
+		return err
+	}
+	value, err := json.Marshal(state)
+	if err != nil {
+		return journalError(f.Refuse(journal.StateKey, err.Error()))
+	}
+	if err = f.checkGoroutine(journal.Publish, journal.StateKey.Name); err == nil {
+		err = f.Publish(value)
+	}
+	return f.errorOf(journal.Entry{}, err)
+}
+
 // Await performs a sleep or a receive. It never times out if seconds is nil.
 func Await[T any](ctx context.Context, kind, name string, seconds *float64) (zero T, _ error) {
 	f := FunctionOf(ctx)

@@ -76,12 +76,8 @@ type storedChild struct {
 }
 
 // submitChildren returns the recorded children of one call, or submits them. It returns one reference per spec.
-func (f *Function) submitChildren(ctx context.Context, c *Client, specs []task.Spec, values [][]byte, create CreateFunc, createAll BatchFunc) ([]ops.Ref, error) {
+func (f *Function) submitChildren(ctx context.Context, c *Client, specs []task.Spec, call journal.Call, create CreateFunc, createAll BatchFunc) ([]ops.Ref, error) {
 	refs := make([]ops.Ref, len(specs))
-	if len(specs) == 0 {
-		return refs, nil
-	}
-	call := childCall(specs, values)
 	value, err := f.record(ctx, call, func(ctx context.Context, key string) ([]byte, error) {
 		created, err := createChildren(ctx, c, specs, key, create, createAll)
 		if err != nil {

@@ -58,6 +58,9 @@ func (j *remoteJob) Identity() (parent.Adoption, string) {
 	return a, j.IdempotencyKey
 }
 
+// Retries implements [parent.Host].
+func (j *remoteJob) Retries() (used, total int) { return j.RetriesUsed, j.Job.Retries }
+
 // SetLending implements [parent.Host].
 func (j *remoteJob) SetLending(lending bool) {
 	i := j.worker

@@ -21,9 +21,10 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// Journals reads the steps of durable functions, and sends messages to them.
+// Journals reads the steps and the published states of durable functions, and sends messages to them.
 type Journals interface {
 	Journal(ctx context.Context, id task.ID) (journal.Listing, error)
+	PublishedState(ctx context.Context, id task.ID) (journal.PublishedState, error)
 	Send(ctx context.Context, id task.ID, m durable.Message) error
 }
 
@@ -48,6 +49,15 @@ func (d Direct) Journal(ctx context.Context, id task.ID) (l journal.Listing, err
 		}
 	}
 	return l, err
+}
+
+// PublishedState returns the latest state that a task, or a task that has resumed it, has published.
+func (d Direct) PublishedState(ctx context.Context, id task.ID) (state journal.PublishedState, err error) {
+	err = d.withSnapshot(ctx, id, func(s *coordinator.Session, t *taskstore.Snapshot) error {
+		state, err = durable.ReadState(ctx, s, journal.Of(id, &t.Spec))
+		return err
+	})
+	return state, err
 }
 
 // Send stores a message for a task, or for the task that has resumed it. The error wraps [submit.ErrFinal] if that

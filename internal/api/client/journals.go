@@ -16,6 +16,11 @@ func (c *Client) Journal(ctx context.Context, id task.ID) (journal.Listing, erro
 	return call(ctx, c, api.GetJournal, api.TaskPath{ID: id})
 }
 
+// PublishedState implements [ops.Journals].
+func (c *Client) PublishedState(ctx context.Context, id task.ID) (journal.PublishedState, error) {
+	return call(ctx, c, api.GetPublishedState, api.TaskPath{ID: id})
+}
+
 // Send implements [ops.Journals].
 func (c *Client) Send(ctx context.Context, id task.ID, m durable.Message) error {
 	if err := cmp.Or(journal.CheckName(m.Topic), journal.CheckSize(len(m.Value))); err != nil {

@@ -321,11 +321,15 @@ func (d *delivery) add(ctx context.Context, j *job, shared **sharedInputs) (left
 		d.finished, j.spec.Payload = append(d.finished, r), nil
 		return false, err
 	}
+	described := d.describe(j, d.now)
+	if described.RetriesUsed, err = d.retriesUsed(ctx, j); err != nil {
+		return false, err
+	}
 	if d.startsOnDelivery(j) {
 		d.starts = append(d.starts, j)
 		d.closed = j.assigned.Suspect()
 	}
-	d.jobs, d.size = append(d.jobs, d.describe(j, d.now)), d.size+j.size()
+	d.jobs, d.size = append(d.jobs, described), d.size+j.size()
 	return false, nil
 }
 

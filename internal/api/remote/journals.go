@@ -72,7 +72,7 @@ func checkAwaits(r *api.JobReport) error {
 	if r.Awaits == "" {
 		return nil
 	}
-	if key, ok := journal.ParseKey(r.Awaits); !ok || key.Kind == journal.Child || key.Kind == journal.Send || r.Outcome != "snoozed" {
+	if key, ok := journal.ParseKey(r.Awaits); !ok || key.IsAnnounced() || key.Kind == journal.Publish || r.Outcome != "snoozed" {
 		return invalidf("invalid awaits %.80q: copy it from the entry's response, and report the outcome snoozed", r.Awaits)
 	}
 	return nil

@@ -140,14 +140,11 @@ func (w *Worker) newRecord(ctx context.Context, j *job, in api.JobReport) (task.
 // conclude completes an attempt record, and applies the task's retry policy.
 func (w *Worker) conclude(ctx context.Context, j *job, record task.Attempt, took time.Duration, progressed bool) (*report, error) {
 	charged := 0
-	if j.elements != nil {
-		charged = j.attempt - 1
-	} else if j.spec.Retries > 0 && j.attempt > 1 && !progressed && !journal.ResetsRetries(record.Awaits) {
-		data, _, err := w.s.Get(ctx, task.AttemptPath(j.task, j.attempt-1))
-		if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
+	if j.elements != nil || !progressed && !journal.ResetsRetries(record.Awaits) {
+		var err error
+		if charged, err = w.retriesUsed(ctx, j); err != nil {
 			return nil, err
 		}
-		charged = task.ParseAttempt(data).Charged
 	}
 	record.Worker, record.Deaths, record.Ended = w.instance, j.assigned.Lost, time.Now().UTC()
 	if record.Awaits != "" {
@@ -157,6 +154,21 @@ func (w *Worker) conclude(ctx context.Context, j *job, record task.Attempt, took
 	record.Allocation = j.assigned.Allocation(&j.spec, w.registration.Slots)
 	record, status := j.spec.Conclude(record, max(j.ordinal()-j.assigned.Declined, charged+1), charged, rand.Float64())
 	return &report{job: j, record: &record, status: status}, nil
+}
+
+// retriesUsed returns how many earlier attempts of a loaded job count against its retries.
+func (w *Worker) retriesUsed(ctx context.Context, j *job) (int, error) {
+	switch {
+	case j.elements != nil:
+		return j.attempt - 1, nil
+	case j.spec.Retries == 0 || j.attempt <= 1:
+		return 0, nil
+	}
+	data, _, err := w.s.Get(ctx, task.AttemptPath(j.task, j.attempt-1))
+	if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
+		return 0, err
+	}
+	return task.ParseAttempt(data).Charged, nil
 }
 
 // commit writes reports, and returns the IDs of those that are stale. If it fails, the worker repeats its request.

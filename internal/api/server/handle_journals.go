@@ -16,6 +16,9 @@ func (s *Server) routeJournals() {
 	handle(s, api.GetJournal, func(c *call, ctx context.Context, in api.TaskPath) (journal.Listing, error) {
 		return c.queue.Journal(ctx, in.ID)
 	})
+	handle(s, api.GetPublishedState, func(c *call, ctx context.Context, in api.TaskPath) (journal.PublishedState, error) {
+		return c.queue.PublishedState(ctx, in.ID)
+	})
 	handle(s, api.SendMessage, func(c *call, ctx context.Context, in api.MessageQuery) (api.None, error) {
 		m := durable.Message{Topic: in.Body.Topic, Key: cmp.Or(in.Body.Key, in.Key), Value: in.Body.Value}
 		return acknowledge(c.queue.Send(ctx, in.ID, m))

@@ -83,3 +83,35 @@ func TestMessageFollowsTheResumeOfADeletedTask(t *testing.T) {
 	w.entry(second, 200, `"value":"yes"`, `"kind":"receive","name":"t"`)
 	f.expect(200, first.IdempotencyKey, "worker", w.route("origin"), `{"job":"`+second.ID+`"}`)
 }
+
+func TestPublishedState(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	w, first := f.runningJob()
+	read := "GET /v1/tasks/" + first.Task.Short() + "/published-state"
+	const state = `"durable":true,"kind":"state","name":"latest",`
+	f.expect(200, `{}`, "alice", read, "")
+	f.expect(200, `"entries":[]`, "worker", w.route("journal"), `{"job":"`+first.ID+`","durable":true}`)
+	w.entry(first, 422, "must be JSON text", state+`"value":"paid"`)
+	w.entry(first, 422, "64 KiB", state+`"value":["`+strings.Repeat("x", 64<<10)+`"]`)
+	w.entry(first, 422, "declared durable", `"kind":"state","name":"latest","value":"1"`)
+	w.entry(first, 200, `"done":true`, state+`"value":"null"`)
+	f.expect(200, `"value":null`, "alice", read, "")
+
+	// A state after a failure is no compensation, so the resume runs the step again.
+	w.entry(first, 200, `"failed":true`, `"durable":true,"kind":"step","name":"a","failed":true`)
+	w.entry(first, 200, `"done":true`, state+`"value":"{\"order\":9007199254740993}"`)
+	w.report(first, `"outcome":"failed"`)
+	f.expect(200, `"value":{"order":9007199254740993}`, "alice", read, "")
+	f.expect(403, "", "bob", read, "")
+	alice := f.client("alice")
+	must(alice.Wait(t.Context(), ops.Ref{ID: first.Task}))
+	if l := must(alice.Journal(t.Context(), first.Task)); len(l.Entries) != 1 || !l.Entries[0].Rerun {
+		t.Errorf("entries: %+v", l.Entries)
+	}
+	must(alice.Resume(t.Context(), first.Task, retries.Changes{}))
+	second := w.next()
+	w.entry(first, 409, "stale_attempt", state+`"value":"1"`)
+	w.entry(second, 200, `"done":true`, state+`"value":"\"paid\""`)
+	f.expect(200, `"value":"paid"`, "alice", read, "")
+}

@@ -59,6 +59,7 @@ var samples = map[string]sample{
 	"joinTask":             {target: "running", body: `{"key":"` + strings.Repeat("A", 43) + `"}`},
 	"signalTask":           {target: "running", body: `{"signal":"CONT"}`},
 	"getJournal":           {target: "new suspended"},
+	"getPublishedState":    {target: "new suspended"},
 	"wakeTask":             {target: "new suspended"},
 	"sendMessage":          {target: "new held", body: `{"topic":"a"}`},
 	"peekJournal":          {body: `{"job":"JOB"}`},

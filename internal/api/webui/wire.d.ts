@@ -141,7 +141,7 @@ export interface EntryRequest {
   "error"?: string;
   "failed"?: boolean;
   "job": string;
-  "kind": "step" | "sleep" | "receive" | "child" | "send" | "result" | "select" | "continue";
+  "kind": "step" | "sleep" | "receive" | "child" | "send" | "result" | "select" | "continue" | "state";
   "n": number;
   "name": string;
   "rerun"?: boolean;
@@ -257,6 +257,7 @@ export interface Job {
   "queue": string;
   "replay"?: boolean;
   "retries"?: number;
+  "retries_used"?: number;
   "scheduled_at"?: string;
   "secrets"?: Record<string, string>;
   "step"?: string;
@@ -1133,7 +1134,7 @@ export interface JournalEntry {
   "done": boolean;
   "error"?: string;
   "failed"?: boolean;
-  "kind": "step" | "sleep" | "receive" | "child" | "send" | "result" | "select" | "continue";
+  "kind": "step" | "sleep" | "receive" | "child" | "send" | "result" | "select" | "continue" | "state";
   "masked"?: boolean;
   "n": number;
   "name": string;
@@ -1164,6 +1165,11 @@ export interface JournalProgress {
   "waiting"?: boolean;
 }
 
+export interface JournalPublishedState {
+  "at"?: string;
+  "value"?: any;
+}
+
 export interface JournalReply {
   "at"?: string;
   "attempts"?: number;
@@ -1177,7 +1183,7 @@ export interface JournalReply {
   "done": boolean;
   "error"?: string;
   "failed"?: boolean;
-  "kind": "step" | "sleep" | "receive" | "child" | "send" | "result" | "select" | "continue";
+  "kind": "step" | "sleep" | "receive" | "child" | "send" | "result" | "select" | "continue" | "state";
   "masked"?: boolean;
   "n": number;
   "name": string;
@@ -2139,6 +2145,7 @@ export type Get<Path> =
   Path extends `tasks/${string}/retries/elements` ? OpsRepairedArray :
   Path extends `tasks/${string}/elements/counts` ? ArrayCounts :
   Path extends `tasks/${string}/elements/values` ? ElementValues :
+  Path extends `tasks/${string}/published-state` ? JournalPublishedState :
   Path extends `tasks/${string}/elements/map` ? DashboardElementMap :
   Path extends `webhooks/deliveries` ? WebhookDeliveries :
   Path extends `tasks/${string}/explanation` ? OpsExplanation :

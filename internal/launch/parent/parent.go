@@ -82,6 +82,9 @@ type Host interface {
 
 	// SetLending reports that the attempt has lent or reclaimed its slot. It must not block.
 	SetLending(bool)
+
+	// Retries returns how many of the task's retries the earlier attempts have used, and how many the task has.
+	Retries() (used, total int)
 }
 
 // An Attempt is the [Parent] in a worker's process. It is safe for concurrent use.
@@ -102,6 +105,16 @@ type Attempt struct {
 
 // NewAttempt returns the state of an attempt. The caller must call End.
 func NewAttempt(h Host) *Attempt { return &Attempt{host: h} }
+
+// IsLast reports whether the task has no retry left for a failure of this attempt. The progress of a durable function
+// renews its retries. A nil Attempt is not the last.
+func (a *Attempt) IsLast() bool {
+	if a == nil {
+		return false
+	}
+	used, total := a.host.Retries()
+	return total == 0 || used >= total && !a.JournalState().Progressed
+}
 
 // Lend implements [Parent]. Reclaiming never blocks: the worker may exceed its slots until a task finishes.
 func (a *Attempt) Lend() (reclaim func()) {

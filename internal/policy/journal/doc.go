@@ -17,6 +17,7 @@
 //     times out immediately. A discarded poison message appears as a step whose name starts with "discard".
 //   - A call's arguments can contain the task's own ID, although a resume changes that ID.
 //   - If concurrent resumes start two tasks, one task continues, and the other fails without running a step.
+//   - Publishing a state makes no failure final, and is no progress. The state survives when the function continues as new.
 //   - Waking a task ends its sleep or backoff, times out its receive, or fires the first timer of its select.
 //
 // # Undeclared functions

@@ -85,9 +85,10 @@ const (
 	Result   = "result"   // the outcome of another task
 	Select   = "select"   // a race between several waits
 	Continue = "continue" // the end of a run, with the next run's payload
+	Publish  = "state"    // see [StateKey]
 )
 
-var kinds = []string{Step, Sleep, Receive, Child, Send, Result, Select, Continue}
+var kinds = []string{Step, Sleep, Receive, Child, Send, Result, Select, Continue, Publish}
 
 // These keys have the kind [Continue]. The master replaces the first entry with the second when it empties the journal.
 var (
@@ -97,7 +98,7 @@ var (
 
 // A Key identifies one call of a durable function in all of its attempts.
 type Key struct {
-	Kind string `json:"kind"` // One of step, sleep, receive, child, send, result, select and continue.
+	Kind string `json:"kind"` // One of step, sleep, receive, child, send, result, select, continue and state.
 	Name string `json:"name"` // The name of the step or sleep, or the topic.
 	N    int    `json:"n"`    // The number of the call among the attempt's calls with this kind and name, from 1.
 }
@@ -119,7 +120,10 @@ func ParseKey(text string) (k Key, ok bool) {
 
 // Label describes the key for people.
 func (k Key) Label() string {
-	if k.N > 1 {
+	switch {
+	case k.Kind == Publish:
+		return "publish the state"
+	case k.N > 1:
 		return fmt.Sprintf("%s %q #%d", k.Kind, k.Name, k.N)
 	}
 	return fmt.Sprintf("%s %q", k.Kind, k.Name)
@@ -239,7 +243,8 @@ type Progress struct {
 // NeedsDeclaration reports whether an undeclared function would repeat the journal's children and sends.
 func (p Progress) NeedsDeclaration() bool { return p.Declared && !p.Legacy }
 
-// A Request stores a step's outcome, or begins or continues a wait. It has no effect on an entry that is done.
+// A Request stores a step's outcome, begins or continues a wait, or publishes a state. Only the last has an effect on
+// an entry that is done.
 type Request struct {
 	Key
 	Failure
@@ -309,6 +314,10 @@ func (r *Request) checkDeclared() error {
 		return checkCases(r.Cases)
 	case len(r.Cases) > 0:
 		return Refusef("only a select has cases")
+	case r.Kind == Publish && (r.Key != StateKey || r.Begin || r.Failed):
+		return Refusef(`a state has the name "latest", n = 1, and JSON text as its value`)
+	case r.Kind == Publish:
+		return CheckState(r.Value)
 	}
 	return nil
 }

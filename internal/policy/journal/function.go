@@ -30,6 +30,7 @@ type Function struct {
 
 	bySubject map[Key][]*Entry // the loaded submits and sends; protected by run.mu
 	steps     *stepOrder
+	publisher publisher
 
 	mu       sync.Mutex
 	idle     sync.Cond // signals that calls has fallen
@@ -58,6 +59,7 @@ func (r *Run) Declare(live context.Context) (*Function, error) {
 	}
 	r.index(l.Entries)
 	f.Listing, f.Entries, f.steps = l, nil, newStepOrder(l.Entries)
+	f.publisher = publisher{turn: make(chan struct{}, 1), isLive: f.hasReachedLastEntry()}
 	isReplayedFailure := func(e Entry) bool { return e.Failed && !e.Rerun }
 	if slices.ContainsFunc(l.Entries, isReplayedFailure) { // After a backoff, such a failure may not be final yet.
 		f.failures = 1
@@ -168,9 +170,9 @@ func (f *Function) start(kind, name string) (Entry, error) {
 	e := f.run.stored[key]
 	switch {
 	case e == nil:
-		return Entry{Key: key}, f.check()
+		return Entry{Key: key}, f.endReplay()
 	case !e.IsFinal():
-		return *e, f.check()
+		return *e, f.endReplay()
 	case e.Blob != "":
 		reply, err := f.apply(f.live, Request{Key: key, Cases: e.Cases}) // The request only fetches the value.
 		return reply.Entry, err
@@ -304,7 +306,7 @@ func (f *Function) Result(id task.ID, reader TaskReader) (Entry, error) {
 // Continue ends the run, and suspends the task until the master has emptied the journal.
 func (f *Function) Continue(payload []byte) error {
 	f.drain()
-	if err := f.check(); err != nil {
+	if err := f.endReplay(); err != nil {
 		return err
 	}
 	if f.run.State().Cancelled {
@@ -318,8 +320,9 @@ func (f *Function) Continue(payload []byte) error {
 func (f *Function) Refuse(call Key, reason string) error { return f.run.Abort(call, refusal(reason)) }
 
 // Return ends the attempt. Effects that are still running may finish if the task is suspended. Otherwise, Return calls
-// stop first. The failure is the text of an error with which a compensation has failed, if any.
+// stop first. The failure is the text of an error with which the function or its compensation has failed, if any.
 func (f *Function) Return(stop func(), failure string) {
+	f.endReplayAtReturn(failure == "")
 	f.mu.Lock()
 	f.returned = true
 	f.mu.Unlock()

@@ -27,10 +27,19 @@ type Call struct {
 	Subject   string // the handler or the topic
 	Arguments string // with the recipient, or the caller's idempotency key instead
 	HasKey    bool
+
+	// Significant is Arguments without the fields that have their default value. It stays the same when a deployment adds
+	// or removes such a field.
+	Significant string
 }
 
-// An entry's name has the subject, a mark and two digests of the arguments. The second digest omits the caller's own
-// ID, which changes with a resume. A call matches if either digest is equal.
+// An entry's name has the subject, a mark and up to three digests of the arguments. A call matches if any is equal.
+//
+//	exact        of [Call].Arguments
+//	significant  of [Call].Significant without the caller's ID; omitted if it equals the next digest
+//	portable     of [Call].Arguments without the caller's ID, which changes with a resume
+//
+// Release 1.3 writes and compares only the first and the last digest.
 const (
 	digestLength = 12
 	argsMark     = " args="
@@ -46,12 +55,17 @@ func (f *Function) Name(c Call, rule Match, ownID string) (string, error) {
 	if c.HasKey {
 		mark = keyMark
 	}
-	exact, portable := Hash(c.Arguments)[:digestLength], Hash(strings.ReplaceAll(c.Arguments, ownID, "self"))[:digestLength]
-	name := subject + mark + exact + portable
+	withoutID := func(text string) string { return Hash(strings.ReplaceAll(text, ownID, "self"))[:digestLength] }
+	exact, significant, portable := Hash(c.Arguments)[:digestLength], withoutID(c.Significant), withoutID(c.Arguments)
+	name := subject + mark + exact + significant
+	if portable != significant && len(name)+digestLength <= MaxName {
+		name += portable
+	}
 	var other *Entry
 	for e := range f.unreached(c.Kind, subject) {
 		switch {
-		case rule == ByOrder, strings.HasPrefix(e.Name, subject+mark+exact), strings.HasSuffix(e.Name, portable):
+		case rule == ByOrder, strings.HasPrefix(e.Name, subject+mark+exact), strings.HasSuffix(e.Name, portable),
+			strings.Contains(e.Name[len(subject):], significant):
 			return e.Name, nil
 		case other == nil && !e.Rerun && (!c.HasKey || strings.HasPrefix(e.Name, subject+argsMark)):
 			other = e
@@ -61,8 +75,8 @@ func (f *Function) Name(c Call, rule Match, ownID string) (string, error) {
 		return name, nil
 	}
 	return "", f.Refuse(Key{Kind: c.Kind, Name: c.Subject}, fmt.Sprintf("an earlier attempt has recorded %s instead: "+
-		"if this call is new or has moved, use mw.MatchByArguments; if only its arguments have changed, use mw.MatchByOrder; "+
-		`then continue with "mw resume"`, other.Label()))
+		`if this is that call, use mw.MatchByOrder, which repeats no work, and run "mw resume"; `+
+		"only for an additional or moved call, use mw.MatchByArguments, which runs it as new", other.Label()))
 }
 
 // unreached yields the loaded entries of a handler or a topic that no call of this attempt has taken, oldest first.
@@ -80,12 +94,11 @@ func (f *Function) unreached(kind, subject string) iter.Seq[*Entry] {
 			}
 		}
 		group := Key{Kind: kind, Name: subject}
-		isReached := func(e *Entry) bool { return e.N <= f.run.state.Counts[e.Kind+":"+e.Name] }
-		for len(f.bySubject[group]) > 0 && isReached(f.bySubject[group][0]) {
+		for len(f.bySubject[group]) > 0 && f.run.isReachedLocked(f.bySubject[group][0]) {
 			f.bySubject[group] = f.bySubject[group][1:]
 		}
 		for _, e := range f.bySubject[group] {
-			if !isReached(e) && !yield(e) {
+			if !f.run.isReachedLocked(e) && !yield(e) {
 				return
 			}
 		}

@@ -178,6 +178,9 @@ func (r *Run) count(kind, name string) Key {
 	return Key{kind, name, r.state.Counts[kind+":"+name]}
 }
 
+// isReachedLocked reports whether the attempt has made the call of an entry.
+func (r *Run) isReachedLocked(e *Entry) bool { return e.N <= r.state.Counts[e.Kind+":"+e.Name] }
+
 // CheckSize returns an error if a value is too large.
 func CheckSize(n int) error {
 	if n > MaxValue {

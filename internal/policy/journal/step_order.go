@@ -18,8 +18,9 @@ const (
 	orderPatience = time.Second
 )
 
-// A stepOrder makes the concurrent steps of a replay finish in the order of their entries, so that a race between them
-// has the same winner. The Python package has the same rules in step_order.py.
+// A stepOrder makes the concurrent steps of a replay finish in the order of their entries. A race between them then
+// usually has the same winner, but a goroutine does not reveal when it has acted on a step's outcome. The Python package
+// has the same rules in step_order.py.
 type stepOrder struct {
 	turns []turn
 	byKey map[Key]*turn
@@ -52,22 +53,23 @@ func newStepOrder(entries []Entry) *stepOrder {
 }
 
 // TakeTurn must precede the return of a step's outcome. If the step is replayed and concurrent with the function,
-// TakeTurn waits until the steps that finished before it have returned.
-func (f *Function) TakeTurn(step Key, isConcurrent func() bool) {
+// TakeTurn waits until the steps that finished before it have returned. It reports whether one of them was concurrent
+// too, so that the two may race.
+func (f *Function) TakeTurn(step Key, isConcurrent func() bool) (mayRace bool) {
 	o, t := f.steps, f.steps.byKey[step]
 	if t == nil {
-		return
+		return false
 	}
-	if isConcurrent() {
-		o.await(f.live, t)
-	}
+	mayRace = isConcurrent() && o.await(f.live, t)
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	t.isOver = true
 	o.advanceWhile(func(t *turn) bool { return t.isOver })
+	return mayRace
 }
 
-func (o *stepOrder) await(ctx context.Context, t *turn) {
+// await waits for a concurrent step's turn, and reports whether another concurrent step has had its turn.
+func (o *stepOrder) await(ctx context.Context, t *turn) bool {
 	for hasBegun := false; !hasBegun; {
 		o.mu.Lock()
 		t.isAwaited = true
@@ -77,7 +79,7 @@ func (o *stepOrder) await(ctx context.Context, t *turn) {
 		case <-t.begun:
 			hasBegun = true
 		case <-ctx.Done():
-			return
+			return false
 		case <-time.After(patience):
 			o.skipIfStuckAt(next)
 		}
@@ -90,6 +92,7 @@ func (o *stepOrder) await(ctx context.Context, t *turn) {
 	defer o.mu.Unlock()
 	o.quietAt = time.Now().Add(reactionTime / time.Duration(1+o.released/10))
 	o.released++
+	return o.released > 1
 }
 
 // skipIfStuckAt skips the steps that the function has not called, unless the replay has advanced.

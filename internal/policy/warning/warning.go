@@ -61,6 +61,7 @@ const (
 	RepeatedStep       = "repeated_step"
 	ReusedChild        = "reused_child"
 	StepMismatch       = "step_mismatch"
+	ThreadRace         = "thread_race"
 	UnverifiedChild    = "unverified_child"
 
 	// Other is the code of a warning whose writer gave no valid code.

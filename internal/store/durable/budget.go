@@ -23,7 +23,8 @@ type idleJournal struct {
 	newest  task.ID // the family's latest run when the journal was measured
 }
 
-// enforceBudget evicts the oldest idle journals above MaxBytes. The list of live tasks is sorted.
+// enforceBudget evicts the oldest idle journals above MaxBytes, but first the states of successful tasks, which no
+// resume needs. The list of live tasks is sorted.
 func (w *Sweeper) enforceBudget(ctx context.Context, names, live []string) error {
 	if w.MaxBytes == 0 {
 		return nil
@@ -34,7 +35,7 @@ func (w *Sweeper) enforceBudget(ctx context.Context, names, live []string) error
 		return err
 	}
 	total := 0
-	for _, id := range slices.SortedFunc(maps.Keys(idle), func(a, b task.ID) int { return task.CompareIDs(idle[b].newest, idle[a].newest) }) {
+	for _, id := range slices.SortedFunc(maps.Keys(idle), func(a, b task.ID) int { return compareWorth(idle[b], idle[a]) }) {
 		j := idle[id]
 		if total += j.bytes; j.bytes > 0 && (total > w.MaxBytes || j.head.Evicted) && reflect.DeepEqual(earlier[id], j) {
 			delete(idle, id)
@@ -42,6 +43,17 @@ func (w *Sweeper) enforceBudget(ctx context.Context, names, live []string) error
 		}
 	}
 	return err
+}
+
+// compareWorth orders journals by how long they deserve to stay.
+func compareWorth(a, b idleJournal) int {
+	switch {
+	case a.head.StateOnly == b.head.StateOnly:
+		return task.CompareIDs(a.newest, b.newest)
+	case a.head.StateOnly:
+		return -1
+	}
+	return 1
 }
 
 // findIdle measures a journal again only if its family has a new run.
@@ -95,6 +107,9 @@ func (w *Sweeper) measure(ctx context.Context, id task.ID) (idleJournal, error) 
 		j.head, j.version = parseHead(got[1]), -1
 	}
 	j.bytes = j.head.Bytes + got[0].Stat.NumChildren*znodeBytes
+	if !j.head.Evicted {
+		j.bytes += j.head.StateBytes
+	}
 	for _, message := range w.Session.GetEach(ctx, childPaths(mailbox, got[2].Names)) {
 		j.bytes += len(message.Bytes) + znodeBytes
 		got = append(got, message)
@@ -104,7 +119,8 @@ func (w *Sweeper) measure(ctx context.Context, id task.ID) (idleJournal, error) 
 
 // evict marks the head first, so that a resumed task fails instead of repeating the deleted steps.
 func (w *Sweeper) evict(ctx context.Context, id task.ID, j idleJournal) error {
-	data := encode(head{Root: j.head.Root, Evicted: true, Progress: j.head.Progress})
+	h := j.head
+	data := encode(head{Root: h.Root, Evicted: true, Progress: h.Progress, StateBytes: h.StateBytes, StateOnly: h.StateOnly})
 	mark := coordinator.SetOp(journal.Path(id), data, j.version)
 	if j.version < 0 {
 		mark = coordinator.CreateOp(mark.Path(), data, coordinator.Persistent)

@@ -15,8 +15,9 @@ import (
 // keptReceipts is how many of the newest messages keep their idempotency keys in the next run.
 const keptReceipts = journal.MaxMessages / 10
 
-// StartNextRun empties the journal of a function that has asked to continue, and leaves only the next run's payload.
-// It does nothing otherwise. No attempt replays the journal in the meantime, because [Writer.Open] suspends it.
+// StartNextRun empties the journal of a function that has asked to continue, and leaves only the next run's payload
+// and the published state. It does nothing otherwise. No attempt replays the journal in the meantime, because
+// [Writer.Open] suspends it.
 func StartNextRun(ctx context.Context, s *coordinator.Session, term *coordinator.Term, id task.ID) error {
 	return retryConflicts(func() error {
 		err := tryNextRun(ctx, s, term, id)
@@ -42,7 +43,7 @@ func tryNextRun(ctx context.Context, s *coordinator.Session, term *coordinator.T
 	if err != nil {
 		return err
 	}
-	entries := slices.DeleteFunc(got[2].Names, func(name string) bool { return name == path.Base(request) })
+	entries := slices.DeleteFunc(got[2].Names, func(name string) bool { return name == path.Base(request) || name == stateName })
 	for some := range slices.Chunk(append(garbage, childPaths(dir, entries)...), deleteBatch) {
 		ops := []coordinator.Op{coordinator.CheckOp(dir, version)} // A concurrent call may have started the next run.
 		for _, old := range some {
@@ -54,7 +55,7 @@ func tryNextRun(ctx context.Context, s *coordinator.Session, term *coordinator.T
 	}
 	input.Key, input.Done, input.At = journal.Input, true, time.Time{}
 	data := encode(input)
-	next := head{Root: h.Root, Holder: h.Holder, Entries: 1, Bytes: len(data)}
+	next := head{Root: h.Root, Holder: h.Holder, Entries: 1, Bytes: len(data), StateBytes: h.StateBytes}
 	next.Origin, next.Declared = journal.IdempotencyKey(h.Origin, journal.NextRun), true
 	return term.Write(ctx,
 		coordinator.SetOp(dir, encode(next), version),

@@ -62,6 +62,8 @@ type head struct {
 	// These fields belong to declared functions.
 	OpenFailures []string `json:"open_failures,omitempty"` // the znode names of the failures after which no call has started
 	Continuing   bool     `json:"continuing,omitempty"`    // the run has ended, and the master has yet to empty the journal
+	StateBytes   int      `json:"state_bytes,omitempty"`   // the size of the published state, which `entries` and `bytes` omit
+	StateOnly    bool     `json:"state_only,omitempty"`    // the task has succeeded, and the master has deleted the other entries
 }
 
 // RetryRoot returns the [task.Spec].RetryRoot that is stored with a journal, which can outlive its task.
@@ -163,7 +165,8 @@ func list(ctx context.Context, s *coordinator.Session, id task.ID, order func(co
 			l.Unread++
 		}
 	}
-	all := s.GetEach(ctx, childPaths(journal.Path(id), dirs[0].Names))
+	calls := slices.DeleteFunc(dirs[0].Names, func(name string) bool { return name == stateName })
+	all := s.GetEach(ctx, childPaths(journal.Path(id), calls))
 	slices.SortFunc(all, func(a, b coordinator.Got) int { return cmp.Compare(order(a.Stat), order(b.Stat)) })
 	l.Entries = make([]journal.Entry, len(all))
 	for i, got := range all {

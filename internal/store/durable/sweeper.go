@@ -13,7 +13,7 @@ import (
 )
 
 // A Sweeper deletes the journals and messages of tasks that cannot be resumed: deleted tasks, and successful tasks in
-// the history.
+// the history. A published state stays as long as its task is in the history.
 type Sweeper struct {
 	Session *coordinator.Session
 	Term    *coordinator.Term
@@ -24,7 +24,8 @@ type Sweeper struct {
 
 	// A task must be missing in two consecutive sweeps, because the retry index lags behind a resume.
 	missing map[task.ID]bool
-	spared  map[task.ID]bool          // the missing tasks whose journals a retry may continue
+	spared  map[task.ID]bool          // the missing tasks whose journals stay, for a retry or for their published state
+	trimmed map[task.ID]bool          // the successful tasks whose journals are known to hold only that state
 	blocks  map[task.Seq]*archivedSet // saves the reads of unchanged history blocks
 }
 
@@ -61,11 +62,16 @@ func (w *Sweeper) Sweep(ctx context.Context) (journals int, err error) {
 		return journals, err
 	}
 	earlier := w.missing
+	maps.DeleteFunc(w.trimmed, func(id task.ID, _ bool) bool { return !missing[id] || !w.isArchived(string(id)) })
 	w.missing, w.spared = missing, make(map[task.ID]bool)
+	maps.Copy(w.spared, w.trimmed)
 	for i, dir := range dirs {
 		gone := slices.DeleteFunc(slices.Clone(dir.Names), func(name string) bool { return !missing[task.ID(name)] || !earlier[task.ID(name)] })
-		if taskDirs[i] == journal.SentPath { // A sender may repeat its message in a much later replay.
+		switch taskDirs[i] {
+		case journal.SentPath: // A sender may repeat its message in a much later replay.
 			gone = slices.DeleteFunc(gone, w.isArchived)
+		case journal.JournalsPath:
+			gone = slices.DeleteFunc(gone, func(name string) bool { return w.trimmed[task.ID(name)] })
 		}
 		for some := range slices.Chunk(gone, deleteBatch) {
 			err = cmp.Or(w.deleteUnlessResumed(ctx, taskDirs[i], some), err)
@@ -136,14 +142,38 @@ func (w *Sweeper) deleteUnlessResumed(ctx context.Context, dir string, names []s
 		return err
 	}
 	var garbage []string
+	var err error
 	for i, path := range paths {
-		if retries, children := got[2*i], got[2*i+1]; retries.Err != nil && children.Err == nil {
+		switch id, retries, children := task.ID(names[i]), got[2*i], got[2*i+1]; {
+		case retries.Err == nil:
+			w.spared[id] = true
+		case children.Err != nil:
+		case parseHead(heads[i]).StateBytes > 0 && w.isArchived(names[i]):
+			err = cmp.Or(w.trim(ctx, id, heads[i], children.Names), err)
+		default:
 			garbage = append(append(garbage, childPaths(path, children.Names)...), path)
-		} else if retries.Err == nil {
-			w.spared[task.ID(names[i])] = true
 		}
 	}
-	return Delete(ctx, w.Term, garbage)
+	return cmp.Or(Delete(ctx, w.Term, garbage), err)
+}
+
+// trim deletes the entries of a successful task, except for its published state.
+func (w *Sweeper) trim(ctx context.Context, id task.ID, stored coordinator.Got, entries []string) error {
+	if h := parseHead(stored); !h.StateOnly {
+		calls := slices.DeleteFunc(entries, func(name string) bool { return name == stateName })
+		if err := Delete(ctx, w.Term, childPaths(journal.Path(id), calls)); err != nil {
+			return err
+		}
+		data := encode(head{Root: h.Root, Evicted: h.Evicted, StateBytes: h.StateBytes, StateOnly: true})
+		if err := w.Term.Write(ctx, coordinator.SetOp(journal.Path(id), data, stored.Stat.Version)); err != nil {
+			return err
+		}
+	}
+	if w.trimmed == nil {
+		w.trimmed = make(map[task.ID]bool)
+	}
+	w.trimmed[id], w.spared[id] = true, true
+	return nil
 }
 
 const deleteBatch = 400

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -67,6 +68,43 @@ func TestSweepEvictsIdleJournalsAboveTheBudget(t *testing.T) {
 		expect(5000, 0)
 		if _, err := f.resume("task-0000000002").Load(ctx, f.s); err == nil || !strings.Contains(err.Error(), "--history-bytes") {
 			f.Errorf("resume after the eviction: %v", err)
+		}
+	})
+}
+
+func TestSweepKeepsThePublishedStateOfASuccessfulTask(t *testing.T) {
+	withTask(t, func(f *fixture) {
+		ctx, block, w := f.Context(), task.ParseHistory(0, nil), f.assign()
+		f.step(w, 1, "", nil)
+		must(w.Apply(ctx, f.s, journal.Request{Key: journal.StateKey, Value: []byte(`"hunter2-hunter2"`), Durable: true}))
+		block.Add(task.Finished{ID: testTask, Status: task.StatusDone})
+		if _, exists, err := f.s.Exists(ctx, task.HistoryPath); !must(exists, err) {
+			f.create(task.HistoryPath)
+		}
+		must(f.s.Create(ctx, task.HistoryBlockPath(0), block.Encode(), coordinator.Persistent))
+		must(0, f.s.Delete(ctx, task.Path(testTask), coordinator.AnyVersion))
+		term := must(f.s.Campaign(ctx, "master:1"))
+		sweep := func(budget int) (journals int) {
+			sweeper := Sweeper{Session: f.s, Term: term, MaxBytes: budget}
+			for range 4 {
+				journals = must(sweeper.Sweep(ctx))
+			}
+			return journals
+		}
+
+		sweep(1000)
+		if state, l := must(ReadState(ctx, f.s, testTask)), must(List(ctx, f.s, testTask)); string(state.Value) != `"***"` || len(l.Entries) > 0 {
+			f.Errorf("the state is %s, and the entries are %v", state.Value, l.Entries)
+		}
+		for range 2 {
+			sweep(1)
+			if _, err := ReadState(ctx, f.s, testTask); err == nil || !strings.Contains(err.Error(), "--history-bytes") {
+				f.Errorf("after the eviction: %v", err)
+			}
+		}
+		must(0, f.s.Delete(ctx, task.HistoryBlockPath(0), coordinator.AnyVersion))
+		if n := sweep(1000); n != 0 {
+			f.Errorf("%d journals after the task has left the history", n)
 		}
 	})
 }

@@ -190,14 +190,17 @@ func (w *Writer) Apply(ctx context.Context, s *coordinator.Session, r journal.Re
 	case string(w.Mask.Bytes([]byte(names))) != names:
 		return reply, journal.Refusef("the name contains the value of a secret, and names are not private: choose another name")
 	}
-	if r.Begin && r.IsAnnounced() {
+	switch {
+	case r.Kind == journal.Publish:
+		reply.Entry, err = w.publish(ctx, s, r.Value)
+	case r.Begin && r.IsAnnounced():
 		reply.Entry, err = w.announce(ctx, s, r.Key, r.Cancel)
-	} else if r.Begin || r.IsWait() {
+	case r.Begin || r.IsWait():
 		err = w.transact(func() (err error) {
 			reply, err = w.tryWait(ctx, s, r)
 			return err
 		})
-	} else {
+	default:
 		reply, err = w.storeOutcome(ctx, s, r)
 	}
 	if err == nil && reply.Blob != "" && reply.Value == nil && reply.Done {

@@ -81,6 +81,7 @@ Job = TypedDict("Job", {
     "queue": 'str',
     "replay": NotRequired['bool'],
     "retries": NotRequired['int'],
+    "retries_used": NotRequired['int'],
     "scheduled_at": NotRequired['str'],
     "secrets": NotRequired['dict[str, str]'],
     "step": NotRequired['str'],
