@@ -59,14 +59,8 @@ func newSchedule(name string, data []byte, stat coordinator.Stat, times int) Sch
 	if at.IsZero() {
 		at = stat.Mtime
 	}
-	if s.InGap(time.Now()) {
-		at = s.GapAfter
-	}
 	for range times {
-		at = table.Next(at)
-		if !at.IsZero() && !at.Before(s.GapBefore) && !at.After(s.Schedule.Last) { // the end of the gap
-			at = table.Next(s.Schedule.Last)
-		}
+		at, _ = s.Log.Next(table.Next, at)
 		if at.IsZero() {
 			break
 		}

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/mwqueue/mw/internal/records"
 )
 
 // A Schedule defines a recurring task, which the master submits at the times given by Cron. It is
@@ -44,11 +46,9 @@ type Schedule struct {
 	Skipped time.Time `json:"skipped,omitzero"` // the latest due time that was skipped because of the Overlap or Missed policy
 	Error   string    `json:"error,omitempty"`  // why no task could be submitted for the due time in the Last field
 
-	// GapAfter and GapBefore are the exclusive bounds of the due times that the master has most recently
-	// passed over, after an outage or a forward step of the clock. If the clock returns into the gap, the
-	// master processes those times, and advances GapAfter instead of Last.
-	GapAfter  time.Time `json:"gap_after,omitzero"`
-	GapBefore time.Time `json:"gap_before,omitzero"` // see GapAfter
+	// Log records which due times have run and which were missed. The master never submits a task for a due time
+	// that the log shows as run, even if Last is earlier.
+	Log *records.ScheduleLog `json:"log,omitempty"`
 
 	// Earlier lists the runs before Task that may be unfinished, oldest first. Clients maintain it when
 	// they queue runs, and the Overlap policy applies to all of them. With that policy, a client clears Task in the
@@ -118,12 +118,8 @@ func (s Schedule) Validate() error {
 
 // Update encodes s for [ParseSchedule], preserving any unknown fields of the old data.
 func (s Schedule) Update(old []byte) []byte {
-	return updateJSON(old, s, "cron", "zone", "spec", "overlap", "missed", "jitter", "paused", "last", "task", "skipped", "error", "earlier",
-		"gap_after", "gap_before")
+	return updateJSON(old, s, "cron", "zone", "spec", "overlap", "missed", "jitter", "paused", "last", "task", "skipped", "error", "earlier", "log")
 }
-
-// InGap reports whether the clock has been set back to a time before the end of the schedule's gap.
-func (s Schedule) InGap(now time.Time) bool { return now.Before(s.GapBefore) }
 
 // TaskOf returns the encoded spec for one run of the schedule. The argument is the schedule's name,
 // which also becomes the task's name if the spec has none.

@@ -68,21 +68,13 @@ func newSchedule(s submit.Schedule) Schedule {
 		v.State = SchedulePaused
 	case len(s.Next) == 0:
 		v.State = ScheduleNever
-	case processedUntil(s.Schedule, now).After(now.Add(time.Minute)): // The margin allows for a server clock that is slightly ahead.
-		v.State, v.PausedUntil = SchedulePaused, processedUntil(s.Schedule, now).UTC()
+	case v.Last.After(now.Add(time.Minute)): // The margin allows for a server clock that is slightly ahead.
+		v.State, v.PausedUntil = SchedulePaused, v.Last
 	}
 	if s.Last.ID != "" {
 		v.Task = new(NewTask(s.Last, now))
 	}
 	return v
-}
-
-// processedUntil returns the time after which a schedule continues.
-func processedUntil(s task.Schedule, now time.Time) time.Time {
-	if s.InGap(now) && s.GapAfter.Before(s.GapBefore) {
-		return s.GapAfter
-	}
-	return s.Last
 }
 
 // Schedules lists the schedules.
@@ -135,8 +127,7 @@ func (d Direct) storeSchedule(ctx context.Context, name string, s task.Schedule)
 	}
 	before, existed, err := d.client.SetSchedule(ctx, name, func(stored *task.Schedule, _ bool) error {
 		retime(stored, s.Cron, s.Zone)
-		s.Last, s.Paused, s.Task, s.Earlier = stored.Last, stored.Paused, stored.Task, stored.Earlier
-		s.GapAfter, s.GapBefore = stored.GapAfter, stored.GapBefore
+		s.Last, s.Paused, s.Task, s.Earlier, s.Log = stored.Last, stored.Paused, stored.Task, stored.Earlier, stored.Log
 		*stored = s
 		return nil
 	})
@@ -186,16 +177,8 @@ func (d Direct) Reschedule(ctx context.Context, name string, t Timing) error {
 func (d Direct) PauseSchedule(ctx context.Context, name string, duration time.Duration) error {
 	err := d.updateSchedule(ctx, name, func(s *task.Schedule) error {
 		s.Paused = duration == 0
-		if s.Paused {
-			return nil
-		}
-		// Mark all scheduled times until the end of the pause as processed.
-		until := time.Now().Add(duration)
-		if s.InGap(time.Now()) {
-			s.GapAfter = until
-		}
-		if !s.InGap(time.Now()) || until.After(s.Last) {
-			s.Last = until
+		if !s.Paused {
+			s.Last = time.Now().Add(duration) // Mark all scheduled times until the end of the pause as processed.
 		}
 		return nil
 	})
@@ -209,11 +192,7 @@ func (d Direct) PauseSchedule(ctx context.Context, name string, duration time.Du
 // ResumeSchedule ends a pause. Runs that fell into the pause do not count as missed.
 func (d Direct) ResumeSchedule(ctx context.Context, name string) error {
 	err := d.updateSchedule(ctx, name, func(s *task.Schedule) error {
-		switch now := time.Now(); {
-		case !s.Paused && !processedUntil(*s, now).After(now):
-		case s.InGap(now):
-			s.Paused, s.GapAfter = false, now
-		default:
+		if s.Paused || s.Last.After(time.Now()) {
 			s.Paused, s.Last = false, time.Time{}
 		}
 		return nil

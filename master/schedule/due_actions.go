@@ -3,6 +3,7 @@ package schedule
 import (
 	"time"
 
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -64,11 +65,16 @@ func (e *entry) step(now time.Time) (Step, bool) {
 		}
 		return Step{Kind: Name, Record: r, Task: e.made, Zxid: e.Zxid}, true
 	}
-	if e.usesGap && !r.InGap(now) {
-		e.startAfterLast()
+	if e.mayBeAhead && r.Last.After(now) {
+		return e.rewind(now), true
+	}
+	if e.mayBeAhead { // The caller has not noticed the step yet, so a rewind would look like an outage.
+		e.mayBeAhead = false
 		return Step{}, false
 	}
-	due := e.next // the earliest time at which the occurrence could have been handled
+	until := r.Log.OpenUntil(e.next, now)
+	latest := e.table.Last(e.base, until) // the last due occurrence that directly follows the next one
+	due := e.next                         // the earliest time at which the occurrence could have been handled
 	if r.Overlap != "" && r.Task != "" {
 		switch {
 		case !e.looked:
@@ -79,7 +85,7 @@ func (e *entry) step(now time.Time) (Step, bool) {
 			}
 		case r.Overlap == task.OverlapSkip:
 			e.looked = false
-			return e.pass(e.table.Last(e.base(), now), now), true
+			return e.pass(latest), true
 		case r.Overlap == task.OverlapReplace && e.cancelled != r.Task:
 			return Step{Kind: Cancel, Record: r, Task: r.Task}, true
 		default:
@@ -88,51 +94,57 @@ func (e *entry) step(now time.Time) (Step, bool) {
 			return Step{}, false
 		}
 	}
-	at := e.next
-	switch late := now.Sub(due) > missedAfter; {
+	late := now.Sub(due) > missedAfter
+	following, _ := r.Log.Next(e.table.Next, latest)
+	switch {
+	case late && !following.IsZero() && !following.After(now): // The outage spans occurrences that have run.
+		return e.pass(latest), true
+	case late && r.Missed == task.MissedSkip && now.Sub(latest) > missedAfter:
+		return e.pass(latest), true
 	case late && r.Missed == task.MissedSkip:
-		return e.pass(e.lastMissed(now), now), true
+		return e.pass(e.before(latest)), true
 	case late, r.Overlap == task.OverlapQueue, r.Overlap == task.OverlapReplace:
-		at = e.table.Last(e.base(), now) // one task covers all due occurrences
+		return e.submit(latest), true // one task covers all due occurrences
 	}
-	r = e.handled(at, at, now)
+	return e.submit(e.next), true
+}
+
+// before returns the unhandled occurrence before the given one, or the zero time if there is none.
+func (e *entry) before(at time.Time) time.Time { return e.table.Last(e.base, at.Add(-time.Nanosecond)) }
+
+// submit returns a step that creates the task of an occurrence. Any unhandled occurrences before it are missed.
+func (e *entry) submit(at time.Time) Step {
+	r, previous := e.record, e.base
+	if at.After(e.next) {
+		previous = e.before(at)
+		r.Log = e.logMissed(previous)
+	}
+	r.Last, r.Log = at, r.Log.WithRun(previous, at)
 	r.Task, r.Earlier, r.Error = "", "", ""
-	if r.Skipped.Equal(r.Last) { // in a gap; see entry.lacksTaskID
+	if !r.Skipped.Before(at) { // The clock was set back; see also entry.lacksTaskID.
 		r.Skipped = time.Time{}
 	}
-	return Step{Kind: Submit, Record: r, Spec: r.RunAt(e.name, at.In(e.table.Zone()))}, true
+	return Step{Kind: Submit, Record: r, Spec: r.RunAt(e.name, at.In(e.table.Zone()))}
 }
 
-// handled returns the record in which all occurrences up to the time "until" are handled. Those before
-// "unusedBefore" have created no task.
-func (e *entry) handled(until, unusedBefore, now time.Time) task.Schedule {
+// pass returns a step that skips all occurrences up to the given one.
+func (e *entry) pass(last time.Time) Step {
 	r := e.record
-	if e.usesGap {
-		r.GapAfter = until
-		return r
-	}
-	if now.Sub(e.next) > missedAfter && e.next.Before(unusedBefore) {
-		r.GapAfter, r.GapBefore = e.base(), unusedBefore
-	}
-	r.Last = until
-	return r
+	r.Last, r.Skipped, r.Log = last, last, e.logMissed(last)
+	return Step{Kind: Pass, Record: r}
 }
 
-// lastMissed returns the latest occurrence that an outage has made obsolete. That is every due
-// occurrence, except for the most recent if it is not late.
-func (e *entry) lastMissed(now time.Time) time.Time {
-	last := e.table.Last(e.base(), now)
-	if now.Sub(last) > missedAfter {
-		return last
-	}
-	return e.table.Last(e.base(), last.Add(-time.Nanosecond))
+// logMissed returns the log in which all unhandled occurrences up to the given one are missed.
+func (e *entry) logMissed(last time.Time) *records.ScheduleLog {
+	r := e.record
+	series := records.MissedSeries{After: e.base, Before: e.table.Next(last), Cron: r.Cron, Zone: r.Zone}
+	return r.Log.WithMissed(series, e.next, last)
 }
 
-// pass returns a step that skips all occurrences up to the given time.
-func (e *entry) pass(until, now time.Time) Step {
-	r := e.handled(until, until.Add(time.Nanosecond), now)
-	if !e.usesGap {
-		r.Skipped = until
-	}
+// rewind returns a step that makes the schedule follow a clock that was set back.
+func (e *entry) rewind(now time.Time) Step {
+	r := e.record
+	r.Log = r.Log.Rewound(now)
+	r.Last = r.Log.Last
 	return Step{Kind: Pass, Record: r}
 }

@@ -3,7 +3,9 @@ package schedule
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -18,7 +20,8 @@ type sim struct {
 	state   State
 	tasks   int
 	ended   map[task.ID]time.Time
-	created []string // a log of submitted occurrences and other steps
+	created []string    // a log of submitted occurrences and other steps
+	runs    []time.Time // the scheduled times of all tasks
 }
 
 func newSim(t *testing.T, record task.Schedule) *sim {
@@ -63,9 +66,13 @@ func (s *sim) step(until ...Kind) {
 				continue
 			case Submit:
 				s.tasks++
-				s.created = append(s.created, s.handled(step.Record))
+				spec, _ := task.ParseSpec(step.Spec)
+				s.runs = append(s.runs, spec.ScheduledAt)
+				s.created = append(s.created, spec.ScheduledAt.Format(time.TimeOnly))
 			case Pass:
-				s.created = append(s.created, "pass "+s.handled(step.Record))
+				if step.Record.Skipped.Equal(step.Record.Last) {
+					s.created = append(s.created, "pass "+step.Record.Last.Format(time.TimeOnly))
+				}
 			case Name:
 				step.Record.Task = task.Seq(s.tasks).TaskID()
 			case Cancel:
@@ -85,12 +92,14 @@ func (s *sim) step(until ...Kind) {
 	}
 }
 
-// handled returns the time of day of the occurrence that a step's record has handled.
-func (s *sim) handled(r task.Schedule) string {
-	if before, _ := task.ParseSchedule(s.state.Data); r.Last.Equal(before.Last) {
-		return r.GapAfter.Format("15:04:05")
+// setClock steps the clock. The master then starts a new term, in which no timestamp is in the future.
+func (s *sim) setClock(by time.Duration) {
+	s.now = s.now.Add(by)
+	if s.state.Changed.After(s.now) {
+		s.state.Changed = s.now
 	}
-	return r.Last.Format("15:04:05")
+	s.takeover()
+	s.step()
 }
 
 // until advances the simulated time, second by second, to the given time of day.
@@ -178,6 +187,100 @@ func TestClockIsSetBack(t *testing.T) {
 		s.until("04:35:00")
 		s.want(want.oneHourLater...)
 	}
+}
+
+// The clock jumps forward twice. After its correction, only the times that have run are omitted.
+func TestClockJumpsTwice(t *testing.T) {
+	for name, steps := range map[string][]time.Duration{
+		"further":            {2 * time.Hour, 2 * time.Hour, -4 * time.Hour},
+		"after a correction": {2 * time.Hour, -2 * time.Hour, 4 * time.Hour, -4 * time.Hour},
+		"less far":           {4 * time.Hour, -4 * time.Hour, 2 * time.Hour, -2 * time.Hour},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSim(t, task.Schedule{Cron: "0 * * * *"})
+			s.until("03:30:00")
+			for _, by := range steps {
+				s.setClock(by)
+			}
+			s.created = slices.DeleteFunc(s.created, func(step string) bool { return strings.HasPrefix(step, "pass") })
+			slices.Sort(s.created)
+			s.want("05:00:00", "07:00:00")
+			s.until("08:30:00")
+			s.want("04:00:00", "06:00:00", "08:00:00")
+		})
+	}
+}
+
+// The master writes a schedule after a correction that it has not noticed yet. The missed times do not run early.
+func TestCorrectionIsNoticedLate(t *testing.T) {
+	s := newSim(t, task.Schedule{Cron: "0 * * * *"})
+	s.setClock(4 * time.Hour)
+	s.want("07:00:00")
+	s.state.Changed = s.now.Add(-4 * time.Hour)
+	s.takeover()
+	s.until("07:01:00")
+	s.want()
+	s.setClock(-4 * time.Hour)
+	s.until("04:00:00")
+	s.want("04:00:00")
+}
+
+// Whatever the clock and the user do, no occurrence runs twice, and the schedule recovers.
+func TestNoOccurrenceRunsTwice(t *testing.T) {
+	policies := []task.Schedule{{}, {Missed: task.MissedSkip}, {Overlap: task.OverlapSkip}, {Overlap: task.OverlapQueue}}
+	for seed := range 60 {
+		random := rand.New(rand.NewPCG(uint64(seed), 0))
+		record := policies[seed%len(policies)]
+		record.Cron = []string{"*/10 * * * *", "@every 10m"}[random.IntN(2)]
+		s := newSim(t, record)
+		wait := func(minutes int) {
+			for range minutes {
+				s.now = s.now.Add(time.Minute)
+				s.ended[task.Seq(s.tasks).TaskID()] = s.now
+				s.step()
+			}
+		}
+		for range 40 {
+			switch r, _ := task.ParseSchedule(s.state.Data); random.IntN(4) {
+			case 0: // a timed pause, which a resume ends
+				r.Last = s.now.Add(time.Hour)
+				s.change(r)
+				r.Last = time.Time{}
+				s.change(r)
+			case 1:
+				wait(random.IntN(30))
+			default:
+				s.setClock(time.Duration(random.IntN(241)-120) * time.Minute)
+			}
+		}
+		s.setClock(slices.MaxFunc(s.runs, time.Time.Compare).Sub(s.now))
+		s.created = nil
+		wait(30)
+		if len(s.created) < 3 {
+			t.Errorf("seed %d: the last 30 minutes had only the runs %q", seed, s.created)
+		}
+		slices.SortFunc(s.runs, time.Time.Compare)
+		if all := len(s.runs); len(slices.CompactFunc(s.runs, time.Time.Equal)) != all {
+			t.Errorf("seed %d: an occurrence ran twice", seed)
+		}
+	}
+}
+
+// Many short gaps on a wrong clock neither enlarge the log, nor hide the long gap that the step has caused.
+func TestLogIsBounded(t *testing.T) {
+	s := newSim(t, task.Schedule{Cron: "0 * * * *"})
+	s.until("04:30:00")
+	s.setClock(24 * time.Hour)
+	for range 100 {
+		s.setClock(2 * time.Hour)
+	}
+	if r, _ := task.ParseSchedule(s.state.Data); len(r.Log.Ran) > 16 || len(r.Log.Missed) > 16 {
+		t.Errorf("the log has %d and %d entries", len(r.Log.Ran), len(r.Log.Missed))
+	}
+	s.created = nil
+	s.setClock(-224 * time.Hour)
+	s.until("06:30:00")
+	s.want("05:00:00", "06:00:00")
 }
 
 func TestOverlap(t *testing.T) {

@@ -12,7 +12,7 @@
 // # Steps
 //
 //	Submit   update the schedule · create the task    an occurrence is due
-//	Pass     update the schedule                      an occurrence is skipped
+//	Pass     update the schedule                      an occurrence is skipped, or the clock was set back
 //	Name     update the schedule                      records the created task's ID
 //	Look     read whether the last task has finished  the schedule has an overlap policy
 //	Cancel   submit a request to cancel that task     the next task replaces it
@@ -29,12 +29,12 @@
 //
 // # Clock steps
 //
-// A forward step of the clock looks like an outage. The schedule records the occurrences that it has
-// passed over as its gap. If the clock is then corrected, the schedule works through the gap, and
-// continues after the last occurrence that it handled while the clock was wrong.
+// A forward step of the clock looks like an outage. After a step back, the schedule's position
+// follows the clock, and the schedule's log excludes the occurrences that have already run.
 package schedule
 
 import (
+	"cmp"
 	"container/heap"
 	"time"
 
@@ -46,6 +46,9 @@ import (
 const (
 	// missedAfter is the delay after which an occurrence counts as missed.
 	missedAfter = 2 * time.Minute
+
+	// minRewind is the smallest step back of the clock that a schedule follows. After a smaller step, it waits.
+	minRewind = time.Minute
 
 	// errorPause is the retry delay after a failed step.
 	errorPause = 15 * time.Second
@@ -69,7 +72,7 @@ type State struct {
 	Data    []byte    // the znode's data
 	Version int32     // the data version
 	Zxid    int64     // zxid of the last modification
-	Changed time.Time // time of the last modification, on ZooKeeper's clock
+	Changed time.Time // time of the last modification, on ZooKeeper's clock; the present if that time is in the future
 }
 
 // An entry is the state of one schedule.
@@ -79,8 +82,9 @@ type entry struct {
 	record task.Schedule
 	table  *timetable.Table // nil if the schedule is invalid or paused
 
-	usesGap bool // the next occurrence is in the record's gap
+	mayBeAhead bool // the clock may have been set back since the master last advanced the schedule
 
+	base  time.Time // the time up to which all occurrences have been handled
 	next  time.Time // the first unhandled occurrence; zero if there is none
 	wake  time.Time // when to plan a step for the next occurrence
 	pause time.Time // end of the retry delay after a failed step
@@ -107,7 +111,7 @@ func (b *Book) Set(name string, s State) error {
 	}
 	defer b.reschedule(e)
 	before := e.record.Task
-	e.State, e.table, e.next, e.notFound = s, nil, time.Time{}, false
+	e.State, e.table, e.next, e.notFound, e.mayBeAhead = s, nil, time.Time{}, false, false
 	record, err := task.ParseSchedule(s.Data)
 	if e.record = record; record.Task != before {
 		e.looked, e.ended = false, time.Time{}
@@ -123,33 +127,11 @@ func (b *Book) Set(name string, s State) error {
 		return err
 	}
 	e.table = table
-	e.startAfterLast()
-	if record.GapAfter.IsZero() {
-		return nil
-	}
-	// Only Book.Steps knows the time, so it decides whether the gap is in the past.
-	if next := table.Next(record.GapAfter); !next.IsZero() && next.Before(record.GapBefore) {
-		e.usesGap, e.next, e.wake = true, next, next
-	}
-	return nil
-}
-
-// startAfterLast chooses the next occurrence without regard to the gap.
-func (e *entry) startAfterLast() {
-	e.usesGap = false
-	e.next = e.table.Next(e.base())
+	e.next, e.base = record.Log.Next(table.Next, cmp.Or(record.Last, s.Changed))
 	e.wake = e.next
-}
-
-// base returns the time up to which all occurrences have been handled.
-func (e *entry) base() time.Time {
-	switch {
-	case e.usesGap:
-		return e.record.GapAfter
-	case e.record.Last.IsZero():
-		return e.Changed
-	}
-	return e.record.Last
+	// A future position that a client has written is a timed pause.
+	e.mayBeAhead = record.Log != nil && record.Log.Last.Equal(record.Last) && record.Last.Sub(s.Changed) > minRewind
+	return nil
 }
 
 // Remove removes a deleted schedule.
@@ -170,7 +152,7 @@ func (b *Book) Len() int { return len(b.entries) }
 func (e *entry) nextWake() time.Time {
 	at := e.wake
 	switch {
-	case e.lacksTaskID():
+	case e.lacksTaskID(), e.mayBeAhead:
 		at = e.Changed
 	case e.table == nil || e.next.IsZero():
 		return time.Time{}

@@ -42,6 +42,8 @@ type steppedCluster struct {
 	endpoints map[string]*zktest.Listener // the HTTP listeners, by address
 	outcomes  chan error                  // Each attempt of the handler "step" returns one value from it.
 	drain     chan struct{}               // Closing it makes the worker exit after its running attempts.
+
+	clockError atomic.Int64 // how far the server's clock is ahead, as a time.Duration
 }
 
 // A namedListener is an in-memory listener with its own address.
@@ -60,7 +62,8 @@ func startSteppedCluster(t *testing.T, changes ...func(*master.Config)) *stepped
 		t: t, outcomes: make(chan error), drain: make(chan struct{}), endpoints: make(map[string]*zktest.Listener),
 		service: coordinator.Config{Servers: []string{"server:1"}, Dial: listener.Dial, SessionTimeout: time.Hour},
 	}
-	c.run(must(zkserver.NewMemory(zkserver.Config{Listener: listener})).Run)
+	now := func() time.Time { return time.Now().Add(time.Duration(c.clockError.Load())) }
+	c.run(must(zkserver.NewMemory(zkserver.Config{Listener: listener, Now: now})).Run)
 	cfg := master.Config{Coordinator: c.service, Listener: c.listen("master:1"), Retention: retention}
 	for _, change := range changes {
 		change(&cfg)
