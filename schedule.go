@@ -35,6 +35,19 @@ func NoOverlap() Option {
 	}}
 }
 
+// RunMissed makes a schedule submit a task for every time that an outage has missed, oldest first. By
+// default, one task covers them all. Together with [NoOverlap], each run waits for the previous run, and none is
+// skipped. It is valid only in [Kind.Schedule] and [Workflow.Schedule].
+func RunMissed() Option {
+	return Option{func(s *settings) error {
+		if s.schedule == nil {
+			return errors.New("RunMissed is valid only in Schedule")
+		}
+		s.schedule.Missed = task.MissedAll
+		return nil
+	}}
+}
+
 // ErrNoSchedule means that no schedule has the given name.
 var ErrNoSchedule = submit.ErrNoSchedule
 
@@ -60,6 +73,9 @@ func (c *Client) setSchedule(ctx context.Context, name string, times Times, sche
 		if schedule.Zone, err = hostinfo.ZoneName(times.zone, time.Now()); err != nil {
 			return fmt.Errorf("mw: schedule %s: %w: use time.LoadLocation", name, err)
 		}
+	}
+	if schedule.Missed == task.MissedAll && schedule.Overlap != "" {
+		schedule.Overlap = task.OverlapQueue
 	}
 	schedule.Spec = task.Inline(spec.WithRequires().Encode())
 	if _, err := c.conn.Queue(ctx).PutSchedule(ctx, name, schedule); err != nil {

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -133,13 +134,11 @@ func (c *cronRunner) execute(ctx context.Context, step schedule.Step) func(*sche
 // rejects the task, it records the error instead.
 func (c *cronRunner) submit(ctx context.Context, step schedule.Step) (*schedule.State, task.ID, error) {
 	if err := checkCounter(ctx, c.s); err != nil {
-		step.Record.Error = err.Error()
-		return c.write(ctx, step, step.Record)
+		return c.refuse(ctx, step, err)
 	}
 	spec, _ := task.ParseSpec(step.Spec) // the schedule has been validated
 	if err := checkRoom(ctx, c.s, spec); errors.Is(err, errNoRoom) {
-		step.Record.Error = err.Error()
-		return c.write(ctx, step, step.Record)
+		return c.refuse(ctx, step, err)
 	} else if err != nil {
 		return nil, "", err
 	}
@@ -154,8 +153,23 @@ func (c *cronRunner) submit(ctx context.Context, step schedule.Step) (*schedule.
 		return state, made, err
 	}
 	c.log.Warn().Str("schedule", step.Name).Err(err).Msg("cannot create the task of a schedule")
-	step.Record.Error = err.Error()
-	return c.write(ctx, step, step.Record)
+	return c.refuse(ctx, step, err)
+}
+
+// refuse records why an occurrence has no task. A schedule that must run every occurrence keeps the occurrence, and
+// the step fails, so that it is planned again.
+func (c *cronRunner) refuse(ctx context.Context, step schedule.Step, cause error) (*schedule.State, task.ID, error) {
+	if step.Record.Missed != task.MissedAll {
+		step.Record.Error = cause.Error()
+		return c.write(ctx, step, step.Record)
+	}
+	r, _ := task.ParseSchedule(step.Old) // the schedule has been validated
+	if r.Last.IsZero() {                 // The position is the znode's modification time, which a write would move.
+		return nil, "", cause
+	}
+	r.Error = cause.Error()
+	state, _, err := c.write(ctx, step, r)
+	return state, "", cmp.Or(err, cause)
 }
 
 // createRunOps returns the operations that create a schedule's task, given its spec and the spec's encoding.

@@ -67,6 +67,32 @@ func TestScheduleSurvivesFailover(t *testing.T) {
 	})
 }
 
+// After an outage, each missed time runs once and in order, although the master changes during the catch-up.
+func TestScheduleRunsAllMissedTimes(t *testing.T) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
+		first := q.master(inMemory)
+		q.leads(first)
+		q.schedule("s", `{"cron":"*/10 * * * *","missed":"all","overlap":"queue","spec":"true"}`)
+		first.stop()
+		time.Sleep(45 * time.Minute)
+		second := q.master(inMemory)
+		time.Sleep(time.Minute)
+		q.children(task.TasksPath, 1)
+		second.stop()
+		q.master(inMemory)
+		q.worker("w1", 2).work()
+		time.Sleep(time.Minute)
+		q.children(task.TasksPath, 4)
+		for i := range 4 {
+			data, _, err := q.s.Get(q.t.Context(), task.Path(task.Seq(i).TaskID()))
+			q.must(err)
+			if spec, _ := task.ParseSpec(data); spec.ScheduledAt.Minute() != 10*(i+1) {
+				t.Errorf("run %d is for %s", i, spec.ScheduledAt)
+			}
+		}
+	})
+}
+
 // A partitioned master does not duplicate the tasks that its successor creates.
 func TestScheduleOfAMasterThatFallsSilent(t *testing.T) {
 	inBubble(t, func(q *cluster, link *faultyLink) {

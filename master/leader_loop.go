@@ -39,11 +39,12 @@ const (
 // A leader holds a master's state for one term.
 type leader struct {
 	*candidate
-	term    *coordinator.Term
-	clock   *serviceClock
-	writer  writer
-	history *history.History // used by one goroutine at a time
-	log     zerolog.Logger
+	term      *coordinator.Term
+	clock     *serviceClock
+	writer    writer
+	upstreams *upstreamCache
+	history   *history.History // used by one goroutine at a time
+	log       zerolog.Logger
 
 	ready    []board.Move     // moves that are planned, but not sent yet
 	writing  int              // multis in flight
@@ -92,6 +93,7 @@ func (c *candidate) lead(ctx context.Context, term *coordinator.Term) error {
 
 		completions: make(map[board.Unit]completionWatch),
 
+		upstreams:  newUpstreamCache(c.s, c.updates),
 		departures: make(departures),
 		usages:     make(chan []byte, 1),
 		hooks:      make(chan []byte, 1),

@@ -214,3 +214,22 @@ func TestTokenUsersCannotBypassWaitingLimits(t *testing.T) {
 		}
 	})
 }
+
+func TestFullOwnerDelaysAScheduleThatRunsAllTimes(t *testing.T) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
+		c, alice := q.openClient(), caller.With(q.t.Context(), caller.Identity{Name: "alice", Verified: true})
+		q.leads(q.master(inMemory))
+		q.must(c.SetOwnerLimits(q.t.Context(), "alice", limits.Owner{MaxWaiting: new(3)}))
+		s, err := c.SealSchedule(alice, "s", task.Schedule{Cron: "* * * * *", Missed: task.MissedAll, Spec: "true"})
+		q.must(err)
+		q.schedule("s", string(s.Update(nil)))
+		time.Sleep(10*time.Minute + time.Second)
+		q.children(task.TasksPath, 3)
+		if why := q.scheduled("s").Error; !strings.Contains(why, "owner alice has no room") {
+			q.t.Errorf("the schedule's error is %q, want a full owner", why)
+		}
+		q.must(c.SetOwnerLimits(q.t.Context(), "alice", limits.Owner{MaxWaiting: new(100)}))
+		time.Sleep(30 * time.Second)
+		q.children(task.TasksPath, 10)
+	})
+}

@@ -25,6 +25,8 @@ type jobRunner struct {
 	term    *coordinator.Term
 	retries *lookup.Finder
 	servers []string // the addresses of ZooKeeper, through which the blob store may be routed
+
+	upstream *upstreamWait // the job fills it in if its workflow must wait for another schedule
 }
 
 // incompleteRecheck is how often the master checks whether a client has abandoned a workflow.
@@ -33,7 +35,8 @@ const incompleteRecheck = time.Minute
 // startJobs runs each job in a goroutine that ends with ctx.
 func (l *leader) startJobs(ctx context.Context, jobs []board.Job) {
 	for _, job := range jobs {
-		runner, f := jobRunner{l.s, l.term, &l.writer.retries.finder, l.m.cfg.Coordinator.Servers}, &watcher{s: l.s, updates: l.updates}
+		runner := jobRunner{l.s, l.term, &l.writer.retries.finder, l.m.cfg.Coordinator.Servers, &upstreamWait{cache: l.upstreams}}
+		f := &watcher{s: l.s, updates: l.updates}
 		l.wg.Go(func() {
 			result := runner.run(ctx, job)
 			l.clock.relyOn(ctx, result.Deadline)
@@ -41,7 +44,9 @@ func (l *leader) startJobs(ctx context.Context, jobs []board.Job) {
 			if result.Incomplete {
 				waiting, stop := context.WithTimeout(ctx, incompleteRecheck)
 				defer stop()
-				if _, err := l.s.AwaitThenRead(waiting, coordinator.ReadData(workflow.ManifestPath(job.Unit.ID()))); err != nil {
+				if runner.upstream.names != nil {
+					runner.upstream.awaitChange(waiting)
+				} else if _, err := l.s.AwaitThenRead(waiting, coordinator.ReadData(workflow.ManifestPath(job.Unit.ID()))); err != nil {
 					<-waiting.Done()
 				}
 				f.send(ctx, func(b *board.Board) { b.RepeatJob(job) })
@@ -89,23 +94,43 @@ func (j jobRunner) advance(ctx context.Context, job board.Job) (board.JobResult,
 		return j.fanOut(ctx, id, spec, data)
 	case spec.Workflow == nil:
 		return board.JobResult{}, nil
+	case manifest.Err != nil && len(spec.Workflow.Plan) == 0 && job.Stop == "" && !job.Held:
+		return awaitClient(spec, data.Stat.Ctime), nil
+	}
+	upstreamMet, err := j.upstreamSuccess(ctx, job, spec, data.Stat.Ctime)
+	switch {
+	case errors.Is(err, errNoUpstream):
+		result := ending(task.StatusFailed, "%v", err)
+		result.Attempt.Steps = manifest.Bytes
+		return result, nil
+	case err != nil:
+		return board.JobResult{}, err
+	case upstreamMet.IsZero() && job.Stop == "":
+		return board.JobResult{Incomplete: true}, nil
 	case manifest.Err == nil:
 		m, err := workflow.ParseManifest(manifest.Bytes)
 		if err != nil {
 			return ending(task.StatusFailed, "%v", err), nil
 		}
-		return j.supervise(ctx, job, spec, m, laterOf(manifest.Stat.Ctime, spec.Starts(data.Stat.Ctime)))
+		var ready time.Time
+		if !upstreamMet.IsZero() {
+			ready = laterOf(upstreamMet, laterOf(manifest.Stat.Ctime, spec.Starts(data.Stat.Ctime)))
+		}
+		return j.supervise(ctx, job, spec, m, ready)
 	case job.Stop != "":
 		return ending(job.Stop, ""), nil
 	case job.Held:
 		return board.JobResult{Incomplete: true}, nil
-	case len(spec.Workflow.Plan) > 0:
-		return j.createSteps(ctx, job, spec)
 	}
-	if limit := submitTimeout(spec); time.Since(data.Stat.Ctime) > limit {
-		return ending(task.StatusExpired, "its client did not submit all steps within %v", limit), nil
+	return j.createSteps(ctx, job, spec)
+}
+
+// awaitClient returns the result for a workflow whose client has not created all steps.
+func awaitClient(spec task.Spec, submitted time.Time) board.JobResult {
+	if limit := submitTimeout(spec); time.Since(submitted) > limit {
+		return ending(task.StatusExpired, "its client did not submit all steps within %v", limit)
 	}
-	return board.JobResult{Incomplete: true}, nil
+	return board.JobResult{Incomplete: true}
 }
 
 // submitTimeout returns how long a client may take to create a workflow's steps. Only a client with

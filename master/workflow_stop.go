@@ -18,6 +18,7 @@ import (
 
 // supervise returns the tasks that a workflow must wait for, or else its final state. It applies the workflow's
 // timeout and its finally steps. The ready parameter is the time at which the steps existed and the workflow's start time had come.
+// It is zero if the workflow stops while it waits for another schedule.
 func (j jobRunner) supervise(ctx context.Context, job board.Job, spec task.Spec, m workflow.Manifest, ready time.Time) (board.JobResult, error) {
 	result, steps, succeeded, err := j.examineSteps(ctx, job, m)
 	result.HasAlert = spec.OnFailure != nil
@@ -86,6 +87,9 @@ func (j jobRunner) conclude(ctx context.Context, job board.Job, spec task.Spec, 
 // startTime returns when a workflow was ready and its dependencies were met, or the zero time if they are not
 // met. Every master derives the same time.
 func (j jobRunner) startTime(ctx context.Context, spec task.Spec, start time.Time) (time.Time, error) {
+	if start.IsZero() {
+		return start, nil
+	}
 	for _, a := range spec.Before() {
 		f, err := j.loadTask(ctx, a.Task)
 		isMet := a.If.MetBy(f.Status) || f.Spec.Tolerates(f.Status)

@@ -173,6 +173,11 @@ func (c *Client) SetSchedule(ctx context.Context, name string, change func(s *ta
 				return err
 			}
 		}
+		if !now.Paused && now.Missed == task.MissedAll {
+			if _, err := c.core().CheckMasterSupports(ctx, s, []string{records.MissedAllCapability}); err != nil {
+				return err
+			}
+		}
 		spec, _ := task.ParseSpec([]byte(now.Spec))
 		if !now.Paused && now.Spec != before.Spec { // An older master would fail every run.
 			if _, err := c.core().CheckMasterSupports(ctx, s, spec.Requires); err != nil {

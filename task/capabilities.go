@@ -26,6 +26,7 @@ var otherCapabilities = [...]string{
 	records.PreemptionCapability,
 	"declare_dead", // see package inventory
 	records.PauseCapability,
+	records.MissedAllCapability,
 	"messages", "durable", // see package journal
 	"behind_older", // see Spec.BehindOlder; no spec lists it, so that older workers run such tasks
 	"mark_start",   // see Assignment.MarkStart

@@ -39,6 +39,7 @@ var fieldCapabilities = [...]string{
 	"held_with",
 	"step_rules",
 	"item_variables",
+	"after_schedules",
 	"inserted_params",
 	"transfer",
 	"order",
@@ -140,6 +141,9 @@ func (s *Spec) requireForFields() {
 	}
 	if s.needsItemVariables() {
 		s.require("item_variables")
+	}
+	if len(s.AfterSchedules) > 0 {
+		s.require("after_schedules")
 	}
 	if s.Workflow != nil && len(s.Workflow.Inserted) > 0 {
 		s.require("inserted_params")

@@ -28,7 +28,8 @@ type Schedule struct {
 	Overlap string `json:"overlap,omitempty"`
 
 	// Missed is the policy for runs that had no active master within 2 minutes of their due time. [MissedRunOnce],
-	// the default, submits one task for all of them, and [MissedSkip] submits none.
+	// the default, submits one task for all of them, and [MissedSkip] submits none. [MissedAll] submits a task for
+	// every due time, also with [OverlapQueue]. It needs the capability "missed_all".
 	Missed string `json:"missed,omitempty"`
 
 	// Jitter delays the start of each run by a pseudo-random time of up to this duration, at most one day. It needs
@@ -67,6 +68,7 @@ const (
 const (
 	MissedRunOnce = "run_once" // submit one task for all missed runs
 	MissedSkip    = "skip"     // submit no task for missed runs
+	MissedAll     = "all"      // submit one task for each missed run, oldest first
 )
 
 const (
@@ -104,8 +106,10 @@ func (s Schedule) Validate() error {
 	switch {
 	case s.Overlap != "" && s.Overlap != OverlapSkip && s.Overlap != OverlapQueue && s.Overlap != OverlapReplace:
 		return fmt.Errorf("task: schedule: overlap is %.40q, must be skip, queue or replace", s.Overlap)
-	case s.Missed != "" && s.Missed != MissedRunOnce && s.Missed != MissedSkip:
-		return fmt.Errorf("task: schedule: missed is %.40q, must be run_once or skip", s.Missed)
+	case s.Missed != "" && s.Missed != MissedRunOnce && s.Missed != MissedSkip && s.Missed != MissedAll:
+		return fmt.Errorf("task: schedule: missed is %.40q, must be run_once, skip or all", s.Missed)
+	case s.Missed == MissedAll && s.Overlap != "" && s.Overlap != OverlapQueue:
+		return fmt.Errorf("task: schedule: overlap %s would drop the runs that missed all submits: use overlap queue", s.Overlap)
 	case len(s.Spec) > MaxScheduled:
 		return fmt.Errorf("task: schedule: the spec takes %d bytes, but at most %d are allowed", len(s.Spec), MaxScheduled)
 	}

@@ -39,6 +39,24 @@ func (s Schedule) Runs() []ID {
 	return append(s.Earlier.IDs(), s.Task)
 }
 
+// maxAfterSchedules limits [Spec].AfterSchedules.
+const maxAfterSchedules = 32
+
+func (s *Spec) validateAfterSchedules() error {
+	switch n := len(s.AfterSchedules); {
+	case n > 0 && s.Workflow == nil:
+		return errors.New("task: spec: only a whole workflow can wait for a schedule")
+	case n > maxAfterSchedules:
+		return fmt.Errorf("task: spec: the workflow waits for %d schedules, but at most %d are allowed", n, maxAfterSchedules)
+	}
+	for _, name := range s.AfterSchedules {
+		if err := CheckSchedule(name); err != nil {
+			return fmt.Errorf("task: spec: after: %w", err)
+		}
+	}
+	return nil
+}
+
 // validateRuns checks the jitter, and that every run can create the steps of the given spec.
 func (s Schedule) validateRuns(spec Spec) error {
 	switch {

@@ -144,6 +144,11 @@ type Spec struct {
 	// dependencies.
 	After []After `json:"after,omitempty"`
 
+	// AfterSchedules names schedules that a workflow depends on. Its steps start when the latest due time of each
+	// schedule, at or before ScheduledAt or else the submit, has succeeded. If one of the schedules does not exist, the
+	// workflow fails.
+	AfterSchedules []string `json:"after_schedules,omitempty"`
+
 	// Behind lists further tasks that must finish first, in any state. They pass no results or files.
 	// A queued run of a schedule lists the runs before its predecessor, and a singleton lists the
 	// earlier singletons that After lacks. Older masters ignore it. The list holds numbers and ranges, as in
@@ -475,7 +480,7 @@ func (s Spec) Validate() error {
 			return fmt.Errorf("task: spec: %w", err)
 		}
 	}
-	if err := cmp.Or(s.validateOwner(), s.validateLabels(), s.validateWebhook(), s.validateInputs(), s.validateInterpreter(), s.validateImage(), s.validateNodes(), s.validateGPUShare(), s.validateEnv(), s.validateSecrets(), s.validateSignal(), s.validateAfter(), s.validateHeldWith(), s.validateRequires(), s.validateRetries(), s.validateHooks(), s.validateNeeds(), s.validateStart(), s.validateArray(), s.validateWorkflow(), s.validateStepRules(), s.validateVersion(), s.validateMaxMemory(), s.validateDebounce(), s.validateOrderKey()); err != nil {
+	if err := cmp.Or(s.validateOwner(), s.validateLabels(), s.validateWebhook(), s.validateInputs(), s.validateInterpreter(), s.validateImage(), s.validateNodes(), s.validateGPUShare(), s.validateEnv(), s.validateSecrets(), s.validateSignal(), s.validateAfter(), s.validateAfterSchedules(), s.validateHeldWith(), s.validateRequires(), s.validateRetries(), s.validateHooks(), s.validateNeeds(), s.validateStart(), s.validateArray(), s.validateWorkflow(), s.validateStepRules(), s.validateVersion(), s.validateMaxMemory(), s.validateDebounce(), s.validateOrderKey()); err != nil {
 		return err
 	}
 	return s.validateText()

@@ -20,6 +20,7 @@ func (s *Spec) isSimple() bool {
 		s.Depth == 0 &&
 		s.Needs == nil &&
 		s.After == nil &&
+		s.AfterSchedules == nil &&
 		!s.Singleton &&
 		s.Requires == nil &&
 		s.Debounce == nil &&

@@ -68,7 +68,7 @@ func fieldEnum(key, description string) []string {
 	case "api.ScheduleRequest.overlap", "ops.Timing.overlap", "ops.ScheduleStatus.overlap":
 		return enumOf("", task.OverlapSkip, task.OverlapQueue, task.OverlapReplace) // Empty means the default.
 	case "api.ScheduleRequest.missed", "ops.Timing.missed", "ops.ScheduleStatus.missed":
-		return enumOf("", task.MissedRunOnce, task.MissedSkip)
+		return enumOf("", task.MissedRunOnce, task.MissedSkip, task.MissedAll)
 	case "blobstore.StoreAccess.state":
 		return enumOf(blobstore.StateOK, blobstore.StateFull, blobstore.StateUnwritable, blobstore.StateMissing,
 			blobstore.StateUnavailable, blobstore.StateUnknown)

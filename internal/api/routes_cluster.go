@@ -212,7 +212,7 @@ type ScheduleRequest struct {
 	Cron     string       `json:"cron" doc:"A cron expression, or a text such as @every 10m."`
 	Zone     string       `json:"zone,omitempty" doc:"An IANA time zone. Default: UTC."`
 	Overlap  string       `json:"overlap,omitempty" doc:"What happens while the previous task is unfinished: skip, queue or replace."`
-	Missed   string       `json:"missed,omitempty" doc:"What happens to overdue runs: run_once or skip."`
+	Missed   string       `json:"missed,omitempty" doc:"What happens to overdue runs: run_once, skip or all."`
 	Jitter   Duration     `json:"jitter,omitempty" doc:"Delay each run by a random time of up to this duration."`
 	Workflow *Workflow    `json:"workflow,omitempty"` // The workflow that each run submits.
 	Task     *TaskRequest `json:"task,omitempty"`     // The task that each run submits.

@@ -54,7 +54,7 @@ type Workflow struct {
 	Debouncing
 	Lineage
 
-	After     List   `json:"after,omitempty" doc:"Start after these tasks have succeeded: IDs, key=K or name=NAME."`
+	After     List   `json:"after,omitempty" doc:"Start after these tasks have succeeded: IDs, key=K or name=NAME. schedule=NAME waits for that schedule's latest time."`
 	OnFailure string `json:"on-failure,omitempty" doc:"A command line that is submitted if the workflow fails."`
 	OnSuccess string `json:"on-success,omitempty" doc:"A command line that is submitted if the workflow succeeds."`
 

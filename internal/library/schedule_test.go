@@ -34,6 +34,11 @@ func TestScheduleKeepsLargeArgumentsAndEarlierRuns(t *testing.T) {
 		if want := task.NewIDList(first.ID()); s.Earlier != want {
 			t.Errorf("%s: earlier runs = %q, want %q", name, s.Earlier, want)
 		}
+
+		c.expect("<nil>")(kind.Schedule(ctx, client, name, yearly, "small", mw.RunMissed(), mw.NoOverlap()))
+		if s = orPanic(stored.Schedule(ctx, name)); s.Missed != task.MissedAll || s.Overlap != task.OverlapQueue {
+			t.Errorf("%s: missed = %q and overlap = %q, want all and queue", name, s.Missed, s.Overlap)
+		}
 	}
 }
 

@@ -14,6 +14,7 @@ func CloneSpec(s task.Spec) task.Spec {
 	s.Argv = slices.Clone(s.Argv)
 	s.Needs = maps.Clone(s.Needs)
 	s.After = slices.Clone(s.After)
+	s.AfterSchedules = slices.Clone(s.AfterSchedules)
 	s.Requires = slices.Clone(s.Requires)
 	s.RunWith = slices.Clone(s.RunWith)
 	s.ItemIn = slices.Clone(s.ItemIn)

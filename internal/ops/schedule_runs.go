@@ -169,10 +169,7 @@ func (r *runSearch) start(ctx context.Context, owner string) error {
 		if err != nil {
 			return err
 		}
-		run := lookup.NewPastRun(t.ID, &t.Spec, "")
-		if !t.Ended.IsZero() {
-			run.Status = task.Status(t.State)
-		}
+		run := pastRunOf(t)
 		if run.Status != "" && run.Status != task.StatusDone {
 			r.unsuccessful[run.At.Unix()] = append(r.unsuccessful[run.At.Unix()], t.ID)
 		}
@@ -184,6 +181,13 @@ func (r *runSearch) start(ctx context.Context, owner string) error {
 		r.runs.Expired, err = lookup.ReadPastRuns(ctx, s, r.schedule)
 	}
 	return err
+}
+
+func pastRunOf(t Task) lookup.PastRun {
+	if t.Ended.IsZero() {
+		return lookup.NewPastRun(t.ID, &t.Spec, "")
+	}
+	return lookup.NewPastRun(t.ID, &t.Spec, task.Status(t.State))
 }
 
 // refresh adds the runs that were submitted since the last search. They count as unfinished, so that concurrent

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -49,6 +50,8 @@ type Schedule struct {
 	Task        *Task     `json:"task,omitempty"` // The most recent task, or the run that has resumed or retried it.
 	// The steps of the stored workflow. Lists omit them, and only the owner and administrators receive them.
 	Steps []StoredStep `json:"steps,omitempty"`
+	// The latest 100 scheduled times for which the master submitted no task, newest first. Lists omit them.
+	MissedTimes []time.Time `json:"missed_times,omitempty"`
 }
 
 func newSchedule(s submit.Schedule) Schedule {
@@ -60,6 +63,9 @@ func newSchedule(s submit.Schedule) Schedule {
 			Next: views(s.Next, time.Time.UTC), Last: s.Schedule.Last.UTC(), Skipped: s.Skipped.UTC(), Error: s.Error,
 		},
 		State: ScheduleActive, Spec: withoutPlan(spec), Command: workflow.CommandText(spec),
+	}
+	if spec.Workflow != nil {
+		v.Spec.Workflow.Inserted = spec.Workflow.Inserted
 	}
 	switch {
 	case s.Err != nil:
@@ -106,7 +112,18 @@ func (d Direct) Schedule(ctx context.Context, name string) (Schedule, error) {
 	if spec, invalid := task.ParseSpec([]byte(s.Spec)); invalid == nil && s.Err == nil {
 		v.Steps = storedSteps(spec)
 	}
+	if err == nil {
+		v.MissedTimes, err = d.missedTimes(ctx, s)
+	}
 	return v, err
+}
+
+// ScheduleView returns the view of a valid schedule that is not stored, with its steps.
+func ScheduleView(name string, s task.Schedule) Schedule {
+	v := newSchedule(submit.Schedule{Name: name, Schedule: s})
+	spec, _ := task.ParseSpec([]byte(s.Spec))
+	v.Steps = storedSteps(spec)
+	return v
 }
 
 // PutSchedule creates or replaces a schedule. If the schedule is paused, it stays paused.
@@ -119,6 +136,9 @@ func (d Direct) PutSchedule(ctx context.Context, name string, s task.Schedule) (
 func (d Direct) storeSchedule(ctx context.Context, name string, s task.Schedule) (replaced *Schedule, err error) {
 	s = s.WithOwner(d.client.Caller(ctx).Owner(s.Owner()))
 	spec, _ := task.ParseSpec([]byte(s.Spec)) // SetSchedule rejects an invalid spec.
+	if err := CheckUpstreams(name, spec); err != nil {
+		return nil, err
+	}
 	if _, err := d.client.Blobs().Retain(ctx, spec); err != nil {
 		return nil, err
 	}
@@ -137,10 +157,17 @@ func (d Direct) storeSchedule(ctx context.Context, name string, s task.Schedule)
 	sameTimes := before.Cron == s.Cron && before.Zone == s.Zone
 	sameRules := before.Overlap == s.Overlap && before.Missed == s.Missed && before.Jitter == s.Jitter
 	if err == nil && existed && !(sameSpec && sameTimes && sameRules) {
-		replaced = new(newSchedule(submit.Schedule{Name: name, Schedule: before}))
-		replaced.Steps = storedSteps(old)
+		replaced = new(ScheduleView(name, before))
 	}
 	return replaced, err
+}
+
+// CheckUpstreams refuses a schedule whose runs would wait for themselves.
+func CheckUpstreams(name string, spec task.Spec) error {
+	if slices.Contains(spec.AfterSchedules, name) {
+		return InvalidError("the schedule " + name + " cannot wait for itself; to wait for its previous run, use overlap queue or an order key")
+	}
+	return nil
 }
 
 // retime sets a schedule's cron expression and time zone. If either changes, the schedule restarts
@@ -168,7 +195,10 @@ func (d Direct) Reschedule(ctx context.Context, name string, t Timing) error {
 		setIf(&s.Overlap, t.Overlap)
 		setIf(&s.Missed, t.Missed)
 		setIf(&s.Jitter, t.Jitter)
-		return s.Validate()
+		if err := s.Validate(); err != nil {
+			return InvalidError(err.Error())
+		}
+		return nil
 	})
 	return d.audit(ctx, err, "cron add", name, settingsText(t))
 }

@@ -6,6 +6,10 @@ import (
 	"time"
 )
 
+// MissedAllCapability is the capability of masters to submit every missed run. A master without it treats such a
+// schedule as invalid.
+const MissedAllCapability = "missed_all"
+
 // A ScheduleLog records what the master has done with the due times of a schedule. It keeps a due time from running
 // twice after the clock was set back, whatever a client does to the schedule's position. A nil log is empty. The
 // methods do not modify the log.

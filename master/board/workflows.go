@@ -59,7 +59,8 @@ type Job struct {
 type JobResult struct {
 	Err error
 
-	// Incomplete is true if a client is still creating the workflow's steps. The caller must call
+	// Incomplete is true if a client is still creating the workflow's steps, or if the workflow waits for another
+	// schedule. The caller must call
 	// [Board.RepeatJob] when that may have changed.
 	Incomplete bool
 

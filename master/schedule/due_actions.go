@@ -97,6 +97,7 @@ func (e *entry) step(now time.Time) (Step, bool) {
 	late := now.Sub(due) > missedAfter
 	following, _ := r.Log.Next(e.table.Next, latest)
 	switch {
+	case r.Missed == task.MissedAll:
 	case late && !following.IsZero() && !following.After(now): // The outage spans occurrences that have run.
 		return e.pass(latest), true
 	case late && r.Missed == task.MissedSkip && now.Sub(latest) > missedAfter:

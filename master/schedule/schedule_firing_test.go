@@ -153,6 +153,8 @@ func TestMissedTimes(t *testing.T) {
 		{"0 * * * *", task.MissedSkip, []string{"04:00:00"}},
 		{"30 3 * * *", "", []string{"03:30:00"}},
 		{"30 3 * * *", task.MissedSkip, []string{"pass 03:30:00"}},
+		{"*/20 * * * *", task.MissedAll, []string{"03:20:00", "03:40:00", "04:00:00"}},
+		{"@every 25m", task.MissedAll, []string{"03:25:00", "03:50:00"}},
 		{"@every 25m", "", []string{"03:50:00"}},
 	} {
 		s := newSim(t, task.Schedule{Cron: tt.cron, Missed: tt.missed})
@@ -227,7 +229,7 @@ func TestCorrectionIsNoticedLate(t *testing.T) {
 
 // Whatever the clock and the user do, no occurrence runs twice, and the schedule recovers.
 func TestNoOccurrenceRunsTwice(t *testing.T) {
-	policies := []task.Schedule{{}, {Missed: task.MissedSkip}, {Overlap: task.OverlapSkip}, {Overlap: task.OverlapQueue}}
+	policies := []task.Schedule{{}, {Missed: task.MissedSkip}, {Overlap: task.OverlapSkip}, {Overlap: task.OverlapQueue}, {Missed: task.MissedAll}}
 	for seed := range 60 {
 		random := rand.New(rand.NewPCG(uint64(seed), 0))
 		record := policies[seed%len(policies)]
@@ -300,6 +302,31 @@ func TestOverlap(t *testing.T) {
 		s.until("03:04:30") // the second task is still running
 		s.want(tt.want...)
 	}
+}
+
+// With overlap "queue", missed runs start one at a time, and no time is merged, even across a failover.
+func TestMissedRunsQueueUp(t *testing.T) {
+	s := newSim(t, task.Schedule{Cron: "*/20 * * * *", Overlap: task.OverlapQueue, Missed: task.MissedAll})
+	s.setClock(time.Hour)
+	for _, want := range []string{"03:20:00", "03:40:00", "04:00:00", "04:20:00", "04:40:00"} {
+		s.want(want)
+		s.now = s.now.Add(15 * time.Minute)
+		s.step()
+		s.want()
+		s.ended[task.Seq(s.tasks).TaskID()] = s.now
+		s.takeover()
+		s.step()
+	}
+}
+
+// A fast clock makes the times before it run early. They do not run again after the correction.
+func TestMissedRunsOfAFastClock(t *testing.T) {
+	s := newSim(t, task.Schedule{Cron: "0 * * * *", Missed: task.MissedAll})
+	s.setClock(3 * time.Hour)
+	s.want("04:00:00", "05:00:00", "06:00:00")
+	s.setClock(-3 * time.Hour)
+	s.until("07:30:00")
+	s.want("07:00:00")
 }
 
 // An occurrence that waited for the previous task does not count as missed, however long it waited.

@@ -25,7 +25,7 @@
 //
 // An occurrence is handled individually if a master is leading within two minutes of it, which is
 // enough for a failover. After a longer outage, all due occurrences are handled together, and
-// create at most one task.
+// create at most one task, unless the policy is [task.MissedAll].
 //
 // # Clock steps
 //

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
@@ -75,12 +76,21 @@ func (c *call) parseWorkflow(ctx context.Context, w api.Workflow, isScheduled bo
 		m.Spec.Name = cmp.Or(m.Spec.Name, name)
 		plan[i] = task.Step{Name: name, Spec: m.Spec, After: after, Values: m.Elements.Values, Chosen: workflow.Chosen(m.Elements.Chosen)}
 	}
+	var schedules []string
+	w.After = slices.DeleteFunc(w.After, func(reference string) bool {
+		name, isSchedule := strings.CutPrefix(reference, "schedule=")
+		if isSchedule {
+			schedules = append(schedules, name)
+		}
+		return isSchedule
+	})
 	m, _, err := c.parseStep(ctx, w.Options(), task.Spec{Version: x.version}, nil)
 	if err != nil {
 		return task.Spec{}, err
 	}
 	spec := m.Spec
 	spec.Workflow, spec.Handler, spec.Env = &task.Workflow{Params: spec.Env, Plan: plan}, "", nil
+	spec.AfterSchedules = schedules
 	if isScheduled {
 		spec.Workflow.Inserted = x.inserted
 	}

@@ -486,7 +486,7 @@ export interface SchedulePage {
 export interface ScheduleRequest {
   "cron": string;
   "jitter"?: string | number;
-  "missed"?: "" | "run_once" | "skip";
+  "missed"?: "" | "run_once" | "skip" | "all";
   "overlap"?: "" | "skip" | "queue" | "replace";
   "spec"?: TaskSpec;
   "task"?: TaskRequest;
@@ -1569,7 +1569,8 @@ export interface OpsSchedule {
   "error"?: string;
   "jitter"?: string | number;
   "last"?: string;
-  "missed"?: "" | "run_once" | "skip";
+  "missed"?: "" | "run_once" | "skip" | "all";
+  "missed_times"?: Array<string>;
   "name": string;
   "next": Array<string> | null;
   "overlap"?: "" | "skip" | "queue" | "replace";
@@ -1693,7 +1694,7 @@ export interface OpsTaskList {
 export interface OpsTiming {
   "cron": string;
   "jitter"?: string | number;
-  "missed"?: "" | "run_once" | "skip";
+  "missed"?: "" | "run_once" | "skip" | "all";
   "overlap"?: "" | "skip" | "queue" | "replace";
   "zone": string;
 }
@@ -2016,6 +2017,7 @@ export interface TaskSignal {
 
 export interface TaskSpec {
   "after"?: Array<TaskAfter>;
+  "after_schedules"?: Array<string>;
   "allow_failure"?: boolean;
   "argv"?: Array<string>;
   "array"?: TaskArray;

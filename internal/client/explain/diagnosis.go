@@ -51,6 +51,7 @@ type Outlook struct {
 	hasPlace   bool              // the master has responded
 	declined   map[string]string // the workers that have declined the task, with their reasons
 	incomplete task.ID           // the task or its workflow, if a client has not submitted all steps yet
+	upstream   *Reason           // why the task or its workflow waits for another schedule, or nil
 
 	occupants map[task.ID]placement.Occupant // replaces Others if the master has supplied the workers
 }
@@ -422,6 +423,9 @@ func (o *Outlook) demand() task.Demand {
 func (c *Diagnoser) readWorkflow(ctx context.Context, s *coordinator.Session, t taskstore.Snapshot, o *Outlook) error {
 	if len(o.After) > 0 && o.After[0].Spec.Workflow != nil && o.After[0].ID == o.Task.Spec.HeldWith {
 		m, err := client.ReadManifest(ctx, s, o.After[0].ID)
+		if err == nil {
+			o.upstream, err = readUpstream(ctx, s, o.After[0])
+		}
 		if o.incomplete = o.After[0].ID; len(m.IDs()) > 0 || len(o.After[0].Spec.Workflow.Plan) > 0 {
 			o.incomplete = ""
 			gate := Outlook{Task: o.After[0]}
@@ -439,7 +443,13 @@ func (c *Diagnoser) readWorkflow(ctx context.Context, s *coordinator.Session, t 
 	if len(m.IDs()) == 0 && len(o.Task.Spec.Workflow.Plan) == 0 {
 		o.incomplete = o.Task.ID
 	}
-	return cmp.Or(err, c.readUnfinished(ctx, s, o, m.IDs()))
+	if err == nil {
+		o.upstream, err = readUpstream(ctx, s, o.Task)
+	}
+	if err != nil || o.upstream != nil {
+		return err
+	}
+	return c.readUnfinished(ctx, s, o, m.IDs())
 }
 
 // awaited returns the unfinished dependencies, and the unfinished retries of the dependencies that must succeed.

@@ -72,6 +72,8 @@ func (o *Outlook) Reasons(now time.Time) (reasons []Reason) {
 	}
 	if o.incomplete != "" {
 		reasons = append(reasons, Reason{Obstacle: Behind, Text: incompleteGroupText(o.incomplete)})
+	} else if o.upstream != nil {
+		reasons = append(reasons, *o.upstream)
 	} else if len(o.After) > 0 {
 		reasons = append(reasons, o.dependencyReason())
 	}

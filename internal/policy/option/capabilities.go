@@ -69,6 +69,7 @@ var orderedCapabilities = []Capability{
 	{"held_with", `s.HeldWith != "" || s.Control == ControlStart`},
 	{"step_rules", "s.usesStepRules()"},
 	{"item_variables", "s.needsItemVariables()"},
+	{"after_schedules", "len(s.AfterSchedules) > 0"},
 	{"inserted_params", "s.Workflow != nil && len(s.Workflow.Inserted) > 0"},
 	{"transfer", "s.Inputs != nil && s.Inputs.Transfer"},
 	{"order", ""},

@@ -64,6 +64,7 @@ var otherFields = []Field{
 	{"Depth", Public | Ambient},
 	{"Needs", Public | Unsealed},
 	{"After", Public | Unsealed},
+	{"AfterSchedules", Public | RawText},
 	{"Singleton", Public | Unsealed | Ambient},
 	{"Requires", Public | Unsealed},
 	{"Debounce", Public | Unsealed | FirstRun}, // Submitting overwrites its references to other tasks.

@@ -72,7 +72,7 @@ class Schedules:
         *,
         zone: str = "UTC",
         overlap: Literal["skip", "queue", "replace"] | None = None,
-        missed: Literal["run_once", "skip"] | None = None,
+        missed: Literal["run_once", "skip", "all"] | None = None,
         jitter: Duration = 0,
     ) -> None:
         """Create or replace a schedule.

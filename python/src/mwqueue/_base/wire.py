@@ -288,7 +288,8 @@ OpsSchedule = TypedDict("OpsSchedule", {
     "error": NotRequired['str'],
     "jitter": NotRequired['str | float'],
     "last": NotRequired['str'],
-    "missed": NotRequired['Literal["", "run_once", "skip"]'],
+    "missed": NotRequired['Literal["", "run_once", "skip", "all"]'],
+    "missed_times": NotRequired['list[str]'],
     "name": 'str',
     "next": 'list[str] | None',
     "overlap": NotRequired['Literal["", "skip", "queue", "replace"]'],
@@ -502,6 +503,7 @@ TaskSignal = TypedDict("TaskSignal", {
 
 TaskSpec = TypedDict("TaskSpec", {
     "after": NotRequired['list[TaskAfter]'],
+    "after_schedules": NotRequired['list[str]'],
     "allow_failure": NotRequired['bool'],
     "argv": NotRequired['list[str]'],
     "array": NotRequired['TaskArray'],
