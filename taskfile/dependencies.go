@@ -58,6 +58,8 @@ func (r *parser) resolveDependencies(file *File) error {
 					t.After = append(t.After, Link{v.Field, before, v.At})
 				} else if Earlier(name) || hasParam(name) {
 					earlier = append(earlier, name)
+				} else if strings.HasPrefix(name, schedulePrefix) {
+					return v.At.errorf("%s of %s: only the whole workflow can wait for a schedule, with after at the top level", v.Field, t.Name)
 				} else {
 					return v.At.errorf("%s of %s: there is no task %.60q in this file%s", v.Field, t.Name, name, r.suggestion(name, names))
 				}

@@ -28,6 +28,7 @@ func (f Format) Encode(file *File) ([]byte, error) {
 	if file.Version != 0 {
 		root.Content = append(root.Content, textNode(versionField), plainNode(strconv.Itoa(file.Version)))
 	}
+	root.Content = append(root.Content, scheduleNodes(file)...)
 	if file.Key != "" {
 		root.Content = append(root.Content, textNode("key"), textNode(file.Key))
 	}

@@ -66,6 +66,9 @@ type File struct {
 
 	Version      int     // 2, or 0 for version 1
 	HookDefaults []Value // in version 2, the defaults that also apply to hooks
+
+	Schedule       []Value  // the fields of the top-level field "schedule"; only their names have been checked
+	AfterSchedules []string // the names of the schedules in the top-level field "after"
 }
 
 // A Task is one task in a workflow file. At most one of Shell, Argv and Payload is set. Shell and

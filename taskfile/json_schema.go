@@ -43,6 +43,7 @@ func (f Format) Schema() []byte {
 		top[name] = fields[name]
 	}
 	f.addVersions(schema, fields)
+	addScheduleFields(schema)
 	data, err := json.MarshalIndent(schema, "", "  ")
 	if err != nil {
 		panic(fmt.Sprintf("taskfile: schema: %v", err)) // the schema contains only plain JSON types

@@ -98,6 +98,8 @@ func syntaxError(data []byte, err error) error {
 			return Place{number, 1}.errorf("the line is a Markdown code fence: remove it")
 		case strings.Contains(line, noBreak):
 			return Place{Line: number}.errorf("the line has %s", noBreakText)
+		case bareCron().MatchString(line):
+			return Place{Line: number}.errorf("YAML cannot read a value that starts with * or @: write the cron expression in quotes")
 		}
 	}
 	return at.errorf("%s", text)
@@ -133,6 +135,8 @@ func (r *parser) file(root *yaml.Node) (*File, error) {
 			tasks = p.value
 		case descriptionField:
 			_, err = r.text(p.value, p.name)
+		case scheduleField, afterField:
+			err = r.scheduleValue(file, p)
 		case "params":
 			file.Params, err = r.value(Field{Name: "params", Kind: Pairs}, p.value)
 		default:
@@ -180,7 +184,7 @@ func (r *parser) file(root *yaml.Node) (*File, error) {
 func (r *parser) topLevelValue(file *File, p pair) error {
 	f, ok := r.field(p.name)
 	if !ok || !slices.Contains(r.TopLevel, p.name) {
-		names := append([]string{versionField, "tasks", "defaults", "params", "key", descriptionField}, r.TopLevel...)
+		names := append([]string{versionField, "tasks", "defaults", "params", "key", descriptionField, scheduleField, afterField}, r.TopLevel...)
 		return p.at.errorf("there is no field %.60q here%s; a file has %s", p.name, r.suggestion(p.name, names), strings.Join(names, ", "))
 	}
 	if err := r.checkVersion(p); err != nil {

@@ -194,6 +194,14 @@ func TestErrorsIncludePosition(t *testing.T) {
 		{"tasks:\n  M\xfcller: x", "2: the line is not UTF-8"},
 		{"PK\x03\x04", "the file is compressed"},
 		{"tasks: &t\n  <<: *t", "merged maps are nested too deeply"},
+		{"schedule: '@daily'\ntasks: {a: x}", `1:1: schedule at the top level needs "version: 2"`},
+		{"version: 2\nschedule: {zone: UTC}\ntasks: {a: x}", "2:11: schedule has no cron"},
+		{"version: 2\nschedule: {cron: '@daily', zon: UTC}\ntasks: {a: x}", "did you mean zone?"},
+		{"version: 2\nschedule: {cron: 0 2,14 * * *}\ntasks: {a: x}", "write the expression in quotes"},
+		{"version: 2\nschedule: {cron: */5 * * * *}\ntasks: {a: x}", "2: YAML cannot read a value that starts with * or @"},
+		{"version: 2\ntasks: {a: {run: x, after: schedule=b}}", "only the whole workflow can wait for a schedule"},
+		{"version: 2\nafter: ingest\ntasks: {a: x}", "want schedule=NAME"},
+		{"version: 2\nafter: schedule=a/b\ntasks: {a: x}", "invalid schedule name"},
 		{bomb, "the file is too large once its aliases are expanded"},
 	} {
 		_, err := format.Parse([]byte(tt.file))
@@ -224,6 +232,7 @@ func FuzzParse(f *testing.F) {
 	for _, seed := range []string{pipeline, `tasks: {"<<": {run: "~", name: "", dir: !!binary /w==}}`, "tasks: {a: {handler: h, run: {x: [1.5, 0x1F, ~, '\\e<', {}]}}, b: {handler: h}}", "key: 'yes'\ntasks: {a: ['', null]}", "tasks:\n  a: &a {run: x}\n  b: {<<: *a, env: {A: , '': b}}"} {
 		f.Add([]byte(seed))
 	}
+	f.Add([]byte("version: 2\nschedule: {cron: '* * * * *', jitter: 5}\nafter: [schedule=a, schedule=b]\ntasks: {a: x}"))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		file, err := format.Parse(data)
 		if err != nil {

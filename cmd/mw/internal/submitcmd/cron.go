@@ -26,7 +26,7 @@ func CronCommand() *cli.Command {
 		Name:  "cron",
 		Usage: "manage recurring tasks (cron schedules)",
 		UsageText: "mw cron [ls]\n   mw cron add NAME 'TIMES' [flags] -- PROGRAM [ARGUMENT]…\n   mw cron add NAME 'TIMES' [flags] 'COMMAND LINE'\n" +
-			"   mw cron add NAME 'TIMES' [flags] --file FILE\n   mw cron add NAME 'TIMES'\n   mw cron show|history|backfill|pause|resume|run|rm NAME\n   mw cron import FILE",
+			"   mw cron add NAME 'TIMES' [flags] --file FILE\n   mw cron add NAME 'TIMES'\n   mw cron show|history|backfill|pause|resume|run|rm NAME\n   mw cron apply FILE…\n   mw cron import FILE",
 		Description: `A schedule submits a task at each scheduled time. "mw ps --name NAME" lists
 these tasks. Schedules are stored in the coordination service and run by the
 active master. Each run submits exactly one task, even during a failover.
@@ -45,6 +45,7 @@ Examples:
 		Subcommands: []*cli.Command{
 			cmdline.ListCommand("cron", "list the schedules", connect.ListAction(listSchedules)),
 			cronAddCommand(),
+			cronApplyCommand(),
 			cronShowCommand(),
 			cronHistoryCommand(),
 			cronBackfillCommand(),

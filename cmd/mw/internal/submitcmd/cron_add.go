@@ -3,6 +3,7 @@ package submitcmd
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"os"
 	"slices"
@@ -59,7 +60,7 @@ func timingFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{Category: category, Name: "zone", Usage: "interpret TIMES in the time zone `ZONE`, such as Europe/Berlin", DefaultText: "this machine's time zone"},
 		&cli.StringFlag{Category: category, Name: "overlap", Usage: "what to do if the previous task has not finished: `RULE` is skip (omit this run), queue (start after that task) or replace (cancel that task first)", DefaultText: "both run"},
-		&cli.StringFlag{Category: category, Name: "missed", Usage: "how to handle runs that were missed while no master was active: `RULE` is run-once (submit one task for all missed runs) or skip", DefaultText: "run-once"},
+		&cli.StringFlag{Category: category, Name: "missed", Usage: "how to handle runs that were missed while no master was active: `RULE` is run-once (submit one task for all missed runs), all (submit each, oldest first) or skip", DefaultText: "run-once"},
 		&cli.DurationFlag{Category: category, Name: "jitter", Usage: "delay each run by a random time of up to `D`", DefaultText: "none"},
 	}
 }
@@ -105,7 +106,7 @@ func addSchedule(c *cli.Context) error {
 		return err
 	}
 	if before != nil {
-		console.Notef("replaced the existing schedule: %s %s", strings.TrimSpace(before.Cron+" "+before.Zone), before.Command)
+		console.Notef("replaced the existing schedule: %s %s", timesText(*before), before.Command)
 		after, err := client.Schedule(c.Context, first.name)
 		if err != nil {
 			return err
@@ -209,39 +210,51 @@ func parseTimes(c *cli.Context, first cronArgs, zone string) (s task.Schedule, e
 	if err := task.CheckSchedule(first.name); err != nil {
 		return s, cmdline.Usagef(c, "%v", err)
 	}
-	s = task.Schedule{Cron: strings.Join(strings.Fields(first.times), " "), Zone: c.String("zone"), Overlap: c.String("overlap")}
+	s = task.Schedule{
+		Cron: first.times, Zone: c.String("zone"), Overlap: c.String("overlap"), Missed: c.String("missed"), Jitter: task.Duration(c.Duration("jitter")),
+	}
+	if s, err = completeTimes(s, zone); err != nil {
+		return s, cmdline.Usagef(c, "%v", err)
+	}
+	return s, nil
+}
+
+// completeTimes checks the times and rules of a schedule as the user wrote them, and returns their stored form. The
+// zone parameter is the default time zone, or else "" for this machine's. The errors name the flags.
+func completeTimes(s task.Schedule, zone string) (_ task.Schedule, err error) {
+	s.Cron = strings.Join(strings.Fields(s.Cron), " ")
 	if s.Zone == "" && !strings.HasPrefix(s.Cron, "@every ") {
 		s.Zone = zone
 	}
 	if s.Zone == "" && !strings.HasPrefix(s.Cron, "@every ") {
 		if s.Zone, err = hostinfo.LocalZoneName(time.Now()); err != nil {
-			return s, cmdline.Usagef(c, "%v: pass --zone, such as Europe/Berlin", err)
+			return s, fmt.Errorf("%w: pass --zone, such as Europe/Berlin", err)
 		}
 	}
 	table, err := timetable.Parse(s.Cron, s.Zone)
 	if err != nil {
-		return s, cmdline.Usagef(c, "%v", err)
+		return s, err
 	}
 	if table.Next(time.Now()).IsZero() {
-		return s, cmdline.Usagef(c, "%q does not match any future time", s.Cron)
+		return s, fmt.Errorf("%q does not match any future time", s.Cron)
 	}
-	s.Jitter = task.Duration(c.Duration("jitter"))
 	for i, at := 0, table.Next(time.Now()); i < 10 && s.Jitter != 0; i++ {
 		next := table.Next(at)
 		if gap := next.Sub(at); s.Jitter < 0 || gap > 0 && time.Duration(s.Jitter) >= gap {
-			return s, cmdline.Usagef(c, "--jitter is %s, must be shorter than the time between two runs, and not negative", c.Duration("jitter"))
+			return s, fmt.Errorf("--jitter is %s, must be shorter than the time between two runs, and not negative", time.Duration(s.Jitter))
 		}
 		at = next
 	}
-	switch missed := c.String("missed"); missed {
-	case "", "run-once":
-	case task.MissedSkip:
-		s.Missed = missed
-	default:
-		return s, cmdline.Usagef(c, "--missed: got %q, want run-once or skip", missed)
+	if s.Missed == "run-once" {
+		s.Missed = ""
 	}
-	if !slices.Contains([]string{"", task.OverlapSkip, task.OverlapQueue, task.OverlapReplace}, s.Overlap) {
-		return s, cmdline.Usagef(c, "--overlap: got %q, want skip, queue or replace", s.Overlap)
+	switch {
+	case !slices.Contains([]string{"", task.MissedSkip, task.MissedAll}, s.Missed):
+		return s, fmt.Errorf("--missed: got %q, want run-once, all or skip", s.Missed)
+	case !slices.Contains([]string{"", task.OverlapSkip, task.OverlapQueue, task.OverlapReplace}, s.Overlap):
+		return s, fmt.Errorf("--overlap: got %q, want skip, queue or replace", s.Overlap)
+	case s.Missed == task.MissedAll && s.Overlap != "" && s.Overlap != task.OverlapQueue:
+		return s, fmt.Errorf("--overlap %s would drop the runs that --missed all submits: use --overlap queue", s.Overlap)
 	}
 	return s, nil
 }
@@ -281,10 +294,13 @@ func reschedule(c *cli.Context, first cronArgs) error {
 	if c.IsSet("jitter") {
 		timing.Jitter = &times.Jitter
 	}
-	if err := client.Reschedule(c.Context, first.name, timing); err != nil {
+	err = client.Reschedule(c.Context, first.name, timing)
+	if _, invalid := errors.AsType[ops.InvalidError](err); invalid {
+		return cmdline.Usagef(c, "%s", cmdline.ErrorText(err))
+	} else if err != nil {
 		return err
 	}
-	console.Notef("rescheduled %s, keeping its command and flags; the previous times were %s", first.name, strings.TrimSpace(before.Cron+" "+before.Zone))
+	console.Notef("rescheduled %s, keeping its command and flags; the previous times were %s", first.name, timesText(before))
 	return printSchedule(c, client, first.name)
 }
 

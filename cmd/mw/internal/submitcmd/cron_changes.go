@@ -1,6 +1,7 @@
 package submitcmd
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/option"
+	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -34,6 +36,88 @@ func replacedSettings(before, after ops.Schedule) (changes []string) {
 	}
 	return changes
 }
+
+// scheduleChanges describes every difference between the definitions of two schedules. The result is empty only if they
+// submit the same tasks at the same times.
+func scheduleChanges(before, after ops.Schedule) (changes []string) {
+	settingsOf := func(s ops.Schedule) map[string]setting {
+		settings := scheduleSettings(s)
+		settings["times"], settings["owner"] = setting{value: s.Cron}, setting{value: s.Owner}
+		return settings
+	}
+	compare := func(prefix string, before, after map[string]setting) {
+		changes = slices.Concat(changes, describeChanges(prefix, before, after), describeAdditions(prefix, before, after))
+	}
+	compare("", settingsOf(before), settingsOf(after))
+	steps := make(map[string]ops.StoredStep)
+	for _, step := range before.Steps {
+		steps[step.Name] = step
+	}
+	for _, step := range after.Steps {
+		if old, exists := steps[step.Name]; exists {
+			compare("step "+step.Name+": ", stepSettings(old), stepSettings(step))
+		} else {
+			changes = append(changes, "added step "+step.Name)
+		}
+		delete(steps, step.Name)
+	}
+	for _, name := range slices.Sorted(maps.Keys(steps)) {
+		changes = append(changes, "removed step "+name)
+	}
+	if len(changes) == 0 && !bytes.Equal(definitionOf(before), definitionOf(after)) {
+		return []string{"changed the workflow"}
+	}
+	return changes
+}
+
+// definitionOf encodes the task of a schedule without the fields that depend on who has stored it, and when.
+func definitionOf(s ops.Schedule) []byte {
+	steps := slices.Clone(s.Steps)
+	for i := range steps {
+		steps[i].Spec = comparableSpec(steps[i].Spec)
+	}
+	data, _ := json.Marshal([]any{comparableSpec(s.Spec), steps}) // The views are made for JSON.
+	return data
+}
+
+func comparableSpec(spec task.Spec) task.Spec {
+	spec = seal.Remove(spec).WithoutFileMetadata()
+	if spec.Inputs != nil {
+		spec.Inputs = new(*spec.Inputs)
+		spec.Inputs.Namespace = ""
+	}
+	spec.Owner, spec.Requires = "", nil
+	return spec
+}
+
+func stepSettings(step ops.StoredStep) map[string]setting {
+	settings := specSettings(step.Spec)
+	delete(settings, "name")
+	settings["run"] = setting{value: step.Command, isHidden: true}
+	for field, names := range step.After {
+		settings[field] = setting{value: strings.Join(names, ", ")}
+	}
+	if len(step.Items) > 0 {
+		settings["each"] = setting{value: fmt.Sprintf("%s", step.Items), isHidden: true}
+	}
+	return settings
+}
+
+func describeAdditions(prefix string, before, after map[string]setting) (changes []string) {
+	for _, name := range slices.Sorted(maps.Keys(after)) {
+		switch now := after[name]; {
+		case before[name].value != "" || now.value == "":
+		case now.isHidden:
+			changes = append(changes, fmt.Sprintf("%sadded %s", prefix, name))
+		default:
+			changes = append(changes, fmt.Sprintf("%sset %s to %s", prefix, name, console.Abbreviate(now.value, 100)))
+		}
+	}
+	return changes
+}
+
+// timesText formats a schedule's expression and time zone.
+func timesText(s ops.Schedule) string { return strings.TrimSpace(s.Cron + " " + s.Zone) }
 
 func describeChanges(prefix string, before, after map[string]setting) (changes []string) {
 	for _, name := range slices.Sorted(maps.Keys(before)) {
@@ -88,9 +172,10 @@ func specSettings(spec task.Spec) map[string]setting {
 			f.In(&spec).SetZero()
 		}
 	}
-	spec.Shell, spec.Argv, spec.Env, spec.Workflow, spec.Requires = "", nil, nil, nil, nil
+	settings["after schedule"] = setting{value: strings.Join(spec.AfterSchedules, ", ")}
+	spec.Shell, spec.Argv, spec.Env, spec.Workflow, spec.AfterSchedules = "", nil, nil, nil, nil
 	var fields map[string]json.RawMessage
-	_ = json.Unmarshal(spec.WithoutFileMetadata().Encode(), &fields) // a spec is a JSON object
+	_ = json.Unmarshal(comparableSpec(spec).Encode(), &fields) // a spec is a JSON object
 	for name, value := range fields {
 		isHidden := slices.Contains([]string{"stdin", "payload", "inputs", "encrypted_env", "on_success", "on_failure", "webhook"}, name)
 		settings[strings.ReplaceAll(name, "_", "-")] = setting{strings.Trim(string(value), `"`), isHidden}

@@ -47,7 +47,7 @@ func showSchedule(c *cli.Context, s ops.Schedule, now time.Time) error {
 	field := tw.Field
 	field("name", s.Name)
 	field("owner", console.Abbreviate(s.Owner, 70))
-	field("times", strings.TrimSpace(s.Cron+" "+s.Zone))
+	field("times", timesText(s))
 	field("broken", console.Abbreviate(brokenText(s), 400))
 	switch {
 	case s.Paused:
@@ -110,6 +110,10 @@ func specFields(spec task.Spec, field func(name, value string)) error {
 		field("script", fmt.Sprintf("%d bytes", len(spec.Stdin)))
 		spec.Stdin = nil
 	}
+	for _, name := range spec.AfterSchedules {
+		field("after", "schedule="+name)
+	}
+	spec.AfterSchedules = nil
 	field("queue", spec.Queue)
 	field("image", spec.Image)
 	field("needs", console.Abbreviate(spec.Needs.String(), 400))

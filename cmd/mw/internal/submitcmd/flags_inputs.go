@@ -73,6 +73,8 @@ type uploader struct {
 	scanner blobstore.InputScanner
 	store   *ops.StoreInfo      // nil until the first input
 	stored  map[blob.Ref]string // the namespace of each input that has been uploaded
+
+	hashOnly bool // paths get their digests, but are not uploaded
 }
 
 func newUploader(client ops.Queue) *uploader {
@@ -93,6 +95,7 @@ func uploadInputs(c *cli.Context, client ops.Queue, spec *task.Spec, e submit.El
 func (w *workflowFile) uploadInputs(c *cli.Context, client ops.Queue) error {
 	u := newUploader(client)
 	defer u.blobs.Close()
+	u.hashOnly = w.hashOnly
 	for i, t := range w.tasks {
 		step := &w.spec.Workflow.Plan[i]
 		err := checkInheritance(t.flags, step.Spec, step.After)
@@ -266,6 +269,10 @@ func (u *uploader) uploadPaths(c *cli.Context, in *task.Inputs, flag string, pat
 		console.Notef("%s is not a relative path below the current directory, so the task receives it as %s%s", renamed, name, advice)
 	}
 	in.Metadata = true
+	if u.hashOnly {
+		in.Namespace = "not-uploaded"
+		return string(set.Root.Ref), string(set.Digest), nil
+	}
 	ref, err = u.uploadSet(c.Context, in, set)
 	return ref, string(set.Digest), err
 }

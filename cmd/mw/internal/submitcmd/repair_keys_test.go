@@ -203,6 +203,7 @@ func TestRepairGeneratorKnowsEveryKey(t *testing.T) {
 			}
 		}
 	}
-	check("topLevelValues", topLevelValues, schema.Properties, "unknown: 1", "tasks")
+	// The keys for schedules change no step, and package integration of ops tests their repairs.
+	check("topLevelValues", topLevelValues, schema.Properties, "unknown: 1", "tasks", "schedule", "after")
 	check("stepValues", stepValues, schema.Definitions.Fields.Properties, "tasks: {a: {unknown: 1}}", append([]string{"run"}, uniqueKeys...)...)
 }

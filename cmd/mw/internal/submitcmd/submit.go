@@ -221,7 +221,7 @@ func submitTask(c *cli.Context) error {
 	}
 	if spec.AwaitsItems() {
 		signal.Stop(signals) // The first signal cancels ctx; the second kills the process.
-		return attachAll(c, client, []task.Step{{Name: cmp.Or(spec.Name, spec.Shell, programOf(spec)), Spec: spec}}, ops.WorkflowRef{Steps: []ops.Ref{canceller.Task}})
+		return attachAll(c, client, []task.Step{{Name: cmp.Or(spec.Name, spec.Shell, programOf(spec)), Spec: spec}}, ops.WorkflowRef{Steps: []ops.Ref{canceller.Task}}, false)
 	}
 	ref := canceller.Task
 	if err = attachSubmitted(ctx, signals, canceller, spec, c.Bool("follow")); err != nil && ref.Joined && c.IsSet("key") {

@@ -61,6 +61,9 @@ func submitFile(c *cli.Context) error {
 	if err := w.complete(c, client); err != nil {
 		return err
 	}
+	if len(w.file.Schedule) > 0 {
+		console.Notef(`running the workflow once; to schedule it, use "mw cron apply"`)
+	}
 	if c.Bool("id-only") { // An older master cannot provide an ID.
 		w.spec = w.spec.WithRequires()
 	}
@@ -92,12 +95,13 @@ func submitFile(c *cli.Context) error {
 	switch {
 	case c.Bool("detach"):
 		return detachAll(c, plan, ref)
-	case len(plan) == 1 && plan[0].Spec.Array == nil && !plan[0].Spec.AwaitsItems() && !slices.Contains(w.spec.Requires, workflow.RulesCapability):
+	case len(plan) == 1 && plan[0].Spec.Array == nil && !plan[0].Spec.AwaitsItems() && !slices.Contains(w.spec.Requires, workflow.RulesCapability) &&
+		len(w.spec.AfterSchedules) == 0:
 		canceller := &foreground.Canceller{Client: client, Task: ref.Steps[0], Joined: ref.Steps[0].Joined && plan[0].Spec.Unique}
 		return attachSubmitted(c.Context, signals, canceller, plan[0].Spec, false)
 	}
 	signal.Stop(signals) // The first signal cancels c.Context; the second kills the process.
-	return attachAll(c, client, plan, ref)
+	return attachAll(c, client, plan, ref, len(w.spec.AfterSchedules) > 0)
 }
 
 // joinedSteps returns the steps of a workflow that --unique has matched. They are marked as unique, so
@@ -146,11 +150,14 @@ func awaitSteps(ctx context.Context, client ops.Queue, id task.ID) ([]ops.Step, 
 
 // readFile reads and parses a workflow file. The name "-" means stdin.
 func readFile(c *cli.Context, format taskfile.Format, name string) (*taskfile.File, error) {
-	from := os.Stdin
+	from, flag := os.Stdin, ""
+	if c.IsSet("file") {
+		flag = "--file: "
+	}
 	if name != fromStdin {
 		f, err := os.Open(name)
 		if err != nil {
-			return nil, cmdline.Usagef(c, "--file: %v", err)
+			return nil, cmdline.Usagef(c, "%s%v", flag, err)
 		}
 		defer f.Close()
 		from = f
@@ -160,7 +167,7 @@ func readFile(c *cli.Context, format taskfile.Format, name string) (*taskfile.Fi
 		return nil, err
 	}
 	if err != nil {
-		return nil, cmdline.Usagef(c, "--file: %v", err)
+		return nil, cmdline.Usagef(c, "%s%v", flag, err)
 	}
 	file, err := format.Parse(data)
 	if err != nil && bytes.HasPrefix(data, []byte("#!")) {
@@ -306,8 +313,8 @@ func detachAll(c *cli.Context, plan []task.Step, w ops.WorkflowRef) error {
 
 // attachAll waits for a workflow's tasks in the foreground and prints each task's output when the
 // task finishes. The exit code comes from the first task that fails. A signal cancels c.Context, and with
-// it the tasks.
-func attachAll(c *cli.Context, client ops.Queue, plan []task.Step, w ops.WorkflowRef) error {
+// it the tasks. A workflow that awaits a schedule is cancelled as a whole, because it would keep waiting without its steps.
+func attachAll(c *cli.Context, client ops.Queue, plan []task.Step, w ops.WorkflowRef, awaitsSchedule bool) error {
 	ctx, end := context.WithCancelCause(c.Context)
 	defer end(nil)
 	defer console.IgnoreBrokenPipe()()
@@ -321,7 +328,7 @@ func attachAll(c *cli.Context, client ops.Queue, plan []task.Step, w ops.Workflo
 	for i, ref := range refs {
 		switch {
 		case ref.Joined && plan[i].Spec.Unique: // If --unique matched an existing task, a signal must not cancel that task.
-		case hasFinally: // The master chooses the steps to cancel.
+		case hasFinally, awaitsSchedule: // The master chooses the steps to cancel.
 			all.Expect(w.Ref)
 		default:
 			all.Expect(ref)

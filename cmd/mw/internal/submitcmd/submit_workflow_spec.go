@@ -37,6 +37,8 @@ type workflowFile struct {
 	keys  []string     // the idempotency keys before their expansion
 	flags *cli.Context // the flags that apply to the whole workflow
 
+	hashOnly bool // the inputs get their digests, but are not uploaded
+
 	params option.ParamExpander
 	warned int // the number of params.Warnings that have been printed
 }
@@ -67,7 +69,11 @@ func checkFlagsWithFile(c *cli.Context, allowed ...string) error {
 
 // readWorkflow reads the file that --file names.
 func readWorkflow(c *cli.Context) (*workflowFile, error) {
-	w, format := &workflowFile{name: c.String("file")}, taskFormat()
+	return readWorkflowFile(c, c.String("file"))
+}
+
+func readWorkflowFile(c *cli.Context, name string) (*workflowFile, error) {
+	w, format := &workflowFile{name: name}, taskFormat()
 	var err error
 	if w.file, err = readFile(c, format, w.name); err != nil {
 		return nil, err
@@ -98,6 +104,9 @@ func readWorkflow(c *cli.Context) (*workflowFile, error) {
 	}
 	w.spec.Workflow = &task.Workflow{Params: params, Plan: plan}
 	if err := w.readOptions(c, format); err != nil {
+		return nil, err
+	}
+	if err := w.readScheduleFields(c); err != nil {
 		return nil, err
 	}
 	w.warnUnusedShell()
@@ -262,7 +271,9 @@ func readParams(c *cli.Context, file *taskfile.File) (map[string]string, error) 
 		params[name] = value
 	}
 	for _, name := range slices.Sorted(maps.Keys(declared)) {
-		if _, ok := params[name]; !ok {
+		if _, ok := params[name]; !ok && c.Command.Name == "apply" {
+			return nil, cmdline.Usagef(c, "the parameter %s has no default, which a schedule's file must give it", name)
+		} else if !ok {
 			return nil, cmdline.Usagef(c, "the parameter %s has no default: pass --param %[1]s=VALUE", name)
 		}
 	}
@@ -293,6 +304,9 @@ func (w *workflowFile) complete(c *cli.Context, client ops.Queue) error {
 		if err := resolveDependencies(w.flags, client, &w.spec); err != nil {
 			return err
 		}
+	}
+	if err := w.checkUpstreams(c, client); err != nil {
+		return err
 	}
 	return w.uploadInputs(c, client)
 }
