@@ -54,3 +54,16 @@ func TestPlanRepeatsUndoneSetup(t *testing.T) {
 		}
 	}
 }
+
+func TestPlanKeepsSuccessesThatOutliveTheirSetup(t *testing.T) {
+	for undoneBy, want := range map[string]Action{"": ActionReuse, "unlock": ActionRun} {
+		plan := Plan([]Node{
+			{State: NodeSucceeded, UndoneBy: "unlock"},
+			{State: NodeSucceeded, UndoneBy: undoneBy, OutlivesSetup: true, After: []Edge{{Node: 0}}},
+			{State: NodeUnsuccessful, OutlivesSetup: true, After: []Edge{{Node: 1}}},
+		})
+		if plan[0].Action != ActionRun || plan[1].Action != want || !plan[2].NeedsSetup {
+			t.Errorf("undone by %q: got %+v, want %s for the second node", undoneBy, plan, want)
+		}
+	}
+}

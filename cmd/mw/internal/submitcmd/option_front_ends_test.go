@@ -107,7 +107,7 @@ func writeWorkflow(t *testing.T, text string) string {
 func workflowOf(t *testing.T, text string, flags ...string) (w *workflowFile, err error) {
 	path := writeWorkflow(t, text)
 	err = runAction(SubmitCommand(), append(flags, "--file", path), func(c *cli.Context) (err error) {
-		if err = checkFlagsWithFile(c, "file", "key"); err == nil {
+		if err = checkFlagsWithFile(c, "file", "key", "param"); err == nil {
 			w, err = readWorkflow(c)
 		}
 		return err

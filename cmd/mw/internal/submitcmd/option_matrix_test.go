@@ -90,6 +90,10 @@ func TestLongEveryOptionOnEveryKind(t *testing.T) {
 	kinds := map[string]settings{"single": nil, "element": {"array": "1-3"}, "fan-out": {"each-from": "7"}, "handler": {"handler": "call"}}
 	for _, o := range option.Table {
 		t.Run(o.Name, func(t *testing.T) {
+			if o.Is(option.Version2) {
+				checkVersion2(t, o, kinds)
+				return
+			}
 			for name, kind := range kinds {
 				checkKind(t, o, name, kind)
 			}
@@ -98,6 +102,25 @@ func TestLongEveryOptionOnEveryKind(t *testing.T) {
 			newCell(t, o, nil, changesFromFlags).check(t, "new value for a retry, flags", true)
 			newCell(t, o, nil, changesFromJSON).check(t, "new value for a retry, JSON", true)
 		})
+	}
+}
+
+// checkVersion2 checks an option that only the steps of version 2 have.
+func checkVersion2(t *testing.T, o option.Option, kinds map[string]settings) {
+	fromVersion2 := func(t *testing.T, s settings) (parsedTask, error) {
+		w, err := workflowOf(t, "version: 2\ntasks: {step: "+s.document()+", lock: ls}")
+		if err != nil {
+			return parsedTask{}, err
+		}
+		return parsedTask{Spec: w.spec.Workflow.Plan[0].Spec}, nil
+	}
+	for name, kind := range kinds {
+		newCell(t, o, kind, fromVersion2).after(asRetry).check(t, name+", version 2", true)
+		for front, parse := range frontEnds {
+			if newCell(t, o, kind, parse).err == nil {
+				t.Errorf("%s, %s: the option is accepted outside version 2", name, front)
+			}
+		}
 	}
 }
 

@@ -34,6 +34,12 @@ var topLevelValues = map[string]any{
 	"webhook": nil, // The generator computes this value.
 }
 
+// version2Values has a value for each key that only version 2 has, in a step or at the top level.
+var version2Values = map[string]any{"version": 2, "outputs": "*.out", "undoes": "list", "optional-secret": "UNSET=missing"}
+
+// version2StepKeys lists the keys of a step that are new in version 2, or that have other rules there.
+var version2StepKeys = []string{"outputs", "undoes", "optional-secret", "finally", "in", "each-from", "inherit-files", "shell"}
+
 // uniqueKeys lists the keys that require "unique". A step cannot have them.
 var uniqueKeys = []string{"debounce", "max-delay", "successor"}
 
@@ -59,6 +65,7 @@ func excludes(a, b string) bool {
 		"array": {"each", "each-from"}, "each": {"each-from"}, "skip-on": fanOutKeys, "nodes": fanOutKeys,
 		"after-each": {"finally", "inherit-files"}, "input": {"dir", "here"}, "inherit-files": {"dir", "here"},
 		"handler": {"script", "here", "input", "export"}, "max-mem": fanOutKeys, "order-key": fanOutKeys,
+		"outputs": {"dir", "here"},
 	}
 	isCommandOption := option.Find(b).Use&option.Command != 0
 	return slices.Contains(refused[a], b) || slices.Contains(option.Find(a).Unless, b) || a == "handler" && isCommandOption
@@ -109,7 +116,7 @@ const fileCount = 6
 // key shares a file with each other top-level key, and with each of the stepKeys.
 func coverKeyPairs(r *rand.Rand, stepKeys []string) []fileKeys {
 	files := make([]fileKeys, fileCount)
-	for i, step := range coverStepPairs(r, stepKeys) {
+	for i, step := range coverStepPairs(r, stepKeys, stepKeys) {
 		files[i%fileCount].steps = append(files[i%fileCount].steps, step)
 	}
 	var pairs []fileKeys
@@ -153,12 +160,34 @@ func placePair(r *rand.Rand, files []fileKeys, pair fileKeys) []fileKeys {
 	return files
 }
 
-// coverStepPairs returns the keys of as many steps as it takes for each valid pair of keys to share a step.
-func coverStepPairs(r *rand.Rand, all []string) (steps [][]string) {
+// coverVersion2 returns files of version 2 in which each of version2StepKeys shares a step with each other key.
+func coverVersion2(r *rand.Rand, stepKeys []string) []fileKeys {
+	files := make([]fileKeys, 2)
+	for i, omitted := range [][]string{{"key"}, append([]string{"unique"}, uniqueKeys...)} {
+		keys := slices.DeleteFunc(slices.Sorted(maps.Keys(topLevelValues)), func(key string) bool { return slices.Contains(omitted, key) })
+		files[i].topLevel = append(keys, "version", "optional-secret")
+	}
+	stepKeys = slices.DeleteFunc(withNew(stepKeys), func(key string) bool { return key == "script" })
+	for i, step := range coverStepPairs(r, stepKeys, version2StepKeys) {
+		if slices.Contains(step, "after-each") { // Version 2 refuses this pair.
+			step = slices.DeleteFunc(step, func(key string) bool { return key == "in" })
+		}
+		files[i%len(files)].steps = append(files[i%len(files)].steps, step)
+	}
+	return files
+}
+
+func withNew(stepKeys []string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(stepKeys, version2StepKeys))))
+}
+
+// coverStepPairs returns the keys of as many steps as it takes for each valid pair with one of the wanted keys to
+// share a step.
+func coverStepPairs(r *rand.Rand, all, wanted []string) (steps [][]string) {
 	var open [][]string
 	for i, a := range all {
 		for _, b := range all[:i] {
-			if withKeys(nil, a, b) != nil {
+			if withKeys(nil, a, b) != nil && (slices.Contains(wanted, a) || slices.Contains(wanted, b)) {
 				open = append(open, []string{a, b})
 			}
 		}
@@ -198,7 +227,7 @@ func TestRepairGeneratorKnowsEveryKey(t *testing.T) {
 			t.Fatalf("cannot list the keys for %s: %v", table, err)
 		}
 		for _, key := range slices.AppendSeq(keys, maps.Keys(inSchema)) {
-			if _, ok := generated[key]; !ok && !slices.Contains(others, key) {
+			if _, ok := generated[key]; !ok && !slices.Contains(others, key) && version2Values[key] == nil {
 				t.Errorf("add %s to %s", key, table)
 			}
 		}

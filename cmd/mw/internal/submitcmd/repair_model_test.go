@@ -1,6 +1,7 @@
 package submitcmd
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -24,7 +25,7 @@ import (
 
 var repairSeed = flag.Uint64("repair.seed", 1, "the seed of TestLongRepairWithEveryPairOfKeys")
 
-// Each pair of keys meets in some workflow file; see coverKeyPairs. Each file runs twice: once cleanly, and once with
+// Each pair of keys meets in some workflow file; see coverKeyPairs and coverVersion2. Each file runs twice: once cleanly, and once with
 // failures, a cancel during an outage of the blob store, pauses, resumes and the history. Both runs must compute the
 // same values. No step may run without the lock that its setup takes, and each run must release that lock.
 func TestLongRepairWithEveryPairOfKeys(t *testing.T) {
@@ -35,7 +36,8 @@ func TestLongRepairWithEveryPairOfKeys(t *testing.T) {
 		stepKeys = slices.DeleteFunc(stepKeys, func(key string) bool { return key == "image" })
 	}
 	var all sync.WaitGroup // The files mostly wait, so -parallel should not limit them.
-	for i, keys := range coverKeyPairs(rand.New(rand.NewPCG(*repairSeed, 0)), stepKeys) {
+	r := rand.New(rand.NewPCG(*repairSeed, 0))
+	for i, keys := range append(coverKeyPairs(r, stepKeys), coverVersion2(r, stepKeys)...) {
 		all.Go(func() {
 			t.Run(strconv.Itoa(i), func(t *testing.T) {
 				m := &repairModel{repairCluster: newRepairCluster(t), rand: rand.New(rand.NewPCG(*repairSeed, uint64(i+1))), keys: keys, variant: i}
@@ -89,16 +91,20 @@ func (m *repairModel) generate() {
 		"list":     line("list", "free"),
 		"big":      line("big", "free"),
 		"optional": fields{"run": line("optional", "free"), "allow-failure": true},
-		"parts":    fields{"run": line("parts", "locked", "lock") + " {}", "after": "lock", "array": "1-3"},
+		"parts":    fields{"run": line("parts", "locked", "lock") + m.item(), "after": "lock", "array": "1-3"},
 		"mid":      fields{"run": line("mid", "locked", "lock", "list"), "after": []string{"lock", "list"}},
 		"gate":     fields{"run": line("gate", "free"), "after": "big", "hold": true},
 		"unlock":   fields{"run": line("unlock", "locked"), "finally": true, "after": "lock"},
+	}
+	if m.isVersion2() { // A resume reuses "mid", so "tail" needs another way to wait for the new lock.
+		tasks["tail"] = fields{"run": line("tail", "locked", "mid"), "after": "mid"}
+		tasks["unlock"] = fields{"run": line("unlock", "locked"), "finally": true, "undoes": []string{"lock", "parts"}}
 	}
 	for i, keys := range m.keys.steps {
 		name, step, lock := fmt.Sprint("s", i), make(fields), "free"
 		var inputs []string
 		for _, key := range keys {
-			step[key] = stepValues[key]
+			step[key] = cmp.Or(stepValues[key], version2Values[key])
 			if text, isText := step[key].(string); isText && key != "signal" {
 				step[key] = strings.ReplaceAll(text, "@", filepath.Base(m.dir)+name)
 			}
@@ -121,7 +127,7 @@ func (m *repairModel) generate() {
 		case isText:
 			m.file[key] = strings.ReplaceAll(text, "@", m.dir)
 		default:
-			m.file[key] = topLevelValues[key]
+			m.file[key] = cmp.Or(topLevelValues[key], version2Values[key])
 		}
 	}
 }
@@ -130,7 +136,10 @@ func (m *repairModel) generate() {
 func (m *repairModel) setCommand(step fields, line string) {
 	has := func(key string) bool { _, ok := step[key]; return ok }
 	if slices.ContainsFunc(fanOutKeys, has) {
-		line += " {}"
+		line += m.item()
+	}
+	if has("outputs") {
+		line = `touch "$MW_NAME$MW_INDEX.out" && ` + line
 	}
 	if has("image") {
 		line = `test "$IMAGE" = box && ` + line
@@ -149,6 +158,16 @@ func (m *repairModel) setCommand(step fields, line string) {
 	if has("at") {
 		step["at"] = time.Now().Add(2 * time.Second).Format(time.RFC3339)
 	}
+}
+
+func (m *repairModel) isVersion2() bool { return slices.Contains(m.keys.topLevel, "version") }
+
+// item returns the text that passes the item to a command line.
+func (m *repairModel) item() string {
+	if m.isVersion2() {
+		return ` "$MW_ITEM"`
+	}
+	return " {}"
 }
 
 func (m *repairModel) submitFile() task.ID {
@@ -300,7 +319,8 @@ func TestLongCorrectionKeepsEveryFlag(t *testing.T) {
 		"webhook": {c.webhook + "/flag", c.webhook + "/file"}, "after": {string(done)}, "after-any": {string(done)}, "after-failed": {string(failed)},
 	}
 	firstRunOnly := []string{"debounce", "max-delay", "successor", "at", "in"}
-	for _, name := range slices.DeleteFunc(slices.Clone(workflowFlags), func(name string) bool { return slices.Contains(firstRunOnly, name) }) {
+	omitted := append(firstRunOnly, option.Names(option.NoFlag)...)
+	for _, name := range slices.DeleteFunc(slices.Clone(workflowFlags), func(name string) bool { return slices.Contains(omitted, name) }) {
 		for _, inFile := range slices.Compact([]string{"", values[name][1]}) {
 			file := fields{"tasks": fields{"a": "true", "b": fields{"after": "a", "run": "false"}}}
 			if file[name] = inFile; inFile == "" {

@@ -79,7 +79,7 @@ and any ignored #SBATCH lines are listed on stderr. Add --detach to return
 immediately, as sbatch does.
 
 --file submits a workflow: a set of tasks with dependencies (a DAG). Either all
-tasks are submitted or none. --dry-run shows the file format. The exit code
+tasks are submitted or none. Start a new file with "version: 2". The exit code
 comes from the first task that fails. --detach prints each task's ID and name.
 --name, --label, --key, --unique, --after, --at, --in, --webhook and hooks apply
 to the workflow as a whole.
