@@ -307,6 +307,10 @@ type Spec struct {
 	// merged with the elements of earlier runs. It determines the state of an unsuccessful earlier run.
 	RetryFresh bool `json:"retry_fresh,omitempty"`
 
+	// Restores is set if a resume runs a step of version 2 only because a finally step has undone it. The successful
+	// dependents of the step stay valid, even if this run of the step fails.
+	Restores bool `json:"restores,omitempty"`
+
 	// Journal is the ID of the task whose stored steps and messages this task continues. "mw resume" sets it.
 	Journal ID `json:"journal,omitempty"`
 

@@ -52,6 +52,7 @@ func (s *Spec) isSimple() bool {
 		s.Journal == "" &&
 		!s.RetryPartial &&
 		!s.RetryRemaining &&
+		!s.Restores &&
 		!s.RetryFresh &&
 		s.Env == nil &&
 		s.Secrets == nil &&
@@ -104,6 +105,7 @@ func (s *Spec) clearFirstRun() {
 	s.HeldWith = ""
 	s.Journal = ""
 	s.RetryRemaining = false
+	s.Restores = false
 	s.RetryFresh = false
 	s.Held = false
 	s.Key = ""
@@ -127,6 +129,7 @@ func (s *Spec) clearAmbient() {
 	s.Behind = ""
 	s.BehindOlder = false
 	s.Journal = ""
+	s.Restores = false
 	s.RetryFresh = false
 }
 

@@ -2080,6 +2080,7 @@ export interface TaskSpec {
   "priority"?: number;
   "queue"?: string;
   "requires"?: Array<string>;
+  "restores"?: boolean;
   "retries"?: number;
   "retry_fresh"?: boolean;
   "retry_of"?: string;

@@ -152,6 +152,8 @@ func (r *workflowRepair) build(ctx context.Context, plan []retries.Decision) (sp
 		if err != nil {
 			return spec, err
 		}
+		s.restores = plan[i].Restores && step.Spec.Version >= 2
+		step.Spec.Restores = s.restores
 		hasNewInput := !r.All && (plan[i].Repeats || s.node.Forced != "")
 		step.Spec.RetryFresh = s.old.ID != "" && s.action == retries.ActionRun && (step.Spec.AwaitsItems() || hasNewInput && (step.Spec.Array != nil || s.old.Spec.Array != nil))
 		steps, plan[i].Held, plan[i].At = append(steps, step), step.Spec.Held, step.Spec.At

@@ -33,6 +33,8 @@ type repairStep struct {
 
 	action retries.Action
 	index  int // the position in the new run's plan, if the step runs
+
+	restores bool // see [task.Spec].Restores
 }
 
 // A repairEdge is a dependency on another step.
@@ -202,13 +204,13 @@ func (r *workflowRepair) nodes() (nodes []retries.Node) {
 		position[s] = 0
 		n := s.node
 		n.Conditional, n.Finally = s.definition().If != "", s.definition().Finally
-		n.OutlivesSetup = s.definition().Version >= 2
+		n.OutlivesSetup, n.Restores = s.definition().Version >= 2, s.old.Spec.Restores
 		for _, e := range s.after {
 			visit(e.step)
 			n.Conditional = n.Conditional || e.If == task.IfFailed
 			sawFailure := !needsSuccess(e.After) || e.step.old.Spec.AllowFailure
 			wasRepaired := e.step.repeatedAs.ID == "" && e.Task != "" && task.CompareIDs(e.Task, e.step.reusedAs()) < 0
-			outdated := sawFailure && wasRepaired || e.hasNewData
+			outdated := sawFailure && wasRepaired && !e.step.old.Spec.Restores || e.hasNewData
 			n.After = append(n.After, retries.Edge{
 				Node: position[e.step], ElementWise: e.Each == task.EachElement, Outdated: outdated, AcceptsSkip: e.If == task.IfAny,
 				TornDown: s.isSetup(e) && s.outcome.Succeeded(),
@@ -320,7 +322,7 @@ func (s *repairStep) indirectSetups() (setups []*repairStep) {
 			case seen[input]:
 			case input.action == retries.ActionReuse:
 				queue = append(queue, input)
-			case input.node.UndoneBy != "":
+			case input.restores:
 				setups = append(setups, input)
 			}
 			seen[e.step] = true

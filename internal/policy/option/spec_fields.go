@@ -98,5 +98,6 @@ var otherFields = []Field{
 	{"Journal", Managed | Public | Unsealed | FirstRun | Ambient | RawText},
 	{"RetryPartial", Managed | Public | Unsealed},
 	{"RetryRemaining", Managed | Public | Unsealed | FirstRun},
+	{"Restores", Managed | Public | Unsealed | FirstRun | Ambient},
 	{"RetryFresh", Managed | Public | Unsealed | FirstRun | Ambient},
 }

@@ -58,6 +58,8 @@ type Node struct {
 	// OutlivesSetup is set if the node's success stays valid although a setup before it was undone. That is the rule
 	// of version 2, in which a finally step lists everything that it undoes.
 	OutlivesSetup bool
+
+	Restores bool // see [task.Spec].Restores
 }
 
 // An Edge is a dependency on an earlier node.
@@ -98,8 +100,10 @@ type Decision struct {
 	// NeedsSetup is true if the node is downstream of a setup that runs again after its teardown.
 	NeedsSetup bool `json:"-"`
 
-	repeat   setupRepeat
-	restores bool // the node runs only because it was undone
+	// Restores is true if the node runs only because it was undone, in this run or in an earlier run.
+	Restores bool `json:"-"`
+
+	repeat setupRepeat
 }
 
 // Runs reports whether the decision creates a task.
@@ -161,10 +165,10 @@ func decideAction(n Node, repeat setupRepeat, earlier []Decision) Decision {
 	incomplete, invalid := n.State == NodeUnsuccessful, ""
 	for _, e := range n.After {
 		input := earlier[e.Node]
-		if !n.Finally && (input.repeat == forTeardown || input.restores && n.OutlivesSetup) {
+		if !n.Finally && (input.repeat == forTeardown || input.Restores && n.OutlivesSetup) {
 			input.Action, input.Repeats, input.Conditional = ActionReuse, false, false
 		}
-		d.NeedsSetup = d.NeedsSetup || input.NeedsSetup || input.repeat != notRepeated
+		d.NeedsSetup = d.NeedsSetup || input.NeedsSetup || input.repeat != notRepeated || input.Restores
 		n.Conditional = n.Conditional || input.Conditional && !e.AcceptsSkip
 		d.StaleInput = d.StaleInput || input.Repeats || input.StaleInput
 		switch {
@@ -182,12 +186,13 @@ func decideAction(n Node, repeat setupRepeat, earlier []Decision) Decision {
 		d.Reason, d.Repeats = cmp.Or(n.Forced, invalid), hasSuccess
 	case repeat != notRepeated && (hasSuccess || !incomplete):
 		d.Reason, d.Repeats, d.repeat = n.UndoneBy+" has undone it", hasSuccess, repeat
-		d.restores = !incomplete
 	case !incomplete:
 		d.Action = ActionReuse
 	case hasSuccess && n.Undone > 0:
 		d.Action, d.Reason = ActionComplete, fmt.Sprintf("%d of %d elements did not succeed", n.Undone, n.Elements)
 	}
+	isUnchanged := n.Forced == "" && invalid == ""
+	d.Restores = isUnchanged && (incomplete && n.Restores || !incomplete && d.repeat != notRepeated)
 	d.Conditional = n.Conditional && d.Runs()
 	return d
 }

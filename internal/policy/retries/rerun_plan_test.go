@@ -67,3 +67,15 @@ func TestPlanKeepsSuccessesThatOutliveTheirSetup(t *testing.T) {
 		}
 	}
 }
+
+func TestPlanKeepsSuccessesIfTheRepeatedSetupHasFailed(t *testing.T) {
+	for forced, want := range map[string]Action{"": ActionReuse, "changed": ActionRun} {
+		plan := Plan([]Node{
+			{State: NodeUnsuccessful, Restores: true, Forced: forced},
+			{State: NodeSucceeded, OutlivesSetup: true, After: []Edge{{Node: 0}}},
+		})
+		if plan[1].Action != want {
+			t.Errorf("forced %q: got %s, want %s", forced, plan[1].Action, want)
+		}
+	}
+}

@@ -36,6 +36,7 @@ func clearUnsealed(s *task.Spec) {
 	s.Journal = ""
 	s.RetryPartial = false
 	s.RetryRemaining = false
+	s.Restores = false
 	s.RetryFresh = false
 	s.Queue = ""
 	s.Priority = 0

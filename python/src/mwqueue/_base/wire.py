@@ -566,6 +566,7 @@ TaskSpec = TypedDict("TaskSpec", {
     "priority": NotRequired['int'],
     "queue": NotRequired['str'],
     "requires": NotRequired['list[str]'],
+    "restores": NotRequired['bool'],
     "retries": NotRequired['int'],
     "retry_fresh": NotRequired['bool'],
     "retry_of": NotRequired['str'],
