@@ -13,14 +13,18 @@
 #       if: always()
 #       needs: test
 #       steps: [{run: rm database; echo stopped}]
+version: 2
 defaults:
   here: true
 tasks:
   start: echo up > database
-  lint: (exit 1) || true
+  lint:
+    run: exit 1
+    allow-failure: true
   test:
     run: grep down database
     after: [start, lint]
   stop:
     run: rm database; echo stopped
-    after-any: test
+    finally: true
+    undoes: start

@@ -7,13 +7,11 @@
 #     publish:
 #       needs: test
 #       steps: [{run: echo published}]
+version: 2
 tasks:
-  test-sh: &test
-    run: $SHELL_NAME -c 'echo tested with $0'
-    env: {SHELL_NAME: sh}
-  test-bash:
-    <<: *test
-    env: {SHELL_NAME: bash}
+  test:
+    each: [sh, bash]
+    run: [$(mw.item), -c, echo tested with $0]
   publish:
     run: echo published
-    after: [test-sh, test-bash]
+    after: test

@@ -18,6 +18,7 @@
 #   priority = 5
 #   [[task.request]]
 #   resources = { "cpus" = 2 }
+version: 2
 defaults:
   here: true
 tasks:

@@ -7,6 +7,7 @@
 #   	echo 'seperate' | $(CHECK) separate
 #   links:
 #   	echo 'https://example.org' | $(CHECK) ^https
+version: 2
 defaults:
   env: {CHECK: grep -q}
 tasks:
