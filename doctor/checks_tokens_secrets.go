@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
@@ -52,7 +53,9 @@ type secretUse struct{ user, owner, name string }
 
 func secretUses(user string, spec task.Spec) (uses []secretUse) {
 	for _, variable := range sortedKeys(spec.Secrets) {
-		uses = append(uses, secretUse{user, spec.Owner, spec.Secrets[variable]})
+		if !slices.Contains(spec.OptionalSecrets, variable) {
+			uses = append(uses, secretUse{user, spec.Owner, spec.Secrets[variable]})
+		}
 	}
 	return uses
 }

@@ -88,9 +88,10 @@ func (a *attempt) readSecrets(ctx context.Context) error {
 	return nil
 }
 
-// warnIfSecretMissing adds a warning to the record for each optional secret that did not exist.
+// warnIfSecretMissing adds a warning to the record for each optional secret that did not exist. In version 2,
+// the author has declared such a secret optional, so there is no warning.
 func (a *attempt) warnIfSecretMissing(r *task.Attempt) {
-	if a.secrets == nil || len(a.secrets) == len(a.spec.Secrets) {
+	if a.spec.Version >= 2 || a.secrets == nil || len(a.secrets) == len(a.spec.Secrets) {
 		return
 	}
 	for _, variable := range slices.Sorted(maps.Keys(a.spec.Secrets)) {

@@ -275,6 +275,8 @@ func printStatus(ctx context.Context, w io.Writer, t ops.Details, env bool) erro
 	field("parent", console.Abbreviate(string(t.Spec.Parent), 70))
 	field("step", stepText(t.Spec))
 	field("if", console.Abbreviate(t.Spec.If, 400))
+	field("undoes", console.Abbreviate(strings.Join(t.Spec.Undoes, " "), 400))
+	field("outputs", console.Abbreviate(strings.Join(t.Spec.Outputs, " "), 400))
 	field("schedule", t.Spec.Schedule)
 	field("scheduled", timestampText(t.Spec.ScheduledAt))
 	field("queue", t.Spec.Queue)

@@ -142,7 +142,7 @@ export function TaskActions({task}) {
       ? html`<button class="primary" onClick=${() => confirmResume(step, 'workflow')}>Resume workflow</button>`
       : html`<button class="primary" onClick=${() => confirmResume(task.id, kind)}>Resume</button>`)}
     ${task.can_retry && html`<button data-key="r" onClick=${() => confirmAction('retry', ids, what, ([report]) => navigate(taskHref(report.retry.id)))}>${kind === 'task' ? 'Retry' : 'Rerun all'}</button>`}
-    ${kind === 'task' && !task.spec_gone && canSubmit() && html`<a class="button" href=${href('submit', {copy: short(task.id)})}>Edit a copy</a>`}
+    ${kind === 'task' && !task.spec_gone && !task.spec?.version && canSubmit() && html`<a class="button" href=${href('submit', {copy: short(task.id)})}>Edit a copy</a>`}
     <button onClick=${() => confirmAction('remove', ids, what, () => navigate(href('tasks')))}>Delete</button>
   <//>`;
 }
