@@ -157,7 +157,7 @@ func (k *Kind[A, R]) buildSpec(base settings, options []Option) (task.Spec, erro
 	}
 	if one.join {
 		if base.joins == nil {
-			return task.Spec{}, fmt.Errorf("mw: submit %s: the Join option is not valid for a step, a schedule or an outbox", k.name)
+			return task.Spec{}, fmt.Errorf("mw: submit %s: the Join option is not valid for a step or a schedule", k.name)
 		}
 		if err := ops.CheckJoin(one.spec); err != nil {
 			return task.Spec{}, fmt.Errorf("mw: submit %s: %w", k.name, err)

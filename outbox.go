@@ -14,7 +14,6 @@ import (
 	"github.com/mwqueue/mw/internal/library"
 	"github.com/mwqueue/mw/internal/ops/outbox"
 	"github.com/mwqueue/mw/submit"
-	"github.com/mwqueue/mw/task"
 )
 
 // An Outbox is a table in the application's PostgreSQL or SQLite database. [Kind.EnqueueTx] adds a task to it within
@@ -78,6 +77,8 @@ func (tx pgxTx[CommandTag]) Commit() error { return tx.commit(context.Background
 // It returns the task's idempotency key, which is generated unless an option sets it. Store the key in the same
 // transaction, and pass it to [Outbox.TaskID] later.
 //
+// Pass [Join] with a [Unique] key. Otherwise the row fails if the unfinished task with that key differs in any way.
+//
 // A [Durable] function must begin, use and commit the transaction inside one [Step]. Outside a step, EnqueueTx fails
 // the task, because every replay would enqueue again.
 func (k *Kind[A, R]) EnqueueTx(ctx context.Context, o *Outbox, tx Tx, args A, options ...Option) (key string, _ error) {
@@ -87,11 +88,12 @@ func (k *Kind[A, R]) EnqueueTx(ctx context.Context, o *Outbox, tx Tx, args A, op
 	if o == nil || o.table == nil || tx == nil || tx == (*sql.Tx)(nil) {
 		return "", fmt.Errorf("mw: enqueue %s: needs a transaction, and an outbox from OpenOutbox", k.name)
 	}
-	spec, err := k.specOf(args, options, settings{})
+	var joins bool
+	spec, err := k.specOf(args, options, settings{joins: &joins})
 	if err != nil {
 		return "", err
 	}
-	if key, err = o.table.Insert(ctx, tx, spec); err != nil {
+	if key, err = o.table.Insert(ctx, tx, outbox.Task{Spec: spec, Join: joins}); err != nil {
 		return "", fmt.Errorf("mw: enqueue %s: %w", k.name, err)
 	}
 	if spec.Key == "" {
@@ -129,8 +131,8 @@ func (o *Outbox) Relay(ctx context.Context, c *Client) {
 	via := c.conn.Queue(ctx)
 	outbox.Relay{
 		Table: o.table, Log: c.conn.Log(), TaskWithKey: via.TaskWithKey, IsFinal: rejectsTask,
-		Submit: func(ctx context.Context, spec task.Spec) error {
-			_, err := via.Submit(ctx, spec)
+		Submit: func(ctx context.Context, t outbox.Task) error {
+			_, err := library.CreateTask(t.Join)(ctx, via, t.Spec)
 			return err
 		},
 	}.Run(ctx)

@@ -82,7 +82,8 @@ func (t *Table) readUnsent(ctx context.Context, q querier, after int64) (page []
 		if err := rows.Scan(&r.id, &text); err != nil {
 			return nil, err
 		}
-		r.spec, r.err = parseSpec(text)
+		stored, err := parseTask(text)
+		r.spec, r.err = stored.Spec, err
 		page = append(page, r)
 	}
 	return page, rows.Err()

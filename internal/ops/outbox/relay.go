@@ -39,7 +39,7 @@ type Relay struct {
 	Table *Table
 	Log   zerolog.Logger
 
-	Submit      func(context.Context, task.Spec) error
+	Submit      func(context.Context, Task) error
 	TaskWithKey func(context.Context, string) (task.ID, error)
 	IsFinal     func(error) bool // reports whether the cluster has rejected the task itself
 }
@@ -114,7 +114,7 @@ func (r Relay) deliver(ctx context.Context, rows []*row, began time.Time) error 
 	}
 	for _, row := range pending(rows) {
 		wg.Go(func() {
-			row.err = r.Submit(ctx, row.spec)
+			row.err = r.Submit(ctx, Task{row.spec, row.joins})
 			row.failed = row.err != nil && ctx.Err() == nil && r.IsFinal(row.err)
 			row.refused = errors.Is(row.err, submit.ErrFull)
 			if time.Since(began) > max(2*lease, time.Duration(row.spec.KeyFor)) {

@@ -137,8 +137,23 @@ type Execer interface {
 	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
 }
 
+// A Task is the content of a row's column "task".
+type Task struct {
+	task.Spec
+	Join bool `json:"join,omitempty"` // an unfinished task with the unique key stands for this task, even if it differs
+}
+
+// encode extends the spec's own encoding, which older relays can read, and which starts with [specPrefix].
+func (t Task) encode() string {
+	text := string(t.Spec.Encode())
+	if t.Join {
+		text = strings.TrimSuffix(text, "}") + `,"join":true}`
+	}
+	return text
+}
+
 // Insert adds a task to the table within the caller's transaction, and returns the task's idempotency key.
-func (t *Table) Insert(ctx context.Context, tx Execer, spec task.Spec) (key string, _ error) {
+func (t *Table) Insert(ctx context.Context, tx Execer, spec Task) (key string, _ error) {
 	var orderKey string
 	switch {
 	case spec.OrderKey != "":
@@ -158,7 +173,7 @@ func (t *Table) Insert(ctx context.Context, tx Execer, spec task.Spec) (key stri
 	if err := spec.Validate(); err != nil {
 		return "", err
 	}
-	if _, err := tx.ExecContext(ctx, t.dialect.Replace(insertRow), string(spec.Encode()), orderKey); err != nil {
+	if _, err := tx.ExecContext(ctx, t.dialect.Replace(insertRow), spec.encode(), orderKey); err != nil {
 		return "", err
 	}
 	return spec.Key, nil
@@ -196,6 +211,7 @@ type row struct {
 	id       int64
 	claim    string
 	spec     task.Spec
+	joins    bool // see [Task].Join
 	orderKey string
 
 	wasSent     bool          // an earlier submit may have taken effect
@@ -237,15 +253,15 @@ func (t *Table) claimDue(ctx context.Context, q querier) (claimed []*row, _ erro
 			return nil, err
 		}
 		r.wasSent, r.age = age.Valid, time.Duration(age.Int64)*time.Millisecond
-		r.spec, r.err = parseSpec(text)
-		r.failed = r.err != nil
+		stored, err := parseTask(text)
+		r.spec, r.joins, r.err, r.failed = stored.Spec, stored.Join, err, err != nil
 		claimed = append(claimed, r)
 	}
 	return claimed, rows.Err()
 }
 
-// parseSpec is stricter than [task.ParseSpec], which would run damaged JSON as a command and drop newer options.
-func parseSpec(text string) (spec task.Spec, err error) {
+// parseTask is stricter than [task.ParseSpec], which would run damaged JSON as a command and drop newer options.
+func parseTask(text string) (spec Task, err error) {
 	decoder := json.NewDecoder(strings.NewReader(text))
 	decoder.DisallowUnknownFields()
 	if err := decoder.Decode(&spec); err != nil {

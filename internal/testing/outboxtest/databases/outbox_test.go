@@ -376,6 +376,11 @@ func keysAddressTasks(f fixture) {
 	if _, err := f.outbox.TaskID(ctx, f.client, enqueue(3, (*sql.Tx).Commit, own)); err == nil || !strings.Contains(err.Error(), "has failed") {
 		f.Errorf("for a rejected row, TaskID returned %v", err)
 	}
+	unique := mw.Unique(f.kind.Name())
+	first := must(f.outbox.TaskID(ctx, f.client, enqueue(4, (*sql.Tx).Commit, unique, mw.Join())))
+	if id, err := f.outbox.TaskID(ctx, f.client, enqueue(5, (*sql.Tx).Commit, unique, mw.Join())); id != first {
+		f.Errorf("for a row that joins %s, TaskID returned %q, %v", first, id, err)
+	}
 }
 
 func tableHasSchema(f fixture) {
