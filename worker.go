@@ -13,7 +13,7 @@ import (
 // WorkerConfig configures a [Worker]. The zero value of a field selects its default.
 type WorkerConfig struct {
 	// Client supplies the connection settings. The worker opens its own connection. If the client has a
-	// URL, its token needs the role worker. Required.
+	// URL, the worker needs a token with the role worker; see [ClientConfig].Token. Required.
 	Client *Client
 
 	// Mux holds the worker's handlers. Required.

@@ -71,7 +71,11 @@ func openAPI(cfg Config, url string) (_ *Client, err error) {
 		stored = login{}
 	}
 	api := apiclient.Config{URL: url, TLS: cfg.TLS, WaitIfFull: cfg.WaitIfFull, NoResolve: true, Log: cfg.logger()}
-	if api.Token = strings.TrimSpace(cmp.Or(cfg.Token, attempt.Token, os.Getenv("MW_TOKEN"), stored.Token)); api.Token == "" {
+	var workerToken string
+	if cfg.Token == "" {
+		workerToken = strings.TrimSpace(os.Getenv("MW_WORKER_TOKEN"))
+	}
+	if api.Token = strings.TrimSpace(cmp.Or(cfg.Token, attempt.Token, os.Getenv("MW_TOKEN"), stored.Token, workerToken)); api.Token == "" {
 		return nil, fmt.Errorf(`mw: there is no token for %s: set Token or MW_TOKEN, or run "mw login"`, url)
 	}
 	if api.TLS == nil {
@@ -87,6 +91,9 @@ func openAPI(cfg Config, url string) (_ *Client, err error) {
 		}
 	}
 	c := &Client{cluster: url + " " + api.Token, log: cfg.logger()}
+	if workerToken != api.Token {
+		c.workerToken = workerToken
+	}
 	c.coordinator.Log, c.coordinator.SessionTimeout = api.Log, cfg.Coordinator.SessionTimeout
 	if cfg.URL+cfg.Token == "" && hasDirectVariables() { // Like "mw worker", a worker then connects directly.
 		c.coordinator, c.workerErr = cfg.coordinator()

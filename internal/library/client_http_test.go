@@ -251,3 +251,20 @@ func TestMaskedElementIsReportedOverHTTP(t *testing.T) {
 	}
 	c.expect("[plain ***] 1")(results, warnings.Load())
 }
+
+func TestServiceSubmitsAndWorksWithTwoTokens(t *testing.T) {
+	c, mux := newAPICluster(t), mw.NewMux()
+	t.Setenv("MW_TOKEN", c.token("shop", auth.User))
+	t.Setenv("MW_WORKER_TOKEN", c.token("workers", auth.Worker))
+	service, order := c.open(mw.ClientConfig{URL: c.url}), mw.Define[int, int]("order", mw.Durable(), mw.Retry(1, mw.Backoff{First: 1}))
+	order.Handle(mux, func(ctx context.Context, _ int) (int, error) {
+		if !mw.FromContext(ctx).LastAttempt {
+			return 0, errOutage
+		}
+		return mw.FromContext(ctx).Attempt, errors.Join(mw.PublishState(ctx, "paid"), mw.Sleep(ctx, "nap", 0))
+	})
+	c.work(service, mux)
+	submitted, state := orPanic(order.Submit(ctx, service, 0)), ""
+	c.expect("2 <nil>")(submitted.Wait(ctx))
+	c.expect("true paid")(orPanic(submitted.PublishedState(ctx, &state)), state)
+}

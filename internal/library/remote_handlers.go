@@ -35,7 +35,11 @@ func (c *Client) runRemote(ctx context.Context, cfg worker.Config, handlers map[
 			return fmt.Errorf("mw: Worker.%s requires a client that connects directly to the servers", field.Name)
 		}
 	}
-	connection := c.api.Reopen()
+	settings := c.api
+	if c.workerToken != "" {
+		settings = c.api.WithToken(c.workerToken)
+	}
+	connection := settings.Reopen()
 	defer connection.Close()
 	host, _ := os.Hostname()
 	remote := remoteWorker{
@@ -48,7 +52,9 @@ func (c *Client) runRemote(ctx context.Context, cfg worker.Config, handlers map[
 		},
 		Handle: func(ctx context.Context, j *remoteJob) api.JobReport {
 			a := newRemoteAttempt(ctx, j)
-			ctx = parent.WithCredential(ctx, parent.Credential{Token: j.Token, Cluster: c.cluster})
+			if c.workerToken == "" || !j.TokenConfined { // Otherwise the client's own token lets the task leave the worker's scope.
+				ctx = parent.WithCredential(ctx, parent.Credential{Token: j.Token, Cluster: c.cluster})
+			}
 			warnIfInputMasked(ctx, j)
 			if err := a.run(context.WithValue(ctx, attemptKey{}, a), handlers[j.Handler]); err != nil {
 				return failureReport(err)
