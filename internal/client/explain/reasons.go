@@ -118,7 +118,7 @@ func (o *Outlook) workerReasons(now time.Time) (unfit, full []Reason) {
 		return one(NotMet, "the workers of queue "+spec.QueueName()+" serve only other owners"), nil
 	}
 	if missing := o.missingText(workers); missing != "" {
-		return one(NotMet, missing), nil
+		return one(NotMet, missing+o.definitionAdvice(missing)), nil
 	}
 	workers = slices.DeleteFunc(workers, func(w client.Worker) bool { return !demand.MetBy(&w.Registration) })
 	if text := o.unsupportedText(workers); text != "" {
@@ -180,6 +180,18 @@ func (o *Outlook) missingText(workers []client.Worker) string {
 		return strings.Replace(text, "no worker", "no available worker for queue "+o.Task.Spec.QueueName(), 1)
 	}
 	return text
+}
+
+// definitionAdvice names the command that defines the resource in a result of missingText, if it is neither a limit
+// nor offered by any worker.
+func (o *Outlook) definitionAdvice(missing string) string {
+	for name, amount := range o.demand().Needs {
+		isOffered := slices.ContainsFunc(o.Workers, func(w client.Worker) bool { return w.Offers[name] > 0 })
+		if !isOffered && task.CheckLimit(name) == nil && strings.HasSuffix(missing, " offers "+task.Amounts{name: amount}.String()) {
+			return fmt.Sprintf(`; "mw limit set %s N" defines a limit`, name)
+		}
+	}
+	return ""
 }
 
 // availableWorkers returns the workers that accept new tasks.

@@ -83,6 +83,9 @@ func TestReasons(t *testing.T) {
 		{"more memory than any worker has", func(o *Outlook) {
 			o.Task.Spec.Needs, o.Workers[0].Offers = task.Amounts{task.Memory: 64 << 30}, task.Amounts{task.Memory: 4 << 30}
 		}, []Reason{{Obstacle: NotMet, Text: "no worker offers mem=64G, at most 4G"}}, "it does not offer mem=64G, at most 4G"},
+		{"an undefined resource", func(o *Outlook) { o.Task.Spec.Needs = task.Amounts{"smtp": 1} }, []Reason{{
+			Obstacle: NotMet, Text: `no worker offers smtp=1; "mw limit set smtp N" defines a limit`,
+		}}, "it does not offer smtp=1"},
 		{"an old worker", func(o *Outlook) { o.Workers[0].Knows = []string{"requires"}; o.Task.Spec.Requires = []string{"stdin"} },
 			[]Reason{{Obstacle: NotMet, Text: `no worker supports "stdin": upgrade a worker`}}, `it does not support "stdin", which the task requires`},
 		{"no slot", func(o *Outlook) { has(o, nil, ids[:2]...) }, []Reason{{Obstacle: NoRoom, Text: "waits for a slot: 2 of 2 in use by 41, 44"}}, "it has no free slot"},
