@@ -624,3 +624,21 @@ class _Lazy:
 @mw.task
 def pass_unusual_arguments():
     return mw.step("count", lambda *args: len(args), _Lazy(), 10**5000)
+
+
+@durable
+async def staged(path: Path, run: int = 1):
+    """Notes the state that clients see after each of its own states."""
+    if run == 2:
+        return await mw.areceive("next")
+    own = staged.attach(mw.current_job().task_id)
+    try:
+        for stage in "new", "paid":
+            await mw.apublish_state({"stage": stage, "day": date(2027, 1, 2)})
+            note(path, (await own.apublished_state())["stage"])
+            await mw.areceive("next")
+    except mw.Suspended:
+        with contextlib.suppress(mw.Suspended):
+            mw.publish_state("unwinding")
+        raise
+    await mw.acontinue_as_new(path, 2)

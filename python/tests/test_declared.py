@@ -1,7 +1,7 @@
 """Functions with durable=True. Most tests run in both pools and in the inline mode, which must behave alike."""
 
 from dataclasses import dataclass, field
-from datetime import datetime
+from datetime import date, datetime
 from decimal import Decimal
 
 import declared_tasks as tasks
@@ -520,3 +520,24 @@ def test_a_message_that_does_not_fit_is_skipped(suspended, catches):
 @on_one_worker
 def test_aresult_timeout_and_conditional_cancel_are_replayed():
     assert tasks.impatient.submit().result(PATIENCE) == ("timed out", True, 7)
+
+
+@dataclass
+class Stage:
+    stage: str
+    day: date
+
+
+def test_a_replay_publishes_no_older_state(worker, path, suspended):
+    handle = suspended(tasks.staged.submit(path), "receive:next#1")
+    assert handle.published_state() == {"stage": "new", "day": "2027-01-02"}
+    if worker:
+        assert handle.status().suspended
+        assert '{"stage":"new",' in run(find_mw(), "status", handle.id)
+    handle.send("next")
+    suspended(handle, "receive:next#2").send("next")
+    handle.send("next", "closed")
+    assert handle.result(PATIENCE) == "closed"
+    assert effects(path) == ["new", "new", "paid", "paid", "paid"]
+    assert handle.published_state(returns=Stage) == Stage("paid", date(2027, 1, 2))
+    assert tasks.constant.submit().published_state() is None

@@ -146,6 +146,17 @@ async def acontinue_as_new(*args: Any, **kwargs: Any) -> NoReturn:
     await arun(_declared_journal("acontinue_as_new"), calls.continue_with, _next_payload(args, kwargs))
 
 
+def publish_state(value: object) -> None:
+    """Store a JSON value of up to 64 KiB as the function's state. The task needs `durable=True`.
+
+    `Handle.published_state` returns the latest value. A replay does not publish earlier states again.
+    """
+    _declared_journal("publish_state").publish(encode(value))
+
+
+apublish_state = in_thread(publish_state, is_recorded=True)
+
+
 def send(task: Handle[Any] | str | int, topic: str, value: object = None, *, key: str | None = None) -> None:
     """Send a message to a task, given its handle, its ID or "key=K" with its idempotency key. See `Handle.send`."""
     if journal := recording_effects():

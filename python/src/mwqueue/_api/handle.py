@@ -28,7 +28,7 @@ from .._replay.declared import children, timeouts
 from .._replay.declared.drivers import arun, run
 from .._replay.declared.journal import DeclaredJournal, recording, recording_effects
 from .._replay.journal_values import encode_message
-from .._values.codec import wire_bytes
+from .._values.codec import decode, wire_bytes
 from .._values.outcome import task_error
 from .aio import in_thread, iterate
 
@@ -65,6 +65,11 @@ class Status:
     submitted: datetime
     details: dict[str, Any] = field(repr=False)
     """The complete response of `GET /v1/tasks/ID`."""
+
+    @property
+    def suspended(self) -> bool:
+        """Whether the task is a durable function that sleeps or waits. Its state is then "waiting"."""
+        return self.details.get("display_state") == "suspended"
 
 
 class Handle(Generic[R]):
@@ -282,6 +287,13 @@ class Handle(Generic[R]):
         with job._journal.sending(f"{self.id}\n{topic}\n{key}\n{text}") if job and key else contextlib.nullcontext():
             self._backend.send(self._ref, message)
 
+    def published_state(self, returns: Any = Any) -> Any:
+        """Return the latest value of the task's `publish_state`, or None. `returns` is the value's type.
+
+        The task can be running, suspended or finished.
+        """
+        return decode(self._backend.published_state(self._ref), returns)
+
     def progress(self) -> Progress | None:
         """Return the last progress report, or None if the task is not running or has sent none."""
         try:
@@ -369,6 +381,7 @@ class Handle(Generic[R]):
     acancel = in_thread(cancel, is_recorded=True)
     arelease = in_thread(release, is_recorded=True)
     asend = in_thread(send, is_recorded=True)
+    apublished_state = in_thread(published_state)
     aprogress = in_thread(progress)
     alogs = in_thread(logs)
     afiles = in_thread(files)

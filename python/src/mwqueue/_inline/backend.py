@@ -9,6 +9,7 @@ import uuid
 from collections import defaultdict
 from collections.abc import Callable, Generator, Sequence
 from concurrent.futures import Future
+from typing import Any
 
 from .._base.errors import APIError, Error, KeyUsed, NotFound
 from .._base.http import Document, Transport
@@ -123,6 +124,10 @@ class InlineBackend:
         run.journal.add(message)
         self._continue(ref["id"])
         self.raise_pending()
+
+    def published_state(self, ref: Document) -> Any:
+        run = self._runs.get(self._find(ref["id"])["id"])
+        return json.loads(run.journal.published_state) if run else None
 
     def look_up(self, key: str) -> Document:
         if key not in self._keys:

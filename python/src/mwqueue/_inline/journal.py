@@ -39,6 +39,7 @@ class InlineJournal:
         self._open_failures: list[Document] = []  # the failures after which no call has started
         self._input: Document = {}
         self.entries: dict[str, Document] = {}  # by the value of "awaits", in the order of their last writes
+        self.published_state = "null"
         self.waiting = False  # the last attempt was suspended
 
     def exchange(self, route: str, body: Document) -> Future[Document]:
@@ -64,6 +65,9 @@ class InlineJournal:
 
     def _apply(self, body: Document) -> Document:
         kind, awaits = body["kind"], str(Key.of(body))
+        if kind == "state":
+            self.published_state = body["value"]
+            return {"done": True}
         is_wait = kind in ("sleep", "receive", "select") or "task" in body
         if self._at_most_once and (is_wait or kind == "continue" or "seconds" in body):
             return {"refused": f"an at-most-once task cannot wait in {awaits}, because it would run again"}

@@ -6,7 +6,7 @@ import functools
 import os
 from collections.abc import Generator, Sequence
 from concurrent.futures import Future
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 from urllib.parse import quote
 
 from .._base.config import Login
@@ -65,6 +65,9 @@ class Backend(Protocol):
 
     def send(self, ref: Document, message: Document) -> None:
         """Send a message with its `topic`, `value` and `key`."""
+
+    def published_state(self, ref: Document) -> Any:
+        """Return the JSON value that a durable function has published last, or None."""
 
     def look_up(self, key: str) -> Document:
         """Return the reference of the task that has an idempotency key."""
@@ -270,6 +273,9 @@ class HTTPBackend:
     def steps(self, ref: Document) -> Document:
         steps = self.http.call("GET", f"/tasks/{ref['id']}/steps")["steps"]
         return {step["name"]: {"id": step["task"]["id"]} for step in steps}
+
+    def published_state(self, ref: Document) -> Any:
+        return self.http.call("GET", f"/tasks/{ref['id']}/published-state").get("value")
 
     def latest_run(self, ref: Document) -> str:
         return str(self.http.call("GET", f"/tasks/{ref['id']}/retries")["decider"])

@@ -15,8 +15,10 @@ from .._base.errors import IncompatibleCall
 from .._base.http import Document
 from .._context.job import Job, current_job
 from .._context.parent import running_parent
-from .._values.classes import Classes, annotations_of, declared_by
+from .._replay.declared.journal import recording
+from .._values.classes import Classes, annotations_of, declared_by, is_default
 from .._values.codec import UNCONVERTED, accepts_object, decode, from_json_form, wire_bytes
+from .._values.defaults import Payload, without_default_fields
 from .._values.envelope import ENVELOPE, FAN_OUT, RESULT_OF, VERSION, check_version, envelope_of, is_tagged
 from .._values.released import (
     GUARD,
@@ -97,8 +99,10 @@ class Signature:
         """
         try:
             if placeholder is None and call_mode() == "plain":
-                return self._signature.bind(*args, **kwargs).arguments
+                plain = self._signature.bind(*args, **kwargs).arguments
+                return Payload(plain, self._significant(plain)) if recording() else plain
             fields, envelope, needs_guard = self._bind(args, kwargs, keyed)
+            significant = self._significant(fields) if recording() else None
             objects, is_compared = [], has_key or running_parent.get() is not None
             for name, value in fields.items():
                 hint = self.field_hint(name)
@@ -108,6 +112,8 @@ class Signature:
                 subject = f"the argument {name!r} of {self._function.__qualname__}()"
                 (fields[name], tag), needs_tag = split_argument(tagger, value, hint, subject, is_compared)
                 objects += tagger.objects
+                if significant and name in significant:
+                    significant[name] = without_default_fields(fields[name], tagger.sources)
                 if tag:
                     envelope.setdefault("types", {})[name] = tag
                 needs_guard |= needs_tag
@@ -118,7 +124,15 @@ class Signature:
         if objects and records_defaults(is_compared) and (defaults := defaults_of(objects)):
             envelope["defaults"] = defaults
         fields[ENVELOPE] = envelope
-        return fields | GUARD if needs_guard else fields
+        payload = fields | GUARD if needs_guard else fields
+        return payload if significant is None else Payload(payload, significant)
+
+    def _significant(self, fields: Document) -> Document:
+        """Return the arguments that differ from the defaults of their parameters."""
+        defaults = {name: parameter.default for name, parameter in self._parameters.items()}
+        return {
+            name: value for name, value in fields.items() if not is_default(value, defaults.get(name, Parameter.empty))
+        }
 
     def next_payload(self, job: Job, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Document:
         """Return the payload of a job's next run, which keeps the result format that the caller has asked for."""

@@ -121,7 +121,8 @@ def annotations_of(owner: Any) -> dict[str, Any]:
 field_types: Callable[[Any], dict[str, Any]] = functools.cache(annotations_of)
 
 
-def _is_named_tuple(cls: type) -> bool:
+def is_named_tuple(cls: type) -> bool:
+    """Report whether a class was made by `NamedTuple` or `namedtuple`."""
     return issubclass(cls, tuple) and hasattr(cls, "_fields")
 
 
@@ -143,7 +144,7 @@ def undeclared_in(hint: Any, classes: Classes) -> list[str]:
         name
         for name, cls in declared_by([hint]).items()
         if name not in classes and name not in registered and not imported_codec(name)
-        if dataclasses.is_dataclass(cls) or is_model(cls) or _is_named_tuple(cls) or issubclass(cls, enum.Enum)
+        if dataclasses.is_dataclass(cls) or is_model(cls) or is_named_tuple(cls) or issubclass(cls, enum.Enum)
     ]
 
 
@@ -158,7 +159,7 @@ def _mentioned_by(hint: Any) -> Iterable[Any]:
         return getattr(hint, "__supertype__", None), getattr(hint, "__value__", None)
     if is_model(hint):
         return [field.annotation for field in typing.cast(Any, hint).model_fields.values()]
-    if dataclasses.is_dataclass(hint) or typing.is_typeddict(hint) or _is_named_tuple(hint):
+    if dataclasses.is_dataclass(hint) or typing.is_typeddict(hint) or is_named_tuple(hint):
         bases = getattr(hint, "__orig_bases__", ())
         fields = (each for cls in hint.__mro__ for each in field_types(cls).values())
         return *fields, *(argument for base in bases for argument in typing.get_args(base))
@@ -173,7 +174,7 @@ def codec_for(cls: Any) -> Codec | None:
         return Codec(lambda member: member.value, cls)
     if dataclasses.is_dataclass(cls):
         return None
-    if _is_named_tuple(cls):
+    if is_named_tuple(cls):
         return Codec(list, lambda items: cls(*items))
     if issubclass(cls, date | time):
         return Codec(cls.isoformat, functools.partial(parse_time, cls))
@@ -205,14 +206,22 @@ def fields_at_default(value: Any) -> set[str]:
     for name, field in fields.items():
         item = getattr(value, name, None)
         if field.default_factory in (list, dict, set):
-            is_default = type(item) is field.default_factory and not item
+            has_default = type(item) is field.default_factory and not item
         else:
-            # Equality ignores the sign of a zero, and repr hides the value of a secret.
-            looks_same = type(item) is type(field.default) and repr(item) == repr(field.default)
-            is_default = item is field.default or (looks_same and bool(item == field.default))
-        if is_default:
+            has_default = is_default(item, field.default)
+        if has_default:
             names.add(name)
     return names
+
+
+def is_default(value: Any, default: Any) -> bool:
+    """Report whether a value is the default of its field or parameter."""
+    if value is default:
+        return True
+    try:  # Equality ignores the sign of a zero, and repr hides the value of a secret.
+        return type(value) is type(default) and repr(value) == repr(default) and bool(value == default)
+    except Exception:  # For example, the comparison of two arrays has no truth value.
+        return False
 
 
 def state_of(value: Any) -> tuple[dict[str, Any], dict[str, Any]]:

@@ -96,6 +96,8 @@ class Tagger:
         self._classes, self._placeholder, self._expected = classes, placeholder, classes or expected or {}
         self.objects: list[Any] = []
         """The pandas scalars and the instances of the application's classes that were seen."""
+        self.sources: dict[int, tuple[Any, Any]] = {}
+        """The plain JSON of each such instance, and the instance, by the `id` of the former."""
 
     def split(self, value: Any) -> Tagged:
         """Return a value's plain JSON and its tag."""
@@ -214,6 +216,7 @@ class Tagger:
             record("lost_relationship", text)
         self.objects.append(value)
         plain, tag = self.split(state)
+        self.sources.setdefault(id(plain), (plain, value))  # A codec can wrap an instance that has the fields.
         return plain, ["class", name, tag, *(self.split(rest) if rest else ())]
 
 

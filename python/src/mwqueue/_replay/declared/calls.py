@@ -32,7 +32,7 @@ async def step(
     driver: Driver, name: str, action: Action, policy: RetryPolicy = NO_RETRIES, identity: str = ""
 ) -> Document:
     """Replay or perform a step. The identity is a digest of its arguments, which is stored with its result."""
-    return await effect(driver, driver.journal.match("step", name, identity), action, policy, identity)
+    return await effect(driver, driver.journal.match_step(name, identity), action, policy, identity)
 
 
 async def effect(
@@ -49,6 +49,7 @@ async def replay(driver: Driver, key: Key) -> Document | None:
     journal.raise_if_ended()
     if not is_settled(entry := journal.entries.get(key, {})):
         return None
+    journal.note_replayed(key)
     async with driver.turn(journal.position(key)):
         if entry.get("blob"):
             entry = await driver.reply(journal.request(key, {"cases": entry["cases"]} if "cases" in entry else {}))
@@ -63,6 +64,7 @@ async def _perform(driver: Driver, key: Key, action: Action, policy: RetryPolicy
     tries = 0 if loaded.get("rerun") else loaded.get("attempts", 0)
     snoozes = _snoozes_in(loaded) if tries else 0
     await _store_cancellations(driver)
+    journal.publisher.end_replay()
     reply: Document = {}
     # A submit or a send gets its entry before its effect, so that a replay after a crash can match it.
     has_new_failures = journal.confirmed_failures < journal.stored_failures
@@ -237,6 +239,7 @@ async def poll(driver: Driver, key: Key, fields: Document) -> Document:
     await driver.sleep(0)  # The calls that the function has just cancelled end first.
     journal.check_live()
     driver.check_wait()
+    journal.publisher.end_replay()
     if key.kind != "continue":
         fields = fields | journal.cancellation()
     with journal.waiting(key):

@@ -14,12 +14,13 @@ from ..._base.http import Document
 from ..._base.options import format_duration
 from ..._context.journal import Key
 from ..._values.codec import encode, wire_bytes
+from ..._values.defaults import Payload, encode_significant
 from ..._values.envelope import ENVELOPE
 from ..._values.released import REQUIRES
 from . import calls
 from .drivers import Driver
 from .journal import DeclaredJournal
-from .matching import call_digest, is_settled
+from .matching import call_digests, is_settled
 
 if TYPE_CHECKING:
     from ..._remote.backend import Backend
@@ -55,8 +56,12 @@ class IdentifiedRequest(dict[str, Any]):
 async def submit(driver: Driver, backend: Backend, requests: Sequence[Document]) -> Document:
     """Submit tasks or one workflow, once. `refs_in` reads the entry."""
     journal = driver.journal
-    identity = call_digest([request.get("key") or _arguments(request) for request in requests], journal.task_id)
-    key = journal.match("child", _subject(requests[0]), identity, all("key" in request for request in requests))
+    arguments = [request.get("key") or _arguments(request, _without_envelope) for request in requests]
+    significant = [request.get("key") or _arguments(request, _significant) for request in requests]
+    has_key = all("key" in request for request in requests)
+    key = journal.match_effect(
+        "child", _subject(requests[0]), call_digests(arguments, significant, journal.task_id), has_key
+    )
 
     def store_tasks() -> str:
         call_key = journal.call_key(key)
@@ -82,19 +87,23 @@ def _subject(request: Document) -> str:
     return str(request.get("handler", default)).encode()[:200].decode(errors="ignore")
 
 
-def _arguments(request: Document) -> object:
-    """Return what a task or a workflow runs, without its options."""
+def _arguments(request: Document, form: Callable[[object], object]) -> object:
+    """Return what a task or a workflow runs, without its options, and with each payload in the given form."""
     if isinstance(request, IdentifiedRequest):
         return [request["handler"], request.arguments]
     if "tasks" in request:
-        return [request.get("name"), [_arguments(step) for step in request["tasks"].values()]]
-    return [request.get("handler"), *map(_without_envelope, [request.get("run"), *request.get("values", ())])]
+        return [request.get("name"), [_arguments(step, form) for step in request["tasks"].values()]]
+    return [request.get("handler"), *map(form, [request.get("run"), *request.get("values", ())])]
 
 
 def _without_envelope(payload: object) -> object:
     if not isinstance(payload, dict):
         return payload
     return {name: value for name, value in payload.items() if name not in (ENVELOPE, REQUIRES)}
+
+
+def _significant(payload: object) -> object:
+    return payload.significant if isinstance(payload, Payload) else _without_envelope(payload)
 
 
 def _submit(backend: Backend, requests: Sequence[Document], keys: list[str]) -> list[Document]:
@@ -145,9 +154,12 @@ async def send(
     driver: Driver, recipient: str, topic: str, value: object, own_key: str | None, deliver: Callable[[str], None]
 ) -> Document:
     """Send a message once. `deliver` receives the idempotency key."""
-    content = sorted(map(encode, value)) if isinstance(value, set | frozenset) else value
-    identity = call_digest([recipient, own_key or content], driver.journal.task_id)
-    key = driver.journal.match("send", topic, identity, bool(own_key))
+    arguments, significant = (
+        [recipient, own_key or (sorted(map(form, value)) if isinstance(value, set | frozenset) else value)]
+        for form in (encode, encode_significant)
+    )
+    digests = call_digests(arguments, significant, driver.journal.task_id)
+    key = driver.journal.match_effect("send", topic, digests, bool(own_key))
 
     def store_message() -> str:
         deliver(own_key or driver.journal.call_key(key))

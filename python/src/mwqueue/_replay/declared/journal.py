@@ -13,9 +13,10 @@ from ..._base.errors import Cancelled, Stopped
 from ..._base.http import Document
 from ..._base.options import format_duration
 from ..._context.job import running_job
-from ..._context.journal import Exchange, Journal, Key, running_step
+from ..._context.journal import Exchange, Journal, Key, block_on, running_step
 from ..undeclared import chain_of, stored_error
-from .matching import Matcher, Mismatch, is_settled
+from .matching import CallDigests, Matcher, Mismatch, is_settled
+from .published_state import MAX_STATE, STATE_KEY, Publisher
 from .step_order import StepOrder
 
 _CALLS = {"result": "a task's result", "continue": "continue_as_new"}
@@ -34,6 +35,8 @@ class DeclaredJournal(Journal):
         self._positions: dict[Key, int] = {}
         self._matcher = Matcher({})
         self.step_order = StepOrder((), self.warnings)
+        self.publisher = Publisher(self._store_state, is_replay=False)
+        self._has_replayed_all = True  # The function has made the call of the last loaded entry.
         self.write_turn = threading.Lock()
         """Held while a thread stores an outcome, so that threads get their outcomes in the journal's order."""
         self._step_errors: dict[Key, BaseException] = {}  # the exceptions that steps have raised in this attempt
@@ -72,6 +75,8 @@ class DeclaredJournal(Journal):
         self._origin, self.is_legacy = reply["origin"], bool(reply.get("legacy"))
         self._is_cancelling = bool(reply.get("cancelling"))
         self._matcher = Matcher(self.entries)
+        self._has_replayed_all = all(key.kind == "continue" for key in self.entries)
+        self.publisher = Publisher(self._store_state, is_replay=not self._has_replayed_all)
         settled = {key: entry for key, entry in self.entries.items() if is_settled(entry)}
         self.step_order = StepOrder((key for key in settled if key.kind == "step"), self.warnings)
         # After a backoff, a loaded failure may not be final yet.
@@ -91,17 +96,37 @@ class DeclaredJournal(Journal):
         """Return the fields with which a call receives the task's cancellation, if the function has yet to see it."""
         return {"cancel": True} if self._is_cancelling and not self.is_cancelled else {}
 
-    def match(self, kind: str, subject: str, identity: str, has_key: bool = False) -> Key:
-        """Validate a step, submit or send, and return the key of its entry. See `Matcher`."""
+    def match_step(self, name: str, identity: str) -> Key:
+        """Validate a step, and return the key of its entry. See `Matcher`."""
+        return self._match("step", name, lambda: self._matcher.step(name, identity))
+
+    def match_effect(self, kind: str, subject: str, digests: CallDigests, has_key: bool) -> Key:
+        """Like `match_step`, for a submit or a send."""
+        return self._match(kind, subject, lambda: self._matcher.effect(kind, subject, digests, has_key))
+
+    def _match(self, kind: str, subject: str, find: Callable[[], Key]) -> Key:
         self.check_call(kind, subject)
         try:
             with self._lock:
-                if kind == "step":
-                    return self._matcher.step(subject, identity)
-                return self._matcher.effect(kind, subject, identity, has_key)
+                return find()
         except Mismatch as error:
             self.raise_if_ended()  # A suspended function can make other calls while it unwinds.
             raise self.refuse(str(error)) from None
+
+    def publish(self, text: str) -> None:
+        """Publish a state, given as JSON."""
+        self.check_live()
+        self.check_call("publish_state", "...")
+        if len(text) > MAX_STATE:
+            raise self.refuse(f"the state has {len(text)} bytes, but the limit is 64 KiB: publish a summary")
+        self.publisher.publish(text)
+
+    def _store_state(self, text: str) -> None:
+        self.accept(block_on(self.request(STATE_KEY, {"value": text})))
+
+    def note_replayed(self, key: Key) -> None:
+        """Record that a call has got its stored outcome."""
+        self._has_replayed_all |= self.is_last(key)
 
     def is_last(self, key: Key) -> bool:
         """Report whether an entry is the last one that an earlier attempt has written."""
@@ -195,8 +220,18 @@ class DeclaredJournal(Journal):
         token = _recording.set(self)
         try:
             yield
+        except Exception:
+            if self._has_replayed_all:  # The state of a replay that fails halfway is outdated.
+                self._end_replay()
+            raise
+        else:
+            self._end_replay()
         finally:
             _recording.reset(token)
+
+    def _end_replay(self) -> None:
+        if not (self.report or self._refusal or self.is_stopping):
+            self.publisher.end_replay()
 
 
 _recording: ContextVar[DeclaredJournal | None] = ContextVar("mwqueue.recording", default=None)

@@ -8,14 +8,17 @@ import json
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping
 from contextvars import ContextVar
+from typing import NamedTuple
 
 from ..._base.http import Document
 from ..._context.journal import Journal, Key
 from ..._values.codec import encode
+from ..._values.defaults import encode_significant
 
 _ARGS, _KEY = " args=", " key="
 _DIGEST_LENGTH = 12
-_MAX_SUBJECT = 200 - len(_ARGS) - 2 * _DIGEST_LENGTH
+_MAX_NAME = 200
+_MAX_SUBJECT = _MAX_NAME - len(_ARGS) - 2 * _DIGEST_LENGTH
 _BY_ARGUMENTS, _BY_ORDER = "arguments", "order"
 
 _rule = ContextVar("mwqueue.match", default="")
@@ -52,13 +55,21 @@ def digest(text: str) -> str:
     return hashlib.sha256(text.encode()).hexdigest()[:_DIGEST_LENGTH]
 
 
-def call_digest(arguments: object, own_id: str) -> str:
-    """Return two digests of the JSON form of a submit's or send's arguments. A call matches if either is equal.
+class CallDigests(NamedTuple):
+    """The digests of a submit's or send's arguments. A call matches an entry if any of them is equal."""
 
-    The second digest omits the caller's own ID, which changes with a resume.
-    """
-    text = json.dumps(json.loads(encode(arguments)), sort_keys=True)
-    return digest(text) + digest(text.replace(own_id, "self"))
+    exact: str
+    significant: str
+    """Omits the fields that have their default value, and the caller's own ID. mwqueue 1.3 ignores this digest."""
+    portable: str
+    """Omits the caller's own ID, which changes with a resume."""
+
+
+def call_digests(arguments: object, significant: object, own_id: str) -> CallDigests:
+    """Return the digests of a call. `significant` is like `arguments`, but its payloads omit the default fields."""
+    forms = encode(arguments), encode_significant(significant)
+    whole, reduced = (json.dumps(json.loads(form), sort_keys=True) for form in forms)
+    return CallDigests(digest(whole), digest(reduced.replace(own_id, "self")), digest(whole.replace(own_id, "self")))
 
 
 def is_settled(entry: Document) -> bool:
@@ -126,20 +137,28 @@ class Matcher:
             group = key.kind, key.name if key.kind == "step" else key.name.rpartition(" ")[0]
             self._unreached[group][key], self._last[group] = entries[key], key.n
 
-    def effect(self, kind: str, subject: str, identity: str, has_key: bool) -> Key:
-        """Return the key of a submit or a send, given its handler or topic and its `call_digest`."""
+    def effect(self, kind: str, subject: str, call: CallDigests, has_key: bool) -> Key:
+        """Return the key of a submit or a send, given its handler or topic."""
         if len(subject.encode()) > _MAX_SUBJECT:
             subject = digest(subject)
-        name, rule = subject + (_KEY if has_key else _ARGS) + identity, _rule.get()
+        prefix, rule = subject + (_KEY if has_key else _ARGS) + call.exact, _rule.get()
+        name = prefix + call.significant
+        if call.portable != call.significant and len(name.encode()) + _DIGEST_LENGTH <= _MAX_NAME:
+            name += call.portable
         unreached = self._unreached[kind, subject]
-        exact, portable = name[:-_DIGEST_LENGTH], name[-_DIGEST_LENGTH:]
-        equal = (each for each in unreached if each.name.startswith(exact) or each.name.endswith(portable))
+        equal = (
+            each
+            for each in unreached
+            if each.name.startswith(prefix) or each.name.endswith(call.portable) or call.significant in each.name
+        )
         key = next(iter(unreached) if rule == _BY_ORDER else equal, None)
         if key is None and rule != _BY_ARGUMENTS:
             for other, entry in unreached.items():
                 if not entry.get("rerun") and not (has_key and other.name.startswith(subject + _KEY)):
                     raise Mismatch(
-                        _advice(f"{kind} {subject!r}: an earlier attempt has recorded {other.name!r} instead")
+                        f"{kind} {subject!r}: an earlier attempt has recorded other arguments; if this is that call, "
+                        'make it inside mwqueue.match_by_order(), which repeats no work, and run "mw resume"; '
+                        "only for an additional or moved call, use mwqueue.match_by_arguments(), which runs it as new"
                     )
         if key:
             del unreached[key]
