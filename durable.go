@@ -127,7 +127,7 @@ func (c *Client) Send(ctx context.Context, id, topic string, value any, key stri
 // PublishState stores a value as JSON in the journal of a [Durable] function, where it replaces the previous state.
 // [Task.PublishedState] reads it. A replay does not publish earlier states again.
 //
-// Call PublishState outside steps, on the handler's goroutine. A state of more than 64 KiB fails the task.
+// Call PublishState outside steps. A state of more than 64 KiB fails the task.
 func PublishState(ctx context.Context, state any) error { return library.PublishState(ctx, state) }
 
 // PublishedState decodes the latest value of [PublishState] into state, which must be a pointer. The task may be running,

@@ -118,6 +118,38 @@ func ExamplePublishState() {
 	// Output: shipped true <nil>
 }
 
+func firstQuote(ctx context.Context, providers ...string) (string, error) {
+	return mw.Step(ctx, "first quote", func(ctx context.Context) (string, error) {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel() // stops the losers
+		quotes := make(chan string, len(providers))
+		for _, provider := range providers {
+			go func() { quotes <- askForQuote(ctx, provider) }()
+		}
+		return <-quotes, nil
+	})
+}
+
+func askForQuote(ctx context.Context, provider string) string {
+	if provider == "slow" {
+		<-ctx.Done()
+	}
+	return "quote from " + provider
+}
+
+// This example races goroutines inside one step, so that every replay gets the same winner.
+func ExampleStep_race() {
+	mux, quote := mw.NewMux(), mw.Define[[]string, string]("quote", mw.Durable())
+	quote.Handle(mux, func(ctx context.Context, providers []string) (string, error) { return firstQuote(ctx, providers...) })
+	defer serve(mux)()
+	t, err := quote.Submit(ctx, client, []string{"slow", "fast"})
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(t.Wait(ctx))
+	// Output: quote from fast <nil>
+}
+
 // This example waits for a child task, a message or a timer, whichever comes first.
 func ExampleSelect() {
 	mux := mw.NewMux()

@@ -160,6 +160,9 @@ type Status struct {
 	Submitted time.Time `json:"submitted,omitzero"`
 	Ended     time.Time `json:"ended,omitzero"`
 	Next      time.Time `json:"next,omitzero"` // the earliest start of a waiting task
+
+	// Suspended is true while a [Durable] function sleeps or waits. State is then [Waiting], and Message names the wait.
+	Suspended bool `json:"suspended,omitempty"`
 }
 
 // Status returns the task's current status.
@@ -170,7 +173,7 @@ func (t *Task[A, R]) Status(ctx context.Context) (Status, error) {
 	}
 	s := Status{
 		State: State(current.State), Attempts: current.Attempts, Worker: current.Worker, Message: current.Last.Error,
-		Submitted: current.Submitted, Ended: current.Ended, Next: current.Again,
+		Submitted: current.Submitted, Ended: current.Ended, Next: current.Again, Suspended: current.DisplayState == ops.StateSuspended,
 	}
 	if current.State == submit.StateAssigned {
 		s.State = Running

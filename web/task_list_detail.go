@@ -144,7 +144,7 @@ func (p *Page) task(r *http.Request) (any, error) {
 	for _, a := range t.Runs {
 		page.Tries = append(page.Tries, attemptRow{
 			Number: a.Number, Worker: a.Worker, Started: a.Started, Ended: a.Ended, How: a.How(),
-			Bad: a.Outcome != task.OutcomeDone, Error: a.Error, Bytes: a.StdoutBytes + a.StderrBytes,
+			Bad: a.Outcome != task.OutcomeDone && a.Awaits == "", Error: a.Error, Bytes: a.StdoutBytes + a.StderrBytes,
 		})
 	}
 	if c := t.Current; c != nil && t.Spec.Array == nil {

@@ -110,7 +110,7 @@ func (f *Function) checkGoroutine(kind, name string) error {
 	if goroutineID() == f.goroutine.Load() {
 		return nil
 	}
-	return f.Refuse(journal.Key{Kind: kind, Name: name}, "a durable function can wait, submit, send and publish only on the handler's goroutine: "+
+	return f.Refuse(journal.Key{Kind: kind, Name: name}, "a durable function can wait, submit and send only on the handler's goroutine: "+
 		"make the calls one after another, or wait for the first of several events with mw.Select")
 }
 

@@ -75,10 +75,7 @@ func PublishState(ctx context.Context, state any) error {
 	if err != nil {
 		return journalError(f.Refuse(journal.StateKey, err.Error()))
 	}
-	if err = f.checkGoroutine(journal.Publish, journal.StateKey.Name); err == nil {
-		err = f.Publish(value)
-	}
-	return f.errorOf(journal.Entry{}, err)
+	return f.errorOf(journal.Entry{}, f.Publish(value))
 }
 
 // Await performs a sleep or a receive. It never times out if seconds is nil.

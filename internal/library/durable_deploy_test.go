@@ -111,7 +111,9 @@ func TestReplayPublishesNoOlderState(t *testing.T) {
 		}
 		return "", mw.PublishState(ctx, "closed")
 	}, func(d *declaredTest) {
-		d.expectState("")
+		if d.expectState(""); !orPanic(d.task.Status(d.Context())).Suspended {
+			d.Error("the status does not show the suspension")
+		}
 		d.Advance(time.Minute)
 		for _, stage := range []string{"new", "paid", "shipped"} {
 			d.expectState(stage)

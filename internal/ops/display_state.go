@@ -72,6 +72,7 @@ func (f StateFacts) DisplayState(now time.Time) string {
 func (t *Task) setDisplayState(now time.Time) {
 	facts := StateFacts{t.Phase, t.Starts, t.Again, t.Last.Awaits != "", t.BlockedBy != "", t.Disconnected}
 	t.DisplayState = facts.DisplayState(now)
+	t.Suspended = t.DisplayState == StateSuspended
 }
 
 // noteDependencies records the first unfinished dependency of a waiting task that has not run yet.

@@ -38,6 +38,9 @@ type TaskStatus struct {
 	// its resources and limits until the worker returns, is declared dead, or exceeds the task's tolerance.
 	Disconnected bool `json:"disconnected,omitempty"`
 
+	// Suspended is true while a durable function sleeps, or waits for a message or a task. Its state is "waiting".
+	Suspended bool `json:"suspended,omitempty"`
+
 	UnreadMessages int `json:"unread_messages,omitempty"` // The number of messages that a finished task has not received.
 }
 

@@ -1281,6 +1281,7 @@ export interface OpsDetails {
   "starts_at"?: string;
   "state": "done" | "failed" | "timed_out" | "cancelled" | "dead" | "lost" | "expired" | "skipped" | "waiting" | "held" | "assigned" | "cancelling" | "unreadable" | "deleted";
   "submitted": string;
+  "suspended"?: boolean;
   "unread_messages"?: number;
   "webhook_delivery"?: OutboxStatus;
   "worker"?: string;
@@ -1679,6 +1680,7 @@ export interface OpsTask {
   "starts_at"?: string;
   "state": "done" | "failed" | "timed_out" | "cancelled" | "dead" | "lost" | "expired" | "skipped" | "waiting" | "held" | "assigned" | "cancelling" | "unreadable" | "deleted";
   "submitted": string;
+  "suspended"?: boolean;
   "unread_messages"?: number;
   "worker"?: string;
 }

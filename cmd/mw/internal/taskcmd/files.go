@@ -92,7 +92,11 @@ Examples:
 				return err
 			}
 			if !c.IsSet("attempt") && r.Attempts < t.Attempts {
-				console.Notef("%s: these are the files of attempt %d of %d (%s)", t.ID, r.Attempts, t.Attempts, r.Last.Outcome)
+				outcome := string(r.Last.Outcome)
+				if r.Last.Awaits != "" {
+					outcome = ops.StateSuspended
+				}
+				console.Notef("%s: these are the files of attempt %d of %d (%s)", t.ID, r.Attempts, t.Attempts, outcome)
 			}
 			if r.Last.Outcome != task.OutcomeDone && c.IsSet("directory") {
 				console.Notef("warning: the attempt did not succeed, so its files may be incomplete")

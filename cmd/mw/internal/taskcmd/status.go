@@ -40,7 +40,7 @@ With an ID, shows the task's command and state, and the reason if it is blocked.
 For each attempt, it shows the worker, duration, outcome, CPU time and peak
 memory. After a failure, it shows the end of stderr. The last attempt may still
 be running or waiting for a free slot. ID is 42, task-0000000042 or key=K. For a
-durable function, it lists the journal.
+durable function, it shows the published state and lists the journal.
 
 For a workflow, it lists the steps with their states and durations. ID/STEP, as
 in 42/load, names one step. Other commands accept this form too.
@@ -110,14 +110,21 @@ func showStatus(c *cli.Context, client ops.Queue, selected selection, id task.ID
 	if err != nil {
 		return err
 	}
+	published, err := publishedStateOf(c.Context, client, t.Task)
+	if err != nil {
+		return err
+	}
 	switch cmdline.Global(c, "output") {
 	case "json", "jsonl":
-		return json.NewEncoder(c.App.Writer).Encode(statusJSON{view.NewTaskJSON(t.Task, c.Bool("env")), t.Runs, t.Current, failures, mainReason(t), t.Hook, hookState(t), t.Delivery, newStepsJSON(steps, c.Bool("env")), entries})
+		return json.NewEncoder(c.App.Writer).Encode(statusJSON{
+			view.NewTaskJSON(t.Task, c.Bool("env")), t.Runs, t.Current, failures, mainReason(t), t.Hook, hookState(t), t.Delivery,
+			newStepsJSON(steps, c.Bool("env")), entries, published,
+		})
 	case "id":
 		_, err := fmt.Fprintln(c.App.Writer, t.ID)
 		return err
 	}
-	if err := cmp.Or(printStatus(c.Context, c.App.Writer, t, c.Bool("env")), printJournal(c.App.Writer, entries)); err != nil {
+	if err := cmp.Or(printStatus(c.Context, c.App.Writer, t, published, c.Bool("env")), printJournal(c.App.Writer, entries)); err != nil {
 		return err
 	}
 	switch {
@@ -240,12 +247,13 @@ func isIDList(arg string) bool {
 	return len(numbers) > 1 && strings.Trim(arg, "0123456789-,") == ""
 }
 
-func printStatus(ctx context.Context, w io.Writer, t ops.Details, env bool) error {
+func printStatus(ctx context.Context, w io.Writer, t ops.Details, published publishedState, env bool) error {
 	tw := console.NewTable(w)
 	field := tw.Field
 	field("id", string(t.ID))
 	field("state", console.Abbreviate(view.StateWord(t.Task), 60))
 	field("why", mainReason(t))
+	field("published", published.text(time.Now()))
 	if n := t.UnreadMessages; n > 0 {
 		field("warning", fmt.Sprintf("the task ended with unread messages: %d", n))
 	}
@@ -441,6 +449,8 @@ type statusJSON struct {
 	Steps []stepJSON `json:"steps,omitempty"` // a workflow's steps
 
 	Entries *journal.Listing `json:"durable,omitempty"` // the journal of a durable function
+
+	Published publishedState `json:"published_state,omitzero"`
 }
 
 // printScript prints the script that was submitted with --script.

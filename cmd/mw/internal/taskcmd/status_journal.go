@@ -1,10 +1,12 @@
 package taskcmd
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/internal/api"
@@ -21,12 +23,45 @@ func journalOf(c *cli.Context, client ops.Queue, t ops.Task) (*journal.Listing, 
 	}
 	l, err := client.Journal(c.Context, t.ID)
 	switch {
-	case errors.Is(err, api.ErrForbidden), errors.Is(err, api.ErrNoRoute), errors.Is(err, submit.ErrNoTask):
+	case isHidden(err):
 		return nil, nil
 	case err != nil || len(l.Entries)+l.Unread == 0:
 		return nil, err
 	}
 	return &l, nil
+}
+
+// A publishedState is a durable function's state, or the reason why it is lost.
+type publishedState struct {
+	journal.PublishedState
+	Lost string `json:"lost,omitempty"`
+}
+
+// publishedStateOf returns the state that a task has published. It is zero if there is none, or if it is private.
+func publishedStateOf(ctx context.Context, client ops.Queue, t ops.Task) (publishedState, error) {
+	if t.Spec.Handler == "" && !t.SpecGone || t.Spec.Array != nil {
+		return publishedState{}, nil
+	}
+	state, err := client.PublishedState(ctx, t.ID)
+	switch {
+	case errors.Is(err, journal.ErrRefused):
+		return publishedState{Lost: err.Error()}, nil
+	case isHidden(err):
+		return publishedState{}, nil
+	}
+	return publishedState{PublishedState: state}, err
+}
+
+func (s publishedState) text(now time.Time) string {
+	if len(s.Value) == 0 {
+		return s.Lost
+	}
+	return fmt.Sprintf("%s, %s ago", console.Abbreviate(string(s.Value), 400), console.FormatAge(s.At, now))
+}
+
+// isHidden reports whether the API does not show a journal, because of the token, the master's version or a deletion.
+func isHidden(err error) bool {
+	return errors.Is(err, api.ErrForbidden) || errors.Is(err, api.ErrNoRoute) || errors.Is(err, submit.ErrNoTask)
 }
 
 const maxEntriesShown = 50

@@ -42,7 +42,8 @@ func TestZnodeTextIsSanitized(t *testing.T) {
 		}},
 		{name: "status", lines: 9, print: func(b *strings.Builder) error {
 			cur := &ops.CurrentRun{Number: 2, Worker: evil, Assigned: now, Running: true}
-			return printStatus(t.Context(), b, ops.Details{Task: ops.NewTask(listed, now), Runs: []ops.Run{{Number: 1, Attempt: attempt}}, Current: cur}, true)
+			details := ops.Details{Task: ops.NewTask(listed, now), Runs: []ops.Run{{Number: 1, Attempt: attempt}}, Current: cur}
+			return printStatus(t.Context(), b, details, publishedState{}, true)
 		}},
 		{name: "an error", lines: 1, print: func(b *strings.Builder) error {
 			cmdline.ReportError(b, t.Context(), errors.New("x: "+evil))

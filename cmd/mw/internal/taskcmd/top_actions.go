@@ -77,7 +77,11 @@ func (w *dashboard) status(ctx context.Context, row top.Row, to io.Writer) error
 	if err != nil {
 		return err
 	}
-	return printStatus(ctx, to, t, false)
+	published, err := publishedStateOf(ctx, w.client, t.Task)
+	if err != nil {
+		return err
+	}
+	return printStatus(ctx, to, t, published, false)
 }
 
 func (w *dashboard) cancel(ctx context.Context, row top.Row, to io.Writer) error {

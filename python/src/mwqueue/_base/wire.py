@@ -225,6 +225,7 @@ OpsDetails = TypedDict("OpsDetails", {
     "starts_at": NotRequired['str'],
     "state": 'Literal["done", "failed", "timed_out", "cancelled", "dead", "lost", "expired", "skipped", "waiting", "held", "assigned", "cancelling", "unreadable", "deleted"]',
     "submitted": 'str',
+    "suspended": NotRequired['bool'],
     "unread_messages": NotRequired['int'],
     "webhook_delivery": NotRequired['OutboxStatus'],
     "worker": NotRequired['str'],
@@ -342,6 +343,7 @@ OpsTask = TypedDict("OpsTask", {
     "starts_at": NotRequired['str'],
     "state": 'Literal["done", "failed", "timed_out", "cancelled", "dead", "lost", "expired", "skipped", "waiting", "held", "assigned", "cancelling", "unreadable", "deleted"]',
     "submitted": 'str',
+    "suspended": NotRequired['bool'],
     "unread_messages": NotRequired['int'],
     "worker": NotRequired['str'],
 })

@@ -1,8 +1,10 @@
-// The steps of a durable function, and the wait that has suspended it.
+// The steps of a durable function, the wait that has suspended it, and its published state.
 import {html} from './html.js';
+import {send} from './api.js';
 import {Card, Empty, Pending, State, Table, TaskLink} from './components.js';
 import {bytes, count, dateTime, excerpt, plural, short, textOf} from './format.js';
-import {useGet} from './poll.js';
+import {fieldText, prettyJSON} from './json.js';
+import {useGet, usePoll} from './poll.js';
 
 const maxEntries = 200;
 
@@ -66,5 +68,22 @@ export function Journal({task}) {
   return html`<${Card} title="Steps" id="journal" tools=${unread > 0 && plural(unread, 'unread message')}>
     <${Table} label="Steps" rows=${entries.slice(-maxEntries)} columns=${columns} empty="No steps yet." />
     ${entries.length > maxEntries && html`<${Empty}>Only the last ${maxEntries} of ${count(entries.length)} steps are listed.<//>`}
+  <//>`;
+}
+
+/** @param {string} id @param {AbortSignal} signal */
+async function readState(id, signal) {
+  const text = await (await send('GET', `tasks/${id}/published-state`, {signal})).text();
+  return {value: fieldText(text, 'value'), at: JSON.parse(text).at};
+}
+
+// PublishedState shows the latest state that a function has published. It is empty if there is none.
+/** @param {{task: wire.OpsDetails}} props */
+export function PublishedState({task}) {
+  const poll = usePoll(task.id, signal => readState(task.id, signal), task.ended ? 0 : 2000);
+  if (poll.error && poll.error.status !== 404) return html`<${Card} title="Published state"><${Pending} poll=${poll} /><//>`;
+  if (poll.stale || !poll.data?.value) return null;
+  return html`<${Card} title="Published state" id="published-state" tools=${dateTime(poll.data.at)}>
+    <div class="padded"><pre class="command" tabindex="0">${prettyJSON(poll.data.value)}</pre></div>
   <//>`;
 }

@@ -41,6 +41,21 @@ export function parseResponse(text) {
   return JSON.parse(out.join(''));
 }
 
+// fieldText returns the JSON of a field of an object, or '' if the object lacks the field.
+/** @param {string} text @param {string} name */
+export function fieldText(text, name) {
+  let out = '', depth = 0, previous = '', isInside = false;
+  for (const token of tokens(text)) {
+    if (isInside && depth === 1 && (token === ',' || closes(token))) break;
+    if (isInside) out += token;
+    isInside ||= depth === 1 && token === ':' && previous === JSON.stringify(name);
+    if (opens(token)) depth++;
+    if (closes(token)) depth--;
+    previous = token;
+  }
+  return out;
+}
+
 // A RawJSON is a field of a request that is sent as it was typed. The constructor throws if the text is not JSON.
 export class RawJSON {
   /** @param {string} text */

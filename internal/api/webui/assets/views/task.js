@@ -4,7 +4,7 @@ import {owns, send, stream} from '../lib/api.js';
 import {Card, Empty, Header, Meter, Notice, Pending, State, Table, WorkerLink} from '../lib/components.js';
 import {download} from '../lib/download.js';
 import {bytes, dateTime, elapsed, percent, plural, short, textOf} from '../lib/format.js';
-import {Journal} from '../lib/journal.js';
+import {Journal, PublishedState} from '../lib/journal.js';
 import {prettyJSON} from '../lib/json.js';
 import {Icon} from '../lib/icons.js';
 import {Output} from '../lib/output.js';
@@ -94,6 +94,7 @@ function PlainTask({task, params}) {
         <${Related} task=${task} />
       </div>
       <div>
+        ${mayRead && (task.spec.handler || task.spec_gone) && html`<${PublishedState} task=${task} />`}
         <${Settings} task=${task} facts=${facts} />
         ${mayRead && task.ended && (last.result || last.result_bytes > 0) && html`<${Result} task=${task} />`}
         ${mayRead && task.ended && (last.files > 0 || last.artifacts) && html`<${Files} task=${task} />`}
