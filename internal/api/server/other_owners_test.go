@@ -45,3 +45,14 @@ func TestRetryLeavesAnotherOwnersScheduleAlone(t *testing.T) {
 		t.Errorf("the last run of bob's schedule is %s of %s", s.Task.ID, s.Task.Owner)
 	}
 }
+
+func TestScheduleCanWaitForAnotherOwnersSchedule(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	const report = `{"cron":"0 0 1 7 *","missed":"all","workflow":{"version":2,"after":["schedule=s"],"tasks":{"a":{"handler":"echo"}}}}`
+	f.expect(200, "", "alice", "PUT /v1/schedules/s", `{"cron":"0 0 1 1 *","task":{"handler":"echo"}}`)
+	f.expect(400, "cannot wait for itself", "alice", "PUT /v1/schedules/s", report)
+	f.expect(200, "", "bob", "PUT /v1/schedules/report", report)
+	f.expect(200, `"after_schedules":["s"]`, "bob", "GET /v1/schedules/report", "")
+	f.expect(400, "use overlap queue", "bob", "PUT /v1/schedules/other", `{"cron":"@daily","missed":"all","overlap":"skip","task":{"run":"true"}}`)
+}
