@@ -22,9 +22,9 @@ TEST := $(GO) test -exec 'env -u GOGC -u GOMEMLIMIT' -vet=off -p 5 -parallel 4 -
 matching = $$(go list -f '{{.Dir}}' $(PKG) | while read -r dir; do \
   grep -hE '$1' "$$dir"/*.go | grep -qvE '$(or $2,^$$)' && echo "$$(cat "$$dir"/*.go | wc -l) $$dir"; done | sort -rn | sed 's/^ *[0-9]* //')
 
-.PHONY: help build install uninstall demo test long race test-python interop lint lint-js vulncheck fuzz docs dist dist-test
+.PHONY: help build install uninstall demo test long race test-python test-typescript interop lint lint-js vulncheck fuzz docs dist dist-test
 help: ## list the targets
-	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 build: ## build the static binary bin/mw
 	$(GO) build -ldflags "-s -w -X main.version=$(VERSION)" -o bin/mw ./cmd/mw
@@ -50,6 +50,9 @@ race: build ## run the short tests of concurrent packages under the race detecto
 
 test-python: build ## lint, type-check and test the Python package; installs its tools; e.g. FLAGS='-k chaos --calls 10000'
 	python/test.sh $(FLAGS)
+
+test-typescript: build ## lint, type-check and test the Node.js package; needs npm, and installs its tools
+	typescript/test.sh $(FLAGS)
 
 interop: build ## run TestInterop…, which install other programs and need root; e.g. AREA='Browser|Bed' or SKIP=Solr
 	MW_INTEROP=1 $(TEST) -count=1 -run '^TestInterop.*($(AREA))' -skip '$(SKIP)' $(call matching,^func TestInterop\w*($(AREA)))

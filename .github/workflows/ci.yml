@@ -23,6 +23,7 @@ jobs:
           - lint lint-js
           - demo test
           - test-python
+          - test-typescript
           - long
           - race
           - interop AREA='Browser|Bed'

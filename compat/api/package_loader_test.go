@@ -70,7 +70,8 @@ func findPackages(root string) (map[string]*build.Package, error) {
 		dir := filepath.Join(root, rel)
 		if rel != "." {
 			_, err := os.Stat(filepath.Join(dir, "go.mod"))
-			if isModule := err == nil; isModule || d.Name()[0] == '.' || d.Name() == "testdata" || slices.Contains([]string{"bin", "cmd", "examples"}, rel) {
+			if isModule := err == nil; isModule || d.Name()[0] == '.' || d.Name() == "testdata" || d.Name() == "node_modules" ||
+				slices.Contains([]string{"bin", "cmd", "examples"}, rel) {
 				return fs.SkipDir
 			}
 		}

@@ -48,7 +48,7 @@ func decodeOpenAPI[T any](t *testing.T) (document T) {
 	return document
 }
 
-// TestGeneratedWireTypes derives the types of the Python package and of the web UI from the OpenAPI document.
+// TestGeneratedWireTypes derives the types of the Python and Node.js packages and of the web UI from the OpenAPI document.
 // The generator is in Go so that "go test" can detect stale files.
 func TestGeneratedWireTypes(t *testing.T) {
 	t.Parallel()
@@ -57,17 +57,18 @@ func TestGeneratedWireTypes(t *testing.T) {
 		Components struct{ Schemas map[string]*wireSchema }
 	}](t)
 	schemas := document.Components.Schemas
-	checkGenerated(t, "python/src/mwqueue/_base/wire.py", pythonSyntax.file(usedByPython(t, schemas)))
+	checkGenerated(t, "python/src/mwqueue/_base/wire.py", pythonSyntax.file(usedBy(t, "python/src", ".py", schemas)))
+	checkGenerated(t, "typescript/src/generated/wire.ts", nodeSyntax().file(usedBy(t, "typescript/src", ".ts", schemas)))
 	checkGenerated(t, "internal/api/webui/wire.d.ts", typeScriptSyntax.file(schemas)+getResponseType(document.Paths))
 }
 
-// usedByPython returns the schemas that the Python package names as wire.Name, and the schemas that they refer to.
-func usedByPython(t *testing.T, schemas map[string]*wireSchema) map[string]*wireSchema {
+// usedBy returns the schemas that a directory's source files name as wire.Name, and the schemas that they refer to.
+func usedBy(t *testing.T, dir, extension string, schemas map[string]*wireSchema) map[string]*wireSchema {
 	t.Helper()
-	sources, mention := os.DirFS("../../../python/src"), regexp.MustCompile(`\bwire\.([A-Z]\w*)`)
+	sources, mention := os.DirFS(path.Join(repositoryRoot, dir)), regexp.MustCompile(`\bwire\.([A-Z]\w*)`)
 	mentioned := map[string]bool{}
 	err := fs.WalkDir(sources, ".", func(name string, _ fs.DirEntry, err error) error {
-		if err != nil || path.Ext(name) != ".py" {
+		if err != nil || path.Ext(name) != extension {
 			return err
 		}
 		text, err := fs.ReadFile(sources, name)
@@ -173,6 +174,15 @@ var typeScriptSyntax = typeSyntax{
 	optional:    "  %q?: %s;\n",
 	literal:     "%s", literalSeparator: " | ", list: "Array<%s>", dictionary: "Record<string, %s>", unknown: "any",
 	scalars: map[string]string{"string": "string", "integer": "number", "number": "number", "boolean": "boolean", "null": "null"},
+}
+
+// nodeSyntax returns the syntax for the Node.js package, which is a strictly typed module.
+func nodeSyntax() typeSyntax {
+	l := typeScriptSyntax
+	l.header = "// " + generatedNotice + "\n// The JSON objects of the HTTP API that this package uses.\n" +
+		"// To add a type, refer to it in another module, and generate this file again.\n"
+	l.unknown = "unknown"
+	return l
 }
 
 func (l typeSyntax) file(schemas map[string]*wireSchema) string {

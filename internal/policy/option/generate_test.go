@@ -47,6 +47,7 @@ func TestGeneratedFilesAreCurrent(t *testing.T) {
 		"internal/security/seal/unsealed_generated.go": unsealedFields,
 		"internal/api/webui/assets/lib/options.js":     copiedOptions,
 		"python/src/mwqueue/_base/options.py":          pythonOptions,
+		"typescript/src/generated/options.ts":          typeScriptOptions,
 		"docs/reference/task-options.md":               referenceTables,
 	} {
 		path := filepath.Join("..", "..", "..", name)
@@ -332,12 +333,60 @@ _DEPENDENCIES = {
 `, common, command, workflow, fields, namesByType["Duration"], namesByType["Dependencies"]) + end + after
 }
 
+// typeScriptName returns the option's property, or "" if it has none. That package submits only single handler tasks.
+func typeScriptName(o Option) string {
+	if o.Is(Command|NoFlag) || o.Name == "jobs" || o.Name == "max-fails" {
+		return ""
+	}
+	words := strings.Split(pythonName(o), "_")
+	for i := 1; i < len(words); i++ {
+		words[i] = strings.ToUpper(words[i][:1]) + words[i][1:]
+	}
+	return strings.Join(words, "")
+}
+
+func typeScriptOptions(string) string {
+	byName := map[string]string{"gpus": "number", "need": "Readonly<Record<string, number>>"}
+	byType := map[Type]string{
+		Text: "string", Size: "string", Number: "number", Switch: "boolean", Duration: "Duration", Time: "Date",
+		Pairs: "Readonly<Record<string, string>>", Tasks: "readonly (string | { readonly id: string })[]",
+	}
+	conversions := map[Type]string{Duration: "duration", Time: "time", Tasks: "tasks"}
+	var properties, fields string
+	add := func(name, field, typ, conversion string) {
+		properties += fmt.Sprintf("  /** The task option `%s`. */\n  %s?: %s | undefined;\n", field, name, typ)
+		fields += fmt.Sprintf("  %s: [%q, %q],\n", name, field, cmp.Or(conversion, "plain"))
+	}
+	for _, o := range Table {
+		name, conversion := typeScriptName(o), conversions[o.Type]
+		if o.Name == "backoff" {
+			conversion = "backoff"
+		}
+		if name != "" {
+			add(name, o.Name, cmp.Or(byName[o.Name], byType[o.Type]), conversion)
+		}
+		if o.Name == "unique" { // see pythonOptions
+			add("join", "join", "boolean", "")
+		}
+	}
+	return header + fmt.Sprintf(`import type { Duration } from "../values/durations.js";
+
+/** The options of a task. docs/reference/task-options.md lists them. */
+export interface TaskOptions {
+%s}
+
+/** Each option's field in the HTTP API, and the conversion of its value. */
+export const optionFields = {
+%s} as const;
+`, properties, fields)
+}
+
 // referenceTables replaces everything after the page's introduction.
 func referenceTables(old string) string {
 	page, _, _ := strings.Cut(old, "\n## ")
 	for i, o := range Table {
 		if i == 0 || o.Group != Table[i-1].Group {
-			page += "\n## " + cmp.Or(o.Group, "General") + "\n\n| Option | Example | Python | Notes |\n|---|---|---|---|\n"
+			page += "\n## " + cmp.Or(o.Group, "General") + "\n\n| Option | Example | Python | TypeScript | Notes |\n|---|---|---|---|---|\n"
 		}
 		python := "none"
 		if name := pythonName(o); name != "" {
@@ -345,6 +394,10 @@ func referenceTables(old string) string {
 		}
 		if o.Is(Command) {
 			python += ", for commands"
+		}
+		typeScript := "none"
+		if name := typeScriptName(o); name != "" {
+			typeScript = "`" + name + "`"
 		}
 		var notes []string
 		note := func(applies bool, text string) {
@@ -358,7 +411,7 @@ func referenceTables(old string) string {
 		note(o.Is(NoFlag), "Not a flag of `mw submit`.")
 		note(o.Is(TopLevel|WholeWorkflow), "Also for a whole workflow.")
 		note(o.Is(NoCron), "Not a flag of `mw cron add`.")
-		page += fmt.Sprintf("| `%s` | `%s` | %s | %s |\n", o.Name, o.Example, python, strings.Join(notes, " "))
+		page += fmt.Sprintf("| `%s` | `%s` | %s | %s | %s |\n", o.Name, o.Example, python, typeScript, strings.Join(notes, " "))
 	}
 	return page
 }

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Checks the repository's JavaScript with ESLint and tsc. exempt.txt lists the vendored files and the files that
-# predate the check; do not add other files to it. The tools are installed once, outside the repository.
+# predate the check; do not add other files to it. typescript/test.sh checks that package.
+# The tools are installed once, outside the repository.
 set -euo pipefail
 cd "$(dirname "$0")/../../.."
 here=internal/testing/jscheck ui=internal/api/webui
@@ -21,7 +22,7 @@ typecheck() {
 	! grep '^[^ ]' <<< "$report" | grep -vF "$(sed 's/$/(/' <<< "$1")"
 }
 
-files=$(git ls-files --cached --others --exclude-standard --exclude node_modules '*.js' '*.mjs' '*.cjs' | grep -vxFf $here/exempt.txt)
+files=$(git ls-files --cached --others --exclude-standard --exclude node_modules '*.js' '*.mjs' '*.cjs' ':!typescript' | grep -vxFf $here/exempt.txt)
 eslint --config $here/eslint.config.cjs --max-warnings 0 $files
 typecheck "$(cat $here/exempt.txt)" --strict $(grep -v "^$here/" <<< "$files")
 

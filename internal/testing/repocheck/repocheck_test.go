@@ -36,7 +36,7 @@ var findPackages = sync.OnceValues(func() (map[string]*build.Package, error) {
 		if err != nil || !d.IsDir() {
 			return err
 		}
-		if name := d.Name(); dir != "." && (strings.HasPrefix(name, ".") || name == "testdata" || name == "bin") {
+		if name := d.Name(); dir != "." && (strings.HasPrefix(name, ".") || name == "testdata" || name == "bin" || name == "node_modules") {
 			return fs.SkipDir
 		}
 		if p, err := build.ImportDir(filepath.Join(root, dir), 0); err == nil {

@@ -1,0 +1,87 @@
+import type { TaskOptions } from "../generated/options.js";
+import type { WaitOptions } from "../http/abort.js";
+import { attemptLogin, connectionOptionNames, type ConnectionOptions, findLogin } from "../http/login.js";
+import { defaultRetryFor, Transport } from "../http/transport.js";
+import { type Submittable, toRequest } from "../task_definition.js";
+import { type Duration, toSeconds } from "../values/durations.js";
+import type { JsonOnly } from "../values/json.js";
+import { checkNames } from "../values/options.js";
+import { Connection } from "./connection.js";
+import { Schedules } from "./schedules.js";
+import { TaskHandle } from "./task_handle.js";
+
+export interface ClientOptions extends ConnectionOptions {
+  /** How long a call retries during an outage before it throws `UnavailableError`. Default: "30s". */
+  retryFor?: Duration | undefined;
+}
+
+/** The options of one submit. They replace the same options of the task's definition. */
+export interface SubmitOptions extends TaskOptions, WaitOptions {}
+
+/** Submits and reads tasks. A client connects on first use, and does not need to be closed. */
+export class Client {
+  readonly schedules = new Schedules(() => this.#connect().transport);
+  readonly #options: ConnectionOptions;
+  readonly #retryFor: number;
+  #connection: Connection | undefined;
+
+  constructor(options: ClientOptions = {}) {
+    checkNames(options, [...connectionOptionNames, "retryFor"]);
+    this.#options = { ...options };
+    this.#retryFor = options.retryFor === undefined ? defaultRetryFor : toSeconds(options.retryFor, "retryFor");
+  }
+
+  /** @internal */
+  static over(connection: Connection): Client {
+    const client = new Client();
+    client.#connection = connection;
+    return client;
+  }
+
+  /** Submits a task, and returns its handle once the task is stored. Concurrent submits share requests. */
+  submit<Result>(task: Submittable<void, Result>): Promise<TaskHandle<Result>>;
+  submit<Input, Result>(
+    task: Submittable<Input, Result>,
+    args: NoInfer<Input & JsonOnly<Input>>,
+    options?: SubmitOptions,
+  ): Promise<TaskHandle<Result>>;
+  async submit(task: unknown, args?: unknown, { signal, ...options }: SubmitOptions = {}): Promise<TaskHandle> {
+    const request = await toRequest(task, args, options);
+    return new TaskHandle(this.#connect, await this.#connect().submit(request, signal));
+  }
+
+  /**
+   * Submits one task per item, in order. If the master rejects a task, the other tasks may still be stored.
+   * With the option `key`, each task gets the key `KEY/INDEX`, so that repeating the call adds only the missing tasks.
+   */
+  async submitMany<Input, Result>(
+    task: Submittable<Input, Result>,
+    items: Iterable<NoInfer<Input & JsonOnly<Input>>>,
+    { signal, ...options }: Omit<SubmitOptions, "unique" | "join" | "debounce" | "maxDelay" | "successor"> = {},
+  ): Promise<TaskHandle<Result>[]> {
+    if ("unique" in options) throw new TypeError("several tasks cannot share a unique key; call submit for each task");
+    const requests = await Promise.all(Array.from(items, (args) => toRequest(task, args, options)));
+    const connection = this.#connect();
+    const refs = await Promise.all(requests.map((request, i) => {
+      return connection.submit(request.key ? { ...request, key: `${request.key}/${i}` } : request, signal);
+    }));
+    return refs.map((ref) => new TaskHandle(this.#connect, ref));
+  }
+
+  /** Returns the handle of an existing task, without a request. */
+  task<Result = unknown>(id: string): TaskHandle<Result> {
+    // Waits share a request, which one invalid ID would fail.
+    const number = /^(?:task-)?(\d{1,10})$/.exec(id)?.[1];
+    if (number === undefined) throw new TypeError(`invalid task ID ${JSON.stringify(id)}: use a form such as task-0000000042`);
+    return new TaskHandle(this.#connect, { id: `task-${number.padStart(10, "0")}` });
+  }
+
+  readonly #connect = (): Connection => {
+    if (!this.#connection) {
+      const { url, token, caFile } = this.#options;
+      const login = (url || token || caFile ? undefined : attemptLogin()) ?? findLogin(this.#options);
+      this.#connection = new Connection(new Transport(login, this.#retryFor));
+    }
+    return this.#connection;
+  };
+}

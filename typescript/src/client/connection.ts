@@ -1,0 +1,48 @@
+import { TaskError } from "../errors.js";
+import type * as wire from "../generated/wire.js";
+import type { Transport } from "../http/transport.js";
+import { textOf } from "../values/json.js";
+import { OutcomeWatcher } from "./outcome_watcher.js";
+import { SubmitBatcher } from "./submit_batcher.js";
+
+/** The operations that clients, task handles and durable functions share. */
+export class Connection {
+  readonly watcher: OutcomeWatcher;
+  readonly #batcher: SubmitBatcher;
+
+  /** The lineage makes every submitted task a child of a running job. */
+  constructor(readonly transport: Transport, private readonly lineage?: Pick<wire.TaskRequest, "parent" | "depth">) {
+    this.watcher = new OutcomeWatcher(transport);
+    this.#batcher = new SubmitBatcher(transport);
+  }
+
+  submit(request: wire.TaskRequest, signal: AbortSignal | undefined, key?: string): Promise<wire.OpsRef> {
+    return this.#batcher.submit(this.lineage ? { ...request, ...this.lineage } : request, signal, key);
+  }
+
+  async send(id: string, message: wire.Message, signal: AbortSignal | undefined): Promise<void> {
+    await this.transport.text({ method: "POST", path: `${taskPath(id)}/messages`, body: JSON.stringify(message), signal });
+  }
+
+  /** Returns the ID of the task that has resumed or retried a task, or else the task's own ID. */
+  async latestRun(id: string, signal: AbortSignal | undefined): Promise<string> {
+    const path = `${taskPath(id)}/retries`;
+    return (await this.transport.json<wire.RetriesOutcome>({ method: "GET", path, signal })).decider;
+  }
+
+  /** Returns the text of a finished task's result, or throws its `TaskError`. */
+  async resultText({ id, state, last, message }: wire.Outcome, signal: AbortSignal | undefined): Promise<string> {
+    if (state !== "done") {
+      const cause = last?.error ?? message ?? (last?.exit ? `exit code ${last.exit}` : "");
+      const text = cause.startsWith(id) ? cause : `${id} ended as ${state}${cause && ": "}${cause}`;
+      throw new TaskError(text, id, state);
+    }
+    const inline = textOf(last?.result);
+    if ((last?.result_bytes ?? 0) <= Buffer.byteLength(inline)) return inline;
+    return this.transport.text({ method: "GET", path: `${taskPath(id)}/result`, signal });
+  }
+}
+
+export function taskPath(id: string): string {
+  return `/tasks/${encodeURIComponent(id)}`;
+}

@@ -1,0 +1,17 @@
+import { AsyncLocalStorage } from "node:async_hooks";
+
+/** What a wait needs from the job whose handler has called it. */
+export interface EnclosingJob {
+  readonly signal: AbortSignal;
+  readonly hasEnded: boolean;
+  /** Lets another job use this job's slot until the promise settles, so that nested tasks cannot deadlock. */
+  lendSlot<T>(wait: Promise<T>): Promise<T>;
+}
+
+export const jobStorage = new AsyncLocalStorage<EnclosingJob>();
+
+/** Returns the running job that the caller belongs to, if any. */
+export function enclosingJob(): EnclosingJob | undefined {
+  const job = jobStorage.getStore();
+  return job?.hasEnded ? undefined : job;
+}

@@ -1,0 +1,111 @@
+import { randomUUID } from "node:crypto";
+import { ApiError, UnavailableError } from "../errors.js";
+import type * as wire from "../generated/wire.js";
+import { onAbort } from "../http/abort.js";
+import type { Transport } from "../http/transport.js";
+import { toError } from "../values/thrown.js";
+
+const maxTasks = 1000;
+const maxBatchLength = 4 << 20;
+const maxRequestBytes = 64 << 20;
+
+interface Submission {
+  body: string;
+  /** Set if the task's own key ends too early to protect a repeated request. The task is then sent alone. */
+  requestKey: string | undefined;
+  signal: AbortSignal | undefined;
+  resolve: (ref: wire.OpsRef) => void;
+  reject: (error: unknown) => void;
+}
+
+/** Submits tasks in order, exactly once. The tasks that arrive while a request is in flight form the next batch. */
+export class SubmitBatcher {
+  #queue: Submission[] = [];
+  #isSending = false;
+
+  constructor(private readonly transport: Transport) {}
+
+  /** Returns the task's reference once it is stored. The key makes the request safe to repeat. */
+  submit(request: wire.TaskRequest, signal: AbortSignal | undefined, key: string = randomUUID()): Promise<wire.OpsRef> {
+    return new Promise((resolve, reject) => {
+      signal?.throwIfAborted();
+      const body = JSON.stringify(request.key || request.unique ? request : { ...request, key });
+      if (body.length > maxBatchLength && Buffer.byteLength(body) > maxRequestBytes) {
+        throw new RangeError("the arguments exceed the limit of 64 MiB; pass their location instead");
+      }
+      const forget = onAbort(signal, () => reject(signal?.reason as Error));
+      this.#queue.push({
+        body,
+        requestKey: request.unique || request["key-for"] ? key : undefined,
+        signal,
+        resolve(ref) {
+          forget();
+          resolve(ref);
+        },
+        reject(error) {
+          forget();
+          reject(toError(error));
+        },
+      });
+      if (!this.#isSending) void this.#sendAll();
+    });
+  }
+
+  async #sendAll(): Promise<void> {
+    this.#isSending = true;
+    while (this.#queue.length > 0) {
+      await new Promise((resolve) => process.nextTick(resolve)); // Concurrent callers join the batch.
+      await this.#send(this.#takeBatch());
+    }
+    this.#isSending = false;
+  }
+
+  #takeBatch(): Submission[] {
+    let count = 0;
+    let length = 0;
+    for (const { body, requestKey } of this.#queue) {
+      length += body.length;
+      if (count > 0 && (requestKey || length > maxBatchLength)) break;
+      count++;
+      if (requestKey || count === maxTasks) break;
+    }
+    return this.#queue.splice(0, count);
+  }
+
+  async #send(candidates: Submission[]): Promise<void> {
+    const batch = candidates.filter(({ signal }) => !signal?.aborted);
+    if (batch.length === 0) return;
+    try {
+      const { tasks } = await this.#post(batch);
+      batch.forEach((submission, i) => submission.resolve(tasks?.[i] as wire.OpsRef));
+    } catch (error) {
+      if (error instanceof ApiError && error.status !== 401 && batch.length > 1) {
+        // Bisect, so that only the invalid task fails. The keys prevent duplicates.
+        await this.#send(batch.slice(0, batch.length >> 1));
+        await this.#send(batch.slice(batch.length >> 1));
+        return;
+      }
+      // The queued tasks have waited through the same outage.
+      const failed = error instanceof UnavailableError ? batch.concat(this.#queue.splice(0)) : batch;
+      for (const submission of failed) submission.reject(error);
+    }
+  }
+
+  /** Posts a batch until it is stored, or until all of its callers have aborted. */
+  async #post(batch: Submission[]): Promise<wire.Submitted> {
+    const abandoned = batch.every(({ signal }) => signal) ? new AbortController() : undefined;
+    let callers = batch.length;
+    const leave = (): void => {
+      callers--;
+      if (callers === 0) abandoned?.abort();
+    };
+    const subscriptions = batch.map(({ signal }) => onAbort(signal, () => leave()));
+    try {
+      const body = `[${batch.map((submission) => submission.body).join()}]`;
+      const idempotencyKey = batch[0]?.requestKey;
+      return await this.transport.json({ method: "POST", path: "/tasks", body, idempotencyKey, signal: abandoned?.signal });
+    } finally {
+      for (const forget of subscriptions) forget();
+    }
+  }
+}

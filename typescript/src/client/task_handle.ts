@@ -1,0 +1,139 @@
+import { randomUUID } from "node:crypto";
+import { hasCode } from "../errors.js";
+import type * as wire from "../generated/wire.js";
+import type { WaitOptions } from "../http/abort.js";
+import type { Request } from "../http/masters.js";
+import { decode, encode, type JsonOnly } from "../values/json.js";
+import { checkNames } from "../values/options.js";
+import { type Connection, taskPath } from "./connection.js";
+import { enclosingJob } from "./enclosing_job.js";
+
+/** A snapshot of a task. */
+export interface TaskStatus {
+  /** For example "waiting", "running", "done", "failed" or "cancelled". Later versions can add states. */
+  state: string;
+  finished: boolean;
+  /** The number of finished attempts. */
+  attempts: number;
+  submitted: Date;
+  /** The error of the last finished attempt. */
+  error: string | undefined;
+}
+
+/** A running task's last progress report. */
+export interface Progress {
+  /** From 0 to 1. */
+  fraction: number;
+  text: string;
+}
+
+/** A submitted task. The task does not depend on its handle: store `id`, and pass it to `client.task` later. */
+export class TaskHandle<Result = unknown> {
+  readonly id: string;
+  readonly #ref: wire.OpsRef;
+  readonly #connect: () => Connection;
+
+  /** @internal */
+  constructor(connect: () => Connection, ref: wire.OpsRef) {
+    this.id = ref.id;
+    this.#ref = ref;
+    this.#connect = connect;
+  }
+
+  /** Waits for the task, and returns its result. Throws `TaskError` unless the task succeeds. */
+  async result(options: WaitOptions = {}): Promise<Result> {
+    checkNames(options, ["signal"]);
+    const connection = this.#connect();
+    const job = enclosingJob();
+    const finished = connection.watcher.wait(this.#ref, options.signal, job?.signal);
+    const outcome = await (job ? job.lendSlot(finished) : finished);
+    return decode(await connection.resultText(outcome, options.signal), `the result of ${this.id}`) as Result;
+  }
+
+  /** Returns the task's current state. */
+  async status({ signal }: WaitOptions = {}): Promise<TaskStatus> {
+    const task = await this.#connect().transport.json<wire.OpsDetails>(this.#get("", signal));
+    const { phase: state, attempts, last } = task;
+    return { state, finished: "ended" in task, attempts, submitted: new Date(task.submitted), error: last?.error };
+  }
+
+  /** Returns the last progress report, or undefined if the task is not running or has sent none. */
+  async progress({ signal }: WaitOptions = {}): Promise<Progress | undefined> {
+    try {
+      const { part, text = "" } = await this.#connect().transport.json<wire.TaskProgress>(this.#get("/progress", signal));
+      return { fraction: part, text };
+    } catch (error) {
+      if (hasCode(error, "no_progress", "finished", "not_started")) return undefined;
+      throw error;
+    }
+  }
+
+  /** Returns the last attempt's output: `job.log` writes to stdout, and a failure's stack trace is in stderr. */
+  async logs({ stream = "stdout", signal }: WaitOptions & { stream?: "stdout" | "stderr" } = {}): Promise<string> {
+    const request = this.#get("/output", signal);
+    try {
+      return await this.#connect().transport.text({ ...request, path: `${request.path}&stream=${stream}` });
+    } catch (error) {
+      if (hasCode(error, "not_started")) return "";
+      throw error;
+    }
+  }
+
+  /** Returns the last state that a durable function has published, or undefined. */
+  async publishedState<State = unknown>({ signal }: WaitOptions = {}): Promise<State | undefined> {
+    const path = `${taskPath(this.id)}/published-state`;
+    const state = await this.#connect().transport.json<wire.JournalPublishedState>({ method: "GET", path, signal });
+    return state.value as State | undefined;
+  }
+
+  /** Cancels the task, and waits until it has stopped. Returns false if the task has finished in another state. */
+  async cancel({ signal }: WaitOptions = {}): Promise<boolean> {
+    const { transport } = this.#connect();
+    const path = `${taskPath(this.id)}/cancel-requests`;
+    const confirm = async (): Promise<void> => {
+      const request = await transport.json<wire.OpsRef>({ method: "POST", path, signal });
+      // Unlike a single response, a stream can tell a task that stops slowly from a frozen master.
+      const follow = { method: "GET", path: `${path}/${request.id}`, signal } as const;
+      await transport.retry(() => transport.streamOnce(follow, () => undefined), signal);
+    };
+    try {
+      await (enclosingJob()?.lendSlot(confirm()) ?? confirm()); // The compensation of a durable function needs a slot.
+      return true;
+    } catch (error) {
+      if (hasCode(error, "finished")) return (await this.status({ signal })).state === "cancelled";
+      throw error;
+    }
+  }
+
+  /** Lets a task start that was submitted with `hold`. */
+  async release({ signal }: WaitOptions = {}): Promise<void> {
+    await this.#connect().transport.text({ method: "POST", path: `${taskPath(this.id)}/release`, signal });
+  }
+
+  /** Stores a message for the task's `receive` or `select`. Messages with the same topic and key are delivered once. */
+  async send<Value>(
+    topic: string,
+    value?: Value & JsonOnly<Value>,
+    options: WaitOptions & { key?: string | undefined } = {},
+  ): Promise<void> {
+    checkNames(options, ["key", "signal"]);
+    const message = { topic, value: encode(value, "message"), key: options.key || randomUUID() };
+    await this.#connect().send(this.id, message, options.signal);
+  }
+
+  /** Continues a task that did not succeed, and returns the new task. Completed steps do not run again. */
+  async resume({ signal }: WaitOptions = {}): Promise<TaskHandle<Result>> {
+    const connection = this.#connect();
+    const path = `${taskPath(this.id)}/resume`;
+    const request = { method: "POST", path, body: "{}", idempotencyKey: randomUUID(), signal } as const;
+    const reruns: wire.OpsRerun[] = [];
+    const { transport } = connection;
+    await transport.retry(() => transport.streamOnce(request, (item) => reruns.push(item as wire.OpsRerun)), signal);
+    const ref = reruns.find(({ of }) => of === this.id)?.as ?? { id: await connection.latestRun(this.id, signal) };
+    return new TaskHandle(this.#connect, ref);
+  }
+
+  #get(suffix: string, signal: AbortSignal | undefined): Request {
+    return { method: "GET", path: `${taskPath(this.id)}${suffix}?stamp=${this.#ref.stamp ?? ""}`, signal };
+  }
+}

@@ -1,0 +1,174 @@
+import { PermanentError, ReceiveTimeoutError } from "../errors.js";
+import type { TaskOptions } from "../generated/options.js";
+import type * as wire from "../generated/wire.js";
+import { checkArguments, type Declared, type Submittable, type Task, toRequest } from "../task_definition.js";
+import { type Duration, toSeconds } from "../values/durations.js";
+import { decode, encode, type JsonOnly, textOf } from "../values/json.js";
+import { checkNames } from "../values/options.js";
+import type { Attempt, Ending } from "../worker/attempt.js";
+import { Job } from "../worker/job.js";
+import { prepareRequest, prepareStep, type Step, type StepOptions, submitChild } from "./effects.js";
+import { endingAfter, Execution } from "./execution.js";
+import { Journal, type Key } from "./journal.js";
+import { findWinner, messageOf, type SelectCase, toWireCase, Waits } from "./waits.js";
+
+/** A task that a durable function has submitted. */
+export interface Child<Result> {
+  readonly id: string;
+  /** Suspends the function until the child has finished. Throws `TaskError` unless the child has succeeded. */
+  result(): Promise<Result>;
+}
+
+/** The job of a durable function. The journal records each call under its name, which must be unique in the function. */
+export class DurableJob<Input = unknown> extends Job {
+  readonly #execution: Execution;
+  readonly #waits: Waits;
+  readonly #task: Declared;
+  readonly #results = new Map<string, Promise<unknown>>();
+
+  /** @internal */
+  constructor(execution: Execution, task: Declared) {
+    super(execution.attempt);
+    this.#execution = execution;
+    this.#waits = new Waits(execution);
+    this.#task = task;
+  }
+
+  /** Runs a function and records its outcome, or returns the recorded outcome. Throws `StepError` after a failure. */
+  readonly step = <Returned>(
+    name: string,
+    run: (step: Step) => Returned & JsonOnly<Awaited<Returned>>,
+    options: StepOptions = {},
+  ): Promise<Awaited<Returned>> => {
+    const key: Key = { kind: "step", name };
+    return this.#execution.call(key, () => prepareStep(this.#execution, key, run, options), valueOf<Awaited<Returned>>);
+  };
+
+  /** Suspends the function for a duration, or until a time. */
+  readonly sleep = (name: string, wait: Duration | Date): Promise<void> => {
+    const key: Key = { kind: "sleep", name };
+    const prepare = () => {
+      const seconds = wait instanceof Date ? (wait.getTime() - Date.now()) / 1000 : toSeconds(wait, `the sleep "${name}"`);
+      return this.#waits.prepare(key, { seconds: Math.max(0, seconds) });
+    };
+    return this.#execution.call(key, prepare, () => ({ value: undefined }));
+  };
+
+  /** Returns the oldest message of a topic, which is the call's name by default. Throws `ReceiveTimeoutError`. */
+  readonly receive = <Message = unknown>(
+    name: string,
+    options: { topic?: string | undefined; timeout?: Duration | undefined } = {},
+  ): Promise<Message> => {
+    const { topic = name, timeout } = options;
+    // The name of a receive's entry is its topic, so a call with another name is recorded as a select.
+    const key: Key = { kind: topic === name ? "receive" : "select", name };
+    const prepare = () => {
+      checkNames(options, ["topic", "timeout"]);
+      const timer = timeout === undefined ? undefined : { seconds: toSeconds(timeout, "timeout") };
+      return this.#waits.prepare(key, topic === name ? { ...timer } : { cases: timer ? [{ topic }, timer] : [{ topic }] });
+    };
+    return this.#execution.call<Message>(key, prepare, (entry) => {
+      if (!entry.timed_out && !entry.winner) return { value: messageOf(entry) as Message };
+      return { error: new ReceiveTimeoutError(`no message has arrived on "${topic}" before the timeout`) };
+    });
+  };
+
+  /** Waits for the first of several events. It returns the key of that case, and the message if the case has a topic. */
+  readonly select = <Winner extends string>(
+    name: string,
+    cases: Record<Winner, SelectCase>,
+  ): Promise<{ winner: Winner; message: unknown }> => {
+    const key: Key = { kind: "select", name };
+    let events: wire.JournalCase[] = [];
+    const prepare = () => {
+      events = Object.values<SelectCase>(cases).map(toWireCase);
+      return this.#waits.prepare(key, { cases: events });
+    };
+    return this.#execution.call(key, prepare, (entry) => {
+      return { value: { winner: Object.keys(cases)[findWinner(entry, events)] as Winner, message: messageOf(entry) } };
+    });
+  };
+
+  /** Submits a child task once. A replay returns the same child. */
+  readonly submit = <ChildInput, Result>(
+    name: string,
+    task: Submittable<ChildInput, Result>,
+    args: NoInfer<ChildInput & JsonOnly<ChildInput>>,
+    options: TaskOptions = {},
+  ): Promise<Child<Result>> => {
+    const key: Key = { kind: "child", name };
+    const execution = this.#execution;
+    const prepare = () => {
+      const request = toRequest(task, args, options); // It copies the arguments before the function can change them.
+      request.catch(() => undefined);
+      return prepareRequest(execution, key, async (idempotencyKey) => submitChild(execution, await request, idempotencyKey));
+    };
+    return execution.call(key, prepare, (entry) => {
+      const [{ id }] = JSON.parse(textOf(entry.value)) as [wire.OpsRef];
+      return { value: { id, result: () => this.#resultOf(id) as Promise<Result> } };
+    });
+  };
+
+  /** Sends a message to a task once. */
+  readonly send = <Value>(name: string, taskId: string, topic: string, value?: Value & JsonOnly<Value>): Promise<void> => {
+    const key: Key = { kind: "send", name };
+    const prepare = () => {
+      const text = encode(value, "message");
+      return prepareRequest(this.#execution, key, async (idempotencyKey) => {
+        await this.#execution.attempt.connection.send(taskId, { topic, value: text, key: idempotencyKey }, this.signal);
+        return "";
+      });
+    };
+    return this.#execution.call(key, prepare, () => ({ value: undefined }));
+  };
+
+  /** Replaces the state that clients read with `publishedState`. */
+  readonly publishState = <State>(state: State & JsonOnly<State>): Promise<void> => {
+    return this.#execution.track({ kind: "state", name: "latest" }, async () => {
+      this.#execution.checkLive();
+      await this.#execution.journal.publish(encode(state, "state") || "null");
+      return { value: undefined };
+    });
+  };
+
+  /** Restarts the function with new arguments and an empty journal. The promise never settles. */
+  readonly continueAsNew = (args: Input): Promise<never> => {
+    const key: Key = { kind: "continue", name: "run" };
+    const execution = this.#execution;
+    return execution.track<never>(key, async () => {
+      const value = JSON.stringify((await checkArguments(this.#task, args)) ?? null);
+      execution.checkLive();
+      execution.checkIsOnlyCall(key);
+      if (execution.journal.hasSeenCancellation) throw new Error("a cancelled function cannot continue as new");
+      await execution.journal.endReplay();
+      return execution.suspend(await execution.journal.write(key, { value }));
+    });
+  };
+
+  #resultOf(id: string): Promise<unknown> {
+    const key: Key = { kind: "result", name: id };
+    const result = this.#results.get(id) ?? this.#execution.call(key, () => this.#waits.prepareResult(key), valueOf);
+    this.#results.set(id, result);
+    return result;
+  }
+}
+
+function valueOf<T>(entry: wire.JournalEntry): { value: T } {
+  return { value: decode(textOf(entry.value), `the result of ${entry.name}`) as T };
+}
+
+/** @internal Loads the journal, and runs one attempt of a durable function. */
+export async function runDurable(attempt: Attempt, task: Task<unknown, unknown>): Promise<Ending> {
+  try {
+    if (!attempt.job.durable) throw new PermanentError("a durable function needs mw 1.3: upgrade the masters");
+    const journal = await Journal.load(attempt);
+    const { awaits, input, legacy } = journal.listing;
+    if (awaits) return { outcome: "snoozed", awaits };
+    if (legacy) throw new PermanentError("the journal belongs to an undeclared function; finish it on its old worker");
+    const payload = input === undefined ? attempt.job.payload : decode(textOf(input), "args");
+    const execution = new Execution(attempt, journal);
+    return await execution.run(() => attempt.callHandler(task, payload, new DurableJob(execution, task)));
+  } catch (error) {
+    return endingAfter(attempt, error);
+  }
+}

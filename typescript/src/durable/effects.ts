@@ -1,0 +1,114 @@
+// Steps, submits and sends: the calls that act, and then store their outcome.
+import { ApiError, hasCode, PermanentError, Snooze } from "../errors.js";
+import type * as wire from "../generated/wire.js";
+import { sleep } from "../http/abort.js";
+import { type Duration, toBackoff } from "../values/durations.js";
+import { encode } from "../values/json.js";
+import { checkNames } from "../values/options.js";
+import { Blocked, type Execution, type Perform, stepStorage } from "./execution.js";
+import { type Fields, isFinal, type Key } from "./journal.js";
+import { describeFailure } from "./stored_errors.js";
+
+const maxLocalBackoff = 5; // A longer backoff suspends the task.
+
+export interface StepOptions {
+  /** The number of further tries after a failure. Default: 0. */
+  retries?: number | undefined;
+  /** The range of the exponential backoff. Default: "1s..10m". */
+  backoff?: Duration | undefined;
+}
+
+/** What a step's function receives. */
+export interface Step {
+  /** The same in every try, and after a resume. Pass it to the service that the step calls. */
+  readonly idempotencyKey: string;
+  /** The job's signal. */
+  readonly signal: AbortSignal;
+}
+
+export function prepareStep(execution: Execution, key: Key, run: (step: Step) => unknown, options: StepOptions): Perform {
+  checkNames(options, ["retries", "backoff"]);
+  const { retries = 0, backoff = "1s..10m" } = options;
+  const { first, most } = toBackoff(backoff);
+  if (!Number.isInteger(retries) || retries < 0) throw new RangeError(`retries must be 0 or more, but is ${retries}`);
+  if (typeof run !== "function") throw new TypeError(`the step "${key.name}" needs a function`);
+  const { attempt, journal } = execution;
+
+  /** Returns the request for a failed try. The detail of a backoff counts the snoozes, which use no retry. */
+  function afterFailure(thrown: unknown, previous: wire.JournalEntry | undefined): Fields {
+    const failure = describeFailure(thrown, (text) => attempt.output.mask(text));
+    const attempts = (previous?.attempts ?? 0) + 1;
+    const snoozes = Number(previous?.detail) || 0;
+    if (thrown instanceof Snooze) return { attempts, seconds: thrown.seconds, error: failure.error, detail: `${snoozes + 1}` };
+    if (thrown instanceof PermanentError || attempts - snoozes > retries) return { attempts, failed: true, ...failure };
+    const delay = Math.min(most, first * 2 ** Math.min(attempts - snoozes - 1, 60));
+    const seconds = Math.max(first, delay * (0.8 + Math.random() * 0.2));
+    return { attempts, seconds, error: failure.error, detail: `${snoozes}` };
+  }
+
+  async function tryOnce(previous: wire.JournalEntry | undefined): Promise<Fields> {
+    const step = { idempotencyKey: journal.idempotencyKey(key), signal: attempt.signal };
+    let value: unknown;
+    try {
+      value = await stepStorage.run({ execution, name: key.name }, run, step);
+    } catch (thrown) {
+      execution.checkLive(); // The abort may have caused the error.
+      return afterFailure(thrown, previous);
+    }
+    return { value: encode(value, `the result of the step "${key.name}": result`) };
+  }
+
+  return async (loaded) => {
+    let previous = loaded?.rerun ? undefined : loaded;
+    let reply = await journal.begin(key, previous?.attempts ?? 0);
+    while (!reply || !isFinal(reply)) {
+      if (reply?.awaits) await backOff(execution, reply);
+      execution.checkLive();
+      reply = await journal.write(key, await tryOnce(previous));
+      previous = reply;
+    }
+    return reply;
+  };
+}
+
+async function backOff(execution: Execution, reply: wire.JournalReply): Promise<void> {
+  const delay = reply.retry_after ?? 0;
+  if (delay > maxLocalBackoff) execution.suspend(reply);
+  await sleep(delay, execution.attempt.signal).catch(() => {
+    throw new Blocked();
+  });
+}
+
+/** Returns the work of a submit or a send. `request` gets the call's idempotency key, and returns the value to store. */
+export function prepareRequest(execution: Execution, key: Key, request: (idempotencyKey: string) => Promise<string>): Perform {
+  const { attempt, journal } = execution;
+  return async () => {
+    const announced = await journal.begin(key, 0);
+    if (announced && isFinal(announced)) return announced;
+    execution.checkLive();
+    let fields: Fields;
+    try {
+      fields = { value: await request(journal.idempotencyKey(key)) };
+    } catch (error) {
+      execution.checkLive();
+      // Only a rejection is an outcome. After any other error, the request may have had an effect.
+      if (!(error instanceof ApiError) || error.status === 401 || error.status >= 500) throw error;
+      fields = { failed: true, ...describeFailure(error, (text) => attempt.output.mask(text)) };
+    }
+    return journal.write(key, fields);
+  };
+}
+
+/** Submits a child, and returns the value of its entry. */
+export async function submitChild({ attempt }: Execution, request: wire.TaskRequest, key: string): Promise<string> {
+  const { connection, signal } = attempt;
+  let ref: wire.OpsRef;
+  try {
+    ref = await connection.submit(request, signal, key);
+  } catch (error) {
+    if (!hasCode(error, "key_used") || request.key || request.unique) throw error;
+    // An attempt with other arguments has crashed after its submit.
+    ref = await connection.transport.json({ method: "GET", path: `/keys?key=${key}`, signal });
+  }
+  return JSON.stringify([{ id: ref.id }]);
+}

@@ -1,0 +1,199 @@
+import { AsyncLocalStorage } from "node:async_hooks";
+import { hasCode, UnavailableError } from "../errors.js";
+import type * as wire from "../generated/wire.js";
+import { formatSeconds, now } from "../values/durations.js";
+import type { Attempt, Ending } from "../worker/attempt.js";
+import { isTemporary } from "../worker/retries.js";
+import { isFinal, type Journal, type Key } from "./journal.js";
+import { ReplayOrder } from "./replay_order.js";
+import { errorOf } from "./stored_errors.js";
+
+/** Unwinds the library's side of a call whose promise must never settle. */
+export class Blocked extends Error {}
+
+/** The step whose function the caller belongs to. */
+export const stepStorage = new AsyncLocalStorage<{ execution: Execution; name: string }>();
+
+/** Runs a call that has no stored outcome, and returns its final entry. */
+export type Perform = (loaded: wire.JournalEntry | undefined) => Promise<wire.JournalEntry>;
+
+/** What the function receives from a call. */
+export type Settlement<T> = { value: T } | { error: Error };
+
+/**
+ * One attempt of a durable function. It tracks the function's calls, and decides how the attempt ends.
+ *
+ * A call that cannot finish in this attempt returns a promise that never settles, so no `catch` or `finally` sees a
+ * suspension. The attempt ends when no call is active, and the function has either returned or is blocked in a call.
+ */
+export class Execution {
+  readonly #order = new ReplayOrder();
+  readonly #names = new Set<string>();
+  readonly #unfinished = new Set<Key>();
+  readonly #suspensions: { reply: wire.JournalReply; at: number }[] = [];
+  #active = 0;
+  #isBlocked = false;
+  #returned: Ending | undefined;
+  /** The ending after a fault. It overrides everything that the function does. */
+  #halt: Ending | undefined;
+  #isOver = false;
+  #onQuiet: () => void = () => undefined;
+
+  constructor(readonly attempt: Attempt, readonly journal: Journal) {}
+
+  get hasReturned(): boolean {
+    return this.#returned !== undefined;
+  }
+
+  /** Calls the function, and returns the attempt's ending. */
+  async run(callFunction: () => Promise<Ending>): Promise<Ending> {
+    await new Promise<void>((resolve) => {
+      this.#onQuiet = resolve;
+      void callFunction().then((ending) => {
+        this.#returned = ending;
+        this.#endIfQuiet();
+      });
+    });
+    const ending = await this.#conclude().catch((error: unknown) => endingAfter(this.attempt, error));
+    return { ...ending, progressed: this.journal.hasProgressed };
+  }
+
+  /** Replays or performs a call, and converts its entry. `prepare` validates the arguments, and returns the work. */
+  call<T>(key: Key, prepare: () => Perform, convert: (entry: wire.JournalEntry) => Settlement<T>): Promise<T> {
+    return this.track(key, async () => {
+      this.#claimName(key);
+      const entry = await this.#resolve(key, prepare());
+      this.checkLive();
+      this.journal.hasSeenCancellation ||= entry.cancelled === true;
+      const error = errorOf(entry);
+      return error ? { error } : convert(entry);
+    });
+  }
+
+  /** Runs the library's side of a call. Only a returned error reaches the function; a thrown error ends the attempt. */
+  track<T>(key: Key, work: () => Promise<Settlement<T>>): Promise<T> {
+    const step = stepStorage.getStore();
+    if (step?.execution === this) { // The step could never finish if this call blocked.
+      const error = new Error(`the step "${step.name}" calls ${labelOf(key)}; move that call out of the step`);
+      this.#halt ??= this.attempt.failure(error, true);
+      return markHandled(Promise.reject(error));
+    }
+    return markHandled(new Promise((resolve, reject) => {
+      if (this.#isOver || this.hasReturned) return;
+      this.#active++;
+      this.#unfinished.add(key);
+      const settle = (outcome: Settlement<T>): void => {
+        this.#unfinished.delete(key);
+        if ("error" in outcome) reject(outcome.error);
+        else resolve(outcome.value);
+      };
+      const block = (error: unknown): void => {
+        this.#isBlocked = true;
+        if (!(error instanceof Blocked)) this.#halt ??= endingAfter(this.attempt, error);
+      };
+      void work().then(settle, block).then(() => {
+        this.#active--;
+        this.#endIfQuiet();
+      });
+    }));
+  }
+
+  /** Waits until the function has reacted to the outcomes that are stored so far. */
+  async afterDeliveries(): Promise<void> {
+    await this.#order.turn(Infinity);
+  }
+
+  /** Throws unless the attempt may still start effects and record failures. */
+  checkLive(): void {
+    if (this.#halt || this.attempt.signal.aborted) throw new Blocked();
+  }
+
+  /** Blocks a call whose wait or backoff is not over. The task is suspended when no other call is active. */
+  suspend(reply: wire.JournalReply): never {
+    this.#suspensions.push({ reply, at: now() });
+    throw new Blocked();
+  }
+
+  /** Throws unless the function has awaited all of its calls except this one. */
+  checkIsOnlyCall(key: Key): void {
+    const other = [...this.#unfinished].find((each) => each !== key);
+    if (other) throw new Error(`${labelOf(key)} cannot run before ${labelOf(other)} has finished; await that call first`);
+  }
+
+  #claimName({ kind, name }: Key): void {
+    if (kind === "result" || kind === "continue") return;
+    if (typeof name !== "string" || !/^\P{Cc}+$/u.test(name) || /\p{Cs}/u.test(name) || Buffer.byteLength(name) > 200) {
+      throw new TypeError(`the first argument of a ${kind} must be its name: 1 to 200 bytes without control characters`);
+    }
+    if (this.#names.has(name)) {
+      throw new Error(`two calls have the name "${name}"; give each call its own name, such as \`${name} \${i}\` in a loop`);
+    }
+    this.#names.add(name);
+  }
+
+  async #resolve(key: Key, perform: Perform): Promise<wire.JournalEntry> {
+    const { journal } = this;
+    const loaded = journal.lookUp(key);
+    this.checkLive();
+    if (loaded && isFinal(loaded.entry)) {
+      const { entry, position } = loaded;
+      // The request only fetches a large value.
+      const fetch = entry.blob ? () => journal.write(key, { cases: entry.cases }) : undefined;
+      return (await this.#order.turn(position, fetch)) ?? entry;
+    }
+    await journal.endReplay();
+    const entry = await perform(loaded?.entry);
+    await this.#order.turn(journal.nextPosition());
+    return entry;
+  }
+
+  #endIfQuiet(): void {
+    if (this.#active > 0) return;
+    setImmediate(() => { // The function first reacts to the last outcome.
+      if (this.#active > 0 || !(this.hasReturned || this.#isBlocked)) return;
+      this.#isOver = true;
+      this.#onQuiet();
+    });
+  }
+
+  async #conclude(): Promise<Ending> {
+    const { journal } = this;
+    const returned = this.#returned;
+    if (this.#halt) return this.#halt;
+    if (this.attempt.signal.aborted) return { outcome: "interrupted" }; // The attempt reports the signal's reason.
+    if (!returned) return this.#suspension();
+
+    const abandoned = [...this.#unfinished].find(({ kind }) => kind !== "result");
+    if (abandoned && returned.outcome === "done") {
+      throw new Error(`the function returned before ${labelOf(abandoned)} had finished; await it, or race with select`);
+    }
+    if (returned.outcome === "done" || journal.hasReachedLastEntry) await journal.endReplay();
+    return journal.hasSeenCancellation ? { outcome: "cancelled", error: returned.error, stderr: returned.stderr } : returned;
+  }
+
+  /** The task wakes at the earliest deadline, or at the event of its wait. */
+  #suspension(): Ending {
+    const delays = this.#suspensions.map(({ reply, at }) => {
+      const hasDeadline = reply.until !== undefined || reply.kind === "step";
+      return (reply.retry_after ?? 0) - (hasDeadline ? now() - at : 0);
+    });
+    const decisive = this.#suspensions.find(({ reply }) => reply.kind !== "step") ?? this.#suspensions[0];
+    return { outcome: "snoozed", awaits: decisive?.reply.awaits, retry_after: formatSeconds(Math.min(...delays)) };
+  }
+}
+
+/** Returns the ending after a misuse or a failed request. An outage uses no retry, and anything else is permanent. */
+export function endingAfter(attempt: Attempt, error: unknown): Ending {
+  if (error instanceof UnavailableError || hasCode(error, "stale_attempt", "lease_expired")) return { outcome: "interrupted" };
+  return attempt.failure(error, !isTemporary(error));
+}
+
+export function labelOf({ kind, name }: Key): string {
+  return kind === "state" ? "publishState" : kind === "continue" ? "continueAsNew" : `the ${kind} "${name}"`;
+}
+
+/** A function can start several calls before it awaits the first. An early failure must not crash the process. */
+function markHandled<T>(promise: Promise<T>): Promise<T> {
+  promise.catch(() => undefined);
+  return promise;
+}

@@ -1,0 +1,123 @@
+import { createHash } from "node:crypto";
+import type * as wire from "../generated/wire.js";
+import type { Attempt } from "../worker/attempt.js";
+
+/** Identifies a call in all attempts. Names are unique, so the protocol's counter `n` is always 1. */
+export interface Key {
+  kind: wire.JournalEntry["kind"];
+  name: string;
+}
+
+export type Fields = Omit<wire.EntryRequest, "job" | "kind" | "name" | "n" | "durable">;
+
+/** Reports whether every replay gets the entry's outcome. */
+export function isFinal(entry: wire.JournalEntry): boolean {
+  return entry.done || (entry.failed === true && !entry.rerun);
+}
+
+/** One attempt's access to its task's journal: the loaded entries, the writes and the published state. */
+export class Journal {
+  /** Whether this attempt has completed a new entry. */
+  hasProgressed = false;
+  /** Whether a call has failed with the task's cancellation. */
+  hasSeenCancellation = false;
+
+  readonly #entries = new Map<string, { entry: wire.JournalEntry; position: number }>();
+  #nextPosition = 0;
+  #lastWrite: Promise<unknown> = Promise.resolve();
+  #failures = 0; // loaded or stored
+  #finalFailures = 0; // how many of them a later `begin` has made final
+  #unreachedLastEntry: string | undefined;
+  #isReplaying: boolean;
+  #heldState: string | undefined;
+
+  private constructor(private readonly attempt: Attempt, readonly listing: wire.JournalListing) {
+    for (const entry of listing.entries ?? []) {
+      this.#entries.set(textOfKey(entry, entry.n), { entry, position: this.#nextPosition++ });
+      if (entry.failed && !entry.rerun) this.#failures = 1; // After a backoff, such a failure may not be final yet.
+      if (entry.kind !== "continue") this.#unreachedLastEntry = textOfKey(entry, entry.n);
+    }
+    this.#isReplaying = this.#unreachedLastEntry !== undefined;
+  }
+
+  /** Loads the journal, which fences the task's earlier attempts. */
+  static async load(attempt: Attempt): Promise<Journal> {
+    const request: wire.JournalRequest = { job: attempt.job.id, durable: true };
+    return new Journal(attempt, await post(attempt, "journal", request));
+  }
+
+  /** Whether the function has made the call of the last loaded entry. */
+  get hasReachedLastEntry(): boolean {
+    return this.#unreachedLastEntry === undefined;
+  }
+
+  /** The fields with which a call receives the task's cancellation, if the function has yet to see it. */
+  get cancellation(): Fields {
+    return this.listing.cancelling && !this.hasSeenCancellation ? { cancel: true } : {};
+  }
+
+  /** Returns the loaded entry of a call that the function makes, with its place in the journal. */
+  lookUp(key: Key): { entry: wire.JournalEntry; position: number } | undefined {
+    if (textOfKey(key) === this.#unreachedLastEntry) this.#unreachedLastEntry = undefined;
+    return this.#entries.get(textOfKey(key));
+  }
+
+  /** Returns the place of an outcome that has just been stored. */
+  nextPosition(): number {
+    return this.#nextPosition++;
+  }
+
+  /** Returns a call's idempotency key: the version 5 UUID of its key in the journal's namespace. */
+  idempotencyKey(key: Key): string {
+    const namespace = Buffer.from((this.listing.origin ?? "").replaceAll("-", ""), "hex");
+    const hash = createHash("sha1").update(namespace).update(textOfKey(key)).digest();
+    hash.writeUInt8((hash.readUInt8(6) & 0x0f) | 0x50, 6);
+    hash.writeUInt8((hash.readUInt8(8) & 0x3f) | 0x80, 8);
+    return hash.toString("hex", 0, 16).replace(/(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
+  }
+
+  /** Posts a request for an entry. Requests are sent one at a time, so replies arrive in the journal's order. */
+  async write(key: Key, fields: Fields): Promise<wire.JournalReply> {
+    const request: wire.EntryRequest = { job: this.attempt.job.id, ...key, n: 1, durable: true, ...fields };
+    const send = (): Promise<wire.JournalReply> => post(this.attempt, "entries", request);
+    const written = this.#lastWrite.then(send, send);
+    this.#lastWrite = written;
+    const reply = await written;
+    if (fields.failed) this.#failures++;
+    if (reply.done && key.kind !== "state" && !this.#entries.get(textOfKey(key))?.entry.done) this.hasProgressed = true;
+    return reply;
+  }
+
+  /** Announces a step, a submit or a send, if the protocol requires that. `tries` counts a step's earlier tries. */
+  async begin(key: Key, tries: number): Promise<wire.JournalReply | undefined> {
+    const failures = this.#failures;
+    const { cancellation } = this;
+    if (key.kind === "step" && tries === 0 && failures === this.#finalFailures && !cancellation.cancel) return undefined;
+    const reply = await this.write(key, { begin: true, ...cancellation });
+    if (tries === 0) this.#finalFailures = Math.max(this.#finalFailures, failures);
+    return reply;
+  }
+
+  /** Stores the function's state. A replay only remembers it, so that readers never see an older state. */
+  async publish(state: string): Promise<void> {
+    if (this.#isReplaying) this.#heldState = state;
+    else await this.write({ kind: "state", name: "latest" }, { value: state });
+  }
+
+  /** Stores the last state of the replay. It must precede every call that has no stored outcome. */
+  async endReplay(): Promise<void> {
+    const state = this.#heldState;
+    this.#isReplaying = false;
+    this.#heldState = undefined;
+    if (state !== undefined) await this.publish(state);
+  }
+}
+
+function textOfKey({ kind, name }: Key, n = 1): string {
+  return `${kind}:${name}#${n}`;
+}
+
+/** An abort does not end the request, because the result of a finished step must be stored. */
+function post<T>({ host }: Attempt, route: string, request: object): Promise<T> {
+  return host.transport.json({ method: "POST", path: `${host.path}/${route}`, body: JSON.stringify(request) });
+}

@@ -1,0 +1,104 @@
+// Sleeps, receives, selects and results: the calls that can suspend the task.
+import { TaskError } from "../errors.js";
+import type * as wire from "../generated/wire.js";
+import { type Duration, toSeconds } from "../values/durations.js";
+import { decode, textOf } from "../values/json.js";
+import { Blocked, type Execution, labelOf, type Perform } from "./execution.js";
+import type { Fields, Key } from "./journal.js";
+import { describeFailure } from "./stored_errors.js";
+
+/** An event that `select` can wait for: a message, the end of a child, or a timer. */
+export type SelectCase = { topic: string } | { child: { readonly id: string } } | { after: Duration };
+
+/** Performs a function's waits. A suspension has only one event, so only the waits for results can overlap. */
+export class Waits {
+  readonly #pending = new Set<Key>();
+  #lastResult: Promise<unknown> = Promise.resolve();
+
+  constructor(private readonly execution: Execution) {}
+
+  /** Returns the work of a sleep, a receive or a select. */
+  prepare(key: Key, fields: Fields): Perform {
+    return () => this.#exclusively(key, () => this.#poll(key, fields));
+  }
+
+  /** Returns the work of waiting for a child. Children are awaited one after another, in the order of the calls. */
+  prepareResult(key: Key): Perform {
+    return () => this.#exclusively(key, () => {
+      const result = this.#lastResult.then(() => this.#awaitChild(key));
+      // If a failure ends the function, the next wait must not start, because it would make that failure final.
+      this.#lastResult = result.then(() => this.execution.afterDeliveries());
+      this.#lastResult.catch(() => undefined);
+      return result;
+    });
+  }
+
+  async #exclusively(key: Key, wait: () => Promise<wire.JournalEntry>): Promise<wire.JournalEntry> {
+    const [other] = this.#pending;
+    if (other && (other.kind !== "result" || key.kind !== "result")) {
+      throw new Error(`cannot wait for ${labelOf(other)} and ${labelOf(key)} concurrently; await each, or use select`);
+    }
+    this.#pending.add(key);
+    const entry = await wait(); // A wait that suspends the task stays pending.
+    this.#pending.delete(key);
+    return entry;
+  }
+
+  async #poll(key: Key, fields: Fields): Promise<wire.JournalReply> {
+    const { execution } = this;
+    execution.checkLive();
+    if (execution.hasReturned) throw new Blocked();
+    const reply = await execution.journal.write(key, { ...fields, ...execution.journal.cancellation });
+    return reply.awaits ? execution.suspend(reply) : reply;
+  }
+
+  async #awaitChild(key: Key): Promise<wire.JournalEntry> {
+    const { attempt, journal } = this.execution;
+    const { connection, signal } = attempt;
+    for (let id = key.name; ; ) {
+      const reply = await this.#poll(key, { task: id });
+      if (!reply.ready) return reply;
+      try {
+        const value = await connection.resultText(await connection.watcher.wait({ id }, signal), signal);
+        return await journal.write(key, { value });
+      } catch (error) {
+        this.execution.checkLive();
+        if (!(error instanceof TaskError)) throw error;
+        const latest = await connection.latestRun(key.name, signal);
+        if (latest === id) return journal.write(key, { failed: true, ...describeFailure(error, (text) => text) });
+        id = latest; // The child was resumed before the function saw its failure.
+      }
+    }
+  }
+}
+
+export function toWireCase(event: SelectCase): wire.JournalCase {
+  const keys = Object.keys(event).join();
+  if (keys === "topic" && "topic" in event) return { topic: event.topic };
+  if (keys === "child" && "child" in event) return { task: event.child.id };
+  if (keys === "after" && "after" in event) return { seconds: toSeconds(event.after, "after") };
+  throw new TypeError("each case of a select must have exactly one of topic, child and after");
+}
+
+/** Returns the index of the case that has won a select. The code may have changed since the select began. */
+export function findWinner(entry: wire.JournalEntry, cases: wire.JournalCase[]): number {
+  const { winner = 0 } = entry;
+  const won = entry.cases?.[winner];
+  const isSame = (event: wire.JournalCase | undefined): boolean => {
+    return event !== undefined && event.topic === won?.topic && event.task === won?.task;
+  };
+  const index = isSame(cases[winner]) ? winner : cases.findIndex(isSame);
+  if (index < 0) throw new Error(`the code lacks the case that has ended "${entry.name}"; restore it, or rename the call`);
+  return index;
+}
+
+/** Returns an entry's message. `mw send` can send text that is not JSON. */
+export function messageOf(entry: wire.JournalEntry): unknown {
+  const text = textOf(entry.value);
+  try {
+    return decode(text, "the message");
+  } catch (error) {
+    if (error instanceof SyntaxError) return text;
+    throw error;
+  }
+}

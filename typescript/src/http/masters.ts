@@ -1,0 +1,145 @@
+import * as http from "node:http";
+import * as https from "node:https";
+import type { TLSSocket } from "node:tls";
+import { urlToHttpOptions } from "node:url";
+import { ApiError, ConfigError } from "../errors.js";
+import type * as wire from "../generated/wire.js";
+import { toError } from "../values/thrown.js";
+import { onAbort } from "./abort.js";
+import { type Login, splitUrls } from "./login.js";
+
+const connectTimeout = 3000;
+
+/** A request has failed for a temporary reason. It may have had an effect. */
+export class Interrupted extends Error {}
+
+export interface Request {
+  method: "GET" | "POST" | "PUT" | "DELETE";
+  /** The path below /v1. */
+  path: string;
+  /** JSON text. */
+  body?: string | undefined;
+  idempotencyKey?: string | undefined;
+  signal?: AbortSignal | undefined;
+  /** For how many seconds the connection may be silent. */
+  timeout?: number;
+  /** Receives each line of a successful response as it arrives. The response's text is then empty. */
+  onLine?: (line: string) => void;
+}
+
+interface Master {
+  send: typeof http.request;
+  options: http.RequestOptions;
+  prefix: string;
+  /** Its certificate was rejected, and no master has responded since. */
+  isUntrusted: boolean;
+}
+
+/** The connections to a cluster's masters. Idle connections do not keep the process alive. */
+export class Masters {
+  readonly url: string;
+  hasResponded = false;
+  readonly #all: Master[];
+  #current = 0;
+
+  constructor(login: Login) {
+    this.url = login.url;
+    this.#all = splitUrls(login.url).map((url) => newMaster(url, login.ca));
+  }
+
+  get count(): number {
+    return this.#all.length;
+  }
+
+  /** Sends a request once, and returns the response's text. After an `Interrupted` error, the next master is used. */
+  async send(request: Request, token: string, timeout: number): Promise<string> {
+    request.signal?.throwIfAborted();
+    const index = this.#current;
+    try {
+      return await this.#exchange(this.#all[index] as Master, request, token, timeout);
+    } catch (error) {
+      request.signal?.throwIfAborted();
+      if (error instanceof Interrupted && this.#current === index) this.#current = (index + 1) % this.count;
+      throw error;
+    }
+  }
+
+  #exchange(master: Master, request: Request, token: string, timeout: number): Promise<string> {
+    return new Promise((resolve, reject) => {
+      const headers: http.OutgoingHttpHeaders = { authorization: `Bearer ${token}` };
+      if (request.body !== undefined) headers["content-type"] = "application/json";
+      if (request.idempotencyKey) headers["idempotency-key"] = request.idempotencyKey;
+      const path = `${master.prefix}/v1${request.path}`;
+      const outgoing = master.send({ ...master.options, method: request.method, path, headers, timeout: connectTimeout });
+      outgoing.on("close", onAbort(request.signal, () => outgoing.destroy(new Error("aborted"))));
+
+      outgoing.setTimeout(timeout * 1000); // It replaces the first timeout once the socket is connected.
+      outgoing.on("timeout", () => outgoing.destroy(new Error("the master does not respond")));
+      outgoing.on("error", (error: NodeJS.ErrnoException) => {
+        master.isUntrusted ||= Boolean((outgoing.socket as TLSSocket | null)?.authorizationError);
+        if (this.#all.every((each) => each.isUntrusted)) {
+          for (const each of this.#all) each.isUntrusted = false;
+          reject(new ConfigError(`cannot verify ${this.url}: ${error.message}; set MW_TLS_CA to the CA's file`));
+        }
+        reject(new Interrupted(error.message || String(error.code)));
+      });
+      outgoing.on("response", (response) => {
+        this.hasResponded = true;
+        for (const each of this.#all) each.isUntrusted = false;
+        readResponse(response, request.onLine).then(resolve, reject);
+      });
+      outgoing.end(request.body);
+    });
+  }
+}
+
+function newMaster(text: string, ca: string[] | undefined): Master {
+  const url = URL.canParse(text) ? new URL(text) : undefined;
+  if (!url || !["http:", "https:"].includes(url.protocol) || url.username || url.port === "0") {
+    throw new ConfigError(`invalid URL ${JSON.stringify(text)}: use a form such as https://mw.example.com:7181`);
+  }
+  const isSecure = url.protocol === "https:";
+  // The certificate that a worker passes to its commands can be the master's own.
+  const tls = { ca, allowPartialTrustChain: ca !== undefined };
+  const agent = isSecure ? new https.Agent({ keepAlive: true, ...tls }) : new http.Agent({ keepAlive: true });
+  const { hostname, port } = urlToHttpOptions(url);
+  const prefix = url.pathname.replace(/\/$/, "");
+  return { send: isSecure ? https.request : http.request, options: { hostname, port, agent }, prefix, isUntrusted: false };
+}
+
+function readResponse(response: http.IncomingMessage, onLine: Request["onLine"]): Promise<string> {
+  return new Promise((resolve, reject) => {
+    const status = response.statusCode ?? 0;
+    let text = "";
+    response.setEncoding("utf8");
+    response.on("data", (chunk: string) => {
+      text += chunk;
+      if (!onLine || status >= 300 || !chunk.includes("\n")) return;
+      const lines = text.split("\n");
+      text = lines.pop() ?? "";
+      try {
+        for (const line of lines) if (line) onLine(line);
+      } catch (error) {
+        reject(toError(error));
+        response.destroy();
+      }
+    });
+    response.on("error", () => reject(new Interrupted("the response was cut off")));
+    response.on("end", () => (status < 300 ? resolve(text) : reject(toFailure({ ...parseProblem(text), status }))));
+  });
+}
+
+function parseProblem(text: string): Partial<wire.Problem> {
+  try {
+    return JSON.parse(text) as wire.Problem;
+  } catch {
+    return {}; // A proxy has responded.
+  }
+}
+
+/** Converts a problem document to an `Interrupted` error if a retry can help, and otherwise to an `ApiError`. */
+export function toFailure({ status = 0, code, detail = `HTTP status ${status}` }: Partial<wire.Problem>): Error {
+  const isFromProxy = code === undefined && (status === 502 || status === 504);
+  if (status === 503 || isFromProxy) return new Interrupted(detail);
+  return new ApiError(detail, code ?? "", status);
+}

@@ -1,0 +1,78 @@
+import { UnavailableError } from "../errors.js";
+import type * as wire from "../generated/wire.js";
+import { now } from "../values/durations.js";
+import { sleep } from "./abort.js";
+import type { Login } from "./login.js";
+import { Interrupted, Masters, type Request, toFailure } from "./masters.js";
+
+export const defaultRetryFor = 30;
+const firstContact = 3; // An address that has never responded is probably wrong, so retries end early.
+const keepAlive = 10; // An idle stream has an empty line at this interval.
+
+/** Sends requests with one token, and repeats them on the next master after a temporary failure. */
+export class Transport {
+  // A private field keeps the token out of logs that inspect a client.
+  readonly #login: Login;
+
+  constructor(login: Login, readonly retryFor = defaultRetryFor, readonly masters = new Masters(login)) {
+    this.#login = login;
+  }
+
+  /** Returns a transport with another token and the same connections. */
+  withToken(token: string): Transport {
+    return new Transport({ ...this.#login, token }, this.retryFor, this.masters);
+  }
+
+  /** Sends a request once. By default, a frozen master leaves time for the other masters. */
+  once(request: Request): Promise<string> {
+    const share = Math.min(35, Math.max(2, this.retryFor / this.masters.count));
+    return this.masters.send(request, this.#login.token, request.timeout ?? share);
+  }
+
+  /** Returns a response's text. The request must be safe to repeat. */
+  text(request: Request): Promise<string> {
+    return this.retry(() => this.once(request), request.signal);
+  }
+
+  /** Like `text`, for a JSON response. */
+  async json<T>(request: Request): Promise<T> {
+    return JSON.parse((await this.text(request)) || "{}") as T;
+  }
+
+  /** Sends a request once, and passes on the items of its stream. */
+  async streamOnce(request: Request, onItem: (item: unknown) => void): Promise<void> {
+    const stream = { hasEnded: false };
+    const onLine = (line: string): void => {
+      const frame = JSON.parse(line) as { item?: unknown; end?: unknown; error?: wire.Problem };
+      if (frame.error) throw toFailure(frame.error);
+      if ("item" in frame) onItem(frame.item);
+      stream.hasEnded ||= "end" in frame;
+    };
+    await this.once({ ...request, onLine, timeout: keepAlive * 1.5 });
+    if (!stream.hasEnded) throw new Interrupted("the response was cut off");
+  }
+
+  /** Calls a function until it is not interrupted. Throws `UnavailableError` if the outage lasts too long. */
+  async retry<T>(attempt: () => Promise<T>, signal: AbortSignal | undefined): Promise<T> {
+    let since: number | undefined;
+    for (let failures = 1; ; failures++) {
+      try {
+        return await attempt();
+      } catch (error) {
+        if (!(error instanceof Interrupted)) throw error;
+        since ??= now();
+        const limit = this.masters.hasResponded ? this.retryFor : Math.min(this.retryFor, firstContact);
+        if (failures >= this.masters.count && now() - since >= limit) {
+          throw new UnavailableError(`cannot reach mw at ${this.masters.url}: ${error.message}`);
+        }
+      }
+      await this.backOff(failures, signal);
+    }
+  }
+
+  /** Waits before a retry, unless a master has not been tried yet. */
+  async backOff(failures: number, signal: AbortSignal | undefined): Promise<void> {
+    if (failures < this.masters.count) return;
+    await sleep(Math.min(1, 0.02 * 2 ** (failures - this.masters.count)) * (0.5 + Math.random() / 2), signal);
+  }
+}

@@ -1,0 +1,168 @@
+import { Client } from "../client/client.js";
+import { Connection } from "../client/connection.js";
+import { type EnclosingJob, jobStorage } from "../client/enclosing_job.js";
+import { runDurable } from "../durable/durable_job.js";
+import { type AbortReason, JobAbortedError, PermanentError, Snooze, StepError } from "../errors.js";
+import type * as wire from "../generated/wire.js";
+import type { Transport } from "../http/transport.js";
+import type { Task } from "../task_definition.js";
+import { after, formatSeconds, now } from "../values/durations.js";
+import { encode } from "../values/json.js";
+import { validate } from "../values/schema.js";
+import { summarize, toError } from "../values/thrown.js";
+import type { Heartbeats } from "./heartbeats.js";
+import { Job } from "./job.js";
+import { JobOutput } from "./job_output.js";
+import type { Settings } from "./settings.js";
+
+const maxResultBytes = 64 << 20;
+
+const outcomes: Record<AbortReason, Ending["outcome"]> = {
+  timeout: "timed_out",
+  expired: "expired",
+  cancelled: "cancelled",
+  lease_lost: "interrupted",
+  shutdown: "interrupted",
+};
+
+/** A report without the fields that every attempt has. */
+export type Ending = Omit<wire.JobReport, "id">;
+
+/** What an attempt needs from its worker. */
+export interface AttemptHost {
+  readonly settings: Settings;
+  readonly transport: Transport;
+  /** MW_TOKEN, if the worker uses MW_WORKER_TOKEN. It serves the jobs whose own token is missing or restricted. */
+  readonly userToken: string | undefined;
+  /** The path of the worker's instance in the API. */
+  readonly path: string;
+  readonly heartbeats: Heartbeats;
+}
+
+/** Runs one job. The attempt lasts until the handler returns, even after an abort, so it cannot overlap the next. */
+export class Attempt implements EnclosingJob {
+  readonly output: JobOutput;
+  hasEnded = false;
+  #controller: AbortController | undefined; // Creating a signal takes longer than a short job.
+  #abortReason: AbortReason | undefined;
+  #connection: Connection | undefined;
+  #client: Client | undefined;
+  #waits = 0;
+  #cancelWarning: (() => void) | undefined;
+
+  /** `onLending` is called when the job starts or stops waiting for other tasks. */
+  constructor(readonly job: wire.Job, readonly host: AttemptHost, private readonly onLending: () => void) {
+    this.output = new JobOutput(job, host.heartbeats.publish);
+  }
+
+  get signal(): AbortSignal {
+    return (this.#controller ??= new AbortController()).signal;
+  }
+
+  get isLending(): boolean {
+    return this.#waits > 0;
+  }
+
+  get connection(): Connection {
+    const { token: own, token_confined: isConfined, task, index, depth } = this.job;
+    const lineage = { parent: index === undefined ? task : `${task}.${index}`, depth: depth + 1 };
+    const { transport, userToken } = this.host;
+    const token = own && !isConfined ? own : userToken || own;
+    return (this.#connection ??= new Connection(token ? transport.withToken(token) : transport, lineage));
+  }
+
+  get client(): Client {
+    return (this.#client ??= Client.over(this.connection));
+  }
+
+  async lendSlot<T>(wait: Promise<T>): Promise<T> {
+    this.#waits++;
+    if (this.#waits === 1) this.onLending();
+    try {
+      return await wait;
+    } finally {
+      this.#waits--;
+      if (this.#waits === 0) this.onLending();
+    }
+  }
+
+  /** Tells the handler to stop. The first reason decides the outcome, whatever the handler returns. */
+  abort(reason: AbortReason): void {
+    if (this.#abortReason || this.hasEnded) return;
+    this.#abortReason = reason;
+    this.host.heartbeats.expectEnd(this.job, now());
+    this.#cancelWarning = after(5, () => {
+      this.host.settings.logger.warn(`mwqueue: ${this.#label} ignores its signal (${reason}); waiting until it returns`);
+    });
+    (this.#controller ??= new AbortController()).abort(new JobAbortedError(reason));
+  }
+
+  /** Calls the handler, and returns the job's report. `received` is the time of the job's delivery. */
+  async run(received: number): Promise<wire.JobReport> {
+    const { job, host } = this;
+    const started = now();
+    const timesOut = job.timeout ? started + job.timeout : Infinity;
+    const deadline = Math.min(timesOut, job.expires_in ? received + job.expires_in : Infinity);
+    const reason = deadline === timesOut ? "timeout" : "expired";
+    const cancelTimer = deadline < Infinity ? after(deadline - started, () => this.abort(reason)) : undefined;
+    if (cancelTimer) host.heartbeats.expectEnd(job, deadline);
+
+    let ending = await jobStorage.run(this, () => this.#execute());
+    const ended = now();
+    if (ended >= deadline) this.abort(reason); // The handler has blocked the timer.
+    if (this.#abortReason) ending = { outcome: outcomes[this.#abortReason], progressed: ending.progressed };
+
+    this.hasEnded = true;
+    cancelTimer?.();
+    this.#cancelWarning?.();
+    if (cancelTimer ?? this.#abortReason) host.heartbeats.expectEnd(job, undefined);
+    if (ending.outcome === "failed") host.settings.logger.warn(`mwqueue: ${this.#label} failed: ${ending.error ?? ""}`);
+    return { id: job.id, ...ending, stdout: this.output.close(), took: formatSeconds(ended - started) };
+  }
+
+  async #execute(): Promise<Ending> {
+    const task = this.host.settings.tasks.get(this.job.handler) as Task<unknown, unknown>;
+    if (task.durable) return runDurable(this, task);
+    return this.callHandler(task, this.job.payload, new Job(this));
+  }
+
+  /** Validates the arguments, calls the handler, and converts its result or its error. */
+  async callHandler(task: Task<unknown, unknown>, payload: unknown, job: Job): Promise<Ending> {
+    let isInHandler = false; // A retry cannot fix invalid arguments or an invalid result.
+    try {
+      const args = task.schema ? await validate(task.schema, payload, task.name) : payload;
+      isInHandler = true;
+      const value = await task.handler(args, job);
+      isInHandler = false;
+      return { outcome: "done", result: encodeResult(value) };
+    } catch (error) {
+      if (error instanceof Snooze) return { outcome: "snoozed", retry_after: formatSeconds(error.seconds) };
+      const isPermanent = error instanceof PermanentError || (error instanceof StepError && error.permanent);
+      return this.failure(error, isPermanent || !isInHandler);
+    }
+  }
+
+  failure(thrown: unknown, permanent: boolean): Ending {
+    const error = this.output.mask(summarize(thrown)).slice(0, 1000);
+    return { outcome: "failed", error, stderr: `${this.output.mask(stackOf(thrown)).slice(0, 12_000)}\n`, permanent };
+  }
+
+  get #label(): string {
+    return `${this.job.handler} (${this.job.task})`;
+  }
+}
+
+function encodeResult(value: unknown): string {
+  const text = encode(value, "result");
+  if (text.length > maxResultBytes / 8 && Buffer.byteLength(JSON.stringify(text)) > maxResultBytes) {
+    throw new RangeError("the result exceeds the limit of 64 MiB; return its location instead");
+  }
+  return text;
+}
+
+/** Returns the stack traces of an error and its causes. Other properties often hold credentials, so they are omitted. */
+function stackOf(thrown: unknown, depth = 0): string {
+  const { stack, cause } = toError(thrown);
+  const own = typeof stack === "string" ? stack : summarize(thrown);
+  return cause instanceof Error && depth < 5 ? `${own}\nCaused by: ${stackOf(cause, depth + 1)}` : own;
+}

@@ -1,0 +1,55 @@
+// The main thread and the heartbeat thread exchange these messages and share this state.
+import type * as wire from "../generated/wire.js";
+import type { Login } from "../http/login.js";
+import { now } from "../values/durations.js";
+
+export interface ThreadData {
+  login: Login;
+  shared: SharedArrayBuffer;
+}
+
+export interface JobNews {
+  progress?: wire.JobProgress | undefined;
+  output?: wire.JobOutput;
+}
+
+export type ToThread =
+  | { type: "registered"; path: string; ttl: number; sent: number }
+  | { type: "status"; draining: boolean; lent: number }
+  | { type: "news"; id: string; news: JobNews | undefined }
+  | { type: "kill_time"; id: string; task: string; time: number | undefined };
+
+export type FromThread =
+  | { type: "started" }
+  | { type: "renewed"; state: wire.DrainState }
+  | { type: "lost"; rejection?: { message: string; code: string; status: number } };
+
+/** The handlers are aborted after this part of the lease, which leaves them time to return before it expires. */
+export const safePart = 0.75;
+
+/** The facts that each thread must see even while the main thread is blocked. */
+export class SharedState {
+  readonly #cells: BigInt64Array;
+
+  constructor(readonly buffer = new SharedArrayBuffer(16)) {
+    this.#cells = new BigInt64Array(buffer);
+  }
+
+  /** The number of handlers that have not returned. */
+  get running(): number {
+    return Number(Atomics.load(this.#cells, 0));
+  }
+
+  set running(count: number) {
+    Atomics.store(this.#cells, 0, BigInt(count));
+  }
+
+  /** Whether a job may start. */
+  get isLeaseSafe(): boolean {
+    return now() * 1000 < Number(Atomics.load(this.#cells, 1));
+  }
+
+  setSafeUntil(time: number): void {
+    Atomics.store(this.#cells, 1, BigInt(Math.floor(time * 1000)));
+  }
+}

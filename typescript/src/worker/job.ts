@@ -1,0 +1,62 @@
+import type { Client } from "../client/client.js";
+import type { Attempt } from "./attempt.js";
+
+/** One attempt of a task, as its handler sees it. */
+export class Job {
+  readonly taskId: string;
+  /** The attempt's number, starting at 1. */
+  readonly attempt: number;
+  /** Whether a failure of this attempt is final, because the task has no retries left. */
+  readonly isLastAttempt: boolean;
+  /** The same in every attempt of the task. Pass it to the services that the handler calls. */
+  readonly idempotencyKey: string;
+  /** The fencing token, which grows with every attempt. */
+  readonly fence: number;
+  readonly queue: string;
+  readonly labels: Readonly<Record<string, string>>;
+  /** The task's variables. Jobs share a process, so the variables are not in `process.env`. */
+  readonly env: Readonly<Record<string, string>>;
+  /** The time for which a schedule has submitted the task. */
+  readonly scheduledAt: Date | undefined;
+  readonly #attempt: Attempt;
+
+  /** @internal */
+  constructor(attempt: Attempt) {
+    const job = attempt.job;
+    this.taskId = job.task;
+    this.attempt = job.attempt;
+    this.isLastAttempt = (job.retries_used ?? 0) >= (job.retries ?? 0);
+    this.idempotencyKey = job.idempotency_key;
+    this.fence = job.fence;
+    this.queue = job.queue;
+    this.labels = job.labels ?? {};
+    this.env = job.env ?? {};
+    this.scheduledAt = job.scheduled_at === undefined ? undefined : new Date(job.scheduled_at);
+    this.#attempt = attempt;
+  }
+
+  /** Aborts when the handler must stop. Its reason is a `JobAbortedError`. */
+  get signal(): AbortSignal {
+    return this.#attempt.signal;
+  }
+
+  /** The values of the task's secrets, by variable. They are masked in logs, errors and results. */
+  get secrets(): Readonly<Record<string, string>> {
+    return this.#attempt.job.secrets ?? {};
+  }
+
+  /** A client with the rights of the task's owner. The tasks that it submits are children of this task. */
+  get client(): Client {
+    return this.#attempt.client;
+  }
+
+  /** Reports the completed fraction, from 0 to 1. It also works while the handler blocks the event loop. */
+  readonly progress = (fraction: number, text = ""): void => {
+    this.#attempt.output.setProgress(fraction, text);
+  };
+
+  /** Adds a line to the task's output. It formats its arguments as `console.log` does. */
+  readonly log = (...values: unknown[]): void => {
+    this.#attempt.output.log(values);
+  };
+}

@@ -1,0 +1,184 @@
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { hasCode } from "../errors.js";
+import type * as wire from "../generated/wire.js";
+import { after, now } from "../values/durations.js";
+import { hasRoundedInteger, markRoundedIntegers, roundingMessage } from "../values/json.js";
+import { toError } from "../values/thrown.js";
+import type { AttemptHost } from "./attempt.js";
+import { Pool } from "./pool.js";
+import { ReportQueue } from "./report_queue.js";
+import { persist } from "./retries.js";
+
+const prefetch = 500; // The master decides how many jobs the worker gets beyond its slots.
+const fetchWait = 10;
+const farewellTimeout = 2000; // milliseconds
+
+/** One registration of a worker. It exchanges jobs and reports as docs/reference/remote-workers.md specifies. */
+export class Lease {
+  readonly #pool: Pool;
+  readonly #reports: ReportQueue;
+  /** The delivered jobs whose reports are not acknowledged. */
+  readonly #held = new Set<string>();
+  readonly #stopping = new Set<string>();
+  /** Aborts when the lease is drained or lost. */
+  readonly #over = new AbortController();
+  /** The reports in the current fetch, or undefined between fetches. */
+  #inFetch: wire.JobReport[] | undefined;
+  #isDraining = false;
+  #isLost = false;
+  #fatal: Error | undefined;
+  #strandedSince: number | undefined;
+  #cancelOperatorStop: (() => void) | undefined;
+  #finish: () => void = () => undefined;
+
+  constructor(private readonly host: AttemptHost, private readonly ttl: number) {
+    this.#pool = new Pool(host, {
+      onReport: (report) => this.#report(report),
+      onLending: () => host.heartbeats.setStatus(this.#isDraining, this.#pool.lent),
+    });
+    this.#reports = new ReportQueue(host.transport, host.path, this.#over.signal, {
+      onAcknowledged: (reports) => this.#release(reports),
+      onError: (error) => this.#lose(error),
+    });
+  }
+
+  /** Serves until the lease is drained or lost, and all handlers have returned. `sent` is the registration's time. */
+  async run(sent: number): Promise<void> {
+    const { heartbeats, path, transport } = this.host;
+    const finished = new Promise<void>((resolve) => (this.#finish = resolve));
+    heartbeats.keep(path, this.ttl, sent, {
+      onRenewed: (state) => this.#followOperator(state),
+      onLost: (error) => this.#lose(error),
+    });
+    this.#fetchJobs().catch((error: unknown) => this.#lose(error));
+    await finished;
+    this.#cancelOperatorStop?.();
+
+    // If this request fails, the lease expires by itself.
+    const farewell = this.#isLost ? ({ method: "POST", path: `${path}/expire` } as const) : ({ method: "DELETE", path } as const);
+    const signal = AbortSignal.timeout(farewellTimeout);
+    await transport.once({ ...farewell, signal }).catch(() => transport.once({ ...farewell, signal })).catch(() => undefined);
+    if (this.#fatal) throw this.#fatal;
+  }
+
+  /** Accepts no more jobs. */
+  drain(): void {
+    if (this.#isDraining) return;
+    this.#isDraining = true;
+    this.host.heartbeats.setStatus(true, this.#pool.lent);
+    this.#pool.returnQueued(0);
+    for (const report of this.#inFetch ?? []) this.#reports.add(report); // A waiting fetch acknowledges them too late.
+    this.#reports.flush();
+    this.#finishIfDone();
+  }
+
+  /** Aborts the running jobs, which run again elsewhere. */
+  interrupt(): void {
+    this.#pool.stopAll("shutdown");
+  }
+
+  #lose(error: unknown): void {
+    if (this.#over.signal.aborted) return;
+    this.#isLost = true;
+    if (error !== undefined && !hasCode(error, "lease_expired")) this.#fatal = toError(error);
+    else this.host.settings.logger.warn("mwqueue: the lease is lost; aborting the running jobs, which the master reassigns");
+    this.#over.abort();
+    this.host.heartbeats.setStatus(true, 0); // The thread sends a heartbeat immediately, and so notices the loss too.
+    this.#pool.stopAll("lease_lost");
+    this.#finishIfDone();
+  }
+
+  #finishIfDone(): void {
+    if (this.#isLost ? this.#pool.isIdle : this.#isDraining && this.#held.size === 0) {
+      this.#over.abort();
+      this.#finish();
+    }
+  }
+
+  #report(report: wire.JobReport): void {
+    if (this.#isLost) return this.#finishIfDone();
+    this.#reports.add(report);
+    // The jobs that finish in this turn of the event loop share a request.
+    if (this.#inFetch) setImmediate(() => this.#reports.flush());
+  }
+
+  #release(reports: wire.JobReport[]): void {
+    for (const { id } of reports) {
+      this.#held.delete(id);
+      this.#stopping.delete(id);
+    }
+    this.#finishIfDone();
+  }
+
+  /** Applies `mw drain`, and ends a drain that waits for tasks which no worker can run. */
+  #followOperator({ draining, stop_in: stopIn, substitute }: wire.DrainState): void {
+    if (this.#over.signal.aborted) return;
+    this.#cancelOperatorStop?.();
+    if (stopIn !== undefined) this.#cancelOperatorStop = after(stopIn, () => this.interrupt());
+
+    const isStranded = (draining || this.#isDraining) && !substitute && this.#pool.onlyWaits;
+    this.#strandedSince = isStranded ? (this.#strandedSince ?? now()) : undefined;
+    if (this.#strandedSince !== undefined && now() - this.#strandedSince >= this.ttl / 2) this.interrupt();
+  }
+
+  async #fetchJobs(): Promise<void> {
+    const { transport, settings, path } = this.host;
+    const { signal } = this.#over;
+    while (!signal.aborted) {
+      const reports = this.#isDraining ? [] : this.#reports.takeSmall();
+      this.#inFetch = reports;
+      this.#reports.flush();
+      const text = await persist(transport, settings.logger, signal, () => {
+        const body = JSON.stringify(this.#nextFetch(reports));
+        return transport.once({ method: "POST", path: `${path}/fetch`, body, signal, timeout: fetchWait + 5 });
+      });
+      this.#inFetch = undefined;
+      this.#accept(text);
+      this.#release(reports);
+      await nextTurn(); // Short jobs finish meanwhile, and their reports travel in the next fetch.
+    }
+  }
+
+  #nextFetch(reports: wire.JobReport[]): wire.Fetch {
+    const held = new Set(this.#held);
+    for (const { id } of reports) held.delete(id);
+    const room = this.host.settings.slots + this.#pool.lent + prefetch - held.size;
+    return {
+      reports,
+      held: [...held],
+      stopping: [...this.#stopping],
+      max: this.#isDraining ? 0 : Math.max(0, room),
+      // The report of a stopping job does not end this fetch, which would keep counting its slot as busy.
+      wait: [...this.#stopping].some((id) => held.has(id)) ? 1 : fetchWait,
+      // The heartbeats list no overdue jobs, because the master would retry them while their handlers are running.
+      reports_overdue: true,
+    };
+  }
+
+  #accept(text: string): void {
+    if (this.#over.signal.aborted) return;
+    const fetched = JSON.parse(text) as wire.Fetched;
+    for (const { id, reason } of fetched.stop ?? []) {
+      if (this.#held.has(id)) this.#stopping.add(id);
+      this.#pool.stop(id, reason === "cancelled" ? "cancelled" : "lease_lost");
+    }
+    const rounded = jobsWithRoundedIntegers(text);
+    const runnable: wire.Job[] = [];
+    for (const job of fetched.jobs ?? []) {
+      const { id } = job;
+      if (this.#held.has(id)) continue;
+      this.#held.add(id);
+      if (this.#isDraining) this.#report({ id, outcome: "returned" });
+      else if (rounded.has(id)) this.#report({ id, outcome: "failed", error: roundingMessage("args"), permanent: true });
+      else runnable.push(job);
+    }
+    this.#pool.add(runnable);
+  }
+}
+
+/** Returns the IDs of the jobs in a response whose arguments JSON.parse has changed. */
+function jobsWithRoundedIntegers(text: string): Set<string> {
+  const marked = markRoundedIntegers(text);
+  const jobs = marked === text ? [] : ((JSON.parse(marked) as wire.Fetched).jobs ?? []);
+  return new Set(jobs.filter(({ payload }) => hasRoundedInteger(payload)).map(({ id }) => id));
+}

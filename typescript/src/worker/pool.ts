@@ -1,0 +1,104 @@
+import type { AbortReason } from "../errors.js";
+import type * as wire from "../generated/wire.js";
+import { now } from "../values/durations.js";
+import { Attempt, type AttemptHost } from "./attempt.js";
+
+const maxQueueSeconds = 1; // After this time, another worker may be faster.
+
+export interface PoolListener {
+  onReport(report: wire.JobReport): void;
+  onLending(): void;
+}
+
+/** Starts the delivered jobs in order, as slots become free. */
+export class Pool {
+  /** The number of slots whose jobs are waiting for other tasks. */
+  lent = 0;
+  readonly #queued = new Map<string, { job: wire.Job; received: number }>();
+  readonly #running = new Map<string, Attempt>();
+  #used = 0; // slots
+  #returnTimer: NodeJS.Timeout | undefined;
+
+  constructor(private readonly host: AttemptHost, private readonly listener: PoolListener) {}
+
+  get isIdle(): boolean {
+    return this.#running.size === 0;
+  }
+
+  get hasBacklog(): boolean {
+    return this.#queued.size > 0;
+  }
+
+  /** Whether jobs are running, but all of them are waiting for other tasks. */
+  get onlyWaits(): boolean {
+    return this.lent > 0 && this.lent === this.#used;
+  }
+
+  add(jobs: wire.Job[]): void {
+    const received = now();
+    for (const job of jobs) this.#queued.set(job.id, { job, received });
+    this.#startJobs();
+    if (this.hasBacklog) this.#returnTimer ??= setInterval(() => this.returnQueued(maxQueueSeconds), 250);
+  }
+
+  /** Aborts a running job, or returns a queued job. */
+  stop(id: string, reason: AbortReason): void {
+    if (this.#queued.delete(id)) this.listener.onReport({ id, outcome: "returned" });
+    this.#running.get(id)?.abort(reason);
+  }
+
+  stopAll(reason: AbortReason): void {
+    this.returnQueued(0);
+    for (const attempt of this.#running.values()) attempt.abort(reason);
+  }
+
+  /** Returns the jobs to the master that have waited for a slot for at least this many seconds. */
+  returnQueued(seconds: number): void {
+    for (const [id, { received }] of this.#queued) {
+      if (now() - received < seconds) return;
+      this.#queued.delete(id);
+      this.listener.onReport({ id, outcome: "returned" });
+    }
+    clearInterval(this.#returnTimer);
+    this.#returnTimer = undefined;
+  }
+
+  #startJobs(): void {
+    const { settings, heartbeats } = this.host;
+    for (const [id, { job, received }] of this.#queued) {
+      const busy = this.#used - this.lent;
+      if ((busy > 0 && busy + slotsOf(job) > settings.slots) || !heartbeats.shared.isLeaseSafe) return;
+      this.#queued.delete(id);
+      // A handler that blocks the event loop also blocks the timer, and the job may have been cancelled meanwhile.
+      if (now() - received > maxQueueSeconds) this.listener.onReport({ id, outcome: "returned" });
+      else void this.#run(job, received);
+    }
+  }
+
+  async #run(job: wire.Job, received: number): Promise<void> {
+    const { shared } = this.host.heartbeats;
+    const attempt = new Attempt(job, this.host, () => this.#countLent());
+    this.#running.set(job.id, attempt);
+    this.#used += slotsOf(job);
+    shared.running = this.#running.size;
+
+    const report = await attempt.run(received);
+
+    this.#running.delete(job.id);
+    this.#used -= slotsOf(job);
+    shared.running = this.#running.size;
+    this.listener.onReport(report);
+    if (attempt.isLending) this.#countLent();
+    else this.#startJobs();
+  }
+
+  #countLent(): void {
+    this.lent = [...this.#running.values()].reduce((sum, { isLending, job }) => sum + (isLending ? slotsOf(job) : 0), 0);
+    this.listener.onLending();
+    this.#startJobs();
+  }
+}
+
+function slotsOf(job: wire.Job): number {
+  return job.cpus ?? 1;
+}

@@ -1,0 +1,105 @@
+import { ApiError } from "../errors.js";
+import type * as wire from "../generated/wire.js";
+import { sleep } from "../http/abort.js";
+import type { Transport } from "../http/transport.js";
+import { isTemporary } from "./retries.js";
+
+const maxReports = 5000;
+const maxBatchLength = 4 << 20;
+const maxSmallLength = 256; // characters, so that the result has at most 1 KiB
+
+export interface ReportListener {
+  onAcknowledged(reports: wire.JobReport[]): void;
+  onError(error: unknown): void;
+}
+
+/** Holds the reports of finished jobs until a fetch takes them, or sends them in requests of their own. */
+export class ReportQueue {
+  #reports: wire.JobReport[] = [];
+  #isSending = false;
+
+  constructor(
+    private readonly transport: Transport,
+    private readonly path: string,
+    private readonly signal: AbortSignal,
+    private readonly listener: ReportListener,
+  ) {}
+
+  add(report: wire.JobReport): void {
+    this.#reports.push(report);
+  }
+
+  /** Removes the reports that can travel in a fetch, because they never wait for the blob store. */
+  takeSmall(): wire.JobReport[] {
+    const all = this.#reports.splice(0, maxReports);
+    this.#reports.unshift(...all.filter(mayNeedStore));
+    return all.filter((report) => !mayNeedStore(report));
+  }
+
+  /** Starts to send the queued reports, unless a request is in flight. */
+  flush(): void {
+    if (this.#isSending || this.#reports.length === 0) return;
+    this.#isSending = true;
+    this.#sendAll().catch((error: unknown) => this.listener.onError(error));
+  }
+
+  async #sendAll(): Promise<void> {
+    while (this.#reports.length > 0) {
+      let length = 0;
+      const end = this.#reports.findIndex((report, i) => {
+        length += lengthOf(report);
+        return i === maxReports || (i > 0 && length > maxBatchLength);
+      });
+      await this.#send(this.#reports.splice(0, end < 0 ? Infinity : end));
+    }
+    this.#isSending = false;
+  }
+
+  async #send(reports: wire.JobReport[]): Promise<void> {
+    for (let failures = 1; reports.length > 0; failures++) {
+      try {
+        const body = JSON.stringify({ reports } satisfies wire.Reports);
+        await this.transport.once({ method: "POST", path: `${this.path}/reports`, body, signal: this.signal });
+        this.listener.onAcknowledged(reports);
+        return;
+      } catch (error) {
+        if (error instanceof ApiError && [400, 413, 422].includes(error.status)) return this.#isolate(reports, error);
+        if (!isTemporary(error)) throw error;
+      }
+      // During an outage of the blob store, the large reports must not hold up the others.
+      this.#sendLater(reports.filter(mayNeedStore));
+      reports = reports.filter((report) => !mayNeedStore(report));
+      await this.transport.backOff(failures, this.signal);
+    }
+  }
+
+  #sendLater(reports: wire.JobReport[]): void {
+    if (reports.length === 0) return;
+    const requeue = (): void => {
+      this.#reports.push(...reports);
+      this.flush();
+    };
+    sleep(1 + Math.random() * 2, this.signal).then(requeue, () => undefined);
+  }
+
+  /** Sends the reports of a rejected request one by one, and fails the job whose report is the cause. */
+  async #isolate(reports: wire.JobReport[], rejection: ApiError): Promise<void> {
+    const [first] = reports as [wire.JobReport];
+    if (reports.length > 1) {
+      for (const report of reports) await this.#send([report]);
+    } else if (mayNeedStore(first)) {
+      const error = `the master rejected the result: ${rejection.message}`;
+      await this.#send([{ id: first.id, outcome: "failed", error, permanent: true }]);
+    } else {
+      throw rejection;
+    }
+  }
+}
+
+function lengthOf({ result, stdout, stderr }: wire.JobReport): number {
+  return [result, stdout, stderr].reduce<number>((sum, text) => sum + (typeof text === "string" ? text.length : 0), 0);
+}
+
+function mayNeedStore(report: wire.JobReport): boolean {
+  return Boolean(report.stdout ?? report.stderr) || lengthOf(report) > maxSmallLength;
+}

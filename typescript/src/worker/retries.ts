@@ -1,0 +1,25 @@
+import { ApiError } from "../errors.js";
+import { Interrupted } from "../http/masters.js";
+import type { Transport } from "../http/transport.js";
+import { toError } from "../values/thrown.js";
+import type { Logger } from "./settings.js";
+
+/** Reports whether a worker should repeat a failed request. */
+export function isTemporary(error: unknown): boolean {
+  return error instanceof Interrupted || (error instanceof ApiError && (error.status >= 500 || error.status === 429));
+}
+
+/** Repeats a request until a master responds or the signal aborts. Unlike a client, a worker outlasts any outage. */
+export async function persist<T>(transport: Transport, logger: Logger, signal: AbortSignal, send: () => Promise<T>): Promise<T> {
+  for (let failures = 1; ; failures++) {
+    try {
+      return await send();
+    } catch (error) {
+      if (!isTemporary(error)) throw error;
+      if (failures % 60 === 6) {
+        logger.warn(`mwqueue: cannot reach mw at ${transport.masters.url}: ${toError(error).message}; retrying`);
+      }
+    }
+    await transport.backOff(failures, signal);
+  }
+}

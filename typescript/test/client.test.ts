@@ -1,0 +1,158 @@
+import assert from "node:assert/strict";
+import { mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { Client, declareTask, defineTask, PermanentError, UnavailableError } from "mwqueue";
+import { z } from "zod";
+import { cluster, mw, serve } from "./support/dev_cluster.js";
+import { eventually, freeAddress, packageRoot, run, scratch } from "./support/processes.js";
+import { startProxy } from "./support/proxy.js";
+
+const echo = defineTask("echo", {}, (value: unknown) => value);
+const unserved = declareTask<number>("unserved");
+
+test("values arrive unchanged", async (t) => {
+  serve(t, [echo]);
+  const large = "é".repeat(1 << 19);
+  for (const value of [undefined, null, "", "a {} $b", "42", 0, false, [], { base64: "eA==" }, "\ud800<\0😀", 2 ** 60, large]) {
+    const task = await cluster.client.submit(echo, value);
+    assert.deepEqual(await task.result(), value);
+    assert.deepEqual(await cluster.client.task(task.id).result(), value);
+  }
+});
+
+test("a declaration submits a task that another module implements, with a schema on both sides", async (t) => {
+  const year = declareTask<{ date: string }, number, { date: Date }>("year", {
+    retries: 5,
+    schema: z.object({ date: z.string().transform((text) => new Date(text)) }),
+  });
+  serve(t, [year.implement(({ date }) => date.getUTCFullYear())]);
+  assert.equal(await (await cluster.client.submit(year, { date: "2020-02-02" })).result(), 2020);
+
+  const invalid = await cluster.client.submit(declareTask<number>("year", { retries: 5 }), 7);
+  await assert.rejects(invalid.result(), /invalid arguments for year/);
+  assert.equal((await invalid.status()).attempts, 1);
+});
+
+test("other languages call a task, and a task calls them", async (t) => {
+  serve(t, [echo]);
+  assert.equal(await mw(["submit", "--handler=echo", '{"a":[1]}']), '{"a":[1]}');
+  await assert.rejects(mw(["submit", "--handler=echo", '{"id":9007199254740993}']), /send it as a string/);
+  const python = "import mwqueue; print(mwqueue.Client().call('echo', {'a': None}).result())";
+  const env = { ...cluster.env, PYTHONPATH: join(packageRoot, "../python/src") };
+  assert.equal(await run("python3", ["-c", python], env), "{'a': None}");
+  const id = await mw(["submit", "--detach", 'echo \'{"n":1}\' > $MW_RESULT']);
+  assert.deepEqual(await cluster.client.task(id).result(), { n: 1 });
+});
+
+test("many tasks keep their order, and many waits share a signal", async (t) => {
+  serve(t, [echo], { concurrency: 8 });
+  t.mock.method(process, "emitWarning", () => assert.fail("a warning"));
+  const numbers = Array.from({ length: 1200 }, (_, i) => i);
+  const signal = AbortSignal.timeout(120_000);
+  const tasks = await cluster.client.submitMany(echo, numbers, { key: "many", hold: false, signal });
+  assert.deepEqual(await Promise.all(tasks.map((task) => task.result({ signal }))), numbers);
+  assert.deepEqual(tasks.map(({ id }) => id), tasks.map(({ id }) => id).sort());
+  const again = await cluster.client.submitMany(echo, [0, 1], { key: "many" });
+  assert.deepEqual(again.map(({ id }) => id), [tasks[0]?.id, tasks[1]?.id]);
+});
+
+test("waits that start one by one are merged", async (t) => {
+  const results: Promise<unknown>[] = [];
+  for (let i = 0; i < 50; i++) results.push((await cluster.client.submit(echo, i)).result());
+  serve(t, [echo]);
+  assert.deepEqual(await Promise.all(results), results.map((_, i) => i));
+});
+
+test("an invalid task fails alone in its batch", async () => {
+  const submits = [0, 500, 0].map((priority) => cluster.client.submit(unserved, 1, { priority }));
+  assert.deepEqual((await Promise.allSettled(submits)).map(({ status }) => status), ["fulfilled", "rejected", "fulfilled"]);
+});
+
+test("a lost response creates no duplicate, and a dead master is skipped", async (t) => {
+  let submits = 0;
+  const proxy = await startProxy(cluster.env.MW_URL, () => (++submits % 2 === 1 ? "lose the response" : undefined));
+  t.after(proxy.close);
+  const client = new Client({ url: `http://${await freeAddress()}, ${proxy.url}/`, token: cluster.env.MW_TOKEN });
+  await client.submit(unserved, 1, { name: "once" });
+  await client.submit(unserved, 2, { name: "once", unique: "u", debounce: "1h" });
+  assert.equal(submits, 4);
+  assert.equal((JSON.parse(await mw(["ps", "--name=once", "-o", "json"])) as unknown[]).length, 2);
+});
+
+test("options take effect", async (t) => {
+  serve(t, [echo]);
+  const first = await cluster.client.submit(echo, 1, { hold: true, key: "k", labels: { a: "b" } });
+  const second = await cluster.client.submit(echo, 2, { after: [first], at: new Date(), retries: 1, backoff: "5s" });
+  await assert.rejects(cluster.client.submit(echo, 3, { key: "k" }), { name: "ApiError", code: "key_used" });
+  assert.equal((await first.status()).state, "held");
+  assert.equal(await first.logs(), "");
+  assert.equal(await first.progress(), undefined);
+  assert.equal((await second.status()).finished, false);
+  await first.release();
+  assert.equal(await second.result(), 2);
+});
+
+test("a signal ends a wait, and cancel ends the task", async () => {
+  const task = await cluster.client.submit(unserved, 1);
+  await assert.rejects(task.result({ signal: AbortSignal.timeout(50) }), { name: "TimeoutError" });
+  await assert.rejects(cluster.client.submit(unserved, 1, { signal: AbortSignal.abort("no") }), (reason) => reason === "no");
+  assert.equal(await task.cancel(), true);
+  assert.equal(await task.cancel(), true);
+  await assert.rejects(task.result(), { name: "TaskError", state: "cancelled", taskId: task.id });
+  await assert.rejects(cluster.client.task("999999").result(), { code: "no_task" });
+});
+
+test("a failed task is resumed", async (t) => {
+  let isBroken = true;
+  const fragile = defineTask("fragile", {}, () => (isBroken ? Promise.reject(new PermanentError("broken")) : "fixed"));
+  serve(t, [fragile]);
+  const task = await cluster.client.submit(fragile);
+  await assert.rejects(task.result(), /PermanentError: broken/);
+  isBroken = false;
+  const resumed = await task.resume();
+  assert.equal(await resumed.result(), "fixed");
+  assert.equal(await resumed.cancel(), false);
+});
+
+test("a schedule runs its task", async (t) => {
+  const { schedules } = cluster.client;
+  const tick = defineTask("tick", {}, (n: number, job) => [n, job.scheduledAt instanceof Date]);
+  serve(t, [tick]);
+  await schedules.put("tick", tick, 1, { cron: "@daily" });
+  await schedules.put("tick", tick, 2, { cron: "@every 1s", zone: "Europe/Berlin", retries: 1 });
+  const id = await eventually(async () => (await schedules.list())[0]?.lastTaskId);
+  assert.deepEqual(await cluster.client.task(id).result(), [2, true]);
+  await schedules.pause("tick");
+  assert.deepEqual((await schedules.list()).map(({ zone, paused }) => [zone, paused]), [["Europe/Berlin", true]]);
+  await schedules.resume("tick");
+  await schedules.delete("tick");
+  await schedules.delete("tick");
+  assert.deepEqual(await schedules.list(), []);
+});
+
+test("a client finds a login on first use, and sends its token to no other address", async (t) => {
+  const client = new Client();
+  await assert.rejects(client.schedules.list(), /no queue found/);
+  mkdirSync(join(scratch, "mw"));
+  t.after(() => rmSync(join(scratch, "mw"), { recursive: true }));
+  const login = JSON.stringify({ url: cluster.env.MW_URL, token: cluster.env.MW_TOKEN });
+  writeFileSync(join(scratch, "mw/login.json"), `\uFEFF${login}\r\n`);
+  await client.submit(unserved, 1);
+  await assert.rejects(new Client({ url: `http://${await freeAddress()}` }).schedules.list(), /there is no token/);
+  await assert.rejects(new Client({ token: "wrong" }).schedules.list(), { code: "unauthenticated" });
+  await assert.rejects(new Client({ url: "localhost:7181", token: "t" }).schedules.list(), /invalid URL/);
+});
+
+test("an outage ends a call", async () => {
+  const client = new Client({ url: `http://${await freeAddress()}`, token: "t", retryFor: "100ms" });
+  await assert.rejects(client.submit(unserved, 1), UnavailableError);
+  await assert.rejects(client.task("1").result(), /cannot reach mw at .*ECONNREFUSED/);
+});
+
+test("a script exits by itself after an abandoned wait", async () => {
+  const script = `import { Client, declareTask } from "mwqueue";
+    const task = await new Client().submit(declareTask("unserved"));
+    await task.result({ signal: AbortSignal.timeout(50) }).catch((error) => console.log(error.name));`;
+  assert.equal(await run(process.execPath, ["--input-type=module"], cluster.env, script), "TimeoutError");
+});

@@ -1,0 +1,184 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+import {
+  CancelledError, defineTask, type DurableJob, PermanentError, ReceiveTimeoutError, Snooze, StepError, TaskError,
+} from "mwqueue";
+import { cluster, latch, mw, serve } from "./support/dev_cluster.js";
+import { eventually } from "./support/processes.js";
+
+let count = 0;
+
+/** Defines a durable function without arguments under a new name. */
+function durable(handler: (job: DurableJob<void>) => Promise<unknown>, retries = 0) {
+  const policy = retries > 0 ? { retries, backoff: "1ms" } : {};
+  return defineTask(`function-${++count}`, { durable: true, ...policy }, (_: void, job) => handler(job));
+}
+
+test("no catch or finally sees a suspension, and a step runs once", async (t) => {
+  const events: string[] = [];
+  const task = durable(async (job) => {
+    const large = await job.step("first", () => (events.push("step"), "x".repeat(100_000)));
+    try {
+      await job.sleep("nap", "30d");
+    } catch {
+      events.push("catch");
+    } finally {
+      events.push("finally");
+    }
+    await job.sleep("past", new Date(0));
+    return large.length;
+  });
+  serve(t, [task]);
+  const handle = await cluster.client.submit(task);
+  await cluster.skipSleep(handle);
+  assert.equal(await handle.result(), 100_000);
+  assert.deepEqual(events, ["step", "finally"]);
+});
+
+test("a misuse fails the task permanently, even if the function catches it", async (t) => {
+  const cases: [(job: DurableJob<void>) => Promise<unknown>, RegExp][] = [
+    [(job) => job.step("a", () => 1).then(() => job.sleep("a", "1s")), /two calls have the name "a"/],
+    [(job) => job.step("outer", () => job.step("inner", () => 1)), /the step "outer" calls the step "inner"/],
+    [(job) => Promise.race([job.sleep("a", "1h"), job.receive("b")]), /concurrently; await each, or use select/],
+    [(job) => Promise.race([job.sleep("a", "1h"), job.step("b", () => 1)]), /returned before the sleep "a"/],
+    [(job) => job.step("a", (): unknown => new Date()), /is an instance of Date/],
+    [(job) => job.sleep("a", 5 as never), /must be a duration with a unit/],
+    [(job) => job.step("", () => 1), /must be its name/],
+  ];
+  const tasks = cases.map(([call]) => durable((job) => call(job).catch(() => "swallowed"), 3));
+  serve(t, tasks);
+  for (const [i, task] of tasks.entries()) {
+    const handle = await cluster.client.submit(task);
+    await assert.rejects(handle.result(), cases[i]?.[1] as RegExp);
+    assert.equal((await handle.status()).attempts, 1);
+  }
+});
+
+test("parallel steps finish before a suspension, and in the same order in a replay", async (t) => {
+  const orders: string[] = [];
+  const [fastIsStored, store] = latch();
+  const task = durable(async (job) => {
+    const order: string[] = [];
+    const slow = job.step("slow", () => fastIsStored.then(() => sleep(50))).then(() => orders.push([...order, "slow"].join()));
+    const fast = job.step("fast", () => "x".repeat(10_000)).then(() => (order.push("fast"), store()));
+    await Promise.all([slow, fast, job.sleep("nap", "1h")]);
+  });
+  serve(t, [task]);
+  const handle = await cluster.client.submit(task);
+  await cluster.skipSleep(handle);
+  await handle.result();
+  assert.deepEqual(orders, ["fast,slow", "fast,slow"]);
+});
+
+test("a step retries with one key, a long backoff suspends, and a replay gets the same error", async (t) => {
+  const keys: string[] = [];
+  const errors: unknown[] = [];
+  class Declined extends Error {
+    code = 402;
+  }
+  const task = durable(async (job) => {
+    await job.step("charge", ({ idempotencyKey }) => {
+      throw keys.push(idempotencyKey) === 1 ? new Snooze("1ms") : new Declined("no funds");
+    }, { retries: 1, backoff: "1h" }).catch((error: unknown) => {
+      assert.ok(error instanceof StepError);
+      errors.push({ ...error.cause, message: error.cause.message, stack: undefined });
+    });
+    await job.sleep("nap", "1h");
+  });
+  serve(t, [task]);
+  const handle = await cluster.client.submit(task);
+  await cluster.skipSleep(handle);
+  await cluster.skipSleep(handle);
+  await handle.result();
+  assert.deepEqual(keys, [keys[0], keys[0], keys[0]]);
+  const error = { name: "Declined", message: "no funds", code: 402, stack: undefined };
+  assert.deepEqual(errors, [error, error]);
+});
+
+test("a resume repeats only the failed step", async (t) => {
+  const runs: string[] = [];
+  const task = durable(async (job) => {
+    await job.step("a", () => runs.push("a"));
+    await job.step("b", () => (runs.push("b") < 3 ? Promise.reject(new PermanentError("broken")) : 0), { retries: 3 });
+  }, 3);
+  serve(t, [task]);
+  const handle = await cluster.client.submit(task);
+  await assert.rejects(handle.result(), /the step "b" failed: PermanentError: broken/);
+  await (await handle.resume()).result();
+  assert.deepEqual(runs, ["a", "b", "b"]);
+});
+
+test("a function receives messages, times out, and never publishes an older state", async (t) => {
+  const seenInReplays: unknown[] = [];
+  const task = durable(async (job) => {
+    await job.publishState("new");
+    if (job.attempt > 2) seenInReplays.push(await job.client.task(job.taskId).publishedState());
+    const timeout = await job.receive("never", { timeout: "1h" }).catch((error) => error instanceof ReceiveTimeoutError);
+    await job.publishState("waiting");
+    return [timeout, await job.receive("note"), await job.receive("second note", { topic: "note" })];
+  });
+  serve(t, [task]);
+  const handle = await cluster.client.submit(task);
+  await cluster.skipSleep(handle);
+  await eventually(async () => (await handle.status()).attempts === 2);
+  await handle.send("note", null, { key: "once" });
+  await handle.send("note", null, { key: "once" });
+  await mw(["send", handle.id, "note", "plain text"]);
+  assert.deepEqual(await handle.result(), [true, null, "plain text"]);
+  assert.deepEqual(new Set(seenInReplays), new Set(["waiting"]));
+  assert.equal(await handle.publishedState(), "waiting");
+});
+
+test("children are submitted once, get messages, race, and fail with a TaskError", async (t) => {
+  let failures = 0;
+  const listener = durable((job) => job.receive("go"));
+  const failing = defineTask("failing", {}, () => Promise.reject(new Error(`failure ${++failures}`)));
+  const parent = durable(async (job) => {
+    const [good, bad] = await Promise.all([job.submit("good", listener, undefined), job.submit("bad", failing, undefined)]);
+    const { winner } = await job.select("first", { good: { child: good }, bad: { child: bad }, late: { after: "1h" } });
+    await job.send("start", good.id, "go", { n: 1 });
+    const error = await bad.result().catch((e: unknown) => e instanceof TaskError && e.taskId === bad.id && e.state);
+    return [winner, error, await good.result(), await good.result()];
+  });
+  serve(t, [parent, listener, failing]);
+  assert.deepEqual(await (await cluster.client.submit(parent)).result(), ["bad", "failed", { n: 1 }, { n: 1 }]);
+  assert.equal(failures, 1);
+});
+
+test("a parent continues after its failed child is resumed", async (t) => {
+  let failed = "";
+  const child = defineTask("flaky", {}, (n: number, job) => {
+    if (n > 1 || failed) return n;
+    failed = job.taskId;
+    throw new Error("broken");
+  });
+  const parent = durable(async (job) => {
+    const children = [await job.submit("a", child, 1), await job.submit("b", child, 2, { delay: "500ms" })];
+    return Promise.all(children.map((each) => each.result()));
+  });
+  serve(t, [parent, child]);
+  const handle = await cluster.client.submit(parent);
+  await assert.rejects(handle.result(), /broken/);
+  await cluster.client.task(failed).resume();
+  assert.deepEqual(await (await handle.resume()).result(), [1, 2]);
+});
+
+test("a cancellation stops a running step, and lets the function compensate", async (t) => {
+  const [started, start] = latch();
+  const events: string[] = [];
+  const task = durable(async (job) => {
+    try {
+      await job.step("work", ({ signal }) => (start(), sleep(100_000, undefined, { signal })));
+    } catch (error) {
+      await job.step("undo", () => events.push(error instanceof CancelledError ? "undo" : String(error)));
+      throw error;
+    }
+  });
+  serve(t, [task]);
+  const handle = await cluster.client.submit(task);
+  await started;
+  await handle.cancel();
+  await assert.rejects(handle.result(), { state: "cancelled" });
+  assert.deepEqual(events, ["undo"]);
+});

@@ -1,0 +1,27 @@
+import { once } from "node:events";
+import { createServer, request } from "node:http";
+import type { AddressInfo } from "node:net";
+import { text } from "node:stream/consumers";
+
+export type Fault = "lose the response" | "unavailable" | undefined;
+
+/** A proxy for a master that injects faults. */
+export async function startProxy(target: string, faultOf: (path: string, body: string) => Fault) {
+  const server = createServer((incoming, outgoing) => {
+    void text(incoming).then((body) => {
+      const fault = faultOf(incoming.url ?? "", body);
+      if (fault === "unavailable") return void outgoing.writeHead(503).end('{"code":"unavailable"}');
+      const forwarded = request(target + (incoming.url ?? ""), { method: incoming.method, headers: incoming.headers });
+      forwarded.on("error", () => outgoing.destroy());
+      outgoing.on("close", () => forwarded.destroy());
+      forwarded.on("response", (response) => {
+        if (fault) outgoing.destroy();
+        else response.on("error", () => outgoing.destroy()).pipe(outgoing.writeHead(response.statusCode ?? 502));
+      });
+      forwarded.end(body);
+    }, () => undefined);
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const close = (): void => server.close().closeAllConnections();
+  return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, close };
+}

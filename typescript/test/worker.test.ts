@@ -1,0 +1,211 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+import { defineTask, type JobAbortedError, PermanentError, Snooze, Worker } from "mwqueue";
+import { cluster, latch, mw, serve } from "./support/dev_cluster.js";
+import { eventually, freeAddress, quiet } from "./support/processes.js";
+import { startProxy } from "./support/proxy.js";
+
+/** Returns a task whose first attempt waits for its signal and then returns normally, and the reasons that it saw. */
+function abortable(name: string) {
+  const [started, start] = latch();
+  const reasons: string[] = [];
+  const task = defineTask(name, {}, async (_: void, job) => {
+    if (job.attempt > 1) return "complete";
+    start();
+    await once(job.signal, "abort");
+    reasons.push((job.signal.reason as JobAbortedError).reason);
+    return "partial";
+  });
+  return { task, started, reasons };
+}
+
+test("a worker uses all of its slots and no more, and serves only its queues", async (t) => {
+  const [full, fill] = latch();
+  let running = 0;
+  let peak = 0;
+  const busy = defineTask("busy", { queue: "night" }, async () => {
+    peak = Math.max(peak, ++running);
+    if (running === 3) fill();
+    await full;
+    await sleep(1);
+    running--;
+  });
+  const elsewhere = await cluster.client.submit(busy, undefined, { queue: "day" });
+  serve(t, [busy], { concurrency: 3, queues: ["night"] });
+  await Promise.all((await cluster.client.submitMany(busy, new Array<void>(30))).map((task) => task.result()));
+  assert.equal(peak, 3);
+  assert.equal((await elsewhere.status()).state, "waiting");
+});
+
+test("failures use retries, unless they are permanent or snoozes", async (t) => {
+  const lastAttempts: boolean[] = [];
+  const failing = defineTask("failing", { retries: 2, backoff: "1ms" }, (how: string, job): unknown => {
+    if (how === "snooze" && job.attempt < 5) throw new Snooze("1ms");
+    if (how === "permanent") throw new PermanentError("never");
+    if (how === "job") return job;
+    if (how === "null") throw null as unknown as Error;
+    if (how !== "error") return job.attempt;
+    lastAttempts.push(job.isLastAttempt);
+    throw new RangeError("outer", { cause: new Error("inner") });
+  });
+  serve(t, [failing]);
+  assert.equal(await (await cluster.client.submit(failing, "snooze")).result(), 5);
+  const cases = [["permanent", /never/, 1], ["job", /result is an instance of Job/, 1], ["null", /null/, 3]] as const;
+  for (const [how, message, attempts] of cases) {
+    const task = await cluster.client.submit(failing, how);
+    await assert.rejects(task.result(), message);
+    assert.equal((await task.status()).attempts, attempts, how);
+  }
+  const task = await cluster.client.submit(failing, "error");
+  await assert.rejects(task.result(), /RangeError: outer/);
+  assert.deepEqual(lastAttempts, [false, false, true]);
+  assert.match(await task.logs({ stream: "stderr" }), /worker\.test\.js[^]*Caused by: Error: inner/);
+});
+
+test("progress and logs are live, and secrets are masked", async (t) => {
+  await mw(["secret", "set", "db"], "hunter2hunter2");
+  const [finished, finish] = latch();
+  const chatty = defineTask("chatty", { secrets: { DB: "db" }, env: { MODE: "fast" } }, async (_: void, job) => {
+    job.log("using %s", job.secrets.DB, job.env.MODE);
+    job.progress(0.1);
+    job.progress(0.5, "half");
+    await finished;
+    job.log("bye");
+    return job.secrets.DB?.length;
+  });
+  serve(t, [chatty]);
+  t.signal.addEventListener("abort", () => finish());
+  const task = await cluster.client.submit(chatty);
+  await eventually(async () => (await task.progress())?.text === "half");
+  await eventually(async () => (await task.logs()) === "using *** fast\n");
+  finish();
+  assert.equal(await task.result(), 14);
+  assert.equal(await task.logs(), "using *** fast\nbye\n");
+});
+
+test("a timeout, an expiry and a cancellation abort the signal, and decide the outcome", async (t) => {
+  for (const [reason, state] of [["timeout", "timed_out"], ["expired", "expired"], ["cancelled", "cancelled"]] as const) {
+    const { task, started, reasons } = abortable(reason);
+    const [ready, info] = latch<string>();
+    serve(t, [task], { logger: { ...quiet, info } });
+    await ready;
+    const options = { timeout: { timeout: "50ms" }, expired: { expire: "2s" }, cancelled: { timeout: "30d" } }[reason];
+    const handle = await cluster.client.submit(task, undefined, options);
+    await started;
+    if (reason === "cancelled") assert.equal(await handle.cancel(), true);
+    await assert.rejects(handle.result(), { state });
+    assert.deepEqual(reasons, [reason]);
+  }
+});
+
+test("a drain timeout aborts the job, which runs again without a retry", async (t) => {
+  const { task, started, reasons } = abortable("shutdown");
+  const worker = serve(t, [task], { drainTimeout: "10ms" });
+  const handle = await cluster.client.submit(task);
+  await started;
+  await worker.close();
+  assert.deepEqual(reasons, ["shutdown"]);
+  serve(t, [task]);
+  assert.equal(await handle.result(), "complete");
+});
+
+test("a lost lease aborts the job, and the worker registers again", async (t) => {
+  let isCut = false;
+  const proxy = await startProxy(cluster.env.MW_URL, () => (isCut ? "unavailable" : undefined));
+  const { task, started, reasons } = abortable("lease");
+  serve(t, [task], { url: proxy.url, lease: "3s" });
+  t.after(proxy.close);
+  const handle = await cluster.client.submit(task);
+  await started;
+  isCut = true;
+  await eventually(() => reasons.length > 0);
+  isCut = false;
+  assert.deepEqual(reasons, ["lease_lost"]);
+  assert.equal(await handle.result(), "complete");
+});
+
+test("a handler that ignores its timeout delays its retry", async (t) => {
+  const events: string[] = [];
+  const slow = defineTask("slow", { timeout: "50ms", retries: 1, backoff: "1ms" }, async (_: void, job) => {
+    events.push(`start ${job.attempt}`);
+    if (job.attempt === 1) await sleep(700);
+    events.push(`end ${job.attempt}`);
+  });
+  serve(t, [slow], { concurrency: 4 });
+  await (await cluster.client.submit(slow)).result();
+  assert.deepEqual(events, ["start 1", "end 1", "start 2", "end 2"]);
+});
+
+test("a closing worker finishes its job, and returns the jobs that it has fetched", async (t) => {
+  const [finished, finish] = latch();
+  let started = 0;
+  const job = defineTask("closing", {}, async (n: number, { attempt }) => {
+    started++;
+    if (n === 50) await finished;
+    return attempt;
+  });
+  const tasks = await cluster.client.submitMany(job, Array.from({ length: 100 }, (_, i) => i));
+  const worker = serve(t, [job], { drainTimeout: undefined });
+  await eventually(() => started === 51);
+  const closed = worker.close();
+  finish();
+  await closed;
+  assert.equal(started, 51);
+  serve(t, [job]);
+  assert.deepEqual(new Set(await Promise.all(tasks.map((task) => task.result()))), new Set([1]));
+});
+
+test("a worker closes at once when it is idle, starting or unreachable", async () => {
+  const idle = defineTask("idle", {}, () => undefined);
+  for (const state of ["idle", "starting", "unreachable"]) {
+    const [ready, log] = latch<string>();
+    const url = state === "unreachable" ? `http://${await freeAddress()}` : cluster.env.MW_URL;
+    const worker = cluster.startWorker([idle], { url, logger: { info: log, warn: log } });
+    if (state !== "starting") await ready;
+    const began = Date.now();
+    await worker.close();
+    assert.ok(Date.now() - began < 4000, state); // A fetch waits for 10 s.
+  }
+});
+
+test("a rejected token ends the worker", async () => {
+  const worker = new Worker([defineTask("a", {}, () => 1)], { url: cluster.env.MW_URL, token: "wrong" });
+  await assert.rejects(worker.run(), { code: "unauthenticated" });
+});
+
+test("a parent lends its only slot, and every attempt has new children", async (t) => {
+  const children = new Set<string>();
+  const child = defineTask("child", {}, (n: number) => n + 1);
+  const parent = defineTask("parent", { retries: 1, backoff: "1ms" }, async (_: void, job) => {
+    const task = await job.client.submit(child, 1);
+    children.add(task.id);
+    const result = await task.result();
+    if (job.attempt === 1) throw new Error("again");
+    return result + (await (await cluster.client.submit(child, 10)).result());
+  });
+  serve(t, [parent, child]);
+  const task = await cluster.client.submit(parent);
+  assert.equal(await task.result(), 13);
+  assert.equal(children.size, 2);
+  assert.match(await mw(["status", "-o", "json", [...children][0] ?? ""]), new RegExp(`"parent": ?"${task.id}"`));
+});
+
+test("a large result that cannot be stored yet does not delay other tasks, and is not computed again", async (t) => {
+  let refusals = 0;
+  let isDown = true;
+  const proxy = await startProxy(cluster.env.MW_URL, (_, body) => {
+    if (!isDown || body.length < 100_000) return undefined;
+    refusals++;
+    return "unavailable";
+  });
+  const sized = defineTask("sized", {}, (size: number, job) => "x".repeat(size) + job.attempt);
+  serve(t, [sized], { url: proxy.url, concurrency: 2 });
+  t.after(proxy.close);
+  const large = await cluster.client.submit(sized, 200_000);
+  await eventually(() => refusals);
+  assert.equal(await (await cluster.client.submit(sized, 1)).result(), "x1");
+  isDown = false;
+  assert.equal(await large.result(), `${"x".repeat(200_000)}1`);
+});
