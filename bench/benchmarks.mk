@@ -1,5 +1,5 @@
 # Benchmarks. The top-level Makefile includes this file.
-.PHONY: bench bench-queue bench-python bench-ensemble bench-zookeeper
+.PHONY: bench bench-queue bench-python bench-typescript bench-ensemble bench-zookeeper
 bench: build bench-zookeeper ## benchmark the queue against raw fork/exec, and the server against Apache ZooKeeper
 	bin/mw bench queue
 	bin/mw bench server
@@ -10,6 +10,10 @@ bench-queue: build ## benchmark against NATS, asynq, beanstalkd, River and Rabbi
 
 bench-python: build ## benchmark the Python package against Celery, RQ and Dask, which must be installed; e.g. FLAGS='map --rounds 1'
 	python3 bench/python/run.py $(or $(FLAGS),queue)
+
+bench-typescript: build ## benchmark the Node.js package against BullMQ; installs BullMQ and Redis; e.g. FLAGS='--rounds 1'
+	@command -v redis-server > /dev/null || apt-get install -y --no-install-recommends redis-server
+	cd bench/typescript && npm ci --no-audit --no-fund && npm run --silent bench -- $(FLAGS)
 
 bench-ensemble: build bench-zookeeper ## benchmark three servers against three Apache ZooKeeper servers, including leader failover
 	bin/mw bench ensemble
