@@ -223,7 +223,7 @@ export interface Reports {
 export interface ScheduleRequest {
   "cron": string;
   "jitter"?: string | number;
-  "missed"?: "" | "run_once" | "skip";
+  "missed"?: "" | "run_once" | "skip" | "all";
   "overlap"?: "" | "skip" | "queue" | "replace";
   "spec"?: TaskSpec;
   "task"?: TaskRequest;
@@ -507,6 +507,7 @@ export interface OpsDetails {
   "starts_at"?: string;
   "state": "done" | "failed" | "timed_out" | "cancelled" | "dead" | "lost" | "expired" | "skipped" | "waiting" | "held" | "assigned" | "cancelling" | "unreadable" | "deleted";
   "submitted": string;
+  "suspended"?: boolean;
   "unread_messages"?: number;
   "webhook_delivery"?: OutboxStatus;
   "worker"?: string;
@@ -577,7 +578,8 @@ export interface OpsSchedule {
   "error"?: string;
   "jitter"?: string | number;
   "last"?: string;
-  "missed"?: "" | "run_once" | "skip";
+  "missed"?: "" | "run_once" | "skip" | "all";
+  "missed_times"?: Array<string>;
   "name": string;
   "next": Array<string> | null;
   "overlap"?: "" | "skip" | "queue" | "replace";
@@ -630,6 +632,7 @@ export interface OpsTask {
   "starts_at"?: string;
   "state": "done" | "failed" | "timed_out" | "cancelled" | "dead" | "lost" | "expired" | "skipped" | "waiting" | "held" | "assigned" | "cancelling" | "unreadable" | "deleted";
   "submitted": string;
+  "suspended"?: boolean;
   "unread_messages"?: number;
   "worker"?: string;
 }
@@ -821,6 +824,7 @@ export interface TaskSignal {
 
 export interface TaskSpec {
   "after"?: Array<TaskAfter>;
+  "after_schedules"?: Array<string>;
   "allow_failure"?: boolean;
   "argv"?: Array<string>;
   "array"?: TaskArray;
@@ -883,6 +887,7 @@ export interface TaskSpec {
   "priority"?: number;
   "queue"?: string;
   "requires"?: Array<string>;
+  "restores"?: boolean;
   "retries"?: number;
   "retry_fresh"?: boolean;
   "retry_of"?: string;
