@@ -31,6 +31,9 @@ type Store struct {
 
 	// Series, if set, makes a new token take over the tasks of the revoked tokens with the same series and owner.
 	Series string
+
+	// Secret, if set, is the secret of a new token. It must come from an earlier [Store.CreateToken].
+	Secret string
 }
 
 // A record is the data of a token's znode. It never changes.
@@ -73,7 +76,7 @@ func (st Store) CreateToken(ctx context.Context, t Token) (secret string, err er
 			return "", fmt.Errorf("create token %s: %w", t.Name, err)
 		}
 	}
-	secret = newSecret()
+	secret = cmp.Or(st.Secret, newSecret())
 	t.Owner, t.Created, t.Expires = cmp.Or(t.Owner, t.Name), time.Now().UTC().Truncate(time.Second), t.Expires.UTC()
 	r := record{Token: t, SHA256: hashOf(secret), Series: st.Series, Inherits: inherits}
 	if t.Role == User && !t.Scope.IsZero() {

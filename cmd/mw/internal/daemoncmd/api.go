@@ -161,12 +161,15 @@ func apiTLS(c *cli.Context, host string, log zerolog.Logger) (*tls.Config, error
 // serveDevAPI starts the HTTP API of "mw dev" with an administrator token, and stores that token
 // for the local user until the API stops.
 func serveDevAPI(ctx context.Context, c *cli.Context, servers coordinator.Config, dev local.Config) (login connect.Login, stop func(), err error) {
-	url, stopAPI, err := serveAPI(c, nil, servers, dev.Dir, dev.WrapListener, dev.Log)
-	if url == "" {
-		return login, stopAPI, err
+	if c.String("api-listen") == "none" {
+		return login, func() {}, nil
 	}
-	if login.Token, err = devToken(ctx, servers, dev.Dir); err != nil {
-		stopAPI()
+	// The token comes first. Otherwise the API would reject the workers that have been waiting for a restart.
+	if login.Token, err = devToken(ctx, servers, c.String("data")); err != nil {
+		return login, nil, err
+	}
+	url, stopAPI, err := serveAPI(c, nil, servers, dev.Dir, dev.WrapListener, dev.Log)
+	if err != nil {
 		return login, nil, err
 	}
 	login.URL = url
@@ -182,13 +185,20 @@ func serveDevAPI(ctx context.Context, c *cli.Context, servers coordinator.Config
 	}, nil
 }
 
-// devToken returns the administrator token of "mw dev". The token is kept with the data, so that running workers and
-// clients survive a restart. A missing or revoked token is replaced.
+// devToken returns the administrator token of "mw dev", which stays the same so that running workers and clients
+// survive a restart. The token is kept with the data, or in the state directory if dataDir is empty because the data
+// is temporary. A missing token is replaced, and so is a token that the data records as revoked.
 func devToken(ctx context.Context, servers coordinator.Config, dataDir string) (string, error) {
 	sessions := coordinator.NewClient(servers)
 	defer sessions.Close()
-	path := filepath.Join(dataDir, "dev-token.json")
-	if kept, _ := connect.ReadLogin(path); kept.Token != "" {
+	tokens, token := auth.Store{Sessions: sessions, Series: "dev"}, auth.Token{Name: "dev", Role: auth.Admin}
+	var path string
+	if dir := cmp.Or(dataDir, cmdline.StateDir()); dir != "" {
+		path = filepath.Join(dir, "dev-token.json")
+	}
+	if kept, _ := connect.ReadLogin(path); dataDir == "" {
+		tokens.Secret = kept.Token
+	} else if kept.Token != "" {
 		if _, err := sessions.Session(ctx); err != nil { // The server may still be starting.
 			return "", err
 		}
@@ -196,7 +206,6 @@ func devToken(ctx context.Context, servers coordinator.Config, dataDir string) (
 			return kept.Token, nil
 		}
 	}
-	tokens, token := auth.Store{Sessions: sessions, Series: "dev"}, auth.Token{Name: "dev", Role: auth.Admin}
 	if u, err := user.Current(); err == nil && task.CheckOwner(u.Username) == nil {
 		token.Owner = u.Username
 	}
@@ -207,5 +216,8 @@ func devToken(ctx context.Context, servers coordinator.Config, dataDir string) (
 	if err != nil {
 		return "", err
 	}
-	return secret, connect.Login{Token: secret}.Save(path)
+	if err := (connect.Login{Token: secret}).Save(path); err != nil {
+		console.Notef("warning: the API token will change after a restart: %v", err)
+	}
+	return secret, nil
 }
