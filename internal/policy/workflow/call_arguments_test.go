@@ -1,0 +1,40 @@
+package workflow
+
+import (
+	"encoding/json"
+	"testing"
+
+	"github.com/mwqueue/mw/task"
+)
+
+var displayedArguments = map[string]string{
+	`{"b":1,"a":"<é>","$has_results":{"mwqueue":1,"args":["b"]}}`:                                `{"b":1,"a":"<é>"}`,
+	`{"$requires":{}, "$args":[1.0] , "$has_results":true}`:                                      `{"$args":[1.0]}`,
+	`{"$has_results":{"mwqueue":1}}`:                                                             `{}`,
+	`{"args":[1],"kwargs":{},"backend":"default","priority":0,"run_after":null,"enqueued_at":1}`: `{"args":[1],"kwargs":{}}`,
+
+	// These payloads have only the caller's data.
+	`{"priority": 1, "enqueued_at": 2}`: `{"priority": 1, "enqueued_at": 2}`,
+	`{"a": {"$has_results": 1}}`:        `{"a": {"$has_results": 1}}`,
+	`["$has_results"]`:                  `["$has_results"]`,
+	`{"$has_results":`:                  `{"$has_results":`,
+}
+
+func TestCommandTextOmitsWireFields(t *testing.T) {
+	for payload, want := range displayedArguments {
+		if got := CommandText(task.Spec{Handler: "f", Payload: []byte(payload)}); got != "(handler f) "+want {
+			t.Errorf("CommandText(%s) = %s, want the arguments %s", payload, got, want)
+		}
+	}
+}
+
+func FuzzArgumentsText(f *testing.F) {
+	for payload := range displayedArguments {
+		f.Add([]byte(payload))
+	}
+	f.Fuzz(func(t *testing.T, payload []byte) {
+		if text := ArgumentsText(payload); json.Valid(payload) && !json.Valid([]byte(text)) {
+			t.Errorf("ArgumentsText(%s) = %s, which is not JSON", payload, text)
+		}
+	})
+}
