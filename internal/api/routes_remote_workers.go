@@ -160,7 +160,7 @@ type Job struct {
 	Retries int        `json:"retries,omitempty" doc:"The task's total number of retries."`
 	Ended   *EndedTask `json:"ended,omitempty" doc:"The finished task, if the job is its hook."`
 
-	RetriesUsed int `json:"retries_used,omitempty" doc:"The retries that earlier attempts have used. The job is the last attempt if that is all of them. Masters before 1.4.0 omit it."`
+	RetriesUsed *int `json:"retries_used,omitempty" doc:"The retries that earlier attempts have used. The job is the last attempt if that is all of them. Masters before 1.4.0 omit it."`
 
 	Replay  bool `json:"replay,omitempty" doc:"The job must load its journal before its first step, sleep or receive."`
 	Durable bool `json:"durable,omitempty" doc:"The master supports functions that are declared durable."`

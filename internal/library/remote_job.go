@@ -59,7 +59,12 @@ func (j *remoteJob) Identity() (parent.Adoption, string) {
 }
 
 // Retries implements [parent.Host].
-func (j *remoteJob) Retries() (used, total int) { return j.RetriesUsed, j.Job.Retries }
+func (j *remoteJob) Retries() (used, total int) {
+	if j.RetriesUsed != nil {
+		used = *j.RetriesUsed
+	}
+	return used, j.Job.Retries
+}
 
 // SetLending implements [parent.Host].
 func (j *remoteJob) SetLending(lending bool) {

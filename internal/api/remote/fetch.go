@@ -322,9 +322,11 @@ func (d *delivery) add(ctx context.Context, j *job, shared **sharedInputs) (left
 		return false, err
 	}
 	described := d.describe(j, d.now)
-	if described.RetriesUsed, err = d.retriesUsed(ctx, j); err != nil {
+	used, err := d.retriesUsed(ctx, j)
+	if err != nil {
 		return false, err
 	}
+	described.RetriesUsed = &used
 	if d.startsOnDelivery(j) {
 		d.starts = append(d.starts, j)
 		d.closed = j.assigned.Suspect()
