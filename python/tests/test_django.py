@@ -217,3 +217,21 @@ def test_a_durable_backend_declares_its_tasks(app):
 
 def test_inline_mode_overrides_the_url_of_a_backend(app, mw_inline):
     assert Backend("default", {"OPTIONS": {"url": "http://127.0.0.1:1", "token": "t"}}).client is mw_inline
+
+
+@pytest.mark.parametrize("mode", ["mw_client", "mw_inline"])
+def test_results_are_the_same_in_the_inline_mode(app, request, mode):
+    request.getfixturevalue(mode)
+    done, failed, retried = map(
+        finish, [app.pair.enqueue(1, b=2), app.fail.enqueue("value"), app.second_attempt.enqueue()]
+    )
+    assert (done.status, done.return_value, done.args, done.kwargs) == ("SUCCESSFUL", [1, 2], [1], {"b": 2})
+    assert done.enqueued_at <= done.started_at <= done.finished_at and app.pair.get_result(done.id) == done
+    assert (failed.status, failed.attempts, failed.errors[0].exception_class) == ("FAILED", 1, ValueError)
+    assert failed.errors[0].traceback.endswith("ValueError: no\n")
+    assert (retried.attempts, [error.exception_class for error in retried.errors]) == (2, [OSError])
+    sleeping = app.durable.enqueue()
+    eventually(lambda: sleeping.refresh() or (sleeping.attempts and sleeping.status == "READY"))
+    assert sleeping.errors == [] and default_task_backend.client.attach(sleeping.id).cancel()
+    with pytest.raises(TaskResultDoesNotExist):
+        app.pair.get_result("task-0099999999")

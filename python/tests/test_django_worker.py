@@ -198,3 +198,51 @@ print(logging.root.handlers[0].format(logging.makeLogRecord(dict(created=0, msec
 """
     env = os.environ | {"PYTHONPATH": str(REPOSITORY / "python/src"), "TZ": host}
     assert run(sys.executable, "-c", program, env=env).startswith("1969-12-31 18:00:00,000 ")
+
+
+MAILING_PROJECT = {
+    "store_settings.py": """
+import django
+INSTALLED_APPS = ["store"]
+FILES = "django.core.mail.backends.filebased.EmailBackend"
+if django.VERSION >= (6, 1):
+    MAILERS = {"default": {"BACKEND": FILES, "OPTIONS": {"file_path": "real-mail"}}}
+else:
+    EMAIL_BACKEND, EMAIL_FILE_PATH = FILES, "real-mail"
+""",
+    "worker_settings.py": """
+from store_settings import *
+if django.VERSION >= (6, 1):
+    MAILERS = MAILERS | {"bulk": MAILERS["default"]}
+""",
+    "store/__init__.py": "",
+    "store/tasks.py": """
+import mwqueue as mw
+from django.core import mail
+
+@mw.task
+def greet():
+    for arguments in [{"using": alias} for alias in getattr(mail, "mailers", ())] or [{}]:
+        mail.send_mail("Hello", "Hello.", None, ["ada@example.com"], **arguments)
+    return len(mail.outbox)
+""",
+    "store/tests.py": """
+import os
+import django
+from django.test import SimpleTestCase
+from mwqueue.testing import Worker
+from store.tasks import greet
+
+class Greeting(SimpleTestCase):
+    def test(self):
+        with Worker(["--django", "-c1", "-q", os.environ["QUEUE"]], {"DJANGO_SETTINGS_MODULE": "worker_settings"}):
+            assert greet.options(queue=os.environ["QUEUE"]).submit().result() == 1 + (django.VERSION >= (6, 1))
+""",
+}
+
+
+def test_worker_of_a_test_never_uses_a_real_mailer(mw_client, queue, tmp_path):
+    write_files(tmp_path, MAILING_PROJECT)
+    env = os.environ | {"PYTHONPATH": os.pathsep.join(filter(None, sys.path)), "QUEUE": queue}
+    run(sys.executable, "-m", "django", "test", "--settings=store_settings", cwd=tmp_path, env=env)
+    assert not (tmp_path / "real-mail").exists()

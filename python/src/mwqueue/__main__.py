@@ -13,8 +13,8 @@ from . import __version__
 from ._base.config import find_login
 from ._base.errors import APIError, Error
 from ._base.http import Transport
-from ._worker import reload
-from ._worker.settings import Settings, WorkerError, configure_logging
+from ._worker import reload, solo
+from ._worker.settings import TEST_LOG_VARIABLE, Settings, WorkerError, configure_logging
 from ._worker.supervisor import Supervisor
 
 
@@ -67,13 +67,15 @@ def _parser() -> argparse.ArgumentParser:
         "--concurrency",
         type=_positive,
         metavar="N",
-        help="run N tasks at a time, not counting tasks that wait for other tasks (default: the number of CPUs)",
+        help="run N tasks at a time, not counting tasks that wait for other tasks "
+        "(default: the number of CPUs, or 1 in the solo pool)",
     )
     add(
         "--pool",
-        choices=["process", "thread"],
+        choices=["process", "thread", "solo"],
         default="process",
-        help="one process per slot (default), or one process with threads and a shared event loop",
+        help="process: one process per slot (default); thread: one process with threads and a shared event loop; "
+        "solo: the worker's own process, for debuggers and breakpoint()",
     )
     add("-q", "--queue", action="append", default=[], metavar="NAME", help="serve only this queue; repeatable")
     add("--name", default=socket.gethostname().partition(".")[0] + "-python", help="the worker's name in listings")
@@ -105,17 +107,23 @@ def _parser() -> argparse.ArgumentParser:
 
 def main() -> None:
     """Run the command line."""
-    flags = vars(_parser().parse_args())
+    parser, environment = _parser(), dict(os.environ)
+    flags = vars(parser.parse_args())
+    is_solo = flags["pool"] == "solo"
+    if is_solo and (flags["max_tasks_per_child"] or flags["max_memory_per_child"]):
+        parser.error("--pool solo has no child processes; omit --max-tasks-per-child and --max-memory-per-child")
     del flags["command"]
     reloads = flags.pop("reload")
     flags["modules"] = [os.path.normpath(name).removesuffix(".py").replace("/", ".") for name in flags["modules"]]
-    flags["concurrency"] = flags["concurrency"] or os.cpu_count() or 1
+    flags["concurrency"] = flags["concurrency"] or (1 if is_solo else os.cpu_count() or 1)
     queues = [name for names in flags.pop("queue") for name in names.split(",")]
     labels, offers = dict(flags.pop("label")), dict(flags.pop("offer"))
     flags["has_task_token"] = bool(os.environ.get("MW_WORKER_TOKEN") and os.environ.get("MW_TOKEN"))
+    flags["test_log"] = bool(os.environ.pop(TEST_LOG_VARIABLE, ""))
     os.environ.pop("MW_ATTEMPT_TOKEN", None)  # If this worker is itself a task, its jobs must not act as that task.
     settings = Settings(**flags, queues=queues, labels=labels, offers=offers)
-    configure_logging(settings)
+    if not is_solo:  # The application's configuration would have no effect afterward.
+        configure_logging(settings)
 
     async def serve(transport: Transport) -> None:
         await Supervisor(settings, transport).run()
@@ -123,7 +131,9 @@ def main() -> None:
     try:
         # Tasks use their attempt tokens or MW_TOKEN, so they do not need to inherit the worker's token.
         transport = Transport(find_login(token=os.environ.pop("MW_WORKER_TOKEN", None)), retry_for=0)
-        if reloads:
+        if is_solo:
+            solo.serve(settings, transport, reloads, environment)
+        elif reloads:
             reload.serve(settings, transport)
         else:
             asyncio.run(serve(transport))

@@ -14,7 +14,6 @@ import json
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, cast
-from urllib.parse import quote
 
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
@@ -58,7 +57,7 @@ class Backend(BaseTaskBackend):  # type: ignore[misc]
     """Stores tasks in mw. OPTIONS can contain `url`, `token`, `ca_file`, and task options such as `retries`.
 
     The option `outbox` names a database whose current transaction each enqueue joins. With `durable`, the
-    backend's tasks are declared durable functions.
+    backend's tasks are declared durable functions. `reuse_children` has the same meaning as for `mwqueue.task`.
     """
 
     supports_defer = True
@@ -71,6 +70,7 @@ class Backend(BaseTaskBackend):  # type: ignore[misc]
         options = {k: v for k, v in self.options.items() if k not in _CONNECTION_OPTIONS}
         self._outbox = options.pop("outbox", None)
         self._is_durable = bool(options.pop("durable", False))
+        self._reuses_children = options.pop("reuse_children", None)
         try:
             self._fields = to_fields(options)
             if self._outbox and self._outbox not in settings.DATABASES:
@@ -90,7 +90,11 @@ class Backend(BaseTaskBackend):  # type: ignore[misc]
         if task.func in _registered:  # Django also validates each copy of a task.
             return
         handler = Handler(
-            functools.partial(_run, task), origin=task.module_path, arguments=_arguments, is_durable=self._is_durable
+            functools.partial(_run, task),
+            origin=task.module_path,
+            arguments=_arguments,
+            is_durable=self._is_durable,
+            reuses_children=self._reuses_children,
         )
         register(task.module_path, task.func, handler)
         _registered.add(task.func)
@@ -181,7 +185,7 @@ class Backend(BaseTaskBackend):  # type: ignore[misc]
                 result.errors.append(TaskError(exception_class_path="mwqueue.Error", traceback=row.error))
             return result
         try:
-            result = self.get_result(self.client.request("GET", "/v1/keys?key=" + quote(key, safe=""))["id"])
+            result = self.get_result(self.client._backend.look_up(key)["id"])
         except NotFound:
             raise TaskResultDoesNotExist(key) from None
         _update(result, id=key)

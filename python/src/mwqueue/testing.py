@@ -19,6 +19,7 @@ from ._api.client import Client
 from ._api.handle import Handle
 from ._base.errors import APIError, ConfigError, Error
 from ._worker.django_test_settings import worker_environment
+from ._worker.settings import TEST_LOG_VARIABLE
 
 __all__ = ["DevCluster", "Worker", "find_mw", "skip_sleep"]
 
@@ -120,11 +121,11 @@ class DevCluster(_Process):
 class Worker(_Process):
     """A registered Python worker that has the same module search path as this process.
 
-    In a Django test, the worker uses the test's databases and email backend.
+    In a Django test, the worker uses the test's databases and mailers. Its log has no lines for successful tasks.
     """
 
     def __init__(self, arguments: Sequence[str], env: Mapping[str, str]) -> None:
         super().__init__()
         command = [sys.executable, "-m", "mwqueue", "worker", "--concurrency=2", *arguments, "--log-level=info"]
         full_env = {**os.environ, "PYTHONPATH": os.pathsep.join(filter(None, sys.path)), **worker_environment(), **env}
-        self._start(command, full_env, lambda: "ready as " in self.log())
+        self._start(command, full_env | {TEST_LOG_VARIABLE: "1"}, lambda: "ready as " in self.log())

@@ -7,7 +7,7 @@ import copy
 import json
 import time
 from collections.abc import AsyncIterator, Generator
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import Any, TypeVar, cast
 
 from .._base.errors import APIError, ResultError, TaskError
 from .._base.http import Document, within
@@ -22,9 +22,6 @@ from .._values.codec import encode, wire_bytes
 from .._values.outcome import task_error
 from .aio import iterate
 from .handle import Decoder, Handle, Progress
-
-if TYPE_CHECKING:
-    from .._base import wire
 
 R = TypeVar("R", covariant=True)
 T = TypeVar("T")
@@ -97,8 +94,7 @@ class ArrayHandle(Handle[list[R]]):
         """Return the fraction of the elements that have finished."""
         if not (total := len(self)):
             return None
-        counts: wire.ArrayCounts = self._backend.http.call("GET", self._path("/elements/counts"))
-        finished = total - counts.get("left", 0)
+        finished = total - self._backend.element_counts(self._ref).get("left", 0)
         return Progress(finished / total, f"{finished} of {total}")
 
     def resume(self) -> ArrayHandle[R]:

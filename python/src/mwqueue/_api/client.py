@@ -9,10 +9,11 @@ import os
 import re
 from collections.abc import Iterable, Sequence
 from typing import Any, Self, TypeVar, Unpack, cast, overload
+from urllib.parse import quote
 
 from .._base.config import attempt_login, find_login
 from .._base.http import Document
-from .._base.options import CommandOptions, Options, to_fields
+from .._base.options import CommandOptions, Options, limit_fields, to_fields
 from .._base.warnings import log
 from .._context.helper_threads import to_thread
 from .._context.job import running_job
@@ -207,6 +208,16 @@ class Client:
         """
         return AttachedArray(self._backend, task_ref(task_id), json_decoder(returns), with_retries)
 
+    def set_limit(self, name: str, limit: int | str) -> None:
+        """Create or replace a limit for the option `need`, like `mw limit set`. It needs a token with the role admin.
+
+        `limit` is a concurrency limit such as 3, or a rate limit such as "10/s", "100/m" or "5/30s".
+        The inline mode enforces no limits.
+        """
+        fields = limit_fields(limit)
+        if not self._is_inline:
+            self._backend.http.call("PUT", "/limits/" + quote(name, safe=""), fields)
+
     def request(self, method: str, path: str, body: object = None) -> dict[str, Any]:
         """Call a JSON route of the HTTP API, such as `/v1/workers`. The request must be safe to repeat."""
         response: Document = self._backend.http.call(method, path.removeprefix("/v1"), body)
@@ -214,17 +225,19 @@ class Client:
 
     acommand = in_thread(command, is_recorded=True)
     amap_command = in_thread(map_command, is_recorded=True)
+    aset_limit = in_thread(set_limit)
     arequest = in_thread(request)
 
 
 _default: Client | None = None
+_default_arguments: dict[str, Any] = {}
 
 
 def default_client() -> Client:
     """Return the client that tasks use by default. The first call creates it."""
     global _default
     if _default is None:
-        _default = Client()
+        _default = Client(**_default_arguments)
     return _default
 
 
@@ -233,8 +246,18 @@ def installed_client() -> Client | None:
     return _default
 
 
-def set_default_client(client: Client | None) -> Client | None:
-    """Replace the default client, and return the previous one. With None, the next use creates a client."""
+def set_default_client(client: Client | None = None, *, retry_for: float | None = None) -> Client | None:
+    """Replace the default client, and return the previous one. With None, the next use creates a client.
+
+    `retry_for` applies to the clients that are created that way. Unlike a `Client`, it needs no running queue,
+    so you can set it in an application's settings.
+    """
     global _default
+    if retry_for is not None:
+        if client:
+            raise TypeError("pass a client or retry_for, not both; a Client has its own retry_for")
+        _default_arguments["retry_for"] = retry_for
+        if _default and _default._is_inline:  # A test can import the settings after it has chosen the inline mode.
+            return _default
     previous, _default = _default, client
     return previous

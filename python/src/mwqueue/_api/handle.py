@@ -3,13 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-import base64
 import concurrent.futures
 import contextlib
 import json
 import os
-import time
-from collections import Counter
 from collections.abc import AsyncIterator, Callable, Generator, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -23,7 +20,7 @@ from .._context.helper_threads import to_thread
 from .._context.job import running_job
 from .._context.journal import check_name
 from .._context.parent import current_parent, lend_slot, lending, reuses_children
-from .._remote.backend import Backend
+from .._remote.backend import Backend, task_path
 from .._replay.declared import children, timeouts
 from .._replay.declared.drivers import arun, run
 from .._replay.declared.journal import DeclaredJournal, recording, recording_effects
@@ -64,7 +61,7 @@ class Status:
     """The number of finished attempts."""
     submitted: datetime
     details: dict[str, Any] = field(repr=False)
-    """The complete response of `GET /v1/tasks/ID`."""
+    """The response of `GET /v1/tasks/ID`. The inline mode has only its main fields."""
 
     @property
     def suspended(self) -> bool:
@@ -90,7 +87,7 @@ class Handle(Generic[R]):
         return str(self._ref["id"])
 
     def _path(self, suffix: str = "", query: str = "") -> str:
-        return f"/tasks/{self.id}{suffix}?stamp={self._ref.get('stamp', '')}{query}"
+        return task_path(self._ref, suffix, query)
 
     def _recording(self) -> DeclaredJournal | None:
         """Return the journal that must record this handle's operations. An empty array has no task."""
@@ -210,7 +207,7 @@ class Handle(Generic[R]):
 
     def status(self) -> Status:
         """Return the task's current state."""
-        task: wire.OpsDetails = self._backend.http.call("GET", self._path())
+        task = cast("wire.OpsDetails", self._backend.details(self._ref))
         submitted = datetime.fromisoformat(task["submitted"])
         return Status(task["id"], task["phase"], "ended" in task, task["attempts"], submitted, dict(task))
 
@@ -296,13 +293,8 @@ class Handle(Generic[R]):
 
     def progress(self) -> Progress | None:
         """Return the last progress report, or None if the task is not running or has sent none."""
-        try:
-            report: wire.TaskProgress = self._backend.http.call("GET", self._path("/progress"))
-        except APIError as error:
-            if error.code not in ("no_progress", "finished", "not_started"):
-                raise
-            return None
-        return Progress(report["part"], report.get("text", ""))
+        report = self._backend.progress(self._ref)
+        return Progress(report["part"], report.get("text", "")) if report else None
 
     def follow_progress(self, interval: float = 0.25) -> Generator[Progress, None, None]:
         """Poll the progress every `interval` seconds, and yield each change until the task finishes.
@@ -321,7 +313,7 @@ class Handle(Generic[R]):
             if progress and progress != last:
                 yield (last := progress)
             with lend_slot():
-                time.sleep(interval)
+                self._backend.pause(self._ref, interval)
 
     def afollow_progress(self, interval: float = 0.25) -> AsyncIterator[Progress]:
         """Like `follow_progress`, for asyncio."""
@@ -329,23 +321,12 @@ class Handle(Generic[R]):
 
     def logs(self, stream: Stream = "stdout") -> str:
         """Return the output of the last attempt. While a function runs, only the end is available."""
-        return self._backend.http.read("GET", self._path("/output", f"&stream={stream}")).decode(errors="replace")
+        return self._backend.output(self._ref, stream).decode(errors="replace")
 
     def follow_logs(self, stream: Stream = "stdout") -> Generator[bytes, None, None]:
         """Yield the output of every attempt as it arrives, until the task finishes."""
         self._check_order()
-        attempt, offset, delivered = 0, 0, Counter[int]()
-        for frame in lending(self._backend.http.stream("GET", self._path("/log", f"&follow=true&stream={stream}"))):
-            item: wire.LogEntry = frame.get("item", {})
-            if "attempt" in item or "restart" in frame:
-                attempt, offset = item.get("attempt", 0), 0
-            data = base64.b64decode(item.get("data", ""))
-            if fresh := data[delivered[attempt] - offset :]:
-                delivered[attempt] += len(fresh)
-                yield fresh
-            offset += len(data)
-            if lost := frame.get("end", {}).get("lost"):
-                raise ResultError(lost["detail"])
+        yield from self._backend.follow_output(self._ref, stream)
 
     def afollow_logs(self, stream: Stream = "stdout") -> AsyncIterator[bytes]:
         """Like `follow_logs`, for asyncio."""

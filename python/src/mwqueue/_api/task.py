@@ -103,7 +103,7 @@ class Task(Generic[P, R]):
 
     def options(self, **options: Unpack[Options]) -> Self:
         """Return a copy of the task with other options, as in `resize.options(delay="5m").submit(path)`."""
-        for name in "durable", "ignore_result":
+        for name in "durable", "ignore_result", "reuse_children":
             if name in options:
                 raise TypeError(f"{name} belongs to the function's code; pass it to @mwqueue.task")
         other = copy.copy(self)
@@ -199,6 +199,7 @@ class _Decorator(Protocol):
         retry_timeouts: bool = ...,
         durable: bool = ...,
         ignore_result: bool = ...,
+        reuse_children: bool | None = ...,
         **options: Unpack[Options],
     ) -> _Decorator: ...
 
@@ -215,6 +216,7 @@ def task(
     retry_timeouts: bool = True,
     durable: bool = False,
     ignore_result: bool = False,
+    reuse_children: bool | None = None,
     **options: Unpack[Options],
 ) -> _Decorator: ...
 def task(
@@ -226,6 +228,7 @@ def task(
     retry_timeouts: bool = True,
     durable: bool = False,
     ignore_result: bool = False,
+    reuse_children: bool | None = None,
     **options: Unpack[Options],
 ) -> Any:
     """Turn a function into a `Task`, and register it for workers that import its module.
@@ -236,12 +239,17 @@ def task(
     so that a replay makes the same decisions. With `ignore_result=True`, the worker discards the return value,
     and the task's result is None. The other options are the defaults of every submit.
 
+    With `reuse_children=False`, every attempt submits new child tasks, unless a journal has recorded them.
+    The default is true, unless the variable MW_PYTHON_REUSE_CHILDREN is "false" in the process that runs the task.
+
     `retry_timeouts` is recorded by the submit, so it does not apply to `Client.call`. `backoff=0` retries after 1 ms.
     `expire` counts from the submit, or from the start time of a delayed task. A negative `delay` adds no wait.
 
     Without a function, the result is a decorator that modules can share. Calling it with options overrides its own.
     """
     to_fields(options)
+    if not isinstance(reuse_children, bool | None):
+        raise TypeError(f"reuse_children must be True or False, not {reuse_children!r}")
     retried = retry_on if isinstance(retry_on, tuple | list) else (retry_on,)
     if not all(isinstance(kind, type) and issubclass(kind, BaseException) for kind in retried):
         raise TypeError(f"retry_on must be an exception class or a tuple of them, not {retry_on!r}")
@@ -264,6 +272,8 @@ def task(
             result._signature.from_payload,
             durable,
             result._signature.next_payload,
+            retry_timeouts,
+            reuse_children,
         )
         result._definition = register(result.handler, function, entry, is_checked=True)
         return result
@@ -277,6 +287,7 @@ def task(
         retry_timeouts=retry_timeouts,
         durable=durable,
         ignore_result=ignore_result,
+        reuse_children=reuse_children,
         **options,
     )
 

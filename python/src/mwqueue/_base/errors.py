@@ -2,10 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from contextvars import ContextVar
 from datetime import datetime
-from typing import Any
+from typing import Any, Literal
 
 from .durations import Wait, seconds
+
+StopReason = Literal["timeout", "cancellation", "shutdown"]
+
+# A worker can raise only a class in another thread, so `Stopped` takes its reason from the running attempt.
+stop_reason: ContextVar[Callable[[], StopReason]] = ContextVar("mwqueue.stop_reason", default=lambda: "shutdown")
 
 
 class Error(Exception):
@@ -95,7 +102,14 @@ class IncompatibleCall(Exception):
 
 
 class Stopped(BaseException):
-    """The worker raises this inside a plain function that is cancelled or has timed out."""
+    """The worker raises this inside a plain function to end its attempt."""
+
+    reason: Literal["timeout", "cancellation", "shutdown"] = "shutdown"
+    """An expiry counts as a timeout. A shutdown includes the loss of the worker's lease, and uses no retry."""
+
+    def __init__(self, *args: object) -> None:
+        super().__init__(*args)
+        self.reason = stop_reason.get()()
 
 
 class Suspended(BaseException):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import difflib
 import math
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
@@ -144,7 +145,7 @@ _DEPENDENCIES = {
 # End of the generated code.
 
 _RETRY_FIELDS = ("backoff", "retry-on", "fail-on")  # The master refuses these fields in a task without retries.
-_MIN_BACKOFF = 0.001  # in seconds
+_MIN_BACKOFF, _MAX_RATE_WINDOW = 0.001, 30 * 86400  # in seconds
 
 _CELERY_AND_RQ = {
     "max_retries": "retries",
@@ -217,6 +218,17 @@ def to_seconds(wait: Wait) -> float:
     if is_number or is_duration_text(wait) or isinstance(wait, timedelta | datetime):
         return seconds(wait)
     raise ValueError(invalid_wait(wait))
+
+
+def limit_fields(limit: int | str) -> Document:
+    """Convert a limit in the syntax of "mw limit set" to the fields of the API."""
+    if match := re.fullmatch(r"([0-9]{1,15})(?:/(.+))?", str(limit)):
+        if not match[2]:
+            return {"most": int(match[1])}
+        window = "1" + match[2] if match[2] in ("s", "m", "h", "d") else match[2]
+        if is_duration_text(window) and 0.001 <= seconds(window) <= _MAX_RATE_WINDOW:
+            return {"starts": int(match[1]), "per": format_duration(seconds(window))}
+    raise ValueError(f'invalid limit {limit!r}: use a number such as 3, or a rate such as "10/s", over up to 30 days')
 
 
 def _format_backoff(backoff: Duration) -> str:

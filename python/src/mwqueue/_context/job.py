@@ -35,6 +35,8 @@ class Job:
         self._job, self._report_progress, self._parent = job, report_progress, parent
         fields = cast("wire.Job", job)
         self._dependencies: dict[str, Document] | None = None
+        self._reuses_children = True  # set by the attempt
+        self._has_progressed = False  # A declared function has completed a new entry of its journal.
         self.task_id: str = fields["task"]
         self.handler: str = fields["handler"]
         self.payload: Any = without_envelope(fields.get("payload"))
@@ -54,6 +56,11 @@ class Job:
 
     def __repr__(self) -> str:
         return f"<Job {self.task_id} {self.handler} attempt {self.attempt}>"
+
+    @property
+    def is_last_attempt(self) -> bool:
+        """Whether no retry is left, so that an exception fails the task. A snooze or a shutdown uses no retry."""
+        return not has_retries_left(self._job, self._has_progressed)
 
     @property
     def idempotency_key(self) -> str:
@@ -103,6 +110,12 @@ class Job:
                 warn_masked(found["task"])
             return found
         raise KeyError(f"{name!r} is not a dependency of {self.task_id}")
+
+
+def has_retries_left(job: Document, has_progressed: bool) -> bool:
+    """Report whether a job can be retried. The progress of a declared function restores its retries."""
+    used: int = job.get("retries_used", job["attempt"] - 1)  # A master before 1.4.0 omits the field.
+    return (0 if has_progressed else used) < int(job.get("retries", 0))
 
 
 def _checked_fraction(fraction: float) -> float:
@@ -159,6 +172,8 @@ class Handler:
     arguments: Callable[[Job], tuple[Sequence[Any], Mapping[str, Any]]] | None = None  # decodes a job's payload
     is_durable: bool = False
     next_payload: Callable[[Job, Sequence[Any], Mapping[str, Any]], Any] = _plain_payload  # for continue_as_new
+    retries_timeouts: bool = True
+    reuses_children: bool | None = None  # None selects the application's default.
 
 
 handlers: dict[str, Handler] = {}

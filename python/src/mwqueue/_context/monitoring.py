@@ -21,7 +21,7 @@ class FailedAttempt:
     attempt: int
     text: str
     error: BaseException | None = None  # None after a timeout or a crash, and if the task has secrets
-    is_planned: bool = False  # The function has raised Retry, and has retries left.
+    is_retried: bool = False
 
 
 trace_sources: list[Callable[[], dict[str, str]]] = []  # return the current trace's headers, most important first

@@ -31,6 +31,7 @@ class Parent:
         self.order_key: str = job.get("order_key", "")
         self.owner: str = job.get("owner", "")
         self.is_retry = job["attempt"] > 1
+        self.reuses_children = True  # the task's option; set by the attempt
         self.token: str = job.get("token", "")
         self.backends: dict[object, Any] = {}  # maps a client's own backend to the backend with that token
         self.pid = os.getpid()
@@ -60,12 +61,19 @@ class Parent:
         """Report whether the caller is being replayed after a suspension."""
         return bool(self.journal.progress().get("waiting")) and not running_step.get()
 
+    def identifies_children(self) -> bool:
+        """Report whether a child gets a key by which attempts recognize it.
+
+        Even without the option, an undeclared function must not repeat its submits when it wakes up.
+        """
+        return reuses_children.get() and (self.reuses_children or self.is_first_attempt or self.is_woken())
+
     def note_reuse(self, child: str, request: Document) -> None:
         """Warn that a submit has returned the child of an earlier attempt. An attempt names only its first."""
         kind = request.get("handler") or ("workflow" if "tasks" in request else "command")
         text = (
             f"reusing the child {child} ({kind}) of an earlier attempt, so this submit creates no task; "
-            'to create one in every attempt, submit inside "with mwqueue.without_reuse():"'
+            'to create one in every attempt, set reuse_children=False, or submit inside "with mwqueue.without_reuse():"'
         )
         if self.journal.warnings.add("reused_child", text):
             logging.getLogger("mwqueue").warning("%s", text)
@@ -97,7 +105,7 @@ class TimestampedRequest(dict[str, Any]):
             "repeated_enqueue",
             f"an earlier attempt has already enqueued {self['handler']} with these arguments, and this enqueue "
             "creates another task; to reuse the first task, declare the parent durable; "
-            'to confirm the repetition, enqueue inside "with mwqueue.without_reuse():"',
+            'to confirm the repetition, set reuse_children to False, or enqueue inside "with mwqueue.without_reuse():"',
         )
 
 
@@ -111,6 +119,14 @@ def with_child_priority(request: Document) -> Document:
 running_parent: ContextVar[Parent | None] = ContextVar("mwqueue.parent", default=None)
 reuses_children = ContextVar("mwqueue.reuse", default=True)
 _process_parent: Parent | None = None
+
+
+def reuses_children_by_default() -> bool:
+    """Return the application's default for the option `reuse_children`."""
+    value = os.environ.get("MW_PYTHON_REUSE_CHILDREN") or "true"
+    if value.lower() not in ("true", "false", "1", "0"):
+        raise ValueError(f"MW_PYTHON_REUSE_CHILDREN must be true or false, not {value!r}")
+    return value.lower() in ("true", "1")
 
 
 @contextlib.contextmanager

@@ -21,8 +21,10 @@ from .._running import empty_list, pickled
 from .._running.attempt import Attempt
 from .._values.codec import encode
 from .._values.outcome import task_error
+from .details import attempt_record, describe, element_counts, now
 from .journal import InlineJournal, Timeline
 from .loops import run_attempt
+from .output import capturing_output
 from .validation import check_task, check_workflow
 
 _MAX_SNOOZES = 1000
@@ -60,7 +62,7 @@ class InlineBackend:
         futures: list[Future[Document]] = [Future() for _ in requests]
         for request, future in zip(requests, futures, strict=True):
             try:
-                future.set_result(self._run_child(request))
+                future.set_result(self._run_child(request, self._run_once))
             except APIError as error:  # As on a cluster, it affects only one request.
                 future.set_exception(error)
         self.raise_pending()
@@ -80,9 +82,14 @@ class InlineBackend:
         return self.watch([ref])[0].result()
 
     def submit_workflow(self, request: Document) -> Document:
+        ref = self._run_child(request, self._run_workflow)
+        self.raise_pending()
+        return ref
+
+    def _run_workflow(self, request: Document) -> Document:
         steps: dict[str, Document] = {}
         labels = run_hooks(request).get("label", {})
-        tasks = json.loads(encode(request["tasks"]))  # Dependencies come first.
+        tasks = request["tasks"]  # Dependencies come first.
         check_workflow({**request, "label": labels, "tasks": tasks})
         if any(step.get("if") for step in tasks.values()):
             raise Error("the inline mode cannot evaluate the option if_; use the mw_client fixture")
@@ -97,7 +104,6 @@ class InlineBackend:
         if failed:
             self._run_failure_hook({**request, "label": labels}, ref, failed[0])
         ref["tasks"] = steps
-        self.raise_pending()
         return ref
 
     def watch(self, refs: Sequence[Document]) -> list[Future[Document]]:
@@ -116,6 +122,34 @@ class InlineBackend:
 
     def poll(self, ref: Document) -> Document | None:
         return self._find(ref["id"]).get("outcome")
+
+    def details(self, ref: Document) -> Document:
+        run = self._runs.get(ref["id"])
+        return describe(self._find(ref["id"]), self._records(ref), run.running_since if run else "")
+
+    def progress(self, ref: Document) -> Document | None:
+        run = self._runs.get(ref["id"])
+        return run.progress if run and run.running_since else None
+
+    def element_counts(self, ref: Document) -> Document:
+        return element_counts(self._find(ref["id"]))
+
+    def output(self, ref: Document, stream: str) -> bytes:
+        if self._find(ref["id"]).keys() & {"rows", "tasks"}:
+            raise APIError(f"{ref['id']} has no output; only its elements or steps have", "invalid", 400)
+        return b"".join(record.get(stream, "").encode() for record in self._records(ref)[-1:])
+
+    def follow_output(self, ref: Document, stream: str) -> Generator[bytes, None, None]:
+        self.wait(ref, None)
+        yield from (record[stream].encode() for record in self._records(ref) if record.get(stream))
+
+    def pause(self, ref: Document, seconds: float) -> None:
+        self.wait(ref, None)
+
+    def _records(self, ref: Document) -> list[Document]:
+        """Return the records of a task's finished attempts."""
+        run = self._runs.get(self._find(ref["id"])["id"])
+        return run.records if run else []
 
     def send(self, ref: Document, message: Document) -> None:
         if (run := self._runs.get(ref["id"])) and run.journal.is_duplicate(message):
@@ -231,29 +265,32 @@ class InlineBackend:
             for awaited in run.journal.awaited_tasks(run.awaits):
                 self._watchers[awaited].append(task_id)
             return
-        self._timeline.ends[task_id] = self._timeline.next_event()
+        self._tasks[task_id]["ended"], self._timeline.ends[task_id] = now(), self._timeline.next_event()
         for watcher in self._watchers.pop(task_id, ()):
             self._continue(watcher)
 
     def _store(self, outcome: Document) -> Document:
         ref: Document = {"id": f"task-{next(self._numbers):010d}", "outcome": outcome}
+        ref["submitted"] = ref["ended"] = now()
         self._tasks[ref["id"]], self._timeline.ends[ref["id"]] = ref, self._timeline.next_event()
         return ref
 
-    def _run_child(self, given: Document) -> Document:
-        """Run a task, unless a durable function has submitted it in an earlier attempt."""
+    def _run_child(self, given: Document, run: Callable[[Document], Document]) -> Document:
+        """Run a task or workflow, unless a durable function has submitted it in an earlier attempt."""
         request = json.loads(encode(given))
         if not (job := running_job.get()) or not reuses_children.get():
-            return self._run_once(request)
+            return run(request)
+        is_woken = job._journal.progress().get("waiting") and not running_step.get()
+        if not (job._reuses_children or job.attempt == 1 or is_woken):  # as in Parent.identifies_children
+            return run(request)
         key = job._journal.effect_key(encode(given.identity if isinstance(given, TimestampedRequest) else given))
         earlier = self._children.get(key) if job._job.get("replay") else None
         if isinstance(given, TimestampedRequest) and not given.is_reusable:
             earlier = None
             if key in self._children and given.keys().isdisjoint(("key", "unique")):
                 given.warn_repeated()
-        is_woken = job._journal.progress().get("waiting") and not running_step.get()
         if not earlier or not (is_woken or earlier.get("outcome", {}).get("state") in (None, "done")):
-            self._children[key] = self._run_once(request)
+            self._children[key] = run(request)
         return self._children[key]
 
     def _run_once(self, request: Document) -> Document:
@@ -306,6 +343,7 @@ class InlineBackend:
         if request.get("handler") not in handlers:
             raise Error("the inline mode runs only the Python functions that this process has imported")
         ref, after, runs = self._store({"state": "skipped"}), [], True
+        ref["request"] = request
         for field in "after", "after-any", "after-failed", "each-from":
             for name in request.get(field, ()):
                 source = steps.get(name) or self._finish(name)
@@ -351,6 +389,7 @@ class InlineBackend:
                 "record": outcome["last"],
             }
             ref["rows"].append({**row, "result": outcome["last"].get("result")})
+        ref["ended"] = now()
         ref["outcome"] = {"state": next((row["state"] for row in ref["rows"] if row["state"] != "done"), "done")}
         return ref
 
@@ -387,6 +426,9 @@ class _Run:
         self._is_cancelled = False
         self.journal = InlineJournal(bool(request.get("at-most-once")), self._job["idempotency_key"], timeline)
         self.awaits = ""  # set while the job is suspended
+        self.records: list[Document] = []  # of the finished attempts
+        self.running_since = ""  # set during an attempt
+        self.progress: Document | None = None
         self.on_failure: Callable[[], None] = lambda: None
 
     def advance(self) -> None:
@@ -423,11 +465,21 @@ class _Run:
     def _note_progress(self) -> None:
         self._failures = 0
 
+    def _report_progress(self, fraction: float, text: str) -> None:
+        self.progress = {"part": fraction, "text": text}
+
     def _attempt(self, number: int) -> tuple[Document, BaseException | None]:
         fields: Document = json.loads(encode(self._job))
         fields |= {"attempt": number, "fence": number, "replay": bool(self.journal.entries)}
-        attempt = Attempt(Job(fields, lambda fraction, text: None), self.journal.exchange, self._note_progress)
-        report = run_attempt(attempt)
+        fields |= {"retries": self._retries, "retries_used": self._failures}
+        attempt = Attempt(Job(fields, self._report_progress), self.journal.exchange, self._note_progress)
+        self.running_since, self.progress = now(), None
+        try:
+            with capturing_output():
+                report = run_attempt(attempt)
+            self.records.append(attempt_record(report, number, self.running_since))
+        finally:
+            self.running_since = ""
         if report.get("error", "").startswith("KeyboardInterrupt:"):
             raise KeyboardInterrupt
         return report, attempt.error

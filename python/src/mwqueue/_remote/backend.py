@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import base64
 import functools
 import os
+import time
+from collections import Counter
 from collections.abc import Generator, Sequence
 from concurrent.futures import Future
 from typing import TYPE_CHECKING, Any, Protocol
@@ -13,7 +16,7 @@ from .._base.config import Login
 from .._base.errors import APIError, KeyUsed, NotFound, ResultError
 from .._base.fork import PerProcess
 from .._base.http import Document, Interrupted, Transport
-from .._context.parent import Parent, TimestampedRequest, current_parent, lending, reuses_children, with_child_priority
+from .._context.parent import Parent, TimestampedRequest, current_parent, lending, with_child_priority
 from .._values.codec import encode
 from .._values.released import without_defaults, without_envelopes
 from .cancellation import cancel_unstarted
@@ -63,6 +66,24 @@ class Backend(Protocol):
     def poll(self, ref: Document) -> Document | None:
         """Return a task's outcome, or None if the task has not finished."""
 
+    def details(self, ref: Document) -> Document:
+        """Return a task's current state, as `wire.OpsDetails`."""
+
+    def progress(self, ref: Document) -> Document | None:
+        """Return the last progress report of a running task, or None."""
+
+    def element_counts(self, ref: Document) -> Document:
+        """Return the number of an array's elements in each state, as `wire.ArrayCounts`."""
+
+    def output(self, ref: Document, stream: str) -> bytes:
+        """Return one stream of the last attempt."""
+
+    def follow_output(self, ref: Document, stream: str) -> Generator[bytes, None, None]:
+        """Yield one stream of every attempt, until the task finishes."""
+
+    def pause(self, ref: Document, seconds: float) -> None:
+        """Let time pass between two polls of a task."""
+
     def send(self, ref: Document, message: Document) -> None:
         """Send a message with its `topic`, `value` and `key`."""
 
@@ -95,6 +116,11 @@ class _SlowCancel(Exception):
     """The task is still stopping or cleaning up. Only a stream can tell that apart from a frozen master."""
 
 
+def task_path(ref: Document, suffix: str = "", query: str = "") -> str:
+    """Return the path of a route below a task."""
+    return f"/tasks/{ref['id']}{suffix}?stamp={ref.get('stamp', '')}{query}"
+
+
 def _random_key() -> str:
     return "py-" + os.urandom(12).hex()
 
@@ -113,7 +139,7 @@ class HTTPBackend:
         adopted = parent.adopt(request) if parent else request
         if "key" in request or "unique" in request:
             return adopted
-        if not parent or not reuses_children.get():
+        if not parent or not parent.identifies_children():
             return {**adopted, "key": _random_key()}
         if isinstance(request, TimestampedRequest):
             return {**adopted, "key": self._timestamped_key(parent, request)}
@@ -262,6 +288,43 @@ class HTTPBackend:
                 raise
             return None
         return outcome
+
+    def details(self, ref: Document) -> Document:
+        details: Document = self.http.call("GET", task_path(ref))
+        return details
+
+    def progress(self, ref: Document) -> Document | None:
+        try:
+            report: wire.TaskProgress = self.http.call("GET", task_path(ref, "/progress"))
+        except APIError as error:
+            if error.code not in ("no_progress", "finished", "not_started"):
+                raise
+            return None
+        return dict(report)
+
+    def element_counts(self, ref: Document) -> Document:
+        counts: wire.ArrayCounts = self.http.call("GET", task_path(ref, "/elements/counts"))
+        return dict(counts)
+
+    def output(self, ref: Document, stream: str) -> bytes:
+        return self.http.read("GET", task_path(ref, "/output", f"&stream={stream}"))
+
+    def follow_output(self, ref: Document, stream: str) -> Generator[bytes, None, None]:
+        attempt, offset, delivered = 0, 0, Counter[int]()
+        for frame in lending(self.http.stream("GET", task_path(ref, "/log", f"&follow=true&stream={stream}"))):
+            item: wire.LogEntry = frame.get("item", {})
+            if "attempt" in item or "restart" in frame:
+                attempt, offset = item.get("attempt", 0), 0
+            data = base64.b64decode(item.get("data", ""))
+            if fresh := data[delivered[attempt] - offset :]:
+                delivered[attempt] += len(fresh)
+                yield fresh
+            offset += len(data)
+            if lost := frame.get("end", {}).get("lost"):
+                raise ResultError(lost["detail"])
+
+    def pause(self, ref: Document, seconds: float) -> None:
+        time.sleep(seconds)
 
     def send(self, ref: Document, message: Document) -> None:
         self.http.call("POST", f"/tasks/{ref['id']}/messages", message)

@@ -13,7 +13,7 @@ import time
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from .._base.errors import Cancelled, Permanent, Retry, Snooze
+from .._base.errors import Cancelled, Permanent, Retry, Snooze, StopReason, stop_reason
 from .._base.exception_groups import deciding_error, members, overruled_kind
 from .._base.http import Document
 from .._base.options import format_duration
@@ -22,7 +22,7 @@ from .._context.attempt_tasks import AttemptTasks
 from .._context.job import Job, async_scopes, handlers, middlewares, running_job
 from .._context.journal import Exchange, block_on, running_step
 from .._context.output import Output, captured
-from .._context.parent import running_parent
+from .._context.parent import reuses_children_by_default, running_parent
 from .._replay.declared import children, drivers
 from .._replay.declared.journal import DeclaredJournal
 from .._replay.undeclared import UndeclaredJournal
@@ -58,15 +58,21 @@ class Attempt:
     """
 
     def __init__(self, job: Job, exchange: Exchange, on_progress: Callable[[], None]) -> None:
+        def note_progress() -> None:
+            job._has_progressed = True
+            on_progress()
+
         self._job, self._handler = job, handlers[job.handler]
         self._journal: DeclaredJournal | UndeclaredJournal
         if self._handler.is_durable:
-            self._journal = DeclaredJournal(job._job, exchange, on_progress)
+            self._journal = DeclaredJournal(job._job, exchange, note_progress)
         else:
             self._journal = UndeclaredJournal(job._job, exchange)
-        job._journal = self._journal
+        job._journal, reuses = self._journal, self._handler.reuses_children
+        job._reuses_children = reuses_children_by_default() if reuses is None else reuses
         if job._parent:
-            job._parent.journal = self._journal
+            job._parent.journal, job._parent.reuses_children = self._journal, job._reuses_children
+        self.stop_reason: StopReason = "shutdown"
         self.output = Output(job.secrets.values())
         self.error: BaseException | None = None
         self.context: contextvars.Context | None = None
@@ -117,6 +123,11 @@ class Attempt:
         """Whether the worker has interrupted the function."""
         return self._journal.is_stopping
 
+    @property
+    def has_progressed(self) -> bool:
+        """Whether a declared function has completed a new entry of its journal."""
+        return self._job._has_progressed
+
     def note_stop(self) -> None:
         """Record that the worker is about to interrupt the function, so that the resulting error is not an outcome."""
         self._journal.is_stopping = True
@@ -159,6 +170,7 @@ class Attempt:
         job_token, output_token = running_job.set(self._job), captured.set(self.output)
         parent_token, step_token = running_parent.set(self._job._parent), running_step.set(None)
         warnings_token = attempt_warnings.set(self._journal.warnings)
+        reason_token = stop_reason.set(lambda: self.stop_reason)
         try:
             with contextlib.ExitStack() as stack:
                 for middleware in middlewares:
@@ -185,6 +197,7 @@ class Attempt:
             running_step.reset(step_token)
             captured.reset(output_token)
             attempt_warnings.reset(warnings_token)
+            stop_reason.reset(reason_token)
 
     def _encode(self, value: object) -> str:
         self._journal.raise_if_ended()  # The function has caught the suspension.

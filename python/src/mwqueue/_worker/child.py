@@ -3,7 +3,7 @@
 The supervisor sends one JSON object per line: a job, a "stop" or a "log" message. The child sends "ready"
 or "fatal" once, and then "progress", "output", "wait", "journal", "progressed", "sigterm", "remedy", "flushed" and
 "report" messages. The replies to "journal" and the request to "flush" arrive on the lifeline pipe, because a job can
-occupy the thread that reads the channel.
+occupy the thread that reads the channel. For the same reason, the process pool stops a job with a signal.
 """
 
 from __future__ import annotations
@@ -12,33 +12,37 @@ import asyncio
 import contextlib
 import contextvars
 import ctypes
+import functools
 import importlib
 import itertools
 import json
 import os
+import queue
 import resource
 import signal
 import socket
 import sys
 import threading
 import traceback
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
+from typing import cast
 
-from .._base.errors import Stopped
+from .._base.errors import Stopped, StopReason
 from .._base.http import Document
 from .._context.attempt_tasks import TrackingExecutor
 from .._context.job import Job, handlers
 from .._context.journal import new_future
+from .._context.log_records import name_tasks_in_records
 from .._context.monitoring import flushers
 from .._context.output import Tee, captured
-from .._context.parent import Parent, set_process_parent
+from .._context.parent import Parent, reuses_children_by_default, set_process_parent
 from .._context.registry import check_one_instance_per_name
 from .._running import empty_list, pickled
 from .._running.attempt import Attempt
 from .._values.outcome import class_name
 from . import django_test_settings
-from .failure_log import FailureLog
+from .attempt_log import AttemptLog
 from .flush import flush
 from .settings import Settings, configure_logging
 from .sigterm import SigtermMonitor
@@ -49,8 +53,11 @@ STOP_SIGNAL = signal.SIGUSR1
 _OUTPUT_INTERVAL = 1.0
 
 
-class _Channel:
-    def __init__(self, descriptor: int, settings: Settings) -> None:
+class Channel:
+    """The child's side of the protocol."""
+
+    def __init__(self, descriptor: int, settings: Settings, reasons: int = -1) -> None:
+        self._reasons = reasons
         self._socket = socket.socket(fileno=descriptor)
         self._socket.set_inheritable(False)
         self._lock = threading.Lock()
@@ -60,12 +67,26 @@ class _Channel:
         self._running: dict[str, tuple[Document, Attempt]] = {}
         self._request_numbers = itertools.count()
         self._replies: dict[int, Future[Document]] = {}
-        self.failure_log = FailureLog()
+        self._log = AttemptLog(omits_successes=settings.test_log)
         self.thread_calls = ThreadCalls()
         self.sigterm = SigtermMonitor(lambda is_harmful: self.send(sigterm=is_harmful))
 
-    def messages(self) -> Iterable[Document]:
-        return map(json.loads, self._socket.makefile("rb"))
+    def serve(self, handle: Callable[[Document], None]) -> None:
+        """Pass jobs and stops to a runner, until the supervisor closes the channel."""
+        with contextlib.suppress(ConnectionError):
+            self.send(ready=sorted(handlers), has_flushers=bool(flushers))
+            for message in map(json.loads, self._socket.makefile("rb")):
+                if "log" in message:
+                    self._log.log_message(message)
+                else:
+                    handle(message)
+
+    @property
+    def has_jobs(self) -> bool:
+        return bool(self._running)
+
+    def is_running(self, job_id: str) -> bool:
+        return job_id in self._running
 
     def send(self, **message: object) -> None:
         if os.getpid() != self._pid:  # The task has forked.
@@ -106,35 +127,41 @@ class _Channel:
         job, attempt = self._running.pop(job_id)
         set_process_parent(None)
         self.sigterm.check()
-        if attempt.error is not None or attempt.is_stopping:
-            self.failure_log.log_attempt(job, attempt, report)
+        is_logged = self._log.log_attempt(job, attempt, report)
         attempt.error = attempt.context = None  # They refer to the function's local variables.
         if attempt.is_async:
             self.thread_calls.end_job(attempt._job, attempt.is_stopping)
         reasons: Document = {"ended_tasks": True} if attempt.tasks.needs_new_process else {}
         if self._max_memory and (used := _resident_bytes()) > self._max_memory:
             reasons["excess_memory"] = used
-        self.send(report={**report, "id": job_id}, **reasons)
+        self.send(report={**report, "id": job_id}, is_logged=is_logged, **reasons)
 
     def note_stop(self, job_id: str) -> None:
         if running := self._running.get(job_id):
             running[1].note_stop()
 
+    def note_reason(self, job_id: str, reason: StopReason) -> None:
+        if running := self._running.get(job_id):
+            running[1].stop_reason = reason
+
+    def reason_of_signal(self) -> StopReason:
+        """Return the reason that the supervisor has written before its stop signal."""
+        with contextlib.suppress(OSError):
+            return cast(StopReason, os.read(self._reasons, 64).decode() or "shutdown")
+        return "shutdown"  # Another program has sent the signal.
+
     def read_lifeline(self, lifeline: int) -> None:
-        """Deliver the replies to journal requests. When the supervisor is gone, kill this process and its children."""
+        """Deliver the replies to journal requests, until the supervisor is gone."""
         pending = bytearray()
-        try:
-            while chunk := os.read(lifeline, 1 << 16):
-                pending += chunk
-                if b"\n" in chunk:
-                    *lines, pending = pending.split(b"\n")
-                    for message in map(json.loads, lines):
-                        if "flush" in message:
-                            threading.Thread(target=self._flush, daemon=True).start()
-                        else:
-                            self._replies.pop(message["number"]).set_result(message["reply"])
-        finally:
-            kill_tree(os.getpid())
+        while chunk := os.read(lifeline, 1 << 16):
+            pending += chunk
+            if b"\n" in chunk:
+                *lines, pending = pending.split(b"\n")
+                for message in map(json.loads, lines):
+                    if "flush" in message:
+                        threading.Thread(target=self._flush, daemon=True).start()
+                    else:
+                        self._replies.pop(message["number"]).set_result(message["reply"])
 
     def _flush(self) -> None:
         flush()
@@ -148,7 +175,7 @@ class _Channel:
                 for job_id, (_, attempt) in self._running.copy().items():
                     if update := attempt.output.take_update():
                         self.send(output={"id": job_id, "update": update})
-                if remedy := self.thread_calls.remedy(self._settings.grace):
+                if self._settings.pool != "solo" and (remedy := self.thread_calls.remedy(self._settings.grace)):
                     self.send(remedy=remedy)
 
 
@@ -163,11 +190,11 @@ def _resident_bytes() -> int:
 class _SerialRunner:
     """Runs one job at a time in the main thread, where a signal can interrupt blocking calls."""
 
-    def __init__(self, channel: _Channel) -> None:
+    def __init__(self, channel: Channel) -> None:
         self._channel = channel
         self._loop = asyncio.Runner()
         self._has_loop = False
-        self._stop: Callable[[], object] | None = None
+        self._stop: Callable[[StopReason], object] | None = None
         self._job_id = ""
         self._has_early_signal = False  # A stop signal can overtake its job, which arrives on the channel.
         signal.signal(STOP_SIGNAL, self._on_signal)
@@ -175,8 +202,9 @@ class _SerialRunner:
     def _on_signal(self, *_: object) -> None:
         stop, self._stop = self._stop, None
         if stop:
+            self._channel.note_reason(self._job_id, reason := self._channel.reason_of_signal())
             self._channel.note_stop(self._job_id)
-            stop()
+            stop(reason)
         else:
             self._has_early_signal = True
 
@@ -201,7 +229,7 @@ class _SerialRunner:
         """Run the job, unless a stop signal has already arrived. The supervisor reports the reason for its stop."""
         if attempt.is_async:
             loop = self._event_loop()
-            self._stop = lambda: loop.call_soon_threadsafe(lambda: task.cancel())
+            self._stop = lambda reason: loop.call_soon_threadsafe(lambda: task.cancel(reason))
         else:
             self._stop = _raise_stopped
         if self._has_early_signal:
@@ -215,14 +243,14 @@ class _SerialRunner:
         return loop.run_until_complete(task)
 
 
-def _raise_stopped() -> None:
+def _raise_stopped(_: StopReason) -> None:
     raise Stopped
 
 
 class _ConcurrentRunner:
     """Runs plain functions in threads, and all `async def` functions on one event loop."""
 
-    def __init__(self, channel: _Channel) -> None:
+    def __init__(self, channel: Channel) -> None:
         self._channel = channel
         self._threads = ThreadPoolExecutor(sys.maxsize, "task")  # The supervisor limits the number of jobs.
         self._loop = asyncio.new_event_loop()
@@ -235,11 +263,15 @@ class _ConcurrentRunner:
 
     def handle(self, message: Document) -> None:
         if "stop" in message:
-            self._stop(message["stop"])
+            self._stop(message["stop"], message.get("reason", "shutdown"))
         elif (attempt := self._channel.attempt(message)).is_async:
             self._loop.call_soon_threadsafe(self._start_task, message["id"], attempt)
         else:
-            self._threads.submit(contextvars.copy_context().run, self._run_in_thread, message["id"], attempt)
+            run = functools.partial(contextvars.copy_context().run, self._run_in_thread, message["id"], attempt)
+            self._start_call(message["id"], run)
+
+    def _start_call(self, job_id: str, run: Callable[[], None]) -> None:
+        self._threads.submit(run)
 
     def _start_task(self, job_id: str, attempt: Attempt) -> None:
         def report(task: asyncio.Task[Document]) -> None:
@@ -264,12 +296,45 @@ class _ConcurrentRunner:
             report = attempt.failure(error)
         self._channel.report(job_id, report)
 
-    def _stop(self, job_id: str) -> None:
+    def _stop(self, job_id: str, reason: StopReason) -> None:
+        self._channel.note_reason(job_id, reason)
         self._channel.note_stop(job_id)
-        self._loop.call_soon_threadsafe(lambda: job_id in self._tasks and self._tasks[job_id].cancel())
+        self._loop.call_soon_threadsafe(lambda: job_id in self._tasks and self._tasks[job_id].cancel(reason))
         with self._lock:
             if thread_id := self._thread_ids.pop(job_id, None):
                 _raise_in_thread(thread_id, Stopped)
+
+
+class SoloRunner(_ConcurrentRunner):
+    """Runs a plain function in the main thread, unless that is busy, as it is while a parent waits for its child."""
+
+    def __init__(self, channel: Channel) -> None:
+        super().__init__(channel)
+        self._calls: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
+        self._main_job = ""
+        self._main_thread = threading.get_ident()
+        signal.signal(STOP_SIGNAL, lambda *_: None)
+
+    def main_thread_calls(self) -> Iterator[Callable[[], None]]:
+        """Yield the calls that the main thread must run, until `close` is called."""
+        while call := self._calls.get():
+            yield call
+
+    def close(self) -> None:
+        """End `main_thread_calls`."""
+        self._calls.put(None)
+
+    def _start_call(self, job_id: str, run: Callable[[], None]) -> None:
+        if self._channel.is_running(self._main_job):
+            super()._start_call(job_id, run)
+        else:
+            self._main_job = job_id
+            self._calls.put(run)
+
+    def _stop(self, job_id: str, reason: StopReason) -> None:
+        super()._stop(job_id, reason)
+        if job_id == self._main_job:  # The handler interrupts a blocking call, and receives the pending exception.
+            signal.pthread_kill(self._main_thread, STOP_SIGNAL)
 
 
 def _raise_in_thread(thread_id: int, kind: type[BaseException] | None) -> None:
@@ -277,7 +342,7 @@ def _raise_in_thread(thread_id: int, kind: type[BaseException] | None) -> None:
     ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread_id), ctypes.py_object(kind) if kind else None)
 
 
-def _load(settings: Settings) -> None:
+def _import_tasks(settings: Settings) -> None:
     is_for_django_test = django_test_settings.apply()
     if settings.django:
         importlib.import_module("mwqueue._worker.django_setup").setup_worker()
@@ -287,6 +352,7 @@ def _load(settings: Settings) -> None:
         importlib.import_module(module)
         django_test_settings.apply()  # if the module has configured Django
     check_one_instance_per_name()
+    reuses_children_by_default()  # validates the variable
     if settings.allow_pickle:
         pickled.register()
     else:
@@ -304,30 +370,42 @@ def _describe_load_failure(error: BaseException, settings: Settings) -> str:
     return text
 
 
-def main() -> None:
-    """Serve the supervisor until it closes the channel."""
-    settings = Settings(**json.loads(sys.argv[3]))
-    channel, lifeline = _Channel(int(sys.argv[1]), settings), int(sys.argv[2])
-    del sys.argv[1:]
-    os.set_inheritable(lifeline, False)
-    threading.Thread(target=channel.read_lifeline, args=(lifeline,), daemon=True).start()
-    channel.sigterm.install()
-    threading.Thread(target=channel.monitor, daemon=True).start()
+def load(settings: Settings) -> str:
+    """Prepare this process for running jobs. Return the description of a failure, or an empty string."""
     os.register_at_fork(after_in_child=lambda: captured.set(None))
     sys.stdout, sys.stderr = Tee("stdout", sys.stdout), Tee("stderr", sys.stderr)
+    name_tasks_in_records()
+    del sys.argv[1:]
     try:
-        _load(settings)
+        _import_tasks(settings)
     except (Exception, SystemExit) as error:
-        channel.send(fatal=_describe_load_failure(error, settings))
-        return
+        return _describe_load_failure(error, settings)
     configure_logging(settings)  # unless the modules have configured logging
+    return ""
+
+
+def _die_with_supervisor(channel: Channel, lifeline: int) -> None:
+    try:
+        channel.read_lifeline(lifeline)
+    finally:
+        kill_tree(os.getpid())
+
+
+def main() -> None:
+    """Serve the supervisor until it closes the channel."""
+    descriptor, lifeline, reasons = map(int, sys.argv[1:4])
+    settings = Settings(**json.loads(sys.argv[4]))
+    channel = Channel(descriptor, settings, reasons)
+    os.set_inheritable(lifeline, False)
+    os.set_inheritable(reasons, False)
+    os.set_blocking(reasons, False)
+    threading.Thread(target=_die_with_supervisor, args=(channel, lifeline), daemon=True).start()
+    channel.sigterm.install()
+    threading.Thread(target=channel.monitor, daemon=True).start()
+    if problem := load(settings):
+        channel.send(fatal=problem)
+        return
     channel.sigterm.install()  # The modules may have set a handler, but only the supervisor may stop jobs.
     runner = _SerialRunner(channel) if settings.pool == "process" else _ConcurrentRunner(channel)
-    channel.send(ready=sorted(handlers), has_flushers=bool(flushers))
-    with contextlib.suppress(ConnectionError):
-        for message in channel.messages():
-            if "log" in message:
-                channel.failure_log.log_message(message)
-            else:
-                runner.handle(message)
+    channel.serve(runner.handle)
     flush()  # A thread that never ends would prevent the exit handlers from running.

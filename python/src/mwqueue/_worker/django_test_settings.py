@@ -1,4 +1,4 @@
-"""Django's test databases, which a test passes to the worker that it starts.
+"""Django's test databases and mailers, which a test passes to the worker that it starts.
 
 The worker reads the project's settings again, and these name the real databases and the real mail server.
 """
@@ -9,6 +9,7 @@ import inspect
 import json
 import os
 import sys
+import warnings
 from collections.abc import Collection
 from typing import Any, NoReturn
 
@@ -16,6 +17,7 @@ from .._base.errors import Permanent
 
 _VARIABLE = "MW_DJANGO_TEST_SETTINGS"
 _ADDRESS = ("ENGINE", "NAME", "USER", "PASSWORD", "HOST", "PORT")
+_MEMORY_MAILER = "django.core.mail.backends.locmem.EmailBackend"
 _NOT_SET_UP = "the test has not set it up; use the fixture transactional_db, or a TransactionTestCase"
 
 
@@ -30,10 +32,36 @@ def worker_environment(requested: Collection[str] = ()) -> dict[str, str]:
     from django.db import connections
 
     databases = {each.alias: _describe(each, each.alias in requested) for each in connections.all()}
-    variables = {_VARIABLE: json.dumps({"databases": databases, "email": settings.EMAIL_BACKEND}, default=str)}
+    variables = {_VARIABLE: json.dumps({"databases": databases, **_mail_settings()}, default=str)}
     if settings.SETTINGS_MODULE and not os.environ.get("DJANGO_SETTINGS_MODULE"):
         variables["DJANGO_SETTINGS_MODULE"] = settings.SETTINGS_MODULE
     return variables
+
+
+def _has_mailers() -> bool:
+    """Report whether the project configures mail with MAILERS. Django then forbids the setting EMAIL_BACKEND."""
+    import django
+    from django.conf import settings
+
+    return django.VERSION >= (6, 1) and hasattr(settings, "MAILERS")
+
+
+def _mail_settings() -> dict[str, Any]:
+    from django.conf import settings
+
+    with warnings.catch_warnings(action="ignore"):  # Django 6.1 deprecates EMAIL_BACKEND.
+        return {"mailers": settings.MAILERS} if _has_mailers() else {"email": settings.EMAIL_BACKEND}
+
+
+def _replace_mailers(test: dict[str, Any]) -> None:
+    """Use the test's mailers. The worker can have other settings, so its further mailers only store in memory."""
+    from django.conf import settings
+
+    if _has_mailers():
+        settings.MAILERS = {alias: {"BACKEND": _MEMORY_MAILER} for alias in settings.MAILERS} | test.get("mailers", {})
+        return
+    with warnings.catch_warnings(action="ignore"):
+        settings.EMAIL_BACKEND = test.get("email", _MEMORY_MAILER)
 
 
 def _describe(connection: Any, is_requested: bool) -> dict[str, Any]:
@@ -78,7 +106,7 @@ def apply() -> bool:
     if not (settings.configured or os.environ.get("DJANGO_SETTINGS_MODULE")):
         return False  # A task module may still call settings.configure.
     test = json.loads(os.environ.pop(_VARIABLE))
-    settings.EMAIL_BACKEND = test["email"]
+    _replace_mailers(test)
     refusals = {}
     for alias, fields in settings.DATABASES.items():
         database = test["databases"].get(alias, {})

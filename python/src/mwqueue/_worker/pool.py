@@ -11,12 +11,13 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Protocol
 
+from .._base.errors import StopReason
 from .._base.http import Document
 from .._base.options import format_duration
 from .._context.output import Output
-from .._values.outcome import traceback_in
+from .attempt_log import AttemptLog, log_message
 from .flush import FLUSH_SECONDS
-from .process import Process
+from .process import Process, StartProcess
 from .settings import Settings, WorkerError
 
 if TYPE_CHECKING:
@@ -30,6 +31,7 @@ _SPARE_SECONDS = 30.0  # Processes that were started for lent slots exit this lo
 _MAX_LOANS_PER_SLOT = 16  # the master's limit
 _MAX_SIGTERMS = 3  # After this many, a task probably signals its own process group.
 _LIVE_OUTPUT_BYTES, _LIVE_OUTPUT_JOBS = 64 << 10, 400  # the master's limits
+_STOP_REASONS: dict[str, StopReason] = {"timed_out": "timeout", "expired": "timeout", "cancelled": "cancellation"}
 
 
 class Listener(Protocol):
@@ -83,10 +85,11 @@ class _Child:
 class Pool:
     """Runs jobs in child processes."""
 
-    def __init__(self, settings: Settings, listener: Listener) -> None:
-        self._settings, self._listener = settings, listener
+    def __init__(self, settings: Settings, listener: Listener, start_process: StartProcess) -> None:
+        self._settings, self._listener, self._start_process = settings, listener, start_process
         self._loop = asyncio.get_running_loop()
         self._is_serial = settings.pool == "process"
+        self._is_solo = settings.pool == "solo"  # The only child is this process, so it is never killed or replaced.
         self._children: dict[Process, _Child] = {}
         self._jobs: dict[str, _Job] = {}
         self._queued: dict[str, _Job] = {}  # oldest first
@@ -97,7 +100,7 @@ class Pool:
         self._started: asyncio.Future[None] = self._loop.create_future()
         self._waiting: dict[_Job, bool] = {}  # the jobs that wait for tasks, and whether each has lent its slots
         self._spare_timer: asyncio.TimerHandle | None = None
-        self._unlogged: deque[Document] = deque(maxlen=100)  # failures for the application's logging handlers
+        self._unlogged: deque[Document] = deque(maxlen=1000)  # outcomes for the application's logging handlers
         self._sigterms = Counter[str]()  # by idempotency key
         self.handlers = frozenset[str]()
         self.lent_slots = 0
@@ -121,7 +124,7 @@ class Pool:
     @property
     def process_groups(self) -> list[int]:
         """The process groups of the children."""
-        return [process.pid for process in self._children]
+        return [] if self._is_solo else [process.pid for process in self._children]
 
     def live_output(self) -> list[Document]:
         """Return the latest output of the running jobs, for a heartbeat."""
@@ -154,6 +157,8 @@ class Pool:
                 child.process.kill()
         if self._children:
             await self._closed
+        while self._unlogged:  # No child is left to log them.
+            AttemptLog().log_message(self._unlogged.popleft())
 
     def add(self, jobs: list[wire.Job]) -> None:
         """Run jobs in order, as slots become free."""
@@ -175,10 +180,7 @@ class Pool:
         if not job.stop_reason:
             job.stop_reason = reason
             self._set_timer(job, self._settings.grace, self._flush_and_kill, job.child)
-            if self._is_serial:
-                job.child.process.interrupt()
-            else:
-                job.child.process.send({"stop": job_id})
+            job.child.process.stop_job(job_id, _STOP_REASONS.get(reason, "shutdown"))
         if immediately:
             self._kill(job.child)
 
@@ -203,7 +205,7 @@ class Pool:
         if self._closing:
             return
         try:
-            process = Process(self._settings, self._on_message, self._on_exit)
+            process = self._start_process(self._on_message, self._on_exit)
         except OSError as error:
             self._start_failed(f"cannot start a child process: {error}")
         else:
@@ -319,13 +321,13 @@ class Pool:
         job.timer = self._loop.call_later(delay, callback, *args)
 
     def _replace(self, child: _Child) -> None:
-        if not child.retiring:
+        if not child.retiring and not self._is_solo:
             child.retiring = True
             self._spawn()
 
     def _recycle(self, child: _Child) -> None:
         self._replace(child)
-        if not child.jobs:
+        if child.retiring and not child.jobs:
             self._retire(child)
 
     def _retire(self, child: _Child) -> None:
@@ -333,12 +335,15 @@ class Pool:
         self._loop.call_later(self._settings.grace, child.process.kill)
 
     def _kill(self, child: _Child) -> None:
-        child.killed = True
-        child.process.kill()
-        self._replace(child)
+        if not self._is_solo:
+            child.killed = True
+            child.process.kill()
+            self._replace(child)
 
     def _flush_and_kill(self, child: _Child) -> None:
-        if not child.has_flushers:
+        if self._is_solo:
+            log.warning("a stopped task is still running, and the solo pool cannot kill it")
+        elif not child.has_flushers:
             self._kill(child)
         elif not child.killed:
             child.killed = True
@@ -359,11 +364,11 @@ class Pool:
             if "excess_memory" in message and not child.retiring:
                 log.info("replacing process %d, which uses %d MiB", process.pid, message["excess_memory"] >> 20)
                 self._replace(child)
-            if "ended_tasks" in message and not child.retiring:
+            if "ended_tasks" in message and not child.retiring and not self._is_solo:
                 log.info("replacing process %d, because a job has left asyncio tasks behind", process.pid)
                 self._replace(child)
             if (job := self._jobs.get(report["id"])) and job.child is child:
-                self._on_job_report(job, child, report)
+                self._on_job_report(job, child, report, message["is_logged"])
         elif progress := message.get("progress"):
             if progress["id"] in self._jobs:
                 self.progress[progress["id"]] = progress
@@ -418,7 +423,7 @@ class Pool:
         remedy = "if a subprocess signals its process group, start it with start_new_session=True"
         return {"outcome": "failed", "error": f"the task's processes received SIGTERM repeatedly; {remedy}"}
 
-    def _on_job_report(self, job: _Job, child: _Child, report: Document) -> None:
+    def _on_job_report(self, job: _Job, child: _Child, report: Document, is_logged: bool) -> None:
         is_done = report["outcome"] == "done" and not job.is_cut_short
         is_harmed = job.is_cut_short or (job.got_sigterm and report["outcome"] == "failed")
         outcome = None
@@ -429,6 +434,7 @@ class Pool:
             outcome = {"outcome": job.stop_reason}
         if outcome:
             report = {name: report[name] for name in ("stdout", "stderr", "took") if name in report} | outcome
+        if outcome or not is_logged:
             self._log_in_child(job, report, None if child.killed else child)
         if job.stop_reason and self._is_serial:
             # An interrupted function can leave locks held and subprocesses running, so its process must end before
@@ -443,15 +449,12 @@ class Pool:
             self._retire(child)
 
     def _log_in_child(self, job: _Job, report: Document, child: _Child | None = None) -> None:
-        """Pass a failure that only the supervisor knows to the logging handlers of the given child, or of any child."""
-        if report["outcome"] in ("failed", "timed_out", "expired"):
-            text = report["outcome"].replace("_", " ") + (f": {report['error']}" if "error" in report else "")
-            text = f"{text}\n{traceback_in(report.get('stderr', ''))}".rstrip()
-            message = {"log": text} | {name: job.fields.get(name) for name in ("id", "task", "handler", "attempt")}
-            if child and child.process.alive:
-                child.process.send(message)
-            else:
-                self._unlogged.append(message)
+        """Pass an outcome that only the supervisor knows to the logging handlers of a child, or of any child."""
+        message = log_message(dict(job.fields), {**report, "progressed": job.has_progressed})
+        if child and child.process.alive:
+            child.process.send(message)
+        else:
+            self._unlogged.append(message)
 
     def _on_exit(self, process: Process, code: int) -> None:
         child = self._children.pop(process)
@@ -466,8 +469,9 @@ class Pool:
             elif not job.stop_reason and not child.killed:
                 report = {"outcome": "failed", "error": f"the task's process {_describe_exit(code)}"}
             report |= job.output.texts() if job.output else {}
+            report["took"] = format_duration(time.monotonic() - job.started)
             self._log_in_child(job, report)
-            self._finish(job, {**report, "took": format_duration(time.monotonic() - job.started)})
+            self._finish(job, report)
         if child.ready:
             self._replace(child)
         elif not child.retiring:
@@ -489,9 +493,9 @@ class Pool:
         if job.child:
             job.child.jobs.remove(job)
             self._free_slots += job.slots
-            level = logging.DEBUG if report["outcome"] in ("done", "snoozed") else logging.WARNING
-            cause = f": {report['error']}" if "error" in report else ""
-            log.log(level, "%s (%s) %s%s", job.fields["task"], job.fields["handler"], report["outcome"], cause)
+            if self._settings.test_log and report["outcome"] not in ("done", "snoozed"):
+                cause = f": {report['error']}" if "error" in report else ""
+                log.warning("%s (%s) %s%s", job.fields["task"], job.fields["handler"], report["outcome"], cause)
         self._listener.on_report(report)
 
 

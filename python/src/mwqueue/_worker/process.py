@@ -14,10 +14,15 @@ import sys
 import threading
 from collections.abc import Callable
 
+from .._base.errors import StopReason
 from .._base.http import Document
 from .settings import Settings
 
 _BOOTSTRAP = "from mwqueue._worker.child import main; main()"
+
+OnMessage = Callable[["Process", Document], None]
+OnExit = Callable[["Process", int], None]
+StartProcess = Callable[[OnMessage, OnExit], "Process"]
 
 
 class _Writer:
@@ -55,35 +60,17 @@ class _Writer:
 
 
 class Process:
-    """A child in its own process group, which also contains the programs that its jobs start."""
+    """The connection to a process that runs jobs. Subclasses control that process."""
 
-    def __init__(
-        self,
-        settings: Settings,
-        on_message: Callable[[Process, Document], None],
-        on_exit: Callable[[Process, int], None],
-    ) -> None:
-        self._on_message, self._on_exit = on_message, on_exit
+    def __init__(self, channel: socket.socket, lifeline: int, on_message: OnMessage, on_exit: OnExit) -> None:
+        self._socket, self._lifeline, self._on_message, self._on_exit = channel, lifeline, on_message, on_exit
         self._loop = asyncio.get_running_loop()
-        self._socket, theirs = socket.socketpair()
-        lifeline, self._lifeline = os.pipe()  # The child kills its group when this pipe closes.
-        descriptors = theirs.fileno(), lifeline
-        arguments = [*map(str, descriptors), json.dumps(dataclasses.asdict(settings))]
-        self._popen = subprocess.Popen(
-            [sys.executable, "-u", "-c", _BOOTSTRAP, *arguments],
-            stdin=subprocess.DEVNULL,
-            pass_fds=descriptors,
-            start_new_session=True,
-        )
-        self.pid = self._popen.pid
-        theirs.close()
-        os.close(lifeline)
+        self.pid = os.getpid()
         self._incoming = bytearray()
         self._messages, self._replies = _Writer(self._socket.fileno()), _Writer(self._lifeline)
         self._exited = False
         self._socket.setblocking(False)
         self._loop.add_reader(self._socket, self._read)
-        threading.Thread(target=self._wait, daemon=True).start()
 
     def send(self, message: Document) -> None:
         """Send a message without blocking."""
@@ -93,20 +80,22 @@ class Process:
         """Like `send`, for the reply to a journal request, or another message that a running job must not delay."""
         self._replies.send(reply)
 
-    def interrupt(self) -> None:
-        """Raise `Stopped` in the job of a child that runs one job at a time."""
-        self._popen.send_signal(signal.SIGUSR1)
+    def stop_job(self, job_id: str, reason: StopReason) -> None:
+        """Raise `Stopped` in a job, or cancel it."""
+        self.send({"stop": job_id, "reason": reason})
 
     def retire(self) -> None:
-        """Let an idle child exit normally."""
-        with contextlib.suppress(OSError):
-            self._socket.shutdown(socket.SHUT_WR)
+        """Let an idle process exit normally."""
+        raise NotImplementedError
 
     def kill(self) -> None:
-        """Kill the child's process group."""
-        if not self._exited:
-            with contextlib.suppress(ProcessLookupError, PermissionError):
-                os.killpg(self._popen.pid, signal.SIGKILL)
+        """Kill the process."""
+        raise NotImplementedError
+
+    @property
+    def alive(self) -> bool:
+        """Whether the process can still receive a job."""
+        return not self._exited
 
     def _read(self) -> bool:
         try:
@@ -128,13 +117,9 @@ class Process:
                 self._on_message(self, message)
         return bool(data)
 
-    def _wait(self) -> None:
-        code = self._popen.wait()
-        with contextlib.suppress(RuntimeError):  # The loop is closed.
-            self._loop.call_soon_threadsafe(self._finish, code)
-
     def _finish(self, code: int) -> None:
-        self.kill()
+        if self._exited:
+            return
         self._exited = True
         while self._read():
             pass
@@ -145,7 +130,58 @@ class Process:
         os.close(self._lifeline)
         self._on_exit(self, code)
 
+
+class ChildProcess(Process):
+    """A child in its own process group, which also contains the programs that its jobs start."""
+
+    def __init__(self, settings: Settings, on_message: OnMessage, on_exit: OnExit) -> None:
+        self._is_serial = settings.pool == "process"
+        channel, their_channel = socket.socketpair()
+        their_lifeline, lifeline = os.pipe()  # The child kills its group when this pipe closes.
+        their_reasons, self._reasons = os.pipe()
+        descriptors = their_channel.fileno(), their_lifeline, their_reasons
+        arguments = [*map(str, descriptors), json.dumps(dataclasses.asdict(settings))]
+        self._popen = subprocess.Popen(
+            [sys.executable, "-u", "-c", _BOOTSTRAP, *arguments],
+            stdin=subprocess.DEVNULL,
+            pass_fds=descriptors,
+            start_new_session=True,
+        )
+        their_channel.close()
+        os.close(their_lifeline)
+        os.close(their_reasons)
+        super().__init__(channel, lifeline, on_message, on_exit)
+        self.pid = self._popen.pid
+        threading.Thread(target=self._wait, daemon=True).start()
+
+    def stop_job(self, job_id: str, reason: StopReason) -> None:
+        """A child that runs one job at a time gets a signal, whose handler reads the reason from a pipe."""
+        if not self._is_serial:
+            return super().stop_job(job_id, reason)
+        if self.alive:
+            with contextlib.suppress(BrokenPipeError):
+                os.write(self._reasons, reason.encode())
+            self._popen.send_signal(signal.SIGUSR1)
+
+    def retire(self) -> None:
+        with contextlib.suppress(OSError):
+            self._socket.shutdown(socket.SHUT_WR)
+
+    def kill(self) -> None:
+        if not self._exited:
+            with contextlib.suppress(ProcessLookupError, PermissionError):
+                os.killpg(self._popen.pid, signal.SIGKILL)
+
     @property
     def alive(self) -> bool:
-        """Whether the child can still receive a job."""
         return self._popen.returncode is None
+
+    def _wait(self) -> None:
+        code = self._popen.wait()
+        with contextlib.suppress(RuntimeError):  # The loop is closed.
+            self._loop.call_soon_threadsafe(self._finish, code)
+
+    def _finish(self, code: int) -> None:
+        self.kill()
+        os.close(self._reasons)
+        super()._finish(code)

@@ -65,26 +65,32 @@ def _python_files(root: str) -> Iterator[str]:
         yield from (os.path.join(directory, name) for name in files if name.endswith(".py") and name[0] != ".")
 
 
+async def serve_until_change(supervisor: Supervisor, sources: Sources) -> bool:
+    """Run a supervisor until a source file changes or a signal arrives, and report whether to start another one."""
+
+    async def drain_after_change() -> None:
+        await sources.wait_for_change()
+        supervisor.drain()
+
+    change = asyncio.create_task(drain_after_change())
+    try:
+        await supervisor.run()
+    except WorkerError as error:
+        log.error("%s\nwaiting for a source file to change", error)
+        await asyncio.wait([change, supervisor.signalled], return_when=asyncio.FIRST_COMPLETED)
+    finally:
+        change.cancel()
+    sources.take_changes()
+    return not supervisor.signalled.done()
+
+
 def serve(settings: Settings, transport: Transport) -> None:
     """Run one supervisor after another until a signal arrives. Only their children import the application."""
     sources = Sources(settings.modules)
 
-    async def drain_after_change(supervisor: Supervisor) -> None:
-        await sources.wait_for_change()
-        supervisor.drain()
-
-    async def serve_until_change() -> bool:
-        supervisor = Supervisor(settings, transport)
-        change = asyncio.create_task(drain_after_change(supervisor))
-        try:
-            await supervisor.run()
-        except WorkerError as error:
-            log.error("%s\nwaiting for a source file to change", error)
-            await asyncio.wait([change, supervisor.signalled], return_when=asyncio.FIRST_COMPLETED)
-        finally:
-            change.cancel()
-        return not supervisor.signalled.done()
+    async def serve_once() -> bool:
+        return await serve_until_change(Supervisor(settings, transport), sources)
 
     with contextlib.suppress(KeyboardInterrupt):  # Between two supervisors, no signal handler is installed.
-        while asyncio.run(serve_until_change()):
-            sources.take_changes()
+        while asyncio.run(serve_once()):
+            pass

@@ -10,9 +10,13 @@ from dataclasses import dataclass, field
 from datetime import datetime, tzinfo
 from zoneinfo import ZoneInfo
 
+from .._context.log_records import TaskFormatter
+
 # A worker's processes import this module before Django, which applies its TIME_ZONE by setting TZ.
 _HOST_TZ = os.environ.get("TZ")
 _HOST_OFFSET = datetime.now().astimezone().tzinfo
+
+TEST_LOG_VARIABLE = "MW_TEST_WORKER_LOG"  # sets `Settings.test_log`
 
 
 @dataclass(frozen=True)
@@ -35,6 +39,9 @@ class Settings:
     lease: float = 40
     log_level: str = "INFO"
     has_task_token: bool = False  # MW_TOKEN is for the tasks, because the worker has MW_WORKER_TOKEN
+    # Applications assert on `testing.Worker.log`, so that log has the lines of mwqueue 1.3: none for a success, and
+    # a warning from the supervisor for every other outcome.
+    test_log: bool = False
 
 
 @functools.cache
@@ -56,13 +63,24 @@ def _host_time(seconds: float | None) -> time.struct_time:
     return datetime.fromtimestamp(int(seconds), _host_zone()).timetuple()
 
 
-def configure_logging(settings: Settings) -> None:
-    """Log to stderr, unless logging is configured. Times are in the host's time zone."""
-    formatter = logging.Formatter("%(asctime)s %(levelname)s %(name)s: %(message)s")
+def _stderr_handler() -> logging.Handler:
+    formatter = TaskFormatter()
     formatter.converter = _host_time
     handler = logging.StreamHandler()
     handler.setFormatter(formatter)
-    logging.basicConfig(level=settings.log_level, handlers=[handler])
+    return handler
+
+
+def configure_logging(settings: Settings) -> None:
+    """Log to stderr, unless logging is configured. Times are in the host's time zone."""
+    logging.basicConfig(level=settings.log_level, handlers=[_stderr_handler()])
+
+
+def configure_supervisor_logging(settings: Settings) -> None:
+    """Make the supervisor log to stderr in a process in which the application has configured logging."""
+    log = logging.getLogger("mwqueue.worker")
+    log.handlers, log.propagate, log.disabled = [_stderr_handler()], False, False
+    log.setLevel(settings.log_level)
 
 
 class WorkerError(Exception):

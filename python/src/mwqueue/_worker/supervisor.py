@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import functools
 import logging
 import os
 import signal
 import socket
+import threading
 import time
 from collections.abc import Callable
 
@@ -17,6 +19,7 @@ from .._running import empty_list
 from .journal_relay import JournalRelay
 from .lease import Caller, Lease, LeaseExpired
 from .pool import Pool
+from .process import ChildProcess, StartProcess
 from .settings import Settings, WorkerError
 from .watchdog import Watchdog
 
@@ -29,7 +32,7 @@ _WATCHDOG_INTERVAL = 5.0  # A dead watchdog is replaced after this time.
 class Supervisor:
     """Runs a pool, and registers again whenever its lease expires or its handlers change."""
 
-    def __init__(self, settings: Settings, transport: Transport) -> None:
+    def __init__(self, settings: Settings, transport: Transport, start_process: StartProcess | None = None) -> None:
         self._settings, self._transport = settings, transport
         self._loop = asyncio.get_running_loop()
         self._leases: dict[Lease, asyncio.Task[None]] = {}  # All but the newest are draining.
@@ -38,13 +41,14 @@ class Supervisor:
         self.signalled: asyncio.Future[None] = self._loop.create_future()
         self._watchdog = Watchdog(transport.login)
         self._journal_relay = JournalRelay(transport)
-        self._pool = Pool(settings, self)
+        self._pool = Pool(settings, self, start_process or functools.partial(ChildProcess, settings))
 
     async def run(self) -> None:
         """Serve until a signal arrives and the running jobs have finished."""
         self._main = asyncio.current_task()
-        for number in signal.SIGTERM, signal.SIGINT:
-            self._loop.add_signal_handler(number, self._on_signal)
+        if threading.current_thread() is threading.main_thread():  # Otherwise the main thread calls `on_signal`.
+            for number in signal.SIGTERM, signal.SIGINT:
+                self._loop.add_signal_handler(number, self.on_signal)
         try:
             await self._pool.start()
             while not self._signals:
@@ -142,7 +146,8 @@ class Supervisor:
         if not self._signals:
             self._escalate()
 
-    def _on_signal(self) -> None:
+    def on_signal(self) -> None:
+        """Drain the worker, stop its jobs or exit, depending on the number of signals so far."""
         if not self.signalled.done():
             self.signalled.set_result(None)
         self._escalate()

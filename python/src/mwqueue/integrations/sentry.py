@@ -23,7 +23,7 @@ _BAGGAGE = "sentry-baggage"  # OpenTelemetry has a header "baggage" too.
 
 
 class MwIntegration(Integration):
-    """Gives each attempt its own scope and transaction, and reports failed attempts.
+    """Gives each attempt its own scope and transaction, and reports the failures that are not retried.
 
     With `propagate_traces`, a task continues the trace of the code that has submitted it.
     """
@@ -89,7 +89,7 @@ def _trace_attempt(job: Job) -> Iterator[None]:
 
 
 def _capture(failure: monitoring.FailedAttempt) -> None:
-    if not _integration() or failure.is_planned:
+    if not _integration() or failure.is_retried:
         return
     tags = {"mw.task_id": failure.task_id, "mw.handler": failure.handler}
     if failure.error:
