@@ -101,7 +101,7 @@ func NewTask(t submit.Task, now time.Time) Task {
 		t.Spec.Shell = "(long, and not kept)"
 	}
 	v.Command = workflow.CommandText(t.Spec)
-	if !t.Ended.IsZero() {
+	if !t.Ended.IsZero() && t.Last.Awaits == "" { // The exit code of a suspension is no result.
 		v.Exit = exitCode(t.Last)
 	}
 	if t.Running {

@@ -29,6 +29,7 @@ func TestTaskView(t *testing.T) {
 	}{
 		{submit.Task{State: "waiting"}, "waiting, waiting, waiting, none"},
 		{submit.Task{State: "held"}, "held, held, waiting, none"},
+		{submit.Task{State: "cancelled", Ended: now, Last: task.Attempt{Exit: 75, Awaits: "sleep:a#1"}}, "cancelled, cancelled, closed, none"},
 		{submit.Task{State: "waiting", Again: now.Add(time.Minute), Last: task.Attempt{Exit: 1}}, "waiting, again, waiting, none"},
 		{submit.Task{State: "waiting", Spec: task.Spec{At: now.Add(time.Hour)}}, "waiting, starts, waiting, none"},
 		{submit.Task{State: "assigned"}, "assigned, assigned, active, none"},

@@ -80,7 +80,7 @@ async function readState(id, signal) {
 // PublishedState shows the latest state that a function has published. It is empty if there is none.
 /** @param {{task: wire.OpsDetails}} props */
 export function PublishedState({task}) {
-  const poll = usePoll(task.id, signal => readState(task.id, signal), task.ended ? 0 : 2000);
+  const poll = usePoll(task.id, (/** @type {AbortSignal} */ signal) => readState(task.id, signal), task.ended ? 0 : 2000);
   if (poll.error && poll.error.status !== 404) return html`<${Card} title="Published state"><${Pending} poll=${poll} /><//>`;
   if (poll.stale || !poll.data?.value) return null;
   return html`<${Card} title="Published state" id="published-state" tools=${dateTime(poll.data.at)}>
