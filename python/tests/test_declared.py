@@ -531,8 +531,8 @@ class Stage:
 def test_a_replay_publishes_no_older_state(worker, path, suspended):
     handle = suspended(tasks.staged.submit(path), "receive:next#1")
     assert handle.published_state() == {"stage": "new", "day": "2027-01-02"}
+    assert handle.status().suspended
     if worker:
-        assert handle.status().suspended
         assert '{"stage":"new",' in run(find_mw(), "status", handle.id)
     handle.send("next")
     suspended(handle, "receive:next#2").send("next")
