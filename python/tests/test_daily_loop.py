@@ -89,6 +89,7 @@ def test_stops_and_log_entries(start, mw_client, queue, tmp_path, pool):
         assert [re.sub(entry, r"\1 \3 (\4\5)", line) for line in lines] == entries
     assert f"OURS WARNING {next(iter(expected)).id} application_tasks.export | low on paper" in worker.log()
     assert "OURS WARNING own application_tasks.refuse | refusing" in worker.log()
+    assert re.search(r"\d INFO mwqueue.worker: draining", worker.log())
 
 
 DEBUGGED = """

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import contextvars
 import functools
 import io
 import os
@@ -71,7 +72,7 @@ def serve(settings: Settings, transport: Transport, reloads: bool, environment: 
 
     def on_signal(*_: object) -> None:
         with contextlib.suppress(RuntimeError):  # The loop is closed.
-            loop.call_soon_threadsafe(supervisor.on_signal)
+            loop.call_soon_threadsafe(supervisor.on_signal, context=contextvars.Context())  # not the task's context
 
     def handle_signals() -> None:
         for number in signal.SIGTERM, signal.SIGINT:
