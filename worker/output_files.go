@@ -1,12 +1,14 @@
 package worker
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path"
 	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/mwqueue/mw/internal/syntax/notation"
@@ -14,7 +16,8 @@ import (
 )
 
 // keepOutputs removes everything from a scratch directory that no pattern selects. A directory is selected with all its
-// contents. If a pattern matches nothing, keepOutputs returns an error and removes nothing.
+// contents, and a symbolic link with its target. If a pattern matches nothing, keepOutputs returns an error and removes
+// nothing.
 func keepOutputs(dir string, patterns []string) error {
 	info, err := os.Lstat(dir)
 	if err != nil || !info.IsDir() {
@@ -36,7 +39,7 @@ func keepOutputs(dir string, patterns []string) error {
 	return err
 }
 
-// findOutputs returns the paths that match a pattern. It follows no symbolic links.
+// findOutputs returns the paths that match a pattern, and the targets of their links. A dangling link is no match.
 func findOutputs(root *os.Root, patterns []string) (matches map[string]bool, err error) {
 	if len(patterns) == 0 {
 		return nil, nil
@@ -48,12 +51,19 @@ func findOutputs(root *os.Root, patterns []string) (matches map[string]bool, err
 		}
 	}
 	matches = make(map[string]bool)
+	links := make(map[string]bool)
 	err = filetree.Walk(root, func(name string, e fs.DirEntry, err error) error {
 		if err != nil && !errors.Is(err, fs.ErrPermission) {
 			return err
 		}
 		if name == "." || e.Type()&^(fs.ModeDir|fs.ModeSymlink) != 0 { // Special files are never kept.
 			return nil
+		}
+		if e.Type() == fs.ModeSymlink {
+			if _, err := root.Stat(name); errors.Is(err, fs.ErrNotExist) {
+				return nil
+			}
+			links[name] = true
 		}
 		for i, g := range globs {
 			if g.Matches(name) {
@@ -65,7 +75,48 @@ func findOutputs(root *os.Root, patterns []string) (matches map[string]bool, err
 	if i := slices.Index(isUsed, false); i >= 0 && err == nil {
 		err = fmt.Errorf("no file matches %.200q", patterns[i])
 	}
+	addLinkTargets(root, links, matches)
 	return matches, err
+}
+
+// addLinkTargets adds the paths to matches that its links need, also through further links. It consumes links.
+func addLinkTargets(root *os.Root, links, matches map[string]bool) {
+	for before := -1; len(links) != before; {
+		before = len(links)
+		for link := range links {
+			if outermostIn(matches, link) == "" {
+				continue
+			}
+			delete(links, link)
+			if target := localTarget(root, link); target != "" {
+				matches[cmp.Or(outermostIn(links, target), target)] = true
+			}
+		}
+	}
+}
+
+// localTarget returns the path in root that a link names, or "" if there is none.
+func localTarget(root *os.Root, link string) string {
+	target, err := root.Readlink(link)
+	if !path.IsAbs(target) {
+		target = path.Join(root.Name(), path.Dir(link), target)
+	}
+	target, isLocal := strings.CutPrefix(path.Clean(target), path.Clean(root.Name())+"/")
+	if err != nil || !isLocal {
+		return ""
+	}
+	return target
+}
+
+// outermostIn returns the first of a relative path's parent directories that is in the set, or else the path itself
+// if it is in the set, or else "".
+func outermostIn(set map[string]bool, name string) (found string) {
+	for ; name != "."; name = path.Dir(name) {
+		if set[name] {
+			found = name
+		}
+	}
+	return found
 }
 
 // removeOthers removes the entries of a directory that neither match nor contain a match. It reports whether any
