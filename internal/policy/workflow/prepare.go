@@ -64,6 +64,9 @@ func chooseInterpreter(s *task.Spec) error {
 	if s.RunWith = strings.Fields(line); len(s.RunWith) == 0 || strings.TrimSpace(rest) == "" {
 		return errors.New("a #! line needs a program and further lines: in YAML, start the text with | to keep its line breaks")
 	}
+	if len(s.RunWith) > 2 && s.RunWith[1] == "-S" { // "env -S" splits the line itself, and understands quotes.
+		s.RunWith = []string{s.RunWith[0], strings.TrimSpace(strings.TrimPrefix(strings.TrimSpace(line), s.RunWith[0]))}
+	}
 	return nil
 }
 
