@@ -56,6 +56,9 @@ func showSchedule(c *cli.Context, s ops.Schedule, now time.Time) error {
 		field("state", "paused until "+zonedText(s, s.PausedUntil))
 	}
 	field("command", console.Abbreviate(s.Command, 400))
+	if s.Spec.Version >= 2 {
+		field("version", strconv.Itoa(s.Spec.Version))
+	}
 	if err := specFields(s.Spec, field); err != nil {
 		return err
 	}
@@ -99,7 +102,38 @@ func stepFields(step ops.StoredStep, field func(name, value string)) error {
 	if step.Spec.Name == step.Name {
 		step.Spec.Name = ""
 	}
+	if step.Spec.Version >= 2 {
+		if len(step.Items) > 0 {
+			step.Spec.Array = nil
+		}
+		step.Spec = ruleFields(step.Spec, field)
+	}
 	return specFields(step.Spec, field)
+}
+
+// ruleFields prints the settings of a step of version 2 under the names that its file uses, and returns the spec
+// without them and without the fields that mw has derived.
+func ruleFields(spec task.Spec, field func(name, value string)) task.Spec {
+	field("format", spec.ItemFormat)
+	field("shell", strings.Join(spec.RunWith, " "))
+	field("if", spec.If)
+	if spec.DelayAfter > 0 {
+		field("in", cmdline.DurationArg(time.Duration(spec.DelayAfter)))
+	}
+	if in := spec.Inputs; in != nil && in.Files+in.ElementFiles != "" {
+		field("input", "stored files")
+	}
+	if in := spec.Inputs; in != nil && in.Inherit {
+		field("inherit-files", "true")
+	}
+	field("outputs", strings.Join(spec.Outputs, ", "))
+	if spec.Finally {
+		field("finally", "true")
+	}
+	field("undoes", strings.Join(spec.Undoes, ", "))
+	spec.ItemFormat, spec.RunWith, spec.If, spec.DelayAfter, spec.Inputs = "", nil, "", 0, nil
+	spec.Outputs, spec.Finally, spec.Undoes, spec.ItemIn, spec.Teardown = nil, false, nil, nil, nil
+	return spec
 }
 
 // specFields prints the settings of a spec other than its command. Common settings get their own
@@ -113,7 +147,7 @@ func specFields(spec task.Spec, field func(name, value string)) error {
 	for _, name := range spec.AfterSchedules {
 		field("after", "schedule="+name)
 	}
-	spec.AfterSchedules = nil
+	spec.AfterSchedules, spec.Version = nil, 0
 	field("queue", spec.Queue)
 	field("image", spec.Image)
 	field("needs", console.Abbreviate(spec.Needs.String(), 400))
