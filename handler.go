@@ -177,6 +177,7 @@ type Info struct {
 	Deadline time.Time // the deadline of the handler's context; zero if there is none
 
 	// ScheduledAt is the time for which a schedule submitted the task or its [Workflow], or else zero.
+	// In a workflow of version 2, it is always set, like MW_SCHEDULED_TIME.
 	ScheduledAt time.Time
 
 	// If the handler runs as a hook, these fields describe the task that triggered the hook.
