@@ -46,8 +46,10 @@ export async function startMw(directory: string, concurrency: number): Promise<S
   const env: NodeJS.ProcessEnv = { MW_ACCESS: "none", MW_DATA: directory, XDG_CONFIG_HOME: directory };
   env.MW_SERVERS = await start(mw, ["server", "--listen=127.0.0.1:0"], env, /127\.0\.0\.1:\d+/);
   const url = await start(mw, ["master", "--api-listen=127.0.0.1:0"], env, /API.*(http:\/\/[\d.:]+)/);
-  const token = execFileSync(mw, ["token", "create", "bench", "--role=admin"], { env, stdio: "pipe" }).toString().trim();
-  await start(process.execPath, [pathOf("worker.js"), "mw", `${concurrency}`], { MW_URL: url, MW_TOKEN: token }, /ready/);
+  const [token, workerToken] = ["user", "worker"].map((role) => {
+    return execFileSync(mw, ["token", "create", role, `--role=${role}`], { env, stdio: "pipe" }).toString().trim();
+  });
+  await start(process.execPath, [pathOf("worker.js"), "mw", `${concurrency}`], { MW_URL: url, MW_TOKEN: workerToken }, /ready/);
 
   const client = new Client({ url, token });
   const echo = declareTask<number, number>("echo");

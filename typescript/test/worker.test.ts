@@ -126,15 +126,15 @@ test("a lost lease aborts the job, and the worker registers again", async (t) =>
   assert.equal(await handle.result(), "complete");
 });
 
-test("a handler that ignores its timeout delays its retry", async (t) => {
+test("a handler that ignores its timeout delays its retry, even beyond the master's grace period", async (t) => {
   const events: string[] = [];
-  const slow = defineTask("slow", { timeout: "50ms", retries: 1, backoff: "1ms" }, async (_: void, job) => {
+  const slow = defineTask("slow", {}, async (_: void, job) => {
     events.push(`start ${job.attempt}`);
-    if (job.attempt === 1) await sleep(700);
+    if (job.attempt === 1) await sleep(2000);
     events.push(`end ${job.attempt}`);
   });
-  serve(t, [slow], { concurrency: 4 });
-  await (await cluster.client.submit(slow)).result();
+  serve(t, [slow], { concurrency: 4, lease: "4s" });
+  await mw(["submit", "--handler=slow", "--timeout=100ms", "--grace=100ms", "--retries=1", "--backoff=1ms", "null"]);
   assert.deepEqual(events, ["start 1", "end 1", "start 2", "end 2"]);
 });
 

@@ -1,3 +1,4 @@
+/** @internal This keeps the declarations independent of Node's types. */
 import { AsyncLocalStorage } from "node:async_hooks";
 
 /** What a wait needs from the job whose handler has called it. */
@@ -8,6 +9,7 @@ export interface EnclosingJob {
   lendSlot<T>(wait: Promise<T>): Promise<T>;
 }
 
+/** @internal */
 export const jobStorage = new AsyncLocalStorage<EnclosingJob>();
 
 /** Returns the running job that the caller belongs to, if any. */

@@ -1,3 +1,4 @@
+/** @internal This keeps the declarations independent of Node's types. */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { hasCode, UnavailableError } from "../errors.js";
 import type * as wire from "../generated/wire.js";
@@ -11,7 +12,7 @@ import { errorOf } from "./stored_errors.js";
 /** Unwinds the library's side of a call whose promise must never settle. */
 export class Blocked extends Error {}
 
-/** The step whose function the caller belongs to. */
+/** @internal The step whose function the caller belongs to. */
 export const stepStorage = new AsyncLocalStorage<{ execution: Execution; name: string }>();
 
 /** Runs a call that has no stored outcome, and returns its final entry. */

@@ -52,7 +52,12 @@ function describeUnlessPlain(value: object): string | undefined {
 /** The inverse of `encode`. Throws a RangeError instead of rounding an integer from another language. */
 export function decode(text: string, what: string): unknown {
   if (text === "") return undefined;
-  const value: unknown = JSON.parse(text);
+  let value: unknown;
+  try {
+    value = JSON.parse(text);
+  } catch {
+    throw new SyntaxError(`${what} is not JSON: ${JSON.stringify(text.slice(0, 80))}`);
+  }
   if (markRoundedIntegers(text) !== text) throw new RangeError(roundingMessage(what));
   return value;
 }
