@@ -5,7 +5,8 @@ import {
   CancelledError, defineTask, type DurableJob, PermanentError, ReceiveTimeoutError, Snooze, StepError, TaskError,
 } from "mwqueue";
 import { cluster, latch, mw, serve } from "./support/dev_cluster.js";
-import { eventually } from "./support/processes.js";
+import { eventually, quiet } from "./support/processes.js";
+import { startProxy } from "./support/proxy.js";
 
 let count = 0;
 
@@ -162,6 +163,20 @@ test("a parent continues after its failed child is resumed", async (t) => {
   await assert.rejects(handle.result(), /broken/);
   await cluster.client.task(failed).resume();
   assert.deepEqual(await (await handle.resume()).result(), [1, 2]);
+});
+
+test("a lost lease ends a write to the journal, so the worker survives", async (t) => {
+  let instance = "";
+  let cutOff = "no instance";
+  const proxy = await startProxy(cluster.env.MW_URL, (path) => (path.includes(cutOff) ? "unavailable" : undefined));
+  const task = durable((job) => job.step("cut", () => {
+    if (job.attempt === 1) cutOff = instance;
+    return job.attempt;
+  }));
+  const logger = { ...quiet, info: (message: string) => (instance = message.split(" ")[3] ?? "") };
+  serve(t, [task], { url: proxy.url, lease: "3s", logger });
+  t.after(proxy.close);
+  assert.equal(await (await cluster.client.submit(task)).result(), 2);
 });
 
 test("a cancellation stops a running step, and lets the function compensate", async (t) => {

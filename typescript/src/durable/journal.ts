@@ -117,7 +117,8 @@ function textOfKey({ kind, name }: Key, n = 1): string {
   return `${kind}:${name}#${n}`;
 }
 
-/** An abort does not end the request, because the result of a finished step must be stored. */
+/** The job's signal does not end the request, because the result of a finished step must be stored. */
 function post<T>({ host }: Attempt, route: string, request: object): Promise<T> {
-  return host.transport.json({ method: "POST", path: `${host.path}/${route}`, body: JSON.stringify(request) });
+  const body = JSON.stringify(request);
+  return host.transport.json({ method: "POST", path: `${host.path}/${route}`, body, signal: host.leaseSignal });
 }

@@ -37,6 +37,8 @@ export interface AttemptHost {
   /** The path of the worker's instance in the API. */
   readonly path: string;
   readonly heartbeats: Heartbeats;
+  /** Aborts when the lease is over. */
+  readonly leaseSignal: AbortSignal;
 }
 
 /** Runs one job. The attempt lasts until the handler returns, even after an abort, so it cannot overlap the next. */

@@ -31,8 +31,8 @@ export class Lease {
   #cancelOperatorStop: (() => void) | undefined;
   #finish: () => void = () => undefined;
 
-  constructor(private readonly host: AttemptHost, private readonly ttl: number) {
-    this.#pool = new Pool(host, {
+  constructor(private readonly host: Omit<AttemptHost, "leaseSignal">, private readonly ttl: number) {
+    this.#pool = new Pool({ ...host, leaseSignal: this.#over.signal }, {
       onReport: (report) => this.#report(report),
       onLending: () => host.heartbeats.setStatus(this.#isDraining, this.#pool.lent),
     });
