@@ -2,7 +2,7 @@
 
 import dataclasses
 import json
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 import pydantic
 import pytest
@@ -67,6 +67,13 @@ def invoice(bill, notify=False):
     invoices.append(bill)
 
 
+def as_one_class(versions):
+    """Give both versions the same name, as in a deployment."""
+    for version in versions:
+        version.__name__ = "Bill"
+    return versions
+
+
 def submit_in_a_workflow(bill):
     workflow = mw.Workflow("billing")
     workflow.add(invoice, bill)
@@ -97,7 +104,7 @@ def deploy(before, after):
 @pytest.mark.parametrize("versions", [dataclass_versions(), model_versions(), (OldRow, NewRow)])
 def test_a_field_with_its_default_can_be_added_or_removed(mw_inline, monkeypatch, mode, call, versions):
     monkeypatch.setenv("MW_PYTHON_CALLS", mode)
-    old, new = map(mw.register_type, versions)
+    old, new = map(mw.register_type, as_one_class(versions))
     handle = deploy(lambda: call(old(customer="ann")), lambda: call(new(customer="ann")))
     assert (handle.result(), len(invoices)) == ("yes", 1)
 
@@ -106,8 +113,37 @@ def test_a_field_with_its_default_can_be_added_or_removed(mw_inline, monkeypatch
 @pytest.mark.parametrize("call", [lambda bill: mw.send(mw.current_job().task_id, "bill", [bill]), invoice.submit])
 def test_plain_json_can_gain_a_field(mw_inline, monkeypatch, call, versions):
     monkeypatch.setenv("MW_PYTHON_CALLS", "plain")
-    old, new = versions
+    old, new = as_one_class(versions)
     assert deploy(lambda: call(old(customer="ann")), lambda: call(new(customer="ann"))).result() == "yes"
+
+
+class Email(pydantic.BaseModel):
+    user: str
+    channel: Literal["email"] = "email"
+
+
+class Sms(pydantic.BaseModel):
+    user: str
+    channel: Literal["sms"] = "sms"
+
+
+class Notice(pydantic.BaseModel):
+    via: Email | Sms
+
+
+@pytest.mark.parametrize("mode", ["", "plain", "tagged"])
+@pytest.mark.parametrize("wrap", [lambda via: via, lambda via: {"all": [Notice(via=via)]}])
+def test_classes_that_differ_only_in_defaults_are_other_calls(mw_inline, monkeypatch, mode, wrap):
+    monkeypatch.setenv("MW_PYTHON_CALLS", mode)
+    children = []
+
+    def notify(*channels):
+        children.append({each: invoice.submit(wrap(each(user="ann"))).id for each in channels})
+
+    for each in Email, Sms, Notice:
+        mw.register_type(each)
+    deploy(lambda: notify(Email, Sms), lambda: notify(Sms, Email)).result()
+    assert children[0] == children[1]
 
 
 def test_an_argument_with_its_default_can_be_added(mw_inline):

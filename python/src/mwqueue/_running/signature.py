@@ -18,7 +18,7 @@ from .._context.parent import running_parent
 from .._replay.declared.journal import recording
 from .._values.classes import Classes, annotations_of, declared_by, is_default
 from .._values.codec import UNCONVERTED, accepts_object, decode, from_json_form, wire_bytes
-from .._values.defaults import Payload, without_default_fields
+from .._values.defaults import Payload, class_names, without_default_fields
 from .._values.envelope import ENVELOPE, FAN_OUT, RESULT_OF, VERSION, check_version, envelope_of, is_tagged
 from .._values.released import (
     GUARD,
@@ -128,11 +128,12 @@ class Signature:
         return payload if significant is None else Payload(payload, significant)
 
     def _significant(self, fields: Document) -> Document:
-        """Return the arguments that differ from the defaults of their parameters."""
+        """Return the arguments that differ from the defaults of their parameters, and their classes."""
         defaults = {name: parameter.default for name, parameter in self._parameters.items()}
-        return {
+        given = {
             name: value for name, value in fields.items() if not is_default(value, defaults.get(name, Parameter.empty))
         }
+        return given | {"$classes": classes} if (classes := class_names(given)) else given
 
     def next_payload(self, job: Job, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Document:
         """Return the payload of a job's next run, which keeps the result format that the caller has asked for."""

@@ -33,6 +33,26 @@ def without_default_fields(plain: Any, sources: Mapping[int, tuple[Any, Any]]) -
     return plain
 
 
+def class_names(value: Any) -> list[str]:
+    """Return the classes of the objects in a value, outside default fields.
+
+    Without their default fields, `Email(user)` and `Sms(user)` have the same JSON, so only the class tells them apart.
+    """
+    cls: Any = type(value)
+    names, items = [], []
+    if dataclasses.is_dataclass(cls) or is_model(cls):
+        fields = sorted(_factories(value).keys() - _default_fields(value))
+        names, items = [type(value).__name__], [getattr(value, name, None) for name in fields]
+    elif is_named_tuple(cls):
+        names, items = [cls.__name__], value[: len(value) - _trailing_defaults(value)]
+    elif isinstance(value, dict):
+        items = [value[key] for key in sorted(value, key=str)]
+    elif isinstance(value, list | tuple | set | frozenset):
+        items = list(value)
+    names += [name for item in items for name in class_names(item)]
+    return sorted(names) if isinstance(value, set | frozenset) else names
+
+
 def _default_fields(value: Any) -> set[str]:
     """Like `fields_at_default`, but include a nested object that is its field's factory with all its defaults."""
     factories = _factories(value)

@@ -14,7 +14,7 @@ from ..._base.http import Document
 from ..._base.options import format_duration
 from ..._context.journal import Key
 from ..._values.codec import encode, wire_bytes
-from ..._values.defaults import Payload, encode_significant
+from ..._values.defaults import Payload, class_names, encode_significant
 from ..._values.envelope import ENVELOPE
 from ..._values.released import REQUIRES
 from . import calls
@@ -158,6 +158,7 @@ async def send(
         [recipient, own_key or (sorted(map(form, value)) if isinstance(value, set | frozenset) else value)]
         for form in (encode, encode_significant)
     )
+    significant += [] if own_key else class_names(value)
     digests = call_digests(arguments, significant, driver.journal.task_id)
     key = driver.journal.match_effect("send", topic, digests, bool(own_key))
 
