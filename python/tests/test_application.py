@@ -131,6 +131,14 @@ def test_waking_up_repeats_no_child(client, tmp_path, task):
     assert first == second
 
 
+@pytest.mark.parametrize(("is_early", "rounds"), [(True, 1), (False, 6)])
+def test_waking_up_returns_the_children_of_the_last_retry(client, tmp_path, is_early, rounds):
+    skip_sleep(handle := t.book_after_failures.submit(str(tmp_path / "children"), is_early))
+    handle.result(PATIENCE)
+    *earlier, woken = (tmp_path / "children").read_text().splitlines()
+    assert (len(set(earlier)), woken) == (rounds, earlier[-1])
+
+
 def test_limits(client, queue):
     client.set_limit(queue, 1)
     assert t.refresh.options(need={queue: 1}).submit(7).result(PATIENCE) == 7

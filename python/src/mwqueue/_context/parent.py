@@ -61,13 +61,6 @@ class Parent:
         """Report whether the caller is being replayed after a suspension."""
         return bool(self.journal.progress().get("waiting")) and not running_step.get()
 
-    def identifies_children(self) -> bool:
-        """Report whether a child gets a key by which attempts recognize it.
-
-        Even without the option, an undeclared function must not repeat its submits when it wakes up.
-        """
-        return reuses_children.get() and (self.reuses_children or self.is_first_attempt or self.is_woken())
-
     def note_reuse(self, child: str, request: Document) -> None:
         """Warn that a submit has returned the child of an earlier attempt. An attempt names only its first."""
         kind = request.get("handler") or ("workflow" if "tasks" in request else "command")

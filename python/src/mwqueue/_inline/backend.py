@@ -281,13 +281,11 @@ class InlineBackend:
         if not (job := running_job.get()) or not reuses_children.get():
             return run(request)
         is_woken = job._journal.progress().get("waiting") and not running_step.get()
-        if not (job._reuses_children or job.attempt == 1 or is_woken):  # as in Parent.identifies_children
-            return run(request)
         key = job._journal.effect_key(encode(given.identity if isinstance(given, TimestampedRequest) else given))
-        earlier = self._children.get(key) if job._job.get("replay") else None
+        earlier = self._children.get(key) if job._job.get("replay") and (job._reuses_children or is_woken) else None
         if isinstance(given, TimestampedRequest) and not given.is_reusable:
             earlier = None
-            if key in self._children and given.keys().isdisjoint(("key", "unique")):
+            if job._reuses_children and key in self._children and given.keys().isdisjoint(("key", "unique")):
                 given.warn_repeated()
         if not earlier or not (is_woken or earlier.get("outcome", {}).get("state") in (None, "done")):
             self._children[key] = run(request)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import bisect
 import functools
 import os
 import time
@@ -16,7 +17,7 @@ from .._base.config import Login
 from .._base.errors import APIError, KeyUsed, NotFound, ResultError
 from .._base.fork import PerProcess
 from .._base.http import Document, Interrupted, Transport
-from .._context.parent import Parent, TimestampedRequest, current_parent, lending, with_child_priority
+from .._context.parent import Parent, TimestampedRequest, current_parent, lending, reuses_children, with_child_priority
 from .._values.codec import encode
 from .._values.released import without_defaults, without_envelopes
 from .cancellation import cancel_unstarted
@@ -121,6 +122,12 @@ def task_path(ref: Document, suffix: str = "", query: str = "") -> str:
     return f"/tasks/{ref['id']}{suffix}?stamp={ref.get('stamp', '')}{query}"
 
 
+def _key_prefix(parent: Parent, request: Document) -> str:
+    """Return the start of the keys that a child and its replacements have. They continue with a number from 0."""
+    lineage = {"parent": "", "depth": 0} if "parent" in request else {}  # A resume changes these fields.
+    return parent.child_key(encode(without_defaults(request) | lineage))
+
+
 def _random_key() -> str:
     return "py-" + os.urandom(12).hex()
 
@@ -139,8 +146,10 @@ class HTTPBackend:
         adopted = parent.adopt(request) if parent else request
         if "key" in request or "unique" in request:
             return adopted
-        if not parent or not parent.identifies_children():
+        if not parent or not reuses_children.get():
             return {**adopted, "key": _random_key()}
+        if not parent.reuses_children and not parent.is_first_attempt:
+            return {**adopted, "key": self._unused_key(parent, request)}
         if isinstance(request, TimestampedRequest):
             return {**adopted, "key": self._timestamped_key(parent, request)}
         key, exists = self._child_key(parent, adopted)
@@ -150,6 +159,25 @@ class HTTPBackend:
             if old_exists:
                 return {**with_child_priority(old), "key": old_key}
         return {**adopted, "key": key}
+
+    def _unused_key(self, parent: Parent, request: Document) -> str:
+        """Return the key for a new child. An undeclared function that wakes up gets its latest child instead."""
+        if isinstance(request, TimestampedRequest):  # Waking up does not reuse such a child either.
+            return _random_key()
+        prefix = _key_prefix(parent, parent.adopt(request))
+
+        def is_unused(number: int) -> bool:
+            try:
+                self.look_up(f"{prefix}-{number}")
+            except NotFound:
+                return True
+            return False
+
+        low, high = 0, 0  # A task that polls can have thousands of attempts, so the search is logarithmic.
+        while not is_unused(high):
+            low, high = high + 1, 2 * high + 1
+        count = bisect.bisect_left(range(high), True, low, key=is_unused)
+        return f"{prefix}-{count - 1 if count and parent.is_woken() else count}"
 
     def _timestamped_key(self, parent: Parent, request: TimestampedRequest) -> str:
         """Return a child's key. Only the first child that is not reusable gets the key of its identity."""
@@ -165,8 +193,7 @@ class HTTPBackend:
 
     def _child_key(self, parent: Parent, request: Document, look_up: bool = True) -> tuple[str, bool]:
         """Return the key for a child, and whether an earlier attempt is known to have submitted that child."""
-        lineage = {"parent": "", "depth": 0} if "parent" in request else {}  # A resume changes these fields.
-        prefix, number = parent.child_key(encode(without_defaults(request) | lineage)), 0
+        prefix, number = _key_prefix(parent, request), 0
         blocks_key = request.get("order-key") and not request.get("order-continue")  # A new child would never start.
         while True:
             key = f"{prefix}-{number}"
