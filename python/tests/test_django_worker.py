@@ -224,7 +224,7 @@ from django.core import mail
 def greet():
     for arguments in [{"using": alias} for alias in getattr(mail, "mailers", ())] or [{}]:
         mail.send_mail("Hello", "Hello.", None, ["ada@example.com"], **arguments)
-    return len(mail.outbox)
+    return len(getattr(mail, "outbox", ()))
 """,
     "store/tests.py": """
 import os
@@ -237,6 +237,15 @@ class Greeting(SimpleTestCase):
     def test(self):
         with Worker(["--django", "-c1", "-q", os.environ["QUEUE"]], {"DJANGO_SETTINGS_MODULE": "worker_settings"}):
             assert greet.options(queue=os.environ["QUEUE"]).submit().result() == 1 + (django.VERSION >= (6, 1))
+
+    def test_own_mailer(self):
+        from store_settings import FILES
+        own = {"EMAIL_BACKEND": FILES, "EMAIL_FILE_PATH": "test-mail"}
+        if django.VERSION >= (6, 1):
+            own = {"MAILERS": {"default": {"BACKEND": FILES, "OPTIONS": {"file_path": "test-mail"}}}}
+        with self.settings(**own), Worker(["--django", "-c1", "-q", os.environ["QUEUE"]], {}):
+            greet.options(queue=os.environ["QUEUE"]).submit().result()
+        assert os.listdir("test-mail")
 """,
 }
 

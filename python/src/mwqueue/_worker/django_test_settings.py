@@ -18,6 +18,7 @@ from .._base.errors import Permanent
 _VARIABLE = "MW_DJANGO_TEST_SETTINGS"
 _ADDRESS = ("ENGINE", "NAME", "USER", "PASSWORD", "HOST", "PORT")
 _MEMORY_MAILER = "django.core.mail.backends.locmem.EmailBackend"
+_MAIL_ADDRESS = ("HOST", "PORT", "HOST_USER", "HOST_PASSWORD", "USE_TLS", "USE_SSL", "FILE_PATH")  # after "EMAIL_"
 _NOT_SET_UP = "the test has not set it up; use the fixture transactional_db, or a TransactionTestCase"
 
 
@@ -49,8 +50,13 @@ def _has_mailers() -> bool:
 def _mail_settings() -> dict[str, Any]:
     from django.conf import settings
 
-    with warnings.catch_warnings(action="ignore"):  # Django 6.1 deprecates EMAIL_BACKEND.
-        return {"mailers": settings.MAILERS} if _has_mailers() else {"email": settings.EMAIL_BACKEND}
+    if _has_mailers():
+        return {"mailers": settings.MAILERS}
+    with warnings.catch_warnings(action="ignore"):  # Django 6.1 deprecates these settings.
+        # If the test has chosen a backend that delivers mail, the project's address would name the real server.
+        address = () if settings.EMAIL_BACKEND == _MEMORY_MAILER else _MAIL_ADDRESS
+        names = [f"EMAIL_{name}" for name in ("BACKEND", *address)]
+        return {"email": {name: getattr(settings, name) for name in names if hasattr(settings, name)}}
 
 
 def _replace_mailers(test: dict[str, Any]) -> None:
@@ -61,7 +67,8 @@ def _replace_mailers(test: dict[str, Any]) -> None:
         settings.MAILERS = {alias: {"BACKEND": _MEMORY_MAILER} for alias in settings.MAILERS} | test.get("mailers", {})
         return
     with warnings.catch_warnings(action="ignore"):
-        settings.EMAIL_BACKEND = test.get("email", _MEMORY_MAILER)
+        for name, value in test.get("email", {"EMAIL_BACKEND": _MEMORY_MAILER}).items():
+            setattr(settings, name, value)
 
 
 def _describe(connection: Any, is_requested: bool) -> dict[str, Any]:
