@@ -9,6 +9,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/data/blob"
+	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/mwqueue/mw/submit"
 )
 
@@ -50,7 +51,7 @@ func attemptTag(r submit.Result, what ...any) string {
 // In HTTP/1.0, which nginx uses by default, closing the connection is the regular end of a body. An abort must
 // therefore be a TCP reset. The reset is set up in advance, so that it also happens if the master is killed.
 func (c *call) sendLive(keepAlive string, write func(*liveWriter) error) error {
-	conn, resets := c.r.Context().Value(connectionKey{}).(*net.TCPConn)
+	conn, resets := c.r.Context().Value(connectionKey{}).(*socket.RawTCPConn)
 	if resets = resets && !c.r.ProtoAtLeast(1, 1); resets {
 		_ = conn.SetLinger(0) // It fails only if the connection is closed.
 		defer conn.SetLinger(-1)
