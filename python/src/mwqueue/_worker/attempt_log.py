@@ -66,15 +66,22 @@ class AttemptLog:
             for job_id in list(self._stopped)[:-_MAX_STOPPED]:
                 self._stopped.pop(job_id, None)
             return False
-        if not (self._omits_successes and report["outcome"] == "done"):
+        if report["outcome"] != "done" or self._logs_successes():
             text = "".join(traceback.format_exception(error)) if error is not None and has_secrets else ""
             ending = _Ending(attempt.context, error, has_secrets)
             ending.log(job, {**report, "progressed": attempt.has_progressed}, attempt.output.sanitize(text))
         return True
 
+    def _logs_successes(self) -> bool:
+        return not self._omits_successes and _logger().isEnabledFor(_LEVELS["done"])
+
     def log_message(self, message: Document) -> None:
         """Log an outcome that the supervisor has determined, such as a timeout or a crash."""
         self._stopped.pop(message["job"]["id"], _Ending()).log(message["job"], message["log"], message["traceback"])
+
+
+def _logger() -> logging.Logger:
+    return logging.getLogger("mwqueue.task")  # Not at import, because dictConfig disables existing loggers.
 
 
 def _is_retried(job: Document, report: Document) -> bool:
@@ -103,10 +110,9 @@ def _log(job: Document, report: Document, ending: _Ending, masked_traceback: str
                 observer(FailedAttempt(job["task"], job["handler"], job["attempt"], text, error, is_retried))
     summary, newline, rest = text.partition("\n")
     name = f"{job['task']}.{job['index']}" if "index" in job else job["task"]
-    log = logging.getLogger("mwqueue.task")  # Not at import, because dictConfig disables existing loggers.
     with _surviving_errors():
         arguments = name, job["handler"], summary, details, newline + rest
-        log.log(level, "%s (%s) %s (%s)%s", *arguments, exc_info=error, extra=record_fields(job))
+        _logger().log(level, "%s (%s) %s (%s)%s", *arguments, exc_info=error, extra=record_fields(job))
 
 
 @contextlib.contextmanager
