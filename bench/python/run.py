@@ -1,6 +1,6 @@
 """Compare the Python package with Celery and RQ, or its executor with Dask.
 
-The environment needs celery, rq, dask, distributed, psutil and redis-server.
+The environment needs celery, rq, dask, distributed, cloudpickle, psutil and redis-server.
 """
 
 import argparse
