@@ -14,13 +14,13 @@ import (
 )
 
 // allFigures lists the values of -figures, in measurement order.
-var allFigures = []string{"latency", "chain", "rest", "single", "batch", "sustained", "waiting", "command", "submit", "sets"}
+var allFigures = []string{"latency", "paced", "chain", "rest", "single", "batch", "sustained", "waiting", "command", "submit", "sets"}
 
 // values maps the key of a table row to its measurement.
 type values map[string]float64
 
-// compare measures every queue once per round. A queue that fails is skipped in later rounds. On
-// error, the report holds the results so far.
+// compare measures every queue once per round. A queue that fails is skipped in later rounds, but a process
+// that exits ends the run. On error, the report holds the results so far.
 func compare(ctx context.Context, cfg config) (*report, error) {
 	r := newReport(cfg)
 	defer r.finish()
@@ -35,6 +35,9 @@ func compare(ctx context.Context, cfg config) (*report, error) {
 			v, version, err := measure(ctx, cfg, k)
 			if ctx.Err() != nil {
 				return r, context.Cause(ctx)
+			}
+			if errors.Is(err, errExited) {
+				return r, fmt.Errorf("%s: %w", k.name, err)
 			}
 			if err != nil {
 				note("skipping %s: %v", k.name, err)
@@ -67,7 +70,7 @@ type group struct {
 
 var groups = []group{
 	// Latency gets its own trial, because it leaves a variable number of finished tasks behind.
-	{[]string{"latency"}, measureTasks, true},
+	{[]string{"latency", "paced"}, measureTasks, true},
 	{[]string{"chain"}, measureTasks, false},
 	{[]string{"rest", "single", "batch"}, measureTasks, false},
 	{[]string{"sustained"}, measureTasks, false},
@@ -115,14 +118,14 @@ func measure(ctx context.Context, cfg config, k kind) (v values, version string,
 
 // run runs one trial.
 func (g group) run(ctx context.Context, cfg config, k kind) (v values, version string, err error) {
-	t, err := newTrial(ctx, cfg, k)
+	t, ctx, err := newTrial(ctx, cfg, k)
 	if err != nil {
 		return nil, "", err
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, trialTimeout, fmt.Errorf("the trial took more than %v", trialTimeout))
 	defer cancel()
 	v = make(values)
-	err = t.explain(g.measure(ctx, t, g.figures, v))
+	err = t.explain(ctx, g.measure(ctx, t, g.figures, v))
 	return v, t.version, errors.Join(err, t.end())
 }
 
@@ -169,6 +172,7 @@ func verifyReplicas(ctx context.Context, q queue) error {
 
 var taskFigures = map[string]func(context.Context, *trial, queue, values) error{
 	"latency": measureLatency,
+	"paced":   measurePaced,
 	"rest": func(ctx context.Context, t *trial, _ queue, v values) (err error) {
 		v["rest"], err = idleCPU(ctx, t)
 		return err
@@ -216,6 +220,17 @@ func measureLatency(ctx context.Context, t *trial, q queue, v values) error {
 	})
 	maps.Copy(v, got)
 	v["stolen_idle"] = stolen
+	return err
+}
+
+// measurePaced is like [measureLatency] for a load of 100 tasks per second.
+func measurePaced(ctx context.Context, t *trial, q queue, v values) error {
+	got, stolen, err := hostinfo.Quietest(t.cfg.tries, func(int) (values, error) {
+		p50, p99, err := pacedLatency(ctx, q)
+		return values{"paced_p50": p50.Seconds() * 1e3, "paced_p99": p99.Seconds() * 1e3}, err
+	})
+	maps.Copy(v, got)
+	v["stolen_paced"] = stolen
 	return err
 }
 

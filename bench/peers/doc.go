@@ -19,6 +19,8 @@
 // The sustained rate follows a first run of -tasks tasks without a pause. For mw, the load continues until
 // the history is full, and only then does the measurement start. The figure "single" is from a new cluster.
 //
+// The figure "latency" runs one task after another without a pause. The figure "paced" starts 100 tasks per second.
+//
 // The queues whose names end in "-three" run three servers with three replicas. Clients of NATS and
 // RabbitMQ connect to the queue's leader, and clients of mw connect to any member. A trial of NATS
 // or RabbitMQ fails unless all three replicas are up to date at its end.

@@ -17,11 +17,11 @@ import (
 // a second, empty queue. The two queues alternate, because a machine's speed can change within
 // seconds.
 func measureWaiting(ctx context.Context, t *trial, q queue, v values) (err error) {
-	other, err := newTrial(ctx, t.cfg, t.kind)
+	other, ctx, err := newTrial(ctx, t.cfg, t.kind)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(other.explain(err), other.end()) }()
+	defer func() { err = errors.Join(other.explain(ctx, err), other.end()) }()
 	empty, err := other.kind.start(ctx, other)
 	if err != nil {
 		return err

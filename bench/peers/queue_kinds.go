@@ -54,7 +54,7 @@ type replicatedQueue interface {
 }
 
 // common lists the metrics of a queue that supports both single and batch submits.
-var common = []string{"single", "sustained", "batch", "latency"}
+var common = []string{"single", "sustained", "batch", "latency", "paced"}
 
 // kinds lists the queues in the order of the table's columns.
 var kinds = []kind{mwKind, mwThree, mwApache, natsKind, natsThree, asynqKind, beanstalkdKind, riverKind, rabbitmqKind, rabbitmqThree}

@@ -106,6 +106,9 @@ var rows = []struct{ value, title, format string }{
 	{"p50", "submit to result, p50, ms", "%.2f"},
 	{"p99", "  p99, ms", "%.2f"},
 	{"stolen_idle", "  CPU steal, %", "%.0f"},
+	{"paced_p50", "at 100 tasks a second, p50, ms", "%.2f"},
+	{"paced_p99", "  p99, ms", "%.2f"},
+	{"stolen_paced", "  CPU steal, %", "%.0f"},
 	{"chain", "time per step of a chain, ms", "%.2f"},
 	{"chain_ratio", "  relative to one task's p50", "%.2f"},
 	{"chain_commit_ratio", "  working tree's step / this commit's p50", "%.2f"},
@@ -158,7 +161,7 @@ func (r *report) stolen() float64 {
 		most = max(most, s.StolenMW, s.StolenApache)
 	}
 	for _, m := range r.Queues {
-		most = max(most, m.Values["stolen"], m.Values["stolen_idle"], m.Values["stolen_waiting"])
+		most = max(most, m.Values["stolen"], m.Values["stolen_idle"], m.Values["stolen_paced"], m.Values["stolen_waiting"])
 	}
 	return most
 }

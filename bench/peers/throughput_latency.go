@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"math/rand/v2"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -65,15 +66,49 @@ func latency(ctx context.Context, q queue, n int) (p50, p99 time.Duration, err e
 	const long = 4 * time.Second
 	var took []time.Duration
 	for began := time.Now(); len(took) < n && time.Since(began) < long; {
-		start := time.Now()
-		if err := q.submit(ctx, 1); err != nil {
+		d, err := timeTask(ctx, q)
+		if err != nil {
 			return 0, 0, err
 		}
-		if err := q.finish(ctx); err != nil {
-			return 0, 0, err
-		}
-		took = append(took, time.Since(start))
+		took = append(took, d)
 	}
+	p50, p99 = percentiles(took)
+	return p50, p99, nil
+}
+
+// pacedLatency is like [latency], but starts 100 tasks per second for five seconds. A queue that needs more than
+// 10 ms per task runs fewer tasks.
+func pacedLatency(ctx context.Context, q queue) (p50, p99 time.Duration, err error) {
+	const interval, long = 10 * time.Millisecond, 5 * time.Second
+	var took []time.Duration
+	began := time.Now()
+	for due := time.Duration(0); max(due, time.Since(began)) < long; due += interval {
+		// Without the jitter, the tasks would always meet or always miss a periodic pause of the machine.
+		if err := sleep(ctx, time.Until(began.Add(due+rand.N(interval/2)))); err != nil {
+			return 0, 0, err
+		}
+		d, err := timeTask(ctx, q)
+		if err != nil {
+			return 0, 0, err
+		}
+		took = append(took, d)
+	}
+	p50, p99 = percentiles(took)
+	return p50, p99, nil
+}
+
+// timeTask runs one task and returns the time from its submit to its completion.
+func timeTask(ctx context.Context, q queue) (time.Duration, error) {
+	start := time.Now()
+	if err := q.submit(ctx, 1); err != nil {
+		return 0, err
+	}
+	err := q.finish(ctx)
+	return time.Since(start), err
+}
+
+// percentiles sorts the durations and returns their p50 and p99.
+func percentiles(took []time.Duration) (p50, p99 time.Duration) {
 	slices.Sort(took)
-	return took[len(took)/2], took[len(took)*99/100], nil
+	return took[len(took)/2], took[len(took)*99/100]
 }

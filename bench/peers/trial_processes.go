@@ -15,6 +15,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // A trial is one run of one queue, with its own directory and processes.
@@ -26,8 +28,9 @@ type trial struct {
 	version string            // the queue's version; set by kind.start
 	servers string            // mw's connect string; set by kind.start
 
-	processes []process         // in start order
-	tasks     *completionWaiter // nil if the client can wait for results itself
+	cancel    context.CancelCauseFunc // ends the trial's context
+	processes []process               // in start order
+	tasks     *completionWaiter       // nil if the client can wait for results itself
 }
 
 type process struct {
@@ -35,21 +38,26 @@ type process struct {
 	cmd  *exec.Cmd
 }
 
-// newTrial locates the queue's programs and creates the trial's directory.
-func newTrial(ctx context.Context, cfg config, k kind) (*trial, error) {
+// errExited means that a process of a trial has exited by itself.
+var errExited = errors.New("exited during the trial")
+
+// newTrial locates the queue's programs and creates the trial's directory. The returned context ends with
+// [errExited] when one of the trial's processes exits.
+func newTrial(ctx context.Context, cfg config, k kind) (*trial, context.Context, error) {
 	found := map[string]string{"mw": cfg.mw}
 	for _, p := range k.programs {
 		path, err := p.find(ctx, cfg.programs)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		found[p.name] = path
 	}
 	dir, err := os.MkdirTemp(cfg.dir, "mw-peers-"+k.name+"-")
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return &trial{cfg: cfg, kind: k, dir: dir, found: found}, nil
+	ctx, cancel := context.WithCancelCause(ctx)
+	return &trial{cfg: cfg, kind: k, dir: dir, found: found, cancel: cancel}, ctx, nil
 }
 
 // command returns a command that runs in the trial's directory and ignores this machine's mw
@@ -94,7 +102,21 @@ func (t *trial) start(name string, cmd *exec.Cmd) error {
 		return fmt.Errorf("start %s: %w", name, err)
 	}
 	t.processes = append(t.processes, process{name, cmd})
+	go func() {
+		awaitExit(cmd.Process.Pid)
+		t.cancel(fmt.Errorf("%s %w", name, errExited))
+	}()
 	return nil
+}
+
+// awaitExit blocks until a child process has exited. It does not reap the process, which [trial.end] does.
+func awaitExit(pid int) {
+	for {
+		err := unix.Waitid(unix.P_PID, pid, new(unix.Siginfo), unix.WEXITED|unix.WNOWAIT, nil)
+		if !errors.Is(err, unix.EINTR) {
+			return
+		}
+	}
 }
 
 // startWorker runs this program as the queue's worker, which counts completed tasks.
@@ -156,6 +178,7 @@ func (t *trial) pids() []int {
 
 // end stops the processes in reverse start order and removes the directory.
 func (t *trial) end() error {
+	t.cancel(nil)
 	for _, p := range slices.Backward(t.processes) {
 		_ = p.cmd.Process.Signal(syscall.SIGTERM)
 		kill := time.AfterFunc(20*time.Second, func() { _ = syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL) })
@@ -165,10 +188,13 @@ func (t *trial) end() error {
 	return os.RemoveAll(t.dir)
 }
 
-// explain appends the tail of each process's log to err.
-func (t *trial) explain(err error) error {
+// explain appends to err the reason why the trial's context has ended, and the tail of each process's log.
+func (t *trial) explain(ctx context.Context, err error) error {
 	if err == nil {
 		return nil
+	}
+	if cause := context.Cause(ctx); !errors.Is(err, cause) {
+		err = errors.Join(err, cause)
 	}
 	for _, p := range t.processes {
 		text, _ := os.ReadFile(filepath.Join(t.dir, p.name+".log"))

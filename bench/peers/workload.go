@@ -44,8 +44,8 @@ type column struct {
 	rounds  []values
 }
 
-// run measures each column once per round. A column that fails does not stop the other columns, but
-// run returns its error.
+// run measures each column once per round. A column that fails does not stop the other columns, unless
+// one of its processes has exited. In both cases, run returns its error.
 func (w *workload) run(ctx context.Context, cfg config) (failures error) {
 	w.Method += fmt.Sprintf("\nMedians of %d rounds; %d CPUs, %s/%s.", cfg.rounds, runtime.NumCPU(), runtime.GOOS, runtime.GOARCH)
 	for round := range cfg.rounds {
@@ -57,6 +57,9 @@ func (w *workload) run(ctx context.Context, cfg config) (failures error) {
 			note("round %d of %d: %s…", round+1, cfg.rounds, c.Name)
 			if err := c.runRound(ctx, cfg); err != nil {
 				c.Failed, failures = err.Error(), errors.Join(failures, fmt.Errorf("%s: %w", c.Name, err))
+			}
+			if errors.Is(failures, errExited) {
+				return failures
 			}
 		}
 	}
