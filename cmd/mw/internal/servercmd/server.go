@@ -135,6 +135,7 @@ func runServer(c *cli.Context) error {
 		return err
 	}
 	cfg.Log = log
+	calmMonitor()
 	running, stop := interrupt.ServiceContext(c.Context)
 	defer stop()
 	s, err := cmdline.RetryBind(zkserver.Open, cfg)
