@@ -1,7 +1,10 @@
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { createServer, type ServerResponse } from "node:http";
+import type { AddressInfo } from "node:net";
 import { join } from "node:path";
-import { test } from "node:test";
+import { test, type TestContext } from "node:test";
 import { Client, declareTask, defineTask, PermanentError, UnavailableError } from "mwqueue";
 import { z } from "zod";
 import { cluster, mw, serve } from "./support/dev_cluster.js";
@@ -100,7 +103,7 @@ test("a signal ends a wait, and cancel ends the task", async () => {
   assert.equal(await task.cancel(), true);
   assert.equal(await task.cancel(), true);
   await assert.rejects(task.result(), { name: "TaskError", state: "cancelled", taskId: task.id });
-  await assert.rejects(cluster.client.task("999999").result(), { code: "no_task" });
+  await assert.rejects(cluster.client.task("4294967295").result(), { code: "no_task" });
 });
 
 test("a failed task is resumed", async (t) => {
@@ -119,7 +122,7 @@ test("a schedule runs its task", async (t) => {
   const { schedules } = cluster.client;
   const tick = defineTask("tick", {}, (n: number, job) => [n, job.scheduledAt instanceof Date]);
   serve(t, [tick]);
-  await schedules.put("tick", tick, 1, { cron: "@daily" });
+  await schedules.put("tick", tick, 1, { cron: "@daily", missed: "all", overlap: "queue" });
   await schedules.put("tick", tick, 2, { cron: "@every 1s", zone: "Europe/Berlin", retries: 1 });
   const id = await eventually(async () => (await schedules.list())[0]?.lastTaskId);
   assert.deepEqual(await cluster.client.task(id).result(), [2, true]);
@@ -148,6 +151,43 @@ test("an outage ends a call", async () => {
   const client = new Client({ url: `http://${await freeAddress()}`, token: "t", retryFor: "100ms" });
   await assert.rejects(client.submit(unserved, 1), UnavailableError);
   await assert.rejects(client.task("1").result(), /cannot reach mw at .*ECONNREFUSED/);
+});
+
+test("retryFor also applies before the first response", async (t) => {
+  const client = new Client({ url: `http://${await freeAddress()}`, token: "t", retryFor: "1h" });
+  const abandon = new AbortController();
+  let seconds = 0;
+  t.mock.method(process, "hrtime", () => {
+    seconds += 10;
+    if (seconds > 50) abandon.abort();
+    return [seconds, 0];
+  });
+  await assert.rejects(client.schedules.list({ signal: abandon.signal }), { name: "AbortError" });
+});
+
+/** Returns a server whose responses the test writes, and its client. */
+async function startFakeMaster(t: TestContext) {
+  const server = createServer().listen(0, "127.0.0.1");
+  t.after(() => server.close().closeAllConnections());
+  await once(server, "listening");
+  return { server, client: new Client({ url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, token: "t" }) };
+}
+
+test("an integer in a published state is not rounded", async (t) => {
+  const { server, client } = await startFakeMaster(t);
+  server.on("request", (_, response) => response.end('{"value":{"id":9007199254740993}}'));
+  await assert.rejects(client.task("1").publishedState(), /send it as a string/);
+});
+
+test("a stream closes when only abandoned waits remain in it", async (t) => {
+  const { server, client } = await startFakeMaster(t);
+  const abandon = new AbortController();
+  const abandoned = assert.rejects(client.task("1").result({ signal: abandon.signal }));
+  const result = client.task("2").result();
+  const [, response] = (await once(server, "request")) as [unknown, ServerResponse];
+  abandon.abort();
+  response.write('{"item":{"index":1,"outcome":{"state":"done"}}}\n');
+  await Promise.all([abandoned, result, once(response, "close", { signal: AbortSignal.timeout(10_000) })]);
 });
 
 test("a script exits by itself after an abandoned wait", async () => {

@@ -24,6 +24,8 @@ test("a value that JSON would change is refused with its path", async () => {
     [[undefined], "args[0] is undefined"],
     [new Array(1), "args[0] is undefined"],
     [{ toJSON: () => 1 }, "args.toJSON is a function"],
+    [Object.defineProperty({}, "toJSON", { value: () => 1 }), "args.toJSON is a function"],
+    [/(?<n>\d)/.exec("1"), "args is an array with named properties"],
     [Buffer.from("x"), "args is an instance of Buffer"],
     [new Point(), "args is an instance of Point"],
     [{ [Symbol()]: 1 }, "args is an object with a symbol key"],
@@ -82,6 +84,10 @@ test("invalid options are refused with the remedy", async () => {
   assert.throws(() => new Worker([task], { concurrency: 0 }), /concurrency must be 1 or more/);
   assert.throws(() => new Worker([task, defineTask("task", {}, () => 2)]), /two tasks have the name task/);
   assert.throws(() => new Worker([anything as never]), /defineTask or implement/);
-  assert.throws(() => client.task("../tokens"), /invalid task ID/);
+  const joining = declareTask<number>("a", { unique: "u", join: true });
+  await assert.rejects(client.submitMany(joining, [1, 2]), /cannot share a unique key/);
+  for (const id of ["../tokens", "4294967296"]) assert.throws(() => client.task(id), /invalid task ID/);
+  const ids = ["42", "2147483648", "task--000000001"].map((id) => client.task(id).id);
+  assert.deepEqual(ids, ["task-0000000042", "task--2147483648", "task--000000001"]);
   await assert.rejects(client.task("1").result({ timeout: 5 } as never), /unknown option timeout; the options are signal/);
 });

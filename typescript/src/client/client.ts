@@ -1,7 +1,7 @@
 import type { TaskOptions } from "../generated/options.js";
 import type { WaitOptions } from "../http/abort.js";
 import { attemptLogin, connectionOptionNames, type ConnectionOptions, findLogin } from "../http/login.js";
-import { defaultRetryFor, Transport } from "../http/transport.js";
+import { Transport } from "../http/transport.js";
 import { type Submittable, toRequest } from "../task_definition.js";
 import { type Duration, toSeconds } from "../values/durations.js";
 import type { JsonOnly } from "../values/json.js";
@@ -11,7 +11,7 @@ import { Schedules } from "./schedules.js";
 import { TaskHandle } from "./task_handle.js";
 
 export interface ClientOptions extends ConnectionOptions {
-  /** How long a call retries during an outage before it throws `UnavailableError`. Default: "30s". */
+  /** How long a call retries before it throws `UnavailableError`. Default: "30s", or "3s" until a master has responded. */
   retryFor?: Duration | undefined;
 }
 
@@ -22,13 +22,13 @@ export interface SubmitOptions extends TaskOptions, WaitOptions {}
 export class Client {
   readonly schedules = new Schedules(() => this.#connect().transport);
   readonly #options: ConnectionOptions;
-  readonly #retryFor: number;
+  readonly #retryFor: number | undefined;
   #connection: Connection | undefined;
 
   constructor(options: ClientOptions = {}) {
     checkNames(options, [...connectionOptionNames, "retryFor"]);
     this.#options = { ...options };
-    this.#retryFor = options.retryFor === undefined ? defaultRetryFor : toSeconds(options.retryFor, "retryFor");
+    this.#retryFor = options.retryFor === undefined ? undefined : toSeconds(options.retryFor, "retryFor");
   }
 
   /** @internal */
@@ -59,8 +59,8 @@ export class Client {
     items: Iterable<NoInfer<Input & JsonOnly<Input>>>,
     { signal, ...options }: Omit<SubmitOptions, "unique" | "join" | "debounce" | "maxDelay" | "successor"> = {},
   ): Promise<TaskHandle<Result>[]> {
-    if ("unique" in options) throw new TypeError("several tasks cannot share a unique key; call submit for each task");
     const requests = await Promise.all(Array.from(items, (args) => toRequest(task, args, options)));
+    if (requests[0]?.unique) throw new TypeError("several tasks cannot share a unique key; call submit for each task");
     const connection = this.#connect();
     const refs = await Promise.all(requests.map((request, i) => {
       return connection.submit(request.key ? { ...request, key: `${request.key}/${i}` } : request, signal);
@@ -71,9 +71,13 @@ export class Client {
   /** Returns the handle of an existing task, without a request. */
   task<Result = unknown>(id: string): TaskHandle<Result> {
     // Waits share a request, which one invalid ID would fail.
-    const number = /^(?:task-)?(\d{1,10})$/.exec(id)?.[1];
-    if (number === undefined) throw new TypeError(`invalid task ID ${JSON.stringify(id)}: use a form such as task-0000000042`);
-    return new TaskHandle(this.#connect, { id: `task-${number.padStart(10, "0")}` });
+    const number = Number(/^(?:task-)?(-?\d+)$/.exec(id)?.[1]);
+    if (!(number >= -(2 ** 31) && number < 2 ** 32)) {
+      throw new TypeError(`invalid task ID ${JSON.stringify(id)}: use a form such as task-0000000042`);
+    }
+    const sequence = number | 0; // The counter wraps around as a signed 32-bit integer.
+    const digits = sequence < 0 ? `-${String(-sequence).padStart(9, "0")}` : String(sequence).padStart(10, "0");
+    return new TaskHandle(this.#connect, { id: `task-${digits}` });
   }
 
   readonly #connect = (): Connection => {

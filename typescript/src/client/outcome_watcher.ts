@@ -98,13 +98,17 @@ export class OutcomeWatcher {
     if (listed.length === 0) return;
     const body: wire.WaitRequest = { refs: listed.map(({ ref }) => ({ id: ref.id, stamp: ref.stamp })), wait: streamSeconds };
     const request = { method: "POST", path: "/tasks/wait", body: JSON.stringify(body), signal: abort.signal } as const;
+    let unanswered = listed.length;
     await this.transport.streamOnce(request, (item) => {
       const { index, outcome, error } = item as wire.Waited;
       const waiter = listed[index] as Waiter;
       if (outcome) waiter.resolve(outcome);
       else if (error?.status === 503) throw toFailure(error);
       else if (error) waiter.reject(toFailure(error));
-      if (outcome ?? error) waiters.delete(waiter);
+      else return;
+      waiters.delete(waiter);
+      unanswered--;
+      if (waiters.size === 0 && unanswered > 0) abort.abort(); // Only abandoned waits remain.
     });
   }
 }

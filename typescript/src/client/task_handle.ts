@@ -13,6 +13,8 @@ export interface TaskStatus {
   /** For example "waiting", "running", "done", "failed" or "cancelled". Later versions can add states. */
   state: string;
   finished: boolean;
+  /** Whether the task is a durable function that sleeps or waits. Its state is then "waiting". */
+  suspended: boolean;
   /** The number of finished attempts. */
   attempts: number;
   submitted: Date;
@@ -53,8 +55,8 @@ export class TaskHandle<Result = unknown> {
   /** Returns the task's current state. */
   async status({ signal }: WaitOptions = {}): Promise<TaskStatus> {
     const task = await this.#connect().transport.json<wire.OpsDetails>(this.#get("", signal));
-    const { phase: state, attempts, last } = task;
-    return { state, finished: "ended" in task, attempts, submitted: new Date(task.submitted), error: last?.error };
+    const { phase: state, suspended = false, attempts, last } = task;
+    return { state, finished: "ended" in task, suspended, attempts, submitted: new Date(task.submitted), error: last?.error };
   }
 
   /** Returns the last progress report, or undefined if the task is not running or has sent none. */
@@ -82,8 +84,8 @@ export class TaskHandle<Result = unknown> {
   /** Returns the last state that a durable function has published, or undefined. */
   async publishedState<State = unknown>({ signal }: WaitOptions = {}): Promise<State | undefined> {
     const path = `${taskPath(this.id)}/published-state`;
-    const state = await this.#connect().transport.json<wire.JournalPublishedState>({ method: "GET", path, signal });
-    return state.value as State | undefined;
+    const text = await this.#connect().transport.text({ method: "GET", path, signal });
+    return (decode(text, `the state of ${this.id}`) as wire.JournalPublishedState).value as State | undefined;
   }
 
   /** Cancels the task, and waits until it has stopped. Returns false if the task has finished in another state. */

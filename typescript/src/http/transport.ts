@@ -5,8 +5,8 @@ import { sleep } from "./abort.js";
 import type { Login } from "./login.js";
 import { Interrupted, Masters, type Request, toFailure } from "./masters.js";
 
-export const defaultRetryFor = 30;
-const firstContact = 3; // An address that has never responded is probably wrong, so retries end early.
+const defaultRetryFor = 30;
+const firstContact = 3; // An address that has never responded is probably wrong, so the default is shorter.
 const keepAlive = 10; // An idle stream has an empty line at this interval.
 
 /** Sends requests with one token, and repeats them on the next master after a temporary failure. */
@@ -14,7 +14,7 @@ export class Transport {
   // A private field keeps the token out of logs that inspect a client.
   readonly #login: Login;
 
-  constructor(login: Login, readonly retryFor = defaultRetryFor, readonly masters = new Masters(login)) {
+  constructor(login: Login, readonly retryFor?: number, readonly masters = new Masters(login)) {
     this.#login = login;
   }
 
@@ -25,7 +25,7 @@ export class Transport {
 
   /** Sends a request once. By default, a frozen master leaves time for the other masters. */
   once(request: Request): Promise<string> {
-    const share = Math.min(35, Math.max(2, this.retryFor / this.masters.count));
+    const share = Math.min(35, Math.max(2, (this.retryFor ?? defaultRetryFor) / this.masters.count));
     return this.masters.send(request, this.#login.token, request.timeout ?? share);
   }
 
@@ -61,7 +61,7 @@ export class Transport {
       } catch (error) {
         if (!(error instanceof Interrupted)) throw error;
         since ??= now();
-        const limit = this.masters.hasResponded ? this.retryFor : Math.min(this.retryFor, firstContact);
+        const limit = this.retryFor ?? (this.masters.hasResponded ? defaultRetryFor : firstContact);
         if (failures >= this.masters.count && now() - since >= limit) {
           throw new UnavailableError(`cannot reach mw at ${this.masters.url}: ${error.message}`);
         }

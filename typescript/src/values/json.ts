@@ -28,6 +28,7 @@ function findFault(value: unknown, ancestors: object[]): Fault | undefined {
   if (typeof value !== "object") return { path: "", kind: value === undefined ? "undefined" : `a ${typeof value}` };
   const kind = ancestors.includes(value) ? "a circular reference" : describeUnlessPlain(value);
   if (kind) return { path: "", kind };
+  if ("toJSON" in value && typeof value.toJSON === "function") return { path: ".toJSON", kind: "a function" };
 
   ancestors.push(value);
   const isArray = Array.isArray(value);
@@ -45,6 +46,7 @@ function describeUnlessPlain(value: object): string | undefined {
   let depth = 0;
   for (let p: unknown = Object.getPrototypeOf(value); p !== null; p = Object.getPrototypeOf(p)) depth++;
   if (depth > (Array.isArray(value) ? 2 : 1)) return `an instance of ${value.constructor.name || "a class"}`;
+  if (Array.isArray(value) && Object.keys(value).length > value.length) return "an array with named properties";
   const isVisible = (key: symbol): boolean => Object.prototype.propertyIsEnumerable.call(value, key);
   return Object.getOwnPropertySymbols(value).some(isVisible) ? "an object with a symbol key" : undefined;
 }
