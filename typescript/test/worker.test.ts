@@ -111,6 +111,24 @@ test("a drain timeout aborts the job, which runs again without a retry", async (
   assert.equal(await handle.result(), "complete");
 });
 
+test("a signal only drains, even if the application closes the worker and npm repeats the signal", async (t) => {
+  const [started, start] = latch<AbortSignal>();
+  const [finished, finish] = latch();
+  const task = defineTask("signalled", {}, (_: void, job) => (start(job.signal), finished));
+  const on = t.mock.method(process, "on");
+  const worker = new Worker([task], { url: cluster.env.MW_URL, token: cluster.env.MW_TOKEN, logger: quiet });
+  const running = worker.run();
+  const onSigterm = on.mock.calls.find((call) => call.arguments[0] === "SIGTERM")?.arguments[1] as () => void;
+  await cluster.client.submit(task);
+  const signal = await started;
+  void worker.close();
+  onSigterm();
+  onSigterm();
+  finish();
+  await running;
+  assert.equal(signal.aborted, false);
+});
+
 test("a lost lease aborts the job, and the worker registers again", async (t) => {
   let isCut = false;
   const proxy = await startProxy(cluster.env.MW_URL, () => (isCut ? "unavailable" : undefined));
@@ -141,9 +159,8 @@ test("a handler that ignores its timeout delays its retry, even beyond the maste
 test("a closing worker finishes its job, and returns the jobs that it has fetched", async (t) => {
   const [finished, finish] = latch();
   let started = 0;
-  const job = defineTask("closing", {}, async (n: number, { attempt }) => {
-    started++;
-    if (n === 50) await finished;
+  const job = defineTask("closing", {}, async (_: number, { attempt }) => {
+    if (++started === 51) await finished;
     return attempt;
   });
   const tasks = await cluster.client.submitMany(job, Array.from({ length: 100 }, (_, i) => i));

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { describe, test, type TestContext } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import { blocking, patient, stubborn } from "./programs/tasks.js";
 import { cluster } from "./support/dev_cluster.js";
 import { Daemon, eventually, linesOf, scratch } from "./support/processes.js";
@@ -59,6 +60,7 @@ describe("a worker process", { concurrency: true }, () => {
     await eventually(() => task.progress());
     worker.child.kill("SIGTERM");
     await worker.logged(/draining/);
+    await sleep(600); // An earlier signal would count as a copy of the first.
     worker.child.kill("SIGINT");
     assert.equal(await worker.exited, 0);
     await startWorker(t, "abort");

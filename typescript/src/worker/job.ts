@@ -6,8 +6,6 @@ export class Job {
   readonly taskId: string;
   /** The attempt's number, starting at 1. */
   readonly attempt: number;
-  /** Whether a failure of this attempt is final, because the task has no retries left. */
-  readonly isLastAttempt: boolean;
   /** The same in every attempt of the task. Pass it to the services that the handler calls. */
   readonly idempotencyKey: string;
   /** The fencing token, which grows with every attempt. */
@@ -25,7 +23,6 @@ export class Job {
     const job = attempt.job;
     this.taskId = job.task;
     this.attempt = job.attempt;
-    this.isLastAttempt = (job.retries_used ?? 0) >= (job.retries ?? 0);
     this.idempotencyKey = job.idempotency_key;
     this.fence = job.fence;
     this.queue = job.queue;
@@ -33,6 +30,12 @@ export class Job {
     this.env = job.env ?? {};
     this.scheduledAt = job.scheduled_at === undefined ? undefined : new Date(job.scheduled_at);
     this.#attempt = attempt;
+  }
+
+  /** Whether a failure of this attempt is final, because the task has no retries left. */
+  get isLastAttempt(): boolean {
+    const { attempt, retries = 0, retries_used: used = attempt - 1 } = this.#attempt.job; // Masters before 1.4.0 omit it.
+    return used >= retries;
   }
 
   /** Aborts when the handler must stop. Its reason is a `JobAbortedError`. */

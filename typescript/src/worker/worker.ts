@@ -13,6 +13,7 @@ import { persist } from "./retries.js";
 import { type Settings, toSettings, type WorkerOptions } from "./settings.js";
 
 const processSignals = ["SIGTERM", "SIGINT"];
+const echoSeconds = 0.5; // npm forwards the signals that its whole process group receives, so they arrive twice.
 
 /** Runs the handlers of tasks in this process. */
 export class Worker {
@@ -64,13 +65,15 @@ export class Worker {
 
   #handleProcessSignals(): () => void {
     const forget = (): void => processSignals.forEach((name) => process.off(name, escalate));
+    let first: number | undefined;
     const escalate = (): void => {
-      if (this.#closing.signal.aborted) {
-        forget(); // The next signal ends the process.
-        this.#lease?.interrupt();
-      } else {
+      if (first === undefined) {
+        first = now();
         this.#settings.logger.info("mwqueue: draining: waiting for the running jobs; send the signal again to abort them");
         this.#drain();
+      } else if (now() - first >= echoSeconds) {
+        forget(); // The next signal ends the process.
+        this.#lease?.interrupt();
       }
     };
     for (const name of processSignals) process.on(name, escalate);
