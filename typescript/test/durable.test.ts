@@ -32,8 +32,10 @@ test("no catch or finally sees a suspension, and a step runs once", async (t) =>
   });
   serve(t, [task]);
   const handle = await cluster.client.submit(task);
+  await eventually(async () => (await handle.status()).suspended);
   await cluster.skipSleep(handle);
   assert.equal(await handle.result(), 100_000);
+  assert.equal((await handle.status()).suspended, false);
   assert.deepEqual(events, ["step", "finally"]);
 });
 
@@ -45,6 +47,9 @@ test("a misuse fails the task permanently, even if the function catches it", asy
     [(job) => Promise.race([job.sleep("a", "1h"), job.step("b", () => 1)]), /returned before the sleep "a"/],
     [(job) => job.step("a", (): unknown => new Date()), /is an instance of Date/],
     [(job) => job.sleep("a", 5 as never), /must be a duration with a unit/],
+    [(job) => job.sleep("a", new Date("never")), /needs a valid Date/],
+    [(job) => Promise.resolve(void job.step("a", () => 1).then(() => job.sleep("b", "1h"))), /returned before the sleep "b"/],
+    [(job) => Promise.resolve(void job.step("a", () => assert.fail("broken"))), /has not awaited the step "a"; .*broken/],
     [(job) => job.step("", () => 1), /must be its name/],
   ];
   const tasks = cases.map(([call]) => durable((job) => call(job).catch(() => "swallowed"), 3));
@@ -95,6 +100,43 @@ test("a step retries with one key, a long backoff suspends, and a replay gets th
   assert.deepEqual(keys, [keys[0], keys[0], keys[0]]);
   const error = { name: "Declined", message: "no funds", code: 402, stack: undefined };
   assert.deepEqual(errors, [error, error]);
+});
+
+test("a success waits for the steps of a branch that the function has not awaited", async (t) => {
+  const runs: string[] = [];
+  const task = durable((job) => {
+    void job.step("a", () => runs.push("a")).then(() => job.step("b", () => runs.push("b")));
+    return Promise.resolve();
+  });
+  serve(t, [task]);
+  await (await cluster.client.submit(task)).result();
+  assert.deepEqual(runs, ["a", "b"]);
+});
+
+test("a function can await a failed call late, and can ignore the second failure of Promise.all", async (t) => {
+  const task = durable(async (job) => {
+    const fail = (name: string): Promise<never> => job.step(name, () => assert.fail(name));
+    const early = fail("early");
+    await job.step("between", () => 1);
+    try {
+      await early;
+    } catch {
+      return Promise.all([fail("a"), fail("b")]).catch(() => "handled");
+    }
+  });
+  serve(t, [task]);
+  assert.equal(await (await cluster.client.submit(task)).result(), "handled");
+});
+
+test("an attempt that has made progress is not the last", async (t) => {
+  const task = durable(async (job) => {
+    if (job.attempt === 1) throw new Error("again");
+    const before = job.isLastAttempt;
+    await job.step("a", () => 1);
+    return [before, job.isLastAttempt];
+  }, 1);
+  serve(t, [task]);
+  assert.deepEqual(await (await cluster.client.submit(task)).result(), [true, false]);
 });
 
 test("a resume repeats only the failed step", async (t) => {

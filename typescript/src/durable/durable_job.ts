@@ -34,6 +34,12 @@ export class DurableJob<Input = unknown> extends Job {
     this.#task = task;
   }
 
+  /** Whether a failure of this attempt is final. Progress restores the task's retries. */
+  override get isLastAttempt(): boolean {
+    const { attempt, journal } = this.#execution;
+    return journal.hasProgressed ? !attempt.job.retries : super.isLastAttempt;
+  }
+
   /** Runs a function and records its outcome, or returns the recorded outcome. Throws `StepError` after a failure. */
   readonly step = <Returned>(
     name: string,
@@ -49,6 +55,7 @@ export class DurableJob<Input = unknown> extends Job {
     const key: Key = { kind: "sleep", name };
     const prepare = () => {
       const seconds = wait instanceof Date ? (wait.getTime() - Date.now()) / 1000 : toSeconds(wait, `the sleep "${name}"`);
+      if (Number.isNaN(seconds)) throw new TypeError(`the sleep "${name}" needs a valid Date`);
       return this.#waits.prepare(key, { seconds: Math.max(0, seconds) });
     };
     return this.#execution.call(key, prepare, () => ({ value: undefined }));

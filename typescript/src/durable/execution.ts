@@ -5,6 +5,7 @@ import type * as wire from "../generated/wire.js";
 import { formatSeconds, now } from "../values/durations.js";
 import type { Attempt, Ending } from "../worker/attempt.js";
 import { isTemporary } from "../worker/retries.js";
+import { CallPromise } from "./call_promise.js";
 import { isFinal, type Journal, type Key } from "./journal.js";
 import { ReplayOrder } from "./replay_order.js";
 import { errorOf } from "./stored_errors.js";
@@ -32,6 +33,7 @@ export class Execution {
   readonly #names = new Set<string>();
   readonly #unfinished = new Set<Key>();
   readonly #suspensions: { reply: wire.JournalReply; at: number }[] = [];
+  readonly #failures: { key: Key; promise: { isAwaited: boolean }; error: Error }[] = [];
   #active = 0;
   #isBlocked = false;
   #returned: Ending | undefined;
@@ -77,16 +79,18 @@ export class Execution {
     if (step?.execution === this) { // The step could never finish if this call blocked.
       const error = new Error(`the step "${step.name}" calls ${labelOf(key)}; move that call out of the step`);
       this.#halt ??= this.attempt.failure(error, true);
-      return markHandled(Promise.reject(error));
+      return new CallPromise((_, reject) => reject(error));
     }
-    return markHandled(new Promise((resolve, reject) => {
-      if (this.#isOver || this.hasReturned) return;
+    const promise = new CallPromise<T>((resolve, reject) => {
+      // A branch that the function has not awaited continues after a success, which would otherwise hide missing work.
+      if (this.#isOver || (this.#returned && this.#returned.outcome !== "done")) return;
       this.#active++;
       this.#unfinished.add(key);
       const settle = (outcome: Settlement<T>): void => {
         this.#unfinished.delete(key);
-        if ("error" in outcome) reject(outcome.error);
-        else resolve(outcome.value);
+        if ("value" in outcome) return resolve(outcome.value);
+        if (key.kind !== "result") this.#failures.push({ key, promise, error: outcome.error });
+        reject(outcome.error);
       };
       const block = (error: unknown): void => {
         this.#isBlocked = true;
@@ -96,7 +100,8 @@ export class Execution {
         this.#active--;
         this.#endIfQuiet();
       });
-    }));
+    });
+    return promise;
   }
 
   /** Waits until the function has reacted to the outcomes that are stored so far. */
@@ -168,6 +173,10 @@ export class Execution {
     if (abandoned && returned.outcome === "done") {
       throw new Error(`the function returned before ${labelOf(abandoned)} had finished; await it, or race with select`);
     }
+    const ignored = this.#failures.find(({ promise }) => !promise.isAwaited);
+    if (ignored && returned.outcome === "done" && !journal.hasSeenCancellation) {
+      throw new Error(`the function has not awaited ${labelOf(ignored.key)}; ${ignored.error.message}`);
+    }
     if (returned.outcome === "done" || journal.hasReachedLastEntry) await journal.endReplay();
     return journal.hasSeenCancellation ? { outcome: "cancelled", error: returned.error, stderr: returned.stderr } : returned;
   }
@@ -191,10 +200,4 @@ export function endingAfter(attempt: Attempt, error: unknown): Ending {
 
 export function labelOf({ kind, name }: Key): string {
   return kind === "state" ? "publishState" : kind === "continue" ? "continueAsNew" : `the ${kind} "${name}"`;
-}
-
-/** A function can start several calls before it awaits the first. An early failure must not crash the process. */
-function markHandled<T>(promise: Promise<T>): Promise<T> {
-  promise.catch(() => undefined);
-  return promise;
 }
