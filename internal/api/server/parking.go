@@ -291,7 +291,7 @@ func (l pacedListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Raw system calls do not wake the runtime's monitor thread. In "make bench-python", they save a sixth of the
-	// master's CPU time per call on an idle queue.
+	// Raw system calls do not wake the runtime's monitor thread. In "make bench-python", they save three quarters
+	// of the master's context switches per call on an idle queue, and 4 to 18 % of its CPU time.
 	return socket.WrapTCP(conn), nil
 }
