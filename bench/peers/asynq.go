@@ -11,7 +11,7 @@ import (
 // asynqKind configures asynq. Redis needs "appendfsync always" to sync before each reply. An idle
 // asynq worker polls once per second by default, so the interval is lowered.
 var asynqKind = kind{
-	name: "asynq", figures: []string{"single", "sustained", "latency"},
+	name: "asynq", figures: []string{"single", "sustained", "latency", "paced"},
 	programs: []program{{name: "redis-server", install: fromConda, pack: "redis-server"}},
 	done:     "its handler has returned",
 	start: func(ctx context.Context, t *trial) (queue, error) {

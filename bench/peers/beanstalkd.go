@@ -10,7 +10,7 @@ import (
 
 // beanstalkdKind configures beanstalkd, which needs -b to write a log and -f 0 to sync every write.
 var beanstalkdKind = kind{
-	name: "beanstalkd", figures: []string{"single", "sustained", "latency"},
+	name: "beanstalkd", figures: []string{"single", "sustained", "latency", "paced"},
 	programs: []program{{name: "beanstalkd", install: fromDebian, pack: "beanstalkd"}},
 	done:     "beanstalkd has deleted it",
 	start: func(ctx context.Context, t *trial) (queue, error) {
