@@ -119,7 +119,7 @@ func (h *Handle) awaitCompletion(ctx context.Context) (*taskstore.Completion, er
 		again = true
 		got, err := s.AwaitThenRead(watching, taskstore.CompletionReads(h.id)...)
 		if err == nil {
-			e = new(taskstore.Completion(got))
+			e = (*taskstore.Completion)(got)
 		}
 		return err
 	})

@@ -25,7 +25,7 @@ var workloads = []struct {
 	run    func(c *cluster, units int)
 	budget cost
 }{
-	{"task", 50, runSingleTasks, cost{8.9, 1350, 420, 43_500}},
+	{"task", 50, runSingleTasks, cost{8.9, 1350, 420, 43_000}},
 	{"task in a batch, archived", 512, runAndArchive, cost{4.6, 955, 170, 38_000}},
 	{"element", 1000, runArray, cost{0.12, 25, 43, 6500}},
 	{"step", 50, runChain, cost{13, 1700, 600, 79_500}},
