@@ -44,7 +44,7 @@ func testOpenAPI(t *testing.T, r recorded) {
 		}
 	}
 	for name := range current.required {
-		if strings.Contains(name, " request") && !old.required[name] && old.types[parentField(name)] != nil {
+		if strings.Contains(name, " request") && !old.required[name] && old.hasFields(parentField(name)) {
 			t.Errorf("%s has become required", name)
 		}
 	}
@@ -186,6 +186,12 @@ func (c *contract) add(name string, s *schema, enclosing []string) {
 // acceptsAnything reports whether a field, or a field that contains it, has no constraints.
 func (c *contract) acceptsAnything(name string) bool {
 	return name != "" && (c.types[name]["any"] || c.acceptsAnything(parentField(name)))
+}
+
+// hasFields reports whether a name is a request, which has no type, or a value that can be an object.
+func (c *contract) hasFields(name string) bool {
+	types, ok := c.types[name]
+	return ok && (len(types) == 0 || types["object"] || types["any"])
 }
 
 func parentField(name string) string { return name[:max(0, strings.LastIndex(name, "."))] }
