@@ -21,7 +21,7 @@ var completed = []struct {
 }{
 	{"mw su", "only submit"},
 	{"mw submit --det", "only --detach"},
-	{"mw --servers a:2181,b:2181 cron a", "only add"},
+	{"mw --servers a:2181,b:2181 cron ad", "only add"},
 	{"mw cron add nightly now --overlap=", "only queue replace skip"},
 	{"mw ps --output=js", "only json jsonl"},
 	{"mw ps -s fa", "only failed"},

@@ -80,6 +80,7 @@ func signalRows() []signalRow {
 		{line: "submit --file -", does: reads},
 		{line: "each echo", does: reads},
 		{line: "cron import -", does: reads},
+		{line: "cron apply -", does: reads},
 		{line: "send 0 topic -", does: reads},
 		{line: "secret set name", does: reads},
 		{line: "login http://$MUTE", does: reads},
