@@ -39,9 +39,11 @@ def test_public_names_and_signatures_are_kept():
     for name, text in recorded:
         parameters = json.loads(text)
         positional = [each for each in parameters if "POSITIONAL" in each[1]]
-        assert current[name][: len(positional)] == positional, name
-        assert all(each in current[name] for each in parameters), name
-        assert all(each in parameters or each[2] is not None for each in current[name]), name
+        # A required parameter may gain a default.
+        now = [[*each[:2], None] if [*each[:2], None] in parameters else each for each in current[name]]
+        assert now[: len(positional)] == positional, name
+        assert all(each in now for each in parameters), name
+        assert all(each in parameters or each[2] is not None for each in now), name
 
 
 def test_released_tests_pass_with_the_new_package(release):
