@@ -110,7 +110,7 @@ func addScheduleFields(schema object) {
 	cron, upstream := text("A cron expression, or a text such as @every 10m"), object{"type": "string", "pattern": "^" + schedulePrefix}
 	timing := object{"type": "object", "additionalProperties": false, "required": []string{"cron"}, "properties": object{
 		"cron":    cron,
-		"zone":    text("The time zone, such as Europe/Berlin; default: that of the machine that applies the file"),
+		"zone":    text("The time zone, such as Europe/Berlin; default: the time zone of the machine that applies the file"),
 		"overlap": rule("What happens while the previous run is unfinished; default: both run", "skip", "queue", "replace"),
 		"missed":  rule("What happens to the times that an outage has missed; default: run-once", "run-once", "all", "skip"),
 		"jitter":  object{"type": []string{"string", "number"}, "description": "Delay each run by a random time of up to this duration"},

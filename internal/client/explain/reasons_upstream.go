@@ -33,7 +33,7 @@ func readUpstream(ctx context.Context, s *coordinator.Session, t client.Task) (*
 	case workflow.UpstreamMissing:
 		r.Text += fmt.Sprintf(": that time has no successful run (%s)", backfill)
 	case workflow.UpstreamUnknown:
-		r.Text += fmt.Sprintf(": the outcome of that time is not stored any more (%s --all)", backfill)
+		r.Text += fmt.Sprintf(": the outcome of that time has left the history (%s --all)", backfill)
 	default: // The master has not checked yet.
 		r.Text = "waits for the schedule " + strings.Join(t.Spec.AfterSchedules, " and ")
 	}
