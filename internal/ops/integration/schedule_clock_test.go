@@ -31,7 +31,7 @@ func TestResumeAfterACorrectedClock(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := startSteppedCluster(t, func(cfg *master.Config) { cfg.Retention = time.Hour })
-				ctx, began := t.Context(), time.Now() // midnight
+				ctx, began := t.Context(), time.Now().Truncate(time.Hour) // midnight
 				must(c.queue.PutSchedule(ctx, "s", task.Schedule{Cron: "*/10 * * * *", Spec: `{"handler":"unserved"}`}))
 				time.Sleep(time.Minute)
 				for _, ahead := range tt.ahead {

@@ -168,7 +168,7 @@ func TestRunWaitsForAnInterval(t *testing.T) {
 func TestScheduleListsItsMissedTimes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startSteppedCluster(t, func(cfg *master.Config) { cfg.History = -1 })
-		ctx, midnight := t.Context(), time.Now().UTC()
+		ctx, midnight := t.Context(), time.Now().UTC().Truncate(time.Hour)
 		expectMissed := func(want ...int) {
 			t.Helper()
 			var hours []int
