@@ -2,7 +2,6 @@ package server
 
 import (
 	"encoding/json"
-	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -62,7 +61,7 @@ func TestVersion2OnRemoteWorkers(t *testing.T) {
 	if j := serve("load", `"outcome":"failed","result":"partial"`); string(j.Payload) != `["a\"b","$(mw.item)"]` {
 		t.Errorf("the element's argument is %s", j.Payload)
 	}
-	if got := fmt.Sprintf("%s", must(json.Marshal(serve("unlock", done).After))); strings.Contains(got, "partial") {
+	if got := string(must(json.Marshal(serve("unlock", done).After))); strings.Contains(got, "partial") {
 		t.Errorf("the cleanup received the result of a failed element: %s", got)
 	}
 	must(c.Wait(t.Context(), ops.Ref{ID: run.ID}))

@@ -15,7 +15,7 @@ type Glob []string
 func ParseGlob(pattern string) (Glob, error) {
 	g := Glob(strings.Split(path.Clean(pattern), "/"))
 	if pattern == "" || path.IsAbs(pattern) || slices.Contains(strings.Split(pattern, "/"), "..") {
-		return nil, fmt.Errorf("the pattern %.80q must be a relative path without ..", pattern)
+		return nil, fmt.Errorf(`the pattern %.80q must be a relative path without ".."`, pattern)
 	}
 	for _, segment := range g {
 		if _, err := path.Match(segment, ""); err != nil {
