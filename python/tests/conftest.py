@@ -16,8 +16,10 @@ def pytest_addoption(parser):
 
 
 @pytest.hookimpl(tryfirst=True)
-def pytest_collection_modifyitems(items):
+def pytest_collection_modifyitems(config, items):
     """Run each file in one process, except the releases' tests, which are independent and take the longest."""
+    if not config.pluginmanager.hasplugin("xdist"):
+        return
     for item in items:
         if item.path.name != "test_released_tests.py":
             item.add_marker(pytest.mark.xdist_group(item.path.stem))
