@@ -29,7 +29,7 @@ jobs:
           - interop AREA='Browser|Bed'
           - docs
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the compatibility tests build earlier releases
           persist-credentials: false

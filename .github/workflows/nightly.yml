@@ -21,7 +21,7 @@ jobs:
           - soak
           - vulncheck
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the compatibility tests build earlier releases
           persist-credentials: false

@@ -11,13 +11,13 @@ jobs:
     timeout-minutes: 60
     container: golang:1.26-bookworm # the images are built from Debian 12's packages
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the version comes from the tag
           persist-credentials: false
       - uses: ./.github/actions/setup
       - run: make dist
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: mw-${{ github.ref_name }}
           path: dist/

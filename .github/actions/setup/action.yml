@@ -8,9 +8,9 @@ runs:
       shell: bash
     - run: apt-get update && apt-get install -y --no-install-recommends bzip2 iproute2 python3
       shell: bash
-    - uses: actions/setup-node@v4
+    - uses: actions/setup-node@v7
       with:
         node-version: 22
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: mamba-org/setup-micromamba@v3
       with:
         init-shell: none
