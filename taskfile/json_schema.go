@@ -53,9 +53,9 @@ func (f Format) Schema() []byte {
 
 func (f Field) schema(texts object) object {
 	s := object{"description": f.About}
-	list := object{"type": "array", "minItems": 1, "items": texts}
+	list := object{"type": "array", "items": texts}
 	if f.Items {
-		delete(list, "items")
+		list = object{"type": "array", "minItems": 1}
 	}
 	const reference = `\$\(mw\.params\.\w+\)` // A pattern applies only to strings.
 	switch f.Kind {

@@ -198,9 +198,9 @@ func (r *parser) topLevelValue(file *File, p pair) error {
 // A rawTask holds the fields of one task before defaults are applied. The file's "defaults" section
 // is also parsed into a rawTask.
 type rawTask struct {
-	run      *yaml.Node // nil if not set
-	isScript bool       // run is the value of the field "script"
-	values   map[string]Value
+	run      *yaml.Node       // nil if not set
+	isScript bool             // run is the value of the field "script"
+	values   map[string]Value // Texts is nil in a value that clears its default
 
 	itemFormat string
 }
@@ -238,6 +238,7 @@ func (r *parser) rawTask(n *yaml.Node, what string) (*rawTask, error) {
 		}
 		v := Value{Field: f.Name, At: placeOf(p.value), IsJSON: f.Items && hasStructuredItems(p.value)}
 		switch {
+		case r.clearsDefault(f, p.value):
 		case v.IsJSON:
 			v.Texts, err = r.items(p.value)
 		case p.name == sourceField && resolveAlias(p.value).Kind == yaml.MappingNode:
@@ -346,7 +347,7 @@ func (r *parser) task(named pair, d, defaults *rawTask) (Task, error) {
 	if err != nil {
 		return t, err
 	}
-	has := func(field string) bool { _, ok := d.values[field]; return ok }
+	has := func(field string) bool { return d.values[field].Texts != nil }
 	t.ItemFormat = defaults.itemFormat
 	if has(sourceField) {
 		t.ItemFormat = d.itemFormat
@@ -358,7 +359,7 @@ func (r *parser) task(named pair, d, defaults *rawTask) (Task, error) {
 			ok = false
 		}
 		switch {
-		case own && ok && f.Kind == Pairs:
+		case has(f.Name) && ok && f.Kind == Pairs:
 			inherited := without(def.Texts, v.Texts)
 			v.Texts, v.FromDefaults = slices.Concat(inherited, v.Texts), len(inherited)
 		case !own && ok && f.Kind == Pairs:
@@ -366,10 +367,10 @@ func (r *parser) task(named pair, d, defaults *rawTask) (Task, error) {
 			v.FromDefaults = len(v.Texts)
 		case !own && ok:
 			v = def
-		case !own:
-			continue
 		}
-		t.Values = append(t.Values, v)
+		if v.Texts != nil {
+			t.Values = append(t.Values, v)
+		}
 	}
 	return t, nil
 }

@@ -151,6 +151,30 @@ tasks: {a: {dir: /x}, b: {retries: 1}, c: {run: [make, c], here: no}}`))
 	}
 }
 
+func TestEmptyListRemovesADefault(t *testing.T) {
+	const text = `defaults: {retries: 1, retry-on: [75], env: {A: b}, after: []}
+tasks:
+  a: {run: x, retry-on: [], env: []}
+`
+	got, err := format.Parse([]byte("version: 2\n" + text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := []Value{{Field: "retries", Texts: []string{"1"}}}
+	if diff := cmp.Diff(want, got.Tasks[0].Values, cmpopts.IgnoreTypes(Place{})); diff != "" {
+		t.Error(diff)
+	}
+
+	withItems := Format{Fields: []Field{{Name: "each", Kind: List, Items: true}}}
+	_, inVersion1 := format.Parse([]byte(text))
+	_, withoutItems := withItems.Parse([]byte("version: 2\ntasks: {a: {run: x, each: []}}"))
+	for _, err := range []error{inVersion1, withoutItems} {
+		if err == nil || !strings.Contains(err.Error(), "is empty") {
+			t.Errorf("got %v, want an error for the empty list", err)
+		}
+	}
+}
+
 func TestErrorsIncludePosition(t *testing.T) {
 	bomb := "tasks:\n  a0: &a0 {run: x, env: {A: b}}\n"
 	for i := range 9 {

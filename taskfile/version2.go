@@ -47,6 +47,14 @@ func (r *parser) checkVersion(p pair) error {
 	return nil
 }
 
+// clearsDefault reports whether a value is an empty list, which stands for no value instead of the default.
+// An empty list of items stays an error, because the step would run once without an item.
+func (r *parser) clearsDefault(f Field, n *yaml.Node) bool {
+	list := resolveAlias(n)
+	isList := f.Kind == List || f.Kind == Tasks || f.Kind == Pairs
+	return r.version >= 2 && isList && !f.Items && list.Kind == yaml.SequenceNode && len(list.Content) == 0
+}
+
 // source parses the map form of each-from.
 func (r *parser) source(n *yaml.Node) (steps []string, format string, _ error) {
 	if r.version < 2 {
