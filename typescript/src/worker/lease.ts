@@ -11,7 +11,7 @@ import { persist } from "./retries.js";
 
 const prefetch = 500; // The master decides how many jobs the worker gets beyond its slots.
 const fetchWait = 10;
-const farewellTimeout = 2000; // milliseconds
+const farewellTimeout = 2;
 
 /** One registration of a worker. It exchanges jobs and reports as docs/reference/remote-workers.md specifies. */
 export class Lease {
@@ -56,8 +56,8 @@ export class Lease {
 
     // If this request fails, the lease expires by itself.
     const farewell = this.#isLost ? ({ method: "POST", path: `${path}/expire` } as const) : ({ method: "DELETE", path } as const);
-    const signal = AbortSignal.timeout(farewellTimeout);
-    await transport.once({ ...farewell, signal }).catch(() => transport.once({ ...farewell, signal })).catch(() => undefined);
+    const send = (): Promise<string> => transport.once({ ...farewell, timeout: farewellTimeout });
+    await send().catch(send).catch(() => undefined);
     if (this.#fatal) throw this.#fatal;
   }
 
