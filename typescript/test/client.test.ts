@@ -8,7 +8,7 @@ import { test, type TestContext } from "node:test";
 import { Client, declareTask, defineTask, PermanentError, UnavailableError } from "mwqueue";
 import { z } from "zod";
 import { cluster, mw, serve } from "./support/dev_cluster.js";
-import { eventually, freeAddress, packageRoot, run, scratch } from "./support/processes.js";
+import { eventually, packageRoot, reservedAddress, run, scratch } from "./support/processes.js";
 import { startProxy } from "./support/proxy.js";
 
 const echo = defineTask("echo", {}, (value: unknown) => value);
@@ -52,7 +52,7 @@ test("many tasks keep their order, and many waits share a signal", async (t) => 
   serve(t, [echo], { concurrency: 8 });
   t.mock.method(process, "emitWarning", () => assert.fail("a warning"));
   const numbers = Array.from({ length: 1200 }, (_, i) => i);
-  const signal = AbortSignal.timeout(120_000);
+  const { signal } = new AbortController();
   const tasks = await cluster.client.submitMany(echo, numbers, { key: "many", hold: false, signal });
   assert.deepEqual(await Promise.all(tasks.map((task) => task.result({ signal }))), numbers);
   assert.deepEqual(tasks.map(({ id }) => id), tasks.map(({ id }) => id).sort());
@@ -76,7 +76,8 @@ test("a lost response creates no duplicate, and a dead master is skipped", async
   let submits = 0;
   const proxy = await startProxy(cluster.env.MW_URL, () => (++submits % 2 === 1 ? "lose the response" : undefined));
   t.after(proxy.close);
-  const client = new Client({ url: `http://${await freeAddress()}, ${proxy.url}/`, token: cluster.env.MW_TOKEN });
+  const url = `http://${await reservedAddress()}, ${proxy.url}/`;
+  const client = new Client({ url, token: cluster.env.MW_TOKEN, retryFor: "2m" });
   await client.submit(unserved, 1, { name: "once" });
   await client.submit(unserved, 2, { name: "once", unique: "u", debounce: "1h" });
   assert.equal(submits, 4);
@@ -122,7 +123,8 @@ test("a schedule runs its task", async (t) => {
   const { schedules } = cluster.client;
   const tick = defineTask("tick", {}, (n: number, job) => [n, job.scheduledAt instanceof Date]);
   serve(t, [tick]);
-  await schedules.put("tick", tick, 1, { cron: "@daily", missed: "all", overlap: "queue" });
+  const distantMonth = ((new Date().getUTCMonth() + 6) % 12) + 1;
+  await schedules.put("tick", tick, 1, { cron: `0 0 1 ${distantMonth} *`, missed: "all", overlap: "queue" });
   await schedules.put("tick", tick, 2, { cron: "@every 1s", zone: "Europe/Berlin", retries: 1 });
   const id = await eventually(async () => (await schedules.list())[0]?.lastTaskId);
   assert.deepEqual(await cluster.client.task(id).result(), [2, true]);
@@ -142,19 +144,19 @@ test("a client finds a login on first use, and sends its token to no other addre
   const login = JSON.stringify({ url: cluster.env.MW_URL, token: cluster.env.MW_TOKEN });
   writeFileSync(join(scratch, "mw/login.json"), `\uFEFF${login}\r\n`);
   await client.submit(unserved, 1);
-  await assert.rejects(new Client({ url: `http://${await freeAddress()}` }).schedules.list(), /there is no token/);
+  await assert.rejects(new Client({ url: `http://${await reservedAddress()}` }).schedules.list(), /there is no token/);
   await assert.rejects(new Client({ token: "wrong" }).schedules.list(), { code: "unauthenticated" });
   await assert.rejects(new Client({ url: "localhost:7181", token: "t" }).schedules.list(), /invalid URL/);
 });
 
 test("an outage ends a call", async () => {
-  const client = new Client({ url: `http://${await freeAddress()}`, token: "t", retryFor: "100ms" });
+  const client = new Client({ url: `http://${await reservedAddress()}`, token: "t", retryFor: "100ms" });
   await assert.rejects(client.submit(unserved, 1), UnavailableError);
   await assert.rejects(client.task("1").result(), /cannot reach mw at .*ECONNREFUSED/);
 });
 
 test("retryFor also applies before the first response", async (t) => {
-  const client = new Client({ url: `http://${await freeAddress()}`, token: "t", retryFor: "1h" });
+  const client = new Client({ url: `http://${await reservedAddress()}`, token: "t", retryFor: "1h" });
   const abandon = new AbortController();
   let seconds = 0;
   t.mock.method(process, "hrtime", () => {

@@ -1,51 +1,60 @@
 // These tests use separate servers and masters, a user's token and a worker's token.
 import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { Client, defineTask, Worker } from "mwqueue";
 import { traced } from "./programs/tasks.js";
-import { Daemon, eventually, linesOf, quiet, run, scratch, startCluster } from "./support/processes.js";
+import { Daemon, eventually, expire, instanceIn, linesOf, quiet, run, scratch, startCluster } from "./support/processes.js";
 
 test("2,000 tasks survive kill -9 of workers and masters, and no attempts overlap", async (t) => {
   const cluster = await startCluster(2);
   t.after(cluster.stop);
-  const workers = [0, 1].map(() => Daemon.worker("tasks.js", ["--concurrency=4", "--lease=5s"], cluster.workerEnv));
+  const workers = [0, 1].map(() => Daemon.worker("tasks.js", ["--concurrency=4", "--lease=10m"], cluster.workerEnv));
   t.after(() => Promise.all(workers.map((worker) => worker.kill())));
-  const client = new Client(cluster.user);
+  const client = new Client({ ...cluster.user, retryFor: "2m" });
   const file = join(scratch, "trace");
   const numbers = Array.from({ length: 2000 }, (_, n) => n);
   const results: Promise<number>[] = [];
   const deaths = new Map<string, bigint>(); // by process ID
+  const doomed: number[] = []; // the tasks whose worker was killed during their attempt
 
-  for (const [round, victim] of [workers[0], cluster.masters[0], workers[1], cluster.masters[1], workers[0]].entries()) {
-    assert.ok(victim);
+  // In each round, one task waits at a gate, so that it is running during the kill.
+  for (const [round, master] of [undefined, cluster.masters[0], undefined, cluster.masters[1], undefined].entries()) {
     await Promise.all(workers.map((worker) => worker.logged(/ready as/)));
-    const before = linesOf(file).length;
+    const [held, gate] = [round * 400 + 50, join(scratch, `gate-${round}`)];
     for (const n of numbers.slice(round * 400, round * 400 + 400)) {
-      results.push(client.submit(traced, { n, file }).then((task) => task.result()));
+      results.push(client.submit(traced, { n, file, gate: n === held ? gate : undefined }).then((task) => task.result()));
     }
-    const isBusy = (line: string): boolean => cluster.masters.includes(victim) || line.includes(` ${victim.child.pid} `);
-    await eventually(() => linesOf(file).slice(before).some(isBusy));
+    const [, , pid = ""] = (await eventually(() => linesOf(file).find((line) => line.startsWith(`${held} start `)))).split(" ");
+    const victim = master ?? workers.find(({ child }) => String(child.pid) === pid);
+    assert.ok(victim);
     await victim.kill();
-    deaths.set(String(victim.child.pid), process.hrtime.bigint());
+    if (!master) {
+      deaths.set(pid, process.hrtime.bigint());
+      doomed.push(held);
+      await expire(instanceIn(victim.output), cluster.worker);
+    }
     victim.start();
+    if (master) await master.logged(/127\.0\.0\.1/);
+    writeFileSync(gate, "");
   }
   assert.deepEqual(await Promise.all(results), numbers.map((n) => n * n));
   assert.equal((JSON.parse(await cluster.mw("ps", "--limit=5000", "--state=done", "-o", "json")) as unknown[]).length, 2000);
 
   const running = new Map<string, string>(); // the process of each task's unfinished attempt
-  let interrupted = 0;
-  for (const [n = "", , event, pid = "", time = ""] of linesOf(file).map((line) => line.split(" "))) {
+  const interrupted = new Set<number>();
+  for (const [n = "", event, pid = "", time = ""] of linesOf(file).map((line) => line.split(" "))) {
     const other = running.get(n);
     if (event === "start" && other) {
-      interrupted++;
+      interrupted.add(Number(n));
       assert.ok((deaths.get(other) ?? Infinity) < BigInt(time), `the attempts of task ${n} overlap`);
     }
     if (event === "start") running.set(n, pid);
     else running.delete(n);
   }
-  t.diagnostic(`${interrupted} attempts were interrupted`);
-  assert.ok(interrupted > 0);
+  t.diagnostic(`${interrupted.size} tasks were interrupted`);
+  assert.deepEqual(doomed.filter((n) => interrupted.has(n)), [50, 850, 1650]);
 });
 
 test("a user's durable function and its child run over TLS with a private CA", async (t) => {

@@ -4,8 +4,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import {
   CancelledError, defineTask, type DurableJob, PermanentError, ReceiveTimeoutError, Snooze, StepError, TaskError,
 } from "mwqueue";
-import { cluster, latch, mw, serve } from "./support/dev_cluster.js";
-import { eventually, quiet } from "./support/processes.js";
+import { cluster, expireLease, latch, mw, serve } from "./support/dev_cluster.js";
+import { eventually, instanceIn, quiet } from "./support/processes.js";
 import { startProxy } from "./support/proxy.js";
 
 let count = 0;
@@ -190,35 +190,43 @@ test("children are submitted once, get messages, race, and fail with a TaskError
 });
 
 test("a parent continues after its failed child is resumed", async (t) => {
-  let failed = "";
+  let [failed, held] = ["", ""];
   const child = defineTask("flaky", {}, (n: number, job) => {
-    if (n > 1 || failed) return n;
+    if (failed) return n;
     failed = job.taskId;
     throw new Error("broken");
   });
   const parent = durable(async (job) => {
-    const children = [await job.submit("a", child, 1), await job.submit("b", child, 2, { delay: "500ms" })];
+    const children = [await job.submit("a", child, 1), await job.submit("b", child, 2, { hold: true })] as const;
+    held = children[1].id;
     return Promise.all(children.map((each) => each.result()));
   });
   serve(t, [parent, child]);
   const handle = await cluster.client.submit(parent);
   await assert.rejects(handle.result(), /broken/);
   await cluster.client.task(failed).resume();
-  assert.deepEqual(await (await handle.resume()).result(), [1, 2]);
+  const resumed = await handle.resume();
+  await cluster.client.task(held).release();
+  assert.deepEqual(await resumed.result(), [1, 2]);
 });
 
 test("a lost lease ends a write to the journal, so the worker survives", async (t) => {
-  let instance = "";
+  const [ready, info] = latch<string>();
+  const [refused, refuse] = latch();
   let cutOff = "no instance";
-  const proxy = await startProxy(cluster.env.MW_URL, (path) => (path.includes(cutOff) ? "unavailable" : undefined));
-  const task = durable((job) => job.step("cut", () => {
-    if (job.attempt === 1) cutOff = instance;
-    return job.attempt;
-  }));
-  const logger = { ...quiet, info: (message: string) => (instance = message.split(" ")[3] ?? "") };
-  serve(t, [task], { url: proxy.url, lease: "3s", logger });
+  const proxy = await startProxy(cluster.env.MW_URL, (path) => {
+    if (!path.endsWith(`${cutOff}/entries`)) return undefined;
+    refuse();
+    return "unavailable";
+  });
+  const task = durable((job) => job.step("cut", () => job.attempt));
+  serve(t, [task], { url: proxy.url, logger: { ...quiet, info } });
   t.after(proxy.close);
-  assert.equal(await (await cluster.client.submit(task)).result(), 2);
+  cutOff = instanceIn(await ready);
+  const handle = await cluster.client.submit(task);
+  await refused;
+  await expireLease(cutOff);
+  assert.equal(await handle.result(), 2);
 });
 
 test("a cancellation stops a running step, and lets the function compensate", async (t) => {

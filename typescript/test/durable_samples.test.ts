@@ -11,8 +11,8 @@ import { report } from "../examples/durable/fan_out.js";
 import { trip } from "../examples/durable/parallel_steps.js";
 import { order } from "../examples/durable/saga.js";
 import { subscription } from "../examples/durable/subscription.js";
-import { cluster } from "./support/dev_cluster.js";
-import { Daemon, eventually, linesOf, scratch } from "./support/processes.js";
+import { cluster, expireLease } from "./support/dev_cluster.js";
+import { Daemon, eventually, instanceIn, linesOf, scratch } from "./support/processes.js";
 
 /** Keeps a worker running for a queue. */
 function supervise(t: TestContext, queue: string) {
@@ -23,7 +23,7 @@ function supervise(t: TestContext, queue: string) {
   const restarting = (async () => {
     for (await worker.exited; !isOver; await worker.exited) {
       kills++;
-      await expire(worker);
+      await expireLease(instanceIn(worker.output));
       if (!isOver) worker.start();
     }
   })();
@@ -40,13 +40,6 @@ function supervise(t: TestContext, queue: string) {
       await worker.kill();
     },
   };
-}
-
-/** Ends a dead worker's lease, which saves the test from waiting for it. */
-async function expire(worker: Daemon): Promise<void> {
-  const instance = /ready as (\S+)/.exec(worker.output)?.[1] ?? "";
-  const headers = { authorization: `Bearer ${cluster.env.MW_TOKEN}` };
-  await (await fetch(`${cluster.env.MW_URL}/v1/remote-workers/${instance}/expire`, { method: "POST", headers })).text();
 }
 
 describe("the durable samples", { concurrency: 3 }, () => {

@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { defineTask, type JobAbortedError, PermanentError, Snooze, Worker } from "mwqueue";
-import { cluster, latch, mw, serve } from "./support/dev_cluster.js";
-import { eventually, freeAddress, quiet } from "./support/processes.js";
+import { defineTask, type Job, type JobAbortedError, PermanentError, Snooze, Worker } from "mwqueue";
+import { cluster, expireLease, latch, mw, serve } from "./support/dev_cluster.js";
+import { eventually, instanceIn, quiet, reservedAddress } from "./support/processes.js";
 import { startProxy } from "./support/proxy.js";
 
 /** Returns a task whose first attempt waits for its signal and then returns normally, and the reasons that it saw. */
@@ -85,19 +85,26 @@ test("progress and logs are live, and secrets are masked", async (t) => {
   assert.equal(await task.logs(), "using *** fast\nbye\n");
 });
 
-test("a timeout, an expiry and a cancellation abort the signal, and decide the outcome", async (t) => {
-  for (const [reason, state] of [["timeout", "timed_out"], ["expired", "expired"], ["cancelled", "cancelled"]] as const) {
+test("a timeout and a cancellation abort the signal, and decide the outcome", async (t) => {
+  for (const [reason, timeout, state] of [["timeout", "50ms", "timed_out"], ["cancelled", "30d", "cancelled"]] as const) {
     const { task, started, reasons } = abortable(reason);
-    const [ready, info] = latch<string>();
-    serve(t, [task], { logger: { ...quiet, info } });
-    await ready;
-    const options = { timeout: { timeout: "50ms" }, expired: { expire: "2s" }, cancelled: { timeout: "30d" } }[reason];
-    const handle = await cluster.client.submit(task, undefined, options);
+    serve(t, [task]);
+    const handle = await cluster.client.submit(task, undefined, { timeout });
     await started;
     if (reason === "cancelled") assert.equal(await handle.cancel(), true);
     await assert.rejects(handle.result(), { state });
     assert.deepEqual(reasons, [reason]);
   }
+});
+
+test("an expiry aborts the signal, and decides the outcome", async (t) => {
+  const { task, reasons } = abortable("expired");
+  serve(t, [task]);
+  for (let seconds = 0.5; reasons.length === 0; seconds *= 2) { // A task can also expire before it starts.
+    const handle = await cluster.client.submit(task, undefined, { expire: `${seconds}s` });
+    await assert.rejects(handle.result(), { state: "expired" });
+  }
+  assert.deepEqual(reasons, ["expired"]);
 });
 
 test("a drain timeout aborts the job, which runs again without a retry", async (t) => {
@@ -122,39 +129,52 @@ test("a signal only drains, even if the application closes the worker and npm re
   await cluster.client.submit(task);
   const signal = await started;
   void worker.close();
+  const time = process.hrtime();
+  const frozenClock = t.mock.method(process, "hrtime", () => time);
   onSigterm();
   onSigterm();
+  frozenClock.mock.restore();
   finish();
   await running;
   assert.equal(signal.aborted, false);
 });
 
 test("a lost lease aborts the job, and the worker registers again", async (t) => {
-  let isCut = false;
-  const proxy = await startProxy(cluster.env.MW_URL, () => (isCut ? "unavailable" : undefined));
   const { task, started, reasons } = abortable("lease");
-  serve(t, [task], { url: proxy.url, lease: "3s" });
-  t.after(proxy.close);
+  const [ready, info] = latch<string>();
+  serve(t, [task], { logger: { ...quiet, info } });
   const handle = await cluster.client.submit(task);
   await started;
-  isCut = true;
-  await eventually(() => reasons.length > 0);
-  isCut = false;
-  assert.deepEqual(reasons, ["lease_lost"]);
+  await expireLease(instanceIn(await ready));
   assert.equal(await handle.result(), "complete");
+  assert.deepEqual(reasons, ["lease_lost"]);
 });
 
 test("a handler that ignores its timeout delays its retry, even beyond the master's grace period", async (t) => {
   const events: string[] = [];
   const slow = defineTask("slow", {}, async (_: void, job) => {
     events.push(`start ${job.attempt}`);
-    if (job.attempt === 1) await sleep(2000);
+    if (job.attempt === 1) await outlastGracePeriod(job);
     events.push(`end ${job.attempt}`);
   });
-  serve(t, [slow], { concurrency: 4, lease: "4s" });
-  await mw(["submit", "--handler=slow", "--timeout=100ms", "--grace=100ms", "--retries=1", "--backoff=1ms", "null"]);
+  serve(t, [slow], { concurrency: 4 });
+  // A stall can make the retry time out too, so only the order of the attempts is certain.
+  const flags = ["--detach", "--handler=slow", "--timeout=100ms", "--grace=100ms", "--retries=1", "--backoff=1ms"];
+  const handle = cluster.client.task(await mw(["submit", ...flags, "null"]));
+  await eventually(async () => (await handle.status()).finished);
   assert.deepEqual(events, ["start 1", "end 1", "start 2", "end 2"]);
 });
+
+/** Returns when the master has finished a heartbeat after a grace period of 100 ms, or has ended the attempt. */
+async function outlastGracePeriod(job: Job): Promise<void> {
+  await once(job.signal, "abort");
+  await sleep(200);
+  const handle = cluster.client.task(job.taskId);
+  for (const text of ["first", "second"]) { // The second heartbeat follows the response to the first.
+    job.progress(0, text);
+    await eventually(async () => (await handle.progress())?.text === text || (await handle.status()).attempts >= job.attempt);
+  }
+}
 
 test("a closing worker finishes its job, and returns the jobs that it has fetched", async (t) => {
   const [finished, finish] = latch();
@@ -178,12 +198,12 @@ test("a worker closes at once when it is idle, starting or unreachable", async (
   const idle = defineTask("idle", {}, () => undefined);
   for (const state of ["idle", "starting", "unreachable"]) {
     const [ready, log] = latch<string>();
-    const url = state === "unreachable" ? `http://${await freeAddress()}` : cluster.env.MW_URL;
+    const url = state === "unreachable" ? `http://${await reservedAddress()}` : cluster.env.MW_URL;
     const worker = cluster.startWorker([idle], { url, logger: { info: log, warn: log } });
     if (state !== "starting") await ready;
-    const began = Date.now();
+    const began = performance.now();
     await worker.close();
-    assert.ok(Date.now() - began < 4000, state); // A fetch waits for 10 s.
+    assert.ok(performance.now() - began < 9000, state); // A fetch waits for 10 s.
   }
 });
 

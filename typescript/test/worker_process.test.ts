@@ -1,10 +1,12 @@
 import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test, type TestContext } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
+import { pathToFileURL } from "node:url";
 import { blocking, patient, stubborn } from "./programs/tasks.js";
 import { cluster } from "./support/dev_cluster.js";
-import { Daemon, eventually, linesOf, scratch } from "./support/processes.js";
+import { Daemon, eventually, packageRoot, scratch } from "./support/processes.js";
 import { startProxy } from "./support/proxy.js";
 
 /** Starts a worker for the test's own queue. */
@@ -17,26 +19,45 @@ async function startWorker(t: TestContext, queue: string, flags: string[] = [], 
 
 describe("a worker process", { concurrency: true }, () => {
   test("keeps its lease while a handler blocks the event loop", async (t) => {
-    await startWorker(t, "blocking", ["--lease=3s"]);
+    // Every attempt outlasts the lease. If a stall of the machine ends a lease, another process tries again.
     const task = await cluster.client.submit(blocking, 7000, { queue: "blocking" });
-    await eventually(async () => (await task.progress())?.text === "blocking");
-    assert.equal(await task.result(), 1);
+    const result = task.result();
+    for (let isDone = false; !isDone; ) {
+      const worker = await startWorker(t, "blocking", ["--lease=5s"]);
+      isDone = await Promise.race([result.then(() => true), worker.exited.then(() => false)]);
+    }
+    assert.equal((await task.status()).state, "done");
   });
 
-  test("dies before a handler that ignores a lost lease can overlap its next attempt", async (t) => {
+  test("reports progress while a handler blocks the event loop", async (t) => {
+    await startWorker(t, "progress");
+    const task = await cluster.client.submit(blocking, 1e6, { queue: "progress" });
+    await eventually(async () => (await task.progress())?.text === "blocking");
+  });
+
+  test("dies if a handler ignores a lost lease", async (t) => {
     let isCut = false;
     const proxy = await startProxy(cluster.env.MW_URL, () => (isCut ? "unavailable" : undefined));
     t.after(proxy.close);
     const first = await startWorker(t, "stubborn", ["--lease=4s"], proxy.url);
-    const file = join(scratch, "stubborn");
-    const task = await cluster.client.submit(stubborn, file, { queue: "stubborn" });
-    await eventually(() => linesOf(file).length);
-    await startWorker(t, "stubborn");
+    const gate = join(scratch, "stubborn");
+    const task = await cluster.client.submit(stubborn, gate, { queue: "stubborn" });
+    await eventually(async () => first.child.signalCode ?? (await task.progress())); // A stall can end the lease early.
     isCut = true;
-    await task.result();
     assert.equal(await first.exited, "SIGKILL");
     assert.match(first.output, /killing the process: the lease has expired/);
-    assert.match(linesOf(file).map((line) => line[0]).join(""), /^1+2$/);
+    writeFileSync(gate, "");
+    const second = await startWorker(t, "stubborn");
+    assert.equal(await task.result(), second.child.pid);
+  });
+
+  test("dies before the master can reassign its jobs, but leaves its handlers time to return", async () => {
+    const file = pathToFileURL(join(packageRoot, "dist/worker/heartbeat_messages.js")).href;
+    const { safePart, killDelay } = (await import(file)) as { safePart: number; killDelay: (...args: number[]) => number };
+    for (const ttl of [1, 4, 40, 3600]) {
+      const left = ttl * (1 - safePart);
+      assert.ok(killDelay(ttl, left) > left / 2 && killDelay(ttl, left) < left, `${ttl}`);
+    }
   });
 
   test("dies after --kill-after, even if the event loop is blocked", async (t) => {
@@ -47,22 +68,27 @@ describe("a worker process", { concurrency: true }, () => {
 
   test("drains after SIGTERM", async (t) => {
     const worker = await startWorker(t, "drain");
-    const task = await cluster.client.submit(patient, 2000, { queue: "drain" });
-    await eventually(async () => (await task.progress()) ?? (await task.status()).finished);
+    const gate = join(scratch, "drain");
+    const task = await cluster.client.submit(patient, gate, { queue: "drain" });
+    await eventually(() => task.progress());
     worker.child.kill("SIGTERM");
+    await worker.logged(/draining/);
+    writeFileSync(gate, "");
     assert.equal(await worker.exited, 0);
     assert.equal(await task.result(), 1);
   });
 
   test("aborts its jobs after a second signal", async (t) => {
     const worker = await startWorker(t, "abort");
-    const task = await cluster.client.submit(patient, 100_000, { queue: "abort" });
+    const gate = join(scratch, "abort");
+    const task = await cluster.client.submit(patient, gate, { queue: "abort" });
     await eventually(() => task.progress());
     worker.child.kill("SIGTERM");
     await worker.logged(/draining/);
     await sleep(600); // An earlier signal would count as a copy of the first.
     worker.child.kill("SIGINT");
     assert.equal(await worker.exited, 0);
+    writeFileSync(gate, "");
     await startWorker(t, "abort");
     assert.equal(await task.result(), 2);
   });
@@ -70,10 +96,12 @@ describe("a worker process", { concurrency: true }, () => {
   test("ends its drain if the master disappears", async (t) => {
     const proxy = await startProxy(cluster.env.MW_URL, () => undefined);
     const worker = await startWorker(t, "outage", ["--lease=4s"], proxy.url);
-    const task = await cluster.client.submit(patient, 1500, { queue: "outage" });
-    await eventually(async () => (await task.progress()) ?? (await task.status()).finished);
+    const gate = join(scratch, "outage");
+    const task = await cluster.client.submit(patient, gate, { queue: "outage" });
+    await eventually(() => task.progress());
     worker.child.kill("SIGTERM");
     proxy.close();
+    writeFileSync(gate, "");
     assert.equal(await worker.exited, 0);
   });
 

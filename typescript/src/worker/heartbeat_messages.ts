@@ -27,6 +27,14 @@ export type FromThread =
 /** The handlers are aborted after this part of the lease, which leaves them time to return before it expires. */
 export const safePart = 0.75;
 
+/**
+ * Returns how long the handlers may take to return from a lost lease that has `left` seconds left. If the lease is
+ * already over, as after a pause of the process, they still get a moment.
+ */
+export function killDelay(ttl: number, left: number): number {
+  return Math.max(left - ttl * 0.05, Math.min(1, ttl * 0.15));
+}
+
 /** The facts that each thread must see even while the main thread is blocked. */
 export class SharedState {
   readonly #cells: BigInt64Array;

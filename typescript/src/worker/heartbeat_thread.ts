@@ -7,7 +7,9 @@ import type * as wire from "../generated/wire.js";
 import { sleep } from "../http/abort.js";
 import { Transport } from "../http/transport.js";
 import { after, now } from "../values/durations.js";
-import { type FromThread, type JobNews, safePart, SharedState, type ThreadData, type ToThread } from "./heartbeat_messages.js";
+import {
+  type FromThread, type JobNews, killDelay, safePart, SharedState, type ThreadData, type ToThread,
+} from "./heartbeat_messages.js";
 
 const minInterval = 0.1;
 const maxProgressReports = 400;
@@ -76,9 +78,7 @@ async function keepLease(path: string, ttl: number, registered: number): Promise
 
   shared.setSafeUntil(0);
   post({ type: "lost", rejection: rejection && { message: rejection.message, code: rejection.code, status: rejection.status } });
-  // If the lease is already over, as after a pause of the process, the handlers still get a moment to return.
-  const expires = rejection?.code === "lease_expired" ? 0 : renewed + ttl * 0.95;
-  await sleep(Math.max(expires - now(), Math.min(1, ttl * 0.15)), undefined);
+  await sleep(killDelay(ttl, rejection?.code === "lease_expired" ? 0 : renewed + ttl - now()), undefined);
   if (shared.running > 0) kill("the lease has expired, and a handler that ignores its signal would overlap its next attempt");
 }
 

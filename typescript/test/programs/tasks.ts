@@ -1,5 +1,5 @@
 // The tasks of the tests that need a worker process.
-import { appendFileSync } from "node:fs";
+import { appendFileSync, existsSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { defineTask } from "mwqueue";
 
@@ -8,10 +8,15 @@ function note(file: string, event: string): void {
   appendFileSync(file, `${event} ${process.pid} ${process.hrtime.bigint()}\n`);
 }
 
-export const traced = defineTask("traced", {}, async ({ n, file }: { n: number; file: string }, job) => {
-  note(file, `${n} ${job.fence} start`);
-  await sleep(5);
-  note(file, `${n} ${job.fence} end`);
+/** Waits until the test creates a file. */
+async function pass(gate: string, signal?: AbortSignal): Promise<void> {
+  while (!existsSync(gate)) await sleep(20, undefined, { signal });
+}
+
+export const traced = defineTask("traced", {}, async ({ n, file, gate }: { n: number; file: string; gate?: string }) => {
+  note(file, `${n} start`);
+  await (gate ? pass(gate) : sleep(5));
+  note(file, `${n} end`);
   return n * n;
 });
 
@@ -21,17 +26,16 @@ export const blocking = defineTask("blocking", {}, (milliseconds: number, job) =
   return job.attempt;
 });
 
-/** Its first attempt never returns, and ignores its signal. */
-export const stubborn = defineTask("stubborn", {}, async (file: string, job) => {
-  do {
-    note(file, `${job.attempt}`);
-    await sleep(20);
-  } while (job.attempt === 1);
+/** Waits at a gate, and ignores its signal. */
+export const stubborn = defineTask("stubborn", {}, async (gate: string, job) => {
+  job.progress(0);
+  await pass(gate);
+  return process.pid;
 });
 
-/** Its first attempt waits for a time, or until its signal aborts. */
-export const patient = defineTask("patient", {}, async (milliseconds: number, job) => {
+/** Waits at a gate, or until its signal aborts. */
+export const patient = defineTask("patient", {}, async (gate: string, job) => {
   job.progress(0);
-  if (job.attempt === 1) await sleep(milliseconds, undefined, { signal: job.signal });
+  await pass(gate, job.signal);
   return job.attempt;
 });

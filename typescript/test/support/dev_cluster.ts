@@ -1,7 +1,7 @@
 import { after, before, type TestContext } from "node:test";
 import type { AnyTask, Worker, WorkerOptions } from "mwqueue";
 import { DevCluster } from "mwqueue/testing";
-import { mwBinary, quiet, run } from "./processes.js";
+import { expire, mwBinary, quiet, run } from "./processes.js";
 
 /** The cluster that the tests of one file share. */
 export let cluster: DevCluster;
@@ -20,6 +20,10 @@ export function serve(t: TestContext, tasks: AnyTask[], options: WorkerOptions =
 
 export function mw(args: string[], input = ""): Promise<string> {
   return run(mwBinary, args, cluster.env, input);
+}
+
+export function expireLease(instance: string): Promise<void> {
+  return expire(instance, { url: cluster.env.MW_URL, token: cluster.env.MW_TOKEN });
 }
 
 /** Returns a promise and the function that resolves it. */

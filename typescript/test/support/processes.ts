@@ -1,7 +1,7 @@
 import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, existsSync } from "node:fs";
-import { type AddressInfo, createServer } from "node:net";
+import { type AddressInfo, connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -30,7 +30,7 @@ type Env = Record<string, string>;
 
 /** Polls until a function returns a truthy value. */
 export async function eventually<T>(check: () => T | Promise<T>): Promise<NonNullable<T>> {
-  for (const deadline = Date.now() + 60_000; Date.now() < deadline; await sleep(20)) {
+  for (const deadline = performance.now() + 120_000; performance.now() < deadline; await sleep(20)) {
     const value = await check();
     if (value) return value;
   }
@@ -48,13 +48,35 @@ export function linesOf(path: string): string[] {
   return existsSync(path) ? readFileSync(path, "utf8").split("\n").filter(Boolean) : [];
 }
 
-/** Returns a loopback address on which nothing listens. */
-export async function freeAddress(): Promise<string> {
-  const server = createServer().listen(0, "127.0.0.1");
+/**
+ * Returns a loopback address that refuses connections until the test listens on it. An idle connection from that
+ * address keeps the kernel from giving its port to another process.
+ */
+export async function reservedAddress(): Promise<string> {
+  const server = createServer((peer) => peer.unref()).listen(0, "127.0.0.1").unref();
   await once(server, "listening");
-  const { port } = server.address() as AddressInfo;
-  await once(server.close(), "close");
-  return `127.0.0.1:${port}`;
+  const holder = connect({ host: "127.0.0.1", port: (server.address() as AddressInfo).port, localAddress: "127.0.0.1" });
+  await once(holder, "connect");
+  return `127.0.0.1:${holder.unref().localPort}`;
+}
+
+/** Returns the instance in a worker's log. */
+export function instanceIn(log: string): string {
+  return /ready as (\S+)/.exec(log)?.[1] ?? "";
+}
+
+/** Ends a worker's lease. A test needs no short lease then, which a stall of the machine could end too early. */
+export async function expire(instance: string, { url, token }: { url: string; token: string }): Promise<void> {
+  const path = `/v1/remote-workers/${instance}/expire`;
+  const request = { method: "POST", headers: { authorization: `Bearer ${token}` } };
+  await eventually(async () => {
+    for (const master of url.split(",")) {
+      const response = await fetch(master + path, request).catch(() => undefined);
+      await response?.text();
+      if (response?.ok || response?.status === 410) return true;
+    }
+    return false;
+  });
 }
 
 /** A process that a test can kill and start again. */
@@ -103,7 +125,7 @@ export async function startCluster(masterCount: number, tlsFlags: string[] = [])
   const masters: Daemon[] = [];
   const urls: string[] = [];
   while (masters.length < masterCount) {
-    const address = await freeAddress();
+    const address = await reservedAddress();
     const master = new Daemon(mwBinary, ["master", "--max-lost=100", `--api-listen=${address}`, ...tlsFlags], admin);
     await master.logged(new RegExp(address));
     masters.push(master);
