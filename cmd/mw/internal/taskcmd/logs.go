@@ -38,10 +38,9 @@ so far. --follow streams the element to a terminal. A file or pipe receives only
 the last attempt, unless you add --live. For a whole array or several elements,
 each output is printed only after its attempt has finished.
 
-The output is fetched from the worker that ran the task. By default, a worker
-keeps up to 1 GiB of output for one day. The last 16 KiB are also stored with
-the task. If part of the output is no longer available, mw logs reports that on
-stderr and exits 125.
+Without a blob store, the output stays on the worker, which by default keeps up
+to 1 GiB for one day. The last 16 KiB are also stored with the task. If part of
+the output is no longer available, mw logs reports that on stderr and exits 125.
 
 With a filter, the outputs of all matching tasks are printed, oldest first. Each
 is preceded by the task's ID on stderr. A workflow's steps are printed likewise.

@@ -20,8 +20,8 @@ func SendCommand() *cli.Command {
 		Usage:     "send a message to a task",
 		UsageText: "mw send [flags] ID TOPIC [VALUE | -]",
 		Description: `The message is stored until the task receives it. Messages on one topic arrive
-in order. With -, the value is read from stdin. Go and Python handlers decode
-the value as JSON. ID is 42, key=K, or a workflow's step such as 42/load.
+in order. With -, the value is read from stdin. mw's libraries decode the value
+as JSON. ID is 42, key=K, or a workflow's step such as 42/load.
 
 Examples:
    mw send 42 approval yes

@@ -106,7 +106,7 @@ async function askForMessage(task) {
   const key = 'web-' + crypto.getRandomValues(new Uint32Array(4)).join('-'); // A second click must not send twice.
   const body = html`<>
     <${Field} label="Topic" name="topic" value=${topics[0]} required hint=${topics.length > 0 && `The task is waiting for a message on "${excerpt(topics.join('" or "'))}".`} />
-    <${Field} label="Value" name="value" multiline hint=${'Go and Python functions expect JSON, such as "alice" or {"cents": 500}. A script receives the text.'} />
+    <${Field} label="Value" name="value" multiline hint=${'Functions expect JSON, such as "alice" or {"cents": 500}. A script receives the text.'} />
     ${task.spec.handler && html`<label class="checkbox"><input type="checkbox" name="raw" /> Send the value even if it is not JSON</label>`}
   <//>`;
   ask({title: `Send a message to task ${short(task.id)}`, body, verb: 'Send', run: async fields => {
