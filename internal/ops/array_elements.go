@@ -15,7 +15,6 @@ import (
 
 	"github.com/mwqueue/mw/internal/client/repair"
 	"github.com/mwqueue/mw/internal/policy/retries"
-	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/security/audit"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -260,7 +259,7 @@ func (d Direct) ElementValue(ctx context.Context, s Selection, position int) (st
 }
 
 func valueText(shape task.Array, position int, value json.RawMessage) string {
-	spec, err := array.Fill(task.Spec{Argv: []string{"{}"}, Array: &shape}, position, json.RawMessage(workflow.ArgumentsText(value)))
+	spec, err := array.Fill(task.Spec{Argv: []string{"{}"}, Array: &shape}, position, value)
 	if err != nil {
 		return ""
 	}

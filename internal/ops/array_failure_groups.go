@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/policy/retries"
+	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -144,7 +145,8 @@ func failedValues(ctx context.Context, a *submit.Array) (values []FailedValue, _
 				return values, err
 			}
 			id := NewSelection(a).Name(array.Range{First: position, Last: position})
-			values = append(values, FailedValue{id, valueText(*a.Spec.Array, position, value)})
+			arguments := []byte(workflow.ArgumentsText(value))
+			values = append(values, FailedValue{id, valueText(*a.Spec.Array, position, arguments)})
 		}
 	}
 	return values, nil

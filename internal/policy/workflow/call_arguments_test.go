@@ -20,10 +20,13 @@ var displayedArguments = map[string]string{
 	`{"$has_results":`:                  `{"$has_results":`,
 }
 
-func TestCommandTextOmitsWireFields(t *testing.T) {
+func TestArgumentsTextOmitsWireFields(t *testing.T) {
 	for payload, want := range displayedArguments {
-		if got := CommandText(task.Spec{Handler: "f", Payload: []byte(payload)}); got != "(handler f) "+want {
-			t.Errorf("CommandText(%s) = %s, want the arguments %s", payload, got, want)
+		if got := ArgumentsText([]byte(payload)); got != want {
+			t.Errorf("ArgumentsText(%s) = %s, want %s", payload, got, want)
+		}
+		if got := CommandText(task.Spec{Handler: "f", Payload: []byte(payload)}); got != "(handler f) "+payload {
+			t.Errorf("CommandText(%s) = %s, want the whole payload", payload, got)
 		}
 	}
 }

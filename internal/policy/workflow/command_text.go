@@ -24,7 +24,7 @@ func CommandText(s task.Spec) string {
 	case s.Workflow != nil:
 		text = "(workflow)"
 	case s.Handler != "":
-		text = strings.TrimSpace("(handler " + s.Handler + ") " + ArgumentsText(s.Payload))
+		text = strings.TrimSpace("(handler " + s.Handler + ") " + string(s.Payload))
 	case len(s.Argv) > 0:
 		text = strings.Join(s.Argv, " ")
 		if words, ok := ScriptCommand(s.Argv); ok {

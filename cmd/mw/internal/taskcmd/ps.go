@@ -149,7 +149,7 @@ func taskListing(tasks []ops.Task, env bool) cmdline.Listing[ops.Task] {
 			}
 			return []string{
 				string(t.ID), console.Abbreviate(view.StateText(t, now), 20), view.ExitText(t.Exit), attempts, owner, t.Spec.Queue, t.Worker,
-				console.FormatAge(t.Submitted, now), view.ProgressText(t) + console.Abbreviate(t.Command, 400),
+				console.FormatAge(t.Submitted, now), view.ProgressText(t) + console.Abbreviate(view.CommandText(t), 400),
 			}
 		},
 		Optional: []string{"ATTEMPTS", "OWNER", "QUEUE"},

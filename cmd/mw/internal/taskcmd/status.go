@@ -261,7 +261,7 @@ func printStatus(ctx context.Context, w io.Writer, t ops.Details, published publ
 		field("position", aheadText(*t.Before, t.Ahead))
 	}
 	field("elements", view.ElementsText(t.Task))
-	field("command", console.Abbreviate(t.Command, 400))
+	field("command", console.Abbreviate(view.CommandText(t.Task), 400))
 	if t.Spec.Nodes > 1 {
 		field("nodes", fmt.Sprint(t.Spec.Nodes))
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/jobscript"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -70,6 +71,17 @@ type TaskJSON struct {
 // if the env parameter is true.
 func NewTaskJSON(t ops.Task, env bool) TaskJSON {
 	return TaskJSON{t.TaskStatus, NewSpecJSON(t.Spec, env)}
+}
+
+// CommandText returns a task's command without the fields that Python adds to a call. Programs read those fields
+// from the JSON field "command", so only text output omits them.
+func CommandText(t ops.Task) string {
+	arguments := workflow.ArgumentsText(t.Spec.Payload)
+	if t.Spec.Handler == "" || arguments == string(t.Spec.Payload) {
+		return t.Command
+	}
+	t.Spec.Payload = []byte(arguments)
+	return workflow.CommandText(t.Spec)
 }
 
 // ProgressText returns the text that task listings show in front of the command: an array's element

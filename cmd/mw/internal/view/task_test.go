@@ -46,3 +46,13 @@ func TestReasonNamesTheCommandThatHelps(t *testing.T) {
 		}
 	}
 }
+
+func TestCommandTextOmitsWireFields(t *testing.T) {
+	call := ops.Task{Spec: task.Spec{Name: "n", Handler: "f", Payload: []byte(`{"a":1,"$has_results":{"mwqueue":1}}`)}}
+	if got, want := CommandText(call), `n: (handler f) {"a":1}`; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+	if got, want := CommandText(ops.Task{Command: "(long, and not kept)"}), "(long, and not kept)"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
