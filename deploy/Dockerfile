@@ -1,4 +1,4 @@
-# An image with mw, CA certificates, and BusyBox for a shell. "make dist" builds the same image without Docker.
+# An image with mw, CA certificates, bash and BusyBox. "make dist" builds the same image without Docker.
 #   docker build -f deploy/Dockerfile -t mw:1 .
 FROM golang:1.26 AS build
 WORKDIR /src
@@ -8,10 +8,11 @@ COPY . .
 RUN make build
 
 FROM debian:12-slim AS packages
-RUN apt-get update && apt-get install -y --no-install-recommends busybox-static ca-certificates
+RUN apt-get update && apt-get install -y --no-install-recommends bash-static busybox-static ca-certificates
 
 FROM scratch
 COPY --from=packages /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
+COPY --from=packages /bin/bash-static /bin/bash
 COPY --from=packages /bin/busybox /bin/busybox
 RUN ["/bin/busybox", "mkdir", "-p", "/etc/mw", "/root", "/sbin", "/tmp", "/usr/bin", "/usr/sbin", "/var/lib/mw"]
 RUN ["/bin/busybox", "--install", "-s"]

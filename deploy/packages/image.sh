@@ -1,6 +1,6 @@
 #!/bin/bash
-# "image.sh PROGRAM COPYRIGHT ARCH VERSION FILE" builds an image with mw and Debian's busybox-static and ca-certificates,
-# without Docker. FILE works with "docker load" and is also an OCI layout. ../Dockerfile builds an equivalent image.
+# "image.sh PROGRAM COPYRIGHT ARCH VERSION FILE" builds an image with mw and three of Debian's packages, without Docker.
+# FILE works with "docker load" and is also an OCI layout. ../Dockerfile builds an equivalent image.
 # With USE_INSTALLED=1, the image gets this machine's versions of those packages, and nothing is downloaded.
 #
 # "image.sh component" prints the CycloneDX component entries for those packages.
@@ -8,8 +8,10 @@ set -euo pipefail
 
 # The versions are pinned to make the image reproducible. When Debian replaces one, this script fails and prints
 # the new version; update the version and the checksums here.
-declare -A versions=([busybox-static]=1:1.35.0-4+deb12u1+b1 [ca-certificates]=20250419~deb12u2)
+declare -A versions=([bash-static]=5.2.15-2+b13 [busybox-static]=1:1.35.0-4+deb12u1+b1 [ca-certificates]=20250419~deb12u2)
 declare -A sums=(
+	[bash-static:amd64]=f62e37fc6c2c14417f270323066b4c621db5dc151a26f7a1f58e3fc24111d1c8
+	[bash-static:arm64]=b592f626c16f70b65dc44a8018a49bd115c97249102f6a41260b10d9aa6428eb
 	[busybox-static:amd64]=3d3fdbe91d4660c873e14b092c213fe81c1da6362daa236eb25d0171eb108744
 	[busybox-static:arm64]=732c9135564fc71337e0e05fb4da4d11e6c28c1834bce3e405e575afef2a52f5
 	[ca-certificates:all]=b9f76b5271a7ac373fd5e7e1b5b826a71ddd702b42a0d104955ecb1acfffc94b
@@ -19,7 +21,7 @@ component() { # TYPE PACKAGE
 		"$1" "$2" "${versions[$2]}" "pkg:deb/debian/$2@${versions[$2]//+/%2B}"
 }
 if [ "$1" = component ]; then
-	echo "$(component application busybox-static),$(component file ca-certificates)"
+	echo "$(component application bash-static),$(component application busybox-static),$(component file ca-certificates)"
 	exit
 fi
 
@@ -59,6 +61,7 @@ files=/ native=/ # the native busybox is needed to list the applet names
 if [ -z "${USE_INSTALLED:-}" ]; then
 	here=$(dpkg --print-architecture)
 	files=$work/$arch native=$work/$here
+	unpack bash-static "$arch"
 	unpack busybox-static "$arch"
 	unpack ca-certificates "$arch"
 	[ -d "$native" ] || unpack busybox-static "$here"
@@ -70,8 +73,10 @@ chmod 1777 "$root/tmp"
 install -m 755 "$program" "$root/usr/bin/mw"
 install -m 644 "$copyright" "$root/usr/share/doc/mw/copyright"
 cp -r "$files/usr/share/doc/busybox-static" "$root/usr/share/doc"
+install -D -m 644 {"$files","$root"}/usr/share/doc/bash-static/copyright
 install -D -m 644 {"$files","$root"}/usr/share/doc/ca-certificates/copyright
 awk 1 "$files"/usr/share/ca-certificates/mozilla/*.crt > "$root/etc/ssl/certs/ca-certificates.crt"
+install -m 755 "$files/bin/bash-static" "$root/bin/bash"
 install -m 755 "$files/bin/busybox" "$root/bin/busybox"
 "$native/bin/busybox" --list-full | while read -r name; do
 	[ -e "$root/$name" ] || ln -s /bin/busybox "$root/$name"
@@ -101,7 +106,7 @@ layer=$(gzip -n < "$work/layer.tar" | blob 'layer.v1.tar gzip')
 config=$(blob 'config.v1 json' << END
 {"architecture":"$arch","os":"linux","created":"$created",
 "config":{"Entrypoint":["mw"],"Volumes":{"/var/lib/mw":{}},"Env":["PATH=/usr/sbin:/usr/bin:/sbin:/bin","MW_DATA=/var/lib/mw"],
-"Labels":{"org.opencontainers.image.version":"$version","org.opencontainers.image.licenses":"Apache-2.0 AND GPL-2.0-only AND MPL-2.0"}},
+"Labels":{"org.opencontainers.image.version":"$version","org.opencontainers.image.licenses":"Apache-2.0 AND GPL-2.0-only AND GPL-3.0-or-later AND MPL-2.0"}},
 "rootfs":{"type":"layers","diff_ids":["sha256:$(sha256sum < "$work/layer.tar" | cut -d' ' -f1)"]}}
 END
 )

@@ -34,6 +34,8 @@ func TestInteropComposeFile(t *testing.T) {
 	}
 	h.Await("test $(mw workers | grep -c alive) = 2")
 	h.Run("mw submit 'grep -q CERTIFICATE /etc/ssl/certs/ca-certificates.crt && ! cat /join/token'")
+	h.WriteFile("bash.yaml", "{version: 2, tasks: {a: test $BASH_VERSION}}")
+	h.Run("mw submit --file bash.yaml")
 	id := checkDeployment(h.Shell, "https://localhost:7281")
 
 	h.Run("docker compose kill mw1")
@@ -66,6 +68,7 @@ func readSample(t *testing.T, name string) string {
 // startDocker returns a host that runs Debian's Docker with Compose, and can read the shared directory.
 func startDocker(t *testing.T, share string) *Host {
 	reference.Install(t, "/usr/sbin/dockerd", "docker.io")
+	reference.Install(t, "/usr/share/doc/bash-static", "bash-static")
 	reference.Install(t, "/usr/share/doc/busybox-static", "busybox-static")
 	reference.Install(t, "/usr/share/ca-certificates/mozilla", "ca-certificates")
 	compose := testenv.Conda(t, "docker-compose", "docker-compose", "docker-compose=5")
