@@ -27,6 +27,7 @@ class UsageError extends Error {}
 
 /** Runs the command, and returns its exit code. */
 export async function main(args: string[]): Promise<number> {
+  const parent = process.ppid;
   try {
     const command = asUsage(() => parse(args));
     if (!command) {
@@ -35,13 +36,25 @@ export async function main(args: string[]): Promise<number> {
     }
     const tasks: AnyTask[] = [];
     for (const file of command.files) tasks.push(...(await loadTasks(file)));
-    await asUsage(() => new Worker(tasks, command.options)).run();
+    const worker = asUsage(() => new Worker(tasks, command.options));
+    if (process.env.npm_lifecycle_event) drainAfterExit(parent, worker);
+    await worker.run();
     return 0;
   } catch (error) {
     const isExpected = error instanceof UsageError || error instanceof ConfigError || error instanceof ApiError;
     console.error("mwqueue:", isExpected ? error.message : error);
     return error instanceof UsageError ? 2 : 1;
   }
+}
+
+/** npx and "npm run" forward SIGTERM only to a shell, which can exit without passing it on. */
+function drainAfterExit(parent: number, worker: Worker): void {
+  const timer = setInterval(() => {
+    if (process.ppid === parent) return;
+    clearInterval(timer);
+    console.info("mwqueue: draining, because npm has exited");
+    void worker.close();
+  }, 200).unref();
 }
 
 function asUsage<T>(check: () => T): T {

@@ -78,6 +78,21 @@ describe("a worker process", { concurrency: true }, () => {
     assert.equal(await task.result(), 1);
   });
 
+  test("drains after SIGTERM has ended only the shell that npm runs it in", async (t) => {
+    const command = [process.execPath, join(packageRoot, "bin/mwqueue.js"), "worker", join(__dirname, "programs/tasks.js")];
+    const env = { ...cluster.env, npm_lifecycle_event: "npx" };
+    const shell = new Daemon("sh", ["-c", '"$@" --queue=npx; exit', "sh", ...command], env);
+    t.after(() => shell.kill());
+    const gate = join(scratch, "npx");
+    const task = await cluster.client.submit(patient, gate, { queue: "npx" });
+    await eventually(() => task.progress());
+    shell.child.kill("SIGTERM");
+    await shell.logged(/draining/);
+    writeFileSync(gate, "");
+    await shell.exited; // It also waits for the worker, which shares the shell's output.
+    assert.equal(await task.result(), 1);
+  });
+
   test("aborts its jobs after a second signal", async (t) => {
     const worker = await startWorker(t, "abort");
     const gate = join(scratch, "abort");
