@@ -229,6 +229,22 @@ test("a parent lends its only slot, and every attempt has new children", async (
   assert.match(await mw(["status", "-o", "json", [...children][0] ?? ""]), new RegExp(`"parent": ?"${task.id}"`));
 });
 
+test("a parent cannot wait for a child that needs the parent's order key", async (t) => {
+  const child = defineTask("ordered", {}, () => "child");
+  const plain = defineTask("plain-parent", {}, async (orderKey: string, job) => {
+    return (await job.client.submit(child, undefined, { orderKey })).result();
+  });
+  const durable = defineTask("durable-parent", { durable: true }, async (orderKey: string, job) => {
+    return (await job.submit("child", child, undefined, { orderKey })).result();
+  });
+  serve(t, [child, plain, durable]);
+  for (const parent of [plain, durable]) {
+    const orderKey = parent.name;
+    assert.equal(await (await cluster.client.submit(parent, "other", { orderKey })).result(), "child");
+    await assert.rejects((await cluster.client.submit(parent, orderKey, { orderKey })).result(), /holds the order key/);
+  }
+});
+
 test("a large result that cannot be stored yet does not delay other tasks, and is not computed again", async (t) => {
   let refusals = 0;
   let isDown = true;

@@ -1,4 +1,4 @@
-import { TaskError } from "../errors.js";
+import { PermanentError, TaskError } from "../errors.js";
 import type * as wire from "../generated/wire.js";
 import type { Transport } from "../http/transport.js";
 import { textOf } from "../values/json.js";
@@ -28,6 +28,13 @@ export class Connection {
   async latestRun(id: string, signal: AbortSignal | undefined): Promise<string> {
     const path = `${taskPath(id)}/retries`;
     return (await this.transport.json<wire.RetriesOutcome>({ method: "GET", path, signal })).decider;
+  }
+
+  /** Throws if a task cannot start before the job that wants to wait for it has ended. */
+  async checkOrderKey(id: string, { order_key: key, owner }: wire.Job, signal: AbortSignal | undefined): Promise<void> {
+    const task = await this.transport.json<wire.OpsDetails>({ method: "GET", path: taskPath(id), signal });
+    if ("ended" in task || task.spec.order_key !== key || task.owner !== owner) return;
+    throw new PermanentError(`this task holds the order key "${key ?? ""}", so ${id} cannot start; give it another order key`);
   }
 
   /** Returns the text of a finished task's result, or throws its `TaskError`. */

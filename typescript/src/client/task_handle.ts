@@ -47,6 +47,7 @@ export class TaskHandle<Result = unknown> {
     checkNames(options, ["signal"]);
     const connection = this.#connect();
     const job = enclosingJob();
+    if (job?.job.order_key) await connection.checkOrderKey(this.id, job.job, options.signal ?? job.signal);
     const finished = connection.watcher.wait(this.#ref, options.signal, job?.signal);
     const outcome = await (job ? job.lendSlot(finished) : finished);
     return decode(await connection.resultText(outcome, options.signal), `the result of ${this.id}`) as Result;

@@ -55,6 +55,7 @@ export class Waits {
   async #awaitChild(key: Key): Promise<wire.JournalEntry> {
     const { attempt, journal } = this.execution;
     const { connection, signal } = attempt;
+    if (attempt.job.order_key) await connection.checkOrderKey(key.name, attempt.job, signal);
     for (let id = key.name; ; ) {
       const reply = await this.#poll(key, { task: id });
       if (!reply.ready) return reply;
