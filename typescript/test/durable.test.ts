@@ -139,6 +139,17 @@ test("an attempt that has made progress is not the last", async (t) => {
   assert.deepEqual(await (await cluster.client.submit(task)).result(), [true, false]);
 });
 
+test("a function continues as new with null, and without arguments", async (t) => {
+  const seen: unknown[] = [];
+  const task = defineTask("continuing", { durable: true }, async (args: number | null | undefined, job) => {
+    seen.push(args);
+    if (seen.length < 3) await job.continueAsNew(args === null ? undefined : null);
+  });
+  serve(t, [task]);
+  await (await cluster.client.submit(task, 1)).result();
+  assert.deepEqual(seen, [1, null, undefined]);
+});
+
 test("a resume repeats only the failed step", async (t) => {
   const runs: string[] = [];
   const task = durable(async (job) => {

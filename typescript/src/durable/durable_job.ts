@@ -12,6 +12,8 @@ import { endingAfter, Execution } from "./execution.js";
 import { Journal, type Key } from "./journal.js";
 import { findWinner, messageOf, type SelectCase, toWireCase, Waits } from "./waits.js";
 
+const noArguments = "undefined"; // The journal cannot store an empty input.
+
 /** A task that a durable function has submitted. */
 export interface Child<Result> {
   readonly id: string;
@@ -143,7 +145,7 @@ export class DurableJob<Input = unknown> extends Job {
     const key: Key = { kind: "continue", name: "run" };
     const execution = this.#execution;
     return execution.track<never>(key, async () => {
-      const value = JSON.stringify((await checkArguments(this.#task, args)) ?? null);
+      const value = encode(await checkArguments(this.#task, args), "args") || noArguments;
       execution.checkLive();
       execution.checkIsOnlyCall(key);
       if (execution.journal.hasSeenCancellation) throw new Error("a cancelled function cannot continue as new");
@@ -164,6 +166,10 @@ function valueOf<T>(entry: wire.JournalEntry): { value: T } {
   return { value: decode(textOf(entry.value), `the result of ${entry.name}`) as T };
 }
 
+function argumentsOf(input: string): unknown {
+  return input === noArguments ? undefined : decode(input, "args");
+}
+
 /** @internal Loads the journal, and runs one attempt of a durable function. */
 export async function runDurable(attempt: Attempt, task: Task<unknown, unknown>): Promise<Ending> {
   try {
@@ -172,7 +178,7 @@ export async function runDurable(attempt: Attempt, task: Task<unknown, unknown>)
     const { awaits, input, legacy } = journal.listing;
     if (awaits) return { outcome: "snoozed", awaits };
     if (legacy) throw new PermanentError("the journal belongs to an undeclared function; finish it on its old worker");
-    const payload = input === undefined ? attempt.job.payload : decode(textOf(input), "args");
+    const payload = input === undefined ? attempt.job.payload : argumentsOf(textOf(input));
     const execution = new Execution(attempt, journal);
     return await execution.run(() => attempt.callHandler(task, payload, new DurableJob(execution, task)));
   } catch (error) {
