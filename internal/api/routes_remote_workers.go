@@ -53,6 +53,8 @@ type WorkerRequest struct {
 	Host     string            `json:"host,omitempty"`    // The name of the worker's machine.
 	PID      int               `json:"pid,omitempty"`     // The worker's process ID.
 	Version  string            `json:"version,omitempty"` // The version of the worker's software.
+
+	EnforcesTimeouts bool `json:"enforces_timeouts,omitempty" doc:"Only the worker enforces timeouts: the retry of an overdue job waits for its report, or for the end of the lease."`
 }
 
 // A WorkerLease is the result of a registration.

@@ -41,6 +41,8 @@ type Lease struct {
 	Seconds  float64         `json:"ttl"`                // the time to live, in seconds
 	Progress json.RawMessage `json:"progress,omitempty"` // the list of progress reports in the last heartbeat
 	Output   []LeaseOutput   `json:"output,omitempty"`   // the live output in the last heartbeat
+
+	EnforcesTimeouts bool `json:"enforces_timeouts,omitempty"` // only the worker ends a job at its timeout
 }
 
 // ParseLease decodes a lease. Malformed fields are left zero.

@@ -154,26 +154,53 @@ test("a handler that ignores its timeout delays its retry, even beyond the maste
   const events: string[] = [];
   const slow = defineTask("slow", {}, async (_: void, job) => {
     events.push(`start ${job.attempt}`);
-    if (job.attempt === 1) await outlastGracePeriod(job);
+    if (job.attempt === 3 && (await isRevokedAfterTimeout(job))) events.push("revoked");
     events.push(`end ${job.attempt}`);
   });
+  const handle = cluster.client.task(await mw([...submitWithTimeout, "--handler=slow", "--retries=1", "--backoff=1ms", "null"]));
+  // After two worker crashes, the task is isolated, and the master knows when its attempts start.
+  for (const attempts of [1, 2]) {
+    const { instance } = await post<{ instance: string }>("", { name: "crashing", handlers: ["slow"] });
+    await eventually(async () => (await post<{ jobs: unknown[] }>(`/${instance}/fetch`, { max: 1, wait: 5 })).jobs.length);
+    await expireLease(instance);
+    await eventually(async () => (await handle.status()).attempts === attempts);
+  }
   serve(t, [slow], { concurrency: 4 });
   // A stall can make the retry time out too, so only the order of the attempts is certain.
-  const flags = ["--detach", "--handler=slow", "--timeout=100ms", "--grace=100ms", "--retries=1", "--backoff=1ms"];
-  const handle = cluster.client.task(await mw(["submit", ...flags, "null"]));
   await eventually(async () => (await handle.status()).finished);
-  assert.deepEqual(events, ["start 1", "end 1", "start 2", "end 2"]);
+  assert.deepEqual(events, ["start 3", "end 3", "start 4", "end 4"]);
 });
 
-/** Returns when the master has finished a heartbeat after a grace period of 100 ms, or has ended the attempt. */
-async function outlastGracePeriod(job: Job): Promise<void> {
+test("an at-most-once task ends only when its handler returns", async (t) => {
+  const [isRevoked, tell] = latch<boolean>();
+  const slow = defineTask("once", {}, async (_: void, job) => tell(await isRevokedAfterTimeout(job)));
+  serve(t, [slow]);
+  const handle = cluster.client.task(await mw([...submitWithTimeout, "--handler=once", "--at-most-once", "null"]));
+  await assert.rejects(handle.result(), { state: "timed_out" });
+  assert.equal(await isRevoked, false);
+});
+
+const submitWithTimeout = ["submit", "--detach", "--timeout=100ms", "--grace=100ms"];
+
+/** Sends a request of the remote worker protocol. */
+async function post<T>(path: string, body: object): Promise<T> {
+  const headers = { authorization: `Bearer ${cluster.env.MW_TOKEN}`, "content-type": "application/json" };
+  const url = `${cluster.env.MW_URL}/v1/remote-workers${path}`;
+  const response = await fetch(url, { method: "POST", headers, body: JSON.stringify(body) });
+  return (await response.json()) as T;
+}
+
+/** Reports whether a heartbeat after the grace period ends an attempt whose handler is still running. */
+async function isRevokedAfterTimeout(job: Job): Promise<boolean> {
   await once(job.signal, "abort");
   await sleep(200);
   const handle = cluster.client.task(job.taskId);
+  const isRevoked = async (): Promise<boolean> => (await handle.status()).attempts >= job.attempt;
   for (const text of ["first", "second"]) { // The second heartbeat follows the response to the first.
     job.progress(0, text);
-    await eventually(async () => (await handle.progress())?.text === text || (await handle.status()).attempts >= job.attempt);
+    await eventually(async () => (await handle.progress())?.text === text || isRevoked());
   }
+  return isRevoked();
 }
 
 test("a closing worker finishes its job, and returns the jobs that it has fetched", async (t) => {

@@ -48,7 +48,7 @@ func (w *Worker) Fetch(ctx context.Context, in api.Fetch) (out api.Fetched, err 
 	if out.Reported, err = w.Report(ctx, in.Reports); err != nil {
 		return out, err
 	}
-	w.reportsOverdue = in.ReportsOverdue
+	w.measuresRunTime = in.ReportsOverdue || w.lease.EnforcesTimeouts
 	waiting, cancel := context.WithTimeout(ctx, time.Duration(in.Wait))
 	defer cancel()
 	changes := changeWatcher{s: w.s, changed: make(chan struct{}, 1)}

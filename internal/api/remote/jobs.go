@@ -111,7 +111,7 @@ func (j *job) size() int {
 // startsOnDelivery reports whether the job counts as started when the worker receives it.
 // Such a job costs a write and cannot be prefetched; compare the timeout cases of BenchmarkRemoteWorker.
 func (w *Worker) startsOnDelivery(j *job) bool {
-	return j.assigned.Marked() || j.spec.AtMostOnce || j.spec.Timeout > 0 && !w.reportsOverdue
+	return j.assigned.Marked() || j.spec.AtMostOnce || j.spec.Timeout > 0 && !w.measuresRunTime
 }
 
 func (w *Worker) path(j *job) string {

@@ -208,8 +208,9 @@ func (v *Service) Register(ctx context.Context, c Caller, in api.WorkerRequest) 
 		return out, err
 	}
 	out = api.WorkerLease{Instance: task.NewInstance(in.Name), TTL: cmp.Or(time.Duration(in.TTL), records.DefaultLeaseTTL).Seconds()}
+	lease := records.Lease{Token: c.Token, Seconds: out.TTL, EnforcesTimeouts: in.EnforcesTimeouts}
 	_, err = s.Commit(ctx,
-		coordinator.CreateOp(records.LeasePath(out.Instance), records.Lease{Token: c.Token, Seconds: out.TTL}.Encode(), coordinator.Persistent),
+		coordinator.CreateOp(records.LeasePath(out.Instance), lease.Encode(), coordinator.Persistent),
 		coordinator.CreateOp(task.AssignmentsPath(out.Instance), node.Drain(nil), coordinator.Persistent),
 		coordinator.CreateOp(task.WorkerPath(out.Instance), r.Encode(), coordinator.Persistent))
 	return out, err
@@ -227,7 +228,7 @@ type Worker struct {
 	tasks        coordinator.Stat // of /tasks
 	storeAccepts bool             // the blob store exists and is within its budget
 
-	reportsOverdue bool // see [api.Fetch]
+	measuresRunTime bool // the server need not measure a job's run time from its delivery
 
 	// readAhead holds the assignments that arrived with another read, by name. The next readJobs consumes them.
 	readAhead map[string]coordinator.Got

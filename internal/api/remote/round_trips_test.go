@@ -143,3 +143,23 @@ func TestPrefetchedJobsTimeOutByTheirRunTime(t *testing.T) {
 		}
 	})
 }
+
+func TestAWorkerThatEnforcesTimeoutsKeepsItsOverdueJobs(t *testing.T) {
+	for enforces, want := range map[bool]string{true: "", false: "attempt-1 timed_out"} {
+		withWorker(t, func(f fixture) {
+			request := api.WorkerRequest{Name: "w", Handlers: []string{"h"}, EnforcesTimeouts: enforces}
+			lease, err := f.service.Register(f.Context(), testCaller, request)
+			f.check(err)
+			f.instance = lease.Instance
+			id := f.submit(limited)
+			f.create(task.AssignmentPath(f.instance, id), task.Assignment{Attempt: 1, Lost: 1}.Encode())
+			f.prefetch(0)
+			for range 2 { // A heartbeat rewrites the lease.
+				time.Sleep(2 * defaultGrace)
+				_, err := f.worker().Heartbeat(f.Context(), api.Heartbeat{})
+				f.check(err)
+				f.expect(id, want)
+			}
+		})
+	}
+}

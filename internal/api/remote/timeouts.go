@@ -13,8 +13,11 @@ import (
 const defaultGrace = 10 * time.Second
 
 // enforceTimeouts applies enforceTimeout to the jobs that started on delivery, which is the last write to their
-// assignments. The now parameter is in server time.
+// assignments. The now parameter is in server time. It leaves a worker alone that enforces its own timeouts.
 func (w *Worker) enforceTimeouts(ctx context.Context, now time.Time) error {
+	if w.lease.EnforcesTimeouts {
+		return nil
+	}
 	jobs, err := w.listJobs(ctx)
 	if err != nil {
 		return err

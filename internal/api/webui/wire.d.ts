@@ -697,6 +697,7 @@ export interface WorkerLease {
 }
 
 export interface WorkerRequest {
+  "enforces_timeouts"?: boolean;
   "handlers"?: Array<string>;
   "host"?: string;
   "labels"?: Record<string, string>;

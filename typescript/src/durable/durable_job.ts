@@ -173,7 +173,6 @@ function argumentsOf(input: string): unknown {
 /** @internal Loads the journal, and runs one attempt of a durable function. */
 export async function runDurable(attempt: Attempt, task: Task<unknown, unknown>): Promise<Ending> {
   try {
-    if (!attempt.job.durable) throw new PermanentError("a durable function needs mw 1.3: upgrade the masters");
     const journal = await Journal.load(attempt);
     const { awaits, input, legacy } = journal.listing;
     if (awaits) return { outcome: "snoozed", awaits };

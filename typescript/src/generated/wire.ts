@@ -336,6 +336,7 @@ export interface WorkerLease {
 }
 
 export interface WorkerRequest {
+  "enforces_timeouts"?: boolean;
   "handlers"?: Array<string>;
   "host"?: string;
   "labels"?: Record<string, string>;

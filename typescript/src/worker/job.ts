@@ -34,7 +34,7 @@ export class Job {
 
   /** Whether a failure of this attempt is final, because the task has no retries left. */
   get isLastAttempt(): boolean {
-    const { attempt, retries = 0, retries_used: used = attempt - 1 } = this.#attempt.job; // Masters before 1.4.0 omit it.
+    const { retries = 0, retries_used: used = 0 } = this.#attempt.job;
     return used >= retries;
   }
 

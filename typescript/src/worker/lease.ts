@@ -150,8 +150,6 @@ export class Lease {
       max: this.#isDraining ? 0 : Math.max(0, room),
       // The report of a stopping job does not end this fetch, which would keep counting its slot as busy.
       wait: [...this.#stopping].some((id) => held.has(id)) ? 1 : fetchWait,
-      // The heartbeats list no overdue jobs, because the master would retry them while their handlers are running.
-      reports_overdue: true,
     };
   }
 

@@ -63,6 +63,7 @@ export function toSettings(tasks: readonly AnyTask[], options: WorkerOptions): S
       ttl: formatSeconds(toSeconds(lease, "lease")),
       host: hostname(),
       pid: process.pid,
+      enforces_timeouts: true, // The master would otherwise retry a task while its handler is running.
     },
     slots,
     drainTimeout: drainTimeout === undefined ? undefined : toSeconds(drainTimeout, "drainTimeout"),

@@ -1,5 +1,6 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { ApiError, ConfigError } from "../errors.js";
 import type * as wire from "../generated/wire.js";
 import { onAbort } from "../http/abort.js";
 import { findLogin, type Login } from "../http/login.js";
@@ -99,7 +100,7 @@ export class Worker {
     const heartbeats = new Heartbeats(login, settings.killAfter);
     try {
       await heartbeats.started();
-      const { instance, ttl, sent } = await this.#register(transport);
+      const { instance, ttl, sent } = await this.#register(transport).catch(explainOldMaster);
       const names = [...settings.tasks.keys()].join(", ");
       settings.logger.info(`mwqueue: ready as ${instance} with concurrency ${settings.slots}: ${names}`);
       const path = `/remote-workers/${encodeURIComponent(instance)}`;
@@ -127,4 +128,9 @@ export class Worker {
       return { ...(JSON.parse(await response.finally(forget)) as wire.WorkerLease), sent };
     });
   }
+}
+
+function explainOldMaster(error: unknown): never {
+  const isOld = error instanceof ApiError && error.message.includes('unknown field "enforces_timeouts"');
+  throw isOld ? new ConfigError("a Node.js worker needs mw 1.4: upgrade the masters") : error;
 }
