@@ -5,7 +5,7 @@ import { createServer, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { test, type TestContext } from "node:test";
-import { Client, declareTask, defineTask, PermanentError, UnavailableError } from "mwqueue";
+import { Client, declareTask, defineTask, PermanentError, UnavailableError, Worker } from "mwqueue";
 import { z } from "zod";
 import { cluster, mw, serve } from "./support/dev_cluster.js";
 import { eventually, packageRoot, reservedAddress, run, scratch } from "./support/processes.js";
@@ -80,8 +80,9 @@ test("a lost response creates no duplicate, and a dead master is skipped", async
   const client = new Client({ url, token: cluster.env.MW_TOKEN, retryFor: "2m" });
   await client.submit(unserved, 1, { name: "once" });
   await client.submit(unserved, 2, { name: "once", unique: "u", debounce: "1h" });
-  assert.equal(submits, 4);
-  assert.equal((JSON.parse(await mw(["ps", "--name=once", "-o", "json"])) as unknown[]).length, 2);
+  await client.submit(unserved, 3, { name: "once", key: "kept", keyFor: "1h" });
+  assert.equal(submits, 6);
+  assert.equal((JSON.parse(await mw(["ps", "--name=once", "-o", "json"])) as unknown[]).length, 3);
 });
 
 test("options take effect", async (t) => {
@@ -172,8 +173,38 @@ async function startFakeMaster(t: TestContext) {
   const server = createServer().listen(0, "127.0.0.1");
   t.after(() => server.close().closeAllConnections());
   await once(server, "listening");
-  return { server, client: new Client({ url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, token: "t" }) };
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  return { server, url, client: new Client({ url, token: "t" }) };
 }
+
+test("a submit outlasts an outage that began before it", async (t) => {
+  const { server, client } = await startFakeMaster(t);
+  let seconds = 0;
+  t.mock.method(process, "hrtime", () => [(seconds += 60), 0]); // The first failure uses up retryFor.
+  const early = [{}, { unique: "alone" }].map((options) => client.submit(unserved, 1, options));
+  const [, response] = (await once(server, "request")) as [unknown, ServerResponse];
+  const late = client.submit(unserved, 2);
+  server.on("request", (_, next) => next.end('{"tasks":[{"id":"task-0000000007"}]}'));
+  response.writeHead(503).end();
+  await Promise.all(early.map((submit) => assert.rejects(submit, UnavailableError)));
+  assert.equal((await late).id, "task-0000000007");
+});
+
+test("a submit with keyFor needs no receipt, which a master's crash would leave unresolved", async (t) => {
+  const { server, client } = await startFakeMaster(t);
+  server.on("request", ({ headers }, response) => {
+    if (headers["idempotency-key"]) response.writeHead(409).end('{"code":"unresolved"}');
+    else response.end('{"tasks":[{"id":"task-0000000007"}]}');
+  });
+  assert.equal((await client.submit(unserved, 1, { key: "k", keyFor: "1h" })).id, "task-0000000007");
+});
+
+test("a worker refuses a master that would revoke its overdue jobs", async (t) => {
+  const { server, url } = await startFakeMaster(t);
+  const problem = JSON.stringify({ detail: 'unknown field "enforces_timeouts"' });
+  server.on("request", (_, response) => response.writeHead(400).end(problem));
+  await assert.rejects(new Worker([echo], { url, token: "t" }).run(), /needs mw 1\.4: upgrade the masters/);
+});
 
 test("an integer in a published state is not rounded", async (t) => {
   const { server, client } = await startFakeMaster(t);

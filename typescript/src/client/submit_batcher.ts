@@ -25,10 +25,11 @@ export class SubmitBatcher {
 
   constructor(private readonly transport: Transport) {}
 
-  /** Returns the task's reference once it is stored. The key makes the request safe to repeat. */
-  submit(request: wire.TaskRequest, signal: AbortSignal | undefined, key: string = randomUUID()): Promise<wire.OpsRef> {
+  /** Returns the task's reference once it is stored. With `replayKey`, the call is safe to repeat much later. */
+  submit(request: wire.TaskRequest, signal: AbortSignal | undefined, replayKey?: string): Promise<wire.OpsRef> {
     return new Promise((resolve, reject) => {
       signal?.throwIfAborted();
+      const key = replayKey ?? randomUUID();
       const body = JSON.stringify(request.key || request.unique ? request : { ...request, key });
       if (body.length > maxBatchLength && Buffer.byteLength(body) > maxRequestBytes) {
         throw new RangeError("the arguments exceed the limit of 64 MiB; pass their location instead");
@@ -36,7 +37,7 @@ export class SubmitBatcher {
       const forget = onAbort(signal, () => reject(signal?.reason as Error));
       this.#queue.push({
         body,
-        requestKey: request.unique || request["key-for"] ? key : undefined,
+        requestKey: request.unique || (replayKey && request["key-for"]) ? key : undefined,
         signal,
         resolve(ref) {
           forget();
@@ -75,6 +76,7 @@ export class SubmitBatcher {
   async #send(candidates: Submission[]): Promise<void> {
     const batch = candidates.filter(({ signal }) => !signal?.aborted);
     if (batch.length === 0) return;
+    const queuedEarlier = this.#queue.length;
     try {
       const { tasks } = await this.#post(batch);
       batch.forEach((submission, i) => submission.resolve(tasks?.[i] as wire.OpsRef));
@@ -85,8 +87,8 @@ export class SubmitBatcher {
         await this.#send(batch.slice(batch.length >> 1));
         return;
       }
-      // The queued tasks have waited through the same outage.
-      const failed = error instanceof UnavailableError ? batch.concat(this.#queue.splice(0)) : batch;
+      // These queued tasks have waited through the whole outage. Later tasks get their own retries.
+      const failed = error instanceof UnavailableError ? batch.concat(this.#queue.splice(0, queuedEarlier)) : batch;
       for (const submission of failed) submission.reject(error);
     }
   }
