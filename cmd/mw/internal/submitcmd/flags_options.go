@@ -63,10 +63,13 @@ func optionFlag(o option.Option) cli.Flag {
 // readOptions decodes the flags of the selected options for the shared parser.
 func readOptions(c *cli.Context, selected func(option.Option) bool) (in option.Input, err error) {
 	in = option.Input{Values: make(map[string]any), Unmet: func(name string) option.Verdict { return unmetFlag(c, name) }}
-	for _, o := range option.Table {
+	given := c.FlagNames() // Context.IsSet would search all flags for each option, in each step of a workflow.
+	for i := range option.Table {
+		o := &option.Table[i]
 		// The names of a repeatable flag share their values, but each name is set separately.
-		if selected(o) && (c.IsSet(o.Name) || o.Short != "" && c.IsSet(o.Short)) {
-			if in.Values[o.Name], err = optionValue(c, o); err != nil {
+		isGiven := slices.Contains(given, o.Name) || slices.Contains(given, o.Short)
+		if isGiven && selected(*o) && (c.IsSet(o.Name) || o.Short != "" && c.IsSet(o.Short)) {
+			if in.Values[o.Name], err = optionValue(c, *o); err != nil {
 				return in, err
 			}
 		}

@@ -88,6 +88,7 @@ func readWorkflowFile(c *cli.Context, name string) (*workflowFile, error) {
 	w.params.Params = params
 	c.Context = context.WithValue(c.Context, paramsKey{}, sharedVariables(c, w.file, params))
 	plan, cache := make([]task.Step, len(w.file.Tasks)), make(flagCache)
+	w.tasks = make([]fileTask, 0, len(w.file.Tasks))
 	for i, t := range w.file.Tasks {
 		var parsed fileTask
 		if w.file.Version >= 2 {
