@@ -5,6 +5,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 )
@@ -16,7 +17,7 @@ import (
 func Pending(signals ...os.Signal) (pending []os.Signal) {
 	const firstPause, lastPause = 50 * time.Microsecond, 100 * time.Millisecond
 	for pause := firstPause; ; pause *= 2 {
-		status, _ := os.ReadFile("/proc/self/status")
+		status := ownStatus()
 		set, _ := strconv.ParseUint(statusField(status, "ShdPnd"), 16, 64)
 		for _, sig := range signals {
 			if has(set, sig.(syscall.Signal)) {
@@ -29,6 +30,26 @@ func Pending(signals ...os.Signal) (pending []os.Signal) {
 		}
 		time.Sleep(pause)
 	}
+}
+
+// ownStatusFile stays open, because opening and closing it costs more than reading it. It is nil without /proc.
+var ownStatusFile = sync.OnceValue(func() *os.File {
+	f, _ := os.Open(ownStatusPath)
+	return f
+})
+
+const ownStatusPath = "/proc/self/status"
+
+// ownStatus returns the current content of /proc/self/status.
+func ownStatus() []byte {
+	if f := ownStatusFile(); f != nil {
+		status := make([]byte, 2<<10) // too small only for a process with very many groups or CPUs
+		if n, err := syscall.Pread(int(f.Fd()), status, 0); err == nil && n < len(status) {
+			return status[:n]
+		}
+	}
+	status, _ := os.ReadFile(ownStatusPath)
+	return status
 }
 
 func statusField(status []byte, name string) string {

@@ -1,6 +1,7 @@
 package proc
 
 import (
+	"fmt"
 	"os/exec"
 	"syscall"
 	"testing"
@@ -25,5 +26,15 @@ func TestHadHandler(t *testing.T) {
 			t.Errorf("%s: got %v, want %v", line, got, want)
 		}
 		_ = cmd.Wait()
+	}
+}
+
+func TestOwnStatusIsCurrent(t *testing.T) {
+	defer syscall.Umask(syscall.Umask(0))
+	for _, mask := range []int{0o027, 0o077} {
+		syscall.Umask(mask)
+		if got, want := statusField(ownStatus(), "Umask"), fmt.Sprintf("%04o", mask); got != want {
+			t.Errorf("umask = %q, want %q", got, want)
+		}
 	}
 }
