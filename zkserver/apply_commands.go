@@ -150,8 +150,8 @@ func (r *replica) applyRequest(cmd *command.Command, from *conn, seq uint64, ms 
 }
 
 // maxReusedResult limits memory reuse: the slices of a write's result are kept for the next write
-// only up to this capacity.
-const maxReusedResult = 1024
+// only up to this capacity. It covers the multi that moves a block of tasks to the history.
+const maxReusedResult = 4096
 
 // applyTxn applies a write to the tree and fires its watches.
 func (r *replica) applyTxn(a *appliedWrite, kind wire.Op, cmd *command.Command, ms int64) {
