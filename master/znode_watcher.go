@@ -61,6 +61,7 @@ func (f *watcher) run(ctx context.Context) {
 				}
 				b.TasksRead(read, e.ReadSince)
 				f.specsRead(e.Read)
+				recycleReadTasks(read)
 			})
 		}
 	})
@@ -75,7 +76,7 @@ func (f *watcher) run(ctx context.Context) {
 // tasksRead converts the specs of new tasks to answers. It omits tasks that need further reads, or a check
 // of the clock.
 func tasksRead(all map[string]coordinator.Got) []board.ReadTask {
-	read := make([]board.ReadTask, 0, len(all))
+	read := slices.Grow(*readTaskPool.Get().(*[]board.ReadTask), len(all))
 	for name, got := range all {
 		u, ok := board.ParseUnit(name)
 		var a board.Answer
@@ -86,6 +87,15 @@ func tasksRead(all map[string]coordinator.Got) []board.ReadTask {
 		}
 	}
 	return read
+}
+
+// readTaskPool holds the empty buffers of tasksRead, which would otherwise be a fifth of the master's garbage.
+var readTaskPool = sync.Pool{New: func() any { return new([]board.ReadTask) }}
+
+// recycleReadTasks returns a result of tasksRead to the pool. The caller must not use it afterwards.
+func recycleReadTasks(read []board.ReadTask) {
+	clear(read)
+	readTaskPool.Put(new(read[:0]))
 }
 
 // withHolders applies [setHolders] to new tasks. It omits the tasks for which that fails, so they are read again.

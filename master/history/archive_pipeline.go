@@ -36,19 +36,19 @@ type step struct {
 }
 
 // retireEarly retires the tasks that suit a pipeline. It returns the other tasks, and the tasks whose
-// transaction was rejected. Both lists are sorted by number.
-func (h *History) retireEarly(ctx context.Context, tasks []*finished) (rest []*finished, out []board.Outcome, err error) {
+// transaction was rejected. Both lists are sorted by number. It appends the retired tasks' outcomes to out.
+func (h *History) retireEarly(
+	ctx context.Context, tasks []*finished, out []board.Outcome,
+) (rest []*finished, _ []board.Outcome, err error) {
 	if !h.exists || h.limits.Age == 0 || !slices.ContainsFunc(tasks, func(t *finished) bool { return t.move.Early }) {
-		return tasks, nil, nil
+		return tasks, out, nil
 	}
 	stat, _, err := h.s.Exists(ctx, task.HistoryPath)
 	if err != nil {
-		return tasks, nil, nil // the ordinary path reports the error
+		return tasks, out, nil // the ordinary path reports the error
 	}
 	p := &pipeline{h: h, total: h.total, version: stat.Version}
 	p.writes.SetLimit(pipelineDepth)
-	h.outcomes = slices.Grow(h.outcomes[:0], len(tasks))
-	out = h.outcomes
 	for len(tasks) > 0 {
 		n := 1
 		for n < len(tasks) && blockOf(tasks[n]) == blockOf(tasks[0]) {

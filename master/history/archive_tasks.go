@@ -51,7 +51,8 @@ type History struct {
 	protected protectedBlocks
 	plain     map[task.Seq]plainBlock
 
-	// These buffers are reused by the consecutive batches of a large cancellation, which need megabytes each.
+	// These buffers are reused by consecutive large batches, which need megabytes each. The records are zero beyond
+	// the slice's length.
 	records  []finished
 	outcomes []board.Outcome
 }
@@ -89,7 +90,11 @@ const (
 // they are done. After an error, the caller must end the master's term, because the outcome of a
 // write may be unknown. The outcomes are valid until the next call.
 func (h *History) CarryOut(ctx context.Context, moves []board.Move) (out []board.Outcome, err error) {
+	if len(moves) < task.HistoryBlock {
+		h.records, h.outcomes = nil, nil
+	}
 	out, err = h.execute(ctx, moves)
+	h.dropRecords()
 	if err != nil {
 		return out, err
 	}
@@ -99,10 +104,13 @@ func (h *History) CarryOut(ctx context.Context, moves []board.Move) (out []board
 	return out, nil
 }
 
+// dropRecords releases the data of the tasks that were read, but keeps the buffer.
+func (h *History) dropRecords() {
+	clear(h.records)
+	h.records = h.records[:0]
+}
+
 func (h *History) execute(ctx context.Context, moves []board.Move) (out []board.Outcome, err error) {
-	if len(moves) == 0 || !moves[0].Early {
-		h.records, h.outcomes = nil, nil
-	}
 	err = h.load(ctx)
 	if errors.Is(err, coordinator.ErrNoAuth) {
 		h.disable(err)
@@ -122,11 +130,11 @@ func (h *History) execute(ctx context.Context, moves []board.Move) (out []board.
 	}
 	tasks, out := h.readFinished(ctx, moves)
 	tasks, out = h.keepReserved(ctx, tasks, out)
-	tasks, early, err := h.retireEarly(ctx, tasks)
+	h.outcomes = slices.Grow(h.outcomes[:0], len(moves))
+	tasks, early, err := h.retireEarly(ctx, tasks, h.outcomes)
 	if out = append(early, out...); err != nil {
 		return out, err
 	}
-	out = slices.Grow(out, len(tasks))
 	tasks, kept := h.keepArrays(ctx, tasks)
 	tasks, keptResults := keepResults(tasks)
 	out = append(append(out, kept...), keptResults...)

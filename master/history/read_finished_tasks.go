@@ -59,11 +59,9 @@ const (
 // readFinished reads the task that each [board.Move] refers to, and returns the tasks sorted by
 // number. It returns an outcome for each task that cannot be read. The tasks are valid until the next call.
 func (h *History) readFinished(ctx context.Context, moves []board.Move) (tasks []*finished, out []board.Outcome) {
-	all := slices.Grow(h.records[:0], len(moves))[:len(moves)]
-	if clear(all); len(moves) > 0 && moves[0].Early {
-		h.records = all
-	}
-	errs := make([]error, len(moves))
+	h.dropRecords()
+	h.records = slices.Grow(h.records, len(moves))[:len(moves)]
+	all, errs := h.records, make([]error, len(moves))
 	var wg sync.WaitGroup
 	for first := 0; first < len(moves); first += readBatch {
 		last := min(first+readBatch, len(moves))
