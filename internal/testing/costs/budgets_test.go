@@ -25,10 +25,10 @@ var workloads = []struct {
 	run    func(c *cluster, units int)
 	budget cost
 }{
-	{"task", 50, runSingleTasks, cost{8.9, 1350, 420, 43_000}},
-	{"task in a batch, archived", 512, runAndArchive, cost{4.6, 955, 170, 38_000}},
+	{"task", 50, runSingleTasks, cost{8.9, 1350, 420, 41_000}},
+	{"task in a batch, archived", 512, runAndArchive, cost{4.6, 955, 170, 33_000}},
 	{"element", 1000, runArray, cost{0.12, 25, 43, 6500}},
-	{"step", 50, runChain, cost{13, 1700, 600, 79_500}},
+	{"step", 50, runChain, cost{13, 1700, 600, 78_500}},
 }
 
 // The cluster runs in virtual time on one processor, so the machine's load has almost no effect on batching. What
