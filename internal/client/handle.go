@@ -238,7 +238,7 @@ func (h *Handle) withSession(ctx context.Context, read func(*coordinator.Session
 		if err != nil {
 			return err
 		}
-		if !h.gen.CompareAndSwap(nil, now) && (now == nil || *now != *h.gen.Load()) {
+		if !h.belongsTo(now) {
 			return ErrGone
 		}
 		if err := h.verifyIdentity(ctx, s); err != nil {
@@ -246,6 +246,11 @@ func (h *Handle) withSession(ctx context.Context, read func(*coordinator.Session
 		}
 		return read(s)
 	})
+}
+
+// belongsTo reports whether the task is in the given generation of /tasks. A handle adopts its first generation.
+func (h *Handle) belongsTo(gen *generation) bool {
+	return h.gen.CompareAndSwap(nil, gen) || gen != nil && *gen == *h.gen.Load()
 }
 
 // An identity distinguishes a task from another task with the same ID. IDs can repeat after the
@@ -257,6 +262,11 @@ type identity struct {
 
 	key       uint64 // a hash of the key in the spec; 0 if unknown
 	submitted int64  // Unix milliseconds, by the service's clock; 0 if unknown
+}
+
+// isVerifiedIn reports whether the ID is known to refer to the task in a session. The identity may be nil.
+func (a *identity) isVerifiedIn(s *coordinator.Session) bool {
+	return a != nil && a.session.Value() == s
 }
 
 // contradicts reports whether two identities belong to different tasks.
@@ -313,7 +323,7 @@ const (
 // same task. It reads the task once per session. The first successful read defines the task.
 func (h *Handle) verifyIdentity(ctx context.Context, s *coordinator.Session) error {
 	known := h.identity.Load()
-	if known != nil && known.session.Value() == s {
+	if known.isVerifiedIn(s) {
 		return nil
 	}
 	now, err := readIdentity(ctx, s, h.id, known != nil && known.submitted == 0)
@@ -349,9 +359,13 @@ func readIdentity(ctx context.Context, s *coordinator.Session, id task.ID, withK
 		return identity{weak.Make(s), hashKey(spec.Key), got.Stat.Ctime.UnixMilli()}, got.Err
 	}
 	f, err := taskstore.Load(ctx, s, id, taskstore.Parts{})
-	found := identity{session: weak.Make(s), key: hashKey(f.Spec.Key)}
-	if !f.Submitted.IsZero() {
-		found.submitted = f.Submitted.UnixMilli()
+	return identityOf(weak.Make(s), &f), err
+}
+
+func identityOf(session weak.Pointer[coordinator.Session], t *taskstore.Snapshot) identity {
+	found := identity{session: session, key: hashKey(t.Spec.Key)}
+	if !t.Submitted.IsZero() {
+		found.submitted = t.Submitted.UnixMilli()
 	}
-	return found, err
+	return found
 }

@@ -26,6 +26,11 @@ func (d Direct) Result(ctx context.Context, ref Ref) (submit.Result, error) {
 	return d.handleOf(ref).Result(ctx)
 }
 
+// ResultEach is like [Direct.Result] for many tasks. See [client.Client.ResultEach].
+func (d Direct) ResultEach(ctx context.Context, refs []Ref, onSpec client.SpecFunc) ([]client.ResultOrError, error) {
+	return (*client.Client)(d.client).ResultEach(ctx, views(refs, d.handleOf), onSpec)
+}
+
 // ResultValue returns the data that the task wrote to $MW_RESULT. Missing data is an error.
 func (d Direct) ResultValue(ctx context.Context, id task.ID) ([]byte, error) {
 	r, err := d.client.Handle(id).Result(ctx)

@@ -9,26 +9,22 @@ import (
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
-	"golang.org/x/sync/errgroup"
 )
 
 const (
 	// recheckInterval is the average time after which a waiter checks that its task still exists.
 	recheckInterval = time.Minute
 
-	// maxResultReads is the number of results that one request reads concurrently.
+	// maxResultReads is the number of results that one request reads in one batch.
 	maxResultReads = 128
 )
 
-// awaitStatus blocks until a task may have finished, or until the deadline unless it is zero. The caller must
-// then read the task. Unlike [ops.Direct.Wait], it needs only a small stack.
-func (s *Server) awaitStatus(ctx context.Context, id task.ID, deadline time.Time) {
-	ctx, cancel := context.WithDeadline(ctx, nextRecheck(deadline))
-	defer cancel()
+// awaitStatus blocks until a task may have finished, or until ctx is done. The caller must then read the task, and
+// must limit the wait with [nextRecheck]. Unlike [ops.Direct.Wait], it needs only a small stack.
+func (s *Server) awaitStatus(ctx context.Context, id task.ID) {
 	session, err := s.queue.Session(ctx) // Another session could be ahead of the caller's read.
 	if err == nil {
 		err = session.AwaitExists(ctx, task.StatusPath(id))
@@ -101,7 +97,7 @@ func (c *call) waitTasks(ctx context.Context, in api.Body[api.WaitRequest], send
 	if err := c.reserve(int64(len(refs)-1) * costPerWait); err != nil {
 		return api.Unfinished{}, err
 	}
-	w := &waitStream{call: c, send: send, stampsFrom: len(in.Body.IDs), unfinished: []task.ID{}, reads: make(chan struct{}, maxResultReads)}
+	w := &waitStream{call: c, send: send, stampsFrom: len(in.Body.IDs), unfinished: []task.ID{}}
 	var deadline time.Time
 	if in.Body.Wait != nil {
 		deadline = time.Now().Add(time.Duration(*in.Body.Wait))
@@ -119,7 +115,8 @@ func (c *call) waitTasks(ctx context.Context, in api.Body[api.WaitRequest], send
 			c.wait = &waitState{c.queue.Attach(refs[0]), deadline}
 		}
 		defer c.countStarting()()
-		again, err := w.check(ctx, c.wait, []int{0})
+		r, err := c.queue.Result(ctx, c.wait.ref)
+		again, err := w.report(ctx, &awaitedTask{waitState: c.wait, positions: []int{0}}, r, err)
 		if again {
 			err = &parkRequest{task: refs[0].ID, deadline: c.wait.deadline, isStream: true}
 		}
@@ -134,92 +131,145 @@ func (c *call) waitTasks(ctx context.Context, in api.Body[api.WaitRequest], send
 type waitStream struct {
 	*call
 	send       func(api.Waited) error
-	stampsFrom int              // the first position in the request that receives stamps
-	readable   map[task.ID]bool // the tasks whose private data the caller may read; other tasks are checked later
-	reads      chan struct{}    // a semaphore
-
-	mu         sync.Mutex // protects unfinished
+	stampsFrom int // the first position in the request that receives stamps
 	unfinished []task.ID
 }
 
-// run waits for the tasks concurrently. Each waiting task takes one goroutine with a small stack.
-func (w *waitStream) run(ctx context.Context, refs []ops.Ref, deadline time.Time) error {
-	positions := make(map[ops.Ref][]int, len(refs)) // Repetitions of a task share one wait and one copy of its result.
-	ids := make([]task.ID, len(refs))
-	for i, ref := range refs {
-		positions[ref], ids[i] = append(positions[ref], i), ref.ID
-	}
-	if w.caller.Role == auth.User { // One batch of reads now saves a read after each task.
-		own, err := w.ownTasks(ctx, ids, func(task.ID, error) {})
-		if err != nil {
-			return err
-		}
-		w.readable = make(map[task.ID]bool, len(own))
-		for _, id := range own {
-			w.readable[id] = true
-		}
-	}
-	g, ctx := errgroup.WithContext(ctx)
-	var check func(*waitState, []int)
-	check = func(state *waitState, at []int) {
-		w.reads <- struct{}{}
-		g.Go(func() error {
-			defer func() { <-w.reads }()
-			again, err := w.check(ctx, state, at)
-			if again {
-				g.Go(func() error {
-					w.awaitStatus(ctx, state.ref.ID, deadline)
-					check(state, at)
-					return nil
-				})
-			}
-			return err
-		})
-	}
-	for i, ref := range refs {
-		if at := positions[ref]; at[0] == i {
-			check(&waitState{w.queue.Attach(ref), deadline}, at)
-		}
-	}
-	return g.Wait()
+// An awaitedTask is one task of a [waitStream].
+type awaitedTask struct {
+	*waitState
+	positions []int // in the request; repetitions of a task share one wait and one copy of its result
+
+	isOwnerKnown bool
+	isReadable   bool // the caller may read the task's private data
 }
 
-// check reads a task and reports it at the given positions of the request. It returns true if the wait continues.
-func (w *waitStream) check(ctx context.Context, state *waitState, at []int) (again bool, err error) {
-	ref := state.ref
-	// report sends a frame for each of the task's positions from "first" on.
-	report := func(first int, frame api.Waited) (err error) {
-		for _, i := range at {
-			if frame.Index, frame.ID = i, ref.ID; i >= first && err == nil {
-				err = w.send(frame)
-			}
+// run waits for the tasks concurrently. The deadline may be zero.
+func (w *waitStream) run(ctx context.Context, refs []ops.Ref, deadline time.Time) error {
+	var open []*awaitedTask
+	byRef := make(map[ops.Ref]*awaitedTask, len(refs))
+	for i, ref := range refs {
+		t := byRef[ref]
+		if t == nil {
+			t = &awaitedTask{waitState: &waitState{w.queue.Attach(ref), deadline}}
+			byRef[ref] = t
+			open = append(open, t)
 		}
-		return err
+		t.positions = append(t.positions, i)
 	}
-	r, err := w.queue.Result(ctx, ref)
-	switch {
-	case errors.Is(err, submit.ErrNotEnded):
-		if stamp := ref.CurrentStamp(); ref.Stamp == "" && stamp != "" {
-			state.ref.Stamp = stamp
-			_ = report(w.stampsFrom, api.Waited{Stamp: stamp}) // A failed write cancels ctx.
+	for len(open) > 0 {
+		var err error
+		if open, err = w.follow(ctx, open, nextRecheck(deadline)); err != nil {
+			return err
 		}
-		if !state.isOver() {
+	}
+	return nil
+}
+
+// follow reads and reports tasks in batches, and returns those that are still open at the given time. Each
+// unfinished task takes one goroutine with a small stack, which only waits and then queues the task for a batch.
+func (w *waitStream) follow(ctx context.Context, tasks []*awaitedTask, until time.Time) (open []*awaitedTask, err error) {
+	var waiters sync.WaitGroup
+	defer waiters.Wait()
+	waiting, cancel := context.WithDeadline(ctx, until)
+	defer cancel()
+
+	due := make(chan *awaitedTask, len(tasks))
+	for _, t := range tasks {
+		due <- t
+	}
+	for left := len(tasks); left > 0; {
+		batch := []*awaitedTask{<-due}
+		for len(batch) < maxResultReads && len(due) > 0 {
+			batch = append(batch, <-due)
+		}
+		unfinished, err := w.check(ctx, batch)
+		if err != nil {
+			return nil, err
+		}
+		left -= len(batch)
+		if waiting.Err() != nil {
+			open = append(open, unfinished...)
+			continue
+		}
+		left += len(unfinished)
+		for _, t := range unfinished {
+			waiters.Go(func() {
+				w.awaitStatus(waiting, t.ref.ID)
+				due <- t
+			})
+		}
+	}
+	return open, nil
+}
+
+// check reads and reports a batch of tasks. It returns the tasks whose waits continue.
+func (w *waitStream) check(ctx context.Context, batch []*awaitedTask) (waiting []*awaitedTask, err error) {
+	refs := make([]ops.Ref, len(batch))
+	for i, t := range batch {
+		refs[i] = t.ref
+	}
+	results, err := w.queue.ResultEach(ctx, refs, func(i int, spec *task.Spec, submitted time.Time) {
+		batch[i].isOwnerKnown, batch[i].isReadable = true, w.mayReadSpec(refs[i].ID, spec, submitted)
+	})
+	if err != nil {
+		return nil, err
+	}
+	for i, t := range batch {
+		again, err := w.report(ctx, t, results[i].Result, results[i].Err)
+		if err != nil {
+			return nil, err
+		}
+		if again {
+			waiting = append(waiting, t)
+		}
+	}
+	return waiting, nil
+}
+
+// report sends the result or the error of a task's read. It returns true if the wait continues.
+func (w *waitStream) report(ctx context.Context, t *awaitedTask, r submit.Result, readErr error) (again bool, err error) {
+	switch {
+	case errors.Is(readErr, submit.ErrNotEnded):
+		if t.ref.Stamp == "" && t.ref.CurrentStamp() != "" {
+			t.ref.Stamp = t.ref.CurrentStamp()
+			_ = w.sendFrom(w.stampsFrom, t, api.Waited{Stamp: t.ref.Stamp}) // A failed write cancels ctx.
+		}
+		if !t.isOver() {
 			return ctx.Err() == nil, context.Cause(ctx)
 		}
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.unfinished = append(w.unfinished, slices.Repeat([]task.ID{ref.ID}, len(at))...)
+		w.unfinished = append(w.unfinished, slices.Repeat([]task.ID{t.ref.ID}, len(t.positions))...)
 		return false, nil
-	case errors.Is(err, submit.ErrNoTask):
-		return false, report(0, api.Waited{Error: api.NewProblem(err)})
-	case err != nil:
-		return false, err
+	case errors.Is(readErr, submit.ErrNoTask):
+		return false, w.sendFrom(0, t, api.Waited{Error: api.NewProblem(readErr)})
+	case readErr != nil:
+		return false, readErr
 	}
-	outcome := api.NewOutcome(r)
-	if !w.readable[ref.ID] {
+	var outcome api.Outcome
+	switch {
+	case t.isReadable:
+		outcome = api.NewOutcome(r)
+	case t.isOwnerKnown:
+		r.Last = publicAttempt(r.Last)
+		outcome = api.NewOutcome(r)
+	default:
 		if outcome, err = w.outcome(ctx, r); err != nil {
 			return false, err
 		}
 	}
-	return false, report(0, api.Waited{Outcome: &outcome})
+	return false, w.sendFrom(0, t, api.Waited{Outcome: &outcome})
+}
+
+// sendFrom sends a frame for each of a task's positions from "first" on.
+func (w *waitStream) sendFrom(first int, t *awaitedTask, frame api.Waited) error {
+	for _, i := range t.positions {
+		if i < first {
+			continue
+		}
+		frame.Index, frame.ID = i, t.ref.ID
+		if err := w.send(frame); err != nil {
+			return err
+		}
+	}
+	return nil
 }

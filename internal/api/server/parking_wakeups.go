@@ -41,7 +41,9 @@ func (l *parkingLot) sleepLocked(s *sleeper) {
 	if l.watched < s.cfg.maxWatched {
 		l.watched++
 		go func() {
-			s.awaitStatus(s.ctx, s.request.task, s.request.deadline)
+			waiting, cancel := context.WithDeadline(s.ctx, nextRecheck(s.request.deadline))
+			s.awaitStatus(waiting, s.request.task)
+			cancel()
 			l.mu.Lock()
 			l.watched--
 			l.mu.Unlock()

@@ -111,16 +111,24 @@ func Completions(ctx context.Context, s *coordinator.Session, ids []task.ID) []C
 // Load returns a snapshot that has at least the task's place, its status and, if the task has finished, its last
 // attempt. It sends requests only if the completion lacks one of them.
 func (c *Completion) Load(ctx context.Context, s *coordinator.Session, id task.ID) (Snapshot, error) {
+	if t, ok := c.Snapshot(id); ok {
+		return t, nil
+	}
+	return Load(ctx, s, id, Parts{Attempts: 1})
+}
+
+// Snapshot is like [Completion.Load], but returns false instead of sending requests.
+func (c *Completion) Snapshot(id task.ID) (Snapshot, bool) {
 	status, first, children := c[0], c[1], c[2]
 	t := Snapshot{ID: id, Place: Live, LastNumber: task.LastAttempt(children.Names)}
 	switch {
 	case children.Err == nil && errors.Is(status.Err, coordinator.ErrNoNode):
-		return t, nil
+		return t, true
 	case cmp.Or(status.Err, children.Err) != nil, t.LastNumber > 1, t.LastNumber == 1 && first.Err != nil:
-		return Load(ctx, s, id, Parts{Attempts: 1})
+		return t, false
 	case t.LastNumber == 1:
 		t.addAttempt(newAttempt(1, first))
 	}
 	t.setStatus(status)
-	return t, nil
+	return t, true
 }
