@@ -220,7 +220,7 @@ func (d *delivery) run(ctx context.Context, fresh []*job) error {
 		case d.isFull():
 			left = true
 		default:
-			if err = d.load(ctx, j); err == nil {
+			if err = d.loadForDelivery(ctx, j); err == nil {
 				left, err = d.add(ctx, j, new(*sharedInputs))
 			}
 		}
@@ -265,7 +265,7 @@ func (d *delivery) addRange(ctx context.Context, j *job) (left bool, err error) 
 			left = true
 			continue
 		}
-		if err := d.load(ctx, j); err != nil {
+		if err := d.loadForDelivery(ctx, j); err != nil {
 			return false, err
 		}
 		if left = isBusy && d.runsSequentially(j); !left {

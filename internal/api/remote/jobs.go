@@ -69,7 +69,7 @@ type job struct {
 	cancels   *array.Unit      // set if the znode is a request to cancel elements
 	uncharged int              // an element's earlier attempts that used up no retry
 
-	// These fields are set by Worker.load.
+	// These fields are set by Worker.load and Worker.loadForDelivery.
 	loaded   bool
 	owner    string   // the verified owner, if the task has secrets or an attempt token
 	tokenKey seal.Key // signs the attempt token; nil if the job gets no token
@@ -286,15 +286,8 @@ func (w *Worker) load(ctx context.Context, j *job) error {
 	if j.fault == nil && (!w.registration.Serves(j.spec.QueueName()) || !placement.ServesOwner(&w.registration, j.spec.Owner)) && !w.caller.Scope.IsZero() {
 		j.fault = errors.New("the task is outside the scope of the worker's token")
 	}
-	if j.fault != nil {
+	if j.fault != nil || len(j.spec.Secrets) == 0 {
 		return nil
-	}
-	key, err := attempts.TokenKey(ctx, w.s, &w.sealKey, &j.spec)
-	if key != nil {
-		j.tokenKey, j.owner = key, j.spec.Owner
-	}
-	if err != nil || len(j.spec.Secrets) == 0 {
-		return err
 	}
 	owner, err := attempts.VerifyOwner(ctx, w.s, &w.sealKey, j.spec)
 	if err == nil {
@@ -304,6 +297,18 @@ func (w *Worker) load(ctx context.Context, j *job) error {
 	if _, refused := errors.AsType[attempts.Refusal](err); refused {
 		j.fault = err
 		return nil
+	}
+	return err
+}
+
+// loadForDelivery is like load, and also verifies the seal for the attempt token, which a report does not need.
+func (w *Worker) loadForDelivery(ctx context.Context, j *job) error {
+	if err := w.load(ctx, j); err != nil || j.fault != nil || j.tokenKey != nil {
+		return err
+	}
+	key, err := attempts.TokenKey(ctx, w.s, &w.sealKey, &j.spec)
+	if key != nil {
+		j.tokenKey, j.owner = key, j.spec.Owner
 	}
 	return err
 }
