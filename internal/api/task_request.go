@@ -146,6 +146,7 @@ type TaskOrBatch []TaskRequest
 // UnmarshalJSON implements [json.Unmarshaler].
 func (b *TaskOrBatch) UnmarshalJSON(data []byte) error {
 	if data[0] == '[' {
+		*b = make(TaskOrBatch, 0, countItems(data)) // Growing the list would copy each large request several times.
 		return json.Unmarshal(data, (*[]TaskRequest)(b))
 	}
 	*b = make(TaskOrBatch, 1)

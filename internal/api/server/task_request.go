@@ -135,7 +135,7 @@ func ParseDependencies(r api.TaskRequest, steps map[string]int) ([]ops.Dependenc
 	if len(r.After)+len(r.AfterAny)+len(r.AfterFailed)+len(r.AfterEach)+len(r.EachFrom.Tasks) == 0 {
 		return nil, nil, nil // A plain task avoids a second pass over its fields.
 	}
-	existing, within, err := option.ParseDependencies(requestOptions(&r), steps)
+	existing, within, err := option.ParseDependencies(requestOptions(new(r)), steps)
 	var converted []ops.Dependency
 	for _, d := range existing {
 		converted = append(converted, ops.Dependency(d))
