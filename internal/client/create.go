@@ -27,6 +27,7 @@ import (
 //	check the fence, or increment /tasks    a lost request can be invalidated
 //	create /tasks/task-                     once per task
 //	check /assign                           the master still has the required capabilities
+//	check the fence, if keys are unprobed   the cached limits on waiting tasks still apply
 //	the operations of the guards            nothing that the guards have read has changed
 type creator struct {
 	client *Client
@@ -280,9 +281,20 @@ func (sub *submission) try(ctx context.Context, s *coordinator.Session) ([]task.
 		sub.c.keyed.active.Add(1)
 		defer sub.c.keyed.active.Add(-1)
 	}
+	if sub.maySkipProbe(ctx) {
+		if ids, err := sub.tryUnprobed(ctx, s); err != nil || ids != nil {
+			return ids, err
+		}
+	}
+	sub.b.unprobedFence = fence{}
 	if ids, err := sub.checkGuards(ctx, s); err != nil || ids != nil {
 		return ids, err
 	}
+	return sub.createAt(ctx, s)
+}
+
+// createAt checks the master's capabilities and the limits, and creates the tasks conditional on sub.at.
+func (sub *submission) createAt(ctx context.Context, s *coordinator.Session) ([]task.ID, error) {
 	now := sub.at
 	if sub.requiredGen != nil && *sub.requiredGen != now.gen {
 		return nil, ErrGone

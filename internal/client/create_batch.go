@@ -66,6 +66,10 @@ type batch struct {
 
 	reusesTerm bool // the next try need not read the term; see checkCapabilities
 
+	// unprobedFence is set if the keys have not been looked up. The lookup also reads the limits on waiting tasks,
+	// so the transaction checks this fence instead.
+	unprobedFence fence
+
 	// The "sent" field is true if a create request was sent and its reply was lost. The "joined"
 	// field is true if the tasks already existed because another submit had created them.
 	sent, joined bool
@@ -197,10 +201,21 @@ func (b *batch) appendOps(ops []coordinator.Op, v snapshot) []coordinator.Op {
 	for i, op := range b.ops {
 		ops = append(append(ops, coordinator.PassNumbers(task.TasksPath, b.skip(i))...), op)
 	}
-	if b.checksTerm() {
-		ops = append(ops, coordinator.CheckOp(task.AssignPath, b.term))
+	for _, check := range b.appendChecks(nil) {
+		ops = append(ops, check.op())
 	}
 	return b.appendGuardOps(ops, v)
+}
+
+// appendChecks adds the versions that the batch depends on besides its snapshot, unless the list has them.
+func (b *batch) appendChecks(checks []fence) []fence {
+	if term := (fence{task.AssignPath, b.term}); b.checksTerm() && !slices.Contains(checks, term) {
+		checks = append(checks, term)
+	}
+	if b.unprobedFence != (fence{}) && !slices.Contains(checks, b.unprobedFence) {
+		checks = append(checks, b.unprobedFence)
+	}
+	return checks
 }
 
 func (b *batch) appendGuardOps(ops []coordinator.Op, v snapshot) []coordinator.Op {

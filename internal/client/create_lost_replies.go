@@ -124,8 +124,12 @@ func (sub *submission) findLostByKeys(ctx context.Context, s *coordinator.Sessio
 	tasks, now, err := sub.tasksWithKeys(ctx, s)
 	if err == nil {
 		// Ignore tasks that existed before the lost request. They held the same keys, which have
-		// since expired.
+		// since expired. A request without a lookup has instead failed on their keys.
+		found := len(tasks)
 		maps.DeleteFunc(tasks, func(_ string, t foundTask) bool { return sub.lost.sameGeneration(now) && sub.lost.has(t.id) })
+		if len(tasks) < found && sub.b.unprobedFence != (fence{}) {
+			return nil, true, nil
+		}
 		ids, err = sub.b.match(tasks)
 	}
 	if err != nil || ids != nil || len(sub.b.nodes) > 0 {

@@ -47,6 +47,9 @@ type keyedWriter struct {
 	active    atomic.Int64              // the submits of single tasks in progress; their lookups wait behind a transaction in flight
 	written   atomic.Int32              // the version of /tasks that the latest transaction wrote; 0 before the first
 	contended atomic.Pointer[time.Time] // when a transaction last found that another client had changed that version
+
+	lastCommit atomic.Pointer[time.Time] // when a transaction last succeeded
+	lastRepeat atomic.Pointer[time.Time] // when a lookup last found a key, or a try without a lookup failed
 }
 
 // Each transaction with idempotency keys invalidates the in-flight transactions of other clients that
@@ -75,10 +78,16 @@ func newKeyedWriter(index *taskIndex) *keyedWriter {
 }
 
 func (w *keyedWriter) burst() time.Duration {
-	if at := w.contended.Load(); at != nil && time.Since(*at) < contendedFor {
+	if isWithin(&w.contended, contendedFor) {
 		return 0
 	}
 	return keyedBurst
+}
+
+// isWithin reports whether an event has happened in the given period before now.
+func isWithin(event *atomic.Pointer[time.Time], period time.Duration) bool {
+	at := event.Load()
+	return at != nil && time.Since(*at) < period
 }
 
 // committed records a transaction that was conditional on the given snapshot.
@@ -87,6 +96,7 @@ func (w *keyedWriter) committed(at snapshot, results []coordinator.OpResult) {
 		w.contended.Store(new(time.Now()))
 	}
 	w.index.storeSnapshot(at.after(results))
+	w.lastCommit.Store(new(time.Now()))
 }
 
 // create sends the transaction of a batch whose idempotency keys were unused at the given snapshot.
@@ -154,11 +164,12 @@ func (w *keyedWriter) sendSingles(_ context.Context, s *coordinator.Session, gro
 	for _, one := range group {
 		ops = one.b.appendGuardOps(append(ops, one.b.ops...), at)
 	}
-	terms := make(map[int32]bool)
+	var checks []fence
 	for _, one := range group {
-		if one.b.checksTerm() && !terms[one.b.term] {
-			terms[one.b.term], ops = true, append(ops, coordinator.CheckOp(task.AssignPath, one.b.term))
-		}
+		checks = one.b.appendChecks(checks)
+	}
+	for _, check := range checks {
+		ops = append(ops, check.op())
 	}
 	results, err := s.Multi(s.Context(), ops...)
 	if err == nil && len(results) != len(ops) {

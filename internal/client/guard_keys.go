@@ -117,6 +117,9 @@ func (sub *submission) tasksWithKeys(ctx context.Context, s *coordinator.Session
 	if err != nil {
 		return nil, snapshot{}, err
 	}
+	if len(b.nodes) > 0 && !b.keysExpire && b.debounced == nil {
+		sub.c.keyed.lastRepeat.Store(new(time.Now()))
+	}
 	var rest []string // keys that may be in use without a znode
 	since := b.searched
 	if !since.sameGeneration(v) {
@@ -180,6 +183,7 @@ func (c *creator) probeKeys(ctx context.Context, s *coordinator.Session, batches
 	p := keyProbe{at: v, unused: make(map[string]bool, len(keys)), err: err}
 	if withLeader && err == nil {
 		p.leader = new(newLeaderInfo(got[len(keys):]))
+		c.lastLeader.Store(p.leader)
 	}
 	for i := 0; i < len(keys) && err == nil; i++ {
 		p.unused[keys[i]] = errors.Is(got[i].Err, coordinator.ErrNoNode)
