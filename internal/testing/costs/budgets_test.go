@@ -1,6 +1,9 @@
 package costs
 
 import (
+	"bytes"
+	"crypto/rand"
+	"encoding/json"
 	"fmt"
 	"runtime"
 	"runtime/debug"
@@ -10,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -29,6 +33,7 @@ var workloads = []struct {
 	{"task in a batch, archived", 512, runAndArchive, cost{4.6, 955, 170, 33_000}},
 	{"element", 1000, runArray, cost{0.12, 25, 43, 6500}},
 	{"step", 50, runChain, cost{13, 1700, 600, 78_500}},
+	{"task in a batch, through the HTTP API", 200, runThroughAPI, cost{7.3, 1110, 272, 60_000}},
 }
 
 // The cluster runs in virtual time on one processor, so the machine's load has almost no effect on batching. What
@@ -106,4 +111,19 @@ func runChain(c *cluster, n int) {
 	h, _, err := c.client.SubmitWorkflow(c.t.Context(), task.Spec{Workflow: &task.Workflow{Plan: plan}})
 	c.must(err)
 	c.wait(h)
+}
+
+// runThroughAPI gives each task a key, and waits for all tasks in one request, as the TypeScript client does.
+func runThroughAPI(c *cluster, n int) {
+	requests := make([]string, n)
+	for i := range requests {
+		requests[i] = fmt.Sprintf(`{"handler":%q,"key":%q}`, plain.Handler, rand.Text())
+	}
+	var submitted api.Submitted
+	c.must(json.Unmarshal(c.post("/v1/tasks", []byte("["+strings.Join(requests, ",")+"]")), &submitted))
+	wait, err := json.Marshal(api.WaitRequest{Refs: submitted.Tasks})
+	c.must(err)
+	if done := bytes.Count(c.post("/v1/tasks/wait", wait), []byte(`"state":"done"`)); done != n {
+		c.t.Fatalf("%d tasks are done, want %d", done, n)
+	}
 }

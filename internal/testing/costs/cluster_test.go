@@ -3,6 +3,8 @@ package costs
 import (
 	"bytes"
 	"context"
+	"net/http"
+	"net/http/httptest"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -11,6 +13,8 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	apiserver "github.com/mwqueue/mw/internal/api/server"
+	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/testing/testenv"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/submit"
@@ -37,6 +41,7 @@ const (
 type cluster struct {
 	t        *testing.T
 	client   *submit.Client
+	api      *apiserver.Server // connects on its first request
 	requests zktest.Tally
 	logged   atomic.Int64
 }
@@ -63,8 +68,21 @@ func startCluster(t *testing.T) *cluster {
 	c.client, err = submit.Open(submit.Config{Coordinator: service})
 	c.must(err)
 	t.Cleanup(func() { _ = c.client.Close() })
+	c.api, err = apiserver.New(apiserver.Config{Coordinator: service, Identity: &auth.Token{Name: "ann", Owner: "ann", Role: auth.User}})
+	c.must(err)
+	t.Cleanup(func() { _ = c.api.Close() })
 	time.Sleep(time.Second)
 	return c
+}
+
+// post sends a request to the HTTP API, and returns the body of a successful response.
+func (c *cluster) post(path string, body []byte) []byte {
+	response := httptest.NewRecorder()
+	c.api.ServeHTTP(response, httptest.NewRequestWithContext(c.t.Context(), http.MethodPost, path, bytes.NewReader(body)))
+	if response.Code >= http.StatusMultipleChoices {
+		c.t.Fatalf("POST %s: status %d: %s", path, response.Code, response.Body)
+	}
+	return response.Body.Bytes()
 }
 
 func (c *cluster) background(run func(context.Context) error) {
