@@ -3,6 +3,7 @@ package server
 import (
 	"fmt"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -15,22 +16,34 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// newS3Fixture returns a cluster with an S3 store. Only the master has the access key "master". The
-// test must not be parallel.
+// s3Buckets holds, by name, the function that opens the bucket of a test.
+var s3Buckets sync.Map
+
+func init() {
+	blobstore.OpenS3 = func(location, _, _ string) (blob.Backend, error) {
+		name, _, _ := strings.Cut(strings.TrimPrefix(location, "s3://"), "/")
+		open, ok := s3Buckets.Load(name)
+		if !ok {
+			return nil, fmt.Errorf("no test has the bucket %s", name)
+		}
+		return open.(func(string) (blob.Backend, error))(location)
+	}
+}
+
+// newS3Fixture returns a cluster with its own S3 store. Only the master has the access key "master".
 func newS3Fixture(t *testing.T) (*fixture, *s3test.Server) {
-	bucket := s3test.New()
+	bucket, name := s3test.New(), strings.ToLower(t.Name())
 	var key atomic.Value
 	key.Store("master")
-	blobstore.OpenS3 = func(location, _, _ string) (blob.Backend, error) {
+	s3Buckets.Store(name, func(location string) (blob.Backend, error) {
 		value := credentials.Value{AccessKeyID: key.Load().(string), SecretAccessKey: "secret"}
 		return s3.New(s3.Config{
 			Location: location, Endpoint: "http://localhost", Transport: bucket, Credentials: &credentials.Static{Value: value},
 		})
-	}
-	t.Cleanup(func() { blobstore.OpenS3 = nil })
+	})
 	f := newFixture(t)
 	admin := f.client("admin")
-	must(admin.ConfigureStore(t.Context(), blobstore.Change{Location: &blobstore.Location{URL: "s3://bucket"}}))
+	must(admin.ConfigureStore(t.Context(), blobstore.Change{Location: &blobstore.Location{URL: "s3://" + name}}))
 	f.await("the first probe", func() bool { return must(admin.StoreHealth(t.Context())).State == blobstore.StateOK })
 	key.Store("other")
 	return f, bucket
