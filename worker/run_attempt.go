@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strconv"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -171,9 +170,6 @@ type attemptEnd struct {
 	fault      error // a problem on this worker prevented the start
 }
 
-// attemptEnds holds zeroed events that the event loop has handled.
-var attemptEnds = sync.Pool{New: func() any { return new(attemptEnd) }}
-
 // start runs an attempt on a pooled goroutine, which sends the result to the event loop of this
 // instance or of a later instance. It must be called on the event loop.
 func (i *instance) start(live context.Context, a *assignment) {
@@ -204,8 +200,7 @@ func (i *instance) start(live context.Context, a *assignment) {
 	}
 	i.log.Debug().Str("task", string(a.task)).Int("attempt", attempt.number).Msg("attempt started")
 	w.pool.Go(func() {
-		e := attemptEnds.Get().(*attemptEnd)
-		e.assignment, e.attempt = a, attempt
+		e := &attemptEnd{assignment: a, attempt: attempt}
 		if !attempt.exceedsLimit() {
 			if e.notStarted = markStarted(ctx, i.s, attempt); e.notStarted == nil {
 				e.record, e.fault = w.run(ctx, attempt)

@@ -326,8 +326,6 @@ func (i *instance) takeEnded() bool {
 	ended := i.w.ended.Take()
 	for _, e := range ended {
 		i.handleAttemptEnd(e)
-		*e = attemptEnd{}
-		attemptEnds.Put(e)
 	}
 	return len(ended) > 0
 }
