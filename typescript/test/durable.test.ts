@@ -43,8 +43,7 @@ test("a misuse fails the task permanently, even if the function catches it", asy
   const cases: [(job: DurableJob<void>) => Promise<unknown>, RegExp][] = [
     [(job) => job.step("a", () => 1).then(() => job.sleep("a", "1s")), /two calls have the name "a"/],
     [(job) => job.step("outer", () => job.step("inner", () => 1)), /the step "outer" calls the step "inner"/],
-    [(job) => Promise.race([job.sleep("a", "1h"), job.receive("b")]), /concurrently; await each, or use select/],
-    [(job) => Promise.race([job.sleep("a", "1h"), job.step("b", () => 1)]), /returned before the sleep "a"/],
+    [(job) => Promise.all([job.sleep("a", "1h"), job.receive("b")]), /concurrently; await each, or use select/],
     [(job) => job.step("a", (): unknown => new Date()), /is an instance of Date/],
     [(job) => job.sleep("a", 5 as never), /must be a duration with a unit/],
     [(job) => job.sleep("a", new Date("never")), /needs a valid Date/],
@@ -59,6 +58,49 @@ test("a misuse fails the task permanently, even if the function catches it", asy
     await assert.rejects(handle.result(), cases[i]?.[1] as RegExp);
     assert.equal((await handle.status()).attempts, 1);
   }
+});
+
+test("a race fails the task before either branch has an effect", async (t) => {
+  const effects: string[] = [];
+  const child = defineTask("racer", { hold: true }, () => 1);
+  const pay = (job: DurableJob<void>) => job.step("pay", () => effects.push("pay"));
+  const results = async (job: DurableJob<void>) => {
+    const children = [await job.submit("a", child, undefined), await job.submit("b", child, undefined)];
+    return children.map((each) => each.result());
+  };
+  const races: ((job: DurableJob<void>) => Promise<unknown>)[] = [
+    (job) => Promise.race([pay(job), sleep(1)]),
+    (job) => Promise.any([sleep(1), pay(job).then(String).finally(() => undefined)]),
+    (job) => Promise.race([job.sleep("a", "1h"), pay(job)]),
+    async (job) => Promise.race(await results(job)),
+    async (job) => Promise.any(await results(job)),
+  ];
+  const tasks = races.map((race) => durable(async (job) => {
+    await race(job).catch(() => undefined);
+    await job.step("next", () => effects.push("next"));
+  }, 3));
+  serve(t, tasks);
+  for (const task of tasks) {
+    await assert.rejects((await cluster.client.submit(task)).result(), /is in a Promise.race or Promise.any.*with select/);
+  }
+  assert.deepEqual(effects, []);
+});
+
+test("branches with several steps, and a race inside a step, are not refused", async (t) => {
+  const task = durable(async (job) => {
+    const race = async (name: string): Promise<number> => {
+      await sleep(1);
+      const first = await job.step(`${name} 1`, () => Promise.race([Promise.resolve(1), new Promise<never>(() => undefined)]));
+      return first + (await Promise.resolve(job.step(`${name} 2`, () => 2)));
+    };
+    const sums = await Promise.all([race("a"), race("b"), job.step("c", () => 3)]);
+    await Promise.allSettled([job.sleep("nap", "1h")]);
+    return [sums, typeof new Error().stack];
+  });
+  serve(t, [task]);
+  const handle = await cluster.client.submit(task);
+  await cluster.skipSleep(handle);
+  assert.deepEqual(await handle.result(), [[3, 3, 3], "string"]);
 });
 
 test("parallel steps finish before a suspension, and in the same order in a replay", async (t) => {

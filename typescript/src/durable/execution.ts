@@ -79,9 +79,14 @@ export class Execution {
     if (step?.execution === this) { // The step could never finish if this call blocked.
       const error = new Error(`the step "${step.name}" calls ${labelOf(key)}; move that call out of the step`);
       this.#halt ??= this.attempt.failure(error, true);
-      return new CallPromise((_, reject) => reject(error));
+      return CallPromise.of((_, reject) => reject(error));
     }
-    const promise = new CallPromise<T>((resolve, reject) => {
+    const refuseRace = (): void => {
+      const remedy = "race children, messages and timers with select, and put any other race or timeout inside a step";
+      const error = new Error(`${labelOf(key)} is in a Promise.race or Promise.any, which a replay cannot repeat; ${remedy}`);
+      this.#halt ??= this.attempt.failure(error, true);
+    };
+    const promise: CallPromise<T> = CallPromise.of<T>((resolve, reject) => {
       // A branch that the function has not awaited continues after a success, which would otherwise hide missing work.
       if (this.#isOver || (this.#returned && this.#returned.outcome !== "done")) return;
       this.#active++;
@@ -100,7 +105,7 @@ export class Execution {
         this.#active--;
         this.#endIfQuiet();
       });
-    });
+    }, refuseRace);
     return promise;
   }
 
