@@ -170,6 +170,35 @@ test("a function can await a failed call late, and can ignore the second failure
   assert.equal(await (await cluster.client.submit(task)).result(), "handled");
 });
 
+test("a compensation follows the steps of the other branches, also in a replay", async (t) => {
+  const soldOut = defineTask("sold-out", {}, () => assert.fail("sold out"));
+  const failures: ((job: DurableJob<void>) => Promise<unknown>)[] = [
+    (job) => job.step("car", () => assert.fail("sold out")),
+    (job) => Promise.all(["car", "boat"].map((name) => job.step(name, () => assert.fail("sold out")))),
+    (job) => job.send("car", "task-2000000000", "book"),
+    async (job) => (await job.submit("car", soldOut, undefined)).result(),
+  ];
+  serve(t, [soldOut]);
+  for (const fail of failures) {
+    const seen: number[] = [];
+    const task = durable(async (job) => {
+      let booked = 0;
+      const book = async (): Promise<void> => {
+        for (; booked < 8; booked++) await job.step(`night ${booked}`, () => undefined);
+      };
+      await Promise.all([fail(job), book()]).catch(() => seen.push(booked));
+      await job.sleep("nap", "1h");
+    });
+    serve(t, [task]);
+    const handle = await cluster.client.submit(task);
+    await eventually(() => seen.length); // The wait for the child is over, so the next suspension is the sleep.
+    await cluster.skipSleep(handle);
+    await handle.result();
+    assert.deepEqual(new Set(seen), new Set([8]));
+    assert.ok(seen.length >= 2);
+  }
+});
+
 test("an attempt that has made progress is not the last", async (t) => {
   const task = durable(async (job) => {
     if (job.attempt === 1) throw new Error("again");

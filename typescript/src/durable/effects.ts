@@ -64,7 +64,9 @@ export function prepareStep(execution: Execution, key: Key, run: (step: Step) =>
     while (!reply || !isFinal(reply)) {
       if (reply?.awaits) await backOff(execution, reply);
       execution.checkLive();
-      reply = await journal.write(key, await tryOnce(previous));
+      const fields = await tryOnce(previous);
+      if (fields.failed) await execution.beforeFailure(key);
+      reply = await journal.write(key, fields);
       previous = reply;
     }
     return reply;
@@ -94,6 +96,7 @@ export function prepareRequest(execution: Execution, key: Key, request: (idempot
       // Only a rejection is an outcome. After any other error, the request may have had an effect.
       if (!(error instanceof ApiError) || error.status === 401 || error.status >= 500) throw error;
       fields = { failed: true, ...describeFailure(error, (text) => attempt.output.mask(text)) };
+      await execution.beforeFailure(key);
     }
     return journal.write(key, fields);
   };

@@ -34,6 +34,10 @@ export class Execution {
   readonly #unfinished = new Set<Key>();
   readonly #suspensions: { reply: wire.JournalReply; at: number }[] = [];
   readonly #failures: { key: Key; promise: { isAwaited: boolean }; error: Error }[] = [];
+  /** The active calls that a failure waits for. Results are not among them, because they queue behind each other. */
+  readonly #working = new Set<Key>();
+  #idle: Promise<void> | undefined;
+  #onIdle: () => void = () => undefined;
   #active = 0;
   #isBlocked = false;
   #returned: Ending | undefined;
@@ -91,6 +95,7 @@ export class Execution {
       if (this.#isOver || (this.#returned && this.#returned.outcome !== "done")) return;
       this.#active++;
       this.#unfinished.add(key);
+      if (key.kind !== "result") this.#working.add(key);
       const settle = (outcome: Settlement<T>): void => {
         this.#unfinished.delete(key);
         if ("value" in outcome) return resolve(outcome.value);
@@ -103,6 +108,7 @@ export class Execution {
       };
       void work().then(settle, block).then(() => {
         this.#active--;
+        this.#stopWorking(key);
         this.#endIfQuiet();
       });
     }, refuseRace);
@@ -112,6 +118,16 @@ export class Execution {
   /** Waits until the function has reacted to the outcomes that are stored so far. */
   async afterDeliveries(): Promise<void> {
     await this.#order.turn(Infinity);
+  }
+
+  /**
+   * Waits until the function's other branches have finished, failed or blocked, so that a compensation cannot overtake
+   * them. A call stores its failure only afterwards, which gives every replay the same order.
+   */
+  async beforeFailure(key: Key): Promise<void> {
+    this.#stopWorking(key);
+    await (this.#idle ??= this.#awaitIdle());
+    this.checkLive();
   }
 
   /** Throws unless the attempt may still start effects and record failures. */
@@ -156,6 +172,19 @@ export class Execution {
     const entry = await perform(loaded?.entry);
     await this.#order.turn(journal.nextPosition());
     return entry;
+  }
+
+  #stopWorking(key: Key): void {
+    this.#working.delete(key);
+    if (this.#working.size === 0) this.#onIdle();
+  }
+
+  async #awaitIdle(): Promise<void> {
+    do {
+      if (this.#working.size > 0) await new Promise<void>((resolve) => (this.#onIdle = resolve));
+      await this.afterDeliveries(); // A branch can react with its next call.
+    } while (this.#working.size > 0);
+    this.#idle = undefined;
   }
 
   #endIfQuiet(): void {

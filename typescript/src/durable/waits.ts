@@ -65,6 +65,7 @@ export class Waits {
       } catch (error) {
         this.execution.checkLive();
         if (!(error instanceof TaskError)) throw error;
+        await this.execution.beforeFailure(key);
         const latest = await connection.latestRun(key.name, signal);
         if (latest === id) return journal.write(key, { failed: true, ...describeFailure(error, (text) => text) });
         id = latest; // The child was resumed before the function saw its failure.
