@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { AsyncLocalStorage } from "node:async_hooks";
 import { once } from "node:events";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -62,6 +63,19 @@ test("failures use retries, unless they are permanent or snoozes", async (t) => 
   await assert.rejects(task.result(), /RangeError: outer/);
   assert.deepEqual(lastAttempts, [false, false, true]);
   assert.match(await task.logs({ stream: "stderr" }), /worker\.test\.js[^]*Caused by: Error: inner/);
+});
+
+test("every job starts in the async context of its worker", async (t) => {
+  const tenant = new AsyncLocalStorage<string>();
+  const report = defineTask("report", {}, (name: string) => {
+    const inherited = tenant.getStore();
+    tenant.enterWith(name);
+    return inherited;
+  });
+  const tasks = await cluster.client.submitMany(report, ["ann", "bob", "cy"]);
+  tenant.run("worker", () => serve(t, [report]));
+  assert.deepEqual(await Promise.all(tasks.map((task) => task.result())), ["worker", "worker", "worker"]);
+  assert.equal(await (await cluster.client.submit(report, "dee")).result(), "worker");
 });
 
 test("progress and logs are live, and secrets are masked", async (t) => {

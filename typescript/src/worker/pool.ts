@@ -1,3 +1,4 @@
+import { AsyncResource } from "node:async_hooks";
 import type { AbortReason } from "../errors.js";
 import type * as wire from "../generated/wire.js";
 import { now } from "../values/durations.js";
@@ -16,6 +17,7 @@ export class Pool {
   lent = 0;
   readonly #queued = new Map<string, { job: wire.Job; received: number }>();
   readonly #running = new Map<string, Attempt>();
+  readonly #workerContext = new AsyncResource("mwqueue.Worker");
   #used = 0; // slots
   #returnTimer: NodeJS.Timeout | undefined;
 
@@ -71,8 +73,13 @@ export class Pool {
       this.#queued.delete(id);
       // A handler that blocks the event loop also blocks the timer, and the job may have been cancelled meanwhile.
       if (now() - received > maxQueueSeconds) this.listener.onReport({ id, outcome: "returned" });
-      else void this.#run(job, received);
+      else this.#inNewContext(() => void this.#run(job, received));
     }
+  }
+
+  /** Calls a function in a copy of the worker's async context, which `AsyncLocalStorage.enterWith` can then change. */
+  #inNewContext(start: () => void): void {
+    this.#workerContext.runInAsyncScope(() => new AsyncResource("mwqueue.Job").runInAsyncScope(start));
   }
 
   async #run(job: wire.Job, received: number): Promise<void> {
