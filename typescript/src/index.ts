@@ -18,10 +18,10 @@ export {
   TaskError,
   UnavailableError,
 } from "./errors.js";
-export type { TaskOptions } from "./generated/options.js";
 export type { WaitOptions } from "./http/abort.js";
 export { type AnyTask, declareTask, defineTask, type Task, type TaskDeclaration } from "./task_definition.js";
 export type { Duration } from "./values/durations.js";
+export type { TaskOptions } from "./values/options.js";
 export type { Job } from "./worker/job.js";
 export type { Logger, WorkerOptions } from "./worker/settings.js";
 export { Worker } from "./worker/worker.js";

@@ -1,8 +1,7 @@
 import type { DurableJob } from "./durable/durable_job.js";
-import type { TaskOptions } from "./generated/options.js";
 import type * as wire from "./generated/wire.js";
 import { encode, type JsonOnly } from "./values/json.js";
-import { checkNames, toFields } from "./values/options.js";
+import { checkNames, type TaskOptions, toFields } from "./values/options.js";
 import { type Schema, validate } from "./values/schema.js";
 import type { Job } from "./worker/job.js";
 

@@ -4,6 +4,7 @@ import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { createServer, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
+import { json } from "node:stream/consumers";
 import { test, type TestContext } from "node:test";
 import { Client, declareTask, defineTask, PermanentError, UnavailableError, Worker } from "mwqueue";
 import { z } from "zod";
@@ -190,6 +191,26 @@ test("a submit outlasts an outage that began before it", async (t) => {
   response.writeHead(503).end();
   await Promise.all(early.map((submit) => assert.rejects(submit, UnavailableError)));
   assert.equal((await late).id, "task-0000000007");
+});
+
+test("a submit merges its maps with the definition's, and replaces its start time", async (t) => {
+  const { server, client } = await startFakeMaster(t);
+  const sent: unknown[] = [];
+  server.on("request", (request, response) => void json(request).then((tasks) => {
+    sent.push(...(tasks as unknown[]));
+    response.end('{"tasks":[{"id":"task-0000000007"}]}');
+  }));
+  const [base, own, both] = [{ a: "1", b: "1" }, { b: "2", c: "2" }, { a: "1", b: "2", c: "2" }];
+  const maps = (map: Record<string, string>) => ({ env: map, labels: map, secrets: map, on: map });
+  const task = declareTask("t", { ...maps(base), need: { stripe: 1 }, delay: "1h", key: "k" });
+  await client.submit(task, undefined, { ...maps(own), need: { tenant: 1 }, at: new Date(0) });
+  await client.submit(task);
+  const fields = (map: object) => ({ handler: "t", key: "k", env: map, label: map, secret: map, on: map });
+  assert.deepEqual(sent, [
+    { ...fields(both), need: { stripe: 1, tenant: 1 }, at: "1970-01-01T00:00:00.000Z" },
+    { ...fields(base), need: { stripe: 1 }, in: "3600.000000s" },
+  ]);
+  await assert.rejects(client.submit(task, undefined, { at: new Date(), delay: "1s" }), /at and delay both/);
 });
 
 test("a submit with keyFor needs no receipt, which a master's crash would leave unresolved", async (t) => {

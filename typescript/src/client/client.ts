@@ -1,11 +1,10 @@
-import type { TaskOptions } from "../generated/options.js";
 import type { WaitOptions } from "../http/abort.js";
 import { attemptLogin, connectionOptionNames, type ConnectionOptions, findLogin } from "../http/login.js";
 import { Transport } from "../http/transport.js";
 import { type Submittable, toRequest } from "../task_definition.js";
 import { type Duration, toSeconds } from "../values/durations.js";
 import type { JsonOnly } from "../values/json.js";
-import { checkNames } from "../values/options.js";
+import { checkNames, type TaskOptions } from "../values/options.js";
 import { Connection } from "./connection.js";
 import { Schedules } from "./schedules.js";
 import { TaskHandle } from "./task_handle.js";
@@ -15,7 +14,7 @@ export interface ClientOptions extends ConnectionOptions {
   retryFor?: Duration | undefined;
 }
 
-/** The options of one submit. They replace the same options of the task's definition. */
+/** The options of one submit. They replace the same options of the task's definition, but maps merge by key. */
 export interface SubmitOptions extends TaskOptions, WaitOptions {}
 
 /** Submits and reads tasks. A client connects on first use, and does not need to be closed. */

@@ -1,11 +1,11 @@
 import { hasCode } from "../errors.js";
-import type { TaskOptions } from "../generated/options.js";
 import type * as wire from "../generated/wire.js";
 import type { WaitOptions } from "../http/abort.js";
 import type { Transport } from "../http/transport.js";
 import { type Submittable, toRequest } from "../task_definition.js";
 import { type Duration, formatSeconds, toSeconds } from "../values/durations.js";
 import type { JsonOnly } from "../values/json.js";
+import type { TaskOptions } from "../values/options.js";
 
 /** When a schedule submits its task. The task options apply to every run. */
 export interface ScheduleOptions extends TaskOptions, WaitOptions {

@@ -1,10 +1,9 @@
 import { PermanentError, ReceiveTimeoutError } from "../errors.js";
-import type { TaskOptions } from "../generated/options.js";
 import type * as wire from "../generated/wire.js";
 import { checkArguments, type Declared, type Submittable, type Task, toRequest } from "../task_definition.js";
 import { type Duration, toSeconds } from "../values/durations.js";
 import { decode, encode, type JsonOnly, textOf } from "../values/json.js";
-import { checkNames } from "../values/options.js";
+import { checkNames, type TaskOptions } from "../values/options.js";
 import type { Attempt, Ending } from "../worker/attempt.js";
 import { Job } from "../worker/job.js";
 import { prepareRequest, prepareStep, type Step, type StepOptions, submitChild } from "./effects.js";

@@ -1,7 +1,15 @@
-import { optionFields, type TaskOptions } from "../generated/options.js";
+import { optionFields, type TaskOptions as GeneratedOptions } from "../generated/options.js";
 import type * as wire from "../generated/wire.js";
 import { formatSeconds, toBackoff, toSeconds } from "./durations.js";
 import { encode } from "./json.js";
+
+/** The options of a task. docs/reference/task-options.md lists them. */
+export interface TaskOptions extends GeneratedOptions {
+  /** A shell command, not a task's name. `mw worker` runs it after the last retry has failed. */
+  onFailure?: string | undefined;
+  /** A shell command, not a task's name. `mw worker` runs it after the task has succeeded. */
+  onSuccess?: string | undefined;
+}
 
 const fromBullMq = new Map([["attempts", "retries"], ["jobId", "key"], ["deduplication", "unique"]]);
 const optionNames = Object.keys(optionFields);
@@ -41,14 +49,23 @@ const conversions = {
   },
 };
 
-/** Converts options to the fields of a task request. They replace the fields of the base. */
+/** Converts options to the fields of a task request. They replace the fields of the base, but maps merge by key. */
 export function toFields(options: TaskOptions, base: wire.TaskRequest): wire.TaskRequest {
   checkNames(options, optionNames);
   const fields: Record<string, unknown> = { ...base };
   if (options.retries === 0) delete fields.backoff; // The master refuses a backoff without retries.
+  if (options.at && options.delay) throw new TypeError("at and delay both set the start time; use only one of them");
+  if (options.at) delete fields.in;
+  if (options.delay) delete fields.at;
   for (const [name, value] of Object.entries(options)) {
     const [field, conversion] = optionFields[name as keyof TaskOptions];
-    if (value !== undefined) fields[field] = conversions[conversion](value, name);
+    if (value === undefined) continue;
+    const [inherited, own] = [fields[field], conversions[conversion](value, name)];
+    fields[field] = isMap(inherited) && isMap(own) ? { ...inherited, ...own } : own;
   }
   return fields;
+}
+
+function isMap(value: unknown): value is object {
+  return typeof value === "object" && value !== null && !Array.isArray(value);
 }
