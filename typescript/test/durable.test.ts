@@ -329,3 +329,12 @@ test("a cancellation stops a running step, and lets the function compensate", as
   await assert.rejects(handle.result(), { state: "cancelled" });
   assert.deepEqual(events, ["undo"]);
 });
+
+test("a step and a task can return Promise.all of functions without a result", async (t) => {
+  const send = (): Promise<void> => Promise.resolve();
+  const task = defineTask("mailing", { durable: true }, async (_: void, job) => {
+    return Promise.all([send(), job.step("mail", () => Promise.all([send(), send()]))]);
+  });
+  serve(t, [task]);
+  assert.deepEqual(await (await cluster.client.submit(task)).result(), [null, [null, null]]);
+});

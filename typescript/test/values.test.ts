@@ -65,6 +65,8 @@ test("arguments and results are typed", async () => {
     defineTask("plain", {}, (_: void, job) => void job.step);
     // @ts-expect-error JSON would change the step's result.
     defineTask("steps", { durable: true }, (_: void, job) => void job.step("now", () => new Date()));
+    // @ts-expect-error The item would become null.
+    defineTask("found", {}, () => [["a"].find(Boolean)]);
     // @ts-expect-error The handler does not return the declared type.
     declareTask<string, number>("length").implement((text) => text);
   }, ConfigError);

@@ -55,7 +55,7 @@ export function prepareStep(execution: Execution, key: Key, run: (step: Step) =>
       execution.checkLive(); // The abort may have caused the error.
       return afterFailure(thrown, previous);
     }
-    return { value: encode(value, `the result of the step "${key.name}": result`) };
+    return { value: encode(value, `the result of the step "${key.name}": result`, { allowsVoidItems: true }) };
   }
 
   return async (loaded) => {

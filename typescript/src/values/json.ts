@@ -1,16 +1,19 @@
 type JsonForm<T> = unknown extends T ? T
   : T extends string | number | boolean | null | undefined | void ? T
   : T extends bigint | symbol | ((...args: never[]) => unknown) ? never
-  : T extends readonly (infer Item)[] ? readonly JsonForm<Item>[]
+  : T extends readonly (infer Item)[] ? readonly ItemForm<Item>[]
   : { [Key in keyof T]: JsonForm<T[Key]> };
+
+/** An array cannot preserve `undefined`. It can have `void` items, which no code reads. */
+type ItemForm<T> = T extends undefined ? never : JsonForm<T>;
 
 /** In an intersection with T, this type causes a type error if JSON would change a value of T. */
 export type JsonOnly<T> = [T] extends [JsonForm<T>] ? unknown : { "mwqueue accepts only plain JSON": never };
 
 /** Returns the JSON text of a value, or "" for undefined. Throws a TypeError if JSON would change the value. */
-export function encode(value: unknown, what: string): string {
+export function encode(value: unknown, what: string, { allowsVoidItems = false } = {}): string {
   if (value === undefined) return "";
-  const fault = findFault(value, []);
+  const fault = findFault(value, [], allowsVoidItems);
   if (fault) {
     throw new TypeError(`${what}${fault.path} is ${fault.kind}, which JSON cannot preserve; convert it to plain JSON`);
   }
@@ -22,7 +25,7 @@ interface Fault {
   kind: string;
 }
 
-function findFault(value: unknown, ancestors: object[]): Fault | undefined {
+function findFault(value: unknown, ancestors: object[], allowsVoidItems: boolean): Fault | undefined {
   if (value === null || typeof value === "string" || typeof value === "boolean") return undefined;
   if (typeof value === "number") return Number.isFinite(value) ? undefined : { path: "", kind: String(value) };
   if (typeof value !== "object") return { path: "", kind: value === undefined ? "undefined" : `a ${typeof value}` };
@@ -33,8 +36,8 @@ function findFault(value: unknown, ancestors: object[]): Fault | undefined {
   ancestors.push(value);
   const isArray = Array.isArray(value);
   for (const [key, item] of isArray ? value.entries() : Object.entries(value)) {
-    if (item === undefined && !isArray) continue; // A missing property reads as undefined too.
-    const fault = findFault(item, ancestors);
+    if (item === undefined && (allowsVoidItems || !isArray)) continue; // A missing property reads as undefined too.
+    const fault = findFault(item, ancestors, allowsVoidItems);
     if (fault) return { path: (isArray ? `[${key}]` : `.${key}`) + fault.path, kind: fault.kind };
   }
   ancestors.pop();
@@ -83,7 +86,7 @@ export function markRoundedIntegers(text: string): string {
 
 /** Reports whether a parsed value has a mark of `markRoundedIntegers`. */
 export function hasRoundedInteger(marked: unknown): boolean {
-  return marked !== undefined && findFault(marked, []) !== undefined;
+  return marked !== undefined && findFault(marked, [], false) !== undefined;
 }
 
 /** Returns the text of a field that the API sends as a string or as `{"base64": …}`. */

@@ -155,7 +155,7 @@ export class Attempt implements EnclosingJob {
 }
 
 function encodeResult(value: unknown): string {
-  const text = encode(value, "result");
+  const text = encode(value, "result", { allowsVoidItems: true });
   if (text.length > maxResultBytes / 8 && Buffer.byteLength(JSON.stringify(text)) > maxResultBytes) {
     throw new RangeError("the result exceeds the limit of 64 MiB; return its location instead");
   }
