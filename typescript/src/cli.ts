@@ -2,6 +2,7 @@
 import { existsSync } from "node:fs";
 import { pathToFileURL } from "node:url";
 import { parseArgs } from "node:util";
+import { jobStorage } from "./client/enclosing_job.js";
 import { ApiError, ConfigError } from "./errors.js";
 import { type AnyTask, Task } from "./task_definition.js";
 import { toError } from "./values/thrown.js";
@@ -38,6 +39,7 @@ export async function main(args: string[]): Promise<number> {
     for (const file of command.files) tasks.push(...(await loadTasks(file)));
     const worker = asUsage(() => new Worker(tasks, command.options));
     if (process.env.npm_lifecycle_event) drainAfterExit(parent, worker);
+    process.on("unhandledRejection", logRejection);
     await worker.run();
     return 0;
   } catch (error) {
@@ -45,6 +47,12 @@ export async function main(args: string[]): Promise<number> {
     console.error("mwqueue:", isExpected ? error.message : error);
     return error instanceof UsageError ? 2 : 1;
   }
+}
+
+/** By default, Node.js would exit, and all other jobs in the process would run again. */
+function logRejection(reason: unknown): void {
+  const job = jobStorage.getStore()?.job;
+  console.error(`mwqueue: unhandled rejection${job ? ` in ${job.handler} (${job.task})` : ""}:`, reason);
 }
 
 /** npx and "npm run" forward SIGTERM only to a shell, which can exit without passing it on. */

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { describe, test, type TestContext } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
-import { blocking, patient, stubborn } from "./programs/tasks.js";
+import { blocking, careless, patient, stubborn } from "./programs/tasks.js";
 import { cluster } from "./support/dev_cluster.js";
 import { Daemon, eventually, packageRoot, scratch } from "./support/processes.js";
 import { startProxy } from "./support/proxy.js";
@@ -64,6 +64,15 @@ describe("a worker process", { concurrency: true }, () => {
     const worker = await startWorker(t, "kill", ["--kill-after=100ms"]);
     await cluster.client.submit(blocking, 100_000, { queue: "kill", timeout: "100ms" });
     assert.equal(await worker.exited, "SIGKILL");
+  });
+
+  test("logs an unhandled rejection, and continues", async (t) => {
+    const worker = await startWorker(t, "careless");
+    const gate = join(scratch, "careless");
+    const task = await cluster.client.submit(careless, gate, { queue: "careless" });
+    await worker.logged(/unhandled rejection in careless \(task-\d+\): Error: analytics is down/);
+    writeFileSync(gate, "");
+    assert.equal(await task.result(), 1);
   });
 
   test("drains after SIGTERM", async (t) => {

@@ -39,3 +39,10 @@ export const patient = defineTask("patient", {}, async (gate: string, job) => {
   await pass(gate, job.signal);
   return job.attempt;
 });
+
+/** Leaves a rejection unhandled, and waits at a gate. */
+export const careless = defineTask("careless", {}, async (gate: string, job) => {
+  void Promise.reject(new Error("analytics is down"));
+  await pass(gate);
+  return job.attempt;
+});
