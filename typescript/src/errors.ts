@@ -1,4 +1,5 @@
 import { type Duration, toSeconds } from "./values/durations.js";
+import { summarize } from "./values/thrown.js";
 
 /** The address, the token or the CA certificate is missing or invalid. */
 export class ConfigError extends Error {
@@ -62,7 +63,7 @@ export class StepError extends Error {
   override readonly name = "StepError";
 
   constructor(readonly step: string, override readonly cause: Error, readonly permanent: boolean) {
-    super(`the step ${JSON.stringify(step)} failed: ${cause.name}: ${cause.message}`);
+    super(`the step ${JSON.stringify(step)} failed: ${summarize(cause)}`);
   }
 }
 

@@ -338,3 +338,23 @@ test("a step and a task can return Promise.all of functions without a result", a
   serve(t, [task]);
   assert.deepEqual(await (await cluster.client.submit(task)).result(), [null, [null, null]]);
 });
+
+test("a failed step keeps the causes of its error", async (t) => {
+  const refused = Object.assign(new Error("connect ECONNREFUSED"), { code: "ECONNREFUSED" });
+  const circular = new Error("é".repeat(5000));
+  circular.cause = circular;
+  const seen: unknown[] = [];
+  const task = durable(async (job) => {
+    await job.step("large", () => Promise.reject(circular)).catch((error: StepError) => seen.push(error.cause.message.length));
+    const failure = new TypeError("fetch failed", { cause: new AggregateError([refused]) });
+    await job.step("get", () => Promise.reject(failure)).catch((error: StepError) => {
+      seen.push(((error.cause.cause as Error).cause as typeof refused).code);
+      throw error;
+    });
+  });
+  serve(t, [task]);
+  const handle = await cluster.client.submit(task);
+  await assert.rejects(handle.result(), /"get" failed: TypeError: fetch failed; caused by Error: connect ECONNREFUSED$/);
+  assert.deepEqual(seen, [1000, "ECONNREFUSED"]);
+  assert.match(await handle.logs({ stream: "stderr" }), /Caused by: Error: connect ECONNREFUSED/);
+});

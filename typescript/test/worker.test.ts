@@ -60,7 +60,7 @@ test("failures use retries, unless they are permanent or snoozes", async (t) => 
     assert.equal((await task.status()).attempts, attempts, how);
   }
   const task = await cluster.client.submit(failing, "error");
-  await assert.rejects(task.result(), /RangeError: outer/);
+  await assert.rejects(task.result(), /RangeError: outer; caused by Error: inner$/);
   assert.deepEqual(lastAttempts, [false, false, true]);
   assert.match(await task.logs({ stream: "stderr" }), /worker\.test\.js[^]*Caused by: Error: inner/);
 });

@@ -9,7 +9,7 @@ import type { Task } from "../task_definition.js";
 import { after, formatSeconds, now } from "../values/durations.js";
 import { encode } from "../values/json.js";
 import { validate } from "../values/schema.js";
-import { summarize, toError } from "../values/thrown.js";
+import { chainOf, summarize } from "../values/thrown.js";
 import type { Heartbeats } from "./heartbeats.js";
 import { Job } from "./job.js";
 import { JobOutput } from "./job_output.js";
@@ -163,8 +163,7 @@ function encodeResult(value: unknown): string {
 }
 
 /** Returns the stack traces of an error and its causes. Other properties often hold credentials, so they are omitted. */
-function stackOf(thrown: unknown, depth = 0): string {
-  const { stack, cause } = toError(thrown);
-  const own = typeof stack === "string" ? stack : summarize(thrown);
-  return cause instanceof Error && depth < 5 ? `${own}\nCaused by: ${stackOf(cause, depth + 1)}` : own;
+function stackOf(thrown: unknown): string {
+  const traces = chainOf(thrown).map(({ stack, name, message }) => (typeof stack === "string" ? stack : `${name}: ${message}`));
+  return traces.join("\nCaused by: ");
 }
