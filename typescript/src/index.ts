@@ -21,6 +21,7 @@ export {
 export type { WaitOptions } from "./http/abort.js";
 export { type AnyTask, declareTask, defineTask, type Task, type TaskDeclaration } from "./task_definition.js";
 export type { Duration } from "./values/durations.js";
+export type { JsonOnly } from "./values/json.js";
 export type { TaskOptions } from "./values/options.js";
 export type { Job } from "./worker/job.js";
 export type { Logger, WorkerOptions } from "./worker/settings.js";

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import {
-  CancelledError, defineTask, type DurableJob, PermanentError, ReceiveTimeoutError, Snooze, StepError, TaskError,
+  CancelledError, defineTask, type DurableJob, type JsonOnly, PermanentError, ReceiveTimeoutError, Snooze, StepError, TaskError,
 } from "mwqueue";
 import { cluster, expireLease, latch, mw, serve } from "./support/dev_cluster.js";
 import { eventually, instanceIn, quiet } from "./support/processes.js";
@@ -14,6 +14,11 @@ let count = 0;
 function durable(handler: (job: DurableJob<void>) => Promise<unknown>, retries = 0) {
   const policy = retries > 0 ? { retries, backoff: "1ms" } : {};
   return defineTask(`function-${++count}`, { durable: true, ...policy }, (_: void, job) => handler(job));
+}
+
+/** A user's generic wrapper. */
+function retried<T>(job: DurableJob<void>, name: string, run: () => T & JsonOnly<Awaited<T>>): Promise<Awaited<T>> {
+  return job.step<T>(name, run, { retries: 3 });
 }
 
 test("no catch or finally sees a suspension, and a step runs once", async (t) => {
@@ -28,6 +33,7 @@ test("no catch or finally sees a suspension, and a step runs once", async (t) =>
       events.push("finally");
     }
     await job.sleep("past", new Date(0));
+    await job.sleep("text", await retried(job, "time", () => Promise.resolve(new Date(0).toISOString())));
     return large.length;
   });
   serve(t, [task]);
@@ -260,7 +266,7 @@ test("children are submitted once, get messages, race, and fail with a TaskError
   const listener = durable((job) => job.receive("go"));
   const failing = defineTask("failing", {}, () => Promise.reject(new Error(`failure ${++failures}`)));
   const parent = durable(async (job) => {
-    const [good, bad] = await Promise.all([job.submit("good", listener, undefined), job.submit("bad", failing, undefined)]);
+    const [good, bad] = await Promise.all([job.submit("good", listener), job.submit("bad", failing)]);
     const { winner } = await job.select("first", { good: { child: good }, bad: { child: bad }, late: { after: "1h" } });
     await job.send("start", good.id, "go", { n: 1 });
     const error = await bad.result().catch((e: unknown) => e instanceof TaskError && e.taskId === bad.id && e.state);
@@ -357,4 +363,23 @@ test("a failed step keeps the causes of its error", async (t) => {
   await assert.rejects(handle.result(), /"get" failed: TypeError: fetch failed; caused by Error: connect ECONNREFUSED$/);
   assert.deepEqual(seen, [1000, "ECONNREFUSED"]);
   assert.match(await handle.logs({ stream: "stderr" }), /Caused by: Error: connect ECONNREFUSED/);
+});
+
+test("after a resume, the original ID sends and cancels, but reads its own run", async (t) => {
+  let isBroken = true;
+  const task = durable(async (job) => {
+    await job.step("check", () => assert.ok(!isBroken));
+    await job.publishState(await job.receive("note"));
+    await job.sleep("nap", "1h");
+  });
+  serve(t, [task]);
+  const original = await cluster.client.submit(task);
+  await assert.rejects(original.result(), { state: "failed" });
+  isBroken = false;
+  const resumed = await original.resume();
+  await original.send("note", "hello");
+  await eventually(async () => (await resumed.publishedState()) === "hello");
+  assert.equal(await original.cancel(), true);
+  await assert.rejects(resumed.result(), { state: "cancelled" });
+  await assert.rejects(original.result(), { state: "failed" });
 });

@@ -124,7 +124,7 @@ export class TaskHandle<Result = unknown> {
     await this.#connect().send(this.id, message, options.signal);
   }
 
-  /** Continues a task that did not succeed, and returns the new task. Completed steps do not run again. */
+  /** Continues a task that did not succeed, and returns the handle of the new run. Completed steps do not run again. */
   async resume({ signal }: WaitOptions = {}): Promise<TaskHandle<Result>> {
     const connection = this.#connect();
     const path = `${taskPath(this.id)}/resume`;

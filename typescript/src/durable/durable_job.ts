@@ -12,6 +12,7 @@ import { Journal, type Key } from "./journal.js";
 import { findWinner, messageOf, type SelectCase, toWireCase, Waits } from "./waits.js";
 
 const noArguments = "undefined"; // The journal cannot store an empty input.
+const isoTime = /^\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)$/;
 
 /** A task that a durable function has submitted. */
 export interface Child<Result> {
@@ -51,11 +52,12 @@ export class DurableJob<Input = unknown> extends Job {
     return this.#execution.call(key, () => prepareStep(this.#execution, key, run, options), valueOf<Awaited<Returned>>);
   };
 
-  /** Suspends the function for a duration, or until a time. */
+  /** Suspends the function for a duration, or until a time: a Date, or an ISO 8601 text with a zone. */
   readonly sleep = (name: string, wait: Duration | Date): Promise<void> => {
     const key: Key = { kind: "sleep", name };
     const prepare = () => {
-      const seconds = wait instanceof Date ? (wait.getTime() - Date.now()) / 1000 : toSeconds(wait, `the sleep "${name}"`);
+      const isTime = wait instanceof Date || isoTime.test(wait);
+      const seconds = isTime ? (new Date(wait).getTime() - Date.now()) / 1000 : toSeconds(wait, `the sleep "${name}"`);
       if (Number.isNaN(seconds)) throw new TypeError(`the sleep "${name}" needs a valid Date`);
       return this.#waits.prepare(key, { seconds: Math.max(0, seconds) });
     };
@@ -98,12 +100,15 @@ export class DurableJob<Input = unknown> extends Job {
   };
 
   /** Submits a child task once. A replay returns the same child. */
-  readonly submit = <ChildInput, Result>(
-    name: string,
-    task: Submittable<ChildInput, Result>,
-    args: NoInfer<ChildInput & JsonOnly<ChildInput>>,
-    options: TaskOptions = {},
-  ): Promise<Child<Result>> => {
+  readonly submit: {
+    <Result>(name: string, task: Submittable<void, Result>): Promise<Child<Result>>;
+    <ChildInput, Result>(
+      name: string,
+      task: Submittable<ChildInput, Result>,
+      args: NoInfer<ChildInput & JsonOnly<ChildInput>>,
+      options?: TaskOptions,
+    ): Promise<Child<Result>>;
+  } = <Result>(name: string, task: unknown, args?: unknown, options: TaskOptions = {}): Promise<Child<Result>> => {
     const key: Key = { kind: "child", name };
     const execution = this.#execution;
     const prepare = () => {
