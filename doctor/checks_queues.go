@@ -46,16 +46,3 @@ func findDrainedWorkers(f *Facts) (found []Finding, known bool) {
 	}
 	return found, len(f.liveWorkers()) > 0
 }
-
-func findBrokenSchedules(f *Facts) (found []Finding, known bool) {
-	for _, s := range f.Queue.Schedules {
-		why := s.Error
-		if s.Err != nil {
-			why = s.Err.Error()
-		}
-		if why != "" && !s.Paused {
-			found = append(found, Finding{About: s.Name, Text: fmt.Sprintf("schedule %s cannot submit tasks: %s", s.Name, why), Do: "mw cron show " + s.Name})
-		}
-	}
-	return found, true
-}

@@ -114,6 +114,9 @@ func collectQueue(ctx context.Context, cfg coordinator.Config) (*Queue, error) {
 	if err := q.collectSecrets(ctx, s); err != nil {
 		return nil, err
 	}
+	if err := q.collectUpstreamWaits(ctx, s, client); err != nil {
+		return nil, err
+	}
 	return q, nil
 }
 

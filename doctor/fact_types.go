@@ -97,6 +97,7 @@ type Queue struct {
 	earlyKey       records.EarlyKeyRelease
 	undelivered    []webhooks.Status
 	waiting        []submit.Task // a sample
+	upstreamWaits  []upstreamWait
 	missingSecrets []secretUse
 	tokens         []auth.Token
 	tokensHidden   bool // this machine's role cannot list tokens

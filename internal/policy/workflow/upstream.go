@@ -2,6 +2,7 @@ package workflow
 
 import (
 	"encoding/json"
+	"fmt"
 	"time"
 
 	"github.com/mwqueue/mw/task"
@@ -46,4 +47,22 @@ func ParseUpstream(data []byte) (u Upstream) {
 func (u Upstream) Encode() []byte {
 	data, _ := json.Marshal(u) // The time precedes a time that was decoded from JSON, so it is valid.
 	return data
+}
+
+// Explain describes the wait. The remedy is the command that repairs the awaited time, or "" if it needs no repair.
+func (u Upstream) Explain() (text, remedy string) {
+	at := u.At.Format(time.RFC3339)
+	text = fmt.Sprintf("waits for the schedule %s to succeed for %s", u.Schedule, at)
+	backfill := fmt.Sprintf("mw cron backfill %s --from %s --to %[2]s", u.Schedule, at)
+	switch u.State {
+	case UpstreamUnfinished:
+		return fmt.Sprintf("%s: its run %s has not finished", text, u.Run.Short()), ""
+	case UpstreamFailed:
+		return fmt.Sprintf("%s: its run %s has failed", text, u.Run.Short()), "mw resume " + u.Run.Short()
+	case UpstreamMissing:
+		return text + ": that time has no successful run", backfill
+	case UpstreamUnknown:
+		return text + ": the outcome of that time has left the history", backfill + " --all"
+	}
+	return "", ""
 }
