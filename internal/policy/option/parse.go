@@ -79,6 +79,9 @@ func (p *parser) apply(value any) error {
 	if o.Is(Version2) && p.spec.Version < 2 {
 		return p.errorf("--%s is only for workflows of version 2", o.Name)
 	}
+	if p.spec.Version >= 2 && slices.Contains(o.Requires, "retries") && p.turnsRetriesOff() {
+		return nil // A step cannot remove a backoff that it has from the defaults.
+	}
 	if len(o.Requires) > 0 && value != "" && !slices.ContainsFunc(o.Requires, p.isOn) {
 		switch p.Unmet(o.Name) {
 		case Refuse:
@@ -95,6 +98,11 @@ func (p *parser) apply(value any) error {
 	}
 	p.store(value)
 	return nil
+}
+
+// turnsRetriesOff reports whether the options explicitly ask for no retries.
+func (p *parser) turnsRetriesOff() bool {
+	return p.has("retries") && !p.isOn("retries") || p.isOn("at-most-once")
 }
 
 // store sets the current option's field.
