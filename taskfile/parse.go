@@ -177,7 +177,10 @@ func (r *parser) file(root *yaml.Node) (*File, error) {
 		}
 		file.Tasks = append(file.Tasks, t)
 	}
-	return file, r.resolveDependencies(file)
+	if err := r.resolveDependencies(file); err != nil || r.version < 2 {
+		return file, err
+	}
+	return file, r.resolveInheritance(file.Tasks, defaults.values[inheritField])
 }
 
 // topLevelValue parses a field that applies to the whole workflow.

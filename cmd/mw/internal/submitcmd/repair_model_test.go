@@ -97,6 +97,7 @@ func (m *repairModel) generate() {
 		"unlock":   fields{"run": line("unlock", "locked"), "finally": true, "after": "lock"},
 	}
 	if m.isVersion2() { // A resume reuses "mid", so "tail" needs another way to wait for the new lock.
+		tasks["lock"] = fields{"run": "touch lock.key && " + line("lock", "free"), "outputs": "lock.key"}
 		tasks["tail"] = fields{"run": line("tail", "locked", "mid"), "after": "mid"}
 		tasks["unlock"] = fields{"run": line("unlock", "locked"), "finally": true, "undoes": []string{"lock", "parts"}}
 	}
