@@ -34,8 +34,8 @@ func PrepareVersion2(spec task.Spec, defaults HookDefaults) (task.Spec, error) {
 		step.Spec = withSecrets(step.Spec, spec.Secrets, spec.OptionalSecrets...)
 		step.Spec.DelayAfter, step.Spec.Delay = step.Spec.Delay, 0
 		err := cmp.Or(
-			chooseInterpreter(&step.Spec), completeHooks(&step.Spec, defaults), chooseItemFormat(step, plan),
-			linkCleanup(step, plan, index), checkVariables(step.Spec, spec.Workflow.Params))
+			chooseInterpreter(&step.Spec), checkReferences(&step.Spec), completeHooks(&step.Spec, defaults),
+			chooseItemFormat(step, plan), linkCleanup(step, plan, index), checkVariables(step.Spec, spec.Workflow.Params))
 		if err != nil {
 			return spec, fmt.Errorf("step %.60s: %w", step.Name, err)
 		}
@@ -81,7 +81,7 @@ func completeHooks(s *task.Spec, defaults HookDefaults) error {
 		if h.Handler == "" {
 			h.Dir = defaults.Dir
 		}
-		if err := chooseInterpreter(&h); err != nil {
+		if err := cmp.Or(chooseInterpreter(&h), checkReferences(&h)); err != nil {
 			return fmt.Errorf("hook: %w", err)
 		}
 		*hook = &h

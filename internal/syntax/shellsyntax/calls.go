@@ -29,3 +29,21 @@ func Calls(line string) (calls [][]string) {
 	})
 	return calls
 }
+
+// SubstitutedCommands returns each command that bash runs as $(NAME), without arguments. It returns nil if the script
+// does not parse.
+func SubstitutedCommands(script string) (names []string) {
+	file, err := parse(standIns.Replace(script), syntax.LangBash)
+	if err != nil {
+		return nil
+	}
+	syntax.Walk(file, func(node syntax.Node) bool {
+		if s, ok := node.(*syntax.CmdSubst); ok && len(s.Stmts) == 1 {
+			if call, ok := s.Stmts[0].Cmd.(*syntax.CallExpr); ok && len(call.Args) == 1 {
+				names = append(names, call.Args[0].Lit())
+			}
+		}
+		return true
+	})
+	return names
+}

@@ -48,6 +48,68 @@ func TestVersion2RefusesWhatIsUnclear(t *testing.T) {
 	}
 }
 
+func TestVersion2RefusesReferencesThatTheShellWouldRun(t *testing.T) {
+	for command, variable := range map[string]string{
+		`rm -rf "exports/$(mw.params.day)"`:           "${day}",
+		`echo $(basename ${A:-$(mw.item)})`:           "${MW_ITEM}",
+		"cat <<END\n$(mw.item.first-name)\nEND":       "${MW_FIELD_first_name}",
+		"#!/bin/sh\necho $(mw.item)":                  "${MW_ITEM}",
+		"#!/usr/bin/env -S A=b bash -u\n: $(mw.item)": "${MW_ITEM}",
+
+		`ls # $(mw.item)`:                            "",
+		`echo '$(mw.item)' "\$(mw.item)" $(mw.sh)`:   "",
+		"cat <<'END'\n$(mw.item)\nEND":               "",
+		`echo $(mw.item) "`:                          "",
+		"#!/usr/bin/env perl\nprint \"$(mw.item)\";": "",
+	} {
+		for _, file := range []fields{
+			{"tasks": fields{"a": command}},
+			{"tasks": fields{"a": fields{"run": "ls", "on-success": command}}},
+			{"tasks": fields{"a": "ls"}, "on-failure": command},
+		} {
+			file["version"] = 2
+			w, err := workflowOf(t, string(must(json.Marshal(file))))
+			switch {
+			case variable != "":
+				if err == nil || !strings.Contains(err.Error(), "write "+variable) {
+					t.Errorf("%v: got %v, want an error with %s", file, err, variable)
+				}
+			case err != nil:
+				t.Errorf("%v: %v", file, err)
+			case !strings.Contains(string(must(json.Marshal(w.spec))), string(must(json.Marshal(command)))):
+				t.Errorf("%v: the command has changed", file)
+			}
+		}
+	}
+}
+
+func TestVersion2InheritsOnlyWhereFilesCanArrive(t *testing.T) {
+	const start = "version: 2\ntasks:\n  plain: ls\n  files: {run: ls, outputs: x}\n  call: {handler: h}\n"
+	for step, canReceive := range map[string]bool{
+		"after: plain": false, "each-from: plain": false, "after: call": false,
+		"after: [plain, files]": true, "after: [plain, key=k]": true, "finally: true": true,
+	} {
+		_, err := workflowOf(t, start+"  last: {run: ls, inherit-files: true, "+step+"}")
+		if (err == nil) != canReceive || err != nil && !strings.Contains(err.Error(), "no dependency has outputs") {
+			t.Errorf("%s: got %v", step, err)
+		}
+		w := must(workflowOf(t, start+"  last: {run: ls, "+step+"}\ndefaults: {inherit-files: true}"))
+		if in := w.spec.Workflow.Plan[3].Spec.Inputs; (in != nil && in.Inherit) != canReceive {
+			t.Errorf("%s: the default results in %+v", step, in)
+		}
+	}
+}
+
+func TestVersion2StepCanTurnRetriesOff(t *testing.T) {
+	for _, off := range []string{"retries: 0", "retries: $(mw.params.n)", "at-most-once: true"} {
+		text := "params: {n: 0}\ndefaults: {retries: 2, backoff: 1s, fail-on: 3}\ntasks: {a: ls, b: {run: ls, " + off + "}}"
+		plan := must(workflowOf(t, "version: 2\n"+text)).spec.Workflow.Plan
+		if a, b := plan[0].Spec, plan[1].Spec; a.Retries != 2 || a.Backoff.First == 0 || b.Retries != 0 {
+			t.Errorf("%s: the steps are %s and %s", off, a.Encode(), b.Encode())
+		}
+	}
+}
+
 // The parser and the schema accept the same keys in each version.
 func TestKeysBelongToTheirVersion(t *testing.T) {
 	compiler := jsonschema.NewCompiler()
@@ -101,7 +163,7 @@ name: n-$(mw.params.p)
 params: {p: $$(mw.item)}
 defaults: {queue: night, dir: /srv}
 optional-secret: [A]
-on-failure: echo $(mw.item)
+on-failure: echo '$(mw.item)'
 tasks:
   a: {run: ls, queue: day, in: 1s, on-success: ls}
   b: {each-from: {step: a, format: jsonl}, run: [echo, $(mw.item.x), $(mw.params.p)]}
