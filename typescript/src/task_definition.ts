@@ -1,6 +1,6 @@
 import type { DurableJob } from "./durable/durable_job.js";
 import type * as wire from "./generated/wire.js";
-import { encode, type JsonOnly } from "./values/json.js";
+import { decode, encode, type JsonOnly } from "./values/json.js";
 import { checkNames, type TaskOptions, toFields } from "./values/options.js";
 import { type Schema, validate } from "./values/schema.js";
 import type { Job } from "./worker/job.js";
@@ -8,30 +8,30 @@ import type { Job } from "./worker/job.js";
 type JobOf<Input, Durable extends boolean> = Durable extends true ? DurableJob<Input> : Job;
 
 /** The options of a declaration. They are the defaults of every submit. */
-export interface DeclarationOptions<Input> extends TaskOptions {
-  /** Validates the arguments at the submit, and again in the worker. It must not add or change a value. */
-  schema?: Schema<Input>;
+export interface DeclarationOptions<Input, Args> extends TaskOptions {
+  /** Validates the arguments at the submit, and again in the worker. The handler receives its output. */
+  schema?: Schema<Input, Args>;
 }
 
-/** A task's name, options and types. */
-export class TaskDeclaration<in out Input, out Result> {
+/** A task's name, options and types. `Input` is what a client submits, and `Args` is what the handler receives. */
+export class TaskDeclaration<in out Input, out Result, Args = Input> {
   /** This property exists only for the type checker. */
   declare readonly types?: { input: Input; result: Result };
 
   /** @internal */
   readonly fields: wire.TaskRequest;
   /** @internal */
-  readonly schema: Schema<unknown> | undefined;
+  readonly schema: Schema<unknown, unknown> | undefined;
 
   /** @internal */
-  constructor(readonly name: string, fields: wire.TaskRequest, schema: Schema<unknown> | undefined) {
+  constructor(readonly name: string, fields: wire.TaskRequest, schema: Schema<unknown, unknown> | undefined) {
     this.fields = fields;
     this.schema = schema;
   }
 
   /** Returns the task with its handler, for a worker. */
   implement<Durable extends boolean = false>(
-    handler: (args: Input, job: JobOf<Input, Durable>) => Result | Promise<Result>,
+    handler: (args: Args, job: JobOf<Input, Durable>) => Result | Promise<Result>,
     options: { durable?: Durable } = {},
   ): Task<Input, Result> {
     checkNames(options, ["durable"]);
@@ -43,7 +43,7 @@ export class TaskDeclaration<in out Input, out Result> {
 type Handler = (args: unknown, job: Job) => unknown;
 
 /** A declaration with its handler. */
-export class Task<Input, Result> extends TaskDeclaration<Input, Result> {
+export class Task<Input, Result> extends TaskDeclaration<Input, Result, unknown> {
   /** @internal */
   readonly handler: Handler;
   /** Whether the handler is a durable function. */
@@ -73,10 +73,10 @@ export interface AnyTask {
 export type Declared = Pick<TaskDeclaration<unknown, unknown>, "name" | "fields" | "schema">;
 
 /** Declares a task without its code. The handler can be in another module, or in another language. */
-export function declareTask<Input = void, Result = void>(
+export function declareTask<Input = void, Result = void, Args = Input>(
   name: string,
-  options: DeclarationOptions<Input> = {},
-): TaskDeclaration<Input, Result> {
+  options: DeclarationOptions<Input, Args> = {},
+): TaskDeclaration<Input, Result, Args> {
   if (typeof name !== "string" || name === "") throw new TypeError("a task's name must be a string that is not empty");
   const { schema, ...rest } = options;
   if (schema !== undefined && !("~standard" in Object(schema))) {
@@ -86,21 +86,20 @@ export function declareTask<Input = void, Result = void>(
 }
 
 /** Defines a task with its handler. */
-export function defineTask<Input = void, Returned = void, Durable extends boolean = false>(
+export function defineTask<Args = void, Returned = void, Input = Args, Durable extends boolean = false>(
   name: string,
-  options: DeclarationOptions<Input> & { durable?: Durable },
-  handler: (args: Input, job: JobOf<Input, Durable>) => Returned & JsonOnly<Awaited<Returned>>,
+  options: DeclarationOptions<Input, Args> & { durable?: Durable },
+  handler: (args: Args, job: JobOf<Input, Durable>) => Returned & JsonOnly<Awaited<Returned>>,
 ): Task<Input, Awaited<Returned>> {
   const { durable, ...rest } = options;
-  return declareTask<Input, Awaited<Returned>>(name, rest).implement(handler as never, { durable });
+  return declareTask<Input, Awaited<Returned>, Args>(name, rest).implement(handler as never, { durable });
 }
 
 /** @internal Returns a copy of arguments that are plain JSON and match the task's schema. */
 export async function checkArguments(task: Declared, args: unknown): Promise<unknown> {
   const text = encode(args, "args");
-  const copy: unknown = text === "" ? undefined : JSON.parse(text);
-  if (task.schema) await validate(task.schema, copy, task.name);
-  return copy;
+  await validate(task, decode(text, "args"));
+  return text === "" ? undefined : JSON.parse(text);
 }
 
 /** @internal Returns the request that submits a task. */

@@ -26,18 +26,20 @@ test("values arrive unchanged", async (t) => {
 });
 
 test("a declaration submits a task that another module implements, with a schema on both sides", async (t) => {
-  const year = declareTask<{ date: string }, number>("year", {
+  const year = declareTask<{ date: string }, number, { date: Date }>("year", {
     retries: 5,
-    schema: z.object({ date: z.string().trim() }),
+    schema: z.object({ date: z.string().transform((text) => new Date(text)) }),
   });
-  serve(t, [year.implement(({ date }) => new Date(date).getUTCFullYear())]);
+  serve(t, [year.implement(({ date }) => date.getUTCFullYear())]);
   assert.equal(await (await cluster.client.submit(year, { date: "2020-02-02" })).result(), 2020);
 
   const invalid = await cluster.client.submit(declareTask<number>("year", { retries: 5 }), 7);
   await assert.rejects(invalid.result(), /invalid arguments for year/);
   assert.equal((await invalid.status()).attempts, 1);
-  const changed = await cluster.client.submit(declareTask<unknown>("year"), { date: " 2020" });
-  await assert.rejects(changed.result(), /the schema of year changes args\.date/);
+
+  const plan = declareTask("plan", { schema: z.number().transform((dollars) => dollars * 100) });
+  serve(t, [plan.implement(() => undefined, { durable: true })]);
+  await assert.rejects((await cluster.client.submit(plan, 5)).result(), /durable function plan changes args/);
 });
 
 test("other languages call a task, and a task calls them", async (t) => {

@@ -77,16 +77,15 @@ test("a schema is checked at the submit", async () => {
   await assert.rejects(client.submit(greet, { to: ["nobody"] }), /invalid arguments for greet: args\.to\.0: /);
 });
 
-test("a schema can strip properties, but cannot add or change a value", async () => {
-  const order = declareTask("order", { schema: z.object({ id: z.string().default(() => String(Math.random())) }) });
-  // @ts-expect-error The submit must supply the value.
-  await assert.rejects(client.submit(order, {}), /the schema of order changes args\.id, but may only validate/);
-  const plan = declareTask("plan", { schema: z.array(z.object({ cents: z.number().transform((n) => n * 100) })) });
+test("a durable function's schema can strip properties, but cannot add or change a value", async () => {
+  const durable = (schema: z.ZodType) => defineTask("order", { durable: true, schema }, () => 1);
+  const order = durable(z.object({ id: z.string().default(() => String(Math.random())) }));
+  await assert.rejects(client.submit(order, {}), /durable function order changes args\.id, but may only validate/);
+  const plan = durable(z.array(z.object({ cents: z.number().transform((n) => n * 100) })));
   await assert.rejects(client.submit(plan, [{ cents: 5 }]), /changes args\.0\.cents/);
-  const filtered = declareTask("filtered", { schema: z.array(z.number()).transform((all) => all.filter(Boolean)) });
+  const filtered = durable(z.array(z.number()).transform((all) => all.filter(Boolean)));
   await assert.rejects(client.submit(filtered, [1, 0]), /changes args,/);
-  const wider = { id: "a", note: "unknown" };
-  await assert.rejects(client.submit(order, wider), ConfigError);
+  await assert.rejects(client.submit(order, { id: "a", note: "unknown" }), ConfigError);
 });
 
 test("invalid options are refused with the remedy", async () => {

@@ -6,27 +6,32 @@ interface Issue {
 type Validation<Output> = { readonly value: Output; readonly issues?: undefined } | { readonly issues: readonly Issue[] };
 
 /** A validator that implements Standard Schema, as those of Zod, Valibot and ArkType do. */
-export interface Schema<Output> {
+export interface Schema<Input, Output> {
   readonly "~standard": {
     readonly validate: (value: unknown) => Validation<Output> | Promise<Validation<Output>>;
-    readonly types?: { readonly output: Output } | undefined;
+    readonly types?: { readonly input: Input; readonly output: Output } | undefined;
   };
 }
 
-/**
- * Returns a task's arguments without the properties that the schema strips, or throws a TypeError. A schema runs at
- * the submit and in every attempt, so it must not add or change a value.
- */
-export async function validate(schema: Schema<unknown>, args: unknown, task: string): Promise<unknown> {
-  const validation = await schema["~standard"].validate(structuredClone(args));
+interface Validated {
+  readonly name: string;
+  readonly schema: Schema<unknown, unknown> | undefined;
+  readonly durable?: boolean;
+}
+
+/** Returns the schema's output for a task's arguments, or throws a TypeError. */
+export async function validate({ name, schema, durable }: Validated, args: unknown): Promise<unknown> {
+  if (!schema) return args;
+  const validation = await schema["~standard"].validate(durable ? structuredClone(args) : args);
   if (validation.issues) {
     const issues = validation.issues.slice(0, 10).map(describeIssue);
-    throw new TypeError(`invalid arguments for ${task}: ${issues.join("; ")}`, { cause: validation.issues });
+    throw new TypeError(`invalid arguments for ${name}: ${issues.join("; ")}`, { cause: validation.issues });
   }
-  const changed = findChange(args, validation.value, "args");
+  // Every replay would generate a default again, and continueAsNew would repeat a transform.
+  const changed = durable ? findChange(args, validation.value, "args") : undefined;
   if (changed === undefined) return validation.value;
   const remedy = "apply defaults and transforms before the submit, or in the handler";
-  throw new TypeError(`the schema of ${task} changes ${changed}, but may only validate; ${remedy}`);
+  throw new TypeError(`the schema of the durable function ${name} changes ${changed}, but may only validate; ${remedy}`);
 }
 
 function describeIssue({ message, path = [] }: Issue): string {

@@ -132,7 +132,7 @@ export class Attempt implements EnclosingJob {
   async callHandler(task: Task<unknown, unknown>, payload: unknown, job: Job): Promise<Ending> {
     let isInHandler = false; // A retry cannot fix invalid arguments or an invalid result.
     try {
-      const args = task.schema ? await validate(task.schema, payload, task.name) : payload;
+      const args = await validate(task, payload);
       isInHandler = true;
       const value = await task.handler(args, job);
       isInHandler = false;
