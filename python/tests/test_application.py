@@ -5,10 +5,10 @@ from datetime import UTC, datetime, timedelta
 
 import application_tasks as t
 import pytest
-from support import PATIENCE, eventually
+from support import PATIENCE, eventually, run
 
 import mwqueue as mw
-from mwqueue.testing import Worker, skip_sleep
+from mwqueue.testing import Worker, find_mw, skip_sleep
 
 WITHOUT_REUSE = {"MW_PYTHON_REUSE_CHILDREN": "false"}
 
@@ -90,10 +90,10 @@ def test_arrays_and_workflows(client):
 
 def test_listings_show_only_the_arguments(mw_client, queue):
     export = t.export.options(queue=queue)
-    call, array = export.submit(failures=1), export.map([2])
-    assert call.status().details["command"] == '(handler application_tasks.export) {"failures":1}'
-    assert mw_client.request("GET", f"/v1/tasks/{array.id}/elements")["elements"][0]["value"] == "2"
-    assert call.cancel() and array.cancel()
+    call = export.submit(failures=1)
+    assert '(handler application_tasks.export) {"failures":1}\n' in run(find_mw(), "ps", "--queue", queue)
+    assert "$has_results" in call.status().details["command"]  # JSON has the whole payload, as in 1.3.0.
+    assert call.cancel()
 
 
 def test_an_unknown_task(client):
