@@ -22,7 +22,7 @@ TEST := $(GO) test -exec 'env -u GOGC -u GOMEMLIMIT' -vet=off -p 5 -parallel 4 -
 matching = $$(go list -f '{{.Dir}}' $(PKG) | while read -r dir; do \
   grep -hE '$1' "$$dir"/*.go | grep -qvE '$(or $2,^$$)' && echo "$$(cat "$$dir"/*.go | wc -l) $$dir"; done | sort -rn | sed 's/^ *[0-9]* //')
 
-.PHONY: help build install uninstall demo test long race test-python test-typescript interop lint lint-js vulncheck fuzz docs dist dist-test
+.PHONY: help build install uninstall demo test long race test-python test-typescript interop modules lint lint-js vulncheck fuzz docs dist dist-test
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
@@ -55,17 +55,22 @@ test-typescript: build ## lint, type-check and test the Node.js package; needs n
 	typescript/test.sh $(FLAGS)
 
 interop: build ## run TestInterop…, which install other programs and need root; e.g. AREA='Browser|Bed' or SKIP=Solr
-	MW_INTEROP=1 $(TEST) -count=1 -run '^TestInterop.*($(AREA))' -skip '$(SKIP)' $(call matching,^func TestInterop\w*($(AREA)))
+	MW_INTEROP=1 $(TEST) -timeout 90m -count=1 -run '^TestInterop.*($(AREA))' -skip '$(SKIP)' $(call matching,^func TestInterop\w*($(AREA)))
+
+# These modules have their own go.mod.
+MODULES := compat/program internal/testing/outboxtest/databases bench/peers
+
+modules: ## check go.mod, and download the Go modules that the linters need
+	go mod tidy -diff
+	set -e; for module in $(MODULES); do go -C $$module list -deps -test ./... > /dev/null; done
 
 lint: export GOGC := 400
-lint: ## run gofmt, vet, staticcheck and go mod tidy
+lint: modules ## run gofmt, vet, staticcheck and go mod tidy
 	@out=$$(gofmt -l .); [ -z "$$out" ] || { echo "run gofmt on: $$out"; exit 1; }
 	go vet ./...
-	cd compat/program && go vet ./...
-	cd internal/testing/outboxtest/databases && go vet ./...
-	cd bench/peers && go vet ./... && go test -vet=off ./...
+	set -e; for module in $(MODULES); do go -C $$module vet ./...; done
+	go -C bench/peers test -vet=off ./...
 	go tool staticcheck ./...
-	go mod tidy -diff
 
 lint-js: ## lint and type-check the JavaScript; needs npm, and installs its tools
 	internal/testing/jscheck/check.sh
