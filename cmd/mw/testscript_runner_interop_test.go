@@ -28,8 +28,12 @@ import (
 const apacheVariable = "MW_TEST_APACHE"
 
 // notOnApache lists the single-server scripts that cannot run on a shared Apache ZooKeeper, because
-// they stop their server or need it exclusively, need the blob store of "mw dev", or need a worker without credentials.
-var notOnApache = []string{"chroot.txt", "inputs_artifacts.txt", "lock.txt", "submit_sigterm.txt", "worker_without_credentials.txt", "zk.txt"}
+// they stop their server or need it exclusively, need the blob store or the token of "mw dev", or need a worker
+// without credentials.
+var notOnApache = []string{
+	"chroot.txt", "cron_apply.txt", "each_transfer.txt", "inputs_artifacts.txt", "lock.txt", "submit_sigterm.txt",
+	"worker_without_credentials.txt", "workflow_version2.txt", "zk.txt",
+}
 
 // filesVariable names the directory that holds one access file per role for these scripts.
 const filesVariable = "MW_TEST_ACCESS_FILES"

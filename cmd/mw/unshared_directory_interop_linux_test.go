@@ -18,8 +18,8 @@ warnings() { want=$1; shift; out=$(mw --connect-timeout 1m "$@" 2>&1); test "$(g
 cd shared
 warnings 0 each --on box=2 touch ::: a b
 cd ../own
-warnings 2 each --on box=2 touch ::: a b c
-grep 'on box2: 3$' <<<"$out"
+warnings 1 each --on box=2 touch ::: a b c
+grep 'directory on box2' <<<"$out"
 warnings 0 each --on box=2 --dir $PWD touch ::: a
 warnings 1 submit --on box=2 --here true
 warnings 1 submit --on box=2 --here - <<<$'true\ntrue'
