@@ -40,9 +40,9 @@ var solrConfigSet = map[string]string{
 </schema>`,
 }
 
-func startSolr(t *testing.T, name, servers string) solr {
+func startSolr(t *testing.T, script, name, servers string) solr {
 	t.Helper()
-	script, dir := testenv.Solr(t), t.TempDir()
+	dir := t.TempDir()
 	addr, err := mwtest.HoldAddress() // the JVM binds the port only after several seconds
 	if err != nil {
 		t.Fatal(err)
@@ -52,6 +52,7 @@ func startSolr(t *testing.T, name, servers string) solr {
 SOLR_JAVA_HOME=%[1]s/..
 SOLR_HOME=%[2]s SOLR_LOGS_DIR=%[2]s/logs SOLR_PID_DIR=%[2]s TMPDIR=%[2]s
 SOLR_HOST_BIND=127.0.0.1 SOLR_HOST_ADVERTISE=127.0.0.1 SOLR_PORT_LISTEN=%[3]s STOP_PORT=-1
+SOLR_JETTY_HOST=127.0.0.1 SOLR_HOST=127.0.0.1 SOLR_PORT=%[3]s # the names in Solr 9
 SOLR_SECURITY_MANAGER_ENABLED=false SOLR_ULIMIT_CHECKS=false
 GC_TUNE="-XX:+UseSerialGC -XX:TieredStopAtLevel=1"
 SOLR_OPTS="-Dsolr.metrics.jvm.enabled=false"
@@ -135,12 +136,12 @@ func uploadSolrConfigSet(t *testing.T, servers string) {
 	}
 }
 
-func TestInteropSolrCloud(t *testing.T) {
-	reference.Interop(t)
-	t.Parallel()
-	service := startEnsemble(t, "--words", "srvr,ruok,mntr,conf")
+// startSolrCloud starts an ensemble and two nodes, which replicate one document. Node a leads the shard.
+func startSolrCloud(t *testing.T, script string) (service *mwtest.Cluster, a, b solr) {
+	t.Helper()
+	service = startEnsemble(t, "--words", "srvr,ruok,mntr,conf")
 	uploadSolrConfigSet(t, service.Servers())
-	a, b := startSolr(t, "a", service.Servers()), startSolr(t, "b", service.Servers())
+	a, b = startSolr(t, script, "a", service.Servers()), startSolr(t, script, "b", service.Servers())
 	a.awaitZooKeeperStatus()
 	b.awaitZooKeeperStatus()
 	a.manage("action=CREATE&name=pages&numShards=1&collection.configName=pages&createNodeSet=" + a.node)
@@ -148,6 +149,30 @@ func TestInteropSolrCloud(t *testing.T) {
 	a.manage("action=ADDREPLICA&collection=pages&shard=shard1&node=" + b.node)
 	b.awaitDocuments(1)
 	b.awaitReplicas()
+	return service, a, b
+}
+
+func TestInteropSolrCloud(t *testing.T) {
+	reference.Interop(t)
+	t.Parallel()
+	_, a, b := startSolrCloud(t, testenv.Solr(t))
+
+	a.kill() // b becomes the shard's leader when the session expires
+	b.add("news")
+	b.awaitDocuments(2)
+
+	log, err := os.ReadFile(filepath.Join(b.dir, "b.log"))
+	if text := string(log); err != nil || !strings.Contains(text, "EnsembleTracker") || strings.Contains(text, "ConfigException") {
+		t.Errorf("Curator did not accept /zookeeper/config: %v\n%s", err, log)
+	}
+}
+
+// This test uses Solr 9. Solr 10.0 repeats its elections after every reconnect, and can get stuck in them on Apache
+// ZooKeeper too (SOLR-18298, SOLR-18301).
+func TestInteropSolrCloudSurvivesServerFailures(t *testing.T) {
+	reference.Interop(t)
+	t.Parallel()
+	service, a, b := startSolrCloud(t, testenv.Conda(t, "solr-9.10.1", "solr", "apache-solr=9.10.1", "openjdk=21"))
 
 	for i, m := range service.Members() {
 		if err := m.Kill(); err != nil {
@@ -166,11 +191,6 @@ func TestInteropSolrCloud(t *testing.T) {
 	a.kill() // b becomes the shard's leader when the session expires
 	b.add("news")
 	b.awaitDocuments(5)
-
-	log, err := os.ReadFile(filepath.Join(b.dir, "b.log"))
-	if text := string(log); err != nil || !strings.Contains(text, "EnsembleTracker") || strings.Contains(text, "ConfigException") {
-		t.Errorf("Curator did not accept /zookeeper/config: %v\n%s", err, log)
-	}
 }
 
 // manage runs a command of the Collections API. The command is asynchronous, so a slow machine causes no timeout.
