@@ -18,7 +18,7 @@ type ClientConfig struct {
 	URL string
 
 	// Token authenticates the requests to URL. Default: the environment variable MW_TOKEN, then the token that
-	// "mw login" has stored for the URL. If Token is empty, the client's workers prefer MW_WORKER_TOKEN.
+	// "mw login" has stored for the URL. If the default token cannot run workers, they use MW_WORKER_TOKEN.
 	Token string
 
 	// Servers lists some or all coordination servers, as "host:port,host:port". An optional path at

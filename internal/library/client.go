@@ -112,7 +112,7 @@ type Client struct {
 	// These fields describe the connection of the client's workers.
 	coordinator coordinator.Config
 	isRemote    bool
-	workerToken string // set if remote workers have another token than the client
+	workerToken string // MW_WORKER_TOKEN, if it differs from the client's token
 	workerErr   error
 	cluster     string // matches the credentials of the workers' attempts
 

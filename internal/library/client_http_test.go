@@ -268,3 +268,15 @@ func TestServiceSubmitsAndWorksWithTwoTokens(t *testing.T) {
 	c.expect("2 <nil>")(submitted.Wait(ctx))
 	c.expect("true paid")(orPanic(submitted.PublishedState(ctx, &state)), state)
 }
+
+func TestWorkerIgnoresTheWorkerTokenOfAnotherProgram(t *testing.T) {
+	c, mux := newAPICluster(t), mw.NewMux()
+	t.Setenv("MW_TOKEN", c.token("workers", auth.Worker))
+	t.Setenv("MW_WORKER_TOKEN", "the-token-of-another-cluster")
+	double := mw.Define[int, int]("double")
+	double.Handle(mux, func(_ context.Context, n int) (int, error) { return 2 * n, nil })
+	client := c.open(mw.ClientConfig{URL: c.url})
+	client.Close() // A worker has its own connections.
+	c.work(client, mux)
+	c.expect("6 <nil>")(orPanic(double.Submit(ctx, c.login("shop", auth.User), 3)).Wait(ctx))
+}

@@ -17,6 +17,7 @@ import (
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/launch/parent"
 	"github.com/mwqueue/mw/internal/policy/warning"
+	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker"
@@ -35,8 +36,15 @@ func (c *Client) runRemote(ctx context.Context, cfg worker.Config, handlers map[
 			return fmt.Errorf("mw: Worker.%s requires a client that connects directly to the servers", field.Name)
 		}
 	}
+	usesWorkerToken, err := c.needsWorkerToken(ctx)
+	if ctx.Err() != nil {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("mw: check the client's token: %w", err)
+	}
 	settings := c.api
-	if c.workerToken != "" {
+	if usesWorkerToken {
 		settings = c.api.WithToken(c.workerToken)
 	}
 	connection := settings.Reopen()
@@ -52,7 +60,7 @@ func (c *Client) runRemote(ctx context.Context, cfg worker.Config, handlers map[
 		},
 		Handle: func(ctx context.Context, j *remoteJob) api.JobReport {
 			a := newRemoteAttempt(ctx, j)
-			if c.workerToken == "" || !j.TokenConfined { // Otherwise the client's own token lets the task leave the worker's scope.
+			if !usesWorkerToken || !j.TokenConfined { // Otherwise the client's own token lets the task leave the worker's scope.
 				ctx = parent.WithCredential(ctx, parent.Credential{Token: j.Token, Cluster: c.cluster})
 			}
 			warnIfInputMasked(ctx, j)
@@ -63,6 +71,18 @@ func (c *Client) runRemote(ctx context.Context, cfg worker.Config, handlers map[
 		},
 	}
 	return runGracefully(ctx, grace, remote.Run)
+}
+
+// needsWorkerToken reports whether a worker registers with MW_WORKER_TOKEN. A client whose own token can run workers
+// ignores that variable, which may be meant for another program with the same environment.
+func (c *Client) needsWorkerToken(ctx context.Context) (bool, error) {
+	if c.workerToken == "" {
+		return false, nil
+	}
+	connection := c.api.Reopen() // A worker outlives the Close of its client.
+	defer connection.Close()
+	own, err := connection.WhoAmI(ctx)
+	return !own.Role.Includes(auth.Worker), err
 }
 
 func newRemoteAttempt(ctx context.Context, j *remoteJob) *Attempt {
