@@ -31,20 +31,24 @@ import (
 type commandCgroups struct {
 	tree   *cgroup.Tree
 	pool   *proc.CgroupPool
-	memory int64 // the limit of all commands together
+	memory int64 // the limit of all commands together; 0 without a reserve
 }
 
-// openCgroups sets up the cgroups of commands. If they are unavailable, it logs the reason.
-func (c Config) openCgroups() commandCgroups {
+// openCgroups sets up the cgroups of commands. If they are unavailable, it logs the reason, or returns it
+// if a new worker needs them for KillDaemons.
+func (c Config) openCgroups() (commandCgroups, error) {
 	if !c.LimitMemory || len(c.Guard) == 0 || c.previous != nil && c.previous.Cgroups == "" {
-		return commandCgroups{}
+		return commandCgroups{}, nil
 	}
 	groups, err := c.tryOpenCgroups()
+	if err != nil && c.KillDaemons && c.previous == nil {
+		return commandCgroups{}, fmt.Errorf("worker: --kill-daemons needs cgroups: %w; use mw's systemd unit, or remove the flag", err)
+	}
 	if err != nil {
 		c.Log.Info().Err(err).Msg("--mem is used for scheduling but not enforced")
-		return commandCgroups{}
+		return commandCgroups{}, nil
 	}
-	return groups
+	return groups, nil
 }
 
 func (c Config) tryOpenCgroups() (g commandCgroups, err error) {
@@ -71,9 +75,13 @@ func (c Config) tryOpenCgroups() (g commandCgroups, err error) {
 }
 
 // poolLimits returns the limits of commands, given the machine's memory, the configured reserve, the machine's limit
-// on processes and the worker's own limit. The value 0 means the default reserve, or no own limit.
+// on processes and the worker's own limit, which is 0 if there is none.
+//
+// Without a reserve there are no limits, because a command that needs the whole machine looks like a runaway.
 func poolLimits(memory, reserve, processes, ownProcesses int64) proc.PoolLimits {
-	reserve = cmp.Or(reserve, min(384<<20+memory/100, memory/4))
+	if reserve == 0 {
+		return proc.PoolLimits{}
+	}
 	processes = min(processes-processes/8, cmp.Or(ownProcesses, math.MaxInt64))
 	// One margin is for the threads of the worker and its guard. Another lets other commands fork beside a fork loop.
 	margin := min(processes/8, 256)
@@ -105,8 +113,14 @@ func (w *Worker) takeCgroup(a *attempt, req *guard.Request) (*proc.CommandCgroup
 	if err != nil {
 		return nil, fmt.Errorf("create cgroup: %w", err)
 	}
-	req.Cgroup, req.OwnsCgroup, req.HasMemoryLimit = string(group.Cgroup), true, memory > 0
+	req.Cgroup, req.OwnsCgroup, req.HasMemoryLimit = string(group.Cgroup), w.killsDaemons(a), memory > 0
 	return group, nil
+}
+
+// killsDaemons reports whether all processes in an attempt's cgroup end with its command. That is not the default,
+// because other commands may be using a daemon that this command has started, such as a shared SSH connection.
+func (w *Worker) killsDaemons(a *attempt) bool {
+	return w.cfg.KillDaemons || a.spec.Needs[task.Memory] > 0
 }
 
 // execErrorAsKill adjusts the exit status of a command that hit its memory limit. If the limit is

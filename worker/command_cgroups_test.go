@@ -59,9 +59,10 @@ func TestPoolLimits(t *testing.T) {
 		memory, reserve, processes, own int64
 		want                            proc.PoolLimits
 	}{
-		{"large", 100 * gib, 0, 800_000, 120_000, proc.PoolLimits{Memory: 99*gib - 384*mib, Processes: 119_744, CommandProcesses: 119_488}},
-		{"small", gib, 0, 8000, 800, proc.PoolLimits{Memory: 768 * mib, Processes: 700, CommandProcesses: 600}},
-		{"own reserve, no unit", 8 * gib, 4 * gib, 32768, 0, proc.PoolLimits{Memory: 4 * gib, Processes: 28416, CommandProcesses: 28160}},
+		{"no reserve", gib, 0, 8000, 800, proc.PoolLimits{}},
+		{"large", 100 * gib, gib, 800_000, 120_000, proc.PoolLimits{Memory: 99 * gib, Processes: 119_744, CommandProcesses: 119_488}},
+		{"small", gib, 256 * mib, 8000, 800, proc.PoolLimits{Memory: 768 * mib, Processes: 700, CommandProcesses: 600}},
+		{"no unit", 8 * gib, 4 * gib, 32768, 0, proc.PoolLimits{Memory: 4 * gib, Processes: 28416, CommandProcesses: 28160}},
 	}
 	for _, tt := range tests {
 		if got := poolLimits(tt.memory, tt.reserve, tt.processes, tt.own); got != tt.want {

@@ -64,9 +64,14 @@ type Config struct {
 	// must not have started any child process yet.
 	LimitMemory bool
 
-	// ReserveMemory is the number of bytes of the machine's memory that are left to the system. With
-	// LimitMemory, all commands together are limited to the rest. If the field is set, the default of
-	// [task.Memory] in Offers is the rest too. Default: 384 MiB plus 1 %, but at most a quarter.
+	// KillDaemons kills all processes in a command's cgroup when the command ends. It applies with LimitMemory,
+	// and New then fails without cgroups. By default, a daemon that has changed its title or environment can run
+	// until the worker is idle, unless its command declares its memory.
+	KillDaemons bool
+
+	// ReserveMemory is the number of bytes of the machine's memory that are left to the system. The rest is
+	// the default of [task.Memory] in Offers. With a reserve and LimitMemory, all commands together are limited
+	// to that rest, and cannot use up the worker's limit on processes. Default: no reserve.
 	ReserveMemory int64
 
 	// Dir holds outputs and scratch directories. One worker at a time may use

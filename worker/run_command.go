@@ -198,7 +198,7 @@ func (w *Worker) awaitCommand(live, ctx context.Context, a *attempt, l *launch) 
 	end := w.commands.wait(ctx, a, l, w.grace(a))
 	memory := proc.EnoughMemory
 	if l.group != nil {
-		memory = l.group.Finish(end.KilledCgroup || end.GuardDied || end.Stuck)
+		memory = l.group.Finish(w.killsDaemons(a), end.KilledCgroup || end.GuardDied || end.Stuck)
 	}
 	if end.Unstarted && !end.GuardDied {
 		return launchFailure(end.cause, errNeverRan)

@@ -162,12 +162,18 @@ func New(cfg Config) (*Worker, error) {
 			return nil, fmt.Errorf("worker: %w", err)
 		}
 	}
+	cgroups, err := cfg.openCgroups()
+	if err != nil {
+		listener.Close()
+		dir.close()
+		return nil, err
+	}
 	warnAboutLimits()
 	cfg.warnIfKeyReadable(runAs) // logged last, because callers retry New while the directory or port is in use
 	w := &Worker{
 		loans: loanTable{changed: make(chan struct{}, 1)},
 
-		cfg: cfg, dir: dir, cgroups: cfg.openCgroups(), listener: listener, advertised: coordinator.Advertise(listener.Addr()),
+		cfg: cfg, dir: dir, cgroups: cgroups, listener: listener, advertised: coordinator.Advertise(listener.Addr()),
 		launcher: guard.NewLauncher(cfg.Guard, cfg.Log), ended: async.NewInbox[*attemptEnd](), gpus: gpus, traces: traces,
 		progress: progress.New(), containers: containers, pool: async.NewPool(),
 	}

@@ -44,7 +44,7 @@ func BenchmarkCommands(b *testing.B) {
 			req.Cgroup = string(group.Cgroup)
 			cmd, err := c.Start(b.Context(), req)
 			if err == nil {
-				group.Finish((<-cmd.ended).KilledCgroup)
+				group.Finish(true, (<-cmd.ended).KilledCgroup)
 			}
 			return err
 		}, c.Close)

@@ -19,7 +19,7 @@
 //
 // Commands are children of the guard, each in its own process group. The guard is a subreaper (see
 // prctl(2)), so it adopts descendants whose parents have exited. It matches such an orphan to its
-// command by its cgroup; see [Request].OwnsCgroup. Without cgroups it uses a tag: the values of MW_WORKER
+// command by its cgroup if [Request].OwnsCgroup is set. Otherwise it uses a tag: the values of MW_WORKER
 // and MW_FENCE in the orphan's environment. The sentinel is a third process that cleans up if the owner and
 // the guard are both killed.
 //
@@ -66,7 +66,7 @@
 // is unresponsive. If the owner extends the lease only while no successor can exist, its commands
 // never overlap with a successor's.
 //
-// There are exceptions. Without cgroups, an orphan that has cleared its environment lives until no
+// There are exceptions. Without OwnsCgroup, an orphan that has cleared its environment lives until no
 // command is running or the lease expires, and it survives a SIGKILL of the guard if it has started its own
 // session. A process that switched users through a setuid program can be killed only through its cgroup.
 // If the owner and the guard are both stopped, nothing kills the commands. For platforms other than Linux, see

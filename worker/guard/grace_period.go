@@ -68,7 +68,7 @@ func (g *guard) terminate(c *child) {
 	c.searches--
 }
 
-// orphansOf returns the orphans that are in the command's cgroup or, if the command has none, have its environment.
+// orphansOf returns the orphans that are in the command's cgroup or, if the command owns none, have its environment.
 func (g *guard) orphansOf(c *child) []int {
 	if c.cgroupName() != "" {
 		g.reaping.Lock()

@@ -27,7 +27,7 @@ func (g *guard) leftoversLocked(c *child, leader int) (pids []int) {
 	return pids
 }
 
-// isOrphanOfLocked reports whether a child of the guard has the command's cgroup or, if the command has none, its
+// isOrphanOfLocked reports whether a child of the guard has the command's cgroup or, if the command owns none, its
 // tag. The caller must hold g.reaping.
 func (g *guard) isOrphanOfLocked(c *child, pid int) bool {
 	g.mu.Lock()

@@ -133,15 +133,12 @@ func (c Cgroup) writeExisting(file, text string) error {
 // in a system call, and executes no further instruction.
 const killTimeout = 2 * time.Second
 
-// Empty kills all processes of the cgroup and of its descendants, and waits briefly for their exit. It reports
-// whether there was any.
-func (c Cgroup) Empty() (hadProcesses bool) {
+// empty kills all processes of the cgroup and of its descendants, and waits briefly for their exit.
+func (c Cgroup) empty() {
 	for deadline := time.Now().Add(killTimeout); c.IsPopulated() && time.Now().Before(deadline); {
-		hadProcesses = true
 		c.Kill()
 		time.Sleep(PollInterval / 4)
 	}
-	return hadProcesses
 }
 
 // Remove empties the cgroup, and removes it and its descendants.
@@ -150,7 +147,7 @@ func (c Cgroup) Remove() error {
 	if err != syscall.EBUSY {
 		return err
 	}
-	c.Empty()
+	c.empty()
 	for _, child := range c.children() {
 		_ = child.Remove() // The parent's removal reports the failure.
 	}

@@ -19,14 +19,15 @@ import (
 // and the kernel frees a removed cgroup only after its last page of file cache.
 type CgroupPool struct {
 	parent    Cgroup
-	processes int64 // the limit of each command; 0 without the pids controller
+	processes int64 // the limit of each command; 0 if there is none
 	hasCPU    bool
 
-	mu    sync.Mutex
-	spare []*CommandCgroup
+	mu       sync.Mutex
+	spare    []*CommandCgroup
+	occupied []Cgroup // their commands have ended, but have left processes
 }
 
-// PoolLimits holds the limits of a [CgroupPool].
+// PoolLimits holds the limits of a [CgroupPool]. The value 0 means no limit.
 type PoolLimits struct {
 	Memory int64 // in bytes, for all commands together
 
@@ -35,21 +36,17 @@ type PoolLimits struct {
 }
 
 // OpenCgroupPool creates or reopens the parent cgroup, whose own parent must have enabled the memory controller. The
-// pids and cpu controllers are used if they are available. Existing children are removed, except for those in use.
+// pids and cpu controllers are used if they are available. Empty children are removed, except for those in use.
 func OpenCgroupPool(parent Cgroup, limits PoolLimits, inUse []Cgroup) (*CgroupPool, error) {
 	if err := os.Mkdir(string(parent), 0o755); err != nil && !errors.Is(err, fs.ErrExist) {
 		return nil, err
-	}
-	for _, c := range parent.children() {
-		if !slices.Contains(inUse, c) {
-			_ = c.Remove() // The next worker tries again.
-		}
 	}
 	const control = "cgroup.subtree_control"
 	enable := func(controller string) bool {
 		return parent.child("..").write(control, "+"+controller) == nil && parent.write(control, "+"+controller) == nil
 	}
 	p := &CgroupPool{parent: parent, hasCPU: enable("cpu")}
+	p.retire(slices.DeleteFunc(parent.children(), func(c Cgroup) bool { return slices.Contains(inUse, c) })...)
 	err := errors.Join(parent.write(control, "+memory"), parent.setLimit("memory.max", limits.Memory))
 	if enable("pids") {
 		p.processes, err = limits.CommandProcesses, errors.Join(err, parent.setLimit("pids.max", limits.Processes))
@@ -60,7 +57,13 @@ func OpenCgroupPool(parent Cgroup, limits PoolLimits, inUse []Cgroup) (*CgroupPo
 	return p, nil
 }
 
-func (c Cgroup) setLimit(file string, n int64) error { return c.write(file, strconv.FormatInt(n, 10)) }
+// setLimit writes a limit, or removes it if n is 0.
+func (c Cgroup) setLimit(file string, n int64) error {
+	if n == 0 {
+		return c.write(file, "max")
+	}
+	return c.write(file, strconv.FormatInt(n, 10))
+}
 
 // Close kills all commands and removes their cgroups. A nil pool has none.
 func (p *CgroupPool) Close() {
@@ -127,12 +130,25 @@ func (p *CgroupPool) create(c Cgroup, memory int64) error {
 	return errors.Join(c.setLimit("memory.max", memory), c.write("memory.oom.group", "1"))
 }
 
-// Finish kills the processes that a command has left, and reports whether the command has run out of memory.
+// Finish reports whether a command has run out of memory. It kills the processes that the command has left if kill is
+// true, or if there are so many that they endanger other commands. A fork loop outruns the guard's signals.
 // The wasKilled parameter is true if another process has called [Cgroup.Kill].
-func (c *CommandCgroup) Finish(wasKilled bool) Memory {
-	hadProcesses, memory := c.Empty(), c.Memory()
+func (c *CommandCgroup) Finish(kill, wasKilled bool) Memory {
+	hadProcesses := c.IsPopulated()
+	if hadProcesses && (kill || wasKilled || c.isCrowded()) {
+		c.empty()
+	}
+	memory := c.Memory()
 	c.isReusable = c.isReusable && !wasKilled && !hadProcesses && memory == EnoughMemory && !c.hasChildren()
 	return memory
+}
+
+// isCrowded reports whether the cgroup has more than half of the processes that its limit allows. The file pids.events
+// would not do, because it outlasts a command, and may omit the forks that the parent's limit has denied.
+func (c Cgroup) isCrowded() bool {
+	current, _ := strconv.Atoi(strings.TrimSpace(c.read("pids.current")))
+	limit, err := strconv.Atoi(strings.TrimSpace(c.read("pids.max")))
+	return err == nil && current > limit/2
 }
 
 // hasChildren reports whether a command has created cgroups of its own. Each of them links to its parent.
@@ -144,10 +160,30 @@ func (c Cgroup) hasChildren() bool {
 // Return reuses or removes a cgroup. If a command has run in it, the caller must have called [CommandCgroup.Finish].
 func (p *CgroupPool) Return(c *CommandCgroup) {
 	if !c.isReusable {
-		_ = c.Remove() // Close tries again.
+		p.retire(c.Cgroup)
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.spare = append(p.spare, c)
+}
+
+// retire removes cgroups that have no command. It leaves a cgroup with processes to a later call.
+func (p *CgroupPool) retire(list ...Cgroup) {
+	p.mu.Lock()
+	list, p.occupied = append(p.occupied, list...), nil
+	p.mu.Unlock()
+
+	var occupied []Cgroup
+	for _, c := range list {
+		if c.IsPopulated() {
+			occupied = append(occupied, c)
+		} else {
+			_ = c.Remove() // Close tries again.
+		}
+	}
+
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.occupied = append(p.occupied, occupied...)
 }

@@ -33,7 +33,8 @@ func TestInteropVM(t *testing.T) {
 		name string
 		run  func(*testing.T, *VM)
 	}{
-		{"settings", testSettings}, {"leak", testLeak}, {"fork loop", testForkLoop}, {"daemon", testDaemon},
+		{"settings", testSettings}, {"no reserve", testNoReserve}, {"reserve", testReserve},
+		{"shared daemon", testSharedDaemon}, {"kill daemons", testKillDaemons},
 		{"power cut", testPowerCut}, {"clock step", testClockStep},
 	} {
 		t.Run(test.name, func(t *testing.T) { test.run(t, vm.For(t)) })
@@ -81,6 +82,8 @@ func watchServices(t *testing.T, vm *VM) {
 // daemon is a command that leaves a process with a new session and title. Setting the title overwrites the environment.
 const daemon = `perl -MPOSIX -e 'pipe R, W; if (fork) { close W; <R>; exit } setsid; $0 = "the-daemon"; close W; sleep' > /dev/null 2>&1`
 
+const countDaemons = "pgrep -cf '^the-daemon'"
+
 func testReload(t *testing.T, vm *VM) {
 	vm.Run("install /opt/old /usr/local/bin/mw; " + initVM)
 	running := []func(){start(vm, "", ""), start(vm, "--mem 50M", "")}
@@ -89,12 +92,14 @@ func testReload(t *testing.T, vm *VM) {
 		vm.Await("test $(journalctl --unit mw-worker | grep -c 'worker reloaded') = " + count)
 		running = append(running, start(vm, "", "grep -q tasks/mw- /proc/self/cgroup || exit 1"))
 		if count == "1" {
-			vm.Run("mw submit " + Quote(daemon) + "; ! pgrep -f '^the-daemon'")
+			vm.Run("mw submit " + Quote(daemon))
 		}
+		expect(t, vm.Run(countDaemons), "^1$")
 	}
 	for _, finish := range running {
 		finish()
 	}
+	vm.Await("! " + countDaemons)
 }
 
 func testSettings(t *testing.T, vm *VM) {
@@ -103,6 +108,18 @@ func testSettings(t *testing.T, vm *VM) {
 	expect(t, vm.Run("mw submit "+show), `(?m)^100 max \d+ max 500$`)
 	expect(t, vm.Run("mw submit --mem 64M "+show), `(?m)^100 max \d+ 67108864 0$`)
 	expect(t, vm.Run("for pid in $(pgrep -x 'mw|task-guard'); do cat /proc/$pid/oom_score_adj; done | sort -u"), `^-900$`)
+}
+
+// By default, a task can use most of the machine's memory.
+func testNoReserve(t *testing.T, vm *VM) {
+	expect(t, vm.Run("cd /sys/fs/cgroup/system.slice/mw-worker.service/mw-*-tasks; cat memory.max pids.max"), `^max\s+max$`)
+	vm.Run("mw submit " + Quote(`perl -e 'vec($x, 1150 << 20, 8) = 1'`))
+}
+
+func testReserve(t *testing.T, vm *VM) {
+	vm.Run(initVM + " --reserve-mem 384M")
+	t.Run("leak", func(t *testing.T) { testLeak(t, vm.For(t)) })
+	t.Run("fork loop", func(t *testing.T) { testForkLoop(t, vm.For(t)) })
 }
 
 func testLeak(t *testing.T, vm *VM) {
@@ -132,13 +149,24 @@ func testForkLoop(t *testing.T, vm *VM) {
 	other()
 }
 
-func testDaemon(t *testing.T, vm *VM) {
-	const count = "pgrep -cf '^the-daemon'"
+// Concurrent tasks can share a daemon, as they share an SSH connection with ControlPersist.
+func testSharedDaemon(t *testing.T, vm *VM) {
+	other := start(vm, "", "")
+	vm.Run("mw submit " + Quote(daemon))
+	expect(t, vm.Run("mw submit --mem 64M "+Quote(daemon)), "killed 1 process")
+	expect(t, vm.Run(countDaemons), "^1$")
+	other()
+	vm.Await("! " + countDaemons)
+}
+
+func testKillDaemons(t *testing.T, vm *VM) {
+	expect(t, vm.Try("timeout 60 mw worker --name terminal --kill-daemons 2>&1").Stdout, "--kill-daemons needs cgroups")
+	vm.Run(initVM + " --kill-daemons; sync")
 	other := start(vm, "", daemon)
 	expect(t, vm.Run("mw submit "+Quote(daemon)), "killed 1 process")
-	expect(t, vm.Run(count), "^1$")
+	expect(t, vm.Run(countDaemons), "^1$")
 	other()
-	expect(t, vm.Try(count).Stdout, "^0")
+	expect(t, vm.Try(countDaemons).Stdout, "^0")
 }
 
 func testPowerCut(t *testing.T, vm *VM) {

@@ -63,7 +63,8 @@ Examples:
 			&cli.StringSliceFlag{Name: "queue", Usage: "accept only tasks from the queue `NAME`; repeatable or comma-separated", DefaultText: "all queues"},
 			&cli.StringSliceFlag{Name: "label", Usage: "set the label `K=V`, which tasks select with --on; repeatable. arch and os are set automatically"},
 			&cli.StringSliceFlag{Name: "offer", Usage: "offer the resource `NAME=N`, such as license=2; list specific GPUs as gpus=0,1,3; repeatable", DefaultText: "the detected mem and gpus"},
-			&cli.StringFlag{Name: "reserve-mem", Usage: "keep `SIZE` of the machine's memory from tasks, for the system and mw's own processes", DefaultText: "384M plus 1%"},
+			&cli.StringFlag{Name: "reserve-mem", Usage: "protect the host from memory leaks and fork loops, and keep `SIZE` of its memory from tasks"},
+			&cli.BoolFlag{Name: "kill-daemons", Usage: "when a command ends, kill every process in its cgroup, even a daemon that other tasks use"},
 			&cli.BoolFlag{Name: "hide-gpus", Usage: "hide all GPUs from tasks that do not request one with --gpus"},
 			&cli.StringSliceFlag{Name: "handler", Usage: "register a handler as `NAME=PROGRAM`; the program reads the task's arguments from stdin and prints the result; repeatable"},
 			&cli.StringFlag{Name: "run-as", Usage: "run commands as `USER` or USER:GROUP, without access to the worker's data and keys; requires root", DefaultText: "the worker's user"},
@@ -154,6 +155,7 @@ func WorkerConfig(c *cli.Context) (worker.Config, error) {
 		RunAsOwner:  c.Bool("run-as-owner"),
 		Version:     cmdline.Version(c),
 		LimitMemory: true,
+		KillDaemons: c.Bool("kill-daemons"),
 		HideGPUs:    c.Bool("hide-gpus"),
 		Ticket:      c.String("ticket"),
 		IdleTimeout: c.Duration("idle-timeout"),
@@ -208,7 +210,6 @@ func WorkerConfig(c *cli.Context) (worker.Config, error) {
 		if cfg.ReserveMemory, err = cmdline.SizeFlag(c, "reserve-mem"); err != nil {
 			return cfg, err
 		}
-		cfg.ReserveMemory = max(cfg.ReserveMemory, 1) // In worker.Config, 0 selects the default.
 	}
 	if cfg.Advertise, err = readHost(c, "advertise"); err != nil {
 		return cfg, err
