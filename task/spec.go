@@ -236,6 +236,10 @@ type Spec struct {
 	// ItemFormat is the format of the result over which a step of version 2 fans out: "lines", "json" or "jsonl".
 	ItemFormat string `json:"item_format,omitempty"`
 
+	// ResultRequired fails a command that succeeds without creating $MW_RESULT. In version 2, it is set for the
+	// source of a fan-out.
+	ResultRequired bool `json:"result_required,omitempty"`
+
 	// ItemIn lists the places of an array of version 2 in which $(mw.item) and $(mw.item.NAME) stand for the item:
 	// "run.N" in Argv, "run" for Payload, "env.NAME", "outputs.N", "dir" and "stdin". Element paths always count.
 	// In such a place, each $$ directly before "(mw." stands for one $.

@@ -32,6 +32,7 @@ func (s *Spec) isSimple() bool {
 		s.Version == 0 &&
 		s.RunWith == nil &&
 		s.ItemFormat == "" &&
+		!s.ResultRequired &&
 		s.ItemIn == nil &&
 		s.OptionalSecrets == nil &&
 		s.DelayAfter == 0 &&

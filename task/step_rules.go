@@ -74,11 +74,11 @@ const maxOutputs = 100
 func (s *Spec) validateVersion() error {
 	lists := len(s.RunWith) + len(s.Outputs) + len(s.ItemIn) + len(s.Undoes) + len(s.OptionalSecrets)
 	switch {
-	case s.Version == 0 && lists == 0 && s.ItemFormat == "" && s.DelayAfter == 0:
+	case s.Version == 0 && lists == 0 && s.ItemFormat == "" && !s.ResultRequired && s.DelayAfter == 0:
 		return nil
 	case s.Version != 2:
 		return errors.New("task: spec: version must be omitted or 2, and only version 2 has run_with, outputs, item_format, " +
-			"item_in, undoes, optional_secrets and delay_after")
+			"result_required, item_in, undoes, optional_secrets and delay_after")
 	case len(s.RunWith) > 0 && (s.Shell == "" || s.RunWith[0] == ""):
 		return errors.New("task: spec: run_with needs a program and a command line")
 	case !slices.Contains([]string{"", "lines", "json", "jsonl"}, s.ItemFormat):

@@ -136,6 +136,9 @@ func (w *Worker) withResults(ctx context.Context, a *attempt, run func() (task.A
 		}
 	}
 	r, err := run()
+	if a.spec.ResultRequired && r.Outcome == task.OutcomeDone {
+		requireResult(a.result, &r)
+	}
 	switch {
 	case a.results == nil || a.results.isPristine():
 	case err != nil:
@@ -144,6 +147,15 @@ func (w *Worker) withResults(ctx context.Context, a *attempt, run func() (task.A
 		takeResult(a.result, w.blobs.resultLimit(ctx), &r)
 	}
 	return r, err
+}
+
+// requireResult fails an attempt that has not created its result file. A retry would repeat its side effects in vain.
+func requireResult(path string, r *task.Attempt) {
+	const reason = `the command wrote no items for each-from: write them to $MW_RESULT, or run "touch $MW_RESULT" if there are none`
+	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
+		r.Outcome, r.Permanent = task.OutcomeFailed, true
+		r.Error = strings.TrimPrefix(r.Error+"; "+reason, "; ")
+	}
 }
 
 // prepareResults chooses the path of a command's result file and writes the results of the task's

@@ -2084,6 +2084,7 @@ export interface TaskSpec {
   "queue"?: string;
   "requires"?: Array<string>;
   "restores"?: boolean;
+  "result_required"?: boolean;
   "retries"?: number;
   "retry_fresh"?: boolean;
   "retry_of"?: string;

@@ -76,6 +76,7 @@ var otherFields = []Field{
 	{"Version", Public},
 	{"RunWith", Public},
 	{"ItemFormat", Public},
+	{"ResultRequired", Public | Unsealed},
 	{"ItemIn", Private},
 	{"OptionalSecrets", Private},
 	{"DelayAfter", Public | Unsealed},

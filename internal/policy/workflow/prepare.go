@@ -33,6 +33,7 @@ func PrepareVersion2(spec task.Spec, defaults HookDefaults) (task.Spec, error) {
 		step := &plan[i]
 		step.Spec = withSecrets(step.Spec, spec.Secrets, spec.OptionalSecrets...)
 		step.Spec.DelayAfter, step.Spec.Delay = step.Spec.Delay, 0
+		requireItems(step, plan)
 		err := cmp.Or(
 			chooseInterpreter(&step.Spec), checkReferences(&step.Spec), completeHooks(&step.Spec, defaults),
 			chooseItemFormat(step, plan), linkCleanup(step, plan, index), checkVariables(step.Spec, spec.Workflow.Params))
@@ -87,6 +88,15 @@ func completeHooks(s *task.Spec, defaults HookDefaults) error {
 		*hook = &h
 	}
 	return nil
+}
+
+// requireItems makes a command fail if it writes no result for a fan-out, which would otherwise succeed without items.
+func requireItems(step *task.Step, plan []task.Step) {
+	for _, a := range step.After {
+		if source := &plan[a.Step].Spec; a.Each == task.EachItem && source.Handler == "" {
+			source.ResultRequired = true
+		}
+	}
 }
 
 // chooseItemFormat sets the default format of a fan-out. A handler's JSON would silently become a single line.

@@ -21,6 +21,7 @@ func clearUnsealed(s *task.Spec) {
 	s.EachMaxFails = 0
 	s.Teardown = nil
 	s.Overrides = nil
+	s.ResultRequired = false
 	s.DelayAfter = 0
 	s.IfMet = false
 	s.Seal = ""

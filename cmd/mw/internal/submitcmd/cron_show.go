@@ -133,6 +133,7 @@ func ruleFields(spec task.Spec, field func(name, value string)) task.Spec {
 	field("undoes", strings.Join(spec.Undoes, ", "))
 	spec.ItemFormat, spec.RunWith, spec.If, spec.DelayAfter, spec.Inputs = "", nil, "", 0, nil
 	spec.Outputs, spec.Finally, spec.Undoes, spec.ItemIn, spec.Teardown = nil, false, nil, nil, nil
+	spec.ResultRequired = false
 	return spec
 }
 

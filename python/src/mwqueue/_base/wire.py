@@ -569,6 +569,7 @@ TaskSpec = TypedDict("TaskSpec", {
     "queue": NotRequired['str'],
     "requires": NotRequired['list[str]'],
     "restores": NotRequired['bool'],
+    "result_required": NotRequired['bool'],
     "retries": NotRequired['int'],
     "retry_fresh": NotRequired['bool'],
     "retry_of": NotRequired['str'],
