@@ -288,6 +288,11 @@ func (t *arrayTable) cancelElements(e endRequest) {
 	}
 }
 
+// isCancelled reports whether a request to cancel the whole array is queued.
+func (a *activeArray) isCancelled() bool {
+	return slices.ContainsFunc(a.endRequests, func(e endRequest) bool { return e.letter == array.Cancelled && e.unit == allElements(e.unit) })
+}
+
 // executeEndRequests advances an array's [endRequest] list. It completes the requests that are
 // finished, and sends an [endOrder] to each worker that the other requests affect.
 func (p *planner) executeEndRequests(a *activeArray) {

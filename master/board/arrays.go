@@ -399,8 +399,8 @@ func (p *planner) advanceArray(u Unit, a *activeArray) {
 // incompleteTimeout is how long a client may take between creating two znodes of an array.
 const incompleteTimeout = 10 * time.Minute
 
-// loadElements queues a read of an array's element states, unless the read has to wait. It fails an array
-// whose client has stopped creating its znodes.
+// loadElements queues a read of an array's element states, unless the read has to wait. An incomplete array
+// has no element states, so it ends as a whole: when it is cancelled, or when its client has stopped creating its znodes.
 func (p *planner) loadElements(u Unit, r *record, a *activeArray) {
 	switch now := p.b.clock.now; {
 	case a.missing > 0 && !now.Before(a.progressAt.Add(incompleteTimeout)) && (r.state == waiting || r.state == dispatched):
@@ -409,6 +409,8 @@ func (p *planner) loadElements(u Unit, r *record, a *activeArray) {
 			Why: fmt.Sprintf("the array is incomplete: %d znodes are missing, and its client has created none for %v", a.missing, incompleteTimeout),
 		})
 	case a.beingRead || a.assigning+a.moving > 0: // wait for the pending read or move; its result marks the array dirty
+	case a.missing > 0 && a.isCancelled() && (r.isPending() || r.state == dispatched):
+		p.add(Move{Kind: Cancel, Unit: u, Attempt: int(r.attempts) + 1, Bulk: true}) // Board.arrayEnded requeues the requests.
 	case now.Before(a.parkedUntil):
 	default:
 		a.beingRead, a.parkedUntil = true, time.Time{}

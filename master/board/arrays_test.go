@@ -31,6 +31,7 @@ type arraySim struct {
 	part    int
 	blocks  map[int][]byte
 	counts  []byte
+	missing int                  // znodes that the client has not created
 	final   map[int]array.Letter // final states that workers have reported
 	ran     map[int]int
 	killed  map[int]int // how often a worker died while holding each element
@@ -152,6 +153,7 @@ func (s *arraySim) answer(q Question) Answer {
 	}
 	if q.Read == Elements {
 		a.Elements = arrays.Found{Owed: s.owed[q.id], Parts: slices.Clone(s.parts), Blocks: maps.Clone(s.blocks), Counts: s.counts, ResultsLast: -1}
+		a.Elements.Missing = s.missing
 	}
 	return a
 }
@@ -200,6 +202,8 @@ func (s *arraySim) execute(m Move) Result {
 			s.t.Fatalf("the array ends with the parts %v", s.parts)
 		}
 		s.status = m.Status
+	case Cancel:
+		s.status = task.StatusCancelled
 	case EndElements:
 		for _, w := range m.Workers {
 			if s.lists[w] == nil {
@@ -524,5 +528,18 @@ func TestArrayIsReadAgainWhenInheritedRangeEnds(t *testing.T) {
 	s.change("w1")
 	if s.settle(); len(s.lists["w1"]) != 1 {
 		t.Errorf("the unreported element was not assigned again: %v", s.lists)
+	}
+}
+
+func TestCancelIncompleteArray(t *testing.T) {
+	for elements, want := range map[Unit]task.Status{allElements(Unit{Task: 1}): task.StatusCancelled, {1, 0, 1}: ""} {
+		s := newArraySim(t, 1)
+		s.spec.Array, s.missing = &task.Array{Count: 4}, 1
+		s.settle()
+		s.b.arrays.cancelElements(endRequest{unit: elements})
+		s.settle()
+		if s.status != want || len(s.blocks) > 0 {
+			t.Errorf("after cancelling %v: status %q with %d saved blocks, want %q with none", elements, s.status, len(s.blocks), want)
+		}
 	}
 }

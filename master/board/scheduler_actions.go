@@ -54,7 +54,7 @@ type Move struct {
 	Record    *task.Attempt // for EndManaged, the attempt to write
 	Edit      *task.Edit    // for Edit, the new values; the caller derives Spec and Version from them
 
-	// Bulk is true if a bulk request caused the move. Such a move does not complete the request. If
+	// Bulk is true if the move does not complete the request that caused it, as with a bulk request. If
 	// it is a Retire move, the task is deleted without entering the history.
 	Bulk   bool
 	Early  bool            // for Cancel and Retire, the task moves to the history as soon as it is cancelled
