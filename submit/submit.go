@@ -44,7 +44,7 @@ func (c *Client) SubmitMany(ctx context.Context, specs []task.Spec) ([]*Handle, 
 // SubmitArray is like [Client.Submit] for a spec with an Array. It returns once all element data is
 // stored, and no element runs before then. If ctx is done when only part of the data is stored,
 // SubmitArray returns both the array and an error. The caller should cancel that array; otherwise
-// it fails after 10 minutes.
+// it fails after 10 minutes. If the server does not respond, the call can outlast ctx by 5 seconds.
 //
 // Two arrays with the same Key are duplicates only if their values and chosen elements are equal
 // too.

@@ -143,6 +143,9 @@ func hasUnfinished(p *array.Progress, r array.Range) bool {
 // elements with their original numbers and values. The ranges must be sorted and must not overlap.
 func (a *Array) Again(ctx context.Context, some []array.Range) (task.Array, Elements, error) {
 	shape := *a.Spec.Array
+	if err := a.checkSelectionStored(ctx); err != nil {
+		return shape, Elements{}, err
+	}
 	if shape.Digest = ""; a.Spec.Seal != "" { // the seal covers the stored blocks
 		blocks, err := StoredValues(ctx, a)
 		return shape, Elements{Values: blocks, Chosen: some}, err
@@ -170,6 +173,21 @@ func (a *Array) Again(ctx context.Context, some []array.Range) (task.Array, Elem
 	e := Elements{Chosen: some}
 	e.Values, shape.Values = packed.Blocks()
 	return shape, e, nil
+}
+
+// checkSelectionStored returns [ErrNotAgain] if the array's submit ended before it stored which elements to run.
+// All elements would then appear to be chosen.
+func (a *Array) checkSelectionStored(ctx context.Context) error {
+	if !a.Spec.Array.Chosen {
+		return nil
+	}
+	_, err := fetch(ctx, a.withSession, "progress of "+string(a.id), func(s *coordinator.Session) ([]byte, error) {
+		return taskstore.States.Read(ctx, s, a.id, array.Blocks(a.Spec.Array.Count)-1) // A submit writes this block last.
+	})
+	if errors.Is(err, coordinator.ErrNoNode) {
+		return fmt.Errorf("%s %w, because it was only partly submitted; repeat the command that created it", a.id, ErrNotAgain)
+	}
+	return err
 }
 
 // readValues reads block k of the array's values.

@@ -54,14 +54,17 @@ func (c *Client) SubmitArrayWith(ctx context.Context, spec task.Spec, e Elements
 	o.values = e.Values
 	specs := []task.Spec{spec}
 	handles, err := c.submit(ctx, specs, o)
+	if len(handles) == 0 {
+		return nil, err
+	}
+	h, err := resolveUnknown(ctx, handles[0], err)
 	if err != nil {
 		return nil, err
 	}
-	h := handles[0]
 	a := &Array{Handle: h, Spec: specs[0]}
 	a.Spec.Key = spec.Key // as the caller wrote it
 	for some := range splitTransactions(e.createOps(h.id, shape.Count)) {
-		if err := h.createChildren(ctx, some); err != nil {
+		if err := h.createChildrenWithGrace(ctx, some); err != nil {
 			return a, fmt.Errorf("submit: store the elements of %s: %w", h.id, err)
 		}
 	}

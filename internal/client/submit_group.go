@@ -12,7 +12,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/security/seal"
@@ -37,14 +36,8 @@ type MemberAfter struct {
 	If     task.Ending // the required outcome; defaults to [task.IfDone]
 }
 
-const (
-	// groupStartTimeout is how long a partly submitted group is held before it expires.
-	groupStartTimeout = 24 * time.Hour
-
-	// rollbackTimeout is the extra time that SubmitTogether gets after its context is done. It uses
-	// that time to resolve an unknown outcome or to roll back.
-	rollbackTimeout = 5 * time.Second
-)
+// groupStartTimeout is how long a partly submitted group is held before it expires.
+const groupStartTimeout = 24 * time.Hour
 
 // ErrNotStarted reports that an earlier group submit with the same key was cancelled, or remained
 // incomplete for a day. None of its tasks has run or will run.
@@ -111,22 +104,15 @@ func (t *groupSubmit) submitStart(ctx context.Context, request task.Spec) (*Hand
 	if err := validate(request); err != nil {
 		return nil, fmt.Errorf("submit: %w", err)
 	}
-	return t.c.creator.createStart(ctx, request, keyForms, missing, t.guards)
+	h, err := t.c.creator.createStart(ctx, request, keyForms, missing, t.guards)
+	return resolveUnknown(ctx, h, err)
 }
 
 // release lets the group's tasks start. If ctx is done in the meantime, it still tries to determine
 // whether the release was submitted.
 func (t *groupSubmit) release(ctx context.Context) error {
-	_, err := t.c.SubmitOne(ctx, task.Spec{Control: task.ControlRelease, Task: t.start.id}, Options{generation: t.start.gen.Load()})
-	unknown, ok := errors.AsType[*UnknownError](err)
-	if !ok {
-		return err
-	}
-	cleanup, stop := context.WithTimeout(context.WithoutCancel(ctx), rollbackTimeout)
-	defer stop()
-	if requests, failed := unknown.Resolve(cleanup); failed == nil && len(requests) > 0 {
-		return nil
-	}
+	h, err := t.c.SubmitOne(ctx, task.Spec{Control: task.ControlRelease, Task: t.start.id}, Options{generation: t.start.gen.Load()})
+	_, err = resolveUnknown(ctx, h, err)
 	return err
 }
 
@@ -153,12 +139,7 @@ func (t *groupSubmit) rollBack(ctx context.Context, err error) error {
 	if t.key != "" {
 		return err
 	}
-	cleanup, stop := context.WithTimeout(context.WithoutCancel(ctx), rollbackTimeout)
-	defer stop()
-	if _, failed := t.start.RequestCancel(cleanup); failed != nil {
-		return fmt.Errorf("%w: %w; cancel %s, so that none of the tasks runs: %w", coordinator.ErrUnknownOutcome, err, t.start.id, failed)
-	}
-	return err
+	return t.start.rollBack(ctx, err)
 }
 
 // dependencyLevels validates the members and sorts them topologically. The members of each level

@@ -175,15 +175,8 @@ func (t *groupSubmit) completeWorkflow(ctx context.Context, reused []task.ID) er
 			reused = append(slices.Clip(reused), h.id)
 		}
 	}
-	// The manifest starts the workflow, so a signal must not leave its creation in doubt.
-	if ctx.Err() != nil {
-		return t.rollBack(ctx, ctx.Err())
-	}
-	writing, stop := context.WithCancel(context.WithoutCancel(ctx))
-	defer stop()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(rollbackTimeout, stop) })()
 	manifest := coordinator.CreateOp(workflow.ManifestPath(t.start.id), workflow.NewManifest(own, reused).Encode(), coordinator.Persistent)
-	if err := t.start.createChildren(writing, []coordinator.Op{manifest}); err != nil {
+	if err := t.start.createChildrenWithGrace(ctx, []coordinator.Op{manifest}); err != nil {
 		return t.rollBack(ctx, fmt.Errorf("submit: start %s: %w", t.start.id, err))
 	}
 	return nil

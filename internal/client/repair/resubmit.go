@@ -90,7 +90,7 @@ func (c *Repairer) submit(ctx context.Context, spec task.Spec, e client.Elements
 	if a == nil {
 		return nil, err
 	}
-	return a.Handle, err
+	return a.Handle, client.RollBackArray(ctx, a, err)
 }
 
 // resubmitWorkflow submits a new run of the workflow "original". The plan of the spec holds the steps that run

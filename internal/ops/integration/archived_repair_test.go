@@ -173,3 +173,19 @@ func TestArchivedArrayIsResumed(t *testing.T) {
 		c.wantCalls(`"y"`, `"all" "x" "y" "z"`)
 	})
 }
+
+func TestArchivedArrayKeepsItsSelection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startEchoCluster(t)
+		var values array.Values
+		if err := errors.Join(values.Add([]byte(`"x"`)), values.Add([]byte(`"y"`))); err != nil {
+			t.Fatal(err)
+		}
+		blocks, firsts := values.Blocks()
+		each := task.Spec{Handler: "echo", Array: &task.Array{Count: 2, Values: firsts}}
+		id := must(c.queue.SubmitArray(t.Context(), each, submit.Elements{Values: blocks, Chosen: []array.Range{{First: 1, Last: 1}}})).ID
+		c.archive()
+		must(ops.RetryOne(t.Context(), c.queue, id))
+		c.wantCalls(`"y"`)
+	})
+}

@@ -212,8 +212,8 @@ func create(ctx context.Context, q ops.Queue, s slurm.Submission, warn func(*slu
 		return foreground.Submit(ctx, q, spec)
 	}
 	a, err := q.SubmitArray(ctx, spec, s.Elements)
-	if err != nil && a.ID != "" {
-		err = cmdline.WithHint(err, `the array was only partly submitted and will not run; remove it with "scancel %s"`, a.ID.Short())
+	if err != nil && a.ID != "" && ctx.Err() == nil { // An interrupted submit cancels its array.
+		err = cmdline.WithHint(err, `the array runs only if all its values were stored; remove it with "scancel %s"`, a.ID.Short())
 	}
 	return a.Ref, err
 }

@@ -107,7 +107,7 @@ func submitArray(c *cli.Context, client ops.Queue, signals chan os.Signal, spec 
 	}
 	switch {
 	case err != nil && a.ID != "":
-		return cmdline.WithHint(err, "the array was only partly submitted and will not run; cancel it with \"mw cancel %s\"", a.ID)
+		return cmdline.WithHint(err, "the array runs only if all its values were stored; cancel it with \"mw cancel %s\"", a.ID)
 	case errors.Is(err, coordinator.ErrUnknownOutcome):
 		return cmdline.WithHint(err, `check "mw ps" to see whether the array was submitted; it will not run unless all its values were stored`)
 	case err != nil:
