@@ -178,7 +178,7 @@ type Spec struct {
 	// Backoff sets the delay before each retry. If RetryOn is set, only its exit codes are retried.
 	// Exit codes in FailOn are never retried. Attempts that exit with [ExitAgain] or lose their
 	// worker do not count against Retries. There can be [MaxRetries] retries. Exit codes have the form "75" or
-	// "130-140". Signal n counts as 128+n, and a timeout as 124.
+	// "130-140". The signal n counts as 128+n, and a timeout as 124.
 	Retries int       `json:"retries,omitempty"`
 	Backoff Backoff   `json:"backoff,omitzero"`
 	RetryOn ExitCodes `json:"retry_on,omitempty"`

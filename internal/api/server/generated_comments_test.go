@@ -176,10 +176,11 @@ func (p *packageSource) describe(t reflect.Type, field string) string {
 		return cmp.Or(p.literals[strings.Trim(link, "[]")], link)
 	})
 	text = goName.ReplaceAllStringFunc(text, func(word string) string {
-		if f, ok := t.FieldByName(word); ok && !f.Anonymous && word != strings.ToUpper(word) {
+		if f, ok := t.FieldByName(word); ok && !f.Anonymous && word != "If" && word != strings.ToUpper(word) {
 			return "`" + wireName(f) + "`"
 		}
 		return word
 	})
+	text = strings.ReplaceAll(text, "If is ", "`if` is ") // Elsewhere, the word is a conjunction.
 	return strings.ToUpper(text[:1]) + strings.TrimSuffix(text[1:], ".") + "."
 }
