@@ -50,22 +50,31 @@ func (g *guard) stopLocked(c *child) {
 
 // terminate sends SIGTERM to all processes of a command.
 func (g *guard) terminate(c *child) {
-	roots := g.orphansOf(c)
+	tree := proc.ReadTree(func() []int { return g.rootsOf(c) })
 	g.mu.Lock()
 	group := c.pid
 	if c.groupGone || c.reaped {
 		group = 0
-	} else if !c.lingering {
-		roots = append(roots, c.pid)
 	}
 	g.mu.Unlock()
 
-	found := proc.Terminate(group, roots...)
+	found := tree.Terminate(group)
 
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	c.found = append(c.found, found...)
 	c.searches--
+}
+
+// rootsOf returns the command's orphans, and its first process unless that process was reaped.
+func (g *guard) rootsOf(c *child) []int {
+	roots := g.orphansOf(c)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if c.groupGone || c.reaped || c.lingering {
+		return roots
+	}
+	return append(roots, c.pid)
 }
 
 // orphansOf returns the orphans that are in the command's cgroup or, if the command owns none, have its environment.

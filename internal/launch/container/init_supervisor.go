@@ -86,7 +86,8 @@ func (s *supervisor) forward(sig syscall.Signal, isRunning bool) {
 	case syscall.SIGTERM:
 		s.onTerminate()
 		s.terminated = true
-		s.found = append(s.found, proc.Terminate(s.pid, proc.Children(os.Getpid())...)...)
+		tree := proc.ReadTree(func() []int { return proc.Children(os.Getpid()) })
+		s.found = append(s.found, tree.Terminate(s.pid)...)
 	case syscall.SIGKILL:
 		s.killed = true
 		_ = syscall.Kill(-s.pid, sig)

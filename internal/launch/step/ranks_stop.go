@@ -56,7 +56,8 @@ func (n *nodeStep) signalLocked(sig syscall.Signal) {
 		case sig != syscall.SIGTERM:
 			_ = syscall.Kill(-pid, sig)
 		default:
-			t.found = append(t.found, proc.Terminate(pid, pid)...)
+			tree := proc.ReadTree(func() []int { return []int{pid} })
+			t.found = append(t.found, tree.Terminate(pid)...)
 		}
 	}
 	if t.over {

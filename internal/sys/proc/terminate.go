@@ -11,19 +11,44 @@ import (
 // PollInterval is how often callers check whether terminated processes have exited.
 const PollInterval = 20 * time.Millisecond
 
-// Terminate sends SIGTERM once to a process group, and to the roots and their descendants, which may have
-// left the group. It returns the processes that it has found. The group 0 means no group.
+// A Tree is a snapshot of a command's processes.
+type Tree struct {
+	processes  []Process
+	supervised map[int]bool // by PID
+}
+
+// ReadTree finds the roots, which are children of this process, and their descendants.
+//
+// A walk can miss a process whose parent exits meanwhile. If this process is a subreaper, that orphan becomes a root.
+// ReadTree therefore lists the roots again, and starts a second walk from them and from all that it has found.
+func ReadTree(listRoots func() []int) Tree {
+	first := walkTree(listRoots())
+	pids := listRoots()
+	for _, p := range first.processes {
+		if p.Running() {
+			pids = append(pids, p.PID)
+		}
+	}
+	return walkTree(pids)
+}
+
+func walkTree(pids []int) Tree {
+	supervised := make(map[int]bool)
+	found := Walk(func(p Process) bool {
+		supervised[p.PID] = p.Group == p.PID && p.Parent != os.Getpid() && runsThisProgram(p.Parent)
+		return !supervised[p.PID]
+	}, pids...)
+	return Tree{found, supervised}
+}
+
+// Terminate sends SIGTERM once to a process group, and to the tree's processes, which may have
+// left the group. It returns the tree's processes. The group 0 means no group.
 //
 // It skips the commands that another mw process supervises, such as the ranks of srun. Their supervisor
 // forwards the signal, and many programs abort their cleanup on a second signal.
-func Terminate(group int, roots ...int) []Process {
-	supervised := make(map[int]bool)
-	found := Walk(func(p Process) bool {
-		supervised[p.PID] = p.Group == p.PID && !slices.Contains(roots, p.PID) && runsThisProgram(p.Parent)
-		return !supervised[p.PID]
-	}, roots...)
-	terminate(group, slices.DeleteFunc(slices.Clone(found), func(p Process) bool { return supervised[p.PID] }))
-	return found
+func (t Tree) Terminate(group int) []Process {
+	terminate(group, slices.DeleteFunc(slices.Clone(t.processes), func(p Process) bool { return t.supervised[p.PID] }))
+	return t.processes
 }
 
 // TerminateEach sends SIGTERM to exactly the given processes.
