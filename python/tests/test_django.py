@@ -235,3 +235,15 @@ def test_results_are_the_same_in_the_inline_mode(app, request, mode):
     assert sleeping.errors == [] and default_task_backend.client.attach(sleeping.id).cancel()
     with pytest.raises(TaskResultDoesNotExist):
         app.pair.get_result("task-0099999999")
+
+
+@pytest.mark.parametrize(
+    ("ended", "microseconds"), [("2027-01-02T06:00:00.753Z", 0), ("2027-01-02T06:00:00.754Z", 900)]
+)
+def test_task_does_not_finish_before_it_starts(app, ended, microseconds):
+    from mwqueue.django import _apply_attempts, _new_result
+
+    result = _new_result(app.pair, "task-1", {"args": [], "kwargs": {}, "backend": "default", "enqueued_at": None})
+    runs = [{"outcome": "done", "started": "2027-01-02T06:00:00.7531Z"}]
+    _apply_attempts(result, {"state": "done", "ended": ended, "runs": runs})
+    assert result.finished_at - result.started_at == timedelta(microseconds=microseconds)

@@ -273,7 +273,9 @@ def _apply_attempts(result: TaskResult, details: wire.OpsDetails) -> None:
     starts: list[str | None] = [run["started"] for run in runs if "started" in run]
     if "ended" in details:
         status = TaskResultStatus.SUCCESSFUL if state == "done" else TaskResultStatus.FAILED
-        _update(result, status=status, finished_at=_parse_time(details["ended"]))
+        # The end is on the server's clock and rounded down to milliseconds, so it can precede a start.
+        ended = max([details["ended"], *filter(None, starts)], key=datetime.fromisoformat)
+        _update(result, status=status, finished_at=_parse_time(ended))
         if state != "done" and not result.errors:
             result.errors.append(_task_error(result.id, state, {}))
     elif (current := details.get("current")) and (current["running"] or "cancelled" in current):
