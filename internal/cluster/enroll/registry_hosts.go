@@ -259,7 +259,34 @@ func (r *Registry) Remove(ctx context.Context, name string) error {
 	if isInvalidName(name) {
 		return unknown
 	}
-	err := r.update(ctx, func(v snapshot) error {
+	err := r.deleteHost(ctx, name)
+	if errors.Is(err, coordinator.ErrNoNode) {
+		return unknown
+	}
+	// A server stops as soon as it is removed. If it was serving this connection, the reply to one write may be lost.
+	if isLostReply(err) {
+		err = r.deleteHost(ctx, name)
+	}
+	if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
+		return err
+	}
+	if err = r.revokeFormerLogins(ctx); isLostReply(err) {
+		err = r.revokeFormerLogins(ctx)
+	}
+	if err != nil {
+		return fmt.Errorf(`%s was removed, but a removed server's login may still be valid; repeat "mw cluster init" or "mw cluster join" on any server: %w`, name, err)
+	}
+	return nil
+}
+
+// isLostReply reports whether a write has lost its connection, but not its session.
+func isLostReply(err error) bool {
+	return errors.Is(err, coordinator.ErrUnknownOutcome) && !errors.Is(err, coordinator.ErrSessionLost)
+}
+
+// deleteHost takes a host out of the ensemble and the registry. It returns [coordinator.ErrNoNode] for an unknown host.
+func (r *Registry) deleteHost(ctx context.Context, name string) error {
+	return r.update(ctx, func(v snapshot) error {
 		h, version, err := read[hostRecord](ctx, v.s, hostPath(name))
 		if err != nil {
 			return err
@@ -286,14 +313,4 @@ func (r *Registry) Remove(ctx context.Context, name string) error {
 		ops = append(ops, node.Deletion()...)
 		return r.commit(ctx, v.s, audit.Entry{Action: "cluster remove", Target: name}, ops...)
 	})
-	if errors.Is(err, coordinator.ErrNoNode) {
-		return unknown
-	}
-	if err != nil {
-		return err
-	}
-	if err := r.revokeFormerLogins(ctx); err != nil {
-		return fmt.Errorf(`%s was removed, but a removed server's login may still be valid; repeat "mw cluster init" or "mw cluster join" on any server: %w`, name, err)
-	}
-	return nil
 }

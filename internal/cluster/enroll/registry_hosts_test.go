@@ -1,0 +1,60 @@
+package enroll
+
+import (
+	"context"
+	"errors"
+	"net"
+	"sync/atomic"
+	"testing"
+
+	"github.com/mwqueue/mw/internal/security/auth"
+	"github.com/mwqueue/mw/internal/store/inventory"
+	"github.com/rs/zerolog"
+)
+
+// A breakingConn decrements a counter on each read, and fails the read that reaches 0.
+type breakingConn struct {
+	net.Conn
+	reads *atomic.Int32
+}
+
+func (c breakingConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if c.reads.Add(-1) == 0 {
+		return 0, net.ErrClosed
+	}
+	return n, err
+}
+
+func TestRemoveSurvivesTheLossOfAnyReply(t *testing.T) {
+	t.Parallel()
+	f, ctx := newFixture(t), t.Context()
+	must(0, f.SetAccounts(ctx, inventory.AccountSettings{Mode: inventory.AccountsIsolated}))
+	for lost := int32(1); ; lost++ {
+		must(f.send(f.token(Server), request("h2", Server)))
+		login := must(f.Login(ctx, "h2", ""))
+
+		var reads atomic.Int32
+		cfg := f.cfg
+		cfg.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			conn, err := f.cfg.Dial(ctx, network, addr)
+			return breakingConn{conn, &reads}, err
+		}
+		r := Open(cfg, zerolog.Nop())
+		must(0, r.Connect(ctx))
+		reads.Store(lost)
+		if err := r.Remove(ctx, "h2"); err != nil {
+			t.Errorf("without reply %d: %v", lost, err)
+		}
+		isPastLastReply := reads.Swap(0) > 0
+		r.Close()
+
+		_, err := auth.NewVerifier(f.sessions).Verify(ctx, login)
+		if hosts := must(f.Hosts(ctx)); len(hosts) != 1 || !errors.Is(err, auth.ErrUnauthenticated) {
+			t.Errorf("without reply %d: %d hosts remain, and the login gets the error %v", lost, len(hosts), err)
+		}
+		if isPastLastReply {
+			return
+		}
+	}
+}
