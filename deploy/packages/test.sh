@@ -157,6 +157,6 @@ git clone -q --bare "$source" "$work/mw.git"
 must "go install from a git address" env GOBIN="$root/usr/local/bin" GOFLAGS=-modcacherw GOPRIVATE=github.com/mwqueue CGO_ENABLED=0 \
 	GIT_CONFIG_COUNT=1 GIT_CONFIG_KEY_0="url.file://$work/mw.git.insteadOf" GIT_CONFIG_VALUE_0=https://github.com/mwqueue/mw \
 	go install "github.com/mwqueue/mw/cmd/mw@$(git rev-parse HEAD)"
-must "mw version names the commit" inside "mw version | grep -F '+g$(git rev-parse --short=12 HEAD) '"
+must "mw version matches the packages" inside "mw version | grep -F 'mw ${version%.dirty} '"
 must "mw dev runs the first task" inside "$first_task"
 must "uninstalls" inside 'rm /usr/local/bin/mw; ls /root/data/*'
