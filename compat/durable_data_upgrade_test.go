@@ -185,8 +185,7 @@ func recordDurableData(t *testing.T, r recorded, program string) {
 	stop(t, master)
 	stop(t, c.Server())
 	r.packServer(t, filepath.Join(dir, "server"), "durable")
-	check(t, os.RemoveAll(r.path("durable-blobs")))
-	check(t, os.CopyFS(r.path("durable-blobs"), os.DirFS(filepath.Join(dir, "blobs"))))
+	r.packBlobs(t, filepath.Join(dir, "blobs"), "durable-blobs")
 }
 
 // A pythonModule is a file of python/tests that runs with a release's Python package.

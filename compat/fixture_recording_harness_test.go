@@ -108,6 +108,13 @@ func (r recorded) packServer(t *testing.T, dir, name string) {
 	r.pack(t, dir, name, "*.log", "*.snap", "IDENTITY", "WATERMARK")
 }
 
+// packBlobs copies a blob store to testdata.
+func (r recorded) packBlobs(t *testing.T, dir, name string) {
+	t.Helper()
+	check(t, os.RemoveAll(r.path(name)))
+	check(t, os.CopyFS(r.path(name), os.DirFS(dir)))
+}
+
 // pack copies the regular files in dir that match the patterns to testdata.
 func (r recorded) pack(t *testing.T, dir, name string, patterns ...string) {
 	t.Helper()

@@ -83,6 +83,9 @@ func (rawBody) Decode(*wire.Decoder)     {}
 
 // Released processes call exists on znodes that their role may not read.
 func TestLongReleasedRolesOnCurrentServer(t *testing.T) {
+	if recording() {
+		t.Skip("needs the access files that are being recorded")
+	}
 	testReleasedRoles(t, releases[len(releases)-1], true)
 }
 
