@@ -123,6 +123,10 @@ func (w *Worker) killsDaemons(a *attempt) bool {
 	return w.cfg.KillDaemons || a.spec.Needs[task.Memory] > 0
 }
 
+// raisesOOMScores reports whether the OOM killer prefers commands without a memory limit to all other processes.
+// That is not the default, because another program's leak would then kill even the smallest command first.
+func (w *Worker) raisesOOMScores() bool { return w.cfg.ReserveMemory > 0 }
+
 // execErrorAsKill adjusts the exit status of a command that hit its memory limit. If the limit is
 // too small even to load the executable, exec fails with E2BIG or ENOMEM. Neither the worker nor
 // the executable is at fault, so the failure is reported as SIGKILL.

@@ -91,6 +91,7 @@ func (w *Worker) startGuest(c *runningCommand, lease uint64, launcherKey string)
 		Lease: lease, Path: w.cfg.Guard[0], Argv: w.cfg.Guard, Env: step.GuestEnv(c.stepEnv(), cfg), Dir: "/",
 		Stdout: os.DevNull, Stderr: os.DevNull, Limit: w.cfg.OutputLimit,
 		As: c.runAs().Credential(), Private: c.hidesFiles(), Tolerance: w.tolerance(c.attempt),
+		RaisesOOMScore: w.raisesOOMScores(),
 	}
 	if l.group != nil {
 		req.Cgroup, req.HasMemoryLimit = string(l.group.Cgroup), c.spec.Needs[task.Memory] > 0

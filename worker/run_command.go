@@ -399,7 +399,7 @@ func (w *Worker) guardRequest(a *attempt, dir string, deadline time.Time) (guard
 		Total: w.cfg.OutputTotal - reserve - w.blobs.spooledBytes(&w.cfg), Share: reserve / int64(2*w.cfg.Slots),
 		Stdout: w.dir.outputs.Path(a.output(), "stdout"), Stderr: w.dir.outputs.Path(a.output(), "stderr"),
 		Short: a.unit != nil, As: a.runAs().Credential(), Mask: a.secretValues(), Tolerance: w.tolerance(a),
-		Private: a.hidesFiles(),
+		Private: a.hidesFiles(), RaisesOOMScore: w.raisesOOMScores(),
 	}, nil
 }
 

@@ -98,18 +98,23 @@ func TestCommandsThatShareACgroupDoNotKillEachOther(t *testing.T) {
 	}
 }
 
-func TestCommandsHaveAHigherOOMScoreThanTheGuard(t *testing.T) {
+func TestOOMScoreIsRaisedOnlyOnRequest(t *testing.T) {
+	t.Parallel()
 	text, _ := os.ReadFile("/proc/self/oom_score_adj")
 	own, err := strconv.Atoi(strings.TrimSpace(string(text)))
 	if err != nil {
 		t.Fatal(err)
 	}
 	c := newTestLauncher(t)
-	end := await(t, "the exit", mustStart(t, c, script(t, "cat /proc/self/oom_score_adj")).ended)
-	if got, want := string(end.Stdout.Tail), fmt.Sprintln(min(max(own, 0)+500, 1000)); got != want {
-		t.Errorf("the command has the score %q, want %q", got, want)
-	}
-	if got, _ := os.ReadFile(fmt.Sprintf("/proc/%d/oom_score_adj", c.link.cmd.Process.Pid)); string(got) != string(text) {
-		t.Errorf("the guard has the score %q, want %q", got, text)
+	for raises, want := range map[bool]int{false: max(own, 0), true: min(max(own, 0)+500, 1000)} {
+		req := script(t, "cat /proc/self/oom_score_adj")
+		req.RaisesOOMScore = raises
+		end := await(t, "the exit", mustStart(t, c, req).ended)
+		if got := string(end.Stdout.Tail); got != fmt.Sprintln(want) {
+			t.Errorf("with RaisesOOMScore %t, the command has the score %q, want %d", raises, got, want)
+		}
+		if got, _ := os.ReadFile(fmt.Sprintf("/proc/%d/oom_score_adj", c.link.cmd.Process.Pid)); string(got) != string(text) {
+			t.Errorf("the guard has the score %q, want %q", got, text)
+		}
 	}
 }

@@ -17,7 +17,7 @@ func TestFramesRoundTrip(t *testing.T) {
 	start := Request{
 		id: 7, Lease: 3, Path: "/bin/sh", Argv: []string{"sh", "-c", "\xff\x00"}, Env: []string{"A=1"}, Stdin: "/i",
 		Dir: "/", tag: "m", Stdout: "/o", Stderr: "/e", Limit: 1 << 40, Total: 1 << 50, Share: 5, Cgroup: "/c", OwnsCgroup: true, HasMemoryLimit: true,
-		Short: true, Mask: []string{"hunter2", "\xff\xff"}, As: &syscall.Credential{Uid: 1000, Gid: 1 << 31, Groups: []uint32{4, 27}},
+		RaisesOOMScore: true, Short: true, Mask: []string{"hunter2", "\xff\xff"}, As: &syscall.Credential{Uid: 1000, Gid: 1 << 31, Groups: []uint32{4, 27}},
 	}
 	end := End{
 		id: 8, Revoked: true, Warned: true, Unkillable: true, Errno: 2, GuardFault: true, Code: -1, Signal: 9,

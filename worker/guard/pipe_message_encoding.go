@@ -39,8 +39,11 @@ type Request struct {
 	// cgroup's name must be unique on the machine.
 	OwnsCgroup bool
 
-	// HasMemoryLimit is true if Cgroup limits the command's memory. The OOM killer prefers other commands.
+	// HasMemoryLimit is true if Cgroup limits the command's memory.
 	HasMemoryLimit bool
+
+	// RaisesOOMScore makes the OOM killer prefer the command to all other programs, unless HasMemoryLimit is set.
+	RaisesOOMScore bool
 
 	// As holds the credentials of the user that the command runs as. The guard needs the privilege
 	// to switch to that user. If the field is nil, the command runs as the guard's user.
@@ -122,6 +125,7 @@ const (
 	requestPrivate
 	requestOwnsCgroup
 	requestMemoryLimit
+	requestRaisesOOMScore
 )
 
 // maskMarker is an overlong varint. It makes a guard that cannot mask reject the request, instead
@@ -147,7 +151,8 @@ func (r *Request) append(b []byte) []byte {
 	b = binary.AppendVarint(b, r.Total)
 	b = binary.AppendVarint(b, r.Share)
 	flags := bit(r.Short, requestShort) | bit(len(r.Mask) > 0, requestMask) | bit(r.Private, requestPrivate) |
-		bit(r.OwnsCgroup, requestOwnsCgroup) | bit(r.HasMemoryLimit, requestMemoryLimit)
+		bit(r.OwnsCgroup, requestOwnsCgroup) | bit(r.HasMemoryLimit, requestMemoryLimit) |
+		bit(r.RaisesOOMScore, requestRaisesOOMScore)
 	if r.Cgroup != "" || flags != 0 || r.As != nil {
 		b = appendText(b, r.Cgroup)
 	}
@@ -179,7 +184,7 @@ func (r *Request) decode(b []byte) error {
 	}
 	if len(p.b) > 0 {
 		flags := p.uint()
-		r.Private = flags&requestPrivate != 0
+		r.Private, r.RaisesOOMScore = flags&requestPrivate != 0, flags&requestRaisesOOMScore != 0
 		r.OwnsCgroup, r.HasMemoryLimit = flags&requestOwnsCgroup != 0, flags&requestMemoryLimit != 0
 		if r.Short = flags&requestShort != 0; flags&requestMask != 0 {
 			p.b = bytes.TrimPrefix(p.b, []byte(maskMarker))

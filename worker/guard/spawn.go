@@ -100,7 +100,7 @@ func (g *guard) spawn(c *child) {
 	err := errNotAdmitted
 	if fork := g.admit(c); fork > 0 {
 		var pid int
-		g.score.beginFork()
+		g.score.beginFork(c.RaisesOOMScore)
 		pid, err = forkExec(c.Path, c.Argv, &syscall.ProcAttr{
 			Dir: c.Dir, Env: c.Env, Files: files, Sys: attr,
 		})
@@ -116,7 +116,7 @@ func (g *guard) spawn(c *child) {
 		return
 	}
 	async.Wake(g.begun)
-	if c.HasMemoryLimit && c.Cgroup != "" {
+	if c.RaisesOOMScore && c.HasMemoryLimit && c.Cgroup != "" {
 		g.score.lower(proc.Cgroup(c.Cgroup))
 	}
 }
