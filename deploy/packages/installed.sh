@@ -28,6 +28,7 @@ if [ -n "$upgrade" ]; then
 	systemctl try-restart mw-server.service mw-master.service || true # fails if a unit is masked
 	[ ! -f /etc/systemd/system/mw-agent.service ] || systemctl try-restart mw-agent.service
 	if systemctl is-active --quiet mw-worker.service; then
+		systemctl start --no-block mw-worker.service || true # starts the units that the worker newly wants
 		# NB: other hosts may still run older masters, so a reloaded worker must be safe with them.
 		systemctl reload mw-worker.service || true # fails if an older unit hides this one
 		echo "mw-worker reloads and keeps its tasks. Next, upgrade every other host that has a master."

@@ -87,7 +87,11 @@ func (u Units) Install(ctx context.Context, environ []string) error {
 	if err := systemctl(ctx, append([]string{"reenable"}, names...)...); err != nil { // also reloads the units
 		return err
 	}
-	return u.apply(ctx, earlier)
+	if err := u.apply(ctx, earlier); err != nil {
+		return err
+	}
+	// A process that was kept or reloaded may want units that an earlier release lacked, such as mw-mounts.target.
+	return systemctl(ctx, append([]string{"start", "--no-block"}, names...)...)
 }
 
 // write writes the units and the support files, and returns the units' names.

@@ -73,7 +73,9 @@ func TestInteropMountsGenerator(t *testing.T) {
 	dir := t.TempDir()
 	check(t, os.WriteFile(dir+"/fstab", []byte(strings.Join([]string{
 		"files:/c /background nfs bg 0 0",
-		"files:/d /café// nfs nofail 0 0",
+		"files:/d /café// nfs nofail,x-systemd.mount-timeout=300 0 0",
+		"/dev/sdc /late ext4 nofail,x-systemd.device-timeout=1h 0 0",
+		"/dev/sdd /never ext4 nofail,x-systemd.device-timeout=infinity,x-systemd.mount-timeout=0 0 0",
 		"files:/e /on-demand nfs noauto,comment=systemd.automount 0 0",
 		"proc /proc proc nofail 0 0",
 		`files:/a /shared/team\040data nfs _netdev,nofail 0 0`,
@@ -84,13 +86,31 @@ func TestInteropMountsGenerator(t *testing.T) {
 	if out, err := exec.Command("sh", "mw-mounts", dir).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	got, err := os.ReadFile(dir + "/mw-worker.service.d/mounts.conf")
-	check(t, err)
-	want := []string{
-		"After=background.mount", `After=caf\xc3\xa9.mount`, "After=home.automount", "After=home.mount",
-		`After=on\x2ddemand.automount`, `After=on\x2ddemand.mount`, `After=shared-team\x20data.mount`, "[Unit]",
+	// settings returns the sorted values of a key in a generated file.
+	settings := func(file, key string) []string {
+		text, err := os.ReadFile(filepath.Join(dir, file))
+		check(t, err)
+		var values []string
+		for line := range strings.Lines(string(text)) {
+			if value, ok := strings.CutPrefix(line, key+"="); ok {
+				values = append(values, strings.Fields(value)...)
+			}
+		}
+		return slices.Sorted(slices.Values(values))
 	}
-	if lines := slices.Sorted(strings.FieldsSeq(string(got))); !slices.Equal(lines, want) {
-		t.Errorf("got %q, want %q", lines, want)
+	for _, test := range []struct {
+		file, key string
+		want      []string
+	}{
+		{"mw-worker.service.d/mounts.conf", "After", []string{"mw-mounts.target"}},
+		{"mw-mounts-timeout.timer", "OnActiveSec", []string{"1h", "2min", "5min"}},
+		{"mw-mounts.target", "After", []string{
+			"background.mount", `caf\xc3\xa9.mount`, "home.automount", "home.mount", "late.mount", "never.mount",
+			`on\x2ddemand.automount`, `on\x2ddemand.mount`, `shared-team\x20data.mount`,
+		}},
+	} {
+		if got := settings(test.file, test.key); !slices.Equal(got, test.want) {
+			t.Errorf("%s has %s=%q, want %q", test.file, test.key, got, test.want)
+		}
 	}
 }
