@@ -164,6 +164,9 @@ type Job struct {
 
 	RetriesUsed *int `json:"retries_used,omitempty" doc:"The retries that earlier attempts have used. The job is the last attempt if that is all of them. Masters before 1.4.0 omit it."`
 
+	Backoff      float64 `json:"backoff,omitempty" doc:"The seconds between this job's failure and its retry, unless the report has retry_after. Set if the task has retries and expires."`
+	FirstBackoff float64 `json:"first_backoff,omitempty" doc:"Replaces backoff if the job has progressed."`
+
 	Replay  bool `json:"replay,omitempty" doc:"The job must load its journal before its first step, sleep or receive."`
 	Durable bool `json:"durable,omitempty" doc:"The master supports functions that are declared durable."`
 

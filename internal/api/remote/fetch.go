@@ -327,6 +327,9 @@ func (d *delivery) add(ctx context.Context, j *job, shared **sharedInputs) (left
 		return false, err
 	}
 	described.RetriesUsed = &used
+	if j.spec.Retries > 0 && !j.expires.IsZero() { // The worker reports a failure as final if no retry fits.
+		described.Backoff, described.FirstBackoff = j.backoff(used).Seconds(), j.backoff(0).Seconds()
+	}
 	if d.startsOnDelivery(j) {
 		d.starts = append(d.starts, j)
 		d.closed = j.assigned.Suspect()

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
+	"hash/crc32"
 	"slices"
 	"strings"
 	"time"
@@ -152,8 +152,24 @@ func (w *Worker) conclude(ctx context.Context, j *job, record task.Attempt, took
 	}
 	record.Started, record.Error = record.Ended.Add(-took), record.Error[:min(len(record.Error), attempts.MaxErrorText)]
 	record.Allocation = j.assigned.Allocation(&j.spec, w.registration.Slots)
-	record, status := j.spec.Conclude(record, max(j.ordinal()-j.assigned.Declined, charged+1), charged, rand.Float64())
+	record, status := j.spec.Conclude(record, max(j.ordinal()-j.assigned.Declined, charged+1), charged, j.jitter())
 	return &report{job: j, record: &record, status: status}, nil
+}
+
+// jitter returns the job's number between 0 and 1 for [task.Spec.Conclude]. It depends only on the job's ID, so that
+// the backoff is known at the delivery, whichever master receives the report.
+func (j *job) jitter() float64 {
+	if j.spec.Retries == 0 {
+		return 0
+	}
+	return float64(crc32.ChecksumIEEE([]byte(j.String()))) / (1 << 32)
+}
+
+// backoff returns the delay after the job's failure, if earlier attempts have used the given number of retries.
+func (j *job) backoff(used int) time.Duration {
+	policy := task.Spec{Retries: used + 1, Backoff: j.spec.Backoff}
+	record, _ := policy.Conclude(task.Attempt{Outcome: task.OutcomeFailed, Exit: 1}, used+1, used, j.jitter())
+	return time.Duration(record.Again)
 }
 
 // retriesUsed returns how many earlier attempts of a loaded job count against its retries.

@@ -188,6 +188,30 @@ func TestFetchFinishesJobsThatMustNotRun(t *testing.T) {
 	})
 }
 
+func TestExpiringJobHasItsBackoff(t *testing.T) {
+	withWorker(t, func(f fixture) {
+		spec := task.Spec{Handler: "h", Retries: 5, Backoff: task.Backoff{First: task.Duration(time.Minute)}, Expire: task.Duration(time.Hour)}
+		id, announced := f.submit(spec), make(map[float64]bool)
+		for attempt := 1; attempt <= spec.Retries; attempt++ {
+			f.create(task.AssignmentPath(f.instance, id), task.Assignment{Attempt: attempt}.Encode())
+			j := f.fetch(1).Jobs[0]
+			f.report(j, "failed")
+			data, _, err := f.s.Get(f.Context(), task.AttemptPath(id, attempt))
+			f.check(err)
+			if recorded := time.Duration(task.ParseAttempt(data).Again).Seconds(); j.Backoff != recorded || recorded < 45 {
+				f.Errorf("attempt %d: the job has the backoff %v, and its record %v", attempt, j.Backoff, recorded)
+			}
+			if j.FirstBackoff < 45 || j.FirstBackoff > 60 {
+				f.Errorf("attempt %d: the first backoff is %v, want 45 to 60", attempt, j.FirstBackoff)
+			}
+			announced[j.FirstBackoff] = true
+		}
+		if len(announced) == 1 {
+			f.Errorf("the backoffs have no jitter: %v", announced)
+		}
+	})
+}
+
 func TestFetchStopsHeldJobs(t *testing.T) {
 	for reason, change := range map[string]func(fixture, task.ID){"cancelled": fixture.cancel, "revoked": fixture.revoke} {
 		withWorker(t, func(f fixture) {

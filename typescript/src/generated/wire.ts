@@ -92,6 +92,7 @@ export interface Heartbeat {
 export interface Job {
   "after"?: Array<DependencyResult>;
   "attempt": number;
+  "backoff"?: number;
   "cpus"?: number;
   "depth": number;
   "durable"?: boolean;
@@ -99,6 +100,7 @@ export interface Job {
   "env"?: Record<string, string>;
   "expires_in"?: number;
   "fence": number;
+  "first_backoff"?: number;
   "handler": string;
   "id": string;
   "idempotency_key": string;

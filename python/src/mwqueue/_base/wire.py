@@ -61,6 +61,7 @@ File = TypedDict("File", {
 Job = TypedDict("Job", {
     "after": NotRequired['list[DependencyResult]'],
     "attempt": 'int',
+    "backoff": NotRequired['float'],
     "cpus": NotRequired['int'],
     "depth": 'int',
     "durable": NotRequired['bool'],
@@ -68,6 +69,7 @@ Job = TypedDict("Job", {
     "env": NotRequired['dict[str, str]'],
     "expires_in": NotRequired['float'],
     "fence": 'int',
+    "first_backoff": NotRequired['float'],
     "handler": 'str',
     "id": 'str',
     "idempotency_key": 'str',
