@@ -63,6 +63,11 @@ def progresses():
 
 
 @mw.task
+def retry_after(delay):
+    raise mw.Retry("busy", after=delay)
+
+
+@mw.task
 def refresh(n=0):
     return n
 

@@ -1,6 +1,7 @@
 """The worker as a developer runs it: its log, the reasons of stops, the debugger, and restarts of `mw dev`."""
 
 import contextlib
+import logging
 import os
 import re
 import subprocess
@@ -90,6 +91,89 @@ def test_stops_and_log_entries(start, mw_client, queue, tmp_path, pool):
     assert f"OURS WARNING {next(iter(expected)).id} application_tasks.export | low on paper" in worker.log()
     assert "OURS WARNING own application_tasks.refuse | refusing" in worker.log()
     assert re.search(r"\d INFO mwqueue.worker: draining", worker.log())
+
+
+@pytest.mark.parametrize("pool", ["process", "thread"])
+def test_a_failure_is_final_if_the_task_expires_in_its_backoff(start, mw_client, queue, tmp_path, pool):
+    def submit(task, *args, **options):
+        return task.options(queue=queue, **{"retries": 5, "expire": "1h", **options}).submit(*args)
+
+    def entries(handle):
+        entry = rf"OURS (\w+) {handle.id} .* \(attempt \d, [\d.]+s(?:, (.*))?\)"
+        return re.findall(entry, worker.log())
+
+    (tmp_path / "settings.py").write_text(LOGGING)
+    worker = start("settings", "application_tasks", "-q", queue, f"--pool={pool}", "-c2")
+    final, retried = ("ERROR", "no time left for a retry"), ("WARNING", "will be retried")
+    expected = {
+        submit(t.export, 9, backoff="2h"): [final],
+        submit(t.export, 9, backoff="30m"): [retried],
+        submit(t.export, 1): [retried, ("INFO", "")],
+        submit(t.retry_after, "2h"): [final],
+        submit(t.retry_after, "30m", backoff="2h"): [retried],
+        submit(t.astoppable, str(tmp_path / "reason"), timeout=0.1, backoff="2h"): [final],
+        t.export.options(queue=queue, backoff="2h", expire="1h").map([9]): [final],
+    }
+    if pool == "process":
+        expected[submit(t.crash, backoff="2h")] = [final]
+    for handle, wanted in expected.items():
+        eventually(lambda handle=handle, wanted=wanted: len(entries(handle)) >= len(wanted))
+        assert entries(handle) == wanted
+        handle.cancel()
+
+
+SHIPPED = """
+import logging, logging.handlers, queue, mwqueue as mw
+
+@mw.task(handler="forward", queue={queue!r})
+def forward(line):
+    store.submit(line)
+
+@mw.task(handler="store", queue={queue!r})
+def store(line):
+    with open("ledger", "a") as file:
+        print(line, file=file)
+
+@mw.task(handler="work", queue={queue!r})
+def work():
+    logging.info("working")
+
+class Shipper(logging.Handler):
+    def emit(self, record):
+        forward.submit(record.getMessage())
+
+handler = Shipper()
+if {has_listener}:
+    records = queue.Queue()
+    logging.handlers.QueueListener(records, handler).start()
+    handler = logging.handlers.QueueHandler(records)
+logging.basicConfig(level="INFO", format="%(message)s", handlers=[handler])
+"""
+
+
+@pytest.mark.parametrize("has_listener", [False, True])
+def test_shipping_logs_through_a_task_starts_no_chain(start, mw_client, queue, tmp_path, has_listener):
+    def shipped():
+        return (tmp_path / "ledger").read_text().splitlines()
+
+    (tmp_path / "shipped.py").write_text(SHIPPED.format(queue=queue, has_listener=has_listener))
+    (tmp_path / "ledger").touch()
+    start("shipped", "-q", queue, "-c1")
+    expected = []
+    for _ in range(3):  # The tasks run in order, so the entries of a chain would appear between those of the rounds.
+        handle = mw_client.call("work", {}, queue=queue)
+        expected.extend(["working", f"{handle.id} (work) succeeded"])
+        eventually(lambda: len(shipped()) >= len(expected))
+    assert [line.partition(" (attempt")[0] for line in shipped()] == expected
+
+
+@pytest.mark.parametrize("option", ["key", "unique"])
+def test_a_key_from_a_logging_handler_matches_an_ordinary_submit(mw_client, queue, option):
+    alert, handles = t.refresh.options(queue=queue, **{option: queue}), []
+    handler = logging.Handler()
+    handler.emit = lambda record: handles.append(alert.submit())
+    handler.handle(logging.makeLogRecord({}))
+    assert alert.submit().id == handles[0].id
 
 
 DEBUGGED = """

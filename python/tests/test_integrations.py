@@ -43,6 +43,10 @@ def test_events_and_spans(mw_worker, mw_client, mw_dev, queue, tmp_path, pool):
     cancelled, paused = finished(call("await_cancelled")), finished(call("retry_and_snooze", retries=1))
     leaked = finished(call("leak", secrets={"TOKEN": queue}))
     slow = finished(call("slow", {"user": "eve"}, timeout=2))
+    expiring = call("fail", {"user": "flo"}, retries=5, backoff="2h", expire="1h")
+    eventually(lambda: "last" in expiring.status().details)
+    expiring.cancel()
+    users[expiring.id] = "flo"
     worker.process.terminate()
     assert worker.process.wait(PATIENCE) == 0
 

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import inspect
+import logging
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 
 from .._base.errors import Cancelled, Snooze, Suspended
 from .._base.exception_groups import members
+from .._base.http import Document
+from .job import running_job
 
 TRACE_PREFIX = "trace/"
 _MAX_LABELS, _MAX_LABEL_BYTES = 32, 1 << 10  # the master's limits for one task
@@ -34,9 +38,23 @@ def is_failure(error: BaseException) -> bool:
     return not all(isinstance(each, Snooze | Suspended | Cancelled) for each in members(error))
 
 
-def trace_labels(label_sets: Iterable[Mapping[str, str]]) -> dict[str, str]:
+def origin_headers() -> dict[str, str]:
+    """Return a header that marks a task as part of the application's logging, if a logging handler has caused it."""
+    frame, in_logging = inspect.currentframe(), vars(logging)
+    while frame and frame.f_globals is not in_logging:
+        frame = frame.f_back
+    job = running_job.get()
+    return {"mw-origin": "logging"} if frame or (job and was_submitted_by_log_handler(job._job)) else {}
+
+
+def was_submitted_by_log_handler(job: Document) -> bool:
+    """Report whether a job has the header of `origin_headers`."""
+    return trace_headers(job.get("labels", {})).get("mw-origin") == "logging"
+
+
+def trace_labels(label_sets: Iterable[Mapping[str, str]], origin: Mapping[str, str]) -> dict[str, str]:
     """Return the labels for the current trace that fit beside each of the sets, so that they never fail a submit."""
-    sources = [list(source().items()) for source in trace_sources]
+    sources = [list(origin.items()), *(list(source().items()) for source in trace_sources)]
     headers = [each[0] for each in sources if each] + [header for each in sources for header in each[1:]]
     if not headers:
         return {}

@@ -9,7 +9,7 @@ from urllib.parse import quote
 
 from .._base.errors import KeyUsed, NotFound
 from .._base.http import Document, Transport
-from .._context.monitoring import TRACE_PREFIX, trace_sources
+from .._context.monitoring import TRACE_PREFIX
 from .._values.codec import encode
 from .._values.released import without_defaults, without_envelopes
 
@@ -25,9 +25,10 @@ def resubmit(
     rejected = {encode(request)}
     if "key" not in request:
         raise error
-    if hook_labels or trace_sources:
-        with contextlib.suppress(NotFound):
-            request["label"] = _first_labels(http, request, hook_labels)
+    with contextlib.suppress(NotFound):
+        labels = _first_labels(http, request, hook_labels)
+        if labels != request.get("label", {}):
+            request["label"] = labels
     for candidate in map(encode, [request, without_defaults(request), without_envelopes(request)]):
         if candidate not in rejected:
             with contextlib.suppress(KeyUsed):

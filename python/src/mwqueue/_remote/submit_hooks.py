@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Any, TypeVar
 
 from .._base.http import Document
-from .._context.monitoring import trace_labels, trace_sources
+from .._context.monitoring import origin_headers, trace_labels, trace_sources
 from .._values.released import without_envelope
 
 
@@ -40,7 +40,8 @@ def before_submit(function: H) -> H:
 
 def run_hooks(request: Document) -> Document:
     """Return a request with the labels that the hooks have set, and those of the current trace."""
-    if not hooks and not trace_sources:
+    origin = {} if "unique" in request else origin_headers()  # A repeated unique submit must have equal labels.
+    if not hooks and not trace_sources and not origin:
         return request
     pending = PendingSubmit(
         request.get("handler", ""), without_envelope(request.get("run")), dict(request.get("label", ()))
@@ -48,7 +49,7 @@ def run_hooks(request: Document) -> Document:
     for hook in hooks:
         hook(pending)
     labels = pending.labels
-    if trace_sources:
+    if trace_sources or origin:
         steps = request.get("tasks", {}).values()  # They inherit the workflow's labels.
-        labels = trace_labels([labels, *(labels | step.get("label", {}) for step in steps)]) | labels
+        labels = trace_labels([labels, *(labels | step.get("label", {}) for step in steps)], origin) | labels
     return {**request, "label": labels}

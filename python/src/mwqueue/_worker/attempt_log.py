@@ -15,15 +15,17 @@ from .._base.errors import Stopped
 from .._base.http import Document
 from .._context.job import handlers, has_retries_left, running_job
 from .._context.log_records import record_fields
-from .._context.monitoring import FailedAttempt, failure_observers
+from .._context.monitoring import FailedAttempt, failure_observers, was_submitted_by_log_handler
 from .._context.output import captured
 from .._context.parent import running_parent
 from .._running.attempt import Attempt
 from .._values.outcome import traceback_in
 
 _MAX_STOPPED = 100
-_JOB_FIELDS = ("id", "task", "index", "handler", "attempt", "retries", "retries_used")
-_REPORT_FIELDS = ("outcome", "error", "took", "permanent", "progressed")
+_JOB_FIELDS = ("id", "task", "index", "handler", "attempt", "retries", "retries_used", "labels")
+_EXPIRY_FIELDS = ("expires_in", "backoff", "first_backoff")
+_REPORT_FIELDS = ("outcome", "error", "took", "permanent", "progressed", "retry_after")
+_RETRY_LATENCY = 0.25  # the seconds that it may take to report a failure and to deliver its retry
 _FAILURES = ("failed", "timed_out", "expired")
 _LEVELS = {"done": logging.INFO, "cancelled": logging.INFO, "snoozed": logging.DEBUG, "returned": logging.DEBUG}
 
@@ -32,7 +34,7 @@ def log_message(job: Document, report: Document) -> Document:
     """Return the message with which the supervisor passes an outcome to `AttemptLog.log_message`."""
     return {
         "log": {name: report[name] for name in _REPORT_FIELDS if name in report},
-        "job": {name: job[name] for name in _JOB_FIELDS if name in job},
+        "job": {name: job[name] for name in _JOB_FIELDS + _EXPIRY_FIELDS if name in job},
         "traceback": traceback_in(report.get("stderr", "")),
     }
 
@@ -91,18 +93,32 @@ def _is_retried(job: Document, report: Document) -> bool:
     return outcome in ("interrupted", "revoked")
 
 
+def _expires_before_retry(job: Document, report: Document) -> bool:
+    """Report whether a failed task expires during its backoff. Only the master sees that, so nothing else logs it."""
+    if "expires_in" not in job or report["outcome"] not in _FAILURES:
+        return False
+    backoff = job.get("first_backoff" if report.get("progressed") else "backoff", 0)
+    delay = seconds(report.get("retry_after", 0)) or backoff
+    return bool(seconds(report.get("took", 0)) + delay + _RETRY_LATENCY >= job["expires_in"])
+
+
 def _log(job: Document, report: Document, ending: _Ending, masked_traceback: str) -> None:
     # The attempt has ended, so a handler's output and submits do not belong to it.
     captured.set(None)
     running_job.set(None)
     running_parent.set(None)
     outcome, error = report["outcome"], None if ending.has_secrets else ending.error
+    is_failure = outcome in _FAILURES or ending.error is not None
+    if not is_failure and was_submitted_by_log_handler(job):  # The entry would submit the next such task.
+        return
     text = "succeeded" if outcome == "done" else outcome.replace("_", " ")
     text += f": {report['error']}" if "error" in report else ""
     details = f"attempt {job['attempt']}" + (f", {seconds(report['took']):.3f}s" if "took" in report else "")
     level = _LEVELS.get(outcome, logging.WARNING)
-    if outcome in _FAILURES or ending.error is not None:
+    if is_failure:
         is_retried = _is_retried(job, report)
+        if is_retried and _expires_before_retry(job, report):
+            is_retried, details = False, f"{details}, no time left for a retry"
         level, details = (logging.WARNING, f"{details}, will be retried") if is_retried else (logging.ERROR, details)
         text = text if error is not None else f"{text}\n{masked_traceback}".rstrip()
         for observer in failure_observers:

@@ -287,6 +287,7 @@ class Pool:
                 if limits["expired"] <= 0:
                     self.stop(job.fields["id"], "expired")
                     continue
+                job.fields["expires_in"] = limits["expired"]  # For the log, it counts from the job's start.
             fields = {**job.fields, "worker": self._settings.name}
             if limits:
                 reason = min(limits, key=limits.__getitem__)
