@@ -67,18 +67,23 @@ func (t *Transport) accept(ctx context.Context, r ensemble.Receiver) error {
 			_ = async.Sleep(ctx, redialMax) // the process may have run out of file descriptors
 			continue
 		}
+		// Handshakes are registered here, in the order of their arrival. Otherwise an earlier connection whose
+		// goroutine starts late could evict a later one.
+		pending, evicted := t.limiter.begin(c)
 		g.Go(func() error {
-			t.handle(ctx, c, r)
+			for _, old := range evicted {
+				old.Close() // not in the loop that accepts, because closing a TLS connection writes to the network
+			}
+			t.handle(ctx, c, pending, r)
 			return nil
 		})
 	}
 }
 
 // handle serves one connection.
-func (t *Transport) handle(ctx context.Context, nc net.Conn, r ensemble.Receiver) {
+func (t *Transport) handle(ctx context.Context, nc net.Conn, pending *handshake, r ensemble.Receiver) {
 	defer nc.Close()
 	defer context.AfterFunc(ctx, func() { nc.Close() })()
-	pending := t.limiter.begin(nc)
 	h, processID, leave, err := t.acceptHandshake(nc, r, pending)
 	if t.limiter.end(pending) {
 		err = errEvicted

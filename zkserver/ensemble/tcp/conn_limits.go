@@ -51,17 +51,9 @@ var (
 
 func newConnLimiter() *connLimiter { return &connLimiter{joining: make(map[netip.Addr]int)} }
 
-// begin registers a handshake, and closes older handshakes if there are too many.
-func (g *connLimiter) begin(c net.Conn) *handshake {
-	k := &handshake{Conn: c, addr: hostOf(c.RemoteAddr())}
-	for _, evicted := range g.add(k) {
-		evicted.Close() // outside the lock, because closing a TLS connection writes to the network
-	}
-	return k
-}
-
-// add registers a handshake and returns the handshakes to close.
-func (g *connLimiter) add(k *handshake) (evicted []*handshake) {
+// begin registers a handshake. If there are too many, it also returns older handshakes for the caller to close.
+func (g *connLimiter) begin(c net.Conn) (k *handshake, evicted []*handshake) {
+	k = &handshake{Conn: c, addr: hostOf(c.RemoteAddr())}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	evicted = g.evictLocked(evicted, maxHandshakesByAddr, func(other *handshake) bool { return other.addr == k.addr })
@@ -69,7 +61,7 @@ func (g *connLimiter) add(k *handshake) (evicted []*handshake) {
 		evicted = g.evictLocked(evicted, maxHandshakes, func(other *handshake) bool { return !g.knowsLocked(other.addr) })
 	}
 	g.handshakes = append(g.handshakes, k)
-	return evicted
+	return k, evicted
 }
 
 // evictLocked counts the handshakes for which the kind function returns true. If their number has

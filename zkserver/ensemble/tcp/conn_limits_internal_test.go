@@ -11,13 +11,10 @@ import (
 // fakeConn is a connection stub with a remote address.
 type fakeConn struct {
 	net.Conn
-	addr   *net.TCPAddr
-	closed bool
+	addr *net.TCPAddr
 }
 
 func (f *fakeConn) RemoteAddr() net.Addr { return f.addr }
-
-func (f *fakeConn) Close() error { f.closed = true; return nil }
 
 func at(host byte) *fakeConn {
 	return &fakeConn{addr: &net.TCPAddr{IP: net.IPv4(10, 0, 0, host), Port: 1}}
@@ -27,15 +24,15 @@ func TestOldestHandshakeIsEvicted(t *testing.T) {
 	g := newConnLimiter()
 	var first *handshake
 	for i := range maxHandshakesByAddr {
-		if k := g.begin(at(1)); i == 0 {
+		if k, _ := g.begin(at(1)); i == 0 {
 			first = k
 		}
 	}
 	if first.evicted {
 		t.Fatal("a handshake was evicted below the limit")
 	}
-	last := g.begin(at(1))
-	if !g.end(first) || !first.Conn.(*fakeConn).closed {
+	last, evicted := g.begin(at(1))
+	if !g.end(first) || len(evicted) != 1 || evicted[0] != first {
 		t.Error("the oldest handshake from the address was not evicted")
 	}
 	if g.end(last) {
@@ -52,7 +49,7 @@ func TestOldestHandshakeIsEvicted(t *testing.T) {
 func TestMembersHaveSeparateLimits(t *testing.T) {
 	g := newConnLimiter()
 	g.remember(at(1).addr)
-	member := g.begin(at(1))
+	member, _ := g.begin(at(1))
 	for host := range byte(200) {
 		for range 20 {
 			g.begin(at(2 + host))
