@@ -32,6 +32,7 @@ func elect(t testing.TB, s *coordinator.Session, addr string) *coordinator.Term 
 }
 
 func TestStandbyTakesOverWhenTheMasterResigns(t *testing.T) {
+	t.Parallel()
 	v := newService(t)
 	one, two := v.connect(t), v.connect(t)
 	term := elect(t, one, "m1:1")
@@ -43,12 +44,8 @@ func TestStandbyTakesOverWhenTheMasterResigns(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	began := time.Now()
 	must(t, term.Resign(t.Context()))
-	next := <-standby
-	if took := time.Since(began); took > leeway { // TestStandbyTakesOverImmediately checks the exact time
-		t.Errorf("the standby took over after %v", took)
-	}
+	next := <-standby // TestStandbyTakesOverImmediately checks the time.
 	if next.Number() <= term.Number() {
 		t.Errorf("term %d follows term %d", next.Number(), term.Number())
 	}

@@ -127,7 +127,7 @@ func TestLockIsLostWithItsZnode(t *testing.T) {
 	must(t, err)
 	must(t, s.Close())
 	_ = waitCause(t, lock.Context())
-	next, err := other.Lock(timeoutCtx(t, leeway), "/locks/a")
+	next, err := other.Lock(timeoutCtx(t, patience), "/locks/a")
 	if err != nil || next.Fence() <= lock.Fence() {
 		t.Errorf("the next lock = %v, %v", next, err)
 	}
@@ -158,7 +158,7 @@ func TestLockSurvivesLostCreateReply(t *testing.T) {
 	s, other := v.via(proxy).connect(t), v.connect(t)
 	create(t, other, "/locks", coordinator.Persistent)
 	create(t, other, "/locks/a", coordinator.Persistent)
-	queue := other.FollowChildren(timeoutCtx(t, 5*time.Second), "/locks/a")
+	queue := other.FollowChildren(timeoutCtx(t, patience), "/locks/a")
 	<-queue
 	proxy.SetMode(zktest.DropReplies)
 	held := make(chan error)
@@ -262,7 +262,7 @@ func TestLostLockFencesWrites(t *testing.T) {
 	names, _, err := other.Children(t.Context(), "/locks/a")
 	must(t, err)
 	must(t, other.Delete(t.Context(), "/locks/a/"+names[0], coordinator.AnyVersion))
-	next, err := other.Lock(timeoutCtx(t, 5*time.Second), "/locks/a")
+	next, err := other.Lock(timeoutCtx(t, patience), "/locks/a")
 	must(t, err)
 	if _, err := lock.Multi(t.Context(), coordinator.SetOp("/state", []byte("2"), 1)); !errors.Is(err, coordinator.ErrLockLost) {
 		t.Errorf("a write without the lock = %v, want ErrLockLost", err)

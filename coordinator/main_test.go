@@ -32,9 +32,8 @@ const (
 	long    = 20 * time.Second
 )
 
-// leeway is the tolerance for wall-clock checks on a loaded machine. Exact times are tested in
-// virtual time.
-const leeway = 5 * time.Second
+// patience bounds a wait in real time. Exact times are tested in virtual time.
+const patience = time.Minute
 
 // A service is the server that a test connects to. By default each test starts its own server. With
 // MW_TEST_ZOOKEEPER=host:port, tests use that Apache ZooKeeper (tickTime=500), each in its own
@@ -54,7 +53,7 @@ func (v service) via(p *zktest.Proxy) service { return service{p.Addr(), v.chroo
 
 func (v service) config() coordinator.Config {
 	return coordinator.Config{
-		Servers: []string{v.addr}, Chroot: v.chroot, SessionTimeout: long, ConnectTimeout: 10 * time.Second,
+		Servers: []string{v.addr}, Chroot: v.chroot, SessionTimeout: long, ConnectTimeout: patience,
 	}
 }
 
@@ -95,7 +94,7 @@ func waitCause(t testing.TB, ctx context.Context) error {
 	select {
 	case <-ctx.Done():
 		return context.Cause(ctx)
-	case <-time.After(10 * time.Second):
+	case <-time.After(patience):
 		t.Fatal("context has not ended")
 		return nil
 	}
@@ -112,7 +111,7 @@ func must(t testing.TB, err error) {
 // create creates a znode with the data "data" and returns its path.
 func create(t testing.TB, s *coordinator.Session, path string, mode coordinator.Mode) string {
 	t.Helper()
-	created, err := s.Create(timeoutCtx(t, 5*time.Second), path, []byte("data"), mode)
+	created, err := s.Create(timeoutCtx(t, patience), path, []byte("data"), mode)
 	must(t, err)
 	return created
 }
@@ -120,7 +119,7 @@ func create(t testing.TB, s *coordinator.Session, path string, mode coordinator.
 // exists reports whether a znode exists, after a Sync.
 func exists(t testing.TB, s *coordinator.Session, path string) bool {
 	t.Helper()
-	ctx := timeoutCtx(t, 5*time.Second)
+	ctx := timeoutCtx(t, patience)
 	must(t, s.Sync(ctx, path))
 	_, exists, err := s.Exists(ctx, path)
 	must(t, err)

@@ -47,55 +47,40 @@ func TestConnectReportsDialError(t *testing.T) {
 }
 
 func TestCloseDeletesEphemerals(t *testing.T) {
-	v := newService(t)
-	s, other := v.connect(t), v.connect(t)
-	path := create(t, s, "/workers/w", coordinator.Ephemeral)
-	began := time.Now()
-	must(t, s.Close())
-	if exists(t, other, path) {
-		t.Error("the ephemeral znode is still there")
-	}
-	if took := time.Since(began); took > leeway {
-		t.Errorf("Close took %v", took)
-	}
-	if err := waitCause(t, s.Context()); !errors.Is(err, coordinator.ErrClosed) {
-		t.Errorf("cause = %v, want ErrClosed", err)
-	}
-	if _, err := s.Create(t.Context(), "/workers/x", nil, 0); !errors.Is(err, coordinator.ErrClosed) || errors.Is(err, coordinator.ErrUnknownOutcome) {
-		t.Errorf("a write after Close = %v, want only ErrClosed", err)
-	}
-	must(t, s.Close())
+	synctest.Test(t, func(t *testing.T) {
+		cfg, _ := inMemory(t)
+		s, other := connect(t, cfg), connect(t, cfg)
+		path := create(t, s, "/workers/w", coordinator.Ephemeral)
+		must(t, s.Close())
+		if exists(t, other, path) {
+			t.Error("the ephemeral znode is still there")
+		}
+		if err := waitCause(t, s.Context()); !errors.Is(err, coordinator.ErrClosed) {
+			t.Errorf("cause = %v, want ErrClosed", err)
+		}
+		if _, err := s.Create(t.Context(), "/workers/x", nil, 0); !errors.Is(err, coordinator.ErrClosed) || errors.Is(err, coordinator.ErrUnknownOutcome) {
+			t.Errorf("a write after Close = %v, want only ErrClosed", err)
+		}
+		must(t, s.Close())
+	})
 }
 
 func TestQuickCloseDeletesEphemerals(t *testing.T) {
-	v := newService(t)
-	other, cfg := v.connect(t), v.config()
-	cfg.QuickClose = true
-	s := connect(t, cfg)
-	path := create(t, s, "/workers/w", coordinator.Ephemeral)
-	must(t, s.Close())
-	if err := context.Cause(s.Context()); !errors.Is(err, coordinator.ErrClosed) {
-		t.Errorf("cause = %v, want ErrClosed", err)
-	}
-	for began := time.Now(); exists(t, other, path); {
-		if time.Since(began) > leeway { // still long before the session expires
-			t.Fatal("the ephemeral znode is still there")
+	synctest.Test(t, func(t *testing.T) {
+		cfg, _ := inMemory(t)
+		other := connect(t, cfg)
+		cfg.QuickClose = true
+		s := connect(t, cfg)
+		path := create(t, s, "/workers/w", coordinator.Ephemeral)
+		must(t, s.Close())
+		if err := context.Cause(s.Context()); !errors.Is(err, coordinator.ErrClosed) {
+			t.Errorf("cause = %v, want ErrClosed", err)
 		}
-	}
-}
-
-func TestCloseIsBounded(t *testing.T) {
-	v := newService(t)
-	proxy := zktest.NewProxy(t, v.addr)
-	s := v.via(proxy).connect(t)
-	proxy.SetMode(zktest.Silence)
-	began := time.Now()
-	if err := s.Close(); !errors.Is(err, coordinator.ErrUnknownOutcome) {
-		t.Errorf("Close without an answer = %v, want ErrUnknownOutcome", err)
-	}
-	if took := time.Since(began); took > time.Second+leeway {
-		t.Errorf("Close took %v, should take a second at most", took)
-	}
+		time.Sleep(100 * time.Millisecond) // long before the session expires
+		if exists(t, other, path) {
+			t.Error("the ephemeral znode is still there")
+		}
+	})
 }
 
 // A session survives broken connections without any effect on callers. Each loss and each reconnect
@@ -220,7 +205,7 @@ func TestLostReplyIsUnknown(t *testing.T) {
 	v := newService(t)
 	proxy := zktest.NewProxy(t, v.addr)
 	s, other := v.via(proxy).connect(t), v.connect(t)
-	follow := other.FollowChildren(timeoutCtx(t, 5*time.Second), "/tasks")
+	follow := other.FollowChildren(timeoutCtx(t, patience), "/tasks")
 	<-follow
 
 	proxy.SetMode(zktest.DropReplies)
@@ -237,7 +222,7 @@ func TestLostReplyIsUnknown(t *testing.T) {
 	if err := <-write; !errors.Is(err, coordinator.ErrUnknownOutcome) || errors.Is(err, coordinator.ErrSessionLost) {
 		t.Errorf("write = %v, want only ErrUnknownOutcome", err)
 	}
-	must(t, s.Sync(timeoutCtx(t, leeway), "/"))
+	must(t, s.Sync(timeoutCtx(t, patience), "/"))
 	if s.Context().Err() != nil {
 		t.Error("the session is over")
 	}
@@ -297,7 +282,7 @@ func TestFailoverFromUnresponsiveServer(t *testing.T) {
 			two.SetMode(zktest.Silence)
 		}
 		began := time.Now()
-		must(t, s.Sync(timeoutCtx(t, 5*time.Second), "/"))
+		must(t, s.Sync(timeoutCtx(t, patience), "/"))
 		if s.ID() != id || s.Context().Err() != nil {
 			t.Errorf("session lost: %v", context.Cause(s.Context()))
 		}
@@ -421,7 +406,7 @@ func TestClientSharesAndReplacesSession(t *testing.T) {
 			t.Errorf("without a server = %v, want ErrNoServer", err)
 		}
 		proxy.SetMode(zktest.Pass)
-		again, err := client.Session(timeoutCtx(t, 5*time.Second))
+		again, err := client.Session(timeoutCtx(t, patience))
 		if err != nil || again.ID() == s.ID() {
 			t.Errorf("after the loss: %v", err)
 		}

@@ -19,6 +19,7 @@ import (
 )
 
 func TestTasksAreAssignedAndEnd(t *testing.T) {
+	t.Parallel()
 	q := newCluster(t)
 	q.master()
 	ids := q.submit(20, "true")
@@ -69,25 +70,25 @@ func TestOldestTasksAreAssignedFirst(t *testing.T) {
 }
 
 func TestStandbyTakesOverAtOnceWhenTheMasterStops(t *testing.T) {
-	q := newCluster(t)
-	first := q.master()
-	q.leads(first)
-	w := q.worker("w1", 1000)
-	q.master()
-	q.submit(1, "true")
-	w.has(1)
-	first.stop()
-	stopped := time.Now()
-	q.submit(1, "true")
-	w.has(2)
-	took := time.Since(stopped)
-	t.Logf("the standby's first assignment took %v; the target is 100 ms", took)
-	if took > 10*time.Second { // generous, because the machine may be busy; the log line shows the real latency
-		t.Errorf("the standby's first assignment took %v", took)
-	}
+	inBubble(t, func(q *cluster, _ *faultyLink) {
+		first := q.master(inMemory)
+		q.leads(first)
+		w := q.worker("w1", 1000)
+		q.master(inMemory)
+		q.submit(1, "true")
+		w.has(1)
+		first.stop()
+		stopped := time.Now()
+		q.submit(1, "true")
+		w.has(2)
+		if took := time.Since(stopped); took > 100*time.Millisecond {
+			q.t.Errorf("the standby's first assignment took %v", took)
+		}
+	})
 }
 
 func TestTasksOfADeadWorkerAreReassigned(t *testing.T) {
+	t.Parallel()
 	q := newCluster(t)
 	q.master()
 	dead := q.worker("dead", 4)
@@ -106,6 +107,7 @@ func TestTasksOfADeadWorkerAreReassigned(t *testing.T) {
 
 // A worker dies while no master is leading, and no other worker is available at the takeover.
 func TestTasksOfAWorkerThatDiedBeforeTheTerm(t *testing.T) {
+	t.Parallel()
 	q := newCluster(t)
 	first := q.master()
 	dead := q.worker("dead", 1)
@@ -429,33 +431,34 @@ func TestConfigIsChecked(t *testing.T) {
 // Two manually registered workers cannot be assigned anything. The first has an ephemeral
 // assignment list, and the second has a name that is too long for a multi.
 func TestUnfitWorkersDoNotBlockTasks(t *testing.T) {
-	q := newCluster(t)
-	q.master()
-	for name, mode := range map[string]coordinator.Mode{
-		"ephemeral":                    coordinator.Ephemeral,
-		strings.Repeat("huge", 70_000): coordinator.Persistent,
-	} {
-		s := q.connect(q.cfg)
-		_, err := s.Create(t.Context(), task.AssignmentsPath(name), nil, mode)
-		q.must(err)
-		_, err = s.Create(t.Context(), task.WorkerPath(name), []byte(`{"slots":50}`), coordinator.Ephemeral)
-		q.must(err)
-	}
-	ids := q.submit(20, "true")
-	q.worker("w1", 2).work()
-	began := time.Now()
-	for _, id := range ids {
-		q.ends(id, task.StatusDone)
-	}
-	// This normally takes well under a second. It would take 15 s if the task had been parked for a
-	// retry.
-	if took := time.Since(began); took > 10*time.Second {
-		t.Errorf("took %v", took)
-	}
+	inBubble(t, func(q *cluster, _ *faultyLink) {
+		q.master(inMemory)
+		for name, mode := range map[string]coordinator.Mode{
+			"ephemeral":                    coordinator.Ephemeral,
+			strings.Repeat("huge", 70_000): coordinator.Persistent,
+		} {
+			s := q.connect(q.cfg)
+			_, err := s.Create(q.t.Context(), task.AssignmentsPath(name), nil, mode)
+			q.must(err)
+			_, err = s.Create(q.t.Context(), task.WorkerPath(name), []byte(`{"slots":50}`), coordinator.Ephemeral)
+			q.must(err)
+		}
+		ids := q.submit(20, "true")
+		q.worker("w1", 2).work()
+		began := time.Now()
+		for _, id := range ids {
+			q.ends(id, task.StatusDone)
+		}
+		// It would take 15 s if the task had been parked for a retry.
+		if took := time.Since(began); took > 5*time.Second {
+			q.t.Errorf("took %v", took)
+		}
+	})
 }
 
 // A task has manually created children that are named like attempts, but have invalid numbers.
 func TestAttemptsWithAbsurdNumbers(t *testing.T) {
+	t.Parallel()
 	q := newCluster(t)
 	id := q.submit(1, "true")[0]
 	for _, name := range []string{"attempt-9223372036854775807", "attempt-999998", "attempt-0", "attempt--1"} {
@@ -511,6 +514,7 @@ func TestTaskWhoseWorkerDiesWithTheLastAttemptEndsDead(t *testing.T) {
 // /tasks is deleted and recreated by hand. Task numbers restart, so the master must discard its
 // state.
 func TestRecreatedTasksRoot(t *testing.T) {
+	t.Parallel()
 	q := newCluster(t)
 	m := q.master()
 	q.master() // the standby has the same stale state

@@ -57,6 +57,7 @@ func (tm *haCluster) takeover(ctx context.Context, t *testing.T, begun time.Time
 // The test uses a long session timeout, so that a takeover on a slow machine is not mistaken for a
 // takeover that waited for session expiry.
 func TestGracefulStopHandsOverImmediately(t *testing.T) {
+	t.Parallel()
 	tm := startHACluster(t, mwtest.Config{SessionTimeout: 40 * time.Second}, 1)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
@@ -70,7 +71,8 @@ func TestGracefulStopHandsOverImmediately(t *testing.T) {
 }
 
 func TestStandbyTakesOverWithinTheSessionTimeout(t *testing.T) {
-	tm := startHACluster(t, mwtest.Config{}, 1)
+	t.Parallel()
+	tm := startHACluster(t, mwtest.Config{SessionTimeout: longSession}, 1)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 
@@ -83,7 +85,8 @@ func TestStandbyTakesOverWithinTheSessionTimeout(t *testing.T) {
 }
 
 func TestTasksOfKilledWorkerAreReassigned(t *testing.T) {
-	tm := startHACluster(t, mwtest.Config{}, 2)
+	t.Parallel()
+	tm := startHACluster(t, mwtest.Config{SessionTimeout: longSession}, 2)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	client := openClient(t, tm.Cluster)
@@ -106,12 +109,9 @@ func TestTasksOfKilledWorkerAreReassigned(t *testing.T) {
 	}
 	r := must(h.Wait(ctx))(t)
 	took := r.Last.Started.Sub(begun)
-	// Accept more than two attempts: if the machine stalls for two seconds, the second worker's
-	// session expires too.
-	if r.Status != task.StatusDone || r.Attempts < 2 {
+	if r.Status != task.StatusDone || r.Attempts != 2 {
 		t.Errorf("the task is %s after %d attempts, want done after 2", r.Status, r.Attempts)
 	}
-	t.Logf("%d attempts", r.Attempts)
 	checkLatency(t, "kill -9 of the worker to the next attempt's start", took, tm.SessionTimeout()+slack)
 }
 
@@ -127,17 +127,22 @@ func (tm *haCluster) workerNamedIn(path string) *mwtest.Process {
 	return nil
 }
 
-// A master that was paused until its session expired must step down when it resumes, without
-// disturbing the new active master.
-func TestLongPausedMasterStandsByWhenItWakes(t *testing.T) {
-	// Only the paused master has a short session. If m2's session expired too, m1 would lead again.
-	via := func(name string) []string {
-		if name == "m1" {
+// withShortSession returns a configuration in which only the named process has a short session.
+func withShortSession(process string) mwtest.Config {
+	return mwtest.Config{SessionTimeout: longSession, Via: func(name string) []string {
+		if name == process {
 			return []string{"env", "MW_SESSION_TIMEOUT=2s"}
 		}
 		return nil
-	}
-	tm := startHACluster(t, mwtest.Config{SessionTimeout: longSession, Via: via}, 1)
+	}}
+}
+
+// A master that was paused until its session expired must step down when it resumes, without
+// disturbing the new active master.
+func TestLongPausedMasterStandsByWhenItWakes(t *testing.T) {
+	t.Parallel()
+	// Only the paused master has a short session. If m2's session expired too, m1 would lead again.
+	tm := startHACluster(t, withShortSession("m1"), 1)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 
@@ -181,7 +186,8 @@ func TestLongPausedMasterStandsByWhenItWakes(t *testing.T) {
 // A worker is paused until its session expires. Its commands must be killed before their next
 // attempts start.
 func TestPausedWorkersCommandsDieFirst(t *testing.T) {
-	tm := startHACluster(t, mwtest.Config{}, 2)
+	t.Parallel()
+	tm := startHACluster(t, withShortSession("w1"), 1)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	client := openClient(t, tm.Cluster)
@@ -191,15 +197,11 @@ func TestPausedWorkersCommandsDieFirst(t *testing.T) {
 		`exec 9>%s; flock -n 9 || touch %s; touch %s; [ $MW_ATTEMPT != 1 ] || sleep 60`, lock, overlap, started)}))(t)
 	await(t, ctx, "the first attempt to start", func() bool { return fileExists(started) })
 
-	loads := must(mwtest.Loads(ctx, tm.session))(t)
-	for _, w := range tm.workers {
-		if loads[w.Name] == 1 {
-			if err := w.Pause(); err != nil {
-				t.Fatal(err)
-			}
-			defer w.Resume()
-		}
+	if err := tm.workers[0].Pause(); err != nil {
+		t.Fatal(err)
 	}
+	defer tm.workers[0].Resume()
+	must(tm.StartWorker("w2", 1))(t)
 	r := must(h.Wait(ctx))(t)
 	if r.Status != task.StatusDone || r.Attempts < 2 {
 		t.Errorf("the task is %s after %d attempts, want done after 2", r.Status, r.Attempts)

@@ -62,7 +62,7 @@ func init() {
 // process resumes, the handler may complete its current step but must not start another.
 func TestPausedHandlerStopsAfterResume(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, mwtest.Config{})
+	c := startCluster(t, mwtest.Config{SessionTimeout: longSession})
 	must(c.StartMaster("m1"))(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

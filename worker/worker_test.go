@@ -19,6 +19,7 @@ import (
 
 // Manually created tasks and assignments are run and recorded.
 func TestRunsAssignedTasks(t *testing.T) {
+	t.Parallel()
 	cfg, p := serverAndDriver(t)
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "plain"), []byte("text"), 0o644); err != nil {
@@ -111,6 +112,7 @@ func TestNothingOfTheWorkersEnvironmentLeaks(t *testing.T) {
 }
 
 func TestTheFenceIsTheAssignmentsZxid(t *testing.T) {
+	t.Parallel()
 	cfg, p := serverAndDriver(t)
 	startWorker(t, worker.Config{Coordinator: cfg})
 	inst := p.instance("w1")
@@ -134,6 +136,7 @@ func TestTheFenceIsTheAssignmentsZxid(t *testing.T) {
 }
 
 func TestAssignmentWithoutASlotIsHandedBack(t *testing.T) {
+	t.Parallel()
 	cfg, p := serverAndDriver(t)
 	startWorker(t, worker.Config{Coordinator: cfg, Slots: 1, StopGrace: time.Second})
 	inst := p.instance("w1")
@@ -149,6 +152,7 @@ func TestAssignmentWithoutASlotIsHandedBack(t *testing.T) {
 }
 
 func TestRevokedTaskIsStoppedAndNotReported(t *testing.T) {
+	t.Parallel()
 	cfg, p := serverAndDriver(t)
 	startWorker(t, worker.Config{Coordinator: cfg, Slots: 1})
 	inst := p.instance("w1")
@@ -180,31 +184,43 @@ func (p driver) rename(instance string, id task.ID) {
 
 // A cancellation is recorded only after the command has died, and includes its output up to then.
 func TestCancelledIsRecordedWhenTheCommandIsDead(t *testing.T) {
-	cfg, p := serverAndDriver(t)
-	const grace = 2 * time.Second // the trap must run within this time, also on a busy machine
-	startWorker(t, worker.Config{Coordinator: cfg, Slots: 1, StopGrace: grace})
-	inst := p.instance("w1")
-	dir := t.TempDir()
-	id := p.submit("trap 'echo deaf' TERM; echo $$ >" + dir + "/pid; mv " + dir + "/pid " + dir + "/up; while :; do sleep 0.01; done")
-	p.assign(inst, id, "")
-	awaitFile(t, dir+"/up")
-	began := time.Now()
-	p.rename(inst, id)
-	a, status := p.attempt(id, 1)
-	if status != task.StatusCancelled || a.Outcome != task.OutcomeCancelled || a.Signal != "SIGKILL" || string(a.Stdout) != "deaf\n" {
-		t.Errorf("status %q, attempt %+v", status, a)
-	}
-	if took := time.Since(began); took < grace {
-		t.Errorf("recorded after %v, the grace is %v", took, grace)
-	}
-	if pid, err := os.ReadFile(dir + "/up"); err != nil {
-		t.Error(err)
-	} else if _, err := os.Stat("/proc/" + strings.TrimSpace(string(pid))); err == nil {
-		t.Error("the command is alive")
+	t.Parallel()
+	for _, test := range []struct {
+		name, trap     string
+		grace, atLeast time.Duration
+		signal, stdout string
+	}{
+		{name: "handles SIGTERM", trap: "echo stopping; exit 1", grace: time.Hour, stdout: "stopping\n"},
+		{name: "ignores SIGTERM", grace: 300 * time.Millisecond, atLeast: 300 * time.Millisecond, signal: "SIGKILL"},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			cfg, p := serverAndDriver(t)
+			startWorker(t, worker.Config{Coordinator: cfg, Slots: 1, StopGrace: test.grace})
+			inst := p.instance("w1")
+			dir := t.TempDir()
+			id := p.submit("trap '" + test.trap + "' TERM; echo $$ >" + dir + "/pid; mv " + dir + "/pid " + dir + "/up; while :; do sleep 0.01; done")
+			p.assign(inst, id, "")
+			awaitFile(t, dir+"/up")
+			began := time.Now()
+			p.rename(inst, id)
+			a, status := p.attempt(id, 1)
+			if status != task.StatusCancelled || a.Outcome != task.OutcomeCancelled || a.Signal != test.signal || string(a.Stdout) != test.stdout {
+				t.Errorf("status %q, attempt %+v", status, a)
+			}
+			if took := time.Since(began); took < test.atLeast {
+				t.Errorf("recorded after %v, the grace is %v", took, test.grace)
+			}
+			if pid, err := os.ReadFile(dir + "/up"); err != nil {
+				t.Error(err)
+			} else if _, err := os.Stat("/proc/" + strings.TrimSpace(string(pid))); err == nil {
+				t.Error("the command is alive")
+			}
+		})
 	}
 }
 
 func TestTaskCancelledBeforeItsStartIsNotStarted(t *testing.T) {
+	t.Parallel()
 	cfg, p := serverAndDriver(t)
 	startWorker(t, worker.Config{Coordinator: cfg, Slots: 1})
 	inst := p.instance("w1")
@@ -222,6 +238,7 @@ func TestTaskCancelledBeforeItsStartIsNotStarted(t *testing.T) {
 // A revoked command occupies its slot until it exits, and the worker's registration counts it as
 // stopping.
 func TestCancelledCommandIsCountedUntilItIsDead(t *testing.T) {
+	t.Parallel()
 	cfg, p := serverAndDriver(t)
 	startWorker(t, worker.Config{Coordinator: cfg, Slots: 2, StopGrace: 30 * time.Second})
 	inst := p.instance("w1")
@@ -248,6 +265,7 @@ func TestCancelledCommandIsCountedUntilItIsDead(t *testing.T) {
 
 // An operator may write the status of a task that a worker is running.
 func TestManualStatusIsKept(t *testing.T) {
+	t.Parallel()
 	cfg, p := serverAndDriver(t)
 	startWorker(t, worker.Config{Coordinator: cfg})
 	inst := p.instance("w1")
@@ -265,6 +283,7 @@ func TestManualStatusIsKept(t *testing.T) {
 
 // The out-of-memory killer sends SIGKILL. Only the killed command's task fails.
 func TestKilledCommandFailsOnlyItsTask(t *testing.T) {
+	t.Parallel()
 	cfg, p := serverAndDriver(t)
 	startWorker(t, worker.Config{Coordinator: cfg, Slots: 2})
 	inst, dir := p.instance("w1"), t.TempDir()
@@ -285,6 +304,7 @@ func TestKilledCommandFailsOnlyItsTask(t *testing.T) {
 }
 
 func TestDeletedRegistrationIsRecreated(t *testing.T) {
+	t.Parallel()
 	cfg, p := serverAndDriver(t)
 	startWorker(t, worker.Config{Coordinator: cfg, Slots: 1})
 	inst := p.instance("w1")
@@ -314,6 +334,7 @@ func TestTwoWorkersOnOneDirectory(t *testing.T) {
 }
 
 func TestRemovedDirectoryIsRecreated(t *testing.T) {
+	t.Parallel()
 	cfg, p := serverAndDriver(t)
 	dir := filepath.Join(t.TempDir(), "data")
 	startWorker(t, worker.Config{Coordinator: cfg, Dir: dir})
@@ -341,6 +362,7 @@ func TestRemovedDirectoryIsRecreated(t *testing.T) {
 // If a problem on the worker prevents a task from starting, the task is handed back and is not
 // blamed.
 func TestWorkerFaultHandsTaskBack(t *testing.T) {
+	t.Parallel()
 	cfg, p := serverAndDriver(t)
 	dir := filepath.Join(t.TempDir(), "data")
 	startWorker(t, worker.Config{Coordinator: cfg, Dir: dir})
@@ -372,6 +394,7 @@ func TestWorkerFaultHandsTaskBack(t *testing.T) {
 // A task that kills its guard is blamed for the crash, and its assignment shows that it had
 // started.
 func TestSuspectIsMarkedAndCharged(t *testing.T) {
+	t.Parallel()
 	cfg, p := serverAndDriver(t)
 	startWorker(t, worker.Config{Coordinator: cfg, Slots: 2})
 	inst := p.instance("w1")
@@ -397,6 +420,7 @@ func TestSuspectIsMarkedAndCharged(t *testing.T) {
 
 // If an assignment carries the spec, the worker does not read the task znode.
 func TestSpecInTheAssignmentIsRun(t *testing.T) {
+	t.Parallel()
 	cfg, p := serverAndDriver(t)
 	startWorker(t, worker.Config{Coordinator: cfg})
 	inst := p.instance("w1")
@@ -415,6 +439,7 @@ func TestSpecInTheAssignmentIsRun(t *testing.T) {
 
 // An out-of-range attempt number is treated as missing.
 func TestOutOfRangeAttemptNumberIsIgnored(t *testing.T) {
+	t.Parallel()
 	cfg, p := serverAndDriver(t)
 	startWorker(t, worker.Config{Coordinator: cfg})
 	inst := p.instance("w1")
@@ -430,6 +455,7 @@ func TestOutOfRangeAttemptNumberIsIgnored(t *testing.T) {
 }
 
 func TestManyConcurrentTasks(t *testing.T) {
+	t.Parallel()
 	cfg, p := serverAndDriver(t)
 	startWorker(t, worker.Config{
 		Coordinator: cfg, Slots: 100,

@@ -13,7 +13,7 @@ import (
 
 // A program can use package mwtest to check that its tasks survive a worker crash.
 func TestTaskSurvivesKilledWorker(t *testing.T) {
-	c, err := mwtest.Start(mwtest.Config{Binary: os.Getenv("MW_PROGRAM"), Dir: t.TempDir(), SessionTimeout: time.Second})
+	c, err := mwtest.Start(mwtest.Config{Binary: os.Getenv("MW_PROGRAM"), Dir: t.TempDir(), SessionTimeout: 30 * time.Second})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,6 +9,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
@@ -55,33 +56,36 @@ func listFollows(t *testing.T, servers string) {
 
 // A client that loses its session during an outage logs the loss and resumes watching.
 func TestClientSurvivesSessionLoss(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	proxy := zktest.NewProxy(t, zktest.NewServer(t).Addr())
-	read, write := io.Pipe()
-	ended := make(chan error, 1)
-	go func() {
-		ended <- follow(ctx, write, coordinator.Config{Servers: []string{proxy.Addr()}, SessionTimeout: time.Second, ConnectTimeout: time.Minute})
-	}()
-	lines := bufio.NewScanner(read)
-	for _, want := range []string{"servers: []", "servers: keeping the last list; ", "servers: []"} {
-		for lines.Scan() && !strings.HasPrefix(lines.Text(), want) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		front := zktest.NewListener()
+		proxy := zktest.NewMemoryProxy(t, front, zktest.NewServer(t, zktest.InMemory).Listener())
+		read, write := io.Pipe()
+		ended := make(chan error, 1)
+		go func() {
+			ended <- follow(ctx, write, coordinator.Config{Dial: front.Dial, SessionTimeout: time.Second, ConnectTimeout: time.Minute})
+		}()
+		lines := bufio.NewScanner(read)
+		for _, want := range []string{"servers: []", "servers: keeping the last list; ", "servers: []"} {
+			for lines.Scan() && !strings.HasPrefix(lines.Text(), want) {
+			}
+			if err := lines.Err(); err != nil || !strings.HasPrefix(lines.Text(), want) {
+				t.Fatalf("%q, %v; want %q", lines.Text(), err, want)
+			}
+			switch {
+			case strings.Contains(want, "keeping the last list"):
+				proxy.SetMode(zktest.Pass)
+			default:
+				proxy.SetMode(zktest.Silence)
+			}
 		}
-		if err := lines.Err(); err != nil || !strings.HasPrefix(lines.Text(), want) {
-			t.Fatalf("%q, %v; want %q", lines.Text(), err, want)
+		cancel()
+		read.Close()
+		if err := <-ended; err != nil && !errors.Is(err, context.Canceled) {
+			t.Error(err)
 		}
-		switch {
-		case strings.Contains(want, "keeping the last list"):
-			proxy.SetMode(zktest.Pass)
-		default:
-			proxy.SetMode(zktest.Silence)
-		}
-	}
-	cancel()
-	go func() { _, _ = io.Copy(io.Discard, read) }()
-	if err := <-ended; err != nil && !errors.Is(err, context.Canceled) {
-		t.Error(err)
-	}
+	})
 }
 
 // A cancelled client returns nil and prints nothing, even if no server is reachable.

@@ -4,13 +4,15 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"os"
 	"strings"
+	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
-	"github.com/mwqueue/mw/mwtest"
 	"github.com/mwqueue/mw/zkserver/client"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
@@ -59,20 +61,20 @@ func TestLostReconfigReplyIsUnknownOutcome(t *testing.T) {
 
 // A refused connection is reported immediately and is not retried until the timeout.
 func TestDownMemberFailsFast(t *testing.T) {
-	gone, err := mwtest.HoldAddress() // a closed port
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer gone.Release()
-	m := membership{Members: []listedMember{{Number: 1, Address: "127.0.0.1:1"}}}
-	start := time.Now()
-	silent := m.queryStates(t.Context(), client.Config{Servers: []string{gone.String()}})
-	if want := gone.String() + " did not respond: connect: connection refused"; len(silent) != 1 || silent[0] != want {
-		t.Errorf("notes = %q, want %q", silent, want)
-	}
-	if took := time.Since(start); took > statesTimeout/2 {
-		t.Errorf("a refused connection took %v", took)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		refuse := func(context.Context, string, string) (net.Conn, error) {
+			return nil, &net.OpError{Op: "dial", Net: "tcp", Err: os.NewSyscallError("connect", syscall.ECONNREFUSED)}
+		}
+		m := membership{Members: []listedMember{{Number: 1, Address: "127.0.0.1:1"}}}
+		start := time.Now()
+		silent := m.queryStates(t.Context(), client.Config{Servers: []string{"gone:2181"}, Dial: refuse})
+		if want := "gone:2181 did not respond: connect: connection refused"; len(silent) != 1 || silent[0] != want {
+			t.Errorf("notes = %q, want %q", silent, want)
+		}
+		if took := time.Since(start); took > 0 {
+			t.Errorf("a refused connection took %v", took)
+		}
+	})
 }
 
 // All members are queried concurrently, under one shared timeout.
