@@ -143,7 +143,7 @@ func parseAll(t *testing.T, where, text string) (n int) {
 // parseLine parses an mw command line without running the command.
 func parseLine(words []string) error {
 	argv := append([]string{"mw"}, words...)
-	app := newApp()
+	app := appFor(argv)
 	app.Writer = io.Discard
 	for _, c := range everyCommand(app.Commands) {
 		submits := c.Name == "submit"

@@ -100,7 +100,7 @@ func take(t *testing.T, words []string) (problem string) {
 		defer os.Unsetenv(variable)
 		words = words[1:]
 	}
-	app := newApp()
+	app := appFor(words)
 	app.Writer = io.Discard
 	problem = "nothing is done"
 	app.Action = func(c *cli.Context) error {

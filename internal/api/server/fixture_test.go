@@ -238,8 +238,12 @@ func (v *validator) RoundTrip(r *http.Request) (*http.Response, error) {
 		where = append(where, "content", media)
 	}
 	lines := &lineChecker{ReadCloser: response.Body, check: func(line []byte) { v.check(line, where...) }}
-	if _, err := v.schemaAt(where...); err != nil {
+	schema, err := v.schemaAt(where...)
+	if err != nil {
 		v.t.Error(err)
+	}
+	if schema == nil && media != api.MediaEvents { // The body is not JSON, and may have many lines.
+		return response, nil
 	}
 	if media == api.MediaEvents {
 		lines.check = func(line []byte) {
