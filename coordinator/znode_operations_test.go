@@ -12,6 +12,7 @@ import (
 )
 
 func TestZnodeOperations(t *testing.T) {
+	t.Parallel()
 	s := newService(t).connect(t)
 	ctx := timeoutCtx(t, 10*time.Second)
 

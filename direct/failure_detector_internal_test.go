@@ -45,6 +45,7 @@ func dialPair(t *testing.T, protocol string) (client net.Conn, server *tls.Conn)
 
 // An HTTP connection closes normally, because a reset would discard unsent data.
 func TestOnlyMonitoringConnectionsCloseWithReset(t *testing.T) {
+	t.Parallel()
 	for protocol, want := range map[string]error{protocolDeath: syscall.ECONNRESET, protocolHTTP: nil} {
 		client, server := dialPair(t, protocol)
 		client.Close()
@@ -56,6 +57,7 @@ func TestOnlyMonitoringConnectionsCloseWithReset(t *testing.T) {
 
 // An HTTP connection carries task output, so it keeps the post-quantum key exchange.
 func TestOnlyMonitoringConnectionsUseCheaperKeyExchange(t *testing.T) {
+	t.Parallel()
 	for protocol, want := range map[string]tls.CurveID{protocolDeath: tls.X25519, protocolHTTP: tls.X25519MLKEM768} {
 		_, server := dialPair(t, protocol)
 		if got := server.ConnectionState().CurveID; got != want {

@@ -93,6 +93,7 @@ func TestInstanceIsAliveWhileSocketIsHeld(t *testing.T) {
 
 // A refused connection proves nothing unless the instance has replied at that address before.
 func TestUnreachedInstanceIsNotDead(t *testing.T) {
+	t.Parallel()
 	l := listen(t, "w1")
 	for name, record := range map[string]task.Direct{
 		"no port":      {Addr: closedPort(t)},

@@ -16,6 +16,7 @@ import (
 
 // Only clients that have the record get a response.
 func TestHTTPRequiresRecord(t *testing.T) {
+	t.Parallel()
 	l := listen(t, "w1")
 	record := l.Record()
 	get := func(record task.Direct, addrs ...string) (string, error) {

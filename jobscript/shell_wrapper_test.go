@@ -54,6 +54,7 @@ func runScript(t *testing.T, spec task.Spec, text string, args ...string) (outpu
 }
 
 func TestScriptRunsWithItsInterpreter(t *testing.T) {
+	t.Parallel()
 	got, _ := runScript(t, task.Spec{}, "#!/usr/bin/env -S sh -f\ncat; echo *; echo \"$#:$1:$2\"; wc -l < $0\n", "a  b", "'{x}'")
 	if want := "*\n2:a  b:'{x}'\n2\n"; got != want {
 		t.Errorf("printed %q, want %q", got, want)
@@ -61,6 +62,7 @@ func TestScriptRunsWithItsInterpreter(t *testing.T) {
 }
 
 func TestScriptGetsSlurmVariables(t *testing.T) {
+	t.Parallel()
 	const print = `echo "$SLURM_JOB_ID $SLURM_ARRAY_JOB_ID $SLURM_ARRAY_TASK_ID $SLURM_ARRAY_TASK_MIN $SLURM_ARRAY_TASK_MAX $SLURM_ARRAY_TASK_COUNT"
 echo "$SLURM_JOB_NAME $SLURM_SUBMIT_DIR $SLURM_CPUS_PER_TASK $SLURM_NTASKS $SLURM_MEM_PER_NODE $SLURM_RESTART_COUNT"
 `
@@ -77,6 +79,7 @@ echo "$SLURM_JOB_NAME $SLURM_SUBMIT_DIR $SLURM_CPUS_PER_TASK $SLURM_NTASKS $SLUR
 }
 
 func TestScriptOutputIsRedirected(t *testing.T) {
+	t.Parallel()
 	const lines = "#!/bin/sh\n#SBATCH -o %x-%A_%3a.%%$x' --error=%j.err\n"
 	got, dir := runScript(t, task.Spec{Name: "a b", Array: new(task.Array)}, strings.Replace(lines, "'", "", 1)+"echo out; echo err >&2\n")
 	for name, want := range map[string]string{"a b-42_007.%$x": "out\n", "42000000007.err": "err\n"} {

@@ -67,6 +67,7 @@ func (q *cluster) wantTerms(w *fakeWorker, want int) {
 // The master's connection is cut repeatedly under load, so many writes have unknown outcomes. The
 // master starts new terms, and neither loses a task nor assigns one twice.
 func TestMasterWhoseConnectionIsCut(t *testing.T) {
+	t.Parallel()
 	q := newCluster(t)
 	p, byProxy := q.proxy()
 	q.leads(q.master(byProxy))
@@ -90,6 +91,7 @@ func TestMasterWhoseConnectionIsCut(t *testing.T) {
 
 // A server restart drops all connections, but keeps the sessions.
 func TestMasterSurvivesRestartOfTheServer(t *testing.T) {
+	t.Parallel()
 	server := zktest.NewServer(t)
 	q := &cluster{t: t, cfg: coordinator.Config{Servers: []string{server.Addr()}, SessionTimeout: coordinator.LongTimeout}}
 	q.s = q.connect(q.cfg)

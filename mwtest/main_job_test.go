@@ -18,6 +18,7 @@ import (
 // TestMainJob uses the real binary as a user would: a server, two masters and two workers run commands
 // for "mw submit", while a worker, the active master and the server are killed.
 func TestMainJob(t *testing.T) {
+	t.Parallel()
 	c := startHACluster(t, mwtest.Config{SessionTimeout: 40 * time.Second}, 2)
 	// A process that is killed before its peer has connected to it is missed only after the session timeout.
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)

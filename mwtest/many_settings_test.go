@@ -16,6 +16,7 @@ var scaleSettings = flag.Int("scale.settings", 30, "number of schedules, queues 
 // TestLongManySettings adds schedules, queues and limits one by one, and checks that the master applies the
 // last limit. With -v it prints the median CPU time of the master.
 func TestLongManySettings(t *testing.T) {
+	t.Parallel()
 	sizes := []int{*scaleSettings / 10, *scaleSettings}
 	results := scaleResults{unit: "settings of each kind"}
 	for round := range *scaleRounds {

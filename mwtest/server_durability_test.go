@@ -19,6 +19,7 @@ var kills = flag.Int("kills", 25, "number of times TestLongAcknowledgedCreatesSu
 // The server is repeatedly killed with SIGKILL while clients create znodes. After the restarts,
 // every acknowledged znode exists exactly once.
 func TestLongAcknowledgedCreatesSurviveKill(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t, mwtest.Config{SessionTimeout: longSession})
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()

@@ -67,6 +67,7 @@ func TestHandleDetectsReusedID(t *testing.T) {
 
 // Programs and the API server keep handles for longer than a session lasts.
 func TestHandleDoesNotRetainEndedSession(t *testing.T) {
+	t.Parallel()
 	c, ctx := open(t, server(t)), t.Context()
 	h, err := c.Submit(ctx, task.Spec{Shell: "true"})
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 )
 
 func TestElementsAreCommands(t *testing.T) {
+	t.Parallel()
 	cfg, p := serverAndDriver(t)
 	w := startWorker(t, worker.Config{Coordinator: cfg, Slots: 1})
 	inst := p.instance("w1")

@@ -14,6 +14,7 @@ import (
 
 // A task receives the results of its dependencies, including those that have moved to the history.
 func TestTaskReceivesDependencyResults(t *testing.T) {
+	t.Parallel()
 	cfg, p := serverAndDriver(t)
 	startWorker(t, worker.Config{Coordinator: cfg, Slots: 1, Handlers: map[string]worker.Handler{
 		"list": func(_ context.Context, t worker.Task) ([]byte, error) {
@@ -68,6 +69,7 @@ func TestTaskReceivesDependencyResults(t *testing.T) {
 }
 
 func TestInvalidResultFailsTask(t *testing.T) {
+	t.Parallel()
 	cfg, p := serverAndDriver(t)
 	startWorker(t, worker.Config{Coordinator: cfg, Slots: 1})
 	inst := p.instance("w1")
@@ -98,6 +100,7 @@ func TestInvalidResultFailsTask(t *testing.T) {
 
 // A retry that succeeded provides the result of its failed original.
 func TestDependentReceivesTheResultOfARetry(t *testing.T) {
+	t.Parallel()
 	cfg, p := serverAndDriver(t)
 	startWorker(t, worker.Config{Coordinator: cfg, Slots: 1})
 	inst := p.instance("w1")
@@ -117,6 +120,7 @@ func TestDependentReceivesTheResultOfARetry(t *testing.T) {
 }
 
 func TestResultOfAnAllowedFailureCausesAWarning(t *testing.T) {
+	t.Parallel()
 	cfg, p := serverAndDriver(t)
 	startWorker(t, worker.Config{Coordinator: cfg, Slots: 1})
 	inst := p.instance("w1")
@@ -138,6 +142,7 @@ func TestResultOfAnAllowedFailureCausesAWarning(t *testing.T) {
 
 // Go handlers reuse the directories, whatever an earlier handler has left in them.
 func TestHandlerSeesOnlyItsOwnDependencies(t *testing.T) {
+	t.Parallel()
 	cfg, p := serverAndDriver(t)
 	list := func(_ context.Context, t worker.Task) (out []byte, err error) {
 		for _, dir := range []string{t.After, t.Steps} {
@@ -167,6 +172,7 @@ func TestHandlerSeesOnlyItsOwnDependencies(t *testing.T) {
 
 // The worker remembers the records of its recent steps. Their IDs can be reused, but only in another term.
 func TestRecentStepIsReadAgainInAnotherTerm(t *testing.T) {
+	t.Parallel()
 	cfg, p := serverAndDriver(t)
 	startWorker(t, worker.Config{Coordinator: cfg, Slots: 1, Handlers: map[string]worker.Handler{
 		"produce": func(_ context.Context, t worker.Task) ([]byte, error) { return nil, t.SetResult([]byte("remembered")) },

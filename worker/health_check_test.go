@@ -17,6 +17,7 @@ import (
 
 // A worker logs its first health check before it waits for the result, and a drain ends the wait.
 func TestHangingFirstHealthCheck(t *testing.T) {
+	t.Parallel()
 	drain := make(chan struct{})
 	var mu sync.Mutex // protects messages
 	var messages []string

@@ -38,6 +38,7 @@ func get(t testing.TB, url, host string) (int, string) {
 }
 
 func TestOutputOverHTTP(t *testing.T) {
+	t.Parallel()
 	cfg, p := serverAndDriver(t)
 	r := startWorker(t, worker.Config{Coordinator: cfg, Slots: 1})
 	inst := p.instance("w1")
@@ -88,6 +89,7 @@ func TestOutputOverHTTP(t *testing.T) {
 }
 
 func TestMetricsCountAttempts(t *testing.T) {
+	t.Parallel()
 	cfg, p := serverAndDriver(t)
 	r := startWorker(t, worker.Config{Coordinator: cfg, Slots: 3})
 	inst := p.instance("w1")
@@ -117,6 +119,7 @@ func TestMetricsCountAttempts(t *testing.T) {
 // A waiting client fetches the output after the task has finished. A draining worker exits only
 // after that fetch.
 func TestDrainingWorkerServesAwaitedOutput(t *testing.T) {
+	t.Parallel()
 	cfg, p := serverAndDriver(t)
 	r := startWorker(t, worker.Config{Coordinator: cfg, Slots: 1})
 	inst := p.instance("w1")
@@ -156,6 +159,7 @@ func (p driver) read(instance string, id task.ID) string {
 
 // Output in a shared directory remains available after its worker is gone.
 func TestEveryWorkerServesASharedDirectory(t *testing.T) {
+	t.Parallel()
 	cfg, p := serverAndDriver(t)
 	shared := t.TempDir()
 	r := startWorker(t, worker.Config{Coordinator: cfg, Slots: 1, Keep: shared})
@@ -174,6 +178,7 @@ func TestEveryWorkerServesASharedDirectory(t *testing.T) {
 // The registration advertises that progress is available, and the worker serves it while the task
 // runs.
 func TestProgressOfRunningTaskIsServed(t *testing.T) {
+	t.Parallel()
 	cfg, p := serverAndDriver(t)
 	reported, over := make(chan struct{}), make(chan struct{})
 	r := startWorker(t, worker.Config{Coordinator: cfg, Slots: 1, Handlers: map[string]worker.Handler{

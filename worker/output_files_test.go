@@ -9,6 +9,7 @@ import (
 )
 
 func TestOutputsKeepTheTargetsOfTheirLinks(t *testing.T) {
+	t.Parallel()
 	const tree = "mkdir -p out run/1 run/2; touch run/1/model run/2/model; "
 	for _, test := range []struct{ links, pattern, want string }{
 		{"ln -s run/2/model best", "best", "best run/2/model"},

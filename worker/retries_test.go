@@ -16,6 +16,7 @@ import (
 
 // The worker decides on retries by itself, from the spec and the previous attempt record.
 func TestFailedTaskRunsAgainUntilItsRetriesAreUsedUp(t *testing.T) {
+	t.Parallel()
 	cfg, p := serverAndDriver(t)
 	startWorker(t, worker.Config{Coordinator: cfg, Slots: 1, Handlers: map[string]worker.Handler{
 		"not yet": func(context.Context, worker.Task) ([]byte, error) {
@@ -54,6 +55,7 @@ func TestFailedTaskRunsAgainUntilItsRetriesAreUsedUp(t *testing.T) {
 // An at-most-once task is marked as started before it runs. The grace period in its spec overrides
 // the worker's StopGrace.
 func TestTaskThatRunsAtMostOnceIsLostWhenItIsStopped(t *testing.T) {
+	t.Parallel()
 	cfg, p := serverAndDriver(t)
 	r := startWorker(t, worker.Config{Coordinator: cfg, Slots: 1, StopGrace: time.Minute})
 	inst := p.instance("w1")
@@ -77,6 +79,7 @@ func TestTaskThatRunsAtMostOnceIsLostWhenItIsStopped(t *testing.T) {
 // A task that has reached task.MaxAttempts must not run again. A record with a higher number would
 // not be recognized as an attempt, so the following attempt would reuse that number.
 func TestTaskAtAttemptLimitIsMarkedDead(t *testing.T) {
+	t.Parallel()
 	cfg, p := serverAndDriver(t)
 	startWorker(t, worker.Config{Coordinator: cfg, Slots: 1})
 	inst := p.instance("w1")

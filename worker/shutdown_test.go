@@ -14,6 +14,7 @@ import (
 )
 
 func TestDrainHandsBackAndFinishes(t *testing.T) {
+	t.Parallel()
 	cfg, p := serverAndDriver(t)
 	r := startWorker(t, worker.Config{Coordinator: cfg, Slots: 1})
 	inst := p.instance("w1")
@@ -42,6 +43,7 @@ func TestDrainHandsBackAndFinishes(t *testing.T) {
 }
 
 func TestLongExitOnASignalThatMissesTheWorkerWarns(t *testing.T) {
+	t.Parallel()
 	cfg, p := serverAndDriver(t)
 	startWorker(t, worker.Config{Coordinator: cfg, Slots: 1})
 	id := p.submit("trap 'exit 0' TERM; sleep 0.1; kill $PPID $$; exit 1")
@@ -52,6 +54,7 @@ func TestLongExitOnASignalThatMissesTheWorkerWarns(t *testing.T) {
 }
 
 func TestStopInterruptsAndRecordsIt(t *testing.T) {
+	t.Parallel()
 	cfg, p := serverAndDriver(t)
 	r := startWorker(t, worker.Config{Coordinator: cfg, Slots: 2, StopGrace: 300 * time.Millisecond})
 	inst := p.instance("w1")

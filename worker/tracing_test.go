@@ -11,6 +11,7 @@ import (
 )
 
 func TestAttemptsAreInTheTraceOfTheirTask(t *testing.T) {
+	t.Parallel()
 	type span struct{ TraceID, SpanID, ParentSpanID, Name string }
 	spans := make(chan span, 10)
 	collector := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {

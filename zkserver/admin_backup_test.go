@@ -74,6 +74,7 @@ func (u failingFS) Open(name string) (wal.File, error) {
 // A failed backup must not return ErrNoControl. The caller would then fall back to reading the data
 // directory, and would report that the directory is in use instead of the real error.
 func TestFailedBackupIsNotErrNoControl(t *testing.T) {
+	t.Parallel()
 	for want, disk := range map[string]failingFS{
 		"make room":        {FS: wal.OS, create: syscall.ENOSPC},
 		"file descriptors": {FS: wal.OS, create: syscall.EMFILE},
@@ -305,6 +306,7 @@ func TestControlSocketPermissionsAndReuse(t *testing.T) {
 
 // Every member yields the same backup, whether it is running or stopped.
 func TestBackupWorksOnEveryMember(t *testing.T) {
+	t.Parallel()
 	e := zktest.NewEnsemble(t, 3, func(cfg *zkserver.Config) { cfg.Control = true })
 	c := connect(t, e.Leader())
 	c.create("/x", "data", 0)
@@ -372,6 +374,7 @@ func TestABackupOfAMemberWithoutAQuorumFails(t *testing.T) {
 // The directory may be a mount point, so a restore must neither replace it nor create anything next
 // to it.
 func TestRestoreIntoExistingDirectory(t *testing.T) {
+	t.Parallel()
 	parent := t.TempDir()
 	dir := filepath.Join(parent, "volume")
 	if err := os.MkdirAll(filepath.Join(dir, "lost+found"), 0o755); err != nil {
@@ -419,6 +422,7 @@ func TestInterruptedRestoreIsDetected(t *testing.T) {
 
 // A running server needs space for a snapshot. Without it, the backup fails and names the remedies.
 func TestBackupWithAFullDisk(t *testing.T) {
+	t.Parallel()
 	disk := waltest.New(1)
 	s := zktest.NewServer(t, zktest.OnDisk(disk), func(cfg *zkserver.Config) {
 		cfg.Control, cfg.Dir = true, t.TempDir() // the control socket needs a real directory

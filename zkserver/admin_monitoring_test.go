@@ -151,6 +151,7 @@ func TestConfAndDirsShowDataDirectory(t *testing.T) {
 }
 
 func TestHTTPMonitoringEndpoints(t *testing.T) {
+	t.Parallel()
 	for metrics, shared := range map[string]bool{"127.0.0.1:0": true, "localhost:0": false} {
 		cfg := zkserver.Config{Listen: "127.0.0.1:0", Dir: t.TempDir(), File: "clientPort=2181\n",
 			Operators: zkserver.Operators{Admin: "127.0.0.1:0", Metrics: metrics, ProcessMetrics: true}}
@@ -173,6 +174,7 @@ func TestHTTPMonitoringEndpoints(t *testing.T) {
 
 // If a monitoring address is in use, Open fails before it creates the data directory.
 func TestOpenFailsIfMonitoringAddressInUse(t *testing.T) {
+	t.Parallel()
 	taken := run(t, zkserver.Config{Listen: "127.0.0.1:0", Dir: t.TempDir()})
 	cfg := zkserver.Config{Listen: "127.0.0.1:0", Dir: filepath.Join(t.TempDir(), "d"), Operators: zkserver.Operators{Metrics: taken.Addr().String()}}
 	if _, err := zkserver.Open(cfg); err == nil || !strings.Contains(err.Error(), "metrics: listen tcp "+taken.Addr().String()) {
@@ -292,6 +294,7 @@ func wordAt(t *testing.T, addr, word string) string {
 
 // The expected lines come from Apache ZooKeeper 3.8.0 in an ensemble of three.
 func TestFourLetterWordsReportMemberRoles(t *testing.T) {
+	t.Parallel()
 	e := zktest.NewEnsemble(t, 3, allWords)
 	leader := e.Leader()
 	connect(t, leader).create("/x", "data", 0)
@@ -363,6 +366,7 @@ func getStatus(t *testing.T, url, host string) int {
 }
 
 func TestAdminServerRejectsForeignHostHeader(t *testing.T) {
+	t.Parallel()
 	s := run(t, zkserver.Config{Listen: "127.0.0.1:0", Dir: t.TempDir(), Operators: zkserver.Operators{Admin: "127.0.0.1:0"}})
 	url := "http://" + s.AdminAddr().String() + "/commands/ruok"
 	if got := getStatus(t, url, ""); got != http.StatusOK {
@@ -376,6 +380,7 @@ func TestAdminServerRejectsForeignHostHeader(t *testing.T) {
 // If clients need a certificate, requests to monitoring endpoints on non-loopback addresses need
 // one too.
 func TestRemoteMonitoringRequiresCertificate(t *testing.T) {
+	t.Parallel()
 	ca := certstest.NewIssuer(t, "ca")
 	own := ca.Issue(t, certstest.Server("server"))
 	file := writeFile(t, t.TempDir(), "server.pem", append(certstest.PEM(t, own), ca.PEM()...))
@@ -410,6 +415,7 @@ func TestRemoteMonitoringRequiresCertificate(t *testing.T) {
 
 // Idle connections to the AdminServer are limited, and their slots are freed when they close.
 func TestAdminConnectionsAreBounded(t *testing.T) {
+	t.Parallel()
 	const most = 64
 	s := run(t, zkserver.Config{Listen: "127.0.0.1:0", Dir: t.TempDir(), Operators: zkserver.Operators{Admin: "127.0.0.1:0"}})
 	addr := s.AdminAddr().String()

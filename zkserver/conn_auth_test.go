@@ -65,6 +65,7 @@ func TestDigestIdentityGrantsAccess(t *testing.T) {
 }
 
 func TestPasswordMatchesSHA1AndDigestHash(t *testing.T) {
+	t.Parallel()
 	// The digests come from: printf alice:secret | openssl sha256 -binary | base64
 	digests := []struct{ alice, super string }{
 		{"alice:PRHcR5wI47NodzED1kdmwuQgzjlyeTL88tj02dWZvlk=", "super:WTA5ucCHTdJq645xIMibj8HviTPeB5mMuJ4/+v1dIEw="},
@@ -242,6 +243,7 @@ func digestOf(secret string) string {
 }
 
 func TestCertificateIdentityGrantsAccess(t *testing.T) {
+	t.Parallel()
 	ca := certstest.NewIssuer(t, "ca")
 	cfg := tlsConfig(t, ca)
 	cfg.SuperX509 = "CN=root"

@@ -31,6 +31,7 @@ func startOnTCP(t *testing.T) (dial func() net.Conn) {
 
 // The last request follows a write, whose reply the apply thread may still be sending.
 func TestLongLastReplyPrecedesTheClose(t *testing.T) {
+	t.Parallel()
 	dial := startOnTCP(t)
 	for i := range 400 {
 		nc := dial()
@@ -55,6 +56,7 @@ func TestLongLastReplyPrecedesTheClose(t *testing.T) {
 
 // Closing a socket with unread input sends a TCP reset, which can destroy the reply.
 func TestExpiredSessionIsRefusedWithoutAReset(t *testing.T) {
+	t.Parallel()
 	nc := startOnTCP(t)()
 	defer nc.Close()
 	handshake := frame(&wire.ConnectRequest{TimeoutMillis: 10_000, SessionID: 1, Password: make([]byte, 16)})

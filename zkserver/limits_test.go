@@ -111,6 +111,7 @@ func TestGarbageNeverStopsTheServer(t *testing.T) {
 
 // The test uses a pipe, which has no buffer, so all pending output stays in the server.
 func TestClientThatNeverReadsItsEventsIsCutOff(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t, zktest.InMemory)
 	path := "/" + strings.Repeat("x", 2000)
 	writer := connect(t, s)
@@ -144,6 +145,7 @@ func readAll(c *client) ([]byte, error) {
 }
 
 func TestClientThatNeverReadsItsRepliesIsNotReadFrom(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t, zktest.InMemory)
 	c := connect(t, s)
 	q := wire.CreateRequest{Path: "/large", ACL: openACL, Data: make([]byte, 500_000)}
@@ -180,6 +182,7 @@ func TestClientThatDoesNotReadIsDisconnected(t *testing.T) {
 }
 
 func TestConnectionsAreBounded(t *testing.T) {
+	t.Parallel()
 	for name, option := range map[string]func(*zkserver.Config){
 		"total":       func(cfg *zkserver.Config) { cfg.MaxConns = 3; cfg.MaxConnsPerAddr = 100 },
 		"per address": func(cfg *zkserver.Config) { cfg.MaxConnsPerAddr = 3 },
@@ -442,6 +445,7 @@ func TestLargeMultiSurvivesAPowerCut(t *testing.T) {
 // With a larger jute.maxbuffer, the largest request must survive both a power cut (recovered from
 // the log) and a clean shutdown (recovered from a snapshot).
 func TestRequestsAsLargeAsConfiguredSurviveARestart(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("moves many megabytes, which takes long under the race detector")
 	}

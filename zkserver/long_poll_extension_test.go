@@ -243,6 +243,7 @@ func TestAwaitAboveTheLimitIsAnsweredAtOnce(t *testing.T) {
 // Reads that find the output buffer full are answered after the client has drained it. The test
 // uses a pipe, which has no buffer, so all pending output stays in the server.
 func TestAwaitRepliesRespectBackpressure(t *testing.T) {
+	t.Parallel()
 	s := zktest.NewServer(t, zktest.InMemory)
 	c, other := connect(t, s), connect(t, s)
 	other.create("/large", string(make([]byte, 500_000)), 0)

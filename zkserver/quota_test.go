@@ -77,6 +77,7 @@ func TestQuotaIsOnlyCountedByDefault(t *testing.T) {
 }
 
 func TestSoftQuotaIsLogged(t *testing.T) {
+	t.Parallel()
 	log := make(lines, 1000)
 	c := connect(t, zktest.NewServer(t, func(cfg *zkserver.Config) {
 		cfg.EnforceQuotas = true
@@ -100,6 +101,7 @@ func TestSoftQuotaIsLogged(t *testing.T) {
 // Replaying the log must give each write its original outcome, even if EnforceQuotas has changed
 // since.
 func TestQuotasSurviveAnotherConfiguration(t *testing.T) {
+	t.Parallel()
 	for _, enforced := range []bool{true, false} {
 		dir := t.TempDir()
 		in := func(enforce bool) func(*zkserver.Config) {

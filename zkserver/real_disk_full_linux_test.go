@@ -19,6 +19,7 @@ import (
 // Another file fills a 24 MiB file system. Until that file is removed, writes are rejected and
 // reads are served. No acknowledged write is lost.
 func TestRealDiskThatFillsLosesNothing(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=24m"); err != nil {
 		t.Skipf("mounting a tmpfs requires root: %v", err)
@@ -74,6 +75,7 @@ func fillFile(t *testing.T, name string) {
 // Each of three members has its own file system. When the leader's disk fills, only its own
 // clients' writes are rejected.
 func TestRealFullDiskAffectsOnlyItsMember(t *testing.T) {
+	t.Parallel()
 	mount := func() string {
 		dir := t.TempDir()
 		if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=24m"); err != nil {

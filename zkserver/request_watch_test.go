@@ -332,6 +332,7 @@ func (c *client) events() (all []wire.WatcherEvent) {
 
 // The expected events were recorded from Apache ZooKeeper 3.8.0. They include paths with a trailing slash.
 func TestRecursiveWatchEventsMatchApache(t *testing.T) {
+	t.Parallel()
 	create := func(path string, flags int32) func(*client) {
 		return func(c *client) {
 			c.do(wire.OpCreate, &wire.CreateRequest{Path: path, ACL: openACL, Flags: flags}, nil)

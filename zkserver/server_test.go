@@ -15,6 +15,7 @@ import (
 )
 
 func TestOpenErrors(t *testing.T) {
+	t.Parallel()
 	inUse := t.TempDir()
 	first, err := zkserver.Open(zkserver.Config{Listen: "127.0.0.1:0", Dir: inUse})
 	if err != nil {
@@ -57,6 +58,7 @@ func TestOpenErrors(t *testing.T) {
 }
 
 func TestCloseReleasesPortAndDirectory(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	var addr net.Addr
 	for range 2 {
@@ -76,6 +78,7 @@ func TestCloseReleasesPortAndDirectory(t *testing.T) {
 }
 
 func TestStateSurvivesRestart(t *testing.T) {
+	t.Parallel()
 	for name, options := range map[string][]func(*zkserver.Config){
 		"from the log": nil,
 		"from many snapshots": {func(cfg *zkserver.Config) {
@@ -136,6 +139,7 @@ func TestAClosedSessionStaysClosedAfterARestart(t *testing.T) {
 // znodes and quotas. Writes that the old version rejected must also be rejected when the log is
 // replayed.
 func TestFormat1DirectoryIsReadable(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	if err := os.CopyFS(dir, os.DirFS("testdata/format1")); err != nil {
 		t.Fatal(err)

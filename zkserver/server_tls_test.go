@@ -72,6 +72,7 @@ func dialTLS(t testing.TB, addr net.Addr, ca *certstest.Issuer, own []byte) (*cl
 }
 
 func TestAClientCertificateIsAnIdentity(t *testing.T) {
+	t.Parallel()
 	ca := certstest.NewIssuer(t, "ca")
 	s := run(t, tlsConfig(t, ca))
 	c, err := dialTLS(t, s.TLSAddr(), ca, issue(t, ca, pkix.Name{CommonName: "ann", Organization: []string{"example"}}))
@@ -88,6 +89,7 @@ func TestAClientCertificateIsAnIdentity(t *testing.T) {
 }
 
 func TestAClientWithoutCertificateIsRefused(t *testing.T) {
+	t.Parallel()
 	ca := certstest.NewIssuer(t, "ca")
 	s := run(t, tlsConfig(t, ca))
 	for name, own := range map[string][]byte{"none": nil, "of another CA": issue(t, certstest.NewIssuer(t, "other"), pkix.Name{CommonName: "eve"})} {
@@ -112,6 +114,7 @@ func TestAClientWithoutCertificateIsRefused(t *testing.T) {
 }
 
 func TestOnePortForClientsWithAndWithoutTLS(t *testing.T) {
+	t.Parallel()
 	ca := certstest.NewIssuer(t, "ca")
 	cfg := tlsConfig(t, ca)
 	cfg.TLS.Listen, cfg.TLS.Unify, cfg.TLS.ClientAuth = "", true, tls.NoClientCert
@@ -139,6 +142,7 @@ func TestOnePortForClientsWithAndWithoutTLS(t *testing.T) {
 }
 
 func TestWithTLSOnlyThereIsNoPlainPort(t *testing.T) {
+	t.Parallel()
 	cfg := tlsConfig(t, certstest.NewIssuer(t, "ca"))
 	cfg.TLS.Only = true
 	s := run(t, cfg)

@@ -200,6 +200,7 @@ func (l lines) Write(b []byte) (int, error) {
 }
 
 func TestRefusedAuthsDoNotHideThatASessionExpired(t *testing.T) {
+	t.Parallel()
 	log := make(lines, 1000)
 	s := zktest.NewServer(t, func(cfg *zkserver.Config) {
 		cfg.Tick = time.Millisecond

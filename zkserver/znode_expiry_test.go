@@ -113,6 +113,7 @@ func TestTTLZnodeExpiresAfterRestart(t *testing.T) {
 // The table holds Apache ZooKeeper 3.8.0's replies, with extendedTypesEnabled, for each opcode and
 // flag.
 func TestModesOfCreate(t *testing.T) {
+	t.Parallel()
 	tests := []struct {
 		name  string
 		op    wire.Op

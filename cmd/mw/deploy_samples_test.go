@@ -130,6 +130,7 @@ func TestDeploySamplesStopTasksAlike(t *testing.T) {
 
 // systemd-analyze accepts the units. The program's path is replaced by a file that exists.
 func TestSystemdAcceptsUnits(t *testing.T) {
+	t.Parallel()
 	analyze, err := exec.LookPath("systemd-analyze")
 	if err != nil {
 		t.Skip("no systemd here")

@@ -20,6 +20,7 @@ import (
 )
 
 func TestDevIsPrivateAndCandid(t *testing.T) {
+	t.Parallel()
 	if os.Geteuid() != 0 {
 		t.Skip("only root can connect as another account")
 	}
@@ -139,6 +140,7 @@ func responds(t *testing.T, addr string, uid int) bool {
 }
 
 func TestPeerOfMappedIPv6AndClosedSockets(t *testing.T) {
+	t.Parallel()
 	for _, tt := range []struct{ listen, dial string }{{"127.0.0.1:0", "127.0.0.1"}, {"[::1]:0", "::1"}} {
 		l, err := net.Listen("tcp", tt.listen)
 		if err != nil {

@@ -176,6 +176,7 @@ func TestRejectedCredentials(t *testing.T) {
 // Leave must stop dialing before it sends the close request. The server responds by closing the
 // connection, and the client library would otherwise start to reconnect.
 func TestLeaveStopsDialingFirst(t *testing.T) {
+	t.Parallel()
 	c, far := overTCP(t)
 	c.ready = true
 	unsent := 0

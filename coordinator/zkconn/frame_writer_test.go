@@ -139,6 +139,7 @@ func overTCP(t *testing.T) (*conn, net.Conn) {
 
 // Data that the socket does not accept immediately is written later, in order.
 func TestLargeRequestsOverASocket(t *testing.T) {
+	t.Parallel()
 	c, far := overTCP(t)
 	var want []byte
 	for n := range 40 {

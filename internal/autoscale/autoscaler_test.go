@@ -199,6 +199,7 @@ func TestMinimumIsReleasedOnStop(t *testing.T) {
 }
 
 func TestShellLine(t *testing.T) {
+	t.Parallel()
 	out, err := exec.Command("sh", "-c", shellLine([]string{"printf", "[%s]", "--label=a=b c", "", "it's $HOME", "a;b", "a\nb"})).Output()
 	if want := "[--label=a=b c][][it's $HOME][a;b][a\nb]"; err != nil || string(out) != want {
 		t.Errorf("got %q, %v; want %q", out, err, want)

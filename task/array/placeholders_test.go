@@ -43,6 +43,7 @@ func TestFillExpandsPlaceholders(t *testing.T) {
 
 // The shell must treat a value as literal text, whatever it contains.
 func TestShellDoesNotInterpretValues(t *testing.T) {
+	t.Parallel()
 	const value = "a  *'\"`echo bad`$(echo bad);\\\n$HOME"
 	encoded, _ := json.Marshal(value)
 	tests := []struct{ shell, want string }{
@@ -129,6 +130,7 @@ func TestFillRejectsValuesThatTheShellWouldEvaluate(t *testing.T) {
 }
 
 func TestFillQuotesFieldsAndNumbers(t *testing.T) {
+	t.Parallel()
 	for line, want := range map[string]string{
 		`printf '<%s>' {}`:         "<1><echo>",
 		`v={}; printf '<%s>' "$v"`: "<1 echo>",

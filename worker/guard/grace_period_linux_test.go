@@ -61,6 +61,7 @@ func TestEveryProcessGetsTheGracePeriod(t *testing.T) {
 
 // An owner that was paused may decide to stop a command before it reads the command's exit.
 func TestStopAfterExitKeepsTheResult(t *testing.T) {
+	t.Parallel()
 	cmd := mustStart(t, newTestLauncher(t), script(t, "true"))
 	exit, _ := cmd.Wait(context.Background(), time.Minute)
 	for range 20 { // Wait chooses randomly between the exit and the context.
@@ -72,6 +73,7 @@ func TestStopAfterExitKeepsTheResult(t *testing.T) {
 }
 
 func TestStopSparesOtherTaskWithSameTag(t *testing.T) {
+	t.Parallel()
 	l := newTestLauncher(t)
 	const line = "(setsid sh prog &); sleep 1000"
 	worker := "MW_WORKER=" + t.TempDir()

@@ -10,6 +10,7 @@ import (
 )
 
 func TestLockWaitsWithoutLimitOnlyForHandlers(t *testing.T) {
+	t.Parallel()
 	for line, hasHandler := range map[string]bool{"sh prog": true, "trap '' TERM; sh prog": false} {
 		_, pid, _ := startProgram(t, newTestLauncher(t), line)
 		p, _ := proc.Find(pid)

@@ -94,6 +94,7 @@ func pollOne(fd int, within time.Duration) (int, error) {
 }
 
 func TestCommandEnds(t *testing.T) {
+	t.Parallel()
 	c := newTestLauncher(t)
 	tests := []struct {
 		name, script   string
@@ -133,6 +134,7 @@ func checkStream(t *testing.T, name string, got Output, file, want string) {
 }
 
 func TestCommandThatCannotStart(t *testing.T) {
+	t.Parallel()
 	c := newTestLauncher(t)
 	req := script(t, "")
 	req.Path = "/nowhere"
@@ -143,6 +145,7 @@ func TestCommandThatCannotStart(t *testing.T) {
 
 // If the guard never became ready, the command is reported as unstarted.
 func TestGuardThatDoesNotRun(t *testing.T) {
+	t.Parallel()
 	c := NewLauncher([]string{"false"}, zerolog.Nop())
 	t.Cleanup(c.Close)
 	if e := await(t, "end", mustStart(t, c, script(t, "")).ended); !e.GuardDied || !e.Unstarted {
@@ -151,6 +154,7 @@ func TestGuardThatDoesNotRun(t *testing.T) {
 }
 
 func TestOutputIsCutAtTheLimit(t *testing.T) {
+	t.Parallel()
 	c := newTestLauncher(t)
 	req := script(t, "head -c 100000 /dev/zero | tr '\\0' x; echo; echo end")
 	req.Limit = 5000
@@ -165,6 +169,7 @@ func TestOutputIsCutAtTheLimit(t *testing.T) {
 }
 
 func TestFullDiskDoesNotStopTheCommand(t *testing.T) {
+	t.Parallel()
 	c := newTestLauncher(t)
 	req := script(t, "seq 100000; exit 7")
 	req.Stdout = "/dev/full"
@@ -192,6 +197,7 @@ func TestCommandHasTheWorkersUmask(t *testing.T) {
 
 // A command must not inherit descriptors that the worker's parent left open.
 func TestCommandHasOnlyItsStreamsOpen(t *testing.T) {
+	t.Parallel()
 	c := NewLauncher([]string{"sh", "-c", `exec 3</ 9</; exec "$0" guard`, os.Args[0]}, zerolog.Nop())
 	t.Cleanup(c.Close)
 	c.Extend(1, time.Now().Add(time.Hour), time.Minute)
@@ -214,6 +220,7 @@ func TestCloseOnExec(t *testing.T) {
 }
 
 func TestSignalReachesTheGroup(t *testing.T) {
+	t.Parallel()
 	c := newTestLauncher(t)
 	path, pid := fifo(t)
 	cmd := mustStart(t, c, script(t, "sh -c 'echo $$ >"+path+"; exec sleep 1000' & wait"))
@@ -226,6 +233,7 @@ func TestSignalReachesTheGroup(t *testing.T) {
 }
 
 func TestDescendantsAreKilledWhenCommandExits(t *testing.T) {
+	t.Parallel()
 	tests := []struct{ name, leave string }{
 		{"in the group", "sh -c 'echo $$ >%s; exec sleep 1000' &"},
 		{"in a session of its own", "setsid sh -c 'echo $$ >%s; exec sleep 1000' &"},
@@ -262,6 +270,7 @@ func TestDescendantsAreKilledWhenCommandExits(t *testing.T) {
 // The guard may be killed before it has reported a new command's PID. The command's untagged
 // children must still die.
 func TestUntaggedChildDiesWithGuard(t *testing.T) {
+	t.Parallel()
 	c := newTestLauncher(t)
 	path, pid := fifo(t)
 	cmd := mustStart(t, c, tagged(script(t, "env -i /bin/sh -c 'echo $$ >"+path+"; exec /bin/sleep 1000' & wait")))
@@ -275,6 +284,7 @@ func TestUntaggedChildDiesWithGuard(t *testing.T) {
 
 // A daemon survives as long as the command that started it is running.
 func TestDaemonLivesWithItsCommand(t *testing.T) {
+	t.Parallel()
 	c := newTestLauncher(t)
 	path, pid := fifo(t)
 	mustStart(t, c, tagged(script(t, "setsid -f sh -c 'echo $$ >"+path+"; exec sleep 1000'; sleep 1000")))
@@ -351,6 +361,7 @@ func TestStoppedGuardIsKilled(t *testing.T) {
 }
 
 func TestRevokeKillsTheCommandsOfTheLease(t *testing.T) {
+	t.Parallel()
 	c := newTestLauncher(t)
 	cmd := mustStart(t, c, script(t, "sleep 1000"))
 	c.Revoke(1)
@@ -360,6 +371,7 @@ func TestRevokeKillsTheCommandsOfTheLease(t *testing.T) {
 }
 
 func TestGuardDeathIsReported(t *testing.T) {
+	t.Parallel()
 	c := newTestLauncher(t)
 	path, pid := fifo(t)
 	escapedPath, escapedPid := fifo(t)
@@ -427,6 +439,7 @@ func withSlowExec() int {
 }
 
 func TestSlowExecDoesNotBlockOtherCommands(t *testing.T) {
+	t.Parallel()
 	l := NewLauncher([]string{os.Args[0], "slow-exec"}, zerolog.Nop())
 	defer l.Close()
 	l.Extend(1, time.Now().Add(time.Hour), time.Minute)

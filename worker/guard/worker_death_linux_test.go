@@ -79,6 +79,7 @@ func TestNothingOutlivesTheWorker(t *testing.T) {
 // If the worker and the guard are killed together, the sentinel kills the commands' descendants,
 // even without pidfd support.
 func TestNothingOutlivesWorkerAndGuardTogether(t *testing.T) {
+	t.Parallel()
 	for name, under := range map[string][]string{
 		"with pidfds":       nil,
 		"without pidfds":    {"without-pidfds", strconv.Itoa(int(unix.ENOSYS))},
@@ -119,6 +120,7 @@ func killWorkerAndGuard(t *testing.T, under []string) {
 
 // A killed sentinel is replaced, and the new sentinel receives the names of all earlier instances.
 func TestSentinelIsReplaced(t *testing.T) {
+	t.Parallel()
 	s, err := newSentinel(guardArgv())
 	if err != nil {
 		t.Fatal(err)
@@ -192,6 +194,7 @@ func TestSentinelSkipsScanAfterCleanExit(t *testing.T) {
 }
 
 func TestSentinelEndsWithTheWorker(t *testing.T) {
+	t.Parallel()
 	l := NewLauncher(guardArgv(), zerolog.Nop())
 	l.Extend(1, time.Now().Add(time.Hour), time.Minute)
 	await(t, "end", mustStart(t, l, tagged(script(t, "exit 0"))).ended)

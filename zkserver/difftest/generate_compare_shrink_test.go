@@ -30,6 +30,7 @@ func TestSeedAlwaysGivesTheSameStream(t *testing.T) {
 // Two mw servers must produce identical normalized responses, which shows that normalization
 // removes all server-specific values.
 func TestServerAgreesWithItself(t *testing.T) {
+	t.Parallel()
 	c := makeCerts(t)
 	var servers [2]difftest.Server
 	for i := range servers {
@@ -54,6 +55,7 @@ func TestServerAgreesWithItself(t *testing.T) {
 
 // Streams of the Guarded profile are useful only if they exceed quotas.
 func TestGuardedStreamsExceedQuotas(t *testing.T) {
+	t.Parallel()
 	addr := zktest.NewServer(t, zktest.OnDisk(waltest.New(1)), func(c *zkserver.Config) {
 		c.MaxSessionTimeout, c.EnforceQuotas, c.SuperDigest = 10*time.Minute, true, reference.SuperDigest
 	}).Addr()

@@ -42,6 +42,7 @@ func put(t *testing.T, s Store, text string) string {
 }
 
 func TestBackends(t *testing.T) {
+	t.Parallel()
 	for _, kind := range []string{"directory", "remote"} {
 		t.Run(kind, func(t *testing.T) {
 			ctx, d := t.Context(), newDir(t)
@@ -97,6 +98,7 @@ func TestBackends(t *testing.T) {
 }
 
 func TestHandlerRejectsBadUploads(t *testing.T) {
+	t.Parallel()
 	d, key := newDir(t), Key("a", Sum([]byte("right")))
 	for _, c := range []struct{ uploadKey, key, content, want string }{
 		{"", key, "right", "client role"},

@@ -21,6 +21,7 @@ type read func(ctx context.Context, q ops.Queue, id task.ID) (any, error)
 const taskKey = "key"
 
 func TestEveryReadIsInterleaved(t *testing.T) {
+	t.Parallel()
 	writes := []string{"CancelElements", "RetryElements", "SubmitWorkflow", "SaveFiles"}
 	type taskOperations interface {
 		ops.Inspector

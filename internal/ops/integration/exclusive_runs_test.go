@@ -16,6 +16,7 @@ import (
 )
 
 func TestConcurrentManualRunsStartOnce(t *testing.T) {
+	t.Parallel()
 	ctx, q, _ := startQueue(t)
 	must(q.PutSchedule(ctx, "s", task.Schedule{Cron: "@yearly", Overlap: task.OverlapSkip, Spec: `{"handler":"work","held":true}`}))
 	var started atomic.Int32
@@ -37,6 +38,7 @@ func TestConcurrentManualRunsStartOnce(t *testing.T) {
 
 // Each round makes a regular run due while a manual run and a retry are submitted. The runs never finish.
 func TestRegularRunsExcludeManualRunsAndRetries(t *testing.T) {
+	t.Parallel()
 	ctx, q, _ := startQueue(t)
 	c := ops.Unwrap(q.(ops.Direct))
 	for round := range 10 {
@@ -64,6 +66,7 @@ func TestRegularRunsExcludeManualRunsAndRetries(t *testing.T) {
 }
 
 func TestRunWithParamsKeepsItsSeals(t *testing.T) {
+	t.Parallel()
 	q := startSecretsQueue(t)
 	plan := []task.Step{{Name: "use", Spec: useSecret}}
 	spec := task.Spec{Workflow: &task.Workflow{Params: map[string]string{"day": "1"}, Plan: plan}, OnSuccess: &useSecret}
@@ -117,6 +120,7 @@ func expectChain(t *testing.T, tasks []submit.Task) {
 }
 
 func TestConcurrentSingletonsWaitForEachOther(t *testing.T) {
+	t.Parallel()
 	ctx, q, _ := startQueue(t)
 	c := ops.Unwrap(q.(ops.Direct))
 	solo := task.Spec{Handler: "work", Name: "solo", Owner: "ann", Singleton: true, Held: true}
@@ -150,6 +154,7 @@ func TestConcurrentSingletonsWaitForEachOther(t *testing.T) {
 }
 
 func TestConcurrentRetriesOfSingletonWaitForEachOther(t *testing.T) {
+	t.Parallel()
 	ctx, q, _ := startQueue(t)
 	first := must(q.Submit(ctx, task.Spec{Handler: "unserved", Name: "solo", Singleton: true}))
 	cancelTask(ctx, t, q, first)
@@ -161,6 +166,7 @@ func TestConcurrentRetriesOfSingletonWaitForEachOther(t *testing.T) {
 }
 
 func TestConcurrentRetriesKeepConcurrencyLimitOfArray(t *testing.T) {
+	t.Parallel()
 	ctx, q, _ := startQueue(t)
 	for range 5 {
 		first := must(q.SubmitArray(ctx, task.Spec{Handler: "unserved", Array: &task.Array{Count: 4, Together: 1}}, submit.Elements{}))
@@ -182,6 +188,7 @@ func cancelTask(ctx context.Context, t *testing.T, q ops.Queue, ref ops.Ref) {
 
 // A dependent waits for all retries of its dependency, and a singleton's retry waits for all tasks with its name.
 func TestRetryOfSingletonDoesNotWaitForItsDependent(t *testing.T) {
+	t.Parallel()
 	for _, isDirect := range []bool{true, false} {
 		ctx, q, _ := startQueue(t)
 		first := must(q.Submit(ctx, task.Spec{Handler: "unserved", Name: "solo", Singleton: true}))
@@ -202,6 +209,7 @@ func TestRetryOfSingletonDoesNotWaitForItsDependent(t *testing.T) {
 
 // Like sbatch, each client lists only the tasks that existed before the race.
 func TestConcurrentSingletonsExtendChain(t *testing.T) {
+	t.Parallel()
 	ctx, q, _ := startQueue(t)
 	solo := task.Spec{Handler: "unserved", Name: "solo", Singleton: true}
 	first := must(q.Submit(ctx, solo))

@@ -54,6 +54,7 @@ func viaJSON[T any](t *testing.T, v T) (decoded T) {
 }
 
 func TestRetryRedirectsDependencies(t *testing.T) {
+	t.Parallel()
 	ctx, q, broken := startQueue(t)
 	broken.Store(true)
 	first := must(q.Submit(ctx, task.Spec{Handler: "work"}))
@@ -86,6 +87,7 @@ func TestRetryRedirectsDependencies(t *testing.T) {
 }
 
 func TestSelectionWorksAfterJSONRoundTrip(t *testing.T) {
+	t.Parallel()
 	ctx, q, broken := startQueue(t)
 	broken.Store(true)
 	a := must(q.SubmitArray(ctx, task.Spec{Handler: "work", Array: &task.Array{Count: 9}}, submit.Elements{}))
@@ -113,6 +115,7 @@ func TestSelectionWorksAfterJSONRoundTrip(t *testing.T) {
 }
 
 func TestControlReportsFinishedTasksOnlyIfNamed(t *testing.T) {
+	t.Parallel()
 	ctx, q, _ := startQueue(t)
 	ref := must(q.Submit(ctx, task.Spec{Handler: "work", Held: true}))
 	if _, err := ops.RetryOne(ctx, q, ref.ID); !errors.Is(err, submit.ErrNotEnded) {
@@ -134,6 +137,7 @@ func TestControlReportsFinishedTasksOnlyIfNamed(t *testing.T) {
 }
 
 func TestTimedPauseSurvivesReplacement(t *testing.T) {
+	t.Parallel()
 	ctx, q, _ := startQueue(t)
 	nightly := task.Schedule{Cron: "0 3 * * *", Zone: "UTC", Spec: "true"}
 	must(q.PutSchedule(ctx, "backup", nightly))
@@ -156,6 +160,7 @@ func TestTimedPauseSurvivesReplacement(t *testing.T) {
 }
 
 func TestElementCountsNeedsOnlyTheShape(t *testing.T) {
+	t.Parallel()
 	ctx, q, _ := startQueue(t)
 	a := must(q.SubmitArray(ctx, task.Spec{Handler: "work", Held: true, Array: &task.Array{Count: 9}}, submit.Elements{}))
 	s := ops.Selection{Ref: ops.Ref{ID: a.ID}, Shape: a.Shape}

@@ -17,6 +17,7 @@ import (
 )
 
 func TestOwnership(t *testing.T) {
+	t.Parallel()
 	ctx, q, broken := startQueue(t)
 	groups := q.(ops.Direct)
 	verified := func(name string) context.Context {
@@ -83,6 +84,7 @@ func TestOwnership(t *testing.T) {
 }
 
 func TestLongEveryChangeIsAudited(t *testing.T) {
+	t.Parallel()
 	ctx, q, _ := startQueue(t)
 	ctx = caller.With(ctx, caller.Identity{Name: "admin", Verified: true})
 	ok := func(err error) { must(0, err) }

@@ -24,6 +24,7 @@ import (
 func TestDescribeTakesConstantRequests(t *testing.T) { testDescribeRequests(t, 50, 600) }
 
 func TestLongDescribeTakesConstantRequests(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("creates 100,000 tasks; not tested: the cost of describing a task in a large cluster")
 	}

@@ -32,6 +32,7 @@ func backfillYears(ctx context.Context, q ops.Queue, from, to int, all bool) (ye
 }
 
 func TestConcurrentBackfillsSubmitEachTimeOnce(t *testing.T) {
+	t.Parallel()
 	ctx, q, _ := startQueue(t)
 	for i, overlap := range []string{"", task.OverlapQueue} {
 		must(q.PutSchedule(ctx, "s", task.Schedule{Cron: "@yearly", Overlap: overlap, Spec: `{"handler":"work"}`}))
@@ -114,6 +115,7 @@ func TestResumeDoesNotRepeatABackfilledTime(t *testing.T) {
 }
 
 func TestLedgerNeverGuessesAnOutcome(t *testing.T) {
+	t.Parallel()
 	daily, day := task.Schedule{Cron: "@daily"}, func(n int) time.Time { return newYear(1990).AddDate(0, 0, n) }
 	var runs lookup.PastRunIndex
 	for n := 0; n < 220; n += 2 {

@@ -83,6 +83,7 @@ func withPayload(payload string) task.Spec {
 }
 
 func TestPrivateSecretsNeedAVerifiedOwner(t *testing.T) {
+	t.Parallel()
 	q := startSecretsQueue(t)
 	claimed := withPayload("fail as a claimed owner")
 	claimed.Owner = "ann"
@@ -126,6 +127,7 @@ func TestPrivateSecretsNeedAVerifiedOwner(t *testing.T) {
 }
 
 func TestDerivedTasksStayVerified(t *testing.T) {
+	t.Parallel()
 	const private = "private-value"
 	q := startSecretsQueue(t)
 
@@ -169,6 +171,7 @@ func TestDerivedTasksStayVerified(t *testing.T) {
 }
 
 func TestProgressIsMasked(t *testing.T) {
+	t.Parallel()
 	q := startSecretsQueue(t)
 	ref := must(q.Submit(q.ann, withPayload("report")))
 	var p task.Progress
@@ -181,6 +184,7 @@ func TestProgressIsMasked(t *testing.T) {
 }
 
 func TestMaskedHandlerOutputHasAWarning(t *testing.T) {
+	t.Parallel()
 	q := startSecretsQueue(t)
 	r := q.expect("a task with output", must(q.Submit(q.ann, withPayload("fail"))), "private-value")
 	if !strings.Contains(r.Last.Warning, "stdout contained the value of a secret") {

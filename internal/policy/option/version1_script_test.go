@@ -19,6 +19,7 @@ import (
 
 // Each text runs as an element with the item "a b", and with "in" as its stdin.
 func TestScriptOutput(t *testing.T) {
+	t.Parallel()
 	for _, tt := range []struct {
 		isScript   bool
 		text, want string
@@ -71,6 +72,7 @@ func TestScriptWithArgumentAndBracesIsRejected(t *testing.T) {
 }
 
 func TestScriptWithItemVariableAndBracesRuns(t *testing.T) {
+	t.Parallel()
 	if got := runElement(t, `echo "$MW_ITEM" {}`, `"a"`); got != "a a\n<nil>" {
 		t.Errorf("the script printed %q, want the item twice", got)
 	}
@@ -104,6 +106,7 @@ func runElement(t *testing.T, text, item string) string {
 }
 
 func TestScriptReceivesItsItem(t *testing.T) {
+	t.Parallel()
 	const awk, object = "#!/usr/bin/awk -f\n", `{"to":"b c","from-dir":["a"]}`
 	padding := strings.Repeat("# it's {é: "+strings.Repeat("x", 1000)+"}\n", 140)
 	for _, tt := range []struct{ text, item, want string }{
@@ -260,6 +263,7 @@ func TestObjectsMayDifferInFieldsThatAreNotRead(t *testing.T) {
 }
 
 func TestCommentDoesNotFailAStep(t *testing.T) {
+	t.Parallel()
 	items := []json.RawMessage{[]byte(`{"table":"a"}`), []byte(`{"table":"b"}`)}
 	comments := []string{"$MW_FIELD_old", "it's ${MW_FIELD_old}", "{old}", "{}", "$1 {}", "{3}", `\{}`, "{= s/a/b/ =}"}
 	for code, isScript := range map[string]bool{

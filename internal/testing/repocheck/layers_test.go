@@ -57,6 +57,7 @@ func TestImportsPointDownward(t *testing.T) {
 }
 
 func TestTaskDoesNotDependOnHTTP(t *testing.T) {
+	t.Parallel()
 	out, err := exec.Command("go", "list", "-deps", module+"/task").Output()
 	if err != nil {
 		t.Fatal(err)
@@ -68,6 +69,7 @@ func TestTaskDoesNotDependOnHTTP(t *testing.T) {
 
 // A driver imports database/sql to register itself.
 func TestBinaryLinksNoDatabaseDriver(t *testing.T) {
+	t.Parallel()
 	const format = `{{if not .Standard}}{{if not .Module.Main}}{{.ImportPath}} {{join .Imports " "}} {{end}}{{end}}`
 	out, err := exec.Command("go", "list", "-deps", "-f", format, module+"/cmd/mw", module).Output()
 	if err != nil {

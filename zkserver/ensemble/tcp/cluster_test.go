@@ -247,6 +247,7 @@ func (c *cluster) awaitConverged(want int) {
 }
 
 func TestThreeMembersOverTCP(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	for i := range 3 {
 		c.start(i)
@@ -304,6 +305,7 @@ func TestThreeMembersOverTCP(t *testing.T) {
 // A command that exceeds the log's default size limit is forwarded to the leader and replicated to
 // all members. It survives a power cut of all members.
 func TestLargeCommandsReachAllMembers(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("moves many megabytes, which takes long under the race detector")
 	}

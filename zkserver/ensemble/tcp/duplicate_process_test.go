@@ -101,6 +101,7 @@ func TestRestartedProcessIsAcceptedImmediately(t *testing.T) {
 }
 
 func TestASecondProcessOfAMemberIsLoggedOnBothSides(t *testing.T) {
+	t.Parallel()
 	p := start(t, nil)
 	p.logs[1].wait(t, "member reached")
 	p.logs[0].wait(t, "member reached")

@@ -34,6 +34,7 @@ func helloOf(cluster uint64, low, high, stream byte, from, to int) []byte {
 }
 
 func TestUnsupportedVersionsAreRefused(t *testing.T) {
+	t.Parallel()
 	p := start(t, nil)
 	for want, say := range map[string][]byte{
 		"supports protocol versions 5 to 9": hello(5, 9, 1, 1, 2),
@@ -53,6 +54,7 @@ func TestUnsupportedVersionsAreRefused(t *testing.T) {
 }
 
 func TestLongGarbageEndsTheConnection(t *testing.T) {
+	t.Parallel()
 	p := start(t, nil)
 	good := hello(4, 4, 2, 1, 2)
 	for _, b := range [][]byte{
@@ -81,6 +83,7 @@ func TestLongGarbageEndsTheConnection(t *testing.T) {
 
 // A refusal is logged on both sides.
 func TestRefusalsAreLoggedOnBothSides(t *testing.T) {
+	t.Parallel()
 	for _, tt := range []struct {
 		name, says string
 		change     func(number int, c *tcp.Config, r *receiver)
@@ -117,6 +120,7 @@ func TestRefusalsAreLoggedOnBothSides(t *testing.T) {
 }
 
 func TestNewConnectionReplacesTheOneBefore(t *testing.T) {
+	t.Parallel()
 	p := start(t, func(number int, c *tcp.Config, _ *receiver) {
 		if number == 1 { // keeps member 1 from dialing
 			c.Members = c.Members[:1]

@@ -16,6 +16,7 @@ import (
 )
 
 func TestSnapshotArrivesWholeOrNotAtAll(t *testing.T) {
+	t.Parallel()
 	p := start(t, func(_ int, c *tcp.Config, _ *receiver) { c.SnapshotRate = 1 << 40 })
 	data := make([]byte, 3<<20+17)
 	rand.Read(data)

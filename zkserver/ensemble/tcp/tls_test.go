@@ -47,6 +47,7 @@ func secured(t *testing.T, ca *certstest.Issuer, name func(number int) string) f
 }
 
 func TestMembersSpeakTLS(t *testing.T) {
+	t.Parallel()
 	p := start(t, secured(t, certstest.NewIssuer(t, "authority"), func(number int) string { return fmt.Sprintf("member-%d", number) }))
 	p.logs[0].wait(t, "member reached")
 	p.logs[1].wait(t, "member reached")
@@ -56,6 +57,7 @@ func TestMembersSpeakTLS(t *testing.T) {
 }
 
 func TestCertificateOfAnotherMemberIsRefused(t *testing.T) {
+	t.Parallel()
 	p := start(t, secured(t, certstest.NewIssuer(t, "authority"), func(number int) string {
 		return map[int]string{1: "member-3", 2: "member-2"}[number]
 	}))

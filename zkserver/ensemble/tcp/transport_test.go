@@ -19,6 +19,7 @@ import (
 )
 
 func TestConfigIsChecked(t *testing.T) {
+	t.Parallel()
 	if _, err := tcp.New(tcp.Config{}); err == nil {
 		t.Error("no listener was accepted")
 	}
@@ -34,6 +35,7 @@ func TestConfigIsChecked(t *testing.T) {
 }
 
 func TestMessagesArriveInOrder(t *testing.T) {
+	t.Parallel()
 	p := start(t, nil)
 	// Messages and frames have separate connections. Whatever is sent before its connection is open may be dropped.
 	p.logs[0].wait(t, "member reached")
@@ -61,6 +63,7 @@ func TestMessagesArriveInOrder(t *testing.T) {
 }
 
 func TestMemberThatComesBackIsReachedAgain(t *testing.T) {
+	t.Parallel()
 	p := start(t, func(number int, c *tcp.Config, _ *receiver) {
 		if number == 1 {
 			dial, n := (&net.Dialer{}).DialContext, 0
@@ -81,6 +84,7 @@ func TestMemberThatComesBackIsReachedAgain(t *testing.T) {
 }
 
 func TestConfiguredAddressIsUsedIfAdvertisedNameDoesNotResolve(t *testing.T) {
+	t.Parallel()
 	const advertised = "self.test:2888"
 	p := start(t, func(_ int, c *tcp.Config, _ *receiver) {
 		c.Dial = func(ctx context.Context, to ensemble.Member) (net.Conn, error) {
@@ -118,6 +122,7 @@ func arrives(t *testing.T, p *pair) {
 // ReceiveGone is called once when a member's host starts refusing connections. It is not called
 // again until the member has been reconnected.
 func TestMemberWhoseMachineRefusesConnectionsIsGone(t *testing.T) {
+	t.Parallel()
 	var mu sync.Mutex // protects the conns and refuse variables
 	var conns []net.Conn
 	refuse := false

@@ -31,6 +31,7 @@ import (
 const half = 300
 
 func TestLongCounterCrossing(t *testing.T) {
+	t.Parallel()
 	var wg sync.WaitGroup // the cases mostly wait for the retention time, so they ignore -parallel
 	defer wg.Wait()
 	run := func(name string, test func(*testing.T)) { wg.Go(func() { t.Run(name, test) }) }

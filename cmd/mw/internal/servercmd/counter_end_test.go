@@ -97,6 +97,7 @@ func TestInteropNoTaskAtTheEndOfTheCounter(t *testing.T) {
 
 // Concurrent writers may pass the limit, but each by at most one transaction.
 func TestConcurrentWritersStopAtTheCounterLimit(t *testing.T) {
+	t.Parallel()
 	const left, writers = 20, 8
 	cfg := config(startServer(t, 1<<31-1_000_000-left).Addr())
 	cfg.Dial = zktest.Plain(new(net.Dialer).DialContext) // the server looks like Apache ZooKeeper

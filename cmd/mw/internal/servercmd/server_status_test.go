@@ -14,6 +14,7 @@ import (
 // Two addresses of one standalone server must not be reported as two separate servers with
 // different data.
 func TestTwoNamesOfAServerAreOneServer(t *testing.T) {
+	t.Parallel()
 	addr := zktest.NewServer(t).Addr()
 	_, port, _ := net.SplitHostPort(addr)
 	all := queryAll(t.Context(), new(net.Dialer).DialContext, []string{addr, "localhost:" + port})

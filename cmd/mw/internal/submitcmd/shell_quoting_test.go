@@ -9,6 +9,7 @@ import (
 )
 
 func TestEscapeInvalidUTF8(t *testing.T) {
+	t.Parallel()
 	var bytes strings.Builder
 	for b := 1; b < 256; b++ {
 		bytes.WriteByte(byte(b))

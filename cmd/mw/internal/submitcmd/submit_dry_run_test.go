@@ -12,6 +12,7 @@ import (
 // Running the line printed by --dry-run in a shell must have the same effect as running the
 // element.
 func TestDryRunPrintsWhatRuns(t *testing.T) {
+	t.Parallel()
 	value, _ := json.Marshal("a 'b' \"c\" $HOME `id` \\")
 	for _, spec := range []task.Spec{
 		{Shell: `printf %s {}`},

@@ -80,6 +80,7 @@ func throughMaster(t *testing.T, store blob.Store) blob.Store {
 }
 
 func TestPermanentErrorsKeepTheirClass(t *testing.T) {
+	t.Parallel()
 	server, direct := newStore(t)
 	key, data := content(100)
 	for fault, want := range map[s3test.Fault]error{s3test.Denied: blob.ErrDenied, s3test.Full: blob.ErrFull} {
@@ -151,6 +152,7 @@ type checkingBackend struct {
 func (checkingBackend) ChecksObjects(context.Context) bool { return true }
 
 func TestRangeReadsOnlyItsBytes(t *testing.T) {
+	t.Parallel()
 	server, direct := newStore(t)
 	key, data := content(1 << 20)
 	for _, store := range []blob.Store{direct, throughMaster(t, direct)} {
