@@ -112,6 +112,13 @@ func (vm *VM) check(err error) {
 // PowerOn boots the machine, and waits until systemd has started all services.
 func (vm *VM) PowerOn() {
 	vm.t.Helper()
+	vm.start()
+	vm.Await("systemctl is-system-running | grep -E 'running|degraded'")
+}
+
+// start boots the machine, and waits until it runs scripts.
+func (vm *VM) start() {
+	vm.t.Helper()
 	pair, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	vm.check(err)
 	ours, theirs := os.NewFile(uintptr(pair[0]), "serial"), os.NewFile(uintptr(pair[1]), "serial")
@@ -137,7 +144,6 @@ func (vm *VM) PowerOn() {
 	_, err = vm.replies.ReadString('#') // the shell's prompt
 	vm.check(err)
 	vm.exchange(vmAgent, "agent-ready")
-	vm.Await("systemctl is-system-running | grep -E 'running|degraded'")
 }
 
 // PowerOff cuts the power. The disk loses everything that the machine's kernel has not written.

@@ -4,6 +4,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -33,9 +34,9 @@ func TestInteropVM(t *testing.T) {
 		name string
 		run  func(*testing.T, *VM)
 	}{
-		{"settings", testSettings}, {"no reserve", testNoReserve}, {"reserve", testReserve},
+		{"settings", testSettings}, {"CPU shares", testCPUShares}, {"no reserve", testNoReserve}, {"reserve", testReserve},
 		{"shared daemon", testSharedDaemon}, {"kill daemons", testKillDaemons},
-		{"power cut", testPowerCut}, {"clock step", testClockStep},
+		{"power cut", testPowerCut}, {"hung mount", testHungMount}, {"clock step", testClockStep},
 	} {
 		t.Run(test.name, func(t *testing.T) { test.run(t, vm.For(t)) })
 	}
@@ -104,10 +105,36 @@ func testReload(t *testing.T, vm *VM) {
 
 func testSettings(t *testing.T, vm *VM) {
 	show := Quote(`cd /sys/fs/cgroup$(cut -d: -f3 /proc/self/cgroup); sleep 1; echo $(cat cpu.weight cpu.max memory.max /proc/self/oom_score_adj)`)
-	expect(t, vm.Run("mw submit --cpus 3 "+show), `(?m)^300 max \d+ max 500$`)
-	expect(t, vm.Run("mw submit "+show), `(?m)^100 max \d+ max 500$`)
+	expect(t, vm.Run("mw submit --cpus 3 "+show), `(?m)^300 max \d+ max 0$`)
+	expect(t, vm.Run("mw submit "+show), `(?m)^100 max \d+ max 0$`)
 	expect(t, vm.Run("mw submit --mem 64M "+show), `(?m)^100 max \d+ 67108864 0$`)
 	expect(t, vm.Run("for pid in $(pgrep -x 'mw|task-guard'); do cat /proc/$pid/oom_score_adj; done | sort -u"), `^-900$`)
+	expect(t, vm.Run("mw submit 'id -u; choom -n 100 cat /proc/self/oom_score_adj'"), `(?m)^[1-9]\d*\s+100$`)
+}
+
+// cpuShare runs two busy commands on the machine's only CPU, and returns the percentage that the second one gets.
+func cpuShare(vm *VM, flags, prefix string) int {
+	vm.t.Helper()
+	const loop = `perl -e '$0 = shift; 1 while 1' `
+	ids := submit(vm, "", loop+"busy-1") + " " + submit(vm, flags, prefix+" "+loop+"busy-2")
+	vm.Await("test $(pgrep -cf '^busy-') = 2")
+	share, err := strconv.Atoi(vm.Run(`used() { for n in 1 2; do cut -d' ' -f1 /proc/$(pgrep -f ^busy-$n)/schedstat; done; }
+		set -- $(used; sleep 5; used); echo $((100 * ($4 - $2) / ($4 - $2 + $3 - $1)))`))
+	vm.check(err)
+	vm.Run("mw cancel " + ids + "; ! mw wait " + ids)
+	vm.Await("! pgrep -f '^busy-'")
+	vm.t.Logf("with %q, the command gets %d%% of the CPU", flags+prefix, share)
+	return share
+}
+
+// The manual states that --cpus ranks commands, and that nice does not.
+func testCPUShares(t *testing.T, vm *VM) {
+	if share := cpuShare(vm, "--cpus 3", ""); share < 65 {
+		t.Errorf("a command with --cpus 3 gets %d%% of the CPU, want about 75%%", share)
+	}
+	if share := cpuShare(vm, "", "nice -n 19"); share < 35 {
+		t.Errorf("a command with nice gets %d%% of the CPU, want about 50%%", share)
+	}
 }
 
 // By default, a task can use most of the machine's memory.
@@ -118,6 +145,8 @@ func testNoReserve(t *testing.T, vm *VM) {
 
 func testReserve(t *testing.T, vm *VM) {
 	vm.Run(initVM + " --reserve-mem 384M")
+	const score = " 'sleep 1; cat /proc/self/oom_score_adj' 2> /dev/null"
+	expect(t, vm.Run("mw submit"+score+"; mw submit --mem 64M"+score), `^500\s+0$`)
 	t.Run("leak", func(t *testing.T) { testLeak(t, vm.For(t)) })
 	t.Run("fork loop", func(t *testing.T) { testForkLoop(t, vm.For(t)) })
 }
@@ -180,6 +209,31 @@ func testPowerCut(t *testing.T, vm *VM) {
 	vm.PowerOn()
 	expect(t, vm.Await("mw results "+done), "4711")
 	expect(t, vm.Run("mw wait "+accepted+"; mw status "+running), `attempt 2 +done`)
+}
+
+// A file server is down at boot. The worker still starts, and is still ordered after the other mounts.
+func testHungMount(t *testing.T, vm *VM) {
+	vm.Run(`printf '#!/bin/sh\nsleep infinity\n' > /sbin/mount.nfs; chmod +x /sbin/mount.nfs
+		mkdir -p /srv/export; echo shared > /srv/export/file
+		printf '[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=sleep 30\n' > /etc/systemd/system/slow.service
+		printf '%s\n' 'localhost:/archive /archive nfs bg 0 0' '/archive/old /old none bind,nofail,_netdev 0 0' \
+			'/srv/export /shared none bind,nofail,_netdev,x-systemd.requires=slow.service 0 0' > /etc/fstab; sync`)
+	vm.PowerOff()
+	vm.start()
+	vm.Await("systemctl is-active mw-worker")
+	expect(t, vm.Try("systemctl is-active archive.mount").Stdout, "^activating")
+	expect(t, vm.Await("mw submit 'cat /shared/file'"), "shared")
+
+	// Stopping both units in one transaction orders them as a shutdown does.
+	id := submit(vm, "", "touch /tmp/reading; sleep 10; cat /shared/file")
+	vm.Await("test -e /tmp/reading")
+	vm.Run(`printf '[Unit]\nConflicts=mw-worker.service mw-mounts.target shared.mount\nAfter=shared.mount\n' > /run/systemd/system/down.target
+		systemctl start down.target; ! test -e /shared/file`)
+	expect(t, vm.Run("mw status "+id), `attempt 1 +done`)
+	vm.Run("rm /etc/fstab; sync")
+	vm.PowerOff()
+	vm.PowerOn()
+	vm.Await("mw submit true")
 }
 
 func testClockStep(t *testing.T, vm *VM) {
