@@ -6,6 +6,8 @@ COMMIT  := $(shell git describe --always --exclude '*' --abbrev=12 --dirty=.dirt
 VERSION := $(RELEASE)$(if $(COMMIT),$(if $(filter v$(RELEASE),$(TAG)),,+g$(COMMIT)))
 PKG     ?= ./...
 
+GO_LDFLAGS := -ldflags "-s -w -X main.version=$(VERSION)"
+
 # These targets need static binaries. All others use Go's default flags, and so share a build cache with plain "go test".
 # The tag removes urfave/cli's man page generator, which mw does not use and which slows down every start.
 STATIC := build interop bench-queue
@@ -22,37 +24,48 @@ TEST := $(GO) test -exec 'env -u GOGC -u GOMEMLIMIT' -vet=off -p 5 -parallel 4 -
 matching = $$(go list -f '{{.Dir}}' $(PKG) | while read -r dir; do \
   grep -hE '$1' "$$dir"/*.go | grep -qvE '$(or $2,^$$)' && echo "$$(cat "$$dir"/*.go | wc -l) $$dir"; done | sort -rn | sed 's/^ *[0-9]* //')
 
-.PHONY: help build install uninstall demo test long race test-python test-typescript interop modules lint lint-js vulncheck fuzz docs dist dist-test
+.PHONY: help build build-dev install uninstall demo test long race test-python test-typescript nightly interop modules lint lint-js vulncheck fuzz docs dist dist-test
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 build: ## build the static binary bin/mw
-	$(GO) build -ldflags "-s -w -X main.version=$(VERSION)" -o bin/mw ./cmd/mw
+	$(GO) build $(GO_LDFLAGS) -o bin/mw-static ./cmd/mw
+	rm -f bin/mw && cp bin/mw-static bin/mw
 
-install: ## install bin/mw, man pages, completions and systemd units under $(DESTDIR)$(PREFIX) (default /usr/local)
-	@[ -x bin/mw ] || { echo "run make build first"; exit 1; }
-	PREFIX='$(PREFIX)' DESTDIR='$(DESTDIR)' deploy/install.sh bin/mw
+build-dev: ## build bin/mw with Go's default flags, like the tests; it may link the C library
+	$(GO) build $(GO_LDFLAGS) -o bin/mw ./cmd/mw
+
+# Under sudo, Go is often missing, so this target builds only if the static binary is missing or older than the source.
+install: ## install the static binary, man pages, completions and systemd units under $(DESTDIR)$(PREFIX) (default /usr/local)
+	@[ -x bin/mw-static ] && [ -z "$$(find . -name '*.go' ! -name '*_test.go' -newer bin/mw-static)" ] || \
+	  { command -v go > /dev/null && $(MAKE) build; } || { echo "run make build first"; exit 1; }
+	PREFIX='$(PREFIX)' DESTDIR='$(DESTDIR)' deploy/install.sh bin/mw-static
 
 uninstall: ## remove the installed files; data is kept
 	PREFIX='$(PREFIX)' DESTDIR='$(DESTDIR)' deploy/install.sh
 
-demo: build ## run commands while workers are scaled and killed and the master is killed; takes under two minutes
+demo: build-dev ## run commands while workers are scaled and killed and the master is killed
 	$(GO) run -exec 'env -u GOGC -u GOMEMLIMIT' ./examples/wordcount -mw bin/mw
 
-test: build ## run every test except TestLong… and TestInterop…; needs only Go; PKG=./master/... selects packages
+test: build-dev ## run every test except TestLong… and TestInterop…; needs only Go; PKG=./master/... selects packages
 	$(TEST) -skip '^Test(Long|Interop)' $(call matching,^func (Test|Example|Fuzz),^func Test(Long|Interop|Main\b))
 
 long: build ## run the slow tests, TestLong…
 	$(TEST) -run '^TestLong' $(call matching,^func TestLong)
 
-race: build ## run the short tests of concurrent packages under the race detector
+race: build-dev ## run the short tests of concurrent packages under the race detector
 	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(TEST) -race -short -skip '^Test(Long|Script$$)' $(call matching,^\s+go [a-z]|\.Go\b|AfterFunc)
 
-test-python: build ## lint, type-check and test the Python package; installs its tools; e.g. FLAGS='-k chaos --calls 10000'
+test-python: build-dev ## lint, type-check and test the Python package; installs its tools; e.g. FLAGS='-k chaos --calls 10000'
 	python/test.sh $(FLAGS)
 
-test-typescript: build ## lint, type-check and test the Node.js package; needs npm, and installs its tools
+test-typescript: build-dev ## lint, type-check and test the Node.js package; needs npm, and installs its tools
 	typescript/test.sh $(FLAGS)
+
+nightly: build-dev ## repeat tests that CI runs once: on the oldest Python, and in the versions of earlier releases
+	$(TEST) -run '^TestLongReleasedScripts' ./cmd/mw -released.earlier
+	python/test.sh --released-earlier -k released_tests
+	python/test.sh --oldest
 
 interop: build ## run TestInterop…, which install other programs and need root; e.g. AREA='Browser|Bed' or SKIP=Solr
 	MW_INTEROP=1 $(TEST) -timeout 90m -count=1 -run '^TestInterop.*($(AREA))' -skip '$(SKIP)' $(call matching,^func TestInterop\w*($(AREA)))

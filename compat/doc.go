@@ -6,25 +6,28 @@
 // The directory testdata/RELEASE holds files that were written by that release's own code. The
 // tests check the working tree against them:
 //
-//	api.txt           exported Go names of every importable package; see compat/api
-//	python-api.txt    names and signatures of the Python package; checked by a test in python/tests
-//	commandlines.txt  commands, flags and environment variables; checked by a test of cmd/mw
-//	interfaces.txt    JSON fields, exit codes, HTTP routes, and metrics of masters and workers
-//	operators.txt     the server's metrics, four-letter words and AdminServer fields
-//	server, member    data directories of a standalone server and of an ensemble member
-//	queue             a queue that was killed with tasks in every state
-//	features          a queue with arrays, idempotency keys, history, schedules and limits
-//	worker            the data directory of that queue's worker
-//	access            access files and their authority, with keys that exist only for these tests
-//	openapi.json      the contract of the HTTP API
-//	owned, blobs      a queue with tokens, secrets and a workflow, and its blob store
-//	durable           a queue with journals in three languages, Python's envelopes, order keys and usage;
-//	                  the Python tasks are finished by a test in python/tests
-//	declared          a queue with the journals of declared functions in Go and Python
-//	operated          a queue with stored definitions, a removed owner and disconnected attempts
-//	outbox.sqlite     an outbox table; checked by a test in internal/testing/outboxtest
-//	hosts             the directories of two hosts of "mw cluster"
-//	isolated-host     an archive of root's host, whose owners have their own Unix accounts
+//	api.txt             exported Go names of every importable package; see compat/api
+//	python-api.txt      names and signatures of the Python package; checked by a test in python/tests
+//	typescript-api.txt  names and types of the Node.js package; checked by a test in typescript/test
+//	commandlines.txt    commands, flags and environment variables; checked by a test of cmd/mw
+//	interfaces.txt      JSON fields, exit codes, HTTP routes, and metrics of masters and workers
+//	operators.txt       the server's metrics, four-letter words and AdminServer fields
+//	server, member      data directories of a standalone server and of an ensemble member
+//	queue               a queue that was killed with tasks in every state
+//	features            a queue with arrays, idempotency keys, history, schedules and limits
+//	worker              the data directory of that queue's worker
+//	access              access files and their authority, with keys that exist only for these tests
+//	openapi.json        the contract of the HTTP API
+//	owned, blobs        a queue with tokens, secrets and a workflow, and its blob store
+//	durable             a queue with journals in three languages, Python's envelopes, order keys and usage;
+//	                    the Python tasks are finished by a test in python/tests
+//	declared            a queue with the journals of declared functions in Go and Python
+//	operated            a queue with stored definitions, a removed owner and disconnected attempts
+//	pipelines           a queue with runs and schedules of version 2 workflows, and its blob store
+//	typescript          a queue with published state and TypeScript journals, which a test in typescript/test finishes
+//	outbox.sqlite       an outbox table; checked by a test in internal/testing/outboxtest
+//	hosts               the directories of two hosts of "mw cluster"
+//	isolated-host       an archive of root's host, whose owners have their own Unix accounts
 //
 // The recordings pin names and data. They do not pin sentences that are meant for people.
 //
@@ -32,8 +35,9 @@
 //
 // # The releases' own tests
 //
-// TestLongReleasedScripts in cmd/mw runs the CLI scripts of each release since 1.2.0 against the working tree, and
-// python/tests/test_released_tests.py runs their Python tests. Both take the files from the Git history.
+// TestLongReleasedScripts in cmd/mw runs the CLI scripts of the latest release against the working tree, and
+// python/tests/test_released_tests.py runs its Python tests. Both take the files from the Git history.
+// "make nightly" adds the earlier releases since 1.2.0.
 // The file changed_expectations.txt lists the expectations that differ on purpose.
 //
 // # The upgrade guide

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Lints and type-checks the Python code, and tests it on the oldest and the newest supported Python.
-# The arguments are passed to pytest. The tools are installed once below MW_PYTHON_ENV, with micromamba if it is
-# available. Otherwise pip installs them, which needs python3.11, python3.12, python3.14 and a C compiler.
+# Lints and type-checks the Python code, and tests it on the newest supported Python. If the first argument is --oldest,
+# it only tests on the oldest. The other arguments are passed to pytest.
+# The tools are installed once below MW_PYTHON_ENV, with micromamba if it is available.
+# Otherwise pip installs them, which needs python3.11, python3.12, python3.14 and a C compiler.
 set -euo pipefail
 cd "$(dirname "$0")"
 
@@ -31,9 +32,13 @@ oldest=$(environment 3.11 django=5.2 "${libraries[@]}")
 servers=$(environment 3.12 uwsgi gunicorn uvicorn gevent)
 export MW_BINARY=${MW_BINARY:-$PWD/../bin/mw} MW_TEST_PYTHON=${MW_TEST_PYTHON:-$oldest/bin/python} MW_TEST_WEB_SERVERS=$servers
 
+if [ "${1:-}" = --oldest ]; then
+	shift
+	# Slow tests that mostly exercise other programs run only on the newest Python.
+	PATH=$oldest/bin:$PATH exec pytest --numprocesses 4 --dist loadgroup \
+		--ignore=tests/test_{chaos,docs,library_values,packaging,released_package,released_tests,typing,web_servers}.py "$@"
+fi
 "$newest/bin/ruff" check ..
 "$newest/bin/ruff" format --check . ../bench/python
 "$newest/bin/mypy" --strict
 PATH=$newest/bin:$PATH pytest --numprocesses 4 --dist loadgroup "$@"
-# Slow tests that mostly exercise other programs run only once. Status 5 means that the arguments select no other test.
-PATH=$oldest/bin:$PATH pytest --numprocesses 4 --dist loadgroup --ignore=tests/test_{chaos,docs,library_values,packaging,released_package,released_tests,typing,web_servers}.py "$@" || [ $? = 5 ]

@@ -17,6 +17,7 @@ jobs:
       fail-fast: false
       matrix:
         target:
+          - nightly
           - interop
           - soak
           - vulncheck
@@ -26,4 +27,7 @@ jobs:
           fetch-depth: 0 # the compatibility tests build earlier releases
           persist-credentials: false
       - uses: ./.github/actions/setup
+      - uses: ./.github/actions/cache
+        with:
+          target: ${{ matrix.target }}
       - run: make ${{ matrix.target }}

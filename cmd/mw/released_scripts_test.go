@@ -17,14 +17,20 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
-var allReleased = flag.Bool("released.all", false, "make TestLongReleasedScripts also run the scripts that have not changed since the release")
+var (
+	allReleased     = flag.Bool("released.all", false, "make TestLongReleasedScripts also run the scripts that have not changed since the release")
+	earlierReleased = flag.Bool("released.earlier", false, "make TestLongReleasedScripts also run the scripts of the releases before the latest")
+)
 
-// TestLongReleasedScripts runs the releases' own scripts, from the Git history, against the working tree.
+// TestLongReleasedScripts runs the latest release's own scripts, from the Git history, against the working tree.
 // It omits a script that a later release or the working tree has unchanged, so that each text runs once.
 func TestLongReleasedScripts(t *testing.T) {
 	suites, err := released.Suites()
 	if err != nil {
 		t.Fatal(err)
+	}
+	if !*earlierReleased {
+		suites = suites[len(suites)-1:]
 	}
 	covered := make(map[string]bool)
 	for _, text := range readScripts(t, "../..") {
@@ -62,7 +68,7 @@ func runReleasedScripts(t *testing.T, suite released.Suite, later []released.Sui
 		changes := changesByFile[name]
 		text := patched(name, changes)
 		usesExamples := strings.Contains(text, "EXAMPLES") // The release's examples can differ.
-		if covered[text] && len(changes) == 0 && !usesExamples && !*allReleased {
+		if covered[text] && len(changes) == 0 && !usesExamples && !*allReleased || isRacy(name, text) {
 			continue
 		}
 		covered[text] = true
@@ -81,6 +87,12 @@ func runReleasedScripts(t *testing.T, suite released.Suite, later []released.Sui
 	if len(files) > 0 {
 		testscript.Run(t, releasedScripts(source, files...))
 	}
+}
+
+// isRacy reports whether a released script fails on a busy machine. Up to 1.4.0, data_loss.txt assumes that its clients
+// are waiting after half a second. The working tree's script replaces it, and waits for the clients.
+func isRacy(name, text string) bool {
+	return path.Base(name) == "data_loss.txt" && strings.Contains(text, "exec sleep 0.5")
 }
 
 // readScripts returns the scripts of a source tree by their paths in the repository.

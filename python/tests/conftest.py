@@ -12,6 +12,7 @@ if sys.version_info < (3, 14):  # test.sh installs Sentry, OpenTelemetry and pyt
 def pytest_addoption(parser):
     parser.addoption("--calls", type=int, default=1000, help="the number of calls in the chaos test")
     parser.addoption("--released-all", action="store_true", help="also run the release's unchanged test files")
+    parser.addoption("--released-earlier", action="store_true", help="also run the tests of releases before the latest")
     parser.addoption("--update", action="store_true", help="regenerate the manual's page of the Python API")
 
 

@@ -1,7 +1,7 @@
 """The releases' own tests, from the Git history, against the working tree's package and server.
 
 Tests that use private names are removed. A file whose other tests are unchanged in a later release or in the working
-tree runs only with --released-all.
+tree runs only with --released-all. The releases before the latest run only with --released-earlier.
 """
 
 import functools
@@ -24,15 +24,24 @@ OMITTED_TESTS = [
     "tests/test_docs.py::test_every_option_is_documented",
     "tests/test_library_values.py::test_keyed_payloads_equal_those_of_the_last_release",
 ]
-FILES = [
-    (version, name)
-    for version in VERSIONS
-    for name in run(
-        "git", "ls-tree", "--name-only", f"{releases.COMMIT_OF[version]}:python/tests", cwd=REPOSITORY
-    ).split()
-    if name.startswith("test_") and not name.startswith(OMITTED)
-]
 NO_TESTS = pytest.ExitCode.NO_TESTS_COLLECTED
+
+
+def selected_versions(config: pytest.Config) -> list[str]:
+    return VERSIONS if config.getoption("--released-earlier") else VERSIONS[-1:]
+
+
+def files_of(version: str) -> list[str]:
+    names = run("git", "ls-tree", "--name-only", f"{releases.COMMIT_OF[version]}:python/tests", cwd=REPOSITORY).split()
+    return [name for name in names if name.startswith("test_") and not name.startswith(OMITTED)]
+
+
+def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
+    versions = selected_versions(metafunc.config)
+    if "name" in metafunc.fixturenames:
+        metafunc.parametrize(("version", "name"), [(each, name) for each in versions for name in files_of(each)])
+    elif "version" in metafunc.fixturenames:
+        metafunc.parametrize("version", versions)
 
 
 def later_versions(version: str) -> list[str]:
@@ -67,9 +76,10 @@ def run_pytest(directory: Path, target: str) -> subprocess.CompletedProcess[str]
 
 
 @pytest.fixture(scope="module")
-def prepared(tmp_path_factory):
+def prepared(tmp_path_factory, pytestconfig):
     """The Python directory of each release."""
-    return {version: prepare(version, tmp_path_factory.mktemp("release"), CHANGES[version]) for version in VERSIONS}
+    versions = selected_versions(pytestconfig)
+    return {version: prepare(version, tmp_path_factory.mktemp("release"), CHANGES[version]) for version in versions}
 
 
 @functools.cache
@@ -92,7 +102,6 @@ def is_covered(text: str, successor: Path, shortened: list[Path]) -> bool:
     return True
 
 
-@pytest.mark.parametrize(("version", "name"), FILES)
 def test_released_tests_pass(version, name, prepared, request):
     text = (prepared[version] / "tests" / name).read_text()
     successors = [(prepared[later], shortened_files(version, later)) for later in later_versions(version)]
@@ -106,7 +115,6 @@ def test_released_tests_pass(version, name, prepared, request):
         pytest.skip("all of its tests use private names")
 
 
-@pytest.mark.parametrize("version", VERSIONS)
 def test_changed_expectations_are_not_stale(version, tmp_path_factory):
     for change in CHANGES[version]:
         assert change.test, f"{change.position}: name the test, as in {change.file}::test_name"
