@@ -35,6 +35,8 @@ func (u *PipeWriter) Write(p []byte) (int, error) {
 		return n, err
 	}
 	u.Broken = true
+	// The handler is never removed. Otherwise a late write by another goroutine would kill the process.
+	IgnoreBrokenPipe()
 	select {
 	case u.Signals <- syscall.SIGPIPE:
 	default: // The channel is nil or already full of signals.
