@@ -299,13 +299,16 @@ func (c *candidate) transportTo(at task.Direct) http.RoundTripper {
 }
 
 // awaitMasterDeath blocks until the master of the given term is certainly dead, or ctx is done.
+// It runs in a goroutine of the session, which can outlive the wait for c.wg, so it must not add to c.wg.
 func (c *candidate) awaitMasterDeath(ctx context.Context, active task.Term) error {
 	if active.Direct == (task.Direct{}) {
 		return errNoDirect
 	}
+	var wg sync.WaitGroup
+	defer wg.Wait()
 	announcing, stop := context.WithCancel(ctx)
 	defer stop()
-	c.wg.Go(func() { c.announceStandby(announcing, active.Direct) })
+	wg.Go(func() { c.announceStandby(announcing, active.Direct) })
 	return c.awaitDeath(ctx, active.Session, active.Direct, func(err error) {
 		if err == nil {
 			c.m.log.Info().Str("peer", active.Master).Msg("watching the active master")
