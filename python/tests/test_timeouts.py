@@ -61,6 +61,20 @@ def test_a_stop_signal_that_overtakes_its_job_prevents_the_start(monkeypatch, is
     assert reports == [("stopped", {"outcome": "returned"}), ("next", {"outcome": "done"})]
 
 
+def test_the_solo_pool_repeats_a_stop_signal_that_has_no_effect(monkeypatch):
+    channel, kill = Mock(), Mock()
+    channel.attempt.return_value = Mock(is_async=False)
+    channel.is_running = lambda job_id: job_id == "job" and kill.call_count < 2
+    monkeypatch.setattr(signal, "signal", Mock())
+    monkeypatch.setattr(signal, "pthread_kill", kill)
+    runner = child.SoloRunner(channel)
+    runner.handle({"id": "job"})
+    runner.handle({"stop": "job"})
+    runner._loop.call_soon_threadsafe(runner._loop.stop)
+    eventually(lambda: kill.call_count == 2)
+    kill.assert_called_with(threading.get_ident(), child.STOP_SIGNAL)
+
+
 def test_a_stop_that_overtakes_its_thread_prevents_the_start():
     channel, attempt = Mock(), Mock(is_async=False, is_stopping=False)
     channel.attempt.return_value = attempt

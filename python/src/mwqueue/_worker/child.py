@@ -23,6 +23,7 @@ import signal
 import socket
 import sys
 import threading
+import time
 import traceback
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -51,6 +52,7 @@ from .watchdog import kill_tree
 
 STOP_SIGNAL = signal.SIGUSR1
 _OUTPUT_INTERVAL = 1.0
+_INTERRUPT_INTERVAL = 0.25
 
 
 class Channel:
@@ -333,8 +335,17 @@ class SoloRunner(_ConcurrentRunner):
 
     def _stop(self, job_id: str, reason: StopReason) -> None:
         super()._stop(job_id, reason)
-        if job_id == self._main_job:  # The handler interrupts a blocking call, and receives the pending exception.
+        if job_id == self._main_job:
+            threading.Thread(target=self._interrupt_main_thread, args=(job_id,), daemon=True).start()
+
+    def _interrupt_main_thread(self, job_id: str) -> None:
+        """Interrupt a blocking call with a signal, whose handler receives the pending exception.
+
+        The signal is repeated, because it has no effect if it arrives just before the system call starts.
+        """
+        while self._channel.is_running(job_id):
             signal.pthread_kill(self._main_thread, STOP_SIGNAL)
+            time.sleep(_INTERRUPT_INTERVAL)
 
 
 def _raise_in_thread(thread_id: int, kind: type[BaseException] | None) -> None:
