@@ -6,6 +6,9 @@
 set -euo pipefail
 cd "$(dirname "$0")"
 
+# The tests start hundreds of interpreters. Without cached bytecode, each one would compile all of its imports.
+unset PYTHONDONTWRITEBYTECODE
+
 # environment VERSION PACKAGE... creates an environment if necessary, and prints its directory.
 environment() {
 	local env version=$1
