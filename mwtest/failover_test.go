@@ -140,7 +140,6 @@ func withShortSession(process string) mwtest.Config {
 // A master that was paused until its session expired must step down when it resumes, without
 // disturbing the new active master.
 func TestLongPausedMasterStandsByWhenItWakes(t *testing.T) {
-	t.Parallel()
 	// Only the paused master has a short session. If m2's session expired too, m1 would lead again.
 	tm := startHACluster(t, withShortSession("m1"), 1)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)

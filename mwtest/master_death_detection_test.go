@@ -139,7 +139,6 @@ func duplicateLines(t *testing.T, path string) (again []string) {
 // The only master is killed and restarted on the same machine. It must become active without
 // waiting for its old session to expire, even if the server was also restarted.
 func TestRestartedMasterDetectsItsOwnDeath(t *testing.T) {
-	t.Parallel()
 	for _, what := range []string{"master", "all"} {
 		t.Run(what, func(t *testing.T) {
 			c := startCluster(t, mwtest.Config{SessionTimeout: longSession})

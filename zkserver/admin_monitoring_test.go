@@ -294,7 +294,6 @@ func wordAt(t *testing.T, addr, word string) string {
 
 // The expected lines come from Apache ZooKeeper 3.8.0 in an ensemble of three.
 func TestFourLetterWordsReportMemberRoles(t *testing.T) {
-	t.Parallel()
 	e := zktest.NewEnsemble(t, 3, allWords)
 	leader := e.Leader()
 	connect(t, leader).create("/x", "data", 0)

@@ -58,7 +58,6 @@ func TestOpenErrors(t *testing.T) {
 }
 
 func TestCloseReleasesPortAndDirectory(t *testing.T) {
-	t.Parallel()
 	dir := t.TempDir()
 	var addr net.Addr
 	for range 2 {

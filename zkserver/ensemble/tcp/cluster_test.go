@@ -16,6 +16,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/mwqueue/mw/zkserver/ensemble"
 	"github.com/mwqueue/mw/zkserver/ensemble/tcp"
 	"github.com/mwqueue/mw/zkserver/wal/waltest"
@@ -135,13 +136,12 @@ func newClusterOn(t *testing.T, n int, w *network) *cluster {
 func newCluster(t *testing.T, n int) *cluster {
 	c := &cluster{t: t, running: make([]*process, n)}
 	for i := range n {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
+		port, err := socket.FreePort()
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.members = append(c.members, ensemble.Member{Number: i + 1, Address: l.Addr().String()})
+		c.members = append(c.members, ensemble.Member{Number: i + 1, Address: "127.0.0.1:" + port})
 		c.disks = append(c.disks, waltest.New(uint64(i)))
-		l.Close() // cluster.start listens on the address again
 	}
 	return c
 }
@@ -247,7 +247,6 @@ func (c *cluster) awaitConverged(want int) {
 }
 
 func TestThreeMembersOverTCP(t *testing.T) {
-	t.Parallel()
 	c := newCluster(t, 3)
 	for i := range 3 {
 		c.start(i)
