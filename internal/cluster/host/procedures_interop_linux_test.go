@@ -317,7 +317,8 @@ func upgradeCluster(t *testing.T, m *manual) {
 			command = "mw cluster init --systemd"
 		}
 		h.Run(command)
-		h.Run(`for pid in $(pgrep -x mw); do test "$(readlink /proc/$pid/exe)" != '/usr/local/bin/mw (deleted)'; done`)
+		// The guard of a busy worker keeps its version.
+		h.Run(`for pid in $(pgrep -ax mw | awk '$3 != "guard" {print $1}'); do test "$(readlink /proc/$pid/exe)" != '/usr/local/bin/mw (deleted)'; done`)
 		h1.Await("test $(" + list + " | grep -cw up) = 4")
 	}
 	bob.Run("touch stop")
