@@ -64,7 +64,7 @@ Examples:
 				if cfg.Dir, err = os.MkdirTemp("", "mw-dev-"); err != nil {
 					return err
 				}
-				defer os.RemoveAll(cfg.Dir)
+				defer removeLiveDir(cfg.Dir)
 			}
 			if cfg.Store, err = filepath.Abs(filepath.Join(cfg.Dir, "blobs")); err != nil {
 				return err
@@ -111,6 +111,15 @@ Examples:
 			}
 		}),
 	}
+}
+
+// removeLiveDir removes a directory that may still be in use, as it is after a second signal.
+// It renames the directory first, so that the queue cannot add a file during the removal.
+func removeLiveDir(dir string) {
+	if renamed := dir + ".removed"; os.Rename(dir, renamed) == nil {
+		dir = renamed
+	}
+	os.RemoveAll(dir)
 }
 
 // awaitDevRoles returns once a master is active and all workers have registered, or when ctx is done.
