@@ -153,6 +153,8 @@ func runScenario(t *testing.T, faults []fault) (writes []string) {
 // runSteps is like runScenario for the given steps.
 func runSteps(t *testing.T, steps []scenarioStep, faults []fault) (writes []string) {
 	synctest.Test(t, func(t *testing.T) {
+		// The ZooKeeper client of a crashed process can need two more seconds of virtual time to close.
+		t.Cleanup(func() { time.Sleep(time.Minute) })
 		d := &scenario{t: t, server: zktest.NewServer(t, zktest.InMemory), faults: faults, writes: make(map[string]bool)}
 		ctx, shutdown := context.WithCancel(t.Context())
 		for range 2 {
