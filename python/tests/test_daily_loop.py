@@ -49,6 +49,7 @@ def start(tmp_path):
 
 
 @pytest.mark.parametrize("pool", ["process", "thread", "solo"])
+@pytest.mark.usefixtures("patient_flush")
 def test_stops_and_log_entries(start, mw_client, queue, tmp_path, pool):
     def submit(task, *args, **options):
         return task.options(queue=queue, **options).submit(*args)
@@ -56,9 +57,10 @@ def test_stops_and_log_entries(start, mw_client, queue, tmp_path, pool):
     def stop(task, name, **options):
         path = tmp_path / f"{task.__name__}-{name}"
         args = [] if task is t.astoppable else [pool != "thread"]  # A thread's blocking call cannot be interrupted.
+        has_started = path.with_suffix(".started").exists
         handle = submit(task, str(path), *args, **options)
-        eventually(path.with_suffix(".started").exists)
-        return handle
+        eventually(lambda: has_started() or handle.done())
+        return handle if has_started() else stop(task, name, **options)  # A timeout can precede the function's start.
 
     (tmp_path / "settings.py").write_text(LOGGING)
     worker = start("settings", "application_tasks", "-q", queue, f"--pool={pool}", "-c2", "--drain-timeout=0")
@@ -94,12 +96,13 @@ def test_stops_and_log_entries(start, mw_client, queue, tmp_path, pool):
 
 
 @pytest.mark.parametrize("pool", ["process", "thread"])
+@pytest.mark.usefixtures("patient_flush")
 def test_a_failure_is_final_if_the_task_expires_in_its_backoff(start, mw_client, queue, tmp_path, pool):
     def submit(task, *args, **options):
         return task.options(queue=queue, **{"retries": 5, "expire": "1h", **options}).submit(*args)
 
     def entries(handle):
-        entry = rf"OURS (\w+) {handle.id} .* \(attempt \d, [\d.]+s(?:, (.*))?\)"
+        entry = rf"OURS (\w+) {handle.id} .* \(attempt \d(?:, [\d.]+s)?(?:, (.*))?\)"
         return re.findall(entry, worker.log())
 
     (tmp_path / "settings.py").write_text(LOGGING)
@@ -152,19 +155,22 @@ logging.basicConfig(level="INFO", format="%(message)s", handlers=[handler])
 
 
 @pytest.mark.parametrize("has_listener", [False, True])
-def test_shipping_logs_through_a_task_starts_no_chain(start, mw_client, queue, tmp_path, has_listener):
+def test_shipping_logs_through_a_task_starts_no_chain(start, mw_client, queue, tmp_path, monkeypatch, has_listener):
     def shipped():
         return (tmp_path / "ledger").read_text().splitlines()
 
     (tmp_path / "shipped.py").write_text(SHIPPED.format(queue=queue, has_listener=has_listener))
     (tmp_path / "ledger").touch()
+    if has_listener:  # Its thread outlives the attempts, so it must not use their tokens.
+        fields = {"name": queue, "role": "worker"}
+        monkeypatch.setenv("MW_WORKER_TOKEN", mw_client.request("POST", "/v1/tokens", fields)["token"])
     start("shipped", "-q", queue, "-c1")
     expected = []
-    for _ in range(3):  # The tasks run in order, so the entries of a chain would appear between those of the rounds.
+    for _ in range(3):  # The entries of a chain would appear among those of the later rounds.
         handle = mw_client.call("work", {}, queue=queue)
         expected.extend(["working", f"{handle.id} (work) succeeded"])
         eventually(lambda: len(shipped()) >= len(expected))
-    assert [line.partition(" (attempt")[0] for line in shipped()] == expected
+    assert sorted(line.partition(" (attempt")[0] for line in shipped()) == sorted(expected)
 
 
 @pytest.mark.parametrize("option", ["key", "unique"])
