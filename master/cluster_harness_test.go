@@ -36,7 +36,7 @@ type cluster struct {
 // tests of session expiry use virtual time.
 func newCluster(t testing.TB) *cluster {
 	t.Helper()
-	q := &cluster{t: t}
+	q := &cluster{t: t, cfg: coordinator.Config{SessionTimeout: coordinator.LongTimeout}}
 	if addr := os.Getenv("MW_TEST_ZK"); addr != "" {
 		q.cfg.Servers = []string{addr}
 		root := q.connect(q.cfg)

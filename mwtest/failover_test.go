@@ -185,7 +185,6 @@ func TestLongPausedMasterStandsByWhenItWakes(t *testing.T) {
 // A worker is paused until its session expires. Its commands must be killed before their next
 // attempts start.
 func TestPausedWorkersCommandsDieFirst(t *testing.T) {
-	t.Parallel()
 	tm := startHACluster(t, withShortSession("w1"), 1)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()

@@ -21,7 +21,6 @@ import (
 // The ensemble's leader is repeatedly killed or stopped under load. Clients of the other servers
 // keep their connections and get no errors, and every write is applied once, in order.
 func TestLeaderFailoverKeepsClientConnections(t *testing.T) {
-	t.Parallel()
 	const rounds, conns, inFlight = 4, 4, 8
 	c := startCluster(t, mwtest.Config{Members: 3, SessionTimeout: longSession})
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)

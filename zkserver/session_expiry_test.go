@@ -210,8 +210,8 @@ func TestRefusedAuthsDoNotHideThatASessionExpired(t *testing.T) {
 		c := connect(t, s)
 		c.auth("nonsense", "")
 	}
-	c := dial(t, s)
-	c.handshake(wire.ConnectRequest{TimeoutMillis: 1})
+	// The session can expire before the server has replied to its handshake.
+	dial(t, s).write(frame(&wire.ConnectRequest{TimeoutMillis: 1, Password: make([]byte, 16)}))
 	deadline := time.After(10 * time.Second)
 	for {
 		select {

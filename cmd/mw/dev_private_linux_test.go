@@ -140,7 +140,6 @@ func responds(t *testing.T, addr string, uid int) bool {
 }
 
 func TestPeerOfMappedIPv6AndClosedSockets(t *testing.T) {
-	t.Parallel()
 	for _, tt := range []struct{ listen, dial string }{{"127.0.0.1:0", "127.0.0.1"}, {"[::1]:0", "::1"}} {
 		l, err := net.Listen("tcp", tt.listen)
 		if err != nil {

@@ -17,6 +17,7 @@ export const scratch = mkdtempSync(join(tmpdir(), "mwqueue-test-"));
 // No test may find the developer's own queue.
 for (const name of Object.keys(process.env)) if (name.startsWith("MW_") && name !== "MW_BINARY") delete process.env[name];
 Object.assign(process.env, { MW_DATA: scratch, XDG_CONFIG_HOME: scratch, MW_ACCESS: "none" });
+process.env.MW_CONNECT_TIMEOUT = "1m"; // A server may be slow to start on a busy machine.
 delete process.env.NODE_TEST_CONTEXT; // Programs would report to this test's runner.
 
 const children = new Set<ChildProcess>();
