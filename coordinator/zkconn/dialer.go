@@ -31,6 +31,10 @@ const (
 	minRedial = 20 * time.Millisecond
 	maxRedial = 250 * time.Millisecond
 
+	// startupGrace is how long a new client dials without a warning, because a server that was started
+	// together with the client needs a moment before it accepts sessions.
+	startupGrace = 3 * time.Second
+
 	// CloseTimeout bounds how long [Dialer.Close] tries to reach a server.
 	CloseTimeout = 900 * time.Millisecond
 
@@ -76,6 +80,8 @@ type Dialer struct {
 	ctx  context.Context // cancelled when the session ends; interrupts dials and backoff
 	stop context.CancelFunc
 
+	created time.Time
+
 	lastDial chan struct{} // closed when the library has begun its last dial
 	closing  chan struct{} // closed by Close, just before it closes the library
 
@@ -93,13 +99,14 @@ type Dialer struct {
 	closed    bool       // the library is closed and has returned from its last dial
 	lastErr   error      // error of the last failed dial or handshake
 
+	warned          bool      // the current outage has been logged
 	hadSession      bool      // a handshake has succeeded
 	overloadedSince time.Time // the first of the consecutive timeouts and closed handshakes; may be zero
 }
 
 // New returns the dialer for one session.
 func New(cfg Config) *Dialer {
-	d := &Dialer{cfg: cfg, lastDial: make(chan struct{}), closing: make(chan struct{}), watches: newWatchSet()}
+	d := &Dialer{cfg: cfg, created: time.Now(), lastDial: make(chan struct{}), closing: make(chan struct{}), watches: newWatchSet()}
 	d.ctx, d.stop = context.WithCancel(context.Background())
 	d.setServers(cfg.Servers)
 	return d
@@ -164,13 +171,16 @@ func (d *Dialer) backoff() error {
 	if !d.connected.IsZero() {
 		lastErr = errShortConnection
 		if time.Since(d.connected) > d.cfg.Timeout/6 {
-			d.failed, d.timeouts = 0, 0
+			d.failed, d.timeouts, d.warned = 0, 0, false
 		}
 	}
 	d.connected = time.Time{}
 	round, first := d.failed/servers, d.failed%servers == 0
 	d.failed++
 	least := d.overloadDelayLocked()
+	isStarting := !d.hadSession && time.Since(d.created) < startupGrace
+	warn := round > 0 && first && !isStarting && !d.warned
+	d.warned = d.warned || warn
 	d.mu.Unlock()
 
 	if d.Killed() {
@@ -179,7 +189,7 @@ func (d *Dialer) backoff() error {
 	if round == 0 || !first {
 		return nil
 	}
-	if round == 1 {
+	if warn {
 		d.cfg.Log.Warn().Err(lastErr).Msg("no server reached, still trying")
 	}
 	wait := max(least, min(minRedial<<min(round-1, 10), maxRedial))

@@ -5,10 +5,13 @@ import (
 	"io"
 	"net"
 	"os"
+	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/rs/zerolog"
 )
 
 // Each case fails all dials for two minutes, and then checks the next backoff.
@@ -84,5 +87,38 @@ func TestTimeoutsGrowWhileServersAreSlow(t *testing.T) {
 			}
 			d.failLocked(os.ErrDeadlineExceeded)
 		}
+	}
+}
+
+// "mw cluster init" starts a master and a worker together with their server, which closes connections until it leads.
+func TestOnlyNewClientsDelayTheOutageWarning(t *testing.T) {
+	for _, tc := range []struct {
+		name       string
+		hasSession bool
+		outage     time.Duration
+		want       int
+	}{
+		{"the server is starting", false, 2 * time.Second, 0},
+		{"the server stays at its connection limit", false, time.Minute, 1},
+		{"the client has lost its connection", true, time.Second, 1},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var log strings.Builder
+				d := New(Config{
+					Servers: []string{"server:1"}, Timeout: 40 * time.Second, Log: zerolog.New(&log).Level(zerolog.WarnLevel),
+					Dial: func(context.Context, string, string) (net.Conn, error) { return nil, io.EOF },
+				})
+				if tc.hasSession {
+					d.Connected()
+				}
+				for end := time.Now().Add(tc.outage); time.Now().Before(end); {
+					_, _ = d.Dial("tcp", "server:1", 0)
+				}
+				if got := strings.Count(log.String(), "no server reached"); got != tc.want {
+					t.Errorf("warnings = %d, want %d", got, tc.want)
+				}
+			})
+		})
 	}
 }
