@@ -27,7 +27,11 @@ func expireLeases(s *coordinator.Session, term *coordinator.Term, log zerolog.Lo
 	})
 }
 
-// watchLease expires one lease once it has been unchanged for its TTL. The time is measured on this
+// leaseLifetime returns how long an unchanged lease lasts. A worker stops its jobs when the TTL has passed. The
+// margin lets its timer fire late, or its clock run slow, without two attempts of a task overlapping.
+func leaseLifetime(ttl time.Duration) time.Duration { return ttl + ttl/40 }
+
+// watchLease expires one lease once it has been unchanged for its lifetime. The time is measured on this
 // master's clock, so a new master grants every worker a full TTL.
 func watchLease(ctx context.Context, s *coordinator.Session, term *coordinator.Term, log zerolog.Logger, instance string) {
 	var seen coordinator.Stat
@@ -39,7 +43,7 @@ func watchLease(ctx context.Context, s *coordinator.Session, term *coordinator.T
 				return
 			}
 			if d.Exists && d.Stat.Mzxid != seen.Mzxid {
-				seen, expired = d.Stat, time.After(records.ParseLease(d.Bytes).TTL())
+				seen, expired = d.Stat, time.After(leaseLifetime(records.ParseLease(d.Bytes).TTL()))
 			}
 		case <-expired:
 			unchanged := coordinator.DeleteOp(records.LeasePath(instance), seen.Version)
