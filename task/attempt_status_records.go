@@ -74,6 +74,10 @@ type Attempt struct {
 	Again   Duration `json:"again,omitzero"`
 	Charged int      `json:"charged,omitempty"`
 
+	// Uncharged is the number of an array element's earlier attempts that used up no retry. The attempt numbers in an
+	// element's records omit those attempts, and $MW_ATTEMPT includes them.
+	Uncharged int `json:"uncharged,omitempty"`
+
 	// Awaits is set if the attempt has suspended a durable function. It is the journal entry that the task
 	// waits for, such as "sleep:NAME#1" or "receive:TOPIC#1". The outcome is then failed, with exit code 75.
 	Awaits string `json:"awaits,omitempty"`
@@ -226,6 +230,7 @@ func (a *Attempt) appendTo(b []byte) []byte {
 		o.raw("again", encodeJSON(a.Again))
 	}
 	o.number("charged", int64(a.Charged))
+	o.number("uncharged", int64(a.Uncharged))
 	o.text("awaits", a.Awaits)
 	o.flag("permanent", a.Permanent)
 	o.flag("declined", a.Declined)
@@ -312,6 +317,8 @@ type Progress struct {
 	Part    float64   `json:"part"`             // fraction completed, from 0 to 1
 	Text    string    `json:"text,omitempty"`   // one-line status message
 	At      time.Time `json:"at,omitzero"`      // time of the report; zero if there has been none
+
+	Uncharged int `json:"uncharged,omitempty"` // the earlier attempts of an array element that the attempt's number omits
 }
 
 // NewProgress returns a progress report. It clamps the completed fraction (part) to the range from

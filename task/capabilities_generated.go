@@ -45,6 +45,7 @@ var fieldCapabilities = [...]string{
 	"order",
 	"lost_after",
 	"workflow_v2",
+	"outputs",
 }
 
 // requireForFields adds the capabilities that the spec's fields need.
@@ -159,5 +160,8 @@ func (s *Spec) requireForFields() {
 	}
 	if s.Version >= 2 {
 		s.require("workflow_v2")
+	}
+	if len(s.Outputs) > 0 && s.Version < 2 {
+		s.require("outputs")
 	}
 }

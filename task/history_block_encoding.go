@@ -313,6 +313,16 @@ func (h *History) Len() (n int) {
 	return n
 }
 
+// Numbers returns the numbers of the tasks in the block. It is for mw's own packages.
+func (h *History) Numbers() (numbers records.TaskSet) {
+	for i, line := range h.lines {
+		if line != nil {
+			numbers.Add(uint32(h.n*HistoryBlock) + uint32(i))
+		}
+	}
+	return numbers
+}
+
 // Find returns the record of a task, and reports whether the block contains it.
 func (h *History) Find(task Seq) (Finished, bool) {
 	line := h.lines[task%HistoryBlock]
@@ -346,6 +356,28 @@ func (h *History) Having(text string) []Finished {
 		}
 	}
 	return all
+}
+
+// FailuresAndRetries returns the tasks that have failed, were skipped, or retry another task. The result may include
+// other tasks, but most of those are not decoded. It is for mw's own packages.
+func (h *History) FailuresAndRetries() (found []Finished) {
+	for i, line := range h.lines {
+		if line == nil || isDoneOrCancelled(line) && !bytes.Contains(line, []byte("retry_")) {
+			continue
+		}
+		if f, ok := h.Find(h.n*HistoryBlock + Seq(i)); ok {
+			found = append(found, f)
+		}
+	}
+	return found
+}
+
+// isDoneOrCancelled reports whether a history line certainly has one of those states. A label or an argument can also be
+// named "status".
+func isDoneOrCancelled(line []byte) bool {
+	field := []byte(`"status":`)
+	_, value, _ := bytes.Cut(line, field)
+	return (bytes.HasPrefix(value, []byte(`"done"`)) || bytes.HasPrefix(value, []byte(`"cancelled"`))) && !bytes.Contains(value, field)
 }
 
 // Keyed returns the tasks whose idempotency keys may have znodes; see [HasKeyNode]. It does not decode the records

@@ -73,6 +73,26 @@ func TestHistorySearchFindsEscapedText(t *testing.T) {
 	}
 }
 
+func TestHistoryFindsFailuresAndRetries(t *testing.T) {
+	h := ParseHistory(0, zip(`{"id":"task-0000000001","status":"done"}
+{"id":"task-0000000002","status":"cancelled"}
+{"id":"task-0000000003","status":"timed_out"}
+{"id":"task-0000000004","spec":{"labels":{"status":"done"}},"status":"failed"}
+{"id":"task-0000000005","spec":{"retry_of":"task-0000000003"},"status":"done"}
+{"id":"task-0000000007", "status": "dead"}
+`))
+	var got []string
+	for _, f := range h.FailuresAndRetries() {
+		got = append(got, f.ID.Short())
+	}
+	if diff := cmp.Diff([]string{"3", "4", "5", "7"}, got); diff != "" {
+		t.Errorf("-want +got:\n%s", diff)
+	}
+	if numbers, _ := h.Numbers().MarshalText(); string(numbers) != "1-5,7" {
+		t.Errorf("the block has the tasks %s, want 1-5,7", numbers)
+	}
+}
+
 // A master that adds tasks to a block must preserve the fields that a newer version wrote.
 func TestHistoryKeepsUnknownFields(t *testing.T) {
 	const line = `{"id":"task-0000000001","status":"done","later":{"a":1}}`

@@ -183,7 +183,7 @@ func scanString[T ~string](value []byte, to *T) bool {
 
 // scanNumber reports whether value is an integer that fits into T. If so, it stores the integer in
 // *to.
-func scanNumber[T int | int32 | int64](value []byte, to *T) bool {
+func scanNumber[T int | int32 | int64 | Seq](value []byte, to *T) bool {
 	n, err := strconv.ParseInt(string(value), 10, 64)
 	*to = T(n)
 	return err == nil && int64(*to) == n

@@ -19,6 +19,9 @@ type Ends struct {
 
 	// Archived is true if the history may hold tasks that finished within the last 5 s.
 	Archived bool `json:"archived,omitempty"`
+
+	// Interrupted lists the unfinished arrays with interrupted elements.
+	Interrupted []Seq `json:"interrupted,omitempty"`
 }
 
 // Named is the master's response to a query for the tasks with a given name. The master can answer

@@ -229,8 +229,8 @@ type Spec struct {
 	// text of Shell follows.
 	RunWith []string `json:"run_with,omitempty"`
 
-	// Outputs lists the patterns of the files that a step of version 2 keeps after a success. The attempt fails if a
-	// pattern matches nothing.
+	// Outputs lists the patterns of the files that a command keeps after a success. The attempt fails if a pattern
+	// matches nothing. Without patterns, a step of version 2 keeps no files, and any other command keeps all files.
 	Outputs []string `json:"outputs,omitempty"`
 
 	// ItemFormat is the format of the result over which a step of version 2 fans out: "lines", "json" or "jsonl".

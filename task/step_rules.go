@@ -72,12 +72,11 @@ const maxOutputs = 100
 
 // validateVersion checks the fields that depend on [Spec].Version.
 func (s *Spec) validateVersion() error {
-	lists := len(s.RunWith) + len(s.Outputs) + len(s.ItemIn) + len(s.Undoes) + len(s.OptionalSecrets)
+	lists := len(s.RunWith) + len(s.ItemIn) + len(s.Undoes) + len(s.OptionalSecrets)
 	switch {
 	case s.Version == 0 && lists == 0 && s.ItemFormat == "" && !s.ResultRequired && s.DelayAfter == 0:
-		return nil
 	case s.Version != 2:
-		return errors.New("task: spec: version must be omitted or 2, and only version 2 has run_with, outputs, item_format, " +
+		return errors.New("task: spec: version must be omitted or 2, and only version 2 has run_with, item_format, " +
 			"result_required, item_in, undoes, optional_secrets and delay_after")
 	case len(s.RunWith) > 0 && (s.Shell == "" || s.RunWith[0] == ""):
 		return errors.New("task: spec: run_with needs a program and a command line")
@@ -89,6 +88,12 @@ func (s *Spec) validateVersion() error {
 		return errors.New("task: spec: delay_after is negative")
 	case s.DelayAfter > 0 && s.Source(EachElement) != "":
 		return errors.New("task: spec: a step with after-each cannot have a delay (in), because each element has its own dependency")
+	}
+	return s.validateOutputs()
+}
+
+func (s *Spec) validateOutputs() error {
+	switch {
 	case len(s.Outputs) > 0 && (s.Dir != "" || s.Shell == "" && len(s.Argv) == 0):
 		return errors.New("task: spec: outputs needs a command in a scratch directory, so it cannot be used with here, dir or handler")
 	case len(s.Outputs) > maxOutputs:

@@ -39,6 +39,10 @@ type Death struct {
 	Cause      string `json:"cause"`                 // "connection refused" if the master detected the death, otherwise "session expired"
 	Tasks      int    `json:"tasks,omitempty"`       // number of tasks and array ranges taken from the worker
 	FirstTasks string `json:"first_tasks,omitempty"` // names of the first five, separated by commas
+
+	// FirstNames repeats FirstTasks for people, with the numbers of a range's unreported elements instead of the
+	// positions of the whole range. It is absent if FirstTasks has no range.
+	FirstNames string `json:"first_names,omitempty"`
 }
 
 // Encode returns the data of the record's znode.

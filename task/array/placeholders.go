@@ -15,6 +15,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
+	"github.com/mwqueue/mw/internal/syntax/notation"
 	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
 	"github.com/mwqueue/mw/task"
 )
@@ -80,6 +81,9 @@ func Fill(s task.Spec, position int, value json.RawMessage) (task.Spec, error) {
 	f := expander{fields: parts, sequence: strconv.Itoa(position + 1), env: map[string]string{"MW_INDEX": number}}
 	if len(s.Argv) > 0 {
 		s.Argv = f.expandArgv(s.Argv)
+	}
+	if len(s.Outputs) > 0 {
+		s.Outputs = f.expandPatterns(s.Outputs)
 	}
 	if s.Shell, err = f.expandShell(s.Shell); err != nil {
 		return s, fmt.Errorf("array: element %s: %w", number, err)
@@ -292,6 +296,15 @@ func (f *expander) expandArgv(words []string) []string {
 		filled = append(filled, b.String())
 	}
 	return filled
+}
+
+// expandPatterns is like expandArgv for file patterns. A wildcard in a value matches only itself.
+func (f *expander) expandPatterns(patterns []string) []string {
+	quoted := expander{fields: slices.Clone(f.fields), sequence: f.sequence}
+	for i, field := range quoted.fields {
+		quoted.fields[i].text = notation.QuoteGlob(field.text)
+	}
+	return quoted.expandArgv(patterns)
 }
 
 // expandShell replaces the placeholders in a shell command with references to environment

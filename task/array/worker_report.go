@@ -10,6 +10,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -57,6 +58,9 @@ type Part struct {
 	Warned       int                    `json:"warned,omitempty"`
 	WarningLists map[int][]task.Warning `json:"warning_lists,omitempty"`
 	Warnings     map[int]string         `json:"warnings,omitempty"`
+
+	// Interruptions lists the elements that the worker has stopped so that they run again, as during a shutdown.
+	Interruptions []records.Interruption `json:"interruptions,omitempty"`
 }
 
 // Span reports the states of consecutive elements, starting at the position in the First field.

@@ -75,4 +75,5 @@ var orderedCapabilities = []Capability{
 	{"order", ""},
 	{"lost_after", ""},
 	{workflow.Version2Capability, "s.Version >= 2"},
+	{"outputs", "len(s.Outputs) > 0 && s.Version < 2"},
 }

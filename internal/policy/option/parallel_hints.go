@@ -29,7 +29,7 @@ var hints = []struct{ options, advice string }{
 		"mw does not split stdin into blocks; split the file with split(1), and pass the parts as values"},
 	{"ssh sshdelay onall nonall filter-hosts hostgroups M controlmaster", "run a worker on each machine, and select workers with -S or --on"},
 	{"transferfile tf basefile bf trc cleanup", "use --input to send files, or --transfer to send each value"},
-	{"return", "use --fetch to get files back"},
+	{"return", "use --outputs to name the files, and --fetch to download them"},
 	{"memfree memsuspend load noswap nice limit use-cpus-instead-of-cores", "reserve resources with --mem and --cpus"},
 	{"L l max-lines", "each line is one value; use --colsep ' ' to split it into arguments, or -n to pass several lines to one command"},
 	{"s max-chars x exit show-limits", "use -n to limit the number of values per command"},

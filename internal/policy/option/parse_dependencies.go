@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
 )
 
 // A Dependency selects existing tasks by ID, idempotency key or name.
@@ -50,6 +51,9 @@ func ParseDependencies(in Input, steps map[string]int) (existing []Dependency, w
 }
 
 func invalidTask(source, text string, inWorkflow bool) error {
+	if s, err := array.ParseSelection(text); err == nil {
+		return fmt.Errorf("%s: a task cannot depend on array elements such as %.40s; give the whole array, %s", source, text, s.Task.Short())
+	}
 	if inWorkflow {
 		return fmt.Errorf("%s: unknown task %.40q: want an ID, key=K, name=NAME or a task of the same workflow", source, text)
 	}

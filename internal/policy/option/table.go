@@ -92,9 +92,9 @@ var Table = []Option{{
 	Help: "copy the files that the task's dependencies left into its scratch directory",
 	Use:  Command | NoCron, parse: parseInheritFiles,
 }, {
-	Name: "outputs", Type: List, Group: Inputs, Example: "*.csv",
-	Help:  "keep and pass on the files that match these `PATTERNS`; a pattern that matches nothing fails the step",
-	Field: Field{"Outputs", Public}, Use: Command | NoFlag | NoPython | Verbatim | Version2,
+	Name: "outputs", Type: List, Group: Inputs, Example: "*.csv", Capability: "outputs",
+	Help:  "after a success, keep and pass on only the files that match `PATTERN`; a pattern that matches nothing fails the attempt; repeatable",
+	Field: Field{"Outputs", Public}, Use: Command | Verbatim,
 }, {
 	Name: "after", Type: Tasks, Group: Dependencies, Example: "41", Capability: "after",
 	Help: "start after these `TASKS` have succeeded; give comma-separated IDs, key=K, or name=NAME for all tasks with that name; repeatable",

@@ -6,6 +6,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
 )
 
 // CommandText formats a task's command for display, prefixed with the task's name if it has one. For a
@@ -51,4 +52,13 @@ func ScriptCommand(argv []string) (words []string, ok bool) {
 		return nil, false
 	}
 	return argv[3:], true
+}
+
+// RequestText describes a control request with one target, as in "cancel task-0000000042". A request for elements
+// stores only their positions, so the text has their count.
+func RequestText(s task.Spec) string {
+	if u, _, isRange := array.ParseUnit(string(s.Task)); isRange {
+		return fmt.Sprintf("%s %d of the elements of %s", s.Control, u.Len(), u.Task.TaskID())
+	}
+	return fmt.Sprintf("%s %s", s.Control, s.Task)
 }
