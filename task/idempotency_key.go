@@ -51,10 +51,41 @@ func NewKey(key string, data []byte) Key {
 }
 
 // ParseKey parses the data of an idempotency key's znode. Malformed fields are left zero.
-func ParseKey(data []byte) Key { return unmarshal[Key](data) }
+func ParseKey(data []byte) Key {
+	var k Key
+	if scanFields(data, k.scan) {
+		return k
+	}
+	return unmarshal[Key](data)
+}
+
+func (k *Key) scan(name, value []byte) bool {
+	switch string(name) {
+	case "key":
+		return scanString(value, &k.Key)
+	case "spec":
+		return scanString(value, &k.Spec)
+	case "from":
+		return scanNumber(value, &k.From)
+	case "task":
+		return scanString(value, &k.Task)
+	case "by":
+		return scanString(value, &k.By)
+	}
+	return false
+}
 
 // Encode is the inverse of [ParseKey].
-func (k Key) Encode() []byte { return encodeJSON(k) }
+func (k Key) Encode() []byte {
+	var o objectWriter
+	o.text("key", k.Key)
+	o.text("spec", k.Spec)
+	o.number("from", int64(k.From))
+	o.text("task", string(k.Task))
+	o.text("by", k.By)
+	o.text("follows", string(k.Follows))
+	return o.end()
+}
 
 // MakeKey generates an idempotency key for a task that was submitted without one. The key is a
 // version 8 UUID, which distinguishes it from the version 4 UUIDs that clients of release 0.1.0
@@ -149,10 +180,24 @@ type Keyed struct {
 // indexed.
 func ParseKeyed(data []byte) Keyed {
 	var k Keyed
+	if scanFields(data, k.scan) {
+		return k
+	}
+	k = Keyed{}
 	if isJSONObject(data) && json.Unmarshal(data, &k) != nil {
 		return Keyed{}
 	}
 	return k
+}
+
+func (k *Keyed) scan(name, value []byte) bool {
+	switch string(name) {
+	case "keyed_version":
+		return scanNumber(value, &k.Version)
+	case "keyed_below":
+		return scanNumber(value, &k.Below)
+	}
+	return false
 }
 
 // Encode is the inverse of [ParseKeyed].

@@ -30,6 +30,8 @@ func checkSameAsJSON[T any](t *testing.T, data []byte, scan func(*T) func(name, 
 
 func checkScan(t *testing.T, data []byte) (assignment, attempt, spec bool) {
 	t.Helper()
+	checkSameAsJSON(t, data, func(k *Key) func(name, value []byte) bool { return k.scan })
+	checkSameAsJSON(t, data, func(k *Keyed) func(name, value []byte) bool { return k.scan })
 	return checkSameAsJSON(t, data, func(a *Assignment) func(name, value []byte) bool { return a.scan }),
 		checkSameAsJSON(t, data, func(a *Attempt) func(name, value []byte) bool { return a.scan }),
 		checkSameAsJSON(t, data, func(s *Spec) func(name, value []byte) bool { return s.scan })
@@ -56,7 +58,7 @@ func TestMostRecordsAreReadWithoutReflection(t *testing.T) {
 		`{"key":"\x"}`, `{"key":"\u12"}`, `{"key":"\u12g4"}`, `{"key":"a\"}`, `{"key":"a\`, `{"k\u0065y":"a"}`, `{"payload":"\q"}`,
 		`{"retries":01}`, `{"retries":1.5}`, `{"retries":1e2}`, `{"retries":99999999999999999999}`, `{"payload":{a}}`, `{"payload":[1,]}`, `{"payload":tru}`,
 		`{"after":null}`, `{"after":[null]}`, `{"after":[{"if":"any"}],"after":[{"task":"a"}]}`,
-		`{"payload":-}`, `{"payload":1.}`, `{"payload":1e}`, `{"argv":["a",1]}`, `{"argv":"a"}`, `{"payload":` + strings.Repeat("[", 30) + strings.Repeat("]", 30) + "}",
+		`{"from":-1}`, `{"keyed_below":4294967296}`, `{"payload":-}`, `{"payload":1.}`, `{"payload":1e}`, `{"argv":["a",1]}`, `{"argv":"a"}`, `{"payload":` + strings.Repeat("[", 30) + strings.Repeat("]", 30) + "}",
 	} {
 		if a, b, c := checkScan(t, []byte(unusual)); a || b || c {
 			t.Errorf("%s was not left to encoding/json", unusual)
@@ -104,6 +106,12 @@ func TestEncodeWritesAllFields(t *testing.T) {
 	fill(reflect.ValueOf(&a).Elem(), func() { check(a, a.Encode) })
 	var b Attempt
 	fill(reflect.ValueOf(&b).Elem(), func() { check(b, b.Encode) })
+	var k Key
+	values[reflect.TypeFor[Seq]()], values[reflect.TypeFor[IDList]()] = Seq(1<<31), IDList("1-3")
+	fill(reflect.ValueOf(&k).Elem(), func() {
+		check(k, k.Encode)
+		checkScan(t, k.Encode())
+	})
 	values[reflect.TypeFor[Inline]()], values[reflect.TypeFor[Status]()] = Inline(`{"shell":"a<b"}`), StatusCancelled
 	for _, last := range []Attempt{{}, {Exit: 1}} {
 		var f Finished

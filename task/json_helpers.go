@@ -106,7 +106,7 @@ type binaryTail struct {
 // MarshalJSON encodes t as a string if it is valid UTF-8, and as a base64 object otherwise.
 func (t Tail) MarshalJSON() ([]byte, error) {
 	if utf8.Valid(t) {
-		return encodeJSON(string(t)), nil
+		return appendString(nil, string(t)), nil
 	}
 	return encodeBinary(t), nil
 }
@@ -118,7 +118,7 @@ func encodeBinary(b []byte) []byte {
 // UnmarshalJSON accepts a string or a base64 object.
 func (t *Tail) UnmarshalJSON(data []byte) error {
 	var text string
-	if err := json.Unmarshal(data, &text); err == nil {
+	if s := (scanner{data}); s.quoted() && len(s.rest) == 0 && scanString(data, &text) || json.Unmarshal(data, &text) == nil {
 		*t = Tail(text)
 		return nil
 	}

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/records/limits"
@@ -226,12 +227,26 @@ func AccessOf(path string) Access {
 
 // lookupAccess returns the first entry of accessTable that matches path.
 func lookupAccess(path string) (access Access, ok bool) {
-	for _, row := range accessTable {
-		if matchPath(row.path, path) {
+	for _, i := range accessRowsByRoot()[rootOf(path)] {
+		if row := &accessTable[i]; matchPath(row.path, path) {
 			return row.Access, true
 		}
 	}
 	return Access{}, false
+}
+
+// accessRowsByRoot indexes accessTable by the first element of the paths, which is never a wildcard.
+var accessRowsByRoot = sync.OnceValue(func() map[string][]int {
+	rows := make(map[string][]int)
+	for i, row := range accessTable {
+		rows[rootOf(row.path)] = append(rows[rootOf(row.path)], i)
+	}
+	return rows
+})
+
+func rootOf(path string) string {
+	root, _, _ := strings.Cut(strings.TrimPrefix(path, "/"), "/")
+	return root
 }
 
 // Access returns the permissions for the task's znode. They are the same as those from [AccessOf],

@@ -25,9 +25,11 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"errors"
+	"hash"
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/mwqueue/mw/task"
 )
@@ -54,6 +56,9 @@ func (k Key) Seal(spec task.Spec, values [][]byte, submitter TokenID) task.Spec 
 		sums = append(sums, sum[:hashSize]...)
 	}
 	spec.Seal = k.sealOf(spec, joinValues(sums, submitter))
+	if spec.OnSuccess == nil && spec.OnFailure == nil {
+		return spec
+	}
 	return sealHooks(spec, func(hook task.Spec) string { return k.sealOf(hook, joinValues(nil, submitter)) })
 }
 
@@ -168,11 +173,24 @@ func (k Key) sealOf(spec task.Spec, values string) string {
 
 // mac authenticates a JSON object and a suffix. The end of the object separates the two.
 func (k Key) mac(purpose string, object []byte, suffix string) string {
-	h := hmac.New(sha256.New, k)
+	h, _ := macPool.Get().(*keyedHash)
+	if h == nil || !hmac.Equal(h.key, k) {
+		h = &keyedHash{key: slices.Clone(k), Hash: hmac.New(sha256.New, k)}
+	}
+	defer macPool.Put(h)
+	h.Reset()
 	h.Write([]byte(purpose))
 	h.Write(object)
 	h.Write([]byte(suffix))
 	return encoding.EncodeToString(h.Sum(nil)[:hashSize])
+}
+
+// macPool holds *keyedHash values. A task takes three MACs, and setting up a hash costs as much as using it.
+var macPool sync.Pool
+
+type keyedHash struct {
+	key Key
+	hash.Hash
 }
 
 // Covered clears the fields that the first part of a seal does not cover. A new field of the spec
