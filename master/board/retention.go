@@ -31,6 +31,9 @@ type retention struct {
 	// cleared when the term ends.
 	keptArrays map[Unit]int64
 
+	// newFailures holds the failed tasks that no move has named in this term. Entries may be stale.
+	newFailures []Unit
+
 	results  keptResults
 	reserved reservedTasks
 }
@@ -59,7 +62,7 @@ func insertByEnd(order []endedUnit, e endedUnit) []endedUnit {
 // back, and is due to move to the history immediately.
 func (rt *retention) reset() {
 	rt.inFlight, rt.nextTrim, rt.pausedUntil, rt.logged, rt.keptArrays = 0, time.Time{}, time.Time{}, false, make(map[Unit]int64)
-	rt.early = earlyArchival{}
+	rt.early, rt.newFailures = earlyArchival{}, nil
 	known := make(map[Unit]bool, len(rt.order))
 	for _, e := range slices.Concat(rt.order, rt.results.order) {
 		known[e.unit] = true
@@ -68,7 +71,24 @@ func (rt *retention) reset() {
 		if _, isReserved := rt.reserved.tasks[u]; r.state == ended && !known[u] && !isReserved {
 			rt.add(overdue(u))
 		}
+		rt.noteIfFailed(u, r)
 	}
+}
+
+func (rt *retention) noteIfFailed(u Unit, r *record) {
+	if r.state == ended && !u.IsRange() && statuses[r.status].IsFailure() {
+		rt.newFailures = append(rt.newFailures, u)
+	}
+}
+
+// takeNewFailures returns the value for [Move].NewFailures. It omits the tasks that are moving to the history.
+func (rt *retention) takeNewFailures() (failures []Unit) {
+	for ; len(rt.newFailures) > 0 && len(failures) < retireBatch; rt.newFailures = rt.newFailures[1:] {
+		if r := rt.units.get(rt.newFailures[0]); r != nil && r.state == ended {
+			failures = append(failures, rt.newFailures[0])
+		}
+	}
+	return failures
 }
 
 const (
@@ -183,6 +203,9 @@ func (rt *retention) dueMoves() (out []Move) {
 	out = rt.retireDue(out, due)
 	if early := rt.earlyMoves(); len(early) > 0 {
 		out = append(early, out...)
+	}
+	if len(out) > 0 {
+		out[0].NewFailures = rt.takeNewFailures()
 	}
 	rt.inFlight = len(out)
 	return out

@@ -17,8 +17,8 @@ type Move struct {
 	To      string      // the worker to which the unit is assigned
 	Attempt int         // for Assign, the number of the upcoming attempt; otherwise the number of the attempt that ended
 	Lost    int         // the number of earlier lost attempts; set only if the target worker marks tasks as started
-	Waited  int64       // the task's waiting time in seconds; set only when the first attempt is assigned
-	Spec    task.Inline // optional; the task's spec, embedded in the assignment to save the worker a read
+	Waited  int64       // seconds since the task became ready; set only when the first attempt is assigned or cancelled
+	Spec    task.Inline // optional; the task's spec, which saves the worker and the metrics a read
 
 	// Outcome is the outcome of the attempt whose worker died. It is empty if the attempt never started;
 	// the next attempt then reuses its number.
@@ -48,6 +48,7 @@ type Move struct {
 	Letters   array.Letters // for Assign of a range, the state codes of its elements; see [array.Owed]
 	Failed    int           // for Assign of a range; see [array.Owed]
 	Uncharged [][3]int      // for Assign of a range; see [array.Owed]
+	Elements  string        // for Requeue of a range, its unreported elements as users write them
 	Saving    *Saving       // for SaveElements, the data to write
 	Workers   []string      // for EndElements, the workers that must end the elements in Unit; for Assign, the further nodes
 	Counts    []byte        // for EndArray; see [task.Attempt].Elements
@@ -77,6 +78,10 @@ type Move struct {
 	// their znodes, because their dependents have not finished.
 	Needed map[Unit]bool
 
+	// NewFailures is set in the first move too. It lists tasks that have failed and are still in /tasks, because their
+	// dependencies and retries can reach the history before they do.
+	NewFailures []Unit
+
 	// Directive is the control request that caused a Cancel, CancelRunning, Compensate, Hold or Release move.
 	// All of these moves except CancelRunning and Compensate complete the request.
 	Directive Unit
@@ -87,7 +92,7 @@ type Move struct {
 	Status    task.Status // the task's final status; set for EndArray and EndManaged, and for Retire if it is known
 	Ended     time.Time   // when the task reached its final status, on ZooKeeper's clock
 	Because   Unit        // for Skip, the dependency whose condition was not met
-	Zxid      int64       // the zxid of the write, once a move that assigns a unit has completed; 0 if unknown
+	Zxid      int64       // the zxid of the write, once the move has completed; 0 if unknown
 	Why       string      // for Refuse, Skip and Replace, a message for users; for RemoveList, the cause of death; in a failed move, ZooKeeper's error
 
 	Warnings []task.Warning // for EndArray, the array's own warnings and a summary of its elements' warnings

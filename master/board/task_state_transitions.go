@@ -319,6 +319,9 @@ func (b *Board) end(u Unit, r *record, s task.Status, since time.Time) {
 	r.status = statusOf(s)
 	b.orderEnded(u, s)
 	b.retention.add(endedUnit{since: since.UnixMilli(), unit: u})
+	if b.leading {
+		b.retention.noteIfFailed(u, r)
+	}
 	b.workers.unassignAll(u, r)
 	b.release(u)
 	b.deps.resolve(u, task.Status(r.status.String()), b.enqueue)

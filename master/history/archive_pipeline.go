@@ -29,10 +29,11 @@ type pipeline struct {
 
 // A step is one transaction of a pipeline.
 type step struct {
-	tasks        []*finished
-	block, total task.HistoryTotal          // the sizes after the transaction
-	parts        []records.DefinitionDigest // the definitions that the block refers to
-	err          error
+	tasks []*finished
+	block blockSummary               // the block after the transaction
+	total task.HistoryTotal          // the data of /history after the transaction
+	parts []records.DefinitionDigest // the definitions that the block refers to
+	err   error
 }
 
 // retireEarly retires the tasks that suit a pipeline. It returns the other tasks, and the tasks whose
@@ -66,11 +67,8 @@ func (h *History) retireEarly(
 			continue
 		}
 		n := blockOf(s.tasks[0])
-		h.total, h.protected[n] = s.total, protectedBlock{h.now(), s.block}
-		h.definitions.setBlock(n, s.parts)
-		if at, found := slices.BinarySearch(h.blocks, n); !found {
-			h.blocks = slices.Insert(h.blocks, at, n)
-		}
+		h.total, h.protected[n] = s.total, protectedBlock{h.now(), s.block.size()}
+		h.noteWrite(n, s.block, s.parts, s.tasks)
 		for i := range s.tasks {
 			out = append(out, board.Outcome{Move: *s.tasks[i].move, Result: board.Done})
 		}
@@ -100,8 +98,8 @@ func (p *pipeline) sendBlock(ctx context.Context, tasks []*finished) (unsent []*
 			return tasks
 		}
 		s.parts = block.Definitions()
-		s.block = task.HistoryTotal{Tasks: block.Len(), Bytes: len(data)}
-		s.total = task.HistoryTotal{Tasks: p.total.Tasks + s.block.Tasks - written.Tasks, Bytes: p.total.Bytes + s.block.Bytes - written.Bytes}
+		s.block = blockSummary{tasks: block.Numbers(), bytes: len(data), version: version + 1}
+		s.total = task.HistoryTotal{Tasks: p.total.Tasks + block.Len() - written.Tasks, Bytes: p.total.Bytes + len(data) - written.Bytes}
 		blockOp := coordinator.SetOp(path, data, version)
 		if version < 0 {
 			blockOp = coordinator.CreateOp(path, data, coordinator.Persistent)
@@ -110,7 +108,7 @@ func (p *pipeline) sendBlock(ctx context.Context, tasks []*finished) (unsent []*
 		b.add(noTask, coordinator.SetOp(task.HistoryPath, p.h.encodeTotal(s.total), p.version), blockOp)
 		b.addDeletions(s.tasks, keyOps)
 		p.send(ctx, s, b.ops)
-		tasks, written = tasks[count:], s.block
+		tasks, written = tasks[count:], s.block.size()
 	}
 	return nil
 }

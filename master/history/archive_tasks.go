@@ -10,6 +10,9 @@
 //
 // The data that a rerun needs is kept as long as the task's record, and counts toward the size limit; see
 // [records.DefinitionRef].
+//
+// A full history deletes the oldest tasks, except for failures without a retry, and the tasks that their retries
+// need. Those tasks stay in their blocks, so readers need no other format. They can take half of each size limit.
 package history
 
 import (
@@ -17,6 +20,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
@@ -45,11 +49,13 @@ type History struct {
 	blocks []task.Seq // block numbers in ascending order
 
 	definitions *definitionIndex
+	failures    *failureIndex
 	earlyKey    records.EarlyKeyRelease
+	dropped     atomic.Pointer[records.DroppedFailures] // is never nil
 
 	arrays    []keptArray // sorted by end time
 	protected protectedBlocks
-	plain     map[task.Seq]plainBlock
+	summaries map[task.Seq]*blockSummary // of listed blocks only
 
 	// These buffers are reused by consecutive large batches, which need megabytes each. The records are zero beyond
 	// the slice's length.
@@ -66,11 +72,13 @@ type Limits struct {
 
 // New returns the History for a term that has just begun on session s.
 func New(s *coordinator.Session, term *coordinator.Term, log zerolog.Logger, keep Limits) *History {
-	return &History{
+	h := &History{
 		s: s, term: term, log: log, limits: keep, ledger: taskstore.UsageWriter{Session: s, Term: term},
 		began: time.Now(), service: term.Began(), protected: make(protectedBlocks), definitions: newDefinitionIndex(),
-		plain: make(map[task.Seq]plainBlock),
+		failures: newFailureIndex(), summaries: make(map[task.Seq]*blockSummary),
 	}
+	h.dropped.Store(new(records.DroppedFailures))
+	return h
 }
 
 const (
@@ -128,7 +136,11 @@ func (h *History) execute(ctx context.Context, moves []board.Move) (out []board.
 	if last := len(moves) - 1; last >= 0 && moves[last].Kind == board.Erase {
 		return h.remove(ctx, moves[:last], moves[last])
 	}
+	if len(moves) > 0 {
+		h.indexNewFailures(ctx, moves[0].NewFailures)
+	}
 	tasks, out := h.readFinished(ctx, moves)
+	h.indexLive(tasks)
 	tasks, out = h.keepReserved(ctx, tasks, out)
 	h.outcomes = slices.Grow(h.outcomes[:0], len(moves))
 	tasks, early, err := h.retireEarly(ctx, tasks, h.outcomes)
@@ -150,8 +162,32 @@ func (h *History) execute(ctx context.Context, moves []board.Move) (out []board.
 	}
 	if err := h.trimBySize(ctx); endsTerm(err) {
 		return out, err
+	} else if err != nil && ctx.Err() == nil {
+		h.log.Warn().Err(err).Msg("cannot trim the history to its size limits")
 	}
 	return out, nil
+}
+
+// indexNewFailures reads failed tasks into the failure index. A task that cannot be read is added when it retires.
+func (h *History) indexNewFailures(ctx context.Context, failures []board.Unit) {
+	if len(failures) == 0 || h.limits.Age == 0 {
+		return
+	}
+	moves := make([]board.Move, len(failures))
+	for i, u := range failures {
+		moves[i] = board.Move{Kind: board.Retire, Unit: u}
+	}
+	tasks, _ := h.readFinished(ctx, moves)
+	h.indexLive(tasks)
+}
+
+// indexLive adds tasks in /tasks to the failure index. They may stay there, and can need tasks in the history.
+func (h *History) indexLive(tasks []*finished) {
+	for _, t := range tasks {
+		if h.archives(t) {
+			h.failures.add(t.move.Unit.Task, t.indexEntry)
+		}
+	}
 }
 
 // retireAll retires tasks that are sorted by number, in as few transactions as possible. It appends
@@ -175,6 +211,7 @@ func (h *History) archives(t *finished) bool { return h.limits.Age > 0 && !t.mov
 func (h *History) disable(why error) {
 	h.log.Warn().Err(why).Msg("cannot access the history; deleting finished tasks instead")
 	h.loaded, h.blocks, h.limits.Age = true, nil, 0
+	clear(h.summaries)
 }
 
 // endsTerm reports whether err means that the master's term has ended or that a write has an
@@ -230,14 +267,10 @@ func (h *History) retire(ctx context.Context, n task.Seq, tasks []*finished, out
 		case err == nil:
 			h.total = now
 			if h.archives(tasks[0]) {
-				h.definitions.setBlock(n, b.parts)
-				h.noteWrite(n, b, tasks)
+				h.noteWrite(n, b.block, b.parts, tasks)
 			}
 			if slices.ContainsFunc(tasks, func(t *finished) bool { return t.move.Early }) {
-				h.protected[n] = protectedBlock{h.now(), b.block}
-			}
-			if at, found := slices.BinarySearch(h.blocks, n); !found && h.archives(tasks[0]) {
-				h.exists, h.blocks = true, slices.Insert(h.blocks, at, n)
+				h.protected[n] = protectedBlock{h.now(), b.block.size()}
 			}
 			return appendOutcomes(out, tasks, board.Done, nil), nil
 		case aboutTask:
@@ -293,9 +326,8 @@ type batch struct {
 	ops []coordinator.Op
 	of  []int
 
-	block   task.HistoryTotal          // the size of the block that the transaction writes
-	parts   []records.DefinitionDigest // the definitions that this block refers to
-	version int32                      // the version of this block after the transaction
+	block blockSummary               // the block that the transaction writes
+	parts []records.DefinitionDigest // the definitions that this block refers to
 }
 
 // newBatch returns a batch with room for the deletion of the tasks, and for the writes to the history.
@@ -338,12 +370,12 @@ func (h *History) retireBatch(ctx context.Context, n task.Seq, tasks []*finished
 			return b, total, err
 		}
 		b.parts = block.Definitions()
-		b.block = task.HistoryTotal{Tasks: block.Len(), Bytes: len(data)}
+		b.block = blockSummary{tasks: block.Numbers(), bytes: len(data)}
 		total.Tasks += block.Len()
 		total.Bytes += len(data)
 		b.add(noTask, h.totalOp(total))
 		if exists {
-			b.version = stat.Version + 1
+			b.block.version = stat.Version + 1
 			b.add(noTask, coordinator.SetOp(path, data, stat.Version))
 		} else {
 			b.add(noTask, coordinator.CreateOp(path, data, coordinator.Persistent))

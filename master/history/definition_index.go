@@ -103,12 +103,12 @@ func (h *History) loadDefinitions(ctx context.Context) error {
 		}
 	}
 	if len(names) > 0 {
-		for _, n := range h.blocks {
-			b, err := h.readBlock(ctx, n)
-			if err != nil {
-				return err
-			}
-			x.setBlock(n, b.tasks.Definitions())
+		err := h.eachBlock(ctx, h.blocks, func(b storedBlock) error {
+			x.setBlock(b.n, b.tasks.Definitions())
+			return nil
+		})
+		if err != nil {
+			return err
 		}
 	}
 	h.definitions = x

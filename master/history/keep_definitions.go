@@ -10,6 +10,7 @@ import (
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
 )
 
 // maxDefinitionShare is the inverse of the fraction of Limits.Bytes that one task's definition may take. A larger
@@ -99,6 +100,9 @@ func (h *History) readChildren(ctx context.Context, t *finished) (*rerunChildren
 		default:
 			return nil, got.Err
 		}
+	}
+	if len(t.interruptions.List) > 0 { // The last attempt has the rest of that child.
+		ref.Children[array.CountsName] = parts.Add(t.interruptions.Encode())
 	}
 	for k := range t.valueBlocks {
 		if ref.Children[taskstore.Values.Name(k)] == "" {

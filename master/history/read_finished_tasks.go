@@ -8,8 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/records"
@@ -28,6 +26,7 @@ type finished struct {
 	children    []string // names of the children to delete, with the status last
 	key         keys.Task
 	lineage     lineage
+	indexEntry  *indexEntry // nil for most tasks; see [failureIndex]
 	owner       string
 	charges     []charge
 	isArray     bool
@@ -41,6 +40,8 @@ type finished struct {
 	losesManifest bool // the record lacks the list of a workflow's steps
 	bytes         int  // the estimated size of the task's znodes
 
+	interruptions records.Interruptions // of an array
+
 	valueBlocks int            // the number of values znodes that an array's spec lists
 	preserved   *rerunChildren // is set if those children are deleted ahead of the task
 }
@@ -48,13 +49,8 @@ type finished struct {
 // errNoTask means that the task is already deleted, or that the [board.Move] refers to no task.
 var errNoTask = errors.New("history: no such task")
 
-const (
-	// concurrentReads is the maximum number of reads in flight.
-	concurrentReads = 32
-
-	// readBatch is the number of finished tasks per batch read.
-	readBatch = 32
-)
+// readBatch is the number of finished tasks per batch read.
+const readBatch = 32
 
 // readFinished reads the task that each [board.Move] refers to, and returns the tasks sorted by
 // number. It returns an outcome for each task that cannot be read. The tasks are valid until the next call.
@@ -216,6 +212,7 @@ func (h *History) readTask(ctx context.Context, f *finished, spec, attempt coord
 	// The data variable holds the last attempt. Earlier attempts are assumed to have the same size.
 	f.bytes = stat.DataLength + f.record.Attempts*len(data) + (1+len(f.children))*znodeBytes
 	last := f.record.Last
+	f.indexEntry = newIndexEntry(id, r.Status, &parsed, &last)
 	f.record = f.record.Short()
 	if r.Attempts == 0 {
 		return nil
@@ -229,23 +226,13 @@ func (h *History) readTask(ctx context.Context, f *finished, spec, attempt coord
 // before the transaction is sent, because another task may take over a finished task's key at any
 // time.
 func (h *History) keyOps(ctx context.Context, tasks []*finished) ([][]coordinator.Op, error) {
-	ops := make([][]coordinator.Op, len(tasks))
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(concurrentReads)
+	keyed := make([]keys.Task, len(tasks))
 	for i, t := range tasks {
-		if !t.hasKeyNode {
-			continue
+		if t.hasKeyNode {
+			keyed[i] = t.key
 		}
-		g.Go(func() (err error) {
-			if h.archives(t) {
-				ops[i], err = keys.Leaving(ctx, h.s, t.key)
-			} else {
-				ops[i], err = keys.Free(ctx, h.s, t.key.ID, t.key.Key, t.key.Stat.Czxid)
-			}
-			return err
-		})
 	}
-	return ops, g.Wait()
+	return keys.RetireEach(ctx, h.s, keyed, func(i int) bool { return h.archives(tasks[i]) })
 }
 
 // get reads a znode. If the ACL denies read access, get returns only the znode's metadata.

@@ -50,6 +50,7 @@ func (h *History) remove(ctx context.Context, live []board.Move, erase board.Mov
 		more, err = h.removalFailed(ctx, []board.Move{erase}, err)
 		return append(out, more...), err
 	}
+	h.failures.remove(gone)
 	return append(out, board.Outcome{Move: erase, Result: board.Done}), nil
 }
 
@@ -69,33 +70,8 @@ func (h *History) eraseFromBlock(ctx context.Context, n task.Seq, targets record
 	if err != nil {
 		return lookup.UnlessMissing(err)
 	}
-	block := task.ParseHistory(n, data)
-	var erased []task.Finished
-	for _, f := range block.Tasks() {
-		if seq, _ := f.ID.Seq(); targets.Has(uint32(seq)) {
-			block.Delete(seq)
-			erased = append(erased, f)
-		}
-	}
-	if len(erased) == 0 {
-		return nil
-	}
-	op, size := coordinator.DeleteOp(task.HistoryBlockPath(n), stat.Version), 0
-	if block.Len() > 0 {
-		rest := block.Encode()
-		op, size = coordinator.SetOp(task.HistoryBlockPath(n), rest, stat.Version), len(rest)
-	}
-	total := task.HistoryTotal{Tasks: max(0, h.total.Tasks-len(erased)), Bytes: max(0, h.total.Bytes-len(data)+size)}
-	if err := h.term.Write(ctx, h.totalOp(total), op); err != nil {
-		return err
-	}
-	h.total = total
-	delete(h.plain, n)
-	h.definitions.setBlock(n, block.Definitions())
-	if block.Len() == 0 {
-		h.blocks = slices.DeleteFunc(h.blocks, func(other task.Seq) bool { return other == n })
-	}
-	return h.freeKeys(ctx, erased) // a key whose task is gone is free even if this step is lost
+	b, _ := parseBlock(n, coordinator.Got{Bytes: data, Stat: stat}) // only a failed read is an error
+	return h.shrinkBlock(ctx, b, targets)
 }
 
 // recordRemoval creates a removal record, and deletes the oldest records in excess of

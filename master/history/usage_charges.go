@@ -34,6 +34,7 @@ func (h *History) readCharges(ctx context.Context, f *finished, spec *task.Spec)
 	if f.isArray && slices.Contains(f.children, array.CountsName) {
 		data, _, err := h.get(ctx, array.CountsPath(f.record.ID))
 		f.addCharge(array.CountsName, taskstore.UsageOfArray(spec, data))
+		f.interruptions = records.ParseInterruptions(data)
 		return err
 	}
 	var earlier []int

@@ -9,6 +9,7 @@
 package keys
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -34,19 +35,60 @@ func Leaving(ctx context.Context, s *coordinator.Session, t Task) ([]coordinator
 	return bindKey(ctx, s, t, true)
 }
 
+// RetireEach is like [Leaving] for each task that is archived, and like [Free] for each other task. It reads the keys
+// in batches.
+func RetireEach(ctx context.Context, s *coordinator.Session, tasks []Task, isArchived func(index int) bool) ([][]coordinator.Op, error) {
+	var keyed []int
+	var paths []string
+	for i, t := range tasks {
+		if task.HasKeyNode(t.Key) {
+			keyed, paths = append(keyed, i), append(paths, task.KeyPath(t.Key))
+		}
+	}
+	ops := make([][]coordinator.Op, len(tasks))
+	for k, got := range s.GetEach(ctx, paths) {
+		i, node := keyed[k], keyNode{paths[k], got}
+		var err error
+		if t := tasks[i]; isArchived(i) {
+			ops[i], err = node.bind(ctx, s, t, true)
+		} else {
+			ops[i], err = node.free(ctx, s, t.ID, t.Key, t.Stat.Czxid)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return ops, nil
+}
+
+// A keyNode is the result of reading a key's znode.
+type keyNode struct {
+	path string
+	coordinator.Got
+}
+
+func readKeyNode(ctx context.Context, s *coordinator.Session, key string) keyNode {
+	n := keyNode{path: task.KeyPath(key)}
+	n.Bytes, n.Stat, n.Err = s.Get(ctx, n.path)
+	return n
+}
+
 // bindKey returns the operation that records the task's ID in its key znode, or nil if no write is
 // needed. The "leaving" parameter is true if the task is moving to the history. A key znode that
 // was created together with its task does not need the ID before that move.
 func bindKey(ctx context.Context, s *coordinator.Session, t Task, leaving bool) ([]coordinator.Op, error) {
-	mayLack := task.IsPlainUUID(t.Key)
-	if !task.HasKeyNode(t.Key) || mayLack && !leaving {
+	if !task.HasKeyNode(t.Key) || task.IsPlainUUID(t.Key) && !leaving {
 		return nil, nil
 	}
-	path, now := task.KeyPath(t.Key), task.NewKey(t.Key, t.Data)
+	return readKeyNode(ctx, s, t.Key).bind(ctx, s, t, leaving)
+}
+
+func (n keyNode) bind(ctx context.Context, s *coordinator.Session, t Task, leaving bool) ([]coordinator.Op, error) {
+	path, data, stat, err := n.path, n.Bytes, n.Stat, n.Err
+	now := task.NewKey(t.Key, t.Data)
 	now.Task = t.ID
-	data, stat, err := s.Get(ctx, path)
 	switch {
-	case errors.Is(err, coordinator.ErrNoNode) && mayLack, errors.Is(err, coordinator.ErrNoAuth):
+	case errors.Is(err, coordinator.ErrNoNode) && task.IsPlainUUID(t.Key), errors.Is(err, coordinator.ErrNoAuth):
 		return nil, nil // the key needs no znode, or its znode is hand-made and inaccessible
 	case errors.Is(err, coordinator.ErrNoNode):
 		return []coordinator.Op{coordinator.CreateOp(path, now.Encode(), coordinator.Persistent)}, nil
@@ -59,7 +101,10 @@ func bindKey(ctx context.Context, s *coordinator.Session, t Task, leaving bool) 
 		if was.Task != "" || !leaving {
 			return nil, nil
 		}
-		bound := jsonfields.KeepUnknown[task.Key](data, now.Encode())
+		bound := now.Encode()
+		if !bytes.Equal(data, was.Encode()) {
+			bound = jsonfields.KeepUnknown[task.Key](data, bound)
+		}
 		return []coordinator.Op{coordinator.SetOp(path, bound, stat.Version)}, nil
 	case stat.Czxid > t.Stat.Czxid && (was.Task == t.ID || was.Task == ""): // a master created the key, or a newer task owns it
 		return nil, nil
@@ -120,8 +165,12 @@ func Free(ctx context.Context, s *coordinator.Session, id task.ID, key string, c
 	if !task.HasKeyNode(key) {
 		return nil, nil
 	}
-	data, stat, err := s.Get(ctx, task.KeyPath(key))
-	switch holder := task.ParseKey(data).Task; {
+	return readKeyNode(ctx, s, key).free(ctx, s, id, key, czxid)
+}
+
+func (n keyNode) free(ctx context.Context, s *coordinator.Session, id task.ID, key string, czxid int64) ([]coordinator.Op, error) {
+	was, stat, err := task.ParseKey(n.Bytes), n.Stat, n.Err
+	switch holder := was.Task; {
 	case errors.Is(err, coordinator.ErrNoNode), errors.Is(err, coordinator.ErrNoAuth):
 		return nil, nil
 	case err != nil:
@@ -129,13 +178,13 @@ func Free(ctx context.Context, s *coordinator.Session, id task.ID, key string, c
 	case holder != id && (holder != "" || stat.Czxid != czxid):
 		return nil, nil
 	}
-	switch previous, err := previousHolder(ctx, s, key, task.ParseKey(data).Follows); {
+	switch previous, err := previousHolder(ctx, s, key, was.Follows); {
 	case err != nil:
 		return nil, fmt.Errorf("read the tasks that %s follows: %w", id, err)
 	case previous.Task != "":
-		return []coordinator.Op{coordinator.SetOp(task.KeyPath(key), previous.Encode(), stat.Version)}, nil
+		return []coordinator.Op{coordinator.SetOp(n.path, previous.Encode(), stat.Version)}, nil
 	}
-	return []coordinator.Op{coordinator.DeleteOp(task.KeyPath(key), stat.Version)}, nil
+	return []coordinator.Op{coordinator.DeleteOp(n.path, stat.Version)}, nil
 }
 
 // previousHolder returns the key record of the newest unfinished task in a list, or the zero value.

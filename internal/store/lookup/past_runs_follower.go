@@ -94,22 +94,23 @@ func (f *RunFollower) loadRuns(ctx context.Context, s *coordinator.Session, ids 
 // appendHistory appends the runs in the history that the last refresh may not have seen.
 func (f *RunFollower) appendHistory(ctx context.Context, s *coordinator.Session, runs []taskstore.Snapshot) ([]taskstore.Snapshot, error) {
 	names, _, err := s.Children(ctx, task.HistoryPath)
+	if err != nil {
+		return runs, UnlessMissing(err)
+	}
+	var blocks []task.Seq
 	for _, name := range names {
 		n, ok := task.ParseHistoryBlock(name)
-		if !ok || f.tasksZxid != 0 && (n*task.HistoryBlock).Compare(blockOf(f.floor)) < 0 {
-			continue
-		}
-		block, err := taskstore.History(ctx, s, n)
-		if err != nil {
-			return nil, err
-		}
-		for _, record := range block.Having(f.Schedule) {
-			if t := taskstore.FromHistory(record); !f.isOtherTask(t) {
-				runs = append(runs, t)
-			}
+		if ok && (f.tasksZxid == 0 || (n*task.HistoryBlock).Compare(blockOf(f.floor)) >= 0) {
+			blocks = append(blocks, n)
 		}
 	}
-	return runs, UnlessMissing(err)
+	found, err := taskstore.SearchHistory(ctx, s, blocks, func(h *task.History) []task.Finished { return h.Having(f.Schedule) })
+	for _, record := range found {
+		if t := taskstore.FromHistory(record); !f.isOtherTask(t) {
+			runs = append(runs, t)
+		}
+	}
+	return runs, err
 }
 
 func (f *RunFollower) add(r PastRun) {

@@ -8,6 +8,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
 )
 
 // RestoreSpecs gives history records their whole specs back; see [records.DefinitionRef]. A record keeps its shortened
@@ -62,16 +63,21 @@ func restore(ctx context.Context, s *coordinator.Session, stored []task.Finished
 	return all, nil
 }
 
+// HasInterruptions reports whether a history record belongs to an array with interruptions, which [FromHistory] omits.
+func HasInterruptions(f task.Finished) bool {
+	return f.Definition != nil && f.Definition.Children[array.CountsName] != ""
+}
+
 // of returns the attempt and the children of a definition that p selects for the snapshot t.
 func (p Parts) of(t *Snapshot, ref records.DefinitionRef) records.DefinitionRef {
 	wanted := records.DefinitionRef{Elements: ref.Elements}
 	if p.Attempts > 0 || p.Attempt == t.LastNumber || t.Spec.Workflow != nil {
 		wanted.Attempt = ref.Attempt
 	}
-	if p.Children != nil {
-		wanted.Children = maps.Clone(ref.Children)
-		maps.DeleteFunc(wanted.Children, func(name string, _ records.DefinitionDigest) bool { return !p.Children(name) })
-	}
+	wanted.Children = maps.Clone(ref.Children)
+	maps.DeleteFunc(wanted.Children, func(name string, _ records.DefinitionDigest) bool {
+		return name != array.CountsName && (p.Children == nil || !p.Children(name))
+	})
 	return wanted
 }
 
@@ -84,6 +90,10 @@ func (t *Snapshot) addParts(ref records.DefinitionRef, parts records.DefinitionP
 	t.ElementsKept = ref.Elements && t.Spec.Array != nil
 	for name, d := range ref.Children {
 		data, found := parts[d]
+		if name == array.CountsName {
+			t.Interruptions = records.ParseInterruptions(data)
+			continue
+		}
 		if !found {
 			t.ElementsKept = false
 			continue

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -89,6 +90,16 @@ func CheckLive(ctx context.Context, s *coordinator.Session, id task.ID) error {
 func Counts(ctx context.Context, s *coordinator.Session, id task.ID) (array.Counts, error) {
 	data, _, err := s.Get(ctx, array.CountsPath(id))
 	return array.ParseCounts(data), err
+}
+
+// Interruptions reads the interruptions of an array's elements. That takes one request if any element has finished.
+func Interruptions(ctx context.Context, s *coordinator.Session, id task.ID) (records.Interruptions, error) {
+	data, _, err := s.Get(ctx, array.CountsPath(id))
+	if !errors.Is(err, coordinator.ErrNoNode) {
+		return records.ParseInterruptions(data), err
+	}
+	t, err := Load(ctx, s, id, Parts{})
+	return t.Interruptions, err
 }
 
 // FollowCounts watches an array's element counts, which change whenever elements finish.

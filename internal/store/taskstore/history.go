@@ -2,6 +2,7 @@ package taskstore
 
 import (
 	"context"
+	"slices"
 
 	"golang.org/x/sync/errgroup"
 
@@ -17,6 +18,42 @@ const BlocksInFlight = 4
 func History(ctx context.Context, s *coordinator.Session, n task.Seq) (*task.History, error) {
 	data, _, err := s.Get(ctx, task.HistoryBlockPath(n))
 	return task.ParseHistory(n, data), ignoreMissing(err)
+}
+
+// BlocksPerBatch is the number of blocks that a search of the whole history reads together. Every kept failure can have
+// a small block of its own, so one request per block would be too slow.
+const BlocksPerBatch = 32
+
+// BlockPaths returns the paths of history blocks.
+func BlockPaths(blocks []task.Seq) []string {
+	paths := make([]string, len(blocks))
+	for i, n := range blocks {
+		paths[i] = task.HistoryBlockPath(n)
+	}
+	return paths
+}
+
+// SearchHistory returns the records that a function selects from each of the blocks, in the order of the blocks.
+// It calls that function concurrently.
+func SearchHistory(
+	ctx context.Context, s *coordinator.Session, blocks []task.Seq, selectFrom func(*task.History) []task.Finished,
+) (found []task.Finished, _ error) {
+	for some := range slices.Chunk(blocks, BlocksPerBatch) {
+		selected := make([][]task.Finished, len(some))
+		var g errgroup.Group
+		g.SetLimit(BlocksInFlight)
+		for i, got := range s.GetEach(ctx, BlockPaths(some)) {
+			g.Go(func() error {
+				selected[i] = selectFrom(task.ParseHistory(some[i], got.Bytes))
+				return ignoreMissing(got.Err)
+			})
+		}
+		if err := g.Wait(); err != nil {
+			return nil, err
+		}
+		found = append(found, slices.Concat(selected...)...)
+	}
+	return found, nil
 }
 
 // FromHistory converts a history record to a snapshot. The snapshot has a large spec only after [RestoreSpecs].

@@ -28,6 +28,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/policy/workflow"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -66,6 +67,8 @@ type Snapshot struct {
 	Manifest []byte            // nil unless the task is a workflow whose steps have all been created
 	Names    []string          // the children of the task's znode
 	Children map[string][]byte // by name; see [Parts]
+
+	Interruptions records.Interruptions // of an array's elements
 
 	// ElementsKept is true for an array in the history whose values, states and results are available as Children.
 	ElementsKept bool
@@ -275,7 +278,9 @@ func (l *loader) readChild(t *Snapshot, name string, isFinished bool) {
 	case name == task.HeldName && !isFinished:
 		apply = func(got coordinator.Got) { t.Held = task.ParseHeld(got.Bytes) }
 	case name == array.CountsName && t.Spec.Array != nil:
-		apply = func(got coordinator.Got) { t.Counts = new(array.ParseCounts(got.Bytes)) }
+		apply = func(got coordinator.Got) {
+			t.Counts, t.Interruptions = new(array.ParseCounts(got.Bytes)), records.ParseInterruptions(got.Bytes)
+		}
 	case name == manifestName && t.Spec.Workflow != nil:
 		apply = func(got coordinator.Got) { t.Manifest = got.Bytes }
 	case isAttempt && (t.LastNumber-n < l.parts.Attempts || n == l.parts.Attempt):

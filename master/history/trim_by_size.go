@@ -1,0 +1,202 @@
+package history
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/task"
+)
+
+// A sizeTrim is one pass over the blocks of a full history, oldest first. It deletes the tasks that the [failureIndex]
+// does not keep. If the kept tasks that it has passed fill half of the history, it deletes the oldest of them too.
+type sizeTrim struct {
+	*History
+	exempt task.HistoryTotal // the size of the protected blocks, which do not count
+	keeps  func(task.Seq) bool
+
+	kept      []task.Seq                       // the passed blocks that still have tasks, oldest first
+	keptSize  task.HistoryTotal                // includes their definitions
+	keptParts map[records.DefinitionDigest]int // the number of those blocks that refer to a part
+}
+
+// trimBySize deletes tasks while the history exceeds a size limit. The tasks of a block are deleted together, so up to
+// 255 extra tasks remain.
+func (h *History) trimBySize(ctx context.Context) error {
+	t := &sizeTrim{History: h, exempt: h.protected.expire(h.now()), keptParts: make(map[records.DefinitionDigest]int)}
+	if len(h.blocks) == 0 || !t.isTooLarge() {
+		return nil
+	}
+	if err := h.summarizeBlocks(ctx); err != nil {
+		return err
+	}
+	t.exempt, t.keeps = h.protected.expire(h.now()), h.failures.selector()
+	data, stat, err := h.s.Get(ctx, task.TasksPath)
+	if err != nil {
+		return err
+	}
+	oldest := oldestBlock(h.blocks, task.NextTaskSeq(data, stat.Cversion, stat.NumChildren))
+	for _, n := range slices.Concat(h.blocks[oldest:], h.blocks[:oldest]) {
+		if !t.isTooLarge() {
+			break
+		}
+		if _, isProtected := h.protected[n]; isProtected {
+			continue
+		}
+		if err := t.deleteUnkept(ctx, n); err != nil {
+			return err
+		}
+		if h.summaries[n] != nil {
+			t.kept = append(t.kept, n)
+			t.countKept(n, +1)
+		}
+		for t.isTooLarge() && t.keepsTooMuch() {
+			if err := t.dropOldestKept(ctx); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// oldestBlock returns the index of the block with the oldest tasks, given the next task number.
+// Blocks far above that number were written before the counter returned to 0. Blocks slightly above
+// it hold hand-made tasks, and count as the newest.
+func oldestBlock(ascending []task.Seq, next task.Seq) int {
+	const handMade = 1 << 28
+	i, _ := slices.BinarySearch(ascending, task.HistoryOf(next+handMade))
+	return i % len(ascending)
+}
+
+// isTooLarge reports whether the history exceeds a limit. The overhead of znodes counts, because every kept failure
+// can have a block of its own.
+func (t *sizeTrim) isTooLarge() bool {
+	bytes := t.total.Bytes - t.exempt.Bytes + t.definitions.bytes + len(t.blocks)*znodeBytes
+	return t.total.Tasks-t.exempt.Tasks >= t.limits.Tasks+task.HistoryBlock || bytes > t.limits.Bytes
+}
+
+func (t *sizeTrim) keepsTooMuch() bool {
+	return t.keptSize.Tasks > t.limits.Tasks/2 || t.keptSize.Bytes > t.limits.Bytes/2
+}
+
+// countKept adds the size of block n to t.keptSize if the sign is +1, and subtracts it if the sign is -1.
+func (t *sizeTrim) countKept(n task.Seq, sign int) {
+	summary := t.summaries[n]
+	t.keptSize.Tasks += sign * int(summary.tasks.Len())
+	t.keptSize.Bytes += sign * (summary.bytes + znodeBytes)
+	for _, d := range t.definitions.byBlock[n] {
+		before := t.keptParts[d]
+		t.keptParts[d] += sign
+		if before == 0 || t.keptParts[d] == 0 {
+			t.keptSize.Bytes += sign * t.definitions.sizes[d]
+		}
+	}
+}
+
+// deleteUnkept deletes the tasks of block n that are not kept, or as many as necessary.
+func (t *sizeTrim) deleteUnkept(ctx context.Context, n task.Seq) error {
+	summary := t.summaries[n]
+	var leaving records.TaskSet
+	for number := range summary.tasks.All() {
+		if !t.keeps(task.Seq(number)) {
+			leaving.Add(number)
+		}
+	}
+	if leaving.Len() == summary.tasks.Len() {
+		if deleted, err := t.deletePlain(ctx, n); deleted || err != nil {
+			return err
+		}
+	} else if leaving.Len() == 0 {
+		return nil
+	}
+	for {
+		now, later := split(leaving, t.stepSize(n, leaving))
+		if err := t.evict(ctx, n, now); err != nil {
+			return err
+		}
+		if later.Len() == 0 || t.summaries[n] == nil || !t.isTooLarge() {
+			return nil
+		}
+		leaving = later
+	}
+}
+
+// dropOldestKept deletes some of the oldest kept tasks, and records that.
+func (t *sizeTrim) dropOldestKept(ctx context.Context) error {
+	n := t.kept[0]
+	tasks := t.summaries[n].tasks
+	count := t.stepSize(n, tasks)
+	if t.keptSize.Bytes <= t.limits.Bytes/2 {
+		count = min(count, t.keptSize.Tasks-t.limits.Tasks/2)
+	}
+	leaving, _ := split(tasks, count)
+	t.noteDroppedFailures(leaving)
+	t.countKept(n, -1)
+	err := t.evict(ctx, n, leaving)
+	if t.summaries[n] == nil {
+		t.kept = t.kept[1:]
+	} else {
+		t.countKept(n, +1)
+	}
+	return err
+}
+
+// maxBlockShare is the inverse of the fraction of Limits.Bytes up to which the definitions of a block are deleted together.
+const maxBlockShare = 8
+
+// stepSize returns how many of the given tasks of block n are deleted together. If the block has large definitions, that
+// is only half of the tasks. One block could otherwise take the whole history with it.
+func (t *sizeTrim) stepSize(n task.Seq, tasks records.TaskSet) int {
+	count := int(tasks.Len())
+	if count > 1 && t.definitions.blockBytes(n) > t.limits.Bytes/maxBlockShare {
+		return count / 2
+	}
+	return count
+}
+
+// split returns the first tasks of a set, and the other tasks.
+func split(tasks records.TaskSet, count int) (first, rest records.TaskSet) {
+	if int64(count) >= tasks.Len() {
+		return tasks, nil
+	}
+	numbers := slices.Collect(tasks.All())
+	return records.TaskSetOf(numbers[:count]), records.TaskSetOf(numbers[count:])
+}
+
+// evict deletes tasks from block n. If ZooKeeper denies that, the block is ignored for the rest of the term.
+func (t *sizeTrim) evict(ctx context.Context, n task.Seq, tasks records.TaskSet) error {
+	b, err := t.readBlock(ctx, n)
+	if err != nil {
+		return err
+	}
+	if b.stat.Version != t.summaries[n].version { // another client has changed the block
+		if err := t.summarize(ctx, b); err != nil {
+			return err
+		}
+	}
+	t.noteEarlyKeys(recordsIn(tasks, b.tasks.Keyed()))
+	if isWhole := b.tasksIn(tasks).Len() == int64(b.tasks.Len()); isWhole {
+		return t.deleteStored(ctx, b)
+	}
+	// The kept runs are recorded too, because a kept failure can overrule the success of an earlier run.
+	if err := t.recordRuns(ctx, b.tasks); err != nil {
+		return err
+	}
+	err = t.shrinkBlock(ctx, b, tasks)
+	if _, refused := errors.AsType[*coordinator.MultiError](err); refused {
+		t.log.Warn().Str("path", task.HistoryBlockPath(n)).Err(err).Msg("cannot delete tasks from an old history block")
+		t.forgetBlock(n)
+		return nil
+	}
+	return err
+}
+
+// recordsIn returns the records that belong to the given tasks. It modifies the list.
+func recordsIn(tasks records.TaskSet, list []task.Finished) []task.Finished {
+	return slices.DeleteFunc(list, func(f task.Finished) bool {
+		n, _ := f.ID.Seq()
+		return !tasks.Has(uint32(n))
+	})
+}
