@@ -277,7 +277,7 @@ func (sub *submission) try(ctx context.Context, s *coordinator.Session) ([]task.
 		}
 		sub.lost = snapshot{}
 	}
-	if sub.b.keyed && len(sub.b.ops) == 1 {
+	if b := sub.b; b.keyed && b.canShareTransaction() && !b.needsScan {
 		sub.c.keyed.active.Add(1)
 		defer sub.c.keyed.active.Add(-1)
 	}

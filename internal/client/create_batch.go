@@ -228,7 +228,8 @@ func (b *batch) appendGuardOps(ops []coordinator.Op, v snapshot) []coordinator.O
 // canShareTransaction reports whether the batch may be coalesced with other submits.
 func (b *batch) canShareTransaction() bool {
 	guardsOnlyKeys := len(b.guards) == 0 || b.keyed && len(b.guards) == 1
-	return len(b.ops) == 1 && len(b.skips) == 0 && guardsOnlyKeys
+	isSmall := len(b.ops) == 1 || b.keyed && len(b.ops) <= batchTasks/2 // A larger batch gains nothing by waiting.
+	return isSmall && len(b.skips) == 0 && guardsOnlyKeys
 }
 
 // hasKeyNodes reports whether every task in the batch gets a key znode.

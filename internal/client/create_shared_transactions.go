@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -38,13 +39,14 @@ func (sub *submission) transact(ctx context.Context, s *coordinator.Session, at 
 
 // A keyedWriter serializes a client's transactions that have idempotency keys. Each such
 // transaction increments the version of /tasks, so concurrent transactions would invalidate each
-// other. Single-task submits that are waiting for their turn are coalesced into one transaction.
+// other. Small batches that are waiting for their turn are coalesced into one transaction, because the clients
+// of the HTTP API send many small batches.
 type keyedWriter struct {
 	index   *taskIndex
 	lock    chan struct{} // holds one element while a transaction is in flight
 	singles coalescer[*singleCreate, createResult]
 
-	active    atomic.Int64              // the submits of single tasks in progress; their lookups wait behind a transaction in flight
+	active    atomic.Int64              // the small submits in progress; their lookups wait behind a transaction in flight
 	written   atomic.Int32              // the version of /tasks that the latest transaction wrote; 0 before the first
 	contended atomic.Pointer[time.Time] // when a transaction last found that another client had changed that version
 
@@ -139,11 +141,15 @@ func (w *keyedWriter) create(ctx context.Context, s *coordinator.Session, b *bat
 // that is cancelled in flight needs that snapshot to determine its outcome.
 func (w *keyedWriter) selectSingles(queued []*singleCreate) (selected []int) {
 	keys, bytes, at := make(map[string]bool), 0, queued[0].at
+	isTaken := func(key string) bool { return keys[key] }
 	for i, one := range queued {
-		if i > 0 && (keys[one.b.keys[0]] || len(selected) == batchTasks || bytes+one.b.bytes > batchBytes) {
+		fits := len(keys)+len(one.b.keys) <= batchTasks && bytes+one.b.bytes <= batchBytes
+		if i > 0 && (!fits || slices.ContainsFunc(one.b.keys, isTaken)) {
 			continue
 		}
-		keys[one.b.keys[0]] = true
+		for _, key := range one.b.keys {
+			keys[key] = true
+		}
 		bytes += one.b.bytes
 		selected = append(selected, i)
 		if one.at.version-at.version > 0 {
@@ -161,7 +167,9 @@ func (w *keyedWriter) selectSingles(queued []*singleCreate) (selected []int) {
 func (w *keyedWriter) sendSingles(_ context.Context, s *coordinator.Session, group []*singleCreate) []createResult {
 	at := group[0].at
 	ops := []coordinator.Op{coordinator.SetOp(task.TasksPath, at.bumpedData(), at.version)}
-	for _, one := range group {
+	starts := make([]int, len(group)) // the index of each batch's first operation
+	for i, one := range group {
+		starts[i] = len(ops)
 		ops = one.b.appendGuardOps(append(ops, one.b.ops...), at)
 	}
 	var checks []fence
@@ -184,13 +192,13 @@ func (w *keyedWriter) sendSingles(_ context.Context, s *coordinator.Session, gro
 	answers := make([]createResult, len(group))
 	for i := range answers {
 		if answers[i].err = err; err == nil {
-			answers[i].results = []coordinator.OpResult{results[0], results[1+2*i], results[2+2*i]}
+			answers[i].results = append(results[:1:1], results[starts[i]:][:len(group[i].b.ops)]...)
 		}
 	}
 	return answers
 }
 
-// A singleCreate is a request to create one task, conditional on a snapshot. Concurrent requests
+// A singleCreate is a request to create one batch, conditional on a snapshot. Concurrent requests
 // share a transaction, which costs little more than a transaction for one task.
 type singleCreate struct {
 	b  *batch

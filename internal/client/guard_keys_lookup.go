@@ -11,7 +11,6 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/store/taskstore"
-	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -183,24 +182,22 @@ func (f *searchResult) searchHistory(ctx context.Context, s *coordinator.Session
 	if err != nil {
 		return fmt.Errorf("submit: look up an idempotency key: %w", err)
 	}
-	holders, err := async.Map(ctx, taskstore.BlocksInFlight, names, func(ctx context.Context, name string) (holders []task.Finished, err error) {
-		block, ok := task.ParseHistoryBlock(name)
-		if !ok {
-			return nil, nil
+	var blocks []task.Seq
+	for _, name := range names {
+		if n, ok := task.ParseHistoryBlock(name); ok {
+			blocks = append(blocks, n)
 		}
-		h, err := taskstore.History(ctx, s, block)
-		if err != nil {
-			return nil, err
-		}
+	}
+	holders, err := taskstore.SearchHistory(ctx, s, blocks, func(h *task.History) []task.Finished {
 		return slices.DeleteFunc(h.Having(substring), func(t task.Finished) bool {
 			spec, _ := t.Known()
 			return !slices.Contains(keys, spec.Key)
-		}), nil
+		})
 	})
 	if err != nil {
 		return fmt.Errorf("submit: look up an idempotency key: %w", err)
 	}
-	for _, holder := range slices.Concat(holders...) {
+	for _, holder := range holders {
 		t := taskstore.FromHistory(holder)
 		found := foundTask{id: t.ID, expires: keyExpiry(t.Spec, t.Ended)}
 		if !t.SpecGone {
