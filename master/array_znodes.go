@@ -79,7 +79,7 @@ func (r reader) parts(ctx context.Context, id task.ID, names []string, after str
 		if err != nil {
 			part = array.Part{} // treat a corrupt report as empty, so that it is deleted with the others
 		}
-		parts = append(parts, arrays.Part{Part: part, Name: names[i], Created: got.Stat.Ctime})
+		parts = append(parts, arrays.Part{Part: part, Name: names[i], Created: got.Stat.Ctime, Zxid: got.Stat.Czxid})
 	}
 	return parts, nil
 }

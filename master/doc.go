@@ -127,7 +127,7 @@
 // Finished tasks then move to the history, where 256 tasks share a znode. They move in batches, so each
 // history znode is written two or three times. One multi writes the history and deletes the tasks' own
 // znodes. The history keeps tasks for 30 days (History), and at most 100,000 of them (HistoryTasks,
-// HistoryBytes). The master holds only the block numbers in memory, and reads them on first use. Arrays
+// HistoryBytes). Successes are deleted before failures. The master holds only an index in memory. Arrays
 // keep their own znodes for those 30 days, unless together they take more than 64 MiB.
 //
 // # Manual operation

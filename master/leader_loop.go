@@ -71,6 +71,7 @@ type leader struct {
 // A writeResult is the result of a multi or of a history operation.
 type writeResult struct {
 	outcomes []board.Outcome
+	ended    endedTasks
 	err      error
 	retired  bool // the result is from a history operation
 }
@@ -210,9 +211,10 @@ func (l *leader) send(writing context.Context, moves []board.Move) {
 	l.writing++
 	w := l.writer
 	w.deaths, w.webhooks = l.departures.sending(moves), webhookCandidates(l.b, moves)
+	w.ended = make(endedTasks)
 	l.start(func() {
 		outcomes, err := w.executeInTurn(writing, moves)
-		l.written <- writeResult{outcomes: outcomes, err: err}
+		l.written <- writeResult{outcomes: outcomes, ended: w.ended, err: err}
 	})
 }
 
@@ -230,7 +232,7 @@ func (l *leader) retire(writing context.Context, moves []board.Move) {
 			return
 		}
 		outcomes, err := l.history.CarryOut(writing, moves)
-		l.written <- writeResult{outcomes, err, true}
+		l.written <- writeResult{outcomes: outcomes, err: err, retired: true}
 	})
 }
 
@@ -297,12 +299,8 @@ func (l *leader) applyResult(w writeResult) error {
 		if o.Move.Kind == board.RemoveList {
 			l.departures.removalEnded(*o, l.log)
 		}
-		switch status := endingOf(o.Move); {
-		case o.Result != board.Done:
-		case len(o.Move.Counts) > 0:
-			l.m.counters.countElements(o.Move, l.b.QueueOf(o.Move.Unit))
-		case status != "":
-			l.m.counters.countEnded(status, l.b.QueueOf(o.Move.Unit), 1)
+		if o.Result == board.Done {
+			l.m.counters.countMove(&o.Move, l.b, w.ended)
 		}
 		// To keep the journal of recent moves readable, it gets only the first Retire move of a
 		// batch.

@@ -2,16 +2,16 @@ package master
 
 import (
 	"context"
-	"maps"
 	"net/http"
-	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/internal/records/workerhealth"
 	"github.com/mwqueue/mw/internal/security/certexpiry"
+	"github.com/mwqueue/mw/internal/store/taskmetrics"
 	"github.com/mwqueue/mw/internal/sys/procmetrics"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/metrics"
@@ -24,6 +24,8 @@ import (
 type counters struct {
 	external atomic.Pointer[func(*metrics.Page)] // see Master.IncludeMetrics
 
+	tasks taskmetrics.Counters // the outcomes that the scheduler and this master's API have recorded
+
 	idsLeft atomic.Pointer[uint32] // nil on a standby, and if the server's task counter wraps
 
 	journals, failedSweeps, endedUnread atomic.Int64 // see leader.sweepJournals
@@ -31,12 +33,9 @@ type counters struct {
 	mu        sync.Mutex // protects the fields below
 	term      int32      // 0 while not leading
 	takeovers int
-	deaths    int                          // worker deaths
-	lost      board.Tally                  // outcomes of the dead workers' tasks
-	ended     metrics.Series[statusCounts] // tasks whose final status was written by the master, not by a worker
+	deaths    int         // worker deaths
+	lost      board.Tally // outcomes of the dead workers' tasks
 }
-
-type statusCounts struct{ of map[task.Status]int }
 
 // beginTerm records the start of a term. Call the returned function when the term ends.
 func (t *counters) beginTerm(term int32) (end func()) {
@@ -64,7 +63,7 @@ func (t *counters) countEvent(n board.News) {
 }
 
 // endingOf returns the final status that a move writes, or "" if it writes none. It also returns ""
-// for an array, because the metrics count its elements; see [counters.countElements].
+// for an array, because the metrics count its elements; see [counters.countMove].
 func endingOf(m board.Move) task.Status {
 	switch m.Kind {
 	case board.Cancel, board.CancelLost, board.Replace:
@@ -77,14 +76,39 @@ func endingOf(m board.Move) task.Status {
 	return m.Kind.Ending()
 }
 
-func (t *counters) countEnded(status task.Status, queue string, tasks int) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	n := t.ended.Get(queue, "")
-	if n.of == nil {
-		n.of = make(map[task.Status]int)
+// endedTasks describes the tasks whose specs a batch of moves has read; see [writer.hooksOf]. The scheduler does not
+// keep the names of tasks.
+type endedTasks map[board.Unit]endedTask
+
+type endedTask struct {
+	key       taskmetrics.Key
+	isRequest bool // a control request, which is not a user's task
+}
+
+// countMove counts the final status or the lost attempt that a committed move has recorded.
+func (t *counters) countMove(m *board.Move, b *board.Board, ended endedTasks) {
+	status := endingOf(*m)
+	isRetry := (m.Kind == board.Reassign || m.Kind == board.Requeue) && m.Outcome != ""
+	if status == "" && len(m.Counts) == 0 && !isRetry {
+		return
 	}
-	n.of[status] += tasks
+	of, wasRead := ended[m.Unit]
+	if !wasRead {
+		if m.Spec != "" {
+			spec, _ := task.ParseSpec([]byte(m.Spec)) // An invalid spec has no name.
+			of.key = taskmetrics.KeyOf(&spec)
+		}
+		of.key.Queue = b.QueueOf(m.Unit)
+	}
+	switch {
+	case of.isRequest:
+	case isRetry:
+		t.tasks.CountAttempt(of.key, &task.Attempt{Outcome: m.Outcome}, "")
+	case len(m.Counts) > 0:
+		t.tasks.CountArrayEnd(of.key, array.ParseCounts(m.Counts))
+	default:
+		t.tasks.CountEnded(of.key, status, 1)
+	}
 }
 
 // A load is a snapshot of the leader's scheduler state, for the metrics.
@@ -99,12 +123,17 @@ type load struct {
 	backlog          limits.Backlog
 	slotsWanted      map[string]int // by queue
 	disconnected     int
+	droppedFailure   time.Time
 }
 
 func (l *leader) load() load {
 	workers, drained := l.b.Alive()
-	return load{l.b.Loads(), workers, drained, l.b.Sick(), l.b.Counts(), l.b.Hooks(), l.b.BlockedOrderKeys(), l.b.Suspended(), l.b.Backlog(), l.b.SlotsWanted(), l.b.Disconnected()}
+	return load{l.b.Loads(), workers, drained, l.b.Sick(), l.b.Counts(), l.b.Hooks(), l.b.BlockedOrderKeys(), l.b.Suspended(), l.b.Backlog(), l.b.SlotsWanted(), l.b.Disconnected(),
+		l.history.LastDroppedFailure()}
 }
+
+// TaskMetrics returns the task counters that [Master.Metrics] serves. It is for mw's own packages.
+func (m *Master) TaskMetrics() *taskmetrics.Counters { return &m.counters.tasks }
 
 // IncludeMetrics sets a function that writes further metrics of this process to [Master.Metrics].
 func (m *Master) IncludeMetrics(write func(*metrics.Page)) { m.counters.external.Store(&write) }
@@ -118,6 +147,7 @@ func (m *Master) Metrics() http.Handler {
 		if write := m.counters.external.Load(); write != nil {
 			(*write)(p)
 		}
+		m.counters.tasks.Write(p)
 		term := m.counters.write(p)
 		if term == 0 {
 			return
@@ -156,12 +186,6 @@ func (t *counters) write(p *metrics.Page) (term int32) {
 	p.Value(float64(t.lost.Reassigned), "then", "reassigned")
 	p.Value(float64(t.lost.Queued), "then", "queued")
 	p.Value(float64(t.lost.Dead), "then", "dead")
-	p.Metric("mw_tasks_ended_total", metrics.Counter, metrics.TasksEnded)
-	for of, n := range t.ended.All() {
-		for _, status := range slices.Sorted(maps.Keys(n.of)) {
-			p.Value(float64(n.of[status]), "queue", of.Queue, "name", "", "status", string(status))
-		}
-	}
 	return t.term
 }
 
@@ -200,6 +224,9 @@ func writeLoad(p *metrics.Page, l load) {
 	p.Value(float64(l.orderKeys.Blocked))
 	p.Metric("mw_order_key_deadlocks", metrics.Gauge, "Cycles of tasks that wait for each other through an order key.")
 	p.Value(float64(len(l.orderKeys.Deadlocks)))
+	p.Metric("mw_history_failures_dropped_timestamp_seconds", metrics.Gauge,
+		"Unix time at which the full history last deleted a failed task before its age limit, or 0.")
+	p.Value(float64(max(0, l.droppedFailure.Unix())))
 	writeBacklog(p, l.backlog)
 	var queues metrics.Series[board.Load]
 	wanted := make(map[*board.Load]int)
@@ -224,15 +251,4 @@ func writeLoad(p *metrics.Page, l load) {
 		func(q *board.Load) float64 { return q.Oldest.Seconds() })
 	each("mw_queue_slots_wanted", "Slots that assigned tasks occupy, plus slots for the tasks that wait only for a worker.", func(q *board.Load) float64 { return float64(wanted[q]) })
 	each("mw_queue_assigned", "Tasks and element ranges that are assigned to workers.", func(q *board.Load) float64 { return float64(q.Assigned) })
-}
-
-// countElements counts the failed elements of the array that move m has ended, if their state is
-// usually recorded by the master. Workers count the other elements.
-func (t *counters) countElements(m board.Move, queue string) {
-	c := array.ParseCounts(m.Counts)
-	for status, n := range map[task.Status]int{task.StatusExpired: c.Expired, task.StatusDead: c.Dead, task.StatusLost: c.Lost} {
-		if n > 0 {
-			t.countEnded(status, queue, n)
-		}
-	}
 }

@@ -24,7 +24,7 @@ func (l *leader) preempt(ctx context.Context, victims []board.Owing) {
 		r := l.b.PreemptionRequest(v.Unit)
 		r.ID = records.PreemptionPrefix + uuid.NewString()
 		byWorker[v.Worker] = append(byWorker[v.Worker], r)
-		l.log.Info().Str("task", v.Unit.Name()).Str("worker", truncate(v.Worker)).Msg("preemption requested")
+		l.log.Info().Str("task", string(l.b.DisplayID(v.Unit))).Str("worker", truncate(v.Worker)).Msg("preemption requested")
 	}
 	for worker, requests := range byWorker {
 		l.start(func() {

@@ -36,6 +36,7 @@ type writer struct {
 	deaths  map[string]records.Death // the records to create along with RemoveList moves, by worker
 
 	webhooks map[board.Unit]bool // see webhookCandidates
+	ended    endedTasks          // filled by hooksOf, for the metrics
 }
 
 // execute writes the moves as one multi. If ZooKeeper rejects a move, execute removes it and all
@@ -323,7 +324,7 @@ func (w writer) add(b *batch, i int, m board.Move, now time.Time) {
 		b.add(i, other, statusOp(id, task.StatusCancelled))
 		b.completeRequest(i, m)
 	case board.CancelRunning:
-		renamed := task.Assignment{Attempt: m.Attempt, Term: w.term.Number(), LostAfter: m.LostAfter, Since: m.Started}
+		renamed := task.Assignment{Attempt: m.Attempt, Term: w.term.Number(), Waited: m.Waited, LostAfter: m.LostAfter, Since: m.Started}
 		b.add(i, other, unassignOp(m), createOp(task.CancelPath(m.From, id), renamed.Encode()))
 	case board.Compensate:
 		b.add(i, other, createOp(journal.CancellingPath(id), nil))

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -18,7 +19,8 @@ import (
 // A Member describes a master process.
 type Member struct {
 	Addr    string    `json:"addr"`
-	API     string    `json:"api,omitempty"` // the URL of its HTTP API, if it serves the API
+	Host    string    `json:"host,omitempty"` // the host name of its machine; empty before version 1.5.0
+	API     string    `json:"api,omitempty"`  // the URL of its HTTP API, if it serves the API
 	Version string    `json:"version,omitempty"`
 	Knows   string    `json:"knows,omitempty"` // its capabilities, separated by commas; empty before version 1.3.0
 	Since   time.Time `json:"since"`           // when the process started
@@ -29,7 +31,11 @@ type Member struct {
 func (m *Master) AdvertiseAPI(url string) { m.api = url }
 
 func (m *Master) member() Member {
-	return Member{Addr: m.advertised, API: m.api, Version: m.cfg.Version, Knows: strings.Join(task.Words(), ","), Since: m.created}
+	host, _ := os.Hostname() // Without a name, clients display the address.
+	return Member{
+		Addr: m.advertised, Host: host, API: m.api,
+		Version: m.cfg.Version, Knows: strings.Join(task.Words(), ","), Since: m.created,
+	}
 }
 
 // A standbyList holds the standbys that are connected to the active master. Standbys have no znodes.
@@ -39,7 +45,7 @@ type standbyList struct {
 	members map[*http.Request]Member
 }
 
-// ServeHTTP serves GET /standby?addr=ADDR&api=URL&version=V&knows=A,B&since=TIME.
+// ServeHTTP serves GET /standby?addr=ADDR&host=NAME&api=URL&version=V&knows=A,B&since=TIME.
 func (l *standbyList) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	prefix := func(name string, most int) string { return r.FormValue(name)[:min(len(r.FormValue(name)), most)] }
 	field := func(name string) string { return prefix(name, 300) }
@@ -48,7 +54,10 @@ func (l *standbyList) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if l.members == nil {
 		l.members = make(map[*http.Request]Member)
 	}
-	l.members[r] = Member{Addr: field("addr"), API: field("api"), Version: field("version"), Knows: prefix("knows", 4096), Since: since}
+	l.members[r] = Member{
+		Addr: field("addr"), Host: field("host"), API: field("api"),
+		Version: field("version"), Knows: prefix("knows", 4096), Since: since,
+	}
 	l.mu.Unlock()
 	_ = http.NewResponseController(w).Flush() // an error also ends the request's context
 	<-r.Context().Done()
@@ -76,7 +85,8 @@ const announceInterval = 10 * time.Second
 func (c *candidate) announceStandby(ctx context.Context, active task.Direct) {
 	m := c.m.member()
 	query := url.Values{
-		"addr": {m.Addr}, "api": {m.API}, "version": {m.Version}, "knows": {m.Knows}, "since": {m.Since.Format(time.RFC3339)},
+		"addr": {m.Addr}, "host": {m.Host}, "api": {m.API},
+		"version": {m.Version}, "knows": {m.Knows}, "since": {m.Since.Format(time.RFC3339)},
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://localhost/standby?"+query.Encode(), nil)
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/store/lookup"
+	"github.com/mwqueue/mw/internal/store/taskmetrics"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
@@ -42,7 +43,7 @@ func (w writer) hooksOf(ctx context.Context, moves []board.Move) (*hooks, error)
 	if !slices.ContainsFunc(moves, func(m board.Move) bool { return hookStatus(&m) != "" }) {
 		return &hooks{}, nil
 	}
-	data := make([][]byte, len(moves))
+	data, ended := make([][]byte, len(moves)), make([]endedTask, len(moves))
 	g, reading := errgroup.WithContext(ctx)
 	g.SetLimit(hookReads)
 	router := newHookRouter(reading, w.s)
@@ -54,7 +55,8 @@ func (w writer) hooksOf(ctx context.Context, moves []board.Move) (*hooks, error)
 		g.Go(func() (err error) {
 			var pause coordinator.Backoff
 			for {
-				if data[i], err = w.readHook(reading, router, m, status, moves[:i+1]); !errors.Is(err, coordinator.ErrNoServer) && !errors.Is(err, coordinator.ErrTryLater) {
+				data[i], err = w.readHook(reading, router, m, status, moves[:i+1], &ended[i])
+				if !errors.Is(err, coordinator.ErrNoServer) && !errors.Is(err, coordinator.ErrTryLater) {
 					return err
 				}
 				if err := pause.Wait(reading); err != nil {
@@ -68,6 +70,9 @@ func (w writer) hooksOf(ctx context.Context, moves []board.Move) (*hooks, error)
 	for i, m := range moves {
 		if data[i] != nil {
 			h.data[m.Unit] = data[i]
+		}
+		if ended[i] != (endedTask{}) {
+			w.ended[m.Unit] = ended[i]
 		}
 	}
 	return h, err
@@ -86,14 +91,21 @@ func hookStatus(m *board.Move) task.Status {
 
 // readHook returns the encoded hook to submit when move m ends its task with the given status. It
 // returns nil if there is no such hook. The "ending" parameter holds the batch's moves up to m.
-func (w writer) readHook(ctx context.Context, router hookRouter, m board.Move, status task.Status, ending []board.Move) ([]byte, error) {
+// If the task's spec is valid, readHook also describes the task in "ended".
+func (w writer) readHook(
+	ctx context.Context, router hookRouter, m board.Move, status task.Status, ending []board.Move, ended *endedTask,
+) ([]byte, error) {
 	id := m.Unit.ID()
 	data, stat, err := w.s.Get(ctx, task.Path(id))
 	if err != nil {
 		return nil, unlessGone(err)
 	}
 	spec, err := task.ParseSpec(data)
-	if err != nil || spec.OnSuccess == nil && spec.OnFailure == nil {
+	if err != nil {
+		return nil, nil
+	}
+	*ended = endedTask{key: taskmetrics.KeyOf(&spec), isRequest: spec.Control != ""}
+	if spec.OnSuccess == nil && spec.OnFailure == nil {
 		return nil, nil
 	}
 	if m.Kind == board.EndArray {

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -23,14 +24,16 @@ const maxListedTasks = 5
 type departures map[string]*departure
 
 type departure struct {
-	left     bool            // the board has reported WorkerLeft in this term
-	removing int             // RemoveList moves in flight; a new listing can cause a second move
-	units    map[string]bool // names of the units that the master takes from the worker
+	left     bool // the board has reported WorkerLeft in this term
+	removing int  // RemoveList moves in flight; a new listing can cause a second move
+
+	// units maps the names of the units that the master takes from the worker to their names for people.
+	units map[string]string
 }
 
 func (ds departures) get(worker string) *departure {
 	if ds[worker] == nil {
-		ds[worker] = &departure{units: make(map[string]bool)}
+		ds[worker] = &departure{units: make(map[string]string)}
 	}
 	return ds[worker]
 }
@@ -42,7 +45,7 @@ func (ds departures) sending(moves []board.Move) (stored map[string]records.Deat
 	for i := range moves {
 		switch m := &moves[i]; {
 		case m.Kind.FollowsDeath() && m.Kind.HasUnit():
-			ds.get(m.From).units[m.Unit.Name()] = true
+			ds.get(m.From).units[m.Unit.Name()] = cmp.Or(m.Elements, m.Unit.Name())
 		case m.Kind == board.RemoveList:
 			ds.get(m.From).removing++
 			if m.Why == "" {
@@ -59,11 +62,16 @@ func (ds departures) sending(moves []board.Move) (stored map[string]records.Deat
 
 // record returns the death record for a RemoveList move.
 func (ds departures) record(m board.Move) records.Death {
-	units := slices.Sorted(maps.Keys(ds.get(m.From).units))
-	return records.Death{
-		Worker: truncate(m.From), Cause: m.Why,
-		Tasks: len(units), FirstTasks: strings.Join(units[:min(len(units), maxListedTasks)], ","),
+	units := ds.get(m.From).units
+	first := slices.Sorted(maps.Keys(units))[:min(len(units), maxListedTasks)]
+	r := records.Death{Worker: truncate(m.From), Cause: m.Why, Tasks: len(units), FirstTasks: strings.Join(first, ",")}
+	for i, unit := range first {
+		first[i] = units[unit]
 	}
+	if names := strings.Join(first, ","); names != r.FirstTasks {
+		r.FirstNames = names
+	}
+	return r
 }
 
 // removalEnded handles the result of a RemoveList move, and logs the death if the move succeeded.
@@ -77,7 +85,7 @@ func (ds departures) removalEnded(o board.Outcome, log zerolog.Logger) {
 	delete(ds, o.Move.From)
 	e := log.Warn().Str("worker", r.Worker).Str("cause", r.Cause).Int("tasks", r.Tasks)
 	if r.Tasks > 0 {
-		e.Str("first_tasks", r.FirstTasks)
+		e.Str("first_tasks", cmp.Or(r.FirstNames, r.FirstTasks))
 	}
 	e.Msg("worker died")
 }

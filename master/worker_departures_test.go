@@ -17,7 +17,7 @@ func TestDeathIsLoggedOnceWithOverlappingRemovals(t *testing.T) {
 		log, ds := zerolog.New(&out), make(departures)
 		b := board.New(board.Limits{}, time.Now()) // the assignment list is already gone
 		ds.get("w").left = true
-		ds.get("w").units["task-0000000001"] = true
+		ds.get("w").units["task-0000000001"] = "task-0000000001"
 		remove := board.Move{Kind: board.RemoveList, From: "w", Why: records.ConnectionRefused}
 		for range results {
 			ds.sending([]board.Move{remove})

@@ -39,6 +39,7 @@ type Part struct {
 	array.Part        // has no spans if the report is corrupt
 	Name       string // the znode's name
 	Created    time.Time
+	Zxid       int64 // the transaction that created the znode
 }
 
 // Array is the state of an active array. It is not safe for concurrent use.
@@ -59,6 +60,8 @@ type Array struct {
 	totals      usageTotals
 	warnings    warning.Sample
 	ownWarnings []task.Warning // see Found.Warnings
+
+	interruptions records.Interruptions
 
 	// In blocked, the elements that wait for their counterparts are unfinished. It is nil for an array
 	// without a task.EachElement dependency.
@@ -83,7 +86,7 @@ func New(spec task.Spec, f Found, now time.Time) (*Array, error) {
 		spec: spec, progress: array.NewProgress(spec.Array.Count), deaths: make(map[int]int), lastPart: -1,
 		unsaved: make(map[int]bool), savedIn: make(map[int]int), dead: make(map[array.Range]*death), stored: storedOf(f), isFresh: true,
 		uncharged: parseUncharged(f.Counts), totals: parseUsageTotals(f.Counts), warnings: parseWarnings(f.Counts),
-		ownWarnings: warning.ListOrText(f.Warnings, f.Warning),
+		ownWarnings: warning.ListOrText(f.Warnings, f.Warning), interruptions: records.ParseInterruptions(f.Counts),
 	}
 	for k, data := range f.Blocks {
 		if k >= array.Blocks(spec.Array.Count) {
@@ -334,6 +337,7 @@ func (a *Array) TakeLost(position, attempt int) (n Next, ok bool) {
 		return Next{}, false
 	}
 	a.isFresh = false
+	a.interruptions.Withdraw(position)
 	if a.spec.Array.MaxFails > 0 {
 		a.assigned(r)
 	}

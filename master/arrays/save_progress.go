@@ -21,6 +21,8 @@ const (
 	// results has up to 256 KB.
 	saveBytes = 200 << 10
 	saveParts = 300
+
+	interruptionBytes = 600 // the size of an encoded interruption with all its repeats, and long worker names
 )
 
 // Write holds the changes to an array that are saved in one transaction.
@@ -124,6 +126,9 @@ func (a *Array) Write(now time.Time) *Write {
 	w := &Write{}
 	a.saves++
 	size := 0
+	if a.WasInterrupted() {
+		size = records.MaxInterruptions * interruptionBytes
+	}
 	for _, k := range slices.Sorted(maps.Keys(a.unsaved)) {
 		if size >= saveBytes {
 			break
@@ -140,7 +145,8 @@ func (a *Array) Write(now time.Time) *Write {
 		w.Parts = append(w.Parts, p)
 		a.chargeReport(p)
 		a.addWarnings(p)
-		size += a.addResults(w, p)
+		a.addInterruptions(p)
+		size += a.addResults(w, p) + len(p.Interruptions)*interruptionBytes
 		return true
 	})
 	maps.DeleteFunc(a.deaths, func(position, _ int) bool { return a.progress.At(position).Ended() })

@@ -20,6 +20,7 @@ type countsRecord struct {
 
 	usageTotals
 	warning.Sample
+	records.Interruptions
 }
 
 func parseUncharged(data []byte) records.UnchargedAttempts {
@@ -31,7 +32,7 @@ func parseUncharged(data []byte) records.UnchargedAttempts {
 // encodeCounts returns the array's countsRecord. It first drops the attempts of finished elements.
 func (a *Array) encodeCounts() []byte {
 	a.uncharged = a.uncharged.Compact(func(first, last int) bool { return a.isFinished(array.Range{First: first, Last: last}) })
-	data, _ := json.Marshal(countsRecord{a.Counts(), a.uncharged, a.totals, a.warnings}) // cannot fail for finite numbers
+	data, _ := json.Marshal(countsRecord{a.Counts(), a.uncharged, a.totals, a.warnings, a.interruptions}) // cannot fail for finite numbers
 	return data
 }
 

@@ -15,7 +15,7 @@ func TestUsageIsCountedOnceAcrossFailovers(t *testing.T) {
 	spec := task.Spec{Array: &task.Array{Count: 2}, Needs: task.Amounts{task.CPUs: 2, task.GPUs: 1}}
 	lost := array.Range{First: 1, Last: 1}
 	report := array.Part{Spans: []array.Span{{Letters: array.Letters{byte(array.Done)}}}, Took: task.Duration(2 * time.Hour)}
-	found := Found{Owed: []array.Range{lost}, Parts: []Part{{report, "part-0000000001", now}}, ResultsLast: -1}
+	found := Found{Owed: []array.Range{lost}, Parts: []Part{{Part: report, Name: "part-0000000001", Created: now}}, ResultsLast: -1}
 	for range 2 { // The first master dies before it deletes the lost assignment.
 		a, err := New(spec, found, now)
 		if err != nil {

@@ -23,7 +23,7 @@ func TestWarningsAreSummarizedAcrossFailovers(t *testing.T) {
 			Spans:  []array.Span{{First: position, Letters: array.Letters{byte(array.Done)}}},
 			Warned: 1, Warnings: map[int]string{position: tt.warning},
 		}
-		found.Parts = []Part{{report, fmt.Sprint("part-", position), now}}
+		found.Parts = []Part{{Part: report, Name: fmt.Sprint("part-", position), Created: now}}
 		a, err := New(spec, found, now)
 		if err != nil {
 			t.Fatal(err)

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -20,6 +21,8 @@ type death struct {
 	begun     int           // no element at or after this position has started
 	suspected int           // how many of the first unreported elements may have killed the worker
 	since     int           // the argument for [Array.IsSaved]; no element is requeued until the loss is saved
+
+	interrupted []records.Interruption // see [Array.RecordDeath]
 }
 
 // A Loss describes a range whose worker has died.
@@ -50,6 +53,7 @@ func (a *Array) Died(l Loss) {
 	}
 	if d.left.Len() > 0 {
 		a.chargeLoss(l)
+		d.interrupted = a.interruptedBy(l, d)
 	}
 	if d.begun = d.left.Last + 1; a.spec.AtMostOnce || l.Owed.Begun > 0 {
 		d.begun = l.Owed.Begun

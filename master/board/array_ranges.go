@@ -2,6 +2,7 @@ package board
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
@@ -166,8 +167,22 @@ func (p *planner) recoverRange(l lostUnit, w *worker) bool {
 	}
 	p.deregister(w)
 	a.moving++
-	p.add(Move{Kind: Requeue, Unit: l.unit, From: l.worker, Version: l.version})
+	p.add(Move{Kind: Requeue, Unit: l.unit, From: l.worker, Version: l.version, Elements: l.unreportedName(a.numbering)})
 	return true
+}
+
+// unreportedName formats the elements of a lost range as users write them, such as 42.10-20. It omits the elements
+// that the worker has reported, unless it has reported all.
+func (l lostUnit) unreportedName(numbering *task.Array) string {
+	r := l.unit.Elements()
+	if left := l.owed.Left(array.Unit{Range: r}); left.Len() > 0 {
+		r = left
+	}
+	name := fmt.Sprintf("%s.%d", l.unit.Task.TaskID().Short(), numbering.Number(r.First))
+	if r.Len() > 1 {
+		name += fmt.Sprintf("-%d", numbering.Number(r.Last))
+	}
+	return name
 }
 
 // rangeMoved handles the result of an Assign or Requeue move for a range.
@@ -202,6 +217,7 @@ func (b *Board) rangeMoved(m Move, r *record, result Result) {
 		switch {
 		case result == Done:
 			if a.Array != nil {
+				a.RecordDeath(m.Unit.Elements(), m.From, m.Zxid, b.clock.serviceNow())
 				a.Returned(m.Unit.Elements())
 			}
 			w := b.workers.get(m.From)

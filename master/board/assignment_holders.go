@@ -155,3 +155,12 @@ func (w *worker) state() placement.Worker {
 	}
 	return s
 }
+
+// DisplayID returns the ID by which users refer to a unit. For a range, it has the numbers of the elements.
+func (b *Board) DisplayID(u Unit) task.ID {
+	var shape *task.Array
+	if a := b.arrays.byTask[u.Task]; a != nil {
+		shape = a.numbering
+	}
+	return placement.DisplayID(task.ID(u.Name()), shape)
+}

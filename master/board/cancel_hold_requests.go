@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
+	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -130,7 +132,7 @@ func (b *Board) directiveMove(d *controlRequest) (m Move, ready bool) {
 	elements, ok := ParseUnit(string(d.target))
 	u := elements.whole()
 	r := b.units.get(u)
-	isCancel := d.verb == task.ControlCancel
+	isCancel, name := d.verb == task.ControlCancel, placement.DisplayID(d.target, nil)
 	switch {
 	// Read an unlisted target before rejecting the request. A task created by hand may be
 	// discovered later than younger tasks.
@@ -139,13 +141,13 @@ func (b *Board) directiveMove(d *controlRequest) (m Move, ready bool) {
 		b.reads.resolve(Question{Unit: u}, b.add(u))
 		return Move{}, false
 	case !ok || r == nil || r.state == deleted:
-		return refuse("there is no task %.40q", string(d.target))
+		return refuse("there is no task %.40q", string(name))
 	case r.state == ended && r.status == statusOf(task.StatusCancelled) && isCancel:
 		return Move{Kind: Confirm, Unit: d.unit}, true
 	case r.state == ended:
-		return refuse("%s is %s already", d.target, r.status)
+		return refuse("%s is %s already", name, r.status)
 	case r.state == directive || u == d.unit:
-		return refuse("%s is itself a control request", d.target)
+		return refuse("%s is itself a control request", name)
 	case isCancel && b.classes.of(r).isWorkflow && !elements.IsRange():
 		b.directives.awaiting[u] = append(b.directives.awaiting[u], *d)
 		d.awaiting = true
@@ -211,6 +213,9 @@ func (b *Board) controlMove(verb string, u Unit, r *record, w *worker) (m Move, 
 	}
 	if (w.alive || b.workers.mustAwaitSession(w, u)) && w.reg.Cancels || m.LostAfter > 0 && (!w.died || len(b.workers.sharers[u]) > 0) {
 		m.Kind = CancelRunning
+		if m.Attempt == 1 { // The metrics derive a remote worker's waiting time from the renamed assignment.
+			m.Waited = int64(b.units.waited(u) / time.Second)
+		}
 	} else if !w.alive && b.mayCompensate(u) { // The recovery of the worker's tasks restarts the function.
 		m = Move{Kind: Compensate, Unit: u}
 	}

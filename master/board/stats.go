@@ -235,6 +235,11 @@ func (b *Board) Ends(since time.Time) task.Ends {
 			earlier[u] = p.since != 0 && p.since < since.UnixMilli()
 		}
 	}
+	for seq, a := range b.arrays.byTask {
+		if a.Array != nil && a.WasInterrupted() {
+			e.Interrupted = append(e.Interrupted, seq)
+		}
+	}
 	for u, r := range b.units.all() {
 		switch {
 		case r.state == ended && !earlier[u]:

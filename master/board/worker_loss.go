@@ -286,6 +286,7 @@ func (p *planner) recoverTask(l lostUnit, w *worker, r *record) Move {
 		return m
 	}
 	m.Outcome, m.Started = w.excuse(r, l.outcome()), max(0, l.assignment.Started, l.assignedAt.UnixMilli())
+	m.Spec = l.assignment.Spec
 	after := *r
 	after.charge(m.Outcome)
 	m.Deaths = int(after.deaths)
@@ -299,7 +300,7 @@ func (p *planner) recoverTask(l lostUnit, w *worker, r *record) Move {
 		c := b.classes.of(r)
 		c.acquireLimits(-1) // release the task's share of the limits; it is acquired again below
 		if to := p.chooseWorker(c, true, b.recovery.workersToAvoid(l.unit, l.worker)); to != nil {
-			m.Kind, m.Spec = Reassign, l.assignment.Spec
+			m.Kind = Reassign
 			p.bind(&m, to, m.Deaths)
 		} else {
 			c.acquireLimits(1)
