@@ -25,15 +25,22 @@ func (i *instance) handleListing(c coordinator.Children) {
 	changes := i.slots.list(ids, cancelled, c.Stat.Pzxid, c.Zxid)
 	i.readWith(c.Read, changes.read...)
 	for _, a := range changes.stop {
-		i.log.Info().Str("task", string(a.task)).Msg("assignment revoked")
+		i.logStop(a, "assignment revoked")
 		a.attempt.moved.Store(true)
 		i.runs[a](ErrMoved)
 	}
 	for _, a := range changes.cancel {
-		i.log.Info().Str("task", string(a.task)).Msg("task cancelled")
+		i.logStop(a, "task cancelled")
 		i.runs[a](ErrMoved)
 	}
 	i.handBack(changes.unstarted)
+}
+
+// logStop logs why the worker stops a command. A Go handler gets its only entry when it returns.
+func (i *instance) logStop(a *assignment, message string) {
+	if !a.attempt.isFunction {
+		i.log.Info().Str("task", string(a.displayID())).Msg(message)
+	}
 }
 
 // parseAssignmentNames parses the names of assignment znodes. It returns the IDs of all assigned

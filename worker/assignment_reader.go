@@ -121,7 +121,7 @@ func (r reader) advance(ctx context.Context, readings []*pendingRead) (left []*p
 		case ctx.Err() != nil:
 			return nil
 		case err != nil:
-			r.log.Warn().Str("task", string(g.assignment.task)).Err(err).Msg("cannot read assignment; retrying")
+			r.log.Warn().Str("task", string(placement.DisplayID(g.assignment.task, nil))).Err(err).Msg("cannot read assignment; retrying")
 			time.AfterFunc(g.pause.Next(), func() { r.todo.Add(g) })
 		case g.then != nil:
 			left = append(left, g)

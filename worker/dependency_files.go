@@ -143,6 +143,9 @@ func (h *inheritance) add(ctx context.Context, a task.After) error {
 	var all []task.Artifacts
 	lists := make(map[string]bool)
 	collect := func(name string, r task.Attempt) error {
+		if len(spec.Outputs) > 0 && r.Outcome != task.OutcomeDone { // It has kept its files only for debugging.
+			return nil
+		}
 		if r.Artifacts.Passed != "" {
 			lists[blobstore.ArtifactKey(r.Artifacts, r.Artifacts.Passed)] = true
 		} else if warning.Has(r, warning.InheritedListLost) {

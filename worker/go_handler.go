@@ -212,7 +212,33 @@ func (w *Worker) runHandler(ctx context.Context, a *attempt, deadline time.Time)
 		cause = stopCause(ctx, t)
 	}
 	a.recordJournal(cause, &r)
+	a.handlerEnd = handlerEnd{stack: stack, cause: cause}
 	return r, nil
+}
+
+// A handlerEnd holds the details of a handler's end that the log needs, and that the attempt's record lacks.
+type handlerEnd struct {
+	stack []byte // of a panic, masked
+	cause error  // why the worker has stopped the handler, or nil
+}
+
+// logFunctionEnd writes the entry of a handler's attempt, unless the attempt has succeeded or has postponed its task.
+// An empty status means that the task runs again.
+func (w *Worker) logFunctionEnd(a *attempt, r *task.Attempt, status task.Status) {
+	outcome, retry := r.Outcome, status == ""
+	switch {
+	case a.moved.Load(): // The attempt is not recorded.
+		outcome, retry = task.OutcomeInterrupted, !a.spec.AtMostOnce
+	case outcome == task.OutcomeDone, outcome == task.OutcomeFailed && r.Exit == task.ExitAgain && retry:
+		return
+	case status == task.StatusCancelled:
+		outcome = task.OutcomeCancelled
+	}
+	attempts.FunctionEnd{
+		Task: a.displayID(), Handler: a.spec.Handler, Attempt: a.ordinal(),
+		Outcome: outcome, Error: r.Error, Stack: a.handlerEnd.stack, Cause: a.handlerEnd.cause,
+		Retry: retry, Delay: time.Duration(r.Again), Expires: a.expires,
+	}.Log(new(w.cfg.Log.With().Str("worker", a.instance).Logger()))
 }
 
 // recordError sets the outcome of an attempt whose handler failed.

@@ -8,6 +8,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/mwqueue/mw/direct"
 	"github.com/mwqueue/mw/task"
@@ -98,7 +99,7 @@ func TestMetricsCountAttempts(t *testing.T) {
 		p.assign(inst, id, `{"attempt":1,"waited":20}`)
 		p.attempt(id, 1)
 	}
-	_, text := get(t, "http://"+r.Addr().String()+"/metrics", "")
+	var text string
 	for _, line := range []string{
 		`mw_worker_slots{state="free"} 3`,
 		"# TYPE go_goroutines gauge",
@@ -110,8 +111,12 @@ func TestMetricsCountAttempts(t *testing.T) {
 		`mw_task_wait_seconds_bucket{queue="night",name="report",le="10"} 0`,
 		`mw_task_wait_seconds_bucket{queue="night",name="report",le="60"} 2`,
 	} {
-		if !strings.Contains(text, "\n"+line+"\n") {
-			t.Errorf("missing: %s, got:\n%s", line, text)
+		// The worker counts an attempt when the server's reply arrives.
+		for deadline := time.Now().Add(time.Minute); !strings.Contains(text, "\n"+line+"\n"); {
+			if time.Now().After(deadline) {
+				t.Fatalf("missing: %s, got:\n%s", line, text)
+			}
+			_, text = get(t, "http://"+r.Addr().String()+"/metrics", "")
 		}
 	}
 }
@@ -208,7 +213,7 @@ func TestProgressOfRunningTaskIsServed(t *testing.T) {
 	if code, body := get(t, url, ""); code != 200 || !strings.HasPrefix(body, `[{"task":"task-0000000000","attempt":1,"started":"`) || !strings.Contains(body, want) {
 		t.Errorf("%d %s, want %s", code, body, want)
 	}
-	metrics, inAll := fmt.Sprintf("http://%s/metrics", r.Addr()), `mw_task_progress_ratio{queue="default",name=""} 0.4`
+	metrics, inAll := fmt.Sprintf("http://%s/metrics", r.Addr()), `mw_task_progress_ratio{queue="default",name="pages"} 0.4`
 	if _, body := get(t, metrics, ""); !strings.Contains(body, inAll) {
 		t.Errorf("missing: %s, got:\n%s", inAll, body)
 	}

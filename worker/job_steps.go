@@ -71,7 +71,7 @@ func (w *Worker) applySubmitterLimits(a *attempt, req *guard.Request) {
 	req.Env = slices.DeleteFunc(req.Env, func(entry string) bool { return strings.HasPrefix(entry, proc.UlimitVariable+"=") })
 	path, argv := limits.Wrap(req.Path, req.Argv)
 	if err := a.runAs().Do(func() error { return checkExecutable(a.runAs(), path) }); err != nil {
-		w.cfg.Log.Warn().Str("task", string(a.task)).Err(err).Msg("job keeps the worker's ulimits, because its account cannot execute mw")
+		w.cfg.Log.Warn().Str("task", string(a.displayID())).Err(err).Msg("job keeps the worker's ulimits, because its account cannot execute mw")
 		return
 	}
 	req.Path, req.Argv = path, argv

@@ -8,7 +8,9 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/dependency"
+	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/store/attempts"
+	"github.com/mwqueue/mw/internal/store/taskmetrics"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -51,7 +53,7 @@ func newReport(e *attemptEnd) *report {
 	case e.notStarted != nil || e.fault != nil: // hand the task back
 	default:
 		r.Attempt = e.attempt.number
-		r.Record, r.Status = e.attempt.conclude(e.record)
+		r.Record, r.Status = e.record, e.status
 	}
 	if e.assignment.cancelled {
 		r.Cancel()
@@ -59,14 +61,15 @@ func newReport(e *attemptEnd) *report {
 	return r
 }
 
-// queueReport queues a report for writing, and updates the metrics unless the report is a
+// queueReport queues a report for writing, and logs its failure unless the report is a
 // hand-back.
 func (w *Worker) queueReport(r *report) {
 	w.unreported = append(w.unreported, r)
 	if !r.IsHandBack() {
 		r.queuedAt = time.Now()
-		w.stats.observeEnd(r.Spec, &r.Record, r.Status)
-		w.failures.Observe(r.Task, r.Attempt, r.Spec, &r.Record, r.Status)
+		if !w.isFunction(r.Spec) {
+			w.failures.Observe(r.Task, r.Attempt, r.Spec, &r.Record, r.Status)
+		}
 	}
 }
 
@@ -164,13 +167,16 @@ func (i *instance) writeBatch(live context.Context, batch []*report) (result bat
 	attempts.Writer{Session: i.s, Log: i.log}.Write(live, reports)
 	for _, r := range batch {
 		if r.Err == nil {
+			if r.IsRecorded() {
+				i.w.stats.tasks.CountAttempt(taskmetrics.KeyOf(r.Spec), &r.Record, r.Status)
+			}
 			i.rememberStep(r)
 			result.done = append(result.done, r)
 			continue
 		}
 		isFirstFailure := len(result.rest) == 0 && r.pause == 0
 		if _, rejected := errors.AsType[*coordinator.MultiError](r.Err); rejected {
-			i.log.Error().Str("task", string(r.Task)).Err(r.Err).Msg("report was rejected; retrying")
+			i.log.Error().Str("task", string(placement.DisplayID(r.Task, nil))).Err(r.Err).Msg("report was rejected; retrying")
 		} else if isFirstFailure && live.Err() == nil && !errors.Is(r.Err, coordinator.ErrUnknownOutcome) {
 			i.log.Warn().Err(r.Err).Msg("cannot write reports; retrying")
 		}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/store/taskmetrics"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 	"github.com/mwqueue/mw/worker/output"
@@ -64,7 +65,7 @@ func (i *instance) startUnit(ctx context.Context, cancel context.CancelCauseFunc
 	} else {
 		u.unit.turn = w.turns.Add(u.unit.assigned)
 	}
-	i.log.Debug().Str("task", string(a.task)).Msg("unit started")
+	i.log.Debug().Str("task", string(a.displayID())).Msg("unit started")
 	go func() {
 		e := &attemptEnd{assignment: a, attempt: u, fault: run()}
 		cancel(nil)
@@ -187,8 +188,10 @@ func (w *Worker) runPreparedElement(next turns.Element, a *attempt) (turns.End, 
 		status = task.StatusDead
 	}
 	if a.late == nil { // A late result was counted when its command exited.
-		w.stats.observeElementEnd(&a.spec, &r, status)
-		if r.Outcome != task.OutcomeDone { // saves formatting the ID of every element
+		w.stats.tasks.CountElementAttempt(taskmetrics.KeyOf(&a.spec), &r, status)
+		if w.isFunction(&a.spec) {
+			w.logFunctionEnd(a, &r, status)
+		} else if r.Outcome != task.OutcomeDone { // saves formatting the ID of every element
 			w.failures.Observe(a.displayID(), a.ordinal(), &a.spec, &r, status)
 		}
 	}
@@ -201,7 +204,7 @@ func (w *Worker) runPreparedElement(next turns.Element, a *attempt) (turns.End, 
 	if status != task.StatusDone || a.spec.Inputs != nil || r.StdoutBytes+r.StderrBytes+int64(r.Files) > 0 || len(r.Result)+r.ResultBytes+len(r.Error)+len(r.Warning) > 0 {
 		end.Record = &r
 	}
-	if a.spec.Exclusive || a.assigned.Timeout > 0 { // The allocation does not follow from the spec.
+	if a.spec.Exclusive || a.assigned.Timeout > 0 || r.Uncharged > 0 { // The allocation or the attempt's number is not implied.
 		end.Record = &r
 	}
 	return end, nil

@@ -102,6 +102,9 @@ type attempt struct {
 	// attempt must not run.
 	cancelled bool
 
+	isFunction bool       // lets the event loop test for a Go handler while a command's goroutine changes the spec
+	handlerEnd handlerEnd // set when a Go handler has returned
+
 	unstartable bool // the command could not start here, but might on another worker; set by Worker.run
 
 	// These fields are set if the spec has nodes; see job_steps.go and multi_node.go.
@@ -125,6 +128,7 @@ func (a *attempt) conclude(r task.Attempt) (task.Attempt, task.Status) {
 	if a.fault != nil {
 		spec = &task.Spec{}
 	}
+	r.Uncharged = a.ordinal() - a.number
 	if r.Deaths = a.assigned.Lost; r.Outcome == task.OutcomeLost {
 		r.Deaths++
 	} else if r.Awaits != "" {
@@ -164,6 +168,7 @@ type attemptEnd struct {
 	assignment *assignment
 	attempt    *attempt
 	record     task.Attempt
+	status     task.Status // see attempt.conclude
 
 	// If the attempt has no record, one of the following two errors is set.
 	notStarted error // errNeverRan, or an error from markStarted
@@ -178,6 +183,7 @@ func (i *instance) start(live context.Context, a *assignment) {
 	i.runs[a] = attempt.outlastCancellation(cancel)
 	attempt.moved, attempt.session, attempt.tasks = new(atomic.Bool), i.s, i.s
 	attempt.assignment, attempt.sessions, attempt.recentSteps = a, &w.current, &i.recentSteps
+	attempt.isFunction = w.isFunction(&attempt.spec)
 	if attempt.unit != nil {
 		i.startUnit(ctx, cancel, a)
 		return
@@ -209,10 +215,27 @@ func (i *instance) start(live context.Context, a *assignment) {
 			if errors.Is(e.fault, errNeverRan) {
 				e.notStarted, e.fault = e.fault, nil
 			}
+			if e.notStarted == nil && e.fault == nil {
+				w.concludeAttempt(ctx, e)
+			}
 		}
 		cancel(nil)
 		w.ended.Add(e)
 	})
+}
+
+// concludeAttempt completes the record and the status, and writes a Go handler's entry. It runs on the attempt's
+// goroutine, because the application's log handler may block.
+func (w *Worker) concludeAttempt(ctx context.Context, e *attemptEnd) {
+	e.record, e.status = e.attempt.conclude(e.record)
+	if !e.attempt.isFunction {
+		return
+	}
+	status := e.status
+	if errors.Is(context.Cause(ctx), ErrMoved) { // A cancelled task has no retry.
+		status = cmp.Or(status, task.StatusCancelled)
+	}
+	w.logFunctionEnd(e.attempt, &e.record, status)
 }
 
 // run executes an attempt and returns its record. It blocks until everything that the attempt
@@ -281,6 +304,7 @@ func (w *Worker) execute(ctx context.Context, a *attempt) (task.Attempt, error) 
 		r, err = startFailure(&startError{exitNotExecutable, a.fault})
 	case w.isFunction(&a.spec):
 		r, err = w.withResults(ctx, b, func() (task.Attempt, error) { return w.runHandler(ctx, b, deadline) })
+		a.handlerEnd = b.handlerEnd
 	case a.spec.Handler != "":
 		r, err = w.withResults(ctx, b, func() (task.Attempt, error) { return w.runProgram(live, ctx, b, deadline) })
 	case a.spec.Nodes > 1:
@@ -313,6 +337,11 @@ func (w *Worker) execute(ctx context.Context, a *attempt) (task.Attempt, error) 
 // beginProgress sets a.progress and, except for a share, a.parent. The caller must end them.
 func (w *Worker) beginProgress(a *attempt) {
 	a.progress = w.progress.Begin(a.id(), a.number)
+	if uncharged := a.ordinal() - a.number; uncharged > 0 {
+		first := a.progress.Last()
+		first.Uncharged = uncharged
+		a.progress.Restore(first)
+	}
 	if a.mask != nil {
 		a.progress.Filter = a.mask.Excerpt
 	}
@@ -370,7 +399,7 @@ func (i *instance) handleAttemptEnd(e *attemptEnd) {
 
 // logEnd logs a finished attempt and updates the worker's start backoff.
 func (i *instance) logEnd(e *attemptEnd) {
-	id := string(e.assignment.task)
+	id := string(e.assignment.displayID())
 	switch {
 	case e.attempt.exceedsLimit():
 		i.log.Warn().Str("task", id).Msg("attempt limit reached; marking the task dead")

@@ -140,12 +140,13 @@ func (l *launch) leftFiles() bool {
 }
 
 // selectFiles removes the files that the attempt does not keep from its scratch directory, and returns the inherited
-// files that it passes on. After a success in version 2, only the outputs remain.
+// files that it passes on. After a success in version 2 or with outputs, only the outputs remain.
 func (l *launch) selectFiles(a *attempt, r *task.Attempt) (passed []passedFile) {
 	if l.inputs != nil {
 		warning.Add(r, l.inputs.warnings...)
 	}
-	if a.spec.Version >= 2 && r.Outcome == task.OutcomeDone && l.scratch != nil {
+	keepsOnlyOutputs := a.spec.Version >= 2 || len(a.spec.Outputs) > 0
+	if keepsOnlyOutputs && r.Outcome == task.OutcomeDone && l.scratch != nil {
 		if len(a.spec.Outputs) == 0 && l.scratch.isPristine() {
 			return nil
 		}

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/gpu"
 )
@@ -70,6 +71,15 @@ type assignment struct {
 
 	// The copies of the attempt set these totals over its nodes, for its record.
 	nodeSlots, raisedMemory atomic.Int64
+}
+
+// displayID returns the ID by which users refer to the assignment's task or elements.
+func (a *assignment) displayID() task.ID {
+	var shape *task.Array
+	if a.attempt != nil && a.attempt.unit != nil { // A unit's spec never changes, because each element has a copy.
+		shape = a.attempt.spec.Array
+	}
+	return placement.DisplayID(a.task, shape)
 }
 
 type phase uint8

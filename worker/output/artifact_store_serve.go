@@ -237,7 +237,7 @@ func (s *Store) getFiles(rw http.ResponseWriter, r *http.Request) {
 	err = writeTar(rw, root, how)
 	done(err == nil, time.Now())
 	if err != nil && r.Context().Err() == nil {
-		s.cfg.Log.Warn().Str("task", string(id)).Err(err).Msg("cannot serve files")
+		s.cfg.Log.Warn().Str("task", wholeTask(id)).Err(err).Msg("cannot serve files")
 		panic(http.ErrAbortHandler) // abort, so that the client does not mistake the response for complete
 	}
 }

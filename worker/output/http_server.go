@@ -180,7 +180,7 @@ func (s *Store) getOutput(rw http.ResponseWriter, r *http.Request) {
 		http.Error(rw, "no such output here", http.StatusNotFound)
 	default:
 		http.Error(rw, "output not readable", http.StatusInternalServerError)
-		s.cfg.Log.Warn().Str("task", string(id)).Err(err).Msg("output not readable")
+		s.cfg.Log.Warn().Str("task", wholeTask(id)).Err(err).Msg("output not readable")
 	}
 }
 
@@ -250,4 +250,10 @@ func (s *Store) runningChan(id task.ID, number int) <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.running[a.file("")]
+}
+
+// wholeTask returns a task's ID, or the ID of an element's array, because the store knows elements only by position.
+func wholeTask(id task.ID) string {
+	whole, _, _ := strings.Cut(string(id), ".")
+	return whole
 }

@@ -54,10 +54,21 @@ func (a ElementAttempt) Result() (result []byte, ok bool) {
 	return a.Record.Result, true
 }
 
+// interruption returns the record of an attempt that started, and was stopped for a reason outside the element.
+func (a ElementAttempt) interruption(worker string) (i records.Interruption, ok bool) {
+	r := a.Record
+	if r == nil || r.Declined || r.Outcome != task.OutcomeInterrupted && r.Outcome != task.OutcomeLost {
+		return i, false
+	}
+	started := cmp.Or(r.Started, r.Ended)
+	return records.Interruption{First: a.Position, Last: a.Position, Worker: worker, Started: started.UnixMilli(), Ended: r.Ended.UnixMilli()}, true
+}
+
 // A RangeResult is the state of an assignment after [CommitRanges].
 type RangeResult struct {
 	Index     int  // of the report
 	Committed bool // otherwise the report was rejected or its reply was lost, and the assignment was read again
+	ReplyLost bool // the report may have been committed
 	Stale     bool // the assignment is gone: the range was moved, or an earlier try was committed
 	Version   int32
 	Data      []byte
@@ -91,7 +102,11 @@ func CommitRanges(ctx context.Context, s RangeSession, reports []*Range) (result
 			if err := s.Sync(ctx, task.AssignPath); err != nil {
 				return nil, err
 			}
-			return reread(ctx, s, reports, 0, len(reports))
+			results, err = reread(ctx, s, reports, 0, len(reports))
+			for i := range results {
+				results[i].ReplyLost = true
+			}
+			return results, err
 		case !refused || !coordinator.IsOutdated(err):
 			return nil, err
 		case refusal.Index >= parts+len(reports):
@@ -186,6 +201,9 @@ func newPart(reports []*Range) array.Part {
 			p.Took += task.Duration(a.Took)
 			if !a.Letter.Ended() && a.Letter.Charged() < a.Number {
 				p.Uncharged = r.Uncharged.Report(p.Uncharged, a.Position)
+			}
+			if i, ok := a.interruption(r.Instance); ok {
+				p.Interruptions = append(p.Interruptions, i)
 			}
 			if a.Letter == array.Done && a.Record != nil {
 				warned.Add(a.Position, warning.Of(*a.Record))

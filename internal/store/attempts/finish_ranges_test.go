@@ -56,7 +56,7 @@ func TestCommitRanges(t *testing.T) {
 		{"record exists", rejecting("/record", coordinator.ErrNodeExists), both, []string{part, "/a", "/b"}},
 		{"assignment has changed", rejecting("/a", coordinator.ErrBadVersion), []RangeResult{{Version: 5}}, nil},
 		{"assignment is gone", rejecting("/b", coordinator.ErrNoNode), []RangeResult{{Index: 1, Stale: true}}, nil},
-		{"reply is lost", rangeTree{losesReply: true}, []RangeResult{{Version: 5}, {Index: 1, Stale: true, Version: 5}}, nil},
+		{"reply is lost", rangeTree{losesReply: true}, []RangeResult{{ReplyLost: true, Version: 5}, {Index: 1, ReplyLost: true, Stale: true, Version: 5}}, nil},
 		{"access is denied", rejecting(part, coordinator.ErrNoAuth), nil, nil},
 	} {
 		spans := []array.Span{{Letters: array.Letters{byte(array.Done)}}}

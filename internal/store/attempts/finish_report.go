@@ -48,6 +48,9 @@ type Report struct {
 	skip      int    // the sequence numbers to skip before the hook
 	repairs   int    // in the latest Write
 	encoded   []byte // caches the encoding of Record
+
+	replyLost bool // a try had an unknown outcome
+	confirmed bool // that try was committed
 }
 
 // A ReportResult is the outcome of writing a report. One field is set.
@@ -66,6 +69,9 @@ func (r *Report) Cancel() {
 
 // IsHandBack reports whether the report only returns its task to the master.
 func (r *Report) IsHandBack() bool { return r.Attempt == 0 && r.Status == "" }
+
+// IsRecorded reports whether this report has recorded an attempt or a status, also if the reply was lost.
+func (r *Report) IsRecorded() bool { return (r.Zxid != 0 || r.confirmed) && !r.IsHandBack() }
 
 // EncodedRecord returns the data of the attempt's znode. The caller must not modify it.
 func (r *Report) EncodedRecord() []byte {

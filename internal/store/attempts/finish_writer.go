@@ -1,6 +1,7 @@
 package attempts
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/journal"
+	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 )
@@ -59,6 +61,19 @@ func (w Writer) Write(ctx context.Context, reports []*Report) {
 		}
 		todo = slices.DeleteFunc(todo, func(r *Report) bool { return r.Stale || r.Err != nil })
 	}
+	for _, r := range reports {
+		r.confirmed = r.Stale && r.replyLost && w.hasOwnRecord(ctx, r)
+	}
+}
+
+// hasOwnRecord reports whether a stale report's attempt has the report's record. Otherwise, the master has taken the
+// task away and has written its own record. A report counts as committed if there is no record to compare.
+func (w Writer) hasOwnRecord(ctx context.Context, r *Report) bool {
+	if r.Attempt == 0 {
+		return true
+	}
+	data, _, err := w.Session.Get(ctx, task.AttemptPath(r.Task, r.Attempt))
+	return err != nil || bytes.Equal(data, r.EncodedRecord())
 }
 
 // commit sends the first n reports as one transaction. If one of them is rejected, it repairs that report and
@@ -87,6 +102,9 @@ func (w Writer) commit(ctx context.Context, reports []*Report) (n int, err error
 		r.Err = w.repair(ctx, r, ops[refusal.Index].Path(), refusal)
 		return 0, nil
 	case errors.Is(err, coordinator.ErrUnknownOutcome):
+		for _, r := range reports {
+			r.replyLost = true
+		}
 		w.resolveUnknown(ctx, reports)
 	}
 	return len(reports), err
@@ -143,7 +161,7 @@ func (w Writer) readMissingSpecs(ctx context.Context, reports []*Report) error {
 
 // repair adjusts a report whose operation on a path was rejected, or marks it as stale.
 func (w Writer) repair(ctx context.Context, r *Report, path string, cause error) error {
-	log := w.Log.With().Str("task", string(r.Task)).Int("attempt", r.Attempt).Err(cause).Logger()
+	log := w.Log.With().Str("task", string(placement.DisplayID(r.Task, nil))).Int("attempt", r.Attempt).Err(cause).Logger()
 	log.Debug().Msg("report was rejected")
 	missing, exists := errors.Is(cause, coordinator.ErrNoNode), errors.Is(cause, coordinator.ErrNodeExists)
 	isHook := strings.HasPrefix(path, task.TasksPath) && !strings.HasPrefix(path, task.Path(r.Task)+"/")

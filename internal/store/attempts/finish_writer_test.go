@@ -370,6 +370,44 @@ func TestReportIsTriedAgainUntilWritten(t *testing.T) {
 	}
 }
 
+// A recordTree returns the same data for every znode.
+type recordTree struct {
+	*fakeTree
+	record []byte
+}
+
+func (f recordTree) Get(context.Context, string) ([]byte, coordinator.Stat, error) {
+	return f.record, coordinator.Stat{}, nil
+}
+
+func TestOnlyTheCommittedReportIsRecorded(t *testing.T) {
+	own, lost := doneReport(1).EncodedRecord(), task.Attempt{Outcome: task.OutcomeLost}.Encode()
+	tests := []struct {
+		name    string
+		faults  []fault
+		isMoved bool
+		stored  []byte
+		want    bool
+	}{
+		{name: "committed", want: true},
+		{name: "not sent", faults: []fault{{coordinator.ErrNoServer, false}}},
+		{name: "reply is lost", faults: []fault{{coordinator.ErrUnknownOutcome, true}}, stored: own, want: true},
+		{name: "repeated", isMoved: true, stored: own},
+		{name: "request is lost, and the task is moved", faults: []fault{{coordinator.ErrUnknownOutcome, false}}, isMoved: true, stored: lost},
+	}
+	for _, tt := range tests {
+		f, r := newFakeTree(1), doneReport(1)
+		f.faults = tt.faults
+		if tt.isMoved {
+			delete(f.nodes, r.assignmentPath())
+		}
+		Writer{recordTree{f, tt.stored}, zerolog.Nop()}.Write(t.Context(), []*Report{r})
+		if got := r.IsRecorded(); got != tt.want {
+			t.Errorf("%s: IsRecorded = %v, want %v", tt.name, got, tt.want)
+		}
+	}
+}
+
 func TestSessionEndLeavesReportsForTheNext(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(coordinator.ErrSessionLost)
