@@ -15,13 +15,16 @@ func (q *Queue) collectHistory(ctx context.Context, s *coordinator.Session, _ *s
 	if errors.Is(err, coordinator.ErrNoNode) || errors.Is(err, coordinator.ErrNoAuth) {
 		return nil
 	}
-	q.earlyKey = records.ParseEarlyKey(data)
+	q.earlyKey, q.droppedFailures = records.ParseEarlyKey(data), records.ParseDroppedFailures(data)
 	return err
 }
 
-func findEarlyKeyRelease(f *Facts) (found []Finding, known bool) {
+func findEarlyDeletions(f *Facts) (found []Finding, known bool) {
 	if text := f.Queue.earlyKey.Problem(f.Now); text != "" {
 		found = append(found, Finding{Text: text, Do: records.EarlyKeyRemedy})
+	}
+	if text := f.Queue.droppedFailures.Problem(f.Now); text != "" {
+		found = append(found, Finding{Text: text, Do: records.DroppedFailuresRemedy})
 	}
 	return found, true
 }

@@ -87,20 +87,21 @@ type Queue struct {
 	masters   []masterProcess     // from the active master
 	orderKeys records.OrderReport // from the active master
 
-	hosts          []inventory.HostStatus
-	accountMode    inventory.AccountMode
-	store          blobstore.StoreHealth
-	pools          []autoscale.Status
-	shortages      []durable.Shortage
-	unread         []durable.Unread
-	clockStep      records.ClockStep
-	earlyKey       records.EarlyKeyRelease
-	undelivered    []webhooks.Status
-	waiting        []submit.Task // a sample
-	upstreamWaits  []upstreamWait
-	missingSecrets []secretUse
-	tokens         []auth.Token
-	tokensHidden   bool // this machine's role cannot list tokens
+	hosts           []inventory.HostStatus
+	accountMode     inventory.AccountMode
+	store           blobstore.StoreHealth
+	pools           []autoscale.Status
+	shortages       []durable.Shortage
+	unread          []durable.Unread
+	clockStep       records.ClockStep
+	earlyKey        records.EarlyKeyRelease
+	droppedFailures records.DroppedFailures
+	undelivered     []webhooks.Status
+	waiting         []submit.Task // a sample
+	upstreamWaits   []upstreamWait
+	missingSecrets  []secretUse
+	tokens          []auth.Token
+	tokensHidden    bool // this machine's role cannot list tokens
 }
 
 // A Worker holds the facts about one registered worker.

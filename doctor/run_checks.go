@@ -64,7 +64,7 @@ var checks = []check{
 	{Check{"webhooks", "webhooks are delivered"}, ifQueueKnown(findUndeliveredWebhooks)},
 	{Check{"journals", "durable functions are within their limits"}, ifQueueKnown(findJournalProblems)},
 	{Check{"messages", "no task has recently ended with unread messages"}, ifQueueKnown(findUnreadMessages)},
-	{Check{"history", "no idempotency key has recently been released early"}, ifQueueKnown(findEarlyKeyRelease)},
+	{Check{"history", "no failed task or idempotency key has recently been deleted early"}, ifQueueKnown(findEarlyDeletions)},
 	{Check{"secrets", "the secrets of schedules and waiting tasks exist"}, ifQueueKnown(findMissingSecrets)},
 	{Check{"disk", "the disks have free space"}, findFullDisks},
 	{Check{"space", "artifacts have enough space"}, findStoreProblems(blobstore.ProblemSpace)},

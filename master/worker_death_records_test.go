@@ -42,7 +42,7 @@ func (q *cluster) expectDepartures(log logLines, want ...string) {
 		q.must(json.Unmarshal([]byte(<-log), &line))
 		if line.Message == "worker left" || line.Message == "worker died" {
 			line.Worker = task.InstanceName(line.Worker)
-			got = append(got, fmt.Sprintf("%s %s %v", line.Level, line.Message, line.Death))
+			got = append(got, fmt.Sprintf("%s %s {%s %s %d %s}", line.Level, line.Message, line.Worker, line.Cause, line.Tasks, line.FirstTasks))
 		}
 	}
 	if slices.Sort(got); !slices.Equal(got, want) {
@@ -93,10 +93,13 @@ func TestDeathNamesArrayRanges(t *testing.T) {
 		log := make(logLines, 100)
 		q.master(inMemory, log.configure)
 		w := q.registered("w", string(task.Registration{Name: "w", Slots: 1, Knows: task.Words()}.Encode()))
-		q.submit(1, `{"shell":"true","array":{"count":100},"requires":["array"]}`)
+		q.submit(1, `{"shell":"true","array":{"count":100,"first":7},"requires":["array"]}`)
 		unit := w.has(1)[0]
 		w.die()
-		q.expectDepartures(log, "warn worker died {w session expired 1 "+unit+"}")
+		q.expectDepartures(log, "warn worker died {w session expired 1 0.7}")
+		if left := q.leftEvents(q.t.Context(), submit.Cursor{}, false); len(left) != 1 || left[0].FirstTasks != unit || left[0].FirstNames != "0.7" {
+			q.t.Errorf("got the events %+v, want the range %s and the element 0.7", left, unit)
+		}
 	})
 }
 

@@ -19,6 +19,9 @@ const (
 	EventJoined    = "joined"    // a worker registered
 	EventLeft      = "left"      // a worker stopped or died; see [Event].Cause
 	EventHealth    = "health"    // a worker's health changed; see [Event].Health
+
+	EventInterrupted = "interrupted" // array elements lost their worker, or were stopped by it; see [Event].Elements
+	EventRepeated    = "repeated"    // a worker has run interrupted elements again
 )
 
 // An Event is a state change of a task or a worker. Its fields have the same names and meanings as
@@ -49,7 +52,15 @@ type Event struct {
 	// The following fields are set if a worker left because it died.
 	Cause      string `json:"cause,omitempty"`       // why a worker is considered dead: "connection refused" or "session expired"
 	Tasks      int    `json:"tasks,omitempty"`       // number of tasks and array ranges taken from the worker
-	FirstTasks string `json:"first_tasks,omitempty"` // the first five tasks taken from a dead worker, separated by commas
+	FirstTasks string `json:"first_tasks,omitempty"` // the first five tasks taken from a dead worker, separated by commas; array ranges have positions
+	FirstNames string `json:"first_names,omitempty"` // the same list with element numbers; absent if it has no array range
+
+	// Elements names the array elements that were interrupted or repeated, such as "42.7" or "42.10-20". The outcome of
+	// an interruption is "lost" if the worker died.
+	Elements string `json:"elements,omitempty"`
+
+	// MayHaveStarted is true if the elements were assigned to a dead worker that did not record their start.
+	MayHaveStarted bool `json:"may_have_started,omitempty"`
 }
 
 // A Cursor is a position in the event stream. Events are ordered by transaction, and within a
@@ -62,7 +73,7 @@ type Cursor struct {
 }
 
 // eventKinds defines the order of events for one task or worker within one transaction.
-var eventKinds = []string{EventSubmitted, EventJoined, EventAttempt, EventAssigned, EventEnded, EventLeft, EventHealth}
+var eventKinds = []string{EventSubmitted, EventJoined, EventAttempt, EventAssigned, EventEnded, EventLeft, EventHealth, EventRepeated, EventInterrupted}
 
 // CursorAt returns the position just before the first event at or after t.
 func CursorAt(t time.Time) Cursor { return Cursor{at: t.UnixMilli()} }

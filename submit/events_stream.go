@@ -1,6 +1,7 @@
 package submit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,6 +42,8 @@ const (
 //   - the submission of a task that has moved to the history
 //   - changes that were undone within half a second or while no caller was following: a worker that
 //     joined and stopped cleanly, an assignment, or an attempt that was followed by a retry
+//   - the interruptions of an array that precede its last 200, or that a master had not saved before it failed
+//   - an interruption or a repeat that occurred just before the given cursor, or in the same transaction
 //   - a manually written status of an unassigned task
 //
 // Events asks the master which tasks have finished. It reads only those tasks and newly submitted
@@ -113,16 +116,25 @@ type eventLog struct {
 	deaths      []string          // sorted names of the death records that have been read
 	ended       map[task.ID]int64 // recently finished tasks, with their end times in Unix milliseconds
 	pending     map[eventKey]Event
+
+	interruptions map[task.ID]map[eventKey]bool // the events that addOnce has found, until their array leaves the field ended
 }
 
 type eventKey struct {
 	kind    string
-	subject string // task ID, worker instance, or both
+	subject string // task ID, worker instance and elements
 	zxid    int64
 }
 
+func keyOf(e Event, zxid int64) eventKey {
+	return eventKey{e.Event, string(e.Task) + e.Worker + e.Elements, zxid}
+}
+
 func newEventLog(master *client.Master, since Cursor) *eventLog {
-	return &eventLog{master: master, since: since, last: since, workers: make(map[string]bool), ended: make(map[task.ID]int64), pending: make(map[eventKey]Event)}
+	return &eventLog{
+		master: master, since: since, last: since, workers: make(map[string]bool), ended: make(map[task.ID]int64),
+		pending: make(map[eventKey]Event), interruptions: make(map[task.ID]map[eventKey]bool),
+	}
 }
 
 // poll returns the next events in order. If the error wraps errEndsUnavailable, the caller should
@@ -190,7 +202,7 @@ func (l *eventLog) take() (events []Event) {
 			delete(l.pending, key)
 		}
 	}
-	slices.SortFunc(events, func(a, b Event) int { return a.Cursor.compare(b.Cursor) })
+	slices.SortFunc(events, func(a, b Event) int { return cmp.Or(a.Cursor.compare(b.Cursor), cmp.Compare(a.Elements, b.Elements)) })
 	for i := range events {
 		if events[i].Cursor.compare(l.last) < 0 {
 			events[i].Cursor = l.last
@@ -200,6 +212,7 @@ func (l *eventLog) take() (events []Event) {
 	for id, at := range l.ended {
 		if at < l.last.at-2*endsOverlap.Milliseconds() {
 			delete(l.ended, id)
+			delete(l.interruptions, id)
 		}
 	}
 	return events
@@ -250,8 +263,8 @@ type eventPoll struct {
 }
 
 // add queues an event for delivery, unless the event precedes the caller's starting cursor. It also
-// drops a late event, whose zxid is in the range that was already delivered. [EventEnded] is queued
-// even if it is late.
+// drops a late event, whose zxid is in the range that was already delivered. [EventEnded] and the events of
+// elements are queued even if they are late, because the master reports them with a delay.
 func (v *eventPoll) add(e Event, zxid int64, at time.Time) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -261,8 +274,8 @@ func (v *eventPoll) add(e Event, zxid int64, at time.Time) {
 	}
 	e.Time, e.Cursor = at.UTC(), Cursor{zxid, at.UnixMilli(), n, int64(slices.Index(eventKinds, e.Event))}
 	v.at = max(v.at, zxid)
-	if e.Cursor.compare(v.l.since) > 0 && (zxid > v.l.delivered || e.Event == EventEnded) {
-		v.l.pending[eventKey{e.Event, string(e.Task) + e.Worker, zxid}] = e
+	if e.Cursor.compare(v.l.since) > 0 && (zxid > v.l.delivered || e.Event == EventEnded || e.Elements != "") {
+		v.l.pending[keyOf(e, zxid)] = e
 	}
 }
 
@@ -295,7 +308,7 @@ func (v *eventPoll) findSubmitted(ctx context.Context, next task.Seq) (upTo int6
 		upTo = last
 	}
 	if some < n && last == 0 {
-		if after, err = scan.SkipUnused(ctx, after); err != nil {
+		if after, err = scan.FirstLive(ctx, after); err != nil {
 			return 0, err
 		}
 	}
@@ -364,7 +377,7 @@ func (v *eventPoll) findDeaths(ctx context.Context) error {
 		}
 		if r := records.ParseDeath(got.Bytes); r.Worker != "" {
 			delete(v.l.workers, r.Worker)
-			e := Event{Event: EventLeft, Worker: r.Worker, Cause: r.Cause, Tasks: r.Tasks, FirstTasks: r.FirstTasks}
+			e := Event{Event: EventLeft, Worker: r.Worker, Cause: r.Cause, Tasks: r.Tasks, FirstTasks: r.FirstTasks, FirstNames: r.FirstNames}
 			e.Cursor.task = task.Seq(numbers[i])
 			v.add(e, got.Stat.Czxid, got.Stat.Ctime)
 		}
@@ -389,7 +402,7 @@ func (v *eventPoll) findAssigned(ctx context.Context, assignments taskstore.Assi
 }
 
 // findEnded reads the tasks that may have finished: the tasks that the master reports, and the
-// tasks whose assignment has disappeared since the previous poll.
+// tasks whose assignment has disappeared since the previous poll. It also reads the arrays with interrupted elements.
 func (v *eventPoll) findEnded(ctx context.Context, ends task.Ends, assignments taskstore.Assignments) error {
 	ids := make(map[task.ID]bool)
 	for _, n := range slices.Concat(ends.Ended, ends.Open) {
@@ -402,7 +415,15 @@ func (v *eventPoll) findEnded(ctx context.Context, ends task.Ends, assignments t
 		_, isReported := v.l.ended[id]
 		return isReported || assignments[id].Instance != ""
 	})
-	for some := range slices.Chunk(slices.SortedFunc(maps.Keys(ids), task.CompareIDs), 4*client.ReadsInFlight) {
+	for _, n := range ends.Interrupted {
+		ids[n.TaskID()] = true
+	}
+	return v.readEnds(ctx, slices.SortedFunc(maps.Keys(ids), task.CompareIDs))
+}
+
+// readEnds reads tasks, and passes them to addEnds.
+func (v *eventPoll) readEnds(ctx context.Context, ids []task.ID) error {
+	for some := range slices.Chunk(ids, 4*client.ReadsInFlight) {
 		tasks, err := taskstore.LoadEach(ctx, v.s, some, taskstore.Parts{Attempts: maxAttemptEvents})
 		if err != nil {
 			return err
@@ -417,6 +438,7 @@ func (v *eventPoll) findEnded(ctx context.Context, ends task.Ends, assignments t
 // addEnds queues an event for each finished attempt of a task. It also queues an [EventEnded] if the task has
 // a final status that has not been reported.
 func (v *eventPoll) addEnds(t taskstore.Snapshot) {
+	v.addInterruptions(t)
 	for _, a := range t.Attempts {
 		if a.Number < t.LastNumber || !t.IsFinished() {
 			v.add(eventOf(EventAttempt, t, a), a.Zxid, a.Recorded)
@@ -446,33 +468,54 @@ func eventOf(kind string, t taskstore.Snapshot, a taskstore.Attempt) Event {
 // findInHistory reports tasks that finished after the last event and have already moved to the
 // history.
 func (v *eventPoll) findInHistory(ctx context.Context) error {
-	names, err := client.Children(ctx, v.s, task.HistoryPath)
+	since := time.UnixMilli(v.l.last.at).Add(-endsOverlap)
+	blocks, err := blocksWrittenSince(ctx, v.s, since)
 	if err != nil {
 		return err
 	}
-	since := time.UnixMilli(v.l.last.at).Add(-endsOverlap)
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(taskstore.BlocksInFlight)
-	for _, name := range names {
-		n, ok := task.ParseHistoryBlock(name)
-		if !ok {
-			continue
-		}
+	for _, n := range blocks {
 		g.Go(func() error {
-			stat, exists, err := v.s.Exists(ctx, task.HistoryBlockPath(n))
-			if err != nil || !exists || stat.Mtime.Before(since) {
-				return err
-			}
 			block, err := taskstore.History(ctx, v.s, n)
+			var interrupted []task.ID // arrays whose records lack a part of their events
 			for _, f := range block.Tasks() {
-				if f.Ended.After(since) {
+				switch {
+				case !f.Ended.After(since):
+				case taskstore.HasInterruptions(f):
+					interrupted = append(interrupted, f.ID)
+				default:
 					v.addEnds(taskstore.FromHistory(f))
 				}
 			}
-			return err
+			return cmp.Or(err, v.readEnds(ctx, interrupted))
 		})
 	}
 	return g.Wait()
+}
+
+// blocksWrittenSince returns the history blocks that have changed since the given time.
+func blocksWrittenSince(ctx context.Context, s *coordinator.Session, since time.Time) (written []task.Seq, err error) {
+	names, err := client.Children(ctx, s, task.HistoryPath)
+	if err != nil {
+		return nil, err
+	}
+	var blocks []task.Seq
+	var reads []coordinator.Read
+	for _, name := range names {
+		if n, ok := task.ParseHistoryBlock(name); ok {
+			blocks, reads = append(blocks, n), append(reads, coordinator.ReadExists(task.HistoryBlockPath(n)))
+		}
+	}
+	for i, got := range s.ReadEach(ctx, reads) {
+		if got.Err != nil && !errors.Is(got.Err, coordinator.ErrNoNode) {
+			return nil, got.Err
+		}
+		if got.Err == nil && !got.Stat.Mtime.Before(since) {
+			written = append(written, blocks[i])
+		}
+	}
+	return written, nil
 }
 
 // findHealthChanges reports the workers whose health record has changed since the previous poll.

@@ -117,8 +117,8 @@ func TestListingsIncludeHistory(t *testing.T) {
 	}
 }
 
-// A search by name covers the whole history, even beyond the scan limit of other queries.
-func TestNameSearchCoversWholeHistory(t *testing.T) {
+// A search by name or for failures covers the whole history, even beyond the scan limit of other queries.
+func TestSearchCoversWholeHistory(t *testing.T) {
 	t.Parallel()
 	addr := server(t)
 	s, c := connect(t, addr), open(t, addr)
@@ -129,7 +129,7 @@ func TestNameSearchCoversWholeHistory(t *testing.T) {
 		for i := range task.Seq(task.HistoryBlock) {
 			f := task.Finished{ID: (n*task.HistoryBlock + i).TaskID(), Spec: "true", Status: task.StatusDone}
 			if n+i == 0 {
-				f.Spec, f.Status = `{"name":"nightly","shell":"false"}`, task.StatusFailed
+				f.Spec, f.Status = `{"name":"nightly","queue":"reports","shell":"false"}`, task.StatusFailed
 			}
 			block.Add(f)
 		}
@@ -144,7 +144,8 @@ func TestNameSearchCoversWholeHistory(t *testing.T) {
 		more  bool
 	}{
 		{query: submit.Query{Name: "nightly"}, found: 1},
-		{query: submit.Query{States: []string{"failed"}}, more: true},
+		{query: submit.Query{States: []string{"failed"}}, found: 1},
+		{query: submit.Query{Queue: "reports"}, more: true},
 	} {
 		l, err := c.Tasks(t.Context(), test.query)
 		if err != nil || len(l.Tasks) != test.found || l.More != test.more {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -70,7 +71,7 @@ func (a *Array) CancelRanges(ctx context.Context, ranges []array.Range, within t
 			err = a.awaitCancel(ctx, r, request, &limit)
 		}
 		if err != nil {
-			err = fmt.Errorf("submit: cancel %s: %w", a.rangeName(r), err)
+			err = fmt.Errorf("submit: cancel %s: %w", placement.DisplayID(a.unitName(r), a.Spec.Array), err)
 		}
 		if err := answered(r, err); err != nil {
 			return err
@@ -79,9 +80,10 @@ func (a *Array) CancelRanges(ctx context.Context, ranges []array.Range, within t
 	return nil
 }
 
-func (a *Array) rangeName(r array.Range) string {
+// unitName returns the name of a range in znodes, which has positions.
+func (a *Array) unitName(r array.Range) task.ID {
 	n, _ := a.id.Seq()
-	return array.Unit{Task: n, Range: r}.Name()
+	return task.ID(array.Unit{Task: n, Range: r}.Name())
 }
 
 // requestCancels stores a request for each range that has unfinished elements.
@@ -104,7 +106,7 @@ func (a *Array) requestCancels(ctx context.Context, ranges []array.Range) (map[a
 	}
 	specs := make([]task.Spec, len(ranges))
 	for i, r := range ranges {
-		specs[i] = task.Spec{Control: task.ControlCancel, Task: task.ID(a.rangeName(r))}
+		specs[i] = task.Spec{Control: task.ControlCancel, Task: a.unitName(r)}
 	}
 	handles, err := a.c.submit(ctx, specs, Options{generation: a.gen.Load()})
 	requests := make(map[array.Range]*Handle)

@@ -7,13 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"math"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -21,7 +17,6 @@ import (
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/policy/warning"
-	"github.com/mwqueue/mw/submit/output"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -181,16 +176,16 @@ type elementFiles struct {
 // ElementFiles is like [Handle.ReadFiles] for the finished elements in the given ranges. If contents
 // is false, the callback must not read from its reader.
 //
-// The elements' files form one tree. If two elements have different files with the same path, the
-// error wraps [ErrFilesConflict]. If perElement is true, each element's files are instead in a directory
-// that is named after the element's number. If the files of some elements are unknown, ElementFiles
-// reads the other files and then returns [ErrFilesIncomplete].
+// The elements' files form one tree. If two elements have different files with the same path, ElementFiles omits
+// that path and everything below it, reads the other files, and then returns [ErrFilesConflict]. If perElement is
+// true, each element's files are instead in a directory that is named after the element's number. If the files of
+// some elements are unknown, ElementFiles reads the other files and then returns [ErrFilesIncomplete].
 func (a *Array) ElementFiles(ctx context.Context, progress *array.Progress, some []array.Range, perElement, contents bool, read func(File, io.Reader) error) error {
 	all, incomplete, err := a.elementsWithFiles(ctx, progress, some)
 	if err != nil {
 		return err
 	}
-	return cmp.Or(a.readFileTree(ctx, all, perElement, contents, read), incomplete)
+	return a.readFileTree(ctx, all, incomplete, perElement, contents, read)
 }
 
 // MergedFiles is like [Array.ElementFiles], but takes each element from the run that the outcome names. It is
@@ -218,65 +213,12 @@ func (a *Array) MergedFiles(ctx context.Context, o retries.Outcome, some []array
 		all, incomplete = append(all, found...), cmp.Or(incomplete, missing)
 	}
 	slices.SortFunc(all, func(x, y elementFiles) int { return x.Position - y.Position })
-	return cmp.Or(a.readFileTree(ctx, all, perElement, contents, read), incomplete)
-}
-
-// readFileTree passes the files of the elements to the read function as one tree.
-func (a *Array) readFileTree(ctx context.Context, all []elementFiles, perElement, contents bool, read func(File, io.Reader) error) (err error) {
-	query := output.OnlyList
-	if contents {
-		query = ""
-	}
-	type origin struct {
-		number int
-		blob.Entry
-	}
-	seen := make(map[string]origin)
-	for _, e := range all {
-		number, prefix, i := a.Spec.Array.Number(e.Position), "", -1
-		if perElement {
-			prefix = strconv.Itoa(number) + "/"
-			clear(seen)
-			if err := read(File{Path: strconv.Itoa(number), Mode: fs.ModeDir | 0o755, Modified: e.Ended.Truncate(time.Second)}, strings.NewReader("")); err != nil {
-				return err
-			}
-		}
-		merge := func(f File, content io.Reader) error {
-			this := origin{number, blob.Entry{Link: blob.Name(f.Link)}}
-			if i++; e.manifest != nil {
-				this.Blob = e.manifest[i].Blob
-			} else if f.Mode.IsRegular() {
-				this.Blob = blob.Ref(strconv.Itoa(number)) // unknown content differs from any other
-			}
-			other, duplicate := seen[f.Path]
-			if duplicate && other.Entry != this.Entry {
-				return fmt.Errorf("the elements %d and %d have different files named %q: %w", other.number, number, f.Path, ErrFilesConflict)
-			}
-			if duplicate {
-				return nil
-			}
-			seen[f.Path], f.Path = this, prefix+f.Path
-			if f.HardLink != "" {
-				f.HardLink = prefix + f.HardLink
-			}
-			return read(f, content)
-		}
-		if e.manifest != nil {
-			err = a.c.readStoredFiles(ctx, e.Artifacts, e.manifest, merge)
-		} else {
-			id := e.run + task.ID("."+strconv.Itoa(e.Position))
-			err = a.c.Handle(id).filesFromWorker(ctx, Result{Attempts: e.Number, Ended: e.Ended, Last: e.Attempt}, query, merge)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+	return a.readFileTree(ctx, all, incomplete, perElement, contents, read)
 }
 
 var (
 	// ErrFilesConflict reports that the files of several array elements do not fit into one tree.
-	ErrFilesConflict = errors.New("each element needs its own directory")
+	ErrFilesConflict = errors.New("conflicting files are omitted")
 
 	// ErrFilesIncomplete reports that some files of a task or an array are not available.
 	ErrFilesIncomplete = errors.New("submit: some files are missing")

@@ -13,6 +13,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/retries"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -219,6 +220,13 @@ func (a *Array) Counts(ctx context.Context) (c array.Counts, err error) {
 		err = fmt.Errorf("submit: counts of %s: %w", a.id, err)
 	}
 	return c, err
+}
+
+// ReadInterruptions returns the interruptions of an array's elements.
+func ReadInterruptions(ctx context.Context, a *Array) (records.Interruptions, error) {
+	return fetch(ctx, a.withSession, "interruptions of "+string(a.id), func(s *coordinator.Session) (records.Interruptions, error) {
+		return taskstore.Interruptions(ctx, s, a.id)
+	})
 }
 
 // Running returns the number of running elements. It reads znodes of every worker, so call it at

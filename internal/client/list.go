@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -38,7 +39,8 @@ type Query struct {
 
 	// States, Name, Queue and Owner are optional filters. A filtered query searches the newest 5,000
 	// tasks and up to 5,000 older assigned tasks. A query by Name also searches the whole history. If
-	// the master's name index is available, a query by Name covers all of /tasks too.
+	// the master's name index is available, a query by Name covers all of /tasks too. A query whose States
+	// are all failures searches the whole history, and the newest 50,000 tasks in /tasks.
 	States []string
 	Name   string
 	Queue  string // "default" matches tasks that specify no queue
@@ -70,6 +72,12 @@ func (q Query) matchesFinished() bool {
 	return len(q.States) == 0 || slices.ContainsFunc(q.States, func(state string) bool {
 		return !slices.Contains([]string{StateWaiting, StateHeld, StateAssigned, StateRunning, StateCancelling, StateUnreadable}, state)
 	})
+}
+
+// wantsFailures reports whether q matches only failed tasks, which the history keeps behind any number of successes.
+func (q Query) wantsFailures() bool {
+	failures := []task.Status{task.StatusFailed, task.StatusTimedOut, task.StatusDead, task.StatusLost, task.StatusExpired}
+	return len(q.States) > 0 && !slices.ContainsFunc(q.States, func(state string) bool { return !slices.Contains(failures, task.Status(state)) })
 }
 
 // onEarlierPage reports whether q.Before excludes the task.
@@ -112,7 +120,11 @@ func (c *Client) Tasks(ctx context.Context, q Query) (Listing, error) {
 // iteratorFor returns an iterator over the newest tasks or, in a search by name, over the tasks
 // that may have that name. It also returns the total number of tasks.
 func (c *Client) iteratorFor(ctx context.Context, s *coordinator.Session, q Query) (left *taskIterator, total int, assignments taskstore.Assignments, err error) {
-	ids, own, err := newest(ctx, s, 2*max(q.Limit, maxScan), q.Before)
+	enough := 2 * max(q.Limit, maxScan)
+	if q.wantsFailures() { // The search continues in the history, so it must not skip older tasks in /tasks.
+		enough = math.MaxInt32
+	}
+	ids, own, err := newest(ctx, s, enough, q.Before)
 	if err != nil {
 		return nil, 0, nil, err
 	}
@@ -204,7 +216,10 @@ func (l *lister) isTooLarge() bool { return l.q.MaxBytes > 0 && l.bytes >= l.q.M
 // readNewest reads from the iterator until the page is full or the read budget is used up.
 func (l *lister) readNewest(ctx context.Context, s *coordinator.Session, left *taskIterator) error {
 	reach := l.q.Limit
-	if l.q.hasFilter() || l.q.NoControl {
+	switch {
+	case l.q.wantsFailures():
+		reach = maxListed
+	case l.q.hasFilter() || l.q.NoControl:
 		reach = maxScan
 	}
 	for reach > 0 && len(l.Tasks) < l.q.Limit && !l.isTooLarge() && !left.done() {
@@ -216,7 +231,7 @@ func (l *lister) readNewest(ctx context.Context, s *coordinator.Session, left *t
 		if err != nil {
 			return err
 		}
-		if l.q.Name != "" { // history reads are cheap, so a search by name does not count them against the read budget
+		if l.q.Name != "" || l.q.wantsFailures() { // these searches decode few records, so the history is not counted
 			reach += len(tasks) - countLive(tasks)
 		}
 		reach -= max(1, len(tasks))

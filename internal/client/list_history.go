@@ -9,7 +9,6 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
-	"golang.org/x/sync/errgroup"
 )
 
 // A taskIterator yields tasks newest first. It merges the tasks in /tasks with the tasks in the
@@ -18,9 +17,10 @@ type taskIterator struct {
 	ids      []task.ID       // unread tasks in /tasks, newest first
 	blocks   []task.Seq      // unread history blocks, newest first
 	buffered []task.Finished // buffered tasks from the history, newest first
+	batch    int             // the least number of blocks to read next; it grows while blocks have few matches
 
-	// If substring is not empty, the iterator skips history records that do not contain it.
-	substring string
+	// Returns the records of a block that the query needs, and possibly others.
+	candidates func(*task.History) []task.Finished
 
 	// Reports whether a history task belongs to an earlier page and must be skipped; see
 	// [Query].Before.
@@ -30,7 +30,11 @@ type taskIterator struct {
 // newTaskIterator returns an iterator over the given tasks and over the history blocks that can
 // match q. The IDs must be sorted newest first. The second result is the total number of tasks.
 func newTaskIterator(ctx context.Context, s *coordinator.Session, ids []task.ID, q Query) (*taskIterator, int, error) {
-	w := &taskIterator{ids: ids, substring: q.Name, onEarlierPage: q.onEarlierPage}
+	w := &taskIterator{ids: ids, onEarlierPage: q.onEarlierPage}
+	w.candidates = func(h *task.History) []task.Finished { return h.Having(q.Name) }
+	if q.wantsFailures() {
+		w.candidates = (*task.History).FailuresAndRetries // The retries show which failures are replaced.
+	}
 	names, err := Children(ctx, s, task.HistoryPath)
 	if err != nil || len(names) == 0 {
 		return w, len(ids), err
@@ -116,24 +120,19 @@ func (w *taskIterator) isInFirstBlock() bool {
 // reads several blocks concurrently.
 func (w *taskIterator) fillBuffer(ctx context.Context, s *coordinator.Session, n int) error {
 	for len(w.buffered) == 0 && len(w.blocks) > 0 && (len(w.ids) == 0 || w.isInFirstBlock()) {
-		blocks := w.blocks[:min(len(w.blocks), 1+n/task.HistoryBlock, taskstore.BlocksInFlight)]
-		tasks := make([][]task.Finished, len(blocks))
-		var g errgroup.Group
-		for i, block := range blocks {
-			g.Go(func() error {
-				h, err := taskstore.History(ctx, s, block)
-				for _, f := range slices.Backward(h.Having(w.substring)) {
-					if !w.onEarlierPage(f.ID) {
-						tasks[i] = append(tasks[i], f)
-					}
-				}
-				return err
-			})
-		}
-		if err := g.Wait(); err != nil {
+		count := min(len(w.blocks), max(w.batch, min(1+n/task.HistoryBlock, taskstore.BlocksInFlight)))
+		found, err := taskstore.SearchHistory(ctx, s, w.blocks[:count], func(h *task.History) []task.Finished {
+			records := slices.DeleteFunc(w.candidates(h), func(f task.Finished) bool { return w.onEarlierPage(f.ID) })
+			slices.Reverse(records)
+			return records
+		})
+		if err != nil {
 			return err
 		}
-		w.buffered, w.blocks = slices.Concat(tasks...), w.blocks[len(blocks):]
+		w.buffered, w.blocks, w.batch = found, w.blocks[count:], 0
+		if len(found) < task.HistoryBlock/2 {
+			w.batch = min(2*count, taskstore.BlocksPerBatch)
+		}
 	}
 	return nil
 }

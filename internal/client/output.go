@@ -204,9 +204,10 @@ func (h *Handle) checkAllFilesKept(r Result) error {
 	return nil
 }
 
-func (h *Handle) filesFromWorker(ctx context.Context, r Result, query string, read func(File, io.Reader) error) error {
+// filesFromWorker reads an attempt's files from its worker. The name stands for the task in messages.
+func (h *Handle) filesFromWorker(ctx context.Context, name task.ID, r Result, query string, read func(File, io.Reader) error) error {
 	if r.Last.Files == 0 {
-		return fmt.Errorf("%w for %s", ErrNoFiles, h.id)
+		return fmt.Errorf("%w for %s", ErrNoFiles, name)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	pr, pw := io.Pipe()
@@ -215,7 +216,7 @@ func (h *Handle) filesFromWorker(ctx context.Context, r Result, query string, re
 		defer close(fetched)
 		out := &output.Copy{To: pw}
 		path := output.FilesPath(h.id, r.Attempts) + "?metadata=1" + strings.Replace(query, "?", "&", 1)
-		err := h.c.outputs.Insist(ctx, h.id, out, time.Since(r.Ended) < time.Minute, func() error { return h.fetchEnded(ctx, r, path, out) })
+		err := h.c.outputs.Insist(ctx, name, out, time.Since(r.Ended) < time.Minute, func() error { return h.fetchEnded(ctx, r, path, out) })
 		_ = pw.CloseWithError(err)
 	}()
 	defer func() {
@@ -225,7 +226,7 @@ func (h *Handle) filesFromWorker(ctx context.Context, r Result, query string, re
 	}()
 	err := output.ReadFiles(pr, read)
 	if broken, ok := errors.AsType[*output.ArchiveError](err); ok {
-		return fmt.Errorf("submit: files of %s: %w", h.id, broken.Err)
+		return fmt.Errorf("submit: files of %s: %w", name, broken.Err)
 	}
 	return err
 }

@@ -132,11 +132,11 @@ func fileOf(e blob.Entry) File {
 func (h *Handle) files(ctx context.Context, r Result, query string, read func(File, io.Reader) error) error {
 	a := r.Last.Artifacts
 	if a.Files == "" {
-		return h.filesFromWorker(ctx, r, query, read)
+		return h.filesFromWorker(ctx, h.id, r, query, read)
 	}
 	started := false
 	fromWorker := sync.OnceValue(func() error {
-		return h.filesFromWorker(ctx, r, query, func(f File, content io.Reader) error {
+		return h.filesFromWorker(ctx, h.id, r, query, func(f File, content io.Reader) error {
 			started = true
 			return read(f, content)
 		})

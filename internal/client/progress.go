@@ -132,6 +132,7 @@ func (c *Client) askProgress(ctx context.Context, at output.Place) (all []task.P
 	for i, p := range all { // sanitize the reports, because third-party workers may send anything
 		all[i] = task.NewProgress(p.Part, p.Text)
 		all[i].Task, all[i].Attempt, all[i].Started, all[i].At = p.Task, p.Attempt, p.Started, p.At
+		all[i].Uncharged = p.Uncharged
 	}
 	return all, nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/workflow"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -75,8 +76,12 @@ type Task struct {
 	// Assigned is when the task was assigned to its current worker. Only a monitor sets it.
 	Assigned time.Time
 
-	source taskstore.Place
+	source        taskstore.Place
+	interruptions records.Interruptions
 }
+
+// InterruptionsOf returns the interruptions of an array's elements. A listing of the history omits them.
+func InterruptionsOf(t Task) records.Interruptions { return t.interruptions }
 
 // Retried reports whether the task finished unsuccessfully and was resubmitted.
 func (t Task) Retried() bool {
@@ -105,7 +110,7 @@ func (t Task) Repeat() (task.Spec, error) {
 	unknown := t.Spec.Unknown(task.Words())
 	switch {
 	case t.Spec.Control != "":
-		why = fmt.Sprintf("it is a request to %s %s", t.Spec.Control, t.Spec.Task)
+		why = "it is a request to " + workflow.RequestText(t.Spec)
 	case t.Spec.Workflow != nil:
 		why = "it is a workflow"
 	case t.SpecGone:
@@ -153,6 +158,7 @@ func FromSnapshot(from taskstore.Snapshot) Task {
 	t := Task{
 		ID: from.ID, Spec: from.Spec, SpecGone: from.SpecGone, Earlier: from.Earlier, Submitted: from.Submitted, Ended: from.Ended,
 		Attempts: from.LastNumber, Elements: from.Counts, UnreadMessages: from.UnreadMessages, source: from.Place,
+		interruptions: from.Interruptions,
 	}
 	a := from.Assignment
 	if t.Spec.Array == nil && t.Spec.Workflow == nil {

@@ -70,8 +70,11 @@ type NumberScan struct {
 	next task.Seq // the number of the next task; the scan covers only older numbers
 
 	listed bool
-	used   []task.Seq // the numbers that may belong to a task, oldest first; valid if listed is true
+	used   []numberRange // the numbers that may belong to a task, oldest first; valid if listed is true
 }
+
+// A numberRange holds consecutive task numbers, including both ends.
+type numberRange struct{ first, last task.Seq }
 
 // NewNumberScan returns a scan of the numbers that are older than next.
 func NewNumberScan(s *coordinator.Session, next task.Seq) *NumberScan {
@@ -96,34 +99,76 @@ func (x *NumberScan) list(ctx context.Context) error {
 	if IgnoreUnreadable(err) != nil {
 		return err
 	}
+	var ranges []numberRange
 	for _, name := range names {
 		if n, ok := task.ParseSeq(name); ok {
-			x.used = append(x.used, n)
+			ranges = append(ranges, numberRange{n, n})
 		}
 	}
 	for _, name := range blocks {
 		if n, ok := task.ParseHistoryBlock(name); ok {
-			for i := range task.Seq(task.HistoryBlock) {
-				x.used = append(x.used, n*task.HistoryBlock+i)
-			}
+			ranges = append(ranges, numberRange{n * task.HistoryBlock, (n+1)*task.HistoryBlock - 1})
 		}
 	}
-	x.used = slices.DeleteFunc(x.used, func(n task.Seq) bool { return n.Compare(x.next) >= 0 })
-	slices.SortFunc(x.used, x.compare)
-	x.used, x.listed = slices.Compact(x.used), true
+	x.setUsed(ranges)
 	return nil
 }
 
-// SkipUnused returns the first number from the given number on that may belong to a task, or x.next
+// setUsed stores the union of the ranges, without the numbers from x.next on.
+func (x *NumberScan) setUsed(ranges []numberRange) {
+	ranges = slices.DeleteFunc(ranges, func(r numberRange) bool { return r.first.Compare(x.next) >= 0 })
+	slices.SortFunc(ranges, func(a, b numberRange) int { return x.compare(a.first, b.first) })
+	for _, r := range ranges {
+		if r.last.Compare(x.next) >= 0 {
+			r.last = x.next - 1
+		}
+		previous := len(x.used) - 1
+		if previous < 0 || x.compare(x.used[previous].last, r.first) < 0 {
+			x.used = append(x.used, r)
+		} else if x.compare(x.used[previous].last, r.last) < 0 {
+			x.used[previous].last = r.last
+		}
+	}
+	x.listed = true
+}
+
+// usedIn returns the oldest and the newest number in [from, to) that may belong to a task. The range must not be empty.
+func (x *NumberScan) usedIn(from, to task.Seq) (_ numberRange, found bool) {
+	i, _ := slices.BinarySearchFunc(x.used, from, func(r numberRange, n task.Seq) int { return x.compare(r.last, n) })
+	j, isFirst := slices.BinarySearchFunc(x.used, to-1, func(r numberRange, n task.Seq) int { return x.compare(r.first, n) })
+	if !isFirst {
+		j--
+	}
+	if j < i {
+		return numberRange{}, false
+	}
+	first := slices.MaxFunc([]task.Seq{from, x.used[i].first}, x.compare)
+	last := slices.MinFunc([]task.Seq{to - 1, x.used[j].last}, x.compare)
+	return numberRange{first, last}, true
+}
+
+// skipUnused returns the first number from the given number on that may belong to a task, or x.next
 // if there is none. The given number must be older than x.next.
-func (x *NumberScan) SkipUnused(ctx context.Context, from task.Seq) (task.Seq, error) {
+func (x *NumberScan) skipUnused(ctx context.Context, from task.Seq) (task.Seq, error) {
 	if err := x.list(ctx); err != nil {
 		return 0, err
 	}
-	if i, _ := slices.BinarySearchFunc(x.used, from, x.compare); i < len(x.used) {
-		return x.used[i], nil
+	if used, found := x.usedIn(from, x.next); found {
+		return used.first, nil
 	}
 	return x.next, nil
+}
+
+// FirstLive returns the number of the first task in /tasks from the given number on, or x.next if there is none.
+func (x *NumberScan) FirstLive(ctx context.Context, from task.Seq) (task.Seq, error) {
+	names, err := Children(ctx, x.s, task.TasksPath)
+	first := x.next
+	for _, name := range names {
+		if n, ok := task.ParseSeq(name); ok && n-from < first-from {
+			first = n
+		}
+	}
+	return first, err
 }
 
 // Read returns the tasks among the first n consecutive numbers in [from, to) that include a task.
@@ -135,7 +180,7 @@ func (x *NumberScan) Read(ctx context.Context, from, to task.Seq, n int) ([]Task
 		if from += some; err != nil || len(tasks) > 0 || from == to {
 			return tasks, from, err
 		}
-		used, err := x.SkipUnused(ctx, from)
+		used, err := x.skipUnused(ctx, from)
 		if err != nil {
 			return nil, from, err
 		}
@@ -152,15 +197,12 @@ func (x *NumberScan) FirstSince(ctx context.Context, from task.Seq, at time.Time
 	at = at.Truncate(time.Millisecond)
 	for to, step := x.next, uint64(ReadsInFlight); to-from > ReadsInFlight; step = min(2*step, 1<<31) {
 		if x.listed { // search only between the oldest and the newest task of the range
-			i, _ := slices.BinarySearchFunc(x.used, from, x.compare)
-			j, _ := slices.BinarySearchFunc(x.used, to-1, x.compare)
-			if j < len(x.used) && x.used[j] == to-1 {
-				j++
-			}
-			if i == j {
+			used, found := x.usedIn(from, to)
+			if !found {
 				return to, nil
 			}
-			if from, to = x.used[i], x.used[j-1]+1; to-from <= ReadsInFlight {
+			from, to = used.first, used.last+1
+			if to-from <= ReadsInFlight {
 				break
 			}
 		}
@@ -208,8 +250,8 @@ func (w *newestWindow) Advance(ctx context.Context, s *coordinator.Session, next
 			return err
 		}
 		ids = nil
-		for _, number := range slices.Backward(scan.used[max(0, len(scan.used)-n):]) {
-			ids = append(ids, number.TaskID())
+		for _, r := range slices.Backward(scan.used) {
+			ids = append(ids, lastCreated(r.last+1, min(n-len(ids), int(r.last-r.first)+1))...)
 		}
 	}
 	*w = newestWindow{valid: true, next: next, IDs: ids}

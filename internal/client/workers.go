@@ -9,7 +9,6 @@ import (
 	"io"
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -160,23 +159,11 @@ func NameElementsOf(workers []Worker, shapes map[task.ID]*task.Array) {
 		for _, names := range [][]task.ID{w.Assigned, w.Parked} {
 			for i, name := range names {
 				if u, _, ok := array.ParseUnit(string(name)); ok {
-					names[i] = selectorOf(u, shapes[u.Task.TaskID()])
+					names[i] = placement.DisplayID(name, shapes[u.Task.TaskID()])
 				}
 			}
 		}
 	}
-}
-
-func selectorOf(u array.Unit, shape *task.Array) task.ID {
-	id := u.Task.TaskID()
-	if shape == nil {
-		return id
-	}
-	numbers := strconv.Itoa(shape.Number(u.First))
-	if u.Last > u.First {
-		numbers += "-" + strconv.Itoa(shape.Number(u.Last))
-	}
-	return id + "." + task.ID(numbers)
 }
 
 // TaskOf returns the task that an entry of [Worker.Assigned] belongs to.

@@ -147,6 +147,8 @@ type Element struct {
 	Record   *task.Attempt  `json:"record,omitempty"`   // The last attempt, if a worker still has it.
 
 	Disconnected bool `json:"disconnected,omitempty"` // The element may still be running on a worker that has lost its session.
+
+	Interruptions []Interruption `json:"interruptions,omitempty"` // The attempts that were interrupted, oldest first.
 }
 
 // An ElementList holds the views of selected elements.
@@ -198,7 +200,7 @@ func (d Direct) Elements(ctx context.Context, s Selection) (l ElementList, err e
 			*e = Element{ID: e.ID, State: submit.StateCancelling, Value: e.Value, Worker: r.Worker, Disconnected: true}
 		}
 	}
-	return l, err
+	return l, s.addElementInterruptions(ctx, l.Elements, index)
 }
 
 // loadWithRunning is like load, but also returns the running elements by position, because they are stored as waiting.

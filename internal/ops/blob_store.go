@@ -160,6 +160,12 @@ func (d Direct) ReadFiles(ctx context.Context, r submit.Result, read func(submit
 	return d.client.Handle(r.ID).ReadFiles(ctx, r, read)
 }
 
+// IsPartial reports whether an error of [Blobs] came after all files that could be read. Those files are correct,
+// so the caller should use them and then report the error.
+func IsPartial(err error) bool {
+	return errors.Is(err, submit.ErrFilesIncomplete) || errors.Is(err, submit.ErrFilesConflict) && !stoppedAtConflict(err)
+}
+
 // FileOptions selects how the files of array elements are read.
 type FileOptions struct {
 	PerElement bool `json:"per_element,omitempty"` // Put each element's files in a directory that is named after its number.

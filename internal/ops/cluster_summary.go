@@ -30,6 +30,7 @@ type Summary struct {
 type MasterSummary struct {
 	Active   bool   `json:"active"`             // The cluster has an active master.
 	Addr     string `json:"addr,omitempty"`     // The active master's address.
+	Host     string `json:"host,omitempty"`     // The host name of the active master's machine.
 	Standbys *int   `json:"standbys,omitempty"` // The number of connected standbys, or nil if unknown.
 
 	// Unresponsive is true if the master is registered as active, but requests to it fail or time
@@ -119,21 +120,19 @@ func (d Direct) Summary(ctx context.Context) (Summary, error) {
 	s.addStore(d.StoreHealth(ctx))
 	s.addHookWarnings(hooks, o.Tasks)
 	s.Warnings = append(s.Warnings, d.webhookWarnings(ctx)...)
-	s.Warnings = append(s.Warnings, d.earlyKeyWarnings(ctx)...)
+	s.Warnings = append(s.Warnings, d.historyWarnings(ctx)...)
 	return s, ctx.Err()
 }
 
-// earlyKeyWarnings reports that the history has recently released an idempotency key early.
-func (d Direct) earlyKeyWarnings(ctx context.Context) []string {
+// historyWarnings reports that the history has recently deleted an idempotency key or a failed task early.
+func (d Direct) historyWarnings(ctx context.Context) []string {
 	s, err := d.client.Session(ctx)
 	if err != nil {
 		return nil
 	}
 	data, _, _ := s.Get(ctx, task.HistoryPath) // A cluster may have no history.
-	if text := records.ParseEarlyKey(data).Warning(time.Now()); text != "" {
-		return []string{text}
-	}
-	return nil
+	warnings := []string{records.ParseEarlyKey(data).Warning(time.Now()), records.ParseDroppedFailures(data).Warning(time.Now())}
+	return slices.DeleteFunc(warnings, func(text string) bool { return text == "" })
 }
 
 // readBacklog fills in the active master's address and task counts, and returns its report on hooks.
@@ -142,6 +141,7 @@ func (d Direct) readBacklog(ctx context.Context, s *Summary) records.HookHealth 
 	defer cancel()
 	var view struct { // A subset of master.View.
 		Role, Addr string
+		Members    []MasterInfo
 		Hooks      records.HookHealth
 		OrderKeys  records.OrderReport `json:"order_keys"`
 		Suspended  int
@@ -154,6 +154,9 @@ func (d Direct) readBacklog(ctx context.Context, s *Summary) records.HookHealth 
 	}
 	t := view.Tasks
 	s.Master.Addr = view.Addr
+	if len(view.Members) > 0 {
+		s.Master.Host = view.Members[0].Host
+	}
 	s.Backlog = Backlog{Counted: true, Waiting: t.Waiting + t.Moving + t.Parked, Scheduled: t.Delayed, Blocked: t.Behind, Held: t.Held, Suspended: view.Suspended}
 	for _, p := range view.OrderKeys.Problems() {
 		s.warnf("%s; run %s", p.Text, p.Remedy)

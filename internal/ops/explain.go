@@ -165,10 +165,14 @@ func notWaiting(t Task) Reason {
 		return Reason{Text: "it ended", Since: t.Ended, Remedy: "mw logs " + id}
 	case t.Group != GroupActive: // A retry would repeat the steps of a workflow or a journal.
 		return Reason{Text: "it ended", Since: t.Ended, Remedy: fmt.Sprintf("mw status %s, mw resume %[1]s", id)}
+	case t.State == submit.StateCancelling && t.Worker == "":
+		return Reason{Text: "it was cancelled, and its commands are being stopped"}
 	case t.State == submit.StateCancelling:
 		return Reason{Text: "it was cancelled, and " + t.Worker + " is stopping its command"}
 	case t.Spec.Array != nil:
 		return Reason{Text: "its elements run as slots become free", Remedy: "mw status " + id}
+	case t.Spec.Workflow != nil:
+		return Reason{Text: "its steps run as their dependencies finish", Remedy: "mw status " + id}
 	case t.Running:
 		return Reason{Text: "it runs on " + t.Worker}
 	}

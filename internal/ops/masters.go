@@ -8,6 +8,7 @@ import (
 // A MasterInfo describes a master process.
 type MasterInfo struct {
 	Addr    string    `json:"addr"`              // The master's address.
+	Host    string    `json:"host,omitempty"`    // The host name of the master's machine. Masters before 1.5.0 report none.
 	Role    string    `json:"role"`              // One of active and standby.
 	API     string    `json:"api,omitempty"`     // The URL of its HTTP API and web UI.
 	Version string    `json:"version,omitempty"` // The master's version of mw.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/mwqueue/mw/internal/policy/workflow"
@@ -68,4 +69,10 @@ func paramsOfHolder(ctx context.Context, q Queue, key string) (params map[string
 		return t.Spec.Workflow.Params, true, nil
 	}
 	return t.Spec.Env, true, nil
+}
+
+// stoppedAtConflict reports whether a conflict comes from a master before 1.5.0. Such a master sends the first of the
+// conflicting files, and stops at the second.
+func stoppedAtConflict(err error) bool {
+	return strings.HasSuffix(err.Error(), ": each element needs its own directory")
 }

@@ -22,3 +22,19 @@ func ResumeOne(ctx context.Context, q Queue, id task.ID) (Ref, error) {
 	o, err := q.Outcome(ctx, id)
 	return Ref{ID: o.Decider}, err
 }
+
+// OwnRerun returns the new run of a resumed task, or of a resumed step's workflow. The reruns are those of a resume
+// of only that task. The ID is empty if the resume has submitted nothing, or only the task's dependents.
+func OwnRerun(ctx context.Context, q Queue, resumed Task, reruns []Rerun) (Ref, task.Spec, error) {
+	if len(reruns) == 0 {
+		return Ref{}, task.Spec{}, nil
+	}
+	first := reruns[0].As // A task is submitted before its dependents.
+	t, err := q.Describe(ctx, first.ID, Lookups{})
+	isOwnWorkflow := t.Spec.Workflow != nil && (resumed.Spec.Workflow != nil || resumed.Spec.StepOf != "")
+	isOwn := isOwnWorkflow || retries.LinkOf(t.ID, t.Spec).FamilyRoot() == retries.LinkOf(resumed.ID, resumed.Spec).FamilyRoot()
+	if err != nil || !isOwn {
+		return Ref{}, task.Spec{}, err
+	}
+	return first, t.Spec, nil
+}

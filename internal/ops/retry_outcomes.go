@@ -18,6 +18,13 @@ func (d Direct) Outcome(ctx context.Context, id task.ID) (retries.Outcome, error
 	return d.repairer().Outcome(ctx, id)
 }
 
+// IsRepaired reports whether later runs have made a task succeed, or are still running, so that a resume would submit
+// nothing. The answer only selects a hint, so it is false after an error.
+func IsRepaired(ctx context.Context, q Queue, id task.ID) bool {
+	o, err := q.Outcome(ctx, id)
+	return err == nil && o.Decider != id && !o.Failed()
+}
+
 // WaitWithRetries blocks until a task and the retries that it needs have finished. For a single task,
 // it returns the result of the deciding run. For an array, it returns the array's result with the
 // merged element counts, and with the status "done" if every element has succeeded.

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/internal/client"
+	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -178,7 +179,7 @@ func (d Direct) checkDependencies(ctx context.Context, ids []task.ID) error {
 	for _, t := range tasks {
 		exists[t.ID] = true
 		if t.Spec.Control != "" {
-			return InvalidError(fmt.Sprintf("%s is a request to %s %s and cannot be a dependency", t.ID, t.Spec.Control, t.Spec.Task))
+			return InvalidError(fmt.Sprintf("%s is a request to %s and cannot be a dependency", t.ID, workflow.RequestText(t.Spec)))
 		}
 	}
 	for _, id := range ids {

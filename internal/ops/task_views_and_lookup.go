@@ -218,6 +218,9 @@ type Details struct {
 	Current  *CurrentRun `json:"current,omitempty"` // The attempt that is assigned to a worker.
 	CanRetry bool        `json:"can_retry"`         // The task can be submitted again.
 
+	Interruptions        []Interruption `json:"interruptions,omitempty"`         // The newest 200 interruptions of an array's elements, oldest first.
+	InterruptionsOmitted int            `json:"interruptions_omitted,omitempty"` // The number of older interruptions.
+
 	// Delivery describes the webhook of a finished task, unless its record has been deleted.
 	Delivery *webhooks.Status `json:"webhook_delivery,omitempty"`
 
@@ -261,6 +264,7 @@ func (d Direct) Describe(ctx context.Context, id task.ID, with Lookups) (Details
 	if v.Delivery, err = d.deliveryOf(ctx, t); err != nil {
 		return Details{}, err
 	}
+	d.addInterruptions(ctx, &v, t, with.Pending)
 	switch {
 	case with.Pending && t.Hook != "":
 		v.HookDetails, err = d.describeHook(ctx, t.Hook, with)

@@ -336,15 +336,19 @@ func (o *Outlook) queueFullReasons() []Reason {
 }
 
 // activityText describes the state of a dependency for a pending reason, for example "is running on
-// w1-0a0a0a0a".
+// w1-0a0a0a0a". An array or a workflow has no single worker.
 func activityText(t client.Task) string {
+	where := ""
+	if t.Worker != "" {
+		where = " on " + t.Worker
+	}
 	switch {
 	case t.State == client.StateCancelling:
-		return "is being cancelled on " + t.Worker
+		return "is being cancelled" + where
 	case t.Running:
-		return "is running on " + t.Worker
+		return "is running" + where
 	case t.State == client.StateAssigned:
-		return "is waiting for a slot on " + t.Worker
+		return "is waiting for a slot" + where
 	case t.State == client.StateHeld:
 		return "is held"
 	case t.Last.Awaits != "":

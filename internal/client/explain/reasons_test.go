@@ -35,6 +35,12 @@ func TestReasons(t *testing.T) {
 			o.After = []client.Task{{ID: ids[0], State: client.StateAssigned, Running: true, Worker: w1}}
 		},
 			[]Reason{{Obstacle: Behind, Text: "waits for its dependency 41, which is running on " + w1}}, ""},
+		{"running array", func(o *Outlook) {
+			o.After = []client.Task{{ID: ids[0], State: client.StateAssigned, Running: true}}
+		},
+			[]Reason{{Obstacle: Behind, Text: "waits for its dependency 41, which is running"}}, ""},
+		{"cancelled array", func(o *Outlook) { o.After = []client.Task{{ID: ids[0], State: client.StateCancelling}} },
+			[]Reason{{Obstacle: Behind, Text: "waits for its dependency 41, which is being cancelled"}}, ""},
 		{"several dependencies", func(o *Outlook) {
 			o.After = []client.Task{{ID: ids[0], State: client.StateHeld}, {ID: ids[1]}, {ID: ids[2]}}
 		},

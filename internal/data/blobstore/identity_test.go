@@ -72,7 +72,7 @@ func TestOutdatedDirectoryIsNotUsedUntilAnAdoption(t *testing.T) {
 		}
 		Must(c.Adopt(c.ctx))
 		faults, _, err := c.Verify(c.ctx)
-		if want := (Fault{Reference{Referrer{Task: lost.id}, "stdout", lost.output}, problemMissing}); len(faults) != 1 || faults[0] != want {
+		if want := (Fault{Reference{Referrer{Task: lost.id}, "stdout", lost.output}, problemMissing, "stdout"}); len(faults) != 1 || faults[0] != want {
 			t.Errorf("got %v and %v, want %v", faults, err, want)
 		}
 	})

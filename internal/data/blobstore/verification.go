@@ -16,12 +16,16 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/sys/async"
+	"github.com/mwqueue/mw/task"
 )
 
 // A Fault is a missing or damaged blob, together with one task or schedule that refers to it.
 type Fault struct {
 	Reference
 	Problem string `json:"problem" doc:"One of missing, damaged and pending. A pending blob waits on its worker for the upload."`
+
+	// Label is the content for display. It names an array element by its number instead of its position.
+	Label string `json:"label,omitempty"`
 }
 
 // The values of [Fault].Problem.
@@ -71,15 +75,28 @@ func (c *Client) Verify(ctx context.Context) ([]Fault, Verified, error) {
 	if roots, err = c.readReferences(ctx); err != nil {
 		return nil, v.total, err
 	}
-	remaining := map[Referrer]bool{}
+	remaining, shapes := map[Referrer]bool{}, map[Referrer]*task.Array{}
 	for _, r := range roots {
-		remaining[r.Referrer] = true
+		remaining[r.Referrer], shapes[r.Referrer] = true, cmp.Or(r.shape, shapes[r.Referrer])
+	}
+	for i, f := range faults {
+		faults[i].Label = contentLabel(f.Content, shapes[f.Referrer])
 	}
 	faults = slices.DeleteFunc(faults, func(f Fault) bool { return !remaining[f.Referrer] })
 	slices.SortFunc(faults, func(a, b Fault) int {
 		return cmp.Or(cmp.Compare(a.Task, b.Task), cmp.Compare(a.Schedule, b.Schedule), cmp.Compare(a.Content, b.Content), cmp.Compare(a.Key, b.Key))
 	})
 	return slices.Compact(faults), v.total, nil
+}
+
+// contentLabel returns the value of [Fault].Label. The shape is nil unless the task is an array that has a spec.
+func contentLabel(content string, shape *task.Array) string {
+	var position int
+	if _, err := fmt.Sscanf(content, "element at position %d:", &position); err != nil || shape == nil {
+		return content
+	}
+	_, blobName, _ := strings.Cut(content, ":")
+	return fmt.Sprintf("element %d:%s", shape.Number(position), blobName)
 }
 
 // A verification is the state of one call of [Client.Verify].
@@ -150,9 +167,9 @@ func (v *verification) check(ctx context.Context, k checkKey) ([]Fault, error) {
 	}
 	switch {
 	case errors.Is(err, blob.ErrNotFound):
-		return []Fault{{Reference{Key: k.key}, problemMissing}}, nil
+		return []Fault{{Reference: Reference{Key: k.key}, Problem: problemMissing}}, nil
 	case errors.Is(err, blob.ErrMismatch), errors.Is(err, blob.ErrMalformed):
-		return []Fault{{Reference{Key: k.key}, problemDamaged}}, nil
+		return []Fault{{Reference: Reference{Key: k.key}, Problem: problemDamaged}}, nil
 	case err != nil:
 		return nil, err
 	}
@@ -223,7 +240,8 @@ func (v *verification) addIncompleteArrays(ctx context.Context, faults []Fault, 
 			return nil, err
 		}
 		if n := lacking(); n > 0 {
-			f := Fault{Reference{r.Referrer, fmt.Sprintf("%d of %d element records", n, r.elements), r.Key}, problemMissing}
+			content := fmt.Sprintf("%d of %d element records", n, r.elements)
+			f := Fault{Reference: Reference{r.Referrer, content, r.Key}, Problem: problemMissing}
 			if len(v.spooling) > 0 {
 				f.Problem = ProblemPending
 			}

@@ -43,9 +43,10 @@ const (
 type typedReference struct {
 	Reference
 	kind      blobKind
-	spooledOn string    // the name of the worker that may not have uploaded the blob yet
-	elements  int       // for elementsKind, the number of elements that must have a record
-	submitted time.Time // of that array
+	spooledOn string      // the name of the worker that may not have uploaded the blob yet
+	elements  int         // for elementsKind, the number of elements that must have a record
+	submitted time.Time   // of that array
+	shape     *task.Array // of that array, if the reference comes from its spec
 }
 
 type references []typedReference
@@ -103,9 +104,11 @@ func (r *references) addInputs(by Referrer, spec []byte) {
 // addSpec adds a task's inputs, and the elements of an array.
 func (r *references) addSpec(of submission, spec []byte) {
 	r.addInputs(Referrer{Task: of.id}, spec)
-	var s struct{ Array json.RawMessage }
-	if json.Unmarshal(spec, &s) == nil && s.Array != nil {
-		r.add(Referrer{Task: of.id}, "element", of.elementsDir(), elementsKind)
+	var s struct{ Array *task.Array }
+	if json.Unmarshal(spec, &s) == nil && s.Array != nil && blob.ValidPath(of.elementsDir()) {
+		*r = append(*r, typedReference{
+			Reference: Reference{Referrer{Task: of.id}, "element", of.elementsDir()}, kind: elementsKind, shape: s.Array,
+		})
 	}
 }
 

@@ -413,3 +413,20 @@ func TestLastPartialRetryReplacesTheArray(t *testing.T) {
 		t.Errorf("after a retry of the other element, the failures are %+v, want none", got)
 	}
 }
+
+func TestFullIndexEvictsSuccessesFirst(t *testing.T) {
+	var tasks []submit.Task
+	for n, stderr := range []string{"oh", "oh", "", "oh", "", "", ""} {
+		tasks = append(tasks, ran(n, task.Spec{}, "w1", 0, 1, stderr))
+	}
+	x := indexOf(tasks...)
+	x.entries()
+	x.evictBeyond(4)
+	var got []task.ID
+	for _, e := range x.entries() {
+		got = append(got, e.id)
+	}
+	if want := []task.ID{id(1), id(3), id(5), id(6)}; !slices.Equal(got, want) {
+		t.Errorf("the index has %v, want %v", got, want)
+	}
+}

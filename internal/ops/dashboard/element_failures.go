@@ -108,3 +108,31 @@ func newestFailures(arrays []arrayFailures, worker string, mayRead MayRead) (new
 	}
 	return newest
 }
+
+// addCommonCauses appends the most common cause to the problems of arrays with failed elements.
+func (s *Service) addCommonCauses(ctx context.Context, problems []ClusterProblem) {
+	var arrays []TaskRow
+	var of []*ClusterProblem
+	for i, p := range problems {
+		if p.array != nil {
+			arrays, of = append(arrays, *p.array), append(of, &problems[i])
+		}
+	}
+	for i, cause := range readArrays(ctx, &s.causes, arrays, s.readCommonCause) {
+		of[i].Detail += cause
+	}
+}
+
+// readCommonCause returns the end of a sentence about an array's failed elements, or "" if their causes are unknown.
+func (s *Service) readCommonCause(ctx context.Context, row TaskRow) (string, error) {
+	f, err := s.queue.ElementFailures(ctx, row.ID)
+	if f == nil || len(f.Groups) == 0 {
+		return "", err
+	}
+	common := f.Groups[0]
+	cause := shorten(cmp.Or(ops.WithoutColors(common.Text), common.How))
+	if common.Count < f.Failed {
+		return ", most often with: " + cause, err
+	}
+	return ": " + cause, err
+}

@@ -8,8 +8,10 @@ import (
 	"unicode/utf8"
 	"unique"
 
+	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/client/repair"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/jobscript"
 	"github.com/mwqueue/mw/submit"
@@ -109,6 +111,8 @@ type arrayProgress struct {
 	counts     array.Counts
 	samples    []sample // oldest first
 	hasRetries bool
+
+	interruptions []records.Interruption
 }
 
 // A sample counts the finished elements of an array at one time.
@@ -191,6 +195,9 @@ func (x *index) put(t submit.Task, attempts []submit.Attempt, now time.Time) {
 	if e.kind == KindArray {
 		e.setElements(t.Spec.Array, t.Elements, now)
 		e.array.hasRetries = t.Spec.Retries > 0
+		if list := client.InterruptionsOf(t).List; len(list) > 0 || t.Ended.IsZero() { // A listing of the history omits them.
+			e.array.interruptions = list
+		}
 	}
 	if of := e.retryOf; of != "" && (x.retriedAs[of] == "" || task.CompareIDs(e.id, x.retriedAs[of]) > 0) {
 		x.retriedAs[of] = e.id
@@ -263,17 +270,36 @@ func (x *index) remove(id task.ID) {
 // entries returns all entries, oldest first. It also evicts the oldest tasks if there are too many.
 func (x *index) entries() []*entry {
 	x.mergeAdded()
-	if x.hasRemoved {
-		x.order = slices.DeleteFunc(x.order, func(e *entry) bool { return e.removed })
-	}
-	if extra := len(x.order) - maxIndexed; extra > 0 {
-		for _, e := range x.order[:extra] {
-			x.remove(e.id)
-		}
-		x.order, x.truncated = slices.Delete(x.order, 0, extra), true
-	}
-	x.hasRemoved = false
+	x.dropRemoved()
+	x.evictBeyond(maxIndexed)
 	return x.order
+}
+
+func (x *index) dropRemoved() {
+	if x.hasRemoved {
+		x.order, x.hasRemoved = slices.DeleteFunc(x.order, func(e *entry) bool { return e.removed }), false
+	}
+}
+
+// evictBeyond removes the oldest entries above the limit. Like the history, it spares failures and their retries,
+// unless they fill half of the limit.
+func (x *index) evictBeyond(limit int) {
+	extra := len(x.order) - limit
+	var spared []*entry
+	for i := 0; extra > 0; i++ {
+		e := x.order[i]
+		if task.Status(e.state).IsFailure() || e.retryOf != "" || e.retryRoot != "" {
+			spared = append(spared, e)
+			if len(spared) <= limit/2 {
+				continue
+			}
+			e, spared = spared[0], spared[1:]
+		}
+		x.remove(e.id)
+		x.truncated = true
+		extra--
+	}
+	x.dropRemoved()
 }
 
 // mergeAdded moves the added entries to their places. It sorts only those entries, because queries

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/syntax/textwidth"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -31,6 +32,8 @@ type ClusterProblem struct {
 	Detail   string    `json:"detail,omitempty"` // The cause or the remedy.
 	At       time.Time `json:"at,omitzero"`      // When the problem occurred, if known.
 	Count    int       `json:"count,omitempty" doc:"The number of failures or schedules that the problem represents. For failures, the field name holds the ID of the newest task."`
+
+	array *TaskRow // an array with failed elements, if the caller may read their causes
 }
 
 // ClusterProblems lists the current problems, the most important first.
@@ -89,6 +92,7 @@ func (s *Service) Problems(ctx context.Context, mayRead MayRead) (p ClusterProbl
 		}
 	}
 	p.Total, p.Problems = len(cluster)+len(failures), mostImportant(cluster, failures)
+	s.addCommonCauses(ctx, p.Problems)
 	return p, nil
 }
 
@@ -192,9 +196,16 @@ func (x *index) failures(mayRead MayRead, now time.Time) []ClusterProblem {
 		if workflow := x.byID[e.stepOf]; !failed && !failedElements || workflow != nil && workflow.ended != 0 {
 			continue
 		}
-		p := ClusterProblem{Severity: severityError, Subject: "task", Name: e.id.Short(), Title: titleOf(e.kind, e.name, e.id) + " failed", Detail: e.errorFor(mayRead), At: e.ended.time()}
+		title := titleOf(e.kind, e.name, e.id)
+		if e.kind == KindArray {
+			title = titleOf(e.kind, cmp.Or(e.name, abbreviate(e.command)), e.id)
+		}
+		p := ClusterProblem{Severity: severityError, Subject: "task", Name: e.id.Short(), Title: title + " failed", Detail: e.errorFor(mayRead), At: e.ended.time()}
 		if failedElements {
-			p.Severity, p.Title = severityWarning, titleOf(e.kind, e.name, e.id)+" has failed elements"
+			p.Severity, p.Title = severityWarning, title+" has failed elements"
+		}
+		if e.array != nil && e.array.counts.Failures() > 0 && mayRead(e.owner, e.submitted.time(), e.origin) {
+			p.array = new(x.row(e, nobody, millisOf(now)))
 		}
 		list := &small
 		if e.kind != KindTask {
@@ -267,6 +278,13 @@ func failureGroup(e *entry, cause string) (key, plural string) {
 		key = e.owner
 	}
 	return e.kind + "\n" + plural + "\n" + key, plural
+}
+
+// abbreviate shortens a command for a title.
+func abbreviate(command string) string {
+	const maxColumns = 60
+	short, _ := textwidth.Truncate(strings.Join(strings.Fields(command), " "), maxColumns)
+	return short
 }
 
 func titleOf(kind, name string, id task.ID) string {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -62,7 +63,8 @@ type TaskRow struct {
 
 	DisplayState string `json:"display_state" doc:"The word to display. It equals the state, except that a scheduled task can be suspended, and a running task can be disconnected."`
 
-	origin seal.Origin
+	origin        seal.Origin
+	interruptions []records.Interruption // of an array
 }
 
 // A SearchResult is one page of the tasks that match a filter.
@@ -235,7 +237,7 @@ func (x *index) row(e *entry, mayRead MayRead, now millis) TaskRow {
 	r.DisplayState, r.Group = x.stateOf(e, now)
 	r.State = listedState(r.DisplayState)
 	if e.array != nil {
-		r.Elements = new(e.array.counts)
+		r.Elements, r.interruptions = new(e.array.counts), e.array.interruptions
 	}
 	switch t := x.assigned(e); {
 	case e.kind != KindTask:

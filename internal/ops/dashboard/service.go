@@ -59,6 +59,7 @@ type Service struct {
 	store    cache[struct{}, blobstore.StoreHealth]
 	elements cache[task.ID, []Bar]
 	failures cache[task.ID, arrayFailures]
+	causes   cache[task.ID, string]
 	steps    cache[task.ID, []StepRow]
 }
 
@@ -105,6 +106,7 @@ func (s *Service) follow(ctx context.Context) (*follower, error) {
 			s.current = nil
 			s.elements.clear()
 			s.failures.clear()
+			s.causes.clear()
 			s.steps.clear()
 		})
 	}

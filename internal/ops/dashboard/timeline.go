@@ -64,6 +64,9 @@ type Bar struct {
 	Row     int    `json:"row"` // The bar's row within its lane.
 	Count   int    `json:"count,omitempty" doc:"The number of merged attempts. The ID and the outcome then belong to a failed attempt, if there is one."`
 
+	Elements string `json:"elements,omitempty" doc:"Set for interrupted elements, such as 42.10-20. The ID belongs to the first element."`
+	How      string `json:"how,omitempty" doc:"What happened to interrupted elements, in words."`
+
 	instance string
 }
 
@@ -119,7 +122,7 @@ func (s *Service) Timeline(ctx context.Context, filter TimelineFilter) (t Timeli
 // arraysDuring returns the arrays that may have run during the period, newest first.
 func (x *index) arraysDuring(f TimelineFilter, now millis) (rows []TaskRow) {
 	for _, e := range slices.Backward(x.entries()) {
-		if p := e.array; p != nil && (p.counts.Done+p.counts.Failures() > 0 || x.assigned(e) != nil) &&
+		if p := e.array; p != nil && (p.counts.Done+p.counts.Failures() > 0 || len(p.interruptions) > 0 || x.assigned(e) != nil) &&
 			e.submitted <= millisOf(f.To) && cmp.Or(e.ended, now) >= millisOf(f.From) && (f.Queue == "" || f.Queue == e.queue) {
 			rows = append(rows, x.row(e, nobody, now))
 		}
@@ -164,8 +167,12 @@ func (s *Service) elementBars(ctx context.Context, arrays []TaskRow) (bars []Bar
 		if i < len(all) {
 			some = all[i]
 		}
+		shown := 0
+		for _, b := range some {
+			shown += boolInt(b.Elements == "")
+		}
 		// The counts of a running array are newer than its cached bars.
-		if ran := row.Elements.Done + row.Elements.Failed + row.Elements.TimedOut; len(some) < ran && (!row.Ended.IsZero() || len(some) == 0 || ran > maxTimelineElements) {
+		if ran := row.Elements.Done + row.Elements.Failed + row.Elements.TimedOut; shown < ran && (!row.Ended.IsZero() || shown == 0 || ran > maxTimelineElements) {
 			partial = append(partial, row.ID)
 		}
 		bars = append(bars, some...)
@@ -173,7 +180,8 @@ func (s *Service) elementBars(ctx context.Context, arrays []TaskRow) (bars []Bar
 	return bars, partial
 }
 
-// readElementBars asks the workers for the running elements and the last finished elements.
+// readElementBars asks the workers for the running elements and the last finished elements. It adds the
+// interrupted elements.
 func (s *Service) readElementBars(ctx context.Context, row TaskRow) (bars []Bar, err error) {
 	a, err := ops.Unwrap(s.queue).Array(ctx, row.ID)
 	if err != nil {
@@ -183,16 +191,26 @@ func (s *Service) readElementBars(ctx context.Context, row TaskRow) (bars []Bar,
 	if err != nil {
 		return nil, err
 	}
+	elementID := func(position int) string { return row.ID.Short() + "." + strconv.Itoa(a.Spec.Array.Number(position)) }
 	add := func(position, attempt int, instance, outcome string, start, end time.Time) {
 		bars = append(bars, Bar{
-			ID: row.ID.Short() + "." + strconv.Itoa(a.Spec.Array.Number(position)), Name: row.Name, Attempt: attempt, Outcome: outcome,
+			ID: elementID(position), Name: row.Name, Attempt: attempt, Outcome: outcome,
 			Start: int64(millisOf(start)), End: int64(millisOf(end)), instance: instance,
 		})
 	}
 	if row.Ended.IsZero() {
 		running, _ := a.RunningElements(ctx) // Records reports the same failures.
 		for position, r := range running {
-			add(position, r.Attempt, r.Worker, submit.StateRunning, r.Started, time.Time{})
+			add(position, r.Attempt+r.Uncharged, r.Worker, submit.StateRunning, r.Started, time.Time{})
+		}
+	}
+	var repeated []array.Range // the targets of the arrows
+	for _, i := range row.interruptions {
+		v := ops.NewInterruption(row.ID, *a.Spec.Array, i, nil)
+		add(i.First, 0, i.Worker, string(v.Outcome), v.Started, v.Ended)
+		b := &bars[len(bars)-1]
+		if b.Elements, b.How = v.Elements, v.How; progress.At(i.First).Ran() {
+			repeated = append(repeated, array.Range{First: i.First, Last: i.First})
 		}
 	}
 	var last []array.Range
@@ -202,11 +220,19 @@ func (s *Service) readElementBars(ctx context.Context, row TaskRow) (bars []Bar,
 			last, left = append(last, r), left-r.Len()
 		}
 	}
-	if slices.Reverse(last); len(last) > 0 {
+	if last = ops.MergeRanges(append(last, repeated...)); len(last) > 0 {
 		_, err = a.Records(ctx, last, func(e submit.Element) error {
-			add(e.Position, e.Number, e.Worker, string(e.Outcome), e.Started, e.Ended)
+			add(e.Position, e.Number+e.Uncharged, e.Worker, string(e.Outcome), e.Started, e.Ended)
 			return nil
 		})
+	}
+	// A remote worker keeps no record of a successful element, so only the end of its repeat is known.
+	for _, i := range row.interruptions {
+		id, n := elementID(i.First), len(i.Repeats)
+		isLater := func(b Bar) bool { return b.ID == id && b.End > i.Ended }
+		if state := progress.At(i.First); i.First == i.Last && n > 0 && state.Ran() && !slices.ContainsFunc(bars, isLater) {
+			add(i.First, 0, i.Repeats[n-1].Worker, string(state.Status()), time.Time{}, time.UnixMilli(i.Repeats[n-1].Ended))
+		}
 	}
 	return bars, err
 }

@@ -94,6 +94,10 @@ type Decision struct {
 
 	Conditional bool `json:"conditional,omitempty"` // A condition may skip the new task.
 
+	// Elements and ReusedElements count the elements that run again and that do not, if the action is "complete".
+	Elements       int `json:"elements,omitempty"`
+	ReusedElements int `json:"reused_elements,omitempty"`
+
 	// StaleInput is true if the node is downstream of successful work that runs again.
 	StaleInput bool `json:"-"`
 
@@ -190,6 +194,7 @@ func decideAction(n Node, repeat setupRepeat, earlier []Decision) Decision {
 		d.Action = ActionReuse
 	case hasSuccess && n.Undone > 0:
 		d.Action, d.Reason = ActionComplete, fmt.Sprintf("%d of %d elements did not succeed", n.Undone, n.Elements)
+		d.Elements, d.ReusedElements = n.Undone, n.Elements-n.Undone
 	}
 	isUnchanged := n.Forced == "" && invalid == ""
 	d.Restores = isUnchanged && (incomplete && n.Restores || !incomplete && d.repeat != notRepeated)
