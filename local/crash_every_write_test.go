@@ -146,6 +146,8 @@ func runScenario(t *testing.T, faults []fault) (writes []string) {
 		steps = slices.Insert(steps, 0, large) // a later step fills the history
 	} else if strings.Contains(faults[0].write, " "+records.DefinitionsPath) {
 		steps = []scenarioStep{large}
+	} else if faults[0].write == "master: delete /history/*" {
+		steps = []scenarioStep{{"the history is full", fillHistory}} // the failures of other steps would keep the block
 	}
 	return runSteps(t, steps, faults)
 }

@@ -288,18 +288,21 @@ var scenarioSteps = []scenarioStep{
 		time.Sleep(time.Minute)
 		return submitAndExpect(ctx, c, task.Spec{Key: "done", Handler: "succeed"}, task.StatusDone)
 	}},
-	{"the history is full", func(ctx context.Context, _ *scenario, c *submit.Client) error {
-		for i := range 8 {
-			noise := make([]byte, 1000)
-			rand.NewChaCha8([32]byte{byte(i)}).Read(noise)
-			spec := task.Spec{Key: fmt.Sprint("full", i), Handler: "succeed", Payload: must(json.Marshal(noise))}
-			if err := submitAndExpect(ctx, c, spec, task.StatusDone); err != nil {
-				return err
-			}
+	{"the history is full", fillHistory},
+}
+
+// fillHistory runs tasks that exceed the history's size limit together.
+func fillHistory(ctx context.Context, _ *scenario, c *submit.Client) error {
+	for i := range 8 {
+		noise := make([]byte, 1000)
+		rand.NewChaCha8([32]byte{byte(i)}).Read(noise)
+		spec := task.Spec{Key: fmt.Sprint("full", i), Handler: "succeed", Payload: must(json.Marshal(noise))}
+		if err := submitAndExpect(ctx, c, spec, task.StatusDone); err != nil {
+			return err
 		}
-		time.Sleep(time.Minute)
-		return submitAndExpect(ctx, c, task.Spec{Key: "done", Handler: "succeed"}, task.StatusDone)
-	}},
+	}
+	time.Sleep(time.Minute)
+	return submitAndExpect(ctx, c, task.Spec{Key: "done", Handler: "succeed"}, task.StatusDone)
 }
 
 // awaitHealthReason waits until a worker's health record has the given reason. A missing record has

@@ -22,6 +22,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/blobstore"
+	"github.com/mwqueue/mw/internal/store/taskmetrics"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/web"
 	"github.com/mwqueue/mw/worker"
@@ -141,6 +142,9 @@ func (q *Queue) listen(addr string) (net.Listener, error) {
 	q.listeners = append(q.listeners, l)
 	return q.cfg.WrapListener(l), nil
 }
+
+// TaskMetrics returns the task counters that the first master serves. It is for mw's own packages.
+func (q *Queue) TaskMetrics() *taskmetrics.Counters { return q.masters[0].TaskMetrics() }
 
 func (q *Queue) closeListeners() {
 	for _, l := range q.listeners {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/mwqueue/mw/internal/syntax/notation"
@@ -67,6 +68,10 @@ func (d Duration) MarshalJSON() ([]byte, error) { return json.Marshal(time.Durat
 // UnmarshalJSON implements [json.Unmarshaler].
 func (d *Duration) UnmarshalJSON(data []byte) error {
 	if data[0] == 'n' {
+		return nil
+	}
+	if parsed, err := time.ParseDuration(strings.Trim(string(data), `"`)); err == nil && parsed >= 0 { // as in every report
+		*d = Duration(parsed)
 		return nil
 	}
 	var text Text

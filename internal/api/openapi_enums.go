@@ -74,7 +74,7 @@ func fieldEnum(key, description string) []string {
 			blobstore.StateUnavailable, blobstore.StateUnknown)
 	case "submit.Event.event":
 		return enumOf(submit.EventSubmitted, submit.EventAssigned, submit.EventAttempt, submit.EventEnded,
-			submit.EventJoined, submit.EventLeft, submit.EventHealth)
+			submit.EventJoined, submit.EventLeft, submit.EventHealth, submit.EventInterrupted, submit.EventRepeated)
 	}
 	if !strings.HasPrefix(description, "One of ") {
 		return nil

@@ -62,6 +62,14 @@ var (
 		Name: "cancelElements", Method: "POST", Path: "/v1/tasks/{id}/elements/cancel", Role: auth.User, Own: true, Once: true, MaxBody: MaxBatchBody,
 		Summary: "Cancel elements, and stream one report per range",
 	}
+	GetElementFile = Download[ElementFileQuery]{
+		Name: "getElementFile", Method: "GET", Path: "/v1/tasks/{id}/elements/files/{path...}", Role: auth.User, Own: true, Media: MediaBytes,
+		Summary: "Download one file of an element",
+	}
+	GetElementArchive = Download[ElementArchiveQuery]{
+		Name: "getElementArchive", Method: "GET", Path: "/v1/tasks/{id}/elements/archive", Role: auth.User, Own: true, Media: MediaTar,
+		Summary: "Download the files of elements as a tar archive",
+	}
 	RetryElements = Call[ElementQuery, ops.Ref]{
 		Name: "retryElements", Method: "POST", Path: "/v1/tasks/{id}/elements/retry", Role: auth.User, Own: true, Once: true, Receipt: true, Status: http.StatusCreated, MaxBody: MaxBatchBody,
 		Summary: "Submit finished elements again, as a new array",
@@ -115,8 +123,30 @@ type ElementPageQuery struct {
 	RefQuery
 	WithRetries
 	Select []string `query:"select" doc:"Element numbers, ranges such as 10-20, or states such as failed. Default: all."`
+	Value  string   `query:"value" doc:"A text that the element's value must contain, ignoring case. Only for the array's owner."`
 	Limit  int      `query:"limit" doc:"The size of a page, up to 10,000. Default: 100."`
 	Cursor int      `query:"cursor" doc:"The field next of the previous page."`
+}
+
+// An ElementDownload selects the elements whose files are downloaded.
+type ElementDownload struct {
+	RefQuery
+	WithRetries
+	Conditions
+	Select []string `query:"select" doc:"Element numbers, ranges such as 10-20, or states such as failed. Default: all."`
+}
+
+// An ElementFileQuery selects one file of the selected elements.
+type ElementFileQuery struct {
+	ElementDownload
+	Path string `path:"path" doc:"The file's path in the scratch directory. It may contain slashes."`
+}
+
+// An ElementArchiveQuery selects the layout of an archive.
+type ElementArchiveQuery struct {
+	ElementDownload
+	PerElement bool `query:"per_element" doc:"Put each element's files in a directory that is named after its number."`
+	Partial    bool `query:"partial" doc:"Download the available files, even if some are missing."`
 }
 
 // An ElementPage is one page of elements.

@@ -154,4 +154,5 @@ type ExportQuery struct {
 	WithRetries
 	Conditions
 	Select []string `query:"select" doc:"Element numbers, ranges such as 10-20, or states such as failed. Default: all."`
+	Value  string   `query:"value" doc:"A text that the element's value must contain, ignoring case."`
 }

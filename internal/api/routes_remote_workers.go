@@ -167,6 +167,8 @@ type Job struct {
 	Backoff      float64 `json:"backoff,omitempty" doc:"The seconds between this job's failure and its retry, unless the report has retry_after. Set if the task has retries and expires."`
 	FirstBackoff float64 `json:"first_backoff,omitempty" doc:"Replaces backoff if the job has progressed."`
 
+	FinalOutcomes []string `json:"final_outcomes,omitempty" doc:"The outcomes that end the task even if it has retries left. The options at-most-once, retry-on and fail-on determine them. Possible values are failed, timed_out, interrupted and snoozed. A report with awaits never ends the task."`
+
 	Replay  bool `json:"replay,omitempty" doc:"The job must load its journal before its first step, sleep or receive."`
 	Durable bool `json:"durable,omitempty" doc:"The master supports functions that are declared durable."`
 

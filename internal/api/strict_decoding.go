@@ -26,6 +26,9 @@ const maxNesting = 16
 // unknown and repeated fields, trailing data, null in place of a list item, surplus items of a pair, and
 // strings that are not Unicode.
 func DecodeStrict(data []byte, to any) error {
+	if specs, ok := to.(*Specs); ok && specs.decodeCompact(data) {
+		return lossCheck{}.value(reflect.TypeFor[Specs](), data)
+	}
 	if err := json.Unmarshal(data, to); err != nil { // A json.Decoder would copy the data.
 		if strings.HasSuffix(err.Error(), "after top-level value") {
 			return errors.New("more data follows the JSON value")
@@ -33,6 +36,32 @@ func DecodeStrict(data []byte, to any) error {
 		return locateError(reflect.TypeOf(to).Elem(), bytes.TrimSpace(data), err)
 	}
 	return lossCheck{}.value(reflect.TypeOf(to).Elem(), bytes.TrimSpace(data))
+}
+
+// decodeCompact decodes a body of the Go client with the fast path of [task.ParseSpec]. It returns false, and leaves s
+// unchanged, if the body has another form or an error. It ignores any further fields, which a [lossCheck] rejects.
+func (s *Specs) decodeCompact(data []byte) bool {
+	list, ok := bytes.CutPrefix(data, []byte(`{"specs":`))
+	if !ok || !bytes.HasPrefix(list, []byte("[")) || !json.Valid(data) {
+		return false
+	}
+	n := 0
+	for item := range jsonfields.Items(list) {
+		if item[0] != '{' {
+			return false
+		}
+		n++
+	}
+	specs := make([]task.Spec, 0, n)
+	for item := range jsonfields.Items(list) {
+		spec, err := task.ParseSpec(item)
+		if err != nil {
+			return false
+		}
+		specs = append(specs, spec)
+	}
+	s.Specs = specs
+	return true
 }
 
 // locateError adds the path of the wrong value to an error of encoding/json, which omits the keys of maps, the
@@ -134,10 +163,9 @@ func (c lossCheck) value(t reflect.Type, data []byte) error {
 
 func (c lossCheck) fields(t reflect.Type, data []byte) error {
 	declared, seen, hasEmpty := jsonfields.Of(t), make([]string, 0, 16), false
-	c.anyFields = c.anyFields || reflect.PointerTo(t).Implements(reflect.TypeFor[json.Unmarshaler]())
 	for name, value := range jsonfields.Members(data) {
 		name, field := declared.Find(name)
-		if field == nil && c.anyFields {
+		if field == nil && (c.anyFields || decodesItself(t)) {
 			continue
 		}
 		if field == nil {
@@ -146,7 +174,11 @@ func (c lossCheck) fields(t reflect.Type, data []byte) error {
 		if slices.Contains(seen, name) {
 			return fmt.Errorf("field %q is given more than once", name)
 		}
-		if err := c.value(field, value); err != nil {
+		inner := c
+		if value[0] == '{' || value[0] == '[' {
+			inner.anyFields = c.anyFields || decodesItself(t)
+		}
+		if err := inner.value(field, value); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 		seen, hasEmpty = append(seen, name), hasEmpty || isEmptyList(value)
@@ -155,6 +187,10 @@ func (c lossCheck) fields(t reflect.Type, data []byte) error {
 		return checkEmptyLists(t, maps.Collect(jsonfields.Members(data)))
 	}
 	return nil
+}
+
+func decodesItself(t reflect.Type) bool {
+	return reflect.PointerTo(t).Implements(reflect.TypeFor[json.Unmarshaler]())
 }
 
 func (c lossCheck) entries(t reflect.Type, data []byte) error {

@@ -25,7 +25,7 @@ type TaskRequest struct {
 	Stdin   task.Stdin      `json:"stdin,omitempty" doc:"The command's standard input."`
 
 	OptionalSecret map[string]Text `json:"optional-secret,omitempty" doc:"In a workflow of version 2, like secret, but a variable stays unset if its secret does not exist."`
-	Outputs        List            `json:"outputs,omitempty" doc:"In a workflow of version 2, the patterns of the files that the step keeps and passes on. Each must match."`
+	Outputs        List            `json:"outputs,omitempty" doc:"The patterns of the files that the command keeps and passes on after a success. Each must match."`
 
 	Description string `json:"description,omitempty" doc:"A comment for readers. It is not stored."`
 

@@ -89,7 +89,7 @@ func (c *Client) ElementValue(ctx context.Context, s ops.Selection, position int
 		cache.of, cache.values = in, out.Values
 	}
 	if position-in.From >= len(cache.values) {
-		return "", fmt.Errorf("%w at position %d of %s", ops.ErrNoElements, position, s.ID)
+		return "", fmt.Errorf("%w %s", ops.ErrNoElements, s.ElementName(position))
 	}
 	return string(cache.values[position-in.From]), nil
 }

@@ -40,6 +40,9 @@ type Config struct {
 	// Transport replaces the default transport. Only tests set it.
 	Transport http.RoundTripper
 
+	// Dial replaces the dialer of the default transport. Only tests set it.
+	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
+
 	// WaitIfFull makes a submit wait while a limit on waiting tasks is reached.
 	WaitIfFull bool
 
@@ -62,7 +65,8 @@ type Client struct {
 	lastResponse atomic.Pointer[time.Time]
 	checks       singleflight.Group // readiness checks, by URL
 
-	interrupted sync.Map // maps a *submit.UnknownError to its *submission
+	interrupted sync.Map       // maps a *submit.UnknownError to its *submission
+	submits     [2]submitQueue // for generated keys, and for the callers' keys
 	waits       waitSet
 	values      valueCache
 }
@@ -85,12 +89,16 @@ func New(cfg Config) (*Client, error) {
 	}
 	transport := cfg.Transport
 	if transport == nil {
+		dial := cfg.Dial
+		if dial == nil {
+			dial = (&net.Dialer{Timeout: 5 * time.Second}).DialContext
+		}
 		transport = &http.Transport{
 			Proxy:               http.ProxyFromEnvironment,
-			DialContext:         (&net.Dialer{Timeout: 5 * time.Second}).DialContext,
+			DialContext:         dial,
 			TLSClientConfig:     cfg.TLS,
 			TLSHandshakeTimeout: 10 * time.Second,
-			MaxIdleConnsPerHost: 64,
+			MaxIdleConnsPerHost: 256,              // Each slot of a worker can need a connection for its journal.
 			IdleConnTimeout:     30 * time.Second, // Shorter than the timeouts of the master and nginx.
 		}
 	}

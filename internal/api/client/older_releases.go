@@ -26,6 +26,9 @@ func explainOlderMaster(p *api.Problem) {
 		p.Detail = "the master is too old for --transfer with absolute or ../ paths (capability transfer): " +
 			"upgrade the masters and workers to 1.4.0, or give paths below the current directory"
 	}
+	if strings.Contains(p.Detail, "only version 2 has run_with, outputs,") {
+		p.Detail = "the master is too old for --outputs (capability outputs): upgrade the masters and workers to 1.5.0"
+	}
 }
 
 // withoutDirIDs returns copies of the specs without [task.Spec].DirID. The retry result is true if err is

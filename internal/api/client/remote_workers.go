@@ -21,12 +21,15 @@ func (c *Client) FetchJobs(ctx context.Context, instance string, f api.Fetch) (a
 	return call(ctx, c, api.FetchJobs, named(instance, f))
 }
 
-// ReportJob records the outcome of a remote worker's job.
+// ReportJobs records the outcomes of a remote worker's jobs.
+func (c *Client) ReportJobs(ctx context.Context, instance string, reports []api.JobReport) error {
+	_, err := call(ctx, c, api.ReportJobs, named(instance, api.Reports{Reports: reports}))
+	return err
+}
+
+// ReportJob is like [Client.ReportJobs] for one job, whose report may have warnings.
 func (c *Client) ReportJob(ctx context.Context, instance string, r api.JobReport) error {
-	return withWarningCodes(r, func(r api.JobReport) error {
-		_, err := call(ctx, c, api.ReportJobs, named(instance, api.Reports{Reports: []api.JobReport{r}}))
-		return err
-	})
+	return withWarningCodes(r, func(r api.JobReport) error { return c.ReportJobs(ctx, instance, []api.JobReport{r}) })
 }
 
 // DeregisterWorker removes a remote worker that has reported all of its jobs.

@@ -90,9 +90,7 @@ func (c *Client) retry(ctx context.Context, route api.Route, attempt func(base s
 			return coordinator.ErrClosed
 		case ctx.Err() == nil:
 			last = o
-			if c.current.CompareAndSwap(at, at+1); c.outageLogged.CompareAndSwap(false, true) {
-				c.cfg.Log.Warn().Err(o.err).Msg("the API is unavailable; retrying")
-			}
+			c.leave(at, o)
 		}
 		if ctx.Err() != nil || pause.Wait(ctx) != nil {
 			if last == nil {
@@ -100,6 +98,14 @@ func (c *Client) retry(ctx context.Context, route api.Route, attempt func(base s
 			}
 			return fmt.Errorf("%w: the last error was: %w", context.Cause(ctx), last.err)
 		}
+	}
+}
+
+// leave moves to the next URL after an outage, unless another request has done so.
+func (c *Client) leave(current int64, o *outage) {
+	c.current.CompareAndSwap(current, current+1)
+	if c.outageLogged.CompareAndSwap(false, true) {
+		c.cfg.Log.Warn().Err(o.err).Msg("the API is unavailable; retrying")
 	}
 }
 

@@ -45,10 +45,18 @@ type submission struct {
 //
 // A request with an expiring key is not repeated after a lost response, because its task may have
 // finished and released the key.
-func (c *Client) submit(ctx context.Context, key string, keyExpires bool, attempt func(ctx context.Context, base string) ([]ops.Ref, error)) ([]ops.Ref, error) {
+func (c *Client) submit(ctx context.Context, key string, keyExpires bool, attempt attemptFunc) ([]ops.Ref, error) {
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
+	return c.continueSubmit(ctx, nil, key, keyExpires, attempt)
+}
+
+// An attemptFunc sends one request that creates tasks.
+type attemptFunc func(ctx context.Context, base string) ([]ops.Ref, error)
+
+// continueSubmit is like [Client.submit]. If "first" is not nil, it is the first attempt, and may be in progress.
+func (c *Client) continueSubmit(ctx context.Context, first *sharedSubmit, key string, keyExpires bool, attempt attemptFunc) ([]ops.Ref, error) {
 	s := &submission{done: make(chan struct{})}
 	sending, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	unregister := context.AfterFunc(ctx, func() { time.AfterFunc(interruptGrace, func() { stop(context.Cause(ctx)) }) })
@@ -56,7 +64,7 @@ func (c *Client) submit(ctx context.Context, key string, keyExpires bool, attemp
 		defer close(s.done)
 		defer stop(nil)
 		defer unregister()
-		s.refs, s.err = c.submitUntilKnown(ctx, sending, key, keyExpires, attempt)
+		s.refs, s.err = c.submitUntilKnown(ctx, sending, first, key, keyExpires, attempt)
 	}()
 	select {
 	case <-s.done:
@@ -70,10 +78,21 @@ func (c *Client) submit(ctx context.Context, key string, keyExpires bool, attemp
 
 // submitUntilKnown sends requests with the context "sending". After ctx is done, it continues only
 // if an earlier request may have created the tasks.
-func (c *Client) submitUntilKnown(ctx, sending context.Context, key string, keyExpires bool, attempt func(context.Context, string) ([]ops.Ref, error)) (refs []ops.Ref, err error) {
+func (c *Client) submitUntilKnown(
+	ctx, sending context.Context, first *sharedSubmit, key string, keyExpires bool, attempt attemptFunc,
+) (refs []ops.Ref, err error) {
 	maybeCreated, fullLogged := false, false
 	pause := coordinator.Backoff{First: 100 * time.Millisecond, Most: time.Second}
-	for {
+	attemptUntilAnswered := func() (refs []ops.Ref, err error) {
+		if shared := first; shared != nil {
+			first = nil
+			refs, err = shared.outcome(sending)
+			if o, isOutage := err.(*outage); isOutage {
+				maybeCreated = o.unknown
+			} else if err != errSendAlone {
+				return refs, err
+			}
+		}
 		err = c.retry(sending, api.Route{Once: keyExpires}, func(base string) (err error) {
 			if ctx.Err() != nil && !maybeCreated {
 				return context.Cause(ctx)
@@ -84,6 +103,10 @@ func (c *Client) submitUntilKnown(ctx, sending context.Context, key string, keyE
 			}
 			return err
 		})
+		return refs, err
+	}
+	for {
+		refs, err = attemptUntilAnswered()
 		p, answered := err.(*api.Problem)
 		switch full, isFull := errors.AsType[*submit.FullError](err); {
 		case isFull && c.cfg.WaitIfFull && full.Wanted <= full.Limit:
@@ -214,10 +237,23 @@ func (c *Client) submitSpecs(ctx context.Context, key string, specs []task.Spec)
 	if !slices.ContainsFunc(specs, func(s task.Spec) bool { return !keyExpires(s) }) {
 		in.Key = "" // The request is not repeated after a lost response, so it needs no receipt.
 	}
-	return c.submit(ctx, cmp.Or(specs[0].Key, key), slices.ContainsFunc(specs, keyExpires), func(ctx context.Context, base string) ([]ops.Ref, error) {
+	attempt := func(ctx context.Context, base string) ([]ops.Ref, error) {
 		out, err := callOnce(ctx, c, base, api.SubmitSpecs, in)
 		return out.Tasks, err
-	})
+	}
+	if len(specs) > 1 || !isQuick(&specs[0]) || ctx.Err() != nil {
+		return c.submit(ctx, cmp.Or(specs[0].Key, key), slices.ContainsFunc(specs, keyExpires), attempt)
+	}
+	// Only the first attempt is shared. A later attempt may find its key, and the master would reject the other tasks.
+	first := c.share(&specs[0], specs[0].Key != key)
+	select {
+	case <-first.done:
+		if first.err == nil {
+			return first.refs, nil
+		}
+	case <-ctx.Done():
+	}
+	return c.continueSubmit(ctx, first, specs[0].Key, false, attempt)
 }
 
 // awaitOutcome waits for the outcome of an interrupted submit, for callers that cannot resolve an

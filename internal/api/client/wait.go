@@ -15,19 +15,27 @@ import (
 )
 
 // A waitSet holds the tasks that a client is waiting for. They share requests, so that thousands of
-// waits need few connections. Each new wait gets a request of its own, together with the waits that
-// arrive at the same time. If there are too many requests, one request replaces them all.
+// waits need few connections. A new wait gets a request immediately, unless another request has just started
+// and is still in progress. If there are too many requests, one request replaces them all.
 type waitSet struct {
 	mu       sync.Mutex
 	arrived  []*waiter                 // not part of a request yet
 	requests map[*waitRequest]struct{} // in progress
 	merged   time.Time                 // the earliest time of the next merge
 	timer    *time.Timer               // calls dispatch; nil if no waiter has arrived
+
+	// The callers of a shared submit are likely to wait, so a request waits briefly for this many of them.
+	expected      int
+	expectedUntil time.Time
 }
 
 const (
 	// maxWaitRequests is the number of concurrent requests above which they are merged.
 	maxWaitRequests = 32
+
+	// requestSpacing is the time between the starts of concurrent requests, per request in progress. It makes concurrent
+	// waits share a request. It also limits the rate of merges, which close connections.
+	requestSpacing = 500 * time.Microsecond
 
 	// mergeSpacing is the minimum time between merges, per waiting task. A merge makes the master
 	// read every task again.
@@ -48,6 +56,7 @@ type waiter struct {
 type waitRequest struct {
 	waiters map[*waiter]struct{} // unfinished
 	cancel  context.CancelFunc
+	started time.Time
 }
 
 // Wait implements [ops.Waiter].
@@ -55,8 +64,11 @@ func (c *Client) Wait(ctx context.Context, ref ops.Ref) (submit.Result, error) {
 	defer parent.Lend(ctx)()
 	w := &waiter{ref: ref, done: make(chan struct{})}
 	c.waits.mu.Lock()
-	if c.waits.arrived = append(c.waits.arrived, w); c.waits.timer == nil {
+	c.waits.arrived = append(c.waits.arrived, w)
+	if c.waits.timer == nil {
 		c.waits.timer = time.AfterFunc(0, c.dispatch)
+	} else if len(c.waits.arrived) == c.waits.expected {
+		c.waits.hurryLocked()
 	}
 	c.waits.mu.Unlock()
 	select {
@@ -79,10 +91,25 @@ func (s *waitSet) finish(w *waiter, r submit.Result, err error) {
 	if request := w.request; request != nil {
 		if delete(request.waiters, w); len(request.waiters) == 0 {
 			delete(s.requests, request)
+			s.hurryLocked()
 			if err != nil { // Otherwise the stream ends by itself, which keeps its connection.
 				request.cancel()
 			}
 		}
+	}
+}
+
+// expect announces that n callers have just submitted a task together.
+func (s *waitSet) expect(n int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.expected, s.expectedUntil = len(s.arrived)+n, time.Now().Add(maxLinger)
+}
+
+// hurryLocked calls [Client.dispatch] again, because the next request may be due earlier than planned.
+func (s *waitSet) hurryLocked() {
+	if s.timer != nil && s.timer.Stop() {
+		s.timer.Reset(0)
 	}
 }
 
@@ -91,11 +118,11 @@ func (c *Client) dispatch() {
 	s := &c.waits
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if delay := time.Until(s.nextRequestLocked()); delay > 0 {
+		s.timer.Reset(delay)
+		return
+	}
 	if len(s.requests) >= maxWaitRequests {
-		if delay := time.Until(s.merged); delay > 0 {
-			s.timer.Reset(delay)
-			return
-		}
 		for request := range s.requests {
 			s.arrived = slices.AppendSeq(s.arrived, maps.Keys(request.waiters))
 			clear(request.waiters)
@@ -108,14 +135,31 @@ func (c *Client) dispatch() {
 	}
 	for batch := range slices.Chunk(slices.DeleteFunc(s.arrived, func(w *waiter) bool { return w.ended }), api.MaxBatch) {
 		ctx, cancel := context.WithCancel(context.Background())
-		request := &waitRequest{make(map[*waiter]struct{}, len(batch)), cancel}
+		request := &waitRequest{make(map[*waiter]struct{}, len(batch)), cancel, time.Now()}
 		for _, w := range batch {
 			w.request, request.waiters[w] = request, struct{}{}
 		}
 		s.requests[request] = struct{}{}
 		go c.await(ctx, request) // It exits when its waiters have ended or moved.
 	}
-	s.arrived, s.timer = nil, nil
+	s.arrived, s.timer, s.expected = nil, nil, 0
+}
+
+// nextRequestLocked returns the earliest time at which another request may start.
+func (s *waitSet) nextRequestLocked() (due time.Time) {
+	if len(s.arrived) < s.expected {
+		due = s.expectedUntil
+	}
+	if len(s.requests) >= maxWaitRequests && s.merged.After(due) {
+		due = s.merged
+	}
+	spacing := time.Duration(min(len(s.requests), maxWaitRequests)) * requestSpacing
+	for request := range s.requests {
+		if at := request.started.Add(spacing); at.After(due) {
+			due = at
+		}
+	}
+	return due
 }
 
 func (c *Client) await(ctx context.Context, request *waitRequest) {

@@ -133,7 +133,11 @@ func (w *Worker) commitElements(ctx context.Context, todo []*report) (stale []st
 				owed = array.Owed{Next: group[0].elements.Last + 1}
 			}
 			group[0].elements.update(owed, result.Version)
+			for _, r := range group {
+				r.replyLost = r.replyLost || result.ReplyLost
+			}
 			if result.Committed {
+				w.countElements(group...)
 				todo = todo[len(group):]
 			}
 		}
@@ -141,6 +145,9 @@ func (w *Worker) commitElements(ctx context.Context, todo []*report) (stale []st
 			isStale := !r.elements.isOpen(r.position)
 			if isStale {
 				stale = append(stale, r.String())
+			}
+			if isStale && r.replyLost { // The write was committed, unless the lease has expired at the same time.
+				w.countElements(r)
 			}
 			return isStale
 		})

@@ -1,11 +1,14 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
 	"slices"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
@@ -28,6 +31,10 @@ const (
 
 	// parkedWait is how often a waiting fetch checks whether the inputs of parked jobs are available.
 	parkedWait = 3 * time.Second
+
+	// minOverlappingReports is the number of reports from which a fetch records them while it selects the next jobs.
+	// That raises the rate of "make bench-queue FLAGS='-queues mw-token -figures drain'" by about a tenth.
+	minOverlappingReports = 100
 )
 
 // Fetch records the request's reports, and then waits until there is a job to start or to stop.
@@ -45,15 +52,25 @@ func (w *Worker) Fetch(ctx context.Context, in api.Fetch) (out api.Fetched, err 
 	for _, text := range in.Stopping {
 		stopping[text] = true
 	}
-	if out.Reported, err = w.Report(ctx, in.Reports); err != nil {
+	w.measuresRunTime = in.ReportsOverdue || w.lease.EnforcesTimeouts
+	if reported := w.overlappingReports(in.Reports, held); reported != nil {
+		out, err = w.reportAndDeliver(ctx, in, reported, held, stopping)
+	} else {
+		out.Reported, err = w.Report(ctx, in.Reports)
+	}
+	if err != nil || len(out.Jobs)+len(out.Stop) > 0 {
 		return out, err
 	}
-	w.measuresRunTime = in.ReportsOverdue || w.lease.EnforcesTimeouts
 	waiting, cancel := context.WithTimeout(ctx, time.Duration(in.Wait))
 	defer cancel()
 	changes := changeWatcher{s: w.s, changed: make(chan struct{}, 1)}
 	var overdue <-chan time.Time
 	var list coordinator.Children
+	if len(held)+len(w.registration.Parked) == 0 && in.Wait > 0 { // This returns the list and its data in one round trip.
+		if list = w.s.AwaitFirstChildren(waiting, task.AssignmentsPath(w.instance), coordinator.Stat{}); ctx.Err() != nil {
+			return out, context.Cause(ctx)
+		}
+	}
 	for isOverdue := false; ; {
 		jobs, err := w.listedJobs(ctx, &list)
 		if err == nil {
@@ -62,11 +79,8 @@ func (w *Worker) Fetch(ctx context.Context, in api.Fetch) (out api.Fetched, err 
 		if err != nil {
 			return out, err
 		}
-		d := delivery{Worker: w, now: w.serverTime(jobs), busy: w.busySlots(held), limit: in.Max, jobs: out.Jobs}
-		var fresh []*job
-		fresh, out.Stop = compare(jobs, held, stopping)
-		err = d.run(ctx, fresh)
-		if out.Jobs = d.jobs; err != nil || len(out.Jobs)+len(out.Stop) > 0 || in.Wait == 0 {
+		d, err := w.deliver(ctx, jobs, in.Max, held, stopping, &out)
+		if err != nil || len(out.Jobs)+len(out.Stop) > 0 || in.Wait == 0 {
 			return out, err
 		}
 		if len(list.Names) == 0 { // An idle worker must not wait for the rate limit of FollowChildren.
@@ -100,6 +114,62 @@ func (w *Worker) Fetch(ctx context.Context, in api.Fetch) (out api.Fetched, err 
 			return out, context.Cause(ctx)
 		}
 	}
+}
+
+// deliver sets the jobs to start and to stop, given the worker's assignments.
+func (w *Worker) deliver(ctx context.Context, jobs []*job, limit int, held []jobID, stopping map[string]bool, out *api.Fetched) (*delivery, error) {
+	d := &delivery{Worker: w, now: w.serverTime(jobs), busy: w.busySlots(held), limit: limit, jobs: []api.Job{}}
+	fresh, stop := compare(jobs, held, stopping)
+	err := d.run(ctx, fresh)
+	out.Jobs, out.Stop = d.jobs, stop
+	return d, err
+}
+
+// overlappingReports returns the reported tasks, if their reports are worth recording during the delivery, and cannot
+// affect it. Otherwise it returns nil.
+func (w *Worker) overlappingReports(reports []api.JobReport, held []jobID) map[task.ID]bool {
+	if len(reports) < minOverlappingReports || len(w.registration.Parked) > 0 {
+		return nil
+	}
+	reported := make(map[task.ID]bool, len(reports))
+	for _, r := range reports {
+		id, err := parseJobID(r.ID)
+		if err != nil || id.position != noElement {
+			return nil
+		}
+		reported[id.task] = true
+	}
+	if slices.ContainsFunc(held, func(id jobID) bool { return reported[id.task] }) {
+		return nil
+	}
+	return reported
+}
+
+// reportAndDeliver records reports, and meanwhile selects jobs from the other assignments. It does not wait for jobs.
+func (w *Worker) reportAndDeliver(
+	ctx context.Context, in api.Fetch, reported map[task.ID]bool, held []jobID, stopping map[string]bool,
+) (out api.Fetched, err error) {
+	reporter := *w
+	var reporting errgroup.Group
+	reporting.Go(func() (err error) {
+		out.Reported, err = reporter.Report(ctx, in.Reports)
+		return err
+	})
+	list := coordinator.Children{Exists: true}
+	list.Names, list.Stat, err = w.s.Children(ctx, task.AssignmentsPath(w.instance))
+	list.Names = slices.DeleteFunc(list.Names, func(name string) bool {
+		name, _ = task.CutCancel(name)
+		return reported[task.ID(name)]
+	})
+	var jobs []*job
+	if err = expiredIfMissing(err); err == nil {
+		jobs, err = w.listedJobs(ctx, &list)
+	}
+	if err == nil {
+		_, err = w.deliver(ctx, jobs, in.Max, held, stopping, &out)
+	}
+	err = cmp.Or(reporting.Wait(), err)
+	return out, err
 }
 
 // A changeWatcher wakes a waiting fetch. It also wakes the fetch if the session ends, so that the next read fails.
@@ -210,6 +280,7 @@ func (d *delivery) isFull() bool {
 // run selects jobs from the assignments, oldest first. It records the jobs that must not run.
 func (d *delivery) run(ctx context.Context, fresh []*job) error {
 	var old []*job
+	d.jobs = slices.Grow(d.jobs, min(len(fresh), d.limit))
 	for _, j := range fresh {
 		left, err := false, error(nil)
 		switch {
@@ -330,6 +401,7 @@ func (d *delivery) add(ctx context.Context, j *job, shared **sharedInputs) (left
 	if j.spec.Retries > 0 && !j.expires.IsZero() { // The worker reports a failure as final if no retry fits.
 		described.Backoff, described.FirstBackoff = j.backoff(used).Seconds(), j.backoff(0).Seconds()
 	}
+	described.FinalOutcomes = finalOutcomes(&j.spec)
 	if d.startsOnDelivery(j) {
 		d.starts = append(d.starts, j)
 		d.closed = j.assigned.Suspect()

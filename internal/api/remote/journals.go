@@ -64,7 +64,7 @@ func (w *Worker) journalOf(ctx context.Context, id string) (*durable.Writer, err
 	}
 	a := durable.Attempt{Task: j.task, Spec: &j.spec, Instance: w.instance, Fence: j.fence, Mask: j.newMask(), Blobs: w.blobs}
 	a.IdempotencyKey = w.idempotencyKey(j)
-	return durable.NewWriter(a, false), nil
+	return w.writers.writerOf(j, a), nil
 }
 
 // checkAwaits returns an error if a report has an invalid suspension.

@@ -1,46 +1,44 @@
 package remote
 
 import (
-	"slices"
-	"sync"
+	"time"
 
+	"github.com/mwqueue/mw/internal/store/attempts"
+	"github.com/mwqueue/mw/internal/store/taskmetrics"
 	"github.com/mwqueue/mw/metrics"
 )
 
-// warningCounts counts the finished attempts of remote workers that have a warning. Other workers count their own.
-type warningCounts struct {
-	mu     sync.Mutex
-	byTask metrics.Series[int]
+// countTask counts a task's report, if it has recorded anything. The write has the status that was committed, which a
+// cancellation may have changed.
+func (s *Service) countTask(r *report, written *attempts.Report) {
+	if written.IsRecorded() {
+		key := taskmetrics.KeyOf(written.Spec)
+		s.Counters.CountAttempt(key, &written.Record, written.Status)
+		s.countWait(key, r)
+	}
 }
 
-// add counts the written reports. A report without a warning creates its series, because Prometheus does not
-// count a series' first value as an increase.
-func (c *warningCounts) add(reports []*report, stale []string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+// countElements counts committed reports of array elements.
+func (s *Service) countElements(reports ...*report) {
 	for _, r := range reports {
-		if r.record == nil {
-			continue
-		}
-		count := c.byTask.Get(r.spec.QueueName(), r.spec.Name)
-		if r.record.Warning != "" && !slices.Contains(stale, r.String()) {
-			*count++
+		if r.record != nil {
+			key := taskmetrics.KeyOf(&r.spec)
+			s.Counters.CountElementAttempt(key, r.record, r.status)
+			s.countWait(key, r)
 		}
 	}
 }
 
-func (c *warningCounts) write(p *metrics.Page) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	p.Metric("mw_task_warnings_total", metrics.Counter, "Finished attempts of tasks and array elements that have a warning.")
-	for of, count := range c.byTask.All() {
-		p.Value(float64(*count), "queue", of.Queue, "name", of.Name)
+// countWait counts the waiting time before a first attempt. The delivery cannot count it, because a job can be
+// delivered twice, and can then wait in the worker or be returned.
+func (s *Service) countWait(key taskmetrics.Key, r *report) {
+	if r.record != nil && r.ordinal() == 1 {
+		s.Counters.CountWait(key, time.Duration(r.assigned.Waited)*time.Second+r.record.Started.Sub(r.stat.Ctime))
 	}
 }
 
-// WriteMetrics writes the number of warnings and the size of the spool.
+// WriteMetrics writes the size of the spool.
 func (s *Service) WriteMetrics(p *metrics.Page) {
-	s.warnings.write(p)
 	backlog := s.store.spool.State()
 	p.Metric("mw_master_spool_blobs", metrics.Gauge, "Blobs of remote workers that wait on the master's disk for their upload.")
 	p.Value(float64(backlog.Blobs))

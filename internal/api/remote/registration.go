@@ -1,5 +1,5 @@
 // Package remote performs a worker's ZooKeeper transactions on behalf of remote workers, which use
-// only the HTTP API. It keeps no state between requests, so any master can serve any worker. The
+// only the HTTP API. It keeps only caches between requests, so any master can serve any worker. The
 // protocol is specified in docs/reference/remote-workers.md.
 package remote
 
@@ -27,6 +27,7 @@ import (
 	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/internal/store/lookup"
+	"github.com/mwqueue/mw/internal/store/taskmetrics"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -41,12 +42,15 @@ const (
 	maxRegistration   = 64 << 10 // bytes
 	maxInstances      = 10_000
 	maxTokenInstances = 1000
-	maxReadAhead      = 16  // reports whose assignments are read before the caller is verified
+	maxReadAhead      = 100 // reports whose assignments are read before the caller is verified
 	maxProgress       = 400 // reports per heartbeat; they must fit in one znode
 )
 
 // A Service serves remote workers. It is safe for concurrent use.
 type Service struct {
+	// Counters counts the attempts that the service records. It may be replaced before the first request.
+	Counters *taskmetrics.Counters
+
 	sessions *coordinator.Client
 	blobs    *blobstore.Client
 	store    *storeAccess
@@ -54,7 +58,9 @@ type Service struct {
 	sealKey  seal.KeyCache
 	retries  lookup.Finder
 	payloads payloadCache
-	warnings warningCounts
+
+	registrations registrationCache
+	writers       writerCache
 
 	registering chan struct{} // capacity 1; a lock that keeps concurrent registrations within the limits
 }
@@ -62,7 +68,10 @@ type Service struct {
 // NewService returns a service. With access files, the sessions need the master role. The servers are
 // the addresses of ZooKeeper. The caller must call [Service.Close].
 func NewService(sessions *coordinator.Client, blobs *blobstore.Client, servers []string, spoolDir string, log zerolog.Logger) *Service {
-	return &Service{sessions: sessions, blobs: blobs, store: newStoreAccess(blobs, spoolDir, log), servers: servers, registering: make(chan struct{}, 1)}
+	return &Service{
+		Counters: new(taskmetrics.Counters), sessions: sessions, blobs: blobs, store: newStoreAccess(blobs, spoolDir, log),
+		servers: servers, registering: make(chan struct{}, 1),
+	}
 }
 
 func invalidf(format string, args ...any) error {
@@ -260,7 +269,7 @@ func (v *Service) Open(ctx context.Context, c Caller, instance string, reports .
 	}
 	w := &Worker{
 		Service: v, caller: c, s: s, instance: instance, lease: records.ParseLease(leased.Bytes), renewed: leased.Stat.Mtime,
-		registration: task.ParseRegistration(registered.Bytes), tasks: tasks.Stat, readAhead: make(map[string]coordinator.Got),
+		registration: v.registrations.parse(registered), tasks: tasks.Stat, readAhead: make(map[string]coordinator.Got),
 	}
 	for i, name := range names {
 		w.readAhead[name] = assignments[i]
@@ -325,7 +334,7 @@ func (w *Worker) encodeProgress(ctx context.Context, in []api.JobProgress) (json
 	for i, j := range jobs {
 		if j != nil && j.fault == nil {
 			p := task.NewProgress(in[i].Part, j.newMask().Excerpt(in[i].Text))
-			p.Task, p.Attempt, p.At = j.runID(), j.attempt, time.Now().UTC()
+			p.Task, p.Attempt, p.Uncharged, p.At = j.runID(), j.attempt, j.uncharged, time.Now().UTC()
 			all = append(all, p)
 		}
 	}

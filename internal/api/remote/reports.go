@@ -15,6 +15,7 @@ import (
 	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/store/attempts"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/guard"
 )
@@ -34,6 +35,7 @@ type report struct {
 
 	uploaded     bool // the blob store has the element's record
 	storeFailure bool // the element's record gets a znode; see planFailureRecords
+	replyLost    bool // a write of the element had an unknown outcome
 }
 
 // handBack returns the reports that return unstarted jobs to the master.
@@ -147,7 +149,7 @@ func (w *Worker) conclude(ctx context.Context, j *job, record task.Attempt, took
 		}
 	}
 	record.Worker, record.Deaths, record.Ended = w.instance, j.assigned.Lost, time.Now().UTC()
-	if record.Awaits != "" {
+	if record.Uncharged = j.uncharged; record.Awaits != "" {
 		record.Deaths = 0
 	}
 	record.Started, record.Error = record.Ended.Add(-took), record.Error[:min(len(record.Error), attempts.MaxErrorText)]
@@ -202,10 +204,15 @@ func (w *Worker) commit(ctx context.Context, todo []*report) (stale []string, er
 			tasks, writes = append(tasks, r), append(writes, w.taskReport(r))
 		}
 	}
-	if stale, err = w.commitElements(ctx, elements); err != nil {
+	writing, stop := withGrace(ctx, commitGrace)
+	defer stop()
+	if stale, err = w.commitElements(writing, elements); err != nil {
 		return stale, err
 	}
-	attempts.Writer{Session: w.s, Log: w.store.log}.Write(ctx, writes)
+	attempts.Writer{Session: w.s, Log: w.store.log}.Write(writing, writes)
+	for i, written := range writes {
+		w.countTask(tasks[i], written)
+	}
 	for i, written := range writes {
 		if written.Err != nil {
 			return stale, written.Err
@@ -214,8 +221,25 @@ func (w *Worker) commit(ctx context.Context, todo []*report) (stale []string, er
 			stale = append(stale, tasks[i].String())
 		}
 	}
-	w.warnings.add(todo, stale)
 	return stale, w.parkReports(ctx, blocked)
+}
+
+// commitGrace is how long a write outlasts its request. Workers abort fetches that carry reports, and the metrics
+// would omit a write whose reply was never read.
+const commitGrace = 2 * time.Second
+
+// withGrace returns a context that is cancelled some time after its parent.
+func withGrace(parent context.Context, grace time.Duration) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(parent))
+	detach := context.AfterFunc(parent, func() {
+		if async.Sleep(ctx, grace) == nil {
+			cancel(context.Cause(parent))
+		}
+	})
+	return ctx, func() {
+		detach()
+		cancel(nil)
+	}
 }
 
 // taskReport converts the report of a job that is not an array element.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 	"github.com/mwqueue/mw/zkserver/zktest"
@@ -162,4 +163,50 @@ func TestAWorkerThatEnforcesTimeoutsKeepsItsOverdueJobs(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestFetchDeliversNoJobThatItReports(t *testing.T) {
+	withWorker(t, func(f fixture) {
+		for range minOverlappingReports {
+			f.assignInline(limited)
+		}
+		jobs := f.prefetch(0)
+		reports := make([]api.JobReport, len(jobs))
+		for i, j := range jobs {
+			reports[i] = api.JobReport{ID: j.ID, Outcome: "done"}
+		}
+		f.cancel(jobs[0].Task)
+		next := f.assignInline(limited)
+		if got := f.prefetch(time.Second, reports...); len(got) != 1 || got[0].Task != next {
+			f.Errorf("got %v, want only %s", got, next)
+		}
+		for _, j := range jobs {
+			f.expect(j.Task, "attempt-1 done")
+		}
+	})
+}
+
+func TestStepsOfAJobAlternateBetweenMasters(t *testing.T) {
+	withWorker(t, func(f fixture) {
+		f.assignInline(limited)
+		job, other := f.prefetch(0)[0], f
+		trips := f.countRoundTrips(f.dial)
+		step := func(on fixture, n int, value string) string {
+			key := journal.Key{Kind: journal.Step, Name: "s", N: n}
+			w, err := on.service.Open(f.Context(), testCaller, f.instance, api.JobReport{ID: job.ID})
+			f.check(err)
+			reply, err := w.WriteEntry(f.Context(), api.EntryRequest{Job: job.ID, Key: key, Value: []byte(value)})
+			f.check(err)
+			return string(reply.Value)
+		}
+		got := step(f, 1, "a")
+		trips.Store(0)
+		if got += step(f, 2, "b"); trips.Load() != 2 {
+			f.Errorf("a step took %d round trips, want 2", trips.Load())
+		}
+		got += step(other, 3, "c") + step(f, 3, "X") + step(f, 4, "d") + step(f, 4, "X") + step(other, 2, "X")
+		if want := "abccddb"; got != want {
+			f.Errorf("the steps returned %q, want %q: the first outcome wins", got, want)
+		}
+	})
 }

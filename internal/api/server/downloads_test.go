@@ -20,9 +20,10 @@ func TestLongDownloadsHaveLengthsAndResume(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	one := f.run("alice", `{"run": "seq 9000 | tee file; seq 2000 > $MW_RESULT"}`).Short()
-	array := f.run("alice", `{"run": "seq {}", "values": [9000]}`).Short()
+	array := f.run("alice", `{"run": "seq {} | tee file", "values": [9000]}`).Short()
 	for _, path := range []string{
 		one + "/output", one + "/result", one + "/files/file", one + "/archive", array + "/output?element=1", array + "/elements/csv",
+		array + "/elements/files/file", array + "/elements/archive",
 	} {
 		line := "GET /v1/tasks/" + path
 		whole := f.expect(200, "", "alice", line, "")

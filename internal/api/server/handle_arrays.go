@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"slices"
 
@@ -116,6 +117,9 @@ func (c *call) listElements(ctx context.Context, in api.ElementPageQuery) (page 
 		return page, invalidf("limit is %d, the maximum is %d", limit, api.MaxBatch)
 	}
 	repaired, s, err := c.selectStatesInRuns(ctx, in.RefQuery, api.ElementFilter{Select: in.Select}, in.Retries)
+	if err == nil && in.Value != "" {
+		s, err = c.withValue(ctx, s, in.Value)
+	}
 	if err != nil {
 		return page, err
 	}
@@ -127,6 +131,17 @@ func (c *call) listElements(ctx context.Context, in api.ElementPageQuery) (page 
 	}
 	page.ElementList, err = c.visibleElements(ctx, repaired, head)
 	return page, err
+}
+
+// withValue narrows a selection by value. Values are private, and the result would reveal them.
+func (c *call) withValue(ctx context.Context, s ops.Selection, text string) (ops.Selection, error) {
+	if !c.caller.Role.Includes(auth.User) {
+		return s, fmt.Errorf("%w: a search by value requires the role user", api.ErrForbidden)
+	}
+	if err := c.checkOwner(ctx, s.ID); err != nil {
+		return s, err
+	}
+	return c.queue.WithValue(ctx, s, text)
 }
 
 // visibleElements returns the part of the selected elements that the caller may read. The repaired array is optional.

@@ -93,20 +93,23 @@ func admitInputs(ctx context.Context, spec task.Spec) error {
 	return nil
 }
 
-func (c *call) readElementFiles(ctx context.Context, in api.ElementFilesQuery, send func(api.FileEntry) error) (api.None, error) {
-	var repaired *ops.RepairedArray
-	var s ops.Selection
-	var err error
-	if in.Retries {
-		s, err = c.selectForMerge(ctx, in.RefQuery, in.Body)
-	} else {
-		repaired, s, err = c.selectInRuns(ctx, in.RefQuery, in.Body, false)
+// selectForFiles selects elements, and reports whether their files come from several runs.
+func (c *call) selectForFiles(ctx context.Context, of api.RefQuery, f api.ElementFilter, withRetries bool) (s ops.Selection, merges bool, err error) {
+	if withRetries {
+		s, err = c.selectForMerge(ctx, of, f)
+		return s, true, err
 	}
+	repaired, s, err := c.selectInRuns(ctx, of, f, false)
+	return s, repaired != nil, err
+}
+
+func (c *call) readElementFiles(ctx context.Context, in api.ElementFilesQuery, send func(api.FileEntry) error) (api.None, error) {
+	s, merges, err := c.selectForFiles(ctx, in.RefQuery, in.Body, in.Retries)
 	if err != nil {
 		return acknowledge(err)
 	}
 	frames := frameWriter(func(data []byte) error { return send(api.FileEntry{Data: data}) })
-	how := ops.FileOptions{PerElement: in.PerElement, Contents: in.Contents, Retries: in.Retries || repaired != nil}
+	how := ops.FileOptions{PerElement: in.PerElement, Contents: in.Contents, Retries: merges}
 	return acknowledge(c.queue.ElementFiles(ctx, s, how, func(f submit.File, content io.Reader) error {
 		err := send(api.FileEntry{File: new(api.NewFile(f))})
 		if err == nil && in.Contents {

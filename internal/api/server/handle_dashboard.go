@@ -105,6 +105,9 @@ func (s *Server) routeDashboard() {
 // missing, because an empty cell would look like an empty result.
 func (c *call) exportElements(ctx context.Context, in api.ExportQuery) error {
 	repaired, s, err := c.selectInRuns(ctx, in.RefQuery, api.ElementFilter{Select: in.Select}, in.Retries)
+	if err == nil && in.Value != "" {
+		s, err = c.queue.WithValue(ctx, s, in.Value)
+	}
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
@@ -157,14 +158,12 @@ func (c *call) submitSpecs(ctx context.Context, key string, specs []task.Spec, j
 }
 
 func (c *call) createTasks(ctx context.Context, specs []task.Spec) ([]ops.Ref, error) {
-	if len(specs) != 1 {
-		return c.queue.SubmitMany(ctx, specs)
+	began := time.Now()
+	refs, err := c.queue.SubmitMany(ctx, specs)
+	for _, ref := range refs {
+		c.recent.add(ref, c.caller, began)
 	}
-	ref, err := c.queue.Submit(ctx, specs[0])
-	if err == nil {
-		c.recent.add(ref, c.caller)
-	}
-	return []ops.Ref{ref}, err
+	return refs, err
 }
 
 func isCreated(r ops.Ref) bool { return r.ID != "" }

@@ -3,12 +3,14 @@ package server
 import (
 	"context"
 	"errors"
+	"runtime"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -107,10 +109,10 @@ func (c *call) waitTasks(ctx context.Context, in api.Body[api.WaitRequest], send
 			return api.Unfinished{Unfinished: w.unfinished}, send(api.Waited{ID: refs[0].ID, Outcome: &outcome})
 		}
 	}
-	if err := c.catchUp(ctx); err != nil {
-		return api.Unfinished{}, err
-	}
 	if len(refs) == 1 && c.mayPark() {
+		if err := c.catchUp(ctx); err != nil {
+			return api.Unfinished{}, err
+		}
 		if c.wait == nil {
 			c.wait = &waitState{c.queue.Attach(refs[0]), deadline}
 		}
@@ -142,6 +144,7 @@ type awaitedTask struct {
 
 	isOwnerKnown bool
 	isReadable   bool // the caller may read the task's private data
+	isNew        bool // this server has just created the task, so the wait can start without a read
 }
 
 // run waits for the tasks concurrently. The deadline may be zero.
@@ -151,7 +154,10 @@ func (w *waitStream) run(ctx context.Context, refs []ops.Ref, deadline time.Time
 	for i, ref := range refs {
 		t := byRef[ref]
 		if t == nil {
-			t = &awaitedTask{waitState: &waitState{w.queue.Attach(ref), deadline}}
+			var err error
+			if t, err = w.newAwaitedTask(ctx, ref, deadline); err != nil {
+				return err
+			}
 			byRef[ref] = t
 			open = append(open, t)
 		}
@@ -166,6 +172,16 @@ func (w *waitStream) run(ctx context.Context, refs []ops.Ref, deadline time.Time
 	return nil
 }
 
+// newAwaitedTask prepares the wait for a task. The identity and the owner of a recent task need not be read.
+func (w *waitStream) newAwaitedTask(ctx context.Context, ref ops.Ref, deadline time.Time) (*awaitedTask, error) {
+	// A short wait syncs first, because this master's ZooKeeper server may lag.
+	isShort := !deadline.IsZero() && time.Until(deadline) < time.Second
+	if recent := w.recent.find(ref); recent != nil && !isShort && (w.caller.Role == auth.Admin || w.ownsRecent(recent)) {
+		return &awaitedTask{waitState: &waitState{recent.ref, deadline}, isOwnerKnown: true, isReadable: true, isNew: recent.isNew()}, nil
+	}
+	return &awaitedTask{waitState: &waitState{w.queue.Attach(ref), deadline}}, w.catchUp(ctx)
+}
+
 // follow reads and reports tasks in batches, and returns those that are still open at the given time. Each
 // unfinished task takes one goroutine with a small stack, which only waits and then queues the task for a batch.
 func (w *waitStream) follow(ctx context.Context, tasks []*awaitedTask, until time.Time) (open []*awaitedTask, err error) {
@@ -175,11 +191,25 @@ func (w *waitStream) follow(ctx context.Context, tasks []*awaitedTask, until tim
 	defer cancel()
 
 	due := make(chan *awaitedTask, len(tasks))
+	await := func(t *awaitedTask) {
+		waiters.Go(func() {
+			w.awaitStatus(waiting, t.ref.ID)
+			due <- t
+		})
+	}
 	for _, t := range tasks {
-		due <- t
+		if t.isNew {
+			await(t)
+		} else {
+			due <- t
+		}
 	}
 	for left := len(tasks); left > 0; {
 		batch := []*awaitedTask{<-due}
+		for n := -1; n < len(due) && len(due) < min(left-1, maxResultReads); { // Tasks that finish together share a read.
+			n = len(due)
+			runtime.Gosched()
+		}
 		for len(batch) < maxResultReads && len(due) > 0 {
 			batch = append(batch, <-due)
 		}
@@ -188,16 +218,16 @@ func (w *waitStream) follow(ctx context.Context, tasks []*awaitedTask, until tim
 			return nil, err
 		}
 		left -= len(batch)
+		if left+len(unfinished) > 0 && len(due) == 0 {
+			w.stream.flush()
+		}
 		if waiting.Err() != nil {
 			open = append(open, unfinished...)
 			continue
 		}
 		left += len(unfinished)
 		for _, t := range unfinished {
-			waiters.Go(func() {
-				w.awaitStatus(waiting, t.ref.ID)
-				due <- t
-			})
+			await(t)
 		}
 	}
 	return open, nil

@@ -78,6 +78,15 @@ func (l *liveWriter) tick() {
 	l.timer.Reset(api.KeepAliveInterval)
 }
 
+// flush sends the written data without the usual delay.
+func (l *liveWriter) flush() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.unflushed {
+		l.flushLocked()
+	}
+}
+
 func (l *liveWriter) flushLocked() {
 	l.unflushed = false
 	_ = http.NewResponseController(l.w).Flush()

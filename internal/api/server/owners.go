@@ -167,7 +167,7 @@ func publicAttempt(a task.Attempt) task.Attempt {
 	visible := task.Attempt{
 		Worker: a.Worker, Started: a.Started, Ended: a.Ended, Outcome: a.Outcome, Exit: a.Exit, Signal: a.Signal,
 		StdoutBytes: max(a.StdoutBytes, int64(len(a.Stdout))), StderrBytes: max(a.StderrBytes, int64(len(a.Stderr))),
-		ResultBytes: max(a.ResultBytes, len(a.Result)), SkippedFor: a.SkippedFor, Again: a.Again, Charged: a.Charged,
+		ResultBytes: max(a.ResultBytes, len(a.Result)), SkippedFor: a.SkippedFor, Again: a.Again, Charged: a.Charged, Uncharged: a.Uncharged,
 		CPUMillis: a.CPUMillis, PeakMemory: a.PeakMemory, Allocation: a.Allocation, Awaits: a.Awaits,
 		Permanent: a.Permanent, Declined: a.Declined, Deaths: a.Deaths, Files: a.Files, Elements: a.Elements, Steps: a.Steps,
 	}
@@ -194,7 +194,7 @@ func (c *call) redactTask(t ops.Task) ops.Task {
 
 // publicElement returns an array element without its value, and without the data that it produced.
 func publicElement(e ops.Element) ops.Element {
-	visible := ops.Element{ID: e.ID, State: e.State, Exit: e.Exit, Worker: e.Worker, Disconnected: e.Disconnected}
+	visible := ops.Element{ID: e.ID, State: e.State, Exit: e.Exit, Worker: e.Worker, Disconnected: e.Disconnected, Interruptions: e.Interruptions}
 	if e.Progress != nil {
 		visible.Progress = new(publicProgress(*e.Progress))
 	}

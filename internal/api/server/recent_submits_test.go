@@ -44,6 +44,14 @@ func TestWaitAfterSubmit(t *testing.T) {
 			t.Errorf("%s received the result: %s", token, r.text)
 		}
 	}
+	var batch api.Submitted
+	must(0, json.Unmarshal([]byte(f.send("alice", "POST /v1/tasks", `[{"handler":"echo","run":"private"},{"handler":"echo","run":"private"}]`).text), &batch))
+	for token, want := range map[string]int{"alice": 2, "admin": 2, "bob": 0, "viewer": 0} {
+		r := f.expect(200, `"done"`, token, route, string(must(json.Marshal(api.WaitRequest{Refs: batch.Tasks}))))
+		if got := strings.Count(r.text, "private"); got != want {
+			t.Errorf("%s received %d results of a batch, want %d: %s", token, got, want, r.text)
+		}
+	}
 	f.expect(200, "different task", "alice", route, body[:strings.Index(body, `"stamp"`)]+`"stamp":"k1"}]}`)
 	f.expect(200, `"unfinished":["task-`, "alice", route, submit(`{"handler":"echo","hold":true}`, "10ms"))
 }

@@ -24,8 +24,8 @@ func TestLongRemoteMaskingIsRecordedWithoutStore(t *testing.T) {
 		t.Errorf("the warning is %q for the output %q", r.Last.Warning, r.Last.Stdout)
 	}
 	page := httptest.NewRecorder()
-	metrics.Handler(func(_ context.Context, p *metrics.Page) { f.server.WriteMetrics(p) }).ServeHTTP(page, httptest.NewRequest("GET", "/", nil))
-	if !strings.Contains(page.Body.String(), `mw_task_warnings_total{queue="default",name=""} 1`+"\n") {
+	metrics.Handler(func(_ context.Context, p *metrics.Page) { f.server.remoteWorkers.Counters.Write(p) }).ServeHTTP(page, httptest.NewRequest("GET", "/", nil))
+	if !strings.Contains(page.Body.String(), `mw_task_warnings_total{queue="default",name="remote"} 1`+"\n") {
 		t.Errorf("the metrics do not count the warning:\n%s", page.Body)
 	}
 

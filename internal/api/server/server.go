@@ -31,6 +31,7 @@ import (
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/store/durable"
 	"github.com/mwqueue/mw/internal/store/receipts"
+	"github.com/mwqueue/mw/internal/store/taskmetrics"
 	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/metrics"
 	"github.com/mwqueue/mw/submit"
@@ -67,6 +68,9 @@ type Config struct {
 	// SpoolDir holds the output of remote workers during an outage of the blob store. Several servers may share
 	// it. Without it, jobs with output wait for the store.
 	SpoolDir string
+
+	// TaskMetrics counts the attempts of remote workers. The master that owns it serves the counts.
+	TaskMetrics *taskmetrics.Counters
 
 	// WorkerHTTP fetches output from workers; see [submit.Config].HTTP. Only tests set it.
 	WorkerHTTP *http.Client
@@ -136,6 +140,7 @@ func New(cfg Config) (*Server, error) {
 	}
 	s.verifier.IsInFunction = durable.IsInFunction
 	s.remoteWorkers = remote.NewService(sessions, queue.BlobClient(), cfg.Coordinator.Servers, cfg.SpoolDir, cfg.Log)
+	s.remoteWorkers.Counters = cmp.Or(cfg.TaskMetrics, s.remoteWorkers.Counters)
 	s.dashboard = dashboard.New(s.queue, sessions)
 	s.receipts = receipts.Store{Sessions: sessions, Patience: receiptPatience}
 	s.mux.HandleFunc("/", s.notFound)

@@ -20,7 +20,7 @@ func TestVersion2Refusals(t *testing.T) {
 		`{"version":2,"tasks":{"a":{"handler":"h"},"b":{"each-from":"a","run":"true"}}}`:             "format: json",
 		`{"version":2,"tasks":{"a":{"each-from":{"step":"a","as":"json"},"run":"true"}}}`:            "unknown field",
 		`{"version":2,"tasks":{"a":{"run":"true","if":"\"1.10\" >= \"1.9\""}}}`:                      "convert strings",
-		`{"tasks":{"a":{"run":"true","outputs":"a"}}}`:                                               "version 2",
+		`{"tasks":{"a":{"run":"true","optional-secret":{"A":"a"}}}}`:                                 "version 2",
 		`{"tasks":{"a":{"run":"true"},"b":{"each-from":{"step":"a","format":"json"},"run":"true"}}}`: "version 2",
 		`{"defaults":{"queue":"q"},"tasks":{"a":{"run":"true"}}}`:                                    "version 2",
 	} {

@@ -1,0 +1,213 @@
+package client
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/task"
+)
+
+const (
+	// A request of this size normally takes one of the master's transactions.
+	maxSharedTasks = 100
+	maxSharedBytes = 128 << 10
+
+	// maxSharedPayload leaves out the tasks whose transfer or upload could take long.
+	maxSharedPayload = 16 << 10
+
+	// maxShareDelay is how long submits wait for the previous request. It limits the effect of a slow request.
+	maxShareDelay = 10 * time.Millisecond
+
+	// maxLinger is how long a request waits for the other callers of a shared request, which tend to arrive together.
+	maxLinger = time.Millisecond
+
+	// callerMemory is how long after a shared request its callers are expected again.
+	callerMemory = 100 * time.Millisecond
+)
+
+// errSendAlone means that a submit must use a request of its own.
+var errSendAlone = errors.New("the submit needs its own request")
+
+// isQuick reports whether the master can create a task without reading other tasks or using the blob store.
+func isQuick(s *task.Spec) bool {
+	readsTasks := keyExpires(*s) || s.Debounce != nil || s.Singleton || len(s.After) > 0 || task.IsPlainUUID(s.Key)
+	hasParts := s.Array != nil || s.Workflow != nil || s.Inputs != nil || s.OnSuccess != nil || s.OnFailure != nil
+	return s.Handler != "" && !readsTasks && !hasParts && len(s.Payload)+len(s.Stdin) <= maxSharedPayload
+}
+
+// A submitQueue lets concurrent submits share requests. A submit is sent immediately if no other caller is active.
+// Otherwise it joins the next request. The zero value is ready to use.
+type submitQueue struct {
+	mu      sync.Mutex
+	busy    bool // a goroutine is sending the queued submits
+	waiting []*sharedSubmit
+
+	callers  int           // the submits that were sent or queued when the last request ended
+	lastEnd  time.Time     // when that request ended
+	complete chan struct{} // is closed when that many submits are waiting; nil unless a request lingers
+}
+
+// A sharedSubmit is the first attempt to submit one task, which has an idempotency key.
+type sharedSubmit struct {
+	spec      json.RawMessage
+	abandoned chan struct{} // closed when the caller has stopped waiting
+
+	done chan struct{} // closed when the fields below are valid
+	refs []ops.Ref
+	err  error
+}
+
+// outcome waits for the response.
+func (s *sharedSubmit) outcome(ctx context.Context) ([]ops.Ref, error) {
+	select {
+	case <-s.done:
+		return s.refs, s.err
+	case <-ctx.Done():
+		close(s.abandoned)
+		return nil, &outage{context.Cause(ctx), true}
+	}
+}
+
+// share starts to submit a task. Tasks with keys of the caller have a queue of their own, because a repeated key
+// makes the master reject the whole request.
+func (c *Client) share(spec *task.Spec, hasOwnKey bool) *sharedSubmit {
+	q, s := &c.submits[0], &sharedSubmit{spec: spec.Encode(), abandoned: make(chan struct{}), done: make(chan struct{})}
+	if hasOwnKey {
+		q = &c.submits[1]
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.waiting = append(q.waiting, s)
+	if q.complete != nil && len(q.waiting) >= q.callers {
+		close(q.complete)
+		q.complete = nil
+	}
+	if !q.busy {
+		q.busy = true
+		go c.sendQueued(q)
+	}
+	return s
+}
+
+// sendQueued sends requests until the queue is empty. If a request is slow, a new goroutine continues with the queue.
+func (c *Client) sendQueued(q *submitQueue) {
+	for {
+		q.linger()
+		batch := q.take()
+		if len(batch) == 0 {
+			return
+		}
+		ctx, cancel := context.WithCancel(c.life)
+		successor := time.AfterFunc(maxShareDelay, func() {
+			go c.sendQueued(q)
+			awaitAbandonment(ctx, batch)
+			cancel()
+		})
+		c.sendShared(ctx, batch)
+		cancel()
+		q.mu.Lock()
+		q.callers, q.lastEnd = min(len(batch)+len(q.waiting), maxSharedTasks), time.Now()
+		q.mu.Unlock()
+		if len(batch) > 1 {
+			c.waits.expect(len(batch))
+		}
+		for _, s := range batch {
+			close(s.done)
+		}
+		if !successor.Stop() {
+			return
+		}
+	}
+}
+
+// awaitAbandonment returns when all callers have stopped waiting, or when ctx is done.
+func awaitAbandonment(ctx context.Context, batch []*sharedSubmit) {
+	for _, s := range batch {
+		select {
+		case <-s.abandoned:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// linger waits briefly for the callers of the last request, unless that request had only one caller.
+func (q *submitQueue) linger() {
+	q.mu.Lock()
+	if len(q.waiting) == 0 || len(q.waiting) >= q.callers || time.Since(q.lastEnd) > callerMemory {
+		q.mu.Unlock()
+		return
+	}
+	complete := make(chan struct{})
+	q.complete = complete
+	q.mu.Unlock()
+	select {
+	case <-complete:
+	case <-time.After(maxLinger):
+	}
+}
+
+// take removes the submits of the next request. If there are none, the caller must stop sending.
+func (q *submitQueue) take() []*sharedSubmit {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	n := 0
+	for size := 0; n < min(len(q.waiting), maxSharedTasks) && size < maxSharedBytes; n++ {
+		size += len(q.waiting[n].spec)
+	}
+	batch := slices.Clone(q.waiting[:n])
+	q.waiting, q.busy, q.complete = slices.Delete(q.waiting, 0, n), n > 0, nil
+	return batch
+}
+
+// encodedSpecs has the JSON form of [api.Specs].
+type encodedSpecs struct {
+	Specs []json.RawMessage `json:"specs"`
+}
+
+var submitEncodedSpecs = api.Call[api.Body[encodedSpecs], api.Submitted](api.SubmitSpecs)
+
+// sendShared makes one request, and sets the outcome of each submit.
+func (c *Client) sendShared(ctx context.Context, batch []*sharedSubmit) {
+	var in api.Body[encodedSpecs]
+	for _, s := range batch {
+		in.Body.Specs = append(in.Body.Specs, s.spec)
+	}
+	at := c.current.Load()
+	out, err := callOnce(ctx, c, c.bases[at%int64(len(c.bases))], submitEncodedSpecs, in)
+	switch o := err.(type) {
+	case nil:
+		c.outageLogged.Store(false)
+	case *outage:
+		if ctx.Err() == nil {
+			c.leave(at, o)
+		}
+	case mismatch: // Each submit then tries all URLs.
+		err = errSendAlone
+	}
+	if err == nil && len(out.Tasks) != len(batch) {
+		err = fmt.Errorf("the master responded with %d tasks instead of %d", len(out.Tasks), len(batch))
+	}
+	problem, isRejected := err.(*api.Problem)
+	if isRejected {
+		out.Tasks = problem.Created
+	}
+	for i, s := range batch {
+		switch {
+		case len(batch) == 1:
+			s.refs, s.err = out.Tasks, err
+		case len(out.Tasks) == len(batch) && out.Tasks[i].ID != "":
+			s.refs = out.Tasks[i : i+1]
+		case isRejected, errors.Is(err, ErrProxyLimit):
+			s.err = errSendAlone
+		default:
+			s.err = err
+		}
+	}
+}

@@ -1,0 +1,205 @@
+package client
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/sys/async"
+	"github.com/mwqueue/mw/task"
+)
+
+const roundTrip = 2 * time.Millisecond
+
+// A fakeQueue is a transport that creates and finishes tasks. A task's ID is its handler's name and a number. That name
+// also selects a fault.
+type fakeQueue struct {
+	mu       sync.Mutex
+	byKey    map[string]task.ID
+	requests int
+	open     int
+}
+
+func (q *fakeQueue) RoundTrip(r *http.Request) (*http.Response, error) {
+	var in struct {
+		Specs []task.Spec
+		Refs  []ops.Ref
+	}
+	if err := json.NewDecoder(r.Body).Decode(&in); err != nil {
+		return nil, err
+	}
+	q.count(1, 1)
+	defer q.count(0, -1)
+	has := func(fault string) bool {
+		return slices.ContainsFunc(in.Specs, func(s task.Spec) bool { return s.Handler == fault }) ||
+			slices.ContainsFunc(in.Refs, func(r ops.Ref) bool { return strings.HasPrefix(string(r.ID), fault) })
+	}
+	delay := roundTrip
+	if has("slow") {
+		delay = time.Minute
+	}
+	if err := async.Sleep(r.Context(), delay); err != nil {
+		return nil, err
+	}
+	w := httptest.NewRecorder()
+	respond := json.NewEncoder(w).Encode
+	switch {
+	case r.URL.Host == "down":
+		return nil, errors.New("connection reset")
+	case has("invalid"):
+		w.Header().Set("Content-Type", api.MediaProblem)
+		w.WriteHeader(http.StatusBadRequest)
+		_ = respond(api.NewProblem(ops.InvalidError("invalid task")))
+	case in.Specs != nil:
+		refs, isNew := q.create(in.Specs)
+		if isNew && has("lost") {
+			return nil, errors.New("connection reset")
+		}
+		_ = respond(api.Submitted{Tasks: refs})
+	default:
+		for i, ref := range in.Refs {
+			item := api.Waited{Index: i, Outcome: &api.Outcome{ID: ref.ID, State: task.StatusDone}}
+			_ = respond(api.Frame[api.Waited, api.Unfinished]{Item: &item})
+		}
+		_ = respond(api.Frame[api.Waited, api.Unfinished]{End: &api.Unfinished{}})
+	}
+	return w.Result(), nil
+}
+
+func (q *fakeQueue) count(requests, open int) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.requests, q.open = q.requests+requests, q.open+open
+}
+
+func (q *fakeQueue) create(specs []task.Spec) (refs []ops.Ref, isNew bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, s := range specs {
+		id, exists := q.byKey[s.Key]
+		if !exists {
+			id, isNew = task.ID(fmt.Sprint(s.Handler, "-", len(q.byKey))), true
+			q.byKey[s.Key] = id
+		}
+		refs = append(refs, ops.Ref{ID: id, Joined: exists})
+	}
+	return refs, isNew
+}
+
+func withFakeQueue(t *testing.T, url string, test func(*testing.T, *Client, *fakeQueue)) {
+	synctest.Test(t, func(t *testing.T) {
+		q := &fakeQueue{byKey: make(map[string]task.ID)}
+		c, err := New(Config{URL: url, Transport: q})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Abort()
+		test(t, c, q)
+	})
+}
+
+// runTask submits a task and waits for it. It checks that both responses belong to that task.
+func runTask(ctx context.Context, c *Client, handler string) error {
+	ref, err := c.Submit(ctx, task.Spec{Handler: handler})
+	if err != nil {
+		return err
+	}
+	r, err := c.Wait(ctx, ref)
+	if err == nil && (r.ID != ref.ID || ref.Joined || !strings.HasPrefix(string(ref.ID), handler+"-")) {
+		return fmt.Errorf("a task of %s got %+v and the result of %s", handler, ref, r.ID)
+	}
+	return err
+}
+
+// runTogether starts one call per handler while a request is in flight, so that the calls share the next request.
+func runTogether(ctx context.Context, c *Client, handlers ...string) []error {
+	errs := make([]error, len(handlers))
+	var calls sync.WaitGroup
+	calls.Go(func() { _ = runTask(ctx, c, "first") })
+	synctest.Wait()
+	for i, handler := range handlers {
+		calls.Go(func() { errs[i] = runTask(ctx, c, handler) })
+	}
+	calls.Wait()
+	return errs
+}
+
+func TestConcurrentCallsShareRequests(t *testing.T) {
+	withFakeQueue(t, "http://up", func(t *testing.T, c *Client, q *fakeQueue) {
+		var handlers []string
+		for i := range 64 {
+			handlers = append(handlers, fmt.Sprint("h", i))
+		}
+		if err := errors.Join(runTogether(t.Context(), c, handlers...)...); err != nil || q.requests != 4 {
+			t.Errorf("%d requests, %v; want two for the first call, and two for the others", q.requests, err)
+		}
+	})
+}
+
+func TestLoneCallIsNotDelayed(t *testing.T) {
+	withFakeQueue(t, "http://up", func(t *testing.T, c *Client, _ *fakeQueue) {
+		runTogether(t.Context(), c, "a", "b", "c")
+		for range maxWaitRequests / 2 {
+			go func() { _, _ = c.Wait(t.Context(), ops.Ref{ID: "slow"}) }()
+			time.Sleep(callerMemory)
+		}
+		for range 3 {
+			began := time.Now()
+			if err := runTask(t.Context(), c, "lone"); err != nil || time.Since(began) != 2*roundTrip {
+				t.Errorf("the call took %v, %v; want two round trips", time.Since(began), err)
+			}
+		}
+	})
+}
+
+func TestSlowSubmitDelaysLaterCallsOnlyBriefly(t *testing.T) {
+	withFakeQueue(t, "http://up", func(t *testing.T, c *Client, q *fakeQueue) {
+		ctx, cancel := context.WithCancel(t.Context())
+		slow := make(chan error, 1)
+		go func() { slow <- runTask(ctx, c, "slow") }()
+		synctest.Wait()
+		began := time.Now()
+		if err := runTask(t.Context(), c, "quick"); err != nil || time.Since(began) > maxShareDelay+2*roundTrip {
+			t.Errorf("the later call took %v, %v", time.Since(began), err)
+		}
+		cancel()
+		if err := <-slow; !errors.Is(err, coordinator.ErrUnknownOutcome) {
+			t.Errorf("the cancelled call returned %v, want an unknown outcome", err)
+		}
+		time.Sleep(interruptGrace + time.Second)
+		if q.count(0, 0); q.open != 0 {
+			t.Errorf("%d requests are open after their callers have left", q.open)
+		}
+	})
+}
+
+func TestRejectedTaskFailsOnlyItsCall(t *testing.T) {
+	withFakeQueue(t, "http://up", func(t *testing.T, c *Client, q *fakeQueue) {
+		errs := runTogether(t.Context(), c, "a", "invalid", "b")
+		if errs[0] != nil || errs[2] != nil || errs[1] == nil || errors.Is(errs[1], coordinator.ErrUnknownOutcome) || len(q.byKey) != 3 {
+			t.Errorf("errors %v, tasks %v; want only the second call to fail", errs, q.byKey)
+		}
+	})
+}
+
+func TestSharedSubmitsSurviveLostRepliesAndFailover(t *testing.T) {
+	for _, url := range []string{"http://up", "http://down,http://up"} {
+		withFakeQueue(t, url, func(t *testing.T, c *Client, q *fakeQueue) {
+			if err := errors.Join(runTogether(t.Context(), c, "a", "lost", "b")...); err != nil || len(q.byKey) != 4 {
+				t.Errorf("%s: %v, tasks %v; want one task per call", url, err, q.byKey)
+			}
+		})
+	}
+}
