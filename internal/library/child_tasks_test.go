@@ -6,20 +6,17 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/mwqueue/mw"
-	"github.com/mwqueue/mw/mwtest"
 )
 
 func withOneSlot(c *mw.WorkerConfig) { c.Slots = 1 }
 
 // Children start before other parents, so the number of waiting handlers stays near the depth of the tree.
 func TestRecursiveHandlersFinishOnOneSlot(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	withQueue(t, func(t *testing.T, q testQueue) {
 		leaves, mux := mw.Define[int, int]("leaves"), mw.NewMux()
-		var q *mwtest.Queue
 		var active, tooMany atomic.Int32
 		leaves.Handle(mux, func(ctx context.Context, depth int) (sum int, err error) {
 			if n := active.Add(1); n > 8 {
@@ -37,7 +34,7 @@ func TestRecursiveHandlersFinishOnOneSlot(t *testing.T) {
 			}
 			return sum, err
 		})
-		q = mwtest.New(t, mux, withOneSlot)
+		q.StartWorker(mux, withOneSlot)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
 		root, err := leaves.Submit(ctx, q.Client(), 3)
@@ -51,9 +48,8 @@ func TestRecursiveHandlersFinishOnOneSlot(t *testing.T) {
 }
 
 func TestRetriedParentFindsItsChildren(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	withQueue(t, func(t *testing.T, q testQueue) {
 		job, child, mux := mw.Define[int, int]("job"), mw.Define[string, string]("child"), mw.NewMux()
-		var q *mwtest.Queue
 		var ran []string // One slot serializes the children.
 		child.Do(mux, func(_ context.Context, name string) error {
 			if ran = append(ran, name); name == "failing" || name == "once" {
@@ -82,7 +78,7 @@ func TestRetriedParentFindsItsChildren(t *testing.T) {
 			}
 			return nil
 		})
-		q = mwtest.New(t, mux, withOneSlot)
+		q.StartWorker(mux, withOneSlot)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
 		task, err := job.Submit(ctx, q.Client(), 0, mw.Retry(1, mw.Backoff{}))
@@ -98,22 +94,21 @@ func TestRetriedParentFindsItsChildren(t *testing.T) {
 
 // Parents that wait for a distant event must not fill a worker with processes.
 func TestWaitingParentsAreBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	withQueue(t, func(t *testing.T, q testQueue) {
 		job, mux := mw.Define[bool, int]("job"), mw.NewMux()
-		var q *mwtest.Queue
 		var started atomic.Int32
 		job.Do(mux, func(ctx context.Context, isParent bool) error {
 			if !isParent {
 				return nil
 			}
 			started.Add(1)
-			child, err := job.Submit(ctx, q.Client(), false, mw.In(time.Hour))
+			child, err := job.Submit(ctx, q.Client(), false, mw.In(2*time.Minute))
 			if err == nil {
 				_, err = child.Wait(ctx)
 			}
 			return err
 		})
-		q = mwtest.New(t, mux, withOneSlot)
+		q.StartWorker(mux, withOneSlot)
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Hour)
 		defer cancel()
 		tasks, err := job.SubmitMany(ctx, q.Client(), slices.Repeat([]bool{true}, 30))
@@ -130,9 +125,8 @@ func TestWaitingParentsAreBounded(t *testing.T) {
 }
 
 func TestWithoutReuseRunsTheChildInEveryAttempt(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	withQueue(t, func(t *testing.T, q testQueue) {
 		job, child, mux := mw.Define[int, int]("job"), mw.Define[string, int]("child"), mw.NewMux()
-		var q *mwtest.Queue
 		child.Do(mux, func(context.Context, string) error { return nil })
 		job.Do(mux, func(ctx context.Context, _ int) error {
 			for name, ctx := range map[string]context.Context{"reused": ctx, "fresh": mw.WithoutReuse(ctx)} {
@@ -149,7 +143,7 @@ func TestWithoutReuseRunsTheChildInEveryAttempt(t *testing.T) {
 			}
 			return nil
 		})
-		q = mwtest.New(t, mux, withOneSlot)
+		q.StartWorker(mux, withOneSlot)
 		// The second submit arrives while the first task sleeps, so it needs a successor. The third submit joins it.
 		for range 3 {
 			if _, err := job.Submit(t.Context(), q.Client(), 0, mw.Successor("sync")); err != nil {
@@ -158,7 +152,11 @@ func TestWithoutReuseRunsTheChildInEveryAttempt(t *testing.T) {
 			q.Advance(10 * time.Second)
 		}
 		q.Advance(3 * time.Minute)
-		got := slices.Sorted(slices.Values(mwtest.Submitted(q, child)))
+		var got []string
+		for task, err := range child.Tasks(t.Context(), q.Client()) {
+			got = append(got, orPanic(orPanic(task, err).Args(t.Context())))
+		}
+		slices.Sort(got)
 		if want := []string{"fresh", "fresh", "fresh", "fresh", "reused", "reused"}; !slices.Equal(got, want) {
 			t.Errorf("the children are %q, want %q", got, want)
 		}

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -64,6 +65,10 @@ func readLogin() (l login) {
 	return l
 }
 
+// A MemoryTransport connects a test's client to an in-memory API server. If it is the transport of [Config].HTTP,
+// the client and its workers open their API connections with its DialContext.
+type MemoryTransport struct{ *http.Transport }
+
 // openAPI returns a client of the HTTP API.
 func openAPI(cfg Config, url string) (_ *Client, err error) {
 	stored, attempt := readLogin(), cfg.attemptCredential()
@@ -71,6 +76,11 @@ func openAPI(cfg Config, url string) (_ *Client, err error) {
 		stored = login{}
 	}
 	api := apiclient.Config{URL: url, TLS: cfg.TLS, WaitIfFull: cfg.WaitIfFull, NoResolve: true, Log: cfg.logger()}
+	if cfg.HTTP != nil {
+		if memory, ok := cfg.HTTP.Transport.(MemoryTransport); ok {
+			api.Dial = memory.DialContext
+		}
+	}
 	var workerToken string
 	if cfg.Token == "" {
 		workerToken = strings.TrimSpace(os.Getenv("MW_WORKER_TOKEN"))

@@ -12,7 +12,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -22,7 +21,6 @@ import (
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/security/auth"
-	"github.com/mwqueue/mw/mwtest"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver/zktest"
@@ -31,7 +29,7 @@ import (
 // A declaredTest has one task of a declared function, on a worker with one slot.
 type declaredTest struct {
 	*testing.T
-	*mwtest.Queue
+	testQueue
 	kind, child *mw.Kind[string, string]
 	task        *mw.Task[string, string]
 	stopWorker  func()
@@ -43,8 +41,8 @@ type declaredTest struct {
 type declaredFunc = func(*declaredTest, context.Context) (string, error)
 
 func testDeclared(t *testing.T, function declaredFunc, test func(*declaredTest), options ...mw.Option) {
-	synctest.Test(t, func(t *testing.T) {
-		d := &declaredTest{T: t, Queue: mwtest.New(t, nil)}
+	withQueue(t, func(t *testing.T, q testQueue) {
+		d := &declaredTest{T: t, testQueue: q}
 		d.start(function, mw.Durable())
 		d.task = orPanic(d.kind.Submit(t.Context(), d.Client(), "", options...))
 		d.Advance(time.Second)
@@ -67,7 +65,9 @@ func (d *declaredTest) start(function declaredFunc, options ...mw.Option) {
 		return arg, nil
 	})
 	cfg := mw.WorkerConfig{Client: d.Client(), Mux: mux, Slots: 1}
-	cfg.Worker.Listener, cfg.Worker.Dir = zktest.NewListener(), d.TempDir()
+	if _, hasTokens := d.testQueue.(*tokenQueue); !hasTokens {
+		cfg.Worker.Listener, cfg.Worker.Dir = zktest.NewListener(), d.TempDir()
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var worker sync.WaitGroup
 	worker.Go(func() { _ = mw.NewWorker(cfg).Run(ctx) })
@@ -244,8 +244,8 @@ func TestStepResultThatJSONChanges(t *testing.T) {
 		{stepReturning([]any{nil, -7, 1 << 60, "text"}), "<>", false},
 	}
 	for _, declaration := range [][]mw.Option{nil, {mw.Durable()}} {
-		synctest.Test(t, func(t *testing.T) {
-			d := &declaredTest{T: t, Queue: mwtest.New(t, nil)}
+		withQueue(t, func(t *testing.T, q testQueue) {
+			d := &declaredTest{T: t, testQueue: q}
 			d.start(func(d *declaredTest, ctx context.Context) (string, error) {
 				err := tests[len(d.logged())].step(ctx)
 				return warnings(ctx), err
@@ -274,8 +274,8 @@ func TestRetriesCountSinceTheLastProgress(t *testing.T) {
 		return "billed", nil
 	}
 	for _, declaration := range [][]mw.Option{nil, {mw.Durable()}} {
-		synctest.Test(t, func(t *testing.T) {
-			d := &declaredTest{T: t, Queue: mwtest.New(t, nil)}
+		withQueue(t, func(t *testing.T, q testQueue) {
+			d := &declaredTest{T: t, testQueue: q}
 			d.start(function, declaration...)
 			d.task = orPanic(d.kind.Submit(t.Context(), d.Client(), "", mw.Retry(1, mw.Backoff{})))
 			d.expect("billed", "1", "1", "2", "2", "3", "3")
@@ -333,8 +333,8 @@ func TestCancelledContextHidesNoStoredStep(t *testing.T) {
 		return fmt.Sprint(flight, first), mw.Sleep(ctx, "nap", time.Second)
 	}
 	for _, declaration := range [][]mw.Option{nil, {mw.Durable()}} {
-		synctest.Test(t, func(t *testing.T) {
-			d := &declaredTest{T: t, Queue: mwtest.New(t, nil)}
+		withQueue(t, func(t *testing.T, q testQueue) {
+			d := &declaredTest{T: t, testQueue: q}
 			d.start(function, declaration...)
 			d.task = orPanic(d.kind.Submit(t.Context(), d.Client(), ""))
 			d.expect("<nil> outage <nil>", "flight", "hotel")
@@ -344,8 +344,8 @@ func TestCancelledContextHidesNoStoredStep(t *testing.T) {
 
 func TestStepKeysSurviveAResume(t *testing.T) {
 	for _, declaration := range [][]mw.Option{nil, {mw.Durable()}} {
-		synctest.Test(t, func(t *testing.T) {
-			d := &declaredTest{T: t, Queue: mwtest.New(t, nil)}
+		withQueue(t, func(t *testing.T, q testQueue) {
+			d := &declaredTest{T: t, testQueue: q}
 			d.start(func(d *declaredTest, ctx context.Context) (string, error) {
 				return mw.Step(ctx, "charge", func(ctx context.Context) (string, error) {
 					if info := mw.FromContext(ctx); d.note(info.IdempotencyKey+" "+info.StepKey) == 1 {
@@ -545,8 +545,8 @@ func TestCancelFollowsAResume(t *testing.T) {
 }
 
 func TestCancelledWorkflowLetsItsFunctionCompensate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		d, flow := &declaredTest{T: t, Queue: mwtest.New(t, nil)}, mw.NewWorkflow("flow")
+	withQueue(t, func(t *testing.T, q testQueue) {
+		d, flow := &declaredTest{T: t, testQueue: q}, mw.NewWorkflow("flow")
 		d.start(func(d *declaredTest, ctx context.Context) (string, error) {
 			_, err := mw.Receive[string](ctx, "never", mw.Forever)
 			return "", errors.Join(err, d.step(ctx, "release", 0))
@@ -605,8 +605,8 @@ func TestDeclarationChangesWhileATaskSleeps(t *testing.T) {
 		return result, errors.Join(err, d.step(ctx, "charge", 0), mw.Sleep(ctx, "nap", time.Minute))
 	}
 	for want, declarations := range map[string][2][]mw.Option{"a <nil>": {nil, {mw.Durable()}}, "lacks the declaration": {{mw.Durable()}, nil}} {
-		synctest.Test(t, func(t *testing.T) {
-			d := &declaredTest{T: t, Queue: mwtest.New(t, nil)}
+		withQueue(t, func(t *testing.T, q testQueue) {
+			d := &declaredTest{T: t, testQueue: q}
 			d.start(function, declarations[0]...)
 			d.task = orPanic(d.kind.Submit(t.Context(), d.Client(), ""))
 			d.Advance(time.Second)
@@ -662,8 +662,8 @@ func TestLongDeclaredFunctionOnBothTransports(t *testing.T) {
 }
 
 func TestCrashAfterAWakeKeepsAFailedChild(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		d := &declaredTest{T: t, Queue: mwtest.New(t, nil)}
+	withQueue(t, func(t *testing.T, q testQueue) {
+		d := &declaredTest{T: t, testQueue: q}
 		function := func(d *declaredTest, ctx context.Context) (string, error) {
 			_, declined := orPanic(d.child.Submit(ctx, d.Client(), "fail")).Wait(ctx)
 			if err := mw.Sleep(ctx, "invoice", time.Second); err != nil {
@@ -684,8 +684,8 @@ func TestCrashAfterAWakeKeepsAFailedChild(t *testing.T) {
 }
 
 func TestUndeclaredRerunAfterACompensationWarns(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		d := &declaredTest{T: t, Queue: mwtest.New(t, nil)}
+	withQueue(t, func(t *testing.T, q testQueue) {
+		d := &declaredTest{T: t, testQueue: q}
 		d.start(func(d *declaredTest, ctx context.Context) (string, error) {
 			err := errors.Join(d.step(ctx, "ship", 1), d.step(ctx, "refund", 0))
 			return parent.From(ctx).(*parent.Attempt).JournalState().Warning, err
@@ -702,8 +702,8 @@ func warnings(ctx context.Context) string {
 
 func TestReplayOfALoopHasNoWarning(t *testing.T) {
 	for _, declaration := range [][]mw.Option{nil, {mw.Durable()}} {
-		synctest.Test(t, func(t *testing.T) {
-			d := &declaredTest{T: t, Queue: mwtest.New(t, nil)}
+		withQueue(t, func(t *testing.T, q testQueue) {
+			d := &declaredTest{T: t, testQueue: q}
 			d.start(func(d *declaredTest, ctx context.Context) (string, error) {
 				for range 3 {
 					if err := errors.Join(d.step(ctx, "poll", 0), mw.Sleep(ctx, "nap", time.Second)); err != nil {
@@ -719,8 +719,8 @@ func TestReplayOfALoopHasNoWarning(t *testing.T) {
 }
 
 func TestCompensatedFailureHasNoWarning(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		d := &declaredTest{T: t, Queue: mwtest.New(t, nil)}
+	withQueue(t, func(t *testing.T, q testQueue) {
+		d := &declaredTest{T: t, testQueue: q}
 		var last *parent.Attempt
 		d.start(func(d *declaredTest, ctx context.Context) (string, error) {
 			last = parent.From(ctx).(*parent.Attempt)
@@ -735,8 +735,8 @@ func TestCompensatedFailureHasNoWarning(t *testing.T) {
 }
 
 func TestReusedChildrenAreOneWarning(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		d := &declaredTest{T: t, Queue: mwtest.New(t, nil)}
+	withQueue(t, func(t *testing.T, q testQueue) {
+		d := &declaredTest{T: t, testQueue: q}
 		d.start(func(d *declaredTest, ctx context.Context) (string, error) {
 			for _, arg := range []string{"a", "b", "c"} {
 				orPanic(orPanic(d.child.Submit(ctx, d.Client(), arg)).Wait(ctx))
@@ -753,8 +753,8 @@ func TestReusedChildrenAreOneWarning(t *testing.T) {
 }
 
 func TestWaitingUndeclaredParentsDoNotStopOtherHandlers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		d := &declaredTest{T: t, Queue: mwtest.New(t, nil)}
+	withQueue(t, func(t *testing.T, q testQueue) {
+		d := &declaredTest{T: t, testQueue: q}
 		d.start(func(d *declaredTest, ctx context.Context) (string, error) {
 			d.note("parent")
 			return orPanic(d.child.Submit(ctx, d.Client(), "wait")).Wait(ctx)

@@ -7,18 +7,16 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/mwqueue/mw"
 	"github.com/mwqueue/mw/internal/security/auth"
-	"github.com/mwqueue/mw/mwtest"
 )
 
 // A durableTest has one task, which returns the text of its function's results.
 type durableTest struct {
 	*testing.T
-	*mwtest.Queue
+	testQueue
 	kind *mw.Kind[mw.None, string]
 	task *mw.Task[mw.None, string]
 	runs atomic.Int32
@@ -27,10 +25,10 @@ type durableTest struct {
 type durableFunc = func(*durableTest, context.Context) []any
 
 func testDurable(t *testing.T, function durableFunc, test func(*durableTest), options ...mw.Option) {
-	synctest.Test(t, func(t *testing.T) {
-		d, mux := &durableTest{T: t, kind: mw.Define[mw.None, string]("durable")}, mw.NewMux()
+	withQueue(t, func(t *testing.T, q testQueue) {
+		d, mux := &durableTest{T: t, testQueue: q, kind: mw.Define[mw.None, string]("durable")}, mw.NewMux()
 		d.kind.Handle(mux, func(ctx context.Context, _ mw.None) (string, error) { return fmt.Sprint(function(d, ctx)), nil })
-		d.Queue = mwtest.New(t, mux, func(c *mw.WorkerConfig) { c.Slots = 1 })
+		q.StartWorker(mux, withOneSlot)
 		d.task = orPanic(d.kind.Submit(t.Context(), d.Client(), mw.None{}, options...))
 		d.Advance(time.Second)
 		test(d)
@@ -78,11 +76,11 @@ func TestDurableMessagesSentBeforeTheWait(t *testing.T) {
 
 func TestDurableTimeoutIsReplayedAndDiffersFromNull(t *testing.T) {
 	testDurable(t, func(_ *durableTest, ctx context.Context) []any {
-		return []any{received(ctx, time.Minute), received(ctx, time.Hour), received(ctx, mw.Forever)}
+		return []any{received(ctx, time.Minute), received(ctx, 5*time.Minute), received(ctx, mw.Forever)}
 	}, func(d *durableTest) {
 		d.Advance(2 * time.Minute)
 		d.send("t", nil, "")
-		d.Advance(2 * time.Hour)
+		d.Advance(10 * time.Minute)
 		d.send("t", "last", "")
 		d.expect(time.Second, "[timeout <nil> last]")
 	})
@@ -98,6 +96,7 @@ func TestDurableTimerRacesMessage(t *testing.T) {
 				}
 				return []any{received(ctx, time.Minute), received(ctx, time.Minute)}
 			}, func(d *durableTest) {
+				defer began.Store(nil) // for the next connection
 				time.Sleep(time.Until(began.Load().Add(time.Minute + offset*time.Millisecond)))
 				d.send("t", "m", "")
 				d.expect(time.Hour, want)
@@ -165,21 +164,15 @@ func fallbackHandler() func(context.Context, mw.None) (string, error) {
 const fallbackSteps = "charge invoice ship alert ship "
 
 func TestDurableCaughtFailureIsReplayedUnlessItFailsTheAttempt(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	withQueue(t, func(t *testing.T, q testQueue) {
 		mux, kind := mw.NewMux(), mw.Define[mw.None, string]("fallback")
 		kind.Handle(mux, fallbackHandler())
-		submitted := orPanic(kind.Submit(t.Context(), mwtest.New(t, mux).Client(), mw.None{}, mw.Retry(1, mw.Backoff{})))
+		q.StartWorker(mux)
+		submitted := orPanic(kind.Submit(t.Context(), q.Client(), mw.None{}, mw.Retry(1, mw.Backoff{})))
 		if got, err := submitted.Wait(t.Context()); got != fallbackSteps {
 			t.Errorf("got %q, %v", got, err)
 		}
 	})
-}
-
-func TestLongDurableCaughtFailureOnARemoteWorker(t *testing.T) {
-	c, mux, kind := newAPICluster(t), mw.NewMux(), mw.Define[mw.None, string]("fallback")
-	kind.Handle(mux, fallbackHandler())
-	c.work(c.login("w", auth.Worker), mux)
-	c.expect(fallbackSteps)(orPanic(kind.Submit(ctx, c.login("alice", auth.User), mw.None{}, mw.Retry(1, mw.Backoff{}))).Wait(ctx))
 }
 
 func TestDurableMonthIsSkipped(t *testing.T) {

@@ -82,7 +82,11 @@ func TestExtremeOptionValues(t *testing.T) {
 func TestExtremeWorkerConfig(t *testing.T) {
 	mux := countMux(func(_ context.Context, n int) (int, error) { return n, nil })
 	inBubble(t, func(b bubble) {
-		b.runWorker(b.ctx, mw.WorkerConfig{Mux: mux, Slots: math.MaxInt, Grace: forever})
+		slots := math.MaxInt
+		if b.hasTokens() {
+			slots = 10_000 // The master rejects a remote worker with more slots.
+		}
+		b.runWorker(b.ctx, mw.WorkerConfig{Mux: mux, Slots: slots, Grace: forever})
 		ctx, cancel := context.WithTimeout(b.ctx, time.Minute)
 		defer cancel()
 		for range 3 {

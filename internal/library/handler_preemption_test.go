@@ -6,17 +6,12 @@ import (
 	"testing"
 
 	"github.com/mwqueue/mw"
-	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
 
+// Tasks on remote workers are never preempted; see docs/guides/scheduling.md.
 func TestPreemptedHandlerRunsAgainWithoutRetry(t *testing.T) {
-	inBubble(t, func(b bubble) {
-		admin, err := submit.Open(submit.Config{Coordinator: b.coordinatorConfig(b.server.Dial)})
-		if err != nil {
-			b.Fatal(err)
-		}
-		defer admin.Close()
+	withoutTokens(t, func(b bubble) {
 		var calls atomic.Int32
 		started := make(chan struct{})
 		b.runWorker(b.ctx, mw.WorkerConfig{Mux: countMux(func(ctx context.Context, _ int) (int, error) {
@@ -29,7 +24,7 @@ func TestPreemptedHandlerRunsAgainWithoutRetry(t *testing.T) {
 		})})
 		victim := b.submit(mw.Spec(func(s *task.Spec) { s.Queue, s.Exclusive, s.Retries = "spare", true, 0 }))
 		<-started
-		if _, err := admin.SetQueue(b.ctx, "spare", func(q *task.Queue) { q.Preemptible = true }); err != nil {
+		if _, err := b.admin.SetQueue(b.ctx, "spare", func(q *task.Queue) { q.Preemptible = true }); err != nil {
 			b.Fatal(err)
 		}
 		b.submit()

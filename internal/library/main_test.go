@@ -3,22 +3,15 @@ package library_test
 import (
 	"context"
 	"log"
-	"net"
-	"net/http"
 	"os"
 	"path/filepath"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/mwqueue/mw"
-	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/testing/testenv"
 	"github.com/mwqueue/mw/local"
-	"github.com/mwqueue/mw/master"
-	"github.com/mwqueue/mw/worker"
-	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
 // TestMain starts a server and a master for the tests that run in real time. They find them through MW_SERVERS.
@@ -77,79 +70,6 @@ func inBackground(run func(context.Context) error) (stop func()) {
 		end()
 		running.Wait()
 	}
-}
-
-// A bubble is an in-memory queue that runs in virtual time (a synctest bubble), with a server, a
-// master and a client.
-type bubble struct {
-	*testing.T
-	server *zktest.Server
-	client *mw.Client
-	ctx    context.Context // cancelled at the end of the test, which stops the workers
-	wg     *sync.WaitGroup
-}
-
-func inBubble(t *testing.T, test func(b bubble)) {
-	synctest.Test(t, func(t *testing.T) {
-		server := zktest.NewServer(t, zktest.InMemory)
-		ctx, stop := context.WithCancel(t.Context())
-		b := bubble{t, server, nil, ctx, new(sync.WaitGroup)}
-		b.client = b.open(server.Dial)
-		m, err := master.New(master.Config{Coordinator: b.coordinatorConfig(server.Dial), Listener: zktest.NewListener()})
-		if err != nil {
-			t.Fatal(err)
-		}
-		var leads sync.WaitGroup
-		leading, resign := context.WithCancel(t.Context())
-		leads.Go(func() { _ = m.Run(leading) })
-		defer leads.Wait()
-		defer resign()
-		defer b.client.Close()
-		defer b.wg.Wait()
-		defer stop()
-		test(b)
-	})
-}
-
-type dial = func(ctx context.Context, network, addr string) (net.Conn, error)
-
-func (b bubble) coordinatorConfig(dial dial) coordinator.Config {
-	return coordinator.Config{Servers: []string{b.server.Addr()}, Dial: dial, SessionTimeout: 10 * time.Second}
-}
-
-func (b bubble) open(dial dial) *mw.Client {
-	b.Helper()
-	// A worker's address is only a label, which must not be dialed on the real network.
-	closed := zktest.NewListener()
-	closed.Close()
-	offline := &http.Client{Transport: &http.Transport{DialContext: closed.Dial}}
-	c, err := mw.Open(mw.ClientConfig{Coordinator: b.coordinatorConfig(dial), HTTP: offline})
-	if err != nil {
-		b.Fatal(err)
-	}
-	return c
-}
-
-// runWorker runs a worker in the background until ctx is done.
-func (b bubble) runWorker(ctx context.Context, cfg mw.WorkerConfig) {
-	cfg.Worker = worker.Config{Listener: zktest.NewListener(), Dir: b.TempDir()}
-	if cfg.Client == nil {
-		cfg.Client = b.client
-	}
-	b.wg.Go(func() {
-		if err := mw.NewWorker(cfg).Run(ctx); err != nil {
-			b.Error(err)
-		}
-	})
-}
-
-func (b bubble) submit(options ...mw.Option) *mw.Task[int, int] {
-	b.Helper()
-	t, err := count.Submit(b.ctx, b.client, 1, options...)
-	if err != nil {
-		b.Fatal(err)
-	}
-	return t
 }
 
 var count = mw.Define[int, int]("count")

@@ -121,17 +121,39 @@ func failureReport(err error) (r api.JobReport) {
 	defer func() {
 		if v := recover(); v != nil {
 			r.Error, r.Stderr = fmt.Sprintf("the handler returned an error of type %T whose methods panic: %v", err, v), debug.Stack()
+			if culprit := findNilPointer(err); culprit != nil {
+				r.Error = fmt.Sprintf("the handler returned a non-nil error that holds a nil %T; to report success, return a literal nil", culprit)
+			}
 		}
 	}()
 	r.Outcome = "failed"
-	r.Error = err.Error()
-	if p, ok := errors.AsType[*worker.PanicError](err); ok {
-		r.Stderr = p.Stack
-	}
-	override := retryPolicyOf(err)
+	override := retryPolicyOf(err) // The policy also applies if the Error method panics.
 	r.Permanent, r.RetryAfter = override.permanent, api.Duration(override.delay)
 	if override.snoozed {
 		r.Outcome = "snoozed"
 	}
+	r.Error = err.Error()
+	if p, ok := errors.AsType[*worker.PanicError](err); ok {
+		r.Stderr = p.Stack
+	}
 	return r
+}
+
+// findNilPointer returns the first typed nil pointer in err's tree, or nil if there is none.
+func findNilPointer(err error) error {
+	defer func() { _ = recover() }() // Unwrap may also panic.
+	if v := reflect.ValueOf(err); v.Kind() == reflect.Pointer && v.IsNil() {
+		return err
+	}
+	switch err := err.(type) {
+	case interface{ Unwrap() error }:
+		return findNilPointer(err.Unwrap())
+	case interface{ Unwrap() []error }:
+		for _, inner := range err.Unwrap() {
+			if found := findNilPointer(inner); found != nil {
+				return found
+			}
+		}
+	}
+	return nil
 }

@@ -4,19 +4,16 @@ import (
 	"context"
 	"errors"
 	"reflect"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/security/auth"
-	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/internal/sys/async"
 )
 
 const (
-	fetchWait        = 20 * time.Second
 	progressInterval = time.Second
 
 	// leaveTimeout limits the last reports and the deregistration of a worker that shuts down.
@@ -26,38 +23,59 @@ const (
 // An instance is one registration of a worker.
 type instance struct {
 	remoteWorker
-	name     string
-	ttl      time.Duration
-	failures *attempts.FailureLog
+	name string
+	ttl  time.Duration
 
-	live    context.Context // is cancelled when the lease ends
-	end     context.CancelCauseFunc
-	expires atomic.Pointer[time.Time] // the end of the lease
-	urgent  chan struct{}             // requests a heartbeat; buffered for one signal
-	running sync.WaitGroup            // the goroutines of the jobs
+	values   context.Context // the parent of the jobs' contexts; is never cancelled
+	live     context.Context // is cancelled when the lease ends
+	end      context.CancelCauseFunc
+	expires  atomic.Pointer[time.Time] // the end of the lease
+	running  sync.WaitGroup            // the goroutines of the jobs
+	requests sync.WaitGroup            // the goroutines that send requests
 
-	mu       sync.Mutex   // protects the fields below, and the state of the jobs
-	jobs     []*remoteJob // the received jobs whose reports are not acknowledged, oldest first
-	busy     int          // the slots of the running jobs
-	lent     int
-	draining bool
-	refetch  func() // aborts the fetch in flight
+	// Each of these channels wakes one goroutine, and is buffered for one signal.
+	urgent   chan struct{} // a heartbeat is due
+	gathered chan struct{} // the jobs of the last fetch have ended
+	idle     chan struct{} // all jobs are reported
+
+	mu          sync.Mutex   // protects the fields below, and the state of the jobs
+	jobs        []*remoteJob // the received jobs whose reports are not acknowledged, oldest first
+	slots       slotQueue
+	returnTimer *time.Timer // returns the jobs that wait too long for a slot; nil unless it is running
+	draining    bool
+
+	// The master uploads the records of array elements, so their reports must not share a request with other work.
+	taskReports, elementReports reportQueue
+
+	fetch          *fetch // nil between two fetches
+	fetches        int    // the number of responses
+	fresh          int    // the unfinished jobs of the last response
+	announcedLent  int    // a lower bound of the lent slots that the master has on record
+	reportsOverdue bool
 }
 
-func newInstance(w remoteWorker, lease api.WorkerLease, failures *attempts.FailureLog) *instance {
+func newInstance(w remoteWorker, lease api.WorkerLease) *instance {
 	w.Log = w.Log.With().Str("worker", lease.Instance).Logger()
-	i := &instance{remoteWorker: w, name: lease.Instance, ttl: seconds(lease.TTL), failures: failures, urgent: make(chan struct{}, 1), refetch: func() {}}
+	signal := func() chan struct{} { return make(chan struct{}, 1) }
+	i := &instance{
+		remoteWorker: w, name: lease.Instance, ttl: seconds(lease.TTL), slots: slotQueue{size: w.Registration.Slots},
+		urgent: signal(), gathered: signal(), idle: signal(),
+		taskReports: reportQueue{due: signal()}, elementReports: reportQueue{due: signal()},
+	}
 	i.live, i.end = context.WithCancelCause(context.Background())
 	return i
 }
 
 // run returns when all handlers have returned. The error is nil after a shutdown.
 func (i *instance) run(ctx, accepting context.Context) error {
-	var loops sync.WaitGroup
+	i.values = context.WithoutCancel(ctx)
 	// The first heartbeat determines the lease's end, so no job may start earlier.
-	loops.Go(func() { i.sendHeartbeats(sync.OnceFunc(func() { loops.Go(func() { i.fetchJobs(ctx) }) })) })
+	i.requests.Go(func() { i.sendHeartbeats(sync.OnceFunc(func() { i.requests.Go(i.fetchJobs) })) })
+	i.requests.Go(func() { i.sendReports(&i.taskReports) })
+	i.requests.Go(func() { i.sendReports(&i.elementReports) })
 	context.AfterFunc(i.live, func() { i.stopAll(ErrLost) })
 	defer context.AfterFunc(ctx, func() {
+		i.stopAccepting()
 		i.stopAll(ErrStopping)
 		time.AfterFunc(leaveTimeout, func() { i.end(ErrStopping) })
 	})()
@@ -65,15 +83,10 @@ func (i *instance) run(ctx, accepting context.Context) error {
 	case <-accepting.Done():
 	case <-i.live.Done():
 	}
-	i.mu.Lock()
-	i.draining = true
-	i.refetch()
-	i.mu.Unlock()
-	i.requestHeartbeat()
-	i.running.Wait()
+	i.drain()
 	err := context.Cause(i.live)
 	i.end(nil)
-	loops.Wait()
+	i.requests.Wait()
 	if err != nil {
 		return err
 	}
@@ -87,19 +100,62 @@ func (i *instance) run(ctx, accepting context.Context) error {
 	return nil
 }
 
-// retry repeats a request until it succeeds or ctx is done. It ends the instance if the cluster rejects it.
+// stopAccepting returns the jobs that have not started, and fetches no more jobs.
+func (i *instance) stopAccepting() {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if i.draining {
+		return
+	}
+	i.draining = true
+	i.returnAllLocked()
+	i.requestReportsLocked()
+	if i.fetch != nil {
+		i.fetch.abort()
+	}
+	i.requestHeartbeat()
+}
+
+// drain returns when all handlers have returned, and their jobs are reported or lost.
+func (i *instance) drain() {
+	i.stopAccepting()
+	i.running.Wait()
+	for i.live.Err() == nil && i.hasJobs() {
+		select {
+		case <-i.idle:
+		case <-i.live.Done():
+		}
+	}
+}
+
+func (i *instance) hasJobs() bool {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	return len(i.jobs) > 0
+}
+
+// retry repeats a request until it succeeds or ctx is done.
 func (i *instance) retry(ctx context.Context, request func() error) (succeeded bool) {
 	for pause := newBackoff(); ctx.Err() == nil; _ = pause.Wait(ctx) {
-		switch err := request(); {
-		case err == nil:
+		err := request()
+		if err == nil {
 			return true
-		case errors.Is(err, api.ErrLeaseExpired), errors.Is(err, auth.ErrUnauthenticated), errors.Is(err, api.ErrForbidden):
-			i.end(err)
-		case ctx.Err() == nil:
-			i.Log.Warn().Err(err).Msg("a request of the worker failed; retrying")
+		}
+		if ctx.Err() == nil {
+			i.noteFailure(err)
 		}
 	}
 	return false
+}
+
+// noteFailure logs the error of a request that will be repeated. It ends the instance if the cluster rejects it.
+func (i *instance) noteFailure(err error) {
+	switch {
+	case errors.Is(err, api.ErrLeaseExpired), errors.Is(err, auth.ErrUnauthenticated), errors.Is(err, api.ErrForbidden):
+		i.end(err)
+	case i.live.Err() == nil:
+		i.Log.Warn().Err(err).Msg("a request of the worker failed; retrying")
+	}
 }
 
 func (i *instance) requestHeartbeat() {
@@ -128,9 +184,10 @@ func (i *instance) sendHeartbeats(renewed func()) {
 			expiry.Reset(i.ttl - time.Since(sent))
 			i.expires.Store(new(sent.Add(i.ttl)))
 			i.mu.Lock()
-			if next.Lent > last.Lent {
-				i.refetch()
+			if next.Lent > i.announcedLent {
+				i.refetchIfFullLocked()
 			}
+			i.announcedLent = next.Lent
 			i.mu.Unlock()
 			isOverdue := drain.StopIn != nil && *drain.StopIn <= 0
 			if isOverdue && !wasOverdue {
@@ -153,92 +210,58 @@ func (i *instance) sendHeartbeats(renewed func()) {
 func (i *instance) heartbeat() api.Heartbeat {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	h := api.Heartbeat{Draining: i.draining, Lent: i.lent}
+	h := api.Heartbeat{Draining: i.draining, Lent: i.slots.lent}
+	i.announcedLent = min(i.announcedLent, h.Lent)
 	for _, j := range i.jobs {
+		if !j.isRunning() {
+			continue
+		}
 		if p := j.progress.Load(); p != nil {
 			h.Progress = append(h.Progress, api.JobProgress{ID: j.ID, Part: p.Part, Text: j.mask.Excerpt(p.Text)})
+		}
+		if took := time.Since(j.started); j.Durable && j.Timeout > 0 && took > seconds(j.Timeout) {
+			h.Overdue = append(h.Overdue, api.OverdueJob{ID: j.ID, Took: api.Duration(took)})
 		}
 	}
 	return h
 }
 
-// fetchJobs keeps one fetch in flight until the instance ends. The report of a held job ends that fetch, so the
-// next fetch asks for the freed slot. The contexts of the jobs have the values of the base context.
-func (i *instance) fetchJobs(base context.Context) {
-	for i.live.Err() == nil {
-		ctx, cancel := context.WithCancel(i.live)
-		i.retry(ctx, func() error {
-			fetched, err := i.Client.FetchJobs(ctx, i.name, i.nextFetch(cancel))
-			if err == nil {
-				i.receive(base, fetched)
-			}
-			return err
-		})
-		cancel()
-	}
-}
-
-func (i *instance) nextFetch(abort func()) api.Fetch {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	f, free := api.Fetch{Wait: api.Duration(fetchWait)}, i.Registration.Slots+i.lent-i.busy
-	for _, j := range i.jobs {
-		if f.Held = append(f.Held, j.ID); j.stopping {
-			f.Stopping = append(f.Stopping, j.ID)
-		}
-		if j.waiting {
-			free -= j.slots()
-		}
-	}
-	if i.refetch = abort; !i.draining {
-		f.Max = max(0, free)
-	}
-	return f
-}
-
-func (i *instance) receive(base context.Context, fetched api.Fetched) {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	for _, stop := range fetched.Stop {
-		switch k := slices.IndexFunc(i.jobs, func(j *remoteJob) bool { return j.ID == stop.ID }); {
-		case k < 0:
-		case stop.Reason == "cancelled":
-			i.jobs[k].stopLocked(ErrCancelled)
-		case i.jobs[k].finished: // The response has overtaken the acknowledgment of the job's report.
-			i.jobs = slices.Delete(i.jobs, k, k+1)
-		default:
-			i.jobs[k].stopLocked(ErrLost)
-		}
-	}
-	if i.draining || i.live.Err() != nil { // The deregistration returns the new jobs.
+// startJobsLocked starts the waiting jobs that fit, in order.
+func (i *instance) startJobsLocked() {
+	if i.live.Err() != nil {
 		return
 	}
-	for _, description := range fetched.Jobs {
-		ctx, cancel := context.WithCancelCause(context.WithoutCancel(base))
-		j := newJob(i, description, cancel)
-		i.jobs = append(i.jobs, j)
-		i.running.Go(func() { j.serve(ctx) })
-	}
-	i.assignSlotsLocked()
-}
-
-// assignSlotsLocked starts the waiting jobs that fit, in order.
-func (i *instance) assignSlotsLocked() {
-	for _, j := range i.jobs {
-		if !j.waiting {
+	now := time.Now()
+	i.returnLocked(i.slots.removeOverdue(now)) // The timers of a paused process fire late.
+	for j := i.slots.next(); j != nil; j = i.slots.next() {
+		if j.ExpiresIn != 0 && now.Sub(j.received) >= seconds(j.ExpiresIn) {
+			i.slots.release(j)
+			i.finishLocked(j, api.JobReport{Outcome: "returned"}) // The master records the expiry.
 			continue
 		}
-		if i.busy+j.slots() > i.Registration.Slots+i.lent {
-			return
-		}
-		i.busy, j.waiting = i.busy+j.slots(), false
-		close(j.start)
+		var ctx context.Context
+		ctx, j.cancel = context.WithCancelCause(i.values)
+		j.started = now
+		i.running.Go(func() { j.serve(ctx) })
 	}
+	if len(i.slots.waiting) > 0 && i.returnTimer == nil {
+		i.returnTimer = time.AfterFunc(i.slots.due().Sub(now), func() {
+			i.mu.Lock()
+			defer i.mu.Unlock()
+			i.returnTimer = nil
+			i.startJobsLocked()
+		})
+	}
+}
+
+func (i *instance) returnAllLocked() {
+	i.returnLocked(i.slots.remove(func(*remoteJob) bool { return true }))
 }
 
 func (i *instance) stopAll(cause error) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
+	i.returnAllLocked()
 	for _, j := range i.jobs {
 		j.cancel(cause)
 	}

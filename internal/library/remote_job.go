@@ -1,6 +1,7 @@
 package library
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -10,40 +11,52 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/api"
-	"github.com/mwqueue/mw/internal/api/client"
 	"github.com/mwqueue/mw/internal/launch/parent"
 	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/records/secret"
+	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/task"
 )
-
-// slotWait is how long a job waits for a slot before it is returned to the master.
-const slotWait = time.Second
 
 // A remoteJob is an attempt that the worker has received.
 type remoteJob struct {
 	api.Job
 	Instance string
 
-	worker   *instance
-	received time.Time
-	mask     *secret.Masker
-	cancel   context.CancelCauseFunc
-	start    chan struct{} // closed when the job gets its slots
-	progress atomic.Pointer[task.Progress]
+	worker      *instance
+	received    time.Time
+	fetchNumber int // of the response that delivered the job
+	mask        *secret.Masker
+	progress    atomic.Pointer[task.Progress]
 
 	// The instance's lock protects these fields.
-	waiting  bool
-	stopping bool
-	finished bool
+	started     time.Time // zero while the job waits for a slot
+	cancel      context.CancelCauseFunc
+	stopping    bool
+	report      api.JobReport // has an ID when the job has finished, and then does not change
+	isForgotten bool
 }
 
-func newJob(i *instance, description api.Job, cancel context.CancelCauseFunc) *remoteJob {
+func newJob(i *instance, description api.Job, now time.Time) *remoteJob {
 	return &remoteJob{
-		Job: description, Instance: i.name, worker: i, received: time.Now(), cancel: cancel, waiting: true,
-		mask: secret.NewMasker(slices.Collect(maps.Values(description.Secrets))), start: make(chan struct{}),
+		Job: description, Instance: i.name, worker: i, received: now, fetchNumber: i.fetches, cancel: func(error) {},
+		mask: secret.NewMasker(slices.Collect(maps.Values(description.Secrets))),
 	}
+}
+
+func (j *remoteJob) isRunning() bool { return !j.started.IsZero() && j.report.ID == "" }
+
+// inputBytes returns the size of the job's payload and of its dependencies' results.
+func (j *remoteJob) inputBytes() int {
+	n := len(j.Payload)
+	for _, d := range j.After {
+		n += len(d.Result)
+		for _, e := range d.Elements {
+			n += len(e.Result)
+		}
+	}
+	return n
 }
 
 // Report publishes the job's progress with the next heartbeat.
@@ -72,56 +85,27 @@ func (j *remoteJob) SetLending(lending bool) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	if lending {
-		i.lent += j.slots()
-		i.refetch()
+		i.slots.lent += i.slots.slotsOf(j)
+		i.refetchIfFullLocked()
 	} else {
-		i.lent -= j.slots()
+		i.slots.lent -= i.slots.slotsOf(j)
 	}
-	i.assignSlotsLocked()
+	i.startJobsLocked()
 	i.requestHeartbeat()
 }
 
-func (j *remoteJob) slots() int { return min(max(1, j.CPUs), j.worker.Registration.Slots) }
-
-func (j *remoteJob) stopLocked(cause error) {
-	j.stopping = true
-	j.cancel(cause)
-}
-
-// serve runs the job when it has a slot, and reports it.
+// serve runs a job that has its slots.
 func (j *remoteJob) serve(ctx context.Context) {
-	defer j.cancel(nil)
-	i, report := j.worker, api.JobReport{Outcome: "returned"}
-	select {
-	case <-j.start:
-		i.Log.Debug().Str("task", string(j.displayID())).Int("attempt", j.Attempt).Msg("attempt started")
-		report = j.run(ctx)
-		j.logEnd(report, context.Cause(ctx))
-	case <-ctx.Done():
-	case <-time.After(slotWait):
-	}
-	i.mu.Lock()
-	if !j.waiting {
-		i.busy -= j.slots()
-	}
-	j.waiting, j.finished = false, true
-	i.assignSlotsLocked()
-	i.mu.Unlock()
-
-	i.retry(i.live, func() error {
-		report.ID = j.ID
-		err := i.Client.ReportJob(i.live, i.name, report)
-		if errors.Is(err, client.ErrProxyLimit) {
-			report = api.JobReport{Outcome: "failed", Permanent: true, Error: "cannot report the outcome: " + err.Error()}
-		}
-		return err
-	})
+	i := j.worker
+	i.Log.Debug().Str("task", string(j.displayID())).Int("attempt", j.Attempt).Msg("attempt started")
+	report := j.run(ctx)
+	j.logEnd(report, context.Cause(ctx))
+	j.cancel(nil)
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	i.jobs = slices.DeleteFunc(i.jobs, func(other *remoteJob) bool { return other == j })
-	if j.stopping { // The report of such a job does not end the fetch in flight.
-		i.refetch()
-	}
+	i.slots.ended(j, time.Duration(report.Took))
+	i.finishLocked(j, report)
+	i.startJobsLocked()
 }
 
 // displayID returns the ID of the job's task, with the number of its element.
@@ -134,16 +118,37 @@ func (j *remoteJob) displayID() task.ID {
 
 // logEnd logs a finished attempt. The cause is nil unless the job's context was cancelled.
 func (j *remoteJob) logEnd(r api.JobReport, cause error) {
-	i, id := j.worker, j.displayID()
-	switch {
-	case errors.Is(cause, ErrCancelled):
-		i.Log.Info().Str("task", string(id)).Msg("task cancelled")
-	case errors.Is(cause, ErrLost):
-		i.Log.Info().Str("task", string(id)).Msg("assignment revoked")
-	}
-	i.Log.Debug().Str("task", string(id)).Int("attempt", j.Attempt).
+	j.worker.Log.Debug().Str("task", string(j.displayID())).Int("attempt", j.Attempt).
 		Str("outcome", r.Outcome).Dur("took", time.Duration(r.Took)).Msg("attempt ended")
-	i.failures.ObserveRemote(id, j.Attempt, j.Handler, &task.Attempt{Outcome: task.Outcome(r.Outcome), Error: r.Error})
+	switch {
+	case r.Outcome == "done" && errors.Is(cause, ErrLost): // The report has no effect.
+		r.Outcome = "interrupted"
+	case r.Outcome == "snoozed" && r.Awaits == "" && slices.Contains(j.FinalOutcomes, r.Outcome):
+		r.Outcome, r.Permanent = "failed", true
+	case r.Outcome == "done", r.Outcome == "snoozed":
+		return
+	}
+	j.logFailure(r, cause)
+}
+
+// logFailure writes the entry of an attempt that has not succeeded.
+func (j *remoteJob) logFailure(r api.JobReport, cause error) {
+	used, total := j.Retries()
+	backoff := j.Backoff
+	if r.Progressed {
+		used, backoff = 0, j.FirstBackoff
+	}
+	canRetry := (r.Outcome == "failed" || r.Outcome == "timed_out") && !r.Permanent && used < total
+	end := attempts.FunctionEnd{
+		Task: j.displayID(), Handler: j.Handler, Attempt: j.Attempt,
+		Outcome: task.Outcome(r.Outcome), Error: r.Error, Stack: r.Stderr, Cause: cause,
+		Retry: (canRetry || r.Outcome == "interrupted") && !slices.Contains(j.FinalOutcomes, r.Outcome),
+		Delay: cmp.Or(time.Duration(r.RetryAfter), seconds(backoff)),
+	}
+	if j.ExpiresIn != 0 {
+		end.Expires = j.received.Add(seconds(j.ExpiresIn))
+	}
+	end.Log(&j.worker.Log)
 }
 
 // run calls the handler.

@@ -9,15 +9,14 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/api/client"
-	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/rs/zerolog"
 )
 
 // A remoteWorker is the worker's side of the protocol for remote workers. It logs the same events as a worker with a
 // direct connection.
 //
-// Each registration has one goroutine for heartbeats, one for fetches, and one for each job. A job sends its own
-// report, so a result that waits for the blob store delays no other job.
+// Each registration has one goroutine for heartbeats, one for fetches, two for reports, and one for each running job.
+// The report of a short job travels with the next fetch.
 type remoteWorker struct {
 	Client       *client.Client
 	Registration api.WorkerRequest // Slots must be positive.
@@ -40,8 +39,6 @@ func (w remoteWorker) Run(ctx context.Context, drain <-chan struct{}) error {
 		case <-accepting.Done():
 		}
 	}()
-	failures := &attempts.FailureLog{Log: w.Log}
-	defer failures.Flush()
 	for pause := newBackoff(); accepting.Err() == nil; _ = pause.Wait(accepting) {
 		lease, err := w.Client.RegisterWorker(accepting, w.Registration)
 		if err != nil {
@@ -50,7 +47,7 @@ func (w remoteWorker) Run(ctx context.Context, drain <-chan struct{}) error {
 			}
 			continue
 		}
-		i := newInstance(w, lease, failures)
+		i := newInstance(w, lease)
 		i.Log.Info().Int("slots", w.Registration.Slots).Msg("worker joined")
 		if err := i.run(ctx, accepting); !errors.Is(err, api.ErrLeaseExpired) {
 			return err

@@ -21,14 +21,12 @@ import (
 // on another worker.
 func TestLostWorkerCancelsHandlerBeforeReassignment(t *testing.T) {
 	inBubble(t, func(b bubble) {
-		front := zktest.NewListener()
-		link := zktest.NewMemoryProxy(b, front, b.server.Listener())
-		lost := b.open(front.Dial)
-		defer lost.Close()
+		lost, link := b.openThroughProxy()
 		began, ended := make(chan bool), make(chan error, 1)
 		b.runWorker(b.ctx, mw.WorkerConfig{Client: lost, Mux: countMux(func(ctx context.Context, _ int) (int, error) {
 			began <- true
 			<-ctx.Done()
+			time.Sleep(100 * time.Millisecond) // The handler has time to react.
 			ended <- context.Cause(ctx)
 			return 0, ctx.Err()
 		})})
@@ -197,6 +195,10 @@ func TestOversizedResultFailsPermanently(t *testing.T) {
 		mux := mw.NewMux()
 		long.Handle(mux, func(_ context.Context, n int) (string, error) { return strings.Repeat("x", n), nil })
 		b.runWorker(b.ctx, mw.WorkerConfig{Mux: mux})
+		remedy := "store the result elsewhere"
+		if b.hasTokens() { // The master checks the size of a remote worker's result.
+			remedy = "needs the blob store"
+		}
 		for _, n := range []int{mw.MaxResult - 2, mw.MaxResult - 1} { // JSON adds two quotes
 			task, err := long.Submit(b.ctx, b.client, n)
 			if err != nil {
@@ -207,7 +209,7 @@ func TestOversizedResultFailsPermanently(t *testing.T) {
 			switch {
 			case n+2 <= mw.MaxResult && (err != nil || len(result) != n):
 				b.Errorf("%d bytes: %d came back, %v", n, len(result), err)
-			case n+2 > mw.MaxResult && (!refused || failed.Attempts != 1 || !strings.Contains(failed.Message, "store the result elsewhere")):
+			case n+2 > mw.MaxResult && (!refused || failed.Attempts != 1 || !strings.Contains(failed.Message, remedy)):
 				b.Errorf("%d bytes: %v", n, err)
 			}
 		}
@@ -225,8 +227,8 @@ func TestErrSnoozed(t *testing.T) {
 
 // The worker logs each event once, through the program's slog logger and with its attributes.
 func TestWorkerLogsToSlog(t *testing.T) {
-	var log bytes.Buffer
 	inBubble(t, func(b bubble) {
+		var log bytes.Buffer
 		ctx, stop := context.WithCancel(b.ctx)
 		logger := slog.New(slog.NewTextHandler(&log, nil)).With("app", "shop")
 		b.runWorker(ctx, mw.WorkerConfig{Log: logger, Mux: countMux(func(ctx context.Context, _ int) (int, error) {
@@ -239,16 +241,17 @@ func TestWorkerLogsToSlog(t *testing.T) {
 			b.Error("the task succeeded, want a failure")
 		}
 		stop()
-		time.Sleep(time.Minute)
-	})
-	for _, want := range []string{
-		`level=INFO msg="worker joined" app=shop worker=`, " peer=", `msg="worker left"`,
-		`level=WARN msg="attempt failed" app=shop task=task-0000000000 attempt=2 outcome=failed exit=1 handler=count err=no retry=false`, `msg="attempt failed"`,
-	} {
-		if strings.Count(log.String(), want) != 1 {
-			t.Errorf("want exactly one %s in the log:\n%s", want, &log)
+		b.wg.Wait()
+		wants := []string{`level=INFO msg="worker joined" app=shop worker=`, `msg="worker left"`, `level=ERROR msg="attempt failed" app=shop `}
+		if !b.hasTokens() { // A remote worker has no address.
+			wants = append(wants, " peer=")
 		}
-	}
+		for _, want := range wants {
+			if strings.Count(log.String(), want) != 1 {
+				b.Errorf("want exactly one %s in the log:\n%s", want, &log)
+			}
+		}
+	})
 }
 
 // lengthCodec encodes the number n as n bytes. Like protobuf for an empty message, it encodes 0 as

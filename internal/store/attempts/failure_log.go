@@ -15,9 +15,11 @@ const (
 
 	// maxLoggedError is the maximum length of an attempt's error message in the log.
 	maxLoggedError = 200
+
+	failureMessage = "attempt failed"
 )
 
-// A FailureLog logs failed attempts with rate limiting. The first failure opens a window. When the
+// A FailureLog logs failed attempts of commands with rate limiting. The first failure opens a window. When the
 // window ends, one more line gives the number of failures that were suppressed.
 //
 // A FailureLog is safe for concurrent use.
@@ -33,34 +35,20 @@ type FailureLog struct {
 // that the task runs again.
 func (f *FailureLog) Observe(id task.ID, n int, spec *task.Spec, r *task.Attempt, status task.Status) {
 	askedForRetry := r.Exit == task.ExitAgain && status == ""
-	if !askedForRetry {
-		f.event(id, n, spec.Handler, r).Bool("retry", status == "").Msg(failureMessage)
-	}
-}
-
-// ObserveRemote is like Observe for a remote worker, whose master decides whether the task runs again.
-func (f *FailureLog) ObserveRemote(id task.ID, n int, handler string, r *task.Attempt) {
-	f.event(id, n, handler, r).Msg(failureMessage)
-}
-
-const failureMessage = "attempt failed"
-
-// event returns the line for an attempt, or nil if the attempt has not failed or the rate limit is reached.
-func (f *FailureLog) event(id task.ID, n int, handler string, r *task.Attempt) *zerolog.Event {
 	failed := r.Outcome == task.OutcomeFailed || r.Outcome == task.OutcomeTimedOut || r.Outcome == task.OutcomeLost
-	if !failed || !f.allow() {
-		return nil
+	if askedForRetry || !failed || !f.allow() {
+		return
 	}
 	e := f.Log.Warn().Str("task", string(id)).Int("attempt", n).Str("outcome", string(r.Outcome))
 	if r.Exit != 0 {
 		e.Int("exit", r.Exit)
 	}
-	for _, field := range [][2]string{{"handler", handler}, {"signal", r.Signal}, {"err", r.Error}} {
+	for _, field := range [][2]string{{"handler", spec.Handler}, {"signal", r.Signal}, {"err", r.Error}} {
 		if key, text := field[0], field[1]; text != "" {
 			e.Str(key, text[:min(len(text), maxLoggedError)])
 		}
 	}
-	return e
+	e.Bool("retry", status == "").Msg(failureMessage)
 }
 
 // allow counts a failure and reports whether it may be logged.
