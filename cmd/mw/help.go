@@ -83,8 +83,9 @@ type commandThemes []struct{ title, names string }
 // dailyThemes has the commands that "mw --help" lists.
 var dailyThemes = commandThemes{
 	{"Run commands", "submit each cron"},
-	{"Inspect tasks and workers", "ps status logs explain workers ui"},
+	{"Inspect tasks and workers", "ps top status logs explain events workers ui"},
 	{"Control tasks", "wait cancel resume"},
+	{"Run each role as its own process", "server master worker"},
 }
 
 // allThemes has every visible command, for "mw help".

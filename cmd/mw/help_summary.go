@@ -16,7 +16,7 @@ import (
 // It lists their other flags by name. "mw help COMMAND" and the man pages describe all flags.
 var everydayFlags = map[string]string{
 	"mw submit":      "detach follow name env here input fetch retries timeout cpus mem gpus queue after key file",
-	"mw each":        "jobs transfer input fetch rows dry-run detach ordered retries timeout cpus mem gpus",
+	"mw each":        "jobs transfer input outputs fetch rows dry-run detach ordered retries timeout cpus mem gpus",
 	"mw cron add":    "zone overlap missed file here env secret retries timeout on-failure",
 	"mw cron import": "dry-run system prefix zone overlap queue on-failure",
 }

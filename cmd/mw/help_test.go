@@ -74,8 +74,13 @@ func TestHelpStartsWithTheDailyCommands(t *testing.T) {
 	listed := slices.DeleteFunc(app.VisibleCommands(), func(c *cli.Command) bool {
 		return !strings.Contains(commands, "\n   "+c.Name+" ")
 	})
-	if len(listed) != 12 {
-		t.Errorf("mw --help lists %d commands, want 12", len(listed))
+	if len(listed) != 17 {
+		t.Errorf("mw --help lists %d commands, want 17", len(listed))
+	}
+	for _, name := range []string{"server", "master", "worker", "top", "events"} {
+		if !slices.Contains(listed, app.Command(name)) {
+			t.Errorf("mw --help does not list %s", name)
+		}
 	}
 	for _, theme := range slices.Concat(dailyThemes, allThemes) {
 		for name := range strings.FieldsSeq(theme.names) {

@@ -66,7 +66,8 @@ func parseAuditQuery(c *cli.Context) (q audit.Query, err error) {
 	}
 	if c.Args().Present() {
 		if q.Task, err = task.ParseID(c.Args().First()); err != nil {
-			return q, cmdline.Usagef(c, "invalid task ID %q: want 42 or task-0000000042", c.Args().First())
+			invalid := cmdline.Usagef(c, "invalid task ID %q: want 42 or task-0000000042", c.Args().First())
+			return q, cmp.Or(cmdline.NoElements(c, c.Args().First()), invalid)
 		}
 	}
 	return q, nil

@@ -32,8 +32,10 @@ func verifyStore(c *cli.Context, client ops.Queue) error {
 	err = cmdline.Listing[blobstore.Fault]{
 		Rows:   faults,
 		Header: []string{"TASK", "PROBLEM", "CONTENT", "BLOB"},
-		Cells:  func(f blobstore.Fault) []string { return []string{referrer(f), f.Problem, f.Content, f.Key} },
-		ID:     referrer,
+		Cells: func(f blobstore.Fault) []string {
+			return []string{referrer(f), f.Problem, cmp.Or(f.Label, f.Content), f.Key}
+		},
+		ID: referrer,
 	}.Print(c)
 	if err != nil {
 		return err

@@ -105,7 +105,7 @@ func allowWebhookHost(c *cli.Context, client ops.Queue, host string) error {
 func retryWebhook(c *cli.Context) error {
 	id, err := task.ParseID(c.Args().First())
 	if c.NArg() != 1 || err != nil {
-		return cmdline.Usagef(c, "retry takes one task ID, such as 42")
+		return cmdline.Usagef(c, "retry takes the ID of one whole task, such as 42")
 	}
 	return connect.WithClient(c, func(client ops.Queue) error { return client.RetryWebhook(c.Context, id) })
 }

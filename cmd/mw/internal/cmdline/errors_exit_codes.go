@@ -16,6 +16,7 @@ import (
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker"
 	"github.com/urfave/cli/v2"
 )
@@ -60,6 +61,20 @@ func Exit(code int) error {
 // Usagef returns a usage error whose hint points to the command's help.
 func Usagef(c *cli.Context, format string, args ...any) error {
 	return &Failure{Err: fmt.Errorf(format, args...), Code: ExitUsage, Hint: HelpHint(c)}
+}
+
+// NoElements returns a usage error if an argument selects array elements, such as 42.7. It is for commands that
+// apply only to whole tasks.
+func NoElements(c *cli.Context, arg string) error {
+	whole, some, _ := strings.Cut(arg, ".")
+	id, err := task.ParseID(whole)
+	if err != nil || some == "" {
+		return nil
+	}
+	return &Failure{
+		Err: fmt.Errorf("%s does not accept array elements such as %s", c.Command.Name, arg), Code: ExitUsage,
+		Hint: fmt.Sprintf("give the whole task, %s; to inspect elements, use \"mw status %s\"", id.Short(), arg),
+	}
 }
 
 // AsUsage converts err to a usage error. It returns nil for nil.

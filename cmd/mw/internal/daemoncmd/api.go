@@ -21,6 +21,7 @@ import (
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/api/server"
 	"github.com/mwqueue/mw/internal/security/auth"
+	"github.com/mwqueue/mw/internal/store/taskmetrics"
 	"github.com/mwqueue/mw/local"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/task"
@@ -46,8 +47,11 @@ func apiFlags() []cli.Flag {
 }
 
 // serveAPI starts the HTTP API and returns its URL, which is empty if the API is disabled.
-// The master, unless it is nil, serves the metrics of the API. The wrap function, unless it is nil, is applied to the listener.
-func serveAPI(c *cli.Context, m *master.Master, servers coordinator.Config, dataDir string, wrap func(net.Listener) net.Listener, log zerolog.Logger) (url string, stop func(), err error) {
+// The master, unless it is nil, serves the metrics of the API's spool. The wrap function, unless it is nil, is applied to the listener.
+func serveAPI(
+	c *cli.Context, m *master.Master, counters *taskmetrics.Counters, servers coordinator.Config, dataDir string,
+	wrap func(net.Listener) net.Listener, log zerolog.Logger,
+) (url string, stop func(), err error) {
 	addr := c.String("api-listen")
 	if addr == "none" {
 		return "", func() {}, nil
@@ -60,7 +64,7 @@ func serveAPI(c *cli.Context, m *master.Master, servers coordinator.Config, data
 		host = strings.Trim(addr, "[]")
 	}
 	servers.Log = log.Level(max(log.GetLevel(), zerolog.ErrorLevel)) // The master's own session reports outages.
-	cfg := server.Config{Coordinator: servers, Version: cmdline.Version(c), Log: log}
+	cfg := server.Config{Coordinator: servers, TaskMetrics: counters, Version: cmdline.Version(c), Log: log}
 	if dataDir != "" {
 		cfg.SpoolDir = filepath.Join(dataDir, "master-spool")
 	}
@@ -160,7 +164,8 @@ func apiTLS(c *cli.Context, host string, log zerolog.Logger) (*tls.Config, error
 
 // serveDevAPI starts the HTTP API of "mw dev" with an administrator token, and stores that token
 // for the local user until the API stops.
-func serveDevAPI(ctx context.Context, c *cli.Context, servers coordinator.Config, dev local.Config) (login connect.Login, stop func(), err error) {
+func serveDevAPI(ctx context.Context, c *cli.Context, q *local.Queue, dev local.Config) (login connect.Login, stop func(), err error) {
+	servers := q.Coordinator()
 	if c.String("api-listen") == "none" {
 		return login, func() {}, nil
 	}
@@ -168,7 +173,7 @@ func serveDevAPI(ctx context.Context, c *cli.Context, servers coordinator.Config
 	if login.Token, err = devToken(ctx, servers, c.String("data")); err != nil {
 		return login, nil, err
 	}
-	url, stopAPI, err := serveAPI(c, nil, servers, dev.Dir, dev.WrapListener, dev.Log)
+	url, stopAPI, err := serveAPI(c, nil, q.TaskMetrics(), servers, dev.Dir, dev.WrapListener, dev.Log)
 	if err != nil {
 		return login, nil, err
 	}

@@ -95,7 +95,7 @@ Examples:
 			}()
 			ran := make(chan error, 1)
 			go func() { ran <- q.Run(running) }() // returns when its context is done
-			api, stopAPI, err := serveDevAPI(ctx, c, q.Coordinator(), cfg)
+			api, stopAPI, err := serveDevAPI(ctx, c, q, cfg)
 			if err != nil {
 				abort()
 				<-ran

@@ -82,7 +82,7 @@ Examples:
 				return err
 			}
 			defer stopMetrics()
-			url, stopAPI, err := serveAPI(c, m, cfg.Coordinator, cmdline.StateDir(), nil, cfg.Log)
+			url, stopAPI, err := serveAPI(c, m, m.TaskMetrics(), cfg.Coordinator, cmdline.StateDir(), nil, cfg.Log)
 			if err != nil {
 				return err
 			}

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"strings"
 	"time"
@@ -39,14 +40,21 @@ type ElementPrinter struct {
 	Tag        bool // prefix each line with the element's value
 	ShowValues bool // include the element's value in failure notices
 
+	Attempt int // if not 0, the output of any other attempt is an error
+
 	Record   Recorder  // may be nil
 	Download *Download // if not nil, receives the files of each recorded element immediately
 
-	missing []array.Range // elements whose output no worker returned; unsorted
-	partial int           // number of elements with incomplete output
-	Named   int           // number of failed elements reported so far
-	Files   int           // number of files that the printed elements have left
-	warned  bool          // an unreachable worker has been reported
+	missing  []array.Range // elements whose output no worker returned; unsorted
+	partial  int           // number of elements with incomplete output
+	Named    int           // number of failed elements reported so far
+	Files    int           // number of files that the printed elements have left
+	NotFound bool          // a printed element has failed with the exit code for a missing program
+	warned   bool          // an unreachable worker has been reported
+
+	printed       int    // number of elements whose finished attempt was printed
+	otherAttempts int    // number of elements that have another attempt than Attempt
+	firstOther    string // describes the first of those elements
 
 	live *liveElement // set by Stream
 }
@@ -115,10 +123,22 @@ func (p *ElementPrinter) ReportMissing() error {
 	if p.partial > 0 {
 		console.Notef("the output of %d elements is incomplete", p.partial)
 	}
-	if n+p.partial > 0 {
+	if p.otherAttempts > 0 {
+		console.Notef("attempt %d is not available for %d of the elements, because mw keeps only an element's last attempt: %s",
+			p.Attempt, p.otherAttempts, p.firstOther)
+	}
+	if n+p.partial+p.otherAttempts > 0 {
 		return ErrIncomplete
 	}
 	return nil
+}
+
+// skipAttempt records that an element's last attempt is not the requested attempt.
+func (p *ElementPrinter) skipAttempt(position, number int) {
+	p.otherAttempts++
+	if p.firstOther == "" {
+		p.firstOther = fmt.Sprintf("the last attempt of %s is %d", p.Elements.ElementName(position), number)
+	}
 }
 
 // Print prints the output of the selected elements, and records the elements whose output is
@@ -182,6 +202,11 @@ func (p *ElementPrinter) recordOne(ctx context.Context, e ops.ElementOutput, std
 }
 
 func (p *ElementPrinter) printOne(ctx context.Context, e ops.ElementOutput, stdout, stderr io.Reader) error {
+	if number := e.Number + e.Uncharged; p.Attempt != 0 && number != p.Attempt {
+		p.skipAttempt(e.Position, number)
+		return nil
+	}
+	p.printed++
 	var value string
 	named := p.Named <= MaxNamed && e.Failed
 	if p.Tag || p.ShowValues && named {
@@ -220,6 +245,7 @@ func (p *ElementPrinter) printOne(ctx context.Context, e ops.ElementOutput, stdo
 		return nil
 	}
 	p.Files += e.Files
+	p.NotFound = p.NotFound || e.Failed && e.Exit == cmdline.ExitNotFound
 	if !isWhole {
 		p.partial++
 	}

@@ -33,17 +33,22 @@ func ElementFiles(ctx context.Context, client ops.Queue, s ops.Selection, how op
 	return func(contents bool, read func(submit.File, io.Reader) error) error {
 		how.Contents = contents
 		err := client.ElementFiles(ctx, s, how, read)
-		if errors.Is(err, submit.ErrFilesConflict) {
-			return cmdline.WithHint(err, "use: mw files --per-element -C DIR %s", s.ID.Short())
+		if !errors.Is(err, submit.ErrFilesConflict) {
+			return err
 		}
-		return err
+		flags := "--per-element"
+		if how.Retries {
+			flags += " --with-retries"
+		}
+		return cmdline.WithHint(err, "select the files to keep with --outputs PATTERN, or give each element's files distinct names; "+
+			"to download every version, run: mw files %s -C DIR %s", flags, s.ID.Short())
 	}
 }
 
 // SaveFiles downloads files into dir, with a progress bar on a terminal. See [output.SaveFiles].
 func SaveFiles(ctx context.Context, files FileSource, dir string, overwrite bool) error {
 	n, err := saveFiles(ctx, files, dir, overwrite)
-	if err == nil || errors.Is(err, submit.ErrFilesIncomplete) {
+	if err == nil || ops.IsPartial(err) {
 		noteWritten(n, dir)
 	}
 	return err
@@ -57,15 +62,14 @@ func noteWritten(files int, dir string) {
 func saveFiles(ctx context.Context, files FileSource, dir string, overwrite bool) (n int, _ error) {
 	bar := console.ShowTransfer("downloading")
 	defer bar.Hide()
-	// The listing finds conflicts before anything is written. If it is only incomplete, the download
-	// saves the remaining files and reports the same error.
+	// If the listing is partial, the download saves the listed files and reports the same error.
 	var listing []submit.File
 	listErr := files(false, func(f submit.File, _ io.Reader) error {
 		bar.Expect(f.Size)
 		listing = append(listing, f)
 		return nil
 	})
-	if listErr != nil && !errors.Is(listErr, submit.ErrFilesIncomplete) {
+	if listErr != nil && !ops.IsPartial(listErr) {
 		return 0, listErr
 	}
 	list := func(each func(submit.File) error) error {

@@ -70,8 +70,10 @@ type Download struct {
 	dir    string
 	log    FetchLog // may be nil
 
-	fetched map[int]bool    // the positions that saveEarly has downloaded
-	paths   map[string]bool // the files of these elements
+	fetched map[int]bool           // the positions that saveEarly has downloaded
+	early   map[string]submit.File // the files of these elements, without directories
+	only    map[string]submit.File // if not nil, the download omits all other paths
+	spec    *task.Spec             // caches the task's spec; may be nil
 	written int
 
 	partial, kept []string // the files of unsuccessful runs that were written, and that were not written
@@ -82,7 +84,7 @@ type Download struct {
 
 // NewDownload returns a download into dir. The log may be nil.
 func NewDownload(client ops.Queue, dir string, log FetchLog) *Download {
-	return &Download{client: client, dir: dir, log: log, fetched: make(map[int]bool), paths: make(map[string]bool)}
+	return &Download{client: client, dir: dir, log: log, fetched: make(map[int]bool), early: make(map[string]submit.File)}
 }
 
 // fetch implements --fetch for a finished task or array.
@@ -91,11 +93,21 @@ func (s *Canceller) fetch(ctx context.Context, r submit.Result) error {
 	if d == nil {
 		d = NewDownload(s.Client, s.FetchDir, nil)
 	}
+	return d.Fetch(ctx, r)
+}
+
+// Fetch downloads the files of a finished task, or those of all runs of a finished array.
+func (d *Download) Fetch(ctx context.Context, r submit.Result) error {
 	switch {
 	case len(r.Last.Elements) > 0:
-		return d.report(d.saveArray(ctx, s.Task.ID))
+		return d.report(d.saveArray(ctx, r.ID))
 	case r.Last.Files > 0:
-		return d.report(d.save(ctx, TaskFiles(ctx, s.Client, r), func(string) ending { return endingOf(r.Status, &r.Last) }))
+		if r.Status != task.StatusDone {
+			if omits, err := d.omitsFailures(ctx, r.ID); omits || err != nil {
+				return err
+			}
+		}
+		return d.report(d.save(ctx, TaskFiles(ctx, d.client, r), func(string) ending { return endingOf(r.Status, &r.Last) }))
 	case warning.LostFiles(r.Last) != "":
 		return fmt.Errorf("--fetch: %s: %s", r.ID, warning.LostFiles(r.Last))
 	case r.Status == task.StatusDone:
@@ -107,53 +119,83 @@ func (s *Canceller) fetch(ctx context.Context, r submit.Result) error {
 // saveEarly downloads the files of elements that have just finished, so that the log can list the elements.
 // After a failure or a possible conflict, it leaves the elements to [Download.saveArray], which reports the cause.
 func (d *Download) saveEarly(ctx context.Context, run ops.Selection, spans []retries.Span) error {
-	runs := map[task.ID]ops.Selection{run.ID: run}
-	paths, err := listPaths(d.files(ctx, runs, spans))
-	if err != nil || slices.ContainsFunc(paths, func(path string) bool { return d.paths[path] }) {
+	files, err := listFiles(d.files(ctx, run, spans))
+	if err != nil {
 		return nil
 	}
-	for _, path := range paths {
-		d.paths[path] = true
+	maps.DeleteFunc(files, func(_ string, f submit.File) bool { return f.Mode.IsDir() })
+	for path := range files {
+		if _, exists := d.early[path]; exists {
+			return nil
+		}
 	}
-	if d.saveElements(ctx, runs, spans) != nil {
+	maps.Copy(d.early, files)
+	if d.saveElements(ctx, run, spans) != nil {
 		return nil
 	}
 	return d.commit(spans)
 }
 
-// saveArray downloads each element's files from the run that determines the element's state. That
-// run can be a retry if an idempotency key has matched an existing array.
+// saveArray downloads each element's files from the run that determines the element's state. The ID can name
+// any run of the array.
 func (d *Download) saveArray(ctx context.Context, id task.ID) error {
-	o, err := d.client.Outcome(ctx, id)
+	r, err := ops.ReadRepairedArray(ctx, d.client, id)
+	if errors.Is(err, submit.ErrNoTask) {
+		return fmt.Errorf("%s: %w", id, ops.ErrElementsGone)
+	}
 	if err != nil {
 		return err
 	}
-	if o.Elements == nil {
-		return fmt.Errorf("%s: %w", id, ops.ErrElementsGone)
-	}
-	runs := make(map[task.ID]ops.Selection)
-	for _, span := range o.Elements {
-		if _, known := runs[span.Run]; !known {
-			if runs[span.Run], err = d.client.Select(ctx, span.Run); err != nil {
-				return err
-			}
-		}
-	}
-	left := o.Elements
-	if len(d.fetched) > 0 {
-		_, err := listPaths(d.files(ctx, runs, o.Elements))
-		if errors.Is(err, submit.ErrFilesConflict) { // A run of only the other elements would hide the conflict.
-			return errors.Join(err, d.log.Rollback())
-		}
-		if err != nil && !errors.Is(err, submit.ErrFilesIncomplete) {
-			return err
-		}
-		left = d.notFetched(o.Elements)
-	}
-	if err := d.saveElements(ctx, runs, left); err != nil || d.log == nil {
+	whole, err := d.client.Select(ctx, r.Array)
+	if err != nil {
 		return err
 	}
+	left := r.Spans
+	if len(d.early)+len(d.fetched) > 0 {
+		left = d.notFetched(r.Spans)
+		switch listed, err := listFiles(d.files(ctx, whole, r.Spans)); {
+		case errors.Is(err, submit.ErrFilesConflict): // A run of only the other elements would hide the conflict.
+			rollbackErr := d.log.Rollback()
+			if ops.IsPartial(err) {
+				err = d.saveAroundConflict(ctx, whole, left, listed, err)
+			}
+			return errors.Join(err, rollbackErr)
+		case err != nil && !ops.IsPartial(err):
+			return err
+		}
+	}
+	if err := d.saveElements(ctx, whole, left); err != nil {
+		return err
+	}
+	if r.Gone != "" {
+		return fmt.Errorf("%w: %s retries %s, whose elements are no longer stored", submit.ErrFilesIncomplete, r.Array, r.Gone)
+	}
+	if d.log == nil {
+		return nil
+	}
 	return d.commit(left)
+}
+
+// saveAroundConflict completes a download that began before a conflict was known, and returns the conflict. The listed
+// files are those without a conflict. The files that saveEarly has written stay, because they may be the only copies.
+func (d *Download) saveAroundConflict(ctx context.Context, whole ops.Selection, left []retries.Span, listed map[string]submit.File, conflict error) error {
+	d.only = listed
+	if err := d.saveElements(ctx, whole, left); err != nil && !ops.IsPartial(err) {
+		return err
+	}
+	return conflict
+}
+
+// omitsFailures reports whether the task has --outputs. Its unsuccessful attempts keep all files, but only for debugging.
+func (d *Download) omitsFailures(ctx context.Context, id task.ID) (bool, error) {
+	if d.spec == nil {
+		t, err := d.client.Describe(ctx, id, ops.Lookups{})
+		if err != nil {
+			return false, err
+		}
+		d.spec = &t.Spec
+	}
+	return d.spec.Version < 2 && len(d.spec.Outputs) > 0, nil
 }
 
 func (d *Download) notFetched(spans []retries.Span) (left []retries.Span) {
@@ -179,23 +221,23 @@ func (d *Download) commit(spans []retries.Span) error {
 	return nil
 }
 
-func (d *Download) saveElements(ctx context.Context, runs map[task.ID]ops.Selection, spans []retries.Span) error {
-	byEnding := d.groupByEnding(ctx, runs, spans)
+func (d *Download) saveElements(ctx context.Context, whole ops.Selection, spans []retries.Span) error {
+	byEnding := d.groupByEnding(ctx, whole, spans)
 	// Elements with the same path have the same content, so the highest ending applies to the file.
 	endings := make(map[string]ending)
 	for _, end := range slices.Sorted(maps.Keys(byEnding)) {
 		if end == endSucceeded && len(endings) == 0 {
 			break
 		}
-		paths, err := listPaths(d.files(ctx, runs, byEnding[end]))
-		if err != nil && !errors.Is(err, submit.ErrFilesIncomplete) {
+		files, err := listFiles(d.files(ctx, whole, byEnding[end]))
+		if err != nil && !ops.IsPartial(err) {
 			return err
 		}
-		for _, path := range paths {
+		for path := range files {
 			endings[path] = end
 		}
 	}
-	return d.save(ctx, d.files(ctx, runs, spans), func(path string) ending {
+	return d.save(ctx, d.files(ctx, whole, spans), func(path string) ending {
 		if end, found := endings[path]; found {
 			return end
 		}
@@ -205,7 +247,7 @@ func (d *Download) saveElements(ctx context.Context, runs map[task.ID]ops.Select
 
 // groupByEnding groups elements by their endings. It reads only the records of unsuccessful elements. An element
 // with [endExited] is also listed under [endAborted] or [endCancelled].
-func (d *Download) groupByEnding(ctx context.Context, runs map[task.ID]ops.Selection, spans []retries.Span) map[ending][]retries.Span {
+func (d *Download) groupByEnding(ctx context.Context, whole ops.Selection, spans []retries.Span) map[ending][]retries.Span {
 	groups := make(map[ending][]retries.Span)
 	unsuccessful := make(map[task.ID][]array.Range)
 	for _, span := range spans {
@@ -216,7 +258,10 @@ func (d *Download) groupByEnding(ctx context.Context, runs map[task.ID]ops.Selec
 		}
 	}
 	for id, ranges := range unsuccessful {
-		run := runs[id]
+		run := whole
+		if id != whole.ID {
+			run = ops.Selection{Ref: ops.Ref{ID: id}, Shape: whole.Shape}
+		}
 		run.Ranges = ops.MergeRanges(ranges)
 		// Without a record, an element keeps its lower ending, which keeps local files and causes a warning.
 		_ = d.client.ElementRows(ctx, run, func(row submit.Row) error {
@@ -230,41 +275,37 @@ func (d *Download) groupByEnding(ctx context.Context, runs map[task.ID]ops.Selec
 	return groups
 }
 
-// files returns the files of some elements as one tree.
-func (d *Download) files(ctx context.Context, runs map[task.ID]ops.Selection, spans []retries.Span) FileSource {
-	ranges := make(map[task.ID][]array.Range)
-	for _, span := range spans {
-		ranges[span.Run] = append(ranges[span.Run], span.Range)
-	}
-	return func(contents bool, read func(submit.File, io.Reader) error) error {
-		seen := make(map[string]task.ID)
-		for _, id := range slices.SortedFunc(maps.Keys(ranges), task.CompareIDs) {
-			run := runs[id]
-			run.Ranges = ops.MergeRanges(slices.Clone(ranges[id]))
-			err := ElementFiles(ctx, d.client, run, ops.FileOptions{})(contents, func(f submit.File, content io.Reader) error {
-				if other, duplicate := seen[f.Path]; duplicate && !f.Mode.IsDir() {
-					return fmt.Errorf("%s and its retry %s both have a file named %q: %w", other, id, f.Path, submit.ErrFilesConflict)
-				}
-				seen[f.Path] = id
-				return read(f, content)
-			})
-			if err != nil {
-				return err
-			}
+// files returns the files of some elements as one tree. The spans belong to the given array or to its retries.
+func (d *Download) files(ctx context.Context, whole ops.Selection, spans []retries.Span) FileSource {
+	var err error
+	isUnsuccessful := func(span retries.Span) bool { return span.Status != task.StatusDone }
+	if slices.ContainsFunc(spans, isUnsuccessful) {
+		var omits bool
+		if omits, err = d.omitsFailures(ctx, whole.ID); omits {
+			spans = slices.DeleteFunc(slices.Clone(spans), isUnsuccessful)
 		}
-		return nil
 	}
+	if len(spans) == 0 || err != nil {
+		return func(bool, func(submit.File, io.Reader) error) error { return err }
+	}
+	var how ops.FileOptions
+	var ranges []array.Range
+	for _, span := range spans {
+		ranges = append(ranges, span.Range)
+		how.Retries = how.Retries || span.Run != whole.ID
+	}
+	whole.Ranges = ops.MergeRanges(ranges)
+	return ElementFiles(ctx, d.client, whole, how)
 }
 
-// listPaths returns the paths of everything except directories.
-func listPaths(files FileSource) (paths []string, err error) {
-	err = files(false, func(f submit.File, _ io.Reader) error {
-		if !f.Mode.IsDir() {
-			paths = append(paths, f.Path)
-		}
+// listFiles returns the files and directories by their paths.
+func listFiles(files FileSource) (map[string]submit.File, error) {
+	listed := make(map[string]submit.File)
+	err := files(false, func(f submit.File, _ io.Reader) error {
+		listed[f.Path] = f
 		return nil
 	})
-	return paths, err
+	return listed, err
 }
 
 // save writes the files, except for those that must not replace a local file. The endOf function
@@ -272,6 +313,9 @@ func listPaths(files FileSource) (paths []string, err error) {
 func (d *Download) save(ctx context.Context, files FileSource, endOf func(path string) ending) error {
 	wanted := func(contents bool, read func(submit.File, io.Reader) error) error {
 		return files(contents, func(f submit.File, content io.Reader) error {
+			if _, isListed := d.only[f.Path]; d.only != nil && !isListed {
+				return nil
+			}
 			end := endOf(f.Path)
 			suspect := end != endSucceeded && !f.Mode.IsDir()
 			if suspect && !mayReplace(filepath.Join(d.dir, f.Path), f, end) {
@@ -325,7 +369,7 @@ func mayReplace(local string, f submit.File, end ending) bool {
 
 // report prints what the download has written, and returns err.
 func (d *Download) report(err error) error {
-	if err == nil || errors.Is(err, submit.ErrFilesIncomplete) {
+	if err == nil || ops.IsPartial(err) {
 		noteWritten(d.written, d.dir)
 	}
 	if n := len(d.partial); n > 0 {

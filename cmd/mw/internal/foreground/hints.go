@@ -86,17 +86,32 @@ func pathHint(spec task.Spec) string {
 	return fmt.Sprintf("hint: to run a program in the current directory, use ./%s", console.Abbreviate(word, 60))
 }
 
-// inputHint explains why a local data file was run as the program, as happens with "--input *.log". It
-// returns "" for any other program.
-func inputHint(spec task.Spec) string {
+// inputHint explains why a task with inputs has not found a program that is a local file. Either the program was not
+// uploaded, or a data file was run as the program, as happens with "--input *.log". It returns "" in all other cases.
+func inputHint(spec task.Spec, inputs []string) string {
 	word, _, _ := strings.Cut(spec.Shell, " ")
 	if len(spec.Argv) > 0 {
 		word = spec.Argv[0]
 	}
-	if info, err := os.Stat(word); err != nil || !info.Mode().IsRegular() || info.Mode()&0o111 != 0 {
+	info, err := os.Stat(word)
+	if err != nil || !info.Mode().IsRegular() {
 		return ""
 	}
-	return fmt.Sprintf("hint: %s is not a program; --input takes one path, so repeat it for each file, or name their directory", console.Abbreviate(word, 60))
+	name, hasSharedInputs := console.Abbreviate(word, 60), spec.Inputs.Files != ""
+	isData := info.Mode()&0o111 == 0 && (hasSharedInputs || !strings.Contains(word, "/"))
+	mayBeUploaded := spec.Inputs.Inherit || hasSharedInputs && len(inputs) == 0 || slices.ContainsFunc(inputs, func(input string) bool {
+		below, err := filepath.Rel(input, word)
+		return err == nil && filepath.IsLocal(below)
+	})
+	switch {
+	case isData:
+		return fmt.Sprintf("hint: %s is not a program; --input takes one path, so repeat it for each file, or name their directory", name)
+	case mayBeUploaded || !filepath.IsLocal(word):
+		return ""
+	case !strings.Contains(word, "/"):
+		return fmt.Sprintf("hint: %s is not in the scratch directory; upload it with --input %[1]s, and run it as ./%[1]s", name)
+	}
+	return fmt.Sprintf("hint: %s is not in the scratch directory; upload it with --input %[1]s", name)
 }
 
 // lineEndingHint explains why a local script with Windows line endings is "not found": the carriage return
@@ -126,8 +141,8 @@ func lineEndingHint(spec task.Spec, code int) string {
 
 // WorkdirHint returns a hint about the working directory for a command with the given exit code, or
 // "". The hint suggests --here if the command ran in a scratch directory but mentions a file in the
-// current directory.
-func WorkdirHint(spec task.Spec, code int) string {
+// current directory. The inputs are the paths of --input, if they are known.
+func WorkdirHint(spec task.Spec, code int, inputs ...string) string {
 	if hint := lineEndingHint(spec, code); hint != "" {
 		return hint
 	}
@@ -135,7 +150,7 @@ func WorkdirHint(spec task.Spec, code int) string {
 		return pathHint(spec)
 	}
 	if spec.Inputs != nil && code == cmdline.ExitNotFound {
-		return inputHint(spec)
+		return inputHint(spec, inputs)
 	}
 	if spec.Dir != "" || spec.Inputs != nil || code < 1 || code > cmdline.ExitNotFound || code == cmdline.ExitTimedOut || code == cmdline.ExitFailed {
 		return ""
@@ -158,7 +173,11 @@ func WorkdirHint(spec task.Spec, code int) string {
 		if i == 0 && code == cmdline.ExitNotFound && !strings.Contains(word, "/") {
 			as = ", and run it as ./" + word
 		}
-		return fmt.Sprintf("hint: the command ran in an empty scratch directory, but %s is in the current directory; upload it with --input or add --here%s", console.Abbreviate(word, 60), as)
+		remedy := "upload it with --input or add --here"
+		if spec.Array != nil || len(spec.Outputs) > 0 { // Its flags may require the scratch directory.
+			remedy = "upload it with --input"
+		}
+		return fmt.Sprintf("hint: the command ran in an empty scratch directory, but %s is in the current directory; %s%s", console.Abbreviate(word, 60), remedy, as)
 	}
 	return ""
 }

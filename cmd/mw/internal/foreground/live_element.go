@@ -36,6 +36,14 @@ func (p *ElementPrinter) Peek(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if isRunning && p.Attempt != 0 && p.Attempt != e.Progress.Attempt+e.Progress.Uncharged { // A worker may still have the previous attempt.
+		err := p.Print(ctx)
+		if err == nil && p.printed == 0 {
+			p.otherAttempts, p.firstOther = 0, ""
+			p.skipAttempt(l.position, e.Progress.Attempt+e.Progress.Uncharged)
+		}
+		return cmp.Or(err, p.ReportMissing())
+	}
 	found := false
 	if isRunning {
 		for _, s := range l.streams {

@@ -61,8 +61,8 @@ func importCrontab(c *cli.Context) error {
 	if c.NArg() != 1 {
 		return cmdline.Usagef(c, "import takes one crontab file, or - for stdin")
 	}
-	if scratchFlag(c) != "" {
-		return cmdline.Usagef(c, `--input needs a scratch directory, but a crontab's commands run in the home directory: use "mw cron add"`)
+	if flag := scratchFlag(c); flag != "" {
+		return cmdline.Usagef(c, `--%s needs a scratch directory, but a crontab's commands run in the home directory: use "mw cron add"`, flag)
 	}
 	if err := cmdline.CheckOutput(c); err != nil {
 		return err

@@ -35,7 +35,7 @@ func EachCommand() *cli.Command {
 working directory is the current directory, which must also exist on the
 workers. Without :::, each line of stdin is a value. The command gets your PATH,
 your exported bash functions, and the environment variables that it mentions.
-With --transfer, --input or --fetch, each element runs in a scratch directory.
+With --transfer, --input, --outputs or --fetch, it runs in a scratch directory.
 Values are never split into several arguments. If the command contains none of
 these placeholders, the value is appended to it:
 
@@ -272,6 +272,11 @@ func parseEach(c *cli.Context, argv []string) (spec task.Spec, inputs []values.I
 	}
 	if impliesShell {
 		markImpliedShell(&spec)
+	}
+	if c.IsSet("replace") {
+		if spec.Outputs, err = option.ReplaceGNUPlaceholders(spec.Outputs, c.String("replace")); err != nil {
+			return spec, nil, cmdline.Usagef(c, "-I: --outputs: %v", err)
+		}
 	}
 	requestParallelVariables(c, &spec)
 	warnAboutUmask(c, spec)

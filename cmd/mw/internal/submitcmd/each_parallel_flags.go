@@ -99,7 +99,7 @@ func applyDirectories(c *cli.Context, spec *task.Spec) (err error) {
 	switch dir := c.String("workdir"); {
 	case dir == "":
 	case spec.Dir != "" || scratchFlag(c) != "":
-		return cmdline.Usagef(c, "--workdir cannot be used with --dir, --here, --input, --transfer or --fetch")
+		return cmdline.Usagef(c, "--workdir cannot be used with --dir, --here, --input, --transfer, --outputs or --fetch")
 	case dir == "...":
 		return cmdline.Usagef(c, "--workdir ... is not supported: with --input or --fetch, each element runs in a scratch directory")
 	case strings.Contains(dir, "{"):

@@ -39,6 +39,8 @@ func scratchFlag(c *cli.Context) string {
 		return "inherit-files"
 	case c.IsSet("fetch"):
 		return "fetch"
+	case len(c.StringSlice("outputs")) > 0:
+		return "outputs"
 	}
 	return ""
 }
@@ -57,11 +59,15 @@ func readInputs(c *cli.Context, spec *task.Spec) error {
 	case c.IsSet("fetch") && (c.Bool("detach") || spec.Shell == fromStdin):
 		return cmdline.Usagef(c, `--fetch cannot be used with --detach or with - (one task per line); use "mw files ID -C DIR" afterward`)
 	}
-	if info, err := os.Stat(c.String("fetch")); err == nil && !info.IsDir() {
-		return cmdline.Usagef(c, "--fetch: %s is not a directory", c.String("fetch"))
-	}
 	if spec.Inputs != nil {
 		spec.Inputs.Metadata = true
+	}
+	return checkFetchDir(c)
+}
+
+func checkFetchDir(c *cli.Context) error {
+	if info, err := os.Stat(c.String("fetch")); err == nil && !info.IsDir() {
+		return cmdline.Usagef(c, "--fetch: %s is not a directory", c.String("fetch"))
 	}
 	return nil
 }

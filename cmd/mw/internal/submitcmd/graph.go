@@ -12,6 +12,7 @@ import (
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
 	"github.com/urfave/cli/v2"
 )
 
@@ -53,6 +54,9 @@ func readGraph(c *cli.Context, arg string) (g workflow.Graph, err error) {
 	if notID != nil && !isKey {
 		file, err := readFile(c, taskFormat(), arg)
 		if err != nil {
+			if _, notElements := array.ParseSelection(arg); notElements == nil {
+				err = cmdline.NoElements(c, arg)
+			}
 			return g, err
 		}
 		plan := make([]task.Step, len(file.Tasks))

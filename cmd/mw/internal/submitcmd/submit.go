@@ -216,30 +216,36 @@ func submitTask(c *cli.Context) error {
 	}
 	if canceller.Joined && !spec.AwaitsItems() {
 		if a, err := client.Select(ctx, canceller.Task.ID); err == nil {
-			return attachArray(c, client, signals, a, true, nil)
+			return attachArray(c, client, signals, a, task.Spec{}, true, nil)
 		}
 	}
 	if spec.AwaitsItems() {
 		signal.Stop(signals) // The first signal cancels ctx; the second kills the process.
-		return attachAll(c, client, []task.Step{{Name: cmp.Or(spec.Name, spec.Shell, programOf(spec)), Spec: spec}}, ops.WorkflowRef{Steps: []ops.Ref{canceller.Task}}, false)
+		return attachFanOut(c, client, canceller.Task, spec)
 	}
 	ref := canceller.Task
-	if err = attachSubmitted(ctx, signals, canceller, spec, c.Bool("follow")); err != nil && ref.Joined && c.IsSet("key") {
+	if err = attachSubmitted(c, signals, canceller, spec, c.Bool("follow")); err != nil && ref.Joined && c.IsSet("key") {
 		console.Notef("%s with this key already exists; nothing new was submitted", ref.ID)
 	}
 	return err
 }
 
+// attachFanOut waits in the foreground for a task that becomes an array once its items are known.
+func attachFanOut(c *cli.Context, client ops.Queue, ref ops.Ref, spec task.Spec) error {
+	step := task.Step{Name: cmp.Or(spec.Name, spec.Shell, programOf(spec)), Spec: spec}
+	return attachAll(c, client, []task.Step{step}, ops.WorkflowRef{Steps: []ops.Ref{ref}}, false)
+}
+
 // attachSubmitted waits in the foreground for a task that was submitted with spec. A signal may
-// already have cancelled ctx.
-func attachSubmitted(ctx context.Context, signals chan os.Signal, canceller *foreground.Canceller, spec task.Spec, follow bool) error {
+// already have cancelled c.Context.
+func attachSubmitted(c *cli.Context, signals chan os.Signal, canceller *foreground.Canceller, spec task.Spec, follow bool) error {
 	wait := foreground.Attach
 	if spec.Handler != "" {
 		wait = foreground.AttachHandler
 	}
-	err := wait(context.WithoutCancel(ctx), signals, canceller, follow)
+	err := wait(context.WithoutCancel(c.Context), signals, canceller, follow)
 	if f, ok := errors.AsType[*cmdline.Failure](err); ok && f.Err == nil && !isWorkflowFile(programOf(spec)) {
-		if text := foreground.WorkdirHint(spec, f.Code); text != "" {
+		if text := foreground.WorkdirHint(spec, f.Code, c.StringSlice("input")...); text != "" {
 			console.Notef("%s", text)
 		}
 	}

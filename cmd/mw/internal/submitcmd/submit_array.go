@@ -123,7 +123,7 @@ func submitArray(c *cli.Context, client ops.Queue, signals chan os.Signal, spec 
 	if a.Joined && spec.Key != "" && !c.IsSet("unique") { // A reused child task and --unique have their own notices.
 		console.Notef("%s with this key already exists; nothing new was submitted", a.ID)
 	}
-	return attachArray(c, client, signals, a, a.Joined && spec.Unique, recorder)
+	return attachArray(c, client, signals, a, spec, a.Joined && spec.Unique, recorder)
 }
 
 // joinOther waits for an existing task that --unique has matched, although its command or its values differ.
@@ -143,11 +143,12 @@ func joinOther(c *cli.Context, client ops.Queue, signals chan os.Signal, ref ops
 	if err != nil {
 		return err
 	}
-	return attachArray(c, client, signals, a, true, nil)
+	return attachArray(c, client, signals, a, task.Spec{}, true, nil)
 }
 
 // attachArray waits for an array in the foreground. A signal does not cancel an array that was joined.
-func attachArray(c *cli.Context, client ops.Queue, signals chan os.Signal, a ops.Selection, joined bool, recorder *jobRecorder) error {
+// The spec only selects a hint, and may be empty.
+func attachArray(c *cli.Context, client ops.Queue, signals chan os.Signal, a ops.Selection, spec task.Spec, joined bool, recorder *jobRecorder) error {
 	p := &foreground.ElementPrinter{Client: client, Elements: a, Ordered: c.Bool("ordered"), Tag: c.Bool("tag"), ShowValues: len(a.Shape.Values) > 0}
 	began := time.Now()
 	canceller := &foreground.Canceller{Client: client, FetchDir: c.String("fetch"), Task: a.Ref, Joined: joined}
@@ -165,10 +166,21 @@ func attachArray(c *cli.Context, client ops.Queue, signals chan os.Signal, a ops
 		hide()
 		if text := arraySummary(r, time.Since(began)); text != "" && (err == nil || errors.Is(err, foreground.ErrIncomplete)) {
 			console.Notef("%s", text)
+			if hint := notFoundHint(c, spec, p); hint != "" {
+				console.Notef("%s", hint)
+			}
 			noteArrayFiles(r, p.Files, canceller.FetchDir)
 		}
 		return r, err
 	})
+}
+
+// notFoundHint explains why elements have not found their program, or returns "".
+func notFoundHint(c *cli.Context, spec task.Spec, p *foreground.ElementPrinter) string {
+	if !p.NotFound {
+		return ""
+	}
+	return foreground.WorkdirHint(spec, cmdline.ExitNotFound, c.StringSlice("input")...)
 }
 
 // noteArrayFiles names the command that downloads the files which --fetch does not download.
@@ -177,7 +189,7 @@ func noteArrayFiles(r submit.Result, files int, fetchDir string) {
 	case fetchDir == "" && files > 0:
 		console.Notef("%s kept: mw files %s", view.FileCountText(files), id)
 	case fetchDir != "" && array.ParseCounts(r.Last.Elements).Failures() > 0:
-		console.Notef("hint: mw resume downloads nothing; when its elements have finished, run: mw files --with-retries --overwrite -C %s %s", shellQuote(fetchDir), id)
+		console.Notef("hint: to download the files of the rerun too, run: mw resume --fetch %s %s", shellQuote(fetchDir), id)
 	}
 }
 

@@ -98,7 +98,7 @@ func submitFile(c *cli.Context) error {
 	case len(plan) == 1 && plan[0].Spec.Array == nil && !plan[0].Spec.AwaitsItems() && !slices.Contains(w.spec.Requires, workflow.RulesCapability) &&
 		len(w.spec.AfterSchedules) == 0:
 		canceller := &foreground.Canceller{Client: client, Task: ref.Steps[0], Joined: ref.Steps[0].Joined && plan[0].Spec.Unique}
-		return attachSubmitted(c.Context, signals, canceller, plan[0].Spec, false)
+		return attachSubmitted(c, signals, canceller, plan[0].Spec, false)
 	}
 	signal.Stop(signals) // The first signal cancels c.Context; the second kills the process.
 	return attachAll(c, client, plan, ref, len(w.spec.AfterSchedules) > 0)
@@ -313,8 +313,8 @@ func detachAll(c *cli.Context, plan []task.Step, w ops.WorkflowRef) error {
 
 // attachAll waits for a workflow's tasks in the foreground and prints each task's output when the
 // task finishes. The exit code comes from the first task that fails. A signal cancels c.Context, and with
-// it the tasks. A workflow that awaits a schedule is cancelled as a whole, because it would keep waiting without its steps.
-func attachAll(c *cli.Context, client ops.Queue, plan []task.Step, w ops.WorkflowRef, awaitsSchedule bool) error {
+// it the tasks. If cancelsWhole is true, it cancels the workflow instead, which may be waiting for more than its steps.
+func attachAll(c *cli.Context, client ops.Queue, plan []task.Step, w ops.WorkflowRef, cancelsWhole bool) error {
 	ctx, end := context.WithCancelCause(c.Context)
 	defer end(nil)
 	defer console.IgnoreBrokenPipe()()
@@ -325,10 +325,13 @@ func attachAll(c *cli.Context, client ops.Queue, plan []task.Step, w ops.Workflo
 	}
 	refs := w.Steps
 	hasFinally := slices.ContainsFunc(plan, func(s task.Step) bool { return s.Spec.Finally })
+	if cancelsWhole && len(refs) == 0 {
+		all.Expect(w.Ref)
+	}
 	for i, ref := range refs {
 		switch {
 		case ref.Joined && plan[i].Spec.Unique: // If --unique matched an existing task, a signal must not cancel that task.
-		case hasFinally, awaitsSchedule: // The master chooses the steps to cancel.
+		case hasFinally, cancelsWhole: // The master chooses the steps to cancel.
 			all.Expect(w.Ref)
 		default:
 			all.Expect(ref)

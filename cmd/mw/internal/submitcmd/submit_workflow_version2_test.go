@@ -117,7 +117,6 @@ func TestKeysBelongToTheirVersion(t *testing.T) {
 	schema := must(compiler.Compile("mw.json"))
 	for text, only := range map[string]int{
 		"tasks: {a: {script: ls}}":                                         1,
-		"tasks: {a: {run: ls, outputs: [x]}}":                              2,
 		"optional-secret: [A]\ntasks: {a: ls}":                             2,
 		"tasks: {a: ls, b: {run: ls, finally: true, undoes: a}}":           2,
 		"tasks: {a: ls, b: {run: ls, each-from: {step: a, format: json}}}": 2,

@@ -69,14 +69,26 @@ func forElements(c *cli.Context, do func(elementSelection) error) error {
 			return err
 		}
 	}
+	// A filter protects elements from a change. A reader gets all the elements that it names.
+	onlyReads := slices.Contains([]string{"status", "wait", "logs", "results", "files"}, c.Command.Name)
+	if onlyReads && hasFilters(c) {
+		console.Notef("filters select tasks, so they have no effect here; to select elements by state, write %s.failed", ids[0].Short())
+	}
 	code := 0
 	for _, id := range ids {
 		s, err := client.Select(c.Context, id, selected[id]...)
 		if errors.Is(err, ops.ErrNoElements) {
 			return &cmdline.Failure{Err: err, Code: 1}
 		}
+		if err == nil && hasFilters(c) && !onlyReads {
+			if s, err = filterElements(c, client, s); errors.Is(err, ops.ErrNoElements) {
+				console.Notef("%s", cmdline.ErrorText(err))
+				code = 1
+				continue
+			}
+		}
 		merge := c.Bool("with-retries")
-		if err == nil && !merge && slices.Contains([]string{"status", "wait", "logs", "results", "files"}, c.Command.Name) {
+		if err == nil && !merge && onlyReads {
 			merge, err = ops.SelectsReused(c.Context, client, s)
 		}
 		if err == nil && merge {
@@ -93,9 +105,24 @@ func forElements(c *cli.Context, do func(elementSelection) error) error {
 	return cmdline.Exit(code)
 }
 
+// filterElements returns the selected elements that match the filter flags.
+func filterElements(c *cli.Context, client ops.Queue, s ops.Selection) (ops.Selection, error) {
+	q, err := parseFilters(c, view.States)
+	if err == nil {
+		err = filterMine(c, &q)
+	}
+	if err != nil {
+		return s, err
+	}
+	return ops.FilterElements(c.Context, client, s, q)
+}
+
 // printer returns the printer of "mw logs" for the selected elements.
 func (e elementSelection) printer(c *cli.Context, out *logOutput) *foreground.ElementPrinter {
-	return &foreground.ElementPrinter{Client: e.client, Elements: e.Selection, Named: foreground.MaxNamed + 1, Tag: c.Bool("tag"), Stdout: &out.stdout, Stderr: &out.stderr}
+	return &foreground.ElementPrinter{
+		Client: e.client, Elements: e.Selection, Named: foreground.MaxNamed + 1,
+		Tag: c.Bool("tag"), Attempt: c.Int("attempt"), Stdout: &out.stdout, Stderr: &out.stderr,
+	}
 }
 
 // logs prints the output of the selected elements, in element order. With --follow, it prints them
@@ -172,6 +199,12 @@ func (e elementSelection) cancel(c *cli.Context) error {
 
 // status lists the selected elements, up to maxElements.
 func (e elementSelection) status(c *cli.Context) error {
+	if c.Bool("script") { // All elements run the array's script.
+		return showStatus(c, e.client, selection{}, e.ID)
+	}
+	if c.Bool("env") {
+		console.Notef(`elements have the environment of their array; "mw status --env %s" shows it`, e.ID.Short())
+	}
 	l, err := e.client.Elements(c.Context, e.Head(maxElements))
 	if l.Warning != "" {
 		console.Notef("%s", cmdline.ErrorText(errors.New(l.Warning)))
@@ -187,7 +220,7 @@ func (e elementSelection) status(c *cli.Context) error {
 	}
 	return cmdline.Listing[ops.Element]{
 		Rows:   l.Elements,
-		Header: []string{"ID", "STATE", "EXIT", "WORKER", "TOOK", "CPU", "MEMORY", "PROGRESS", "VALUE"},
+		Header: []string{"ID", "STATE", "EXIT", "WORKER", "TOOK", "CPU", "MEMORY", "PROGRESS", "VALUE", "INTERRUPTED"},
 		Cells: func(r ops.Element) []string {
 			after := ""
 			if r.Record != nil && !r.Record.Ended.IsZero() {
@@ -201,9 +234,9 @@ func (e elementSelection) status(c *cli.Context) error {
 				}
 			}
 			cpu, memory := view.UsageCells(r.Record)
-			return []string{r.ID, r.State, view.ExitText(r.Exit), r.Worker, after, cpu, memory, progress, console.Abbreviate(r.Value, 400)}
+			return []string{r.ID, r.State, view.ExitText(r.Exit), r.Worker, after, cpu, memory, progress, console.Abbreviate(r.Value, 400), interruptedCell(r)}
 		},
-		Optional: []string{"CPU", "MEMORY", "PROGRESS", "VALUE"},
+		Optional: []string{"CPU", "MEMORY", "PROGRESS", "VALUE", "INTERRUPTED"},
 		ID:       func(r ops.Element) string { return r.ID },
 		Truncate: true,
 	}.Print(c)

@@ -12,6 +12,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/submit"
 	"github.com/urfave/cli/v2"
@@ -29,6 +30,8 @@ func EventsCommand() *cli.Command {
 		Description: `Lists events in chronological order. An event is recorded when a task is
 submitted, is assigned, ends an attempt that will be retried, or finishes (as
 done, failed, …), and when a worker joins, leaves, dies or changes its health.
+For a job array, events also name the elements that were interrupted, and the
+workers that repeated them.
 
 In JSON output, each event has a cursor. Pass it to --since to resume after that
 event. When you resume, every task completion is reported exactly once, as long
@@ -146,9 +149,19 @@ func eventSubject(e submit.Event) string {
 	return cmp.Or(string(e.Task), e.Worker)
 }
 
+// takenNames returns the first tasks and elements that were taken from a dead worker. If a master of 1.4.0 or older has
+// recorded only the positions of a range, it returns the range's array.
+func takenNames(e submit.Event) string {
+	names := strings.Split(e.FirstTasks, ",")
+	for i, name := range names {
+		names[i], _, _ = strings.Cut(name, ".")
+	}
+	return cmp.Or(e.FirstNames, strings.Join(names, ","))
+}
+
 // eventLine formats an event as one line, which fits in 80 columns if the names are short.
 func eventLine(e submit.Event) string {
-	what, more := e.Event, []string{}
+	what, subject, more := e.Event, eventSubject(e), []string{}
 	add := func(format string, args ...any) { more = append(more, fmt.Sprintf(format, args...)) }
 	switch e.Event {
 	case submit.EventJoined:
@@ -157,14 +170,20 @@ func eventLine(e submit.Event) string {
 		if e.Cause != "" {
 			add("died (%s)", e.Cause)
 		}
-		switch {
+		switch names := takenNames(e); {
 		case e.Tasks == 1:
-			add("1 task: %s", e.FirstTasks)
-		case e.Tasks > strings.Count(e.FirstTasks, ",")+1:
-			add("%d tasks: %s,…", e.Tasks, e.FirstTasks)
+			add("1 task: %s", names)
+		case e.Tasks > strings.Count(names, ",")+1:
+			add("%d tasks: %s,…", e.Tasks, names)
 		case e.Tasks > 1:
-			add("%d tasks: %s", e.Tasks, e.FirstTasks)
+			add("%d tasks: %s", e.Tasks, names)
 		}
+	case submit.EventInterrupted:
+		subject = e.Elements
+		add("on %s: %s", e.Worker, ops.InterruptionText(e.Outcome, e.MayHaveStarted))
+	case submit.EventRepeated:
+		subject = e.Elements
+		add("on %s", e.Worker)
 	case submit.EventHealth:
 		if what = e.Health; e.Error != "" {
 			add("%s", e.Error)
@@ -196,6 +215,6 @@ func eventLine(e submit.Event) string {
 	if e.Name != "" {
 		more = append(more, console.Abbreviate(e.Name, 60))
 	}
-	line := fmt.Sprintf("%s  %-9s  %-15s  %s", e.Time.Local().Format("01-02 15:04:05"), console.Abbreviate(what, 20), eventSubject(e), strings.Join(more, ", "))
+	line := fmt.Sprintf("%s  %-9s  %-15s  %s", e.Time.Local().Format("01-02 15:04:05"), console.Abbreviate(what, 20), subject, strings.Join(more, ", "))
 	return console.Sanitize(strings.TrimRight(line, " "))
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -111,19 +112,40 @@ func (e elementSelection) files(c *cli.Context) error {
 	if c.IsSet("attempt") {
 		return cmdline.Usagef(c, "--attempt cannot be used with a job array; each element has the files of its last attempt")
 	}
-	counts, err := e.client.ElementCounts(c.Context, e.Selection)
-	if err != nil {
-		return err
-	}
 	how := ops.FileOptions{PerElement: c.Bool("per-element")}
+	var merged []retries.Span
 	if mergesRuns(c) {
 		o, err := e.client.Outcome(c.Context, e.ID)
 		if err != nil {
 			return err
 		}
-		if how.Retries = len(o.Retries()) > 0; how.Retries && len(o.Elements) > 0 {
-			counts = o.Counts()
+		if how.Retries = len(o.Retries()) > 0; how.Retries {
+			merged = o.Elements
 		}
+	}
+	if err := e.noteUnsuccessful(c, merged); err != nil {
+		return err
+	}
+	return showFiles(c, foreground.ElementFiles(c.Context, e.client, e.Selection, how))
+}
+
+// noteUnsuccessful prints why files may be missing or incomplete, unless all selected elements have succeeded. The
+// merged spans, if there are any, hold the elements' states after later runs.
+func (e elementSelection) noteUnsuccessful(c *cli.Context, merged []retries.Span) error {
+	counts, err := e.client.ElementCounts(c.Context, e.Selection)
+	if err != nil {
+		return err
+	}
+	done := retries.Ranges(merged, func(s retries.Span) bool { return s.Status == task.StatusDone })
+	if len(merged) > 0 {
+		counts = retries.Outcome{Elements: merged}.Counts()
+	} else if counts.Done < counts.All() {
+		which, _ := array.ParseSelection(e.ID.Short() + ".done") // The syntax is valid.
+		s, _ := e.client.Select(c.Context, e.ID, which)          // After an error, the notices are printed.
+		done = s.Ranges
+	}
+	if ops.Count(retries.Intersect(e.Ranges, done)) == ops.Count(e.Ranges) {
+		return nil
 	}
 	if counts.Left > 0 {
 		console.Notef("%s has not finished; only finished elements have files", e.ID)
@@ -131,7 +153,7 @@ func (e elementSelection) files(c *cli.Context) error {
 	if counts.Done+counts.Left < counts.All() && c.IsSet("directory") {
 		console.Notef("warning: some elements did not succeed, so their files may be incomplete")
 	}
-	return showFiles(c, foreground.ElementFiles(c.Context, e.client, e.Selection, how))
+	return nil
 }
 
 // showFiles downloads the files if -C is given, and otherwise lists them.
@@ -152,7 +174,7 @@ func showFiles(c *cli.Context, source foreground.FileSource) error {
 		}
 		return nil
 	})
-	if err != nil && !errors.Is(err, submit.ErrFilesIncomplete) {
+	if err != nil && !ops.IsPartial(err) {
 		return err
 	}
 	if len(files) == 0 {

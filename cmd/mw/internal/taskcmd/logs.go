@@ -36,7 +36,8 @@ task finishes.
 For one running element of a job array, such as 42.7, it also prints the output
 so far. --follow streams the element to a terminal. A file or pipe receives only
 the last attempt, unless you add --live. For a whole array or several elements,
-each output is printed only after its attempt has finished.
+each output is printed only after its attempt has finished. Only an element's
+last attempt is kept, so --attempt exits 125 for any other attempt.
 
 Without a blob store, the output stays on the worker, which by default keeps up
 to 1 GiB for one day. The last 16 KiB are also stored with the task. If part of
@@ -86,14 +87,7 @@ Examples:
 				})
 			}, func(client ops.Queue, selected selection) error {
 				show := func(id task.ID) error {
-					return printLogs(c, func(out *logOutput) error {
-						if !wanted {
-							return showLogs(c, client, id, mergesRuns(c), out)
-						}
-						return out.copy(c.Context, func(ctx context.Context, stream submit.Stream, w io.Writer) error {
-							return client.AttemptOutput(ctx, id, number, stream, w)
-						})
-					})
+					return printLogs(c, func(out *logOutput) error { return showLogs(c, client, id, mergesRuns(c), out) })
 				}
 				if !selected.Matched {
 					id, err := chooseRun(c, client, selected.IDs[0])
@@ -113,8 +107,10 @@ Examples:
 
 func showLogs(c *cli.Context, client ops.Queue, id task.ID, merge bool, out *logOutput) error {
 	// A fan-out can become an array at any time, so Select must come after showManagedLogs.
-	if handled, err := showManagedLogs(c, client, id, out); handled || err != nil {
-		return err
+	if !c.IsSet("attempt") {
+		if handled, err := showManagedLogs(c, client, id, out); handled || err != nil {
+			return err
+		}
 	}
 	switch s, err := client.Select(c.Context, id); {
 	case err == nil && c.Bool("follow"): // Wait for the array itself, which finishes after its elements.
@@ -124,6 +120,11 @@ func showLogs(c *cli.Context, client ops.Queue, id task.ID, merge bool, out *log
 		return showArrayLogs(c, client, s, merge, out)
 	case !errors.Is(err, submit.ErrNoArray) && !errors.Is(err, submit.ErrNoTask):
 		return err
+	}
+	if c.IsSet("attempt") {
+		return out.copy(c.Context, func(ctx context.Context, stream submit.Stream, w io.Writer) error {
+			return client.AttemptOutput(ctx, id, c.Int("attempt"), stream, w)
+		})
 	}
 	if c.Bool("tag") {
 		return cmdline.Usagef(c, "--tag applies only to job arrays, and %s is not an array", id)

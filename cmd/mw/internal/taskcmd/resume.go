@@ -40,11 +40,19 @@ New values for resources apply to the tasks that failed or were cancelled, and
 to the steps that --from or --file selects. The exit code is 1 if the task has
 not finished. If everything has succeeded, mw resume prints no ID and exits 0.
 
+With --wait, mw resume behaves like the original "mw submit" or "mw each": it
+prints the new run's output instead of its ID, and exits with its exit code.
+Ctrl-C cancels the new run. It does not wait for dependents outside a workflow.
+
 Examples:
+   mw resume --wait 42
+   mw resume --fetch out 42        also download the files of all runs
    mw resume --dry-run 42
    mw resume --file fixed.yaml 42
-   mw resume --mem 16G --timeout 2h 42 && mw wait --with-retries 42`,
+   mw resume --wait --mem 16G --timeout 2h 42`,
 		Flags: slices.Concat([]cli.Flag{
+			&cli.BoolFlag{Name: "wait", Usage: "wait for the new run, print its output, and exit with its exit code"},
+			&cli.StringFlag{Name: "fetch", Usage: "like --wait, and download the files of a task, or of all runs of an array, into `DIR`, overwriting existing files"},
 			&cli.BoolFlag{Name: "dry-run", Usage: "print the plan instead of submitting anything"},
 			&cli.StringSliceFlag{Name: "from", Usage: "also rerun `STEP` and everything that depends on it, or a durable function's failed step; repeatable"},
 			&cli.StringFlag{Name: "file", Usage: "use the corrected workflow in `FILE`, and also rerun its changed steps"},
@@ -56,6 +64,7 @@ Examples:
 
 func resume(c *cli.Context) (err error) {
 	how := retries.PlanRequest{From: c.StringSlice("from"), DryRun: c.Bool("dry-run")}
+	waits := c.Bool("wait") || c.IsSet("fetch")
 	switch how.Changes, err = submitcmd.ReadChanges(c); {
 	case err != nil:
 		return err
@@ -63,6 +72,10 @@ func resume(c *cli.Context) (err error) {
 		return cmdline.Usagef(c, "--param needs --file")
 	case c.IsSet("file") && c.NArg() > 1:
 		return cmdline.Usagef(c, "--file takes one ID, because each run has its own parameters")
+	case waits && how.DryRun:
+		return cmdline.Usagef(c, "--wait and --fetch cannot be used with --dry-run")
+	case waits && c.NArg() > 1:
+		return cmdline.WithHint(cmdline.Usagef(c, "--wait and --fetch take one ID"), "to wait for several, use: mw wait $(mw resume ID…)")
 	}
 	ids, client, err := openTasks(c, 0)
 	if err != nil {
@@ -77,12 +90,44 @@ func resume(c *cli.Context) (err error) {
 	for _, id := range ids {
 		noteLaterEffects(c.Context, client, id, how.From)
 	}
+	if waits {
+		return resumeAndWait(c, client, ids[0], how)
+	}
+	return submitResume(c, client, ids, how, func(r ops.Rerun) error { return foreground.Detach(c, r.As) })
+}
+
+// resumeAndWait implements --wait and --fetch.
+func resumeAndWait(c *cli.Context, client ops.Queue, id task.ID, how retries.PlanRequest) error {
+	t, err := client.Describe(c.Context, id, ops.Lookups{})
+	if err != nil {
+		return err
+	}
+	if err := submitcmd.CheckResumeFetch(c, t.Task); err != nil {
+		return err
+	}
+	signals, stop := foreground.NotifySignals(c)
+	defer stop()
+	var reruns []ops.Rerun
+	err = submitResume(c, client, []task.ID{id}, how, func(r ops.Rerun) error {
+		reruns = append(reruns, r)
+		console.Notef("resumed %s as %s", r.Of, r.As.ID)
+		return nil
+	})
+	mustCancel := c.Context.Err() != nil && len(reruns) > 0 // The wait cancels the new run.
+	if err != nil && !mustCancel {
+		return err
+	}
+	return submitcmd.AttachResumed(c, client, signals, t.Task, reruns)
+}
+
+// submitResume resumes the tasks, or prints the plan of a dry run. The announce function receives each new task.
+func submitResume(c *cli.Context, client ops.Queue, ids []task.ID, how retries.PlanRequest, announce func(ops.Rerun) error) error {
 	var plan []retries.Decision
 	var failed error
 	reusesUploads := false
-	err = client.ResumeMany(c.Context, ids, how, func(r ops.Rerun, err error) {
+	err := client.ResumeMany(c.Context, ids, how, func(r ops.Rerun, err error) {
 		if r.As.ID != "" {
-			err = cmp.Or(err, foreground.Detach(c, r.As)) // The ID is printed even after an error.
+			err = cmp.Or(err, announce(r)) // The ID is printed even after an error.
 			notePlan(r)
 		}
 		switch {

@@ -45,7 +45,8 @@ durable function, it shows the published state and lists the journal.
 For a workflow, it lists the steps with their states and durations. ID/STEP, as
 in 42/load, names one step. Other commands accept this form too.
 
-For a job array, it shows how many elements are done, failed, running and left.
+For a job array, it shows how many elements are done, failed, running and left,
+and which elements were interrupted and where they ran again.
 It also lists the most common failures (up to 100), grouped by exit code and
 last line of stderr. Lines that differ only in numbers form one group, shown
 with the number of variants and an example. If a filter matches more than 20
@@ -118,7 +119,7 @@ func showStatus(c *cli.Context, client ops.Queue, selected selection, id task.ID
 	case "json", "jsonl":
 		return json.NewEncoder(c.App.Writer).Encode(statusJSON{
 			view.NewTaskJSON(t.Task, c.Bool("env")), t.Runs, t.Current, failures, mainReason(t), t.Hook, hookState(t), t.Delivery,
-			newStepsJSON(steps, c.Bool("env")), entries, published,
+			newStepsJSON(steps, c.Bool("env")), entries, published, t.Interruptions, t.InterruptionsOmitted,
 		})
 	case "id":
 		_, err := fmt.Fprintln(c.App.Writer, t.ID)
@@ -129,12 +130,12 @@ func showStatus(c *cli.Context, client ops.Queue, selected selection, id task.ID
 	}
 	switch {
 	case failures != nil:
-		return printElementFailures(c, t.Task, failures)
-	case t.Spec.StepOf != "" && t.Group == ops.GroupFailed:
+		return printElementFailures(c, client, t.Task, failures)
+	case t.Spec.StepOf != "" && t.Group == ops.GroupFailed && !ops.IsRepaired(c.Context, client, t.Spec.StepOf):
 		_, err := fmt.Fprintf(c.App.Writer, "\n%s\n", view.ResumeHint(t.Spec.StepOf))
 		return err
 	}
-	return printSteps(c.App.Writer, t.Task, steps)
+	return printSteps(c, client, t.Task, steps)
 }
 
 // mainReason formats the most important reason why the task is waiting, if there is any.
@@ -222,12 +223,8 @@ func resolveTaskArg(c *cli.Context, client ops.Queue, id task.ID) (task.ID, erro
 // invalidIDError returns the usage error for an argument that is not a task ID. The hint covers
 // likely mistakes, such as passing a schedule name.
 func invalidIDError(c *cli.Context, arg string) error {
-	whole, some, _ := strings.Cut(arg, ".")
-	if id, err := task.ParseID(whole); err == nil && some != "" {
-		return &cmdline.Failure{
-			Err: fmt.Errorf("%s does not accept array elements such as %s", c.Command.Name, arg), Code: cmdline.ExitUsage,
-			Hint: fmt.Sprintf("give the whole task, %s; to inspect elements, use \"mw status %s\"", id.Short(), arg),
-		}
+	if err := cmdline.NoElements(c, arg); err != nil {
+		return err
 	}
 	hint := cmdline.HelpHint(c)
 	// The user may have typed name=NAME, which is the syntax of --after.
@@ -323,6 +320,9 @@ func printStatus(ctx context.Context, w io.Writer, t ops.Details, published publ
 	field("hook state", hookStateText(t))
 	field("webhook", webhookText(t, time.Now()))
 	field("hook of", string(t.Spec.HookOf))
+	for _, line := range interruptionLines(t) {
+		field("interrupted", line)
+	}
 	for _, a := range t.Runs {
 		field("attempt "+strconv.Itoa(a.Number), attemptText(a.Attempt))
 		field("  usage", view.UsageText(a.Attempt, t.Spec.Needs))
@@ -382,7 +382,7 @@ func isPrivate(token auth.Token, owner string) bool {
 
 // orderKeyText returns a task's order key. For a failed task, it adds the effect on later tasks.
 func orderKeyText(t ops.Task) string {
-	if t.Spec.OrderKey == "" || t.Group != ops.GroupFailed || t.Spec.OrderContinue || t.Spec.AllowFailure {
+	if t.Spec.OrderKey == "" || t.Group != ops.GroupFailed || t.RetriedAs != "" || t.Spec.OrderContinue || t.Spec.AllowFailure {
 		return t.Spec.OrderKey
 	}
 	return t.Spec.OrderKey + " (a failed task blocks its key until mw resume or mw rm)"
@@ -451,6 +451,9 @@ type statusJSON struct {
 	Entries *journal.Listing `json:"durable,omitempty"` // the journal of a durable function
 
 	Published publishedState `json:"published_state,omitzero"`
+
+	Interruptions        []ops.Interruption `json:"interruptions,omitempty"` // of an array's elements
+	InterruptionsOmitted int                `json:"interruptions_omitted,omitempty"`
 }
 
 // printScript prints the script that was submitted with --script.

@@ -40,8 +40,8 @@ func showCluster(c *cli.Context, client ops.Queue) error {
 	case s.Master.Active:
 		masters = "1 active"
 	}
-	if s.Master.Addr != "" {
-		masters += " at " + s.Master.Addr
+	if name := cmp.Or(s.Master.Host, s.Master.Addr); name != "" {
+		masters += " at " + name
 	}
 	if n := s.Master.Standbys; n != nil {
 		masters += fmt.Sprintf(", %d standby", *n)

@@ -286,7 +286,7 @@ func printFailedValues(c *cli.Context, t ops.Task, f *ops.Failures) error {
 }
 
 // printElementFailures prints the failure groups of an array, and the command that repairs them.
-func printElementFailures(c *cli.Context, t ops.Task, f *ops.Failures) error {
+func printElementFailures(c *cli.Context, client ops.Queue, t ops.Task, f *ops.Failures) error {
 	out := c.App.Writer
 	var rows []failureGroup
 	for _, group := range f.Groups {
@@ -305,7 +305,12 @@ func printElementFailures(c *cli.Context, t ops.Task, f *ops.Failures) error {
 	case f.Looked < f.Failed:
 		fmt.Fprintf(out, "workers have records for only %d of the %d failed elements\n", f.Looked, f.Failed)
 	}
-	hint := view.ResumeHint(cmp.Or(t.Spec.StepOf, t.ID))
+	resumable := cmp.Or(t.Spec.StepOf, t.ID)
+	if ops.IsRepaired(c.Context, client, resumable) {
+		_, err := fmt.Fprintf(out, "\"mw results --with-retries %s\" includes the later runs\n", t.ID.Short())
+		return err
+	}
+	hint := view.ResumeHint(resumable)
 	if t.Spec.StepOf == "" && len(f.Groups) > 1 { // A retry of a step's elements would leave the dependent steps skipped.
 		if text, all := firstRanges(f.Groups[0]); all {
 			hint += fmt.Sprintf(", \"mw retry %s\" retries only the first group", text)

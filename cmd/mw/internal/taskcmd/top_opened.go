@@ -29,7 +29,8 @@ func (w *dashboard) openedSheet() top.Sheet {
 	return top.Sheet{
 		Name: "opened", Empty: "Press Enter on an array or a workflow to list its elements or steps here.",
 		Columns: []top.Column{
-			{Title: "ID", Right: true}, {Title: "STATE", Most: 20}, {Title: "TOOK", Right: true}, {Title: "WORKER", Most: 24, Rare: true, From: 100}, errorColumn, {Title: "STEP OR VALUE"},
+			{Title: "ID", Right: true}, {Title: "STATE", Most: 20}, {Title: "TOOK", Right: true}, {Title: "WORKER", Most: 24, Rare: true, From: 100},
+			{Title: "INTERRUPTED", Most: 56, Rare: true}, errorColumn, {Title: "STEP OR VALUE"},
 		},
 		Actions: []top.Action{
 			{Key: top.KeyEnter, Help: "output", Page: true, Do: w.output, Open: w.open, To: topOpened},
@@ -88,7 +89,7 @@ func stepRows(id task.ID, steps []ops.Step) top.Rows {
 			ID: string(t.ID), Name: "step " + s.Name, About: t.Command, Bad: t.Group == ops.GroupFailed,
 			Cells: []top.Cell{
 				{Text: t.ID.Short(), Order: float64(i)}, {Text: view.StateText(t, time.Now())}, durationCell(time.Duration(s.Took)),
-				{Text: console.TruncateMiddle(t.Worker, 24)}, {Text: t.Cause()}, {Text: view.ProgressText(t) + s.Name},
+				{Text: console.TruncateMiddle(t.Worker, 24)}, {}, {Text: t.Cause()}, {Text: view.ProgressText(t) + s.Name},
 			},
 		})
 	}
@@ -146,7 +147,7 @@ func (w *dashboard) elementRows(ctx context.Context, id task.ID) (rows top.Rows,
 		}
 		_, number, _ := strings.Cut(e.ID, ".")
 		row.Cells = []top.Cell{
-			{Text: e.ID, Order: order}, {Text: e.State}, durationCell(took), {Text: console.TruncateMiddle(e.Worker, 24)},
+			{Text: e.ID, Order: order}, {Text: e.State}, durationCell(took), {Text: console.TruncateMiddle(e.Worker, 24)}, {Text: interruptedCell(e)},
 			{Text: strings.ReplaceAll(cause[number], "{}", cmp.Or(e.Value, number))}, {Text: e.Value},
 		}
 		rows.All = append(rows.All, row)

@@ -12,9 +12,11 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/ops"
 	webdashboard "github.com/mwqueue/mw/internal/ops/dashboard"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/local"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
 	"github.com/mwqueue/mw/top"
 	"github.com/mwqueue/mw/worker"
 )
@@ -97,4 +99,18 @@ func TestLongTopOpensArraysAndWorkflows(t *testing.T) {
 	if check(err); m.Totals.Running != 2 || m.Totals.Waiting != 3 || m.Totals.Held != 1 {
 		t.Errorf("the web UI has the totals %+v", m.Totals)
 	}
+
+	// The master does not rewrite the progress of a finished array.
+	s, err := sessions.Session(ctx)
+	check(err)
+	died := records.Interruptions{List: []records.Interruption{{First: 1, Last: 1, Worker: "gone", Died: true, MayHaveStarted: true}}}
+	finished, err := queue.SubmitArray(ctx, task.Spec{Handler: "fail", Array: &task.Array{Count: 2}}, submit.Elements{})
+	check(err)
+	check(ops.ControlOne(ctx, queue, ops.Cancel, blocked.ID))
+	_, err = queue.Wait(ctx, finished.Ref)
+	check(err)
+	_, err = s.Multi(ctx, coordinator.SetOp(array.CountsPath(finished.ID), died.Encode(), coordinator.AnyVersion))
+	check(err)
+	w.opened = finished.ID
+	expect("on gone (worker died; may have started)", "7")
 }

@@ -29,10 +29,10 @@ func WaitCommand() *cli.Command {
 		UsageText: "mw wait [flags] ID…\n   mw wait [--timeout D] --state STATE | --name NAME | --queue NAME | --all",
 		Description: `Prints the ID and final state of each task as soon as the task finishes.
 
-With one ID, the exit code is the task's, as with "mw submit". With several IDs
-or a filter, the exit code is 0 if all tasks succeed and 1 otherwise. If a task
-does not exist, mw wait still waits for the others and then exits 125. If
---timeout is reached, it exits 124. Ctrl-C stops waiting but cancels nothing.
+With one ID, the exit code is the task's, as with "mw submit". With several IDs,
+array elements or a filter, the exit code is 0 if all succeed and 1 otherwise.
+If a task does not exist, mw wait still waits for the others and then exits 125.
+If --timeout is reached, it exits 124. Ctrl-C stops waiting but cancels nothing.
 
 A filter is evaluated once, at the start. It excludes tasks that have been
 retried, unless you pass --state retried. If no task has the --name, the exit

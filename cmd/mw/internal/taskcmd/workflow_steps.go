@@ -63,7 +63,7 @@ const maxStepRows = 100
 
 // printSteps prints a table of a workflow's steps. If there are too many, it prefers the steps that
 // are running or have failed.
-func printSteps(w io.Writer, workflow ops.Task, steps []ops.Step) error {
+func printSteps(c *cli.Context, client ops.Queue, workflow ops.Task, steps []ops.Step) error {
 	if len(steps) == 0 {
 		return nil
 	}
@@ -74,7 +74,7 @@ func printSteps(w io.Writer, workflow ops.Task, steps []ops.Step) error {
 		rows = rows[:maxStepRows]
 		defer console.Notef("%d of %d steps listed; -o json lists all", len(rows), len(steps))
 	}
-	tw, now := console.NewTable(w), time.Now()
+	tw, now := console.NewTable(c.App.Writer), time.Now()
 	fmt.Fprintln(tw, "\nSTEP\tID\tSTATE\tTOOK\tDETAILS")
 	for _, s := range rows {
 		took := "-"
@@ -86,7 +86,8 @@ func printSteps(w io.Writer, workflow ops.Task, steps []ops.Step) error {
 	}
 	printStepWarnings(tw, steps)
 	isReplaced := strings.HasPrefix(workflow.Last.Error, "replaced by ") // by a debounced submit
-	if workflow.Group == ops.GroupFailed || workflow.Group == ops.GroupClosed && !isReplaced {
+	isUnsuccessful := workflow.Group == ops.GroupFailed || workflow.Group == ops.GroupClosed && !isReplaced
+	if isUnsuccessful && !ops.IsRepaired(c.Context, client, workflow.ID) {
 		fmt.Fprintf(tw, "\n%s\n", view.ResumeHint(workflow.ID))
 	}
 	return tw.Flush()

@@ -73,9 +73,12 @@ func NewTaskJSON(t ops.Task, env bool) TaskJSON {
 	return TaskJSON{t.TaskStatus, NewSpecJSON(t.Spec, env)}
 }
 
-// CommandText returns a task's command without the fields that Python adds to a call. Programs read those fields
-// from the JSON field "command", so only text output omits them.
+// CommandText returns a task's command without the fields that Python adds to a call, and without the positions
+// of a request for elements. Programs read both from the JSON field "command", so only text output omits them.
 func CommandText(t ops.Task) string {
+	if t.Spec.Control != "" && t.Spec.Task != "" {
+		return "(" + workflow.RequestText(t.Spec) + ")"
+	}
 	arguments := workflow.ArgumentsText(t.Spec.Payload)
 	if t.Spec.Handler == "" || arguments == string(t.Spec.Payload) {
 		return t.Command
