@@ -103,6 +103,7 @@ func TestInteropBrowserUI(t *testing.T) {
 					testGraphsAndMaps(p, s, waiting, user)
 					if user != "viewer" {
 						testTaskPage(c, p, s)
+						testArrayFiles(c, p, s.word)
 						testResume(c, p, s)
 						testTaskActions(c, p, user)
 						testBulkActions(c, p, user)
@@ -196,14 +197,42 @@ func testTaskPage(c *cluster, p *tab, s scene) {
 	download("Download stdout", s.sweep+".2.stdout.txt", "output 2")
 }
 
+// testArrayFiles finds an element by its value, and downloads its files and those of the whole array.
+func testArrayFiles(c *cluster, p *tab, word string) {
+	distinct := c.as("alice", "submit", "-d", "--array", "1-2", "echo text-{} >{}.txt")
+	conflicting := c.as("alice", "each", "-d", "--outputs", "*", "echo text-{} | tee {}.txt >cache", ":::", "apple", "Pear", word)
+	c.wait(distinct, conflicting)
+	dir := p.downloadTo(c.t.TempDir())
+
+	p.visit("tasks/" + distinct)
+	p.use("All files as tar")
+	c.awaitFile(filepath.Join(dir, "array-"+distinct+".tar"), `(?s)\x001\.txt.*text-1.*2\.txt.*text-2`)
+
+	p.visit("tasks/" + conflicting)
+	p.use("All files as tar")
+	p.shows("each element gets its own directory")
+	p.confirm("")
+	c.awaitFile(filepath.Join(dir, "array-"+conflicting+".tar"), `(?s)1/apple\.txt.*1/cache.*2/Pear\.txt.*2/cache.*text-Pear`)
+	p.fill("Value", "pear")
+	p.rows("Elements", 1)
+	p.use(conflicting+".2", "cache")
+	c.awaitFile(filepath.Join(dir, "cache"), "text-Pear")
+}
+
 // testResume starts from the list of problems.
 func testResume(c *cluster, p *tab, s scene) {
 	c.file(filepath.Base(s.fixed), "")
-	for _, tt := range []struct{ id, kind, result string }{{s.flaky, "task", "try 1"}, {s.run, "workflow", "done reused"}, {s.sweep, "array", "12 elements 12 done"}} {
+	p.visit("?problems=all", "2 of 12 elements failed: loss is NaN")
+	for _, tt := range []struct{ id, kind, plan, result string }{
+		{s.flaky, "task", "1 task to run, nothing reused.", "try 1"},
+		{s.run, "workflow", "2 tasks to run, 1 task reused.", "done reused"},
+		{s.sweep, "array", "2 elements to run, 10 elements reused.", "12 elements 12 done"},
+	} {
 		p.visit("?problems=all")
 		p.follow(`#problems a[href="#/tasks/` + tt.id + `"]`)
 		p.use("Resume")
 		p.until("the dialog shows the plan", `$('.resume-plan li')`)
+		p.shows(tt.plan)
 		p.confirm("Resumed " + tt.kind + " " + tt.id)
 		p.shows(tt.result, "Original and retries")
 		p.until("it has succeeded", `textOf($('.heading .state')) === 'done'`)

@@ -197,6 +197,17 @@ func (p *tab) downloadTo(dir string) string {
 	return dir
 }
 
+// screenshot saves a picture of one element of the page, with a small margin.
+func (p *tab) screenshot(selector, file string) {
+	p.t.Helper()
+	var clip map[string]float64
+	must(0, json.Unmarshal([]byte(p.eval(`(r => JSON.stringify({x: r.x + scrollX - 8, y: r.y + scrollY - 8, width: r.width + 16, height: r.height + 16, scale: 1}))($(`+
+		quote(selector)+`).getBoundingClientRect())`)), &clip))
+	var picture struct{ Data []byte }
+	p.call(p.session, "Page.captureScreenshot", map[string]any{"clip": clip, "captureBeyondViewport": true}, &picture)
+	must(0, os.WriteFile(file, picture.Data, 0o644))
+}
+
 // cookies returns the cookies of the tab's profile, for all paths.
 func (p *tab) cookies() []any {
 	p.t.Helper()

@@ -86,6 +86,13 @@ func testCharts(p *tab) {
 	p.repeat("a bar opens its task or zooms in", `!location.hash.includes('from=24h')`, func() { p.press("ArrowRight", "Enter") })
 	p.visit("timeline?from=24h")
 	p.zoom(".lanes svg")
+
+	// The page is not drawn between these events, as on a slow machine.
+	p.visit("timeline?from=24h")
+	p.until("a bar is drawn", `$('.attempt rect')`)
+	p.eval(`(bar => [['mousedown', 0], ['mouseup', -20], ['click', -20]].forEach(([type, dx]) =>
+		bar.dispatchEvent(new MouseEvent(type, {bubbles: true, clientX: bar.getBoundingClientRect().x + dx}))))($('.attempt rect'))`)
+	p.until("a drag within a bar zooms in", `location.hash.startsWith('#/timeline') && location.hash.includes('to=')`)
 }
 
 func testGraphsAndMaps(p *tab, s scene, b backlog, user string) {

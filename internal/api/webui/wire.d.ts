@@ -161,11 +161,14 @@ export interface Event {
   "awaits"?: string;
   "cause"?: string;
   "cursor": string;
+  "elements"?: string;
   "error"?: string;
-  "event": "submitted" | "assigned" | "attempt" | "ended" | "joined" | "left" | "health";
+  "event": "submitted" | "assigned" | "attempt" | "ended" | "joined" | "left" | "health" | "interrupted" | "repeated";
   "exit"?: number;
+  "first_names"?: string;
   "first_tasks"?: string;
   "health"?: string;
+  "may_have_started"?: boolean;
   "name"?: string;
   "outcome"?: "done" | "failed" | "timed_out" | "cancelled" | "lost" | "interrupted" | "expired" | "skipped";
   "queue"?: string;
@@ -245,6 +248,7 @@ export interface Job {
   "env"?: Record<string, string>;
   "expires_in"?: number;
   "fence": number;
+  "final_outcomes"?: Array<string>;
   "first_backoff"?: number;
   "handler": string;
   "id": string;
@@ -792,6 +796,7 @@ export interface BlobstoreChange {
 export interface BlobstoreFault {
   "content": string;
   "key": string;
+  "label"?: string;
   "problem": "missing" | "damaged" | "pending";
   "schedule"?: string;
   "task"?: string;
@@ -845,7 +850,9 @@ export interface BlobstoreVerified {
 export interface DashboardBar {
   "attempt"?: number;
   "count"?: number;
+  "elements"?: string;
   "end": number;
+  "how"?: string;
   "id": string;
   "name"?: string;
   "outcome": string;
@@ -1269,6 +1276,8 @@ export interface OpsDetails {
   "hook"?: string;
   "hook_details"?: OpsDetails;
   "id": string;
+  "interruptions"?: Array<OpsInterruption>;
+  "interruptions_omitted"?: number;
   "label": string;
   "last"?: TaskAttempt;
   "next"?: string;
@@ -1300,6 +1309,7 @@ export interface OpsElement {
   "disconnected"?: boolean;
   "exit"?: number;
   "id": string;
+  "interruptions"?: Array<OpsInterruption>;
   "progress"?: TaskProgress;
   "record"?: TaskAttempt;
   "state": "done" | "failed" | "timed_out" | "cancelled" | "dead" | "lost" | "expired" | "skipped" | "waiting" | "running";
@@ -1347,6 +1357,7 @@ export interface OpsElementOutput {
   "stdout_bytes"?: number;
   "steps"?: any;
   "store"?: string;
+  "uncharged"?: number;
   "warning"?: string;
   "warnings"?: Array<TaskWarning>;
   "worker"?: string;
@@ -1400,6 +1411,18 @@ export interface OpsGPUCounts {
   "used": number;
 }
 
+export interface OpsInterruption {
+  "elements": string;
+  "ended": string;
+  "how": string;
+  "may_have_started"?: boolean;
+  "outcome": "done" | "failed" | "timed_out" | "cancelled" | "lost" | "interrupted" | "expired" | "skipped";
+  "repeated_on"?: Array<string>;
+  "running_on"?: Array<string>;
+  "started"?: string;
+  "worker": string;
+}
+
 export interface OpsJoinRequest {
   "element"?: number;
   "key": string;
@@ -1424,6 +1447,7 @@ export interface OpsLimit {
 export interface OpsMasterInfo {
   "addr": string;
   "api"?: string;
+  "host"?: string;
   "knows"?: string;
   "role": "active" | "standby";
   "since"?: string;
@@ -1433,6 +1457,7 @@ export interface OpsMasterInfo {
 export interface OpsMasterSummary {
   "active": boolean;
   "addr"?: string;
+  "host"?: string;
   "standbys"?: number;
   "unresponsive"?: boolean;
 }
@@ -1561,6 +1586,7 @@ export interface OpsRun {
   "stdout_bytes"?: number;
   "steps"?: any;
   "store"?: string;
+  "uncharged"?: number;
   "warning"?: string;
   "warnings"?: Array<TaskWarning>;
   "worker"?: string;
@@ -1805,10 +1831,12 @@ export interface RerunDecision {
   "action": string;
   "at"?: string;
   "conditional"?: boolean;
+  "elements"?: number;
   "held"?: boolean;
   "name": string;
   "reason": string;
   "repeats"?: boolean;
+  "reused_elements"?: number;
   "task"?: string;
 }
 
@@ -1931,6 +1959,7 @@ export interface TaskAttempt {
   "stdout_bytes"?: number;
   "steps"?: any;
   "store"?: string;
+  "uncharged"?: number;
   "warning"?: string;
   "warnings"?: Array<TaskWarning>;
   "worker"?: string;
@@ -2012,6 +2041,7 @@ export interface TaskProgress {
   "started"?: string;
   "task": string;
   "text"?: string;
+  "uncharged"?: number;
 }
 
 export interface TaskSignal {

@@ -2,6 +2,7 @@ package testbed
 
 import (
 	"fmt"
+	"io"
 	"net"
 	"regexp"
 	"strings"
@@ -98,4 +99,36 @@ func (h *Host) Listen(port string) (l net.Listener) {
 	}))
 	h.bed.t.Cleanup(func() { l.Close() })
 	return l
+}
+
+// Forward returns a loopback address of the test's own network that leads to a TCP port of the host.
+func (h *Host) Forward(port string) (addr string) {
+	h.bed.t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	h.bed.check(err)
+	h.bed.t.Cleanup(func() { l.Close() })
+	go func() { // Ends when the listener is closed.
+		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
+			go h.relay(conn, port)
+		}
+	}()
+	return l.Addr().String()
+}
+
+// relay copies between a connection and a port of the host, until either side closes its connection.
+func (h *Host) relay(outer net.Conn, port string) {
+	defer outer.Close()
+	var inner net.Conn
+	err := h.enter("net", func() (err error) {
+		inner, err = net.Dial("tcp4", "127.0.0.1:"+port)
+		return err
+	})
+	if err != nil {
+		return
+	}
+	go func() {
+		_, _ = io.Copy(inner, outer)
+		inner.Close()
+	}()
+	_, _ = io.Copy(outer, inner)
 }

@@ -25,6 +25,7 @@ export async function perform(run) {
 
 // ask opens a dialog. If the user confirms, it calls run with the values of the fields in the body.
 // Without run, the dialog only informs.
+/** @param {{title: string, body: any, verb: string, danger?: boolean, run?: (fields: any) => any}} options */
 export function ask({title, body, verb, danger = false, run = undefined}) {
   dialog = {title, body, verb, danger, run};
   changed();

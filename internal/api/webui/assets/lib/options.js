@@ -12,6 +12,7 @@ export const copiedOptions = {
   'queue': 'queue',
   'priority': 'priority',
   'shell': 'interpreter',
+  'outputs': 'outputs',
   'max-mem': 'max_mem',
   'nodes': 'nodes',
   'image': 'image',

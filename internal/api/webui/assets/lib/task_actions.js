@@ -3,7 +3,7 @@ import {html} from './html.js';
 import {call, canSubmit, collect, get, owns} from './api.js';
 import {taskHref} from './components.js';
 import {ask, Field, notify, perform} from './dialogs.js';
-import {count, dateTime, excerpt, plural, short, words} from './format.js';
+import {capitalize, count, dateTime, excerpt, plural, short, sum, words} from './format.js';
 import {href, navigate} from './router.js';
 
 const actions = {
@@ -41,6 +41,15 @@ const maxPlanRows = 200;
 const planWords = {run: 'runs', complete: 'runs in part', reuse: 'is reused', drop: 'is dropped'};
 const detailOf = report => excerpt(report.error.detail.replace(/^submit: /, ''));
 
+// planSummary counts the work that runs and the work that is reused. An array that runs in part counts as its elements.
+/** @param {wire.RerunDecision[]} rows */
+function planSummary(rows) {
+  const inPart = rows.filter(row => row.reused_elements), reusedTasks = rows.filter(row => row.action === 'reuse').length;
+  const amount = (tasks, elements) => [tasks > 0 && plural(tasks, 'task'), elements > 0 && plural(elements, 'element')].filter(Boolean).join(' and ') || 'nothing';
+  const running = amount(rows.length - reusedTasks - inPart.length, sum(inPart.map(row => row.elements)));
+  return capitalize(`${running} to run, ${amount(reusedTasks, sum(inPart.map(row => row.reused_elements)))} reused.`);
+}
+
 // ResumePlan lists what a resume would run and reuse, and what it would refuse.
 function ResumePlan({reports}) {
   const accepted = reports.filter(report => !report.error), refused = reports.filter(report => report.error);
@@ -49,7 +58,7 @@ function ResumePlan({reports}) {
   const notes = row => [words(row.reason), row.conditional && 'a condition may skip it',
     row.repeats && 'repeats successful work', row.held && 'held until released', row.at && `waits until ${dateTime(row.at)}`];
   return html`<>
-    <p>${plural(running.length, 'task')} to run, ${count(reused.length)} reused.${rows.length > maxPlanRows && ` The first ${maxPlanRows} are listed.`}</p>
+    <p>${planSummary(rows)}${rows.length > maxPlanRows && ` The first ${maxPlanRows} are listed.`}</p>
     <ul class="resume-plan" tabindex="0" aria-label="Plan">${[...running, ...reused].slice(0, maxPlanRows).map(row => html`<li>
       <strong>${row.name}</strong>${` ${planWords[row.action]} `}<span class="muted">(${notes(row).filter(Boolean).join('; ')})</span>
     </li>`)}</ul>

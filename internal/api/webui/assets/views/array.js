@@ -4,8 +4,10 @@ import {get, owns, stream} from '../lib/api.js';
 import {Card, elementParts, failuresOf, Filter, Legend, Notice, Pager, Pending, State, Table, Tabs, taskHref, toneOf, WorkerLink} from '../lib/components.js';
 import {download} from '../lib/download.js';
 import {ElementMap, numberAt} from '../lib/element_map.js';
+import {downloadArrayFiles} from '../lib/files.js';
 import {bytes, count, elapsed, plural, short, sum, textOf, excerpt} from '../lib/format.js';
 import {Icon} from '../lib/icons.js';
+import {Interruptions} from '../lib/interruptions.js';
 import {useGet, usePoll} from '../lib/poll.js';
 import {navigate, setFilter, withParams} from '../lib/router.js';
 import {Private, Related, Settings} from '../lib/task_parts.js';
@@ -86,9 +88,11 @@ function Causes({poll, run}) {
 function Elements({task, params, interval, counts, retries, causes}) {
   const failures = failuresOf(counts);
   // The table starts with the failed elements, but does not switch to them while the user is reading.
-  const initial = useRef(failures > 0 ? 'failed' : 'all').current, chosen = params.select?.replaceAll(' ', '') || initial, select = chosen === 'all' ? '' : chosen;
-  const poll = usePoll([task.id, select, retries, params.cursor].join(), signal => loadElements(task.id, {select, retries, cursor: params.cursor, limit: pageSize}, signal), interval), {data} = poll;
+  const initial = useRef(failures > 0 ? 'failed' : 'all').current, {value} = params;
+  const chosen = params.select?.replaceAll(' ', '') || (value ? 'all' : initial), select = chosen === 'all' ? '' : chosen;
+  const poll = usePoll([task.id, select, value, retries, params.cursor].join(), signal => loadElements(task.id, {select, value, retries, cursor: params.cursor, limit: pageSize}, signal), interval), {data} = poll;
   const has = field => data.elements.some(field), errorOf = e => causeOf(e, causes);
+  const mayHaveFiles = task.spec.inputs || task.spec.outputs || data?.elements.some(e => e.record?.files);
   return html`<${Card} id="elements">
     <div class="card-header">
       <${Tabs} label="Elements" name="select" value=${chosen} options=${[
@@ -96,7 +100,9 @@ function Elements({task, params, interval, counts, retries, causes}) {
       ]} />
       <div class="actions">
         <${Filter} name="select" label="Numbers: 7,10-20" />
-        <button disabled=${!data?.total} onClick=${() => download(`tasks/${task.id}/elements/csv`, {select, retries}, `array-${short(task.id)}.csv`)}><${Icon} name="download" />Export CSV</button>
+        ${task.spec.array?.values && html`<${Filter} name="value" label="Value" />`}
+        <button disabled=${!data?.total} onClick=${() => download(`tasks/${task.id}/elements/csv`, {select, value, retries}, `array-${short(task.id)}.csv`)}><${Icon} name="download" />Export CSV</button>
+        ${mayHaveFiles && html`<button onClick=${() => downloadArrayFiles(task.id, retries)}><${Icon} name="download" />All files as tar</button>`}
       </div>
     </div>
     ${!data ? html`<${Pending} poll=${poll} />` : html`<>
@@ -108,6 +114,7 @@ function Elements({task, params, interval, counts, retries, causes}) {
         has(errorOf) && ['Error', e => html`<span class="error" title=${errorOf(e) || undefined}>${errorOf(e)}</span>`, 'grow optional'],
         has(e => e.result || e.missing) && ['Result', e => e.missing ? html`<em>unavailable</em>` : e.result?.slice(0, 200), 'grow mono optional'],
         has(e => e.masked) && ['Warning', e => e.masked && 'secret masked in result', 'optional'],
+        has(e => e.record?.files) && ['Files', e => e.record?.files, 'number optional'],
         ['Duration', e => e.record ? elapsed(e.record.started, e.record.ended) : elapsed(e.progress?.started), 'number optional'],
         ['Memory', e => e.record?.peak_memory && bytes(e.record.peak_memory), 'number optional'],
         ['Worker', e => html`<${WorkerLink} instance=${e.worker} />`, 'optional clip'],
@@ -143,6 +150,7 @@ export function JobArray({task, params}) {
     ${task.last?.error && html`<${Notice} tone="closed">${task.last.error}<//>`}
     <${MapCard} key=${'map' + view} ...${shared} />
     ${hasCauses && html`<${Causes} poll=${causes} run=${retries && run} />`}
+    <${Interruptions} list=${task.interruptions} omitted=${task.interruptions_omitted} hasRepeats />
     ${mayRead ? html`<${Elements} key=${'table' + view} ...${shared} causes=${causes.data} />` : html`<${Private} owner=${task.owner} />`}
     <${Settings} task=${task} facts=${[['Concurrency limit', together], ['Stops after', max_fails && plural(max_fails, 'failure')]]} />
     <${Related} task=${task} />

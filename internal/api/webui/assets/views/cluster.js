@@ -27,6 +27,12 @@ function BlobStore() {
   <//>`;
 }
 
+/**
+ * Reports whether several masters run on one host, so that only their addresses distinguish them.
+ * @param {{addr: string, host?: string}[]} masters
+ */
+const shareHost = masters => new Set(masters.map(m => m.host ?? m.addr)).size < masters.length;
+
 export function Cluster() {
   const masters = useGet('cluster/masters'), servers = useGet('cluster/servers', {}, 3000), number = text => text && count(Number(text));
   const has = field => servers.data.servers.some(server => server[field] !== undefined);
@@ -34,7 +40,8 @@ export function Cluster() {
     <${Header} title="Cluster">${!session.token && html`<a class="button" href=${href('tree')}>Browse znodes</a>`}<//>
     <${Card} id="masters" title="Masters" tools=${masters.data?.term && html`<span class="muted">Term ${masters.data.term}</span>`}>
       ${!masters.data ? html`<${Pending} poll=${masters} />` : masters.data.error ? html`<${Notice} tone="failed">The masters are unknown, because ${masters.data.error}.<//>` : html`<${Table} label="Masters" rows=${masters.data.masters} columns=${[
-        ['Master', m => m.addr, 'grow mono'], ['Role', m => html`<${State} state=${m.role} tone=${m.role === 'active' ? 'done' : 'waiting'} />`],
+        ['Master', m => m.host ?? m.addr, 'grow mono'], shareHost(masters.data.masters) && ['Address', m => m.addr, 'mono'],
+        ['Role', m => html`<${State} state=${m.role} tone=${m.role === 'active' ? 'done' : 'waiting'} />`],
         masters.data.masters.some(m => m.api) && ['API', m => m.api, 'mono optional'], ['Version', m => m.version, 'optional'], ['Started', m => html`<${Time} at=${m.since} />`, 'number muted'],
       ]} />`}
     <//>

@@ -3,7 +3,9 @@ import {html} from '../lib/html.js';
 import {call, collect, owns} from '../lib/api.js';
 import {Card, Facts, Header, Notice, Pending, State, taskHref} from '../lib/components.js';
 import {ask} from '../lib/dialogs.js';
+import {Files} from '../lib/files.js';
 import {dateTime, short} from '../lib/format.js';
+import {Interruptions} from '../lib/interruptions.js';
 import {prettyJSON} from '../lib/json.js';
 import {Output} from '../lib/output.js';
 import {useGet, usePoll} from '../lib/poll.js';
@@ -45,7 +47,10 @@ export function Element({id, element: number}) {
     ${record?.warning && html`<${Notice}>${record.warning}<//>`}
     <${Failure} attempt=${record} id=${task.id} />
     <div class="columns">
-      <div>${record ? html`<${Output} id=${runOf(element)} element=${number} version=${record.ended} />` : html`<${Notice} tone="waiting">${isFinished ? 'No worker has output of this element.' : 'The output appears when the element has finished.'}<//>`}</div>
+      <div>
+        ${record ? html`<${Output} id=${runOf(element)} element=${number} version=${record.ended} />` : html`<${Notice} tone="waiting">${isFinished ? 'No worker has output of this element.' : 'The output appears when the element has finished.'}<//>`}
+        <${Interruptions} list=${element.interruptions} />
+      </div>
       <div>
         <${Card} title="Details" padded><${Facts} items=${[
           ['Value', element.value && html`<span class="mono">${element.value}</span>`], ['Exit code', element.exit !== undefined && String(element.exit)],
@@ -56,6 +61,7 @@ export function Element({id, element: number}) {
           <pre class="command" tabindex="0">${element.missing ? 'The result is unavailable.' : prettyJSON(element.result)}</pre>
           ${element.masked && html`<${MaskedResult} />`}
         <//>`}
+        ${isFinished && record?.files > 0 && html`<${Files} id=${runOf(element)} element=${number} />`}
       </div>
     </div>
   <//>`;

@@ -1,8 +1,9 @@
 // The page of one task. Arrays and workflows have views of their own.
 import {html} from '../lib/html.js';
-import {owns, send, stream} from '../lib/api.js';
-import {Card, Empty, Header, Meter, Notice, Pending, State, Table, WorkerLink} from '../lib/components.js';
+import {owns, send} from '../lib/api.js';
+import {Card, Header, Meter, Notice, Pending, State, Table, WorkerLink} from '../lib/components.js';
 import {download} from '../lib/download.js';
+import {Files} from '../lib/files.js';
 import {bytes, dateTime, elapsed, percent, plural, short, textOf} from '../lib/format.js';
 import {Journal, PublishedState} from '../lib/journal.js';
 import {prettyJSON} from '../lib/json.js';
@@ -15,7 +16,7 @@ import {Failure, MaskedResult, Private, Related, Settings, TaskHeader, usageFact
 import {JobArray} from './array.js';
 import {Workflow} from './workflow.js';
 
-const maxResult = 64 << 10, maxFiles = 200, maxAttempts = 50;
+const maxResult = 64 << 10, maxAttempts = 50;
 
 async function readResult(id, signal) {
   const reader = (await send('GET', `tasks/${id}/result`, {signal})).body.pipeThrough(new TextDecoderStream()).getReader();
@@ -35,26 +36,6 @@ function Result({task}) {
       ${task.last.result_masked && html`<${MaskedResult} />`}
       ${text.length > maxResult && html`<p class="muted">Only the first ${bytes(maxResult)} are shown.</p>`}
     </div>`}
-  <//>`;
-}
-
-/** @param {{task: wire.OpsDetails}} props */
-function Files({task}) {
-  const poll = usePoll(task.id, async signal => {
-    const files = [];
-    let partial = false;
-    await stream('GET', `tasks/${task.id}/files`, {signal}, file => file.type !== 'file' || files.push({...file, path: textOf(file.path)}) <= maxFiles)
-      .catch(error => { if (error.code !== 'files_incomplete') throw error; partial = true; }); // The page shows the attempt's warning.
-    return {files, partial};
-  }, 0);
-  const save = path => download(`tasks/${task.id}/files/` + path.split('/').map(encodeURIComponent).join('/'), {}, path.split('/').pop());
-  return html`<${Card} title="Files" id="files" tools=${poll.data && html`<button onClick=${() => download(`tasks/${task.id}/archive`, poll.data.partial ? {partial: true} : {}, task.id + '.tar')}><${Icon} name="download" />${poll.data.partial ? 'Kept files as tar' : 'All as tar'}</button>`}>
-    ${!poll.data ? html`<${Pending} poll=${poll} />` : html`<>
-      <${Table} label="Files" rows=${poll.data.files.slice(0, maxFiles)} empty="No regular files." columns=${[
-        ['File', file => html`<button class="plain mono" title=${'Download ' + file.path} onClick=${() => save(file.path)}>${file.path}</button>`, 'grow'], ['Size', file => bytes(file.size), 'number'],
-      ]} />
-      ${poll.data.files.length > maxFiles && html`<${Empty}>Only the first ${maxFiles} files are listed.<//>`}
-    <//>`}
   <//>`;
 }
 
@@ -97,7 +78,7 @@ function PlainTask({task, params}) {
         ${mayRead && (task.spec.handler || task.spec_gone) && html`<${PublishedState} task=${task} />`}
         <${Settings} task=${task} facts=${facts} />
         ${mayRead && task.ended && (last.result || last.result_bytes > 0) && html`<${Result} task=${task} />`}
-        ${mayRead && task.ended && (last.files > 0 || last.artifacts) && html`<${Files} task=${task} />`}
+        ${mayRead && task.ended && (last.files > 0 || last.artifacts) && html`<${Files} id=${task.id} />`}
       </div>
     </div>
   <//>`;

@@ -14,7 +14,7 @@ export function WorkerEvents({data}) {
   const moves = movesOf(data.lanes.flatMap(lane => lane.bars.map(bar => ({...bar, worker: lane.worker}))));
   const events = [
     ...data.lanes.flatMap(lane => lane.marks.map(mark => ({at: Date.parse(mark.at), worker: lane.worker, kind: mark.kind, text: mark.text}))),
-    ...moves.map(([from, to]) => ({at: to.start, worker: to.worker, kind: 'took over', text: html`<>task <${TaskLink} id=${to.id} /> ${to.name} from ${from.worker}<//>`})),
+    ...moves.map(([from, to]) => ({at: to.start, worker: to.worker, kind: 'took over', text: html`<>${from.elements ? 'element' : 'task'} <${TaskLink} id=${to.id} /> ${to.name} from ${from.worker}<//>`})),
   ].sort((a, b) => b.at - a.at).slice(0, maxEvents);
   return events.length > 0 && html`<${Card} title="Events"><${Table} label="Events" rows=${events} columns=${[
     ['Time', event => dateTime(event.at), 'muted'], ['Worker', event => html`<${WorkerLink} instance=${event.worker} />`],
