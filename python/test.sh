@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Lints and type-checks the Python code, and tests it on the newest supported Python. If the first argument is --oldest,
 # it only tests on the oldest. The other arguments are passed to pytest.
+# With --bin, it only prints the directory of the oldest Python.
 # The tools are installed once below MW_PYTHON_ENV, with micromamba if it is available.
 # Otherwise pip installs them, which needs python3.11, python3.12, python3.14 and a C compiler.
 set -euo pipefail
@@ -35,6 +36,10 @@ oldest=$(environment 3.11 django=5.2 "${libraries[@]}")
 servers=$(environment 3.12 uwsgi gunicorn uvicorn gevent)
 export MW_BINARY=${MW_BINARY:-$PWD/../bin/mw} MW_TEST_PYTHON=${MW_TEST_PYTHON:-$oldest/bin/python} MW_TEST_WEB_SERVERS=$servers
 
+if [ "${1:-}" = --bin ]; then
+	echo "$oldest/bin"
+	exit
+fi
 if [ "${1:-}" = --oldest ]; then
 	shift
 	# Slow tests that mostly exercise other programs run only on the newest Python.

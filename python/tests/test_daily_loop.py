@@ -80,7 +80,8 @@ def test_stops_and_log_entries(start, mw_client, queue, tmp_path, pool):
         expected[stop(task, "timeout", timeout=0.3)] = ["ERROR timed out (1)"]
     for handle in expected:
         handle.exception(PATIENCE)
-    expected |= {stop(task, "shutdown"): ["WARNING interrupted (1)"] for task in (t.stoppable, t.astoppable)}
+    interrupted = ["WARNING interrupted (1, will be retried)"]
+    expected |= {stop(task, "shutdown"): interrupted for task in (t.stoppable, t.astoppable)}
     worker.terminate()
     assert worker.wait(PATIENCE) == 0
 

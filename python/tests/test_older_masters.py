@@ -24,7 +24,7 @@ def test_warnings_reach_a_master_without_warning_codes():
     async def serve():
         pool = SimpleNamespace(lent_slots=0, has_backlog=True)
         lease = Lease(SimpleNamespace(masters=["m"]), pool, 1, {"instance": "w", "ttl": 40}, 0)
-        lease._held.add("job")
+        lease._held["job"] = {}
         warnings = [{"code": "lost_class", "message": "first"}, {"code": "own_task", "message": "second"}]
         lease.report({"id": "job", "outcome": "done", "warnings": warnings})
         caller = SimpleNamespace(call=call)

@@ -44,6 +44,6 @@ def test_a_fetch_that_lists_a_stopping_job_ends_soon(stopping, wait):
         raise EOFError
 
     lease = Lease(SimpleNamespace(masters=["m"]), SimpleNamespace(lent_slots=0), 1, {"instance": "w", "ttl": 40}, 0)
-    lease._held, lease._stopping = {"job"}, stopping
+    lease._held, lease._stopping = {"job": {}}, stopping
     with pytest.raises(EOFError):
         asyncio.run(lease._fetches(SimpleNamespace(call=call)))

@@ -19,7 +19,7 @@ CHANGES = releases.python_changes()
 VERSIONS = list(CHANGES)
 
 # These files and tests check the repository instead of the package.
-OMITTED = ("test_layers.py", "test_packaging.py", "test_released_")
+OMITTED = ("test_api_page.py", "test_layers.py", "test_packaging.py", "test_released_")
 OMITTED_TESTS = [
     "tests/test_docs.py::test_every_option_is_documented",
     "tests/test_library_values.py::test_keyed_payloads_equal_those_of_the_last_release",

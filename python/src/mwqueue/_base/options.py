@@ -90,6 +90,7 @@ class CommandOptions(Options, total=False):
     stdin: str
     shell: str
     inherit_files: bool
+    outputs: Sequence[str]
     skip_on: int | str | Sequence[int | str]
     max_mem: str | int
     nodes: int

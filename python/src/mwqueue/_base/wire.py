@@ -69,6 +69,7 @@ Job = TypedDict("Job", {
     "env": NotRequired['dict[str, str]'],
     "expires_in": NotRequired['float'],
     "fence": 'int',
+    "final_outcomes": NotRequired['list[str]'],
     "first_backoff": NotRequired['float'],
     "handler": 'str',
     "id": 'str',
@@ -212,6 +213,8 @@ OpsDetails = TypedDict("OpsDetails", {
     "hook": NotRequired['str'],
     "hook_details": NotRequired['OpsDetails'],
     "id": 'str',
+    "interruptions": NotRequired['list[OpsInterruption]'],
+    "interruptions_omitted": NotRequired['int'],
     "label": 'str',
     "last": NotRequired['TaskAttempt'],
     "next": NotRequired['str'],
@@ -231,6 +234,18 @@ OpsDetails = TypedDict("OpsDetails", {
     "unread_messages": NotRequired['int'],
     "webhook_delivery": NotRequired['OutboxStatus'],
     "worker": NotRequired['str'],
+})
+
+OpsInterruption = TypedDict("OpsInterruption", {
+    "elements": 'str',
+    "ended": 'str',
+    "how": 'str',
+    "may_have_started": NotRequired['bool'],
+    "outcome": 'Literal["done", "failed", "timed_out", "cancelled", "lost", "interrupted", "expired", "skipped"]',
+    "repeated_on": NotRequired['list[str]'],
+    "running_on": NotRequired['list[str]'],
+    "started": NotRequired['str'],
+    "worker": 'str',
 })
 
 OpsReason = TypedDict("OpsReason", {
@@ -279,6 +294,7 @@ OpsRun = TypedDict("OpsRun", {
     "stdout_bytes": NotRequired['int'],
     "steps": NotRequired['Any'],
     "store": NotRequired['str'],
+    "uncharged": NotRequired['int'],
     "warning": NotRequired['str'],
     "warnings": NotRequired['list[TaskWarning]'],
     "worker": NotRequired['str'],
@@ -444,6 +460,7 @@ TaskAttempt = TypedDict("TaskAttempt", {
     "stdout_bytes": NotRequired['int'],
     "steps": NotRequired['Any'],
     "store": NotRequired['str'],
+    "uncharged": NotRequired['int'],
     "warning": NotRequired['str'],
     "warnings": NotRequired['list[TaskWarning]'],
     "worker": NotRequired['str'],
@@ -497,6 +514,7 @@ TaskProgress = TypedDict("TaskProgress", {
     "started": NotRequired['str'],
     "task": 'str',
     "text": NotRequired['str'],
+    "uncharged": NotRequired['int'],
 })
 
 TaskSignal = TypedDict("TaskSignal", {

@@ -22,16 +22,28 @@ from .._running.attempt import Attempt
 from .._values.outcome import traceback_in
 
 _MAX_STOPPED = 100
-_JOB_FIELDS = ("id", "task", "index", "handler", "attempt", "retries", "retries_used", "labels")
+_JOB_FIELDS = ("id", "task", "index", "handler", "attempt", "retries", "retries_used", "labels", "final_outcomes")
 _EXPIRY_FIELDS = ("expires_in", "backoff", "first_backoff")
 _REPORT_FIELDS = ("outcome", "error", "took", "permanent", "progressed", "retry_after")
 _RETRY_LATENCY = 0.25  # the seconds that it may take to report a failure and to deliver its retry
 _FAILURES = ("failed", "timed_out", "expired")
+_REVOKED = "the worker's lease has expired, or the task was reassigned"
 _LEVELS = {"done": logging.INFO, "cancelled": logging.INFO, "snoozed": logging.DEBUG, "returned": logging.DEBUG}
+
+
+def _as_recorded(job: Document, report: Document) -> Document:
+    """Return a report with the outcome that its task gets, if the job states that the two differ."""
+    outcome = report["outcome"]
+    if outcome == "revoked":
+        return {**report, "outcome": "interrupted", "error": _REVOKED}
+    if outcome == "snoozed" and "awaits" not in report and outcome in job.get("final_outcomes", ()):
+        return {**report, "outcome": "failed", "error": "the task's options forbid a snooze", "permanent": True}
+    return report
 
 
 def log_message(job: Document, report: Document) -> Document:
     """Return the message with which the supervisor passes an outcome to `AttemptLog.log_message`."""
+    report = _as_recorded(job, report)
     return {
         "log": {name: report[name] for name in _REPORT_FIELDS if name in report},
         "job": {name: job[name] for name in _JOB_FIELDS + _EXPIRY_FIELDS if name in job},
@@ -59,15 +71,16 @@ class AttemptLog:
         self._omits_successes = omits_successes
         self._stopped: dict[str, _Ending] = {}  # by job, until the supervisor sends the outcome
 
-    def log_attempt(self, job: Document, attempt: Attempt, report: Document) -> bool:
-        """Log an attempt, or return False if it was stopped, because the supervisor then determines its outcome."""
+    def log_attempt(self, job: Document, attempt: Attempt, report: Document, got_sigterm: bool) -> bool:
+        """Log an attempt, or return False after a stop or SIGTERM, because the supervisor then sets its outcome."""
         error, has_secrets = attempt.error, bool(job.get("secrets"))
-        if attempt.is_stopping:
+        if attempt.is_stopping or got_sigterm:
             own_error = None if isinstance(error, Stopped | asyncio.CancelledError) else error
             self._stopped[job["id"]] = _Ending(attempt.context, own_error, has_secrets)
             for job_id in list(self._stopped)[:-_MAX_STOPPED]:
                 self._stopped.pop(job_id, None)
             return False
+        report = _as_recorded(job, report)
         if report["outcome"] != "done" or self._logs_successes():
             text = "".join(traceback.format_exception(error)) if error is not None and has_secrets else ""
             ending = _Ending(attempt.context, error, has_secrets)
@@ -88,9 +101,12 @@ def _logger() -> logging.Logger:
 
 def _is_retried(job: Document, report: Document) -> bool:
     outcome, handler = report["outcome"], handlers.get(job["handler"])
+    if outcome in job.get("final_outcomes", ()):
+        return False
+    # A master before 1.5.0 omits that field, so the handler's own setting applies too.
     if outcome == "failed" or (outcome == "timed_out" and (not handler or handler.retries_timeouts)):
         return not report.get("permanent") and has_retries_left(job, report.get("progressed", False))
-    return outcome in ("interrupted", "revoked")
+    return bool(outcome == "interrupted")
 
 
 def _expires_before_retry(job: Document, report: Document) -> bool:
@@ -108,18 +124,20 @@ def _log(job: Document, report: Document, ending: _Ending, masked_traceback: str
     running_job.set(None)
     running_parent.set(None)
     outcome, error = report["outcome"], None if ending.has_secrets else ending.error
-    is_failure = outcome in _FAILURES or ending.error is not None
+    is_retried = _is_retried(job, report)
+    is_failure = outcome in _FAILURES or ending.error is not None or (outcome == "interrupted" and not is_retried)
     if not is_failure and was_submitted_by_log_handler(job):  # The entry would submit the next such task.
         return
     text = "succeeded" if outcome == "done" else outcome.replace("_", " ")
     text += f": {report['error']}" if "error" in report else ""
     details = f"attempt {job['attempt']}" + (f", {seconds(report['took']):.3f}s" if "took" in report else "")
     level = _LEVELS.get(outcome, logging.WARNING)
+    if is_retried and _expires_before_retry(job, report):
+        is_retried, details = False, f"{details}, no time left for a retry"
+    elif is_retried:
+        details += ", will be retried"
     if is_failure:
-        is_retried = _is_retried(job, report)
-        if is_retried and _expires_before_retry(job, report):
-            is_retried, details = False, f"{details}, no time left for a retry"
-        level, details = (logging.WARNING, f"{details}, will be retried") if is_retried else (logging.ERROR, details)
+        level = logging.WARNING if is_retried or outcome == "cancelled" else logging.ERROR
         text = text if error is not None else f"{text}\n{masked_traceback}".rstrip()
         for observer in failure_observers:
             with _surviving_errors():

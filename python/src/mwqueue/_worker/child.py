@@ -67,11 +67,16 @@ class Channel:
         self._settings = settings
         self._max_memory = settings.max_memory_per_child
         self._running: dict[str, tuple[Document, Attempt]] = {}
+        self._got_sigterm: set[str] = set()  # by job
         self._request_numbers = itertools.count()
         self._replies: dict[int, Future[Document]] = {}
         self._log = AttemptLog(omits_successes=settings.test_log)
         self.thread_calls = ThreadCalls()
-        self.sigterm = SigtermMonitor(lambda is_harmful: self.send(sigterm=is_harmful))
+        self.sigterm = SigtermMonitor(self._on_sigterm)
+
+    def _on_sigterm(self, is_harmful: bool) -> None:
+        self._got_sigterm.update(self._running.copy())
+        self.send(sigterm=is_harmful)
 
     def serve(self, handle: Callable[[Document], None]) -> None:
         """Pass jobs and stops to a runner, until the supervisor closes the channel."""
@@ -126,10 +131,11 @@ class Channel:
     def report(self, job_id: str, report: Document) -> None:
         if os.getpid() != self._pid:
             os._exit(0)
+        self.sigterm.check()
         job, attempt = self._running.pop(job_id)
         set_process_parent(None)
-        self.sigterm.check()
-        is_logged = self._log.log_attempt(job, attempt, report)
+        is_logged = self._log.log_attempt(job, attempt, report, job_id in self._got_sigterm)
+        self._got_sigterm.discard(job_id)
         attempt.error = attempt.context = None  # They refer to the function's local variables.
         if attempt.is_async:
             self.thread_calls.end_job(attempt._job, attempt.is_stopping)

@@ -127,7 +127,7 @@ class Lease:
         self.instance: str = registration["instance"]
         self._shutdown = asyncio.Event()
         self._strands_children = False  # The worker is draining, and no other worker can run its tasks.
-        self._held: set[str] = set()
+        self._held: dict[str, wire.Job] = {}
         self._stopping: set[str] = set()
         self._reports: list[Document] = []
         self._has_reports, self._has_news, self._is_idle = asyncio.Event(), asyncio.Event(), asyncio.Event()
@@ -189,7 +189,7 @@ class Lease:
         self._has_news.set()
 
     def _release(self, job_id: str) -> None:
-        self._held.discard(job_id)
+        self._held.pop(job_id, None)
         self._stopping.discard(job_id)
         if not self._held:
             self._is_idle.set()
@@ -275,7 +275,7 @@ class Lease:
 
     async def _fetches(self, caller: Caller) -> None:
         def body() -> Document:
-            held = self._held.difference(report["id"] for report in self._in_fetch)
+            held = self._held.keys() - {report["id"] for report in self._in_fetch}
             room = 0 if self._draining else max(0, self._slots + self._pool.lent_slots + _PREFETCH - len(held))
             fields = {"held": list(held), "stopping": list(self._stopping), "reports": self._in_fetch}
             prefetch = {"reports_overdue": True} if reports_overdue else {}
@@ -315,7 +315,7 @@ class Lease:
                 self._stopping.add(stop["id"])
                 self._pool.stop(stop["id"], stop["reason"])
         jobs = [job for job in fetched["jobs"] or () if job["id"] not in self._held]
-        self._held.update(job["id"] for job in jobs)
+        self._held.update({job["id"]: job for job in jobs})
         if self._draining:
             for job in jobs:
                 self.report({"id": job["id"], "outcome": "returned"})
@@ -362,7 +362,10 @@ class Lease:
             for report in batch:
                 if len(batch) == 1:
                     message = f"the master rejected the result: {error}"
+                    job = self._held.get(report["id"]) if report["outcome"] == "done" else None  # It has no entry yet.
                     report = {"id": report["id"], "outcome": "failed", "error": message, "permanent": True}
+                    if job:
+                        self._pool.log_rejection(job, report)
                 await self._deliver(caller, [report])
         else:
             for report in batch:

@@ -449,6 +449,11 @@ class Pool:
         if child.retiring and not child.jobs:
             self._retire(child)
 
+    def log_rejection(self, job: wire.Job, report: Document) -> None:
+        """Log the failure that replaces a success whose report was rejected."""
+        self._unlogged.append(log_message(dict(job), report))
+        self._dispatch()
+
     def _log_in_child(self, job: _Job, report: Document, child: _Child | None = None) -> None:
         """Pass an outcome that only the supervisor knows to the logging handlers of a child, or of any child."""
         message = log_message(dict(job.fields), {**report, "progressed": job.has_progressed})

@@ -11,6 +11,7 @@ from datetime import datetime, tzinfo
 from zoneinfo import ZoneInfo
 
 from .._context.log_records import TaskFormatter
+from .default_log import DefaultHandler
 
 # A worker's processes import this module before Django, which applies its TIME_ZONE by setting TZ.
 _HOST_TZ = os.environ.get("TZ")
@@ -66,7 +67,7 @@ def _host_time(seconds: float | None) -> time.struct_time:
 def _stderr_handler() -> logging.Handler:
     formatter = TaskFormatter()
     formatter.converter = _host_time
-    handler = logging.StreamHandler()
+    handler = DefaultHandler()
     handler.setFormatter(formatter)
     return handler
 
