@@ -100,6 +100,7 @@ export interface Job {
   "env"?: Record<string, string>;
   "expires_in"?: number;
   "fence": number;
+  "final_outcomes"?: Array<string>;
   "first_backoff"?: number;
   "handler": string;
   "id": string;
@@ -495,6 +496,8 @@ export interface OpsDetails {
   "hook"?: string;
   "hook_details"?: OpsDetails;
   "id": string;
+  "interruptions"?: Array<OpsInterruption>;
+  "interruptions_omitted"?: number;
   "label": string;
   "last"?: TaskAttempt;
   "next"?: string;
@@ -514,6 +517,18 @@ export interface OpsDetails {
   "unread_messages"?: number;
   "webhook_delivery"?: OutboxStatus;
   "worker"?: string;
+}
+
+export interface OpsInterruption {
+  "elements": string;
+  "ended": string;
+  "how": string;
+  "may_have_started"?: boolean;
+  "outcome": "done" | "failed" | "timed_out" | "cancelled" | "lost" | "interrupted" | "expired" | "skipped";
+  "repeated_on"?: Array<string>;
+  "running_on"?: Array<string>;
+  "started"?: string;
+  "worker": string;
 }
 
 export interface OpsReason {
@@ -569,6 +584,7 @@ export interface OpsRun {
   "stdout_bytes"?: number;
   "steps"?: unknown;
   "store"?: string;
+  "uncharged"?: number;
   "warning"?: string;
   "warnings"?: Array<TaskWarning>;
   "worker"?: string;
@@ -656,10 +672,12 @@ export interface RerunDecision {
   "action": string;
   "at"?: string;
   "conditional"?: boolean;
+  "elements"?: number;
   "held"?: boolean;
   "name": string;
   "reason": string;
   "repeats"?: boolean;
+  "reused_elements"?: number;
   "task"?: string;
 }
 
@@ -764,6 +782,7 @@ export interface TaskAttempt {
   "stdout_bytes"?: number;
   "steps"?: unknown;
   "store"?: string;
+  "uncharged"?: number;
   "warning"?: string;
   "warnings"?: Array<TaskWarning>;
   "worker"?: string;
@@ -817,6 +836,7 @@ export interface TaskProgress {
   "started"?: string;
   "task": string;
   "text"?: string;
+  "uncharged"?: number;
 }
 
 export interface TaskSignal {

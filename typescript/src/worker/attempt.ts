@@ -2,7 +2,7 @@ import { Client } from "../client/client.js";
 import { Connection } from "../client/connection.js";
 import { type EnclosingJob, jobStorage } from "../client/enclosing_job.js";
 import { runDurable } from "../durable/durable_job.js";
-import { type AbortReason, JobAbortedError, PermanentError, Snooze, StepError } from "../errors.js";
+import { type AbortReason, CancelledError, JobAbortedError, PermanentError, Snooze, StepError } from "../errors.js";
 import type * as wire from "../generated/wire.js";
 import type { Transport } from "../http/transport.js";
 import type { Task } from "../task_definition.js";
@@ -10,6 +10,7 @@ import { after, formatSeconds, now } from "../values/durations.js";
 import { encode } from "../values/json.js";
 import { validate } from "../values/schema.js";
 import { chainOf, summarize } from "../values/thrown.js";
+import { labelOf, logAttempt } from "./attempt_log.js";
 import type { Heartbeats } from "./heartbeats.js";
 import { Job } from "./job.js";
 import { JobOutput } from "./job_output.js";
@@ -23,6 +24,11 @@ const outcomes: Record<AbortReason, Ending["outcome"]> = {
   cancelled: "cancelled",
   lease_lost: "interrupted",
   shutdown: "interrupted",
+};
+
+const interruptions: Partial<Record<AbortReason, string>> = {
+  lease_lost: "the worker's lease has expired, or the task was reassigned",
+  shutdown: "the worker is shutting down",
 };
 
 /** A report without the fields that every attempt has. */
@@ -50,6 +56,7 @@ export class Attempt implements EnclosingJob {
   #connection: Connection | undefined;
   #client: Client | undefined;
   #waits = 0;
+  #hasOwnError = false; // The handler has thrown something other than the reason for its stop.
   #cancelWarning: (() => void) | undefined;
 
   /** `onLending` is called when the job starts or stops waiting for other tasks. */
@@ -94,7 +101,7 @@ export class Attempt implements EnclosingJob {
     this.#abortReason = reason;
     this.host.heartbeats.expectEnd(this.job, now());
     this.#cancelWarning = after(5, () => {
-      this.host.settings.logger.warn(`mwqueue: ${this.#label} ignores its signal (${reason}); waiting until it returns`);
+      this.host.settings.logger.warn(`mwqueue: ${labelOf(this.job)} ignores its signal (${reason}); waiting until it returns`);
     });
     (this.#controller ??= new AbortController()).abort(new JobAbortedError(reason));
   }
@@ -112,13 +119,20 @@ export class Attempt implements EnclosingJob {
     let ending = await jobStorage.run(this, () => this.#execute());
     const ended = now();
     if (ended >= deadline) this.abort(reason); // The handler has blocked the timer.
+    const own = this.#hasOwnError ? ending : undefined;
     if (this.#abortReason) ending = { outcome: outcomes[this.#abortReason], progressed: ending.progressed };
 
     this.hasEnded = true;
     cancelTimer?.();
     this.#cancelWarning?.();
     if (cancelTimer ?? this.#abortReason) host.heartbeats.expectEnd(job, undefined);
-    if (ending.outcome === "failed") host.settings.logger.warn(`mwqueue: ${this.#label} failed: ${ending.error ?? ""}`);
+    const { error, stderr } = own ?? (ending.outcome === "failed" ? ending : {});
+    logAttempt(host.settings.logger, job, {
+      ...ending,
+      error: error ?? (this.#abortReason && interruptions[this.#abortReason]),
+      stack: typeof stderr === "string" ? stderr : undefined,
+      elapsed: ended - received,
+    });
     return { id: job.id, ...ending, stdout: this.output.close(), took: formatSeconds(ended - started) };
   }
 
@@ -145,12 +159,9 @@ export class Attempt implements EnclosingJob {
   }
 
   failure(thrown: unknown, permanent: boolean): Ending {
+    this.#hasOwnError = !chainOf(thrown).some((each) => each instanceof JobAbortedError || each instanceof CancelledError);
     const error = this.output.mask(summarize(thrown)).slice(0, 1000);
     return { outcome: "failed", error, stderr: `${this.output.mask(stackOf(thrown)).slice(0, 12_000)}\n`, permanent };
-  }
-
-  get #label(): string {
-    return `${this.job.handler} (${this.job.task})`;
   }
 }
 

@@ -5,6 +5,7 @@ import { after, now } from "../values/durations.js";
 import { hasRoundedInteger, markRoundedIntegers, roundingMessage } from "../values/json.js";
 import { toError } from "../values/thrown.js";
 import type { AttemptHost } from "./attempt.js";
+import { logAttempt } from "./attempt_log.js";
 import { Pool } from "./pool.js";
 import { ReportQueue } from "./report_queue.js";
 import { persist } from "./retries.js";
@@ -18,7 +19,7 @@ export class Lease {
   readonly #pool: Pool;
   readonly #reports: ReportQueue;
   /** The delivered jobs whose reports are not acknowledged. */
-  readonly #held = new Set<string>();
+  readonly #held = new Map<string, wire.Job>();
   readonly #stopping = new Set<string>();
   /** Aborts when the lease is drained or lost. */
   readonly #over = new AbortController();
@@ -38,6 +39,10 @@ export class Lease {
     });
     this.#reports = new ReportQueue(host.transport, host.path, this.#over.signal, {
       onAcknowledged: (reports) => this.#release(reports),
+      onRejected: (report, failure) => {
+        const job = this.#held.get(report.id);
+        if (job && report.outcome === "done") logAttempt(host.settings.logger, job, failure);
+      },
       onError: (error) => this.#lose(error),
     });
   }
@@ -140,7 +145,7 @@ export class Lease {
   }
 
   #nextFetch(reports: wire.JobReport[]): wire.Fetch {
-    const held = new Set(this.#held);
+    const held = new Set(this.#held.keys());
     for (const { id } of reports) held.delete(id);
     const room = this.host.settings.slots + this.#pool.lent + prefetch - held.size;
     return {
@@ -165,12 +170,18 @@ export class Lease {
     for (const job of fetched.jobs ?? []) {
       const { id } = job;
       if (this.#held.has(id)) continue;
-      this.#held.add(id);
+      this.#held.set(id, job);
       if (this.#isDraining) this.#report({ id, outcome: "returned" });
-      else if (rounded.has(id)) this.#report({ id, outcome: "failed", error: roundingMessage("args"), permanent: true });
+      else if (rounded.has(id)) this.#refuse(job, roundingMessage("args"));
       else runnable.push(job);
     }
     this.#pool.add(runnable);
+  }
+
+  #refuse(job: wire.Job, error: string): void {
+    const report: wire.JobReport = { id: job.id, outcome: "failed", error, permanent: true };
+    logAttempt(this.host.settings.logger, job, report);
+    this.#report(report);
   }
 }
 

@@ -10,6 +10,8 @@ const maxSmallLength = 256; // characters, so that the result has at most 1 KiB
 
 export interface ReportListener {
   onAcknowledged(reports: wire.JobReport[]): void;
+  /** The master has rejected a report, and receives the failure instead. */
+  onRejected(report: wire.JobReport, failure: wire.JobReport): void;
   onError(error: unknown): void;
 }
 
@@ -89,7 +91,9 @@ export class ReportQueue {
       for (const report of reports) await this.#send([report]);
     } else if (mayNeedStore(first)) {
       const error = `the master rejected the result: ${rejection.message}`;
-      await this.#send([{ id: first.id, outcome: "failed", error, permanent: true }]);
+      const failure: wire.JobReport = { id: first.id, outcome: "failed", error, permanent: true };
+      this.listener.onRejected(first, failure);
+      await this.#send([failure]);
     } else {
       throw rejection;
     }

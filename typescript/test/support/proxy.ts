@@ -3,7 +3,7 @@ import { createServer, request } from "node:http";
 import type { AddressInfo } from "node:net";
 import { text } from "node:stream/consumers";
 
-export type Fault = "lose the response" | "unavailable" | undefined;
+export type Fault = "lose the response" | "unavailable" | "too large" | undefined;
 
 /** A proxy for a master that injects faults. */
 export async function startProxy(target: string, faultOf: (path: string, body: string) => Fault) {
@@ -11,6 +11,7 @@ export async function startProxy(target: string, faultOf: (path: string, body: s
     void text(incoming).then((body) => {
       const fault = faultOf(incoming.url ?? "", body);
       if (fault === "unavailable") return void outgoing.writeHead(503).end('{"code":"unavailable"}');
+      if (fault === "too large") return void outgoing.writeHead(413).end();
       const forwarded = request(target + (incoming.url ?? ""), { method: incoming.method, headers: incoming.headers });
       forwarded.on("error", () => outgoing.destroy());
       outgoing.on("close", () => forwarded.destroy());
