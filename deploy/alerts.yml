@@ -79,6 +79,28 @@ groups:
           summary: "More than a fifth of the tasks in the queue {{ $labels.queue }} failed in the last 15 minutes: {{ $value | humanize }}. \"mw ps --queue {{ $labels.queue }} --state failed\" lists them."
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#high-failure-rate
 
+      # A restarted process can reach its earlier count before it is scraped, so its whole count is new.
+      - alert: MwTaskFailed
+        expr: |
+          sum by (queue, name) (
+            mw_tasks_ended_total{status=~"failed|timed_out|dead|lost|expired"} > 0
+              and ignoring (queue, name, status) time() - process_start_time_seconds < 900
+            or max_over_time(mw_tasks_ended_total{status=~"failed|timed_out|dead|lost|expired"}[15m])
+              unless last_over_time(mw_tasks_ended_total[5m] offset 15m)
+            or increase(mw_tasks_ended_total{status=~"failed|timed_out|dead|lost|expired"}[15m])
+          ) > 0
+        labels: {severity: info}
+        annotations:
+          summary: A task {{ with $labels.name }}named {{ . }} {{ end }}in the queue {{ $labels.queue }} failed in the last 15 minutes. "mw ps --queue {{ $labels.queue }} --state failed,timed_out,dead,lost,expired" lists the failures.
+          runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#failed-task
+
+      - alert: MwFailuresDropped
+        expr: time() - max(mw_history_failures_dropped_timestamp_seconds > 0) < 3600
+        labels: {severity: warning}
+        annotations:
+          summary: The history was full, so failed tasks were deleted early. "mw doctor" shows the details.
+          runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#dropped-failures
+
       - alert: MwHookFailed
         expr: |
           sum(

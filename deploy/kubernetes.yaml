@@ -15,6 +15,9 @@
 #   kubectl port-forward service/mw-api 7181      # in another terminal
 #   mw login --tls-ca ca.pem https://localhost:7181 < me.token
 #
+# The servers' annotations let Prometheus scrape every master, which covers the workers with a token. To include the
+# servers and the pods of mw-worker, use the scrape configuration in docs/operations/cluster.md instead.
+#
 # The blob store is a directory on the volume of mw-server-0, and is not replicated. To use S3, first create
 # the secret mw-store with MW_CLUSTER_INIT_STORE=s3://BUCKET/PREFIX, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
 #

@@ -17,7 +17,7 @@ scrape_configs:
   - job_name: mw-server
     static_configs:
       - targets: ["zk1:7000", "zk2:7000", "zk3:7000"]
-  - job_name: mw-master
+  - job_name: mw-master # list the standbys too, because they count the tasks of workers with a token
     static_configs:
       - targets: ["master1:9101", "master2:9101"]
   - job_name: mw-worker

@@ -3,7 +3,6 @@ package mwtest_test
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -28,7 +27,8 @@ var healthy = []series{
 	{`mw_backlog_high{scope="cluster"}`, "0x80"},
 	{`mw_backlog_full{scope="queue",name="night"}`, "0x80"},
 	{`mw_tasks_ended_total{queue="night",status="done"}`, "0+50x80"},
-	{`mw_tasks_ended_total{queue="night",status="failed"}`, "0+1x80"},
+	{`mw_tasks_ended_total{queue="night",status="failed"}`, "0x80"},
+	{`mw_history_failures_dropped_timestamp_seconds{instance="m1"}`, "0x80"},
 	{`mw_worker_deaths_total{instance="m1"}`, "0x80"},
 	{`mw_hooks_failed_total{instance="m1"}`, "0x80"},
 	{`mw_order_keys_blocked{instance="m1"}`, "0x80"},
@@ -73,6 +73,9 @@ var alertCases = []alertCase{
 	{"MwBacklogHigh", "a client submits in a loop", series{`mw_backlog_high{scope="cluster"}`, "0x10 1x70"}, 15, 16},
 	{"MwBacklogFull", "a queue reaches its limit", series{`mw_backlog_full{scope="queue",name="night"}`, "0x10 1x70"}, 11, 12},
 	{"MwFailuresRise", "a shared dependency is broken", series{`mw_tasks_ended_total{queue="night",status="failed"}`, "0x10 0+40x70"}, 11, 17},
+	{"MwTaskFailed", "one task fails", series{`mw_tasks_ended_total{queue="night",status="failed"}`, "0x10 1x70"}, 10, 11},
+	{"MwFailuresDropped", "failures fill the history", series{`mw_history_failures_dropped_timestamp_seconds{instance="m1"}`, "0x10 660x70"}, 10, 11},
+	{"MwFailuresDropped", "an hour passes after the last drop", series{`mw_history_failures_dropped_timestamp_seconds{instance="m1"}`, "0x10 660x70"}, 71, 70},
 	{"MwHookFailed", "the mail server is down", series{`mw_hooks_failed_total{instance="m1"}`, "0x10 1x70"}, 10, 11},
 	{"MwOrderKeyBlocked", "a failed task blocks its key", series{`mw_order_keys_blocked{instance="m1"}`, "0x10 1x70"}, 15, 16},
 	{"MwOrderKeyDeadlock", "a task waits for a grandchild with its key", series{`mw_order_key_deadlocks{instance="m1"}`, "0x10 1x70"}, 15, 16},
@@ -116,20 +119,17 @@ func TestInteropAlertsFireForTheirCauses(t *testing.T) {
 			}
 			tests += fmt.Sprintf("  - {series: '%s', values: '%s'}\n", s.name, s.values)
 		}
-		const firing = `count by (alertname) (ALERTS{alertstate="firing"})`
+		firing := `count by (alertname) (ALERTS{alertstate="firing"})`
+		if c.alert == "MwFailuresRise" { // Its failures also trigger MwTaskFailed.
+			firing = `count by (alertname) (ALERTS{alertstate="firing",alertname!="MwTaskFailed"})`
+		}
 		tests += fmt.Sprintf("  promql_expr_test:\n  - {expr: '%s', eval_time: %dm}\n", firing, c.quiet)
 		tests += fmt.Sprintf("  - expr: '%s'\n    eval_time: %dm\n", firing, c.fires)
 		if c.alert != "" {
 			tests += fmt.Sprintf("    exp_samples: [{labels: '{alertname=\"%s\"}', value: 1}]\n", c.alert)
 		}
 	}
-	file := filepath.Join(t.TempDir(), "alerts.yml")
-	if err := os.WriteFile(file, []byte(tests), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if out, err := exec.Command("/usr/bin/promtool", "test", "rules", file).CombinedOutput(); err != nil {
-		t.Errorf("%v\n%s", err, out)
-	}
+	testRules(t, tests)
 	anchors := strings.ToLower(strings.ReplaceAll(string(must(os.ReadFile("../docs/operations/monitoring.md"))(t)), " ", "-"))
 	for _, rule := range strings.Split(text, "- alert: ")[1:] {
 		name, _, _ := strings.Cut(rule, "\n")

@@ -41,13 +41,67 @@ func TestInteropAlertsFireForBursts(t *testing.T) {
 		}
 		tests += "  promql_expr_test:\n"
 		for minute, fires := range map[int]bool{30: false, 31: true, 32: true, 40: true, 50: false} {
-			tests += fmt.Sprintf("  - expr: count by (alertname) (ALERTS)\n    eval_time: %dm\n", minute)
+			tests += fmt.Sprintf("  - expr: count by (alertname) (ALERTS{alertname!='MwTaskFailed'})\n    eval_time: %dm\n", minute)
 			if fires && c.alert != "" {
 				tests += fmt.Sprintf("    exp_samples: [{labels: '{alertname=\"%s\"}', value: 1}]\n", c.alert)
 			}
 		}
 	}
-	file := filepath.Join(t.TempDir(), "bursts.yml")
+	testRules(t, tests)
+}
+
+// One final failure triggers MwTaskFailed for its queue and name, for 15 minutes.
+func TestInteropAlertsFireForOneFailure(t *testing.T) {
+	reference.Interop(t)
+	t.Parallel()
+	reference.Install(t, "/usr/bin/promtool", "prometheus")
+	tests := "rule_files: [" + must(filepath.Abs(deploy+"alerts.yml"))(t) + "]\nevaluation_interval: 1m\ntests:\n"
+	const restartWithSameCount = "a restarted process that reaches its earlier count"
+	for _, c := range []struct {
+		what, status, values string // Each change is first scraped in minute 31.
+		fires                bool
+	}{
+		{"a known series", "failed", "0x30 1x30", true},
+		{"a series with earlier failures", "failed", "7x30 8x30", true},
+		{"a new series", "failed", "_x31 1x30", true},
+		{"a restarted process", "failed", "7x30 1x30", true},
+		{restartWithSameCount, "failed", "1x29 stale 1x30", true},
+		{"a process that exits", "timed_out", "_x31 1 stale", true},
+		{"a poison task", "dead", "_x31 1x30", true},
+		{"a lost task", "lost", "_x31 1x30", true},
+		{"an expired task", "expired", "_x31 1x30", true},
+		{"a new series without failures", "failed", "_x31 0x30", false},
+		{"a cancelled task", "cancelled", "_x31 1x30", false},
+		{"a skipped task", "skipped", "_x31 1x30", false},
+	} {
+		started := "-3600x60"
+		if c.what == restartWithSameCount {
+			started = "-3600x29 stale 1830x30"
+		}
+		tests += fmt.Sprintf(`- name: %s
+  interval: 1m
+  input_series:
+  - {series: 'process_start_time_seconds{instance="m2"}', values: '%s'}
+  - {series: 'mw_tasks_ended_total{instance="m2",queue="night",name="load",status="%s"}', values: '%s'}
+  - {series: 'mw_tasks_ended_total{instance="m2",queue="night",name="load",status="done"}', values: '0+100x60'}
+  - {series: 'mw_tasks_ended_total{instance="m2",queue="night",name="mail",status="failed"}', values: '0x60'}
+  promql_expr_test:
+`, c.what, started, c.status, c.values)
+		for minute, fires := range map[int]bool{30: false, 31: true, 40: true, 50: false} {
+			tests += fmt.Sprintf("  - expr: ALERTS{alertname='MwTaskFailed'}\n    eval_time: %dm\n", minute)
+			if fires && c.fires {
+				const alert = `ALERTS{alertname="MwTaskFailed",alertstate="firing",severity="info",queue="night",name="load"}`
+				tests += "    exp_samples: [{labels: '" + alert + "', value: 1}]\n"
+			}
+		}
+	}
+	testRules(t, tests)
+}
+
+// testRules runs a file of promtool tests.
+func testRules(t *testing.T, tests string) {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "tests.yml")
 	if err := os.WriteFile(file, []byte(tests), 0o600); err != nil {
 		t.Fatal(err)
 	}
