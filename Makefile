@@ -56,11 +56,16 @@ long: build ## run the slow tests, TestLong…
 race: build-dev ## run the short tests of concurrent packages under the race detector
 	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(TEST) -race -short -skip '^Test(Long|Script$$)' $(call matching,^\s+go [a-z]|\.Go\b|AfterFunc)
 
+# "make long" runs this test for the workers that need only Go.
+LEDGER = $(TEST) -count=1 -run '^TestLongMetricsEqualLedger$$' ./mwtest -ledger.workers
+
 test-python: build-dev ## lint, type-check and test the Python package; installs its tools; e.g. FLAGS='-k chaos --calls 10000'
 	python/test.sh $(FLAGS)
+	$(if $(FLAGS),,PATH="$$(python/test.sh --bin):$$PATH" $(LEDGER)=python)
 
 test-typescript: build-dev ## lint, type-check and test the Node.js package; needs npm, and installs its tools
 	typescript/test.sh $(FLAGS)
+	$(if $(FLAGS),,$(LEDGER)=typescript)
 
 nightly: build-dev ## repeat tests that CI runs once: on the oldest Python, and in the versions of earlier releases
 	$(TEST) -run '^TestLongReleasedScripts' ./cmd/mw -released.earlier

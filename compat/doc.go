@@ -49,7 +49,8 @@
 //
 // Other tests build a release from the Git history and run its servers, masters, workers and
 // clients together with those of the working tree. A build takes long, so "make long" covers
-// only the latest release, and "make interop" covers the earlier ones.
+// only the latest release, and "make interop" covers the earlier ones. The application in program/tokens
+// runs with the Go library of the latest release and the master of the working tree, and the reverse.
 //
 // # What is promised
 //

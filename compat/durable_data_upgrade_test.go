@@ -221,7 +221,7 @@ func (r recorded) buildDurableProgram(t *testing.T) string {
 	build := exec.Command("go", "build", "-ldflags", "-s -w", "-o", program, "./durable")
 	build.Dir = "program"
 	if recording() {
-		build.Env = append(os.Environ(), "GOWORK="+releaseWorkspace(t, "program"))
+		build.Env = append(os.Environ(), "GOWORK="+releaseWorkspace(t, *record, "program"))
 	}
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)

@@ -18,17 +18,17 @@ func TestLongExternalModuleWorks(t *testing.T) {
 	run := exec.Command("go", "test", "-count=1", "./...")
 	run.Dir, run.Env = "program", append(os.Environ(), "MW_PROGRAM="+current, "MW_ACCESS=none")
 	if recording() {
-		run.Env = append(run.Env, "GOWORK="+releaseWorkspace(t, "program"), "MW_PROGRAM="+binaryOf(t, *record))
+		run.Env = append(run.Env, "GOWORK="+releaseWorkspace(t, *record, "program"), "MW_PROGRAM="+binaryOf(t, *record))
 	}
 	if out, err := run.CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
 }
 
-// releaseWorkspace returns a copy of a module's go.work file that uses the release that is being recorded.
-func releaseWorkspace(t *testing.T, module string) string {
+// releaseWorkspace returns a copy of a module's go.work file that uses a release instead of the working tree.
+func releaseWorkspace(t *testing.T, release, module string) string {
 	source, workspace := t.TempDir(), filepath.Join(t.TempDir(), "go.work")
-	check(t, compat.Extract(*record, source))
+	check(t, compat.Extract(release, source))
 	module = must(filepath.Abs(module))(t)
 	text := must(os.ReadFile(filepath.Join(module, "go.work")))(t)
 	text = regexp.MustCompile(`(?s)use \(.*?\)`).ReplaceAllLiteral(text, fmt.Appendf(nil, "use (\n\t%s\n\t%s\n)", module, source))

@@ -93,7 +93,7 @@ func TestRecordOutboxTable(t *testing.T) {
 	file := must(filepath.Abs(recorded(*record).path("outbox.sqlite")))(t)
 	check(t, os.RemoveAll(file))
 	write := exec.Command("go", "test", "-vet=off", "-gcflags=modernc.org/...=-N -l -dwarf=false", "-run", "^TestReleasedTable", "-record", file)
-	write.Dir, write.Env = module, append(os.Environ(), "GOWORK="+releaseWorkspace(t, module))
+	write.Dir, write.Env = module, append(os.Environ(), "GOWORK="+releaseWorkspace(t, *record, module))
 	if out, err := write.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

@@ -1,6 +1,7 @@
 package compat_test
 
 import (
+	"os/exec"
 	"strings"
 	"testing"
 
@@ -32,4 +33,50 @@ func TestLongDefinitionsSurviveAMasterOfRelease120(t *testing.T) {
 	if output := mw(t, upgraded, "logs", retry); output != "large\n" {
 		t.Errorf("the retry printed %q, want large", output)
 	}
+}
+
+// The working tree keeps a failure that the latest release has archived. After a rollback, that release lists and
+// retries the failure, and continues to trim the history.
+func TestLongKeptFailureSurvivesARollback(t *testing.T) {
+	t.Parallel()
+	env := withEnv(map[string][]string{"master": {"MW_MASTER_RETENTION=1ms", "MW_MASTER_HISTORY_TASKS=10"}})
+	old := start(t, mwtest.Config{Binary: binaryOf(t, releases[len(releases)-1]), Via: env})
+	upgraded := start(t, mwtest.Config{Binary: current, Servers: old.Servers(), Via: env})
+	startWorker(t, old, "worker", 4)
+	awaitArchival := func() {
+		await(t, "an empty /tasks", func() bool { return strings.TrimSpace(mw(t, old, "zk", "ls", "/tasks")) == "[]" })
+	}
+	fillUntilGone := func(c *mwtest.Cluster, id string) {
+		fill := exec.Command(c.Binary(), "submit", "--detach", "-") // A wait could find its task deleted.
+		fill.Env, fill.Stdin = c.Environ(), strings.NewReader(strings.Repeat("true\n", 600))
+		check(t, fill.Run())
+		await(t, "the deletion of "+id, func() bool {
+			_, err := try(t, c, "status", id)
+			return err != nil
+		})
+	}
+
+	master := must(old.StartMaster("master"))(t)
+	success, failure := submit(t, old, "success", "true"), submit(t, old, "failure", "echo no tape; exit 3")
+	awaitArchival()
+	before := mw(t, old, "status", "-o", "json", failure)
+	stop(t, master)
+
+	master = must(upgraded.StartMaster("master"))(t)
+	fillUntilGone(upgraded, success)
+	awaitArchival()
+	stop(t, master)
+
+	if after := mw(t, old, "status", "-o", "json", failure); after != before {
+		t.Errorf("the released client prints\n%s\nwant\n%s", after, before)
+	}
+	if listed := strings.TrimSpace(mw(t, old, "ps", "--state", "failed", "-o", "id")); listed != failure {
+		t.Errorf("the released client lists %q, want %s", listed, failure)
+	}
+	retry := strings.TrimSpace(mw(t, old, "retry", failure))
+	must(old.StartMaster("master"))(t)
+	if _, err := try(t, old, "wait", retry); exitCode(err) != 3 {
+		t.Errorf("the retry ended with %v, want exit code 3", err)
+	}
+	fillUntilGone(old, failure)
 }

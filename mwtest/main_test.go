@@ -14,6 +14,9 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 3 && os.Args[1] == orderWorkerCommand {
 		log.Fatal(runOrderWorker(os.Args[2], os.Args[3]))
 	}
+	if len(os.Args) > 3 && os.Args[1] == tokenWorkerCommand {
+		log.Fatal(runTokenWorker(os.Args[2], os.Args[3]))
+	}
 	testenv.Reset()
 	flag.Parse()
 	if testing.Short() {

@@ -26,7 +26,7 @@ jobs:
           - test-typescript
           - long
           - race
-          - interop AREA='Browser|Bed'
+          - interop AREA='Browser|Bed|Chat'
           - docs
     steps:
       - uses: actions/checkout@v7

@@ -80,6 +80,7 @@ func TestInteropBedClusterOutlivesItsFirstHost(t *testing.T) {
 	bed := testbed.New(t, testbed.Config{})
 	h1, h2, h3, w1, w2 := bed.AddHost("h1"), bed.AddHost("h2"), bed.AddHost("h3"), bed.AddHost("w1"), bed.AddHost("w2")
 	first := start(h1, "init --cert-lifetime 30s")
+	h1.Run("mw status | grep '1 active at h1,'")
 	server, worker := tokenIn(first.Output(), "server"), tokenIn(first.Output(), "worker")
 	early := start(w1, "join "+worker+" -- --label early=yes") // knows only the first server
 	w1.Run("! grep -a 'mwjoi[n]' /proc/[0-9]*/cmdline")

@@ -13,27 +13,34 @@ import (
 	"testing/synctest"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
+	"github.com/mwqueue/mw"
+	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
 
-// A cost is the work of the client, the server, the master and the worker together.
-type cost struct{ requests, loggedBytes, allocations, allocatedBytes float64 }
+// A cost is the work of the client, the server, the master and the worker together. Its requests are those to ZooKeeper.
+type cost struct{ requests, httpRequests, loggedBytes, allocations, allocatedBytes float64 }
 
 // workloads holds the budgets per unit, about 10% above the measured costs. Before you raise a budget for a new
 // option, make sure that only the tasks that use the option pay for it.
 var workloads = []struct {
-	name   string
-	units  int
-	run    func(c *cluster, units int)
-	budget cost
+	name    string
+	units   int
+	connect func(*cluster, coordinator.Config)
+	run     func(c *cluster, units int)
+	budget  cost
 }{
-	{"task", 50, runSingleTasks, cost{8.9, 1350, 420, 41_000}},
-	{"task in a batch, archived", 512, runAndArchive, cost{4.6, 955, 170, 33_000}},
-	{"element", 1000, runArray, cost{0.12, 25, 43, 6500}},
-	{"step", 50, runChain, cost{13, 1700, 600, 78_500}},
-	{"task in a batch, through the HTTP API", 200, runThroughAPI, cost{7.3, 1110, 272, 60_000}},
+	{"task", 50, direct, runSingleTasks, cost{8.9, 0, 1350, 420, 41_000}},
+	{"task in a batch, archived", 512, direct, runAndArchive, cost{4.6, 0, 955, 170, 33_000}},
+	{"element", 1000, direct, runArray, cost{0.12, 0, 25, 43, 6500}},
+	{"step", 50, direct, runChain, cost{13, 0, 1700, 600, 78_500}},
+	{"task in a batch, through the HTTP API", 200, direct, runThroughAPI, cost{6.2, 0.011, 1110, 250, 52_000}},
+	{"lone call with tokens", 50, withTokens, runLoneCalls, cost{16.7, 3.3, 1900, 1420, 131_000}},
+	{"call of 64 callers with tokens", 640, withTokens, runConcurrentCalls, cost{6.9, 0.057, 1270, 387, 62_000}},
 }
 
 // The cluster runs in virtual time on one processor, so the machine's load has almost no effect on batching. What
@@ -44,7 +51,7 @@ func TestCostsStayWithinBudgets(t *testing.T) {
 	for _, w := range workloads {
 		t.Run(w.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := startCluster(t)
+				c := startCluster(t, w.connect)
 				w.run(c, w.units) // fills caches and pools
 				for range maxRounds {
 					got := c.measure(w.units, w.run)
@@ -60,9 +67,9 @@ func TestCostsStayWithinBudgets(t *testing.T) {
 
 func (c cost) isWithin(budget cost) bool {
 	if isDebugBuild() {
-		return c.requests <= 2*budget.requests && c.loggedBytes <= 2*budget.loggedBytes
+		return c.requests <= 2*budget.requests && c.httpRequests <= 2*budget.httpRequests && c.loggedBytes <= 2*budget.loggedBytes
 	}
-	return c.requests <= budget.requests && c.loggedBytes <= budget.loggedBytes &&
+	return c.requests <= budget.requests && c.httpRequests <= budget.httpRequests && c.loggedBytes <= budget.loggedBytes &&
 		c.allocations <= budget.allocations && c.allocatedBytes <= budget.allocatedBytes
 }
 
@@ -75,7 +82,10 @@ func isDebugBuild() bool {
 	})
 }
 
-var plain = task.Spec{Handler: "work"}
+var (
+	plain     = task.Spec{Handler: "work"}
+	plainKind = mw.Define[mw.None, mw.None](plain.Handler)
+)
 
 func runSingleTasks(c *cluster, n int) {
 	for range n {
@@ -126,4 +136,34 @@ func runThroughAPI(c *cluster, n int) {
 	if done := bytes.Count(c.post("/v1/tasks/wait", wait), []byte(`"state":"done"`)); done != n {
 		c.t.Fatalf("%d tasks are done, want %d", done, n)
 	}
+}
+
+func runLoneCalls(c *cluster, n int) {
+	for range n {
+		c.must(c.call())
+		time.Sleep(settleTime)
+	}
+}
+
+func runConcurrentCalls(c *cluster, n int) {
+	const callers = 64
+	var g errgroup.Group
+	for range callers {
+		g.Go(func() (err error) {
+			for i := 0; i < n/callers && err == nil; i++ {
+				err = c.call()
+			}
+			return err
+		})
+	}
+	c.must(g.Wait())
+}
+
+// call submits a task with the Go library, and waits for its result.
+func (c *cluster) call() error {
+	t, err := plainKind.Submit(c.t.Context(), c.library, mw.None{})
+	if err == nil {
+		_, err = t.Wait(c.t.Context())
+	}
+	return err
 }

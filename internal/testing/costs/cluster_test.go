@@ -3,6 +3,7 @@ package costs
 import (
 	"bytes"
 	"context"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"runtime"
@@ -12,8 +13,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/mwqueue/mw"
 	"github.com/mwqueue/mw/coordinator"
 	apiserver "github.com/mwqueue/mw/internal/api/server"
+	"github.com/mwqueue/mw/internal/library"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/testing/testenv"
 	"github.com/mwqueue/mw/master"
@@ -35,18 +38,24 @@ const (
 	runTime    = time.Millisecond      // of the handler
 	settleTime = 20 * time.Millisecond // exceeds the master's debounce delay
 	retention  = 15 * time.Second      // exceeds all rounds of a workload that archives nothing
+
+	// remoteRunTime does not divide the library's batching delays. Timers that are due together fire in random order.
+	remoteRunTime = 70 * time.Microsecond
 )
 
 // A cluster is a server, a master, a worker and a client in a synctest bubble.
 type cluster struct {
-	t        *testing.T
-	client   *submit.Client
-	api      *apiserver.Server // connects on its first request
-	requests zktest.Tally
-	logged   atomic.Int64
+	t       *testing.T
+	client  *submit.Client
+	api     *apiserver.Server // connects on its first request
+	library *mw.Client        // is set instead of client and api, if the client and the worker have tokens
+
+	requests     zktest.Tally
+	httpRequests atomic.Int64
+	logged       atomic.Int64
 }
 
-func startCluster(t *testing.T) *cluster {
+func startCluster(t *testing.T, connect func(*cluster, coordinator.Config)) *cluster {
 	c := &cluster{t: t}
 	server := zktest.NewServer(t, zktest.InMemory, func(cfg *zkserver.Config) {
 		cfg.FS, cfg.SegmentBytes = countingFS{cfg.FS, &c.logged}, 8<<20 // all rounds fit into one segment
@@ -55,6 +64,14 @@ func startCluster(t *testing.T) *cluster {
 	m, err := master.New(master.Config{Coordinator: service, Listener: zktest.NewListener(), Retention: retention})
 	c.must(err)
 	c.background(m.Run)
+	connect(c, service)
+	time.Sleep(time.Second)
+	return c
+}
+
+// direct starts a worker and a client that connect to the server.
+func direct(c *cluster, service coordinator.Config) {
+	t := c.t
 	work := func(context.Context, worker.Task) ([]byte, error) {
 		time.Sleep(runTime)
 		return nil, nil
@@ -71,12 +88,49 @@ func startCluster(t *testing.T) *cluster {
 	c.api, err = apiserver.New(apiserver.Config{Coordinator: service, Identity: &auth.Token{Name: "ann", Owner: "ann", Role: auth.User}})
 	c.must(err)
 	t.Cleanup(func() { _ = c.api.Close() })
-	time.Sleep(time.Second)
-	return c
+}
+
+// withTokens starts an API server, and a worker and a client of the Go library that connect to it.
+func withTokens(c *cluster, service coordinator.Config) {
+	// The listeners' addresses are only labels, which must not be dialed on the real network.
+	listener, closed := zktest.NewListener(), zktest.NewListener()
+	c.must(closed.Close())
+	offline := &http.Client{Transport: &http.Transport{DialContext: closed.Dial}}
+	api, err := apiserver.New(apiserver.Config{Coordinator: service, Listener: listener, WorkerHTTP: offline})
+	c.must(err)
+	serving, stop := context.WithCancel(context.Background()) // The worker needs the API for its shutdown.
+	c.background(func(context.Context) error { return api.Run(serving) })
+	c.t.Cleanup(stop)
+	synctest.Wait()
+
+	tokens := auth.Store{Sessions: coordinator.NewClient(service)}
+	defer tokens.Sessions.Close()
+	transport := library.MemoryTransport{Transport: &http.Transport{
+		DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
+			conn, err := listener.Dial(ctx, network, addr)
+			return countingConn{conn, &c.httpRequests}, err
+		},
+	}}
+	open := func(name string, role auth.Role) *mw.Client {
+		token, err := tokens.CreateToken(c.t.Context(), auth.Token{Name: name, Role: role})
+		c.must(err)
+		client, err := mw.Open(mw.ClientConfig{URL: "http://api.invalid", Token: token, HTTP: &http.Client{Transport: transport}})
+		c.must(err)
+		c.t.Cleanup(func() { _ = client.Close() })
+		return client
+	}
+	mux := mw.NewMux()
+	plainKind.Do(mux, func(context.Context, mw.None) error {
+		time.Sleep(remoteRunTime)
+		return nil
+	})
+	c.background(mw.NewWorker(mw.WorkerConfig{Client: open("workers", auth.Worker), Mux: mux, Slots: 10}).Run)
+	c.library = open("ann", auth.User)
 }
 
 // post sends a request to the HTTP API, and returns the body of a successful response.
 func (c *cluster) post(path string, body []byte) []byte {
+	c.httpRequests.Add(1)
 	response := httptest.NewRecorder()
 	c.api.ServeHTTP(response, httptest.NewRequestWithContext(c.t.Context(), http.MethodPost, path, bytes.NewReader(body)))
 	if response.Code >= http.StatusMultipleChoices {
@@ -113,23 +167,34 @@ func (c *cluster) measure(units int, run func(*cluster, int)) cost {
 	var before, after runtime.MemStats
 	c.settle(&before)
 	run(c, units)
-	requests, logged := c.settle(&after)
+	requests, httpRequests, logged := c.settle(&after)
 	n := float64(units)
 	return cost{
-		requests: float64(requests) / n, loggedBytes: float64(logged) / n,
+		requests: float64(requests) / n, httpRequests: float64(httpRequests) / n, loggedBytes: float64(logged) / n,
 		allocations: float64(after.Mallocs-before.Mallocs) / n, allocatedBytes: float64(after.TotalAlloc-before.TotalAlloc) / n,
 	}
 }
 
 // settle waits until the cluster is idle, and returns the counts since the previous call.
-func (c *cluster) settle(memory *runtime.MemStats) (requests int, logged int64) {
+func (c *cluster) settle(memory *runtime.MemStats) (requests int, httpRequests, logged int64) {
 	time.Sleep(settleTime)
 	synctest.Wait()
 	runtime.ReadMemStats(memory)
 	for _, n := range c.requests.Counts() {
 		requests += n
 	}
-	return requests, c.logged.Swap(0)
+	return requests, c.httpRequests.Swap(0), c.logged.Swap(0)
+}
+
+// A countingConn counts the HTTP requests that a client writes.
+type countingConn struct {
+	net.Conn
+	requests *atomic.Int64
+}
+
+func (c countingConn) Write(p []byte) (int, error) {
+	c.requests.Add(int64(bytes.Count(p, []byte(" HTTP/1.1\r\n"))))
+	return c.Conn.Write(p)
 }
 
 // A countingFS counts the bytes that the server appends to its log, without the padding to whole sectors.

@@ -1,5 +1,5 @@
-// Package costs holds the test of the queue's cost budgets: ZooKeeper requests, logged bytes and allocations per
-// task, array element and workflow step. To print the current costs, run:
+// Package costs holds the test of the queue's cost budgets: ZooKeeper requests, HTTP requests, logged bytes and
+// allocations per task, array element and workflow step. To print the current costs, run:
 //
 //	go test -v ./internal/testing/costs
 //

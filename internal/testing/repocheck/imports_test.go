@@ -7,7 +7,7 @@ import (
 )
 
 // sharedByRoles lists the packages that the master, the worker and the client may all import.
-const sharedByRoles = "internal/policy/journal internal/store/durable internal/store/inventory internal/launch/parent internal/data/blobstore internal/store/attempts internal/data/dependency internal/policy/retries internal/store/lookup internal/store/taskstore internal/policy/workflow coordinator task/... direct httpguard boottime machine metrics internal/security/certexpiry internal/sys/procmetrics internal/security/seal internal/store/webhooks"
+const sharedByRoles = "internal/policy/journal internal/store/durable internal/store/inventory internal/launch/parent internal/data/blobstore internal/store/attempts internal/data/dependency internal/policy/retries internal/store/lookup internal/store/taskstore internal/policy/workflow coordinator task/... direct httpguard boottime machine metrics internal/security/certexpiry internal/sys/procmetrics internal/security/seal internal/store/webhooks internal/store/taskmetrics"
 
 // importRules limits which packages of this module a package may import. Every rule that matches
 // a package applies to it. Test files are exempt.
@@ -40,6 +40,7 @@ var importRules = []struct{ packages, mayImport, reason string }{
 	{"internal/launch/parent", "task internal/policy/journal", "workers and clients share the state of a parent"},
 	{"internal/records/...", "", "records and their rules are pure"},
 	{"internal/store/webhooks", "coordinator", "webhook delivery needs only a session"},
+	{"internal/store/taskmetrics", "task/... metrics", "all roles share the task metrics"},
 	{"internal/security/audit", "coordinator task", "the audit log needs only a session"},
 	{"task/array access direct taskfile", "task", "a data format needs only the task types"},
 	{"jobscript", "task internal/policy/workflow", "the parser of job scripts is pure"},

@@ -27,6 +27,7 @@ type exporter struct {
 var exporters = []exporter{
 	{"Master metrics", "mw_store_", "master/... internal/api/..."},
 	{"Worker metrics", "mw_worker_", "worker/..."},
+	{"Task metrics", "mw_task_", "internal/store/taskmetrics"},
 	{"Host metrics", "mw_host_", ""},
 	{"Autoscaler metrics", "mw_autoscale_", ""},
 	{"Certificate metrics", "mw_certificate_", ""},
