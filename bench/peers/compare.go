@@ -8,13 +8,16 @@ import (
 	"runtime/debug"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/mwqueue/mw/internal/sys/hostinfo"
 )
 
 // allFigures lists the values of -figures, in measurement order.
-var allFigures = []string{"latency", "paced", "chain", "rest", "single", "batch", "sustained", "waiting", "command", "submit", "sets"}
+var allFigures = []string{
+	"latency", "paced", "chain", "rest", "single", "batch", "calls", "sustained", "drain", "waiting", "command", "submit", "sets",
+}
 
 // values maps the key of a table row to its measurement.
 type values map[string]float64
@@ -73,7 +76,9 @@ var groups = []group{
 	{[]string{"latency", "paced"}, measureTasks, true},
 	{[]string{"chain"}, measureTasks, false},
 	{[]string{"rest", "single", "batch"}, measureTasks, false},
+	{[]string{"calls"}, measureTasks, false},
 	{[]string{"sustained"}, measureTasks, false},
+	{[]string{"drain"}, measureDrain, false},
 	// The "waiting" metric gets its own trial, so that its slow setup is not repeated when another
 	// metric is noisy.
 	{[]string{"waiting"}, measureTasks, true},
@@ -135,11 +140,15 @@ const trialTimeout = 15 * time.Minute
 // startTimeout bounds the start of a queue. Three RabbitMQ nodes take the longest.
 const startTimeout = 3 * time.Minute
 
+func startQueue(ctx context.Context, t *trial) (queue, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, startTimeout, fmt.Errorf("the queue did not start within %v", startTimeout))
+	defer cancel()
+	return t.kind.start(ctx, t)
+}
+
 // measureTasks measures a queue with no-op tasks.
 func measureTasks(ctx context.Context, t *trial, figures []string, v values) error {
-	starting, cancel := context.WithTimeoutCause(ctx, startTimeout, fmt.Errorf("the queue did not start within %v", startTimeout))
-	defer cancel()
-	q, err := t.kind.start(starting, t)
+	q, err := startQueue(ctx, t)
 	if err != nil {
 		return err
 	}
@@ -178,6 +187,7 @@ var taskFigures = map[string]func(context.Context, *trial, queue, values) error{
 		return err
 	},
 	"single": measureSingle,
+	"calls":  measureWaitingCallers,
 	"batch": func(ctx context.Context, t *trial, q queue, v values) (err error) {
 		v["batch"], err = throughput(ctx, q, t.cfg.tasks, batchSize)
 		return err
@@ -198,15 +208,43 @@ func measureSingle(ctx context.Context, t *trial, q queue, v values) (err error)
 		return err
 	}
 	for role, seconds := range used {
-		if role != "master" && role != "worker" && role != "client" {
-			role = "servers"
-		}
 		perTask := seconds * 1e6 / float64(t.cfg.tasks)
-		v["processor_"+role] += perTask
+		v["processor_"+roleOf(role)] += perTask
 		v["processor"] += perTask
 	}
 	v["cores"] = v["processor"] * v["single"] / 1e6
 	return nil
+}
+
+// roleOf returns the row of the report to which a process belongs.
+func roleOf(process string) string {
+	if process != "master" && process != "worker" && process != "client" {
+		return "servers"
+	}
+	return process
+}
+
+// measureWaitingCallers measures the rate of callers that each wait for their result, and the CPU time of each role.
+func measureWaitingCallers(ctx context.Context, t *trial, q queue, v values) error {
+	readCPU, start := t.startCPUMeter(), time.Now()
+	var begun atomic.Int64
+	err := concurrently(ctx, t.cfg.callers, func(ctx context.Context) error {
+		for begun.Add(1) <= int64(t.cfg.tasks) {
+			if err := q.(callingQueue).call(ctx); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	v["calls"] = float64(t.cfg.tasks) / time.Since(start).Seconds()
+	used, err := readCPU()
+	for process, seconds := range used {
+		v["calls_processor_"+roleOf(process)] += seconds * 1e6 / float64(t.cfg.tasks)
+	}
+	return err
 }
 
 // latencySamples leaves 20 samples above the p99.

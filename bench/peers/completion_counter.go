@@ -21,6 +21,12 @@ type completionWaiter struct {
 	answers   *bufio.Reader
 }
 
+// release lets the worker start.
+func (t *completionWaiter) release() error {
+	_, err := fmt.Fprintln(t.ask)
+	return err
+}
+
 // finish waits until the worker has completed all submitted tasks.
 func (t *completionWaiter) finish(ctx context.Context) error {
 	answered := make(chan error, 1)
@@ -80,6 +86,9 @@ func runWorker(ctx context.Context, name, address string) error {
 	if found[0].service == nil {
 		// Several peers' clients block without watching ctx, and have nothing to clean up.
 		signal.Reset(syscall.SIGTERM)
+	}
+	if _, err := fmt.Scanln(); err != nil { // see [completionWaiter.release]
+		return err
 	}
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()

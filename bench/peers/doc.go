@@ -21,7 +21,15 @@
 //
 // The figure "latency" runs one task after another without a pause. The figure "paced" starts 100 tasks per second.
 //
-// The queues whose names end in "-three" run three servers with three replicas. Clients of NATS and
+// The figure "calls" has -callers callers, each of which waits for its result. For the figure "drain", the worker starts
+// when -waiting tasks have been submitted.
+//
+// The queues whose names end in "-token" run mw as "mw cluster" does: the servers and the master use mTLS, and the
+// client and the worker use package mw over HTTPS, with tokens.
+// "mw-access" is the same program on the same cluster, but connects directly, with an access file. The other kinds of mw
+// use the packages submit and worker, without TLS.
+//
+// The queues whose names contain "-three" run three servers with three replicas. Clients of NATS and
 // RabbitMQ connect to the queue's leader, and clients of mw connect to any member. A trial of NATS
 // or RabbitMQ fails unless all three replicas are up to date at its end.
 //

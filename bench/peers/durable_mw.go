@@ -17,17 +17,30 @@ func measureDurableMW(ctx context.Context, t *trial, v values) error {
 	if err != nil {
 		return err
 	}
+	client, err := mw.Open(mw.ClientConfig{Servers: servers, Access: "none"})
+	if err != nil {
+		return err
+	}
+	return measureFunctions(ctx, t, v, client)
+}
+
+func measureDurableWithTokens(ctx context.Context, t *trial, v values) error {
+	client, err := startSecured(ctx, t)
+	if err != nil {
+		return err
+	}
+	return measureFunctions(ctx, t, v, client)
+}
+
+// measureFunctions starts a worker, and calls its function. It closes the client.
+func measureFunctions(ctx context.Context, t *trial, v values, client *mw.Client) error {
+	defer client.Close()
 	if err := t.start("worker", t.self("durable-worker", strconv.Itoa(t.cfg.callers))); err != nil {
 		return err
 	}
 	if err := t.awaitWorkers(ctx, 1); err != nil {
 		return err
 	}
-	client, err := mw.Open(mw.ClientConfig{Servers: servers, Access: "none"})
-	if err != nil {
-		return err
-	}
-	defer client.Close()
 	return measureCalls(ctx, t, v, func(ctx context.Context, n int) (int, error) {
 		call, err := addThree.Submit(ctx, client, n)
 		if err != nil {

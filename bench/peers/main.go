@@ -67,12 +67,12 @@ type config struct {
 func runCompare(ctx context.Context, args []string) error {
 	f := flag.NewFlagSet("peers", flag.ContinueOnError)
 	var cfg config
-	queues := f.String("queues", "mw,nats,asynq,beanstalkd,river,rabbitmq", "measure these `queues`: "+strings.Join(names(), ","))
+	queues := f.String("queues", "mw,mw-token,nats,asynq,beanstalkd,river,rabbitmq", "measure these `queues`: "+strings.Join(names(), ","))
 	figures := f.String("figures", strings.Join(allFigures, ","), "measure these `figures`")
 	f.IntVar(&cfg.rounds, "rounds", 3, "run `N` rounds and show the medians")
 	f.IntVar(&cfg.tries, "tries", 3, "run a trial up to `N` times if the virtual machine has CPU steal")
 	f.IntVar(&cfg.tasks, "tasks", 20_000, "run `N` tasks for each rate")
-	f.IntVar(&cfg.waiting, "waiting", 100_000, "also measure mw's throughput with a backlog of `N` waiting tasks")
+	f.IntVar(&cfg.waiting, "waiting", 100_000, "drain `N` tasks, and measure mw's throughput beside as many waiting tasks")
 	f.StringVar(&cfg.mw, "mw", "../../bin/mw", "mw `binary` for the server, master and commands; the worker and client are built from this source tree")
 	f.StringVar(&cfg.programs, "programs", "../../bin/peers", "install missing programs under `DIR`")
 	f.StringVar(&cfg.dir, "dir", "", "store data under `DIR`, to measure that disk (default: the temporary directory)")
@@ -82,7 +82,7 @@ func runCompare(ctx context.Context, args []string) error {
 	f.DurationVar(&cfg.window, "window", 10*time.Second, "measure the sustained rate, the utilization and durable functions for this `duration`")
 	f.IntVar(&cfg.steps, "steps", 10_000, "in mode workflow, give each workflow `N` steps")
 	f.IntVar(&cfg.commands, "commands", 4000, "in mode commands, run `N` commands, or a fiftieth as many on Slurm")
-	f.IntVar(&cfg.callers, "callers", 64, "in mode durable, run `N` functions concurrently")
+	f.IntVar(&cfg.callers, "callers", 64, "for the figure calls and in mode durable, run `N` callers")
 	asJSON := f.Bool("json", false, "print JSON")
 	if err := f.Parse(args); err != nil {
 		return err
@@ -112,8 +112,8 @@ func (c *config) check(rest []string, queues, figures string) (err error) {
 	if len(rest) > 0 {
 		return fmt.Errorf("unexpected argument %q", rest[0])
 	}
-	if c.rounds < 1 || c.tries < 1 || c.tasks < batchSize || c.waiting < 1 {
-		return fmt.Errorf("-rounds, -tries and -waiting must be at least 1, and -tasks %d", batchSize)
+	if c.rounds < 1 || c.tries < 1 || c.tasks < batchSize || c.waiting < batchSize {
+		return fmt.Errorf("-rounds and -tries must be at least 1, and -tasks and -waiting %d", batchSize)
 	}
 	if c.workers < 1 || c.workerSlots < 1 || c.steps < 1 || c.commands < 1 || c.callers < 1 || c.window < time.Second {
 		return errors.New("-workers, -worker-slots, -steps, -commands and -callers must be at least 1, and -window 1s")

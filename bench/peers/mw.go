@@ -22,9 +22,22 @@ var (
 	mwApache = mwOn("mw-apache", apacheServer, program{name: "zkServer.sh", places: []string{"/usr/share/zookeeper/bin"}, pack: "zookeeper"})
 )
 
+// In these kinds, the servers have access files, and the client and the worker use package mw.
+var (
+	mwToken      = withLibrary(mwKind, "mw-token", startWithTokens)
+	mwThreeToken = withLibrary(mwThree, "mw-three-token", startWithTokens)
+	mwAccess     = withLibrary(mwKind, "mw-access", startWithAccessFiles)
+)
+
+func withLibrary(k kind, name string, start func(context.Context, *trial) (queue, error)) kind {
+	k.name, k.start, k.work = name, start, libraryWork
+	k.figures = append([]string{"calls", "rest"}, common...)
+	return k
+}
+
 func mwOn(name string, service func(*trial) (string, error), programs ...program) kind {
 	return kind{
-		name: name, programs: programs, figures: append([]string{"chain", "rest", "waiting", "command", "submit"}, common...),
+		name: name, programs: programs, figures: append([]string{"calls", "chain", "rest", "waiting", "command", "submit"}, common...),
 		done: "the client has its result",
 		work: mwWork, service: service,
 		start: func(ctx context.Context, t *trial) (queue, error) {
@@ -42,21 +55,68 @@ func mwOn(name string, service func(*trial) (string, error), programs ...program
 
 // startRoles starts the servers and a master, and returns the servers' addresses.
 func startRoles(ctx context.Context, t *trial) (string, error) {
-	var err error
-	if t.version, err = t.versionOf("mw", "version"); err != nil {
+	if err := startServers(ctx, t); err != nil {
 		return "", err
+	}
+	return t.servers, t.startMaster()
+}
+
+func startServers(ctx context.Context, t *trial) (err error) {
+	if t.version, err = t.versionOf("mw", "version"); err != nil {
+		return err
 	}
 	servers, err := t.kind.service(t)
 	if err != nil {
-		return "", err
+		return err
 	}
 	for address := range strings.SplitSeq(servers, ",") {
 		if err := t.reachable(ctx, address); err != nil {
-			return "", err
+			return err
 		}
 	}
 	t.servers = servers
-	return servers, t.start("master", t.command(t.found["mw"], "master", "--listen", "127.0.0.1:0"))
+	return nil
+}
+
+func (t *trial) startMaster(flags ...string) error {
+	return t.start("master", t.command(t.found["mw"], append([]string{"master", "--listen", "127.0.0.1:0"}, flags...)...))
+}
+
+// issueAccess writes the access files of a secured trial. All servers share one file, because they share a host.
+func (t *trial) issueAccess(servers string) error {
+	if !t.isSecured {
+		return nil
+	}
+	for _, args := range [][]string{
+		{"access", "new", servers},
+		{"access", "issue", "--role", "server", "127.0.0.1"},
+		{"access", "issue", "--role", "master", "--host", "127.0.0.1", "master"},
+	} {
+		if _, err := t.runMW(context.Background(), args...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// accessFile returns the path of a holder's access file, or "none" unless the trial is secured.
+func (t *trial) accessFile(holder string) string {
+	if !t.isSecured {
+		return "none"
+	}
+	return filepath.Join(t.dir, holder+".access")
+}
+
+// runMW runs an mw command, and returns its output.
+func (t *trial) runMW(ctx context.Context, args ...string) (string, error) {
+	return runToEnd(ctx, t.command(t.found["mw"], args...))
+}
+
+// startMWServer starts one server.
+func (t *trial) startMWServer(name, address string, flags ...string) error {
+	cmd := t.command(t.found["mw"], append([]string{"server", "--listen", address, "--data", filepath.Join(t.dir, name)}, flags...)...)
+	cmd.Env = append(cmd.Env, "MW_ACCESS="+t.accessFile("127.0.0.1"))
+	return t.start(name, cmd)
 }
 
 // mwServer starts a standalone server.
@@ -65,7 +125,10 @@ func mwServer(t *trial) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return address, t.start("server", t.command(t.found["mw"], "server", "--listen", address, "--data", filepath.Join(t.dir, "server")))
+	if err := t.issueAccess(address); err != nil {
+		return "", err
+	}
+	return address, t.startMWServer("server", address)
 }
 
 // mwMembers starts a three-member ensemble.
@@ -79,10 +142,12 @@ func mwMembers(t *trial) (string, error) {
 	for i, address := range free[3:] {
 		members = append(members, "--member", fmt.Sprintf("%d=%s", i+1, address))
 	}
+	if err := t.issueAccess(strings.Join(clients, ",")); err != nil {
+		return "", err
+	}
 	for i, client := range clients {
-		name := fmt.Sprintf("server-%d", i+1)
-		args := append([]string{"server", "--id", fmt.Sprint(i + 1), "--listen", client, "--data", filepath.Join(t.dir, name)}, members...)
-		if err := t.start(name, t.command(t.found["mw"], args...)); err != nil {
+		flags := append([]string{"--id", fmt.Sprint(i + 1)}, members...)
+		if err := t.startMWServer(fmt.Sprintf("server-%d", i+1), client, flags...); err != nil {
 			return "", err
 		}
 	}
@@ -164,10 +229,20 @@ func (c *mwClient) submit(ctx context.Context, n int) error {
 }
 
 // finish waits only for the newest task, because tasks start in ID order.
-func (c *mwClient) finish(ctx context.Context) error {
-	r, err := c.last.Wait(ctx)
+func (c *mwClient) finish(ctx context.Context) error { return awaitDone(ctx, c.last) }
+
+func (c *mwClient) call(ctx context.Context) error {
+	h, err := c.client.Submit(ctx, c.spec)
+	if err != nil {
+		return err
+	}
+	return awaitDone(ctx, h)
+}
+
+func awaitDone(ctx context.Context, h *submit.Handle) error {
+	r, err := h.Wait(ctx)
 	if err == nil && r.Status != task.StatusDone {
-		err = fmt.Errorf("%s is %s", c.last.ID(), r.Status)
+		err = fmt.Errorf("%s is %s", h.ID(), r.Status)
 	}
 	return err
 }

@@ -47,6 +47,12 @@ type queue interface {
 	close()
 }
 
+// A callingQueue is a queue whose client can wait for one task.
+type callingQueue interface {
+	// call submits a task and waits for its result. It is called concurrently.
+	call(ctx context.Context) error
+}
+
 // A replicatedQueue is a queue whose servers report the state of its replicas.
 type replicatedQueue interface {
 	// checkReplication returns an error unless every server has an up-to-date replica.
@@ -54,10 +60,13 @@ type replicatedQueue interface {
 }
 
 // common lists the metrics of a queue that supports both single and batch submits.
-var common = []string{"single", "sustained", "batch", "latency", "paced"}
+var common = []string{"single", "sustained", "batch", "latency", "paced", "drain"}
 
 // kinds lists the queues in the order of the table's columns.
-var kinds = []kind{mwKind, mwThree, mwApache, natsKind, natsThree, asynqKind, beanstalkdKind, riverKind, rabbitmqKind, rabbitmqThree}
+var kinds = []kind{
+	mwKind, mwToken, mwAccess, mwThree, mwThreeToken, mwApache,
+	natsKind, natsThree, asynqKind, beanstalkdKind, riverKind, rabbitmqKind, rabbitmqThree,
+}
 
 func names() []string {
 	var all []string

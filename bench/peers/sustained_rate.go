@@ -64,7 +64,13 @@ func fillHistory(ctx context.Context, t *trial, q queue) (int, error) {
 
 // countTasks returns the number of tasks in /tasks, and in the history.
 func countTasks(ctx context.Context, t *trial) (live, archived int, err error) {
-	s, err := coordinator.Connect(ctx, coordinator.Config{Servers: strings.Split(t.servers, ",")})
+	cfg := coordinator.Config{Servers: strings.Split(t.servers, ",")}
+	if t.isSecured {
+		if cfg.Dial, err = dialerOf(t.accessFile("master")); err != nil {
+			return 0, 0, err
+		}
+	}
+	s, err := coordinator.Connect(ctx, cfg)
 	if err != nil {
 		return 0, 0, err
 	}

@@ -33,8 +33,20 @@ func warm(ctx context.Context, q queue) error {
 // submit until the last task is done.
 func throughput(ctx context.Context, q queue, n, batch int) (float64, error) {
 	start := time.Now()
+	tasks, err := submitAll(ctx, q, n, batch)
+	if err != nil {
+		return 0, err
+	}
+	if err := q.finish(ctx); err != nil {
+		return 0, err
+	}
+	return float64(tasks) / time.Since(start).Seconds(), nil
+}
+
+// submitAll submits as many whole batches as fit into n tasks, and returns the number of tasks.
+func submitAll(ctx context.Context, q queue, n, batch int) (int, error) {
 	var begun atomic.Int64
-	err := concurrently(ctx, submitters, func(ctx context.Context) error {
+	return n / batch * batch, concurrently(ctx, submitters, func(ctx context.Context) error {
 		for begun.Add(int64(batch)) <= int64(n) {
 			if err := q.submit(ctx, batch); err != nil {
 				return err
@@ -42,13 +54,6 @@ func throughput(ctx context.Context, q queue, n, batch int) (float64, error) {
 		}
 		return nil
 	})
-	if err != nil {
-		return 0, err
-	}
-	if err := q.finish(ctx); err != nil {
-		return 0, err
-	}
-	return float64(n/batch*batch) / time.Since(start).Seconds(), nil
 }
 
 // concurrently calls f on n goroutines, and returns the first error.

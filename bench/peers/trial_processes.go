@@ -28,6 +28,10 @@ type trial struct {
 	version string            // the queue's version; set by kind.start
 	servers string            // mw's connect string; set by kind.start
 
+	isSecured   bool     // mw's servers and master have access files
+	workerEnv   []string // further variables for the processes that run this program
+	holdsWorker bool     // the worker connects only after [completionWaiter.release]
+
 	cancel    context.CancelCauseFunc // ends the trial's context
 	processes []process               // in start order
 	tasks     *completionWaiter       // nil if the client can wait for results itself
@@ -65,7 +69,7 @@ func newTrial(ctx context.Context, cfg config, k kind) (*trial, context.Context,
 func (t *trial) command(path string, args ...string) *exec.Cmd {
 	cmd := exec.Command(path, args...)
 	cmd.Dir = t.dir
-	cmd.Env = append(os.Environ(), "HOME="+t.dir, "MW_ACCESS=none", "MW_SERVERS="+t.servers)
+	cmd.Env = append(os.Environ(), "HOME="+t.dir, "MW_ACCESS="+t.accessFile("master"), "MW_SERVERS="+t.servers)
 	return cmd
 }
 
@@ -123,7 +127,10 @@ func awaitExit(pid int) {
 func (t *trial) startWorker(address string) error {
 	ask, answers, err := t.startPiped("worker", t.self("worker", t.kind.name, address))
 	t.tasks = &completionWaiter{ask: ask, answers: answers}
-	return err
+	if err != nil || t.holdsWorker {
+		return err
+	}
+	return t.tasks.release()
 }
 
 // startPiped is like [trial.start], but returns the process's stdin and stdout.
@@ -151,7 +158,7 @@ func (t *trial) startServer(ctx context.Context, name, address string, cmd *exec
 func (t *trial) self(args ...string) *exec.Cmd {
 	path, err := os.Executable()
 	cmd := t.command(path, args...)
-	cmd.Err = errors.Join(cmd.Err, err)
+	cmd.Env, cmd.Err = append(cmd.Env, t.workerEnv...), errors.Join(cmd.Err, err)
 	return cmd
 }
 

@@ -27,6 +27,7 @@ func durableWorkload(cfg config) *workload {
 	return &workload{
 		Columns: []column{
 			{Name: "mw", kind: mwKind, measure: measureDurableMW},
+			{Name: "mw-token", kind: mwToken, measure: measureDurableWithTokens},
 			{Name: "DBOS", kind: dbos, measure: measureDBOS},
 			{Name: "Restate", kind: restate, measure: measureRestate},
 		},
