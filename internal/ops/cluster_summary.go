@@ -135,6 +135,11 @@ func (d Direct) historyWarnings(ctx context.Context) []string {
 	return slices.DeleteFunc(warnings, func(text string) bool { return text == "" })
 }
 
+// boardCounts is a subset of the master's board.Counts.
+type boardCounts struct{ Waiting, Moving, Retiring, Parked, Delayed, Behind, Held int }
+
+func (c boardCounts) waiting() int { return c.Waiting + c.Moving - c.Retiring + c.Parked }
+
 // readBacklog fills in the active master's address and task counts, and returns its report on hooks.
 func (d Direct) readBacklog(ctx context.Context, s *Summary) records.HookHealth {
 	ctx, cancel := context.WithTimeout(ctx, masterTimeout)
@@ -145,7 +150,7 @@ func (d Direct) readBacklog(ctx context.Context, s *Summary) records.HookHealth 
 		Hooks      records.HookHealth
 		OrderKeys  records.OrderReport `json:"order_keys"`
 		Suspended  int
-		Tasks      struct{ Waiting, Moving, Parked, Delayed, Behind, Held int }
+		Tasks      boardCounts
 	}
 	if err := d.client.ReadBoard(ctx, &view); err != nil || view.Role != "leading" {
 		_, s.Master.Unresponsive = errors.AsType[*url.Error](err)
@@ -157,7 +162,7 @@ func (d Direct) readBacklog(ctx context.Context, s *Summary) records.HookHealth 
 	if len(view.Members) > 0 {
 		s.Master.Host = view.Members[0].Host
 	}
-	s.Backlog = Backlog{Counted: true, Waiting: t.Waiting + t.Moving + t.Parked, Scheduled: t.Delayed, Blocked: t.Behind, Held: t.Held, Suspended: view.Suspended}
+	s.Backlog = Backlog{Counted: true, Waiting: t.waiting(), Scheduled: t.Delayed, Blocked: t.Behind, Held: t.Held, Suspended: view.Suspended}
 	for _, p := range view.OrderKeys.Problems() {
 		s.warnf("%s; run %s", p.Text, p.Remedy)
 	}

@@ -29,6 +29,9 @@ func checkIndexes(b *Board) error {
 	if sum != t.totals {
 		return fmt.Errorf("totals are %+v, want %+v", t.totals, sum)
 	}
+	if c := b.Counts(); c.Retiring < 0 || c.Retiring > c.Moving {
+		return fmt.Errorf("%d of %d moving tasks are retiring", c.Retiring, c.Moving)
+	}
 	for _, check := range []func(*Board) error{checkWorkerSets, checkHolders, checkPools, checkClasses, checkLimitUsers, checkArrays} {
 		if err := check(b); err != nil {
 			return err

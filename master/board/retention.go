@@ -23,6 +23,7 @@ type retention struct {
 
 	order       []endedUnit // finished tasks by end time; entries may be stale
 	inFlight    int         // moves without a result
+	retiring    int         // the Retire moves among them
 	nextTrim    time.Time   // when to trim the history; zero if not scheduled yet
 	pausedUntil time.Time   // no task moves before this time
 	logged      bool        // a TaskNotDeleted event has been emitted in this term
@@ -62,7 +63,7 @@ func insertByEnd(order []endedUnit, e endedUnit) []endedUnit {
 // back, and is due to move to the history immediately.
 func (rt *retention) reset() {
 	rt.inFlight, rt.nextTrim, rt.pausedUntil, rt.logged, rt.keptArrays = 0, time.Time{}, time.Time{}, false, make(map[Unit]int64)
-	rt.early, rt.newFailures = earlyArchival{}, nil
+	rt.retiring, rt.early, rt.newFailures = 0, earlyArchival{}, nil
 	known := make(map[Unit]bool, len(rt.order))
 	for _, e := range slices.Concat(rt.order, rt.results.order) {
 		known[e.unit] = true
@@ -139,6 +140,11 @@ func (b *Board) Outgoing() []Move {
 	}
 	if len(moves) > 0 && len(b.deps.predecessors) > 0 {
 		moves[0].Needed = b.retention.neededArrays()
+	}
+	for i := range moves {
+		if moves[i].Kind == Retire {
+			b.retention.retiring++
+		}
 	}
 	return moves
 }

@@ -34,6 +34,25 @@ func TestRetentionByCountAndByAge(t *testing.T) {
 	}
 }
 
+func TestTasksOnTheirWayToTheHistoryCountAsRetiring(t *testing.T) {
+	s := newSim(t)
+	s.b.retention.maxAge = time.Hour
+	s.startTerm()
+	for range 30 {
+		s.submit(simTask{status: "done", since: s.clock})
+	}
+	s.untilIdle()
+	s.clock = s.clock.Add(2 * time.Hour)
+	s.runRound()
+	if got, want := s.b.Counts(), (Counts{Moving: 30, Retiring: 30}); got != want {
+		t.Errorf("during the move: counts = %+v, want %+v", got, want)
+	}
+	s.step()
+	if got := s.b.Counts(); got != (Counts{}) {
+		t.Errorf("after the move: counts = %+v, want none", got)
+	}
+}
+
 // Finished tasks that only slightly exceed the count or age limit stay in /tasks until they can
 // move to the history in a batch.
 func TestTasksGoIntoTheHistoryTogether(t *testing.T) {

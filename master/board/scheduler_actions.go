@@ -241,8 +241,11 @@ func (b *Board) MoveEnded(m Move, result Result) {
 	if m.IsShare || m.Kind == Assign && len(m.Workers) > 0 {
 		b.sharesMoved(&m, result)
 	}
-	if m.Kind == Retire && m.Bulk {
-		b.removalEnded(m.Directive, m, result)
+	if m.Kind == Retire {
+		b.retention.retiring--
+		if m.Bulk {
+			b.removalEnded(m.Directive, m, result)
+		}
 	}
 	switch {
 	case m.Kind == Erase:

@@ -18,6 +18,7 @@ type Counts struct {
 	Assigned   int `json:"assigned"`   // assigned to a worker; each range of an array counts once
 	Cancelling int `json:"cancelling"` // tasks that their workers are stopping; included in Assigned
 	Moving     int `json:"moving"`     // a write is in flight
+	Retiring   int `json:"retiring"`   // finished tasks that are being archived or deleted; included in Moving
 	Delayed    int `json:"delayed"`    // waiting for a start time or a retry backoff
 	Held       int `json:"held"`       // waiting to be released
 	Behind     int `json:"behind"`     // blocked by dependencies
@@ -48,6 +49,7 @@ func (b *Board) Counts() Counts {
 		Unexamined: b.classes.all[unread].pending,
 		Assigned:   count[assigned],
 		Moving:     count[moving],
+		Retiring:   b.retention.retiring,
 		Delayed:    count[delayed],
 		Held:       count[held],
 		Behind:     count[awaitingDeps],
