@@ -23,18 +23,11 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// closedPort returns an address that refuses connections.
-func closedPort(t testing.TB) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	must(t, l.Close())
-	return l.Addr().String()
-}
-
 func TestConnectReportsDialError(t *testing.T) {
 	t.Parallel()
-	addr := closedPort(t)
+	proxy := zktest.NewProxy(t, "") // It keeps its port reserved, so that no other test's server can answer.
+	proxy.SetMode(zktest.Refuse)
+	addr := proxy.Addr()
 	_, err := coordinator.Connect(t.Context(), coordinator.Config{Servers: []string{addr}, ConnectTimeout: 300 * time.Millisecond})
 	if !errors.Is(err, coordinator.ErrNoServer) || !strings.Contains(err.Error(), addr) || !strings.Contains(err.Error(), "refused") {
 		t.Errorf("err = %v, want ErrNoServer with the address and the reason", err)

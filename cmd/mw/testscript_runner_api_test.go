@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -100,14 +101,17 @@ func startAPI(servers string) (err error) {
 	if err != nil {
 		return err
 	}
-	if cfg.Listener, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
 		return err
 	}
 	s, err := server.New(cfg)
 	if err != nil {
 		return err
 	}
-	go s.Run(context.Background()) // It runs until the process exits.
+	// Server.Run would announce the address to tasks. They would use it after this process has exited, when the
+	// port may belong to another script's cluster.
+	go http.Serve(listener, s)
 	os.Setenv("MW_TOKEN", secret)
-	return os.Setenv("MW_URL", "http://"+cfg.Listener.Addr().String())
+	return os.Setenv("MW_URL", "http://"+listener.Addr().String())
 }

@@ -12,7 +12,7 @@ import sys
 
 import pytest
 import tasks
-from support import PATIENCE, eventually, run
+from support import PATIENCE, eventually, free_address, run
 
 import mwqueue as mw
 from mwqueue.testing import find_mw
@@ -54,11 +54,9 @@ def daemons(tmp_path):
             return daemon
 
         env["MW_SERVERS"] = start("server", [binary, "server", "--listen=127.0.0.1:0"], address).wait()
-        command = [binary, "master", "--session-timeout=4s", "--max-lost=100", "--api-listen", "127.0.0.1:0"]
-        masters = [start(f"master{n}", list(command), f"(?i)api.*http://{address}") for n in range(2)]
-        for master in masters:
-            master.command[-1] = master.wait()
-        env["MW_URL"] = ",".join(f"http://{master.command[-1]}" for master in masters)
+        command = [binary, "master", "--session-timeout=4s", "--max-lost=100", "--api-listen"]
+        masters = [start(f"master{n}", [*command, free_address()], f"(?i)api.*http://{address}") for n in range(2)]
+        env["MW_URL"] = ",".join(f"http://{master.wait()}" for master in masters)
         env["MW_TOKEN"] = run(binary, "token", "create", "test", "--role=admin", env={**env, "MW_URL": ""}).strip()
         command = [sys.executable, "-m", "mwqueue", "worker", "tasks", "-c2", "--allow-pickle", "--lease=4"]
         workers = [start(f"worker{n}", [*command, f"--name=w{n}"], r"ready as (\S+)") for n in range(2)]
