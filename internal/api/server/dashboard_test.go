@@ -7,9 +7,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/api/webui"
 	"github.com/mwqueue/mw/internal/ops/dashboard"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/task"
 )
 
 // eventually repeats a request until its response contains a text.
@@ -49,6 +52,16 @@ func TestTimelineShowsAllRecentArrays(t *testing.T) {
 		f.run("alice", `{"run":"true {}","values":["a"]}`)
 	}
 	f.await("every element in the timeline", func() bool { return f.attemptsInTimeline("viewer") == arrays })
+}
+
+func TestProblemsIncludeDroppedFailures(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.eventually(`"total":0`, "viewer", "GET /v1/cluster/problems")
+	dropped := records.DroppedFailures{}.With("task-0000000007", time.Now())
+	data := must(json.Marshal(records.DroppedFailuresFields{DroppedFailures: dropped}))
+	must(must(f.server.sessions.Session(t.Context())).Create(t.Context(), task.HistoryPath, data, coordinator.Persistent))
+	f.expect(200, `"title":"The full history deleted failures early"`, "viewer", "GET /v1/cluster/problems", "")
 }
 
 func TestDashboardRoutes(t *testing.T) {

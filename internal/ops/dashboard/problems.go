@@ -10,6 +10,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/syntax/textwidth"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -72,13 +73,17 @@ func (s *Service) Problems(ctx context.Context, mayRead MayRead) (p ClusterProbl
 	if err != nil {
 		return p, err
 	}
+	dropped, err := s.droppedFailures(ctx)
+	if err != nil {
+		return p, err
+	}
 	var cluster, failures []ClusterProblem
 	var oldest []TaskRow
 	now := time.Now()
 	f.with(func(x *index) {
 		p.Coverage, cluster, failures, oldest = x.coverage(), x.clusterProblems(now), x.failures(mayRead, now), x.longestWaiting(now)
 	})
-	cluster = append(storeProblems(store), cluster...)
+	cluster = slices.Concat(storeProblems(store), cluster, historyProblems(dropped, now))
 	for _, server := range servers {
 		if server.Error != "" {
 			cluster = append(cluster, ClusterProblem{Severity: severityError, Subject: "cluster", Title: "Server " + server.Server + " is down", Detail: server.Error})
@@ -121,6 +126,23 @@ func scheduleProblems(schedules []ops.Schedule) (all []ClusterProblem) {
 		}
 	}
 	return all
+}
+
+func (s *Service) droppedFailures(ctx context.Context) (records.DroppedFailures, error) {
+	session, err := s.sessions.Session(ctx)
+	if err != nil {
+		return records.DroppedFailures{}, err
+	}
+	data, _, _ := session.Get(ctx, task.HistoryPath) // A cluster may have no history.
+	return records.ParseDroppedFailures(data), nil
+}
+
+// historyProblems reports that the history has recently deleted failures early, so the list of failures is incomplete.
+func historyProblems(d records.DroppedFailures, now time.Time) []ClusterProblem {
+	if d.Problem(now) == "" {
+		return nil
+	}
+	return []ClusterProblem{{Severity: severityWarning, Subject: "cluster", Title: "The full history deleted failures early", Detail: records.DroppedFailuresRemedy, At: d.At}}
 }
 
 // storeProblems omits masters that lack a working store, because one master's disk is a supported location.
