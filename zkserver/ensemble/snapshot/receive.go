@@ -41,10 +41,12 @@ func (t *Store) Receive(from uint64, h Head, r io.Reader) error {
 	if err != nil {
 		return err
 	}
-	if !t.writing.TryLock() {
+	select {
+	case t.writing <- struct{}{}:
+		defer func() { <-t.writing }()
+	default:
 		return ErrBusy
 	}
-	defer t.writing.Unlock()
 	if t.received.Load() != 0 {
 		return ErrBusy
 	}

@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"hash/crc32"
 	"io"
@@ -9,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+	"testing/synctest"
+	"time"
 
 	"github.com/rs/zerolog"
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -106,8 +109,8 @@ func TestResumeRequiresSameSnapshot(t *testing.T) {
 		"another entry":  func(k *testStore) error { return k.Receive(77, headOf(t, 51, 5), strings.NewReader("rest")) },
 		"another offset": func(k *testStore) error { return k.Receive(77, headOf(t, 50, 4), strings.NewReader("rest")) },
 		"during another write": func(k *testStore) error {
-			k.writing.Lock()
-			defer k.writing.Unlock()
+			k.writing <- struct{}{}
+			defer func() { <-k.writing }()
 			return k.Receive(77, headOf(t, 50, 5), strings.NewReader("rest"))
 		},
 	} {
@@ -209,6 +212,58 @@ func TestLocalSnapshotDropsPartialWithSameID(t *testing.T) {
 		t.Errorf("restarted transfer: %v", err)
 	}
 }
+
+// A transfer can stall for as long as the network does. A local snapshot waits for it without blocking on a mutex,
+// which would stop the clock of a simulation and ignore a shutdown.
+func TestLocalSnapshotWaitsForATransfer(t *testing.T) {
+	for name, tt := range map[string]struct {
+		timeout, wantWait time.Duration
+		wantFiles         int
+		wantDiscarded     bool
+	}{
+		"the transfer finishes": {timeout: time.Hour, wantWait: time.Minute, wantFiles: 2},
+		"the server stops":      {timeout: time.Second, wantWait: time.Second, wantFiles: 1, wantDiscarded: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				k := newTestStore(t)
+				stream, sender := io.Pipe()
+				time.AfterFunc(time.Minute, func() { sender.Close() })
+				received := make(chan error)
+				go func() { received <- k.Receive(77, headOf(t, 50, 0), stream) }()
+				synctest.Wait()
+
+				ctx, cancel := context.WithTimeout(t.Context(), tt.timeout)
+				defer cancel()
+				start := time.Now()
+				state := &discardableState{Reader: strings.NewReader("state")}
+				own := capture{Position: Position{Index: 40, Term: 3}, members: noMembers(), state: state}
+				if err := k.Turn(ctx, own); err != nil {
+					t.Error(err)
+				}
+				if waited := time.Since(start); waited != tt.wantWait {
+					t.Errorf("waited for %v, want %v", waited, tt.wantWait)
+				}
+				if state.discarded != tt.wantDiscarded {
+					t.Errorf("the state was discarded: %v, want %v", state.discarded, tt.wantDiscarded)
+				}
+				if err := <-received; err != nil {
+					t.Error(err)
+				}
+				if files := k.files(t); len(files) != tt.wantFiles {
+					t.Errorf("files %q, want %d", files, tt.wantFiles)
+				}
+			})
+		})
+	}
+}
+
+type discardableState struct {
+	*strings.Reader
+	discarded bool
+}
+
+func (s *discardableState) Discard() { s.discarded = true }
 
 type writesNothing struct{ err error }
 

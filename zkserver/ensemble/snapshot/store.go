@@ -57,14 +57,16 @@ type Store struct {
 	Idle       chan struct{} // signaled when a snapshot attempt has finished or a retry is due
 	NeedSpace  chan struct{} // signaled when a full disk blocks the log
 
-	writing sync.Mutex // held by Store.Run or Store.Receive while it writes a file
+	// writing is a semaphore that Store.Run or Store.Receive holds while it writes a file. It is not a
+	// mutex, because Store.Receive waits for the network while holding it.
+	writing chan struct{}
 
 	// received is the index of a snapshot from another member that is waiting to be restored or
 	// released, or 0. While it is set, other transfers are rejected, because the directory keeps
 	// only the newest snapshot.
 	received atomic.Uint64
 
-	partMu sync.Mutex // protects the part field; if both locks are needed, lock the writing mutex first
+	partMu sync.Mutex // protects the part field; if both are needed, acquire the writing semaphore first
 	part   *partial   // nil if there is no partial snapshot
 }
 
@@ -84,6 +86,7 @@ func NewStore(log *raftlog.Storage, members func() *membership.State, maxEntries
 	t := &Store{
 		log: log, Members: members, logger: logger, schedule: schedule{maxEntries: maxEntries, maxBytes: maxBytes},
 		Work: make(chan capture, 1), requests: make(chan request), Idle: make(chan struct{}, 1), NeedSpace: make(chan struct{}, 1),
+		writing: make(chan struct{}, 1),
 	}
 	t.rearm()
 	return t
@@ -138,8 +141,13 @@ func (t *Store) Turn(ctx context.Context, c capture) error {
 }
 
 func (t *Store) write(ctx context.Context, c capture) error {
-	t.writing.Lock()
-	defer t.writing.Unlock()
+	select {
+	case t.writing <- struct{}{}:
+		defer func() { <-t.writing }()
+	case <-ctx.Done():
+		discard(c.state)
+		return context.Cause(ctx)
+	}
 	start := time.Now()
 	id := wal.SnapshotID{Index: c.Index, Term: c.Term}
 	t.dropPartOf(id)
