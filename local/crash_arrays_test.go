@@ -148,6 +148,13 @@ func (u *arrayCrashRun) submitAndCheck(ctx context.Context, _ *scenario, c *subm
 		return err
 	}
 	u.t.Logf("%s in %v: %s, %+v, cancelled %v", u.spec.Encode(), time.Since(began), r.Status, progress.Counts(), cancelled)
+	u.checkElements(progress, cancelled)
+	time.Sleep(time.Minute) // let the master clean up after dead workers
+	return u.checkNoAssignments(ctx, a.ID())
+}
+
+// checkElements fails the test if an element has the wrong outcome, or ran too often or not at all.
+func (u *arrayCrashRun) checkElements(progress *array.Progress, cancelled array.Range) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for i := range u.spec.Array.Count {
@@ -167,8 +174,6 @@ func (u *arrayCrashRun) submitAndCheck(ctx context.Context, _ *scenario, c *subm
 			u.t.Errorf("element %d ran %d times", i, u.ran[n])
 		}
 	}
-	time.Sleep(time.Minute) // let the master clean up after dead workers
-	return u.checkNoAssignments(ctx, a.ID())
 }
 
 // checkNoAssignments fails the test if a worker still has an assignment or a report for the array.
