@@ -124,6 +124,7 @@ func (f *simStats) add(g simStats) {
 // simulateServers runs one seed.
 func simulateServers(t *testing.T, seed uint64, p simProfile, log zerolog.Logger) (f simStats, err error) {
 	cryptotest.SetGlobalRandom(t, seed)
+	var ops []history.Op
 	synctest.Test(t, func(t *testing.T) {
 		s := &simRun{t: t, log: log, start: time.Now(), rng: rand.New(rand.NewPCG(seed, 1)), profile: p}
 		s.net = newSimNet(rand.New(rand.NewPCG(seed, 2)), p.delay)
@@ -139,13 +140,21 @@ func simulateServers(t *testing.T, seed uint64, p simProfile, log zerolog.Logger
 		s.goroutines.Wait()
 		f, err = s.simStats, s.err
 		f.refused = int(s.refused.Load())
-		for _, o := range s.rec.Ops() {
-			if f.ops++; o.Kind == history.Event {
-				f.events++
-			}
-		}
+		ops = s.rec.Ops()
 	})
-	return f, err
+	for _, o := range ops {
+		if f.ops++; o.Kind == history.Event {
+			f.events++
+		}
+	}
+	if err != nil {
+		return f, err
+	}
+	// The check runs outside the bubble. Virtual time stands still during a computation, so its timeout would never fire.
+	if violations := history.Check(ops); len(violations) > 0 {
+		return f, violations[0]
+	}
+	return f, nil
 }
 
 // play runs the clients while it injects faults, and then checks the result.
@@ -223,8 +232,8 @@ func (s *simRun) failed() error {
 	return s.err
 }
 
-// finish waits until all members have converged and all sessions have expired, and then checks the
-// history.
+// finish waits until all members have converged and all sessions have expired, and then reads the
+// final state.
 func (s *simRun) finish() {
 	for begin := s.now(); ; time.Sleep(50 * time.Millisecond) {
 		if s.failed() != nil {
@@ -243,9 +252,6 @@ func (s *simRun) finish() {
 	}
 	s.readLast()
 	s.checkSequentials()
-	for _, v := range history.Check(s.rec.Ops()) {
-		s.fail("%v", v)
-	}
 }
 
 // A simServer is one member across all restarts of its process.

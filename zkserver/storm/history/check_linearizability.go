@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math"
@@ -51,7 +52,7 @@ func Registers(ops []Op) []Violation {
 	}
 	var bad []Violation
 	for _, path := range slices.Sorted(maps.Keys(paths)) {
-		switch porcupine.CheckOperationsTimeout(registerModel, paths[path], checkTimeout) {
+		switch porcupine.CheckOperationsTimeout(registerModel(unobservedWrites(paths[path])), paths[path], checkTimeout) {
 		case porcupine.Illegal:
 			bad = append(bad, violation("registers", "%s is not linearizable:\n%s", path, formatHistory(paths[path])))
 		case porcupine.Unknown:
@@ -71,11 +72,45 @@ func formatHistory(history []porcupine.Operation) string {
 	return b.String()
 }
 
-var registerModel = porcupine.Model{
-	Init: func() any { return register{} },
-	Step: func(state, input, _ any) (bool, any) {
-		return state.(register).step(input.(*Op))
-	},
+// unobservedWrites returns the unanswered, unconditional writes whose values no read has returned, in
+// order of their start times.
+func unobservedWrites(history []porcupine.Operation) (writes []*Op) {
+	observed := map[string]bool{}
+	for _, h := range history {
+		switch o := h.Input.(*Op); {
+		case o.Kind == Read:
+			observed[o.Value] = true
+		case o.Kind == Set && o.Expect == -1 && !o.Answered():
+			writes = append(writes, o)
+		}
+	}
+	writes = slices.DeleteFunc(writes, func(o *Op) bool { return observed[o.Value] })
+	slices.SortFunc(writes, func(a, b *Op) int { return cmp.Compare(a.Begin, b.Begin) })
+	return writes
+}
+
+// registerModel returns the model of a register that accepts the unobserved writes only in the given
+// order. These writes are interchangeable, so the order loses no linearization. Without it, the
+// checker would try every subset of them.
+func registerModel(unobserved []*Op) porcupine.Model {
+	type state struct {
+		register
+		next int // index of the next unobserved write
+	}
+	return porcupine.Model{
+		Init: func() any { return state{} },
+		Step: func(before, input, _ any) (ok bool, after any) {
+			s, o := before.(state), input.(*Op)
+			switch i := slices.Index(unobserved, o); {
+			case i == s.next:
+				s.next++
+			case i >= 0:
+				return false, s
+			}
+			ok, s.register = s.step(o)
+			return ok, s
+		},
+	}
 }
 
 // step reports whether the operation's result is possible in state r, and returns the next state.

@@ -2,6 +2,7 @@ package history
 
 import (
 	"bytes"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -116,6 +117,37 @@ func TestCheckReportsViolations(t *testing.T) {
 			}
 			if strings.Join(got, " ") != tt.want {
 				t.Errorf("violations of %q, want %q", got, tt.want)
+			}
+		})
+	}
+}
+
+// Any subset of the unanswered writes may have taken effect. The check must not try them all.
+func TestManyUnansweredWritesAreDecided(t *testing.T) {
+	const writes = 40 // write i begins at time 10*i
+	for _, tt := range []struct {
+		name string
+		read Op
+		want bool // the history is linearizable
+	}{
+		{"none took effect", Op{Value: "first", Begin: 500}, true},
+		{"the first one took effect last", Op{Value: "1", Version: writes, Begin: 500}, true},
+		{"half of them took effect", Op{Value: "30", Version: writes / 2, Begin: 500}, true},
+		{"one took effect twice", Op{Value: "30", Version: writes + 1, Begin: 500}, false},
+		{"all that had begun took effect", Op{Value: "5", Version: 20, Begin: 205}, true},
+		{"one took effect before it began", Op{Value: "5", Version: 21, Begin: 205}, false},
+		{"nobody wrote the value", Op{Value: "other", Version: 3, Begin: 500}, false},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			read := tt.read
+			read.Kind, read.Path, read.Code, read.End = Read, "/k", OK, read.Begin+1
+			ops := []Op{{Kind: Create, Path: "/k", Value: "first", Code: OK, Begin: 1, End: 2}, read}
+			for i := int64(writes); i > 0; i-- {
+				ops = append(ops, Op{Kind: Set, Path: "/k", Value: fmt.Sprint(i), Expect: -1, Begin: 10 * i})
+			}
+			got := Registers(ops)
+			if tt.want && len(got) > 0 || !tt.want && !strings.Contains(fmt.Sprint(got), "is not linearizable") {
+				t.Errorf("violations: %.200v; want linearizable: %v", got, tt.want)
 			}
 		})
 	}
