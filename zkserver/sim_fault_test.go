@@ -252,7 +252,8 @@ func TestLongSimulationDetectsInjectedBugs(t *testing.T) {
 			for seed := uint64(1); seed <= 100; seed++ {
 				profile := simProfileOf(seed)
 				profile.bug, profile.linearizable = p.plant, p.linearizable
-				if _, err := simulateServers(t, seed, profile, zerolog.Nop()); err != nil {
+				_, err := simulateServers(t, seed, profile, zerolog.Nop())
+				if err != nil && !strings.Contains(err.Error(), "not decided") { // a check that timed out has detected nothing
 					t.Logf("seed %d: %.300v", seed, err)
 					return
 				}

@@ -136,7 +136,7 @@ func TestManyUnansweredWritesAreDecided(t *testing.T) {
 		{"one took effect twice", Op{Value: "30", Version: writes + 1, Begin: 500}, false},
 		{"all that had begun took effect", Op{Value: "5", Version: 20, Begin: 205}, true},
 		{"one took effect before it began", Op{Value: "5", Version: 21, Begin: 205}, false},
-		{"nobody wrote the value", Op{Value: "other", Version: 3, Begin: 500}, false},
+		{"the read returns a value that was never written", Op{Value: "other", Version: 3, Begin: 500}, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			read := tt.read
