@@ -18,6 +18,8 @@ export {
   TaskError,
   UnavailableError,
 } from "./errors.js";
+export { beforeSubmit, type PendingSubmit } from "./hooks/before_submit.js";
+export { middleware } from "./hooks/middleware.js";
 export type { WaitOptions } from "./http/abort.js";
 export { type AnyTask, declareTask, defineTask, type Task, type TaskDeclaration } from "./task_definition.js";
 export type { Duration } from "./values/durations.js";

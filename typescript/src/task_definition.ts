@@ -102,9 +102,14 @@ export async function checkArguments(task: Declared, args: unknown): Promise<unk
   return text === "" ? undefined : JSON.parse(text);
 }
 
+/** @internal */
+export function checkDeclared(task: unknown): asserts task is Declared {
+  if (!(task instanceof TaskDeclaration)) throw new TypeError("the task must come from defineTask or declareTask");
+}
+
 /** @internal Returns the request that submits a task. */
 export async function toRequest(task: unknown, args: unknown, options: TaskOptions): Promise<wire.TaskRequest> {
-  if (!(task instanceof TaskDeclaration)) throw new TypeError("the task must come from defineTask or declareTask");
+  checkDeclared(task);
   const request = toFields(options, task.fields);
   request.run = await checkArguments(task, args);
   return request;

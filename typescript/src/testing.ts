@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Client } from "./client/client.js";
 import { taskPath } from "./client/connection.js";
+import { resolveRef } from "./client/task_ids.js";
 import { ConfigError, hasCode } from "./errors.js";
 import type { WaitOptions } from "./http/abort.js";
 import { type Login, readLogin } from "./http/login.js";
@@ -69,12 +70,13 @@ export class DevCluster {
 
   /** Waits until a durable function is suspended with a timer, and then ends its sleep or times out its receive. */
   async skipSleep(task: { readonly id: string }, { signal }: WaitOptions = {}): Promise<void> {
+    const { id } = await resolveRef(this.#transport, task, signal);
     for (const deadline = performance.now() + patience; performance.now() < deadline; await sleep(pollInterval)) {
       try {
-        await this.#transport.once({ method: "POST", path: `${taskPath(task.id)}/wake`, signal });
+        await this.#transport.once({ method: "POST", path: `${taskPath(id)}/wake`, signal });
         return;
       } catch (error) {
-        if (hasCode(error, "finished")) await this.client.task(task.id).result(); // The task's own error is more useful.
+        if (hasCode(error, "finished")) await this.client.task(id).result(); // The task's own error is more useful.
         if (!hasCode(error, "not_suspended")) throw error;
       }
     }

@@ -1,13 +1,17 @@
+import { runSubmitHooks } from "../hooks/before_submit.js";
 import type { WaitOptions } from "../http/abort.js";
 import { attemptLogin, connectionOptionNames, type ConnectionOptions, findLogin } from "../http/login.js";
 import { Transport } from "../http/transport.js";
-import { type Submittable, toRequest } from "../task_definition.js";
+import { checkDeclared, type Submittable, toRequest } from "../task_definition.js";
 import { type Duration, toSeconds } from "../values/durations.js";
 import type { JsonOnly } from "../values/json.js";
+import { toLimit } from "../values/limits.js";
 import { checkNames, type TaskOptions } from "../values/options.js";
 import { Connection } from "./connection.js";
 import { Schedules } from "./schedules.js";
 import { TaskHandle } from "./task_handle.js";
+import { parseId } from "./task_ids.js";
+import { listTaskIds } from "./task_listing.js";
 
 export interface ClientOptions extends ConnectionOptions {
   /** How long a call retries before it throws `UnavailableError`. Default: "30s", or "3s" until a master has responded. */
@@ -45,7 +49,7 @@ export class Client {
     options?: SubmitOptions,
   ): Promise<TaskHandle<Result>>;
   async submit(task: unknown, args?: unknown, { signal, ...options }: SubmitOptions = {}): Promise<TaskHandle> {
-    const request = await toRequest(task, args, options);
+    const request = runSubmitHooks(await toRequest(task, args, options));
     return new TaskHandle(this.#connect, await this.#connect().submit(request, signal));
   }
 
@@ -61,22 +65,46 @@ export class Client {
     const requests = await Promise.all(Array.from(items, (args) => toRequest(task, args, options)));
     if (requests[0]?.unique) throw new TypeError("several tasks cannot share a unique key; call submit for each task");
     const connection = this.#connect();
-    const refs = await Promise.all(requests.map((request, i) => {
+    const refs = await Promise.all(requests.map(runSubmitHooks).map((request, i) => {
       return connection.submit(request.key ? { ...request, key: `${request.key}/${i}` } : request, signal);
     }));
     return refs.map((ref) => new TaskHandle(this.#connect, ref));
   }
 
-  /** Returns the handle of an existing task, without a request. */
+  /**
+   * Returns the handle of a task, without a request. `id` is the task's ID, or "key=K" with its idempotency key.
+   * Each call of the handle looks the key up, so the handle follows a resume.
+   */
   task<Result = unknown>(id: string): TaskHandle<Result> {
-    // Waits share a request, which one invalid ID would fail.
-    const number = Number(/^(?:task-)?(-?\d+)$/.exec(id)?.[1]);
-    if (!(number >= -(2 ** 31) && number < 2 ** 32)) {
-      throw new TypeError(`invalid task ID ${JSON.stringify(id)}: use a form such as task-0000000042`);
-    }
-    const sequence = number | 0; // The counter wraps around as a signed 32-bit integer.
-    const digits = sequence < 0 ? `-${String(-sequence).padStart(9, "0")}` : String(sequence).padStart(10, "0");
-    return new TaskHandle(this.#connect, { id: `task-${digits}` });
+    return new TaskHandle(this.#connect, { id: parseId(id) });
+  }
+
+  /**
+   * Yields the tasks of a definition that are in one of the states, or in any state, newest first. It includes the
+   * history, but omits tasks that were submitted under another `name`. A user's token lists only its owner's tasks.
+   */
+  async *tasks<Result>(
+    task: Submittable<unknown, Result>,
+    options: WaitOptions & { states?: readonly string[] | undefined } = {},
+  ): AsyncIterable<TaskHandle<Result>> {
+    checkDeclared(task);
+    checkNames(options, ["states", "signal"]);
+    const { states = [], signal } = options;
+    if (!Array.isArray(states)) throw new TypeError('states must be an array, such as ["failed"]');
+    const filter = { handler: task.name, name: task.fields.name || task.name, states };
+    for await (const id of listTaskIds(this.#connect().transport, filter, signal)) yield new TaskHandle(this.#connect, { id });
+  }
+
+  /**
+   * Creates or replaces a limit for the option `need`, like `mw limit set`. It needs a token with the role admin.
+   * `limit` is a concurrency limit such as 3, or a rate limit such as "10/s", "100/m" or "5/30s".
+   */
+  async setLimit(name: string, limit: number | string, options: WaitOptions = {}): Promise<void> {
+    checkNames(options, ["signal"]);
+    if (typeof name !== "string" || name === "") throw new TypeError("a limit's name must be a string that is not empty");
+    const path = `/limits/${encodeURIComponent(name)}`;
+    const body = JSON.stringify(toLimit(limit));
+    await this.#connect().transport.text({ method: "PUT", path, body, signal: options.signal });
   }
 
   readonly #connect = (): Connection => {

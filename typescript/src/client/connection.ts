@@ -4,6 +4,7 @@ import type { Transport } from "../http/transport.js";
 import { textOf } from "../values/json.js";
 import { OutcomeWatcher } from "./outcome_watcher.js";
 import { SubmitBatcher } from "./submit_batcher.js";
+import { resolveRef } from "./task_ids.js";
 
 /** The operations that clients, task handles and durable functions share. */
 export class Connection {
@@ -20,7 +21,8 @@ export class Connection {
     return this.#batcher.submit(this.lineage ? { ...request, ...this.lineage } : request, signal, key);
   }
 
-  async send(id: string, message: wire.Message, signal: AbortSignal | undefined): Promise<void> {
+  async send(idOrKey: string, message: wire.Message, signal: AbortSignal | undefined): Promise<void> {
+    const { id } = await resolveRef(this.transport, { id: idOrKey }, signal);
     await this.transport.text({ method: "POST", path: `${taskPath(id)}/messages`, body: JSON.stringify(message), signal });
   }
 

@@ -13,9 +13,9 @@ export interface ScheduleOptions extends TaskOptions, WaitOptions {
   cron: string;
   /** An IANA time zone. Default: "UTC". */
   zone?: string;
-  /** What happens if the previous run has not finished. Default: "skip". */
+  /** What happens if the previous run has not finished. By default, the runs overlap. */
   overlap?: "skip" | "queue" | "replace";
-  /** What happens to the runs that were due during an outage. */
+  /** What happens to the runs that were due during an outage. Default: "run_once". */
   missed?: "run_once" | "skip" | "all";
   /** The longest random delay of a run. */
   jitter?: Duration;

@@ -7,9 +7,12 @@ import { decode, encode, type JsonOnly } from "../values/json.js";
 import { checkNames } from "../values/options.js";
 import { type Connection, taskPath } from "./connection.js";
 import { enclosingJob } from "./enclosing_job.js";
+import { resolveRef } from "./task_ids.js";
 
 /** A snapshot of a task. */
 export interface TaskStatus {
+  /** The task's ID, even if the handle has a key. `status` always sets it, but a test double can omit it. */
+  id?: string;
   /** For example "waiting", "running", "done", "failed" or "cancelled". Later versions can add states. */
   state: string;
   finished: boolean;
@@ -31,6 +34,7 @@ export interface Progress {
 
 /** A submitted task. The task does not depend on its handle: store `id`, and pass it to `client.task` later. */
 export class TaskHandle<Result = unknown> {
+  /** The task's ID, or the "key=K" that was passed to `client.task`. */
   readonly id: string;
   readonly #ref: wire.OpsRef;
   readonly #connect: () => Connection;
@@ -47,23 +51,25 @@ export class TaskHandle<Result = unknown> {
     checkNames(options, ["signal"]);
     const connection = this.#connect();
     const job = enclosingJob();
-    if (job?.job.order_key) await connection.checkOrderKey(this.id, job.job, options.signal ?? job.signal);
-    const finished = connection.watcher.wait(this.#ref, options.signal, job?.signal);
+    const ref = await this.#resolve(options.signal ?? job?.signal);
+    if (job?.job.order_key) await connection.checkOrderKey(ref.id, job.job, options.signal ?? job.signal);
+    const finished = connection.watcher.wait(ref, options.signal, job?.signal);
     const outcome = await (job ? job.lendSlot(finished) : finished);
     return decode(await connection.resultText(outcome, options.signal), `the result of ${this.id}`) as Result;
   }
 
   /** Returns the task's current state. */
   async status({ signal }: WaitOptions = {}): Promise<TaskStatus> {
-    const task = await this.#connect().transport.json<wire.OpsDetails>(this.#get("", signal));
-    const { phase: state, suspended = false, attempts, last } = task;
-    return { state, finished: "ended" in task, suspended, attempts, submitted: new Date(task.submitted), error: last?.error };
+    const task = await this.#connect().transport.json<wire.OpsDetails>(await this.#get("", signal));
+    const { id, phase: state, suspended = false, attempts, last } = task;
+    return { id, state, finished: "ended" in task, suspended, attempts, submitted: new Date(task.submitted), error: last?.error };
   }
 
   /** Returns the last progress report, or undefined if the task is not running or has sent none. */
   async progress({ signal }: WaitOptions = {}): Promise<Progress | undefined> {
+    const request = await this.#get("/progress", signal);
     try {
-      const { part, text = "" } = await this.#connect().transport.json<wire.TaskProgress>(this.#get("/progress", signal));
+      const { part, text = "" } = await this.#connect().transport.json<wire.TaskProgress>(request);
       return { fraction: part, text };
     } catch (error) {
       if (hasCode(error, "no_progress", "finished", "not_started")) return undefined;
@@ -73,7 +79,7 @@ export class TaskHandle<Result = unknown> {
 
   /** Returns the last attempt's output: `job.log` writes to stdout, and a failure's stack trace is in stderr. */
   async logs({ stream = "stdout", signal }: WaitOptions & { stream?: "stdout" | "stderr" } = {}): Promise<string> {
-    const request = this.#get("/output", signal);
+    const request = await this.#get("/output", signal);
     try {
       return await this.#connect().transport.text({ ...request, path: `${request.path}&stream=${stream}` });
     } catch (error) {
@@ -84,7 +90,8 @@ export class TaskHandle<Result = unknown> {
 
   /** Returns the last state that a durable function has published, or undefined. */
   async publishedState<State = unknown>({ signal }: WaitOptions = {}): Promise<State | undefined> {
-    const path = `${taskPath(this.id)}/published-state`;
+    const { id } = await this.#resolve(signal);
+    const path = `${taskPath(id)}/published-state`;
     const text = await this.#connect().transport.text({ method: "GET", path, signal });
     return (decode(text, `the state of ${this.id}`) as wire.JournalPublishedState).value as State | undefined;
   }
@@ -92,7 +99,8 @@ export class TaskHandle<Result = unknown> {
   /** Cancels the task, and waits until it has stopped. Returns false if the task has finished in another state. */
   async cancel({ signal }: WaitOptions = {}): Promise<boolean> {
     const { transport } = this.#connect();
-    const path = `${taskPath(this.id)}/cancel-requests`;
+    const ref = await this.#resolve(signal);
+    const path = `${taskPath(ref.id)}/cancel-requests`;
     const confirm = async (): Promise<void> => {
       const request = await transport.json<wire.OpsRef>({ method: "POST", path, signal });
       // Unlike a single response, a stream can tell a task that stops slowly from a frozen master.
@@ -103,14 +111,15 @@ export class TaskHandle<Result = unknown> {
       await (enclosingJob()?.lendSlot(confirm()) ?? confirm()); // The compensation of a durable function needs a slot.
       return true;
     } catch (error) {
-      if (hasCode(error, "finished")) return (await this.status({ signal })).state === "cancelled";
+      if (hasCode(error, "finished")) return (await new TaskHandle(this.#connect, ref).status({ signal })).state === "cancelled";
       throw error;
     }
   }
 
   /** Lets a task start that was submitted with `hold`. */
   async release({ signal }: WaitOptions = {}): Promise<void> {
-    await this.#connect().transport.text({ method: "POST", path: `${taskPath(this.id)}/release`, signal });
+    const { id } = await this.#resolve(signal);
+    await this.#connect().transport.text({ method: "POST", path: `${taskPath(id)}/release`, signal });
   }
 
   /** Stores a message for the task's `receive` or `select`. Messages with the same topic and key are delivered once. */
@@ -127,16 +136,22 @@ export class TaskHandle<Result = unknown> {
   /** Continues a task that did not succeed, and returns the handle of the new run. Completed steps do not run again. */
   async resume({ signal }: WaitOptions = {}): Promise<TaskHandle<Result>> {
     const connection = this.#connect();
-    const path = `${taskPath(this.id)}/resume`;
+    const { id } = await this.#resolve(signal);
+    const path = `${taskPath(id)}/resume`;
     const request = { method: "POST", path, body: "{}", idempotencyKey: randomUUID(), signal } as const;
     const reruns: wire.OpsRerun[] = [];
     const { transport } = connection;
     await transport.retry(() => transport.streamOnce(request, (item) => reruns.push(item as wire.OpsRerun)), signal);
-    const ref = reruns.find(({ of }) => of === this.id)?.as ?? { id: await connection.latestRun(this.id, signal) };
+    const ref = reruns.find(({ of }) => of === id)?.as ?? { id: await connection.latestRun(id, signal) };
     return new TaskHandle(this.#connect, ref);
   }
 
-  #get(suffix: string, signal: AbortSignal | undefined): Request {
-    return { method: "GET", path: `${taskPath(this.id)}${suffix}?stamp=${this.#ref.stamp ?? ""}`, signal };
+  #resolve(signal: AbortSignal | undefined): Promise<wire.OpsRef> {
+    return resolveRef(this.#connect().transport, this.#ref, signal);
+  }
+
+  async #get(suffix: string, signal: AbortSignal | undefined): Promise<Request> {
+    const { id, stamp = "" } = await this.#resolve(signal);
+    return { method: "GET", path: `${taskPath(id)}${suffix}?stamp=${stamp}`, signal };
   }
 }

@@ -122,7 +122,7 @@ export class DurableJob<Input = unknown> extends Job {
     });
   };
 
-  /** Sends a message to a task once. */
+  /** Sends a message to a task once. `taskId` can be "key=K", which a replay does not look up again. */
   readonly send = <Value>(name: string, taskId: string, topic: string, value?: Value & JsonOnly<Value>): Promise<void> => {
     const key: Key = { kind: "send", name };
     const prepare = () => {
@@ -183,7 +183,9 @@ export async function runDurable(attempt: Attempt, task: Task<unknown, unknown>)
     if (legacy) throw new PermanentError("the journal belongs to an undeclared function; finish it on its old worker");
     const payload = input === undefined ? attempt.job.payload : argumentsOf(textOf(input));
     const execution = new Execution(attempt, journal);
-    return await execution.run(() => attempt.callHandler(task, payload, new DurableJob(execution, task)));
+    const job = new DurableJob(execution, task);
+    // The middleware wraps the execution, because the handler's promise never settles after a suspension.
+    return await attempt.withMiddleware(job, () => execution.run(() => attempt.callHandler(task, payload, job)));
   } catch (error) {
     return endingAfter(attempt, error);
   }

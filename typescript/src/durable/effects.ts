@@ -1,12 +1,15 @@
 // Steps, submits and sends: the calls that act, and then store their outcome.
+import { findByKey } from "../client/task_ids.js";
 import { ApiError, hasCode, PermanentError, Snooze } from "../errors.js";
 import type * as wire from "../generated/wire.js";
+import { runSubmitHooks } from "../hooks/before_submit.js";
 import { sleep } from "../http/abort.js";
 import { type Duration, toBackoff } from "../values/durations.js";
 import { encode } from "../values/json.js";
 import { checkNames } from "../values/options.js";
 import { Blocked, type Execution, type Perform, stepStorage } from "./execution.js";
 import { type Fields, isFinal, type Key } from "./journal.js";
+import { StepTimeout } from "./step_timeout.js";
 import { describeFailure } from "./stored_errors.js";
 
 const maxLocalBackoff = 5; // A longer backoff suspends the task.
@@ -16,23 +19,29 @@ export interface StepOptions {
   retries?: number | undefined;
   /** The range of the exponential backoff. Default: "1s..10m". */
   backoff?: Duration | undefined;
+  /**
+   * How long each try may take. The try then fails with an error named "TimeoutError", and `step.signal` aborts.
+   * The next try and the end of the attempt wait until the step's function has returned. Default: no limit.
+   */
+  timeout?: Duration | undefined;
 }
 
 /** What a step's function receives. */
 export interface Step {
   /** The same in every try, and after a resume. Pass it to the service that the step calls. */
   readonly idempotencyKey: string;
-  /** The job's signal. */
+  /** Aborts with the job's signal, and at the step's timeout. */
   readonly signal: AbortSignal;
 }
 
 export function prepareStep(execution: Execution, key: Key, run: (step: Step) => unknown, options: StepOptions): Perform {
-  checkNames(options, ["retries", "backoff"]);
+  checkNames(options, ["retries", "backoff", "timeout"]);
   const { retries = 0, backoff = "1s..10m" } = options;
   const { first, most } = toBackoff(backoff);
   if (!Number.isInteger(retries) || retries < 0) throw new RangeError(`retries must be 0 or more, but is ${retries}`);
   if (typeof run !== "function") throw new TypeError(`the step "${key.name}" needs a function`);
   const { attempt, journal } = execution;
+  const timeout = options.timeout === undefined ? undefined : new StepTimeout(execution, key.name, options.timeout);
 
   /** Returns the request for a failed try. The detail of a backoff counts the snoozes, which use no retry. */
   function afterFailure(thrown: unknown, previous: wire.JournalEntry | undefined): Fields {
@@ -46,11 +55,15 @@ export function prepareStep(execution: Execution, key: Key, run: (step: Step) =>
     return { attempts, seconds, error: failure.error, detail: `${snoozes}` };
   }
 
+  async function callFunction(signal: AbortSignal): Promise<unknown> {
+    const step = { idempotencyKey: journal.idempotencyKey(key), signal };
+    return await stepStorage.run({ execution, name: key.name }, run, step);
+  }
+
   async function tryOnce(previous: wire.JournalEntry | undefined): Promise<Fields> {
-    const step = { idempotencyKey: journal.idempotencyKey(key), signal: attempt.signal };
     let value: unknown;
     try {
-      value = await stepStorage.run({ execution, name: key.name }, run, step);
+      value = await (timeout ? timeout.limit(callFunction) : callFunction(attempt.signal));
     } catch (thrown) {
       execution.checkLive(); // The abort may have caused the error.
       return afterFailure(thrown, previous);
@@ -63,6 +76,7 @@ export function prepareStep(execution: Execution, key: Key, run: (step: Step) =>
     let reply = await journal.begin(key, previous?.attempts ?? 0);
     while (!reply || !isFinal(reply)) {
       if (reply?.awaits) await backOff(execution, reply);
+      if (timeout) await timeout.idle;
       execution.checkLive();
       const fields = await tryOnce(previous);
       if (fields.failed) await execution.beforeFailure(key);
@@ -107,11 +121,11 @@ export async function submitChild({ attempt }: Execution, request: wire.TaskRequ
   const { connection, signal } = attempt;
   let ref: wire.OpsRef;
   try {
-    ref = await connection.submit(request, signal, key);
+    ref = await connection.submit(runSubmitHooks(request), signal, key);
   } catch (error) {
     if (!hasCode(error, "key_used") || request.key || request.unique) throw error;
     // An attempt with other arguments has crashed after its submit.
-    ref = await connection.transport.json({ method: "GET", path: `/keys?key=${key}`, signal });
+    ref = await findByKey(connection.transport, key, signal);
   }
   return JSON.stringify([{ id: ref.id }]);
 }

@@ -1,6 +1,6 @@
 /** @internal This keeps the declarations independent of Node's types. */
 import { AsyncLocalStorage } from "node:async_hooks";
-import { hasCode, UnavailableError } from "../errors.js";
+import { CancelledError, hasCode, UnavailableError } from "../errors.js";
 import type * as wire from "../generated/wire.js";
 import { formatSeconds, now } from "../values/durations.js";
 import type { Attempt, Ending } from "../worker/attempt.js";
@@ -115,6 +115,14 @@ export class Execution {
     return promise;
   }
 
+  /** Keeps the attempt from ending until work that belongs to no call has finished. */
+  async outlast(work: Promise<void>): Promise<void> {
+    this.#active++;
+    await work;
+    this.#active--;
+    this.#endIfQuiet();
+  }
+
   /** Waits until the function has reacted to the outcomes that are stored so far. */
   async afterDeliveries(): Promise<void> {
     await this.#order.turn(Infinity);
@@ -212,7 +220,9 @@ export class Execution {
       throw new Error(`the function has not awaited ${labelOf(ignored.key)}; ${ignored.error.message}`);
     }
     if (returned.outcome === "done" || journal.hasReachedLastEntry) await journal.endReplay();
-    return journal.hasSeenCancellation ? { outcome: "cancelled", error: returned.error, stderr: returned.stderr } : returned;
+    if (!journal.hasSeenCancellation) return returned;
+    const { error, stderr, thrown = new CancelledError("the task was cancelled") } = returned;
+    return { outcome: "cancelled", error, stderr, thrown };
   }
 
   /** The task wakes at the earliest deadline, or at the event of its wait. */
@@ -228,7 +238,9 @@ export class Execution {
 
 /** Returns the ending after a misuse or a failed request. An outage uses no retry, and anything else is permanent. */
 export function endingAfter(attempt: Attempt, error: unknown): Ending {
-  if (error instanceof UnavailableError || hasCode(error, "stale_attempt", "lease_expired")) return { outcome: "interrupted" };
+  if (error instanceof UnavailableError || hasCode(error, "stale_attempt", "lease_expired")) {
+    return { outcome: "interrupted", thrown: error };
+  }
   return attempt.failure(error, !isTemporary(error));
 }
 

@@ -1,4 +1,5 @@
 // Sleeps, receives, selects and results: the calls that can suspend the task.
+import { keyIn } from "../client/task_ids.js";
 import { TaskError } from "../errors.js";
 import type * as wire from "../generated/wire.js";
 import { type Duration, toSeconds } from "../values/durations.js";
@@ -77,9 +78,15 @@ export class Waits {
 export function toWireCase(event: SelectCase): wire.JournalCase {
   const keys = Object.keys(event).join();
   if (keys === "topic" && "topic" in event) return { topic: event.topic };
-  if (keys === "child" && "child" in event) return { task: event.child.id };
+  if (keys === "child" && "child" in event) return { task: idOfChild(event.child) };
   if (keys === "after" && "after" in event) return { seconds: toSeconds(event.after, "after") };
   throw new TypeError("each case of a select must have exactly one of topic, child and after");
+}
+
+/** The journal identifies the winner by its ID, and a key can refer to another task in a replay. */
+function idOfChild({ id }: { readonly id: string }): string {
+  if (keyIn(id) === undefined) return id;
+  throw new TypeError(`a select cannot wait for ${id}; pass a child from job.submit, or read the ID with status() in a step`);
 }
 
 /** Returns the index of the case that has won a select. The code may have changed since the select began. */

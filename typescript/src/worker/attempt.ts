@@ -4,6 +4,7 @@ import { type EnclosingJob, jobStorage } from "../client/enclosing_job.js";
 import { runDurable } from "../durable/durable_job.js";
 import { type AbortReason, CancelledError, JobAbortedError, PermanentError, Snooze, StepError } from "../errors.js";
 import type * as wire from "../generated/wire.js";
+import { middlewares, runMiddleware } from "../hooks/middleware.js";
 import type { Transport } from "../http/transport.js";
 import type { Task } from "../task_definition.js";
 import { after, formatSeconds, now } from "../values/durations.js";
@@ -32,7 +33,10 @@ const interruptions: Partial<Record<AbortReason, string>> = {
 };
 
 /** A report without the fields that every attempt has. */
-export type Ending = Omit<wire.JobReport, "id">;
+export interface Ending extends Omit<wire.JobReport, "id"> {
+  /** The error for the middleware. It is not masked, so it must not be reported. */
+  thrown?: unknown;
+}
 
 /** What an attempt needs from its worker. */
 export interface AttemptHost {
@@ -55,6 +59,7 @@ export class Attempt implements EnclosingJob {
   #abortReason: AbortReason | undefined;
   #connection: Connection | undefined;
   #client: Client | undefined;
+  #deadline: { time: number; reason: AbortReason } | undefined;
   #waits = 0;
   #hasOwnError = false; // The handler has thrown something other than the reason for its stop.
   #cancelWarning: (() => void) | undefined;
@@ -100,10 +105,28 @@ export class Attempt implements EnclosingJob {
     if (this.#abortReason || this.hasEnded) return;
     this.#abortReason = reason;
     this.host.heartbeats.expectEnd(this.job, now());
-    this.#cancelWarning = after(5, () => {
-      this.host.settings.logger.warn(`mwqueue: ${labelOf(this.job)} ignores its signal (${reason}); waiting until it returns`);
-    });
+    this.#cancelWarning = this.#warnLater(labelOf(this.job), reason);
     (this.#controller ??= new AbortController()).abort(new JobAbortedError(reason));
+  }
+
+  /** Waits for the function of a step that has timed out. The warning and `killAfter` apply as they do to a handler. */
+  async awaitOverdueStep(name: string, running: Promise<unknown>): Promise<void> {
+    const step = { ...this.job, id: `${this.job.id}/${name}` }; // The job keeps its own kill time.
+    const cancelWarning = this.#warnLater(`the step "${name}" of ${labelOf(this.job)}`, "timeout");
+    this.host.heartbeats.expectEnd(step, now());
+    await running.catch(() => undefined);
+    this.host.heartbeats.expectEnd(step, undefined);
+    cancelWarning();
+  }
+
+  #warnLater(subject: string, reason: AbortReason): () => void {
+    const { logger } = this.host.settings;
+    return after(5, () => logger.warn(`mwqueue: ${subject} ignores its signal (${reason}); waiting until it returns`));
+  }
+
+  /** A handler that blocks the event loop also blocks the deadline's timer. */
+  #abortIfOverdue(): void {
+    if (this.#deadline && now() >= this.#deadline.time) this.abort(this.#deadline.reason);
   }
 
   /** Calls the handler, and returns the job's report. `received` is the time of the job's delivery. */
@@ -113,12 +136,14 @@ export class Attempt implements EnclosingJob {
     const timesOut = job.timeout ? started + job.timeout : Infinity;
     const deadline = Math.min(timesOut, job.expires_in ? received + job.expires_in : Infinity);
     const reason = deadline === timesOut ? "timeout" : "expired";
+    this.#deadline = { time: deadline, reason };
     const cancelTimer = deadline < Infinity ? after(deadline - started, () => this.abort(reason)) : undefined;
     if (cancelTimer) host.heartbeats.expectEnd(job, deadline);
 
     let ending = await jobStorage.run(this, () => this.#execute());
+    delete ending.thrown;
     const ended = now();
-    if (ended >= deadline) this.abort(reason); // The handler has blocked the timer.
+    this.#abortIfOverdue();
     const own = this.#hasOwnError ? ending : undefined;
     if (this.#abortReason) ending = { outcome: outcomes[this.#abortReason], progressed: ending.progressed };
 
@@ -139,7 +164,27 @@ export class Attempt implements EnclosingJob {
   async #execute(): Promise<Ending> {
     const task = this.host.settings.tasks.get(this.job.handler) as Task<unknown, unknown>;
     if (task.durable) return runDurable(this, task);
-    return this.callHandler(task, this.job.payload, new Job(this));
+    const job = new Job(this);
+    return this.withMiddleware(job, () => this.callHandler(task, this.job.payload, job));
+  }
+
+  /** Calls a function inside the middleware. Its ending stands, unless a middleware throws an error of its own. */
+  async withMiddleware(job: Job, run: () => Promise<Ending>): Promise<Ending> {
+    if (middlewares.length === 0) return run();
+    let ending: Ending | undefined;
+    try {
+      await runMiddleware(job, async () => {
+        ending = await run();
+        this.#abortIfOverdue();
+        if (this.#abortReason) ending.thrown = this.signal.reason;
+        if ("thrown" in ending) throw ending.thrown;
+      });
+      return ending as Ending;
+    } catch (error) {
+      if (ending && "thrown" in ending && ending.thrown === error) return ending;
+      if (ending?.outcome === "cancelled" || ending?.outcome === "interrupted") return ending; // It must not use a retry.
+      return { ...this.#endingAfter(error, false), progressed: ending?.progressed };
+    }
   }
 
   /** Validates the arguments, calls the handler, and converts its result or its error. */
@@ -152,16 +197,20 @@ export class Attempt implements EnclosingJob {
       isInHandler = false;
       return { outcome: "done", result: encodeResult(value) };
     } catch (error) {
-      if (error instanceof Snooze) return { outcome: "snoozed", retry_after: formatSeconds(error.seconds) };
-      const isPermanent = error instanceof PermanentError || (error instanceof StepError && error.permanent);
-      return this.failure(error, isPermanent || !isInHandler);
+      return this.#endingAfter(error, !isInHandler);
     }
+  }
+
+  #endingAfter(thrown: unknown, isInvalid: boolean): Ending {
+    if (thrown instanceof Snooze) return { outcome: "snoozed", retry_after: formatSeconds(thrown.seconds), thrown };
+    const isPermanent = thrown instanceof PermanentError || (thrown instanceof StepError && thrown.permanent);
+    return this.failure(thrown, isPermanent || isInvalid);
   }
 
   failure(thrown: unknown, permanent: boolean): Ending {
     this.#hasOwnError = !chainOf(thrown).some((each) => each instanceof JobAbortedError || each instanceof CancelledError);
     const error = this.output.mask(summarize(thrown)).slice(0, 1000);
-    return { outcome: "failed", error, stderr: `${this.output.mask(stackOf(thrown)).slice(0, 12_000)}\n`, permanent };
+    return { outcome: "failed", error, stderr: `${this.output.mask(stackOf(thrown)).slice(0, 12_000)}\n`, permanent, thrown };
   }
 }
 

@@ -4,6 +4,8 @@ import type { Attempt } from "./attempt.js";
 /** One attempt of a task, as its handler sees it. */
 export class Job {
   readonly taskId: string;
+  /** The handler's name, as in `defineTask`. */
+  readonly handler: string;
   /** The attempt's number, starting at 1. */
   readonly attempt: number;
   /** The same in every attempt of the task. Pass it to the services that the handler calls. */
@@ -22,6 +24,7 @@ export class Job {
   constructor(attempt: Attempt) {
     const job = attempt.job;
     this.taskId = job.task;
+    this.handler = job.handler;
     this.attempt = job.attempt;
     this.idempotencyKey = job.idempotency_key;
     this.fence = job.fence;
