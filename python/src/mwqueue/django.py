@@ -149,9 +149,9 @@ class Backend(BaseTaskBackend):  # type: ignore[misc]
     def get_result(self, result_id: str) -> TaskResult:
         """Return the current state of a task, from any process."""
         if self._outbox and not str(result_id).removeprefix("task-").isdecimal():
-            return self._outbox_result(str(result_id))
+            return self._outbox_result(str(result_id).removeprefix("key="))
         try:
-            handle = self.client.attach(result_id)
+            handle = self.client.attach(result_id)._current()
             details = handle.status().details
         except (ValueError, NotFound):
             raise TaskResultDoesNotExist(result_id) from None

@@ -36,6 +36,7 @@ def find_mw() -> str:
 
 def skip_sleep(task: Handle[Any], timeout: float = _TIMEOUT) -> None:
     """Wait until a task is suspended, and then end its sleep or time out its receive."""
+    task = task._current()
     deadline = time.monotonic() + timeout
     while True:
         try:

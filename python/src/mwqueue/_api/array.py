@@ -6,8 +6,8 @@ import contextlib
 import copy
 import json
 import time
-from collections.abc import AsyncIterator, Generator
-from typing import Any, TypeVar, cast
+from collections.abc import AsyncIterator, Callable, Generator
+from typing import Any, Self, TypeVar, cast
 
 from .._base.errors import APIError, ResultError, TaskError
 from .._base.http import Document, within
@@ -58,15 +58,16 @@ class ArrayHandle(Handle[list[R]]):
             yield result
 
     def __aiter__(self) -> AsyncIterator[R]:
-        return self._aiterate(self.__iter__())
+        return self._aiterate(lambda array: array.__iter__())
 
-    def _aiterate(self, items: Generator[T, None, None]) -> AsyncIterator[T]:
+    def _aiterate(self, items_of: Callable[[Self], Generator[T, None, None]]) -> AsyncIterator[T]:
         if not (journal := self._recording()):
-            return iterate(items)
+            return iterate(items_of(self))
 
         async def recorded() -> AsyncIterator[T]:
-            await arun(journal, children.result, self)
-            for item in items:
+            array = await self._apinned()
+            await arun(journal, children.result, array)
+            for item in items_of(array):
                 yield item
 
         return recorded()
@@ -77,10 +78,12 @@ class ArrayHandle(Handle[list[R]]):
 
     def aas_completed(self) -> AsyncIterator[tuple[int, R | TaskError]]:
         """Like `as_completed`, for asyncio."""
-        return self._aiterate(self.as_completed())
+        return self._aiterate(lambda array: array.as_completed())
 
     def result(self, timeout: float | None = None) -> list[R]:
         """Wait for all elements, and return their results in input order."""
+        if self._key:
+            return self._pinned(timeout).result(timeout)
         if self._recording():
             return super().result(timeout)
         with within(timeout):
@@ -184,7 +187,8 @@ class AttachedArray(ArrayHandle[R]):
 
     def __init__(self, backend: Backend, ref: Document, decoder: Decoder[R], with_retries: bool) -> None:
         super().__init__(backend, ref, decoder)
-        self._with_retries, self._is_single_run = with_retries, False
+        self._with_retries = with_retries or bool(self._key)
+        self._is_single_run = False
 
     def _repaired(self) -> Document | None:
         """Return the merged runs, or None if the handle stands for one run."""
@@ -196,19 +200,25 @@ class AttachedArray(ArrayHandle[R]):
         self._is_single_run = repaired["array"] == self.id and not self._with_retries
         return None if self._is_single_run else repaired
 
+    def _look_up(self) -> Document:
+        """Return the run that determines the array's state. The master's lookup returns the first run."""
+        return {"id": self._backend.latest_run(super()._look_up())}
+
     def _run(self, task_id: str) -> ArrayHandle[R]:
         return ArrayHandle(self._backend, {"id": task_id}, self._decode_element)
 
     def __len__(self) -> int:
+        if self._key:
+            return len(self._pinned())
         repaired = self._repaired()
         return _total(repaired) if repaired else super().__len__()
 
     def done(self) -> bool:
-        repaired = None if self._recording() else self._repaired()
+        repaired = None if self._key or self._recording() else self._repaired()
         return "state" in repaired if repaired else super().done()
 
     def exception(self, timeout: float | None = None) -> TaskError | None:
-        if self._recording():
+        if self._key or self._recording():
             return super().exception(timeout)
         with within(timeout):
             while repaired := self._repaired():
@@ -220,6 +230,8 @@ class AttachedArray(ArrayHandle[R]):
             return super().exception(timeout)
 
     def progress(self) -> Progress | None:
+        if self._key:
+            return self._current().progress()
         if not (repaired := self._repaired()):
             return super().progress()
         total = _total(repaired)
@@ -227,6 +239,9 @@ class AttachedArray(ArrayHandle[R]):
         return Progress(finished / total, f"{finished} of {total}")
 
     def _results(self, ordered: bool) -> Generator[tuple[int, R | TaskError], None, None]:
+        if self._key:
+            yield from self._pinned()._results(ordered)
+            return
         if self._recording() or not (repaired := self._repaired()):
             yield from super()._results(ordered)
             return

@@ -19,7 +19,7 @@ from .._context.helper_threads import to_thread
 from .._context.job import running_job
 from .._context.parent import acting_parent, current_parent
 from .._context.registry import resolve_names
-from .._remote.backend import Backend, HTTPBackend
+from .._remote.backend import Backend, HTTPBackend, key_in
 from .._replay.declared import children
 from .._replay.declared.drivers import arun, run
 from .._replay.declared.journal import recording_effects
@@ -51,9 +51,11 @@ def command_request(command: Command, options: CommandOptions) -> Document:
 
 
 def task_ref(task_id: str | int) -> Document:
-    """Return the reference for an ID that a user has supplied."""
+    """Return the reference for an ID or a "key=K" that a user has supplied."""
+    if key_in(str(task_id)):
+        return {"id": str(task_id)}
     if not (match := re.fullmatch(r"(?:task-)?([0-9]{1,19})", str(task_id))):
-        raise ValueError(f"invalid task ID {task_id!r}: use a form such as 42 or 'task-0000000042'")
+        raise ValueError(f"invalid task ID {task_id!r}: use a form such as 42, 'task-0000000042' or 'key=order-7'")
     return {"id": f"task-{int(match[1]):010d}"}
 
 
@@ -194,7 +196,10 @@ class Client:
         return await self._asubmit({**to_fields(options), "handler": handler, "run": payload}, json_decoder(returns))
 
     def attach(self, task_id: str | int, returns: Any = Any) -> Handle[Any]:
-        """Return the handle of an existing task whose result is JSON. It makes no request."""
+        """Return the handle of a task whose result is JSON. It makes no request.
+
+        `task_id` is an ID, or "key=K" with an idempotency key, which each call of the handle looks up.
+        """
         return Handle(self._backend, task_ref(task_id), json_decoder(returns))
 
     def attach_command(self, task_id: str | int) -> Handle[str]:
@@ -204,7 +209,8 @@ class Client:
     def attach_array(self, task_id: str | int, returns: Any = Any, *, with_retries: bool = False) -> ArrayHandle[Any]:
         """Like `attach`, for a job array. `returns` is the type of one element's result.
 
-        The ID that `mw resume` prints stands for the whole repaired array. With `with_retries`, so does the first ID.
+        A key, or the ID that `mw resume` prints, stands for the whole repaired array.
+        With `with_retries`, so does the first ID.
         """
         return AttachedArray(self._backend, task_ref(task_id), json_decoder(returns), with_retries)
 

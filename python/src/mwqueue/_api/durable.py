@@ -123,13 +123,16 @@ def select(name: str, /, *sources: Source, timeout: Wait | None = None, returns:
     The winner is stored under `name`. The task needs `durable=True`.
     """
     _declared_journal("select")
-    return _wait("select", name, _select_fields(sources, timeout), lambda won: _selected(won, sources, returns))
+    cases = [_case_of(source._pinned() if isinstance(source, Handle) else source) for source in sources]
+    return _wait("select", name, _select_fields(cases, timeout), lambda won: _selected(won, sources, cases, returns))
 
 
 async def aselect(name: str, /, *sources: Source, timeout: Wait | None = None, returns: Any = Any) -> Selected:
     """Like `select`, for asyncio."""
     _declared_journal("aselect")
-    return await _await("select", name, _select_fields(sources, timeout), lambda won: _selected(won, sources, returns))
+    cases = [_case_of(await source._apinned() if isinstance(source, Handle) else source) for source in sources]
+    fields = _select_fields(cases, timeout)
+    return await _await("select", name, fields, lambda won: _selected(won, sources, cases, returns))
 
 
 def continue_as_new(*args: Any, **kwargs: Any) -> NoReturn:
@@ -171,8 +174,8 @@ asend = in_thread(send, is_recorded=True)
 
 
 def _handle_of(task: Handle[Any] | str | int) -> Handle[Any]:
-    if isinstance(task, str) and task.startswith(("key=", "mw-outbox-")):  # With an outbox, Django's IDs are keys.
-        task = str(default_client()._backend.look_up(task.removeprefix("key="))["id"])
+    if isinstance(task, str) and task.startswith("mw-outbox-"):  # With an outbox, Django's IDs are keys.
+        task = f"key={task}"
     return task if isinstance(task, Handle) else default_client().attach(task)
 
 
@@ -216,10 +219,10 @@ def _timeout_fields(timeout: Wait | None) -> Document:
     return {} if timeout is None else {"seconds": to_seconds(timeout)}
 
 
-def _select_fields(sources: Sequence[Source], timeout: Wait | None) -> Document:
-    if not 0 < len(sources) <= _MAX_SOURCES:
+def _select_fields(cases: Sequence[Document], timeout: Wait | None) -> Document:
+    if not 0 < len(cases) <= _MAX_SOURCES:
         raise ValueError(f'select needs a name and 1 to {_MAX_SOURCES} sources, as in select("reply", "yes", "no")')
-    return {"cases": [*map(_case_of, sources), *filter(None, [_timeout_fields(timeout)])]}
+    return {"cases": [*cases, *filter(None, [_timeout_fields(timeout)])]}
 
 
 def _case_of(source: Source) -> Document:
@@ -229,13 +232,13 @@ def _case_of(source: Source) -> Document:
     return {"topic": source}
 
 
-def _selected(entry: Document, sources: Sequence[Source], hint: Any) -> Selected:
+def _selected(entry: Document, sources: Sequence[Source], cases: Sequence[Document], hint: Any) -> Selected:
     """Match the winner by its topic or task, because the code may have changed the order of the sources."""
     case = children.winner_in(entry)
     if "seconds" in case:
         return Selected(None)
-    for source in sources:
-        if _case_of(source) == case:
+    for source, own_case in zip(sources, cases, strict=True):
+        if own_case == case:
             is_topic = isinstance(source, str)
             return Selected(source, decode_message({**entry, "name": source}, hint, True) if is_topic else None)
     winner = case.get("topic") or case["task"]

@@ -5,12 +5,13 @@ from __future__ import annotations
 import asyncio
 import concurrent.futures
 import contextlib
+import copy
 import json
 import os
-from collections.abc import AsyncIterator, Callable, Generator, Iterable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Generator, Iterable, Iterator
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Generic, Literal, Self, TypeVar, cast
 from urllib.parse import quote
 
 from .._base.errors import APIError, Error, NotFound, ResultError, TaskError, Unavailable
@@ -20,7 +21,7 @@ from .._context.helper_threads import to_thread
 from .._context.job import running_job
 from .._context.journal import check_name
 from .._context.parent import current_parent, lend_slot, lending, reuses_children
-from .._remote.backend import Backend, task_path
+from .._remote.backend import Backend, key_in, task_path
 from .._replay.declared import children, timeouts
 from .._replay.declared.drivers import arun, run
 from .._replay.declared.journal import DeclaredJournal, recording, recording_effects
@@ -83,11 +84,46 @@ class Handle(Generic[R]):
 
     @property
     def id(self) -> str:
-        """The task's ID, such as "task-0000000042"."""
+        """The task's ID, such as "task-0000000042", or the "key=K" that was passed to `attach`."""
         return str(self._ref["id"])
 
+    @property
+    def _key(self) -> str:
+        """The idempotency key that each call looks up. It is empty if the handle has a task's ID."""
+        return key_in(self.id)
+
+    def _look_up(self) -> Document:
+        return self._backend.look_up(self._key)
+
+    def _with_ref(self, ref: Document) -> Self:
+        handle = copy.copy(self)
+        handle._ref = ref
+        return handle
+
+    def _current(self) -> Self:
+        """Return a handle with the ID of the task that has the key. A handle that has an ID returns itself."""
+        return self._with_ref(self._look_up()) if self._key else self
+
+    def _pinned(self, timeout: float | None = None) -> Self:
+        """Like `_current`, for a call that a declared function records. A replay gets the same task."""
+        if not self._key:
+            return self
+        if journal := recording():
+            entry = run(journal, children.look_up, self._key, self._look_up)
+            return self._with_ref(children.refs_in(journal, entry, 1)[0])
+        with within(timeout):
+            return self._current()
+
+    async def _apinned(self, timeout: float | None = None) -> Self:
+        if not self._key:
+            return self
+        if journal := recording():
+            entry = await arun(journal, children.look_up, self._key, self._look_up)
+            return self._with_ref(children.refs_in(journal, entry, 1)[0])
+        return await to_thread(self._pinned, timeout)
+
     def _path(self, suffix: str = "", query: str = "") -> str:
-        return task_path(self._ref, suffix, query)
+        return task_path(self._current()._ref, suffix, query)
 
     def _recording(self) -> DeclaredJournal | None:
         """Return the journal that must record this handle's operations. An empty array has no task."""
@@ -139,6 +175,8 @@ class Handle(Generic[R]):
         Raises `TaskError` if the task did not succeed. Raises `TimeoutError` after `timeout`
         seconds; the task then continues. A function with `durable=True` is suspended while it waits.
         """
+        if self._key:
+            return self._pinned(timeout).result(timeout)
         if journal := self._recording():
             return self._recorded_result(journal, timeouts.outcome(journal, self, timeout))
         with within(timeout):
@@ -162,6 +200,8 @@ class Handle(Generic[R]):
 
     def exception(self, timeout: float | None = None) -> TaskError | None:
         """Wait for the task, and return the error that `result` would raise, or None."""
+        if self._key:
+            return self._pinned(timeout).exception(timeout)
         if journal := self._recording():
             try:
                 journal.unwrap(timeouts.outcome(journal, self, timeout))
@@ -175,6 +215,9 @@ class Handle(Generic[R]):
 
     async def aresult(self, timeout: float | None = None) -> R:
         """Like `result`, for asyncio. Cancelling this coroutine does not cancel the task."""
+        if self._key:
+            pinned = await self._apinned(timeout)
+            return await pinned.aresult(timeout)
         if journal := self._recording():
             return self._recorded_result(journal, await timeouts.aoutcome(journal, self, timeout))
         if self._outcome is None and timeout is not None and timeout <= 0:
@@ -199,6 +242,8 @@ class Handle(Generic[R]):
 
     def done(self) -> bool:
         """Report whether the task has finished, in any state."""
+        if self._key:
+            return self._pinned().done()
         if journal := self._recording():
             return timeouts.has_finished(journal, self, 0)
         if self._outcome is None:
@@ -207,7 +252,7 @@ class Handle(Generic[R]):
 
     def status(self) -> Status:
         """Return the task's current state."""
-        task = cast("wire.OpsDetails", self._backend.details(self._ref))
+        task = cast("wire.OpsDetails", self._backend.details(self._current()._ref))
         submitted = datetime.fromisoformat(task["submitted"])
         return Status(task["id"], task["phase"], "ended" in task, task["attempts"], submitted, dict(task))
 
@@ -218,6 +263,8 @@ class Handle(Generic[R]):
         With `unless_started`, a task that a worker has received is not affected, and the result is False.
         A task that waits for a retry has started, and an unfinished job array or workflow raises `Error`.
         """
+        if self._key:
+            return self._pinned().cancel(unless_started=unless_started)
         if journal := self._recording():
             name = "cancel unless started" if unless_started else "cancel"
             return bool(self._control(journal, name, lambda: self.cancel(unless_started=unless_started)))
@@ -240,7 +287,9 @@ class Handle(Generic[R]):
 
     def release(self) -> None:
         """Let a task start that was submitted with `hold=True`."""
-        if journal := self._recording():
+        if self._key:
+            self._pinned().release()
+        elif journal := self._recording():
             self._control(journal, "release", self.release)
         else:
             self._backend.http.call("POST", f"/tasks/{self.id}/release")
@@ -259,6 +308,8 @@ class Handle(Generic[R]):
 
     def _resume(self) -> Document:
         """Resume the task, and return a reference to the run that continues it."""
+        if self._key:
+            return self._pinned()._resume()
         if journal := self._recording():
             return dict(self._control(journal, "resume", self._resume))
         for rerun in self._backend.http.stream_once("POST", f"/tasks/{self.id}/resume", {}):
@@ -276,6 +327,9 @@ class Handle(Generic[R]):
             entry = run(journal, children.send, self.id, topic, value, key, lambda k: self.send(topic, value, key=k))
             journal.unwrap(entry)
             return
+        if self._key:
+            self._current().send(topic, value, key=key)
+            return
         text = encode_message(value)
         job = running_job.get()
         if not key and reuses_children.get() and job:
@@ -289,11 +343,11 @@ class Handle(Generic[R]):
 
         The task can be running, suspended or finished.
         """
-        return decode(self._backend.published_state(self._ref), returns)
+        return decode(self._backend.published_state(self._current()._ref), returns)
 
     def progress(self) -> Progress | None:
         """Return the last progress report, or None if the task is not running or has sent none."""
-        report = self._backend.progress(self._ref)
+        report = self._backend.progress(self._current()._ref)
         return Progress(report["part"], report.get("text", "")) if report else None
 
     def follow_progress(self, interval: float = 0.25) -> Generator[Progress, None, None]:
@@ -301,11 +355,12 @@ class Handle(Generic[R]):
 
         Nothing is yielded while the task's worker is unreachable.
         """
-        self._check_order()
+        task = self._pinned()
+        task._check_order()
         last = None
-        while not self.done():
+        while not task.done():
             try:
-                progress = self.progress()
+                progress = task.progress()
             except APIError as error:
                 if error.code != "worker_unreachable":  # If the worker has died, the task is reassigned.
                     raise
@@ -313,7 +368,7 @@ class Handle(Generic[R]):
             if progress and progress != last:
                 yield (last := progress)
             with lend_slot():
-                self._backend.pause(self._ref, interval)
+                self._backend.pause(task._ref, interval)
 
     def afollow_progress(self, interval: float = 0.25) -> AsyncIterator[Progress]:
         """Like `follow_progress`, for asyncio."""
@@ -321,12 +376,13 @@ class Handle(Generic[R]):
 
     def logs(self, stream: Stream = "stdout") -> str:
         """Return the output of the last attempt. While a function runs, only the end is available."""
-        return self._backend.output(self._ref, stream).decode(errors="replace")
+        return self._backend.output(self._current()._ref, stream).decode(errors="replace")
 
     def follow_logs(self, stream: Stream = "stdout") -> Generator[bytes, None, None]:
         """Yield the output of every attempt as it arrives, until the task finishes."""
-        self._check_order()
-        yield from self._backend.follow_output(self._ref, stream)
+        task = self._current()
+        task._check_order()
+        yield from self._backend.follow_output(task._ref, stream)
 
     def afollow_logs(self, stream: Stream = "stdout") -> AsyncIterator[bytes]:
         """Like `follow_logs`, for asyncio."""
@@ -372,6 +428,18 @@ class Handle(Generic[R]):
 
 def as_completed(handles: Iterable[H], timeout: float | None = None) -> Iterator[H]:
     """Yield the handles as their tasks finish. Raises `TimeoutError` after `timeout` seconds in total."""
+    given: dict[int, H] = {}  # by the identity of the pinned handle
+
+    def pin(handle: H) -> H:
+        pinned = handle._pinned(timeout)
+        given[id(pinned)] = handle
+        return pinned
+
+    for finished in _as_completed(map(pin, handles), timeout):
+        yield given[id(finished)]
+
+
+def _as_completed(handles: Iterable[H], timeout: float | None) -> Iterator[H]:
     if journal := recording():
         yield from timeouts.as_completed(journal, list(handles), timeout)
         return
@@ -394,19 +462,19 @@ def as_completed(handles: Iterable[H], timeout: float | None = None) -> Iterator
 
 def gather(handles: Iterable[Handle[T]], timeout: float | None = None) -> list[T]:
     """Wait for all tasks, and return their results in order. Raises the first error in that order."""
-    listed: Sequence[Handle[T]] = list(handles)
+    listed = [handle._pinned(timeout) for handle in handles]
     if (journal := recording()) and timeout is None:
         _raise_first_error(journal, run(journal, children.all_results, [handle for handle in listed if handle.id]))
         return [handle.result() for handle in listed]
     with within(timeout):
-        for _ in as_completed(listed, timeout):
+        for _ in _as_completed(listed, timeout):
             pass
         return [handle.result() for handle in listed]
 
 
 async def agather(handles: Iterable[Handle[T]]) -> list[T]:
     """Like `gather`, for asyncio."""
-    listed: Sequence[Handle[T]] = list(handles)
+    listed = [await handle._apinned() for handle in handles]
     if journal := recording():
         tasks = [handle for handle in listed if handle.id]
         _raise_first_error(journal, await arun(journal, children.all_results, tasks))

@@ -169,7 +169,7 @@ class Task(Generic[P, R]):
         return await in_thread(self.map, is_recorded=True)(values, *more, **kwargs)
 
     def attach(self, task_id: str | int) -> Handle[R]:
-        """Return the handle of an earlier call of this function. It makes no request."""
+        """Return the handle of a call of this function, given its ID or "key=K". It makes no request."""
         return Handle(self._target()._backend, task_ref(task_id), self._decoder)
 
     def _run(self, job: Job) -> Any:

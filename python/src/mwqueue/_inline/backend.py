@@ -16,6 +16,7 @@ from .._base.http import Document, Transport
 from .._context.job import Job, handlers, running_job
 from .._context.journal import running_step
 from .._context.parent import TimestampedRequest, reuses_children
+from .._remote.backend import key_in
 from .._remote.submit_hooks import run_hooks
 from .._running import empty_list, pickled
 from .._running.attempt import Attempt
@@ -48,7 +49,8 @@ class InlineBackend:
         self._errors: list[BaseException] = []  # not raised yet
         self._numbers = itertools.count()
         self._tasks: dict[str, Document] = {}  # references with their outcomes, by ID
-        self._keys: dict[str, tuple[Document, Document]] = {}
+        self._keys: dict[str, tuple[Document, Document]] = {}  # each key's first request, and its task
+        self._holders: dict[str, Document] = {}  # the latest task or workflow with each key or unique key
         self._runs: dict[str, _Run] = {}  # by ID; a suspended task has no outcome yet
         self._children: dict[str, Document] = {}  # by effect key
         self._timeline = Timeline()
@@ -100,7 +102,7 @@ class InlineBackend:
             steps[name] = self._run({**step, "label": labels | step.get("label", {})}, steps, name)
             self._finish(steps[name]["id"])
         failed = [step for step in steps.values() if step["outcome"]["state"] == "failed" and not step["may_fail"]]
-        ref = self._store(failed[0]["outcome"] if failed else {"state": "done"})
+        ref = self._store(request, failed[0]["outcome"] if failed else {"state": "done"})
         if failed:
             self._run_failure_hook({**request, "label": labels}, ref, failed[0])
         ref["tasks"] = steps
@@ -164,9 +166,9 @@ class InlineBackend:
         return json.loads(run.journal.published_state) if run else None
 
     def look_up(self, key: str) -> Document:
-        if key not in self._keys:
+        if key not in self._holders:
             raise NotFound(f"no task has the key {key!r}", "no_task", 404)
-        return self._keys[key][1]
+        return self._holders[key]
 
     def steps(self, ref: Document) -> Document:
         return dict(self._find(ref["id"])["tasks"])
@@ -217,6 +219,10 @@ class InlineBackend:
         if task_id not in self._tasks:
             raise NotFound(f"{task_id} does not exist", "no_task", 404)
         return self._tasks[task_id]
+
+    def _id_of(self, dependency: str) -> str:
+        key = key_in(dependency)
+        return str(self.look_up(key)["id"]) if key else dependency
 
     def _unfinished(self, task_id: str) -> _Run:
         if "outcome" in self._find(task_id):
@@ -269,9 +275,11 @@ class InlineBackend:
         for watcher in self._watchers.pop(task_id, ()):
             self._continue(watcher)
 
-    def _store(self, outcome: Document) -> Document:
+    def _store(self, request: Document, outcome: Document) -> Document:
         ref: Document = {"id": f"task-{next(self._numbers):010d}", "outcome": outcome}
         ref["submitted"] = ref["ended"] = now()
+        if key := request.get("key") or request.get("unique"):
+            self._holders[key] = ref
         self._tasks[ref["id"]], self._timeline.ends[ref["id"]] = ref, self._timeline.next_event()
         return ref
 
@@ -340,16 +348,17 @@ class InlineBackend:
             empty_list.register()
         if request.get("handler") not in handlers:
             raise Error("the inline mode runs only the Python functions that this process has imported")
-        ref, after, runs = self._store({"state": "skipped"}), [], True
-        ref["request"] = request
+        after, runs = [], True
         for field in "after", "after-any", "after-failed", "each-from":
             for name in request.get(field, ()):
-                source = steps.get(name) or self._finish(name)
+                source = steps.get(name) or self._finish(self._id_of(name))
                 state = source["outcome"]["state"]
                 if field == "after" and state == "failed" and source.get("may_fail"):
                     state = "done"
                 runs &= field == "after-any" or state == ("failed" if field == "after-failed" else "done")
                 after.append(_dependency(source))
+        ref = self._store(request, {"state": "skipped"})
+        ref["request"] = request
         job: Document = {
             "task": ref["id"],
             "handler": request["handler"],

@@ -117,6 +117,11 @@ class _SlowCancel(Exception):
     """The task is still stopping or cleaning up. Only a stream can tell that apart from a frozen master."""
 
 
+def key_in(task_id: str) -> str:
+    """Return the K of "key=K", or an empty string for any other text."""
+    return task_id.removeprefix("key=") if task_id.startswith("key=") else ""
+
+
 def task_path(ref: Document, suffix: str = "", query: str = "") -> str:
     """Return the path of a route below a task."""
     return f"/tasks/{ref['id']}{suffix}?stamp={ref.get('stamp', '')}{query}"

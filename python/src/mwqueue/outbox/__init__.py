@@ -17,6 +17,7 @@ __all__ = ["enqueue", "flush"]
 def enqueue(call: Call[Any], /, *, using: str | None = None) -> str:
     """Add a call to the current transaction of the database `using`, and return the task's idempotency key.
 
+    `attach(f"key={key}")` finds the task once a relay has submitted it.
     Without `using`, the database is "default", and if only another database has a transaction, the task waits for
     that transaction's commit, which is not atomic. A function with `durable=True` can enqueue only inside a step.
     """

@@ -8,6 +8,7 @@ import json
 import time
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+from urllib.parse import quote
 
 from ..._base.errors import APIError, Error, KeyUsed, TaskError, Unavailable
 from ..._base.http import Document
@@ -20,7 +21,7 @@ from ..._values.released import REQUIRES
 from . import calls
 from .drivers import Driver
 from .journal import DeclaredJournal
-from .matching import call_digests, is_settled
+from .matching import call_digests, digest, is_settled
 
 if TYPE_CHECKING:
     from ..._remote.backend import Backend
@@ -72,7 +73,7 @@ async def submit(driver: Driver, backend: Backend, requests: Sequence[Document])
 
 
 def refs_in(journal: DeclaredJournal, entry: Document, count: int) -> list[Document]:
-    """Return the references of the tasks that `submit` has stored."""
+    """Return the references of the tasks that `submit` or `look_up` has stored."""
     refs: list[Document] = json.loads(wire_bytes(journal.unwrap(entry).get("value")))
     if len(refs) != count:
         raise journal.refuse(
@@ -172,6 +173,12 @@ async def send(
 async def control(driver: Driver, name: str, function: Callable[[], object]) -> Document:
     """Make a request once, such as a cancellation, and store the JSON form of its result."""
     return await calls.step(driver, name, lambda: _request(driver, lambda: encode(function())))
+
+
+async def look_up(driver: Driver, key: str, find: Callable[[], Document]) -> Document:
+    """Record which task has an idempotency key, because the key can expire or move. `refs_in` reads the entry."""
+    # A key can be longer than an entry's name, and can contain any character.
+    return await control(driver, f"look up key={quote(key):.100} ({digest(key)})", lambda: [_stored_ref(find())])
 
 
 async def result(driver: Driver, task: Awaited, finished_run: str | None = None) -> Document:
