@@ -59,8 +59,8 @@ func (keyGuard) appendOps(ops []coordinator.Op, b *batch, v snapshot) []coordina
 			ops = append(ops, coordinator.DeleteOp(task.KeyPath(key), version))
 		}
 		k := task.NewKey(key, b.specs[i])
-		if digests := b.formDigests[key]; len(digests) > 0 {
-			k.Spec = digests[0]
+		if forms := b.forms[key]; len(forms) > 0 {
+			k.Spec = task.DigestSpec(forms[0])
 		}
 		k.From, k.By = v.next, b.submitID
 		ops = append(ops, coordinator.CreateOp(task.KeyPath(key), k.Encode(), coordinator.Persistent))
@@ -246,7 +246,7 @@ func (sub *submission) lookUp(ctx context.Context, s *coordinator.Session, in ge
 			if k.exists {
 				b.nodes[key] = k.version
 			}
-			if k.task != (foundTask{}) {
+			if k.task.id != "" {
 				tasks[key] = k.task
 			}
 			return nil
@@ -265,7 +265,7 @@ func (b *batch) match(tasks map[string]foundTask) ([]task.ID, error) {
 		if !ok {
 			continue
 		}
-		if t.spec != "" && t.spec != task.DigestSpec(b.specs[i]) && !slices.Contains(b.formDigests[key], t.spec) {
+		if !t.matches(b.specs[i]) && !slices.ContainsFunc(b.forms[key], t.matches) {
 			return nil, &KeyUsedError{Key: caller.UnscopedKey(key), Task: t.id}
 		}
 		ids = append(ids, t.id)

@@ -82,7 +82,7 @@ func revertToUnfinished(ctx context.Context, s *coordinator.Session, holders map
 		}
 		if len(series) > 0 {
 			t := series[len(series)-1]
-			holders[key] = foundTask{id: t.ID, spec: task.DigestSpec(t.Spec.Encode()), submitID: holder.submitID}
+			holders[key] = foundTask{id: t.ID, spec: task.DigestSpec(t.Spec.Encode()), labels: t.Spec.Labels, submitID: holder.submitID}
 		}
 	}
 	return nil

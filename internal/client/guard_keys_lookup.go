@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
@@ -36,7 +37,7 @@ func (x *taskIndex) readKey(ctx context.Context, s *coordinator.Session, key str
 		if stat.Czxid < in.czxid { // the key is older than /tasks, so its task number may have been reused
 			return n, nil
 		}
-		if n.task, err = x.taskOf(ctx, s, key, k, in); err != nil || n.task != (foundTask{}) {
+		if n.task, err = x.taskOf(ctx, s, key, k, in); err != nil || n.task.id != "" {
 			n.task.submitID, n.task.follows = k.By, k.Follows
 			return n, err
 		}
@@ -84,7 +85,7 @@ func finishedWithKey(ctx context.Context, s *coordinator.Session, k task.Key) (f
 		return foundTask{}, nil
 	}
 	spec := f.Spec
-	return foundTask{id: k.Task, spec: k.Spec, expires: keyExpiry(spec, f.Ended)}, err
+	return foundTask{id: k.Task, spec: k.Spec, labels: spec.Labels, expires: keyExpiry(spec, f.Ended)}, err
 }
 
 // isKeyConflict reports whether a transaction failed on a key znode.
@@ -125,9 +126,22 @@ type foundTask struct {
 	submitID string      // ID of the submit that created the task; empty if unknown
 	follows  task.IDList // see [task.Key]
 
+	labels map[string]string
+
 	// The "expires" field is the time from which the key can be reused for another task. It is zero
 	// if no expiry is set yet.
 	expires time.Time
+}
+
+// matches reports whether an encoded spec repeats the task's submit. Stored digests cover the trace labels, so the spec
+// is compared as if it had the task's trace.
+func (t foundTask) matches(data []byte) bool {
+	if t.spec == "" || t.spec == task.DigestSpec(data) {
+		return true
+	}
+	spec, err := task.ParseSpec(data)
+	spec.Labels = records.WithTraceOf(spec.Labels, t.labels)
+	return err == nil && t.spec == task.DigestSpec(spec.Encode())
 }
 
 // complete reports whether the search read every task in its range of sequence numbers. Each
@@ -199,7 +213,7 @@ func (f *searchResult) searchHistory(ctx context.Context, s *coordinator.Session
 	}
 	for _, holder := range holders {
 		t := taskstore.FromHistory(holder)
-		found := foundTask{id: t.ID, expires: keyExpiry(t.Spec, t.Ended)}
+		found := foundTask{id: t.ID, labels: t.Spec.Labels, expires: keyExpiry(t.Spec, t.Ended)}
 		if !t.SpecGone {
 			found.spec = task.DigestSpec(t.Spec.Encode())
 		}
@@ -232,7 +246,7 @@ func (f *searchResult) readTasks(ctx context.Context, s *coordinator.Session, id
 		if err != nil || !slices.Contains(keys, spec.Key) {
 			continue
 		}
-		t := foundTask{id: ids[i], spec: task.DigestSpec(got.Bytes)}
+		t := foundTask{id: ids[i], spec: task.DigestSpec(got.Bytes), labels: spec.Labels}
 		if got.Stat.NumChildren > 0 { // a task without children has no status
 			if t.expires, err = readKeyExpiry(ctx, s, t.id, spec); err != nil {
 				return err

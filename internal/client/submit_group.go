@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mwqueue/mw/internal/policy/workflow"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/task"
@@ -87,7 +88,7 @@ func (c *Client) SubmitTogether(ctx context.Context, key string, members []Membe
 func (t *groupSubmit) submitStart(ctx context.Context, request task.Spec) (*Handle, error) {
 	var keyForms, missing []task.Spec
 	if t.workflow != nil && request.Key != "" {
-		for _, form := range workflow.KeyForms(*t.workflow) {
+		for _, form := range digestedForms(*t.workflow) {
 			stored, err := withoutPlan(form)
 			if err != nil {
 				return nil, err
@@ -221,6 +222,7 @@ func equalExceptDependencies(a, b task.Spec) bool {
 		s.After, s.HeldWith, s.Requires, s.Owner, s.Key = nil, "", nil, "", caller.UnscopedKey(s.Key)
 		*s = seal.Remove(*s).WithoutFileMetadata()
 		s.Parent, s.Depth, s.DirID, s.Behind, s.BehindOlder = "", 0, "", "", false
+		s.Labels = records.WithoutTrace(s.Labels)
 		s.Teardown = nil // A step from version 1.2.0 has none.
 		if s.Version >= 2 {
 			s.ScheduledAt, s.IfMet = time.Time{}, false

@@ -13,6 +13,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/workflow"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/task"
 )
@@ -47,7 +48,8 @@ func (c *Client) SubmitWorkflowWith(ctx context.Context, spec task.Spec, reused 
 	if err := t.findExisting(ctx); err != nil {
 		return nil, nil, err
 	}
-	stored, err := withoutPlan(spec)
+	untraced, _ := withoutStepTraces(spec)
+	stored, err := withoutPlan(untraced)
 	if err == nil {
 		stored, err = c.sealHooks(ctx, stored)
 	}
@@ -126,6 +128,28 @@ func withoutPlan(spec task.Spec) (task.Spec, error) {
 	}
 	w.Plan, spec.Workflow = nil, &w
 	return spec.WithParams(w.Params), nil
+}
+
+// withoutStepTraces returns a workflow whose steps have no trace labels of their own, and whether it has removed any.
+func withoutStepTraces(spec task.Spec) (_ task.Spec, differs bool) {
+	w := *spec.Workflow
+	w.Plan = slices.Clone(w.Plan)
+	for i, step := range w.Plan {
+		w.Plan[i].Spec.Labels = records.WithoutTrace(step.Spec.Labels)
+		differs = differs || len(w.Plan[i].Spec.Labels) < len(step.Spec.Labels)
+	}
+	spec.Workflow = &w
+	return spec, differs
+}
+
+// digestedForms is like [workflow.KeyForms]. Up to version 1.4.0, a workflow's digest covers the traces of its steps.
+func digestedForms(spec task.Spec) []task.Spec {
+	untraced, differs := withoutStepTraces(spec)
+	forms := workflow.KeyForms(untraced)
+	if differs {
+		forms = slices.Concat(forms, []task.Spec{untraced, spec}, workflow.KeyForms(spec))
+	}
+	return forms
 }
 
 // digestedEdges returns the fields of each dependency on which stored digests depend.

@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"net/http"
@@ -92,8 +91,8 @@ func (c *call) outliveClient(ctx context.Context) (context.Context, func()) {
 }
 
 func (c *call) claim(ctx context.Context, earlier any) (*receipts.Claim, error) {
-	digest := sha256.Sum256(append(c.bodyDigest[:], c.r.URL.RequestURI()...))
-	claim, err := c.receipts.Claim(ctx, c.grant.Holder(), c.idempotencyKey(), fmt.Sprintf("%x", digest[:16]), earlier)
+	request := digestRequest(c.r.URL.RequestURI(), c.keyedBody)
+	claim, err := c.receipts.Claim(ctx, c.grant.Holder(), c.idempotencyKey(), request, earlier)
 	switch {
 	case errors.Is(err, receipts.ErrOtherRequest):
 		err = fmt.Errorf("%w: %w", submit.ErrKeyUsed, err)

@@ -61,6 +61,46 @@ func TestRepeatedRequestCreatesNothing(t *testing.T) {
 	}
 }
 
+func TestRepeatedRequestMayHaveAnotherTrace(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	for i, request := range []string{
+		`tasks {LABEL"handler":"idle","key":"KEY"}`,
+		`tasks [{LABEL"handler":"idle","unique":"KEY"}]`,
+		`tasks {LABEL"handler":"idle","unique":"KEY","successor":true}`,
+		`tasks {LABEL"handler":"idle","unique":"KEY","array":"1-2"}`,
+		`workflows {LABEL"key":"KEY","tasks":{"a":{"handler":"idle","unique":"KEY.a"}}}`,
+		`workflows {"key":"KEY","tasks":{"a":{LABEL"handler":"idle","unique":"KEY.a"}}}`,
+	} {
+		for _, header := range []string{"", request} {
+			path, body, _ := strings.Cut(request, " ")
+			send := func(status int, label string) []string {
+				filled := strings.NewReplacer("LABEL", label, "KEY", fmt.Sprint(i, header == "")).Replace(body)
+				return f.expect(status, "", "alice", "POST /v1/"+path, filled, api.KeyHeader, header).taskIDs()
+			}
+			first := send(201, `"label":{"trace/id":"1"},`)
+			for _, label := range []string{`"label":{"trace/id":"2","trace/more":"3"},`, ""} {
+				if again := send(200, label); !slices.Equal(first, again) {
+					t.Errorf("%s: got %v and then %v", request, first, again)
+				}
+			}
+			send(409, `"label":{"trace/id":"1","tenant":"other"},`)
+		}
+	}
+}
+
+func TestRequestDigest(t *testing.T) {
+	if got, want := digestRequest("/v1/tasks", []byte("{}")).Digest, "ffde27e6dc5a6f53336f3b86b05a7645"; got != want {
+		t.Errorf("digest = %s, but 1.4.0 has stored %s", got, want)
+	}
+	payload := func(id string) string {
+		return digestRequest("/v1/tasks", []byte(`{"run":{"label":{"trace/id":`+id+`}}}`)).Untraced
+	}
+	if payload("1") == payload("2") {
+		t.Error("the digest ignores a part of the payload")
+	}
+}
+
 func TestReceipts(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
@@ -83,8 +123,8 @@ func TestReceipts(t *testing.T) {
 	must(0, store.Expire(t.Context(), 0))
 	f.expect(201, "", "alice", run, "", api.KeyHeader, "k")
 
-	must(store.Claim(t.Context(), "alice", "abandoned", "digest", nil))
-	if _, err := store.Claim(t.Context(), "alice", "abandoned", "digest", nil); !errors.Is(err, receipts.ErrUnresolved) {
+	must(store.Claim(t.Context(), "alice", "abandoned", receipts.Request{Digest: "digest"}, nil))
+	if _, err := store.Claim(t.Context(), "alice", "abandoned", receipts.Request{Digest: "digest"}, nil); !errors.Is(err, receipts.ErrUnresolved) {
 		t.Errorf("after a master's failure, Claim = %v", err)
 	}
 }

@@ -2,7 +2,6 @@ package server
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -58,7 +57,7 @@ func (c *call) readBody(to any, limit int64) error {
 		return err
 	}
 	if c.idempotencyKey() != "" {
-		c.bodyDigest = sha256.Sum256(data)
+		c.keyedBody = data
 	}
 	if err := api.DecodeStrict(data, to); err != nil {
 		return invalidf("invalid body: %s", decodeErrorText(err))

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -42,8 +41,8 @@ type call struct {
 
 	ownParent task.ID // the last parent that [call.verifyParent] has accepted
 
-	bodyDigest [sha256.Size]byte // set if the request has an idempotency key
-	replayed   bool              // see [once]
+	keyedBody []byte // the body, if the request has an idempotency key
+	replayed  bool   // see [once]
 
 	responseCost     int64 // the estimated memory of the response
 	responseReserved int64 // the request's share of the response budget

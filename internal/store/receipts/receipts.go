@@ -49,9 +49,19 @@ type Store struct {
 	Patience time.Duration // how long Claim waits for a request in progress
 }
 
+// A Request identifies an API request.
+type Request struct {
+	Digest   string `json:"request"`            // of its exact bytes
+	Untraced string `json:"untraced,omitempty"` // of its content without trace labels; a master of 1.4.0 stores none
+}
+
+func (r Request) repeats(first Request) bool {
+	return r.Digest == first.Digest || first.Untraced != "" && r.Untraced == first.Untraced
+}
+
 // A record is the data of a receipt's znode.
 type record struct {
-	Request string `json:"request"`           // the request's digest
+	Request
 	By      string `json:"by,omitempty"`      // identifies the claim; empty once the request has ended
 	Partial bool   `json:"partial,omitempty"` // a repeated request continues the work
 	Outcome []byte `json:"outcome,omitempty"` // JSON with gzip; empty if it was too large
@@ -79,9 +89,9 @@ type Claim struct {
 
 // Claim decodes the request's earlier outcome, if any, into *outcome. It returns a nil Claim if that outcome is
 // final. Otherwise the caller must carry out the request, and then finish or release the claim.
-func (st Store) Claim(ctx context.Context, owner, key, digest string, outcome any) (*Claim, error) {
+func (st Store) Claim(ctx context.Context, owner, key string, request Request, outcome any) (*Claim, error) {
 	sum := sha256.Sum256([]byte(key))
-	c := &Claim{st, fmt.Sprintf("%s/%s.%x/%x", Root, owner, sum[:1], sum[1:17]), record{Request: digest, By: rand.Text()}}
+	c := &Claim{st, fmt.Sprintf("%s/%s.%x/%x", Root, owner, sum[:1], sum[1:17]), record{Request: request, By: rand.Text()}}
 	for deadline := time.Now().Add(st.Patience); ; {
 		s, stored, version, err := c.read(ctx)
 		switch {
@@ -90,7 +100,7 @@ func (st Store) Claim(ctx context.Context, owner, key, digest string, outcome an
 				_, err = s.Create(ctx, c.path, c.record.encode(), coordinator.Persistent)
 			}
 		case err != nil, stored.By == c.record.By: // In the second case, the reply to the claim was lost.
-		case stored.Request != digest:
+		case !request.repeats(stored.Request):
 			return nil, ErrOtherRequest
 		case stored.By != "":
 			if time.Now().After(deadline) || async.Sleep(ctx, pollInterval) != nil {
