@@ -194,7 +194,7 @@ type Config struct {
 	HookEnv []string
 
 	// Traces is the URL of an OpenTelemetry collector, such as http://127.0.0.1:4318. The worker
-	// exports spans for tasks whose Env contains TRACEPARENT. Default: none.
+	// exports spans for tasks with the variable TRACEPARENT or the label trace/traceparent. Default: none.
 	Traces string
 
 	// KeyFile is the path of the worker's private key file, if any. "mw doctor" reports when the

@@ -60,6 +60,7 @@ func environ(base []string, a *attempt, dir string, deadline time.Time) []string
 	if lookupEnv(a.exported, openMPThreads) == "" {
 		env = appendThreadVariables(env, &a.spec)
 	}
+	env = appendStoredTrace(env, &a.spec)
 	env = append(env, a.exported...)
 	env = appendVariables(appendVariables(env, a.spec.Env), a.secrets)
 	if a.unit != nil {
@@ -265,4 +266,25 @@ func isSlurmJob(s *task.Spec) bool {
 		}
 	}
 	return s.Env["SLURM_CLUSTER_NAME"] == "mw"
+}
+
+// traceparent returns the context of the trace that a task continues, or "".
+func traceparent(spec *task.Spec) string {
+	if own, isSet := spec.Env["TRACEPARENT"]; isSet {
+		return own
+	}
+	return spec.Labels[records.TraceParentLabel]
+}
+
+// appendStoredTrace passes the trace in a task's labels to its command, unless the task sets TRACEPARENT itself.
+func appendStoredTrace(env []string, spec *task.Spec) []string {
+	if _, isSet := spec.Env["TRACEPARENT"]; isSet || len(spec.Labels) == 0 {
+		return env
+	}
+	for _, header := range []string{"traceparent", "tracestate", "baggage"} {
+		if value := spec.Labels[records.TracePrefix+header]; value != "" {
+			env = append(env, strings.ToUpper(header)+"="+value)
+		}
+	}
+	return env
 }

@@ -275,7 +275,7 @@ func (w *Worker) execute(ctx context.Context, a *attempt) (task.Attempt, error) 
 	defer a.progress.End()
 	defer a.parent.End()
 	defer w.stats.trackRunning(&a.spec, a.progress)()
-	a.trace = w.traces.Begin(a.spec.Env["TRACEPARENT"])
+	a.trace = w.traces.Begin(traceparent(&a.spec))
 	defer w.healthTracker.watch(!w.isFunction(&a.spec))()
 	live, deadline := ctx, a.deadline()
 	if a.spec.Timeout > 0 {

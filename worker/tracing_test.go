@@ -2,6 +2,7 @@ package worker_test
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -11,6 +12,16 @@ import (
 )
 
 func TestAttemptsAreInTheTraceOfTheirTask(t *testing.T) {
+	t.Parallel()
+	for name, carrier := range map[string]string{
+		"variable": `"env":{"TRACEPARENT":"%s"},"labels":{"trace/traceparent":"other","trace/baggage":"other"}`,
+		"label":    `"labels":{"trace/traceparent":"%s"}`,
+	} {
+		t.Run(name, func(t *testing.T) { testTrace(t, carrier) })
+	}
+}
+
+func testTrace(t *testing.T, carrier string) {
 	t.Parallel()
 	type span struct{ TraceID, SpanID, ParentSpanID, Name string }
 	spans := make(chan span, 10)
@@ -33,7 +44,7 @@ func TestAttemptsAreInTheTraceOfTheirTask(t *testing.T) {
 	const trace, parent = "0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331"
 	var printed string
 	for _, flags := range []string{"00", "01"} { // flags 00 means not sampled
-		id := p.submit(`{"shell":"echo $TRACEPARENT","env":{"TRACEPARENT":"00-` + trace + "-" + parent + "-" + flags + `"}}`)
+		id := p.submit(`{"shell":"echo $TRACEPARENT$BAGGAGE",` + fmt.Sprintf(carrier, "00-"+trace+"-"+parent+"-"+flags) + "}")
 		p.assign(inst, id, "")
 		a, _ := p.attempt(id, 1)
 		printed = strings.TrimSpace(string(a.Stdout))

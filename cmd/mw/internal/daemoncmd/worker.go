@@ -87,7 +87,7 @@ Examples:
 			advertiseFlag(),
 			portsFlag(),
 			metricsFlag(),
-			&cli.StringFlag{Name: "traces", Usage: "export spans of tasks that have a TRACEPARENT to the OpenTelemetry collector at `URL`, such as http://127.0.0.1:4318"},
+			&cli.StringFlag{Name: "traces", Usage: "export spans of traced tasks to the OpenTelemetry collector at `URL`, such as http://127.0.0.1:4318"},
 			cmdline.InsecureFlag(),
 		}, cmdline.ServiceFlags()...),
 		Action: func(c *cli.Context) error {
