@@ -20,6 +20,9 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
+// ProblemPrefix starts the type of every problem, which distinguishes it from a proxy's error.
+const ProblemPrefix = "urn:mw:problem:"
+
 // A Problem is an error in the format of RFC 9457.
 type Problem struct {
 	Type   string `json:"type" doc:"\"urn:mw:problem:\" followed by the code."`
@@ -207,7 +210,7 @@ func (p *Problem) add(code string, status int) {
 		p.Causes = append(p.Causes, code)
 		return
 	}
-	p.Type, p.Title, p.Status, p.Code = "urn:mw:problem:"+code, strings.ReplaceAll(code, "_", " "), status, code
+	p.Type, p.Title, p.Status, p.Code = ProblemPrefix+code, strings.ReplaceAll(code, "_", " "), status, code
 }
 
 // addTyped records the fields of typed errors. [Problem.described] is its inverse.

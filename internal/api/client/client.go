@@ -60,6 +60,8 @@ type Client struct {
 	life  context.Context // is cancelled by Abort
 	abort context.CancelFunc
 
+	isVerified bool // see WithVerifiedURL
+
 	current      atomic.Int64 // selects the URL of the next request
 	outageLogged atomic.Bool
 	lastResponse atomic.Pointer[time.Time]
@@ -115,6 +117,14 @@ func (c *Client) WithToken(token string) *Client {
 	other := &Client{cfg: c.cfg, bases: c.bases, http: c.http, life: c.life, abort: c.abort}
 	other.cfg.Token = token
 	other.current.Store(c.current.Load())
+	return other
+}
+
+// WithVerifiedURL returns a client like that of [Client.WithToken], for a caller that has already reached mw at this URL.
+// It treats a response or a certificate from anything else as an outage of a proxy, instead of as a wrong URL.
+func (c *Client) WithVerifiedURL() *Client {
+	other := c.WithToken(c.cfg.Token)
+	other.isVerified = true
 	return other
 }
 

@@ -74,7 +74,7 @@ func (c *Client) retry(ctx context.Context, route api.Route, attempt func(base s
 		}
 		if m, ok := err.(mismatch); ok {
 			candidates = slices.DeleteFunc(slices.Clone(candidates), func(other string) bool { return other == base })
-			if len(candidates) == 0 {
+			if len(candidates) == 0 && !c.isVerified {
 				return m.error
 			}
 			err = &outage{fmt.Errorf("%s: %w", base, m.error), false}
@@ -112,6 +112,7 @@ func (c *Client) leave(current int64, o *outage) {
 // A response is the body of a successful response. A read fails after a long silence.
 type response struct {
 	body    io.ReadCloser
+	status  int
 	ctx     context.Context
 	cancel  context.CancelCauseFunc
 	timer   *time.Timer
@@ -189,14 +190,15 @@ func (c *Client) roundTrip(r *response, method, target string, header http.Heade
 	if err != nil {
 		return transportError(err)
 	}
-	r.body = reply.Body
+	r.body, r.status = reply.Body, reply.StatusCode
 	media := reply.Header.Get("Content-Type")
 	if reply.StatusCode/100 == 2 && !strings.HasPrefix(media, "text/html") {
 		c.lastResponse.Store(new(time.Now()))
 		return nil
 	}
 	data, _ := io.ReadAll(io.LimitReader(r, 4<<20))
-	if p := new(api.Problem); strings.HasPrefix(media, api.MediaProblem) && json.Unmarshal(data, p) == nil && p.Code != "" {
+	p := new(api.Problem)
+	if strings.HasPrefix(media, api.MediaProblem) && json.Unmarshal(data, p) == nil && strings.HasPrefix(p.Type, api.ProblemPrefix) {
 		return classify(p)
 	}
 	err = fmt.Errorf("%s://%s responded with %q, which is not a response of mw's API", request.URL.Scheme, request.URL.Host, reply.Status)
@@ -205,6 +207,10 @@ func (c *Client) roundTrip(r *response, method, target string, header http.Heade
 		return &outage{err, true}
 	case http.StatusRequestEntityTooLarge:
 		return fmt.Errorf("%w: %w", err, ErrProxyLimit)
+	}
+	if c.isVerified {
+		isRefusal := reply.StatusCode/100 == 4 && reply.StatusCode != http.StatusRequestTimeout
+		return &outage{err, !isRefusal}
 	}
 	if bytes.Contains(data, []byte("HTTPS")) && request.URL.Scheme == "http" {
 		return fmt.Errorf("%w: use https:// in the URL", err)
@@ -247,10 +253,17 @@ func callOnce[In, Out any](ctx context.Context, c *Client, base string, route ap
 		return out, &outage{err, true}
 	}
 	if _, empty := any(out).(api.None); empty {
+		if c.isVerified && r.status != http.StatusNoContent {
+			return out, &outage{fmt.Errorf("the response of %s is not a response of mw's API", base), true}
+		}
 		return out, nil
 	}
 	if err := json.Unmarshal(data, &out); err != nil {
-		return out, fmt.Errorf("decode the response of %s: %w", base, err)
+		err = fmt.Errorf("decode the response of %s: %w", base, err)
+		if c.isVerified {
+			return out, &outage{err, true}
+		}
+		return out, err
 	}
 	return out, nil
 }
