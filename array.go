@@ -71,9 +71,9 @@ func (k *Kind[A, R]) arraySpec(args []A, options []Option, base settings) (spec 
 	return spec, blocks, err
 }
 
-// Array looks up a previously submitted array by its ID.
+// Array looks up a previously submitted array by its ID, or by "key=K".
 func (k *Kind[A, R]) Array(ctx context.Context, c *Client, id string) (*Array[A, R], error) {
-	parsed, err := task.ParseID(id)
+	parsed, err := c.conn.Resolve(ctx, id)
 	if err != nil {
 		return nil, fmt.Errorf("mw: %w", err)
 	}

@@ -106,11 +106,11 @@ func Receive[T any](ctx context.Context, topic string, timeout time.Duration) (T
 	return library.Await[T](ctx, journal.Receive, topic, new(timeout.Seconds()))
 }
 
-// Send stores a value as JSON for one [Receive] of a task, which need not have started. The key is an optional
-// idempotency key within the task and the topic. The error matches [ErrEnded] if the task has finished.
-// A later attempt of a handler does not send the same message again.
+// Send stores a value as JSON for one [Receive] of a task, which need not have started. The ID has a form that
+// [Kind.Task] accepts. The key is an optional idempotency key of the message, within the task and the topic. The error
+// matches [ErrEnded] if the task has finished. A later attempt of a handler does not send the same message again.
 func (c *Client) Send(ctx context.Context, id, topic string, value any, key string) error {
-	to, err := task.ParseID(id)
+	to, err := library.ParseID(id)
 	m := durable.Message{Topic: topic, Key: key}
 	if err == nil {
 		m.Value, err = json.Marshal(value)
@@ -135,7 +135,8 @@ func PublishState(ctx context.Context, state any) error { return library.Publish
 //
 // A [Durable] function must read another task's state inside a [Step].
 func (t *Task[A, R]) PublishedState(ctx context.Context, state any) (found bool, _ error) {
-	if err := t.checkKind(ctx); err != nil {
+	t, err := t.checked(ctx)
+	if err != nil {
 		return false, err
 	}
 	published, err := t.c.conn.QueueOf(ctx, t.ref).PublishedState(ctx, t.ref.ID)
@@ -161,7 +162,15 @@ func OnMessage[T any](topic string, value *T) Case {
 func OnTimer(d time.Duration) Case { return Case{library.OnTimer(d)} }
 
 // OnEnd is the end of a [Task], an [Array] or a [WorkflowRun], in any state. Its Wait method then returns immediately.
-func OnEnd(t interface{ ID() string }) Case { return Case{library.OnEnd(task.ID(t.ID()))} }
+func OnEnd(t interface{ ID() string }) Case {
+	var c *library.Client
+	if handle, isTask := t.(interface{ connection() *library.Client }); isTask {
+		c = handle.connection()
+	}
+	return Case{library.OnEnd(c, task.ID(t.ID()))}
+}
+
+func (t *Task[A, R]) connection() *library.Client { return &t.c.conn }
 
 // Select suspends a [Durable] function like [Sleep] until the first of several events. It returns the index of that
 // case, and stores it in the journal. The earliest event wins, even if the task runs much later. The messages of the

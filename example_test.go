@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw"
+	"github.com/mwqueue/mw/mwotel"
 	"github.com/mwqueue/mw/mwtest"
 	"github.com/mwqueue/mw/task"
 )
@@ -794,6 +795,36 @@ func ExampleLabels() {
 	// Output:
 	// map[team:web tenant:acme]
 	// hello ann <nil>
+}
+
+// A hook labels every task of a client.
+func ExampleSubmitHook() {
+	client, err := mw.Open(mw.ClientConfig{})
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	defer client.Close()
+	client.BeforeSubmit(func(_ context.Context, s mw.PendingSubmit) error {
+		s.Labels["tenant"] = "acme"
+		return nil
+	})
+	var tenant = mw.Define[mw.None, string]("tenant")
+	mux := mw.NewMux()
+	tenant.Handle(mux, func(ctx context.Context, _ mw.None) (string, error) { return mw.Labels(ctx)["tenant"], nil })
+
+	// Tracing consists of a hook and middleware.
+	client.BeforeSubmit(mwotel.Inject)
+	mux.Use(mwotel.Middleware(nil)) // or pass a TracerProvider
+	defer serve(mux)()
+
+	task, err := tenant.Submit(ctx, client, mw.None{})
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	fmt.Println(task.Wait(ctx))
+	// Output: acme <nil>
 }
 
 // A webhook needs a host that an administrator has allowed.

@@ -168,11 +168,13 @@ func (k *Kind[A, R]) buildSpec(base settings, options []Option) (task.Spec, erro
 	return one.spec, nil
 }
 
-// Task returns a handle for a previously submitted task. The ID may be "task-0000000042" or "42".
+// Task returns a handle for a previously submitted task. The ID may be "task-0000000042", "42", or "key=K" with
+// the task's idempotency [Key]. Each method of the handle looks the key up, so the handle follows a resume.
+//
 // Task does not contact the server: if the task does not exist or has another kind, the handle's
 // methods return errors that wrap [ErrNoTask].
 func (k *Kind[A, R]) Task(c *Client, id string) (*Task[A, R], error) {
-	parsed, err := task.ParseID(id)
+	parsed, err := library.ParseID(id)
 	if err != nil {
 		return nil, fmt.Errorf("mw: %w", err)
 	}

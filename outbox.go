@@ -18,7 +18,10 @@ import (
 
 // An Outbox is a table in the application's PostgreSQL or SQLite database. [Kind.EnqueueTx] adds a task to it within
 // a transaction, and [Outbox.Relay] submits the committed tasks. An Outbox is safe for concurrent use.
-type Outbox struct{ table *outbox.Table }
+type Outbox struct {
+	table *outbox.Table
+	hooks *library.SubmitHooks
+}
 
 // OutboxConfig configures an [Outbox]. The zero value of a field selects its default.
 type OutboxConfig struct {
@@ -37,7 +40,7 @@ func OpenOutbox(ctx context.Context, db *sql.DB, cfg OutboxConfig) (*Outbox, err
 	if err != nil {
 		return nil, fmt.Errorf("mw: open the outbox: %w", err)
 	}
-	return &Outbox{table}, nil
+	return &Outbox{table, new(library.SubmitHooks)}, nil
 }
 
 // A Tx is an open database transaction, such as a [sql.Tx]. [PgxTx] converts a transaction of pgx.
@@ -93,7 +96,11 @@ func (k *Kind[A, R]) EnqueueTx(ctx context.Context, o *Outbox, tx Tx, args A, op
 	if err != nil {
 		return "", err
 	}
-	if key, err = o.table.Insert(ctx, tx, outbox.Task{Spec: spec, Join: joins}); err != nil {
+	labelled, err := o.hooks.Run(ctx, spec)
+	if err == nil {
+		key, err = o.table.Insert(ctx, tx, outbox.Task{Spec: labelled[0], Join: joins})
+	}
+	if err != nil {
 		return "", fmt.Errorf("mw: enqueue %s: %w", k.name, err)
 	}
 	if spec.Key == "" {

@@ -71,6 +71,7 @@ type Task[A, R any] struct {
 }
 
 // ID returns the task's ID, such as "task-0000000042". [Kind.Task] and the mw command accept it.
+// A handle for "key=K" returns that text, and its [Status] has the ID.
 func (t *Task[A, R]) ID() string { return string(t.ref.ID) }
 
 // Found reports whether Submit returned an existing task with the same [Key] instead of creating
@@ -82,10 +83,13 @@ func (t *Task[A, R]) Found() bool { return t.ref.Joined }
 //
 // In a [Durable] function, Wait suspends the calling task like [Sleep], and stores the outcome in its journal.
 func (t *Task[A, R]) Wait(ctx context.Context) (result R, err error) {
+	if t, err = t.resolved(ctx); err != nil {
+		return result, err
+	}
 	if f := library.FunctionOf(ctx); f != nil {
 		return t.waitDurably(ctx, f)
 	}
-	if err := t.checkKind(ctx); err != nil {
+	if t, err = t.checked(ctx); err != nil {
 		return result, err
 	}
 	r, err := t.c.conn.Wait(ctx, t.ref)
@@ -133,7 +137,8 @@ func (e *TaskError) Error() string {
 // has returned. The error wraps [ErrEnded] if the task had already finished. If the task was resumed, Cancel
 // cancels the task that continues it.
 func (t *Task[A, R]) Cancel(ctx context.Context) error {
-	if err := t.checkKind(ctx); err != nil {
+	t, err := t.checked(ctx)
+	if err != nil {
 		return err
 	}
 	defer parent.Lend(ctx)() // A durable function needs a slot for its compensation.
@@ -163,6 +168,9 @@ type Status struct {
 
 	// Suspended is true while a [Durable] function sleeps or waits. State is then [Waiting], and Message names the wait.
 	Suspended bool `json:"suspended,omitempty"`
+
+	// ID is the task that holds the key, if the handle is for "key=K". Otherwise it is empty; see [Task.ID].
+	ID string `json:"id,omitempty"`
 }
 
 // Status returns the task's current status.
@@ -174,6 +182,9 @@ func (t *Task[A, R]) Status(ctx context.Context) (Status, error) {
 	s := Status{
 		State: State(current.State), Attempts: current.Attempts, Worker: current.Worker, Message: current.Last.Error,
 		Submitted: current.Submitted, Ended: current.Ended, Next: current.Again, Suspended: current.DisplayState == ops.StateSuspended,
+	}
+	if library.IsKey(t.ref.ID) {
+		s.ID = string(current.ID)
 	}
 	if current.State == submit.StateAssigned {
 		s.State = Running
@@ -204,7 +215,7 @@ func (t *Task[A, R]) Args(ctx context.Context) (args A, err error) {
 		err = errors.New("the arguments were discarded: the history has not kept them")
 	}
 	if err == nil && len(current.Spec.Payload) == 0 { // The arguments may be in the blob store, or hidden.
-		current.Spec.Payload, err = t.c.conn.QueueOf(ctx, t.ref).Payload(ctx, t.ref.ID)
+		current.Spec.Payload, err = t.c.conn.QueueOf(ctx, t.ref).Payload(ctx, current.ID)
 	}
 	if err == nil {
 		err = library.DecodeArgs(t.kind.codec, current.Spec.Payload, &args)
@@ -219,6 +230,10 @@ func (t *Task[A, R]) Args(ctx context.Context) (args A, err error) {
 func (t *Task[A, R]) read(ctx context.Context) (ops.Task, error) {
 	if t.final != nil {
 		return *t.final, nil
+	}
+	t, err := t.resolved(ctx)
+	if err != nil {
+		return ops.Task{}, err
 	}
 	details, err := t.c.conn.QueueOf(ctx, t.ref).Describe(ctx, t.ref.ID, ops.Lookups{})
 	current := details.Task
@@ -235,13 +250,25 @@ func (t *Task[A, R]) read(ctx context.Context) (ops.Task, error) {
 	return current, nil
 }
 
-// checkKind returns an error if the stored task's kind differs from the handle's kind.
-func (t *Task[A, R]) checkKind(ctx context.Context) error {
-	if !t.fromID {
-		return nil
+// resolved returns the handle of the task that holds t's key, or t itself if it has an ID.
+func (t *Task[A, R]) resolved(ctx context.Context) (*Task[A, R], error) {
+	if !library.IsKey(t.ref.ID) {
+		return t, nil
 	}
-	_, err := t.read(ctx)
-	return err
+	id, err := t.c.conn.Resolve(ctx, t.ID())
+	if err != nil {
+		return nil, fmt.Errorf("mw: %w", err)
+	}
+	return t.kind.Task(t.c, string(id))
+}
+
+// checked is like resolved, but returns an error if the stored task's kind differs from the handle's kind.
+func (t *Task[A, R]) checked(ctx context.Context) (*Task[A, R], error) {
+	t, err := t.resolved(ctx)
+	if err == nil && t.fromID {
+		_, err = t.read(ctx)
+	}
+	return t, err
 }
 
 // Resume continues a task that did not succeed, and returns the new task. Unlike [Task.Retry], it keeps the journal
@@ -249,7 +276,8 @@ func (t *Task[A, R]) checkKind(ctx context.Context) error {
 // resumes its workflow. The error wraps [ErrNotEnded] if the task has not finished. It is an error if nothing
 // is left to run.
 func (t *Task[A, R]) Resume(ctx context.Context) (*Task[A, R], error) {
-	if err := t.checkKind(ctx); err != nil {
+	t, err := t.checked(ctx)
+	if err != nil {
 		return nil, err
 	}
 	ref, err := ops.ResumeOne(ctx, t.c.conn.QueueOf(ctx, t.ref), t.ref.ID)
@@ -264,7 +292,8 @@ func (t *Task[A, R]) Resume(ctx context.Context) (*Task[A, R], error) {
 // start time. The error wraps [ErrNotEnded] if the task has not finished, or if a unique key or a schedule's
 // overlap policy excludes another run.
 func (t *Task[A, R]) Retry(ctx context.Context) (*Task[A, R], error) {
-	if err := t.checkKind(ctx); err != nil {
+	t, err := t.checked(ctx)
+	if err != nil {
 		return nil, err
 	}
 	ref, err := ops.RetryOne(ctx, t.c.conn.QueueOf(ctx, t.ref), t.ref.ID)
@@ -282,7 +311,8 @@ var ErrStarted = submit.ErrStarted
 // attempt uses the new settings. The error wraps [ErrStarted] or [ErrEnded] if it is too late.
 // The start time of a suspended durable function cannot change.
 func (t *Task[A, R]) Edit(ctx context.Context, options ...Option) error {
-	if err := t.checkKind(ctx); err != nil {
+	t, err := t.checked(ctx)
+	if err != nil {
 		return err
 	}
 	e, err := editOf(options)

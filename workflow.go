@@ -216,10 +216,10 @@ type WorkflowRun struct {
 	ref ops.Ref
 }
 
-// WorkflowRun looks up a previously submitted workflow by its ID. The error wraps [ErrNoTask] if no
+// WorkflowRun looks up a previously submitted workflow by its ID, or by "key=K". The error wraps [ErrNoTask] if no
 // workflow has that ID.
 func (c *Client) WorkflowRun(ctx context.Context, id string) (*WorkflowRun, error) {
-	parsed, err := task.ParseID(id)
+	parsed, err := c.conn.Resolve(ctx, id)
 	if err != nil {
 		return nil, fmt.Errorf("mw: %w", err)
 	}

@@ -53,6 +53,7 @@ type Task struct {
 	GPUs     []string        // indexes or UUIDs of the GPUs allocated to the task
 	Array    bool            // true for an array element, whose index is in the Index field
 	Index    int
+	Queue    string
 
 	// IdempotencyKey is a UUID that is the same in every attempt, and that no other task or array
 	// element has. Unlike Key, it is never reused.
@@ -167,6 +168,7 @@ func (w *Worker) runHandler(ctx context.Context, a *attempt, deadline time.Time)
 		Fence: a.fence, Worker: a.instance, Deadline: deadline, GPUs: a.gpus.IDs,
 		After: a.afterDir, Steps: a.stepsDir(), ScheduledAt: a.spec.ScheduledAt, Array: a.unit != nil, Index: a.index(), Secrets: maps.Clone(a.secrets), Labels: maps.Clone(a.spec.Labels), state: &state,
 	}
+	t.Queue = a.spec.QueueName()
 	if t.EndedID = a.spec.HookOf; t.EndedID != "" {
 		t.EndedName, t.EndedState, t.EndedOutput = a.spec.Env["MW_ENDED_NAME"], task.Status(a.spec.Env["MW_ENDED_STATE"]), a.endedText
 	}

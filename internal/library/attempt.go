@@ -48,6 +48,7 @@ type Attempt struct {
 	Payload   json.RawMessage
 	Secrets   map[string]string
 	Labels    map[string]string
+	Queue     string
 	Result    []byte // the encoded result
 	MaxResult int    // size limit for Result, in bytes
 
@@ -56,6 +57,7 @@ type Attempt struct {
 	function *Function       // set if the handler is durable
 	live     context.Context // the attempt's lifetime
 	job      *remoteJob      // set on a remote worker
+	cluster  string          // that worker's [Client].cluster
 	clients  sync.Map        // see [Client.attemptAPI]
 
 	enqueued atomic.Pointer[string] // see NoteEnqueue
@@ -104,6 +106,7 @@ func newAttempt(kind string, t worker.Task) *Attempt {
 		Fence: t.Fence, Worker: t.Worker, Deadline: t.Deadline, ScheduledAt: t.ScheduledAt,
 		EndedID: string(t.EndedID), EndedName: t.EndedName, EndedState: string(t.EndedState), EndedOutput: t.EndedOutput,
 	}}
+	a.Queue = t.Queue
 	if t.Array {
 		a.Info.ID += "." + strconv.Itoa(t.Index)
 		a.MaxResult = array.MaxResult

@@ -51,16 +51,21 @@ func createBatch(joins bool) BatchFunc {
 
 // SubmitOne submits a task, an array or a workflow, unless an earlier attempt of the calling handler has done so.
 func (c *Client) SubmitOne(ctx context.Context, spec task.Spec, e submit.Elements, types ArgumentTypes, create CreateFunc) (ops.Ref, error) {
+	specs := []task.Spec{spec}
 	if f := recorderOf(ctx); f != nil {
-		specs := []task.Spec{spec}
 		refs, err := f.submitChildren(ctx, c, specs, childCall(specs, e.Values, types), create, nil)
 		return refs[0], err
 	}
 	if err := checkDeclaration(ctx, journal.Key{Kind: journal.Child, Name: spec.Name}); err != nil {
 		return ops.Ref{}, err
 	}
+	labelled, err := c.Hooks.Run(ctx, specs...)
+	if err != nil {
+		return ops.Ref{}, err
+	}
 	children, via := c.submitter(ctx)
-	return children.Submit(ctx, spec, e, func(s task.Spec) (ops.Ref, error) { return create(ctx, via, s) })
+	children.Original = specs
+	return children.Submit(ctx, labelled[0], e, func(s task.Spec) (ops.Ref, error) { return create(ctx, via, s) })
 }
 
 // SubmitMany is like SubmitOne, for independent tasks. It returns one reference per spec, even after an error.
@@ -75,8 +80,13 @@ func (c *Client) SubmitMany(ctx context.Context, specs []task.Spec, types Argume
 	if err := checkDeclaration(ctx, journal.Key{Kind: journal.Child, Name: "batch"}); err != nil {
 		return make([]ops.Ref, len(specs)), err
 	}
+	labelled, err := c.Hooks.Run(ctx, specs...)
+	if err != nil {
+		return make([]ops.Ref, len(specs)), err
+	}
 	children, via := c.submitter(ctx)
-	return children.SubmitMany(ctx, specs,
+	children.Original = specs
+	return children.SubmitMany(ctx, labelled,
 		func(all []task.Spec) ([]ops.Ref, error) { return createAll(ctx, via, all) },
 		func(s task.Spec) (ops.Ref, error) { return create(ctx, via, s) })
 }
@@ -128,11 +138,11 @@ func (c *Client) Send(ctx context.Context, to task.ID, m durable.Message, t refl
 		if a, ok := ctx.Value(attemptKey{}).(*Attempt); ok && a.running != nil && !isInStep(ctx) {
 			sender.Journal = a.running.Journal()
 		}
-		return sender.Send(ctx, c.Lookups(ctx), to, m)
+		return sender.Send(ctx, c.keySender(ctx), to, m)
 	}
 	_, err := f.record(ctx, sendCall(to, m.Topic, m.Key, m.Value, t), func(ctx context.Context, key string) ([]byte, error) {
 		m.Key = cmp.Or(m.Key, key)
-		return nil, c.Lookups(ctx).Send(ctx, to, m)
+		return nil, c.keySender(ctx).Send(ctx, to, m)
 	})
 	return err
 }

@@ -104,6 +104,8 @@ func (c Config) accessFile() (*access.File, error) {
 
 // A Client is a connection to the servers or to the HTTP API. It is safe for concurrent use.
 type Client struct {
+	Hooks *SubmitHooks
+
 	// Either api is set, or tasks and attempts are set.
 	api      *apiclient.Client
 	tasks    *ops.Direct
@@ -140,7 +142,10 @@ func Open(cfg Config) (*Client, error) {
 		return nil, err
 	}
 	direct := new(tasks.WithoutAudit()) // Programs repeat calls such as Schedule at every start.
-	return &Client{coordinator: service, tasks: direct, attempts: newAttemptClients(cfg), cluster: connectString(service), log: service.Log}, nil
+	return &Client{
+		Hooks: new(SubmitHooks), tasks: direct, attempts: newAttemptClients(cfg),
+		coordinator: service, cluster: connectString(service), log: service.Log,
+	}, nil
 }
 
 // Close closes the connection, and aborts the calls in progress.
@@ -157,13 +162,14 @@ func (c *Client) Log() zerolog.Logger { return c.log }
 
 // Queue returns the queue that creates tasks. In a handler, it has the identity of the task's owner.
 func (c *Client) Queue(ctx context.Context) ops.Queue {
-	if api := c.attemptAPI(ctx); api != nil {
-		return api
+	api := cmp.Or(c.attemptAPI(ctx), c.api)
+	if api == nil {
+		return c.tasks
 	}
-	if c.api != nil {
-		return c.api
+	if ctx.Value(recordedOnKey{}) == c.cluster { // A proxy's response must not become the call's outcome.
+		return api.WithVerifiedURL()
 	}
-	return c.tasks
+	return api
 }
 
 // Lookups returns the queue for existing tasks. A direct client keeps its own permissions in a handler.

@@ -100,7 +100,7 @@ func openAPI(cfg Config, url string) (_ *Client, err error) {
 			return nil, fmt.Errorf("mw: MW_TLS_CA: %w", err)
 		}
 	}
-	c := &Client{cluster: url + " " + api.Token, log: cfg.logger()}
+	c := &Client{Hooks: new(SubmitHooks), cluster: url + " " + api.Token, log: cfg.logger()}
 	if workerToken != api.Token {
 		c.workerToken = workerToken
 	}

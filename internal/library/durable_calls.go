@@ -143,6 +143,7 @@ func journalError(err error) error {
 type Case struct {
 	event  journal.Case
 	decode func(journal.Entry) error // nil if the event has no value
+	client *Client                   // looks up the key of the event's task; may be nil
 }
 
 // OnMessage is the arrival of a message, which is decoded into value unless that is nil.
@@ -160,8 +161,8 @@ func OnMessage[T any](topic string, value *T) Case {
 // OnTimer is the end of a duration.
 func OnTimer(d time.Duration) Case { return Case{event: journal.Case{Seconds: new(d.Seconds())}} }
 
-// OnEnd is the end of a task.
-func OnEnd(id task.ID) Case { return Case{event: journal.Case{Task: id}} }
+// OnEnd is the end of a task. With a client, the ID can have the form key=K.
+func OnEnd(c *Client, id task.ID) Case { return Case{event: journal.Case{Task: id}, client: c} }
 
 // Select waits for the first of several events, and returns its index.
 func Select(ctx context.Context, name string, cases ...Case) (int, error) {
@@ -172,6 +173,11 @@ func Select(ctx context.Context, name string, cases ...Case) (int, error) {
 	events := make([]journal.Case, len(cases))
 	for i, c := range cases {
 		events[i] = c.event
+		if c.client != nil {
+			if events[i].Task, err = c.client.Resolve(ctx, string(c.event.Task)); err != nil {
+				return -1, err
+			}
+		}
 	}
 	e, err := f.wait(journal.Select, name, nil, events)
 	if err != nil {

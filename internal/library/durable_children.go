@@ -38,8 +38,12 @@ type callContext struct {
 
 func (c callContext) Value(key any) any { return c.values.Value(key) }
 
+// recordedOnKey marks the context of a recorded call. Its value is the cluster with which a remote worker has registered.
+type recordedOnKey struct{}
+
 // callContext returns the context for the requests of a recorded call.
 func (f *Function) callContext(ctx context.Context) context.Context {
+	ctx = context.WithValue(ctx, recordedOnKey{}, f.attempt.cluster)
 	return callContext{f.attempt.live, context.WithoutCancel(ctx)}
 }
 
@@ -53,8 +57,13 @@ func (f *Function) record(ctx context.Context, c journal.Call, call func(ctx con
 	if err != nil {
 		return nil, journalError(err)
 	}
+	return f.recordAs(ctx, c.Kind, name, call)
+}
+
+// recordAs is like record, for a call whose entry has the given kind and name.
+func (f *Function) recordAs(ctx context.Context, kind, name string, call func(ctx context.Context, key string) ([]byte, error)) ([]byte, error) {
 	ctx = f.callContext(ctx)
-	e, err := f.Do(ctx, c.Kind, name, func(key journal.Key, _ int) journal.Outcome {
+	e, err := f.Do(ctx, kind, name, func(key journal.Key, _ int) journal.Outcome {
 		value, err := call(ctx, journal.IdempotencyKey(f.Origin, key))
 		switch {
 		case err == nil:
@@ -106,6 +115,10 @@ func (f *Function) submitChildren(ctx context.Context, c *Client, specs []task.S
 
 // createChildren submits tasks under a call's idempotency key, unless they have their own keys.
 func createChildren(ctx context.Context, c *Client, specs []task.Spec, key string, create CreateFunc, createAll BatchFunc) ([]ops.Ref, error) {
+	specs, err := c.Hooks.Run(ctx, specs...)
+	if err != nil {
+		return nil, err
+	}
 	submitter, via := c.submitter(ctx)
 	keyed := make([]task.Spec, len(specs))
 	for i, spec := range specs {

@@ -60,6 +60,7 @@ func (c *Client) runRemote(ctx context.Context, cfg worker.Config, handlers map[
 		},
 		Handle: func(ctx context.Context, j *remoteJob) api.JobReport {
 			a := newRemoteAttempt(ctx, j)
+			a.cluster = c.cluster
 			if !usesWorkerToken || !j.TokenConfined { // Otherwise the client's own token lets the task leave the worker's scope.
 				ctx = parent.WithCredential(ctx, parent.Credential{Token: j.Token, Cluster: c.cluster})
 			}
@@ -104,7 +105,7 @@ func newRemoteAttempt(ctx context.Context, j *remoteJob) *Attempt {
 		}
 		info.EndedOutput += fmt.Sprintf("mw: task %s: %s\n", task.ID(info.EndedID).Short(), cmp.Or(e.Error, info.EndedState))
 	}
-	return &Attempt{Info: info, Payload: j.Payload, Secrets: j.Secrets, Labels: j.Labels, MaxResult: maxRemoteResult, job: j}
+	return &Attempt{Info: info, Payload: j.Payload, Secrets: j.Secrets, Labels: j.Labels, Queue: j.Queue, MaxResult: maxRemoteResult, job: j}
 }
 
 // warnIfInputMasked warns about each dependency whose result was changed by masking.

@@ -47,6 +47,7 @@ func (w remoteWorker) Run(ctx context.Context, drain <-chan struct{}) error {
 			}
 			continue
 		}
+		w.Client = w.Client.WithVerifiedURL()
 		i := newInstance(w, lease)
 		i.Log.Info().Int("slots", w.Registration.Slots).Msg("worker joined")
 		if err := i.run(ctx, accepting); !errors.Is(err, api.ErrLeaseExpired) {

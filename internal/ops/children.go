@@ -12,6 +12,7 @@ import (
 	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/policy/workflow"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/store/durable"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -31,6 +32,9 @@ type ChildSubmitter[R any] struct {
 
 	// NoReuse makes every attempt create new children. They still name their parent.
 	NoReuse bool
+
+	// Original, if set, holds the specs as they were before hooks added a trace. That trace does not identify a child.
+	Original []task.Spec
 
 	// Joined returns the task to which a submit's result refers, and whether it existed before.
 	Joined func(R) (task.ID, bool)
@@ -118,7 +122,10 @@ func (c ChildSubmitter[R]) adopt(ctx context.Context, specs []task.Spec, e submi
 		}
 		fmt.Fprint(elements, e.Chosen)
 		suffix := fmt.Sprintf("%x", elements.Sum(nil)[:16])
-		for _, spec := range specs {
+		for i, spec := range specs {
+			if c.Original != nil {
+				spec.Labels = records.WithTraceOf(spec.Labels, c.Original[i].Labels)
+			}
 			if forms := workflow.KeyForms(spec); len(forms) > 0 {
 				spec = forms[0]
 			}

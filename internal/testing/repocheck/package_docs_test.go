@@ -8,7 +8,7 @@ import (
 
 // userPackages lists the packages that are meant for users. Every other importable package is
 // implementation, and its documentation must include implementationNotice.
-const userPackages = ". access coordinator local master mwtest submit task task/array worker zkserver zkserver/client zkserver/zktest"
+const userPackages = ". access coordinator local master mwotel mwtest submit task task/array worker zkserver zkserver/client zkserver/zktest"
 
 const implementationNotice = "This package is part of mw's implementation and is not meant for users. Its exported names are kept for compatibility."
 

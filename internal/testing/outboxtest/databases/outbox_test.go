@@ -351,6 +351,10 @@ func slowTransactionIsNotSkipped(f fixture) {
 
 func keysAddressTasks(f fixture) {
 	ctx := f.Context()
+	f.outbox.BeforeSubmit(func(_ context.Context, s mw.PendingSubmit) error {
+		s.Labels["trace/"+s.Handler] = rand.Text()
+		return nil
+	})
 	enqueue := func(n int, end func(*sql.Tx) error, options ...mw.Option) string {
 		tx := must(f.db.Begin())
 		key := must(f.kind.EnqueueTx(ctx, f.outbox, tx, n, options...))
@@ -366,10 +370,17 @@ func keysAddressTasks(f fixture) {
 	f.startRelays()
 	for n, key := range keys {
 		id := must(f.outbox.TaskID(ctx, f.client, key))
-		if got := must(must(f.kind.Task(f.client, id)).Args(ctx)); got != n {
-			f.Errorf("the key of task %d addresses task %d", n, got)
+		for _, name := range []string{id, "key=" + key} {
+			if got := must(must(f.kind.Task(f.client, name)).Args(ctx)); got != n {
+				f.Errorf("%s addresses task %d, want %d", name, got, n)
+			}
+		}
+		status := exec.Command(os.Getenv("MW_BINARY"), "--servers="+f.servers, "status", id)
+		if text := string(must(status.Output())); !strings.Contains(text, "trace/"+f.kind.Name()) {
+			f.Errorf("the task lacks the hook's label:\n%s", text)
 		}
 	}
+	must(f.outbox.TaskID(ctx, f.client, enqueue(1, (*sql.Tx).Commit, own))) // Only its trace differs.
 	if _, err := f.outbox.TaskID(ctx, f.client, enqueue(2, (*sql.Tx).Rollback)); !errors.Is(err, mw.ErrNoTask) {
 		f.Errorf("after a rollback, TaskID returned %v", err)
 	}

@@ -1,0 +1,98 @@
+package library_test
+
+import (
+	"context"
+	"io"
+	"log"
+	"net/http"
+	"net/http/httputil"
+	"net/url"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/mwqueue/mw"
+	"github.com/mwqueue/mw/zkserver/zktest"
+)
+
+// An ingress is a reverse proxy that responds by itself while it is being redeployed.
+type ingress struct {
+	status      int
+	media, body string
+	downFor     atomic.Pointer[string] // a part of the affected paths
+}
+
+func (g *ingress) redeploy(paths string, d time.Duration) {
+	g.downFor.Store(&paths)
+	time.AfterFunc(d, func() { g.downFor.Store(nil) })
+}
+
+func (g *ingress) open(b bubble) *mw.Client {
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: "api.invalid"})
+	proxy.Transport = &http.Transport{DialContext: b.api.Dial, DisableKeepAlives: true}
+	proxy.ErrorLog = log.New(io.Discard, "", 0)
+	front := zktest.NewListener()
+	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		if paths := g.downFor.Load(); paths == nil || !strings.Contains(r.URL.Path, *paths) {
+			r.Body = io.NopCloser(strings.NewReader(string(body)))
+			proxy.ServeHTTP(w, r)
+			return
+		}
+		w.Header().Set("Content-Type", g.media)
+		w.WriteHeader(g.status)
+		io.WriteString(w, g.body)
+	})}
+	go server.Serve(front)
+	b.Cleanup(func() { server.Close() })
+	b.Cleanup(b.wg.Wait)
+	return b.open(front.Dial)
+}
+
+func TestWorkerOutlastsItsProxy(t *testing.T) {
+	for _, g := range []*ingress{
+		{status: 404, media: "text/plain", body: "default backend - 404"},
+		{status: 408},
+		{status: 302},
+		{status: 401, media: "application/problem+json", body: `{"type":"about:blank","status":401,"code":"unauthenticated"}`},
+		{status: 200, media: "text/plain", body: "maintenance"},
+	} {
+		t.Run(http.StatusText(g.status), func(t *testing.T) {
+			withTokens(t, func(b bubble) {
+				c, parent := g.open(b), mw.Define[int, int]("parent", mw.Durable())
+				var runs atomic.Int32
+				mux := countMux(func(context.Context, int) (int, error) {
+					g.redeploy("", 2*time.Second) // affects the report
+					return int(runs.Add(1)), nil
+				})
+				parent.Handle(mux, func(ctx context.Context, _ int) (int, error) {
+					if runs.Load() == 0 {
+						g.redeploy("/specs", 2*time.Second)
+					}
+					child, err := count.Submit(ctx, c, 0)
+					if err != nil {
+						return 0, err
+					}
+					return child.Wait(ctx)
+				})
+
+				g.redeploy("", time.Second)
+				if err := mw.NewWorker(mw.WorkerConfig{Client: c, Mux: mux}).Run(b.ctx); err == nil {
+					b.Error("a worker has accepted a wrong URL")
+				}
+				time.Sleep(2 * time.Second)
+				b.runWorker(b.ctx, mw.WorkerConfig{Client: c, Mux: mux})
+				time.Sleep(time.Second)
+				g.redeploy("", time.Minute) // longer than the lease
+				time.Sleep(2 * time.Minute)
+
+				ctx, cancel := context.WithTimeout(b.ctx, time.Minute)
+				defer cancel()
+				if n, err := orPanic(parent.Submit(ctx, b.client, 0)).Wait(ctx); n != 1 || err != nil {
+					b.Errorf("got %d, %v; want one run of the child", n, err)
+				}
+			})
+		})
+	}
+}
