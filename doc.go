@@ -1,13 +1,17 @@
 // Package mw is the Go client and worker library of mw, a distributed task queue. It runs typed
 // Go functions as background tasks, with retries, timeouts, priorities and schedules.
 //
+// Connect with the cluster's URL and a token from "mw token create". The defaults are the environment
+// variables MW_URL and MW_TOKEN, or else a local "mw dev":
+//
+//	c, err := mw.Open(mw.ClientConfig{URL: "https://mw.example.com:7181", Token: token})
+//
 // Define each kind of task once, with its argument type, result type and default options:
 //
 //	var Resize = mw.Define[Args, Thumb]("image:resize", mw.Timeout(time.Minute), mw.Retry(8, mw.Backoff{}))
 //
-// A worker process registers a handler for the kind and runs a [Worker]:
+// A worker process registers a handler for the kind and runs a [Worker]. Its token needs the role worker:
 //
-//	c, err := mw.Open(mw.ClientConfig{Servers: "127.0.0.1:2181"})
 //	mux := mw.NewMux()
 //	Resize.Handle(mux, func(ctx context.Context, a Args) (Thumb, error) { … })
 //	err = mw.NewWorker(mw.WorkerConfig{Client: c, Mux: mux}).Run(ctx)
@@ -17,9 +21,8 @@
 //	t, err := Resize.Submit(ctx, c, Args{Image: "cat.png"})
 //	thumb, err := t.Wait(ctx)
 //
-// Clients and workers need a coordination server ("mw server" or Apache ZooKeeper), which stores
-// the tasks, and a master, which assigns them to workers. They need no database. For development,
-// "mw dev" runs a server and a master on one machine.
+// The master checks the token's role and owner on every request. A client can also connect directly to
+// the coordination servers, and is then trusted with every owner's tasks; see [ClientConfig].
 //
 // # Guarantees
 //
@@ -68,7 +71,7 @@
 // handler starts again from the top, and each recorded call returns its recorded outcome. Put every
 // side effect in a [Step]. [Sleep], [Receive] and [Select] suspend the task, which then occupies no
 // worker. They return [ErrSuspended], and the handler must return that error. [Client.Send] sends a
-// message to a task.
+// message to a task. [PublishState] stores a published state, which clients read with [Task.PublishedState].
 //
 //	var Order = mw.Define[int, string]("order", mw.Durable())
 //
@@ -83,15 +86,11 @@
 // An [Outbox] creates a task only if a database transaction commits. [Kind.EnqueueTx] writes the
 // task to a table in your transaction, and [Outbox.Relay] submits the committed tasks.
 //
-// # Tokens
+// # Workflows
 //
-// An application in a shared cluster should connect to the HTTP API, with a token from
-// "mw token create". The master then checks the token's role and owner on every request:
-//
-//	c, err := mw.Open(mw.ClientConfig{URL: "https://mw.example.com:7181", Token: token})
-//
-// The defaults come from the environment variables MW_URL and MW_TOKEN. A client that connects
-// directly to the servers is trusted with every owner's tasks; see [ClientConfig].
+// A [Workflow] is a set of steps with dependencies (a DAG), which is submitted as a whole. Steps can
+// have different kinds, fan out over a result, and read the results of their dependencies.
+// [WorkflowRun.Resume] repeats only the steps that did not succeed.
 //
 // # More features
 //
@@ -99,7 +98,9 @@
 //   - Delayed and recurring tasks: [In], [At], [Kind.Schedule]
 //   - Dependencies and resource requirements: [Spec]
 //   - Progress and status: [Report], [Task.Status], [Kind.Tasks]
-//   - Middleware for logging, metrics and tracing: [Mux.Use]
+//   - Finding a task by its ID or its idempotency key: [Kind.Task]
+//   - Middleware and submit hooks: [Mux.Use], [Client.BeforeSubmit]
+//   - OpenTelemetry: package [github.com/mwqueue/mw/mwotel]
 //
 // # Related packages
 //

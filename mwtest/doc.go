@@ -1,7 +1,19 @@
 // Package mwtest helps you test programs that use mw.
 //
-// [New] starts a complete queue inside the test process, without sockets or real sleeping. The
-// queue runs in virtual time, so an hour of retry backoff passes in milliseconds.
+// A unit test needs only these functions:
+//
+//   - [New] starts a complete queue inside the test process, with a worker for your handlers.
+//   - [Queue.Client] returns the client for the code under test.
+//   - [Queue.Drain] runs the queue until all tasks have ended.
+//   - [Queue.Failed] returns the tasks that did not succeed.
+//   - [Submitted] returns the arguments of a kind's tasks.
+//   - [Queue.Advance] moves the clock.
+//   - [Queue.SkipSleep] ends the sleep of one durable function.
+//   - [Queue.StartWorker] adds a worker.
+//   - [Queue.KillWorker] simulates a crash.
+//   - [Queue.LoseSession] simulates a long network outage.
+//
+// The queue uses no sockets and runs in virtual time, so an hour of retry backoff passes in milliseconds.
 //
 //	func TestThumbnailsAreTriedAgain(t *testing.T) {
 //		synctest.Test(t, func(t *testing.T) {
@@ -21,6 +33,7 @@
 //
 // # Real processes
 //
+// The rest of the package is for tests of whole clusters.
 // [Start] runs servers, masters and workers as real processes that a test can kill, pause and
 // restart. [ReadRecords] and [NewAudit] then check what was recorded in ZooKeeper.
 //
