@@ -21,6 +21,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/sys/async"
+	"github.com/mwqueue/mw/internal/testing/faultproxy"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -209,14 +210,14 @@ func (d *scenario) faultAt(write string) (fault, bool) {
 func (d *scenario) process(ctx context.Context, kind string, run func(context.Context, coordinator.Config, func()) error) (crashed bool, err error) {
 	ctx, kill := context.WithCancelCause(ctx)
 	defer kill(nil)
-	l := &faultProxy{kind: kind, server: d.server.Dial, faultAt: d.faultAt}
-	l.exit = func() {
-		l.end()
+	proxy := &faultproxy.ZooKeeper{Server: d.server.Dial}
+	exit := func() {
+		proxy.Disconnect()
 		kill(errCrashed)
 	}
-	err = run(ctx, d.coordinator(l.dial), l.exit)
-	l.end()
-	l.wg.Wait()
+	proxy.FaultAt = d.faultsOf(kind, exit)
+	err = run(ctx, d.coordinator(proxy.Dial), exit)
+	proxy.Close()
 	return context.Cause(ctx) == errCrashed, err
 }
 
