@@ -80,8 +80,8 @@ export class Client {
   }
 
   /**
-   * Yields the tasks of a definition that are in one of the states, or in any state, newest first. It includes the
-   * history, but omits tasks that were submitted under another `name`. A user's token lists only its owner's tasks.
+   * Yields the tasks of a handler that are in one of the states, or in any state, newest first. It reads all tasks in
+   * those states, including the history. A token with the role user lists only its owner's tasks.
    */
   async *tasks<Result>(
     task: Submittable<unknown, Result>,
@@ -91,7 +91,7 @@ export class Client {
     checkNames(options, ["states", "signal"]);
     const { states = [], signal } = options;
     if (!Array.isArray(states)) throw new TypeError('states must be an array, such as ["failed"]');
-    const filter = { handler: task.name, name: task.fields.name || task.name, states };
+    const filter = { handler: task.name, states };
     for await (const id of listTaskIds(this.#connect().transport, filter, signal)) yield new TaskHandle(this.#connect, { id });
   }
 

@@ -5,8 +5,6 @@ import type { Transport } from "../http/transport.js";
 
 export interface TaskFilter {
   handler: string;
-  /** The master has an index of names, but not of handlers. */
-  name: string;
   states: readonly string[];
 }
 
@@ -40,7 +38,7 @@ async function streamIds(
   signal: AbortSignal,
   add: (id: string) => void,
 ): Promise<void> {
-  const query = new URLSearchParams({ name: filter.name, brief: "true" });
+  const query = new URLSearchParams({ brief: "true" });
   for (const state of filter.states) query.append("state", state);
   const { role, owner } = await transport.json<{ role: string; owner?: string }>({ method: "GET", path: "/whoami", signal });
   if (role === "user" && owner) query.set("owner", owner); // The results of other owners are hidden.
@@ -48,7 +46,9 @@ async function streamIds(
   const onTask = (item: unknown): void => {
     const task = item as wire.OpsTask;
     query.set("cursor", task.id); // A repeated request continues after this task.
-    if (task.spec.handler === filter.handler || task.spec_gone) add(task.id);
+    // The API filters only by name, which most tasks lack. Without a definition, only that name is left.
+    const handler = task.spec_gone ? task.spec.name : task.spec.handler;
+    if (handler === filter.handler) add(task.id);
   };
   const request = () => transport.streamOnce({ method: "GET", path: `/tasks/all?${query.toString()}`, signal }, onTask);
   await transport.retry(request, signal);
