@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { describe, test, type TestContext } from "node:test";
 import type { TaskHandle } from "mwqueue";
 import { approval } from "../examples/durable/approval.js";
+import { delivery } from "../examples/durable/child_saga.js";
 import { rental } from "../examples/durable/cleanup.js";
 import { review } from "../examples/durable/either_message.js";
 import { account } from "../examples/durable/entity.js";
@@ -54,6 +55,12 @@ describe("the durable samples", { concurrency: 3 }, () => {
     const { options, requests } = supervise(t, "compensation");
     await assert.rejects((await cluster.client.submit(order, "anvil", options)).result(), /the service is down/);
     assert.deepEqual(requests(), ["reserve anvil", "charge anvil", "refund anvil", "release anvil"]);
+  });
+
+  test("saga with children", async (t) => {
+    const { options, requests } = supervise(t, "children");
+    await assert.rejects((await cluster.client.submit(delivery, ["anvil", "book"], options)).result(), /the service is down/);
+    assert.deepEqual(requests(), ["ship book", "recall book"]);
   });
 
   test("subscription", async (t) => {

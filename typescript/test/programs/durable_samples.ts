@@ -2,6 +2,7 @@
 import { service } from "../../examples/durable/services.js";
 
 export * from "../../examples/durable/approval.js";
+export * from "../../examples/durable/child_saga.js";
 export * from "../../examples/durable/cleanup.js";
 export * from "../../examples/durable/either_message.js";
 export * from "../../examples/durable/entity.js";

@@ -6,7 +6,11 @@ import ts from "typescript";
 
 const root = join(__dirname, "../../..");
 const dist = join(root, "dist");
-const entries = { "mwqueue": join(dist, "index.d.ts"), "mwqueue/testing": join(dist, "testing.d.ts") };
+const entries = {
+  "mwqueue": join(dist, "index.d.ts"),
+  "mwqueue/opentelemetry": join(dist, "opentelemetry.d.ts"),
+  "mwqueue/testing": join(dist, "testing.d.ts"),
+};
 const program = ts.createProgram(Object.values(entries), { strict: true, lib: ["lib.es2023.d.ts"], types: [] });
 const checker = program.getTypeChecker();
 const lines = new Set<string>();
