@@ -22,7 +22,7 @@ from .._context.registry import resolve_names
 from .._remote.backend import Backend, HTTPBackend, key_in
 from .._replay.declared import children
 from .._replay.declared.drivers import arun, run
-from .._replay.declared.journal import recording_effects
+from .._replay.declared.journal import recording, recording_effects
 from .._values.classes import Classes
 from .._values.outcome import decode_result
 from .aio import in_thread
@@ -96,12 +96,15 @@ class Client:
     @property
     def _backend(self) -> Backend:
         parent = acting_parent()
-        if not (self._follows_attempt and parent and parent.token):
+        token = parent.token if parent and self._follows_attempt else ""
+        # A declared function must not record a proxy's response, whichever client it uses.
+        if not parent or self._is_inline or not (token or recording()):
             return self._own_backend
         if self._own_backend not in parent.backends:
             own = self._own_backend.http
-            backend = HTTPBackend(dataclasses.replace(own.login, token=parent.token), own.retry_for)
+            backend = HTTPBackend(dataclasses.replace(own.login, token=token or own.login.token), own.retry_for)
             backend.http.pool = own.pool
+            backend.http.outlasts_proxy = True
             backend.http.idle_seconds = 0.1  # Otherwise the threads of short attempts would pile up.
             parent.backends.setdefault(self._own_backend, backend)
         return cast(Backend, parent.backends[self._own_backend])

@@ -21,7 +21,7 @@ from .._replay.step_arguments import identify_step
 from .._replay.undeclared import UndeclaredJournal
 from .._values.codec import encode
 from .aio import in_thread
-from .client import default_client
+from .client import default_client, task_ref
 from .handle import Handle
 
 P = ParamSpec("P")
@@ -162,21 +162,24 @@ apublish_state = in_thread(publish_state, is_recorded=True)
 
 def send(task: Handle[Any] | str | int, topic: str, value: object = None, *, key: str | None = None) -> None:
     """Send a message to a task, given its handle, its ID or "key=K" with its idempotency key. See `Handle.send`."""
+    if isinstance(task, Handle):
+        task.send(topic, value, key=key)
+        return
+    backend, recipient = default_client()._backend, str(task)
+
+    def deliver(message_key: str | None) -> None:
+        is_outbox_key = recipient.startswith("mw-outbox-")  # With an outbox, Django's IDs are keys.
+        ref = task_ref(f"key={recipient}" if is_outbox_key else recipient)
+        Handle(backend, ref, lambda *_: None).send(topic, value, key=message_key)
+
     if journal := recording_effects():
         # The entry covers the lookup too, because the task may be gone in a replay.
-        to = task.id if isinstance(task, Handle) else str(task)
-        journal.unwrap(run(journal, children.send, to, topic, value, key, lambda k: send(task, topic, value, key=k)))
+        journal.unwrap(run(journal, children.send, recipient, topic, value, key, deliver))
     else:
-        _handle_of(task).send(topic, value, key=key)
+        deliver(key)
 
 
 asend = in_thread(send, is_recorded=True)
-
-
-def _handle_of(task: Handle[Any] | str | int) -> Handle[Any]:
-    if isinstance(task, str) and task.startswith("mw-outbox-"):  # With an outbox, Django's IDs are keys.
-        task = f"key={task}"
-    return task if isinstance(task, Handle) else default_client().attach(task)
 
 
 def _journal() -> DeclaredJournal | UndeclaredJournal:

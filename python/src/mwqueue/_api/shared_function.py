@@ -87,7 +87,8 @@ def download(task_id: str, digest: str) -> bytes:
     http = Client()._backend.http
     # The worker's MW_TOKEN can belong to another owner.
     login = dataclasses.replace(http.login, token=current_job()._job.get("token") or http.login.token)
-    function: str = Transport(login, http.retry_for).call("GET", f"/tasks/{task_id}/payload").get("shared", "")
+    transport = Transport(login, http.retry_for, outlasts_proxy=True)
+    function: str = transport.call("GET", f"/tasks/{task_id}/payload").get("shared", "")
     if hashlib.sha256(function.encode()).hexdigest() != digest:
         raise ValueError(f"{task_id} does not have the function of this call")
     return base64.b64decode(function)

@@ -15,13 +15,16 @@ import weakref
 from collections import deque
 from collections.abc import Callable, Generator, Iterator
 from contextvars import ContextVar
-from typing import Any
+from typing import Any, TypeVar
 from urllib.parse import SplitResult, urlsplit
 
+from . import proxies
 from .config import Login
 from .errors import APIError, ConfigError, KeyUsed, NotFound, Unavailable
 from .fork import PerProcess
 from .http_messages import RawResponse, request_head
+
+T = TypeVar("T")
 
 Document = dict[str, Any]
 """A JSON object of the HTTP API."""
@@ -62,6 +65,12 @@ def _failure(problem: Document) -> Exception:
     if status == 503 or from_proxy:
         return Interrupted(api_error(problem), unknown=problem.get("code") not in _NO_EFFECT_CODES)
     return api_error(problem)
+
+
+def _proxy_failure(status: int) -> Exception:
+    """Return the error for a response that no master has sent. Only a size limit is not an outage."""
+    message = f"a proxy has responded with HTTP status {status}"
+    return APIError(message, status=status) if status == 413 else Interrupted(message)
 
 
 _deadline: ContextVar[float | None] = ContextVar("mwqueue.deadline", default=None)
@@ -153,10 +162,12 @@ class Response:
         master: int,
         connection: http.client.HTTPConnection,
         method: str,
+        path: str,
         abort: Abort | None,
     ) -> None:
         self._transport, self._master, self._connection = transport, master, connection
         self._abort, self._pool = abort, transport.pool.get()  # Under gevent, a request can outlive a fork.
+        self._route = f"{method} {path.partition('?')[0]}"
         self._stream = connection.sock.makefile("rb")
         try:
             self.raw = RawResponse(self._stream, method)
@@ -179,6 +190,38 @@ class Response:
                 self._transport.avoid(self._master)
             raise Interrupted(error, unknown=not isinstance(error, Interrupted) or error.unknown) from None
 
+    def check_head(self) -> None:
+        """Close the response and raise its error, unless it is a success."""
+        status, outlasts_proxy = self.raw.status, self._transport.outlasts_proxy
+        if status >= 300:
+            with self:
+                problem = _read_problem(self.raw)
+                if outlasts_proxy and not proxies.is_own_problem(problem):
+                    raise _proxy_failure(status)
+                raise _failure(problem)
+        if outlasts_proxy and not proxies.is_own_head(self._route, status, self.raw.media_type):
+            with self:
+                raise _proxy_failure(status)
+
+    def read(self) -> bytes:
+        """Read the body."""
+        return self.raw.read()
+
+    def document(self) -> Any:
+        """Read a JSON body."""
+        data = self.read()
+        if not self._transport.outlasts_proxy or not proxies.has_known_fields(self._route):
+            return json.loads(data or b"{}")
+        return self._decode(data, functools.partial(proxies.is_own_document, self._route))
+
+    def _decode(self, data: bytes | bytearray, is_own: Callable[[object], bool]) -> Any:
+        if not self._transport.outlasts_proxy:
+            return json.loads(data)
+        with contextlib.suppress(ValueError):
+            if is_own(value := json.loads(data)):
+                return value
+        raise _proxy_failure(self.raw.status)
+
     def frames(self) -> Iterator[Document]:
         """Yield the `item` frames of a stream, and then its `end` frame."""
         pending = bytearray()
@@ -188,7 +231,7 @@ class Response:
                 continue
             *lines, pending = pending.split(b"\n")
             for line in filter(None, lines):
-                frame = json.loads(line)
+                frame = self._decode(line, proxies.is_own_frame)
                 if "error" in frame:
                     raise _failure(frame["error"])
                 yield frame
@@ -242,8 +285,10 @@ class _Pool:
 class Transport:
     """Sends requests to the masters of one cluster. It is safe to use from threads and after a fork."""
 
-    def __init__(self, login: Login, retry_for: float) -> None:
+    def __init__(self, login: Login, retry_for: float, *, outlasts_proxy: bool = False) -> None:
         self.login, self.retry_for = login, retry_for
+        self.outlasts_proxy = outlasts_proxy
+        """Set if the URL is known to be right. A response or a certificate of another server is then an outage."""
         self.idle_seconds = 10.0  # how long the background threads of this transport wait for more work
         self.masters = [_parse_url(url.strip()) for url in login.url.split(",")]
         self.has_responded = False
@@ -293,11 +338,11 @@ class Transport:
             # A master that rejects a large body closes the connection, but its response is readable.
             with contextlib.suppress(BrokenPipeError, ConnectionResetError):
                 _send(connection.sock, head, data or b"")
-            response = Response(self, master, connection, method, abort)
+            response = Response(self, master, connection, method, path, abort)
         except BaseException as error:
             aborted = abort and abort.attach(None)
             connection.close()
-            if isinstance(error, ssl.SSLCertVerificationError):
+            if isinstance(error, ssl.SSLCertVerificationError) and not self.outlasts_proxy:
                 self._reject_certificate(master, error)
             if not isinstance(error, _NETWORK_ERRORS):
                 raise
@@ -306,9 +351,7 @@ class Transport:
             raise Interrupted(error, unknown=connected) from None
         self.has_responded = True
         self._untrusted.clear()
-        if response.raw.status >= 300:
-            with response:
-                raise _failure(_read_problem(response.raw))
+        response.check_head()
         return response
 
     def read(
@@ -322,11 +365,21 @@ class Transport:
 
         `on_unknown` is called before the retry of each attempt that may have had an effect.
         """
+        return self._repeat(method, path, body, Response.read, on_unknown)
+
+    def _repeat(
+        self,
+        method: str,
+        path: str,
+        body: object,
+        read: Callable[[Response], T],
+        on_unknown: Callable[[Interrupted], None] | None = None,
+    ) -> T:
         backoff = Backoff(self)
         while True:
             try:
                 with self.open(method, path, body, backoff) as response:
-                    return response.raw.read()
+                    return read(response)
             except Interrupted as error:
                 if error.unknown and on_unknown:
                     on_unknown(error)
@@ -356,7 +409,7 @@ class Transport:
 
     def call(self, method: str, path: str, body: object = None) -> Any:
         """Like `read`, for a JSON response. Annotate the result with its type from `wire`."""
-        return json.loads(self.read(method, path, body) or b"{}")
+        return self._repeat(method, path, body, Response.document)
 
     def stream(self, method: str, path: str, body: object = None) -> Generator[Document, None, None]:
         """Yield a stream's frames. After a failure, yield `{"restart": True}` and start again."""

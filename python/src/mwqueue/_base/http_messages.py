@@ -53,6 +53,7 @@ class RawResponse:
             if not (match := _STATUS_LINE.match(line)):
                 raise http.client.BadStatusLine(repr(line[:80]))
             self.status, is_http_10, headers = int(match[2]), match[1] == b"0", self._read_headers()
+        self.media_type = headers.get(b"content-type", b"").partition(b";")[0].strip()
         self._is_chunked = False
         self._left: int | None = None  # bytes of the body or the current chunk; None if it ends with the connection
         if self.status in (204, 304) or method == "HEAD":

@@ -45,7 +45,7 @@ class JournalRelay:
         path = f"/remote-workers/{lease.instance}/{route}"
         first_timeout = _FAILOVER_TIMEOUT if len(self._transport.masters) > 1 else _TIMEOUT
         try:
-            reply: Document = await caller.call("POST", path, body, _TIMEOUT, first_timeout)
+            reply: Document = await caller.call("POST", path, body, _TIMEOUT, first_timeout, handles_size_limit=True)
             return reply
         except APIError as error:
             if error.code == "no_route":

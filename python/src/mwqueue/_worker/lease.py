@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import json
 import logging
 import queue
 import random
@@ -28,6 +27,7 @@ _MAX_REPORTS = 5000
 _MAX_REPORT_BYTES = 4 << 20
 _MAX_FETCH_BYTES = 64 << 10  # Larger results can be rejected, so they do not travel in a fetch.
 _SMALL_REPORT_BYTES = 1 << 10  # Larger reports may have to wait for the blob store.
+_OMITTED_OUTPUT = "mwqueue: a proxy has rejected this output as too large; raise its limit for request bodies\n"
 _LINGER, _BACKLOG_LINGER = 0.003, 0.02
 _PROGRESS_INTERVAL = 0.2
 _FAILOVER_TIMEOUT = 3.0  # the timeout of a heartbeat's first attempt, if there are other masters
@@ -63,10 +63,12 @@ class Caller:
         timeout: float,
         first_timeout: float = 0,
         unavailable: Callable[[], None] | None = None,
+        handles_size_limit: bool = False,
     ) -> Any:
         """Repeat a request until a master responds.
 
         `body` is called for each attempt, and `unavailable` after each failure of the blob store.
+        A proxy's status 413 counts as an outage too, unless the caller `handles_size_limit`.
         """
         failures, self._first_attempt = 0, Abort()
         while True:
@@ -77,7 +79,8 @@ class Caller:
             except APIError as error:
                 if error.code == "lease_expired":
                     raise LeaseExpired from None
-                if error.status < 500 and error.status != 429:
+                waits_for_proxy = self._transport.outlasts_proxy and _is_proxy_limit(error) and not handles_size_limit
+                if error.status < 500 and error.status != 429 and not waits_for_proxy:
                     raise
                 cause: Exception = error
             except Interrupted as error:
@@ -101,7 +104,7 @@ class Caller:
         def request() -> None:
             try:
                 with self._transport.open(method, path, body, timeout, abort) as response:
-                    document = json.loads(response.raw.read() or b"{}")
+                    document = response.document()
                 self._loop.call_soon_threadsafe(resolve, future.set_result, document)
             except Exception as error:
                 self._loop.call_soon_threadsafe(resolve, future.set_exception, error)
@@ -246,7 +249,7 @@ class Lease:
             started = time.monotonic()
             try:
                 state: wire.DrainState = await caller.call(
-                    "POST", self._path + "/heartbeat", body, timeout, first_timeout
+                    "POST", self._path + "/heartbeat", body, timeout, first_timeout, handles_size_limit=with_output
                 )
             except APIError as error:
                 if error.status == 400 and overdue:
@@ -285,11 +288,20 @@ class Lease:
 
         def fetch() -> Awaitable[wire.Fetched]:
             path = self._path + "/fetch"
-            return caller.call("POST", path, body, _FETCH_WAIT + 10, unavailable=lambda: self._defer(self._in_fetch))
+            return caller.call(
+                "POST",
+                path,
+                body,
+                _FETCH_WAIT + 10,
+                unavailable=lambda: self._defer(self._in_fetch),
+                handles_size_limit=bool(self._in_fetch),
+            )
 
+        with_reports = True  # until a proxy rejects a fetch as too large
         while True:
             has_warnings = any("warnings" in report for report in self._reports)  # `_deliver` handles their rejection.
-            self._in_fetch = [] if self._draining or has_warnings else self._take_reports(_MAX_FETCH_BYTES)
+            takes_reports = with_reports and not self._draining and not has_warnings
+            self._in_fetch = self._take_reports(_MAX_FETCH_BYTES) if takes_reports else []
             # A worker with a backlog of short jobs polls, so that its reports can travel in the fetches.
             self._lingering = is_busy = bool(self._in_fetch) and not self._reports and self._pool.has_backlog
             if self._reports:
@@ -298,10 +310,14 @@ class Lease:
             try:
                 fetched = await fetch()
             except APIError as error:
-                if error.status != 400 or not reports_overdue:
+                if _is_proxy_limit(error):
+                    with_reports = False
+                elif error.status == 400 and reports_overdue:
+                    self._reports_overdue = False
+                else:
                     raise
-                self._reports_overdue = reports_overdue = False
-                fetched = await fetch()
+                self._reports[:0] = self._in_fetch
+                continue
             for report in self._in_fetch:
                 self._release(report["id"])
             self._in_fetch = []
@@ -350,17 +366,26 @@ class Lease:
                 await self._deliver(caller, batch)
 
     async def _deliver(self, caller: Caller, batch: list[Document]) -> None:
+        can_shrink = len(batch) > 1 or any("result" in report or report != _abridged(report) for report in batch)
         try:
             await caller.call(
-                "POST", self._path + "/reports", lambda: {"reports": batch}, 60, unavailable=lambda: self._defer(batch)
+                "POST",
+                self._path + "/reports",
+                lambda: {"reports": batch},
+                60,
+                unavailable=lambda: self._defer(batch),
+                handles_size_limit=can_shrink,
             )
         except APIError as error:
             if 'unknown field "warnings"' in str(error):  # The master is older than 1.4.0.
                 return await self._deliver(caller, [_without_warning_codes(report) for report in batch])
-            if error.status in (401, 403) or not any("result" in report for report in batch):
+            has_results = any("result" in report for report in batch)
+            if error.status in (401, 403) or not (has_results or _is_proxy_limit(error)):
                 raise
             for report in batch:
-                if len(batch) == 1:
+                if len(batch) == 1 and not has_results:
+                    report = _abridged(report)
+                elif len(batch) == 1:
                     message = f"the master rejected the result: {error}"
                     job = self._held.get(report["id"]) if report["outcome"] == "done" else None  # It has no entry yet.
                     report = {"id": report["id"], "outcome": "failed", "error": message, "permanent": True}
@@ -381,6 +406,18 @@ class Lease:
             asyncio.get_running_loop().call_later(delay, self.report, report)
         deferred = {report["id"] for report in later}
         batch[:] = [report for report in batch if report["id"] not in deferred]
+
+
+def _is_proxy_limit(error: APIError) -> bool:
+    return error.status == 413 and not error.code
+
+
+def _abridged(report: Document) -> Document:
+    """Return a report without its long texts, for a proxy that has rejected it as too large."""
+    short = report | {stream: _OMITTED_OUTPUT for stream in ("stdout", "stderr") if report.get(stream)}
+    if "error" in report:
+        short["error"] = report["error"][:_SMALL_REPORT_BYTES]
+    return short
 
 
 def _without_warning_codes(report: Document) -> Document:

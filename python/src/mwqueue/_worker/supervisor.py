@@ -120,6 +120,7 @@ class Supervisor:
             return await self._register([name for name in handlers if name != empty_list.HANDLER])
         finally:
             caller.close()
+        self._transport.outlasts_proxy = True
         log.info("ready as %s with %d slots: %s", registration["instance"], settings.concurrency, ", ".join(handlers))
         return Lease(self._transport, self._pool, settings.concurrency, registration, sent)
 

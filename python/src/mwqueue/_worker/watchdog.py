@@ -101,4 +101,4 @@ def main() -> None:
     for group in state["groups"]:
         kill_tree(group)
     for instance in state["instances"]:
-        _expire(Transport(Login(**state["login"]), retry_for=0), instance)
+        _expire(Transport(Login(**state["login"]), retry_for=0, outlasts_proxy=True), instance)

@@ -1,0 +1,30 @@
+"""Tasks for a worker behind a proxy."""
+
+import os
+
+import mwqueue as mw
+
+
+@mw.task(durable=True)
+def child() -> str:
+    return mw.receive("text", returns=str) * 100_000  # The result needs a request of its own.
+
+
+@mw.task(durable=True)
+def parent(key: str, has_own_client: bool) -> int:
+    client = mw.Client(os.environ["MW_URL"], os.environ["MW_TOKEN"]) if has_own_client else mw.default_client()
+    child.using(client).options(key=key, queue=mw.current_job().queue).submit()
+    handle = client.attach(f"key={key}")
+    handle.send("text", "x")
+    return len(handle.result())
+
+
+@mw.task
+def text(size: int) -> str:
+    return "x" * size
+
+
+@mw.task
+def fail_loudly(size: int) -> None:
+    print("x" * size)
+    raise ValueError("the cause")
