@@ -165,3 +165,29 @@ def check_submits(queue):
     assert task.submit().result()[0] != expected[0]
     with mw.inline(), tracer.start_as_current_span("test"), sentry_sdk.start_transaction(name="test"):
         assert trace_ids_of_child.submit().result() == trace_ids()
+
+
+def check_repeated_submits(queue):
+    """Check that a submit from another trace, or without one, returns the first task. No worker serves the queue."""
+    task, debounced = trace_ids.options(queue=queue), []
+
+    def submit_each_kind():
+        handles = []
+        for option in "key", "unique":
+            handles.append(task.options(**{option: f"{queue}-{option}"}).submit())
+            handles.append(task.options(**{option: f"{queue}-{option}-array"}).map([1, 2]))
+            flow = mw.Workflow(**{option: f"{queue}-{option}-workflow"})
+            flow.add(task)
+            handles.append(flow.submit())
+        debounced.append(task.options(unique=f"{queue}-debounce", debounce="1h").submit())
+        return [handle.id for handle in handles]
+
+    def submit_in_request():
+        with trace.get_tracer("shop").start_as_current_span("request"), sentry_sdk.start_transaction(name="request"):
+            return submit_each_kind()
+
+    first = submit_in_request()
+    assert submit_in_request() == first
+    sentry_sdk.get_global_scope().set_client(None)
+    assert submit_each_kind() == first
+    assert all(replaced.exception(60) for replaced in debounced[:2]) and not debounced[2].done()

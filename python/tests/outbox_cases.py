@@ -15,6 +15,7 @@ from django.core.management import call_command
 from django.db import OperationalError, connection, connections, transaction
 from django.db.models.functions import Now
 from support import PATIENCE, REPOSITORY, code_blocks, eventually
+from traced_tasks import tracing
 
 import mwqueue as mw
 from mwqueue import outbox
@@ -148,6 +149,30 @@ def test_flush_runs_tasks_in_the_inline_mode(rows):
     assert sorted(booked.values_list("name", flat=True)) == ["inline-1", "inline-2"]
     assert not rows.exists()
     booked.delete()
+
+
+@pytest.mark.parametrize("mode", [contextlib.nullcontext, mw.inline])
+def test_the_returned_key_finds_the_task(rows, queue, mode):
+    with mode():
+        handle = note.attach("key=" + outbox.enqueue(note.options(queue=queue).prepare(1)))
+        with pytest.raises(mw.NotFound):
+            handle.status()
+        outbox.flush()
+        assert handle.status().id.startswith("task-")
+
+
+@pytest.mark.parametrize(
+    ("mode", "option"), [(contextlib.nullcontext, "key"), (contextlib.nullcontext, "unique"), (mw.inline, "key")]
+)
+def test_rows_from_different_traces_are_one_task(rows, queue, mode, option):
+    ids = set()
+    with mode():
+        for trace in contextlib.nullcontext, tracing, tracing:
+            with trace():
+                outbox.enqueue(note.options(queue=queue, **{option: queue}).prepare(1))
+            outbox.flush()
+            ids.add(note.attach(f"key={queue}").status().id)
+    assert len(ids) == 1
 
 
 def test_tasks_equal_committed_rows(rows, queue):
@@ -575,5 +600,6 @@ def test_backend_of_django_tasks(rows, monkeypatch):
         result = plain.enqueue(2)
     for count in 1, 0:
         found = plain.get_result(result.id)
+        assert plain.get_result(f"key={result.id}") == found
         assert (found.id, found.status, found.args, rows.count()) == (result.id, "READY", [2], count)
         outbox.flush()

@@ -95,6 +95,10 @@ def test_a_trace_continues_into_the_task(mw_worker, queue, pool):
     run(sys.executable, "-c", f"import monitored_tasks; monitored_tasks.check_submits({queue!r})")
 
 
+def test_a_trace_does_not_change_a_repeated_submit(queue):
+    run(sys.executable, "-c", f"import monitored_tasks; monitored_tasks.check_repeated_submits({queue!r})")
+
+
 def test_the_guides_code():
     sentry, opentelemetry = (block for block in code_blocks("docs/guides/python.md") if "mwqueue.integrations" in block)
     run(sys.executable, "-c", sentry + opentelemetry)

@@ -13,7 +13,7 @@ from mwqueue.testing import find_mw, skip_sleep
 
 @pytest.fixture(scope="module")
 def worker(mw_dev):
-    with mw_dev.worker("keyed_tasks", "--pool=thread") as started:
+    with mw_dev.worker("keyed_tasks", "--pool=thread", "--queue=default") as started:
         yield started
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import inspect
 import logging
+import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 
@@ -14,6 +15,7 @@ from .job import running_job
 
 TRACE_PREFIX = "trace/"
 _MAX_LABELS, _MAX_LABEL_BYTES = 32, 1 << 10  # the master's limits for one task
+_LABEL_NAME = re.compile(r"[\w./-]{1,63}", re.ASCII)
 
 
 @dataclass(frozen=True)
@@ -54,8 +56,9 @@ def was_submitted_by_log_handler(job: Document) -> bool:
 
 def trace_labels(label_sets: Iterable[Mapping[str, str]], origin: Mapping[str, str]) -> dict[str, str]:
     """Return the labels for the current trace that fit beside each of the sets, so that they never fail a submit."""
-    sources = [list(origin.items()), *(list(source().items()) for source in trace_sources)]
+    sources = [list(origin.items()), *map(_valid_headers, trace_sources)]
     headers = [each[0] for each in sources if each] + [header for each in sources for header in each[1:]]
+    headers.sort(key=lambda header: header[0] not in (*origin, "traceparent"))
     if not headers:
         return {}
     usage = [(len(labels), sum(map(_size, labels.items()))) for labels in label_sets]
@@ -64,10 +67,31 @@ def trace_labels(label_sets: Iterable[Mapping[str, str]], origin: Mapping[str, s
     added: dict[str, str] = {}
     for name, value in headers:
         size = _size((TRACE_PREFIX + name, value))
-        if len(added) < free_labels and size <= free_bytes and value.isprintable():
+        if len(added) < free_labels and size <= free_bytes:
             added[TRACE_PREFIX + name] = value
             free_bytes -= size
     return added
+
+
+def _valid_headers(source: Callable[[], dict[str, str]]) -> list[tuple[str, str]]:
+    """Return those headers of a source that can be labels."""
+    try:
+        headers = source()
+    except Exception as error:
+        if not origin_headers():  # A logging handler that submits tasks would call itself.
+            logging.getLogger("mwqueue").warning("cannot read the current trace, so the task gets none: %r", error)
+        return []
+    return [
+        (name, value)
+        for name, value in headers.items()
+        if _LABEL_NAME.fullmatch(TRACE_PREFIX + name) and isinstance(value, str) and value.isprintable()
+    ]
+
+
+def without_trace(request: Document) -> Document:
+    """Return the form in which a master compares a repeated submit with the first."""
+    labels = {name: value for name, value in request.get("label", {}).items() if not name.startswith(TRACE_PREFIX)}
+    return {**request, "label": labels}
 
 
 def trace_headers(labels: Mapping[str, str]) -> dict[str, str]:

@@ -15,6 +15,7 @@ from .._base.errors import APIError, Error, KeyUsed, NotFound
 from .._base.http import Document, Transport
 from .._context.job import Job, handlers, running_job
 from .._context.journal import running_step
+from .._context.monitoring import without_trace
 from .._context.parent import TimestampedRequest, reuses_children
 from .._remote.backend import key_in
 from .._remote.submit_hooks import run_hooks
@@ -310,7 +311,7 @@ class InlineBackend:
         if request["key"] not in self._keys:
             self._keys[request["key"]] = request, self._run(final, {})
         first, ref = self._keys[request["key"]]
-        if first != request:
+        if without_trace(first) != without_trace(request):
             raise KeyUsed(f"the key {request['key']!r} belongs to {ref['id']}, which differs", "key_used", 409)
         return ref
 

@@ -19,7 +19,8 @@ def resubmit(
 ) -> Document:
     """Send the equivalent forms of a rejected request, and raise `error` if none matches the key's task.
 
-    The first submit can have other labels from hooks, such as a trace ID, or come from mwqueue 1.1 or 1.2.
+    The first submit can have other labels from hooks, such as a request ID, or come from mwqueue 1.1 or 1.2.
+    Masters up to 1.4.0 also compare the trace labels.
     """
     request = json.loads(body)
     rejected = {encode(request)}
