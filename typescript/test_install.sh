@@ -10,6 +10,9 @@ if [ -z "$package" ]; then
 	package=$work/clone
 	mkdir "$package"
 	tar -C "$repository/typescript" --exclude={./node_modules,./dist,./build} -c . | tar -C "$package" -x
+elif [ "$(tar -xzOf "$package" package/package.json | grep -c '"scripts"')" != 0 ]; then
+	echo "the tarball has an install script; build it with pack.sh" >&2
+	exit 1
 fi
 mkdir "$work/app"
 cd "$work/app"
