@@ -1,6 +1,6 @@
 import { once } from "node:events";
-import { join } from "node:path";
 import { Worker as Thread } from "node:worker_threads";
+import { heartbeatScript } from "../embedded.js";
 import { ApiError, ConfigError } from "../errors.js";
 import type * as wire from "../generated/wire.js";
 import type { Login } from "../http/login.js";
@@ -22,7 +22,7 @@ export class Heartbeats {
     const workerData: ThreadData = { login, shared: this.shared.buffer };
     // The thread needs none of the application's loaders and preloaded modules.
     const env = { ...process.env, NODE_OPTIONS: "" };
-    this.#thread = new Thread(join(__dirname, "heartbeat_thread.js"), { workerData, execArgv: [], env });
+    this.#thread = new Thread(heartbeatScript, { eval: true, workerData, execArgv: [], env });
   }
 
   /** Waits until the thread is running. */
@@ -30,8 +30,7 @@ export class Heartbeats {
     try {
       await once(this.#thread, "message");
     } catch (error) {
-      const remedy = "if you use a bundler, mark mwqueue as external";
-      throw new ConfigError(`cannot start the heartbeat thread: ${toError(error).message}; ${remedy}`);
+      throw new ConfigError(`cannot start the heartbeat thread: ${toError(error).message}`);
     }
   }
 

@@ -1,5 +1,4 @@
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
+import { version } from "../embedded.js";
 import { ApiError, ConfigError } from "../errors.js";
 import type * as wire from "../generated/wire.js";
 import { onAbort } from "../http/abort.js";
@@ -116,7 +115,6 @@ export class Worker {
 
   #register(transport: Transport): Promise<wire.WorkerLease & { sent: number }> {
     const { signal } = this.#closing;
-    const { version } = JSON.parse(readFileSync(join(__dirname, "../../package.json"), "utf8")) as { version: string };
     const body = JSON.stringify({ ...this.#settings.registration, version });
     return persist(transport, this.#settings.logger, signal, async () => {
       signal.throwIfAborted();
