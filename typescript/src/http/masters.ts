@@ -7,11 +7,20 @@ import type * as wire from "../generated/wire.js";
 import { toError } from "../values/thrown.js";
 import { onAbort } from "./abort.js";
 import { type Login, splitUrls } from "./login.js";
+import { isOwnResponse, parseObject, type Response } from "./own_responses.js";
+import { trustOptions, trustRemedy } from "./trust.js";
 
 const connectTimeout = 3000;
 
 /** A request has failed for a temporary reason. It may have had an effect. */
 export class Interrupted extends Error {}
+
+/** A registered worker's request exceeds the size limit of a proxy. That can fail a job, but never ends the worker. */
+export class ProxyLimitError extends ApiError {
+  constructor() {
+    super("HTTP status 413", "", 413);
+  }
+}
 
 export interface Request {
   method: "GET" | "POST" | "PUT" | "DELETE";
@@ -39,6 +48,8 @@ interface Master {
 export class Masters {
   readonly url: string;
   hasResponded = false;
+  /** A worker has registered at this URL, so a foreign response or certificate is an outage, and not a wrong setting. */
+  isConfirmed = false;
   readonly #all: Master[];
   #current = 0;
 
@@ -56,7 +67,13 @@ export class Masters {
     request.signal?.throwIfAborted();
     const index = this.#current;
     try {
-      return await this.#exchange(this.#all[index] as Master, request, token, timeout);
+      const response = await this.#exchange(this.#all[index] as Master, request, token, timeout);
+      const { status, text } = response;
+      if (this.isConfirmed && isFromProxy(request, response)) {
+        throw status === 413 ? new ProxyLimitError() : new Interrupted(`a response with HTTP status ${status} is not from mw`);
+      }
+      if (status >= 300) throw toFailure({ ...parseObject(text), status });
+      return text;
     } catch (error) {
       request.signal?.throwIfAborted();
       if (error instanceof Interrupted && this.#current === index) this.#current = (index + 1) % this.count;
@@ -64,7 +81,7 @@ export class Masters {
     }
   }
 
-  #exchange(master: Master, request: Request, token: string, timeout: number): Promise<string> {
+  #exchange(master: Master, request: Request, token: string, timeout: number): Promise<Response> {
     return new Promise((resolve, reject) => {
       const headers: http.OutgoingHttpHeaders = { authorization: `Bearer ${token}` };
       if (request.body !== undefined) headers["content-type"] = "application/json";
@@ -77,9 +94,9 @@ export class Masters {
       outgoing.on("timeout", () => outgoing.destroy(new Error("the master does not respond")));
       outgoing.on("error", (error: NodeJS.ErrnoException) => {
         master.isUntrusted ||= Boolean((outgoing.socket as TLSSocket | null)?.authorizationError);
-        if (this.#all.every((each) => each.isUntrusted)) {
+        if (!this.isConfirmed && this.#all.every((each) => each.isUntrusted)) {
           for (const each of this.#all) each.isUntrusted = false;
-          reject(new ConfigError(`cannot verify ${this.url}: ${error.message}; set MW_TLS_CA to the CA's file`));
+          reject(new ConfigError(`cannot verify ${this.url}: ${error.message}; ${trustRemedy(error.code)}`));
         }
         reject(new Interrupted(error.message || String(error.code)));
       });
@@ -99,15 +116,13 @@ function newMaster(text: string, ca: string[] | undefined): Master {
     throw new ConfigError(`invalid URL ${JSON.stringify(text)}: use a form such as https://mw.example.com:7181`);
   }
   const isSecure = url.protocol === "https:";
-  // The certificate that a worker passes to its commands can be the master's own.
-  const tls = { ca, allowPartialTrustChain: ca !== undefined };
-  const agent = isSecure ? new https.Agent({ keepAlive: true, ...tls }) : new http.Agent({ keepAlive: true });
+  const agent = isSecure ? new https.Agent({ keepAlive: true, ...trustOptions(ca) }) : new http.Agent({ keepAlive: true });
   const { hostname, port } = urlToHttpOptions(url);
   const prefix = url.pathname.replace(/\/$/, "");
   return { send: isSecure ? https.request : http.request, options: { hostname, port, agent }, prefix, isUntrusted: false };
 }
 
-function readResponse(response: http.IncomingMessage, onLine: Request["onLine"]): Promise<string> {
+function readResponse(response: http.IncomingMessage, onLine: Request["onLine"]): Promise<Response> {
   return new Promise((resolve, reject) => {
     const status = response.statusCode ?? 0;
     let text = "";
@@ -125,21 +140,18 @@ function readResponse(response: http.IncomingMessage, onLine: Request["onLine"])
       }
     });
     response.on("error", () => reject(new Interrupted("the response was cut off")));
-    response.on("end", () => (status < 300 ? resolve(text) : reject(toFailure({ ...parseProblem(text), status }))));
+    response.on("end", () => resolve({ status, mediaType: response.headers["content-type"]?.split(";")[0], text }));
   });
 }
 
-function parseProblem(text: string): Partial<wire.Problem> {
-  try {
-    return JSON.parse(text) as wire.Problem;
-  } catch {
-    return {}; // A proxy has responded.
-  }
+function isFromProxy(request: Request, response: Response): boolean {
+  if (request.onLine && response.status < 300) return false; // The reader of a stream checks each frame.
+  return !isOwnResponse(request.path, response);
 }
 
 /** Converts a problem document to an `Interrupted` error if a retry can help, and otherwise to an `ApiError`. */
 export function toFailure({ status = 0, code, detail = `HTTP status ${status}` }: Partial<wire.Problem>): Error {
-  const isFromProxy = code === undefined && (status === 502 || status === 504);
-  if (status === 503 || isFromProxy) return new Interrupted(detail);
+  const isBadGateway = code === undefined && (status === 502 || status === 504);
+  if (status === 503 || isBadGateway) return new Interrupted(detail);
   return new ApiError(detail, code ?? "", status);
 }

@@ -5,6 +5,7 @@ import { type MessagePort, parentPort, workerData } from "node:worker_threads";
 import { ApiError } from "../errors.js";
 import type * as wire from "../generated/wire.js";
 import { sleep } from "../http/abort.js";
+import { ProxyLimitError } from "../http/masters.js";
 import { Transport } from "../http/transport.js";
 import { after, now } from "../values/durations.js";
 import {
@@ -19,11 +20,13 @@ const port = parentPort as MessagePort;
 const data = workerData as ThreadData;
 const shared = new SharedState(data.shared);
 const transport = new Transport(data.login);
+transport.masters.isConfirmed = true; // The thread sends nothing before the registration.
 
 const news = new Map<string, JobNews>();
 const killTimers = new Map<string, () => void>();
 let status = { draining: false, lent: 0 };
 let changed = new AbortController(); // aborts when the next heartbeat has something new
+let omitsNews = false; // The last heartbeat was too large for a proxy.
 
 port.on("message", (message: ToThread) => {
   switch (message.type) {
@@ -66,13 +69,15 @@ async function keepLease(path: string, ttl: number, registered: number): Promise
       const state = await sendHeartbeat(path, ttl, failures, unsafe);
       renewed = sent;
       failures = 0;
+      omitsNews = false;
       shared.setSafeUntil(renewed + ttl * safePart);
       post({ type: "renewed", state });
       await sleep(minInterval, undefined);
       await sleep(Math.min(ttl / 5, 5) - (now() - sent), changed.signal).catch(() => undefined);
     } catch (error) {
-      if (error instanceof ApiError && error.status < 500 && error.status !== 429) rejection = error;
-      else await transport.backOff(++failures, unsafe).catch(() => undefined);
+      if (error instanceof ProxyLimitError) omitsNews = true;
+      else if (error instanceof ApiError && error.status < 500 && error.status !== 429) rejection = error;
+      if (!rejection) await transport.backOff(++failures, unsafe).catch(() => undefined);
     }
   }
 
@@ -84,7 +89,7 @@ async function keepLease(path: string, ttl: number, registered: number): Promise
 
 async function sendHeartbeat(path: string, ttl: number, failures: number, signal: AbortSignal): Promise<wire.DrainState> {
   changed = new AbortController();
-  const all = [...news.values()];
+  const all = omitsNews ? [] : [...news.values()];
   const heartbeat: wire.Heartbeat = {
     ...status,
     progress: all.flatMap(({ progress }) => progress ?? []).slice(-maxProgressReports),

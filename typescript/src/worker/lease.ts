@@ -1,6 +1,7 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { hasCode } from "../errors.js";
 import type * as wire from "../generated/wire.js";
+import { ProxyLimitError } from "../http/masters.js";
 import { after, now } from "../values/durations.js";
 import { hasRoundedInteger, markRoundedIntegers, roundingMessage } from "../values/json.js";
 import { toError } from "../values/thrown.js";
@@ -127,20 +128,33 @@ export class Lease {
   }
 
   async #fetchJobs(): Promise<void> {
-    const { transport, settings, path } = this.host;
+    const { transport, settings } = this.host;
     const { signal } = this.#over;
     while (!signal.aborted) {
       const reports = this.#isDraining ? [] : this.#reports.takeSmall();
       this.#inFetch = reports;
       this.#reports.flush();
-      const text = await persist(transport, settings.logger, signal, () => {
-        const body = JSON.stringify(this.#nextFetch(reports));
-        return transport.once({ method: "POST", path: `${path}/fetch`, body, signal, timeout: fetchWait + 5 });
-      });
+      const text = await persist(transport, settings.logger, signal, () => this.#fetchOnce(reports));
       this.#inFetch = undefined;
       this.#accept(text);
       this.#release(reports);
       await nextTurn(); // Short jobs finish meanwhile, and their reports travel in the next fetch.
+    }
+  }
+
+  /** Sends a fetch. If it is too large for a proxy, its reports move to the queue, which can send them one by one. */
+  async #fetchOnce(reports: wire.JobReport[]): Promise<string> {
+    const { transport, path } = this.host;
+    const { signal } = this.#over;
+    const body = JSON.stringify(this.#nextFetch(reports));
+    try {
+      return await transport.once({ method: "POST", path: `${path}/fetch`, body, signal, timeout: fetchWait + 5 });
+    } catch (error) {
+      if (error instanceof ProxyLimitError) {
+        for (const report of reports.splice(0)) this.#reports.add(report);
+        this.#reports.flush();
+      }
+      throw error;
     }
   }
 

@@ -1,6 +1,7 @@
 import { ApiError } from "../errors.js";
 import type * as wire from "../generated/wire.js";
 import { sleep } from "../http/abort.js";
+import { ProxyLimitError } from "../http/masters.js";
 import type { Transport } from "../http/transport.js";
 import { isTemporary } from "./retries.js";
 
@@ -65,8 +66,14 @@ export class ReportQueue {
         this.listener.onAcknowledged(reports);
         return;
       } catch (error) {
-        if (error instanceof ApiError && [400, 413, 422].includes(error.status)) return this.#isolate(reports, error);
-        if (!isTemporary(error)) throw error;
+        if (error instanceof ProxyLimitError) {
+          const canShrink = reports.length > 1 || reports.some(mayNeedStore);
+          if (canShrink) return this.#isolate(reports, error);
+        } else if (error instanceof ApiError && [400, 413, 422].includes(error.status)) {
+          return this.#isolate(reports, error);
+        } else if (!isTemporary(error)) {
+          throw error;
+        }
       }
       // During an outage of the blob store, the large reports must not hold up the others.
       this.#sendLater(reports.filter(mayNeedStore));

@@ -1,5 +1,5 @@
 import { ApiError } from "../errors.js";
-import { Interrupted } from "../http/masters.js";
+import { Interrupted, ProxyLimitError } from "../http/masters.js";
 import type { Transport } from "../http/transport.js";
 import { toError } from "../values/thrown.js";
 import type { Logger } from "./settings.js";
@@ -15,7 +15,7 @@ export async function persist<T>(transport: Transport, logger: Logger, signal: A
     try {
       return await send();
     } catch (error) {
-      if (!isTemporary(error)) throw error;
+      if (!isTemporary(error) && !(error instanceof ProxyLimitError)) throw error;
       if (failures % 60 === 6) {
         logger.warn(`mwqueue: cannot reach mw at ${transport.masters.url}: ${toError(error).message}; retrying`);
       }

@@ -3,21 +3,28 @@ import { createServer, request } from "node:http";
 import type { AddressInfo } from "node:net";
 import { text } from "node:stream/consumers";
 
-export type Fault = "lose the response" | "unavailable" | "too large" | undefined;
+/** A response of the proxy itself. */
+export interface Page {
+  status: number;
+  body: string;
+}
+
+export type Fault = Page | "lose the response" | "unavailable" | "too large" | undefined;
 
 /** A proxy for a master that injects faults. */
 export async function startProxy(target: string, faultOf: (path: string, body: string) => Fault) {
   const server = createServer((incoming, outgoing) => {
     void text(incoming).then((body) => {
       const fault = faultOf(incoming.url ?? "", body);
+      if (typeof fault === "object") return void outgoing.writeHead(fault.status).end(fault.body);
       if (fault === "unavailable") return void outgoing.writeHead(503).end('{"code":"unavailable"}');
       if (fault === "too large") return void outgoing.writeHead(413).end();
       const forwarded = request(target + (incoming.url ?? ""), { method: incoming.method, headers: incoming.headers });
       forwarded.on("error", () => outgoing.destroy());
       outgoing.on("close", () => forwarded.destroy());
       forwarded.on("response", (response) => {
-        if (fault) outgoing.destroy();
-        else response.on("error", () => outgoing.destroy()).pipe(outgoing.writeHead(response.statusCode ?? 502));
+        if (fault) return void outgoing.destroy();
+        response.on("error", () => outgoing.destroy()).pipe(outgoing.writeHead(response.statusCode ?? 502, response.headers));
       });
       forwarded.end(body);
     }, () => undefined);
