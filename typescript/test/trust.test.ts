@@ -18,7 +18,8 @@ async function connect(trusted: Certificate, ...chain: Certificate[]): Promise<v
   try {
     await new Client({ url, token: "token", caFile: trusted.file }).schedules.list();
   } finally {
-    server.close().closeAllConnections();
+    server.close();
+    server.closeAllConnections();
   }
 }
 

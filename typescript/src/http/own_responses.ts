@@ -19,6 +19,7 @@ const successes: [RegExp, Check][] = [
   [/^\/remote-workers\/[^/]+\/entries$/, hasField("done")],
   [/^\/remote-workers\/[^/]+(\/expire)?$/, hasNoContent],
   [/^\/keys$/, hasField("id")],
+  [/^\/whoami$/, hasField("role")],
   [/^\/tasks$/, hasField("tasks")],
   [/^\/tasks\/[^/]+$/, hasField("phase")],
   [/^\/tasks\/[^/]+\/retries$/, hasField("decider")],
