@@ -4,10 +4,12 @@ import { once } from "node:events";
 import { beforeEach, test } from "node:test";
 import { context, propagation, SpanKind, SpanStatusCode, trace } from "@opentelemetry/api";
 import { InMemorySpanExporter, NodeTracerProvider, type ReadableSpan, SimpleSpanProcessor } from "@opentelemetry/sdk-trace-node";
-import { beforeSubmit, defineTask, middleware, type PendingSubmit, PermanentError, Snooze, type TaskOptions } from "mwqueue";
+import {
+  beforeSubmit, declareTask, defineTask, middleware, type PendingSubmit, PermanentError, Snooze, type TaskOptions,
+} from "mwqueue";
 import { instrument } from "mwqueue/opentelemetry";
 import { cluster, expireLease, mw, serve } from "./support/dev_cluster.js";
-import { eventually, instanceIn, quiet } from "./support/processes.js";
+import { Daemon, eventually, instanceIn, quiet } from "./support/processes.js";
 import { startProxy } from "./support/proxy.js";
 
 type Middleware = Parameters<typeof middleware>[0];
@@ -213,4 +215,13 @@ test("trace labels yield to the task's own labels", async (t) => {
     const stored = await task.result();
     assert.deepEqual(Object.keys(stored).filter((name) => stored[name] !== labels[name]).sort(), ["team", ...added]);
   }
+});
+
+test("mwqueue worker flushes its spans before it exits", async (t) => {
+  const worker = Daemon.worker("instrumented.js", [], cluster.env);
+  t.after(() => worker.kill());
+  await (await cluster.client.submit(declareTask("observed"))).result();
+  worker.child.kill("SIGTERM");
+  assert.equal(await worker.exited, 0);
+  assert.match(worker.output, /exported process observed/);
 });

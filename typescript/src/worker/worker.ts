@@ -1,6 +1,7 @@
 import { version } from "../embedded.js";
 import { ApiError, ConfigError } from "../errors.js";
 import type * as wire from "../generated/wire.js";
+import { flush } from "../hooks/flush.js";
 import { onAbort } from "../http/abort.js";
 import { findLogin, type Login } from "../http/login.js";
 import { Transport } from "../http/transport.js";
@@ -40,7 +41,7 @@ export class Worker {
     if (signal?.aborted) return;
     const forget = signal ? onAbort(signal, () => this.#drain()) : this.#handleProcessSignals();
     try {
-      await (this.#running = this.#serve());
+      await (this.#running = this.#serve().finally(flush));
     } finally {
       forget();
       this.#closing.abort();
