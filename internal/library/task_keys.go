@@ -29,12 +29,21 @@ func ParseID(text string) (task.ID, error) {
 // IsKey reports whether an ID has the form key=K.
 func IsKey(id task.ID) bool { return strings.HasPrefix(string(id), keyPrefix) }
 
-// LookUp returns the task that a result of [ParseID] names. It makes a request only for a key.
+// LookUp returns the task that a result of [ParseID] names. It makes requests only for a key.
 func LookUp(ctx context.Context, q ops.Queue, id task.ID) (task.ID, error) {
-	if key, isKey := strings.CutPrefix(string(id), keyPrefix); isKey {
-		return q.TaskWithKey(ctx, key)
+	key, isKey := strings.CutPrefix(string(id), keyPrefix)
+	if !isKey {
+		return id, nil
 	}
-	return id, nil
+	id, err := q.TaskWithKey(ctx, key)
+	if err != nil {
+		return "", err
+	}
+	o, err := q.Outcome(ctx, id)
+	if o.IsArray { // The key of a resumed array stays with its first run.
+		id = o.Decider
+	}
+	return id, err
 }
 
 // Resolve parses an ID, and looks it up among the keys that a submit with this context would use. A durable function

@@ -81,6 +81,29 @@ func TestKeyNamesEveryKindOfSubmit(t *testing.T) {
 	})
 }
 
+func TestKeyFollowsAResumedArray(t *testing.T) {
+	inBubble(t, func(b bubble) {
+		first := orPanic(count.SubmitArray(b.ctx, b.client, []int{1, 2}, mw.Key("array")))
+		b.runWorker(b.ctx, mw.WorkerConfig{Mux: countMux(func(ctx context.Context, n int) (int, error) {
+			if n == 2 && strings.HasPrefix(mw.FromContext(ctx).ID, first.ID()) {
+				return 0, errors.New("broken")
+			}
+			return n, nil
+		})})
+		time.Sleep(time.Second)
+		orPanic(orPanic(count.Task(b.client, "key=array")).Resume(b.ctx))
+		for range 2 { // during and after the second run
+			sum := 0
+			for n, err := range orPanic(count.Array(b.ctx, b.client, "key=array")).Results(b.ctx) {
+				sum += orPanic(n, err)
+			}
+			if sum != 3 {
+				b.Errorf("sum = %d, want 3", sum)
+			}
+		}
+	})
+}
+
 func TestReplayKeepsTheTaskOfAKey(t *testing.T) {
 	withQueue(t, func(t *testing.T, q testQueue) {
 		ctx, c, mux := t.Context(), q.Client(), mw.NewMux()
