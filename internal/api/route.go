@@ -31,6 +31,17 @@ const DefaultPort = "7181"
 // KeyHeader is the header that holds a request's idempotency key.
 const KeyHeader = "Idempotency-Key"
 
+// CallHeader holds an idempotency key that a client has generated for one call. RetryForHeader holds the number of
+// seconds for which the client may repeat the call. Masters up to 1.4.0 ignore both headers.
+const (
+	CallHeader     = "Mw-Call"
+	RetryForHeader = "Mw-Retry-For"
+)
+
+// RepeatParameter ends the query of a repeated request that is only safe with [CallHeader]. It has no value and no
+// effect, but masters up to 1.4.0 reject it.
+const RepeatParameter = "repeated-call"
+
 // KeepAliveInterval is the longest silence in a stream.
 const KeepAliveInterval = 10 * time.Second
 
@@ -63,12 +74,22 @@ type Route struct {
 	// OwnSchedule is like Own, for the schedule in the path.
 	OwnSchedule bool
 
-	// Once is true if repeating the request could repeat its effect or change its response. Clients
-	// do not retry such a request after a lost response.
+	// Once is true if repeating the request could repeat its effect or change its response. After a lost
+	// response, clients repeat such a request only if the route also has Receipt or Removed.
 	Once bool
 
 	// Receipt is true if a [KeyHeader] makes the request safe to repeat. The server then stores the response.
 	Receipt bool
+
+	// Bulk is true if a route with Receipt can create many tasks. A request with [CallHeader] then stops when its
+	// client disconnects, so that a user can interrupt it.
+	Bulk bool
+
+	// Removed is the problem code that a removal gets if it is repeated. After a lost response, that code means success.
+	Removed string
+
+	// Writes is true for a user's POST that changes the cluster and is safe to repeat.
+	Writes bool
 
 	Status  int    // the status of a successful response; default: 200, or 204 without content
 	Media   string // the media type of a [Download]
@@ -83,6 +104,12 @@ const (
 	ForCLI Audience = "cli"
 	ForUI  Audience = "ui"
 )
+
+// HasEffect reports whether a request without a response has an unknown outcome.
+func (r Route) HasEffect() bool {
+	isUpload := r.Media != ""
+	return r.Once || r.Writes || r.Method == "PATCH" || r.Method == "PUT" && !isUpload
+}
 
 // AcceptsTicket reports whether a [Ticket] can replace the token. Only downloads of a task's data accept it.
 func (r Route) AcceptsTicket() bool { return r.Method == "GET" && r.Media != "" && r.Own }

@@ -24,7 +24,7 @@ var (
 		Summary: "Delete the blobs that nothing refers to, and then send the usage",
 	}
 	AdoptStore = Stream[None, None, ops.StoreInfo]{
-		Name: "adoptStore", Method: "POST", Path: "/v1/store/adopt", Role: auth.Admin,
+		Name: "adoptStore", Method: "POST", Path: "/v1/store/adopt", Role: auth.Admin, Writes: true,
 		Summary: "Let this cluster delete blobs after a restore, and then send the usage",
 	}
 	VerifyStore = Stream[None, blobstore.Fault, blobstore.Verified]{

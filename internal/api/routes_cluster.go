@@ -41,11 +41,11 @@ var (
 		Summary: "List the workers with their free GPUs and drain reasons, and the nodes that are down",
 	}
 	RemoveNode = Call[Name, None]{
-		Name: "removeNode", Method: "DELETE", Path: "/v1/nodes/{name}", Role: auth.Admin, Once: true,
+		Name: "removeNode", Method: "DELETE", Path: "/v1/nodes/{name}", Role: auth.Admin, Once: true, Removed: "no_worker",
 		Summary: "Remove a node that is down",
 	}
 	DeclareDead = Call[Named[ops.Death], Drained]{
-		Name: "declareNodeDead", Method: "POST", Path: "/v1/nodes/{name}/dead", Role: auth.Admin,
+		Name: "declareNodeDead", Method: "POST", Path: "/v1/nodes/{name}/dead", Role: auth.Admin, Writes: true,
 		Summary: "Declare a node dead, so that its tasks run elsewhere without waiting for their tolerance",
 	}
 	DrainWorker = Call[Named[task.Drain], Drained]{
@@ -71,7 +71,7 @@ var (
 		Summary: "Create or replace a concurrency limit or a rate limit",
 	}
 	RemoveLimit = Call[Name, None]{
-		Name: "removeLimit", Method: "DELETE", Path: "/v1/limits/{name}", Role: auth.Admin, Once: true,
+		Name: "removeLimit", Method: "DELETE", Path: "/v1/limits/{name}", Role: auth.Admin, Once: true, Removed: "no_limit",
 		Summary: "Remove a limit",
 	}
 )
@@ -95,11 +95,11 @@ var (
 		Summary: "Change when a schedule runs, and keep its task",
 	}
 	PauseSchedule = Call[Named[Pause], None]{
-		Name: "pauseSchedule", Method: "POST", Path: "/v1/schedules/{name}/pause", Role: auth.User, OwnSchedule: true,
+		Name: "pauseSchedule", Method: "POST", Path: "/v1/schedules/{name}/pause", Role: auth.User, OwnSchedule: true, Writes: true,
 		Summary: "Pause a schedule",
 	}
 	ResumeSchedule = Call[Name, None]{
-		Name: "resumeSchedule", Method: "POST", Path: "/v1/schedules/{name}/resume", Role: auth.User, OwnSchedule: true,
+		Name: "resumeSchedule", Method: "POST", Path: "/v1/schedules/{name}/resume", Role: auth.User, OwnSchedule: true, Writes: true,
 		Summary: "Resume a paused schedule",
 	}
 	RunSchedule = Call[Named[ExtraRun], ops.Ref]{
@@ -107,11 +107,11 @@ var (
 		Summary: "Submit a schedule's task immediately",
 	}
 	Backfill = Stream[Named[ops.Backfill], ops.BackfillRun, None]{
-		Name: "backfill", Method: "POST", Path: "/v1/schedules/{name}/backfill", Role: auth.User, OwnSchedule: true, Once: true, Receipt: true,
+		Name: "backfill", Method: "POST", Path: "/v1/schedules/{name}/backfill", Role: auth.User, OwnSchedule: true, Once: true, Receipt: true, Bulk: true,
 		Summary: "Submit runs of a schedule for past times, and stream one report per time",
 	}
 	DeleteSchedule = Call[Name, None]{
-		Name: "deleteSchedule", Method: "DELETE", Path: "/v1/schedules/{name}", Role: auth.User, OwnSchedule: true, Once: true,
+		Name: "deleteSchedule", Method: "DELETE", Path: "/v1/schedules/{name}", Role: auth.User, OwnSchedule: true, Once: true, Removed: "no_schedule",
 		Summary: "Delete a schedule",
 	}
 )
@@ -131,7 +131,7 @@ var (
 		Summary: "Create a token",
 	}
 	RevokeToken = Call[Name, None]{
-		Name: "revokeToken", Method: "DELETE", Path: "/v1/tokens/{name}", Role: auth.Admin, Once: true,
+		Name: "revokeToken", Method: "DELETE", Path: "/v1/tokens/{name}", Role: auth.Admin, Once: true, Removed: "no_token",
 		Summary: "Revoke a token",
 	}
 	RevokeWithWork = Stream[Name, None, ops.StoppedWork]{

@@ -17,7 +17,7 @@ var (
 		Summary: "Read the latest state that a durable function has published",
 	}
 	SendMessage = Call[MessageQuery, None]{
-		Name: "sendMessage", Method: "POST", Path: "/v1/tasks/{id}/messages", Role: auth.User, Own: true, MaxBody: MaxArrayBody,
+		Name: "sendMessage", Method: "POST", Path: "/v1/tasks/{id}/messages", Role: auth.User, Own: true, MaxBody: MaxArrayBody, Writes: true,
 		Summary: "Send a message to a task",
 	}
 	WakeTask = Call[TaskPath, None]{

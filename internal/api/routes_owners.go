@@ -17,7 +17,7 @@ var (
 		Summary: "List the owners with their usage and limits",
 	}
 	SetOwnerLimits = Call[Named[limits.Owner], None]{
-		Name: "setOwnerLimits", Method: "POST", Path: "/v1/owners/{name}/limits", Role: auth.Admin,
+		Name: "setOwnerLimits", Method: "POST", Path: "/v1/owners/{name}/limits", Role: auth.Admin, Writes: true,
 		Summary: "Change the given limits of an owner, or remove all limits if none is given. The name * selects the default",
 	}
 	RemoveOwner = Stream[Name, None, ops.OwnerRemoval]{

@@ -20,7 +20,7 @@ var (
 		Summary: "Create or replace a private secret of the caller",
 	}
 	RemoveSecret = Call[Name, None]{
-		Name: "removeSecret", Method: "DELETE", Path: "/v1/secrets/{name}", Role: auth.User, Once: true,
+		Name: "removeSecret", Method: "DELETE", Path: "/v1/secrets/{name}", Role: auth.User, Once: true, Removed: "no_secret",
 		Summary: "Remove a private secret of the caller",
 	}
 	SetSharedSecret = Call[Named[SecretValue], None]{
@@ -28,7 +28,7 @@ var (
 		Summary: "Create or replace a secret that every task can use",
 	}
 	RemoveSharedSecret = Call[Name, None]{
-		Name: "removeSharedSecret", Method: "DELETE", Path: "/v1/shared-secrets/{name}", Role: auth.Admin, Once: true,
+		Name: "removeSharedSecret", Method: "DELETE", Path: "/v1/shared-secrets/{name}", Role: auth.Admin, Once: true, Removed: "no_secret",
 		Summary: "Remove a shared secret",
 	}
 	GetEnvironmentKey = Call[None, EnvironmentKey]{

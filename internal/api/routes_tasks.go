@@ -65,19 +65,19 @@ var (
 // These routes change tasks.
 var (
 	CancelTask = Call[TaskPath, None]{
-		Name: "cancelTask", Method: "POST", Path: "/v1/tasks/{id}/cancel", Role: auth.User, Own: true,
+		Name: "cancelTask", Method: "POST", Path: "/v1/tasks/{id}/cancel", Role: auth.User, Own: true, Writes: true,
 		Summary: "Cancel an unfinished task",
 	}
 	HoldTask = Call[TaskPath, None]{
-		Name: "holdTask", Method: "POST", Path: "/v1/tasks/{id}/hold", Role: auth.User, Own: true,
+		Name: "holdTask", Method: "POST", Path: "/v1/tasks/{id}/hold", Role: auth.User, Own: true, Writes: true,
 		Summary: "Keep a task from starting until it is released",
 	}
 	ReleaseTask = Call[TaskPath, None]{
-		Name: "releaseTask", Method: "POST", Path: "/v1/tasks/{id}/release", Role: auth.User, Own: true,
+		Name: "releaseTask", Method: "POST", Path: "/v1/tasks/{id}/release", Role: auth.User, Own: true, Writes: true,
 		Summary: "Release a held task",
 	}
 	RemoveTask = Call[TaskPath, None]{
-		Name: "removeTask", Method: "DELETE", Path: "/v1/tasks/{id}", Role: auth.User, Own: true, Once: true,
+		Name: "removeTask", Method: "DELETE", Path: "/v1/tasks/{id}", Role: auth.User, Own: true, Once: true, Removed: "no_task",
 		Summary: "Delete a finished task with its output",
 	}
 	RetryTask = Call[TaskPath, ops.Ref]{
@@ -89,11 +89,11 @@ var (
 		Summary: "Cancel, hold, release or delete several tasks, and stream one report per task",
 	}
 	RetryTasks = Stream[Body[Targets], TaskReport, None]{
-		Name: "retryTasks", Method: "POST", Path: "/v1/tasks/retry", Role: auth.User, Once: true, Receipt: true, MaxBody: MaxBatchBody,
+		Name: "retryTasks", Method: "POST", Path: "/v1/tasks/retry", Role: auth.User, Once: true, Receipt: true, MaxBody: MaxBatchBody, Bulk: true,
 		Summary: "Submit several finished tasks again, and stream one report per task",
 	}
 	RequestCancel = Call[RefQuery, ops.Ref]{
-		Name: "requestCancel", Method: "POST", Path: "/v1/tasks/{id}/cancel-requests", Role: auth.User, Own: true, Status: http.StatusAccepted, Audience: ForCLI,
+		Name: "requestCancel", Method: "POST", Path: "/v1/tasks/{id}/cancel-requests", Role: auth.User, Own: true, Status: http.StatusAccepted, Audience: ForCLI, Writes: true,
 		Summary: "Queue a cancel request without waiting for the active master",
 	}
 	AwaitCancel = Stream[CancelRequestPath, None, None]{

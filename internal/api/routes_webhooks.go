@@ -20,7 +20,7 @@ var (
 		Summary: "Replace a host's signing secret; messages carry both signatures for a day",
 	}
 	DenyWebhookHost = Call[Name, None]{
-		Name: "denyWebhookHost", Method: "DELETE", Path: "/v1/webhooks/hosts/{name}", Role: auth.Admin, Once: true,
+		Name: "denyWebhookHost", Method: "DELETE", Path: "/v1/webhooks/hosts/{name}", Role: auth.Admin, Once: true, Removed: "host_not_allowed",
 		Summary: "Stop webhooks to a host, and delete its signing secret",
 	}
 	ListWebhookDeliveries = Call[DeliveryQuery, WebhookDeliveries]{

@@ -24,7 +24,7 @@ var (
 		Summary: "Submit again what did not succeed in a workflow, array or task, and stream the new tasks",
 	}
 	ResumeTasks = Stream[Body[Repair], ResumeReport, None]{
-		Name: "resumeTasks", Method: "POST", Path: "/v1/tasks/resume", Role: auth.User, Once: true, Receipt: true, MaxBody: MaxArrayBody,
+		Name: "resumeTasks", Method: "POST", Path: "/v1/tasks/resume", Role: auth.User, Once: true, Receipt: true, MaxBody: MaxArrayBody, Bulk: true,
 		Summary: "Resume workflows, arrays and tasks, or stream the plan for doing so",
 	}
 	ListSteps = Call[TaskPath, Steps]{

@@ -76,7 +76,13 @@ func (sub *submission) findKeys(ctx context.Context, s *coordinator.Session) ([]
 			return nil, snapshot{}, err
 		}
 	}
+	if caller.CallOf(sub.b.submitID) == "" {
+		sub.b.submitID = caller.InCall(ctx, sub.b.submitID)
+	}
 	tasks, v, err := sub.tasksWithKeys(ctx, s)
+	if ids := sub.b.createdByCall(tasks); ids != nil {
+		return ids, v, err
+	}
 	if err == nil && sub.b.debounced != nil {
 		var joins bool
 		if joins, v, err = sub.follow(ctx, s, v, tasks[sub.b.keys[0]]); !joins {
@@ -92,6 +98,17 @@ func (sub *submission) findKeys(ctx context.Context, s *coordinator.Session) ([]
 	}
 	ids, err := sub.b.match(tasks)
 	return ids, v, err
+}
+
+// createdByCall returns the batch's tasks if an earlier request of the same HTTP call has created them. For that
+// call, the tasks hold their keys even after they have finished.
+func (b *batch) createdByCall(holders map[string]foundTask) []task.ID {
+	call := caller.CallOf(b.submitID)
+	if call == "" || caller.CallOf(holders[b.keys[0]].submitID) != call {
+		return nil
+	}
+	ids, _ := b.match(holders) // One call can submit different tasks with the same key.
+	return ids
 }
 
 // tasksWithKeys returns all tasks that hold the caller's idempotency keys, and the snapshot at

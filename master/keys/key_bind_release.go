@@ -15,6 +15,7 @@ import (
 	"fmt"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/internal/syntax/jsonfields"
@@ -100,6 +101,9 @@ func (n keyNode) bind(ctx context.Context, s *coordinator.Session, t Task, leavi
 	case stat.Czxid == t.Stat.Czxid: // the key was created together with the task
 		if was.Task != "" || !leaving {
 			return nil, nil
+		}
+		if caller.CallOf(was.By) != "" { // The HTTP client may still repeat its call.
+			now.By = was.By
 		}
 		bound := now.Encode()
 		if !bytes.Equal(data, was.Encode()) {

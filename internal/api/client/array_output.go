@@ -15,7 +15,7 @@ import (
 func (c *Client) ElementOutputs(ctx context.Context, s ops.Selection, read func(e ops.ElementOutput, stdout, stderr io.Reader) error) (missing []array.Range, err error) {
 	var skipped []array.Range // Elements that earlier streams passed without any output.
 	var end api.MissingOutputs
-	err = c.retry(ctx, api.Route(api.ReadElementOutputs), func(base string) error {
+	err = c.retry(ctx, api.Route(api.ReadElementOutputs), func(ctx context.Context, base string) error {
 		frames, err := openStream(ctx, c, base, api.ReadElementOutputs, elementReadQuery(s))
 		if err != nil {
 			return err

@@ -22,7 +22,11 @@ func (c *Client) BlobStore(ctx context.Context) (ops.StoreInfo, error) {
 
 // ConfigureStore implements [ops.Blobs].
 func (c *Client) ConfigureStore(ctx context.Context, change blobstore.Change) (ops.StoreInfo, error) {
-	return call(ctx, c, api.ConfigureStore, api.Body[blobstore.Change]{Body: change})
+	route := api.ConfigureStore
+	if change.Location != nil && *change.Location == (blobstore.Location{}) {
+		route.Removed = "no_store"
+	}
+	return call(ctx, c, route, api.Body[blobstore.Change]{Body: change})
 }
 
 // CollectGarbage implements [ops.Blobs].
@@ -63,7 +67,7 @@ func (c *Client) MissingInputs(ctx context.Context, refs []blob.Ref) ([]blob.Ref
 // PutInput implements [ops.Blobs].
 func (c *Client) PutInput(ctx context.Context, ref blob.Ref, source blob.Source) error {
 	route := api.Route(api.PutInput)
-	return c.retry(ctx, route, func(base string) error {
+	return c.retry(ctx, route, func(ctx context.Context, base string) error {
 		content, err := source()
 		if err != nil {
 			return callbackError{err}
@@ -120,7 +124,7 @@ func (c *Client) ElementFiles(ctx context.Context, s ops.Selection, how ops.File
 	q := elementQuery(s)
 	in := api.ElementFilesQuery{RefQuery: q.RefQuery, PerElement: how.PerElement, Contents: how.Contents, Retries: how.Retries, Body: q.Body}
 	delivered := make(map[string]bool)
-	return c.retry(ctx, api.Route(api.ReadElementFiles), func(base string) error {
+	return c.retry(ctx, api.Route(api.ReadElementFiles), func(ctx context.Context, base string) error {
 		frames, err := openStream(ctx, c, base, api.ReadElementFiles, in)
 		if err != nil {
 			return err

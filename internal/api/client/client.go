@@ -6,7 +6,7 @@
 //
 // Like a direct client, a Client retries until its context is done while no master is available.
 // It moves to the next URL after each failure. Submits carry an idempotency key, and streams resume
-// where they broke off. If the response to a request that cannot be repeated is lost, the error
+// where they broke off. If a request may have had an effect that no repeated request confirms, the error
 // wraps [coordinator.ErrUnknownOutcome].
 package client
 

@@ -18,7 +18,7 @@ import (
 func (c *Client) Events(ctx context.Context, since submit.Cursor, follow bool) iter.Seq2[submit.Event, error] {
 	return func(yield func(submit.Event, error) bool) {
 		in := api.EventQuery{Since: since.String(), Follow: &follow}
-		err := c.retry(ctx, api.Route(api.ListEvents), func(base string) error {
+		err := c.retry(ctx, api.Route(api.ListEvents), func(ctx context.Context, base string) error {
 			r, err := c.send(ctx, base, api.Route(api.ListEvents), &in, streamSilence)
 			if err != nil {
 				return err

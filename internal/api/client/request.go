@@ -11,7 +11,6 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"slices"
 	"strings"
 	"time"
 
@@ -54,51 +53,6 @@ func classify(p *api.Problem) error {
 		return &outage{p, !errors.Is(p, api.ErrOverloaded) && !errors.Is(p, api.ErrNotReady)}
 	}
 	return p
-}
-
-// retry calls the attempt function until it ends without an outage, or until ctx is done. After a
-// mismatch, it tries the other URLs, and fails only if all of them have a mismatch.
-func (c *Client) retry(ctx context.Context, route api.Route, attempt func(base string) error) error {
-	pause := coordinator.Backoff{First: 20 * time.Millisecond, Most: time.Second}
-	var last *outage
-	candidates := c.bases // the URLs without a mismatch
-	for {
-		if route.Once {
-			c.checkIfIdle(ctx)
-		}
-		at := c.current.Load()
-		base := c.bases[at%int64(len(c.bases))]
-		err := attempt(base)
-		if own, ok := err.(callbackError); ok {
-			return own.error
-		}
-		if m, ok := err.(mismatch); ok {
-			candidates = slices.DeleteFunc(slices.Clone(candidates), func(other string) bool { return other == base })
-			if len(candidates) == 0 && !c.isVerified {
-				return m.error
-			}
-			err = &outage{fmt.Errorf("%s: %w", base, m.error), false}
-		}
-		o, isOutage := err.(*outage)
-		switch {
-		case !isOutage:
-			c.outageLogged.Store(false)
-			return err
-		case route.Once && o.unknown:
-			return fmt.Errorf("%w: %w", coordinator.ErrUnknownOutcome, o.err)
-		case c.life.Err() != nil:
-			return coordinator.ErrClosed
-		case ctx.Err() == nil:
-			last = o
-			c.leave(at, o)
-		}
-		if ctx.Err() != nil || pause.Wait(ctx) != nil {
-			if last == nil {
-				return context.Cause(ctx)
-			}
-			return fmt.Errorf("%w: the last error was: %w", context.Cause(ctx), last.err)
-		}
-	}
 }
 
 // leave moves to the next URL after an outage, unless another request has done so.
@@ -145,6 +99,7 @@ func (r *response) Close() {
 func (c *Client) send(ctx context.Context, base string, route api.Route, in any, silence time.Duration) (*response, error) {
 	var body bytes.Buffer
 	target, header := api.WriteParameters(route.Path, in)
+	target = identifyCall(ctx, route, target, header)
 	if v := api.BodyOf(in); v != nil {
 		enc := json.NewEncoder(&body)
 		enc.SetEscapeHTML(false)
@@ -235,7 +190,7 @@ func transportError(err error) error {
 
 // call sends a request and decodes its response.
 func call[In, Out any](ctx context.Context, c *Client, route api.Call[In, Out], in In) (out Out, err error) {
-	err = c.retry(ctx, api.Route(route), func(base string) (err error) {
+	err = c.retry(ctx, api.Route(route), func(ctx context.Context, base string) (err error) {
 		out, err = callOnce(ctx, c, base, route, in)
 		return err
 	})
@@ -276,20 +231,25 @@ func do[In any](ctx context.Context, c *Client, route api.Call[In, api.None], in
 
 // stream passes each item of a stream to the receive function, and returns the stream's final
 // value. After an outage it starts again with a new result of the request function. The two
-// functions must cooperate so that the caller sees no item twice.
+// functions must cooperate so that the caller sees no item twice, unless a receipt replays the stream.
 func stream[In, Item, End any](ctx context.Context, c *Client, route api.Stream[In, Item, End], request func() In, receive func(Item) error) (end End, err error) {
-	err = c.retry(ctx, api.Route(route), func(base string) error {
+	delivered := 0
+	err = c.retry(ctx, api.Route(route), func(ctx context.Context, base string) error {
 		frames, err := openStream(ctx, c, base, route, request())
 		if err != nil {
 			return err
 		}
 		defer frames.Close()
-		for {
+		for index := 0; ; index++ {
 			item, err := frames.next()
 			if item == nil {
 				end = frames.end
 				return err
 			}
+			if route.Receipt && index < delivered {
+				continue
+			}
+			delivered++
 			if err := receive(*item); err != nil {
 				return callbackError{err}
 			}
@@ -358,7 +318,7 @@ func (r *frameReader[Item, End]) next() (*Item, error) {
 // download passes the body of a response to the read function. It retries only until the response
 // begins.
 func download[In any](ctx context.Context, c *Client, route api.Download[In], in In, read func(io.Reader) error) error {
-	return c.retry(ctx, api.Route(route), func(base string) error {
+	return c.retry(ctx, api.Route(route), func(ctx context.Context, base string) error {
 		r, err := c.send(ctx, base, api.Route(route), &in, callSilence)
 		if err != nil {
 			return err

@@ -21,8 +21,8 @@ import (
 // UUID scans all tasks.
 func newKey() string { return "api-" + uuid.NewString() }
 
-// requestKey is like newKey, but returns "" if the spec has an expiring key. Such a request is not repeated, so it
-// must not use up the owner's receipts.
+// requestKey is like newKey, but returns "" if the spec has an expiring key. A master up to 1.4.0 would keep
+// the receipt of such a request for a day, and run out of room.
 func requestKey(spec task.Spec) string {
 	if spec.Key != "" && keyExpires(spec) {
 		return ""
@@ -42,9 +42,6 @@ type submission struct {
 
 // submit calls the attempt function until the outcome is known. If ctx is done first, it returns an
 // [submit.UnknownError], and the request continues briefly for [Client.ResolveSubmit].
-//
-// A request with an expiring key is not repeated after a lost response, because its task may have
-// finished and released the key.
 func (c *Client) submit(ctx context.Context, key string, keyExpires bool, attempt attemptFunc) ([]ops.Ref, error) {
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
@@ -93,7 +90,7 @@ func (c *Client) submitUntilKnown(
 				return refs, err
 			}
 		}
-		err = c.retry(sending, api.Route{Once: keyExpires}, func(base string) (err error) {
+		err = c.retry(sending, api.Route{Once: keyExpires, Receipt: keyExpires}, func(sending context.Context, base string) (err error) {
 			if ctx.Err() != nil && !maybeCreated {
 				return context.Cause(ctx)
 			}
@@ -235,7 +232,7 @@ func (c *Client) submitBatch(ctx context.Context, specs []task.Spec) ([]ops.Ref,
 func (c *Client) submitSpecs(ctx context.Context, key string, specs []task.Spec) ([]ops.Ref, error) {
 	in := api.Submission[api.Specs]{Key: key, Body: api.Specs{Specs: specs}}
 	if !slices.ContainsFunc(specs, func(s task.Spec) bool { return !keyExpires(s) }) {
-		in.Key = "" // The request is not repeated after a lost response, so it needs no receipt.
+		in.Key = "" // See requestKey.
 	}
 	attempt := func(ctx context.Context, base string) ([]ops.Ref, error) {
 		out, err := callOnce(ctx, c, base, api.SubmitSpecs, in)

@@ -141,8 +141,8 @@ func (c *call) submitSpecs(ctx context.Context, key string, specs []task.Spec, j
 			specs[i].Key = key + "/" + strconv.Itoa(i)
 		}
 	}
-	needsReceipt := slices.ContainsFunc(specs, keyExpires)
-	return c.submitted(once(ctx, c, needsReceipt, func(ctx context.Context, refs *[]ops.Ref) (effect, error) {
+	needsReceipt := slices.ContainsFunc(specs, c.keyExpires)
+	return c.submitted(submitOnce(ctx, c, needsReceipt, func(ctx context.Context, refs *[]ops.Ref) (effect, error) {
 		// Tasks with keys are created in order, so an earlier request has created a prefix.
 		earlier := slices.DeleteFunc(*refs, func(r ops.Ref) bool { return !isCreated(r) })
 		var rest []ops.Ref
@@ -198,7 +198,7 @@ func (c *call) submitArray(ctx context.Context, key string, spec task.Spec, elem
 		return api.Selection{}, err
 	}
 	spec.Key = cmp.Or(spec.Key, key)
-	created, err := once(ctx, c, keyExpires(spec), func(ctx context.Context, out *api.Selection) (effect, error) {
+	created, err := submitOnce(ctx, c, c.keyExpires(spec), func(ctx context.Context, out *api.Selection) (effect, error) {
 		var s ops.Selection
 		var err error
 		if join {
@@ -223,8 +223,8 @@ func (c *call) submitGroup(ctx context.Context, key string, members []submit.Mem
 			return api.Submitted{}, fmt.Errorf("%.80s: %w", m.Name, err)
 		}
 	}
-	needsReceipt := slices.ContainsFunc(members, func(m submit.Member) bool { return keyExpires(m.Spec) })
-	return c.submitted(once(ctx, c, needsReceipt, func(ctx context.Context, refs *[]ops.Ref) (_ effect, err error) {
+	needsReceipt := slices.ContainsFunc(members, func(m submit.Member) bool { return c.keyExpires(m.Spec) })
+	return c.submitted(submitOnce(ctx, c, needsReceipt, func(ctx context.Context, refs *[]ops.Ref) (_ effect, err error) {
 		*refs, err = c.queue.SubmitTogether(ctx, key, members)
 		return effectIf(slices.ContainsFunc(*refs, isCreated), finalEffect), err
 	}))

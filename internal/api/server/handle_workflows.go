@@ -122,8 +122,8 @@ func (c *call) submitExpanded(ctx context.Context, spec task.Spec, requestKey st
 	if err := c.reserveKeys(spec.Key, len(spec.Workflow.Plan)); err != nil {
 		return ops.WorkflowRef{}, err
 	}
-	needsReceipt := keyExpires(spec) || slices.ContainsFunc(spec.Workflow.Plan, func(s task.Step) bool { return keyExpires(s.Spec) })
-	created, err := once(ctx, c, needsReceipt, func(ctx context.Context, out *ops.WorkflowRef) (_ effect, err error) {
+	needsReceipt := c.keyExpires(spec) || slices.ContainsFunc(spec.Workflow.Plan, func(s task.Step) bool { return c.keyExpires(s.Spec) })
+	created, err := submitOnce(ctx, c, needsReceipt, func(ctx context.Context, out *ops.WorkflowRef) (_ effect, err error) {
 		*out, err = ops.SubmitExpanded(ctx, c.queue, spec, written)
 		return effectIf(isCreated(out.Ref), finalEffect), err
 	})

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,16 +42,11 @@ func effectIf(happened bool, e effect) effect {
 	return noEffect
 }
 
-func (c *call) idempotencyKey() string { return c.r.Header.Get(api.KeyHeader) }
-
-// keyExpires reports whether a task's own key ends too early to protect a repeated request.
-func keyExpires(s task.Spec) bool { return s.Unique || s.KeyFor > 0 }
-
 // once calls the run function, unless a request with the same idempotency key has done so. It then returns that
-// request's outcome, and sets c.replayed. If "needed" is false or there is no key, it stores no receipt.
-func once[T any](ctx context.Context, c *call, needed bool, run func(context.Context, *T) (effect, error)) (T, error) {
+// request's outcome, and sets c.replayed. If there is no key, it stores no receipt.
+func once[T any](ctx context.Context, c *call, run func(context.Context, *T) (effect, error)) (T, error) {
 	var r receipt[T]
-	if !needed || c.idempotencyKey() == "" {
+	if c.key == "" {
 		_, err := run(ctx, &r.Value)
 		return r.Value, err
 	}
@@ -90,9 +86,15 @@ func (c *call) outliveClient(ctx context.Context) (context.Context, func()) {
 	}
 }
 
-func (c *call) claim(ctx context.Context, earlier any) (*receipts.Claim, error) {
+// request describes the request for its receipt.
+func (c *call) request() receipts.Request {
 	request := digestRequest(c.r.URL.RequestURI(), c.keyedBody)
-	claim, err := c.receipts.Claim(ctx, c.grant.Holder(), c.idempotencyKey(), request, earlier)
+	request.RetryFor = task.Duration(c.retryFor)
+	return request
+}
+
+func (c *call) claim(ctx context.Context, earlier any) (*receipts.Claim, error) {
+	claim, err := c.receipts.Claim(ctx, c.grant.Holder(), c.key, c.request(), earlier)
 	switch {
 	case errors.Is(err, receipts.ErrOtherRequest):
 		err = fmt.Errorf("%w: %w", submit.ErrKeyUsed, err)
@@ -119,7 +121,7 @@ func (c *call) endClaim(claim *receipts.Claim, outcome any, done effect) {
 // callOnce implements [api.Route].Receipt for a route that responds with one JSON document.
 func callOnce[In, Out any](serve callHandler[In, Out]) callHandler[In, Out] {
 	return func(c *call, ctx context.Context, in In) (Out, error) {
-		return once(ctx, c, true, func(ctx context.Context, out *Out) (_ effect, err error) {
+		return once(ctx, c, func(ctx context.Context, out *Out) (_ effect, err error) {
 			*out, err = serve(c, ctx, in)
 			created, _ := any(*out).(ops.Ref)
 			return effectIf(created.ID != "", finalEffect), err
@@ -128,13 +130,17 @@ func callOnce[In, Out any](serve callHandler[In, Out]) callHandler[In, Out] {
 }
 
 // streamOnce implements [api.Route].Receipt for a stream that has no final value and sends its items sequentially.
-func streamOnce[In, Item, End any](serve streamHandler[In, Item, End]) streamHandler[In, Item, End] {
+func streamOnce[In, Item, End any](serve streamHandler[In, Item, End], isBulk bool) streamHandler[In, Item, End] {
 	return func(c *call, ctx context.Context, in In, send func(Item) error) (end End, err error) {
-		if c.idempotencyKey() == "" {
+		if c.key == "" {
 			return serve(c, ctx, in, send)
 		}
 		var unsent error
-		items, err := once(ctx, c, true, func(ctx context.Context, items *[]Item) (effect, error) {
+		connected := ctx
+		items, err := once(ctx, c, func(ctx context.Context, items *[]Item) (effect, error) {
+			if isBulk && c.hasGeneratedKey() {
+				ctx = connected
+			}
 			_, err := serve(c, ctx, in, func(item Item) error {
 				if len(*items) <= api.MaxBatch {
 					*items = append(*items, item)
@@ -144,7 +150,8 @@ func streamOnce[In, Item, End any](serve streamHandler[In, Item, End]) streamHan
 				}
 				return nil
 			})
-			return effectIf(len(*items) > 0, finalEffect), err
+			// An interrupted request can report its error as an item, which must not be replayed as a refusal.
+			return effectIf(len(*items) > 0, finalEffect), cmp.Or(err, ctx.Err())
 		})
 		if c.replayed && len(items) > api.MaxBatch {
 			return end, fmt.Errorf("%w: its response was too large to keep", receipts.ErrUnresolved)

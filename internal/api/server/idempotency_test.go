@@ -160,6 +160,11 @@ func TestFullReceiptBucket(t *testing.T) {
 	if r := f.send("alice", "POST /v1/tasks", unique, api.KeyHeader, "k"); !strings.Contains(r.text, receipts.ErrFull.Error()) {
 		t.Errorf("with a full bucket: %d %s", r.StatusCode, r.text)
 	}
+	f.expect(201, "", "alice", "POST /v1/tasks", `{"handler":"echo","unique":"w"}`, inCall("k")...)
+	if n := len(f.receiptPaths()); n != len(fill) {
+		t.Errorf("a submit has grown the full bucket to %d receipts", n)
+	}
+	f.expect(201, "", "alice", "POST /v1/tasks/"+f.run("alice", `{"handler":"fail"}`).Short()+"/retry", "", inCall("k")...)
 	f.expect(201, "", "bob", "POST /v1/tasks", unique, api.KeyHeader, "k")
 	must(0, f.server.receipts.Expire(t.Context(), 0))
 	f.expect(201, "", "alice", "POST /v1/tasks", unique, api.KeyHeader, "k")

@@ -56,7 +56,7 @@ func (c *call) readBody(to any, limit int64) error {
 	if err := c.reserve(bodyCost(reflect.TypeOf(to).Elem(), data)); err != nil {
 		return err
 	}
-	if c.idempotencyKey() != "" {
+	if c.key != "" {
 		c.keyedBody = data
 	}
 	if err := api.DecodeStrict(data, to); err != nil {

@@ -41,8 +41,10 @@ type call struct {
 
 	ownParent task.ID // the last parent that [call.verifyParent] has accepted
 
-	keyedBody []byte // the body, if the request has an idempotency key
-	replayed  bool   // see [once]
+	key       string        // the idempotency key of the request's receipt
+	retryFor  time.Duration // how long the client repeats the request; 0 unless the client has generated the key
+	keyedBody []byte        // the body, if the request has an idempotency key
+	replayed  bool          // see [once]
 
 	responseCost     int64 // the estimated memory of the response
 	responseReserved int64 // the request's share of the response budget
@@ -94,7 +96,7 @@ func handle[In, Out any](s *Server, route api.Call[In, Out], serve callHandler[I
 // for concurrent use.
 func handleStream[In, Item, End any](s *Server, route api.Stream[In, Item, End], serve streamHandler[In, Item, End]) {
 	if route.Receipt {
-		serve = streamOnce(serve)
+		serve = streamOnce(serve, route.Bulk)
 	}
 	op := api.Operation{Route: api.Route(route), Response: reflect.TypeFor[End](), Item: reflect.TypeFor[Item]()}
 	register(s, op, func(ctx context.Context, c *call, in In) error {
@@ -206,6 +208,9 @@ func (c *call) admit(ctx context.Context, route api.Route, in any) error {
 			return fmt.Errorf("%w: this operation requires the role %s, but a running task has the role %s", api.ErrForbidden, route.Role, c.caller.Role)
 		}
 		return fmt.Errorf("%w: this operation requires the role %s, but the token %s has the role %s", api.ErrForbidden, route.Role, c.caller.Name, c.caller.Role)
+	}
+	if err := c.readKey(); err != nil {
+		return err
 	}
 	if err := api.ReadParameters(c.r, in); err != nil {
 		return invalid(err)

@@ -2,7 +2,8 @@
 // whose tasks cannot hold the key themselves, such as retries and unique tasks.
 //
 // A request claims its receipt before it has any effect, and stores its outcome afterwards. If a master dies
-// in between, the claim remains, so the request never runs twice.
+// in between, the claim remains, so the request never runs twice. A request that has another protection against
+// a crash only records its outcome.
 package receipts
 
 import (
@@ -16,6 +17,7 @@ import (
 	"fmt"
 	"path"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
@@ -27,10 +29,19 @@ import (
 const Root = task.GroupsPath + "/.receipts"
 
 const (
-	// Lifetime is how long a receipt is kept. A full bucket refuses new requests.
+	// Lifetime is how long a receipt is kept, unless its request has RetryFor. A full bucket refuses new requests.
 	Lifetime = 24 * time.Hour
 
-	maxPerBucket = 1000
+	// These are the sizes at which a bucket is full. Recorded outcomes leave room for claims, and a day's
+	// receipts leave room for short-lived claims.
+	maxForRecord     = 500
+	maxPerBucket     = 1000
+	maxForShortClaim = 2000
+
+	// recordPause is how long Record does not search a full bucket for expired receipts again.
+	recordPause = 30 * time.Second
+
+	readBatch    = 100
 	deleteBatch  = 250       // a full bucket does not fit into one transaction
 	maxOutcome   = 256 << 10 // after compression
 	pollInterval = 100 * time.Millisecond
@@ -53,6 +64,9 @@ type Store struct {
 type Request struct {
 	Digest   string `json:"request"`            // of its exact bytes
 	Untraced string `json:"untraced,omitempty"` // of its content without trace labels; a master of 1.4.0 stores none
+
+	// RetryFor, if set, is how long the client may repeat the request. The receipt expires after that time.
+	RetryFor task.Duration `json:"retry_for,omitempty"`
 }
 
 func (r Request) repeats(first Request) bool {
@@ -80,6 +94,55 @@ func (r record) readOutcome(to any) error {
 	return json.NewDecoder(unzip).Decode(to)
 }
 
+// finished returns the record of a request that has ended.
+func finished(request Request, outcome any, partial bool) (record, error) {
+	var packed bytes.Buffer
+	zip := compressors.Get().(*gzip.Writer)
+	defer compressors.Put(zip)
+	zip.Reset(&packed)
+	err := errors.Join(json.NewEncoder(zip).Encode(outcome), zip.Close())
+	r := record{Request: request, Partial: partial}
+	if packed.Len() <= maxOutcome {
+		r.Outcome = packed.Bytes()
+	}
+	return r, err
+}
+
+// compressors holds gzip writers, each of which allocates about 1 MB.
+var compressors = sync.Pool{New: func() any { return gzip.NewWriter(nil) }}
+
+func pathOf(owner, key string) string {
+	sum := sha256.Sum256([]byte(key))
+	return fmt.Sprintf("%s/%s.%x/%x", Root, owner, sum[:1], sum[1:17])
+}
+
+// Exists reports whether a key has a receipt. It can miss a receipt that another master has just stored.
+func (st Store) Exists(ctx context.Context, owner, key string) (bool, error) {
+	s, err := st.Sessions.Session(ctx)
+	if err != nil {
+		return false, err
+	}
+	_, exists, err := s.Exists(ctx, pathOf(owner, key))
+	return exists, err
+}
+
+// Record makes one attempt to store the outcome of a request that has no claim. It skips an oversized outcome.
+func (st Store) Record(ctx context.Context, owner, key string, request Request, outcome any) error {
+	s, err := st.Sessions.Session(ctx)
+	if err != nil {
+		return err
+	}
+	at := pathOf(owner, key)
+	if err := makeRoom(ctx, s, path.Dir(at), maxForRecord, recordPause); err != nil {
+		return err
+	}
+	r, err := finished(request, outcome, false)
+	if err == nil && r.Outcome != nil {
+		_, err = s.Create(ctx, at, r.encode(), coordinator.Persistent)
+	}
+	return err
+}
+
 // A Claim is the exclusive right to carry out a request.
 type Claim struct {
 	store  Store
@@ -90,13 +153,16 @@ type Claim struct {
 // Claim decodes the request's earlier outcome, if any, into *outcome. It returns a nil Claim if that outcome is
 // final. Otherwise the caller must carry out the request, and then finish or release the claim.
 func (st Store) Claim(ctx context.Context, owner, key string, request Request, outcome any) (*Claim, error) {
-	sum := sha256.Sum256([]byte(key))
-	c := &Claim{st, fmt.Sprintf("%s/%s.%x/%x", Root, owner, sum[:1], sum[1:17]), record{Request: request, By: rand.Text()}}
+	c := &Claim{st, pathOf(owner, key), record{Request: request, By: rand.Text()}}
+	limit := maxPerBucket
+	if request.RetryFor > 0 {
+		limit = maxForShortClaim
+	}
 	for deadline := time.Now().Add(st.Patience); ; {
 		s, stored, version, err := c.read(ctx)
 		switch {
 		case errors.Is(err, coordinator.ErrNoNode):
-			if err = makeRoom(ctx, s, path.Dir(c.path)); err == nil {
+			if err = makeRoom(ctx, s, path.Dir(c.path), limit, 0); err == nil {
 				_, err = s.Create(ctx, c.path, c.record.encode(), coordinator.Persistent)
 			}
 		case err != nil, stored.By == c.record.By: // In the second case, the reply to the claim was lost.
@@ -145,14 +211,9 @@ func mustReread(err error) bool {
 
 // Finish stores the request's outcome. If the outcome is partial, a repeated request gets a new claim.
 func (c *Claim) Finish(ctx context.Context, outcome any, partial bool) error {
-	var packed bytes.Buffer
-	zip := gzip.NewWriter(&packed)
-	if err := errors.Join(json.NewEncoder(zip).Encode(outcome), zip.Close()); err != nil {
+	r, err := finished(c.record.Request, outcome, partial)
+	if err != nil {
 		return err
-	}
-	r := record{Request: c.record.Request, Partial: partial}
-	if packed.Len() <= maxOutcome {
-		r.Outcome = packed.Bytes()
 	}
 	return c.end(ctx, func(version int32) coordinator.Op { return coordinator.SetOp(c.path, r.encode(), version) })
 }
@@ -178,15 +239,19 @@ func (c *Claim) end(ctx context.Context, write func(version int32) coordinator.O
 	}
 }
 
-// makeRoom ensures that a bucket exists and can take another receipt.
-func makeRoom(ctx context.Context, s *coordinator.Session, bucket string) error {
+// makeRoom ensures that a bucket exists and has fewer receipts than the limit. It deletes the expired receipts
+// of a full bucket, at most once per pause.
+func makeRoom(ctx context.Context, s *coordinator.Session, bucket string, limit int, pause time.Duration) error {
 	stat, exists, err := s.Exists(ctx, bucket)
-	if err != nil || exists && stat.NumChildren < maxPerBucket {
+	if err != nil || exists && int(stat.NumChildren) < limit {
 		return err
+	}
+	if exists && time.Since(stat.Mtime).Abs() < pause {
+		return ErrFull
 	}
 	if exists {
 		kept, err := expire(ctx, s, bucket, Lifetime)
-		if err == nil && kept >= maxPerBucket {
+		if err == nil && kept >= limit {
 			return ErrFull
 		}
 		return err
@@ -195,14 +260,14 @@ func makeRoom(ctx context.Context, s *coordinator.Session, bucket string) error 
 		if _, exists, err = s.Exists(ctx, dir); err == nil && !exists {
 			_, err = s.Create(ctx, dir, nil, coordinator.Persistent)
 		}
-		if err != nil {
+		if err != nil && !errors.Is(err, coordinator.ErrNodeExists) {
 			return err
 		}
 	}
 	return nil
 }
 
-// Expire deletes all receipts of at least the given age.
+// Expire deletes all receipts of at least the given age, and all receipts whose clients have stopped retrying.
 func (st Store) Expire(ctx context.Context, age time.Duration) error {
 	s, err := st.Sessions.Session(ctx)
 	if err != nil {
@@ -227,14 +292,16 @@ func expire(ctx context.Context, s *coordinator.Session, bucket string, age time
 	if err != nil {
 		return 0, err
 	}
-	reads := make([]coordinator.Read, len(names))
+	paths := make([]string, len(names))
 	for i, name := range names {
-		reads[i] = coordinator.ReadExists(bucket + "/" + name)
+		paths[i] = bucket + "/" + name
 	}
 	var deletes []coordinator.Op
-	for i, got := range s.ReadEach(ctx, reads) {
-		if got.Err == nil && now.Mtime.Sub(got.Stat.Mtime) >= age {
-			deletes = append(deletes, coordinator.DeleteOp(bucket+"/"+names[i], got.Stat.Version))
+	for batch := range slices.Chunk(paths, readBatch) {
+		for i, got := range s.GetEach(ctx, batch) {
+			if got.Err == nil && now.Mtime.Sub(got.Stat.Mtime) >= min(age, lifetimeOf(got.Bytes)) {
+				deletes = append(deletes, coordinator.DeleteOp(batch[i], got.Stat.Version))
+			}
 		}
 	}
 	for batch := range slices.Chunk(deletes, deleteBatch) {
@@ -245,4 +312,13 @@ func expire(ctx context.Context, s *coordinator.Session, bucket string, age time
 		}
 	}
 	return len(names) - len(deletes), nil
+}
+
+// lifetimeOf returns how long a receipt with the given data is kept.
+func lifetimeOf(data []byte) time.Duration {
+	var r Request
+	if json.Unmarshal(data, &r) != nil || r.RetryFor <= 0 {
+		return Lifetime
+	}
+	return time.Duration(r.RetryFor)
 }

@@ -1,0 +1,162 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/store/receipts"
+)
+
+// This file implements the retry policy of docs/guides/http-api.md.
+
+const (
+	// repeatFor is how long after a lost response a call of a route with [api.Route].Once is repeated.
+	repeatFor = 30 * time.Second
+
+	// callLifetime is how long after the start of a lost request the call can still be repeated.
+	callLifetime = callSilence + repeatFor
+)
+
+// A callState is what the requests of one call share.
+type callState struct {
+	route api.Route
+	id    string // empty unless the route has receipts
+
+	lost       error     // the failure of the first request that may have had an effect
+	repeatEnd  time.Time // valid if "lost" is set
+	withoutKey bool      // a master up to 1.4.0 has no room for the call's receipt
+}
+
+type callStateKey struct{}
+
+// retry calls the attempt function until it ends without an outage, or until ctx is done. The function must send its
+// request with the context that it receives. After a mismatch, retry tries the other URLs, and fails only if all of
+// them have a mismatch.
+func (c *Client) retry(ctx context.Context, route api.Route, attempt func(ctx context.Context, base string) error) error {
+	call := &callState{route: route}
+	if route.Receipt {
+		call.id = newKey()
+		ctx = context.WithValue(ctx, callStateKey{}, call)
+	}
+	pause := coordinator.Backoff{First: 20 * time.Millisecond, Most: time.Second}
+	var last *outage
+	candidates := c.bases // the URLs without a mismatch
+	for {
+		if route.Once {
+			c.checkIfIdle(ctx)
+		}
+		at, began := c.current.Load(), time.Now()
+		base := c.bases[at%int64(len(c.bases))]
+		err := attempt(ctx, base)
+		if own, ok := err.(callbackError); ok {
+			return own.error
+		}
+		if m, ok := err.(mismatch); ok {
+			candidates = slices.DeleteFunc(slices.Clone(candidates), func(other string) bool { return other == base })
+			if len(candidates) == 0 && !c.isVerified {
+				return call.giveUp(m.error)
+			}
+			err = &outage{fmt.Errorf("%s: %w", base, m.error), false}
+		}
+		o, isOutage := err.(*outage)
+		if !isOutage {
+			c.outageLogged.Store(false)
+			return call.conclude(err)
+		}
+		call.record(o, began)
+		switch {
+		case !call.mayRepeat():
+			return call.giveUp(call.lost)
+		case c.life.Err() != nil:
+			return call.giveUp(coordinator.ErrClosed)
+		case ctx.Err() == nil:
+			last = o
+			c.leave(at, o)
+		}
+		if ctx.Err() != nil || pause.Wait(ctx) != nil {
+			if last == nil {
+				return call.giveUp(context.Cause(ctx))
+			}
+			return call.giveUp(fmt.Errorf("%w: the last error was: %w", context.Cause(ctx), last.err))
+		}
+	}
+}
+
+// record notes the failure of a request that began at the given time.
+func (s *callState) record(o *outage, began time.Time) {
+	if s.lost != nil {
+		return
+	}
+	s.withoutKey = s.withoutKey || strings.Contains(o.Error(), receipts.ErrFull.Error())
+	if o.unknown && s.route.HasEffect() {
+		s.lost, s.repeatEnd = o.err, began.Add(min(time.Since(began)+repeatFor, callLifetime))
+	}
+}
+
+func (s *callState) mayRepeat() bool {
+	if s.lost == nil || !s.route.Once {
+		return true
+	}
+	return (s.route.Receipt || s.route.Removed != "") && time.Now().Before(s.repeatEnd)
+}
+
+// conclude returns the outcome of a call whose last request has received a response.
+func (s *callState) conclude(err error) error {
+	if err == nil || s.lost == nil {
+		return err
+	}
+	p, isProblem := err.(*api.Problem)
+	switch {
+	case !isProblem:
+	case p.Has(s.route.Removed):
+		return nil
+	case p.Has("unresolved"), rejectsRepeat(p):
+		return s.giveUp(s.lost)
+	case !s.route.Once && p.Status != http.StatusUnauthorized:
+		return err
+	}
+	// The lost request may have caused the refusal, so callers must not match it.
+	return s.giveUp(fmt.Errorf("%w; the repeated request failed: %v", s.lost, err))
+}
+
+// giveUp marks an error as an unknown outcome if a request may have had an effect.
+func (s *callState) giveUp(err error) error {
+	if s.lost == nil || errors.Is(err, coordinator.ErrUnknownOutcome) {
+		return err
+	}
+	return fmt.Errorf("%w: %w", coordinator.ErrUnknownOutcome, err)
+}
+
+// identifyCall adds the ID of the call in ctx, if any, to a request. It returns the request's new target.
+func identifyCall(ctx context.Context, route api.Route, target string, header http.Header) string {
+	s, ok := ctx.Value(callStateKey{}).(*callState)
+	if !ok {
+		return target
+	}
+	header.Set(api.CallHeader, cmp.Or(header.Get(api.KeyHeader), s.id)) // This client generates all keys in that header.
+	header.Set(api.RetryForHeader, strconv.Itoa(int(callLifetime.Seconds())))
+	if route.Receipt && !route.Bulk && !s.withoutKey {
+		header.Set(api.KeyHeader, s.id) // A master up to 1.4.0 then stores a receipt for the master of the next request.
+	}
+	switch {
+	case s.lost == nil:
+		return target
+	case strings.Contains(target, "?"):
+		return target + "&" + api.RepeatParameter
+	}
+	return target + "?" + api.RepeatParameter
+}
+
+// rejectsRepeat reports whether a master up to 1.4.0 has rejected [api.RepeatParameter].
+func rejectsRepeat(p *api.Problem) bool {
+	return p.Status == http.StatusBadRequest && strings.Contains(p.Detail, api.RepeatParameter)
+}

@@ -1,0 +1,78 @@
+package server
+
+import (
+	"context"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/security/caller"
+	"github.com/mwqueue/mw/internal/store/receipts"
+	"github.com/mwqueue/mw/task"
+)
+
+// recordTimeout limits how long the receipt of a successful submit can delay its response.
+const recordTimeout = 2 * time.Second
+
+// readKey sets the key of the request's receipt. A user's own idempotency key overrides the ID of a client's call.
+func (c *call) readKey() error {
+	if rest, found := strings.CutSuffix(c.r.URL.RawQuery, api.RepeatParameter); found && (rest == "" || strings.HasSuffix(rest, "&")) {
+		c.r.URL.RawQuery = strings.TrimSuffix(rest, "&")
+	}
+	c.key = c.r.Header.Get(api.KeyHeader)
+	id := c.r.Header.Get(api.CallHeader)
+	if id == "" || c.key != "" && c.key != id {
+		return nil
+	}
+	seconds, err := strconv.ParseUint(c.r.Header.Get(api.RetryForHeader), 10, 32)
+	if err != nil || seconds == 0 {
+		return invalidf("the header %s requires the header %s, with a positive number of seconds", api.CallHeader, api.RetryForHeader)
+	}
+	c.key, c.retryFor = id, min(time.Duration(seconds)*time.Second, receipts.Lifetime)
+	return nil
+}
+
+// hasGeneratedKey reports whether the request's key is the ID of a client's call.
+func (c *call) hasGeneratedKey() bool { return c.retryFor > 0 }
+
+// keyExpires reports whether a task's own key ends too early to protect a repeated request.
+func (c *call) keyExpires(s task.Spec) bool {
+	outlastsCall := c.hasGeneratedKey() && time.Duration(s.KeyFor) >= c.retryFor
+	return s.Unique || s.KeyFor > 0 && !outlastsCall
+}
+
+// submitOnce is like [once] for a submit. If "needed" is false, the tasks' own keys protect a repeated request.
+//
+// A submit with a generated key claims nothing, so neither a master's crash nor a full bucket can block it. The
+// transaction that creates a task stores the call in the task's key, where a repeated request finds it. The receipt
+// follows, for the case that the key passes to another task before that request.
+func submitOnce[T any](ctx context.Context, c *call, needed bool, run func(context.Context, *T) (effect, error)) (out T, err error) {
+	if !needed {
+		_, err = run(ctx, &out)
+		return out, err
+	}
+	if !c.hasGeneratedKey() {
+		return once(ctx, c, run)
+	}
+	exists, err := c.receipts.Exists(ctx, c.grant.Holder(), c.key)
+	if err != nil {
+		return out, err
+	}
+	if exists {
+		out, err = once(ctx, c, run)
+		c.replayed = false // The caller has not seen its new tasks yet, so it has not joined them.
+		return out, err
+	}
+	ctx, cancel := c.outliveClient(ctx)
+	defer cancel()
+	if _, err = run(caller.WithCall(ctx, c.key), &out); err != nil {
+		return out, err
+	}
+	ctx, cancel = context.WithTimeout(ctx, recordTimeout)
+	defer cancel()
+	if err := c.receipts.Record(ctx, c.grant.Holder(), c.key, c.request(), receipt[T]{Value: out}); err != nil {
+		c.cfg.Log.Debug().Err(err).Msg("receipt of a submit not stored")
+	}
+	return out, nil
+}

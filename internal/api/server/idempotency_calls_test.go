@@ -1,0 +1,145 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/api/client"
+	"github.com/mwqueue/mw/internal/data/blobstore"
+	"github.com/mwqueue/mw/internal/store/receipts"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+)
+
+func inCall(id string, more ...string) []string {
+	return append([]string{api.CallHeader, id, api.RetryForHeader, "1"}, more...)
+}
+
+// receiptPaths returns the paths of all receipts.
+func (f *fixture) receiptPaths() (paths []string) {
+	s := must(f.server.sessions.Session(f.t.Context()))
+	buckets, _, _ := s.Children(f.t.Context(), receipts.Root) // The first receipt creates the root.
+	for _, bucket := range buckets {
+		names, _, err := s.Children(f.t.Context(), receipts.Root+"/"+bucket)
+		for _, name := range must(names, err) {
+			paths = append(paths, receipts.Root+"/"+bucket+"/"+name)
+		}
+	}
+	return paths
+}
+
+func TestRepeatedCallFindsItsFinishedTask(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	for _, request := range []string{
+		`tasks {"handler":"echo","unique":"a"}`,
+		`tasks {"handler":"echo","unique":"b","debounce":"1ms"}`,
+		`tasks {"handler":"echo","key":"c","key-for":"1ms"}`,
+		`tasks {"handler":"echo","unique":"d","array":"1-2"}`,
+		`tasks {"handler":"echo","unique":"e","successor":true}`,
+		`workflows {"unique":"f","tasks":{"a":{"handler":"echo"}}}`,
+		`workflows {"unique":"g","debounce":"1ms","tasks":{"a":{"handler":"echo"}}}`,
+	} {
+		path, body, _ := strings.Cut(request, " ")
+		run := func(status int, call string) string {
+			id := f.expect(status, "task-", "alice", "POST /v1/"+path, body, inCall(call+request)...).taskIDs()[0]
+			f.expect(200, `"done"`, "alice", "GET /v1/tasks/"+id+"?wait=1m", "")
+			return id
+		}
+		first := run(201, "first")
+		must(0, f.server.receipts.Expire(t.Context(), 0)) // as if the master had crashed before the receipt
+		if again := run(200, "first"); again != first {
+			t.Errorf("%s: got %s and, without a receipt, %s", request, first, again)
+		}
+		f.await("the key's next task", func() bool {
+			return f.send("alice", "POST /v1/"+path, body).StatusCode == http.StatusCreated
+		})
+		if again := run(200, "first"); again != first {
+			t.Errorf("%s: got %s and, after another submit, %s", request, first, again)
+		}
+	}
+}
+
+func TestOnlyGeneratedKeysExpireEarly(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	const unique = `{"handler":"idle","unique":"u"}`
+	f.expect(400, api.RetryForHeader, "alice", "POST /v1/tasks", unique, api.CallHeader, "a")
+	f.expect(201, "", "alice", "POST /v1/tasks", `{"handler":"idle"}`, inCall("plain")...)
+	f.expect(201, "", "alice", "POST /v1/tasks", `{"handler":"idle","key":"k","key-for":"1h"}`, inCall("lasting")...)
+	f.expect(201, "", "admin", "POST /v1/tokens", `{"name":"new","role":"user"}`, inCall("token")...)
+	f.expect(200, "", "admin", "PUT /v1/webhooks/hosts/example.com", "", inCall("allow")...)
+	f.expect(200, "", "admin", "POST /v1/webhooks/hosts/example.com/rotate", "", inCall("rotate")...)
+	if paths := f.receiptPaths(); paths != nil {
+		t.Fatalf("plain submits or secrets have the receipts %v", paths)
+	}
+
+	f.expect(201, "", "alice", "POST /v1/tasks", unique, inCall("a", api.KeyHeader, "own")...)
+	own := f.receiptPaths()
+	f.expect(200, "", "alice", "POST /v1/tasks", unique, inCall("b")...)
+	f.expect(200, "", "alice", "POST /v1/tasks", unique, inCall("c", api.KeyHeader, "c")...)
+	f.await("only the receipt of the user's key", func() bool {
+		must(0, f.server.receipts.Expire(t.Context(), receipts.Lifetime))
+		return slices.Equal(f.receiptPaths(), own)
+	})
+}
+
+// A lossOnce loses the next response whenever it is armed.
+type lossOnce struct {
+	next    http.RoundTripper
+	isArmed bool
+	isOlder bool // the master behaves like 1.4.0
+}
+
+func (l *lossOnce) RoundTrip(r *http.Request) (*http.Response, error) {
+	if l.isOlder {
+		r.Header.Del(api.CallHeader)
+		r.URL.RawQuery = strings.Replace(r.URL.RawQuery, api.RepeatParameter, api.RepeatParameter+"=", 1)
+	}
+	response, err := l.next.RoundTrip(r)
+	if err != nil || !l.isArmed {
+		return response, err
+	}
+	l.isArmed = false
+	return nil, errors.Join(errors.New("connection reset"), response.Body.Close())
+}
+
+func TestClientRepeatsAfterLostResponse(t *testing.T) {
+	t.Parallel()
+	f, ctx := newFixture(t), t.Context()
+	loss := &lossOnce{next: f.http.Transport}
+	c := must(client.New(client.Config{URL: f.url, Token: f.tokens["admin"], Transport: loss}))
+	submitUnique := func() error {
+		ref, err := c.Submit(ctx, task.Spec{Handler: "echo", Key: "u", Unique: true})
+		if ref.Joined {
+			return fmt.Errorf("the call has joined its own task %s", ref.ID)
+		}
+		return err
+	}
+	for name, call := range map[string]func() error{
+		"unique submit": submitUnique,
+		"revoke":        func() error { return c.RevokeToken(ctx, "bob") },
+		"unset": func() error {
+			_, err := c.ConfigureStore(ctx, blobstore.Change{Location: new(blobstore.Location)})
+			return err
+		},
+	} {
+		loss.isArmed = true
+		if err := call(); err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	if ids := must(c.Matching(ctx, submit.Query{})); len(ids) != 1 {
+		t.Errorf("one submit created %v", ids)
+	}
+	loss.isArmed, loss.isOlder = true, true
+	if err := submitUnique(); !errors.Is(err, coordinator.ErrUnknownOutcome) || strings.Contains(err.Error(), api.RepeatParameter) {
+		t.Errorf("with an older master, Submit = %v", err)
+	}
+}
