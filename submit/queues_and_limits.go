@@ -13,6 +13,7 @@ import (
 	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/records/limits"
+	"github.com/mwqueue/mw/internal/zkretry"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -64,7 +65,7 @@ func (c *Client) SetQueue(ctx context.Context, name string, change func(*task.Qu
 		change(q)
 		limitChanged = limitChanged || q.MaxWaiting != old.MaxWaiting || q.MaxWaitingBytes != old.MaxWaitingBytes
 	}
-	err = c.core().Update(ctx, client.WriteConflicts, func(s *coordinator.Session) (err error) {
+	err = c.core().Update(ctx, zkretry.WriteConflicts, func(s *coordinator.Session) (err error) {
 		if _, err = c.core().CheckMasterSupports(ctx, s, capabilities); err == nil {
 			q, err = setQueue(ctx, s, name, noting)
 		}
@@ -132,7 +133,7 @@ func (c *Client) Limits(ctx context.Context) (limits []task.LimitState, counted 
 // applies the change within moments, and running tasks are not affected. The error wraps
 // [ErrNotUnderstood] if the master does not support limits.
 func (c *Client) SetLimit(ctx context.Context, name string, l task.Limit) error {
-	return c.changeLimit(ctx, "set", name, func(s *coordinator.Session) error {
+	return c.changeLimit(ctx, "set", name, func(s *coordinator.Session, _ bool) error {
 		path := task.LimitPath(name)
 		capabilities := task.Spec{Needs: task.Amounts{name: 1}}.WithRequires().Requires
 		if _, err := c.core().CheckMasterSupports(ctx, s, capabilities); err != nil {
@@ -162,16 +163,16 @@ var ErrNoLimit = errors.New("submit: no such limit")
 // RemoveLimit removes a cluster-wide limit. The name then refers to a per-worker resource again.
 // The error wraps [ErrNoLimit] if the limit does not exist.
 func (c *Client) RemoveLimit(ctx context.Context, name string) error {
-	return c.changeLimit(ctx, "remove", name, client.Deletion(ctx, task.LimitPath(name), ErrNoLimit))
+	return c.changeLimit(ctx, "remove", name, zkretry.Deletion(ctx, task.LimitPath(name), ErrNoLimit))
 }
 
 // changeLimit calls the "change" function and retries it until it succeeds. The function must be
 // idempotent.
-func (c *Client) changeLimit(ctx context.Context, verb, name string, change func(*coordinator.Session) error) error {
+func (c *Client) changeLimit(ctx context.Context, verb, name string, change zkretry.Try) error {
 	if err := task.CheckLimit(name); err != nil {
 		return fmt.Errorf("submit: %w", err)
 	}
-	if err := c.core().Update(ctx, client.WriteConflicts, change); err != nil {
+	if err := c.core().Loop(zkretry.WriteConflicts...).Run(ctx, change); err != nil {
 		return fmt.Errorf("submit: %s limit %s: %w", verb, name, err)
 	}
 	return nil
@@ -214,7 +215,7 @@ func (c *Client) Owners(ctx context.Context) (all []limits.OwnerState, counted b
 // set, it removes the stored limits. It retries until ctx is done. The error wraps [ErrNotUnderstood]
 // if the master does not support limits for owners.
 func (c *Client) SetOwnerLimits(ctx context.Context, name string, l limits.Owner) error {
-	err := c.core().Update(ctx, client.WriteConflicts, func(s *coordinator.Session) error { return c.writeOwnerLimits(ctx, s, name, l) })
+	err := c.core().Update(ctx, zkretry.WriteConflicts, func(s *coordinator.Session) error { return c.writeOwnerLimits(ctx, s, name, l) })
 	if err != nil {
 		return fmt.Errorf("submit: set the limits of owner %s: %w", name, err)
 	}

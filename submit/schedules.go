@@ -236,7 +236,7 @@ func writeSchedule(ctx context.Context, s *coordinator.Session, name string, dat
 // DeleteSchedule deletes a schedule. Tasks that the schedule has created are not affected. The
 // error wraps [ErrNoSchedule] if the schedule does not exist.
 func (c *Client) DeleteSchedule(ctx context.Context, name string) error {
-	err := c.core().Update(ctx, nil, client.Deletion(ctx, task.SchedulePath(name), ErrNoSchedule))
+	err := c.core().Delete(ctx, task.SchedulePath(name), ErrNoSchedule)
 	if err != nil {
 		return fmt.Errorf("submit: delete schedule %.100q: %w", name, err)
 	}

@@ -111,7 +111,7 @@ func (c *Client) RemoveSecret(ctx context.Context, name string) error {
 	if err := checkSecretPath(owner, name); err != nil {
 		return fmt.Errorf("submit: %w", err)
 	}
-	err := c.core().Update(ctx, nil, client.Deletion(ctx, secret.Path(owner, name), ErrNoSecret))
+	err := c.core().Delete(ctx, secret.Path(owner, name), ErrNoSecret)
 	switch {
 	case err == nil:
 		return nil

@@ -13,6 +13,7 @@ import (
 	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/store/inventory"
+	"github.com/mwqueue/mw/internal/zkretry"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -48,58 +49,68 @@ func (c *Client) Drain(ctx context.Context, name string, d task.Drain) ([]Worker
 	if !d.Draining {
 		verb = "undrain"
 	}
-	return client.Fetch(ctx, c.core(), fmt.Sprintf("%s %.100q", verb, name), func(s *coordinator.Session) (drained []Worker, _ error) {
+	var drained []Worker
+	isRecorded := false // stays true if an earlier try has deleted the record
+	err := c.core().Update(ctx, nil, func(s *coordinator.Session) error {
 		if _, err := c.core().CheckMasterSupports(ctx, s, []string{task.WordDrain}); err != nil {
-			return nil, err
+			return err
 		}
 		// The record is written first, so that an instance that registers concurrently either reads it or is listed.
-		isRecorded, err := drainNode(ctx, s, name, &d)
-		if err != nil {
-			return nil, err
+		hasRecord, err := drainNode(ctx, s, name, &d)
+		if isRecorded = isRecorded || hasRecord; err != nil {
+			return err
 		}
-		workers, err := client.ReadWorkers(ctx, s)
-		if err != nil {
-			return nil, err
-		}
-		for _, w := range workers {
-			if !w.Alive && !isRecorded || w.Instance != name && w.Name != name && task.InstanceName(w.Instance) != name {
-				continue
-			}
-			update := func(old []byte) []byte {
-				if !w.Alive && inventory.IsDeclaredDead(w.Instance, old) { // An undrain must not withdraw the declaration.
-					return old
-				}
-				return d.Update(old)
-			}
-			if err := updateWorkerRecord(ctx, s, w.Instance, update); errors.Is(err, coordinator.ErrNoNode) {
-				continue // the worker left after it was listed
-			} else if err != nil {
-				return nil, err
-			}
-			w.Drained = d.Draining
-			drained = append(drained, w)
-		}
-		if len(drained) == 0 && !isRecorded {
-			return nil, ErrNoWorker
-		}
-		return drained, nil
+		drained, err = drainInstances(ctx, s, name, d, isRecorded)
+		return zkretry.Unfinished(err)
 	})
+	if err == nil && len(drained) == 0 && !isRecorded {
+		err = ErrNoWorker
+	}
+	if err != nil {
+		return nil, fmt.Errorf("submit: %s %.100q: %w", verb, name, err)
+	}
+	return drained, nil
+}
+
+// drainInstances stores a drain request for the instances that match a name. It includes dead instances if the node's
+// record has the request.
+func drainInstances(ctx context.Context, s *coordinator.Session, name string, d task.Drain, isRecorded bool) (drained []Worker, _ error) {
+	workers, err := client.ReadWorkers(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	for _, w := range workers {
+		if !w.Alive && !isRecorded || w.Instance != name && w.Name != name && task.InstanceName(w.Instance) != name {
+			continue
+		}
+		update := func(old []byte) []byte {
+			if !w.Alive && inventory.IsDeclaredDead(w.Instance, old) { // An undrain must not withdraw the declaration.
+				return old
+			}
+			return d.Update(old)
+		}
+		if err := updateWorkerRecord(ctx, s, w.Instance, update); errors.Is(err, coordinator.ErrNoNode) {
+			continue // the worker left after it was listed
+		} else if err != nil {
+			return nil, err
+		}
+		w.Drained = d.Draining
+		drained = append(drained, w)
+	}
+	return drained, nil
 }
 
 // updateWorkerRecord rewrites the record that holds a worker's drain setting and signal requests. It retries
 // after a version conflict or a lost reply.
 func updateWorkerRecord(ctx context.Context, s *coordinator.Session, instance string, update func([]byte) []byte) error {
 	path := task.AssignmentsPath(instance)
-	for {
+	return zkretry.InSession(s, coordinator.ErrBadVersion).Do(ctx, func(s *coordinator.Session) error {
 		old, stat, err := s.Get(ctx, path)
-		if err != nil {
-			return err
+		if err == nil {
+			_, err = s.Set(ctx, path, update(old), stat.Version)
 		}
-		_, err = s.Set(ctx, path, update(old), stat.Version)
-		if ctx.Err() != nil || !errors.Is(err, coordinator.ErrBadVersion) && !errors.Is(err, coordinator.ErrUnknownOutcome) {
-			return err
-		}
-	}
+		return err
+	})
 }
 
 // drainNode stores a drain that has a reason in the node record of a worker or instance, or removes the stored drain.

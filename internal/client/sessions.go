@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/zkretry"
 )
 
 // ErrNoQueue reports that the client's chroot does not exist. Package submit exports it.
@@ -57,32 +57,20 @@ func fetch[T any](
 	return value, nil
 }
 
-// WriteConflicts lists the errors of a write that has lost a race with another client.
-var WriteConflicts = []error{coordinator.ErrBadVersion, coordinator.ErrNodeExists, coordinator.ErrNoNode}
-
 // Update is like WithSession, but also repeats the idempotent write after a lost reply or one of the given conflicts.
+// After a lost reply, every error wraps [coordinator.ErrUnknownOutcome].
 func (c *Client) Update(ctx context.Context, conflicts []error, write func(*coordinator.Session) error) error {
-	for pause := newBackoff(); ; {
-		err := c.WithSession(ctx, write)
-		isConflict := slices.ContainsFunc(conflicts, func(conflict error) bool { return errors.Is(err, conflict) })
-		if !isConflict && !errors.Is(err, coordinator.ErrUnknownOutcome) || pause.Wait(ctx) != nil {
-			return err
-		}
-	}
+	return c.Loop(conflicts...).Do(ctx, write)
 }
 
-// Deletion returns a write for [Client.Update] that deletes a znode, or returns the "missing" error.
-func Deletion(ctx context.Context, path string, missing error) func(*coordinator.Session) error {
-	return func(s *coordinator.Session) error {
-		err := s.Delete(ctx, path, coordinator.AnyVersion)
-		switch {
-		case errors.Is(err, coordinator.ErrNoNode):
-			return missing
-		case errors.Is(err, coordinator.ErrUnknownOutcome):
-			missing = nil // this try may have deleted the znode
-		}
-		return err
-	}
+// Delete deletes a znode as [Client.Update] would, or returns the "missing" error.
+func (c *Client) Delete(ctx context.Context, path string, missing error) error {
+	return c.Loop().Run(ctx, zkretry.Deletion(ctx, path, missing))
+}
+
+// Loop returns the loop of [Client.Update].
+func (c *Client) Loop(conflicts ...error) zkretry.Loop {
+	return zkretry.Loop{WithSession: c.WithSession, RetryOn: conflicts, Persistent: true}
 }
 
 // checkChroot returns [ErrNoQueue] if the chroot does not exist. A positive result is cached.

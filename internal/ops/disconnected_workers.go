@@ -10,6 +10,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/store/inventory"
+	"github.com/mwqueue/mw/internal/zkretry"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -98,7 +99,7 @@ func (d Direct) declareDead(ctx context.Context, workers []Worker, reason string
 	}
 	for _, w := range workers {
 		if err := inventory.DeclareDead(ctx, s, w.Instance, reason); err != nil {
-			return fmt.Errorf("declare %s dead: %w", w.Instance, err)
+			return fmt.Errorf("declare %s dead: %w", w.Instance, zkretry.Unfinished(err))
 		}
 	}
 	return nil

@@ -9,8 +9,10 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/store/inventory"
+	"github.com/mwqueue/mw/internal/zkretry"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -141,5 +143,6 @@ func (d Direct) RemoveNode(ctx context.Context, name string) error {
 	if r, err := inventory.GetNode(ctx, s, name); err != nil || !r.Exists() {
 		return fmt.Errorf("remove %.100q: %w", name, cmp.Or(err, submit.ErrNoWorker))
 	}
-	return d.audit(ctx, inventory.RemoveNode(ctx, s, name), "workers rm", name, "")
+	err = zkretry.Reconnecting(d.client.Session).Do(ctx, func(s *coordinator.Session) error { return inventory.RemoveNode(ctx, s, name) })
+	return d.audit(ctx, err, "workers rm", name, "")
 }

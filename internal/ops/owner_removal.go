@@ -13,6 +13,7 @@ import (
 	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/store/durable"
 	"github.com/mwqueue/mw/internal/sys/async"
+	"github.com/mwqueue/mw/internal/zkretry"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -40,7 +41,7 @@ func (d Direct) RemoveOwner(ctx context.Context, name string) (r OwnerRemoval, e
 		d.revokeTokensOf, d.deleteSchedulesOf, d.cancelWaitingOf, d.deleteSecretsOf,
 	} {
 		if err := step(ctx, name, &r); err != nil {
-			return r, fmt.Errorf("remove the owner %s: %w", name, err)
+			return r, fmt.Errorf("remove the owner %s: %w", name, zkretry.Unfinished(err))
 		}
 	}
 	return r, d.audit(ctx, nil, "owner rm", name, settingsText(r))

@@ -10,6 +10,7 @@ import (
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/sys/async"
+	"github.com/mwqueue/mw/internal/zkretry"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -40,7 +41,7 @@ func (d Direct) RevokeWithWork(ctx context.Context, name string) (w StoppedWork,
 		w.Tasks, err = d.cancelWork(ctx, isWork)
 	}
 	if err != nil {
-		return w, fmt.Errorf("the token %s is revoked, but its work is not stopped: %w", name, err)
+		return w, fmt.Errorf("the token %s is revoked, but its work is not stopped: %w", name, zkretry.Unfinished(err))
 	}
 	return w, nil
 }

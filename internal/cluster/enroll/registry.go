@@ -11,6 +11,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/security/audit"
+	"github.com/mwqueue/mw/internal/zkretry"
 	"github.com/rs/zerolog"
 )
 
@@ -68,14 +69,20 @@ func (v snapshot) save() coordinator.Op {
 }
 
 // load takes a snapshot that includes all acknowledged writes, such as a revocation on another server.
-func (r *Registry) load(ctx context.Context) (v snapshot, err error) {
+func (r *Registry) load(ctx context.Context) (snapshot, error) {
+	s, err := r.sessions.Session(ctx)
+	if err != nil {
+		return snapshot{}, err
+	}
+	return r.loadFrom(ctx, s)
+}
+
+func (r *Registry) loadFrom(ctx context.Context, s *coordinator.Session) (v snapshot, err error) {
 	var own Cluster
 	if r.Own != nil {
 		own = r.Own() // before the read, so that a concurrent rotation cannot make it look newer
 	}
-	if v.s, err = r.sessions.Session(ctx); err != nil {
-		return v, err
-	}
+	v.s = s
 	if err := v.s.Sync(ctx, "/"); err != nil {
 		return v, err
 	}
@@ -88,20 +95,40 @@ func (r *Registry) load(ctx context.Context) (v snapshot, err error) {
 	if err := r.keepRotation(ctx, v, own); err != nil && !errors.Is(err, coordinator.ErrBadVersion) {
 		return v, err
 	}
-	return r.load(ctx)
+	return r.loadFrom(ctx, s)
 }
 
-// update calls change with new snapshots until change does not conflict with another writer.
-func (r *Registry) update(ctx context.Context, change func(snapshot) error) error {
-	for {
-		v, err := r.load(ctx)
-		if err == nil {
-			err = change(v)
-		}
-		if !errors.Is(err, coordinator.ErrBadVersion) && !errors.Is(err, coordinator.ErrNodeExists) {
+// An edit is one try of [Registry.update].
+type edit struct {
+	snapshot
+	inDoubt bool         // an earlier try may have taken effect
+	entry   *audit.Entry // shared by all tries
+}
+
+// commit makes the writes in one transaction. The entry is recorded after the last try.
+func (v edit) commit(ctx context.Context, e audit.Entry, ops ...coordinator.Op) error {
+	_, err := v.s.Multi(ctx, ops...)
+	if !coordinator.IsOutdated(err) {
+		*v.entry = e
+	}
+	return err
+}
+
+// update calls change with a new snapshot after each conflict or lost reply.
+func (r *Registry) update(ctx context.Context, change func(edit) error) error {
+	var entry audit.Entry
+	loop := zkretry.Reconnecting(r.sessions.Session, coordinator.ErrBadVersion, coordinator.ErrNodeExists)
+	err := loop.Run(ctx, func(s *coordinator.Session, inDoubt bool) error {
+		v, err := r.loadFrom(ctx, s)
+		if err != nil {
 			return err
 		}
+		return change(edit{v, inDoubt, &entry})
+	})
+	if entry.Action != "" {
+		audit.Log{Sessions: r.sessions, Log: r.log}.RecordOutcome(ctx, err, entry)
 	}
+	return err
 }
 
 // commit makes the writes in one transaction, and records them in the audit log.
@@ -114,7 +141,11 @@ func (r *Registry) commit(ctx context.Context, s *coordinator.Session, e audit.E
 // Rotate replaces the CA. The old CA stays valid until a call with finish set, which fails unless every
 // host has renewed its certificate.
 func (r *Registry) Rotate(ctx context.Context, finish bool) error {
-	return r.update(ctx, func(v snapshot) error {
+	var sent []string // the authorities of earlier tries
+	return r.update(ctx, func(v edit) error {
+		if v.inDoubt && slices.Contains(sent, v.Authority) {
+			return nil
+		}
 		a, err := v.OpenAuthority()
 		if err != nil {
 			return err
@@ -133,7 +164,8 @@ func (r *Registry) Rotate(ctx context.Context, finish bool) error {
 			return err
 		}
 		v.Authority = string(text)
-		return r.commit(ctx, v.s, entry, v.save())
+		sent = append(sent, v.Authority)
+		return v.commit(ctx, entry, v.save())
 	})
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/security/audit"
 	"github.com/mwqueue/mw/internal/store/inventory"
+	"github.com/mwqueue/mw/internal/zkretry"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -114,7 +115,7 @@ func (r *Registry) join(ctx context.Context, q JoinRequest) (g Grant, err error)
 	}
 	h := Host{q.Name, q.Role, q.Address, time.Now().UTC()}
 	record := encode(hostRecord{Host: h, SHA256: hashOf(q.Secret)})
-	err = r.update(ctx, func(v snapshot) error {
+	err = r.update(ctx, func(v edit) error {
 		old, version, err := read[hostRecord](ctx, v.s, hostPath(h.Name))
 		exists := err == nil
 		if !exists && !errors.Is(err, coordinator.ErrNoNode) {
@@ -158,7 +159,7 @@ func (r *Registry) join(ctx context.Context, q JoinRequest) (g Grant, err error)
 		if g, err = v.grant(h); err != nil {
 			return err
 		}
-		return r.commit(ctx, v.s, entry, append(ops, coordinator.CheckOp(tokensPath+"/"+q.TokenID, 0))...)
+		return v.commit(ctx, entry, append(ops, coordinator.CheckOp(tokensPath+"/"+q.TokenID, 0))...)
 	})
 	return g, err
 }
@@ -253,41 +254,35 @@ func (r *Registry) Hosts(ctx context.Context) ([]HostStatus, error) {
 	return hosts, err
 }
 
-// Remove records the removal of a host, and deletes its node record. A server first loses its vote, so an interrupted call can be repeated.
+// Remove records the removal of a host, and deletes its node record. A server first loses its vote, and finally its login.
+// A repeated call finishes an interrupted call.
 func (r *Registry) Remove(ctx context.Context, name string) error {
 	unknown := fmt.Errorf(`there is no host %.80q; "mw cluster ls" lists the hosts`, name)
 	if isInvalidName(name) {
 		return unknown
 	}
 	err := r.deleteHost(ctx, name)
-	if errors.Is(err, coordinator.ErrNoNode) {
-		return unknown
-	}
-	// A server stops as soon as it is removed. If it was serving this connection, the reply to one write may be lost.
-	if isLostReply(err) {
-		err = r.deleteHost(ctx, name)
-	}
-	if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
+	wasListed := err == nil
+	if !wasListed && !errors.Is(err, coordinator.ErrNoNode) {
 		return err
 	}
-	if err = r.revokeFormerLogins(ctx); isLostReply(err) {
-		err = r.revokeFormerLogins(ctx)
-	}
-	if err != nil {
-		return fmt.Errorf(`%s was removed, but a removed server's login may still be valid; repeat "mw cluster init" or "mw cluster join" on any server: %w`, name, err)
+	switch revoked, err := r.revokeFormerLogins(ctx); {
+	case err != nil:
+		const format = `%s is not in the cluster, but a removed server's login may still be valid; repeat "mw cluster remove %[1]s": %w`
+		return fmt.Errorf(format, name, zkretry.Unfinished(err))
+	case !wasListed && !slices.Contains(revoked, loginName(name)):
+		return unknown
 	}
 	return nil
 }
 
-// isLostReply reports whether a write has lost its connection, but not its session.
-func isLostReply(err error) bool {
-	return errors.Is(err, coordinator.ErrUnknownOutcome) && !errors.Is(err, coordinator.ErrSessionLost)
-}
-
 // deleteHost takes a host out of the ensemble and the registry. It returns [coordinator.ErrNoNode] for an unknown host.
 func (r *Registry) deleteHost(ctx context.Context, name string) error {
-	return r.update(ctx, func(v snapshot) error {
+	return r.update(ctx, func(v edit) error {
 		h, version, err := read[hostRecord](ctx, v.s, hostPath(name))
+		if errors.Is(err, coordinator.ErrNoNode) && v.inDoubt {
+			return nil // A server stops as soon as it is removed, so its clients often lose a reply.
+		}
 		if err != nil {
 			return err
 		}
@@ -301,16 +296,15 @@ func (r *Registry) deleteHost(ctx context.Context, name string) error {
 				return fmt.Errorf("%s is the only server; add another server first", name)
 			}
 			if err := r.reconfigure(ctx, nil, append(m.Replaces, m.ID)); err != nil {
-				return fmt.Errorf("remove %s: %w", name, err)
+				return fmt.Errorf("remove %s: %w", name, zkretry.Unfinished(err))
 			}
 			v.removeMember(name)
 			ops = append(ops, v.save())
 		}
 		node, err := inventory.GetNode(ctx, v.s, name)
-		if err != nil {
-			return err
+		if err == nil {
+			err = v.commit(ctx, audit.Entry{Action: "cluster remove", Target: name}, append(ops, node.Deletion()...)...)
 		}
-		ops = append(ops, node.Deletion()...)
-		return r.commit(ctx, v.s, audit.Entry{Action: "cluster remove", Target: name}, ops...)
+		return zkretry.Unfinished(err)
 	})
 }

@@ -30,7 +30,7 @@ func loginName(server string) string {
 // Login returns the API token for root on a server, so that root is the owner [inventory.AdminOwner] on every server. It returns
 // the server's current token, which may be empty, if that token is valid or the cluster does not separate owners.
 func (r *Registry) Login(ctx context.Context, server, current string) (string, error) {
-	if err := r.revokeFormerLogins(ctx); err != nil {
+	if _, err := r.revokeFormerLogins(ctx); err != nil {
 		return "", err
 	}
 	mode, err := r.AccountMode(ctx)
@@ -58,16 +58,16 @@ func (r *Registry) Login(ctx context.Context, server, current string) (string, e
 }
 
 // revokeFormerLogins revokes the tokens from [Registry.Login] whose servers have been removed. Their tasks and
-// schedules keep their rights.
-func (r *Registry) revokeFormerLogins(ctx context.Context) error {
+// schedules keep their rights. It returns the names of the revoked tokens.
+func (r *Registry) revokeFormerLogins(ctx context.Context) (revoked []string, _ error) {
 	store := auth.Store{Sessions: r.sessions, Log: r.log}
 	tokens, err := store.Tokens(ctx) // before the servers, because a server is listed before it has a token
 	if err != nil {
-		return err
+		return nil, err
 	}
 	v, err := r.load(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for _, token := range tokens {
 		isHolder := func(m Member) bool { return loginName(m.Name) == token.Name }
@@ -76,10 +76,11 @@ func (r *Registry) revokeFormerLogins(ctx context.Context) error {
 			continue
 		}
 		if err := retireLogin(ctx, store, token.Name); err != nil {
-			return err
+			return nil, err
 		}
+		revoked = append(revoked, token.Name)
 	}
-	return nil
+	return revoked, nil
 }
 
 // retireLogin replaces a login with a token whose secret is discarded. The login is revoked last, so its tasks never

@@ -1,6 +1,7 @@
 package enroll
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"crypto/subtle"
@@ -52,9 +53,15 @@ func (r *Registry) CreateToken(ctx context.Context, role Role, lifetime time.Dur
 		info.Expires = info.Created.Add(lifetime)
 		entry.Detail += ", expires " + info.Expires.Format(time.RFC3339)
 	}
-	v.pruneTokens(ctx)
 	record := encode(tokenRecord{info, hashOf(t.Secret), t.CAHash})
-	return t, r.commit(ctx, v.s, entry, coordinator.CreateOp(tokensPath+"/"+t.ID, record, coordinator.Persistent))
+	path := tokensPath + "/" + t.ID
+	return t, r.update(ctx, func(v edit) error {
+		if stored, _, _ := v.s.Get(ctx, path); bytes.Equal(stored, record) { // An earlier try has succeeded.
+			return nil
+		}
+		v.pruneTokens(ctx)
+		return v.commit(ctx, entry, coordinator.CreateOp(path, record, coordinator.Persistent))
+	})
 }
 
 // pruneTokens deletes tokens that expired long ago. If it fails, the next call catches up.
@@ -89,20 +96,20 @@ func (c Cluster) unrevoked(records []tokenRecord) (tokens []TokenInfo) {
 
 // RevokeToken deletes a join token. Hosts that have joined with it are not affected.
 func (r *Registry) RevokeToken(ctx context.Context, id string) error {
-	v, err := r.load(ctx)
-	if err != nil {
-		return err
-	}
 	unknown := fmt.Errorf(`there is no join token %.20q; "mw cluster token ls" lists the tokens`, id)
-	if isInvalidName(id) {
+	return r.update(ctx, func(v edit) error {
+		if isInvalidName(id) {
+			return unknown
+		}
+		entry := audit.Entry{Action: "cluster token revoke", Target: id}
+		switch err := v.commit(ctx, entry, coordinator.DeleteOp(tokensPath+"/"+id, coordinator.AnyVersion)); {
+		case !errors.Is(err, coordinator.ErrNoNode):
+			return err
+		case v.inDoubt:
+			return nil
+		}
 		return unknown
-	}
-	entry := audit.Entry{Action: "cluster token revoke", Target: id}
-	err = r.commit(ctx, v.s, entry, coordinator.DeleteOp(tokensPath+"/"+id, coordinator.AnyVersion))
-	if errors.Is(err, coordinator.ErrNoNode) {
-		return unknown
-	}
-	return err
+	})
 }
 
 // checkToken returns a [Refusal] unless the request's token admits the requested role.

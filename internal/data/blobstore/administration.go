@@ -10,6 +10,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/sys/async"
+	"github.com/mwqueue/mw/internal/zkretry"
 )
 
 // A Change describes new settings. A nil field keeps its setting.
@@ -33,7 +34,7 @@ const answerTimeout = 30 * time.Second
 // ensureZnodes creates the store's znodes with the given settings, unless they exist.
 func ensureZnodes(ctx context.Context, s *coordinator.Session, settings Settings) error {
 	settings.ID, settings.Budget = newStoreID(), DefaultBudget
-	for {
+	return zkretry.InSession(s, coordinator.ErrNodeExists).Do(ctx, func(s *coordinator.Session) error {
 		if _, exists, err := s.Exists(ctx, Path); exists || err != nil {
 			return err
 		}
@@ -43,42 +44,62 @@ func ensureZnodes(ctx context.Context, s *coordinator.Session, settings Settings
 			coordinator.CreateOp(uploadedPath, []byte("0"), coordinator.Persistent),
 			coordinator.CreateOp(serversPath, nil, coordinator.Persistent),
 			coordinator.CreateOp(pinsPath, nil, coordinator.Persistent))
-		if !errors.Is(err, coordinator.ErrNodeExists) && !errors.Is(err, coordinator.ErrUnknownOutcome) {
-			return err
-		}
-	}
+		return err
+	})
 }
 
 // Configure changes the settings. A new location takes effect only after the active master has
 // written to it. The error wraps [ErrRefused] if the master could not.
 func (c *Client) Configure(ctx context.Context, change Change) (settings Settings, err error) {
-	s, err := c.session(ctx)
-	if err == nil {
-		err = ensureZnodes(ctx, s, Settings{})
+	var request locationRequest
+	if change.Location != nil {
+		request = locationRequest{location: *change.Location, isNew: change.New}
 	}
-	if err == nil && change.Location != nil && change.Location.URL != "" {
-		err = requestLocation(ctx, s, *change.Location, change.New)
-	}
-	if err != nil {
-		return settings, err
-	}
-	return update(ctx, s, func(s *Settings) bool {
-		if change.Location != nil && change.Location.URL == "" {
-			s.Location, s.Default, s.Usage = Location{}, false, Usage{}
+	err = zkretry.Reconnecting(c.session).Do(ctx, func(s *coordinator.Session) error {
+		err := ensureZnodes(ctx, s, Settings{})
+		if err == nil && request.location.URL != "" {
+			err = request.send(ctx, s)
 		}
-		if change.Budget != nil {
-			s.Budget = *change.Budget
+		if err == nil {
+			settings, err = update(ctx, s, change.apply)
 		}
-		return true
+		if request.oldID != "" {
+			return zkretry.Unfinished(err)
+		}
+		return err
 	})
+	return settings, err
 }
 
-func requestLocation(ctx context.Context, s *coordinator.Session, l Location, isNew bool) error {
+// apply makes the part of a change that needs no master.
+func (change Change) apply(s *Settings) bool {
+	if change.Location != nil && change.Location.URL == "" {
+		s.Location, s.Default, s.Usage = Location{}, false, Usage{}
+	}
+	if change.Budget != nil {
+		s.Budget = *change.Budget
+	}
+	return true
+}
+
+// A locationRequest asks the active master to use a location.
+type locationRequest struct {
+	location Location
+	isNew    bool
+	oldID    string // the store's ID before the request was first sent
+}
+
+// send stores the request and waits for the answer. It is safe to repeat.
+func (r *locationRequest) send(ctx context.Context, s *coordinator.Session) error {
+	l := r.location
 	settings, err := update(ctx, s, func(s *Settings) bool {
-		s.Requested, s.RequestedNew, s.Refused = l, isNew, ""
+		r.oldID = cmp.Or(r.oldID, s.ID)
+		if r.isNew && s.Location == l && s.ID != r.oldID { // The master has answered an earlier try.
+			return false
+		}
+		s.Requested, s.RequestedNew, s.Refused = l, r.isNew, ""
 		return true
 	})
-	oldID := settings.ID
 	for until := time.Now().Add(answerTimeout); err == nil && settings.Requested == l && time.Now().Before(until); {
 		settings, err = poll(ctx, s)
 	}
@@ -100,7 +121,7 @@ func requestLocation(ctx context.Context, s *coordinator.Session, l Location, is
 		return fmt.Errorf("%w: %s", ErrRefused, settings.Refused)
 	case settings.Location != l:
 		return fmt.Errorf("%w: another client has changed the store concurrently", ErrRefused)
-	case isNew && settings.ID == oldID:
+	case r.isNew && settings.ID == r.oldID:
 		return fmt.Errorf("%w: the active master is too old to create a new store; upgrade it", ErrRefused)
 	}
 	return nil
@@ -156,7 +177,7 @@ func (c *Client) awaitCollection(ctx context.Context, meanwhile func()) (Setting
 		}
 		settings, err = poll(ctx, s)
 	}
-	return settings, err
+	return settings, zkretry.Unfinished(err)
 }
 
 // Adopt makes this cluster the only cluster that may delete blobs from its store, and runs a garbage
@@ -188,11 +209,11 @@ func (c *Client) Adopt(ctx context.Context) (Settings, error) {
 		}
 	}
 	if settings, err = c.awaitCollection(ctx, acceptOutdated); err != nil {
-		return settings, err
+		return settings, zkretry.Unfinished(err)
 	}
 	_, pending, err := s.Exists(ctx, adoptPath)
 	if err == nil && (pending || settings.Suspended != "") {
 		err = fmt.Errorf("%w: %s", ErrRefused, cmp.Or(settings.Error, settings.Suspended, "a master is too old to adopt a store; upgrade all masters"))
 	}
-	return settings, err
+	return settings, zkretry.Unfinished(err)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/store/attempts"
+	"github.com/mwqueue/mw/internal/zkretry"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -119,33 +120,31 @@ func readClaim(ctx context.Context, s *coordinator.Session, id string) (claim, e
 
 // updateClaim changes a claim atomically. It writes nothing if the claim stays the same. The change
 // function may be called several times.
-func updateClaim(ctx context.Context, s *coordinator.Session, id string, change func(*claim)) (claim, error) {
+func updateClaim(ctx context.Context, s *coordinator.Session, id string, change func(*claim)) (c claim, err error) {
 	path := storesPath + "/" + id
-	for {
-		var c claim
+	err = zkretry.InSession(s, coordinator.ErrBadVersion, coordinator.ErrNodeExists).Do(ctx, func(s *coordinator.Session) error {
+		c = claim{}
 		data, stat, err := s.Get(ctx, path)
 		exists := err == nil
 		if exists {
 			err = json.Unmarshal(data, &c)
 		}
 		if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
-			return c, fmt.Errorf("read %s: %w", path, err)
+			return fmt.Errorf("read %s: %w", path, err)
 		}
 		if c.Generations == nil {
 			c.Generations = map[string]int64{}
 		}
 		before := encode(c)
 		if change(&c); bytes.Equal(before, encode(c)) {
-			return c, nil
+			return nil
 		}
 		if exists {
 			_, err = s.Set(ctx, path, reencode(data, before, c), stat.Version)
 		} else if _, err = s.Create(ctx, storesPath, nil, coordinator.Persistent); err == nil || errors.Is(err, coordinator.ErrNodeExists) {
 			_, err = s.Create(ctx, path, encode(c), coordinator.Persistent)
 		}
-		conflicts := errors.Is(err, coordinator.ErrBadVersion) || errors.Is(err, coordinator.ErrNodeExists)
-		if !conflicts && !errors.Is(err, coordinator.ErrUnknownOutcome) {
-			return c, err
-		}
-	}
+		return err
+	})
+	return c, err
 }

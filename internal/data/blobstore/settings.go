@@ -34,6 +34,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/blob"
+	"github.com/mwqueue/mw/internal/zkretry"
 )
 
 // The znodes of the blob store.
@@ -190,25 +191,21 @@ func openBackend(ctx context.Context, root Location, create bool) (blob.Backend,
 
 // update changes the settings atomically, unless the change function returns false. The function
 // may be called several times.
-func update(ctx context.Context, s *coordinator.Session, change func(*Settings) bool) (Settings, error) {
-	for {
+func update(ctx context.Context, s *coordinator.Session, change func(*Settings) bool) (settings Settings, err error) {
+	err = zkretry.InSession(s, coordinator.ErrBadVersion).Do(ctx, func(s *coordinator.Session) error {
 		data, stat, err := s.Get(ctx, Path)
-		if err != nil {
-			return Settings{}, err
+		if settings = parseSettings(data); err != nil {
+			return err
 		}
-		settings := parseSettings(data)
 		if settings.ID == "" {
-			return settings, fmt.Errorf("the znode %s belongs to another application", Path)
+			return fmt.Errorf("the znode %s belongs to another application", Path)
 		}
-		before := encode(settings)
-		if !change(&settings) {
-			return settings, nil
+		if before := encode(settings); change(&settings) {
+			_, err = s.Set(ctx, Path, reencode(data, before, settings), stat.Version)
 		}
-		_, err = s.Set(ctx, Path, reencode(data, before, settings), stat.Version)
-		if !errors.Is(err, coordinator.ErrBadVersion) && !errors.Is(err, coordinator.ErrUnknownOutcome) {
-			return settings, err
-		}
-	}
+		return err
+	})
+	return settings, err
 }
 
 func encode(record any) []byte {

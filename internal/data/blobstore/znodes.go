@@ -6,25 +6,23 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/zkretry"
 	"github.com/mwqueue/mw/task"
 )
 
 // createEphemeral creates a znode that only one session can have, and returns its stat.
-func createEphemeral(ctx context.Context, s *coordinator.Session, path string) (coordinator.Stat, error) {
-	for {
+func createEphemeral(ctx context.Context, s *coordinator.Session, path string) (stat coordinator.Stat, err error) {
+	err = zkretry.InSession(s).Do(ctx, func(s *coordinator.Session) error {
 		_, err := s.Create(ctx, path, nil, coordinator.Ephemeral)
-		if errors.Is(err, coordinator.ErrUnknownOutcome) {
-			continue
+		if err == nil || errors.Is(err, coordinator.ErrNodeExists) {
+			stat, _, err = s.Exists(ctx, path)
 		}
-		if err != nil && !errors.Is(err, coordinator.ErrNodeExists) {
-			return coordinator.Stat{}, err
-		}
-		stat, _, err := s.Exists(ctx, path)
-		if err == nil && stat.EphemeralOwner != s.ID() {
-			err = errBusy
-		}
-		return stat, err
+		return err
+	})
+	if err == nil && stat.EphemeralOwner != s.ID() {
+		err = errBusy
 	}
+	return stat, err
 }
 
 // deleteEphemeral retries until the znode or the session is gone, because others wait for the znode.

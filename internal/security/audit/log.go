@@ -17,6 +17,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/security/caller"
+	"github.com/mwqueue/mw/internal/zkretry"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -102,18 +103,15 @@ func (l Log) Append(ctx context.Context, e Entry) error {
 
 // retry calls try with a live session until try succeeds, fails permanently, or ctx is done.
 func (l Log) retry(ctx context.Context, try func(*coordinator.Session) error) error {
-	pause := coordinator.Backoff{First: 10 * time.Millisecond, Most: time.Second}
-	for {
+	withSession := func(ctx context.Context, use func(*coordinator.Session) error) error {
 		s, err := l.Sessions.Session(ctx)
 		if err != nil {
 			return err
 		}
-		err = try(s)
-		isTransient := errors.Is(err, coordinator.ErrSessionLost) || errors.Is(err, coordinator.ErrNoServer) || errors.Is(err, coordinator.ErrUnknownOutcome)
-		if !isTransient || pause.Wait(ctx) != nil {
-			return err
-		}
+		return use(s)
 	}
+	outages := []error{coordinator.ErrSessionLost, coordinator.ErrNoServer}
+	return zkretry.Loop{WithSession: withSession, RetryOn: outages, Persistent: true}.Do(ctx, try)
 }
 
 func appendTo(ctx context.Context, s *coordinator.Session, part string, data []byte) error {

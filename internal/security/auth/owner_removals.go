@@ -9,6 +9,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/security/seal"
+	"github.com/mwqueue/mw/internal/zkretry"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -34,10 +35,12 @@ func readAllRemovals(ctx context.Context, s *coordinator.Session, records []reco
 //
 // The record also lists the tokens in inUse, which may have no revocation record.
 func (st Store) RecordRemoval(ctx context.Context, owner string, inUse ...seal.TokenID) error {
-	s, err := st.Sessions.Session(ctx)
-	if err != nil {
-		return err
-	}
+	return zkretry.Reconnecting(st.Sessions.Session).Do(ctx, func(s *coordinator.Session) error {
+		return recordRemoval(ctx, s, owner, inUse)
+	})
+}
+
+func recordRemoval(ctx context.Context, s *coordinator.Session, owner string, inUse []seal.TokenID) error {
 	revoked, err := readRevocations(ctx, s)
 	if err != nil {
 		return err

@@ -11,6 +11,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/security/audit"
 	"github.com/mwqueue/mw/internal/security/seal"
+	"github.com/mwqueue/mw/internal/zkretry"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -42,25 +43,32 @@ func (st Store) RevokeWithWork(ctx context.Context, name string) (id string, _ e
 // revoke writes the record before it deletes the token, so that running tasks see no gap. It deletes the token even if
 // the server rejects the record.
 func (st Store) revoke(ctx context.Context, name string, stopsWork bool) (id string, _ error) {
-	s, err := st.Sessions.Session(ctx)
-	if err != nil {
-		return "", err
-	}
-	r, isLive, err := findToken(ctx, s, name)
-	if err == nil && !isLive && !stopsWork {
-		err = ErrNoToken
-	}
 	var recordErr error
-	if err == nil && r.Role.Includes(User) {
-		r.Stopped = stopsWork
-		recordErr = writeRevocation(ctx, s, r)
-	}
-	if errors.Is(recordErr, coordinator.ErrUnknownOutcome) || errors.Is(recordErr, coordinator.ErrNoServer) {
-		err, recordErr = recordErr, nil
-	}
-	if err == nil && isLive {
-		err = s.Delete(ctx, tokenPath(name), coordinator.AnyVersion)
-	}
+	var session *coordinator.Session // of the last try
+	err := zkretry.Reconnecting(st.Sessions.Session).Run(ctx, func(s *coordinator.Session, inDoubt bool) error {
+		session = s
+		r, isLive, err := findToken(ctx, s, name)
+		if err == nil && !isLive && !stopsWork {
+			err = ErrNoToken
+		}
+		if isGone := errors.Is(err, ErrNoToken) || err == nil && r.ID != id; isGone && inDoubt && id != "" {
+			return nil // An earlier try has deleted the token. A new token with its name must stay.
+		}
+		if err != nil {
+			return err
+		}
+		id, r.Stopped = r.ID, stopsWork
+		if r.Role.Includes(User) {
+			if err = writeRevocation(ctx, s, r); zkretry.IsOutage(err) {
+				return err
+			}
+			recordErr = err
+		}
+		if !isLive {
+			return nil
+		}
+		return zkretry.Unfinished(s.Delete(ctx, tokenPath(name), coordinator.AnyVersion))
+	})
 	entry := audit.Entry{Action: "token revoke", Target: name}
 	switch {
 	case errors.Is(err, coordinator.ErrNoNode):
@@ -74,10 +82,10 @@ func (st Store) revoke(ctx context.Context, name string, stopsWork bool) (id str
 	if err != nil {
 		return "", fmt.Errorf("revoke token %.70s: %w", name, err)
 	}
-	if err := pruneRevocations(ctx, s); err != nil {
+	if err := pruneRevocations(ctx, session); err != nil {
 		st.Log.Warn().Err(err).Msg("cannot delete old revocation records")
 	}
-	return r.ID, nil
+	return id, nil
 }
 
 // findToken describes the token with a name, or else the last revoked token with that name.

@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -12,6 +13,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/security/audit"
 	"github.com/mwqueue/mw/internal/security/seal"
+	"github.com/mwqueue/mw/internal/zkretry"
 	"github.com/mwqueue/mw/task"
 	"github.com/rs/zerolog"
 )
@@ -62,34 +64,32 @@ func (st Store) CreateToken(ctx context.Context, t Token) (secret string, err er
 	if err := t.Validate(); err != nil {
 		return "", err
 	}
-	s, err := st.Sessions.Session(ctx)
-	if err != nil {
-		return "", err
-	}
-	// In a new queue, this sets up access control. Otherwise /tokens could be created without an ACL.
-	if err := s.EnsureTree(ctx); err != nil {
-		return "", fmt.Errorf("create token %s: %w", t.Name, err)
-	}
-	var inherits []string
-	if t.Replaces != "" {
-		if t, inherits, err = succeed(ctx, s, t); err != nil {
-			return "", fmt.Errorf("create token %s: %w", t.Name, err)
-		}
-	}
 	secret = cmp.Or(st.Secret, newSecret())
-	t.Owner, t.Created, t.Expires = cmp.Or(t.Owner, t.Name), time.Now().UTC().Truncate(time.Second), t.Expires.UTC()
-	r := record{Token: t, SHA256: hashOf(secret), Series: st.Series, Inherits: inherits}
-	if t.Role == User && !t.Scope.IsZero() {
-		r.SHA256, r.ScopedSHA256 = "", r.SHA256
-	}
-	data, err := json.Marshal(r)
-	if err != nil {
-		return "", err
-	}
-	if _, err = s.Create(ctx, task.TokensPath, nil, coordinator.Persistent); err == nil || errors.Is(err, coordinator.ErrNodeExists) {
-		_, err = s.Create(ctx, tokenPath(t.Name), data, coordinator.Persistent)
-	}
-	if errors.Is(err, coordinator.ErrNodeExists) {
+	var data []byte // the same in all tries
+	isTaken := false
+	err = zkretry.Reconnecting(st.Sessions.Session).Run(ctx, func(s *coordinator.Session, inDoubt bool) error {
+		// In a new queue, this sets up access control. Otherwise /tokens could be created without an ACL.
+		err := s.EnsureTree(ctx)
+		if err == nil && data == nil {
+			t, data, err = st.newRecord(ctx, s, t, secret)
+		}
+		if err != nil {
+			return err
+		}
+		if _, err = s.Create(ctx, task.TokensPath, nil, coordinator.Persistent); err == nil || errors.Is(err, coordinator.ErrNodeExists) {
+			_, err = s.Create(ctx, tokenPath(t.Name), data, coordinator.Persistent)
+		}
+		if isTaken = errors.Is(err, coordinator.ErrNodeExists); !isTaken {
+			return err
+		}
+		if !inDoubt {
+			return nil
+		}
+		stored, _, err := s.Get(ctx, tokenPath(t.Name))
+		isTaken = !bytes.Equal(stored, data)
+		return err
+	})
+	if err == nil && isTaken {
 		err = ErrTokenExists
 	}
 	detail := fmt.Sprintf("role %s, owner %s", t.Role, t.Owner)
@@ -104,6 +104,23 @@ func (st Store) CreateToken(ctx context.Context, t Token) (secret string, err er
 		return "", fmt.Errorf("create token %s: %w", t.Name, err)
 	}
 	return secret, nil
+}
+
+// newRecord completes a new token, and returns the data of its znode.
+func (st Store) newRecord(ctx context.Context, s *coordinator.Session, t Token, secret string) (_ Token, data []byte, err error) {
+	var inherits []string
+	if t.Replaces != "" {
+		if t, inherits, err = succeed(ctx, s, t); err != nil {
+			return t, nil, err
+		}
+	}
+	t.Owner, t.Created, t.Expires = cmp.Or(t.Owner, t.Name), time.Now().UTC().Truncate(time.Second), t.Expires.UTC()
+	r := record{Token: t, SHA256: hashOf(secret), Series: st.Series, Inherits: inherits}
+	if t.Role == User && !t.Scope.IsZero() {
+		r.SHA256, r.ScopedSHA256 = "", r.SHA256
+	}
+	data, err = json.Marshal(r)
+	return t, data, err
 }
 
 // succeed completes a token that replaces another token, and returns the IDs of the tokens whose tasks it takes over.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/records/secret"
+	"github.com/mwqueue/mw/internal/zkretry"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -85,23 +86,23 @@ func bindingOf(spec task.Spec) []byte {
 // EnsureEnvironmentKey returns the cluster's public key, and creates a missing key pair. With access
 // files, creating the pair requires the master role.
 func EnsureEnvironmentKey(ctx context.Context, s *coordinator.Session) (publicKey []byte, err error) {
-	for {
-		publicKey, _, err = s.Get(ctx, secret.EnvironmentKeyPath)
-		if !errors.Is(err, coordinator.ErrNoNode) {
-			return publicKey, err
+	err = zkretry.InSession(s, coordinator.ErrNodeExists).Do(ctx, func(s *coordinator.Session) error {
+		stored, _, err := s.Get(ctx, secret.EnvironmentKeyPath)
+		if publicKey = stored; !errors.Is(err, coordinator.ErrNoNode) {
+			return err
 		}
 		key, err := ecdh.X25519().GenerateKey(nil)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		_, err = s.Multi(ctx,
 			coordinator.CreateOp(secret.EnvironmentKeyPath, key.PublicKey().Bytes(), coordinator.Persistent),
 			coordinator.CreateOp(secret.PrivateEnvironmentKeyPath, key.Bytes(), coordinator.Persistent))
-		if ctx.Err() != nil {
-			return nil, context.Cause(ctx)
+		if err != nil {
+			return fmt.Errorf("create the environment key: %w", err)
 		}
-		if err != nil && !errors.Is(err, coordinator.ErrNodeExists) && !errors.Is(err, coordinator.ErrUnknownOutcome) {
-			return nil, fmt.Errorf("create the environment key: %w", err)
-		}
-	}
+		publicKey = key.PublicKey().Bytes()
+		return nil
+	})
+	return publicKey, err
 }

@@ -1,6 +1,7 @@
 package seal
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/records/secret"
+	"github.com/mwqueue/mw/internal/zkretry"
 )
 
 const (
@@ -52,21 +54,23 @@ func (c *KeyCache) Get(ctx context.Context, s *coordinator.Session) (Key, error)
 
 // Ensure is like Get, but creates a missing key. With access files, that requires the master role.
 func (c *KeyCache) Ensure(ctx context.Context, s *coordinator.Session) (Key, error) {
-	for {
-		key, err := c.Get(ctx, s)
-		if key != nil || err != nil {
-			return key, err
-		}
-		key = make(Key, keySize)
-		rand.Read(key)
-		_, err = s.Create(ctx, secret.KeyPath, key, coordinator.Persistent)
-		if ctx.Err() != nil {
-			return nil, context.Cause(ctx)
-		}
-		if err != nil && !errors.Is(err, coordinator.ErrNodeExists) && !errors.Is(err, coordinator.ErrUnknownOutcome) {
-			return nil, fmt.Errorf("create the seal key: %w", err)
-		}
+	if key, err := c.Get(ctx, s); key != nil || err != nil {
+		return key, err
 	}
+	key := make(Key, keySize)
+	rand.Read(key)
+	err := zkretry.InSession(s).Do(ctx, func(s *coordinator.Session) error {
+		_, err := s.Create(ctx, secret.KeyPath, key, coordinator.Persistent)
+		return err
+	})
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
+	if err != nil && !errors.Is(err, coordinator.ErrNodeExists) {
+		// The key is not the caller's own write, so the end of the session is reported without the doubt.
+		return nil, fmt.Errorf("create the seal key: %w", cmp.Or(context.Cause(s.Context()), err))
+	}
+	return c.Ensure(ctx, s)
 }
 
 // Forget makes the next call read the key again.

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/zkretry"
 )
 
 // This file stores which Unix accounts run the commands of a cluster's owners.
@@ -90,18 +91,17 @@ func WriteAccounts(ctx context.Context, s *coordinator.Session, settings Account
 		return err
 	}
 	data, _ := json.Marshal(settings) // Settings always encode.
-	for {
+	return zkretry.InSession(s, coordinator.ErrNodeExists).Do(ctx, func(s *coordinator.Session) error {
 		_, err := s.Set(ctx, AccountsPath, data, coordinator.AnyVersion)
 		if errors.Is(err, coordinator.ErrNoNode) {
 			_, err = s.Create(ctx, AccountsPath, data, coordinator.Persistent)
 		}
-		if err == nil { // Every backup that has the settings must have the seed too.
-			_, err = claim(ctx, s, seedPath, rand.Text())
-		}
-		if !errors.Is(err, coordinator.ErrNodeExists) {
+		if err != nil {
 			return err
 		}
-	}
+		_, err = claim(ctx, s, seedPath, rand.Text()) // Every backup that has the settings must have the seed too.
+		return zkretry.Unfinished(err)
+	})
 }
 
 // Allocated IDs lie above the default ranges of useradd, sssd and systemd's containers, and below 2³¹,

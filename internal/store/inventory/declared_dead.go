@@ -9,6 +9,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/syntax/jsonfields"
+	"github.com/mwqueue/mw/internal/zkretry"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -46,7 +47,7 @@ func IsDeclaredDead(instance string, data []byte) bool {
 // the master recovers its tasks without waiting for their tolerances. An instance that has no znodes is ignored.
 func DeclareDead(ctx context.Context, s *coordinator.Session, instance, reason string) error {
 	path := task.AssignmentsPath(instance)
-	for {
+	return zkretry.InSession(s, coordinator.ErrBadVersion).Do(ctx, func(s *coordinator.Session) error {
 		old, stat, err := s.Get(ctx, path)
 		if err == nil {
 			d := declaration{true, immediately, cmp.Or(task.ParseDrain(old).Reason, reason, "declared dead"), instance}
@@ -56,8 +57,6 @@ func DeclareDead(ctx context.Context, s *coordinator.Session, instance, reason s
 		if errors.Is(err, coordinator.ErrNoNode) {
 			return nil
 		}
-		if ctx.Err() != nil || !errors.Is(err, coordinator.ErrBadVersion) && !errors.Is(err, coordinator.ErrUnknownOutcome) {
-			return err
-		}
-	}
+		return err
+	})
 }

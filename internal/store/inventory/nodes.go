@@ -12,6 +12,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/syntax/jsonfields"
+	"github.com/mwqueue/mw/internal/zkretry"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -115,18 +116,14 @@ func ListNodes(ctx context.Context, s *coordinator.Session) (all []Node, err err
 
 // UpdateNode applies an idempotent change to a record, and deletes the record if it becomes empty.
 func UpdateNode(ctx context.Context, s *coordinator.Session, name string, change func(*Node)) error {
-	const maxConflicts = 20
-	for try := 0; ; try++ {
+	return zkretry.InSession(s, zkretry.WriteConflicts...).Do(ctx, func(s *coordinator.Session) error {
 		r, err := GetNode(ctx, s, name)
 		if err != nil {
 			return err
 		}
 		change(&r)
-		err = r.write(ctx, s)
-		if try == maxConflicts || !coordinator.IsOutdated(err) && !errors.Is(err, coordinator.ErrUnknownOutcome) {
-			return err
-		}
-	}
+		return r.write(ctx, s)
+	})
 }
 
 // RemoveNode deletes a record if it exists.

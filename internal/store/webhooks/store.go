@@ -15,6 +15,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/syntax/jsonfields"
+	"github.com/mwqueue/mw/internal/zkretry"
 )
 
 // ErrNoDelivery reports that a task has no pending or failed delivery.
@@ -70,7 +71,7 @@ func CheckAllowed(ctx context.Context, s *coordinator.Session, hosts []string) e
 // its secret, unless rotate is true.
 func (st Store) Allow(ctx context.Context, host string, rotate bool) (secret string, err error) {
 	fresh := records.NewWebhookSecret()
-	err = st.write(ctx, func(s *coordinator.Session) error {
+	err = st.loop().Do(ctx, func(s *coordinator.Session) error {
 		data, stat, err := s.Get(ctx, records.WebhookHostPath(host))
 		if errors.Is(err, coordinator.ErrNoNode) {
 			secret = fresh
@@ -113,17 +114,8 @@ func createHost(ctx context.Context, s *coordinator.Session, host string, secret
 // Deny removes a canonical host from the allow list, and deletes its secret. The error wraps
 // [records.ErrHostNotAllowed] if the host is not on the list.
 func (st Store) Deny(ctx context.Context, host string) error {
-	sent := false
-	return st.write(ctx, func(s *coordinator.Session) error {
-		err := s.Delete(ctx, records.WebhookHostPath(host), coordinator.AnyVersion)
-		switch sent = sent || errors.Is(err, coordinator.ErrUnknownOutcome); {
-		case !errors.Is(err, coordinator.ErrNoNode):
-			return err
-		case sent:
-			return nil
-		}
-		return fmt.Errorf("%s is not on the list: %w", host, records.ErrHostNotAllowed)
-	})
+	missing := fmt.Errorf("%s is not on the list: %w", host, records.ErrHostNotAllowed)
+	return st.loop().Run(ctx, zkretry.Deletion(ctx, records.WebhookHostPath(host), missing))
 }
 
 // A Query selects deliveries. The zero Query selects the newest 50 of each state.
@@ -164,13 +156,13 @@ func (st Store) RecentFailures(ctx context.Context) (failures []Status, err erro
 
 // Retry makes a task's pending or failed delivery due immediately, with a full set of retries.
 func (st Store) Retry(ctx context.Context, task string) error {
-	sent := false
-	return st.write(ctx, func(s *coordinator.Session) error {
+	var moved string // the znode that the previous try has tried to replace
+	return st.loop().Run(ctx, func(s *coordinator.Session, inDoubt bool) error {
 		found, err := find(ctx, s, Query{Task: task})
 		switch {
 		case err != nil:
 			return err
-		case len(found) > 0 && found[0].state == records.DeliveryDone && sent:
+		case inDoubt && len(found) > 0 && found[0].path != moved:
 			return nil
 		case len(found) == 0 || found[0].state == records.DeliveryDone:
 			return fmt.Errorf("%s: %w", task, ErrNoDelivery)
@@ -178,25 +170,14 @@ func (st Store) Retry(ctx context.Context, task string) error {
 		r := found[0]
 		r.Attempts, r.Error, r.Last, r.Next = 0, "", time.Time{}, time.Time{}
 		_, err = s.Commit(ctx, r.moveOps(records.DeliveryPending)...)
-		sent = sent || errors.Is(err, coordinator.ErrUnknownOutcome)
+		moved = r.path
 		return err
 	})
 }
 
-// write repeats a read-modify-write function after a conflict or a lost reply.
-func (st Store) write(ctx context.Context, try func(*coordinator.Session) error) error {
-	return st.WithSession(ctx, func(s *coordinator.Session) error {
-		var pause coordinator.Backoff
-		for conflicts := 0; ; conflicts++ {
-			err := try(s)
-			if !coordinator.IsOutdated(err) && !errors.Is(err, coordinator.ErrUnknownOutcome) || conflicts == maxConflicts || pause.Wait(ctx) != nil {
-				return err
-			}
-		}
-	})
+func (st Store) loop() zkretry.Loop {
+	return zkretry.Loop{WithSession: st.WithSession, RetryOn: zkretry.WriteConflicts}
 }
-
-const maxConflicts = 10
 
 // A record is a delivery and its znode.
 type record struct {

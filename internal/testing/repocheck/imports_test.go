@@ -39,6 +39,7 @@ var importRules = []struct{ packages, mayImport, reason string }{
 	{"internal/policy/journal", "task", "the rules of a journal do no I/O"},
 	{"internal/launch/parent", "task internal/policy/journal", "workers and clients share the state of a parent"},
 	{"internal/records/...", "", "records and their rules are pure"},
+	{"internal/zkretry", "coordinator", "the retry loop needs only a session"},
 	{"internal/store/webhooks", "coordinator", "webhook delivery needs only a session"},
 	{"internal/store/taskmetrics", "task/... metrics", "all roles share the task metrics"},
 	{"internal/security/audit", "coordinator task", "the audit log needs only a session"},
@@ -83,6 +84,9 @@ func TestImportRules(t *testing.T) {
 				if imp == "internal/policy/warning" { // It only reads and writes a field of task.Attempt.
 					imp = "task"
 				}
+				if imp == "internal/zkretry" { // It only repeats calls of a session.
+					imp = "coordinator"
+				}
 				if owner(imp) != pkg && !matches(owner(imp), rule.mayImport) && !isUtility(all, imp) {
 					t.Errorf("%s must not import %s: %s", dir, imp, rule.reason)
 				}
@@ -104,7 +108,7 @@ const libraryLinks = ". internal/library internal/api internal/api/client intern
 	"internal/policy/condition internal/policy/journal internal/policy/placement " +
 	"internal/policy/retries internal/policy/warning internal/policy/workflow " +
 	"internal/data/blob internal/data/blobstore internal/data/dependency " +
-	"internal/store/... internal/security/... internal/records/... internal/syntax/... internal/sys/... " +
+	"internal/store/... internal/security/... internal/records/... internal/syntax/... internal/sys/... internal/zkretry " +
 	"task/... coordinator/... zkserver/wire access boottime direct httpguard machine metrics"
 
 // libraryDependencies lists the packages of other modules that those packages import.

@@ -16,6 +16,7 @@ var layers = [][]string{
 	{"task"},
 	{"internal/policy"},
 	{"coordinator", "direct"},
+	{"internal/zkretry"},
 	{"internal/security"},
 	{"internal/store"},
 	{"internal/data", "internal/launch", "submit/output"},
