@@ -28,7 +28,7 @@ func TestLoopRemembersDoubtAndEnds(t *testing.T) {
 		"outage after the first write": {results: []error{Unfinished(lost), lost}, wantUnknown: true, wantTime: reconnectTimeout},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			zk := zktest.NewServer(t)
+			zk := zktest.NewServer(t, zktest.InMemory)
 			sessions := coordinator.NewClient(coordinator.Config{Servers: []string{zk.Addr()}, Dial: zk.Dial})
 			defer sessions.Close()
 			tries, last, start := 0, len(c.results)-1, time.Now()

@@ -30,7 +30,7 @@ var packageGroups = []struct{ title, patterns string }{
 		"web top zkshell doctor taskfile jobscript values"},
 	{"Master, worker and client", "master/... worker/... submit/... internal/autoscale/... internal/client/..."},
 	{"Data, processes and shared storage", "internal/data/... internal/launch/... internal/store/..."},
-	{"Security and connections", "internal/security/... access/... httpguard coordinator/... direct"},
+	{"Security and connections", "internal/security/... access/... httpguard coordinator/... internal/zkretry direct"},
 	{"Rules, records and parsers", "internal/policy/... task/... internal/records/... internal/syntax/..."},
 	{"Tests and benchmarks", "internal/testing/... compat/... bench/... zkserver/difftest zkserver/suites/... " +
 		"zkserver/programs zkserver/reference zkserver/storm/... zkserver/zkbench"},
