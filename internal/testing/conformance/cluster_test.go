@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -53,6 +54,9 @@ type cluster struct {
 	server    *zkserver.Memory
 	servers   coordinator.Config
 	direct    ops.Direct
+
+	effects  atomic.Int64 // counts the runs of the function, and the signals
+	isBroken atomic.Bool  // makes the function fail
 
 	binary     string
 	url, token string
@@ -132,6 +136,10 @@ var functionKind = mw.Define[string, mw.None](function)
 func (c *cluster) startFunctionWorker() {
 	mux := mw.NewMux()
 	functionKind.Do(mux, func(ctx context.Context, behavior string) error {
+		c.effects.Add(1)
+		if c.isBroken.Load() {
+			behavior = "fail"
+		}
 		switch behavior {
 		case "block":
 			<-ctx.Done()

@@ -45,7 +45,7 @@ func (x *trial) checkRule(want transition) error {
 	if violation != nil {
 		return fmt.Errorf("after %q: %w", outcome, violation)
 	}
-	return nil
+	return x.checkLeftovers(want)
 }
 
 func (x *trial) checkDefiniteError(want transition) error {
@@ -56,6 +56,7 @@ func (x *trial) checkDefiniteError(want transition) error {
 }
 
 func (x *trial) checkUnknownOutcome(want transition) error {
+	time.Sleep(x.row.repeatAfter)
 	if x.row.checkFirst && x.settledState(want.after) == want.after {
 		return nil
 	}

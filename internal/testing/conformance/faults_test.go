@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
 var (
@@ -37,6 +38,9 @@ type row struct {
 
 	// checkFirst marks an operation that takes effect each time. It is repeated only if it has not visibly worked.
 	checkFirst bool
+
+	// repeatAfter is the time between an unknown outcome and the repeat.
+	repeatAfter time.Duration
 
 	// alreadyDone lists the errors with which a repeat may report that the first call has worked.
 	alreadyDone []error
