@@ -24,7 +24,7 @@ TEST := $(GO) test -exec 'env -u GOGC -u GOMEMLIMIT' -vet=off -p 5 -parallel 4 -
 matching = $$(go list -f '{{.Dir}}' $(PKG) | while read -r dir; do \
   grep -hE '$1' "$$dir"/*.go | grep -qvE '$(or $2,^$$)' && echo "$$(cat "$$dir"/*.go | wc -l) $$dir"; done | sort -rn | sed 's/^ *[0-9]* //')
 
-.PHONY: help build build-dev install uninstall demo test long race test-python test-typescript nightly interop modules lint lint-js vulncheck fuzz docs dist dist-test
+.PHONY: help build build-dev install uninstall demo test long race test-python test-typescript test-abilities nightly interop modules lint lint-js vulncheck fuzz docs dist dist-test
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
@@ -67,6 +67,12 @@ test-typescript: build-dev ## lint, type-check and test the Node.js package; nee
 	typescript/test.sh $(FLAGS)
 	$(if $(FLAGS),,$(LEDGER)=typescript)
 
+# The SQLite driver compiles much faster without optimization.
+test-abilities: build-dev ## test docs/reference/libraries.md, and one trace through all libraries; needs npm and micromamba; e.g. FLAGS='-run /Python'
+	cd typescript && { [ node_modules/.package-lock.json -nt package-lock.json ] || npm ci --ignore-scripts --no-audit --no-fund; }
+	cd typescript && node prepare.js && node_modules/.bin/tsc --project tsconfig.test.json
+	cd internal/testing/abilities && $(TEST) -count=1 -gcflags='modernc.org/...=-N -l -dwarf=false' $(FLAGS) .
+
 nightly: build-dev ## repeat tests that CI runs once: on the oldest Python, and in the versions of earlier releases
 	$(TEST) -run '^TestLongReleasedScripts' ./cmd/mw -released.earlier
 	python/test.sh --released-earlier -k released_tests
@@ -76,7 +82,7 @@ interop: build ## run TestInterop…, which install other programs and need root
 	MW_INTEROP=1 $(TEST) -timeout 90m -count=1 -run '^TestInterop.*($(AREA))' -skip '$(SKIP)' $(call matching,^func TestInterop\w*($(AREA)))
 
 # These modules have their own go.mod.
-MODULES := compat/program internal/testing/outboxtest/databases bench/peers
+MODULES := compat/program internal/testing/abilities internal/testing/outboxtest/databases bench/peers
 
 modules: ## check go.mod, and download the Go modules that the linters need
 	go mod tidy -diff
@@ -89,6 +95,7 @@ lint: modules ## run gofmt, vet, staticcheck and go mod tidy
 	set -e; for module in $(MODULES); do go -C $$module vet ./...; done
 	go -C bench/peers test -vet=off ./...
 	go tool staticcheck ./...
+	go -C internal/testing/abilities tool staticcheck ./...
 
 lint-js: ## lint and type-check the JavaScript; needs npm, and installs its tools
 	internal/testing/jscheck/check.sh

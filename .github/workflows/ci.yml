@@ -24,6 +24,7 @@ jobs:
           - demo test
           - test-python
           - test-typescript
+          - test-abilities
           - long
           - race
           - interop AREA='Browser|Bed|Chat'

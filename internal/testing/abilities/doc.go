@@ -1,0 +1,6 @@
+// Package abilities tests the table of library abilities, and one trace through all three libraries.
+//
+// Run it with "make test-abilities". The table is in docs/reference/libraries.md. A row needs an expected observation
+// in abilities_test.go. Each filled cell needs a scenario with the row's name, in go_scenarios_test.go,
+// python/scenarios.py or the repository's typescript/test/programs/abilities/scenarios.ts.
+package abilities
