@@ -22,8 +22,9 @@ import (
 
 // The HTTP request has this trace context.
 const (
-	callerTrace = "0af7651916cd43dd8448eb211c80319c"
-	callerSpan  = "b7ad6b7169203331"
+	callerTrace   = "0af7651916cd43dd8448eb211c80319c"
+	callerSpan    = "b7ad6b7169203331"
+	callerBaggage = "tenant=acme%2Cinc" // It has no space, which the propagator of the Python SDK would change to "+".
 )
 
 // expectedTrace shows each span below its parent. Every handler is named after its language, and fails its first
@@ -41,9 +42,9 @@ const expectedTrace = `POST /orders
 
 // A report describes what a handler has observed.
 type report struct {
-	TaskID      string `json:"taskId"`
-	Tenant      string `json:"tenant"`      // from the baggage
-	Traceparent string `json:"traceparent"` // of the command that the handler has submitted
+	TaskID  string `json:"taskId"`
+	Tenant  string `json:"tenant"`  // from the baggage
+	Command string `json:"command"` // TRACEPARENT and BAGGAGE of the command that the handler has submitted
 }
 
 func TestOneTraceThroughAllLanguages(t *testing.T) {
@@ -57,8 +58,8 @@ func TestOneTraceThroughAllLanguages(t *testing.T) {
 
 	reports := postOrder(t, server)
 	for _, language := range []string{"go", "python", "typescript"} {
-		if tenant := reports[language].Tenant; tenant != "acme inc" {
-			t.Errorf("the baggage in %s has the tenant %q, want \"acme inc\"", language, tenant)
+		if tenant := reports[language].Tenant; tenant != "acme,inc" {
+			t.Errorf("the baggage in %s has the tenant %q, want \"acme,inc\"", language, tenant)
 		}
 	}
 
@@ -76,8 +77,10 @@ func TestOneTraceThroughAllLanguages(t *testing.T) {
 		if handler, isAttempt := strings.CutPrefix(s.Name, "process "); isAttempt {
 			checkAttempt(t, s, handler, reports[handler].TaskID)
 		}
-		if got := reports["python"].Traceparent; s.Name == "mw run" && got != traceparent(s.id) {
-			t.Errorf("the command has TRACEPARENT=%s, want %s", got, traceparent(s.id))
+		if s.Name == "mw run" {
+			if got, want := reports["python"].Command, traceparent(s.id)+" "+callerBaggage; got != want {
+				t.Errorf("the command has the trace context %q, want %q", got, want)
+			}
 		}
 	}
 }
@@ -114,7 +117,7 @@ func postOrder(t *testing.T, server process) (reports map[string]report) {
 
 	request := must(http.NewRequestWithContext(timeLimit(t), http.MethodPost, url, nil))
 	request.Header.Set("traceparent", traceparent(callerSpan))
-	request.Header.Set("baggage", "tenant=acme%20inc")
+	request.Header.Set("baggage", callerBaggage)
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
 		t.Fatal(err)

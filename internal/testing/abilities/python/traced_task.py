@@ -17,6 +17,6 @@ def run_command() -> dict[str, str]:
     job = mw.current_job()
     if job.attempt == 1:
         raise RuntimeError("try again")
-    command = mw.default_client().command('printf %s "$TRACEPARENT"', on={"traces": "on"})
+    command = mw.default_client().command('printf %s "$TRACEPARENT $BAGGAGE"', on={"traces": "on"})
     command.result()
-    return {"taskId": job.task_id, "tenant": str(baggage.get_baggage("tenant")), "traceparent": command.logs()}
+    return {"taskId": job.task_id, "tenant": str(baggage.get_baggage("tenant")), "command": command.logs()}
