@@ -57,6 +57,7 @@ func TestWorkerOutlastsItsProxy(t *testing.T) {
 		{status: 302},
 		{status: 401, media: "application/problem+json", body: `{"type":"about:blank","status":401,"code":"unauthenticated"}`},
 		{status: 200, media: "text/plain", body: "maintenance"},
+		{status: 200, media: "application/json", body: `{"message":"maintenance"}`},
 	} {
 		t.Run(http.StatusText(g.status), func(t *testing.T) {
 			withTokens(t, func(b bubble) {
@@ -69,6 +70,8 @@ func TestWorkerOutlastsItsProxy(t *testing.T) {
 				parent.Handle(mux, func(ctx context.Context, _ int) (int, error) {
 					if runs.Load() == 0 {
 						g.redeploy("/specs", 2*time.Second)
+					} else {
+						g.redeploy("/tasks", 2*time.Second) // affects the child's result
 					}
 					child, err := count.Submit(ctx, c, 0)
 					if err != nil {
@@ -77,11 +80,6 @@ func TestWorkerOutlastsItsProxy(t *testing.T) {
 					return child.Wait(ctx)
 				})
 
-				g.redeploy("", time.Second)
-				if err := mw.NewWorker(mw.WorkerConfig{Client: c, Mux: mux}).Run(b.ctx); err == nil {
-					b.Error("a worker has accepted a wrong URL")
-				}
-				time.Sleep(2 * time.Second)
 				b.runWorker(b.ctx, mw.WorkerConfig{Client: c, Mux: mux})
 				time.Sleep(time.Second)
 				g.redeploy("", time.Minute) // longer than the lease
@@ -95,4 +93,16 @@ func TestWorkerOutlastsItsProxy(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestWorkerRejectsAWrongURL(t *testing.T) {
+	withTokens(t, func(b bubble) {
+		g := &ingress{status: 404}
+		g.downFor.Store(new(""))
+		mux := countMux(func(context.Context, int) (int, error) { return 0, nil })
+		err := mw.NewWorker(mw.WorkerConfig{Client: g.open(b), Mux: mux}).Run(b.ctx)
+		if err == nil || !strings.Contains(err.Error(), "check the URL") {
+			b.Errorf("Run = %v", err)
+		}
+	})
 }

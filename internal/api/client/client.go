@@ -62,7 +62,7 @@ type Client struct {
 
 	isVerified bool // see WithVerifiedURL
 
-	current      atomic.Int64 // selects the URL of the next request
+	current      *atomic.Int64 // selects the URL of the next request; shared by WithToken
 	outageLogged atomic.Bool
 	lastResponse atomic.Pointer[time.Time]
 	checks       singleflight.Group // readiness checks, by URL
@@ -80,7 +80,7 @@ var (
 
 // New returns a client. It does not connect.
 func New(cfg Config) (*Client, error) {
-	c := &Client{cfg: cfg}
+	c := &Client{cfg: cfg, current: new(atomic.Int64)}
 	c.life, c.abort = context.WithCancel(context.Background())
 	for text := range strings.SplitSeq(cfg.URL, ",") {
 		u, err := url.Parse(strings.TrimSpace(text))
@@ -114,9 +114,8 @@ func (c *Client) CurrentURL() string { return c.bases[c.current.Load()%int64(len
 
 // WithToken returns a client that shares the connections and the lifetime of c, but sends another token.
 func (c *Client) WithToken(token string) *Client {
-	other := &Client{cfg: c.cfg, bases: c.bases, http: c.http, life: c.life, abort: c.abort}
+	other := &Client{cfg: c.cfg, bases: c.bases, http: c.http, life: c.life, abort: c.abort, current: c.current}
 	other.cfg.Token = token
-	other.current.Store(c.current.Load())
 	return other
 }
 

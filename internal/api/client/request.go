@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"reflect"
 	"strings"
 	"time"
 
@@ -67,6 +68,7 @@ func (c *Client) leave(current int64, o *outage) {
 type response struct {
 	body    io.ReadCloser
 	status  int
+	media   string
 	ctx     context.Context
 	cancel  context.CancelCauseFunc
 	timer   *time.Timer
@@ -147,6 +149,7 @@ func (c *Client) roundTrip(r *response, method, target string, header http.Heade
 	}
 	r.body, r.status = reply.Body, reply.StatusCode
 	media := reply.Header.Get("Content-Type")
+	r.media = media
 	if reply.StatusCode/100 == 2 && !strings.HasPrefix(media, "text/html") {
 		c.lastResponse.Store(new(time.Now()))
 		return nil
@@ -209,18 +212,35 @@ func callOnce[In, Out any](ctx context.Context, c *Client, base string, route ap
 	}
 	if _, empty := any(out).(api.None); empty {
 		if c.isVerified && r.status != http.StatusNoContent {
-			return out, &outage{fmt.Errorf("the response of %s is not a response of mw's API", base), true}
+			return out, foreignResponse(base)
 		}
 		return out, nil
 	}
-	if err := json.Unmarshal(data, &out); err != nil {
-		err = fmt.Errorf("decode the response of %s: %w", base, err)
-		if c.isVerified {
-			return out, &outage{err, true}
-		}
-		return out, err
+	err = json.Unmarshal(data, &out)
+	if c.isVerified && (err != nil || reflect.ValueOf(&out).Elem().IsZero() && hasOnlyForeignFields[Out](data)) {
+		return out, foreignResponse(base)
+	}
+	if err != nil {
+		return out, fmt.Errorf("decode the response of %s: %w", base, err)
 	}
 	return out, nil
+}
+
+// foreignResponse returns the outage for a proxy's own page with a status of success.
+func foreignResponse(base string) error {
+	return &outage{fmt.Errorf("the response of %s is not a response of mw's API", base), true}
+}
+
+// hasOnlyForeignFields reports whether a JSON object has fields, and the type Out has none of them.
+func hasOnlyForeignFields[Out any](object []byte) bool {
+	var fields map[string]json.RawMessage
+	_ = json.Unmarshal(object, &fields) // The caller has already decoded the object.
+	for name, value := range fields {
+		if api.DecodeStrict(fmt.Appendf(nil, "{%q:%s}", name, value), new(Out)) == nil {
+			return false
+		}
+	}
+	return len(fields) > 0
 }
 
 // do is like call, for a route without a response.
@@ -290,6 +310,10 @@ func openStream[In, Item, End any](ctx context.Context, c *Client, base string, 
 	if err != nil {
 		return nil, err
 	}
+	if c.isVerified && !strings.HasPrefix(r.media, api.MediaStream) {
+		r.Close()
+		return nil, foreignResponse(base)
+	}
 	return &frameReader[Item, End]{response: r, decoder: json.NewDecoder(r)}, nil
 }
 
@@ -324,6 +348,9 @@ func download[In any](ctx context.Context, c *Client, route api.Download[In], in
 			return err
 		}
 		defer r.Close()
+		if c.isVerified && !strings.HasPrefix(r.media, route.Media) {
+			return foreignResponse(base)
+		}
 		if err := read(r); err != nil {
 			return callbackError{err}
 		}
