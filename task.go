@@ -231,11 +231,11 @@ func (t *Task[A, R]) read(ctx context.Context) (ops.Task, error) {
 	if t.final != nil {
 		return *t.final, nil
 	}
-	t, err := t.resolved(ctx)
+	id, err := library.LookUp(ctx, t.c.conn.Queue(ctx), t.ref.ID) // A journal records neither the lookup nor the read.
 	if err != nil {
-		return ops.Task{}, err
+		return ops.Task{}, fmt.Errorf("mw: %w", err)
 	}
-	details, err := t.c.conn.QueueOf(ctx, t.ref).Describe(ctx, t.ref.ID, ops.Lookups{})
+	details, err := t.c.conn.QueueOf(ctx, t.ref).Describe(ctx, id, ops.Lookups{})
 	current := details.Task
 	if err != nil {
 		return current, fmt.Errorf("mw: %w", err)

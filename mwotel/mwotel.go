@@ -8,10 +8,10 @@
 package mwotel
 
 import (
-	"strconv"
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/mwqueue/mw"
@@ -32,7 +32,7 @@ func Inject(ctx context.Context, s mw.PendingSubmit) error {
 }
 
 // Middleware records a span for each attempt, as a child of the span that was current at the submit. If the provider is
-// nil, it uses the global provider, which can be set later.
+// nil, it uses the global provider, which can be set later. The span of an array's element has its number in mw.index.
 func Middleware(provider trace.TracerProvider) mw.Middleware {
 	if provider == nil {
 		provider = otel.GetTracerProvider()
