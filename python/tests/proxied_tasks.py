@@ -28,3 +28,11 @@ def text(size: int) -> str:
 def fail_loudly(size: int) -> None:
     print("x" * size)
     raise ValueError("the cause")
+
+
+@mw.task(durable=True)
+def submit_to(url: str) -> str:
+    try:
+        return mw.Client(url, "token", retry_for=1).command("true").id
+    except mw.NotFound:
+        return "not found"

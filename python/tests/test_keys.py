@@ -109,6 +109,7 @@ def test_handles_follow_a_resume(cluster, key, tmp_path):
         assert handle.resume().id == handle.status().id
     assert all(handle.done() for handle in mw.as_completed(handles, PATIENCE))
     assert mw.gather(handles, PATIENCE) == ["b", ["a", "b"]]
+    assert cluster.attach(f"key={key}s").status().id == handles[1].status().id
 
 
 @pytest.mark.parametrize("customer", [tasks.customer, tasks.async_customer], ids=["plain", "async"])

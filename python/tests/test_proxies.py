@@ -127,3 +127,9 @@ def test_a_wrong_url_fails_quickly(proxy, start):
         start()
     with pytest.raises(mw.NotFound):
         mw.Client(proxy.url, "token").command("true")
+
+
+def test_a_durable_function_can_catch_a_wrong_url(proxy, start, queue):
+    proxy.intercept = lambda route, body: (404, *PAGE) if route == "tasks" else None
+    with start():
+        assert tasks.submit_to.options(queue=queue).submit(proxy.url + "/other").result(PATIENCE) == "not found"

@@ -131,3 +131,12 @@ test("setLimit has the effect of mw limit set", async () => {
     await assert.rejects(cluster.client.setLimit("api", limit), /limit "/);
   }
 });
+
+test("a key follows a resumed array", async () => {
+  const body = JSON.stringify({ handler: "unserved", array: "1-2", key: "array" });
+  await fetch(`${cluster.env.MW_URL}/v1/tasks`, { method: "POST", body, headers: { authorization: `Bearer ${cluster.env.MW_TOKEN}` } });
+  const array = cluster.client.task("key=array");
+  await array.cancel();
+  const resumed = await array.resume();
+  assert.equal((await array.status()).id, resumed.id);
+});

@@ -65,7 +65,7 @@ async function runBehind(t: TestContext, page: Page, suffix: number): Promise<vo
   assert.deepEqual(routes.filter((route) => !counts.has(route)), []);
 }
 
-test("a worker repeats every request that its proxy has answered", { concurrency: true }, async (t) => {
+test("a worker repeats every request that its proxy has answered", { concurrency: 3 }, async (t) => {
   await Promise.all(pages.map((page, i) => t.test(JSON.stringify(page), (each) => runBehind(each, page, i))));
 });
 

@@ -4,7 +4,7 @@ import type { Transport } from "../http/transport.js";
 import { textOf } from "../values/json.js";
 import { OutcomeWatcher } from "./outcome_watcher.js";
 import { SubmitBatcher } from "./submit_batcher.js";
-import { resolveRef } from "./task_ids.js";
+import { latestRun, resolveRef } from "./task_ids.js";
 
 /** The operations that clients, task handles and durable functions share. */
 export class Connection {
@@ -26,10 +26,8 @@ export class Connection {
     await this.transport.text({ method: "POST", path: `${taskPath(id)}/messages`, body: JSON.stringify(message), signal });
   }
 
-  /** Returns the ID of the task that has resumed or retried a task, or else the task's own ID. */
-  async latestRun(id: string, signal: AbortSignal | undefined): Promise<string> {
-    const path = `${taskPath(id)}/retries`;
-    return (await this.transport.json<wire.RetriesOutcome>({ method: "GET", path, signal })).decider;
+  latestRun(id: string, signal: AbortSignal | undefined): Promise<string> {
+    return latestRun(this.transport, id, signal);
   }
 
   /** Throws if a task cannot start before the job that wants to wait for it has ended. */

@@ -26,7 +26,15 @@ export function parseId(id: string): string {
 /** Returns the task that "key=K" refers to at present. A reference with an ID needs no request. */
 export async function resolveRef(transport: Transport, ref: wire.OpsRef, signal: AbortSignal | undefined): Promise<wire.OpsRef> {
   const key = keyIn(ref.id);
-  return key === undefined ? ref : findByKey(transport, key, signal);
+  if (key === undefined) return ref;
+  const { id } = await findByKey(transport, key, signal);
+  return { id: await latestRun(transport, id, signal) }; // The key of a resumed array stays with its first run.
+}
+
+/** Returns the ID of the task that has resumed or retried a task, or else the task's own ID. */
+export async function latestRun(transport: Transport, id: string, signal: AbortSignal | undefined): Promise<string> {
+  const path = `/tasks/${encodeURIComponent(id)}/retries`;
+  return (await transport.json<wire.RetriesOutcome>({ method: "GET", path, signal })).decider;
 }
 
 /** Returns the task that holds an idempotency key. */

@@ -200,10 +200,6 @@ class AttachedArray(ArrayHandle[R]):
         self._is_single_run = repaired["array"] == self.id and not self._with_retries
         return None if self._is_single_run else repaired
 
-    def _look_up(self) -> Document:
-        """Return the run that determines the array's state. The master's lookup returns the first run."""
-        return {"id": self._backend.latest_run(super()._look_up())}
-
     def _run(self, task_id: str) -> ArrayHandle[R]:
         return ArrayHandle(self._backend, {"id": task_id}, self._decode_element)
 

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Sequence
 from typing import Any, Self, TypeVar, Unpack, cast, overload
 from urllib.parse import quote
 
-from .._base.config import attempt_login, find_login
+from .._base.config import attempt_login, find_login, is_default_url
 from .._base.http import Document
 from .._base.options import CommandOptions, Options, limit_fields, to_fields
 from .._base.warnings import log
@@ -97,14 +97,14 @@ class Client:
     def _backend(self) -> Backend:
         parent = acting_parent()
         token = parent.token if parent and self._follows_attempt else ""
-        # A declared function must not record a proxy's response, whichever client it uses.
+        # A declared function must not record a proxy's response, whichever client it uses for its cluster.
         if not parent or self._is_inline or not (token or recording()):
             return self._own_backend
         if self._own_backend not in parent.backends:
             own = self._own_backend.http
             backend = HTTPBackend(dataclasses.replace(own.login, token=token or own.login.token), own.retry_for)
             backend.http.pool = own.pool
-            backend.http.outlasts_proxy = True
+            backend.http.outlasts_proxy = bool(token) or is_default_url(own.login.url)
             backend.http.idle_seconds = 0.1  # Otherwise the threads of short attempts would pile up.
             parent.backends.setdefault(self._own_backend, backend)
         return cast(Backend, parent.backends[self._own_backend])

@@ -93,7 +93,8 @@ class Handle(Generic[R]):
         return key_in(self.id)
 
     def _look_up(self) -> Document:
-        return self._backend.look_up(self._key)
+        """Return the run that determines the task's state. The key of a resumed array stays with its first run."""
+        return {"id": self._backend.latest_run(self._backend.look_up(self._key))}
 
     def _with_ref(self, ref: Document) -> Self:
         handle = copy.copy(self)
@@ -320,7 +321,7 @@ class Handle(Generic[R]):
     def send(self, topic: str, value: object = None, *, key: str | None = None) -> None:
         """Store a message for the task's `receive`. Messages with the same topic and `key` are delivered once.
 
-        In a running task, the default key keeps a later attempt from sending the same message again.
+        In a running task, the default key keeps a later attempt from sending the same message to the same task.
         """
         check_name(topic)
         if journal := recording_effects():

@@ -58,6 +58,14 @@ def find_login(
     return login
 
 
+def is_default_url(url: str) -> bool:
+    """Report whether a URL is the one that `find_login` selects without arguments, as it does for a worker."""
+    try:
+        return url.rstrip("/") == find_login(None, None, None, fallback_token="unused").url.rstrip("/")
+    except ConfigError:
+        return False
+
+
 def _stored_login(url: str) -> Login | None:
     home = Path(os.path.expanduser("~"))
     config = Path(os.environ.get("XDG_CONFIG_HOME") or home / ".config") / "mw"
