@@ -15,7 +15,7 @@ func SeaweedFS(t testing.TB) string {
 }
 
 // Conda returns the path of a program in the named environment. If necessary, it installs conda-forge's
-// packages into the user's cache directory. Only interop tests may call it.
+// packages into the user's cache directory. The tests of "make test" and "make long" must not call it.
 func Conda(t testing.TB, name, program string, packages ...string) string {
 	t.Helper()
 	cache, err := os.UserCacheDir()
