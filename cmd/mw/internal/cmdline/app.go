@@ -56,12 +56,15 @@ func Version(c *cli.Context) string { return programOf(c).Version() }
 
 func programOf(c *cli.Context) Program { return c.App.Metadata[programKey].(Program) }
 
-// SetUpCommand applies mw's conventions to a command and its subcommands: usage error messages, the
-// help template, and an environment variable MW_COMMAND_FLAG for each flag.
+// SetUpCommand applies mw's conventions to a command and its subcommands: usage error messages, advice
+// after an unknown outcome, the help template, and an environment variable MW_COMMAND_FLAG for each flag.
 func SetUpCommand(c *cli.Command, prefix string) {
 	c.HideHelpCommand = true // "mw submit help" must submit the command "help"
 	if c.OnUsageError == nil {
 		c.OnUsageError = OnUsageError
+	}
+	if action := c.Action; action != nil {
+		c.Action = func(c *cli.Context) error { return Advise(c, action(c)) }
 	}
 	c.CustomHelpTemplate = CommandHelp
 	prefix += "_" + EnvName(c.Name)

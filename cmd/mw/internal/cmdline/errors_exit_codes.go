@@ -120,9 +120,12 @@ func ReportError(w io.Writer, ctx context.Context, err error) int {
 	return ExitCode(err)
 }
 
+// IsUnknown reports whether the operation that has returned err may have taken effect.
+func IsUnknown(err error) bool { return errors.Is(err, coordinator.ErrUnknownOutcome) }
+
 // InterruptionCode returns the signal's exit code if a signal is the only cause of err, and 0 otherwise.
 func InterruptionCode(ctx context.Context, err error) int {
-	if errors.Is(err, coordinator.ErrUnknownOutcome) {
+	if IsUnknown(err) {
 		return 0
 	}
 	sig, ok := errors.AsType[interrupt.Signal](err)

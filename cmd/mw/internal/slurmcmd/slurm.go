@@ -117,7 +117,7 @@ func report(c *cli.Context, err error) error {
 		return err
 	}
 	notef(c, "error", "%s", cmdline.ErrorText(err))
-	if hint := cmdline.HintFor(err); hint != "" {
+	if hint := cmdline.HintFor(cmdline.Advise(c, err)); hint != "" {
 		notef(c, "hint", "%s", hint)
 	}
 	return cmdline.Exit(cmp.Or(cmdline.InterruptionCode(c.Context, err), 1))

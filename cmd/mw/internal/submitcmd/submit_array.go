@@ -14,7 +14,6 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
-	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/submit"
@@ -106,10 +105,12 @@ func submitArray(c *cli.Context, client ops.Queue, signals chan os.Signal, spec 
 		ref, err = send()
 	}
 	switch {
+	case err != nil && spec.Key != "" && a.ID != "":
+		return cmdline.WithHint(err, "the array runs only if all its values were stored; repeat the command, or run \"mw cancel %s\"", a.ID)
 	case err != nil && a.ID != "":
-		return cmdline.WithHint(err, "the array runs only if all its values were stored; cancel it with \"mw cancel %s\"", a.ID)
-	case errors.Is(err, coordinator.ErrUnknownOutcome):
-		return cmdline.WithHint(err, `check "mw ps" to see whether the array was submitted; it will not run unless all its values were stored`)
+		return cmdline.WithHint(err, "the array runs only if all its values were stored; cancel it with \"mw cancel %s\", and repeat the command", a.ID)
+	case err != nil && spec.Key == "": // An array that was stored without a key does not match a repeat with --key.
+		return cmdline.IfUnknown(err, cmdline.ResubmitAdvice)
 	case err != nil:
 		return err
 	case ref.ID != a.ID:

@@ -12,7 +12,6 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
-	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/submit"
@@ -77,8 +76,8 @@ func request(c *cli.Context, client ops.Queue, action ops.Action, targets ops.Ta
 	}()
 	code := 0
 	out := bufio.NewWriter(c.App.Writer)
-	// Fatal is the error that ends the command: an interruption, or the task's error if only one
-	// task was selected.
+	// Fatal is the error that ends the command: an interruption, an unknown outcome, or the task's
+	// error if only one task was selected.
 	var fatal error
 	err = send(func(id task.ID, err error) {
 		switch {
@@ -100,7 +99,7 @@ func request(c *cli.Context, client ops.Queue, action ops.Action, targets ops.Ta
 		case errors.Is(err, submit.ErrFinal):
 			console.Notef("%s has already finished%s", id, unfinishedRerun(c.Context, client, id))
 			code = max(code, 1)
-		case len(targets.IDs) > 1 && c.Context.Err() == nil:
+		case len(targets.IDs) > 1 && c.Context.Err() == nil && !cmdline.IsUnknown(err):
 			code = max(code, noteFailure(err))
 		case fatal == nil:
 			fatal = err
@@ -108,8 +107,6 @@ func request(c *cli.Context, client ops.Queue, action ops.Action, targets ops.Ta
 	})
 	out.Flush()
 	switch {
-	case errors.Is(err, coordinator.ErrUnknownOutcome):
-		return done, cmdline.WithHint(err, `"mw ps" shows which tasks were changed; it is safe to %s the rest again`, action)
 	case err != nil:
 		return done, err
 	case errors.Is(fatal, ops.ErrUnconfirmed):

@@ -12,7 +12,6 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
 	"github.com/mwqueue/mw/cmd/mw/internal/submitcmd"
-	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/policy/retries"
@@ -153,8 +152,6 @@ func submitResume(c *cli.Context, client ops.Queue, ids []task.ID, how retries.P
 		return &cmdline.Failure{Err: err, Code: 1}
 	case errors.Is(err, ops.ErrWouldSkip):
 		return cmdline.WithHint(err, "resume the dependency instead")
-	case errors.Is(err, coordinator.ErrUnknownOutcome) && len(how.From) == 0:
-		return cmdline.WithHint(err, "it is safe to repeat the command")
 	}
 	return err
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
 	"github.com/mwqueue/mw/cmd/mw/internal/submitcmd"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
-	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/submit"
@@ -84,8 +83,6 @@ func retryNamed(c *cli.Context, client ops.Queue, targets ops.Targets) error {
 			code = cmdline.ExitFailed
 		case errors.Is(err, ops.ErrWouldSkip):
 			return cmdline.WithHint(err, "retry the dependency first")
-		case errors.Is(err, coordinator.ErrUnknownOutcome):
-			return cmdline.WithHint(err, `"mw ps" shows whether %s has been retried`, r.Of)
 		default:
 			return err
 		}
@@ -105,7 +102,7 @@ func retryMatched(c *cli.Context, client ops.Queue, targets ops.Targets) error {
 			fmt.Fprintln(c.App.Writer, r.As.ID)
 		case errors.Is(err, ops.ErrWouldSkip):
 			skipped++
-		case c.Context.Err() != nil:
+		case c.Context.Err() != nil, cmdline.IsUnknown(err):
 			return err
 		case errors.Is(err, submit.ErrNotEnded):
 			console.Notef("%s", cmdline.ErrorText(err))
@@ -116,9 +113,6 @@ func retryMatched(c *cli.Context, client ops.Queue, targets ops.Targets) error {
 		}
 		return nil
 	})
-	if errors.Is(err, coordinator.ErrUnknownOutcome) {
-		return cmdline.WithHint(err, `"mw ps" shows which tasks have been retried`)
-	}
 	if err == nil && skipped > 0 {
 		console.Notef("%d not retried because their dependencies would cause them to be skipped again", skipped)
 	}
