@@ -29,6 +29,10 @@ var faultedTypes = []struct {
 	{"Registry", reflect.TypeFor[*enroll.Registry](), "Connect Sessions Close Hosts Tokens Assigned UnlistedWorkers AccountMode IsUnused"},
 }
 
+// withoutRow is the one writing method that the axis cannot run. It writes no znode, but reconfigures an ensemble, and
+// a trial has a single server in memory.
+const withoutRow = "Registry.EnsureMember"
+
 func TestEveryWritingMethodHasAFaultRow(t *testing.T) {
 	listed := make(map[string]bool)
 	for _, r := range rows {
@@ -36,6 +40,10 @@ func TestEveryWritingMethodHasAFaultRow(t *testing.T) {
 			listed[name] = true
 		}
 	}
+	if listed[withoutRow] {
+		t.Errorf("%s has a row: remove the exception", withoutRow)
+	}
+	listed[withoutRow] = true
 	for _, typ := range faultedTypes {
 		for name := range strings.FieldsSeq(typ.readOnly) {
 			listed[typ.name+"."+name] = true

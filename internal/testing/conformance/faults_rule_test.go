@@ -35,7 +35,7 @@ func (x *trial) checkRule(want transition) error {
 		if err := x.expectState(want.after); err != nil {
 			return fmt.Errorf("success %w", err)
 		}
-	case errors.Is(outcome, errWrongAnswer):
+	case errors.Is(outcome, errWrongAnswer), x.row.mustSucceed.has(x.point):
 		return outcome
 	case errors.Is(outcome, errKilled), errors.Is(outcome, coordinator.ErrUnknownOutcome):
 		violation = x.checkUnknownOutcome(want)

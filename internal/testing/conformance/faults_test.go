@@ -45,6 +45,12 @@ type row struct {
 	// alreadyDone lists the errors with which a repeat may report that the first call has worked.
 	alreadyDone []error
 
+	// mustSucceed matches the points at which the operation must determine its outcome without the caller's help.
+	mustSucceed pointSet
+
+	// alwaysSampled matches the points that [TestFaultSample] tries with every seed.
+	alwaysSampled pointSet
+
 	exceptions []exception
 }
 
@@ -98,6 +104,13 @@ type point struct {
 
 func (p point) String() string { return fmt.Sprintf("%s-%s@%d", p.link, p.fault, p.write) }
 
+// A pointSet is a regular expression for the names of points. The zero value matches none.
+type pointSet string
+
+func (s pointSet) has(p point) bool {
+	return s != "" && regexp.MustCompile(string(s)).MatchString(p.String())
+}
+
 // A route is a way in which callers reach the cluster.
 type route struct {
 	name    string
@@ -130,7 +143,7 @@ func TestLongFaults(t *testing.T) {
 	t.Logf("injected faults at %d points; the axis has %d rows", total, len(rows))
 }
 
-// TestFaultSample tries one point of each row.
+// TestFaultSample tries one random point of each row.
 func TestFaultSample(t *testing.T) {
 	total := 0
 	for i, r := range rows {
@@ -140,7 +153,10 @@ func TestFaultSample(t *testing.T) {
 		}
 		via := r.routes()[random.IntN(len(r.routes()))]
 		t.Run(r.name+"/"+via.name, func(t *testing.T) {
-			total += sweep(t, r, via, func(all []point) []point { return []point{all[random.IntN(len(all))]} })
+			total += sweep(t, r, via, func(all []point) []point {
+				chosen := all[random.IntN(len(all))]
+				return slices.DeleteFunc(all, func(p point) bool { return p != chosen && !r.alwaysSampled.has(p) })
+			})
 		})
 	}
 	t.Logf("injected faults at %d points, with the seed %d", total, *faultSeed)
