@@ -20,7 +20,7 @@ var (
 		Summary: "Set the blob store's location or budget",
 	}
 	CollectGarbage = Stream[None, None, ops.StoreInfo]{
-		Name: "collectGarbage", Method: "POST", Path: "/v1/store/gc", Role: auth.Admin,
+		Name: "collectGarbage", Method: "POST", Path: "/v1/store/gc", Role: auth.Admin, Writes: true,
 		Summary: "Delete the blobs that nothing refers to, and then send the usage",
 	}
 	AdoptStore = Stream[None, None, ops.StoreInfo]{

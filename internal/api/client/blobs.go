@@ -22,11 +22,35 @@ func (c *Client) BlobStore(ctx context.Context) (ops.StoreInfo, error) {
 
 // ConfigureStore implements [ops.Blobs].
 func (c *Client) ConfigureStore(ctx context.Context, change blobstore.Change) (ops.StoreInfo, error) {
+	if change.New {
+		return c.createStore(ctx, change)
+	}
 	route := api.ConfigureStore
 	if change.Location != nil && *change.Location == (blobstore.Location{}) {
 		route.Removed = "no_store"
 	}
 	return call(ctx, c, route, api.Body[blobstore.Change]{Body: change})
+}
+
+// createStore asks for a new store only while the store's ID is unchanged, so that a repeat creates no second store.
+func (c *Client) createStore(ctx context.Context, change blobstore.Change) (info ops.StoreInfo, _ error) {
+	old, err := c.BlobStore(ctx)
+	if err != nil {
+		return info, err
+	}
+	isRepeat := false
+	err = c.retry(ctx, api.Route(api.ConfigureStore), func(ctx context.Context, base string) (err error) {
+		if isRepeat {
+			if info, err = callOnce(ctx, c, base, api.GetStore, api.None{}); err != nil {
+				return err
+			}
+			change.New = info.ID == old.ID
+		}
+		isRepeat = true
+		info, err = callOnce(ctx, c, base, api.ConfigureStore, api.Body[blobstore.Change]{Body: change})
+		return err
+	})
+	return info, err
 }
 
 // CollectGarbage implements [ops.Blobs].

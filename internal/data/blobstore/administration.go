@@ -191,10 +191,7 @@ func (c *Client) Adopt(ctx context.Context) (Settings, error) {
 	if err != nil {
 		return settings, err
 	}
-	// The request is ephemeral, so it cannot take effect after the operator has given up.
-	if _, err := createEphemeral(ctx, s, adoptPath); errors.Is(err, errBusy) {
-		return settings, fmt.Errorf("%w: another client is adopting it", ErrRefused)
-	} else if err != nil {
+	if err := requestAdoption(ctx, s); err != nil {
 		return settings, err
 	}
 	defer func() {
@@ -216,4 +213,19 @@ func (c *Client) Adopt(ctx context.Context) (Settings, error) {
 		err = fmt.Errorf("%w: %s", ErrRefused, cmp.Or(settings.Error, settings.Suspended, "a master is too old to adopt a store; upgrade all masters"))
 	}
 	return settings, zkretry.Unfinished(err)
+}
+
+// requestAdoption stores the request. It is ephemeral, so it cannot take effect after the operator has given up.
+// requestAdoption waits for an earlier request to end, because a killed client's request lasts as long as its session.
+func requestAdoption(ctx context.Context, s *coordinator.Session) error {
+	const patience = time.Minute // longer than the default session timeouts
+	for until := time.Now().Add(patience); time.Now().Before(until); {
+		if _, err := createEphemeral(ctx, s, adoptPath); !errors.Is(err, errBusy) {
+			return err
+		}
+		if err := async.Sleep(ctx, time.Second); err != nil {
+			return err
+		}
+	}
+	return fmt.Errorf("%w: another client is adopting it", ErrRefused)
 }

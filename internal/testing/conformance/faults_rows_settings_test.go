@@ -123,7 +123,7 @@ func secretRows() []row {
 			alreadyDone: []error{submit.ErrNoSecret},
 		},
 		{
-			name: "secret-environment-key", covers: []string{"Queue.EnvironmentKey"},
+			name: "secret-environment-key", covers: []string{"Queue.EnvironmentKey"}, exceptions: precedesSubmit("^direct/zk-outage@"),
 			do: func(ctx context.Context, c *caller) error {
 				key, err := c.queue.EnvironmentKey(ctx)
 				if err == nil && !slices.Equal(key, c.dataOf(c.t.Context(), secret.EnvironmentKeyPath)) {

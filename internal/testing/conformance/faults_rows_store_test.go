@@ -36,9 +36,12 @@ func init() {
 			name: "store-adopt", covers: []string{"Queue.AdoptStore"}, prepare: inOrder(create, loseStoreClaim), observe: observeStore,
 			do: func(ctx context.Context, c *caller) error { return errorOf(c.queue.AdoptStore(ctx)) },
 		},
-		row{name: "store-pin", covers: []string{"Queue.PinInput"}, prepare: create, do: pin, observe: observeStore},
 		row{
-			name: "store-put", covers: []string{"Queue.PutInput"}, prepare: inOrder(create, hideStoreServers),
+			name: "store-pin", covers: []string{"Queue.PinInput"}, prepare: create, do: pin, observe: observeStore,
+			exceptions: precedesSubmit("^(direct/zk|api/http)-outage@"),
+		},
+		row{
+			name: "store-put", covers: []string{"Queue.PutInput"}, prepare: inOrder(create, hideStoreServers), exceptions: precedesSubmit("^api/http-outage@"),
 			do: inOrder(pin, func(ctx context.Context, c *caller) error {
 				return c.queue.PutInput(ctx, blob.Sum(input), blob.Bytes(input))
 			}),
@@ -47,6 +50,12 @@ func init() {
 			},
 		},
 	)
+}
+
+// precedesSubmit is the exception for a write that only prepares a submit. Its error stays definite, because an unknown
+// outcome would suggest that the task may exist. Pins and unused blobs expire, and all submits share the environment key.
+func precedesSubmit(points string) []exception {
+	return []exception{{points: points, violation: "a definite error leaves the state"}}
 }
 
 func setStore(isNew bool) action {

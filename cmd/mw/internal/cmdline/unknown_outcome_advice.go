@@ -80,7 +80,7 @@ func adviceFor(c *cli.Context, err error) string {
 	case "cron backfill":
 		return either(c.Bool("all"), fmt.Sprintf(`repeat the command for the times that have no new run in "mw cron history %s"`, name), RepeatAdvice)
 	case "send":
-		return either(c.IsSet("key"), RepeatAdvice, repeatUnless("mw status "+name, "the message"))
+		return either(c.IsSet("key"), RepeatAdvice, repeatUnless("mw status "+name, "a new unread or received message"))
 	case "signal":
 		return repeatUnless("mw logs "+name, "that the task has received the signal")
 	case "requeue":
