@@ -521,6 +521,16 @@ def test_full_queue_delays_only_its_rows(rows, queue, mw_dev, mw_client, monkeyp
     assert sorted(n for n in numbers(full) if n >= 0) == list(range(200)) and numbers(queue)[-1] == "behind"
 
 
+def test_a_proxys_404_fails_no_row(rows, queue, monkeypatch):
+    def refuse(*arguments):
+        raise mw.NotFound("HTTP status 404", "", 404)
+
+    monkeypatch.setattr(_relay._Sender, "_store", refuse)
+    with transaction.atomic():
+        outbox.enqueue(note.options(queue=queue).prepare(1))
+    assert [(row.error, row.failed) for row in _relay.relay_batch("default")] == [("HTTP status 404", False)]
+
+
 @pytest.fixture
 def groups(rows):
     """Run tasks inline and in a transaction, as Django's TestCase does."""

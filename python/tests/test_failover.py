@@ -49,10 +49,10 @@ def scripted_master(*responses):
 
 
 @pytest.mark.parametrize("failure", [LOST, (503, {"code": "unknown_outcome"}), (502, {})])
-def test_delete_is_not_repeated_if_it_may_have_had_an_effect(failure):
-    with scripted_master(failure, NOT_FOUND) as (url, remaining), pytest.raises(mw.Unavailable, match="unknown"):
+def test_repeated_delete_succeeds_if_nothing_is_left(failure):
+    with scripted_master(failure, NOT_FOUND) as (url, remaining):
         mw.Client(url, "token").schedules.delete("nightly")
-    assert remaining == [NOT_FOUND]
+    assert not remaining
 
 
 @pytest.mark.parametrize("code", ["overloaded", "not_ready"])

@@ -30,12 +30,15 @@ func digestRequest(uri string, body []byte) receipts.Request {
 	return receipts.Request{Digest: withURI(exact[:]), Untraced: withURI(untraced.Sum(nil))}
 }
 
-// writeUntraced writes the fields of a task or a workflow in a fixed order, without the trace labels.
+// writeUntraced writes the fields of a task or a workflow in a fixed order, without the trace labels. It also omits
+// the lineage, because a resumed function repeats its submits under a new task ID.
 func writeUntraced(w io.Writer, request json.RawMessage) {
 	fields := objectOf(request)
 	if fields == nil {
 		_, _ = w.Write(request)
 	}
+	delete(fields, "parent")
+	delete(fields, "depth")
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		var members map[string]json.RawMessage
 		if name == "label" || name == "tasks" {

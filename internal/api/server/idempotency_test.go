@@ -93,6 +93,9 @@ func TestRequestDigest(t *testing.T) {
 	if got, want := digestRequest("/v1/tasks", []byte("{}")).Digest, "ffde27e6dc5a6f53336f3b86b05a7645"; got != want {
 		t.Errorf("digest = %s, but 1.4.0 has stored %s", got, want)
 	}
+	if digestRequest("", []byte(`[{"parent":"1"}]`)).Untraced != digestRequest("", []byte(`[{"parent":"2"}]`)).Untraced {
+		t.Error("the digest covers the parent, which a resume changes")
+	}
 	payload := func(id string) string {
 		return digestRequest("/v1/tasks", []byte(`{"run":{"label":{"trace/id":`+id+`}}}`)).Untraced
 	}

@@ -105,7 +105,7 @@ export class TaskHandle<Result = unknown> {
       const request = await transport.json<wire.OpsRef>({ method: "POST", path, signal });
       // Unlike a single response, a stream can tell a task that stops slowly from a frozen master.
       const follow = { method: "GET", path: `${path}/${request.id}`, signal } as const;
-      await transport.retry(() => transport.streamOnce(follow, () => undefined), signal);
+      await transport.stream(follow, () => undefined);
     };
     try {
       await (enclosingJob()?.lendSlot(confirm()) ?? confirm()); // The compensation of a durable function needs a slot.
@@ -138,10 +138,9 @@ export class TaskHandle<Result = unknown> {
     const connection = this.#connect();
     const { id } = await this.#resolve(signal);
     const path = `${taskPath(id)}/resume`;
-    const request = { method: "POST", path, body: "{}", idempotencyKey: randomUUID(), signal } as const;
+    const request = { method: "POST", path, body: "{}", isKeyedForOlderMasters: true, signal } as const;
     const reruns: wire.OpsRerun[] = [];
-    const { transport } = connection;
-    await transport.retry(() => transport.streamOnce(request, (item) => reruns.push(item as wire.OpsRerun)), signal);
+    await connection.transport.stream(request, (item) => reruns.push(item as wire.OpsRerun));
     const ref = reruns.find(({ of }) => of === id)?.as ?? { id: await connection.latestRun(id, signal) };
     return new TaskHandle(this.#connect, ref);
   }

@@ -28,7 +28,12 @@ export interface Request {
   path: string;
   /** JSON text. */
   body?: string | undefined;
+  /** A key that protects the request for 24 hours, instead of only during the retries of one call. */
   idempotencyKey?: string | undefined;
+  /** Also sends the call's ID as the idempotency key. Masters up to 1.4.0 ignore the ID otherwise. */
+  isKeyedForOlderMasters?: boolean | undefined;
+  /** Identifies the requests of one call, which are all sent within `lifetime` seconds. */
+  call?: { id: string; lifetime: number };
   signal?: AbortSignal | undefined;
   /** For how many seconds the connection may be silent. */
   timeout?: number;
@@ -83,9 +88,7 @@ export class Masters {
 
   #exchange(master: Master, request: Request, token: string, timeout: number): Promise<Response> {
     return new Promise((resolve, reject) => {
-      const headers: http.OutgoingHttpHeaders = { authorization: `Bearer ${token}` };
-      if (request.body !== undefined) headers["content-type"] = "application/json";
-      if (request.idempotencyKey) headers["idempotency-key"] = request.idempotencyKey;
+      const headers = headersOf(request, token);
       const path = `${master.prefix}/v1${request.path}`;
       const outgoing = master.send({ ...master.options, method: request.method, path, headers, timeout: connectTimeout });
       outgoing.on("close", onAbort(request.signal, () => outgoing.destroy(new Error("aborted"))));
@@ -108,6 +111,18 @@ export class Masters {
       outgoing.end(request.body);
     });
   }
+}
+
+function headersOf({ body, call, idempotencyKey, isKeyedForOlderMasters }: Request, token: string): http.OutgoingHttpHeaders {
+  const headers: http.OutgoingHttpHeaders = { authorization: `Bearer ${token}` };
+  if (body !== undefined) headers["content-type"] = "application/json";
+  if (idempotencyKey) headers["idempotency-key"] = idempotencyKey;
+  if (call) {
+    headers["mw-call"] = call.id;
+    headers["mw-retry-for"] = String(call.lifetime);
+    if (isKeyedForOlderMasters) headers["idempotency-key"] = call.id;
+  }
+  return headers;
 }
 
 function newMaster(text: string, ca: string[] | undefined): Master {

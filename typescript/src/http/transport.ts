@@ -1,3 +1,4 @@
+import { randomUUID } from "node:crypto";
 import { UnavailableError } from "../errors.js";
 import type * as wire from "../generated/wire.js";
 import { now } from "../values/durations.js";
@@ -7,6 +8,8 @@ import { Interrupted, Masters, type Request, toFailure } from "./masters.js";
 import { isOwnFrame } from "./own_responses.js";
 
 const defaultRetryFor = 30;
+const maxSilence = 35;
+const maxLifetime = 24 * 3600;
 const firstContact = 3; // An address that has never responded is probably wrong, so the default is shorter.
 const keepAlive = 10; // An idle stream has an empty line at this interval.
 
@@ -26,18 +29,31 @@ export class Transport {
 
   /** Sends a request once. By default, a frozen master leaves time for the other masters. */
   once(request: Request): Promise<string> {
-    const share = Math.min(35, Math.max(2, (this.retryFor ?? defaultRetryFor) / this.masters.count));
+    const share = Math.min(maxSilence, Math.max(2, (this.retryFor ?? defaultRetryFor) / this.masters.count));
     return this.masters.send(request, this.#login.token, request.timeout ?? share);
   }
 
-  /** Returns a response's text. The request must be safe to repeat. */
+  /** Returns a response's text. */
   text(request: Request): Promise<string> {
-    return this.retry(() => this.once(request), request.signal);
+    return this.#call(request, (each) => this.once(each));
   }
 
   /** Like `text`, for a JSON response. */
   async json<T>(request: Request): Promise<T> {
     return JSON.parse((await this.text(request)) || "{}") as T;
+  }
+
+  /** Passes on the items of a stream. After a failure, the stream starts again. */
+  stream(request: Request, onItem: (item: unknown) => void): Promise<void> {
+    return this.#call(request, (each) => this.streamOnce(each, onItem));
+  }
+
+  /** Implements the retry policy of docs/guides/http-api.md. */
+  #call<T>(request: Request, send: (request: Request) => Promise<T>): Promise<T> {
+    if (request.method !== "POST" || request.idempotencyKey) return this.retry(() => send(request), request.signal);
+    const lifetime = Math.ceil(Math.min(maxSilence + (this.retryFor ?? defaultRetryFor), maxLifetime));
+    const identified = { ...request, call: { id: randomUUID(), lifetime } };
+    return this.retry(() => send(identified), request.signal);
   }
 
   /** Sends a request once, and passes on the items of its stream. */

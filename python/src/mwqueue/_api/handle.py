@@ -313,7 +313,8 @@ class Handle(Generic[R]):
             return self._pinned()._resume()
         if journal := self._recording():
             return dict(self._control(journal, "resume", self._resume))
-        for rerun in self._backend.http.stream_once("POST", f"/tasks/{self.id}/resume", {}):
+        frames = self._backend.http.stream("POST", f"/tasks/{self.id}/resume", {})
+        for rerun in [frame["item"] for frame in frames if "item" in frame]:
             if rerun["of"] == self.id:
                 return dict(rerun["as"])
         return {"id": self._backend.http.call("GET", f"/tasks/{self.id}/retries")["decider"]}

@@ -106,8 +106,8 @@ class Schedules:
         self._http.call("POST", _path(name) + "/resume")
 
     def delete(self, name: str) -> None:
-        """Delete a schedule. Its submitted tasks continue. Raises `Unavailable` if the response is lost."""
-        self._http.write_once("DELETE", _path(name))
+        """Delete a schedule. Its submitted tasks continue."""
+        self._http.call("DELETE", _path(name))
 
     aput = in_thread(put)
     aget = in_thread(get)

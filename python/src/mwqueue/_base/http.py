@@ -19,6 +19,7 @@ from typing import Any, TypeVar
 from urllib.parse import SplitResult, urlsplit
 
 from . import proxies
+from .calls import Call
 from .config import Login
 from .errors import APIError, ConfigError, KeyUsed, NotFound, Unavailable
 from .fork import PerProcess
@@ -321,12 +322,13 @@ class Transport:
         body: object = None,
         timeout: float | Backoff = _READ_TIMEOUT,
         abort: Abort | None = None,
+        headers: str = "",
     ) -> Response:
         """Send a request once. The body is encoded as JSON, unless it consists of bytes."""
         data = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
         master, size = self._current, len(data or b"")
         timeout = timeout.timeout(size) if isinstance(timeout, Backoff) else timeout + size / _MIN_BYTES_PER_SECOND
-        head = request_head(method, self.masters[master], path, self.login.token, size)
+        head = request_head(method, self.masters[master], path, self.login.token, size, headers)
         connection, connected = self.pool.get().take(master, min(timeout, _CONNECT_TIMEOUT)), False
         try:
             if connection.sock is None:
@@ -361,11 +363,11 @@ class Transport:
         body: object = None,
         on_unknown: Callable[[Interrupted], None] | None = None,
     ) -> bytes:
-        """Return a response's body. The request must be safe to repeat.
+        """Return a response's body.
 
         `on_unknown` is called before the retry of each attempt that may have had an effect.
         """
-        return self._repeat(method, path, body, Response.read, on_unknown)
+        return self._repeat(method, path, body, Response.read, b"", on_unknown)
 
     def _repeat(
         self,
@@ -373,50 +375,38 @@ class Transport:
         path: str,
         body: object,
         read: Callable[[Response], T],
+        empty: T,
         on_unknown: Callable[[Interrupted], None] | None = None,
     ) -> T:
-        backoff = Backoff(self)
+        backoff, call = Backoff(self), self._new_call(method, path)
+        if method == "DELETE":
+            self.close()  # An idle connection that the master has closed would look like a lost response.
         while True:
             try:
-                with self.open(method, path, body, backoff) as response:
+                with self.open(method, path, body, backoff, headers=call.headers()) as response:
                     return read(response)
+            except APIError as error:
+                call.check_refusal(error)
+                return empty
             except Interrupted as error:
+                call.record(error, error.unknown)
                 if error.unknown and on_unknown:
                     on_unknown(error)
                 backoff.pause(error)
 
-    def write_once(self, method: str, path: str) -> None:
-        """Send a request that is not safe to repeat. Raises `Unavailable` if its outcome is unknown."""
-
-        def give_up(cause: Interrupted) -> None:
-            raise Unavailable(f"the outcome of {method} /v1{path} is unknown: {cause}") from None
-
-        self.close()  # An idle connection that the master has closed would look like a lost response.
-        self.read(method, path, on_unknown=give_up)
-
-    def stream_once(self, method: str, path: str, body: object = None) -> list[Document]:
-        """Like `write_once`, for a stream. Returns its items."""
-        self.close()
-        backoff = Backoff(self)
-        while True:
-            try:
-                with self.open(method, path, body, backoff.stream_timeout()) as response:
-                    return [frame["item"] for frame in response.frames() if "item" in frame]
-            except Interrupted as error:
-                if error.unknown:
-                    raise Unavailable(f"the outcome of {method} /v1{path} is unknown: {error}") from None
-                backoff.pause(error)
+    def _new_call(self, method: str, path: str) -> Call:
+        return Call(method, path, _READ_TIMEOUT + max(self.retry_for, _MIN_PATIENCE))
 
     def call(self, method: str, path: str, body: object = None) -> Any:
         """Like `read`, for a JSON response. Annotate the result with its type from `wire`."""
-        return self._repeat(method, path, body, Response.document)
+        return self._repeat(method, path, body, Response.document, {})
 
     def stream(self, method: str, path: str, body: object = None) -> Generator[Document, None, None]:
         """Yield a stream's frames. After a failure, yield `{"restart": True}` and start again."""
-        backoff = Backoff(self)
+        backoff, call = Backoff(self), self._new_call(method, path)
         while True:
             try:
-                with self.open(method, path, body, backoff.stream_timeout()) as response:
+                with self.open(method, path, body, backoff.stream_timeout(), headers=call.headers()) as response:
                     opened = time.monotonic()
                     try:
                         yield from response.frames()
@@ -424,7 +414,11 @@ class Transport:
                         if time.monotonic() - opened > _READ_TIMEOUT:
                             backoff.reset()
                 return
+            except APIError as error:
+                call.check_refusal(error)
+                return
             except Interrupted as error:
+                call.record(error, error.unknown)
                 backoff.pause(error)
             yield {"restart": True}
 

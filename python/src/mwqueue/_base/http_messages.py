@@ -19,8 +19,8 @@ _CHUNK_SIZE = re.compile(rb"([0-9a-fA-F]{1,15})[ \t]*(;.*)?\r?\n")
 _LENGTH = re.compile(rb"[0-9]{1,18}")
 
 
-def request_head(method: str, master: SplitResult, path: str, token: str, size: int) -> bytes:
-    """Return the head of an API request whose body has `size` bytes."""
+def request_head(method: str, master: SplitResult, path: str, token: str, size: int, headers: str = "") -> bytes:
+    """Return the head of an API request whose body has `size` bytes. `headers` has further lines."""
     line = f"{method} {master.path}/v1{path}"
     if not _REQUEST_LINE.fullmatch(line):
         raise ValueError(f"invalid request {line!r}: percent-encode spaces and special characters")
@@ -32,7 +32,7 @@ def request_head(method: str, master: SplitResult, path: str, token: str, size: 
     length = f"Content-Length: {size}\r\n" if size or method != "GET" else ""
     return (
         f"{line} HTTP/1.1\r\nHost: {host}\r\nAuthorization: Bearer {token}\r\n"
-        f"Accept-Encoding: identity\r\nContent-Type: application/json\r\n{length}\r\n"
+        f"Accept-Encoding: identity\r\nContent-Type: application/json\r\n{headers}{length}\r\n"
     ).encode("latin-1")
 
 

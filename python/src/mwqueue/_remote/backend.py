@@ -403,7 +403,7 @@ class HTTPBackend:
         return cancel_unstarted(self.http, ref)
 
     def wake(self, ref: Document) -> None:
-        self.http.write_once("POST", f"/tasks/{ref['id']}/wake")
+        self.http.call("POST", f"/tasks/{ref['id']}/wake")
 
     def close(self) -> None:
         self.http.close()

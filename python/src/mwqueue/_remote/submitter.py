@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import functools
 import json
 import threading
+import time
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Sequence, Set
 from concurrent.futures import Future
 from dataclasses import dataclass, field
 from typing import Any
@@ -17,9 +19,11 @@ from .key_conflicts import resubmit
 
 _MAX_TASKS = 1000
 _MAX_BYTES = 4 << 20
+_PATIENCE = 1.0  # for how many seconds a request delays unrelated submits
+_MAX_THREADS = 8
 
 
-@dataclass(slots=True)
+@dataclass(eq=False)
 class Submission:
     """An encoded task request. Its future receives the task's reference."""
 
@@ -28,79 +32,159 @@ class Submission:
     alone: bool = False
     matches_by_key: bool = False  # The key's task is this task, although its payload has another timestamp.
     future: Future[Document] = field(default_factory=Future)
+    series: int = 0  # is shared by the requests of one call, which stay in order
+
+    @functools.cached_property
+    def order(self) -> _Order:
+        """What keeps the request behind earlier requests. Only a slow request makes the submitter read it."""
+        request = json.loads(self.body)
+        keys = {"key": request.get("key") or request.get("unique"), "order": request.get("order-key")}
+        keys["series"] = self.series
+        dependencies = [value for name, value in request.items() if name.startswith(("after", "each-from"))]
+        return _Order({f"{kind}={key}" for kind, key in keys.items() if key}, "=" in str(dependencies))
+
+
+@dataclass(slots=True)
+class _Order:
+    keys: Set[str]  # Submits that share a key reach the master in the order of their calls.
+    follows_all: bool  # A dependency such as "key=K" or "name=N" can refer to any earlier submit.
+
+    def follows(self, keys: Set[str]) -> bool:
+        return self.follows_all or not self.keys.isdisjoint(keys)
+
+
+@dataclass(slots=True, eq=False)
+class _Flight:
+    """A batch that is being sent."""
+
+    batch: list[Submission]
+    began: float = field(default_factory=time.monotonic)
+
+    def keys(self) -> set[str]:
+        return {key for each in self.batch for key in each.order.keys}
 
 
 class Submitter:
-    """Sends a request immediately if none is in flight. Otherwise the request joins the next batch."""
+    """Sends a request immediately if none is in flight. Otherwise the request joins the next batch.
+
+    The next batch overtakes a slow request, without the submits that must follow that request.
+    """
 
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
         self._changed = threading.Condition(threading.Lock())
         self._queue: deque[Submission] = deque()
-        self._has_thread = False
-        self._sending = threading.Lock()
+        self._flights: list[_Flight] = []  # oldest first
+        self._threads = self._idle_threads = 0
+        self._series = 0
+        self._last_response = 0.0
 
     def send(self, submission: Submission) -> Document:
         """Submit a task and wait. If nothing is in flight, the calling thread sends the request itself."""
-        if not self._queue and self._sending.acquire(blocking=False):
-            try:
-                self._send([submission])
-            except Unavailable as error:
-                self._fail([], error)
-                raise
-            finally:
-                self._sending.release()
-        else:
-            self.add([submission])
+        flight = _Flight([submission])
+        try:
+            with self._changed:
+                if is_first := not self._queue and not self._flights:
+                    self._flights.append(flight)
+            if is_first:
+                self._send_flight(flight)
+            else:
+                self.add([submission])
+        finally:
+            with self._changed:
+                if flight in self._flights:
+                    self._flights.remove(flight)
+                    self._wake_thread()
         return submission.future.result()
 
     def add(self, submissions: Sequence[Submission]) -> None:
         """Queue requests. A request whose future is cancelled in time is not sent."""
         with self._changed:
+            self._series += 1
+            for each in submissions:
+                each.series = self._series
+            is_awaited = bool(self._queue) and self._delay() > 0
             self._queue += submissions
-            if not self._has_thread:
-                threading.Thread(target=self._run, name="mwqueue-submit", daemon=True).start()
-                self._has_thread = True
-            self._changed.notify()
+            if not is_awaited:
+                self._wake_thread()
+
+    def _wake_thread(self) -> None:
+        """Make a thread attend to the queue. The caller holds the lock."""
+        if not self._queue:
+            return
+        if not self._idle_threads and self._threads < _MAX_THREADS:
+            threading.Thread(target=self._run, name="mwqueue-submit", daemon=True).start()
+            self._threads += 1
+            self._idle_threads += 1
+        self._changed.notify()
+
+    def _delay(self) -> float:
+        """Return for how long the next batch still waits for the newest request."""
+        return max(0, self._flights[-1].began + _PATIENCE - time.monotonic()) if self._flights else 0
 
     def _run(self) -> None:
-        while self._await_work():
-            try:
-                with self._sending:
-                    batch = [each for each in self._take() if each.future.set_running_or_notify_cancel()]
-                    self._send(batch)
-            except Exception as error:
-                self._fail(batch, error)
+        while flight := self._await_flight():
+            flight.batch = [each for each in flight.batch if each.future.set_running_or_notify_cancel()]
+            self._send_flight(flight)
+            with self._changed:
+                self._flights.remove(flight)
+                self._idle_threads += 1
 
-    def _fail(self, batch: list[Submission], error: Exception) -> None:
-        """Fail a batch and the queued requests, which have waited through the same outage."""
+    def _await_flight(self) -> _Flight | None:
+        """Start the next batch. Returns None if the thread has been idle for too long."""
         with self._changed:
-            queued, self._queue = self._queue, deque()
-        for each in batch + [each for each in queued if each.future.set_running_or_notify_cancel()]:
-            if not each.future.done():
-                each.future.set_exception(error)
-
-    def _await_work(self) -> bool:
-        with self._changed:
-            self._has_thread = bool(self._changed.wait_for(lambda: self._queue, self._transport.idle_seconds))
-            return self._has_thread
+            while (delay := self._delay()) or not (batch := self._take()):
+                timeout = delay if delay and self._queue else self._transport.idle_seconds
+                if not self._changed.wait(timeout) and not self._queue:
+                    self._threads -= 1
+                    self._idle_threads -= 1
+                    return None
+            self._idle_threads -= 1
+            self._flights.append(_Flight(batch))
+            self._wake_thread()
+            return self._flights[-1]
 
     def _take(self) -> list[Submission]:
+        batch: list[Submission] = []
+        skipped: list[Submission] = []
+        overtaken = set[str]().union(*(flight.keys() for flight in self._flights))
+        size = 0
+        while self._queue and len(batch) < _MAX_TASKS:
+            first = self._queue[0]
+            if self._flights and first.order.follows(overtaken):
+                overtaken.update(first.order.keys)
+                skipped.append(self._queue.popleft())
+                continue
+            size += len(first.body)
+            if batch and (batch[0].alone or first.alone or size > _MAX_BYTES):
+                break
+            batch.append(self._queue.popleft())
+        self._queue.extendleft(reversed(skipped))
+        return batch
+
+    def _send_flight(self, flight: _Flight) -> None:
+        if not flight.batch:
+            return
+        try:
+            self._send(flight.batch)
+            self._last_response = time.monotonic()
+        except Exception as error:
+            delayed = self._take_delayed(flight) if isinstance(error, Unavailable) else []
+            for each in flight.batch + [each for each in delayed if each.future.set_running_or_notify_cancel()]:
+                if not each.future.done():
+                    each.future.set_exception(error)
+
+    def _take_delayed(self, failed: _Flight) -> list[Submission]:
+        """Remove the queued requests that have waited through the same outage, or for the failed batch."""
+        delayed: list[Submission] = []
         with self._changed:
-            if not self._queue:
-                return []
-            batch = [self._queue.popleft()]
-            size = len(batch[0].body)
-            while self._queue and not batch[0].alone and not self._queue[0].alone and len(batch) < _MAX_TASKS:
-                size += len(self._queue[0].body)
-                if size > _MAX_BYTES:
-                    break
-                batch.append(self._queue.popleft())
-            return batch
+            is_outage, keys = self._last_response <= failed.began, failed.keys()
+            queued, self._queue = self._queue, deque()
+            for each in queued:
+                (delayed if is_outage or each.order.follows(keys) else self._queue).append(each)
+        return delayed
 
     def _send(self, batch: list[Submission]) -> None:
-        if not batch:
-            return
         try:
             refs = self._store(batch)
         except APIError as error:

@@ -94,7 +94,8 @@ class _Delivery:
         _log.error("outbox row %d failed, and stays in the table: %s", self.row.id, message)
 
     def reject(self, error: APIError) -> None:
-        if error.status in _FINAL_STATUSES and error.code != "unsupported":
+        is_proxy_outage = not error.code and error.status != 413
+        if error.status in _FINAL_STATUSES and error.code != "unsupported" and not is_proxy_outage:
             self.fail(str(error))
         else:
             self.row.error, self.was_refused = str(error), error.code == "full"

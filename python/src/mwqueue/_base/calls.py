@@ -1,0 +1,52 @@
+"""The part of the retry policy that makes a repeated request safe; see docs/guides/http-api.md."""
+
+from __future__ import annotations
+
+import math
+import os
+import re
+
+from .errors import APIError, Unavailable
+
+_MAX_LIFETIME = 24 * 3600
+
+# Masters up to 1.4.0 ignore Mw-Call, and protect these routes only with an Idempotency-Key. A submit sends none,
+# because those masters limit such keys per day, and refuse the submit after a crash.
+_KEYED_FOR_OLDER_MASTERS = re.compile(r"/tasks/[^/]+/(wake|resume)")
+
+
+class Call:
+    """The state that the requests of one call share. They are all sent within `lifetime` seconds."""
+
+    def __init__(self, method: str, path: str, lifetime: float) -> None:
+        self._method, self._path, self._lifetime = method, path, lifetime
+        self._id = os.urandom(16).hex() if method == "POST" else ""
+        self._needs_key = self._sends_key = bool(_KEYED_FOR_OLDER_MASTERS.fullmatch(path))
+        self._is_in_doubt = False
+
+    def headers(self) -> str:
+        """Return the header lines of the next request."""
+        if not self._id:
+            return ""
+        key = f"Idempotency-Key: {self._id}\r\n" if self._sends_key else ""
+        return f"Mw-Call: {self._id}\r\nMw-Retry-For: {math.ceil(min(self._lifetime, _MAX_LIFETIME))}\r\n{key}"
+
+    def record(self, cause: Exception, may_have_effect: bool) -> None:
+        """Note an interrupted request. Raises `Unavailable` if the call must not be repeated."""
+        self._is_in_doubt |= may_have_effect
+        if not self._is_in_doubt and "too many requests had idempotency keys" in str(cause):
+            self._sends_key = False
+        if self._is_in_doubt and self._needs_key and not self._sends_key:
+            raise self._unknown(cause) from None
+
+    def check_refusal(self, error: APIError) -> None:
+        """Raise the call's error, unless the refusal shows that an earlier request has succeeded."""
+        is_gone = error.status == 404 and error.code not in ("", "no_route")
+        if self._is_in_doubt and self._method == "DELETE" and (is_gone or error.code == "host_not_allowed"):
+            return
+        if error.code == "unresolved":
+            raise self._unknown("a master failed during the call; check the task before you repeat it") from None
+        raise error
+
+    def _unknown(self, cause: object) -> Unavailable:
+        return Unavailable(f"the outcome of {self._method} /v1{self._path} is unknown: {cause}")

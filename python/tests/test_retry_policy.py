@@ -1,0 +1,54 @@
+"""The conformance tests inject faults into real calls. These tests cover slow requests and older masters."""
+
+import json
+import math
+import threading
+
+import pytest
+from support import PATIENCE
+
+import mwqueue as mw
+from mwqueue._base.calls import Call
+from mwqueue._remote import submitter
+
+
+class SlowFirstRequest:
+    idle_seconds = 0.01
+
+    def __init__(self):
+        self.received, self.has_begun, self.may_end = [], threading.Event(), threading.Event()
+
+    def call(self, method, path, body):
+        if not self.has_begun.is_set():
+            self.has_begun.set()
+            self.may_end.wait(PATIENCE)
+        tasks = json.loads(body)
+        self.received += [task["run"] for task in tasks]
+        return {"tasks": tasks}
+
+
+@pytest.mark.parametrize("waits", [False, True])
+def test_a_slow_submit_delays_only_the_submits_that_must_follow_it(monkeypatch, waits):
+    monkeypatch.setattr(submitter, "_PATIENCE", 0.01)
+    sender = submitter.Submitter(transport := SlowFirstRequest())
+    options = [{"unique": "doc"}, {"unique": "doc", "order-key": "a"}, {"order-key": "a"}, {"after": ["key=doc"]}]
+    options += [{}, {}]
+    slow, *later = (submitter.Submission(json.dumps({"run": n, **each}).encode()) for n, each in enumerate(options))
+    threading.Thread(target=lambda: sender.send(slow) if waits else sender.add([slow])).start()
+    assert transport.has_begun.wait(PATIENCE)
+    for call in later[:1], later[1:2], later[2:4], later[4:]:
+        sender.add(call)
+    later[-1].future.result(PATIENCE)
+    transport.may_end.set()
+    later[-2].future.result(PATIENCE)
+    assert transport.received == [5, 0, 1, 2, 3, 4]
+
+
+def test_the_key_limit_of_an_older_master_refuses_no_call():
+    assert "Idempotency-Key" not in Call("POST", "/tasks", math.inf).headers()
+    resume = Call("POST", "/tasks/1/resume", 60)
+    assert "Idempotency-Key" in resume.headers()
+    resume.record(Exception("too many requests had idempotency keys in the last 24 hours"), may_have_effect=False)
+    assert "Idempotency-Key" not in resume.headers()
+    with pytest.raises(mw.Unavailable, match="is unknown"):
+        resume.record(ConnectionResetError(), may_have_effect=True)
