@@ -3,6 +3,7 @@ package server
 import (
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/api/client"
 	"github.com/mwqueue/mw/internal/data/blobstore"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/store/receipts"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -90,7 +92,7 @@ func TestOnlyGeneratedKeysExpireEarly(t *testing.T) {
 	})
 }
 
-// A lossOnce loses the next response whenever it is armed.
+// A lossOnce loses the next response whenever it is armed. Of a stream, it delivers the first item.
 type lossOnce struct {
 	next    http.RoundTripper
 	isArmed bool
@@ -107,6 +109,12 @@ func (l *lossOnce) RoundTrip(r *http.Request) (*http.Response, error) {
 		return response, err
 	}
 	l.isArmed = false
+	if response.Header.Get("Content-Type") == api.MediaStream {
+		defer response.Body.Close()
+		firstItem, _, _ := strings.Cut(string(must(io.ReadAll(response.Body))), "\n")
+		response.Body = io.NopCloser(strings.NewReader(firstItem))
+		return response, nil
+	}
 	return nil, errors.Join(errors.New("connection reset"), response.Body.Close())
 }
 
@@ -138,6 +146,18 @@ func TestClientRepeatsAfterLostResponse(t *testing.T) {
 	if ids := must(c.Matching(ctx, submit.Query{})); len(ids) != 1 {
 		t.Errorf("one submit created %v", ids)
 	}
+
+	failed := []task.ID{f.run("admin", `{"handler":"fail"}`), f.run("admin", `{"handler":"fail"}`)}
+	var retried []task.ID
+	loss.isArmed = true
+	err := c.Retry(ctx, ops.Targets{IDs: failed}, func(r ops.Rerun, err error) error {
+		retried = append(retried, r.Of)
+		return err
+	})
+	if err != nil || !slices.Equal(retried, failed) {
+		t.Errorf("Retry reported %v instead of %v: %v", retried, failed, err)
+	}
+
 	loss.isArmed, loss.isOlder = true, true
 	if err := submitUnique(); !errors.Is(err, coordinator.ErrUnknownOutcome) || strings.Contains(err.Error(), api.RepeatParameter) {
 		t.Errorf("with an older master, Submit = %v", err)

@@ -22,6 +22,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/sys/async"
+	"github.com/mwqueue/mw/internal/zkretry"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -154,59 +155,64 @@ type Claim struct {
 // final. Otherwise the caller must carry out the request, and then finish or release the claim.
 func (st Store) Claim(ctx context.Context, owner, key string, request Request, outcome any) (*Claim, error) {
 	c := &Claim{st, pathOf(owner, key), record{Request: request, By: rand.Text()}}
-	limit := maxPerBucket
-	if request.RetryFor > 0 {
-		limit = maxForShortClaim
-	}
 	for deadline := time.Now().Add(st.Patience); ; {
-		s, stored, version, err := c.read(ctx)
+		var isClaimed bool
+		err := st.loop().Do(ctx, func(s *coordinator.Session) (err error) {
+			isClaimed, err = c.take(ctx, s, outcome)
+			return err
+		})
 		switch {
-		case errors.Is(err, coordinator.ErrNoNode):
-			if err = makeRoom(ctx, s, path.Dir(c.path), limit, 0); err == nil {
-				_, err = s.Create(ctx, c.path, c.record.encode(), coordinator.Persistent)
-			}
-		case err != nil, stored.By == c.record.By: // In the second case, the reply to the claim was lost.
-		case !request.repeats(stored.Request):
-			return nil, ErrOtherRequest
-		case stored.By != "":
-			if time.Now().After(deadline) || async.Sleep(ctx, pollInterval) != nil {
-				return nil, fmt.Errorf("%w: it is still running, or its master has failed; "+
-					"try again later, or check the tasks and use a new key", ErrUnresolved)
-			}
-			continue
-		default:
-			if err := stored.readOutcome(outcome); err != nil || !stored.Partial {
-				return nil, err
-			}
-			_, err = s.Set(ctx, c.path, c.record.encode(), version)
-		}
-		if err == nil {
+		case isClaimed && err == nil:
 			return c, nil
-		}
-		if !mustReread(err) || ctx.Err() != nil {
+		case !errors.Is(err, errClaimed), time.Now().After(deadline), async.Sleep(ctx, pollInterval) != nil:
 			return nil, err
 		}
 	}
 }
 
-func (c *Claim) read(ctx context.Context) (s *coordinator.Session, r record, version int32, err error) {
-	if s, err = c.store.Sessions.Session(ctx); err == nil {
-		err = s.Sync(ctx, "/")
+var errClaimed = fmt.Errorf("%w: it is still running, or its master has failed; "+
+	"try again later, or check the tasks and use a new key", ErrUnresolved)
+
+// take makes one attempt at [Store.Claim].
+func (c *Claim) take(ctx context.Context, s *coordinator.Session, outcome any) (isClaimed bool, err error) {
+	limit := maxPerBucket
+	if c.record.RetryFor > 0 {
+		limit = maxForShortClaim
 	}
-	if err != nil {
-		return s, r, 0, err
+	stored, version, err := c.read(ctx, s)
+	switch {
+	case errors.Is(err, coordinator.ErrNoNode):
+		if err = makeRoom(ctx, s, path.Dir(c.path), limit, 0); err == nil {
+			_, err = s.Create(ctx, c.path, c.record.encode(), coordinator.Persistent)
+		}
+	case err != nil, stored.By == c.record.By: // In the second case, the reply to the claim was lost.
+	case !c.record.repeats(stored.Request):
+		return false, ErrOtherRequest
+	case stored.By != "":
+		return false, errClaimed
+	default:
+		if err := stored.readOutcome(outcome); err != nil || !stored.Partial {
+			return false, err
+		}
+		_, err = s.Set(ctx, c.path, c.record.encode(), version)
+	}
+	return err == nil, err
+}
+
+func (c *Claim) read(ctx context.Context, s *coordinator.Session) (r record, version int32, err error) {
+	if err := s.Sync(ctx, "/"); err != nil {
+		return r, 0, err
 	}
 	data, stat, err := s.Get(ctx, c.path)
 	if err == nil {
 		err = json.Unmarshal(data, &r)
 	}
-	return s, r, stat.Version, err
+	return r, stat.Version, err
 }
 
-// mustReread reports whether a write has lost a race or its reply.
-func mustReread(err error) bool {
-	return errors.Is(err, coordinator.ErrNodeExists) || errors.Is(err, coordinator.ErrBadVersion) ||
-		errors.Is(err, coordinator.ErrUnknownOutcome) || errors.Is(err, coordinator.ErrSessionLost)
+// loop returns a loop that outlasts sessions, because a claim that remains blocks its key.
+func (st Store) loop() zkretry.Loop {
+	return zkretry.Reconnecting(st.Sessions.Session, coordinator.ErrNodeExists, coordinator.ErrBadVersion, coordinator.ErrSessionLost)
 }
 
 // Finish stores the request's outcome. If the outcome is partial, a repeated request gets a new claim.
@@ -225,18 +231,16 @@ func (c *Claim) Release(ctx context.Context) error {
 
 // end repeats a write until the claim is gone.
 func (c *Claim) end(ctx context.Context, write func(version int32) coordinator.Op) error {
-	for {
-		s, stored, version, err := c.read(ctx)
+	return c.store.loop().Do(ctx, func(s *coordinator.Session) error {
+		stored, version, err := c.read(ctx, s)
 		if err == nil && stored.By == c.record.By {
 			_, err = s.Commit(ctx, write(version))
 		}
 		if errors.Is(err, coordinator.ErrNoNode) {
 			return nil
 		}
-		if !mustReread(err) || ctx.Err() != nil {
-			return err
-		}
-	}
+		return err
+	})
 }
 
 // makeRoom ensures that a bucket exists and has fewer receipts than the limit. It deletes the expired receipts
