@@ -56,16 +56,19 @@ long: build ## run the slow tests, TestLong…
 race: build-dev ## run the short tests of concurrent packages under the race detector
 	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(TEST) -race -short -skip '^Test(Long|Script$$)' $(call matching,^\s+go [a-z]|\.Go\b|AfterFunc)
 
-# "make long" runs this test for the workers that need only Go.
+# "make long" runs these tests for the workers and clients that need only Go.
 LEDGER = $(TEST) -count=1 -run '^TestLongMetricsEqualLedger$$' ./mwtest -ledger.workers
+LIBRARY_FAULTS = $(TEST) -count=1 -run '^TestLongLibraryFaults$$' ./internal/testing/conformance -faults.library
 
 test-python: build-dev ## lint, type-check and test the Python package; installs its tools; e.g. FLAGS='-k chaos --calls 10000'
 	python/test.sh $(FLAGS)
 	$(if $(FLAGS),,PATH="$$(python/test.sh --bin):$$PATH" $(LEDGER)=python)
+	$(if $(FLAGS),,PATH="$$(python/test.sh --bin):$$PATH" $(LIBRARY_FAULTS)=python)
 
 test-typescript: build-dev ## lint, type-check and test the Node.js package; needs npm, and installs its tools
 	typescript/test.sh $(FLAGS)
 	$(if $(FLAGS),,$(LEDGER)=typescript)
+	$(if $(FLAGS),,$(LIBRARY_FAULTS)=typescript)
 
 # The SQLite driver compiles much faster without optimization.
 test-abilities: build-dev ## test docs/reference/libraries.md, and one trace through all libraries; needs npm and micromamba; e.g. FLAGS='-run /Python'
