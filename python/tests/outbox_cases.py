@@ -522,6 +522,8 @@ def test_full_queue_delays_only_its_rows(rows, queue, mw_dev, mw_client, monkeyp
 
 
 def test_a_proxys_404_fails_no_row(rows, queue, monkeypatch):
+    from mwqueue.outbox import _relay
+
     def refuse(*arguments):
         raise mw.NotFound("HTTP status 404", "", 404)
 
