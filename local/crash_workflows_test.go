@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/mwqueue/mw/internal/policy/retries"
@@ -107,13 +105,6 @@ func resumeWorkflow(ctx context.Context, _ *scenario, c *submit.Client) error {
 	for err == nil || errors.Is(err, submit.ErrNotEnded) {
 		if _, err = c.ResumeWorkflow(ctx, w.ID(), retries.Changes{Timeout: new(task.Duration(time.Hour))}); errors.Is(err, submit.ErrSucceeded) {
 			return expectTasks(ctx, c, "once", 1, task.StatusDone)
-		}
-		// A client that has crashed may have left an incomplete run. Follow the error's advice.
-		if _, advice, found := strings.Cut(fmt.Sprint(err), "mw cancel "); found {
-			n, _ := strconv.Atoi(strings.TrimSuffix(advice, `" first`))
-			if _, err := c.Handle(task.Seq(n).TaskID()).RequestCancel(ctx); err != nil {
-				return err
-			}
 		}
 		time.Sleep(5 * time.Second)
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/internal/sys/async"
+	"github.com/mwqueue/mw/internal/zkretry"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -122,8 +123,8 @@ func (c *Client) askWorkerToSignal(ctx context.Context, instance string, r recor
 	waiting, cancel := context.WithTimeoutCause(ctx, signalTimeout,
 		fmt.Errorf("the worker %s did not answer within %s: %w", instance, signalTimeout, coordinator.ErrUnknownOutcome))
 	defer cancel()
-	stored := false
-	err = c.core().WithSession(waiting, func(s *coordinator.Session) error {
+	stored, isDropped := false, false
+	err = c.core().Update(waiting, nil, func(s *coordinator.Session) error {
 		if err := checkWorkerSignals(waiting, s, instance, r); err != nil {
 			return err
 		}
@@ -142,7 +143,8 @@ func (c *Client) askWorkerToSignal(ctx context.Context, instance string, r recor
 			all := records.SignalRequests(d.Bytes)
 			switch i := slices.IndexFunc(all, isOwn); {
 			case i < 0:
-				return fmt.Errorf("the worker %s dropped the request: %w", instance, coordinator.ErrUnknownOutcome)
+				isDropped = true
+				return nil
 			case all[i].Answer != nil:
 				answer = *all[i].Answer
 				return nil
@@ -150,7 +152,11 @@ func (c *Client) askWorkerToSignal(ctx context.Context, instance string, r recor
 		}
 		return errors.Join(context.Cause(waiting), context.Cause(s.Context()))
 	})
+	if isDropped {
+		err = fmt.Errorf("the worker %s dropped the request: %w", instance, coordinator.ErrUnknownOutcome)
+	}
 	if stored { // A request that cannot be removed is evicted by later requests.
+		err = zkretry.Unfinished(err)
 		cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
 		defer cancel()
 		_ = c.core().WithSession(cleanup, func(s *coordinator.Session) error {
@@ -232,7 +238,7 @@ func (c *Client) ExtendTimeout(ctx context.Context, id task.ID, timeout task.Dur
 	case err != nil:
 		return fmt.Errorf("submit: edit %s: %w", id, err)
 	}
-	return c.Handle(id).Edit(ctx, task.Edit{Timeout: &timeout, Extended: true})
+	return zkretry.Unfinished(c.Handle(id).Edit(ctx, task.Edit{Timeout: &timeout, Extended: true}))
 }
 
 // checkReservations returns an error unless the master confirms that the new time limit delays no reserved task.

@@ -124,7 +124,7 @@ func (c *creator) createBatch(
 // createStart creates the task that holds an atomic group, provided that the missing members fit within the limits on
 // waiting tasks. The members are not checked again, because a partly submitted group is held and would never make
 // room for its remainder. The keyForms, if any, are the forms of the spec that match its idempotency key.
-func (c *creator) createStart(ctx context.Context, spec task.Spec, keyForms, missing []task.Spec, guards []Guard) (*Handle, error) {
+func (c *creator) createStart(ctx context.Context, spec task.Spec, keyForms, missing []task.Spec, o Options) (*Handle, error) {
 	batches, err := newBatches([]task.Spec{spec})
 	if err != nil {
 		return nil, err
@@ -135,7 +135,7 @@ func (c *creator) createStart(ctx context.Context, spec task.Spec, keyForms, mis
 		b.webhookHosts = AppendWebhookHosts(b.webhookHosts, &member)
 		b.admission = append(b.admission, backlogTask(&member, len(member.Encode())))
 	}
-	sub := c.newSubmission(b, Options{Guards: guards}, c.newSingletonSearch(b))
+	sub := c.newSubmission(b, o, c.newSingletonSearch(b))
 	handles, err := sub.retry(ctx, sub.try)
 	if err != nil {
 		return nil, err
@@ -152,6 +152,8 @@ type submission struct {
 
 	at     snapshot    // the snapshot on which the current try is conditional
 	leader *leaderInfo // was read together with the idempotency keys; nil once it has been used
+
+	discarded task.ID // see [Options]
 
 	partial bool // a limit on waiting tasks may shorten the batch
 
@@ -175,7 +177,7 @@ func (c *creator) newSubmission(b *batch, o Options, search *singletonSearch) *s
 		b.guards = append(b.guards, &singletonGuard{search: search})
 	}
 	b.guards = append(b.guards, o.Guards...)
-	return &submission{c: c, b: b, requiredGen: o.generation}
+	return &submission{c: c, b: b, requiredGen: o.generation, discarded: o.discarded}
 }
 
 // retry calls the "try" function with a live session until the function succeeds or fails

@@ -80,7 +80,7 @@ func (sub *submission) findKeys(ctx context.Context, s *coordinator.Session) ([]
 		sub.b.submitID = caller.InCall(ctx, sub.b.submitID)
 	}
 	tasks, v, err := sub.tasksWithKeys(ctx, s)
-	if ids := sub.b.createdByCall(tasks); ids != nil {
+	if ids := sub.b.createdByCall(tasks); ids != nil && ids[0] != sub.discarded {
 		return ids, v, err
 	}
 	if err == nil && sub.b.debounced != nil {

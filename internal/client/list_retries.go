@@ -78,6 +78,8 @@ func (x *RetryIndex) Annotate(ctx context.Context, s *coordinator.Session, tasks
 		if err != nil {
 			return err
 		}
+		// A retry that may never start must not hide the failure from the next "mw retry --state failed".
+		family = slices.DeleteFunc(family, func(run retries.Run) bool { return run.Unstored && run.ID != t.ID })
 		t.RetriedAs = ""
 		if len(family) > 0 && family[0].ID == t.ID {
 			t.RetriedAs = family.Outcome().ReplacedBy

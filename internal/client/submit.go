@@ -24,6 +24,9 @@ type Options struct {
 	// The generation field, if set, is the generation of /tasks that holds a task to which the specs refer. If /tasks
 	// has been recreated since, the error is [ErrGone].
 	generation *generation
+
+	// The discarded field, if set, is an abandoned task that has held the unique key; see [Client.discardHolder].
+	discarded task.ID
 }
 
 // submit is the path of every task into the queue. It modifies specs, and returns one handle per spec. The handle
@@ -52,7 +55,15 @@ func (c *Client) submit(ctx context.Context, specs []task.Spec, o Options) ([]*H
 	}
 
 	// Create.
-	return c.creator.create(ctx, specs, inputs, o)
+	for {
+		handles, err := c.creator.create(ctx, specs, inputs, o)
+		if err == nil || len(specs) != 1 || !specs[0].Unique {
+			return handles, err
+		}
+		if isFreed, err := c.discardHolder(ctx, &o, "", err); !isFreed {
+			return handles, err
+		}
+	}
 }
 
 // validate checks a spec before its upload, which can still remove an oversized stdin.

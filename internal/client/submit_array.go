@@ -12,6 +12,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/store/taskstore"
+	"github.com/mwqueue/mw/internal/zkretry"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -63,12 +64,28 @@ func (c *Client) SubmitArrayWith(ctx context.Context, spec task.Spec, e Elements
 	}
 	a := &Array{Handle: h, Spec: specs[0]}
 	a.Spec.Key = spec.Key // as the caller wrote it
-	for some := range splitTransactions(e.createOps(h.id, shape.Count)) {
-		if err := h.createChildrenWithGrace(ctx, some); err != nil {
-			return a, fmt.Errorf("submit: store the elements of %s: %w", h.id, err)
+	err = a.storeElements(ctx, e)
+	if mayStartOver(spec, err) {
+		var isFreed bool
+		if isFreed, err = c.discardHolder(ctx, &o, h.id, err); isFreed {
+			return c.SubmitArrayWith(ctx, spec, e, o)
 		}
 	}
-	return a, nil
+	return a, err
+}
+
+// storeElements creates the znodes without which the array does not start.
+func (a *Array) storeElements(ctx context.Context, e Elements) error {
+	writes := slices.Collect(splitTransactions(e.createOps(a.id, a.Spec.Array.Count)))
+	for i, ops := range writes {
+		if i == len(writes)-1 {
+			ops = lastWrite(a.id, a.Spec, ops...)
+		}
+		if err := a.createChildrenWithGrace(ctx, ops); err != nil {
+			return fmt.Errorf("submit: store the elements of %s: %w", a.id, err)
+		}
+	}
+	return nil
 }
 
 // createOps returns the operations that create the value and progress znodes of an array.
@@ -106,38 +123,37 @@ func splitTransactions(ops []coordinator.Op) func(yield func([]coordinator.Op) b
 // reply to an earlier request may have been lost, or another submit with the same idempotency key
 // may have created them first.
 func (h *Handle) createChildren(ctx context.Context, ops []coordinator.Op) error {
-	for pause := newBackoff(); len(ops) > 0; {
-		err := h.withSession(ctx, func(s *coordinator.Session) error {
-			_, err := s.Multi(ctx, ops...)
-			return err
-		})
-		switch {
-		case errors.Is(err, coordinator.ErrNodeExists):
-			if ops, err = h.missing(ctx, ops); err == nil {
-				err = pause.Wait(ctx)
-			}
-			if err != nil {
+	loop := zkretry.Loop{WithSession: h.withSession, RetryOn: []error{coordinator.ErrNodeExists}, Persistent: true}
+	isFirstTry := true
+	return loop.Do(ctx, func(s *coordinator.Session) (err error) {
+		if !isFirstTry {
+			if ops, err = h.missing(ctx, s, ops); err != nil || len(ops) == 0 {
 				return err
 			}
-		// The idempotency key matched an existing task, which has since moved to the history.
-		case errors.Is(err, coordinator.ErrNoNode) && h.joined:
-			return nil
-		case errors.Is(err, coordinator.ErrNoNode):
-			return errForgotten
-		case errors.Is(err, coordinator.ErrUnknownOutcome) && pause.Wait(ctx) == nil:
-		default:
-			return err
 		}
-	}
-	return nil
+		isFirstTry = false
+		switch _, err = s.Multi(ctx, ops...); {
+		case !errors.Is(err, coordinator.ErrNoNode):
+			return err
+		case h.joined: // The idempotency key matched an existing task, which has since moved to the history.
+			return nil
+		}
+		return errForgotten
+	})
 }
 
-// missing returns the create operations whose znodes do not exist yet.
-func (h *Handle) missing(ctx context.Context, ops []coordinator.Op) ([]coordinator.Op, error) {
-	t, err := h.load(ctx, taskstore.Parts{})
+// missing returns the create operations whose znodes do not exist yet. After an error, it returns all operations.
+func (h *Handle) missing(ctx context.Context, s *coordinator.Session, ops []coordinator.Op) ([]coordinator.Op, error) {
+	t, err := taskstore.Load(ctx, s, h.id, withVerdict)
+	switch {
+	case err != nil && !errors.Is(err, ErrNoTask):
+		return ops, err
+	case isAbandoned(t) && IsPartlySubmitted(t):
+		return ops, errAbandoned
+	}
 	return slices.DeleteFunc(slices.Clone(ops), func(op coordinator.Op) bool {
 		return slices.Contains(t.Names, path.Base(op.Path()))
-	}), err
+	}), nil
 }
 
 // DigestElements returns a hash of the elements. It does not depend on how the values are split into

@@ -105,7 +105,7 @@ func (t *groupSubmit) submitStart(ctx context.Context, request task.Spec) (*Hand
 	if err := validate(request); err != nil {
 		return nil, fmt.Errorf("submit: %w", err)
 	}
-	h, err := t.c.creator.createStart(ctx, request, keyForms, missing, t.guards)
+	h, err := t.c.creator.createStart(ctx, request, keyForms, missing, t.options)
 	return resolveUnknown(ctx, h, err)
 }
 
@@ -126,7 +126,7 @@ type groupSubmit struct {
 	handles []*Handle // one per member; nil until the member's task exists
 
 	workflow    *task.Spec // set if the group is a workflow, which then takes the place of the start request
-	guards      []Guard    // apply to the workflow, but not to its steps
+	options     Options    // apply to the workflow, but not to its steps
 	stepOptions Options
 }
 
@@ -137,7 +137,7 @@ func (t *groupSubmit) rollBack(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		err = fmt.Errorf("submit: %w", context.Cause(ctx))
 	}
-	if t.key != "" {
+	if t.key != "" || errors.Is(err, errAbandoned) {
 		return err
 	}
 	return t.start.rollBack(ctx, err)

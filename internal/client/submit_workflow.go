@@ -40,7 +40,7 @@ func (c *Client) SubmitWorkflowWith(ctx context.Context, spec task.Spec, reused 
 	}
 	t := &groupSubmit{
 		c: c, members: membersOf(spec.Workflow, spec.Labels), handles: make([]*Handle, len(spec.Workflow.Plan)),
-		workflow: &spec, guards: o.Guards, stepOptions: Options{StepKey: o.StepKey},
+		workflow: &spec, options: o, stepOptions: Options{StepKey: o.StepKey},
 	}
 	if !spec.Unique {
 		t.key = spec.Key
@@ -64,16 +64,26 @@ func (c *Client) SubmitWorkflowWith(ctx context.Context, spec task.Spec, reused 
 	} else {
 		t.start, err = t.submitStart(ctx, stored)
 	}
+	var holder task.ID // a task with the unique key that may never start
 	switch {
 	case c.fallsBackToGroup(ctx, spec, err):
 		steps, err = c.SubmitTogether(ctx, t.key, t.members)
 		return nil, steps, err
 	case err != nil:
-		return nil, nil, err
 	case t.start.joined && spec.Unique:
-		return t.start, nil, nil
+		holder, t.handles = t.start.id, nil
+	default:
+		if err = t.completeWorkflow(ctx, reused); mayStartOver(spec, err) {
+			holder = t.start.id
+		}
 	}
-	if err := t.completeWorkflow(ctx, reused); err != nil {
+	if spec.Unique {
+		var isFreed bool
+		if isFreed, err = c.discardHolder(ctx, &o, holder, err); isFreed {
+			return c.SubmitWorkflowWith(ctx, spec, reused, o)
+		}
+	}
+	if err != nil {
 		return nil, nil, err
 	}
 	return t.start, t.handles, nil
@@ -200,7 +210,7 @@ func (t *groupSubmit) completeWorkflow(ctx context.Context, reused []task.ID) er
 		}
 	}
 	manifest := coordinator.CreateOp(workflow.ManifestPath(t.start.id), workflow.NewManifest(own, reused).Encode(), coordinator.Persistent)
-	if err := t.start.createChildrenWithGrace(ctx, []coordinator.Op{manifest}); err != nil {
+	if err := t.start.createChildrenWithGrace(ctx, lastWrite(t.start.id, *t.workflow, manifest)); err != nil {
 		return t.rollBack(ctx, fmt.Errorf("submit: start %s: %w", t.start.id, err))
 	}
 	return nil

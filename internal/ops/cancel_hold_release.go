@@ -60,7 +60,7 @@ func (d Direct) Control(ctx context.Context, action Action, targets Targets, rep
 	if send == nil {
 		return InvalidError(fmt.Sprintf("unknown action %.40q", action))
 	}
-	ids := targets.IDs
+	ids, hasBegun := targets.IDs, false
 	if !targets.Matched {
 		if action == Cancel {
 			ids, report = d.cancellable(ctx, ids, report)
@@ -73,7 +73,8 @@ func (d Direct) Control(ctx context.Context, action Action, targets Targets, rep
 		case Release:
 			send = d.withWorkflows(d.client.ReleaseWorkflow, send)
 		case Remove:
-			if err := d.removeSteps(ctx, ids); err != nil {
+			var err error
+			if hasBegun, err = d.removeSteps(ctx, ids); err != nil {
 				return err
 			}
 		}
@@ -86,7 +87,8 @@ func (d Direct) Control(ctx context.Context, action Action, targets Targets, rep
 		confirm := answered
 		answered = func(id task.ID, err error) { confirm(id, d.awaitCancelledArray(ctx, id, err)) }
 	}
-	return d.auditRequest(ctx, audit.ForTasks(action.command(), ids...), func() error { return send(ctx, ids, answered) })
+	err := d.auditRequest(ctx, audit.ForTasks(action.command(), ids...), func() error { return send(ctx, ids, answered) })
+	return unfinishedIf(hasBegun, err)
 }
 
 // command returns the name of the command that performs the action.

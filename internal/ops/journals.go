@@ -10,10 +10,10 @@ import (
 	"unicode/utf8"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/policy/retries"
-	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/internal/store/durable"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/store/taskstore"
@@ -186,16 +186,5 @@ func (d Direct) withSnapshot(ctx context.Context, id task.ID, use func(*coordina
 
 // withSession calls a function with the current session. It repeats the call after temporary errors.
 func (d Direct) withSession(ctx context.Context, use func(*coordinator.Session) error) error {
-	for pause := (coordinator.Backoff{}); ; {
-		s, err := d.client.Session(ctx)
-		if err != nil {
-			return err
-		}
-		if err = use(s); err == nil {
-			return nil
-		}
-		if !attempts.IsTemporary(err) && !errors.Is(err, coordinator.ErrSessionLost) || pause.Wait(ctx) != nil {
-			return err
-		}
-	}
+	return (*client.Client)(d.client).Update(ctx, nil, use)
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/client/repair"
 	"github.com/mwqueue/mw/internal/policy/retries"
+	"github.com/mwqueue/mw/internal/zkretry"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -51,16 +52,18 @@ func (d Direct) Resume(ctx context.Context, id task.ID, changes retries.Changes)
 // refusal. See [repair.Repairer.Resume].
 func (d Direct) ResumeMany(ctx context.Context, ids []task.ID, how retries.PlanRequest, report func(Rerun, error)) error {
 	var resumed []task.ID
+	hasBegun := false
 	err := d.repairer().Resume(ctx, ids, how, func(r repair.Rerun, err error) {
 		if r.As != nil {
 			resumed = append(resumed, r.Of)
 		}
 		rerun := newRerun(r)
 		rerun.ReusesUploads = err == nil && how.File == nil && d.hasUploads(ctx, r.Plan)
-		report(rerun, err)
+		report(rerun, unfinishedIf(hasBegun, err))
+		hasBegun = hasBegun || r.As != nil || zkretry.IsOutage(err) && !how.DryRun
 	})
 	_ = d.auditTasks(ctx, nil, "resume", "", resumed...)
-	return err
+	return unfinishedIf(hasBegun, err)
 }
 
 // hasUploads reports whether a plan runs a task that has uploaded files. The answer only causes a notice, so it

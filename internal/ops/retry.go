@@ -32,7 +32,7 @@ func (d Direct) Retry(ctx context.Context, targets Targets, report func(Rerun, e
 		return report(newRerun(r), err)
 	})
 	_ = d.auditTasks(ctx, nil, "retry", "", retried...)
-	return err
+	return unfinishedIf(len(retried) > 0, err)
 }
 
 // RetryOne retries one task and returns the new task.

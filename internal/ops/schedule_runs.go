@@ -97,7 +97,7 @@ func (d Direct) Backfill(ctx context.Context, name string, b Backfill, report fu
 			if err == nil {
 				run.Task, submitted = h.ID(), append(submitted, h.ID())
 			} else if !errors.Is(err, errRunExists) {
-				return fmt.Errorf("backfill %s: %w", at.Format(time.RFC3339), err)
+				return fmt.Errorf("backfill %s: %w", at.Format(time.RFC3339), unfinishedIf(len(submitted) > 0, err))
 			}
 		}
 		if err := report(run); err != nil {

@@ -121,7 +121,7 @@ func GraphOf(steps []Step) (g workflow.Graph) {
 }
 
 // removeSteps removes the steps of the finished workflows among ids, and returns the first error.
-func (d Direct) removeSteps(ctx context.Context, ids []task.ID) error {
+func (d Direct) removeSteps(ctx context.Context, ids []task.ID) (hadSteps bool, _ error) {
 	tasks, err := d.Specs(ctx, ids)
 	var targets []task.ID
 	for _, t := range tasks {
@@ -137,11 +137,11 @@ func (d Direct) removeSteps(ctx context.Context, ids []task.ID) error {
 		}
 	}
 	if err != nil || len(targets) == 0 {
-		return err
+		return false, err
 	}
 	var failed error
 	err = d.Control(ctx, Remove, Targets{IDs: targets, Matched: true}, func(_ task.ID, err error) { failed = cmp.Or(failed, err) })
-	return errors.Join(err, failed)
+	return true, errors.Join(err, failed)
 }
 
 // A sender sends one kind of control request, like [submit.Client.CancelMany].

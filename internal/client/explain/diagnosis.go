@@ -47,11 +47,12 @@ type Outlook struct {
 	// Start is the start time that the master predicts from the time limits. It is zero if unknown.
 	Start time.Time
 
-	place      placement.Report  // the master's response, or zero
-	hasPlace   bool              // the master has responded
-	declined   map[string]string // the workers that have declined the task, with their reasons
-	incomplete task.ID           // the task or its workflow, if a client has not submitted all steps yet
-	upstream   *Reason           // why the task or its workflow waits for another schedule, or nil
+	place         placement.Report  // the master's response, or zero
+	hasPlace      bool              // the master has responded
+	declined      map[string]string // the workers that have declined the task, with their reasons
+	incomplete    task.ID           // the task or its workflow, if a client has not submitted all steps yet
+	lacksElements bool              // the task is an array whose client has not stored all elements yet
+	upstream      *Reason           // why the task or its workflow waits for another schedule, or nil
 
 	occupants map[task.ID]placement.Occupant // replaces Others if the master has supplied the workers
 }
@@ -121,6 +122,7 @@ func (c *Diagnoser) loadInto(ctx context.Context, s *coordinator.Session, id tas
 func (o *Outlook) setTask(t taskstore.Snapshot) {
 	*o = Outlook{Task: client.FromSnapshot(t), Leads: o.Leads, Workers: o.Workers, Others: o.Others, occupants: o.occupants, Running: -1, Before: -1}
 	o.declined = declinesOf(t.Attempts)
+	o.lacksElements = t.Spec.Array != nil && client.IsPartlySubmitted(t)
 }
 
 // readObstacles reads the queue, the limits, the dependencies and the workflow of a waiting task.

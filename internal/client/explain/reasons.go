@@ -72,6 +72,9 @@ func (o *Outlook) Reasons(now time.Time) (reasons []Reason) {
 	}
 	if o.incomplete != "" {
 		reasons = append(reasons, Reason{Obstacle: Behind, Text: incompleteGroupText(o.incomplete)})
+	} else if o.lacksElements {
+		const format = `the array is only partly submitted: if the submit was interrupted, repeat it, or discard the array with "mw cancel %s"`
+		reasons = append(reasons, Reason{Obstacle: Behind, Text: fmt.Sprintf(format, o.Task.ID.Short())})
 	} else if o.upstream != nil {
 		reasons = append(reasons, *o.upstream)
 	} else if len(o.After) > 0 {

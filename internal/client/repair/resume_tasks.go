@@ -47,7 +47,7 @@ func (c *call) resumeTasks(ctx context.Context, selected []work, how retries.Pla
 	}))
 	var nodes []retries.Node
 	for _, l := range all {
-		switch n, err := c.readNode(ctx, l, byRun); {
+		switch n, err := c.readNode(ctx, l, byRun, how.DryRun); {
 		case err == nil:
 			nodes = append(nodes, n)
 			l.node = len(nodes)
@@ -132,8 +132,8 @@ func wasSkipped(t client.Task) bool {
 }
 
 // readNode returns the planner's input for a lineage. The lineages upstream of it must have been read.
-func (c *Repairer) readNode(ctx context.Context, l *lineage, byRun map[task.ID]*lineage) (n retries.Node, err error) {
-	if l.runs, err = c.families.Whole(ctx, l.member); err != nil {
+func (c *Repairer) readNode(ctx context.Context, l *lineage, byRun map[task.ID]*lineage, isDryRun bool) (n retries.Node, err error) {
+	if l.runs, err = c.settledWhole(ctx, l.member, isDryRun); err != nil {
 		return n, fmt.Errorf("submit: %s: %w", l.member.ID, err)
 	}
 	current := currentRuns(l.runs, l.after)

@@ -11,7 +11,6 @@ import (
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/security/caller"
-	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -215,7 +214,7 @@ func (r *retrier) resubmit(ctx context.Context, id task.ID) (h *client.Handle, e
 // concurrent runs would refuse all but the first of separate retries. It returns a nil handle and no
 // error if no remaining run has all of the elements to retry.
 func (r *retrier) resubmitFamily(ctx context.Context, member retries.Link) (*client.Handle, error) {
-	family, err := r.families.Whole(ctx, member)
+	family, err := r.settledWhole(ctx, member, false)
 	if errors.Is(err, taskstore.ErrNoTask) {
 		return nil, nil
 	}
@@ -263,7 +262,7 @@ func (r *retrier) resubmitArray(ctx context.Context, id task.ID, spec task.Spec)
 	if err != nil {
 		return nil, err
 	}
-	family, err := r.families.Family(ctx, id, lookup.Everything)
+	family, err := r.settledFamily(ctx, id)
 	if err != nil {
 		return nil, err
 	}

@@ -45,7 +45,7 @@ func (c *Repairer) RetryElements(ctx context.Context, s *Selection, changes ...r
 	if err != nil {
 		return nil, err
 	}
-	family, err := c.families.Family(ctx, s.ID, lookup.Everything)
+	family, err := c.settledFamily(ctx, s.ID)
 	if err != nil {
 		return nil, fmt.Errorf("retry %s: %w", s.ID, err)
 	}

@@ -223,7 +223,7 @@ func (r *workflowRepair) findRun(ctx context.Context, id task.ID) ([]client.Task
 	if t.Spec.Workflow == nil {
 		return nil, fmt.Errorf("submit: %s: %w", id, client.ErrNoWorkflow)
 	}
-	family, err := r.c.families.Whole(ctx, retries.LinkOf(id, t.Spec))
+	family, err := r.c.settledWhole(ctx, retries.LinkOf(id, t.Spec), r.DryRun)
 	if err != nil {
 		return nil, fmt.Errorf("submit: %s: %w", id, err)
 	}
@@ -255,8 +255,7 @@ func (r *workflowRepair) findRun(ctx context.Context, id task.ID) ([]client.Task
 	return nil, fmt.Errorf("%s %w: its steps were never submitted or are no longer stored; submit its file again", id, client.ErrNotAgain)
 }
 
-// unfinishedRunError explains why an unfinished run blocks a new run. A client that was killed can leave
-// a run without steps, which would block new runs until it expires.
+// unfinishedRunError explains why an unfinished run blocks a new run.
 func (c *Repairer) unfinishedRunError(ctx context.Context, id task.ID) error {
 	steps, err := c.client.Steps(ctx, id)
 	if err == nil && len(steps) == 0 {

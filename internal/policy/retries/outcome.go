@@ -41,6 +41,10 @@ type Run struct {
 	// array is in the history or its client is still storing it. Counts may be known even then.
 	Elements []Span
 	Counts   array.Counts
+
+	// Unstored is true if the array's client has not stored which elements to run. Once such a run has ended, it does
+	// not count as a retry.
+	Unstored bool
 }
 
 // A Span is a range of elements that have the same state in one run.
@@ -162,7 +166,7 @@ func merge(r Run, later []Run) Outcome {
 	for _, l := range later {
 		unfinished[l.ID] = l.Status == ""
 		spans := l.spans(r.IsArray)
-		if spans == nil && l.replaces(r) {
+		if spans == nil && l.replaces(r) && (!l.Unstored || l.Status == "") {
 			spans = reassign(own, l)
 		}
 		o.Elements = overlay(o.Elements, spans, unfinished)

@@ -50,7 +50,8 @@ func runOf(t taskstore.Snapshot) (retries.Run, error) {
 			if err := progress.Load(k, block); err != nil {
 				return r, fmt.Errorf("read the elements of %s: %w: %w", t.ID, ErrDamaged, err)
 			}
-		} else if shape.Chosen { // the client has not stored the elements yet
+		} else if shape.Chosen {
+			r.Unstored = true
 			return r, nil
 		}
 	}

@@ -183,6 +183,9 @@ func (x *trial) callWithFault() error {
 	if x.point.fault == outage {
 		x.zooKeeper.Reconnect()
 		x.lossy.Reconnect()
+		if x.isVirtual {
+			time.Sleep(settleTime) // The master continues the request that its caller has given up.
+		}
 	}
 	if context.Cause(ctx) == errKilled {
 		return errKilled
