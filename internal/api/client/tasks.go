@@ -148,13 +148,29 @@ func streamReports[R any](ctx context.Context, c *Client, route api.Stream[api.B
 	return err
 }
 
-// RequestCancel implements [ops.Controller].
-func (c *Client) RequestCancel(ctx context.Context, ref ops.Ref) (ops.Ref, error) {
-	return call(ctx, c, api.RequestCancel, api.NewRefQuery(ref))
+// RequestCancel implements [ops.Controller]. The Ref is zero if a request whose response was lost has cancelled the task.
+func (c *Client) RequestCancel(ctx context.Context, ref ops.Ref) (request ops.Ref, err error) {
+	mayBeStored := false
+	err = c.retry(ctx, api.Route(api.RequestCancel), func(ctx context.Context, base string) (err error) {
+		request, err = callOnce(ctx, c, base, api.RequestCancel, api.NewRefQuery(ref))
+		if o, ok := err.(*outage); ok && o.unknown {
+			mayBeStored = true
+		}
+		return err
+	})
+	if mayBeStored && errors.Is(err, submit.ErrFinal) {
+		if r, _ := c.Result(ctx, ref); r.Status == task.StatusCancelled {
+			return ops.Ref{}, nil
+		}
+	}
+	return request, err
 }
 
 // AwaitCancel implements [ops.Controller].
 func (c *Client) AwaitCancel(ctx context.Context, ref, request ops.Ref) error {
+	if request.ID == "" {
+		return nil
+	}
 	in := api.CancelRequestPath{RefQuery: api.NewRefQuery(ref), Request: request.ID}
 	_, err := stream(ctx, c, api.AwaitCancel, fixed(in), func(api.None) error { return nil })
 	return err

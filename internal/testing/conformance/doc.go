@@ -14,4 +14,13 @@
 // processes. To run some cells, pass a regular expression for their names:
 //
 //	go test ./internal/testing/conformance -v -cells '^cancel/array/'
+//
+// The axis of faults injects a fault at each write of each operation:
+//
+//	faults_rule_test.go      the rule that holds for all operations
+//	faults_rows_*_test.go    the operations
+//	faults_test.go           rows, routes and points, and the tests that run them
+//	faults_trial_test.go     runs one point in a new cluster
+//	faults_tasks_test.go     creates and observes tasks
+//	faults_coverage_test.go  checks that every method has a row
 package conformance

@@ -19,14 +19,22 @@ func init() {
 		)
 	}
 	elements := taskRow("retry-elements", "RetryElements", failing(array, noOption), retryFailedElements).checkedFirst()
+	firstUse := retryRow("task-first-use", failing(plain, noOption))
+	firstUse.isFirstUse = true
+
+	// If a resume is interrupted between a task and its dependents, the repeat is refused until the task's new run has
+	// ended. It then submits the dependents. A repeat cannot distinguish this state from a concurrent resume.
+	runningChain := taskRow("resume-dependents-running", "ResumeMany", failingChain("block"), resumeMany).checkedFirst()
+	runningChain.exceptions = []exception{{points: "/zk-(outage|kill)@", violation: "has not ended"}}
 	addRows(
 		elements,
+		firstUse,
+		runningChain,
 		retryRow("array-limited", failLimitedArray),
 		resumeRow("array-unique", failing(array, withUnique)),
 		resumeRow("workflow-with-array", failing(workflow, withArrayStep)),
 		taskRow("retry-matched", "Retry", inOrder(failing(plain, noOption), failing(array, noOption)), retryAllFailed),
 		taskRow("resume-dependents", "ResumeMany", failingChain("succeed"), resumeMany, submit.ErrSucceeded),
-		taskRow("resume-dependents-running", "ResumeMany", failingChain("block"), resumeMany).checkedFirst(),
 
 		elements.repeatedLate(),
 		resumeRow("array", failing(array, noOption)).repeatedLate(),

@@ -18,10 +18,14 @@ func init() {
 		stored := must(c.direct.Specs(ctx, []task.ID{c.id}))[0].Spec.Timeout
 		return fmt.Sprintf("timeout %v, extended on the worker: %t", stored, c.effects.Load() > 0)
 	}
+
+	// The API client repeats a join, which starts a second agent. The first agent never receives a step.
+	join := taskRow("join-job", "Join", startFakeCommand, joinJob).checkedFirst()
+	join.exceptions = []exception{{points: "^api/", violation: `success leaves the state "task running; 2 effects"`}}
 	addRows(
 		taskRow("signal", "Signal", startFakeCommand, signalling(records.Action{Signal: "USR1"})).checkedFirst(),
 		taskRow("requeue", "Signal", startFakeCommand, signalling(records.Action{Requeue: true})).checkedFirst(),
-		taskRow("join-job", "Join", startFakeCommand, joinJob).checkedFirst(),
+		join,
 		extend,
 	)
 }

@@ -29,9 +29,10 @@ func init() {
 		submitManyRow("unique", withUnique).checkedFirst(),
 		taskRow("submit-and-resolve", "ResolveSubmit", nil, submitAndResolve).checkedFirst(),
 		joinOtherArrayRow(),
-		stepKeyRow("step-unique", func(s *task.Spec) { s.Key, s.Unique = "step", true }),
-		stepKeyRow("step-keyed", func(s *task.Spec) { s.Key = "step" }),
-		stepKeyRow("step-ordered", func(s *task.Spec) { s.OrderKey = "order" }),
+		stepOptionRow("step-unique", func(s *task.Spec) { s.Key, s.Unique = "step", true }),
+		stepOptionRow("step-keyed", func(s *task.Spec) { s.Key = "step" }),
+		stepOptionRow("step-gated", func(s *task.Spec) { s.Held, s.Delay = true, task.Duration(day) }),
+		stepOptionRow("step-ordered", func(s *task.Spec) { s.OrderKey = "order" }),
 	)
 }
 
@@ -104,8 +105,8 @@ func joinOtherArrayRow() row {
 	return r
 }
 
-// stepKeyRow submits a unique workflow whose first step has a key of its own.
-func stepKeyRow(variant string, applyToStep option) row {
+// stepOptionRow submits a unique workflow whose first step has an option that outlasts an interrupted submit.
+func stepOptionRow(variant string, applyToStep option) row {
 	return submitRow(workflow, variant, "succeed", func(s *task.Spec) {
 		withUnique(s)
 		applyToStep(&s.Workflow.Plan[0].Spec)

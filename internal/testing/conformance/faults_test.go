@@ -22,6 +22,7 @@ type row struct {
 	name       string
 	covers     []string // the methods that the row tests, such as "Queue.Submit"
 	directOnly bool     // the API does not offer the operation
+	isFirstUse bool     // the cluster lacks the znodes of [trial.createSharedParents]
 
 	// prepare, if set, creates the state before the operation. Its caller has no faults.
 	prepare action

@@ -2,6 +2,7 @@ package conformance
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/http"
 	"strings"
@@ -67,6 +68,9 @@ func runTrial(t *testing.T, r row, via route, p point, run func(*trial)) *trial 
 	x := &trial{row: r, via: via, point: p, notes: make(map[string]string), writes: make(map[link]int)}
 	body := func(t *testing.T) {
 		x.cluster = startCluster(t, waiting, via.perform == nil)
+		if !r.isFirstUse {
+			x.createSharedParents()
+		}
 		x.startLinks()
 		x.observer = x.newCaller(false)
 		if r.prepare != nil {
@@ -82,6 +86,17 @@ func runTrial(t *testing.T, r row, via route, p point, run func(*trial)) *trial 
 		t.Run(p.String(), body)
 	}
 	return x
+}
+
+// createSharedParents creates the znodes that the first audit entry and the first receipt would create. Those writes
+// are the same for all operations, and would almost double the number of points.
+func (x *trial) createSharedParents() {
+	s := must(x.direct.Session(x.t.Context()))
+	for _, path := range []string{"/groups", "/groups/.audit", "/groups/.audit/tasks", "/groups/.audit/settings", "/groups/.receipts"} {
+		if _, err := s.Create(x.t.Context(), path, nil, coordinator.Persistent); !errors.Is(err, coordinator.ErrNodeExists) {
+			check(err)
+		}
+	}
 }
 
 // startLinks creates the proxies, and the API servers of two masters if the route needs them.
