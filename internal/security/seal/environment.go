@@ -104,5 +104,8 @@ func EnsureEnvironmentKey(ctx context.Context, s *coordinator.Session) (publicKe
 		publicKey = key.PublicKey().Bytes()
 		return nil
 	})
+	if err != nil && ctx.Err() != nil { // An interrupted submit has sent no task yet, so its outcome is known.
+		return nil, context.Cause(ctx)
+	}
 	return publicKey, err
 }
