@@ -14,10 +14,10 @@ import (
 
 // needsNoAdvice matches the commands that change nothing in a queue, that run as services or inside tasks, or that
 // print their own advice.
-var needsNoAdvice = regexp.MustCompile(`^(` +
+const needsNoAdvice = `^(` +
 	`.* (ls|show|history|deliveries|verify)|ps|top|ui|status|explain|graph|events|wait|logs|results|files|usage|audit|doctor|` +
 	`slurm (squeue|sacct|sinfo|sacctmgr|sshare|install)|access (new|issue|renew|rotate)|login|logout|completion|version|help|` +
-	`dev|master|worker|autoscale|guard|cluster run|report|step|sleep|receive|lock|zk|server .*|bench .*)$`)
+	`dev|master|worker|autoscale|guard|cluster run|report|step|sleep|receive|lock|zk|server .*|bench .*)$`
 
 // loseReply runs a command line whose action has an unknown outcome.
 func loseReply(t *testing.T, line string) error {
@@ -35,12 +35,13 @@ func TestAdviceAfterAnUnknownOutcomeIsAccepted(t *testing.T) {
 		"submit --unique u", "submit --file f", "resume --from a", "send --key k", "store set --new", "webhook allow --rotate",
 		"cron backfill --all", "token revoke --stop-work", "cluster rotate --finish",
 	}
+	exempt := regexp.MustCompile(needsNoAdvice)
 	for _, c := range everyCommand(newApp().Commands) {
 		name, isNested := strings.CutPrefix(c.HelpName, "mw ")
 		if !isNested {
 			name = c.Name
 		}
-		if len(c.Subcommands) == 0 && !needsNoAdvice.MatchString(name) {
+		if len(c.Subcommands) == 0 && !exempt.MatchString(name) {
 			commands = append(commands, name)
 		}
 	}
