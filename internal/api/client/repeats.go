@@ -111,8 +111,8 @@ func (s *callState) mayRepeat() bool {
 
 // conclude returns the outcome of a call whose last request has received a response.
 func (s *callState) conclude(err error) error {
-	if s.lost == nil && errors.Is(err, receipts.ErrUnresolved) { // Package net/http repeats a request with a key by itself.
-		s.lost = err
+	if s.lost == nil && errors.Is(err, receipts.ErrUnresolved) { // Package http or a proxy has repeated the request.
+		s.lost = errors.New("the first request was interrupted")
 	}
 	if err == nil || s.lost == nil {
 		return err

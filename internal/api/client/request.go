@@ -10,9 +10,11 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"reflect"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
@@ -143,9 +145,9 @@ func (c *Client) roundTrip(r *response, method, target string, header http.Heade
 	if request.Header = header; body.Len() < api.DefaultMaxBody { // An upload can take longer.
 		r.timer.Reset(r.silence)
 	}
-	reply, err := c.http.Do(request)
+	reply, err := c.exchange(request)
 	if err != nil {
-		return transportError(err)
+		return err
 	}
 	r.body, r.status = reply.Body, reply.StatusCode
 	media := reply.Header.Get("Content-Type")
@@ -176,7 +178,26 @@ func (c *Client) roundTrip(r *response, method, target string, header http.Heade
 	return fmt.Errorf("%w: check the URL", err)
 }
 
+// exchange sends a request, and classifies its failure. Package http repeats a request with an idempotency key by itself,
+// so the failure to connect does not prove that such a request was never sent.
+func (c *Client) exchange(request *http.Request) (*http.Response, error) {
+	if request.Header.Get(api.KeyHeader) == "" {
+		reply, err := c.http.Do(request)
+		return reply, transportError(err)
+	}
+	var wasSent atomic.Bool
+	trace := &httptrace.ClientTrace{WroteHeaders: func() { wasSent.Store(true) }}
+	reply, err := c.http.Do(request.WithContext(httptrace.WithClientTrace(request.Context(), trace)))
+	if err = transportError(err); err != nil && wasSent.Load() {
+		return nil, &outage{err, true}
+	}
+	return reply, err
+}
+
 func transportError(err error) error {
+	if err == nil {
+		return nil
+	}
 	if e, ok := errors.AsType[*url.Error](err); ok {
 		err = e.Err
 	}

@@ -115,6 +115,8 @@ func (c *Client) submitUntilKnown(
 			}
 		case answered && (!maybeCreated || followsKeyLookup(p)):
 			return p.Created, err
+		case errors.Is(err, coordinator.ErrUnknownOutcome) && keyExpires:
+			return nil, &submit.UnknownError{Key: key, Err: err}
 		case err != nil && maybeCreated:
 			return nil, &submit.UnknownError{Key: key, Err: fmt.Errorf("%w: %v", coordinator.ErrUnknownOutcome, err)}
 		default:
