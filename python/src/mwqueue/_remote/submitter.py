@@ -76,26 +76,31 @@ class Submitter:
         self._queue: deque[Submission] = deque()
         self._flights: list[_Flight] = []  # oldest first
         self._threads = self._idle_threads = 0
+        self._delayed_threads = 0  # the idle threads that wake up by the end of the delay
         self._series = 0
         self._last_response = 0.0
 
     def send(self, submission: Submission) -> Document:
         """Submit a task and wait. If nothing is in flight, the calling thread sends the request itself."""
+        if self._queue or self._flights or not self._send_first(submission):
+            self.add([submission])
+        return submission.future.result()
+
+    def _send_first(self, submission: Submission) -> bool:
+        """Send a request in the calling thread, unless another request is ahead of it."""
         flight = _Flight([submission])
         try:
             with self._changed:
-                if is_first := not self._queue and not self._flights:
-                    self._flights.append(flight)
-            if is_first:
-                self._send_flight(flight)
-            else:
-                self.add([submission])
+                if self._queue or self._flights:
+                    return False
+                self._flights.append(flight)
+            self._send_flight(flight)
+            return True
         finally:
             with self._changed:
                 if flight in self._flights:
                     self._flights.remove(flight)
                     self._wake_thread()
-        return submission.future.result()
 
     def add(self, submissions: Sequence[Submission]) -> None:
         """Queue requests. A request whose future is cancelled in time is not sent."""
@@ -103,14 +108,12 @@ class Submitter:
             self._series += 1
             for each in submissions:
                 each.series = self._series
-            is_awaited = bool(self._queue) and self._delay() > 0
             self._queue += submissions
-            if not is_awaited:
-                self._wake_thread()
+            self._wake_thread()
 
     def _wake_thread(self) -> None:
         """Make a thread attend to the queue. The caller holds the lock."""
-        if not self._queue:
+        if not self._queue or (self._delayed_threads and self._delay()):
             return
         if not self._idle_threads and self._threads < _MAX_THREADS:
             threading.Thread(target=self._run, name="mwqueue-submit", daemon=True).start()
@@ -134,8 +137,11 @@ class Submitter:
         """Start the next batch. Returns None if the thread has been idle for too long."""
         with self._changed:
             while (delay := self._delay()) or not (batch := self._take()):
-                timeout = delay if delay and self._queue else self._transport.idle_seconds
-                if not self._changed.wait(timeout) and not self._queue:
+                if delay:
+                    self._delayed_threads += 1
+                    self._changed.wait(min(delay, self._transport.idle_seconds))
+                    self._delayed_threads -= 1
+                elif not self._changed.wait(self._transport.idle_seconds) and not self._queue:
                     self._threads -= 1
                     self._idle_threads -= 1
                     return None
