@@ -20,7 +20,7 @@ type SignalQuery struct {
 
 // JoinTask serves "srun --jobid". Repeating it is harmless, because an unused agent exits.
 var JoinTask = Call[JoinQuery, records.StepAgent]{
-	Name: "joinTask", Method: "POST", Path: "/v1/tasks/{id}/join", Role: auth.User, Own: true, Audience: ForCLI,
+	Name: "joinTask", Method: "POST", Path: "/v1/tasks/{id}/join", Role: auth.User, Own: true, Writes: true, Audience: ForCLI,
 	Summary: "Start an agent that runs one step in a running Slurm job of the caller",
 }
 

@@ -60,7 +60,8 @@ func lastWrite(id task.ID, spec task.Spec, ops ...coordinator.Op) []coordinator.
 func IsPartlySubmitted(t taskstore.Snapshot) bool {
 	switch shape := t.Spec.Array; {
 	case t.Spec.Workflow != nil:
-		return !t.SpecGone && len(t.Spec.Workflow.Plan) == 0 && len(t.Manifest) == 0
+		isConclusive := t.Place == taskstore.Live || t.Status == task.StatusCancelled // The history can drop a large manifest.
+		return isConclusive && len(t.Spec.Workflow.Plan) == 0 && len(t.Manifest) == 0
 	case shape == nil || t.Place != taskstore.Live:
 		return false
 	case shape.Chosen:

@@ -19,7 +19,7 @@ func init() {
 		return fmt.Sprintf("timeout %v, extended on the worker: %t", stored, c.effects.Load() > 0)
 	}
 
-	// The API client repeats a join, which starts a second agent. The first agent never receives a step.
+	// The API client repeats a join, which starts a second agent. The first agent receives no step, and exits.
 	join := taskRow("join-job", "Join", startFakeCommand, joinJob).checkedFirst()
 	join.exceptions = []exception{{points: "^api/", violation: `success leaves the state "task running; 2 effects"`}}
 	addRows(
