@@ -278,6 +278,8 @@ func (r *Registry) Remove(ctx context.Context, name string) error {
 
 // deleteHost takes a host out of the ensemble and the registry. It returns [coordinator.ErrNoNode] for an unknown host.
 func (r *Registry) deleteHost(ctx context.Context, name string) error {
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout) // for all tries together
+	defer cancel()
 	return r.update(ctx, func(v edit) error {
 		h, version, err := read[hostRecord](ctx, v.s, hostPath(name))
 		if errors.Is(err, coordinator.ErrNoNode) && v.inDoubt {

@@ -6,9 +6,13 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/store/inventory"
+	"github.com/mwqueue/mw/zkserver/zktest"
 	"github.com/rs/zerolog"
 )
 
@@ -57,4 +61,24 @@ func TestRemoveSurvivesTheLossOfAnyReply(t *testing.T) {
 			return
 		}
 	}
+}
+
+func TestRemoveWaitsOnceForAMembershipChange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, zk := t.Context(), zktest.NewEnsemble(t, 2, zktest.InMemory).Leader()
+		r := Open(coordinator.Config{Servers: []string{zk.Addr()}, Dial: zk.Dial}, zerolog.Nop())
+		defer r.Close()
+		must(r.Bootstrap(ctx, Grant{Cluster: must(NewCluster("h1", "h1.test", time.Hour)), IsOnlyVoter: true}, "first"))
+		token, q := must(r.CreateToken(ctx, Server, 0)), request("h2", Server)
+		q.TokenID, q.TokenSecret = token.ID, token.Secret
+		must(r.join(ctx, q))
+
+		// Only the membership change needs a new connection.
+		r.cfg.Dial = func(context.Context, string, string) (net.Conn, error) { return nil, context.DeadlineExceeded }
+		start := time.Now()
+		err := r.Remove(ctx, "h2")
+		if took := time.Since(start).Round(time.Minute); !errors.Is(err, coordinator.ErrUnknownOutcome) || took != changeTimeout {
+			t.Errorf("got %v after %s, want an unknown outcome after %s", err, took, changeTimeout)
+		}
+	})
 }
