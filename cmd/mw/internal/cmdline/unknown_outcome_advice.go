@@ -11,7 +11,7 @@ import (
 // These hints follow an unknown outcome.
 const (
 	RepeatAdvice   = "it is safe to repeat the command"
-	ResubmitAdvice = `if "mw ps" does not list the task, repeat the command; if the task is only partly submitted, first run "mw cancel ID"`
+	ResubmitAdvice = `if "mw ps" does not list the task, repeat the command; if "mw status ID" shows it as partly submitted, first run "mw cancel ID"`
 )
 
 // IfUnknown gives an unknown outcome its exit code and a hint, unless it has both. It returns other errors unchanged.
@@ -72,7 +72,7 @@ func adviceFor(c *cli.Context, err error) string {
 	case "submit", "each":
 		return submitAdvice(c, err)
 	case "retry":
-		return `repeat the command for each task that has no completely submitted retry in "mw ps"`
+		return `repeat the command for each task that has no retry in "mw ps", or whose retry "mw status ID" shows as partly submitted`
 	case "resume":
 		return either(c.IsSet("from"), ResubmitAdvice, RepeatAdvice)
 	case "cron run":

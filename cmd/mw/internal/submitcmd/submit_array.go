@@ -105,10 +105,8 @@ func submitArray(c *cli.Context, client ops.Queue, signals chan os.Signal, spec 
 		ref, err = send()
 	}
 	switch {
-	case err != nil && spec.Key != "" && a.ID != "":
-		return cmdline.WithHint(err, "the array runs only if all its values were stored; repeat the command, or run \"mw cancel %s\"", a.ID)
 	case err != nil && a.ID != "":
-		return cmdline.WithHint(err, "the array runs only if all its values were stored; cancel it with \"mw cancel %s\", and repeat the command", a.ID)
+		return withPartialArrayHint(err, a.ID, spec)
 	case err != nil && spec.Key == "": // An array that was stored without a key does not match a repeat with --key.
 		return cmdline.IfUnknown(err, cmdline.ResubmitAdvice)
 	case err != nil:
@@ -125,6 +123,18 @@ func submitArray(c *cli.Context, client ops.Queue, signals chan os.Signal, spec 
 		console.Notef("%s with this key already exists; nothing new was submitted", a.ID)
 	}
 	return attachArray(c, client, signals, a, spec, a.Joined && spec.Unique, recorder)
+}
+
+// withPartialArrayHint adds the remedy to the error of a submit that has created its array.
+func withPartialArrayHint(err error, id task.ID, spec task.Spec) error {
+	remedy := `cancel it with "mw cancel %s", and repeat the command`
+	switch {
+	case spec.Key != "":
+		remedy = `repeat the command, or run "mw cancel %s"`
+	case cmdline.IsUnknown(err): // The array may be complete, and a repeat would then run its elements twice.
+		remedy = `if "mw status %s" shows it as partly submitted, run "mw cancel %[1]s" and repeat the command`
+	}
+	return cmdline.WithHint(err, "the array runs only if all its values were stored; "+remedy, id)
 }
 
 // joinOther waits for an existing task that --unique has matched, although its command or its values differ.

@@ -77,11 +77,7 @@ func submitLines(ctx context.Context, c *cli.Context, client ops.Queue, spec tas
 			}
 		}
 		if err = cmp.Or(err, batch.err); err != nil {
-			hint := `"mw ps" lists their tasks`
-			if errors.Is(err, submit.ErrFull) {
-				hint = cmdline.HintFor(err)
-			}
-			code = cmdline.ReportError(os.Stderr, ctx, cmdline.WithHint(err, "lines submitted before the error: %d; %s", count, hint))
+			code = cmdline.ReportError(os.Stderr, ctx, withLinesHint(err, count))
 			break
 		}
 	}
@@ -94,6 +90,18 @@ func submitLines(ctx context.Context, c *cli.Context, client ops.Queue, spec tas
 		warnIfNoWorker(ctx, c, client, last)
 	}
 	return cmdline.Exit(max(code, all.Wait(ctx)))
+}
+
+// withLinesHint adds the number of submitted lines to the error that ends [submitLines].
+func withLinesHint(err error, count int) error {
+	hint := `"mw ps" lists their tasks`
+	switch {
+	case cmdline.IsUnknown(err):
+		hint = fmt.Sprintf(`up to %d more may have been submitted, so check "mw ps" before you submit the remaining lines`, maxBatchLines)
+	case errors.Is(err, submit.ErrFull):
+		hint = cmdline.HintFor(err)
+	}
+	return cmdline.WithHint(err, "lines submitted before the error: %d; %s", count, hint)
 }
 
 // submitWithGrace submits a batch of tasks. If ctx is cancelled, the request gets
