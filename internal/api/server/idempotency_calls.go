@@ -2,11 +2,13 @@ package server
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/store/receipts"
 	"github.com/mwqueue/mw/task"
@@ -42,6 +44,13 @@ func (c *call) keyExpires(s task.Spec) bool {
 	return s.Unique || s.KeyFor > 0 && !outlastsCall
 }
 
+// isPlainJoin reports whether a submit has only joined tasks, and has no [api.KeyHeader] that promises the same response.
+// Such a request has changed nothing, so it needs no receipt.
+func (c *call) isPlainJoin(out any) bool {
+	refs, ok := out.([]ops.Ref)
+	return ok && c.r.Header.Get(api.KeyHeader) == "" && !slices.ContainsFunc(refs, func(r ops.Ref) bool { return !r.Joined })
+}
+
 // submitOnce is like [once] for a submit. If "needed" is false, the tasks' own keys protect a repeated request.
 //
 // A submit with a generated key claims nothing, so neither a master's crash nor a full bucket can block it. The
@@ -66,7 +75,7 @@ func submitOnce[T any](ctx context.Context, c *call, needed bool, run func(conte
 	}
 	ctx, cancel := c.outliveClient(ctx)
 	defer cancel()
-	if _, err = run(caller.WithCall(ctx, c.key), &out); err != nil {
+	if _, err = run(caller.WithCall(ctx, c.key), &out); err != nil || c.isPlainJoin(out) {
 		return out, err
 	}
 	ctx, cancel = context.WithTimeout(ctx, recordTimeout)

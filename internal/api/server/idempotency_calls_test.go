@@ -59,11 +59,19 @@ func TestRepeatedCallFindsItsFinishedTask(t *testing.T) {
 		if again := run(200, "first"); again != first {
 			t.Errorf("%s: got %s and, without a receipt, %s", request, first, again)
 		}
-		f.await("the key's next task", func() bool {
+		var second, call string
+		f.await("the key's second task", func() bool {
+			call += "+"
+			r := f.send("alice", "POST /v1/"+path, body, inCall(call+request)...)
+			second = r.taskIDs()[0]
+			return r.StatusCode == http.StatusCreated
+		})
+		f.expect(200, `"done"`, "alice", "GET /v1/tasks/"+second+"?wait=1m", "")
+		f.await("the key's third task", func() bool {
 			return f.send("alice", "POST /v1/"+path, body).StatusCode == http.StatusCreated
 		})
-		if again := run(200, "first"); again != first {
-			t.Errorf("%s: got %s and, after another submit, %s", request, first, again)
+		if again := run(200, call); again != second {
+			t.Errorf("%s: got %s and, after another submit, %s", request, second, again)
 		}
 	}
 }
@@ -84,7 +92,11 @@ func TestOnlyGeneratedKeysExpireEarly(t *testing.T) {
 
 	f.expect(201, "", "alice", "POST /v1/tasks", unique, inCall("a", api.KeyHeader, "own")...)
 	own := f.receiptPaths()
-	f.expect(200, "", "alice", "POST /v1/tasks", unique, inCall("b")...)
+	f.expect(200, "", "alice", "POST /v1/tasks", unique, inCall("join")...)
+	if paths := f.receiptPaths(); !slices.Equal(paths, own) {
+		t.Errorf("a join has changed the receipts from %v to %v", own, paths)
+	}
+	f.expect(201, "", "alice", "POST /v1/tasks", `{"handler":"idle","unique":"v"}`, inCall("b")...)
 	f.expect(200, "", "alice", "POST /v1/tasks", unique, inCall("c", api.KeyHeader, "c")...)
 	f.await("only the receipt of the user's key", func() bool {
 		must(0, f.server.receipts.Expire(t.Context(), receipts.Lifetime))
