@@ -52,3 +52,19 @@ def test_the_key_limit_of_an_older_master_refuses_no_call():
     assert "Idempotency-Key" not in resume.headers()
     with pytest.raises(mw.Unavailable, match="is unknown"):
         resume.record(ConnectionResetError(), may_have_effect=True)
+
+
+def test_submits_continue_if_no_further_thread_can_start(monkeypatch):
+    def refuse(thread):
+        raise RuntimeError("can't create new thread at interpreter shutdown")
+
+    sender = submitter.Submitter(transport := SlowFirstRequest())
+    first, *later = (submitter.Submission(b'{"run": %d}' % n, alone=True) for n in range(3))
+    sender.add([first])
+    assert transport.has_begun.wait(PATIENCE)
+    monkeypatch.setattr(threading.Thread, "start", refuse)
+    try:
+        sender.add(later)
+    finally:
+        transport.may_end.set()
+    assert later[-1].future.result(PATIENCE) == {"run": 2}

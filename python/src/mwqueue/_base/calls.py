@@ -42,7 +42,7 @@ class Call:
     def check_refusal(self, error: APIError) -> None:
         """Raise the call's error, unless the refusal shows that an earlier request has succeeded."""
         is_gone = error.status == 404 and error.code not in ("", "no_route")
-        if self._is_in_doubt and self._method == "DELETE" and (is_gone or error.code == "host_not_allowed"):
+        if self._is_in_doubt and self._method == "DELETE" and is_gone:
             return
         if error.code == "unresolved":
             raise self._unknown("a master failed during the call; check the task before you repeat it") from None

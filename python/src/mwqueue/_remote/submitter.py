@@ -116,7 +116,12 @@ class Submitter:
         if not self._queue or (self._delayed_threads and self._delay()):
             return
         if not self._idle_threads and self._threads < _MAX_THREADS:
-            threading.Thread(target=self._run, name="mwqueue-submit", daemon=True).start()
+            try:
+                threading.Thread(target=self._run, name="mwqueue-submit", daemon=True).start()
+            except RuntimeError:  # The interpreter is exiting, or has too many threads.
+                if self._threads:
+                    return  # A busy thread takes the next batch.
+                raise
             self._threads += 1
             self._idle_threads += 1
         self._changed.notify()
