@@ -24,6 +24,7 @@ import (
 //	singleton                              singletonGuard  the version of /schedules
 //	a schedule's overlap policy            [RunClaim]      the version of the schedule
 //	a retry's array limit or key-for       [Condition]     the version of /schedules
+//	the resume of an array                 [Condition]     the version of /schedules
 //
 // The first two guards follow from the spec, so every way of submitting has them. Callers pass the other guards
 // in [Options]. Masters and older clients use the same znodes; see docs/internals/znodes.md.

@@ -57,7 +57,7 @@ func (c *Client) submit(ctx context.Context, specs []task.Spec, o Options) ([]*H
 	// Create.
 	for {
 		handles, err := c.creator.create(ctx, specs, inputs, o)
-		if err == nil || len(specs) != 1 || !specs[0].Unique {
+		if err == nil || len(specs) != 1 || !specs[0].Unique || specs[0].HeldWith != "" {
 			return handles, err
 		}
 		if isFreed, err := c.discardHolder(ctx, &o, "", err); !isFreed {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
@@ -60,7 +59,8 @@ func lastWrite(id task.ID, spec task.Spec, ops ...coordinator.Op) []coordinator.
 func IsPartlySubmitted(t taskstore.Snapshot) bool {
 	switch shape := t.Spec.Array; {
 	case t.Spec.Workflow != nil:
-		isConclusive := t.Place == taskstore.Live || t.Status == task.StatusCancelled // The history can drop a large manifest.
+		// The history can drop a large manifest.
+		isConclusive := t.Place == taskstore.Live || t.Status == task.StatusCancelled || t.Status == task.StatusExpired
 		return isConclusive && len(t.Spec.Workflow.Plan) == 0 && len(t.Manifest) == 0
 	case shape == nil || t.Place != taskstore.Live:
 		return false
@@ -91,7 +91,8 @@ func (c *Client) DiscardIfAbandoned(ctx context.Context, id task.ID) (bool, erro
 	if err := c.Handle(id).Cancel(ctx); err != nil && !errors.Is(err, ErrFinal) {
 		return false, aboutOtherTask(err)
 	}
-	return true, aboutOtherTask(c.awaitDiscarded(ctx, t))
+	_, err = c.Handle(id).Wait(ctx)
+	return true, err
 }
 
 // aboutOtherTask hides the [UnknownError] of a control request, which a caller would resolve as its own task.
@@ -133,24 +134,26 @@ func watchProgress(ctx context.Context, s *coordinator.Session, before taskstore
 	if t.Spec.Workflow == nil {
 		return t, len(t.Names) > len(before.Names), nil
 	}
-	steps, err := stepsAmong(ctx, s, t.ID, first, math.MaxInt)
-	return t, len(steps) > 0, err
+	isProgressing, err = hasStepSince(ctx, s, t.ID, first)
+	return t, isProgressing, err
 }
 
-// stepsAmong searches up to n tasks, from the given number on, for the steps of a workflow that has no manifest.
-func stepsAmong(ctx context.Context, s *coordinator.Session, workflow task.ID, first task.Seq, n int) (steps []Task, err error) {
+// hasStepSince searches the tasks from the given number on for a step of a workflow that has no manifest.
+func hasStepSince(ctx context.Context, s *coordinator.Session, workflow task.ID, first task.Seq) (bool, error) {
 	next, _, err := taskstore.Counter(ctx, s)
 	if err != nil {
-		return nil, err
+		return false, err
 	}
-	for ids := range slices.Chunk(IDsFrom(first, min(n, int(next-first))), maxScan) {
+	for ids := range slices.Chunk(IDsFrom(first, int(next-first)), maxScan) {
 		tasks, err := ReadSpecs(ctx, s, ids, nil)
 		if err != nil {
-			return nil, err
+			return false, err
 		}
-		steps = append(steps, slices.DeleteFunc(tasks, func(t Task) bool { return t.Spec.HeldWith != workflow })...)
+		if slices.ContainsFunc(tasks, func(t Task) bool { return t.Spec.HeldWith == workflow }) {
+			return true, nil
+		}
 	}
-	return steps, nil
+	return false, nil
 }
 
 // declareAbandoned creates the verdict unless the task has one, and then reads the task.
@@ -165,32 +168,39 @@ func (c *Client) declareAbandoned(ctx context.Context, id task.ID) (t taskstore.
 	return t, err
 }
 
-// awaitDiscarded waits until a cancelled task and its steps have ended. It removes the steps that have idempotency keys
-// of their own, because the next workflow would reuse them although they never ran.
-func (c *Client) awaitDiscarded(ctx context.Context, t taskstore.Snapshot) error {
-	if _, err := c.Handle(t.ID).Wait(ctx); err != nil || t.Spec.Workflow == nil {
-		return err
+// stepKeyHolder is like [Client.KeyHolder], but first removes a holder whose workflow has ended partly submitted. The
+// next workflow would otherwise reuse a step that can never run.
+func (c *Client) stepKeyHolder(ctx context.Context, key string) (Task, error) {
+	step, err := c.KeyHolder(ctx, key)
+	if err != nil || step.Spec.StepOf == "" || !step.Ended.IsZero() && step.State != string(task.StatusSkipped) {
+		return step, err
 	}
-	first, _ := t.ID.Seq()
-	steps, err := Fetch(ctx, c, "steps of "+string(t.ID), func(s *coordinator.Session) ([]Task, error) {
-		return stepsAmong(ctx, s, t.ID, first, task.MaxSteps+maxScan)
-	})
-	if err != nil {
-		return err
+	switch w, err := c.Handle(step.Spec.StepOf).load(ctx, taskstore.Parts{}); {
+	case errors.Is(err, ErrNoTask), errors.Is(err, coordinator.ErrNoAuth):
+		return step, nil
+	case err != nil || !w.IsFinished() || !IsPartlySubmitted(w):
+		return step, err
 	}
-	var keyed []task.ID
-	for _, step := range steps {
-		if _, err := c.Handle(step.ID).Wait(ctx); err != nil && !errors.Is(err, ErrNoTask) {
-			return err
+	var refusal error
+	r, err := c.Handle(step.ID).Wait(ctx)
+	if err == nil && r.Status == task.StatusSkipped {
+		err = c.RemoveMany(ctx, []task.ID{step.ID}, func(_ task.ID, err error) { refusal = err })
+	}
+	if err = cmp.Or(err, refusal); err != nil && !errors.Is(err, ErrNoTask) { // Another client may have removed it.
+		return step, aboutOtherTask(err)
+	}
+	return c.KeyHolder(ctx, key)
+}
+
+// orAbandoned takes the error of a step's submit. It returns [errAbandoned] if the workflow was discarded, and its
+// replacement may therefore have taken the step's key.
+func (h *Handle) orAbandoned(ctx context.Context, err error) error {
+	if errors.Is(err, ErrKeyUsed) {
+		if t, _ := h.load(ctx, withVerdict); isAbandoned(t) {
+			return errAbandoned
 		}
-		if task.HasKeyNode(step.Spec.Key) {
-			keyed = append(keyed, step.ID)
-		}
 	}
-	if len(keyed) == 0 {
-		return nil
-	}
-	return c.RemoveMany(ctx, keyed, func(task.ID, error) {}) // Another client may have removed them.
+	return err
 }
 
 // discardHolder takes the results of a submit with a unique key. If an abandoned task holds the key, discardHolder

@@ -187,7 +187,7 @@ func (t *groupSubmit) findExisting(ctx context.Context) error {
 		if m.Spec.Key == "" {
 			continue
 		}
-		old, err := t.c.KeyHolder(ctx, m.Spec.Key)
+		old, err := t.c.stepKeyHolder(ctx, m.Spec.Key)
 		if err != nil {
 			return err
 		}

@@ -75,6 +75,8 @@ func (c *Client) SubmitWorkflowWith(ctx context.Context, spec task.Spec, reused 
 	default:
 		if err = t.completeWorkflow(ctx, reused); mayStartOver(spec, err) {
 			holder = t.start.id
+		} else if err != nil { // A conflict over a step's key discards nothing.
+			return nil, nil, err
 		}
 	}
 	if spec.Unique {
@@ -199,7 +201,7 @@ func (t *groupSubmit) completeWorkflow(ctx context.Context, reused []task.ID) er
 	levels, _ := t.workflow.Workflow.Levels() // the spec has been validated
 	for _, level := range levels {
 		if err := t.submit(ctx, level); err != nil {
-			return t.rollBack(ctx, err)
+			return t.rollBack(ctx, t.start.orAbandoned(ctx, err))
 		}
 	}
 	for i, h := range t.handles {

@@ -32,11 +32,10 @@ func (c *Repairer) settled(ctx context.Context, read func() (lookup.Family, erro
 		if run.Status != "" || !run.IsRetry() || run.Elements != nil {
 			continue
 		}
-		isDiscarded, err := c.client.DiscardIfAbandoned(ctx, run.ID)
-		if err != nil {
+		if _, err := c.client.DiscardIfAbandoned(ctx, run.ID); err != nil {
 			return nil, err
 		}
-		isOutdated = isOutdated || isDiscarded
+		isOutdated = true // The submit may also have been completed during the wait.
 	}
 	if isOutdated {
 		return read()

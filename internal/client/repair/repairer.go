@@ -36,10 +36,13 @@ type call struct {
 	// submitted holds the retries that the call has submitted. They count as unfinished, so that the call's result
 	// does not depend on how soon they fail.
 	submitted map[task.ID]bool
+
+	// lastPlanned maps the first run of each resumed family to the newest run that the plan has considered.
+	lastPlanned map[task.ID]task.ID
 }
 
 func (c *Repairer) newCall(onlyMissing bool) *call {
-	return &call{c, onlyMissing, make(map[string][]task.ID), make(map[task.ID]bool)}
+	return &call{c, onlyMissing, make(map[string][]task.ID), make(map[task.ID]bool), make(map[task.ID]task.ID)}
 }
 
 // recordRun notes a new task that may belong to a schedule.

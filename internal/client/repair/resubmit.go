@@ -46,6 +46,9 @@ func (c *call) resubmitSpec(ctx context.Context, original, spec task.Spec, e cli
 	if spec.Array != nil && concurrencyLimit(spec) > 0 && spec.RetryRoot != "" {
 		guards = append(guards, client.Condition(func(ctx context.Context) error { return c.checkNoOtherRun(ctx, spec) }))
 	}
+	if spec.Array != nil && c.lastPlanned[spec.RetryRoot] != "" {
+		guards = append(guards, client.Condition(func(ctx context.Context) error { return c.checkPlanIsCurrent(ctx, spec.RetryRoot) }))
+	}
 	if spec.Singleton {
 		spec.After, err = c.afterNamesakes(ctx, spec)
 	}
@@ -182,6 +185,17 @@ func (c *Repairer) checkNoOtherRun(ctx context.Context, retry task.Spec) error {
 		return conflictError(fmt.Sprintf(format, runs[i].ID, concurrencyLimit(retry)))
 	}
 	return nil
+}
+
+// checkPlanIsCurrent refuses the resume of an array if another client has added a run since the plan was made.
+func (c *call) checkPlanIsCurrent(ctx context.Context, root task.ID) error {
+	runs, err := c.families.Runs(ctx, root)
+	for _, run := range runs {
+		if task.CompareIDs(run.ID, c.lastPlanned[root]) > 0 {
+			return conflictError(fmt.Sprintf("%s, another run of this array, was submitted concurrently; wait for it instead", run.ID))
+		}
+	}
+	return err
 }
 
 // checkKeyHolder returns an error if an unfinished task holds the idempotency key.

@@ -64,6 +64,7 @@ func (c *call) resumeTasks(ctx context.Context, selected []work, how retries.Pla
 		if l.node > 0 && plan[l.node-1].Runs() && (l.origin.node > 0 || l.selected) {
 			l.decision, l.origin.answered, covered[l.member.FamilyRoot()] = plan[l.node-1], true, true
 			ids, planned[l.decision.Task] = append(ids, l.decision.Task), l
+			c.lastPlanned[l.member.FamilyRoot()] = l.runs[len(l.runs)-1].ID
 		}
 	}
 	for _, l := range all {

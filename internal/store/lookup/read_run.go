@@ -51,7 +51,7 @@ func runOf(t taskstore.Snapshot) (retries.Run, error) {
 				return r, fmt.Errorf("read the elements of %s: %w: %w", t.ID, ErrDamaged, err)
 			}
 		} else if shape.Chosen {
-			r.Unstored = true
+			r.Unstored = t.Status != task.StatusDone // Archiving deletes the blocks of a large array ahead of the task.
 			return r, nil
 		}
 	}

@@ -33,7 +33,9 @@ func init() {
 		stepOptionRow("step-keyed", func(s *task.Spec) { s.Key = "step" }),
 		stepOptionRow("step-gated", func(s *task.Spec) { s.Held, s.Delay = true, task.Duration(day) }),
 		stepOptionRow("step-ordered", func(s *task.Spec) { s.OrderKey = "order" }),
+		stepOptionRow("step-keyed", func(s *task.Spec) { s.Key = "step" }).repeatedLate(),
 	)
+	addRows(keyedStepsRows()...)
 }
 
 // taskRow returns a row that tests a method of [ops.Queue], and observes the tasks.
@@ -111,4 +113,33 @@ func stepOptionRow(variant string, applyToStep option) row {
 		withUnique(s)
 		applyToStep(&s.Workflow.Plan[0].Spec)
 	}).checkedFirst()
+}
+
+func withStepKeys(s *task.Spec) {
+	for i, step := range s.Workflow.Plan {
+		s.Workflow.Plan[i].Spec.Key = step.Name
+	}
+}
+
+// keyedStepsRows submits a workflow in which only the steps have idempotency keys.
+func keyedStepsRows() []row {
+	r := submitRow(workflow, "only-steps-keyed", "succeed", withStepKeys).checkedFirst()
+	advised := r
+	advised.recover = inOrder(cancelHalfMadeWorkflows, r.do)
+
+	// A repeat without the advised "mw cancel" reuses the steps of the half-made workflow. It must not discard that
+	// workflow, which may be different work whose client is only slow.
+	unadvised := r
+	unadvised.name, unadvised.directOnly = r.name+"-not-cancelled", true
+	unadvised.exceptions = []exception{{points: "/zk-(outage|kill)@", violation: "the repeat leaves the state"}}
+	return []row{advised, unadvised, r.repeatedLate()}
+}
+
+func cancelHalfMadeWorkflows(ctx context.Context, c *caller) (err error) {
+	for _, t := range c.leftovers() {
+		if t.Spec.Workflow != nil {
+			err = errors.Join(err, ops.ControlOne(ctx, c.queue, ops.Cancel, t.ID))
+		}
+	}
+	return err
 }

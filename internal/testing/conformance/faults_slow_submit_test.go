@@ -1,12 +1,14 @@
 package conformance
 
 import (
+	"errors"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/testing/faultproxy"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -47,6 +49,56 @@ func TestSlowUniqueSubmitSharesItsRun(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The stalled submit continues after its replacement has taken the keys of its steps.
+func TestStalledSubmitWithStepKeysJoinsItsReplacement(t *testing.T) {
+	runTrial(t, row{}, directRoute, point{}, func(x *trial) {
+		time.Sleep(settleTime)
+		spec := twoSteps(functionSpec("block"), functionSpec("block"))
+		withUnique(&spec)
+		withStepKeys(&spec)
+		var replacement task.ID
+		var submitting sync.WaitGroup
+		submitting.Go(func() {
+			time.Sleep(time.Second)
+			replacement = must(x.direct.SubmitWorkflow(x.t.Context(), spec)).ID
+		})
+		got, err := x.slowQueue(map[int64]time.Duration{3: 30 * time.Second}).SubmitWorkflow(x.t.Context(), spec)
+		submitting.Wait()
+		if runs := x.effects.Load(); err != nil || got.ID != replacement || runs != 1 {
+			t.Errorf("got %q, %v and %d runs, want %s and 1 run", got.ID, err, runs, replacement)
+		}
+	})
+}
+
+func TestWorkflowDoesNotDiscardItselfForTheKeyOfItsStep(t *testing.T) {
+	for _, applyToStep := range []option{withKey, withUnique} {
+		runTrial(t, row{}, directRoute, point{}, func(x *trial) {
+			err := x.call(x.t.Context(), x.observer, stepOptionRow("same-key", applyToStep).do)
+			if !errors.Is(err, submit.ErrKeyUsed) {
+				t.Errorf("got %v, want %v", err, submit.ErrKeyUsed)
+			}
+		})
+	}
+}
+
+// A master that was cut off can continue a resume that its caller has already repeated.
+func TestOvertakenResumeOfArrayIsRefused(t *testing.T) {
+	runTrial(t, row{prepare: failing(array, noOption)}, directRoute, point{}, func(x *trial) {
+		before := x.effects.Load()
+		var resuming sync.WaitGroup
+		resuming.Go(func() {
+			time.Sleep(time.Second)
+			must(x.direct.Resume(x.t.Context(), x.id, retries.Changes{}))
+		})
+		_, err := x.slowQueue(map[int64]time.Duration{1: settleTime}).Resume(x.t.Context(), x.id, retries.Changes{})
+		resuming.Wait()
+		time.Sleep(settleTime)
+		if runs := x.effects.Load() - before; !errors.Is(err, submit.ErrNotEnded) || runs != 2 {
+			t.Errorf("got %v and %d runs, want a refusal and 2 runs", err, runs)
+		}
+	})
 }
 
 // slowQueue returns a queue whose writes, counted from 1, arrive late.
