@@ -28,8 +28,9 @@ const (
 	abandonAfter = 10 * time.Second
 )
 
-// errAbandoned reports that another client has discarded the task that this client was submitting.
-var errAbandoned = fmt.Errorf("the submit stalled for %v, so another submit has replaced it", abandonAfter)
+// errAbandoned reports that another client has discarded the task that this client was submitting. It wraps
+// [ErrNotEnded], like every refusal of a retry that has lost a race.
+var errAbandoned = fmt.Errorf("the submit stalled for %v, so another task has replaced it: %w", abandonAfter, ErrNotEnded)
 
 // withVerdict selects the parts of a task that [isAbandoned] needs.
 var withVerdict = taskstore.Parts{Children: func(name string) bool { return name == verdictName }}
