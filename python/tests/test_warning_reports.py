@@ -12,7 +12,7 @@ def test_an_older_master_receives_the_messages_as_one_string() -> None:
     accepted: list[Document] = []
     released: list[str] = []
 
-    async def call(method, path, body, timeout, unavailable) -> None:
+    async def call(method, path, body, timeout, **options) -> None:
         reports = body()["reports"]
         if any("warnings" in report for report in reports):
             raise APIError('reports: unknown field "warnings"', "invalid", 400)

@@ -134,7 +134,8 @@ test("setLimit has the effect of mw limit set", async () => {
 
 test("a key follows a resumed array", async () => {
   const body = JSON.stringify({ handler: "unserved", array: "1-2", key: "array" });
-  await fetch(`${cluster.env.MW_URL}/v1/tasks`, { method: "POST", body, headers: { authorization: `Bearer ${cluster.env.MW_TOKEN}` } });
+  const headers = { authorization: `Bearer ${cluster.env.MW_TOKEN}` };
+  await fetch(`${cluster.env.MW_URL}/v1/tasks`, { method: "POST", body, headers });
   const array = cluster.client.task("key=array");
   await array.cancel();
   const resumed = await array.resume();
