@@ -1,4 +1,4 @@
-// The package's entry point in Node.js. It is committed, so that it can report a clone that nobody has compiled:
+// The package's entry point in Node.js. It is committed, so that it can report an uncompiled clone:
 // unlike npm, pnpm does not run prepare.js when it adds a folder.
 
 // Node.js checks a program's named imports before it runs this file. Without dist, it finds the names only here.

@@ -104,7 +104,7 @@ func TestOnlyGeneratedKeysExpireEarly(t *testing.T) {
 	})
 }
 
-// A lossOnce loses the next response whenever it is armed. Of a stream, it delivers the first item.
+// A lossOnce loses the next response whenever it is armed. It cuts a stream after the first item.
 type lossOnce struct {
 	next    http.RoundTripper
 	isArmed bool
