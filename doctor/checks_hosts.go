@@ -15,9 +15,12 @@ func (q *Queue) collectHosts(ctx context.Context, s *coordinator.Session, _ *sub
 	return err
 }
 
-// findDeadHosts reports the hosts of "mw cluster" whose agent or worker is not running.
+// findDeadHosts reports the permanent hosts of "mw cluster" whose agent or worker is not running.
 func findDeadHosts(f *Facts) (found []Finding, known bool) {
 	for _, h := range f.Queue.hosts {
+		if h.Temporary {
+			continue
+		}
 		host := fmt.Sprintf("the host %s (%s)", h.Name, h.Address)
 		silence := roughDuration(f.Now.Sub(h.Seen))
 		if f.Now.Sub(h.Seen) < 2*time.Minute {

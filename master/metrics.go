@@ -180,7 +180,7 @@ func (t *counters) write(p *metrics.Page) (term int32) {
 			"Tasks that can be submitted before the task counter needs maintenance. Only on Apache ZooKeeper; updated once a minute.")
 		p.Value(float64(*left))
 	}
-	p.Metric("mw_worker_deaths_total", metrics.Counter, "Workers that died or disappeared with assigned tasks while this master was leading.")
+	p.Metric("mw_worker_deaths_total", metrics.Counter, "Workers that died or disappeared with assigned tasks while this master was leading. A temporary host counts only if its worker crashes.")
 	p.Value(float64(t.deaths))
 	p.Metric("mw_tasks_lost_total", metrics.Counter, "Tasks and element ranges recovered from dead workers, by outcome: reassigned, queued or dead.")
 	p.Value(float64(t.lost.Reassigned), "then", "reassigned")

@@ -97,6 +97,9 @@ type Registration struct {
 	// Ticket is set if an autoscaler has started the worker. It has the form "<pool>/<ticket>".
 	Ticket string `json:"ticket,omitempty"`
 
+	// Temporary is true on a temporary host, whose disappearance does not count as a crash in the metrics.
+	Temporary bool `json:"temporary,omitempty"`
+
 	// These fields each hold a reason why the worker cannot run tasks, or "".
 	Unhealthy string `json:"unhealthy,omitempty"` // why the health check fails; the worker starts no task
 	Fault     string `json:"fault,omitempty"`     // a local problem that prevented the last start; the master keeps trying, with pauses

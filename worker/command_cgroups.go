@@ -13,6 +13,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/store/attempts"
+	"github.com/mwqueue/mw/internal/sys/hostinfo"
 	"github.com/mwqueue/mw/internal/sys/proc"
 	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/task"
@@ -68,7 +69,7 @@ func (c Config) tryOpenCgroups() (g commandCgroups, err error) {
 	if !guard.CanStartIn() {
 		return g, errors.New("this system does not support starting a process in a cgroup")
 	}
-	limits := poolLimits(machineMemory(), c.ReserveMemory, machineProcesses(), machine.Here("").Processes)
+	limits := poolLimits(hostinfo.Memory(), c.ReserveMemory, machineProcesses(), machine.Here("").Processes)
 	g.memory = limits.Memory
 	g.pool, err = proc.OpenCgroupPool(proc.Cgroup(filepath.Join(g.tree.Dir(), "mw-"+owner+"-tasks")), limits, inUse)
 	return g, err

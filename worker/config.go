@@ -15,6 +15,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/records/limits"
+	"github.com/mwqueue/mw/internal/sys/hostinfo"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/guard"
 	"github.com/rs/zerolog"
@@ -136,8 +137,12 @@ type Config struct {
 	// while the ticket exists, and drains when the ticket is deleted.
 	Ticket string
 
+	// Temporary states that the machine and its disk may vanish at any time. Such a worker uploads all of its output
+	// before it exits, and so does a worker with a Ticket, an IdleTimeout or a TimeLimit.
+	Temporary bool
+
 	// Node keeps the worker listed as down after it has stopped, until "mw workers rm" removes it. It has no effect
-	// on a temporary worker, which has a Ticket, an IdleTimeout or a TimeLimit.
+	// with Temporary, a Ticket, an IdleTimeout or a TimeLimit.
 	Node bool
 
 	// StopGrace is the time between SIGTERM and SIGKILL when the worker kills a command. Default:
@@ -251,7 +256,7 @@ func (c Config) withDefaults() (Config, error) {
 		}
 	}
 	offers := task.Amounts{}
-	if memory := machineMemory(); memory > 0 {
+	if memory := hostinfo.Memory(); memory > 0 {
 		if c.ReserveMemory < 0 || c.ReserveMemory >= memory {
 			return c, fmt.Errorf("worker: cannot reserve %s of memory, because the machine has %s; choose a smaller reserve", task.SizeText(c.ReserveMemory), task.SizeText(memory))
 		}
@@ -298,4 +303,9 @@ func (c Config) withDefaults() (Config, error) {
 		}
 	}
 	return c, nil
+}
+
+// isTemporary reports whether the worker is not expected to return after its exit.
+func (c *Config) isTemporary() bool {
+	return c.Temporary || c.Ticket != "" || c.IdleTimeout > 0 || c.TimeLimit > 0
 }

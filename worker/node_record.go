@@ -42,6 +42,5 @@ func (i *instance) recordStop(ctx context.Context) {
 }
 
 func (i *instance) hasNodeRecord() bool {
-	cfg := &i.w.cfg
-	return cfg.Node && cfg.Ticket == "" && cfg.IdleTimeout == 0 && cfg.TimeLimit == 0
+	return i.w.cfg.Node && !i.w.cfg.isTemporary()
 }

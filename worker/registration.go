@@ -67,7 +67,7 @@ func (i *instance) registration(c liveState) []byte {
 		Name: i.w.cfg.Name, Addr: i.w.advertised, Slots: i.w.cfg.Slots, Queues: i.w.cfg.Queues, Labels: i.w.cfg.Labels, Offers: i.w.cfg.Offers,
 		Host: host, PID: os.Getpid(), Version: i.w.cfg.Version, Role: i.w.cfg.Coordinator.Role.String(), Knows: task.Words(), Marks: true, Cancels: true, Stopping: c.stopping, Draining: c.draining, Reports: c.hasProgress,
 	}
-	r.Deadline, r.Ticket = i.w.lifetime.deadline.UTC(), i.w.cfg.Ticket
+	r.Deadline, r.Ticket, r.Temporary = i.w.lifetime.deadline.UTC(), i.w.cfg.Ticket, i.w.cfg.Temporary
 	r.Lent, r.Offers, r.Finished = c.lent, withoutGPUs(r.Offers, c.foreignGPUs), i.claims.ordinals
 	c.store.addTo(&r)
 	r.Unhealthy, r.Fault, r.Failing = c.unhealthy, c.fault, c.failing

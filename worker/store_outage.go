@@ -158,7 +158,7 @@ func (i *instance) waitsForSpool(stop context.Context, now time.Time, timer *tim
 	switch waited := now.Sub(i.store.lingering); {
 	case i.stopped: // the loop's deadline ends the wait
 		return spool.Err == nil || errors.Is(context.Cause(stop), errTimeLimit)
-	case cfg.IdleTimeout > 0 || cfg.TimeLimit > 0 || cfg.Ticket != "":
+	case cfg.isTemporary():
 		return true
 	case spool.Err != nil:
 		return waited < spoolLinger

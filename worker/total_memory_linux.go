@@ -6,18 +6,7 @@ import (
 	"path"
 	"strconv"
 	"strings"
-
-	"golang.org/x/sys/unix"
 )
-
-// machineMemory returns the machine's memory in bytes, or 0 if the amount is unknown.
-func machineMemory() int64 {
-	var info unix.Sysinfo_t
-	if unix.Sysinfo(&info) != nil {
-		return 0
-	}
-	return int64(info.Totalram) * int64(info.Unit)
-}
 
 // cgroupMemory returns the lowest memory limit of this process's v2 cgroups, in bytes.
 func cgroupMemory() int64 {

@@ -172,7 +172,8 @@ func (b *Board) workerLeft(w *worker) {
 		return
 	}
 	w.setAlive(false)
-	b.events.add(News{Kind: WorkerLeft, Worker: w.name, Count: len(w.assigned), Died: w.died || len(w.assigned)+len(w.shares) > 0})
+	isMissed := len(w.assigned)+len(w.shares) > 0 && !w.reg.Temporary
+	b.events.add(News{Kind: WorkerLeft, Worker: w.name, Count: len(w.assigned), Died: w.died || isMissed})
 	b.workers.recordDeath(w)
 	b.reads.addOrphans(w)
 }

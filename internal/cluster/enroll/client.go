@@ -70,6 +70,12 @@ func Renew(ctx context.Context, file *access.File, servers []string, q Renewal) 
 	})
 }
 
+// Leave takes a temporary host off the cluster's list, unless its worker is still registered.
+func Leave(ctx context.Context, file *access.File, servers []string, q Renewal) error {
+	_, err := post(ctx, file.TLS(), servers, leaveRoute, func(string) any { return q })
+	return err
+}
+
 // A bodyFunc returns the request for a connection with the given local address.
 type bodyFunc func(localIP string) any
 

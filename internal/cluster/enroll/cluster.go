@@ -24,12 +24,13 @@ const (
 // maxMemberID is the highest ID that an ensemble accepts.
 const maxMemberID = 255
 
-// A Cluster holds the settings from which all access files are derived.
+// A Cluster holds the settings that all hosts share, and from which their access files are derived.
 type Cluster struct {
 	Authority string        `json:"authority,omitempty"` // includes the CA's private key
 	Lifetime  time.Duration `json:"lifetime"`            // of each certificate
 	Members   []Member      `json:"members"`
 	LastID    int           `json:"last_id"`
+	Reserve   Reserve       `json:"reserve,omitzero"`
 }
 
 // A Member is a host with the role [Server].
@@ -110,7 +111,7 @@ func (c Cluster) CAHash() (string, error) {
 	return CAHashes(f)[0], nil
 }
 
-// revision returns a text that changes whenever hosts need new access files.
+// revision returns a text that changes whenever hosts need a new grant.
 func (c Cluster) revision() string { return hashOf(encode(c)) }
 
 // addMember lists a server. A server keeps its ID unless its address changes.

@@ -18,6 +18,9 @@
 // A host deletes its credentials only if the registry has recorded its removal. After a restore, the
 // registry may lack a host. That host keeps its credentials, and needs a join token to renew them.
 //
+// A temporary worker host is listed only while it exists. It departs with [Leave] or through [Registry.ExpireHosts],
+// and its next renewal lists it again.
+//
 // A worker receives an access file. A server receives the authority and issues its own files, so that
 // a cluster can start after all of its certificates have expired.
 package enroll

@@ -7,12 +7,13 @@ import (
 	"slices"
 )
 
-// Both routes take a POST with a JSON request, and return a [Grant]. An error is plain text, with the
+// All routes take a POST with a JSON request, and return a [Grant]. An error is plain text, with the
 // status 403 for a [Refusal], 409 for [ErrUnknown], 410 for [ErrRemoved], 412 for a [NameInUse], and 503 if
 // another server may succeed.
 const (
 	joinRoute  = "/v1/join"
 	renewRoute = "/v1/renew"
+	leaveRoute = "/v1/leave"
 )
 
 const minSecretLength = 26
@@ -23,6 +24,8 @@ type JoinRequest struct {
 	Role    Role   `json:"role"`
 	Address string `json:"address"`
 	Secret  string `json:"secret"` // chosen by the host
+
+	Temporary bool `json:"temporary,omitempty"`
 
 	TokenID     string `json:"token_id"`
 	TokenSecret string `json:"token_secret"`
@@ -49,12 +52,15 @@ type Renewal struct {
 	RunsWorker bool   `json:"runs_worker,omitempty"`
 	Address    string `json:"address,omitempty"` // the local address of the connection; [Renew] sets it
 
+	// Temporary is repeated in every renewal, because the operator can change it, and because a server of 1.4 drops it.
+	Temporary bool `json:"temporary,omitempty"`
+
 	certificate *x509.Certificate // the certificate that the host has presented, or nil
 }
 
 var (
 	// ErrUnknown means that the cluster has no record of the host or of its removal. The host keeps its credentials.
-	ErrUnknown = errors.New(`the cluster has no record of this host, for example after a restore; ` +
+	ErrUnknown = errors.New(`the cluster has no record of this host, for example after a restore or a rotation; ` +
 		`to renew its certificate, repeat "mw cluster join" with a new token`)
 
 	// ErrRemoved means that the cluster has recorded the host's removal.

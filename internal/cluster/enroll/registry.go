@@ -12,6 +12,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/security/audit"
 	"github.com/mwqueue/mw/internal/zkretry"
+	"github.com/mwqueue/mw/task"
 	"github.com/rs/zerolog"
 )
 
@@ -139,7 +140,7 @@ func (r *Registry) commit(ctx context.Context, s *coordinator.Session, e audit.E
 }
 
 // Rotate replaces the CA. The old CA stays valid until a call with finish set, which fails unless every
-// host has renewed its certificate.
+// host has renewed its certificate. A temporary host counts only while its worker is registered.
 func (r *Registry) Rotate(ctx context.Context, finish bool) error {
 	var sent []string // the authorities of earlier tries
 	return r.update(ctx, func(v edit) error {
@@ -174,10 +175,14 @@ func (v snapshot) requireRenewed(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	workers, _, err := v.s.Children(ctx, task.WorkersPath)
+	if err != nil {
+		return err
+	}
 	hosts, err := readAll[hostRecord](ctx, v.s, hostsPath)
 	var late []string
 	for _, h := range hosts {
-		if h.CAHash != current {
+		if h.CAHash != current && (!h.Temporary || hasInstance(workers, h.Name)) {
 			late = append(late, h.Name)
 		}
 	}

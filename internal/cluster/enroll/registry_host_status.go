@@ -15,7 +15,7 @@ import (
 const publishInterval = 3 * time.Second
 
 func (h Host) publicRecord() inventory.Host {
-	return inventory.Host{Name: h.Name, Role: string(h.Role), Address: h.Address, Worker: h.Role == Worker}
+	return inventory.Host{Name: h.Name, Role: string(h.Role), Address: h.Address, Worker: h.Role == Worker, Temporary: h.Temporary}
 }
 
 // recordCall records that a host's agent is running. A failure must not keep the host from its credentials.

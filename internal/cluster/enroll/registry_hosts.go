@@ -22,6 +22,8 @@ type Host struct {
 	Role    Role      `json:"role"`
 	Address string    `json:"address"`
 	Joined  time.Time `json:"joined"`
+
+	Temporary bool `json:"temporary,omitempty"` // the host is a worker that is listed only while it exists
 }
 
 // A HostStatus is a host, and whether it is running.
@@ -59,7 +61,7 @@ func (r *Registry) Bootstrap(ctx context.Context, g Grant, secret string) (Grant
 		return Grant{}, err
 	}
 	self := c.Members[0]
-	h := Host{self.Name, Server, self.Address, time.Now().UTC()}
+	h := Host{Name: self.Name, Role: Server, Address: self.Address, Joined: time.Now().UTC()}
 	if voters, err := v.s.Voters(ctx); err != nil {
 		return Grant{}, err
 	} else if voters > 1 && !g.IsOnlyVoter {
@@ -113,8 +115,7 @@ func (r *Registry) join(ctx context.Context, q JoinRequest) (g Grant, err error)
 	if err := q.check(); err != nil {
 		return g, err
 	}
-	h := Host{q.Name, q.Role, q.Address, time.Now().UTC()}
-	record := encode(hostRecord{Host: h, SHA256: hashOf(q.Secret)})
+	h := Host{Name: q.Name, Role: q.Role, Address: q.Address, Joined: time.Now().UTC(), Temporary: q.Temporary && q.Role == Worker}
 	err = r.update(ctx, func(v edit) error {
 		old, version, err := read[hostRecord](ctx, v.s, hostPath(h.Name))
 		exists := err == nil
@@ -130,6 +131,11 @@ func (r *Registry) join(ctx context.Context, q JoinRequest) (g Grant, err error)
 		if err := v.checkToken(ctx, q); err != nil {
 			return err
 		}
+		issuer, err := v.CAHash()
+		if err != nil {
+			return err
+		}
+		record := encode(hostRecord{Host: h, SHA256: hashOf(q.Secret), CAHash: issuer})
 		entry := audit.Entry{Action: "cluster join", Target: h.Name}
 		entry.Detail = fmt.Sprintf("role %s, address %s, token %s", h.Role, h.Address, q.TokenID)
 		ops := []coordinator.Op{coordinator.CreateOp(hostPath(h.Name), record, coordinator.Persistent)}
@@ -141,14 +147,11 @@ func (r *Registry) join(ctx context.Context, q JoinRequest) (g Grant, err error)
 			entry.Detail += ", replaces the earlier host"
 		}
 		if exists && !isSameHost {
-			if q.KeepsOthers {
-				return nameInUse(old.Host)
-			}
-			removal, err := v.recordRemoval(ctx, old)
+			replacement, err := v.recordReplacement(ctx, old, q.KeepsOthers)
 			if err != nil {
 				return err
 			}
-			ops = append(ops, removal...)
+			ops = append(ops, replacement...)
 		}
 		if h.Role == Server {
 			if err := v.addMember(h.Name, h.Address); err != nil {
@@ -162,6 +165,18 @@ func (r *Registry) join(ctx context.Context, q JoinRequest) (g Grant, err error)
 		return v.commit(ctx, entry, append(ops, coordinator.CheckOp(tokensPath+"/"+q.TokenID, 0))...)
 	})
 	return g, err
+}
+
+// recordReplacement returns the writes for a host whose name another host takes. The names of temporary hosts are
+// reused all the time, so that needs no confirmation, and must not displace the records of removals.
+func (v snapshot) recordReplacement(ctx context.Context, old hostRecord, keepsOthers bool) ([]coordinator.Op, error) {
+	switch {
+	case old.Temporary:
+		return v.recordDeparture(ctx, old)
+	case keepsOthers:
+		return nil, nameInUse(old.Host)
+	}
+	return v.recordRemoval(ctx, old)
 }
 
 func nameInUse(old Host) error {
@@ -188,7 +203,7 @@ func (r *Registry) checkReplacement(ctx context.Context, s *coordinator.Session,
 // isUp reports whether a server accepts connections, or whether a worker is among the given instances.
 func (r *Registry) isUp(ctx context.Context, h Host, workers []string) bool {
 	if h.Role == Worker {
-		return slices.ContainsFunc(workers, func(instance string) bool { return task.InstanceName(instance) == h.Name })
+		return hasInstance(workers, h.Name)
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -197,6 +212,11 @@ func (r *Registry) isUp(ctx context.Context, h Host, workers []string) bool {
 		conn.Close()
 	}
 	return err == nil
+}
+
+// hasInstance reports whether one of the worker instances has the given name.
+func hasInstance(instances []string, name string) bool {
+	return slices.ContainsFunc(instances, func(instance string) bool { return task.InstanceName(instance) == name })
 }
 
 func (r *Registry) renew(ctx context.Context, q Renewal) (Grant, error) {
@@ -209,7 +229,10 @@ func (r *Registry) renew(ctx context.Context, q Renewal) (Grant, error) {
 	}
 	h, version, err := read[hostRecord](ctx, v.s, hostPath(q.Name))
 	if errors.Is(err, coordinator.ErrNoNode) || err == nil && !matches(q.Secret, h.SHA256) {
-		return Grant{}, v.whyRejected(ctx, q.Secret)
+		if err := r.readmit(ctx, q); err != nil {
+			return Grant{}, err
+		}
+		return r.renew(ctx, q)
 	}
 	if err == nil && v.hasRevoked(h.CAHash) && !v.hasIssued(q.certificate) {
 		// A rotation finishes only when every host uses the new CA. This record was therefore restored from before
@@ -223,6 +246,7 @@ func (r *Registry) renew(ctx context.Context, q Renewal) (Grant, error) {
 	if h.Role == Worker && !isInvalidName(q.Address) {
 		h.Address = q.Address
 	}
+	h.Temporary = q.Temporary && h.Role == Worker
 	if err == nil && h != stored {
 		_, err = v.s.Set(ctx, hostPath(h.Name), encode(h), version)
 	}

@@ -15,8 +15,9 @@ import (
 // deletes its credentials only on such a record. A host that merely has no record may have joined after a restored backup.
 const removalsPath = clusterPath + "/removed"
 
-// keptRemovals bounds the removal records. A host whose record has been deleted counts as unknown.
-const keptRemovals = 10_000
+// keptFormerHosts bounds the removal records, and separately the departure records. A host whose record has been
+// deleted counts as unknown.
+const keptFormerHosts = 10_000
 
 type removal struct {
 	Name string    `json:"name"`
@@ -25,32 +26,33 @@ type removal struct {
 
 // recordRemoval returns the writes that record the removal of a host.
 func (v snapshot) recordRemoval(ctx context.Context, h hostRecord) ([]coordinator.Op, error) {
-	_, err := v.s.Create(ctx, removalsPath, nil, coordinator.Persistent)
+	return v.recordFormerHost(ctx, removalsPath, h, encode(removal{h.Name, time.Now().UTC()}))
+}
+
+// recordFormerHost returns the writes that store a record in dir, under the hash of a host's secret.
+func (v snapshot) recordFormerHost(ctx context.Context, dir string, h hostRecord, record []byte) ([]coordinator.Op, error) {
+	_, err := v.s.Create(ctx, dir, nil, coordinator.Persistent)
 	if err != nil && !errors.Is(err, coordinator.ErrNodeExists) {
 		return nil, err
 	}
-	if isRecorded, err := v.isRemoved(ctx, h.SHA256); err != nil || isRecorded {
-		return nil, err
+	v.pruneFormerHosts(ctx, dir)
+	path := dir + "/" + h.SHA256
+	_, exists, err := v.s.Exists(ctx, path)
+	if exists {
+		return []coordinator.Op{coordinator.SetOp(path, record, coordinator.AnyVersion)}, err
 	}
-	v.pruneRemovals(ctx)
-	record := encode(removal{h.Name, time.Now().UTC()})
-	return []coordinator.Op{coordinator.CreateOp(removalsPath+"/"+h.SHA256, record, coordinator.Persistent)}, nil
+	return []coordinator.Op{coordinator.CreateOp(path, record, coordinator.Persistent)}, err
 }
 
-func (v snapshot) isRemoved(ctx context.Context, secretHash string) (bool, error) {
-	_, exists, err := v.s.Exists(ctx, removalsPath+"/"+secretHash)
-	return exists, err
-}
-
-// pruneRemovals deletes the older half of the records if there are too many. If it fails, the next call catches up.
-func (v snapshot) pruneRemovals(ctx context.Context) {
-	if dir, _, err := v.s.Exists(ctx, removalsPath); err != nil || dir.NumChildren < keptRemovals {
+// pruneFormerHosts deletes the older half of the records in dir if there are too many. If it fails, the next call catches up.
+func (v snapshot) pruneFormerHosts(ctx context.Context, dir string) {
+	if stat, _, err := v.s.Exists(ctx, dir); err != nil || stat.NumChildren < keptFormerHosts {
 		return
 	}
-	names, _, _ := v.s.Children(ctx, removalsPath)
+	names, _, _ := v.s.Children(ctx, dir)
 	paths := make([]string, len(names))
 	for i, name := range names {
-		paths[i] = removalsPath + "/" + name
+		paths[i] = dir + "/" + name
 	}
 	created := make(map[string]int64)
 	for i, got := range v.s.GetEach(ctx, paths) {
@@ -68,7 +70,7 @@ func (v snapshot) pruneRemovals(ctx context.Context) {
 
 // whyRejected returns [ErrRemoved] or [ErrUnknown] for a secret that belongs to no host.
 func (v snapshot) whyRejected(ctx context.Context, secret string) error {
-	isRemoved, err := v.isRemoved(ctx, hashOf(secret))
+	_, isRemoved, err := v.s.Exists(ctx, removalsPath+"/"+hashOf(secret))
 	switch {
 	case err != nil:
 		return err

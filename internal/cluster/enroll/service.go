@@ -19,7 +19,7 @@ const (
 	requestTimeout  = 8 * time.Second
 )
 
-// Serve answers joins and renewals on l until ctx is done, and closes l. It presents all certificates
+// Serve answers the requests of hosts on l until ctx is done, and closes l. It presents all certificates
 // of the server's access file, because a new host has only the hash of the CA's certificate.
 func (r *Registry) Serve(ctx context.Context, l net.Listener, accessFile string) error {
 	defer l.Close()
@@ -31,6 +31,7 @@ func (r *Registry) Serve(ctx context.Context, l net.Listener, accessFile string)
 	mux := http.NewServeMux()
 	mux.Handle("POST "+joinRoute, handler(r, r.join))
 	mux.Handle("POST "+renewRoute, handler(r, r.renew))
+	mux.Handle("POST "+leaveRoute, handler(r, r.leave))
 	if r.Others != nil {
 		mux.Handle("/", r.Others)
 	}

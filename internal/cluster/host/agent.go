@@ -24,6 +24,9 @@ const (
 // warnInterval is the time between warnings about a failure that persists.
 const warnInterval = 30 * time.Second
 
+// departureTimeout bounds the time by which a temporary host's departure delays its shutdown.
+const departureTimeout = 10 * time.Second
+
 // RunAgent keeps the host's credentials current. On a server, it also adds the server to the ensemble,
 // admits other hosts, and serves metrics. It returns nil when ctx is done, and [enroll.ErrRemoved] after the host's removal.
 func (h *Host) RunAgent(ctx context.Context, log zerolog.Logger) error {
@@ -33,7 +36,7 @@ func (h *Host) RunAgent(ctx context.Context, log zerolog.Logger) error {
 	}
 	self, isServer := g.Member(h.Name)
 	if !isServer {
-		return h.keepFresh(ctx, log)
+		return h.runWorkerAgent(ctx, log)
 	}
 	cfg, err := h.Coordinator()
 	if err != nil {
@@ -61,6 +64,7 @@ func (h *Host) RunAgent(ctx context.Context, log zerolog.Logger) error {
 	group, ctx := errgroup.WithContext(ctx)
 	registry.Others = h.metricsHandler(self, registry.Sessions(), cfg.Servers)
 	group.Go(func() error { return registry.PublishHosts(ctx) })
+	group.Go(func() error { return registry.ExpireHosts(ctx) })
 	group.Go(func() error { return registry.Serve(ctx, l, h.Path(AccessFile)) })
 	group.Go(func() error { return h.keepFresh(ctx, log) })
 	group.Go(func() error { return h.watchForRemoval(ctx) })
@@ -71,6 +75,31 @@ func (h *Host) RunAgent(ctx context.Context, log zerolog.Logger) error {
 		return registry.EnsureMember(ctx, h.Name)
 	})
 	return group.Wait()
+}
+
+// runWorkerAgent keeps the credentials current. The agent stops after the worker, so a temporary host then departs.
+func (h *Host) runWorkerAgent(ctx context.Context, log zerolog.Logger) error {
+	if err := h.keepFresh(ctx, log); err != nil || !h.Temporary {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), departureTimeout)
+	defer cancel()
+	if err := h.depart(ctx); err != nil {
+		log.Warn().Err(err).Msg("cannot leave the cluster, which removes this host later")
+	}
+	return nil
+}
+
+func (h *Host) depart(ctx context.Context) error {
+	g, err := h.Grant()
+	if err != nil {
+		return err
+	}
+	file, err := access.Read(h.Path(AccessFile))
+	if err != nil {
+		return err
+	}
+	return enroll.Leave(ctx, file, h.renewalOrder(g), h.renewal(g))
 }
 
 func (h *Host) keepFresh(ctx context.Context, log zerolog.Logger) error {

@@ -157,7 +157,7 @@ func (h *Host) Refresh(ctx context.Context, preferred ...string) (renewed bool, 
 }
 
 func (h *Host) renewal(g enroll.Grant) enroll.Renewal {
-	return enroll.Renewal{Name: h.Name, Secret: h.Secret, Revision: g.Revision, RunsWorker: !h.NoWorker}
+	return enroll.Renewal{Name: h.Name, Secret: h.Secret, Revision: g.Revision, RunsWorker: !h.NoWorker, Temporary: h.Temporary}
 }
 
 // renewalOrder returns the servers in random order, except that a server asks itself first.

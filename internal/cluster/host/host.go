@@ -63,6 +63,7 @@ type Host struct {
 	NoWorker    bool     `json:"no_worker,omitempty"`
 	WorkerFlags []string `json:"worker_flags,omitempty"`
 	Systemd     bool     `json:"systemd,omitempty"`
+	Temporary   bool     `json:"temporary,omitempty"`
 
 	earlierWorkerFlags []string // as [Open] has read them
 }

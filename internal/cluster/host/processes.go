@@ -8,12 +8,16 @@ import (
 	"strings"
 
 	"github.com/mwqueue/mw/internal/cluster/enroll"
+	"github.com/mwqueue/mw/internal/sys/hostinfo"
 	"github.com/rs/zerolog"
 )
 
 // SignInFileVariable passes a host's master the file for its sign-in link. The master must not log the link,
 // because more users can read the journal than the host's directory.
 const SignInFileVariable = "MW_HOST_SIGN_IN_FILE"
+
+// TemporaryVariable is set for the worker of a temporary host.
+const TemporaryVariable = "MW_HOST_TEMPORARY"
 
 // Processes returns the names of the mw commands that the host runs, in starting order.
 func (h *Host) Processes() (names []string) {
@@ -30,8 +34,24 @@ func (h *Host) Processes() (names []string) {
 // operators may override are variables, and the other settings are flags.
 func (h *Host) Command(program, process string, log zerolog.Logger) (argv, env []string, err error) {
 	flags, defaults, err := h.settings(process)
+	if err != nil {
+		return nil, nil, err
+	}
 	dropBlockedMetrics(defaults, process, log)
+	if process == "worker" {
+		err = h.inheritReserve(defaults)
+	}
 	return append([]string{program, process}, flags...), withDefaults(os.Environ(), defaults), err
+}
+
+// inheritReserve makes the cluster's reserve the default of the worker's --reserve-mem. It is not part of
+// [Host.settings], because a change on another host must not make this host's next upgrade restart its worker.
+func (h *Host) inheritReserve(defaults map[string]string) error {
+	g, err := h.Grant()
+	if bytes := g.Reserve.On(h.Role, hostinfo.Memory()); bytes > 0 {
+		defaults["MW_WORKER_RESERVE_MEM"] = strconv.FormatInt(bytes, 10)
+	}
+	return err
 }
 
 // settings returns a process's flags, and the defaults of its variables.
@@ -64,6 +84,9 @@ func (h *Host) settings(process string) (flags []string, defaults map[string]str
 		flags = append([]string{"--access", h.Path(file), "--name", h.Name}, h.WorkerFlags...)
 		defaults["MW_WORKER_DATA"] = h.Path("worker")
 		defaults["MW_WORKER_PORTS"] = enroll.DirectPorts
+		if h.Temporary {
+			defaults[TemporaryVariable] = "true"
+		}
 	}
 	return flags, defaults, nil
 }

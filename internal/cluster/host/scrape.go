@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -22,7 +23,7 @@ import (
 // routes over HTTPS, to any API token:
 //
 //	GET /metrics/targets            all targets, in the format of Prometheus's HTTP service discovery
-//	GET /metrics/agent              the state of all hosts
+//	GET /metrics/agent              the state of all permanent hosts
 //	GET /metrics/server             this host's server
 //	GET /metrics/master             this host's master
 //	GET /metrics/worker/{instance}  any worker, which the agent asks over a direct connection
@@ -154,6 +155,7 @@ func (v *service) serveHosts(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	all = slices.DeleteFunc(all, func(h inventory.HostStatus) bool { return h.Temporary })
 	up := map[bool]float64{false: 1, true: 0}
 	metrics.Handler(func(_ context.Context, p *metrics.Page) {
 		p.Metric("mw_host_agent_up", metrics.Gauge, "1 if the host's agent has called a server within the last minute.")

@@ -35,6 +35,8 @@ type Host struct {
 	Address string    `json:"address"`
 	Worker  bool      `json:"worker,omitempty"` // the host is meant to run a worker
 	Seen    time.Time `json:"seen,omitzero"`    // when its agent called a server; zero if no server has recorded a call
+
+	Temporary bool `json:"temporary,omitempty"` // the host has joined with --temporary, so its absence is not a problem
 }
 
 // SaveHost stores a record, unless the stored record is recent and otherwise equal.

@@ -141,6 +141,7 @@ Examples:
 func WorkerConfig(c *cli.Context) (worker.Config, error) {
 	cfg := worker.Config{
 		Node:        true,
+		Temporary:   os.Getenv(host.TemporaryVariable) != "",
 		Name:        c.String("name"),
 		Slots:       c.Int("slots"),
 		Listen:      c.String("listen"),

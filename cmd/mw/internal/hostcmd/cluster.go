@@ -33,7 +33,7 @@ Servers listen on the TCP ports 2181, 2888, 7181 and 7182. All hosts listen on
 the ports 7200 to 7299. Run ls, token, remove and rotate on any server.
 
 Examples:
-   sudo mw cluster init --systemd
+   sudo mw cluster init --systemd --reserve-mem auto
    sudo mw cluster join --systemd TOKEN
    sudo mw cluster ls`,
 		Flags: cmdline.GlobalFlags(),
@@ -113,7 +113,11 @@ func listHosts(c *cli.Context) error {
 				if h.Up {
 					state = "up"
 				}
-				return []string{h.Name, string(h.Role), h.Address, state, h.Joined.Local().Format(time.DateOnly)}
+				role := string(h.Role)
+				if h.Temporary {
+					role += ",temporary"
+				}
+				return []string{h.Name, role, h.Address, state, h.Joined.Local().Format(time.DateOnly)}
 			},
 			ID: func(h enroll.HostStatus) string { return h.Name },
 		}.Print(c)

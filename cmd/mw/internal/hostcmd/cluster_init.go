@@ -33,7 +33,7 @@ Flags after -- are passed to "mw worker". Repeating the command applies the
 new flags, and keeps the cluster, its store and its authority.
 
 Examples:
-   sudo mw cluster init --systemd
+   sudo mw cluster init --systemd --reserve-mem auto
    sudo mw cluster init --systemd -- --slots 8
    sudo mw cluster init --store s3://my-bucket/mw --accounts existing`,
 		Flags: append([]cli.Flag{
@@ -42,6 +42,7 @@ Examples:
 			&cli.StringFlag{Name: "region", Usage: "use the S3 region `NAME`", DefaultText: "$AWS_REGION, or the bucket's region"},
 			&cli.StringFlag{Name: "token-dir", Usage: "write the join tokens to server.token and worker.token in `DIR` instead of printing them"},
 			&cli.StringFlag{Name: "accounts", Usage: "set the account `MODE` to isolated, existing or shared; see \"mw cluster accounts\"", DefaultText: "isolated for a new cluster"},
+			&cli.StringFlag{Name: "reserve-mem", Usage: "protect every host from memory leaks and fork loops by keeping `SIZE` of its memory from tasks; auto chooses a size per host", DefaultText: "none for a new cluster"},
 			expiryFlag("token-expires"),
 			&cli.DurationFlag{Name: "cert-lifetime", Value: 90 * 24 * time.Hour, DefaultText: "90d", Usage: "issue certificates that are valid for `D`; hosts renew them after a third of that time"},
 			&cli.BoolFlag{Name: "recover", Usage: `make this host the only server, after "mw server standalone" or "mw server restore"; prefer "mw cluster restore"`},
@@ -81,9 +82,16 @@ func initCluster(c *cli.Context, parseWorker WorkerParser) error {
 	if err := m.checkAccountsFlag(c); err != nil {
 		return err
 	}
+	reserve, err := m.readReserve(c)
+	if err != nil {
+		return err
+	}
 	g, err := m.firstGrant(c)
 	if err != nil {
 		return err
+	}
+	if c.IsSet("reserve-mem") {
+		g.Reserve = reserve // The worker starts before the registry is available.
 	}
 	m.noteRecovery(c)
 	m.noteDroppedSettings()
@@ -98,7 +106,12 @@ func initCluster(c *cli.Context, parseWorker WorkerParser) error {
 		return err
 	}
 	m.linkAccess()
-	finish := func(ctx context.Context) error { return m.finishInit(ctx, c, store) }
+	finish := func(ctx context.Context) error {
+		if err := m.applyReserve(ctx, c, reserve); err != nil {
+			return err
+		}
+		return m.finishInit(ctx, c, store)
+	}
 	if m.Systemd {
 		return m.startUnits(c, finish)
 	}

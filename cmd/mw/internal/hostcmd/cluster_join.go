@@ -42,11 +42,13 @@ Exits with 77 if the host is refused, and with 69 if no server is available.
 
 Examples:
    sudo mw cluster join --systemd TOKEN
+   sudo mw cluster join --systemd --temporary TOKEN
    sudo mw cluster join --token-file worker.token -- --queue gpu --slots 2`,
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "token-file", Usage: "read the join token from `FILE`"},
 			&cli.StringFlag{Name: "role", Usage: "fail unless the token is for the `ROLE` server or worker"},
 			&cli.StringFlag{Name: "server", Usage: "contact the server `HOST`", DefaultText: "the servers in the token"},
+			&cli.BoolFlag{Name: "temporary", Usage: "let this worker leave the cluster when it shuts down or vanishes, as in an autoscaling group"},
 			yesFlag(),
 		}, hostFlags()...),
 		Action: func(c *cli.Context) error { return joinCluster(c, parseWorker) },
@@ -188,7 +190,7 @@ func joinAddresses(token enroll.Token) (addresses []string) {
 
 // enroll exchanges the token for the host's credentials.
 func (m *machine) enroll(c *cli.Context, token enroll.Token) error {
-	q := enroll.JoinRequest{Name: m.Name, Role: m.Role, Address: c.String("address"), Secret: m.Secret, KeepsOthers: true}
+	q := enroll.JoinRequest{Name: m.Name, Role: m.Role, Address: c.String("address"), Secret: m.Secret, Temporary: m.Temporary, KeepsOthers: true}
 	if m.Role == enroll.Server && token.Role == enroll.Server {
 		if err := await(c, func() error { return host.CheckPorts(c.Context, q.Address) }); err != nil {
 			return err

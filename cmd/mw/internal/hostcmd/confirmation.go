@@ -68,6 +68,9 @@ func (m *machine) noteDroppedSettings() {
 			console.Notef("warning: dropping --host %s from the API's certificate", alias)
 		}
 	}
+	if stored.Temporary && !m.Temporary {
+		console.Notef("warning: dropping --temporary, so this host stays listed after it stops")
+	}
 	if stored.NoWorker && !m.NoWorker {
 		console.Notef("warning: dropping --no-worker, so this server runs tasks")
 	}

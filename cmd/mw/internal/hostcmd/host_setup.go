@@ -70,7 +70,8 @@ type machine struct {
 	log     zerolog.Logger
 	lock    *os.File // nil unless this process has locked the directory
 
-	workerMode inventory.AccountMode // the account mode that the worker's flags imply, if any
+	workerMode      inventory.AccountMode // the account mode that the worker's flags imply, if any
+	inheritsReserve bool                  // the host runs a worker that has no --reserve-mem of its own
 }
 
 func isRoot() bool { return os.Geteuid() == 0 }
@@ -137,13 +138,16 @@ func (m *machine) configure(c *cli.Context, role enroll.Role, workerFlags []stri
 			return cmdline.Usagef(c, "--%s is for servers, but this host joins as a worker", flag)
 		}
 	}
+	if role == enroll.Server && c.Bool("temporary") {
+		return cmdline.Usagef(c, "--temporary is for workers, but this host joins as a server; use a worker's join token")
+	}
 	if c.Bool("recover") {
 		address = "" // The only server may change its address.
 	}
 	if err := m.checkUnchanged(name, role, address); err != nil {
 		return err
 	}
-	m.Name, m.Role, m.Aliases = name, role, c.StringSlice("host")
+	m.Name, m.Role, m.Aliases, m.Temporary = name, role, c.StringSlice("host"), c.Bool("temporary")
 	m.NoWorker, m.Systemd, m.WorkerFlags = c.Bool("no-worker"), c.Bool("systemd"), workerFlags
 	if m.Systemd {
 		if !isRoot() {
@@ -200,6 +204,7 @@ func (m *machine) configureWorker(c *cli.Context, parse WorkerParser) error {
 		}
 	}
 	cfg, err := parse(c, append([]string{"--access", access.None, "--data", m.Path("worker")}, m.WorkerFlags...))
+	m.inheritsReserve = cfg.ReserveMemory == 0
 	if cfg.RunAsOwner {
 		m.workerMode = inventory.AccountsExisting
 	} else if cfg.RunAs != "" {
