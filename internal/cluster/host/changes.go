@@ -20,6 +20,7 @@ var reloadableFlags = []string{
 
 // An instance describes a running process, or the process that the host's settings call for.
 type instance struct {
+	program    string
 	args       []string // without the program
 	settings   string   // see settingsVariable
 	isOutdated bool     // its program has been replaced

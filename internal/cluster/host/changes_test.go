@@ -91,3 +91,52 @@ func TestReloadFollowsTheHostsSettings(t *testing.T) {
 		}
 	}
 }
+
+func TestANewUnitAloneDoesNotRestartTheWorker(t *testing.T) {
+	u := Units{Host: newServerHost(t), Program: "/usr/bin/mw", Dir: t.TempDir()}
+	check(t, os.WriteFile(u.Host.Path(startedUnitFile), []byte("Type=simple\n"), 0o600))
+	expect := func(process string, running instance, want change, wantDeferred bool) {
+		t.Helper()
+		check(t, os.WriteFile(u.path(process), []byte("Type=notify\n"), 0o644))
+		wanted, err := u.wanted(process)
+		check(t, err)
+		got, isDeferred, err := u.plan(process, running, wanted)
+		check(t, err)
+		if got != want || isDeferred != wantDeferred {
+			t.Errorf("%+v: got %v and deferred = %t, want %v and %t", running, got, isDeferred, want, wantDeferred)
+		}
+	}
+	master, err := u.instanceOf("master", u.Host.Path(startedUnitFile))
+	check(t, err)
+	expect("master", master, restart, false)
+
+	worker, err := u.instanceOf("worker", u.Host.Path(startedUnitFile))
+	check(t, err)
+	expect("worker", worker, keep, true)
+	worker.isOutdated = true
+	expect("worker", worker, reload, true)
+	moved := worker
+	moved.program = "/usr/local/bin/mw"
+	expect("worker", moved, restart, false)
+	check(t, u.saveEnvironment([]string{"MW_WORKER_GRACE=1m"}))
+	expect("worker", worker, restart, false)
+}
+
+func TestWorkerInheritsTheReserveAtItsNextStart(t *testing.T) {
+	u := Units{Host: newServerHost(t), Dir: t.TempDir()}
+	before, err := u.wanted("worker")
+	check(t, err)
+	g, err := u.Host.Grant()
+	check(t, err)
+	g.Reserve.Bytes = 4096
+	check(t, u.Host.Accept(g))
+	if after, err := u.wanted("worker"); err != nil || changeFor("worker", before, after) != keep {
+		t.Errorf("the cluster's reserve restarts the worker (error: %v)", err)
+	}
+	for own, want := range map[string]string{"": "4096", "0": "0", "1G": "1G"} {
+		t.Setenv("MW_WORKER_RESERVE_MEM", own)
+		if _, env, err := u.Command("worker", zerolog.Nop()); err != nil || !slices.Contains(env, "MW_WORKER_RESERVE_MEM="+want) {
+			t.Errorf("with its own reserve %q, the worker does not get %s (error: %v)", own, want, err)
+		}
+	}
+}

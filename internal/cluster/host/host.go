@@ -10,6 +10,7 @@
 //	ca.pem             the CA's certificate, which is public
 //	admin-login.json   on a server: the administrator's login
 //	environment        variables for the systemd units
+//	worker.unit        the unit with which the worker has started, which a later release may have replaced
 //	server, master, worker, blobs   data directories
 //	drill              the copy of a backup, while "mw cluster restore --drill" runs
 //
@@ -45,6 +46,7 @@ const (
 	workerAccessFile = "worker.access"
 	authorityFile    = "authority"
 	environmentFile  = "environment"
+	startedUnitFile  = "worker.unit"
 )
 
 // A Host holds a machine's settings.
@@ -130,7 +132,7 @@ func (h *Host) Forget() error {
 	if err := h.Leave(); err != nil {
 		return err
 	}
-	return h.remove(environmentFile, settingsFile)
+	return h.remove(environmentFile, startedUnitFile, settingsFile)
 }
 
 // Leave deletes what the host has received from the cluster, so that it can join again with its settings. It moves

@@ -69,6 +69,9 @@ func (u Units) Install(ctx context.Context, environ []string) error {
 	if err != nil {
 		return err
 	}
+	if err := u.keepStartedUnit(ctx); err != nil {
+		return err
+	}
 	if err := u.saveEnvironment(environ); err != nil {
 		return err
 	}

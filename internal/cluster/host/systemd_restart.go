@@ -38,6 +38,11 @@ func (u Units) Command(process string, log zerolog.Logger) (argv, env []string, 
 
 // wanted returns the instance that a start of the unit would create.
 func (u Units) wanted(process string) (instance, error) {
+	return u.instanceOf(process, u.path(process))
+}
+
+// instanceOf returns the instance that the given unit file would create with the current settings.
+func (u Units) instanceOf(process, unitFile string) (instance, error) {
 	flags, defaults, err := u.Host.settings(process)
 	if err != nil {
 		return instance{}, err
@@ -45,7 +50,7 @@ func (u Units) wanted(process string) (instance, error) {
 	digest := sha256.New()
 	fmt.Fprintln(digest, defaults)
 	dropIns, _ := filepath.Glob(u.path(process) + ".d/*.conf")
-	for _, path := range append(dropIns, u.path(process), u.Host.Path(environmentFile), "/etc/mw/mw.env") {
+	for _, path := range append(dropIns, unitFile, u.Host.Path(environmentFile), "/etc/mw/mw.env") {
 		text, _ := os.ReadFile(path) // All of these files are optional.
 		for line := range strings.Lines(string(text)) {
 			if affects(line, process) {
@@ -53,7 +58,7 @@ func (u Units) wanted(process string) (instance, error) {
 			}
 		}
 	}
-	return instance{args: append([]string{process}, flags...), settings: fmt.Sprintf("%x", digest.Sum(nil))}, nil
+	return instance{program: u.Program, args: append([]string{process}, flags...), settings: fmt.Sprintf("%x", digest.Sum(nil))}, nil
 }
 
 // running returns the instance of a unit's main process. If there is none, its settings are empty.
@@ -70,8 +75,37 @@ func (u Units) running(ctx context.Context, process string) (found instance) {
 	}
 	program, _ := os.Stat(filepath.Join(dir, "exe"))
 	installed, _ := os.Stat(u.Program)
-	found.args, found.isOutdated = read("cmdline")[1:], !os.SameFile(program, installed)
+	argv := read("cmdline")
+	found.program, found.args, found.isOutdated = argv[0], argv[1:], !os.SameFile(program, installed)
 	return found
+}
+
+// keepStartedUnit copies the worker's unit if the worker has started with it. Call it before that unit is replaced.
+func (u Units) keepStartedUnit(ctx context.Context) error {
+	if u.Host.NoWorker {
+		return nil
+	}
+	installed, err := u.wanted("worker")
+	if err != nil || u.running(ctx, "worker").settings != installed.settings {
+		return err
+	}
+	text, err := os.ReadFile(u.path("worker"))
+	if err != nil {
+		return err
+	}
+	return WriteFile(u.Host.Path(startedUnitFile), text, 0o600)
+}
+
+// plan returns the way to bring a process up to date. A release's changes to the worker's unit are no reason to stop
+// the worker's tasks, so they wait for the next restart.
+func (u Units) plan(process string, running, wanted instance) (c change, isUnitDeferred bool, err error) {
+	c = changeFor(process, running, wanted)
+	if c != restart || process != "worker" || running.program != wanted.program { // A reload executes the old path.
+		return c, false, nil
+	}
+	withStartedUnit, err := u.instanceOf(process, u.Host.Path(startedUnitFile))
+	c = changeFor(process, running, withStartedUnit)
+	return c, c != restart, err
 }
 
 // update starts a process, or brings it up to date. Each call is a systemd transaction of its own: in a common one,
@@ -84,7 +118,14 @@ func (u Units) update(ctx context.Context, process string) error {
 	if err != nil {
 		return err
 	}
-	switch changeFor(process, u.running(ctx, process), wanted) {
+	needed, isUnitDeferred, err := u.plan(process, u.running(ctx, process), wanted)
+	if err != nil {
+		return err
+	}
+	if isUnitDeferred {
+		u.Progress(`the worker's new unit settings wait for its next restart; drain it, and run "systemctl restart mw-worker"`)
+	}
+	switch needed {
 	case keep:
 		return nil
 	case reload:
