@@ -196,8 +196,13 @@ groups:
           summary: The process {{ $labels.instance }} has {{ $value | humanize }} blobs that are not in the blob store yet. "mw store" shows the error.
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#blob-store-problems
 
+      # Prometheus keeps the last targets that a server of "mw cluster" has listed, even after that server's removal.
+      # The rules for "up" therefore exclude a removed server, and a server whose successor answers under its name.
       - alert: MwServerDown
-        expr: up{job="mw-server"} == 0
+        expr: |
+          up{job="mw-server"} == 0
+            unless on (instance) label_replace(mw_host_removed, "instance", "$1", "host", "(.+)")
+            unless on (job, instance) process_start_time_seconds
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -222,7 +227,10 @@ groups:
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#host-or-agent-down
 
       - alert: MwAgentUnreachable
-        expr: up{job="mw-agent"} == 0
+        expr: |
+          up{job="mw-agent"} == 0
+            unless on (instance) label_replace(mw_host_removed, "instance", "$1", "host", "(.+)")
+            unless on (job, instance) mw_host_agent_up
         for: 2m
         labels: {severity: warning}
         annotations:

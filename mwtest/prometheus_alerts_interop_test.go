@@ -142,3 +142,31 @@ func TestInteropAlertsFireForTheirCauses(t *testing.T) {
 		}
 	}
 }
+
+// Prometheus keeps scraping a server that has been removed, because that server's last list of targets stays in use.
+func TestInteropAlertsEndWithAServersRemoval(t *testing.T) {
+	reference.Interop(t)
+	t.Parallel()
+	reference.Install(t, "/usr/bin/promtool", "prometheus")
+	tests := "rule_files: [" + must(filepath.Abs(deploy+"alerts.yml"))(t) + "]\nevaluation_interval: 1m\ntests:\n"
+	for _, c := range []struct {
+		what   string
+		series []string
+		alerts int
+	}{
+		{"another server is removed", []string{`mw_host_removed{host="h2"}`, `mw_host_agent_up{job="mw-agent",instance="h1"}`}, 2},
+		{"the server is removed", []string{`mw_host_removed{host="h3",job="mw-agent",instance="h1"}`}, 0},
+		{"a successor has the name", []string{`process_start_time_seconds{job="mw-server",instance="h3"}`, `mw_host_agent_up{job="mw-agent",instance="h3"}`}, 0},
+	} {
+		tests += fmt.Sprintf("- name: %s\n  interval: 1m\n  input_series:\n", c.what)
+		for _, job := range []string{"mw-server", "mw-agent"} {
+			tests += fmt.Sprintf("  - {series: 'up{job=\"%s\",instance=\"h3\"}', values: 0x5}\n", job)
+		}
+		for _, name := range c.series {
+			tests += fmt.Sprintf("  - {series: '%s', values: 1x5}\n", name)
+		}
+		tests += "  promql_expr_test:\n  - expr: count(ALERTS{instance='h3'}) or vector(0)\n    eval_time: 5m\n"
+		tests += fmt.Sprintf("    exp_samples: [{labels: '{}', value: %d}]\n", c.alerts)
+	}
+	testRules(t, tests)
+}

@@ -24,6 +24,9 @@ const (
 // maxMemberID is the highest ID that an ensemble accepts.
 const maxMemberID = 255
 
+// keptRemovedServers bounds [Cluster].Removed.
+const keptRemovedServers = 32
+
 // A Cluster holds the settings that all hosts share, and from which their access files are derived.
 type Cluster struct {
 	Authority string        `json:"authority,omitempty"` // includes the CA's private key
@@ -31,6 +34,9 @@ type Cluster struct {
 	Members   []Member      `json:"members"`
 	LastID    int           `json:"last_id"`
 	Reserve   Reserve       `json:"reserve,omitzero"`
+
+	// Removed names the most recently removed servers that have not joined again.
+	Removed []string `json:"removed,omitempty"`
 }
 
 // A Member is a host with the role [Server].
@@ -135,7 +141,7 @@ func (c *Cluster) addMember(name, address string) error {
 		if !slices.ContainsFunc(c.Members, isTaken) {
 			m.ID = c.LastID
 			c.removeMember(name)
-			c.Members = append(c.Members, m)
+			c.Members, c.Removed = append(c.Members, m), withoutName(c.Removed, name)
 			return nil
 		}
 	}
@@ -144,6 +150,16 @@ func (c *Cluster) addMember(name, address string) error {
 
 func (c *Cluster) removeMember(name string) {
 	c.Members = slices.DeleteFunc(c.Members, func(m Member) bool { return m.Name == name })
+}
+
+// noteRemoved adds a server to the names of the removed servers.
+func (c *Cluster) noteRemoved(name string) {
+	names := append(withoutName(c.Removed, name), name)
+	c.Removed = names[max(0, len(names)-keptRemovedServers):]
+}
+
+func withoutName(names []string, name string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(other string) bool { return other == name })
 }
 
 // IsLoopback reports whether only this machine can reach the address.
@@ -160,6 +176,10 @@ type Grant struct {
 	// IsOnlyVoter records, for [Registry.Bootstrap], that the server starts with data that belongs to no ensemble.
 	// /zookeeper/config cannot show that: restored data lists the earlier members until the server replaces the list.
 	IsOnlyVoter bool `json:"only_voter,omitempty"`
+
+	// WorkerToken is sent to a new server. It is the token of [Registry.CreateFirstWorkerToken] with all current
+	// servers, if that token is still valid.
+	WorkerToken string `json:"worker_token,omitempty"`
 }
 
 func (c Cluster) grant(h Host) (Grant, error) {

@@ -81,6 +81,11 @@ func (r *Registry) Bootstrap(ctx context.Context, g Grant, secret string) (Grant
 	if v.Supersedes(c) {
 		c.Authority = v.Authority
 	}
+	for _, m := range v.Members {
+		if m.Name != h.Name {
+			c.noteRemoved(m.Name)
+		}
+	}
 	v.Cluster = c
 	record := encode(hostRecord{Host: h, SHA256: hashOf(secret)})
 	ops = append(ops, v.save(), coordinator.CreateOp(hostPath(h.Name), record, coordinator.Persistent))
@@ -125,7 +130,7 @@ func (r *Registry) join(ctx context.Context, q JoinRequest) (g Grant, err error)
 		isSameHost := matches(q.Secret, old.SHA256)
 		keepsAddress := old.Address == h.Address || h.Role == Worker // A worker's address follows its renewals.
 		if isSameHost && old.Role == h.Role && keepsAddress && !v.hasRevoked(old.CAHash) {
-			g, err = v.grant(old.Host)
+			g, err = v.firstGrant(ctx, old.Host)
 			return err
 		}
 		if err := v.checkToken(ctx, q); err != nil {
@@ -159,11 +164,20 @@ func (r *Registry) join(ctx context.Context, q JoinRequest) (g Grant, err error)
 			}
 			ops = append(ops, v.save())
 		}
-		if g, err = v.grant(h); err != nil {
+		if g, err = v.firstGrant(ctx, h); err != nil {
 			return err
 		}
 		return v.commit(ctx, entry, append(ops, coordinator.CheckOp(tokensPath+"/"+q.TokenID, 0))...)
 	})
+	return g, err
+}
+
+// firstGrant returns the grant for a host that is joining.
+func (v snapshot) firstGrant(ctx context.Context, h Host) (Grant, error) {
+	g, err := v.grant(h)
+	if err == nil && h.Role == Server {
+		g.WorkerToken, err = v.firstWorkerToken(ctx)
+	}
 	return g, err
 }
 
@@ -325,6 +339,7 @@ func (r *Registry) deleteHost(ctx context.Context, name string) error {
 				return fmt.Errorf("remove %s: %w", name, zkretry.Unfinished(err))
 			}
 			v.removeMember(name)
+			v.noteRemoved(name)
 			ops = append(ops, v.save())
 		}
 		node, err := inventory.GetNode(ctx, v.s, name)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -81,4 +82,46 @@ func TestRemoveWaitsOnceForAMembershipChange(t *testing.T) {
 			t.Errorf("got %v after %s, want an unknown outcome after %s", err, took, changeTimeout)
 		}
 	})
+}
+
+func TestNewServerReceivesTheFirstWorkerToken(t *testing.T) {
+	t.Parallel()
+	f, ctx := newFixture(t), t.Context()
+	f.token(Worker)
+	must(f.CreateFirstWorkerToken(ctx, -time.Second))
+	server := f.token(Server)
+	if g := must(f.send(server, request("h2", Server))); g.WorkerToken != "" {
+		t.Errorf("the server has received an expired token, or a token that init has not printed: %s", g.WorkerToken)
+	}
+	want := must(f.CreateFirstWorkerToken(ctx, time.Hour))
+	want.Servers = []string{"h1.test", "h2.test", "h3.test"}
+	if g := must(f.send(server, request("h3", Server))); g.WorkerToken != want.String() {
+		t.Errorf("got the token %q, want %q", g.WorkerToken, want)
+	}
+	if g := must(f.send(f.token(Worker), request("w1", Worker))); g.WorkerToken != "" {
+		t.Errorf("a worker has received the token %s", g.WorkerToken)
+	}
+}
+
+func TestRemovedServersAreNamedUntilTheyJoinAgain(t *testing.T) {
+	t.Parallel()
+	f, ctx := newFixture(t), t.Context()
+	token := f.token(Server)
+	expect := func(want ...string) Cluster {
+		t.Helper()
+		c := must(f.load(ctx)).Cluster
+		if !slices.Equal(c.Removed, want) {
+			t.Errorf("the removed servers are %v, want %v", c.Removed, want)
+		}
+		return c
+	}
+	for _, name := range []string{"h2", "h3"} {
+		must(f.send(token, request(name, Server)))
+	}
+	must(0, f.Remove(ctx, "h2"))
+	restored := must(expect("h2").WithOnlyServer("h1", "h1.test"))
+	must(f.Bootstrap(ctx, Grant{Cluster: restored, IsOnlyVoter: true}, "first"))
+	expect("h2", "h3")
+	must(f.send(token, request("h2", Server)))
+	expect("h3")
 }

@@ -32,10 +32,22 @@ type tokenRecord struct {
 	TokenInfo
 	SHA256 string `json:"sha256"`
 	CAHash string `json:"ca,omitempty"`
+	Secret string `json:"secret,omitempty"` // only for [Registry.CreateFirstWorkerToken]
 }
 
 // CreateToken stores and returns a new join token. With a lifetime of 0, the token never expires.
 func (r *Registry) CreateToken(ctx context.Context, role Role, lifetime time.Duration) (Token, error) {
+	return r.createToken(ctx, role, lifetime, false)
+}
+
+// CreateFirstWorkerToken creates the worker token that "mw cluster init" prints. That token lists only one server,
+// so the registry keeps its secret, and sends it to each new server with the current list. Only servers can read
+// the secret, and they have the CA's key anyway.
+func (r *Registry) CreateFirstWorkerToken(ctx context.Context, lifetime time.Duration) (Token, error) {
+	return r.createToken(ctx, Worker, lifetime, true)
+}
+
+func (r *Registry) createToken(ctx context.Context, role Role, lifetime time.Duration, keepsSecret bool) (Token, error) {
 	v, err := r.load(ctx)
 	if err != nil {
 		return Token{}, err
@@ -44,17 +56,18 @@ func (r *Registry) CreateToken(ctx context.Context, role Role, lifetime time.Dur
 	if t.CAHash, err = v.CAHash(); err != nil {
 		return Token{}, err
 	}
-	for _, m := range v.Members {
-		t.Servers = append(t.Servers, m.Address)
-	}
+	t.Servers = v.serverAddresses()
 	info := TokenInfo{ID: t.ID, Role: role, Created: time.Now().UTC()}
 	entry := audit.Entry{Action: "cluster token create", Target: t.ID, Detail: "role " + string(role)}
 	if lifetime != 0 {
 		info.Expires = info.Created.Add(lifetime)
 		entry.Detail += ", expires " + info.Expires.Format(time.RFC3339)
 	}
-	record := encode(tokenRecord{info, hashOf(t.Secret), t.CAHash})
-	path := tokensPath + "/" + t.ID
+	fields := tokenRecord{TokenInfo: info, SHA256: hashOf(t.Secret), CAHash: t.CAHash}
+	if keepsSecret {
+		fields.Secret = t.Secret
+	}
+	record, path := encode(fields), tokensPath+"/"+t.ID
 	return t, r.update(ctx, func(v edit) error {
 		if stored, _, _ := v.s.Get(ctx, path); bytes.Equal(stored, record) { // An earlier try has succeeded.
 			return nil
@@ -62,6 +75,24 @@ func (r *Registry) CreateToken(ctx context.Context, role Role, lifetime time.Dur
 		v.pruneTokens(ctx)
 		return v.commit(ctx, entry, coordinator.CreateOp(path, record, coordinator.Persistent))
 	})
+}
+
+func (c Cluster) serverAddresses() (addresses []string) {
+	for _, m := range c.Members {
+		addresses = append(addresses, m.Address)
+	}
+	return addresses
+}
+
+// firstWorkerToken returns the text for [Grant].WorkerToken.
+func (v snapshot) firstWorkerToken(ctx context.Context) (string, error) {
+	records, err := readAll[tokenRecord](ctx, v.s, tokensPath)
+	for _, t := range records {
+		if t.Secret != "" && !t.Expired(time.Now()) && !v.hasRevoked(t.CAHash) {
+			return Token{Role: t.Role, ID: t.ID, Secret: t.Secret, CAHash: t.CAHash, Servers: v.serverAddresses()}.String(), nil
+		}
+	}
+	return "", err
 }
 
 // pruneTokens deletes tokens that expired long ago. If it fails, the next call catches up.

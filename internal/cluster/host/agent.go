@@ -109,6 +109,9 @@ func (h *Host) keepFresh(ctx context.Context, log zerolog.Logger) error {
 		switch {
 		case errors.Is(err, enroll.ErrRemoved):
 			return err
+		case errors.Is(err, enroll.ErrUnreachable) && h.Role == enroll.Worker && ctx.Err() == nil:
+			warnings.Warn().Err(err).Msg(`cannot check for new credentials, still trying; if these servers were replaced, ` +
+				`repeat "mw cluster join" with its flags, and name a current server with --server HOST`)
 		case err != nil && ctx.Err() == nil:
 			warnings.Warn().Err(err).Msg("cannot check for new credentials, still trying")
 		case renewed:

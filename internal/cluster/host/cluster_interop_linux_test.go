@@ -89,12 +89,12 @@ func TestInteropBedClusterOutlivesItsFirstHost(t *testing.T) {
 	// The second server is interrupted after it has received its vote, which stops the cluster.
 	start(h2, "join "+server).Kill()
 	start(h2, "join "+server)
-	start(h3, "join "+server)
+	better := tokenIn(start(h3, "join "+server).Output(), "worker")
 	awaitServers(w1, 3)
 
 	first.Kill()
 	mustFail(t, w2, "mw cluster join "+worker, 69, "--server")
-	start(w2, "join --wait 1m --server h2 "+worker)
+	start(w2, "join --wait 1m "+better)
 	w1.Run("cp /etc/mw/access old")
 	w1.Await("! cmp old /etc/mw/access")
 	h2.Await("mw submit --on early=yes 'echo $MW_SERVERS' | grep " + h3.IP)
@@ -105,7 +105,7 @@ func TestInteropBedClusterOutlivesItsFirstHost(t *testing.T) {
 	h1.Reinstall()
 	rejoined := start(h1, "join "+h3.Run("mw cluster token create --role server"))
 	awaitServers(h1, 3)
-	h2.Run("mw cluster remove h1")
+	mustContain(t, h2.Run("mw cluster remove h1 2>&1"), `join tokens stay valid: .*\(server\)`, "API token admin")
 	if code := rejoined.Wait(); code != 77 {
 		t.Errorf("the removed host exited with %d", code)
 	}
@@ -130,6 +130,7 @@ func TestInteropBedRestartWithExpiredCertificates(t *testing.T) {
 	}
 	worker = w1.Start("mw cluster " + join)
 	worker.AwaitOutput("restarting it")
+	worker.AwaitOutput("name a current server with --server")
 	start(h1, "run")
 	h1.Run("mw submit true")
 }

@@ -50,6 +50,10 @@ func (h *Host) metricsHandler(self enroll.Member, sessions *coordinator.Client, 
 	return MetricsHandler(MetricsConfig{
 		Sessions: sessions, Servers: servers, Port: enroll.JoinPort,
 		Server: h.metricsSource(self, "server"), Master: h.metricsSource(self, "master"),
+		RemovedServers: func() []string {
+			g, _ := h.Grant() // keepFresh reports an unreadable grant
+			return g.Removed
+		},
 	})
 }
 

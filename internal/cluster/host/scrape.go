@@ -48,6 +48,8 @@ type MetricsConfig struct {
 	Servers        []string            // the addresses of the coordination servers
 	Port           string              // on which every server serves the handler
 	Server, Master MetricsSource
+
+	RemovedServers func() []string // may be nil
 }
 
 type service struct {
@@ -166,6 +168,13 @@ func (v *service) serveHosts(w http.ResponseWriter, r *http.Request) error {
 		for _, h := range all {
 			if h.Worker {
 				p.Value(up[h.WorkerDown], "host", h.Name, "role", h.Role)
+			}
+		}
+		// Prometheus keeps the last list of targets from a server that has stopped answering, so the alerts must exclude it.
+		p.Metric("mw_host_removed", metrics.Gauge, "1 for each of the last 32 servers that were removed and have not joined again.")
+		if v.RemovedServers != nil {
+			for _, name := range v.RemovedServers() {
+				p.Value(1, "host", name)
 			}
 		}
 	}).ServeHTTP(w, r)

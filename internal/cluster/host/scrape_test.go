@@ -154,12 +154,13 @@ func TestSourceIsForwardedWholeOrNotAtAll(t *testing.T) {
 }
 
 func TestHostsAndTargets(t *testing.T) {
-	inMemory(t, MetricsConfig{}, func(f *fixture, _ *zktest.Server) {
+	inMemory(t, MetricsConfig{RemovedServers: func() []string { return []string{"h3"} }}, func(f *fixture, _ *zktest.Server) {
 		f.expect(f.token, "targets", 200, "[]")
 		for _, h := range []inventory.Host{
 			{Name: "h1", Role: "server", Address: "::1", Seen: time.Now()},
 			{Name: "h2", Role: "server", Address: "h2.test", Worker: true, Seen: time.Now().Add(-2 * inventory.HostSilenceLimit)},
 			{Name: "w1", Role: "worker", Address: "w1.test", Worker: true, Seen: time.Now()},
+			{Name: "cloud1", Role: "worker", Address: "cloud1.test", Worker: true, Temporary: true},
 		} {
 			f.check(inventory.AddHost(f.Context(), f.s, h))
 		}
@@ -168,7 +169,10 @@ func TestHostsAndTargets(t *testing.T) {
 
 		w := f.expect(f.token, "agent", 200,
 			`mw_host_agent_up{host="h1",role="server"} 1`, `mw_host_agent_up{host="h2",role="server"} 0`,
-			`mw_host_worker_up{host="h2",role="server"} 0`, `mw_host_worker_up{host="w1",role="worker"} 1`)
+			`mw_host_worker_up{host="h2",role="server"} 0`, `mw_host_worker_up{host="w1",role="worker"} 1`, `mw_host_removed{host="h3"} 1`)
+		if strings.Contains(w.Body.String(), "cloud1") {
+			f.Errorf("a temporary host has metrics that raise alerts:\n%s", w.Body)
+		}
 		if strings.Contains(w.Body.String(), `mw_host_worker_up{host="h1"`) {
 			f.Errorf("a host without a worker reports one:\n%s", w.Body)
 		}

@@ -228,7 +228,7 @@ func (m *machine) finishInit(ctx context.Context, c *cli.Context, store blobstor
 	registry := enroll.Open(cfg, m.log)
 	defer registry.Close()
 	for _, role := range []enroll.Role{enroll.Server, enroll.Worker} {
-		token, err := registry.CreateToken(ctx, role, tokenLifetime(c, "token-expires", role))
+		token, err := createFirstToken(ctx, c, registry, role)
 		if err == nil {
 			err = deliverToken(c, token)
 		}
@@ -240,6 +240,15 @@ func (m *machine) finishInit(ctx context.Context, c *cli.Context, store blobstor
 	return m.Save()
 }
 
+// createFirstToken creates a join token. Further servers print the worker token again, unless it goes to a file.
+func createFirstToken(ctx context.Context, c *cli.Context, registry *enroll.Registry, role enroll.Role) (enroll.Token, error) {
+	lifetime := tokenLifetime(c, "token-expires", role)
+	if role == enroll.Worker && c.String("token-dir") == "" {
+		return registry.CreateFirstWorkerToken(ctx, lifetime)
+	}
+	return registry.CreateToken(ctx, role, lifetime)
+}
+
 // deliverToken prints the join command for a token, or writes the token to --token-dir.
 func deliverToken(c *cli.Context, token enroll.Token) error {
 	if dir := c.String("token-dir"); dir != "" {
@@ -248,15 +257,19 @@ func deliverToken(c *cli.Context, token enroll.Token) error {
 		}
 		return host.WriteFile(filepath.Join(dir, string(token.Role)+".token"), []byte(token.String()+"\n"), 0o600)
 	}
-	command := "mw cluster join"
-	if c.Bool("systemd") {
-		command += " --systemd"
-	}
 	deadline := ""
 	if d := tokenLifetime(c, "token-expires", token.Role); d > 0 {
 		deadline = " within " + cmdline.DurationArg(d)
 	}
 	console.Notef("to add a %s, run this command on it%s:", token.Role, deadline)
-	_, err := fmt.Fprintln(c.App.Writer, command, token)
+	_, err := fmt.Fprintln(c.App.Writer, joinCommandLine(c), token)
 	return err
+}
+
+// joinCommandLine returns the command, without its token, that adds a host like this one.
+func joinCommandLine(c *cli.Context) string {
+	if c.Bool("systemd") {
+		return "mw cluster join --systemd"
+	}
+	return "mw cluster join"
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"slices"
@@ -221,6 +222,11 @@ func (m *machine) enroll(c *cli.Context, token enroll.Token) error {
 			Err: err, Code: cmdline.ExitNoServer,
 			Hint: "open port " + enroll.JoinPort + ", or name a running server with --server HOST; it is safe to repeat the command",
 		}
+	}
+	if g.WorkerToken != "" {
+		console.Notef("to add a worker, use this command instead of the earlier one, because it lists all %d servers:", len(g.Members))
+		fmt.Fprintln(os.Stderr, joinCommandLine(c), g.WorkerToken) // Scripts expect only the final message on stdout.
+		g.WorkerToken = ""
 	}
 	return m.Accept(g)
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
@@ -11,6 +12,8 @@ import (
 	"github.com/mwqueue/mw/internal/cluster/enroll"
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/security/auth"
+	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/submit"
 	"github.com/urfave/cli/v2"
 )
@@ -21,27 +24,62 @@ func removeHost(c *cli.Context) error {
 	}
 	name := c.Args().First()
 	return withRegistry(c, func(r *enroll.Registry) error {
-		losses, err := removalLosses(c, r, name)
-		if err == nil {
-			err = confirmLosses(c, losses)
+		hosts, err := r.Hosts(c.Context)
+		if err != nil {
+			return err
 		}
-		if err == nil {
-			err = r.Remove(c.Context, name)
+		var losses, tokens []string
+		if i := slices.IndexFunc(hosts, func(h enroll.HostStatus) bool { return h.Name == name }); i >= 0 {
+			if losses, err = removalLosses(c, r, hosts[i].Host, hosts); err != nil {
+				return err
+			}
+			// The tokens are read first, because the removal of a server can end this connection.
+			if tokens, err = remainingTokens(c, r, hosts[i].Role); err != nil {
+				return err
+			}
 		}
-		if err == nil {
-			console.Notef(`removed %s; if its credentials may have been stolen, run "mw cluster rotate"`, name)
+		if err := confirmLosses(c, losses); err != nil {
+			return err
 		}
-		return err
+		if err := r.Remove(c.Context, name); err != nil {
+			return err
+		}
+		console.Notef(`removed %s; if its credentials may have been stolen, run "mw cluster rotate"`, name)
+		for _, note := range tokens {
+			console.Notef("%s", note)
+		}
+		return nil
 	})
 }
 
-// removalLosses describes what the cluster loses together with a host.
-func removalLosses(c *cli.Context, r *enroll.Registry, name string) (losses []string, err error) {
-	hosts, err := r.Hosts(c.Context)
-	i := slices.IndexFunc(hosts, func(h enroll.HostStatus) bool { return h.Name == name })
-	if err != nil || i < 0 {
+// remainingTokens describes the tokens that a host with the given role may have, and that its removal does not revoke.
+func remainingTokens(c *cli.Context, r *enroll.Registry, role enroll.Role) (notes []string, err error) {
+	joinTokens, err := r.Tokens(c.Context)
+	if err != nil {
 		return nil, err
 	}
+	var names []string
+	for _, t := range joinTokens {
+		if !t.Expired(time.Now()) && (role == enroll.Server || t.Role == enroll.Worker) {
+			names = append(names, fmt.Sprintf("%s (%s)", t.ID, t.Role))
+		}
+	}
+	if len(names) > 0 {
+		notes = append(notes, fmt.Sprintf(`these join tokens stay valid: %s; see "mw cluster token revoke"`, strings.Join(names, ", ")))
+	}
+	if role != enroll.Server {
+		return notes, nil
+	}
+	apiTokens, err := auth.Store{Sessions: r.Sessions()}.Tokens(c.Context)
+	if slices.ContainsFunc(apiTokens, func(t auth.Token) bool { return t.Name == inventory.AdminOwner }) {
+		notes = append(notes, `the API token admin, which is root's login on the host that ran "mw cluster init", stays valid; see "mw token revoke"`)
+	}
+	return notes, err
+}
+
+// removalLosses describes what the cluster loses together with one of its hosts.
+func removalLosses(c *cli.Context, r *enroll.Registry, removed enroll.Host, hosts []enroll.HostStatus) (losses []string, err error) {
+	name := removed.Name
 	assigned, err := r.Assigned(c.Context, name)
 	if err != nil {
 		return nil, err
@@ -50,7 +88,7 @@ func removalLosses(c *cli.Context, r *enroll.Registry, name string) (losses []st
 		losses = append(losses, fmt.Sprintf(`tasks on %s: %d; any that outlast the worker's drain timeout start over, unless you first run "mw drain %[1]s" and wait`, name, assigned))
 	}
 	others := slices.DeleteFunc(slices.Clone(hosts), func(h enroll.HostStatus) bool { return h.Name == name || h.Role != enroll.Server })
-	if hosts[i].Role != enroll.Server || len(others) == 0 {
+	if removed.Role != enroll.Server || len(others) == 0 {
 		return losses, nil
 	}
 	if len(others) <= 2 {
