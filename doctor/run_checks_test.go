@@ -85,6 +85,15 @@ func TestHealthyClusterHasNoFindings(t *testing.T) {
 	}
 }
 
+func TestTemporaryHostIsNeverAFinding(t *testing.T) {
+	f := healthyFacts()
+	f.addHost(true, true)
+	f.Queue.hosts[0].Temporary = true
+	if found := Examine(*f).Findings; len(found) > 0 {
+		t.Errorf("%+v", found)
+	}
+}
+
 // A problemCase introduces one problem into a healthy cluster, and names the check that must report
 // it.
 type problemCase struct {

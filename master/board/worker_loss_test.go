@@ -390,3 +390,28 @@ func TestPausedWorkerGetsTasksWhenItIsResumedOrTheLimitHasPassed(t *testing.T) {
 		}
 	}
 }
+
+func TestVanishedTemporaryHostIsNotACrash(t *testing.T) {
+	for _, c := range []struct{ isTemporary, hasCrashed, want bool }{
+		{false, false, true},
+		{true, false, false},
+		{true, true, true},
+	} {
+		s := newSim(t)
+		s.startTerm()
+		s.register("w1")
+		s.submit(simTask{})
+		s.untilIdle()
+		s.b.WorkerRegistered("w1", task.Registration{Slots: 1, Temporary: c.isTemporary}.Encode())
+		s.b.TakeNews()
+		if c.hasCrashed {
+			s.b.WorkerDied("w1")
+		}
+		s.kill("w1")
+		s.list("workers")(s.b)
+		news := s.b.TakeNews()
+		if len(news) != 1 || news[0].Kind != WorkerLeft || news[0].Count != 1 || news[0].Died != c.want {
+			t.Errorf("%+v: got %+v", c, news)
+		}
+	}
+}

@@ -1,7 +1,6 @@
 package host_test
 
 import (
-	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -53,28 +52,28 @@ func TestInteropBedOwnersAreIsolatedByDefault(t *testing.T) {
 	mustFail(t, w1, "mw cluster accounts shared", 77, "server role is required")
 }
 
-// Prometheus runs with the configuration on the manual's page.
+// startPrometheus runs Prometheus with the configuration on the manual's page. The result waits until a query has a value.
+func startPrometheus(t *testing.T, monitor, server *testbed.Host) (await func(query string)) {
+	monitor.WriteFile("ca.pem", server.Run("cat /var/lib/mw-cluster/ca.pem"))
+	monitor.WriteFile("mw.token", server.Run("mw token create prometheus --role viewer"))
+	monitor.WriteFile("prometheus.yml", regexp.MustCompile("(?s)```yaml\n(.*?)```").FindStringSubmatch(readProcedures(t, "cluster.md"))[1])
+	monitor.Install("../../../deploy/alerts.yml", "/root/alerts.yml")
+	monitor.Start("prometheus --config.file prometheus.yml --storage.tsdb.path data --web.listen-address 127.0.0.1:9090")
+	return func(query string) {
+		t.Helper()
+		monitor.Await("curl -fsS 127.0.0.1:9090/api/v1/query --data-urlencode " + testbed.Quote("query="+query) + " | grep value")
+	}
+}
+
 func TestInteropBedMetricsReportDeadHost(t *testing.T) {
 	t.Parallel()
 	testbed.Need(t)
 	reference.Install(t, "/usr/bin/prometheus", "prometheus")
-	page, err := os.ReadFile("../../../docs/operations/cluster.md")
-	if err != nil {
-		t.Fatal(err)
-	}
 	bed := testbed.New(t, testbed.Config{})
 	h1, w1, monitor := bed.AddHost("h1"), bed.AddHost("w1"), bed.AddHost("monitor")
 	start(w1, "join "+tokenIn(start(h1, "init --address h1").Output(), "worker"))
-	monitor.WriteFile("ca.pem", h1.Run("cat /var/lib/mw-cluster/ca.pem"))
-	monitor.WriteFile("mw.token", h1.Run("mw token create prometheus --role viewer"))
-	monitor.WriteFile("prometheus.yml", string(regexp.MustCompile("(?s)```yaml\n(.*?)```").FindSubmatch(page)[1]))
-	monitor.Install("../../../deploy/alerts.yml", "/root/alerts.yml")
+	await := startPrometheus(t, monitor, h1)
 	monitor.Run(`curl -s -o /dev/null -w '%{http_code}' --cacert ca.pem -H 'Authorization: Bearer mwt_x' https://h1:7182/metrics/master | grep 401`)
-	monitor.Start("prometheus --config.file prometheus.yml --storage.tsdb.path data --web.listen-address 127.0.0.1:9090")
-	await := func(query string) {
-		t.Helper()
-		monitor.Await("curl -fsS 127.0.0.1:9090/api/v1/query --data-urlencode " + testbed.Quote("query="+query) + " | grep value")
-	}
 	await("sum(up) == 5 and count(mw_worker_slots{state='free'}) == 2 and sum(mw_master_leading) == 1 and sum(mw_host_agent_up) == 2")
 
 	w1.PowerOff()

@@ -22,6 +22,7 @@ func TestInteropSystemdProcedures(t *testing.T) {
 		"Restore":        restoreCluster,
 		"DamagedServer":  restoreDamagedServer,
 		"Upgrade":        upgradeCluster,
+		"NewUnit":        upgradeToANewUnit,
 		"ManualServer":   restoreManualServer,
 		"ManualEnsemble": restoreManualEnsemble,
 		"ManualLosses":   recoverManualLosses,
@@ -126,12 +127,33 @@ func operateCluster(t *testing.T, m *manual) {
 	awaitMetrics("ALERTS{alertname='MwHostDown',host='w2'} and on () ALERTS{alertname='MwAgentDown',host='w2'}")
 	h1.Run("mw cluster remove w2")
 
+	t.Log("the alerts of a dead server end with its removal")
+	h3.PowerOff()
+	awaitMetrics("count(ALERTS{alertname=~'MwServerDown|MwAgentUnreachable',instance='h3'}) == 2")
+	h1.Await("mw cluster remove h3")
+	awaitMetrics("up{job='mw-server',instance='h3'} == 0 unless on () ALERTS{alertname=~'MwServerDown|MwAgentUnreachable'}")
+	h3.Reinstall()
+	h3.Run("mw cluster join --systemd " + h1.Run("mw cluster token create --role server"))
+
 	t.Log("change a setting while a task runs")
 	cluster.step("Settings", "repeat its command with all flags")
 	running := h1.Run("mw submit --detach --at-most-once --constraint node=w1 'touch /tmp/started; until test -e /tmp/end; do sleep 0.1; done'")
 	w1.Await("test -e /tmp/started")
 	w1.Run("mw cluster join --systemd -- --slots 9; touch /tmp/end")
 	h1.Run("mw wait " + running + "; mw submit --cpus 9 --constraint node=w1 true")
+
+	t.Log("a temporary host leaves at its shutdown, and returns at its boot")
+	cloud, cloudToken := bed.AddHost("cloud"), h1.Run("mw cluster token create")
+	joinTemporarily := cluster.step("Temporary hosts", "autoscaling group").command("mw cluster join", "TOKEN", cloudToken)
+	cloud.Run(joinTemporarily)
+	h1.Run("mw cluster token revoke " + cloudToken)
+	cloud.Run("systemctl restart mw-agent")
+	cloud.Run("systemctl stop 'mw-*'")
+	h1.Run("! mw cluster ls | grep cloud; test $(mw audit | grep -c 'cluster leave') = 1")
+	cloud.PowerOff()
+	cloud.PowerOn()
+	h1.Await("mw cluster ls | grep 'cloud.*temporary.* up '")
+	cloud.PowerOff()
 
 	t.Log("a machine that does not join works until its certificate is revoked")
 	issue := cluster.step("Certificates", "Machines that do not join").command("mw access issue")
@@ -288,6 +310,15 @@ func restoreDamagedServer(t *testing.T, m *manual) {
 	h1.Await("mw submit --input in --constraint node=w1 'cat in' | grep saved")
 }
 
+// createReleasedCluster creates three servers and a worker with the flags that every release has.
+func createReleasedCluster(bed *testbed.Bed) (servers []*testbed.Host, w1 *testbed.Host) {
+	servers, w1 = []*testbed.Host{bed.AddHost("h1"), bed.AddHost("h2"), bed.AddHost("h3")}, bed.AddHost("w1")
+	printed := servers[0].Run("mw cluster init --systemd")
+	runOn("mw cluster join --systemd "+tokenIn(printed, "server"), servers[1:]...)
+	w1.Run("mw cluster join --systemd " + tokenIn(printed, "worker"))
+	return servers, w1
+}
+
 func upgradeCluster(t *testing.T, m *manual) {
 	releases, err := released.Commits()
 	if err != nil {
@@ -298,7 +329,7 @@ func upgradeCluster(t *testing.T, m *manual) {
 		t.Fatal(err)
 	}
 	bed, cluster, _ := m.open(t, testbed.Config{Binary: old})
-	servers, w1, _ := createCluster(bed, cluster)
+	servers, w1 := createReleasedCluster(bed)
 	cluster.step("Upgrade", "one host at a time, servers first")
 	list := cluster.step("Upgrade", "Before the next host").command("mw cluster ls")
 	h1, current := servers[0], testbed.Repository(t)+"/bin/mw"
@@ -328,9 +359,44 @@ func upgradeCluster(t *testing.T, m *manual) {
 	bob.Run("mw wait $(cat ids)")
 	h1.Run("mw submit true")
 
+	rollBack := cluster.step("Upgrade", "To roll back a host")
+	for _, h := range []*testbed.Host{w1, servers[2]} {
+		h1.Run(rollBack.command("mw drain", "HOST", h.Name))
+		h.Run(rollBack.command("systemctl stop"))
+		h.ReplaceBinary(old)
+		h.Run("mw cluster join --systemd")
+		awaitTaskOn(h1, h.Name)
+	}
+
 	w2 := bed.AddHost("w2")
 	w2.ReplaceBinary(current)
 	w2.Run("mw cluster join --systemd " + joinToken)
 	h1.Run("mw cluster remove w1")
 	awaitUninstalled(w1)
+}
+
+// upgradeToANewUnit upgrades a host from 1.3.0, whose worker has another unit, while a task runs.
+func upgradeToANewUnit(t *testing.T, m *manual) {
+	old, err := compat.Program("3a14e556")
+	if err != nil {
+		t.Fatal(err)
+	}
+	bed, cluster, _ := m.open(t, testbed.Config{Binary: old})
+	h1, initialize := bed.AddHost("h1"), "MW_WORKER_DRAIN_TIMEOUT=1s mw cluster init --systemd"
+	h1.Run(initialize)
+	id := h1.Run("mw submit --detach --at-most-once 'touch /tmp/started; until test -e /tmp/end; do sleep 0.1; done'")
+	h1.Await("test -e /tmp/started")
+	h1.ReplaceBinary(testbed.Repository(t) + "/bin/mw")
+	const deferred = "unit settings wait for its next restart"
+	mustContain(t, h1.Run(initialize+" 2>&1"), "reloading the worker", deferred)
+	mustContain(t, h1.Run(initialize+" --reserve-mem 1G 2>&1"), deferred, "new reserve after their next restart")
+	h1.Run("touch /tmp/end; mw wait " + id)
+
+	offer := "mw workers -o json | grep -m1 -oE '\"mem\": *[0-9]+' | grep -oE '[0-9]+'"
+	before := h1.Run(offer)
+	h1.Run(cluster.step("Upgrade", "new unit settings").command("systemctl restart"))
+	h1.Await("test $(" + offer + ") = $((" + before + " - 2**30))")
+	if output := h1.Run(initialize + " 2>&1"); strings.Contains(output, "worker's") || strings.Contains(output, "restarting") {
+		t.Errorf("the restarted worker is not up to date:\n%s", output)
+	}
 }

@@ -61,12 +61,24 @@ func init() {
 	type rc = registryCaller
 	oneServer := onRegistry(rc.bootstrap)
 	withToken := onRegistry(rc.bootstrap, rc.createToken)
+	withTemporaryHost := onRegistry(rc.bootstrap, rc.createWorkerToken, rc.joinTemporarily)
 	twoServers := onRegistry(rc.bootstrap, rc.createToken, rc.join, rc.isolateAccounts)
 	for _, r := range []row{
 		{name: "cluster-init", covers: []string{"Registry.Bootstrap"}, do: oneServer},
 		{name: "cluster-join", covers: []string{"Registry.Serve"}, prepare: withToken, do: onRegistry(rc.join)},
 		{name: "cluster-renew", prepare: oneServer, do: onRegistry(rc.renew)},
 		{name: "cluster-publish", covers: []string{"Registry.PublishHosts"}, prepare: oneServer, do: onRegistry(rc.publish)},
+		{name: "cluster-leave", prepare: withTemporaryHost, do: onRegistry(rc.leave)},
+		{name: "cluster-return", prepare: inOrder(withTemporaryHost, onRegistry(rc.leave)), do: onRegistry(rc.renewTemporary)},
+		{
+			name: "cluster-expire", covers: []string{"Registry.ExpireHosts"},
+			prepare: inOrder(withTemporaryHost, onRegistry(rc.awaitSilence)), do: onRegistry(rc.expire),
+		},
+		{name: "cluster-reserve", covers: []string{"Registry.SetReserve"}, prepare: oneServer, do: onRegistry(rc.setReserve), mustSucceed: briefFaults},
+		{
+			name: "cluster-first-token", covers: []string{"Registry.CreateFirstWorkerToken"}, prepare: oneServer, do: onRegistry(rc.createWorkerToken),
+			recover: onRegistry(rc.revokeListedTokens, rc.createWorkerToken), mustSucceed: briefFaults,
+		},
 		{name: "cluster-accounts", covers: []string{"Registry.SetAccounts"}, prepare: oneServer, do: onRegistry(rc.isolateAccounts)},
 		{name: "cluster-login", covers: []string{"Registry.Login"}, prepare: twoServers, do: onRegistry(rc.login), mustSucceed: briefFaults},
 		{
@@ -108,10 +120,12 @@ func observeRegistry(ctx context.Context, c *caller) string {
 		changes = 0
 	}
 	renewed := bytes.Contains(c.dataOf(ctx, registryPath+"/hosts/h1"), []byte(`"ca"`))
-	state := fmt.Sprintf("hosts %v, %d servers, %d removals, %d join tokens, authority %d, renewed %t, accounts %q, %s",
+	state := fmt.Sprintf("hosts %v, %d servers, %d removals, %d departures, %d join tokens, authority %d, renewed %t, reserve %v, accounts %q, %s",
 		c.childrenOf(ctx, registryPath+"/hosts"), len(cluster.Members), len(c.childrenOf(ctx, registryPath+"/removed")),
-		len(c.childrenOf(ctx, registryPath+"/tokens")), changes, renewed, must(inventory.ReadAccountMode(ctx, s)), observeTokens(ctx, c))
-	if !renewed { // A renewal also publishes its host, but does not promise that.
+		len(c.childrenOf(ctx, registryPath+"/departed")), len(c.childrenOf(ctx, registryPath+"/tokens")), changes, renewed,
+		cluster.Reserve, must(inventory.ReadAccountMode(ctx, s)), observeTokens(ctx, c))
+	hasWorker := len(c.childrenOf(ctx, registryPath+"/hosts")) > len(cluster.Members)
+	if !renewed && !hasWorker { // A renewal also publishes its host, but does not promise that.
 		state += fmt.Sprintf(", published %v", must(inventory.HostNames(ctx, s)))
 	}
 	return state
@@ -132,6 +146,16 @@ func (c registryCaller) createToken(ctx context.Context) error {
 	token, err := c.registry.CreateToken(ctx, enroll.Server, 0)
 	c.notes["join ID"], c.notes["join secret"] = token.ID, token.Secret
 	return err
+}
+
+func (c registryCaller) createWorkerToken(ctx context.Context) error {
+	token, err := c.registry.CreateFirstWorkerToken(ctx, 0)
+	c.notes["join ID"], c.notes["join secret"] = token.ID, token.Secret
+	return err
+}
+
+func (c registryCaller) setReserve(ctx context.Context) error {
+	return errorOf(c.registry.SetReserve(ctx, enroll.Reserve{Auto: true}))
 }
 
 func (c registryCaller) revokeListedTokens(ctx context.Context) error {
@@ -161,14 +185,27 @@ func (c registryCaller) finishRotation(ctx context.Context) error {
 }
 func (c registryCaller) remove(ctx context.Context) error { return c.registry.Remove(ctx, "h2") }
 
-// publish runs the background loop for several rounds. The loop reports no outcome, and continues after an outage.
 func (c registryCaller) publish(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	return c.runLoop(ctx, 30*time.Second, c.registry.PublishHosts)
+}
+
+// awaitSilence publishes the hosts until a temporary host counts as vanished.
+func (c registryCaller) awaitSilence(ctx context.Context) error {
+	return c.runLoop(context.WithoutCancel(ctx), 2*time.Minute, c.registry.PublishHosts)
+}
+
+func (c registryCaller) expire(ctx context.Context) error {
+	return c.runLoop(ctx, 45*time.Second, c.registry.ExpireHosts)
+}
+
+// runLoop runs a background loop for several rounds. The loop reports no outcome, and continues after an outage.
+func (c registryCaller) runLoop(ctx context.Context, d time.Duration, loop func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, d)
 	defer cancel()
 	if c.point.fault == outage {
 		defer time.AfterFunc(2*faultTimeout, c.zooKeeper.Reconnect).Stop()
 	}
-	return c.registry.PublishHosts(ctx)
+	return loop(ctx)
 }
 
 func (c registryCaller) join(ctx context.Context) error {
@@ -179,6 +216,21 @@ func (c registryCaller) join(ctx context.Context) error {
 
 func (c registryCaller) renew(ctx context.Context) error {
 	return c.post(ctx, "/v1/renew", enroll.Renewal{Name: "h1", Secret: hostSecret + "h1", CAHash: must(c.storedCluster(ctx).CAHash())})
+}
+
+func (c registryCaller) joinTemporarily(ctx context.Context) error {
+	return c.post(ctx, "/v1/join", enroll.JoinRequest{
+		Name: "cloud1", Role: enroll.Worker, Address: "cloud1.invalid", Secret: hostSecret + "cloud1", Temporary: true,
+		TokenID: c.notes["join ID"], TokenSecret: c.notes["join secret"],
+	})
+}
+
+func (c registryCaller) leave(ctx context.Context) error {
+	return c.post(ctx, "/v1/leave", enroll.Renewal{Name: "cloud1", Secret: hostSecret + "cloud1"})
+}
+
+func (c registryCaller) renewTemporary(ctx context.Context) error {
+	return c.post(ctx, "/v1/renew", enroll.Renewal{Name: "cloud1", Secret: hostSecret + "cloud1", CAHash: must(c.storedCluster(ctx).CAHash()), Temporary: true})
 }
 
 // post serves one request of a host in memory. A host repeats its request after the status 503.

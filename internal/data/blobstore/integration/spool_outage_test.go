@@ -207,6 +207,18 @@ func TestOnlyATemporaryWorkerStaysForItsSpool(t *testing.T) {
 			t.Fatal("a temporary worker did not exit after the outage")
 		}
 		c.checkUploaded(r.Last)
+
+		drain = make(chan struct{})
+		exited = c.startWorker(worker.Config{Temporary: true, Leave: true}, drain)
+		c.store.set(refusing)
+		r = c.finish(c.submit(task.Spec{Handler: "print"}), task.StatusDone, 5*time.Second)
+		if close(drain); exitsWithin(exited, time.Minute) {
+			t.Fatal("the worker of a temporary host exited with a spool")
+		}
+		if c.store.set(nil); !exitsWithin(exited, time.Minute) {
+			t.Fatal("the worker of a temporary host did not exit after the outage")
+		}
+		c.checkUploaded(r.Last)
 	})
 }
 
