@@ -144,6 +144,14 @@ groups:
           summary: Tasks wait for each other through an order key. "mw status" names them.
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#blocked-order-keys
 
+      - alert: MwScheduleWaitBlocked
+        expr: max(mw_schedule_waits_blocked) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A workflow waits for a run of another schedule that has failed or cannot run by itself. "mw doctor" shows the remedy.
+          runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#blocked-wait-for-a-schedule
+
       - alert: MwUnreadMessages
         expr: max(max_over_time(mw_tasks_with_unread_messages[15m])) > 0
         labels: {severity: warning}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/autoscale"
 	"github.com/mwqueue/mw/internal/data/blobstore"
+	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/internal/security/auth"
@@ -98,7 +99,7 @@ type Queue struct {
 	droppedFailures records.DroppedFailures
 	undelivered     []webhooks.Status
 	waiting         []submit.Task // a sample
-	upstreamWaits   []upstreamWait
+	upstreamWaits   []workflow.Wait
 	missingSecrets  []secretUse
 	tokens          []auth.Token
 	tokensHidden    bool // this machine's role cannot list tokens

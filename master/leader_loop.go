@@ -43,6 +43,7 @@ type leader struct {
 	clock     *serviceClock
 	writer    writer
 	upstreams *upstreamCache
+	waits     waitList
 	history   *history.History // used by one goroutine at a time
 	log       zerolog.Logger
 

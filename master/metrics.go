@@ -124,12 +124,13 @@ type load struct {
 	slotsWanted      map[string]int // by queue
 	disconnected     int
 	droppedFailure   time.Time
+	blockedWaits     int
 }
 
 func (l *leader) load() load {
 	workers, drained := l.b.Alive()
 	return load{l.b.Loads(), workers, drained, l.b.Sick(), l.b.Counts(), l.b.Hooks(), l.b.BlockedOrderKeys(), l.b.Suspended(), l.b.Backlog(), l.b.SlotsWanted(), l.b.Disconnected(),
-		l.history.LastDroppedFailure()}
+		l.history.LastDroppedFailure(), l.waits.countBlocked(l.clock.now())}
 }
 
 // TaskMetrics returns the task counters that [Master.Metrics] serves. It is for mw's own packages.
@@ -224,6 +225,9 @@ func writeLoad(p *metrics.Page, l load) {
 	p.Value(float64(l.orderKeys.Blocked))
 	p.Metric("mw_order_key_deadlocks", metrics.Gauge, "Cycles of tasks that wait for each other through an order key.")
 	p.Value(float64(len(l.orderKeys.Deadlocks)))
+	p.Metric("mw_schedule_waits_blocked", metrics.Gauge,
+		"Workflows that wait for another schedule's time that has failed or cannot run by itself.")
+	p.Value(float64(l.blockedWaits))
 	p.Metric("mw_history_failures_dropped_timestamp_seconds", metrics.Gauge,
 		"Unix time at which the full history last deleted a failed task before its age limit, or 0.")
 	p.Value(float64(max(0, l.droppedFailure.Unix())))

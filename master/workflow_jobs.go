@@ -35,17 +35,19 @@ const incompleteRecheck = time.Minute
 // startJobs runs each job in a goroutine that ends with ctx.
 func (l *leader) startJobs(ctx context.Context, jobs []board.Job) {
 	for _, job := range jobs {
-		runner := jobRunner{l.s, l.term, &l.writer.retries.finder, l.m.cfg.Coordinator.Servers, &upstreamWait{cache: l.upstreams}}
+		wait := &upstreamWait{cache: l.upstreams, counters: &l.m.counters.tasks}
+		runner := jobRunner{l.s, l.term, &l.writer.retries.finder, l.m.cfg.Coordinator.Servers, wait}
 		f := &watcher{s: l.s, updates: l.updates}
 		l.wg.Go(func() {
 			result := runner.run(ctx, job)
+			l.waits.update(job.Unit.ID(), wait)
 			l.clock.relyOn(ctx, result.Deadline)
 			f.send(ctx, func(b *board.Board) { b.JobEnded(job, result) })
 			if result.Incomplete {
-				waiting, stop := context.WithTimeout(ctx, incompleteRecheck)
+				waiting, stop := context.WithTimeout(ctx, wait.recheckIn(l.clock.now()))
 				defer stop()
-				if runner.upstream.names != nil {
-					runner.upstream.awaitChange(waiting)
+				if wait.isWaiting() {
+					wait.awaitChange(waiting)
 				} else if _, err := l.s.AwaitThenRead(waiting, coordinator.ReadData(workflow.ManifestPath(job.Unit.ID()))); err != nil {
 					<-waiting.Done()
 				}
@@ -100,13 +102,11 @@ func (j jobRunner) advance(ctx context.Context, job board.Job) (board.JobResult,
 	upstreamMet, err := j.upstreamSuccess(ctx, job, spec, data.Stat.Ctime)
 	switch {
 	case errors.Is(err, errNoUpstream):
-		result := ending(task.StatusFailed, "%v", err)
-		result.Attempt.Steps = manifest.Bytes
-		return result, nil
+		return j.upstream.end(spec, manifest.Bytes, task.StatusFailed, err.Error()), nil
 	case err != nil:
 		return board.JobResult{}, err
 	case upstreamMet.IsZero() && job.Stop == "":
-		return board.JobResult{Incomplete: true}, nil
+		return j.upstream.result(job, spec, manifest.Bytes), nil
 	case manifest.Err == nil:
 		m, err := workflow.ParseManifest(manifest.Bytes)
 		if err != nil {

@@ -46,6 +46,7 @@ var fieldCapabilities = [...]string{
 	"lost_after",
 	"workflow_v2",
 	"outputs",
+	"wait_timeout",
 }
 
 // requireForFields adds the capabilities that the spec's fields need.
@@ -163,5 +164,8 @@ func (s *Spec) requireForFields() {
 	}
 	if len(s.Outputs) > 0 && s.Version < 2 {
 		s.require("outputs")
+	}
+	if s.WaitTimeout != 0 {
+		s.require("wait_timeout")
 	}
 }

@@ -46,6 +46,10 @@ func (s *Spec) validateAfterSchedules() error {
 	switch n := len(s.AfterSchedules); {
 	case n > 0 && s.Workflow == nil:
 		return errors.New("task: spec: only a whole workflow can wait for a schedule")
+	case s.WaitTimeout < 0:
+		return errors.New("task: spec: wait-timeout must not be negative")
+	case s.WaitTimeout > 0 && n == 0:
+		return errors.New(`task: spec: wait-timeout limits the wait for another schedule, so it needs "after: schedule=NAME"`)
 	case n > maxAfterSchedules:
 		return fmt.Errorf("task: spec: the workflow waits for %d schedules, but at most %d are allowed", n, maxAfterSchedules)
 	}

@@ -149,6 +149,10 @@ type Spec struct {
 	// workflow fails.
 	AfterSchedules []string `json:"after_schedules,omitempty"`
 
+	// WaitTimeout limits the wait for AfterSchedules, which begins when nothing else delays the workflow. At the limit,
+	// the workflow ends as [StatusExpired].
+	WaitTimeout Duration `json:"wait_timeout,omitzero"`
+
 	// Behind lists further tasks that must finish first, in any state. They pass no results or files.
 	// A queued run of a schedule lists the runs before its predecessor, and a singleton lists the
 	// earlier singletons that After lacks. Older masters ignore it. The list holds numbers and ranges, as in

@@ -21,6 +21,7 @@ func (s *Spec) isSimple() bool {
 		s.Needs == nil &&
 		s.After == nil &&
 		s.AfterSchedules == nil &&
+		s.WaitTimeout == 0 &&
 		!s.Singleton &&
 		s.Requires == nil &&
 		s.Debounce == nil &&

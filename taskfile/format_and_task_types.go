@@ -69,6 +69,7 @@ type File struct {
 
 	Schedule       []Value  // the fields of the top-level field "schedule"; only their names have been checked
 	AfterSchedules []string // the names of the schedules in the top-level field "after"
+	WaitTimeout    Value    // the top-level field "wait-timeout", which has no Texts if it is absent
 }
 
 // A Task is one task in a workflow file. At most one of Shell, Argv and Payload is set. Shell and
@@ -161,7 +162,7 @@ var foreignFieldNames = map[string]string{
 	"environment": "env", "variables": "env", "vars": "env", "memory": "mem", "runs-on": "on", "labels": "on", "tags": "on",
 	"timeout-minutes": "timeout", "time_limit": "timeout", "time": "timeout", "matrix": "array", "strategy": "array", "retry": "retries",
 	"when": "if", "preconditions": "if", "continue-on-error": "allow-failure", "continueOn": "allow-failure", "always": "finally",
-	"source": scriptField, "secrets": "secret", "parallelism": "jobs",
+	"source": scriptField, "secrets": "secret", "parallelism": "jobs", "after-timeout": waitTimeoutField,
 }
 
 // suggestion returns a "did you mean" suffix for an error about an unknown word, or "" if none of

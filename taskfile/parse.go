@@ -135,7 +135,7 @@ func (r *parser) file(root *yaml.Node) (*File, error) {
 			tasks = p.value
 		case descriptionField:
 			_, err = r.text(p.value, p.name)
-		case scheduleField, afterField:
+		case scheduleField, afterField, waitTimeoutField:
 			err = r.scheduleValue(file, p)
 		case "params":
 			file.Params, err = r.value(Field{Name: "params", Kind: Pairs}, p.value)
@@ -187,7 +187,7 @@ func (r *parser) file(root *yaml.Node) (*File, error) {
 func (r *parser) topLevelValue(file *File, p pair) error {
 	f, ok := r.field(p.name)
 	if !ok || !slices.Contains(r.TopLevel, p.name) {
-		names := append([]string{versionField, "tasks", "defaults", "params", "key", descriptionField, scheduleField, afterField}, r.TopLevel...)
+		names := append([]string{versionField, "tasks", "defaults", "params", "key", descriptionField, scheduleField, afterField, waitTimeoutField}, r.TopLevel...)
 		return p.at.errorf("there is no field %.60q here%s; a file has %s", p.name, r.suggestion(p.name, names), strings.Join(names, ", "))
 	}
 	if err := r.checkVersion(p); err != nil {

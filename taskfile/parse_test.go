@@ -224,6 +224,8 @@ func TestErrorsIncludePosition(t *testing.T) {
 		{"version: 2\nschedule: {cron: 0 2,14 * * *}\ntasks: {a: x}", "write the expression in quotes"},
 		{"version: 2\nschedule: {cron: */5 * * * *}\ntasks: {a: x}", "2: YAML cannot read a value that starts with * or @"},
 		{"version: 2\ntasks: {a: {run: x, after: schedule=b}}", "only the whole workflow can wait for a schedule"},
+		{"version: 2\nafter: {schedule: a, timeout: 1h}\ntasks: {a: x}", "add the field wait-timeout"},
+		{"wait-timeout: 1h\ntasks: {a: x}", `needs "version: 2"`},
 		{"version: 2\nafter: ingest\ntasks: {a: x}", "want schedule=NAME"},
 		{"version: 2\nafter: schedule=a/b\ntasks: {a: x}", "invalid schedule name"},
 		{bomb, "the file is too large once its aliases are expanded"},
@@ -256,7 +258,7 @@ func FuzzParse(f *testing.F) {
 	for _, seed := range []string{pipeline, `tasks: {"<<": {run: "~", name: "", dir: !!binary /w==}}`, "tasks: {a: {handler: h, run: {x: [1.5, 0x1F, ~, '\\e<', {}]}}, b: {handler: h}}", "key: 'yes'\ntasks: {a: ['', null]}", "tasks:\n  a: &a {run: x}\n  b: {<<: *a, env: {A: , '': b}}"} {
 		f.Add([]byte(seed))
 	}
-	f.Add([]byte("version: 2\nschedule: {cron: '* * * * *', jitter: 5}\nafter: [schedule=a, schedule=b]\ntasks: {a: x}"))
+	f.Add([]byte("version: 2\nschedule: {cron: '* * * * *', jitter: 5}\nafter: [schedule=a, schedule=b]\nwait-timeout: 1h\ntasks: {a: x}"))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		file, err := format.Parse(data)
 		if err != nil {

@@ -12,8 +12,9 @@ import (
 
 // These top-level fields of version 2 connect a workflow with schedules.
 const (
-	scheduleField = "schedule"
-	afterField    = "after"
+	scheduleField    = "schedule"
+	afterField       = "after"
+	waitTimeoutField = "wait-timeout"
 )
 
 // schedulePrefix marks the name of a schedule in the top-level field "after".
@@ -25,13 +26,16 @@ var bareCron = lazyregexp.New(`\b(cron|schedule): +(\*[ /]|@)`)
 // timingFields lists the fields of a schedule.
 var timingFields = []string{"cron", "zone", "overlap", "missed", "jitter"}
 
-// scheduleValue parses one of the two fields into the file.
+// scheduleValue parses one of these fields into the file.
 func (r *parser) scheduleValue(file *File, p pair) (err error) {
 	switch {
 	case r.version < 2:
 		return p.at.errorf(`%s at the top level needs "version: 2" in the file`, p.name)
 	case p.name == afterField:
 		file.AfterSchedules, err = r.upstreams(p.value)
+	case p.name == waitTimeoutField:
+		file.WaitTimeout = Value{Field: p.name, At: placeOf(p.value)}
+		file.WaitTimeout.Texts, err = r.value(Field{Name: p.name, Kind: Duration}, p.value)
 	default:
 		file.Schedule, err = r.timing(p.value)
 	}
@@ -40,6 +44,9 @@ func (r *parser) scheduleValue(file *File, p pair) (err error) {
 
 // upstreams returns the names in the top-level field "after".
 func (r *parser) upstreams(n *yaml.Node) (names []string, _ error) {
+	if resolveAlias(n).Kind == yaml.MappingNode {
+		return nil, placeOf(n).errorf("after is a map, want schedule=NAME; to limit the wait, add the field %s", waitTimeoutField)
+	}
 	texts, err := r.list(n, afterField)
 	for _, text := range texts {
 		name, ok := strings.CutPrefix(text, schedulePrefix)
@@ -82,7 +89,7 @@ func (r *parser) timing(n *yaml.Node) (values []Value, err error) {
 	return values, nil
 }
 
-// scheduleNodes returns the content of a map with the two fields.
+// scheduleNodes returns the content of a map with the fields about schedules.
 func scheduleNodes(file *File) (content []*yaml.Node) {
 	if len(file.Schedule) > 0 {
 		timing := &yaml.Node{Kind: yaml.MappingNode}
@@ -98,10 +105,13 @@ func scheduleNodes(file *File) (content []*yaml.Node) {
 	if len(after) > 0 {
 		content = append(content, textNode(afterField), valueNode(List, after))
 	}
+	if limit := file.WaitTimeout.Texts; len(limit) > 0 {
+		content = append(content, textNode(waitTimeoutField), valueNode(Duration, limit))
+	}
 	return content
 }
 
-// addScheduleFields adds the two fields to a schema that distinguishes the versions.
+// addScheduleFields adds the fields about schedules to a schema that distinguishes the versions.
 func addScheduleFields(schema object) {
 	text := func(description string) object { return object{"type": "string", "description": description} }
 	rule := func(description string, names ...string) object {
@@ -121,5 +131,9 @@ func addScheduleFields(schema object) {
 		"description": "schedule=NAME waits for the success of that schedule's latest time at or before this run's time",
 		"anyOf":       []any{upstream, object{"type": "array", "minItems": 1, "items": upstream}},
 	}
-	version1[scheduleField], version1[afterField] = false, false
+	top[waitTimeoutField] = object{
+		"description": "End the run as expired if it has waited this long for the schedules in after; default: no limit",
+		"type":        []string{"string", "number"},
+	}
+	version1[scheduleField], version1[afterField], version1[waitTimeoutField] = false, false, false
 }

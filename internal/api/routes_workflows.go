@@ -49,6 +49,8 @@ type Workflow struct {
 	Timeout Duration        `json:"timeout,omitempty" doc:"The time limit of the whole workflow, from its start."`
 	Secret  map[string]Text `json:"secret,omitempty" doc:"Environment variables for all tasks and hooks, each with the name of a stored secret."`
 
+	WaitTimeout Duration `json:"wait-timeout,omitempty" doc:"The time limit of the wait for the schedules in after. At the limit, the workflow expires."`
+
 	OptionalSecret map[string]Text `json:"optional-secret,omitempty" doc:"In version 2, like secret, but a variable stays unset if its secret does not exist."`
 
 	Debouncing

@@ -108,7 +108,8 @@ func (r Result) Explain() string {
 }
 
 func (r Result) expiryCause() string {
-	if isWorkflow := len(r.Last.Steps) > 0; isWorkflow && r.Last.Error != "" {
+	isFromMaster := r.Last.Outcome == task.OutcomeExpired && r.Last.Worker == "" // as for a workflow without steps
+	if isWorkflow := len(r.Last.Steps) > 0 || isFromMaster; isWorkflow && r.Last.Error != "" {
 		return r.Last.Error
 	}
 	return "it did not finish before its deadline"

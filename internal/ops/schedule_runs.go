@@ -214,6 +214,7 @@ func (b Backfill) times(s submit.Schedule, now time.Time) (times []time.Time, er
 	if err != nil {
 		return nil, err
 	}
+	b.To = b.To.Truncate(time.Second).Add(time.Second - 1) // The times of an interval have fractions that mw does not print.
 	if b.To.After(now) {
 		b.To = now
 	}

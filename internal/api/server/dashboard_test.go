@@ -148,3 +148,17 @@ func TestWorkersIncludeElements(t *testing.T) {
 		}
 	}
 }
+
+func TestProblemsIncludeABlockedWait(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	const report = `{"version":2,"after":["schedule=s"],"wait-timeout":"1h","tasks":{"a":{"handler":"echo"}}}`
+	f.expect(200, "", "alice", "PUT /v1/schedules/s", `{"cron":"0 0 1 1 *","task":{"handler":"fail"}}`)
+	f.expect(200, "", "alice", "POST /v1/schedules/s/backfill", `{"from":"1990-01-01T00:00:00Z","to":"1990-01-01T00:00:00Z"}`)
+	f.expect(200, "", "bob", "PUT /v1/schedules/report", `{"cron":"0 0 1 7 *","workflow":`+report+`}`)
+	f.expect(200, `"wait_timeout":3600`, "bob", "GET /v1/schedules/report", "")
+	f.expect(200, "", "bob", "POST /v1/schedules/report/backfill", `{"from":"1990-07-01T00:00:00Z","to":"1990-07-01T00:00:00Z"}`)
+	f.eventually(`"title":"Schedule s blocks a workflow"`, "viewer", "GET /v1/cluster/problems")
+	f.expect(200, "has failed (mw resume ", "viewer", "GET /v1/cluster/problems", "")
+	f.expect(400, "needs", "bob", "POST /v1/workflows", `{"wait-timeout":"1h","tasks":{"a":{"handler":"echo"}}}`)
+}

@@ -90,7 +90,7 @@ func (c *call) parseWorkflow(ctx context.Context, w api.Workflow, isScheduled bo
 	}
 	spec := m.Spec
 	spec.Workflow, spec.Handler, spec.Env = &task.Workflow{Params: spec.Env, Plan: plan}, "", nil
-	spec.AfterSchedules = schedules
+	spec.AfterSchedules, spec.WaitTimeout = schedules, task.Duration(w.WaitTimeout)
 	if isScheduled {
 		spec.Workflow.Inserted = x.inserted
 	}

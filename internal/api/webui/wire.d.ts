@@ -742,6 +742,7 @@ export interface Workflow {
   "timeout"?: string | number;
   "unique"?: string;
   "version"?: number;
+  "wait-timeout"?: string | number;
   "webhook"?: string;
 }
 
@@ -2142,6 +2143,7 @@ export interface TaskSpec {
   "undoes"?: Array<string>;
   "unique"?: boolean;
   "version"?: number;
+  "wait_timeout"?: string | number;
   "webhook"?: string;
   "workflow"?: TaskWorkflow;
   "workflow_timeout"?: string | number;

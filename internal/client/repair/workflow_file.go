@@ -243,7 +243,7 @@ func (r *workflowRepair) correctWorkflow(ctx context.Context, spec task.Spec) ta
 	spec.Webhook, spec.Queue = cmp.Or(file.Webhook, spec.Webhook), cmp.Or(file.Queue, spec.Queue)
 	spec.WorkflowTimeout, spec.Overrides = cmp.Or(file.WorkflowTimeout, spec.WorkflowTimeout), cmp.Or(spec.Overrides, file.Overrides)
 	spec.Requires = slices.Compact(slices.Sorted(slices.Values(slices.Concat(spec.Requires, file.Requires))))
-	spec.Version, spec.AfterSchedules = file.Version, file.AfterSchedules
+	spec.Version, spec.AfterSchedules, spec.WaitTimeout = file.Version, file.AfterSchedules, file.WaitTimeout
 	spec.Workflow, spec.Labels = file.Workflow, file.WithLabels(spec.Labels).Labels
 	if spec = seal.Remove(spec).WithParams(file.Workflow.Params); r.key == nil {
 		return spec

@@ -89,6 +89,7 @@ type relations struct {
 	stepOf, retryOf, retryRoot, hookOf task.ID
 	after                              []task.ID
 	labels                             map[string]string
+	awaitsSchedule                     bool
 }
 
 var noRelations = new(relations)
@@ -213,7 +214,8 @@ func (e *entry) setSpec(t submit.Task) {
 	for _, a := range ops.Dependencies(s) {
 		r.after = append(r.after, a.Task)
 	}
-	if r.schedule != "" || cmp.Or(r.stepOf, r.retryOf, r.retryRoot, r.hookOf) != "" || len(r.after)+len(r.labels) > 0 {
+	r.awaitsSchedule = len(s.AfterSchedules) > 0
+	if r.schedule != "" || r.awaitsSchedule || cmp.Or(r.stepOf, r.retryOf, r.retryRoot, r.hookOf) != "" || len(r.after)+len(r.labels) > 0 {
 		e.relations = new(r)
 	}
 }

@@ -8,8 +8,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mwqueue/mw/internal/client/explain"
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/syntax/textwidth"
 	"github.com/mwqueue/mw/submit"
@@ -20,8 +22,9 @@ const (
 	failurePeriod = 24 * time.Hour   // how long a failed task counts as a problem
 	stuckAfter    = 30 * time.Second // how long a task must wait before its reason is examined
 	maxProblems   = 50
-	maxStuck      = 5 // queues whose oldest waiting task is examined
-	minFailures   = 5 // failures without a success that make a worker a problem
+	maxStuck      = 5                 // queues whose oldest waiting task is examined
+	maxWaiters    = task.MaxSchedules // workflows whose wait for another schedule is examined
+	minFailures   = 5                 // failures without a success that make a worker a problem
 )
 
 // A ClusterProblem is a condition that needs attention.
@@ -32,7 +35,7 @@ type ClusterProblem struct {
 	Title    string    `json:"title"`            // A one-line summary.
 	Detail   string    `json:"detail,omitempty"` // The cause or the remedy.
 	At       time.Time `json:"at,omitzero"`      // When the problem occurred, if known.
-	Count    int       `json:"count,omitempty" doc:"The number of failures or schedules that the problem represents. For failures, the field name holds the ID of the newest task."`
+	Count    int       `json:"count,omitempty" doc:"The number of failures, schedules or blocked workflows that the problem represents. For failures, the field name holds the ID of the newest task."`
 
 	array *TaskRow // an array with failed elements, if the caller may read their causes
 }
@@ -79,17 +82,23 @@ func (s *Service) Problems(ctx context.Context, mayRead MayRead) (p ClusterProbl
 	}
 	var cluster, failures []ClusterProblem
 	var oldest []TaskRow
+	var waiters []task.ID
 	now := time.Now()
 	f.with(func(x *index) {
 		p.Coverage, cluster, failures, oldest = x.coverage(), x.clusterProblems(now), x.failures(mayRead, now), x.longestWaiting(now)
+		waiters = x.scheduleWaiters()
 	})
+	blocked, err := s.blockedWaits(ctx, waiters, now)
+	if err != nil {
+		return p, err
+	}
 	cluster = slices.Concat(storeProblems(store), cluster, historyProblems(dropped, now))
 	for _, server := range servers {
 		if server.Error != "" {
 			cluster = append(cluster, ClusterProblem{Severity: severityError, Subject: "cluster", Title: "Server " + server.Server + " is down", Detail: server.Error})
 		}
 	}
-	cluster = append(cluster, scheduleProblems(schedules)...)
+	cluster = slices.Concat(cluster, scheduleProblems(schedules), waitProblems(blocked))
 	for _, row := range oldest {
 		// An error is ignored, because the task may have been deleted.
 		if reason, _ := s.queue.PendingReason(ctx, row.ID); reason.Topic == "workers" {
@@ -124,6 +133,44 @@ func scheduleProblems(schedules []ops.Schedule) (all []ClusterProblem) {
 			groups[why] = len(all)
 			all = append(all, ClusterProblem{Severity: severityError, Subject: "schedule", Name: s.Name, Title: title, Detail: why, Count: 1})
 		}
+	}
+	return all
+}
+
+// scheduleWaiters returns the oldest workflows that may be waiting for another schedule.
+func (x *index) scheduleWaiters() (ids []task.ID) {
+	for _, e := range x.entries() {
+		if e.awaitsSchedule && e.state == submit.StateWaiting && len(ids) < maxWaiters {
+			ids = append(ids, e.id)
+		}
+	}
+	return ids
+}
+
+func (s *Service) blockedWaits(ctx context.Context, waiters []task.ID, now time.Time) ([]workflow.BlockedWait, error) {
+	session, err := s.sessions.Session(ctx)
+	if err != nil {
+		return nil, err
+	}
+	waits, err := explain.ReadWaits(ctx, session, waiters)
+	return workflow.BlockedWaits(waits, now), err
+}
+
+// waitProblems returns one problem for each schedule that blocks workflows. It describes the oldest of them.
+func waitProblems(blocked []workflow.BlockedWait) (all []ClusterProblem) {
+	groups := make(map[string]int) // positions in all
+	for _, w := range blocked {
+		if i, ok := groups[w.Schedule]; ok {
+			all[i].Count++
+			all[i].Title = fmt.Sprintf("Schedule %s blocks %d workflows", w.Schedule, all[i].Count)
+			continue
+		}
+		groups[w.Schedule] = len(all)
+		all = append(all, ClusterProblem{
+			Severity: severityError, Subject: "task", Name: w.Waiter.Short(), At: w.Since, Count: 1,
+			Title:  fmt.Sprintf("Schedule %s blocks a workflow", w.Schedule),
+			Detail: fmt.Sprintf("Workflow %s %s (%s)", w.Waiter.Short(), w.Text, w.Remedy),
+		})
 	}
 	return all
 }

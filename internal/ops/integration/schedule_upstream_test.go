@@ -2,6 +2,8 @@ package integration
 
 import (
 	"errors"
+	"fmt"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -150,6 +152,164 @@ func TestWaitForAScheduleEnds(t *testing.T) {
 			t.Error("a schedule can wait for itself")
 		}
 	})
+}
+
+// Airflow's example of an ExternalTaskSensor has a parent and a child that both run every five minutes. The child waits
+// for the parent's run with the same time, for at most ten minutes.
+func TestAirflowSensorExample(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startSteppedCluster(t)
+		ctx, first := t.Context(), time.Now().Truncate(5*time.Minute).Add(5*time.Minute)
+		child := reportSpec()
+		child.WaitTimeout, child.OnFailure = task.Duration(10*time.Minute), &task.Spec{Handler: "alert"}
+		must(c.queue.PutSchedule(ctx, "s", task.Schedule{Cron: "*/5 * * * *", Spec: `{"handler":"step"}`}))
+		must(c.queue.PutSchedule(ctx, "child", task.Schedule{Cron: "*/5 * * * *", Spec: task.Inline(child.WithRequires().Encode())}))
+		latest := func(name string) task.ID { return must(c.queue.Schedule(ctx, name)).Task.ID }
+		sleepUntil := func(d time.Duration) { time.Sleep(time.Until(first.Add(d))) }
+
+		sleepUntil(time.Minute)
+		c.expectWait(latest("child"), "has not finished")
+		c.expectBlockedWaits(0)
+		c.finishAttempts(nil)
+		c.expectEnd(latest("child"), task.StatusDone)
+
+		sleepUntil(6 * time.Minute)
+		parent, waiter := latest("s"), latest("child")
+		must(0, c.queue.PauseSchedule(ctx, "s", 0))
+		must(0, c.queue.PauseSchedule(ctx, "child", 0))
+		c.finishAttempts(errors.New("broken"))
+		c.expectWait(waiter, "has failed")
+		c.expectBlockedWaits(1)
+		c.setClock(time.Minute) // A new term does not restart the limit.
+		sleepUntil(14*time.Minute - 7*time.Second)
+		c.expectWait(waiter, "has failed")
+		c.expectBlockedWaits(1)
+
+		r := c.expectEnd(waiter, task.StatusExpired)
+		if text := r.Last.Error; !strings.Contains(text, "waited 10m0s for the schedule s") {
+			t.Errorf("the run ended with %q", text)
+		}
+		c.expectBlockedWaits(0)
+		if hooks := must(c.queue.List(ctx, submit.Query{Name: "on-failure of " + waiter.Short()})); len(hooks.Tasks) != 1 {
+			t.Errorf("the expired run has %d hooks, want 1", len(hooks.Tasks))
+		}
+
+		resumed := must(c.queue.Resume(ctx, waiter, retries.Changes{}))[0].As.ID
+		c.expectWait(resumed, "has failed")
+		must(c.queue.Resume(ctx, parent, retries.Changes{}))
+		c.settle()
+		c.finishAttempts(nil)
+		c.expectEnd(resumed, task.StatusDone)
+	})
+}
+
+// expectBlockedWaits fails unless the master's metrics count that many blocked waits.
+func (c *steppedCluster) expectBlockedWaits(want int) {
+	c.t.Helper()
+	time.Sleep(time.Second)
+	page := httptest.NewRecorder()
+	c.master.Metrics().ServeHTTP(page, httptest.NewRequest("GET", "/metrics", nil))
+	if line := fmt.Sprintf("\nmw_schedule_waits_blocked %d\n", want); !strings.Contains(page.Body.String(), line) {
+		c.t.Fatalf("the metrics lack %q", line)
+	}
+}
+
+func TestWaitTimeoutCoversOnlyTheWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startSteppedCluster(t)
+		c.putYearly()
+		spec := reportSpec()
+		spec.ScheduledAt, spec.Delay, spec.WaitTimeout = newYear(1990), task.Duration(time.Hour), task.Duration(10*time.Minute)
+		met := must(c.queue.SubmitWorkflow(t.Context(), spec.WithRequires()))
+		spec.ScheduledAt = newYear(1991)
+		unmet := must(c.queue.SubmitWorkflow(t.Context(), spec.WithRequires()))
+		time.Sleep(69 * time.Minute)
+		c.expectWait(unmet.ID, "has no successful run")
+		c.runYears(1990, 1990, false, nil, 1990)
+		time.Sleep(2 * time.Minute)
+		c.expectEnd(met.ID, task.StatusDone)
+		c.expectEnd(unmet.ID, task.StatusExpired)
+		c.expectEnd(unmet.Steps[0].ID, task.StatusSkipped)
+	})
+}
+
+func TestBlockedWaits(t *testing.T) {
+	put := func(c *steppedCluster, name, cron, overlap string, after ...string) {
+		spec := reportSpec()
+		spec.AfterSchedules = after
+		must(c.queue.PutSchedule(c.t.Context(), name, task.Schedule{Cron: cron, Overlap: overlap, Spec: task.Inline(spec.Encode())}))
+	}
+	for name, row := range map[string]struct {
+		prepare func(*steppedCluster)
+		reason  string
+		blocked int
+	}{
+		"queued": {func(c *steppedCluster) {
+			put(c, "s", "*/2 * * * *", task.OverlapQueue)
+			put(c, "report", "5 * * * *", "", "s")
+		}, "has not been submitted yet", 0},
+		"skipped": {func(c *steppedCluster) {
+			put(c, "s", "*/2 * * * *", task.OverlapSkip)
+			put(c, "report", "5 * * * *", "", "s")
+		}, "mw cron backfill s", 1},
+		"paused": {func(c *steppedCluster) {
+			put(c, "s", "4 * * * *", "")
+			must(0, c.queue.PauseSchedule(c.t.Context(), "s", 0))
+			put(c, "report", "5 * * * *", "", "s")
+		}, "mw cron backfill s", 1},
+		"behind a slow schedule": {func(c *steppedCluster) {
+			put(c, "slow", "4 * * * *", "")
+			put(c, "s", "30 * * * *", "")
+			put(c, "report", "5 * * * *", "", "slow", "s")
+		}, "mw cron backfill s", 1},
+		"cycle": {func(c *steppedCluster) {
+			put(c, "s", "5 * * * *", "", "report")
+			put(c, "report", "5 * * * *", "", "s")
+		}, "waits for this workflow", 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := startSteppedCluster(t)
+				row.prepare(c)
+				time.Sleep(5*time.Minute + 30*time.Second)
+				c.expectWait(must(c.queue.Schedule(t.Context(), "report")).Task.ID, row.reason)
+				c.expectBlockedWaits(row.blocked)
+			})
+		})
+	}
+}
+
+// A deployment at 5:00 falls between the times of a chain. The reported backfills let its first run succeed.
+func TestMissingRunsOfAFirstDeployment(t *testing.T) {
+	for _, cron := range []string{"0 2 * * *", "@every 24h"} {
+		synctest.Test(t, func(t *testing.T) {
+			c := startSteppedCluster(t)
+			time.Sleep(5*time.Hour + 300*time.Millisecond)
+			ctx, report := t.Context(), reportSpec()
+			report.AfterSchedules = []string{"clean"}
+			must(c.queue.PutSchedule(ctx, "s", task.Schedule{Cron: cron, Spec: `{"handler":"step"}`}))
+			must(c.queue.PutSchedule(ctx, "clean", task.Schedule{Cron: "0 4 * * *", Spec: task.Inline(reportSpec().Encode())}))
+			must(c.queue.PutSchedule(ctx, "report", task.Schedule{Cron: "0 6 * * *", Spec: task.Inline(report.Encode())}))
+			find := func() []ops.MissingRun {
+				return must(ops.NewScheduleGraph(must(c.queue.Schedules(ctx))).MissingRuns(ctx, c.queue, []string{"report"}, time.Now()))
+			}
+			missing := find()
+			if len(missing) != 2 || missing[0].Schedule != "s" || missing[1].Schedule != "clean" {
+				t.Fatalf("%s: the missing runs are %+v, want one of s and one of clean", cron, missing)
+			}
+			for _, m := range missing {
+				must(0, c.queue.Backfill(ctx, m.Schedule, ops.Backfill{From: m.At, To: m.At}, func(ops.BackfillRun) error { return nil }))
+				time.Sleep(5 * time.Second)
+				c.finishAttempts(nil)
+			}
+			time.Sleep(5 * time.Minute)
+			if missing := find(); len(missing) > 0 {
+				t.Errorf("%s: after the backfills, the missing runs are %+v", cron, missing)
+			}
+			time.Sleep(55 * time.Minute)
+			c.expectEnd(must(c.queue.Schedule(ctx, "report")).Task.ID, task.StatusDone)
+		})
+	}
 }
 
 func TestRunWaitsForAnInterval(t *testing.T) {

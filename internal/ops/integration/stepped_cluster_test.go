@@ -39,6 +39,7 @@ type steppedCluster struct {
 	t         *testing.T
 	service   coordinator.Config
 	queue     ops.Queue
+	master    *master.Master
 	endpoints map[string]*zktest.Listener // the HTTP listeners, by address
 	outcomes  chan error                  // Each attempt of the handler "step" returns one value from it.
 	drain     chan struct{}               // Closing it makes the worker exit after its running attempts.
@@ -68,7 +69,8 @@ func startSteppedCluster(t *testing.T, changes ...func(*master.Config)) *stepped
 	for _, change := range changes {
 		change(&cfg)
 	}
-	c.run(must(master.New(cfg)).Run)
+	c.master = must(master.New(cfg))
+	c.run(c.master.Run)
 	w := must(worker.New(worker.Config{
 		Coordinator: c.service, Listener: c.listen("worker:1"), Dir: t.TempDir(), Slots: 3, Leave: true,
 		Handlers: map[string]worker.Handler{"step": c.step},

@@ -76,4 +76,5 @@ var orderedCapabilities = []Capability{
 	{"lost_after", ""},
 	{workflow.Version2Capability, "s.Version >= 2"},
 	{"outputs", "len(s.Outputs) > 0 && s.Version < 2"},
+	{"wait_timeout", "s.WaitTimeout != 0"},
 }

@@ -65,6 +65,7 @@ var otherFields = []Field{
 	{"Needs", Public | Unsealed},
 	{"After", Public | Unsealed},
 	{"AfterSchedules", Public | RawText},
+	{"WaitTimeout", Public | Unsealed},
 	{"Singleton", Public | Unsealed | Ambient},
 	{"Requires", Public | Unsealed},
 	{"Debounce", Public | Unsealed | FirstRun}, // Submitting overwrites its references to other tasks.

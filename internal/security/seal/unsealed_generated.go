@@ -13,6 +13,7 @@ func clearUnsealed(s *task.Spec) {
 	s.DirID = ""
 	s.Needs = nil
 	s.After = nil
+	s.WaitTimeout = 0
 	s.Singleton = false
 	s.Requires = nil
 	s.Debounce = nil

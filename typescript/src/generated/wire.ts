@@ -374,6 +374,7 @@ export interface Workflow {
   "timeout"?: string | number;
   "unique"?: string;
   "version"?: number;
+  "wait-timeout"?: string | number;
   "webhook"?: string;
 }
 
@@ -937,6 +938,7 @@ export interface TaskSpec {
   "undoes"?: Array<string>;
   "unique"?: boolean;
   "version"?: number;
+  "wait_timeout"?: string | number;
   "webhook"?: string;
   "workflow"?: TaskWorkflow;
   "workflow_timeout"?: string | number;

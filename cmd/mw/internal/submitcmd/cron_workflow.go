@@ -2,6 +2,7 @@ package submitcmd
 
 import (
 	"errors"
+	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -53,18 +54,39 @@ func (w *workflowFile) makeRecurring(c *cli.Context) error {
 	return nil
 }
 
-// readScheduleFields adds the top-level field "after" to w.spec. It also checks the field "schedule", so that a trial
-// run reports its mistakes.
+// readScheduleFields adds the top-level fields "after" and "wait-timeout" to w.spec. It also checks the field
+// "schedule", so that a trial run reports its mistakes.
 func (w *workflowFile) readScheduleFields(c *cli.Context) error {
 	in := w.params.Inserter(false)
 	for _, name := range w.file.AfterSchedules {
 		w.spec.AfterSchedules = append(w.spec.AfterSchedules, in.Text("after", name))
+	}
+	if err := w.readWaitTimeout(c); err != nil {
+		return err
 	}
 	if err := w.reportParams(c, w.name); err != nil || len(w.file.Schedule) == 0 {
 		return err
 	}
 	_, err := w.timing(c, "UTC")
 	return err
+}
+
+func (w *workflowFile) readWaitTimeout(c *cli.Context) error {
+	v := w.file.WaitTimeout
+	if len(v.Texts) == 0 {
+		return nil
+	}
+	text := w.params.Inserter(false).Text(v.Field, v.Texts[0])
+	if err := w.reportParams(c, w.name); err != nil {
+		return err
+	}
+	limit, err := cmdline.ParseDuration(text)
+	if err != nil || limit <= 0 {
+		problem := fmt.Sprintf("wait-timeout is %.40q, want a positive duration such as 2h; without the field, the wait has no limit", text)
+		return cmdline.Usagef(c, "%s", withFileName(w.name, &taskfile.Error{Place: v.At, Text: problem}))
+	}
+	w.spec.WaitTimeout = task.Duration(limit)
+	return nil
 }
 
 // timing returns the file's schedule without a spec. The zone parameter is that of [completeTimes].

@@ -615,6 +615,7 @@ TaskSpec = TypedDict("TaskSpec", {
     "undoes": NotRequired['list[str]'],
     "unique": NotRequired['bool'],
     "version": NotRequired['int'],
+    "wait_timeout": NotRequired['str | float'],
     "webhook": NotRequired['str'],
     "workflow": NotRequired['TaskWorkflow'],
     "workflow_timeout": NotRequired['str | float'],
