@@ -26,7 +26,7 @@ func CronCommand() *cli.Command {
 		Name:  "cron",
 		Usage: "manage recurring tasks (cron schedules)",
 		UsageText: "mw cron [ls]\n   mw cron add NAME 'TIMES' [flags] -- PROGRAM [ARGUMENT]…\n   mw cron add NAME 'TIMES' [flags] 'COMMAND LINE'\n" +
-			"   mw cron add NAME 'TIMES' [flags] --file FILE\n   mw cron add NAME 'TIMES'\n   mw cron show|history|backfill|pause|resume|run|rm NAME\n   mw cron apply FILE…\n   mw cron import FILE",
+			"   mw cron add NAME 'TIMES' [flags] --file FILE\n   mw cron add NAME 'TIMES'\n   mw cron show|history|backfill|pause|resume|run|rm NAME\n   mw cron apply FILE|DIR…\n   mw cron import FILE",
 		Description: `A schedule submits a task at each scheduled time. "mw ps --name NAME" lists
 these tasks. Schedules are stored in the coordination service and run by the
 active master. Each run submits exactly one task, even during a failover.
@@ -63,7 +63,7 @@ an unfinished run, nothing is submitted and the exit code is 1.`,
 			},
 			{
 				Name: "rm", Usage: "delete a schedule", UsageText: "mw cron rm [flags] NAME",
-				Description: "Tasks that the schedule has already submitted are not cancelled.",
+				Description: "Tasks that the schedule has already submitted are not cancelled. The command\nnames the schedules that wait for this one, because their runs will fail.",
 				Flags:       cmdline.ServiceFlags(),
 				Action:      removeSchedule,
 			},
@@ -95,7 +95,13 @@ func withSchedule(c *cli.Context, do func(client ops.Queue, name string) error) 
 }
 
 func removeSchedule(c *cli.Context) error {
-	return withSchedule(c, func(client ops.Queue, name string) error { return client.DeleteSchedule(c.Context, name) })
+	return withSchedule(c, func(client ops.Queue, name string) error {
+		if err := client.DeleteSchedule(c.Context, name); err != nil {
+			return err
+		}
+		warnAboutWaits(c, client, nil, []string{name})
+		return nil
+	})
 }
 
 func runSchedule(c *cli.Context) error {

@@ -117,6 +117,9 @@ func addSchedule(c *cli.Context) error {
 	}
 	spec := specOf(schedule)
 	hintLocalProgram(spec)
+	if len(spec.AfterSchedules) > 0 {
+		warnAboutWaits(c, client, []ops.Schedule{ops.ScheduleView(first.name, schedule)}, nil)
+	}
 	if err := warnUnavailableResources(c.Context, client, spec.Needs); err != nil {
 		return err
 	}

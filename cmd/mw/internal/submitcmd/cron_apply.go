@@ -3,6 +3,8 @@ package submitcmd
 import (
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
@@ -18,18 +20,24 @@ import (
 
 func cronApplyCommand() *cli.Command {
 	return &cli.Command{
-		Name: "apply", Usage: "create or update schedules from workflow files", UsageText: "mw cron apply [flags] FILE…",
+		Name: "apply", Usage: "create or update schedules from workflow files", UsageText: "mw cron apply [flags] FILE|DIR…",
 		Description: `Makes each schedule equal to its workflow file, and prints what has changed. A
 file needs "version: 2" and the field "schedule". The schedule gets the
-workflow's name, or else the file's name without its extension.
+workflow's name, or else the file's name without its extension. All files are
+checked before any schedule changes. A schedule keeps its history and its
+paused state.
 
-All files are checked before any schedule changes. A schedule keeps its history
-and its paused state. No schedule is removed; use "mw cron rm" for that.
+DIR stands for its .yaml, .yml and .json files that have a schedule, without
+subdirectories. The schedules record DIR as their source: its path in the Git
+repository and the name of the remote "origin", or else only the directory's
+name. The command names your schedules from that source whose files are gone,
+and --prune removes them.
 
 Example:
-   mw cron apply --dry-run pipelines/*.yaml`,
+   mw cron apply --dry-run --prune pipelines`,
 		Flags: append([]cli.Flag{
 			&cli.BoolFlag{Name: "dry-run", Usage: "print the changes without making them"},
+			&cli.BoolFlag{Name: "prune", Usage: "remove your schedules from DIR whose files are gone"},
 		}, cmdline.ServiceFlags()...),
 		Action: applySchedules,
 	}
@@ -39,8 +47,13 @@ Example:
 type scheduleFile struct {
 	*workflowFile
 	scheduleName string
-	schedule     task.Schedule // has a spec only after [scheduleFile.compare]
-	changes      []string      // how the file differs from the stored schedule
+	schedule     task.Schedule   // has a spec only after [scheduleFile.compare]
+	source       directorySource // of the directory that contains the file
+	isListed     bool            // the command line names that directory instead of the file
+
+	// [scheduleFile.compare] sets these fields.
+	stored, wanted ops.Schedule // stored is zero for a new schedule
+	changes        []string     // how they differ
 }
 
 func applySchedules(c *cli.Context) error {
@@ -53,6 +66,7 @@ func applySchedules(c *cli.Context) error {
 		for _, f := range files {
 			names = append(names, f.scheduleName)
 		}
+		var wanted []ops.Schedule
 		for _, f := range files {
 			if err := f.checkUpstreams(c, client, names...); err != nil {
 				return err
@@ -60,12 +74,24 @@ func applySchedules(c *cli.Context) error {
 			if err := f.compare(c, client); err != nil {
 				return err
 			}
+			wanted = append(wanted, f.wanted)
+		}
+		pruned, kept, err := planPrune(c, client, files)
+		if err != nil {
+			return err
 		}
 		for _, f := range upstreamsFirst(files) {
 			if err := f.apply(c, client); err != nil {
 				return err
 			}
 		}
+		if err := prune(c, client, pruned); err != nil {
+			return err
+		}
+		for _, warning := range kept {
+			console.Notef("warning: %s", console.Sanitize(warning))
+		}
+		warnAboutWaits(c, client, wanted, pruned)
 		if c.Bool("dry-run") {
 			console.Notef("dry run: nothing was changed")
 		}
@@ -74,62 +100,116 @@ func applySchedules(c *cli.Context) error {
 	})
 }
 
-// readScheduleFiles parses the files on the command line.
+// readScheduleFiles parses the files and directories on the command line.
 func readScheduleFiles(c *cli.Context) (files []*scheduleFile, _ error) {
 	if c.NArg() == 0 {
-		return nil, cmdline.Usagef(c, "apply needs at least one workflow file")
+		return nil, cmdline.Usagef(c, "apply needs at least one workflow file or directory")
 	}
-	for _, path := range c.Args().Slice() {
-		w, err := readWorkflowFile(c, path)
-		if err != nil {
-			return nil, err
+	sources := make(map[string]directorySource)
+	for _, arg := range c.Args().Slice() {
+		paths, dir := []string{arg}, filepath.Dir(arg)
+		info, err := os.Stat(arg)
+		isDirectory := err == nil && info.IsDir()
+		if isDirectory {
+			dir = arg
+			if paths, err = scheduleFilesIn(c, dir); err != nil {
+				return nil, err
+			}
 		}
-		f := &scheduleFile{workflowFile: w}
-		if f.scheduleName, f.schedule, err = w.definedSchedule(c); err != nil {
-			return nil, err
+		if _, known := sources[dir]; !known {
+			if sources[dir], err = sourceOfDirectory(c.Context, dir); err != nil {
+				return nil, err
+			}
 		}
-		if i := slices.IndexFunc(files, func(other *scheduleFile) bool { return other.scheduleName == f.scheduleName }); i >= 0 {
-			const format = `%s and %s both define the schedule %s: give one of them another "name"`
-			return nil, cmdline.Usagef(c, format, files[i].name, path, f.scheduleName)
+		for _, path := range paths {
+			f, err := readScheduleFile(c, path, files)
+			if err != nil {
+				return nil, err
+			}
+			f.source, f.isListed = sources[dir], isDirectory
+			files = append(files, f)
 		}
-		if err := w.makeRecurring(c); err != nil {
-			return nil, err
-		}
-		if err := ops.CheckUpstreams(f.scheduleName, w.spec); err != nil {
-			return nil, cmdline.Usagef(c, "%s: %v", path, err)
-		}
-		files = append(files, f)
+	}
+	if c.Bool("prune") && !slices.ContainsFunc(files, func(f *scheduleFile) bool { return f.isListed }) {
+		return nil, cmdline.Usagef(c, "--prune needs a directory: pass the directory instead of its files")
 	}
 	return files, nil
 }
 
-// compare completes the file's schedule with its inputs, and compares it with the stored schedule.
-func (f *scheduleFile) compare(c *cli.Context, client ops.Queue) error {
+// readScheduleFile parses one file, whose schedule must have another name than those of the earlier files.
+func readScheduleFile(c *cli.Context, path string, earlier []*scheduleFile) (*scheduleFile, error) {
+	w, err := readWorkflowFile(c, path)
+	if err != nil {
+		return nil, err
+	}
+	f := &scheduleFile{workflowFile: w}
+	if f.scheduleName, f.schedule, err = w.definedSchedule(c); err != nil {
+		return nil, err
+	}
+	if i := slices.IndexFunc(earlier, func(other *scheduleFile) bool { return other.scheduleName == f.scheduleName }); i >= 0 {
+		const format = `%s and %s both define the schedule %s: give one of them another "name"`
+		return nil, cmdline.Usagef(c, format, earlier[i].name, path, f.scheduleName)
+	}
+	if err := w.makeRecurring(c); err != nil {
+		return nil, err
+	}
+	if err := ops.CheckUpstreams(f.scheduleName, w.spec); err != nil {
+		return nil, cmdline.Usagef(c, "%s: %v", path, err)
+	}
+	return f, nil
+}
+
+// compare completes the file's schedule with its inputs and its source, and compares it with the stored schedule.
+func (f *scheduleFile) compare(c *cli.Context, client ops.Queue) (err error) {
 	f.hashOnly = c.Bool("dry-run")
 	if err := f.uploadInputs(c, client); err != nil {
 		return err
 	}
-	f.schedule.Spec = task.Inline(f.spec.WithRequires().Encode())
+	f.stored, err = client.Schedule(c.Context, f.scheduleName)
+	isNew := errors.Is(err, submit.ErrNoSchedule)
+	if err != nil && !isNew {
+		return err
+	}
+	f.schedule.Spec = task.Inline(f.spec.WithLabels(f.sourceToRecord().labels()).WithRequires().Encode())
 	if err := f.schedule.Validate(); err != nil {
 		return cmdline.Usagef(c, "%s: %s", f.name, cmdline.ErrorText(err))
 	}
-	wanted := ops.ScheduleView(f.scheduleName, f.schedule.WithOwner(caller.From(c.Context).Name))
-	stored, err := client.Schedule(c.Context, f.scheduleName)
+	f.wanted = ops.ScheduleView(f.scheduleName, f.schedule.WithOwner(caller.From(c.Context).Name))
 	switch token := connect.Token(c.Context); {
-	case errors.Is(err, submit.ErrNoSchedule):
-		f.changes = []string{"created, with the times " + timesText(wanted)}
-	case err != nil:
-		return err
-	case token.Owner != "" && !token.Owns(stored.Owner):
+	case isNew:
+		f.changes = []string{"created, with the times " + timesText(f.wanted)}
+	case token.Owner != "" && !token.Owns(f.stored.Owner):
 		err := fmt.Errorf("%s: the schedule %s belongs to another owner", f.name, f.scheduleName)
 		return &cmdline.Failure{Err: err, Code: cmdline.ExitDenied, Hint: `all owners share one set of names, so give the workflow another "name"`}
 	default:
-		f.changes = scheduleChanges(stored, wanted)
-		if token.Owner != "" && stored.Spec.Seal == "" {
+		f.changes = scheduleChanges(f.stored, f.wanted)
+		if token.Owner != "" && f.stored.Spec.Seal == "" {
 			f.changes = append(f.changes, "verified the owner")
 		}
 	}
 	return nil
+}
+
+// sourceToRecord returns the source of the new schedule. A single file records none, but keeps its own.
+func (f *scheduleFile) sourceToRecord() directorySource {
+	switch recorded := recordedSource(f.stored.Spec); {
+	case recorded.matches(f.source) && (recorded.repository != "" || !f.isListed):
+		return recorded
+	case f.isListed:
+		return f.source
+	}
+	return directorySource{}
+}
+
+// otherSource describes where the stored schedule came from, or returns "" unless that is known to be another source.
+func (f *scheduleFile) otherSource() string {
+	if recorded := recordedSource(f.stored.Spec); recorded.directory != "" && !recorded.matches(f.source) {
+		return "the directory " + recorded.String()
+	}
+	if crontab := f.stored.Spec.Labels[sourceLabel]; crontab != "" {
+		return "the crontab " + crontab
+	}
+	return ""
 }
 
 // apply stores a changed schedule, unless this is a dry run, and prints its changes.
@@ -138,11 +218,82 @@ func (f *scheduleFile) apply(c *cli.Context, client ops.Queue) error {
 		f.changes = []string{"unchanged"}
 	} else if !c.Bool("dry-run") {
 		if _, err := client.PutSchedule(c.Context, f.scheduleName, f.schedule); err != nil {
-			return cmdline.WithHint(fmt.Errorf("%s: %w", f.name, err), "only the schedules above were applied; it is safe to repeat the command")
+			return cmdline.WithHint(fmt.Errorf("%s: %w", f.name, err), partlyApplied)
 		}
+	}
+	if other := f.otherSource(); other != "" {
+		console.Notef("warning: %s replaces the schedule %s from another source, %s", f.name, f.scheduleName, console.Sanitize(other))
 	}
 	for _, change := range f.changes {
 		if _, err := fmt.Fprintf(c.App.Writer, "%s: %s\n", f.scheduleName, console.Sanitize(change)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+const partlyApplied = "only the changes above were made; it is safe to repeat the command"
+
+// planPrune finds the schedules from the listed directories whose files are gone. It returns the names of those to
+// remove, and a warning about each other one.
+func planPrune(c *cli.Context, client ops.Queue, files []*scheduleFile) (pruned, kept []string, _ error) {
+	var sources []directorySource
+	defined, formerOwners := make(map[string]bool), make(map[string]bool)
+	for _, f := range files {
+		defined[f.scheduleName] = true
+		if f.isListed && !slices.Contains(sources, f.source) {
+			sources = append(sources, f.source)
+		}
+		if recordedSource(f.stored.Spec).matches(f.source) {
+			formerOwners[f.stored.Owner] = true
+		}
+	}
+	if len(sources) == 0 {
+		return nil, nil, nil
+	}
+	all, err := client.Schedules(c.Context)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, s := range all {
+		source, isOwn := recordedSource(s.Spec), s.Owner == caller.From(c.Context).Name
+		if defined[s.Name] || !slices.ContainsFunc(sources, source.matches) {
+			continue
+		}
+		problem := fmt.Sprintf("the schedule %s has no file in %s", s.Name, source.directory)
+		switch {
+		case isOwn && c.Bool("prune"):
+			pruned = append(pruned, s.Name)
+		case isOwn:
+			kept = append(kept, problem+"; to remove it, pass --prune")
+		case formerOwners[s.Owner]: // The caller takes over that owner's directory.
+			kept = append(kept, fmt.Sprintf(`%s, but belongs to %s; if it is obsolete, run "mw cron rm %s"`, problem, s.Owner, s.Name))
+		}
+	}
+	return pruned, kept, checkPruned(c, files, pruned)
+}
+
+// checkPruned refuses to remove a schedule that one of the files waits for.
+func checkPruned(c *cli.Context, files []*scheduleFile, pruned []string) error {
+	for _, f := range files {
+		for _, name := range f.spec.AfterSchedules {
+			if slices.Contains(pruned, name) {
+				return cmdline.Usagef(c, "%s: after: --prune would remove the schedule %s, whose file is gone; change the field, or restore the file", f.name, name)
+			}
+		}
+	}
+	return nil
+}
+
+// prune removes schedules, unless this is a dry run, and prints their names.
+func prune(c *cli.Context, client ops.Queue, names []string) error {
+	for _, name := range names {
+		if !c.Bool("dry-run") {
+			if err := client.DeleteSchedule(c.Context, name); err != nil && !errors.Is(err, submit.ErrNoSchedule) {
+				return cmdline.WithHint(err, partlyApplied)
+			}
+		}
+		if _, err := fmt.Fprintf(c.App.Writer, "%s: removed\n", name); err != nil {
 			return err
 		}
 	}

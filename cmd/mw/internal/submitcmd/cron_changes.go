@@ -144,7 +144,8 @@ func isSingleArray(s ops.Schedule) bool {
 }
 
 func scheduleSettings(s ops.Schedule) map[string]setting {
-	settings := specSettings(s.Spec)
+	settings := specSettings(withoutSource(s.Spec))
+	settings["source"] = setting{value: recordedSource(s.Spec).String()}
 	if isSingleArray(s) {
 		maps.Copy(settings, specSettings(s.Steps[0].Spec))
 	}
@@ -158,6 +159,14 @@ func scheduleSettings(s ops.Schedule) map[string]setting {
 		}
 	}
 	return settings
+}
+
+// withoutSource removes the labels that record a [directorySource].
+func withoutSource(spec task.Spec) task.Spec {
+	spec.Labels = maps.Clone(spec.Labels)
+	delete(spec.Labels, directoryLabel)
+	delete(spec.Labels, repositoryLabel)
+	return spec
 }
 
 // specSettings returns the options of a spec, by their JSON names. Every field counts unless it is excluded here, so

@@ -146,11 +146,16 @@ func crontabSource(file string) string {
 	if path, err := filepath.Abs(file); err == nil {
 		file = path
 	}
+	return host + ":" + pathLabel(file)
+}
+
+// pathLabel converts a path to the value of a label.
+func pathLabel(path string) string {
 	const maxPath = 160
-	if file = strings.Trim(fmt.Sprintf("%+q", file), `"`); len(file) > maxPath {
-		file = fmt.Sprintf("%.8x...%s", sha256.Sum256([]byte(file)), file[len(file)-maxPath:])
+	if path = strings.Trim(fmt.Sprintf("%+q", path), `"`); len(path) > maxPath {
+		path = fmt.Sprintf("%.8x...%s", sha256.Sum256([]byte(path)), path[len(path)-maxPath:])
 	}
-	return host + ":" + file
+	return path
 }
 
 // printImport implements --dry-run.
@@ -171,6 +176,7 @@ func printImport(c *cli.Context, steps []importStep) error {
 // applyImport carries out the steps, and lists the crontab's schedules.
 func applyImport(c *cli.Context, client ops.Queue, steps []importStep) error {
 	var rows []ops.Schedule
+	var removed []string
 	counts := make(map[string]int)
 	for i, step := range steps {
 		row, err := step.apply(c, client)
@@ -179,6 +185,8 @@ func applyImport(c *cli.Context, client ops.Queue, steps []importStep) error {
 		}
 		if step.after != nil {
 			rows = append(rows, row)
+		} else {
+			removed = append(removed, step.name)
 		}
 		action := step.action()
 		if counts[action]++; action != "keep" {
@@ -186,6 +194,9 @@ func applyImport(c *cli.Context, client ops.Queue, steps []importStep) error {
 		}
 	}
 	console.Notef("%d added, %d changed, %d removed, %d unchanged", counts["add"], counts["change"], counts["remove"], counts["keep"])
+	if len(removed) > 0 {
+		warnAboutWaits(c, client, nil, removed)
+	}
 	if len(rows) > 0 {
 		foreground.HintNoMaster(c.Context, client, idleSchedules)
 		if err := warnUnavailableResources(c.Context, client, rows[0].Spec.Needs); err != nil {

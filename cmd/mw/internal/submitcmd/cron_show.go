@@ -59,7 +59,8 @@ func showSchedule(c *cli.Context, s ops.Schedule, now time.Time) error {
 	if s.Spec.Version >= 2 {
 		field("version", strconv.Itoa(s.Spec.Version))
 	}
-	if err := specFields(s.Spec, field); err != nil {
+	field("source", recordedSource(s.Spec).String())
+	if err := specFields(withoutSource(s.Spec), field); err != nil {
 		return err
 	}
 	field("overlap", cmp.Or(s.Overlap, "both run"))
@@ -148,7 +149,10 @@ func specFields(spec task.Spec, field func(name, value string)) error {
 	for _, name := range spec.AfterSchedules {
 		field("after", "schedule="+name)
 	}
-	spec.AfterSchedules, spec.Version = nil, 0
+	if spec.WaitTimeout > 0 {
+		field("wait-timeout", cmdline.DurationArg(time.Duration(spec.WaitTimeout)))
+	}
+	spec.AfterSchedules, spec.WaitTimeout, spec.Version = nil, 0, 0
 	field("queue", spec.Queue)
 	field("image", spec.Image)
 	field("needs", console.Abbreviate(spec.Needs.String(), 400))
