@@ -209,7 +209,7 @@ groups:
       - alert: MwServerDown
         expr: |
           up{job="mw-server"} == 0
-            unless on (instance) label_replace(mw_host_removed, "instance", "$1", "host", "(.+)")
+            unless on (instance) label_replace(max by (host) (mw_host_removed), "instance", "$1", "host", "(.+)")
             unless on (job, instance) process_start_time_seconds
         for: 2m
         labels: {severity: critical}
@@ -237,7 +237,7 @@ groups:
       - alert: MwAgentUnreachable
         expr: |
           up{job="mw-agent"} == 0
-            unless on (instance) label_replace(mw_host_removed, "instance", "$1", "host", "(.+)")
+            unless on (instance) label_replace(max by (host) (mw_host_removed), "instance", "$1", "host", "(.+)")
             unless on (job, instance) mw_host_agent_up
         for: 2m
         labels: {severity: warning}

@@ -157,7 +157,7 @@ func TestInteropAlertsEndWithAServersRemoval(t *testing.T) {
 		alerts int
 	}{
 		{"another server is removed", []string{`mw_host_removed{host="h2"}`, `mw_host_agent_up{job="mw-agent",instance="h1"}`}, 2},
-		{"the server is removed", []string{`mw_host_removed{host="h3",job="mw-agent",instance="h1"}`}, 0},
+		{"the server is removed", []string{`mw_host_removed{host="h3",instance="h1"}`, `mw_host_removed{host="h3",instance="h2"}`}, 0},
 		{"a successor has the name", []string{`process_start_time_seconds{job="mw-server",instance="h3"}`, `mw_host_agent_up{job="mw-agent",instance="h3"}`}, 0},
 	} {
 		tests += fmt.Sprintf("- name: %s\n  interval: 1m\n  input_series:\n", c.what)

@@ -15,7 +15,7 @@ import (
 
 // A temporary host departs when it shuts down, or when it has been gone for a while. Unlike a removal, a departure
 // keeps the host's secret valid: its next renewal lists it again. It needs no join token for that, because the token
-// may have expired. The start of a rotation ends this right, as nobody can remove a host that is not listed.
+// may have expired. An unlisted host cannot be removed, so the start of a rotation revokes its secret.
 
 // departuresPath is the parent of the last records of departed hosts, which are named by the hash of the host's secret.
 const departuresPath = clusterPath + "/departed"

@@ -40,7 +40,7 @@ func TestInteropTemporaryHostsComeAndGo(t *testing.T) {
 	t.Parallel()
 	testbed.Need(t)
 	reference.Install(t, "/usr/bin/prometheus", "prometheus")
-	const waves, hostsPerWave, elements = 5, 10, 600
+	const waves, hostsPerWave, elements = 5, 10, 2000
 	bed := testbed.New(t, testbed.Config{NFS: true})
 	h1, h2, h3, monitor := bed.AddHost("h1"), bed.AddHost("h2"), bed.AddHost("h3"), bed.AddHost("monitor")
 	server := tokenIn(start(h1, "init --no-worker --address h1 --reserve-mem auto").Output(), "server")
@@ -51,7 +51,8 @@ func TestInteropTemporaryHostsComeAndGo(t *testing.T) {
 
 	alice := h1.With("MW_URL=https://h1:7181", "MW_TLS_CA=/var/lib/mw-cluster/ca.pem", "MW_TOKEN="+h1.Run("mw token create alice"))
 	h1.Run("install -m 666 /dev/null /nfs/ledger")
-	job := alice.Run(fmt.Sprintf("mw each --detach 'sleep 2; echo {} >> /nfs/ledger; echo {}' ::: $(seq %d)", elements))
+	const command = "test -e hurry || sleep 2; echo {} >> ledger; echo {}"
+	job := alice.Run(fmt.Sprintf("cd /nfs; mw each --detach '%s' ::: $(seq %d)", command, elements))
 	for wave := range waves {
 		var hosts []*testbed.Host
 		var processes []*testbed.Process
@@ -76,8 +77,8 @@ func TestInteropTemporaryHostsComeAndGo(t *testing.T) {
 		}
 	}
 	h1.Run("! (mw doctor || true) | grep '^hosts'")
-	h2.Run("mw cluster rotate")
-	start(bed.AddHost("w1"), "join "+h2.Run("mw cluster token create")+" -- --slots 50")
+	h2.Run("touch /nfs/hurry; mw cluster rotate")
+	start(bed.AddHost("w1"), "join "+h2.Run("mw cluster token create")+" -- --slots 8")
 	h2.Await("mw cluster rotate --finish")
 
 	alice.Run("mw wait " + job)

@@ -224,7 +224,7 @@ func (m *machine) enroll(c *cli.Context, token enroll.Token) error {
 		}
 	}
 	if g.WorkerToken != "" {
-		console.Notef("to add a worker, use this command instead of the earlier one, because it lists all %d servers:", len(g.Members))
+		console.Notef("to add a worker, use this command instead of the earlier one, because its token also lists this server:")
 		fmt.Fprintln(os.Stderr, joinCommandLine(c), g.WorkerToken) // Scripts expect only the final message on stdout.
 		g.WorkerToken = ""
 	}
