@@ -233,6 +233,6 @@ func TestRepairGeneratorKnowsEveryKey(t *testing.T) {
 		}
 	}
 	// The keys for schedules change no step, and package integration of ops tests their repairs.
-	check("topLevelValues", topLevelValues, schema.Properties, "unknown: 1", "tasks", "schedule", "after")
+	check("topLevelValues", topLevelValues, schema.Properties, "unknown: 1", "tasks", "schedule", "after", "wait-timeout")
 	check("stepValues", stepValues, schema.Definitions.Fields.Properties, "tasks: {a: {unknown: 1}}", append([]string{"run"}, uniqueKeys...)...)
 }
