@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/mwqueue/mw/task"
@@ -19,10 +20,86 @@ var ErrNone = errors.New("there are no values")
 //
 // With named columns, an element's value is an object of strings, such as {"lr":"0.01","seed":"7"}.
 // Otherwise it is a string, or a list of strings.
-func Pack(t *Table) (task.Array, [][]byte, error) {
+func Pack(t *Table) (task.Array, [][]byte, error) { return pack(t, encoder(t.Columns)) }
+
+// A KeyCheck reports whether a command depends on a key. It receives two sample values, of which only the first has
+// the key, and the columns of the first.
+type KeyCheck func(columns []string, with, without json.RawMessage) bool
+
+// PackWithOptionalKeys is like [Pack], but the objects of a JSON Lines file may differ in the keys that the command
+// does not depend on. An element's value has only the keys of its own object.
+func PackWithOptionalKeys(t *Table, dependsOn KeyCheck) (task.Array, [][]byte, error) {
+	o := t.objects
+	if o == nil {
+		return Pack(t)
+	}
+	keys, checked := columnKeys(t.Columns), make(map[string]bool)
+	o.isOptional = func(key string) bool {
+		if !checked[key] {
+			checked[key] = isOptionalKey(key, slices.Index(o.columns, key), t.Columns, dependsOn)
+		}
+		return checked[key]
+	}
+	encode := encoder(t.Columns)
+	return pack(t, func(row []string) json.RawMessage {
+		if len(o.missing)+len(o.extra) == 0 {
+			return encode(row)
+		}
+		var members []member
+		for i, text := range row {
+			if !slices.Contains(o.missing, i) {
+				members = append(members, member{keys[i], text})
+			}
+		}
+		return encodeObject(append(members, o.extra...))
+	})
+}
+
+// isOptionalKey reports whether objects may differ in a key. The index is the key's column, or -1 if it has none.
+func isOptionalKey(key string, index int, columns []string, dependsOn KeyCheck) bool {
+	isExtra := index < 0
+	if isExtra {
+		index, columns = len(columns), append(slices.Clip(columns), key)
+	}
+	var sample []member
+	for i, name := range columnKeys(columns) {
+		sample = append(sample, member{name, strconv.Itoa(i)})
+	}
+	if isExtra && sample[index].key != key { // A placeholder could mistake the key for another column.
+		return false
+	}
+	sample = append(sample, member{"further key", "0"}) // It reveals a position that the missing key would shift.
+	with := encodeObject(sample)
+	return !dependsOn(columns, with, encodeObject(slices.Delete(sample, index, index+1)))
+}
+
+// A member is a key of a JSON object, with its value as text.
+type member struct{ key, text string }
+
+func encodeObject(members []member) json.RawMessage {
+	var out bytes.Buffer
+	text := json.NewEncoder(&out)
+	text.SetEscapeHTML(false)
+	write := func(before byte, value string) {
+		out.WriteByte(before)
+		_ = text.Encode(value) // encoding a string into a bytes.Buffer cannot fail
+		out.Truncate(out.Len() - 1)
+	}
+	before := byte('{')
+	for _, m := range members {
+		write(before, m.key)
+		write(':', m.text)
+		before = ','
+	}
+	if len(members) == 0 {
+		out.WriteByte('{')
+	}
+	return append(out.Bytes(), '}')
+}
+
+func pack(t *Table, encode func(row []string) json.RawMessage) (task.Array, [][]byte, error) {
 	a := task.Array{First: 1}
 	var packed array.Values
-	encode := encoder(t.Columns)
 	for row, err := range t.Rows() {
 		if err != nil {
 			return a, nil, err

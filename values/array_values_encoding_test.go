@@ -2,6 +2,7 @@ package values
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
@@ -93,5 +94,22 @@ func TestFillResolvesSameColumnAsFitArgv(t *testing.T) {
 		if diff := cmp.Diff(want, spec.Argv); diff != "" || err != nil {
 			t.Errorf("%q became %q: %v\n%s", words, argv, err, diff)
 		}
+	}
+}
+
+func TestPackKeepsEachObjectsOwnKeys(t *testing.T) {
+	table, err := ReadRows("f", strings.NewReader(`{"a":1,"b":2}`+"\n"+`{"c":"<","a":3}`+"\n{}\n"+`{"b":5,"a":4}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	dependsOnNone := func([]string, json.RawMessage, json.RawMessage) bool { return false }
+	_, blocks, err := PackWithOptionalKeys(Cross(table, FromRows([]string{"n"}, [][]string{{"7"}})), dependsOnNone)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := array.ParseValues(blocks[0])
+	const want = `[{"a":"1","b":"2","n":"7"} {"a":"3","n":"7","c":"<"} {"n":"7"} {"a":"4","b":"5","n":"7"}]`
+	if text := fmt.Sprintf("%s", got); err != nil || text != want {
+		t.Errorf("got %s, %v, want %s", text, err, want)
 	}
 }

@@ -90,11 +90,26 @@ func readCSV(file *lineReader, line string) (*Table, error) {
 		return nil, file.errorf("has to name the columns, and has no names")
 	}
 	if numbers == named {
-		return nil, file.errorf("has numbers instead of column names: add a header line such as lr,seed above it, or use --no-header")
+		return nil, c.numericHeaderError(columns)
 	}
 	t := csvTable(c, columns)
 	t.Header = true
 	return t, nil
+}
+
+// numericHeaderError explains a header that has only numbers. Before a wider row, it is a title, such as a year.
+func (c *csvReader) numericHeaderError(columns []string) error {
+	header := c.lines.line
+	for c.next() == nil {
+		if c.empty(0) {
+			continue
+		}
+		if err := c.checkRow(columns, header); err != nil && len(c.row) >= len(columns) {
+			return err
+		}
+		break
+	}
+	return c.lines.errorAt(header, "has numbers instead of column names: add a header line such as lr,seed above it, or use --no-header")
 }
 
 // csvTable returns a table of the rows that follow the header.
@@ -155,17 +170,20 @@ func (c *csvReader) mergedRowsWarning() string {
 // checkRow rejects a row that does not have one cell per column. It allows extra empty cells, which
 // spreadsheets add.
 func (c *csvReader) checkRow(columns []string, header int) error {
+	var problem string
 	switch named := columns[len(columns)-1] != ""; {
 	case !named && (len(c.row) < len(columns) || !c.empty(len(columns))):
 		return c.lines.errorf("has %d cells, but line %d has %d: every row needs the same number of cells", len(c.row), header, len(columns))
 	case len(c.row) < len(columns):
-		return c.lines.errorf("has %d cells, but line %d names %d columns: an empty cell also needs a separator", len(c.row), header, len(columns))
+		problem = fmt.Sprintf("has %d cells, but line %d names %d columns: an empty cell also needs a separator", len(c.row), header, len(columns))
 	case !c.empty(len(columns)):
-		return c.lines.errorf("has more than the %d cells that line %d names: delete any lines above the header, name all columns, and quote cells that contain a separator", len(columns), header)
+		problem = fmt.Sprintf("has more than the %d cells that line %d names: name all columns, and quote cells that contain a separator", len(columns), header)
 	case named && c.separator == 0 && !c.quoted[0] && strings.ContainsAny(c.row[0], ",;\t"):
-		return c.lines.errorf("has separators, but the header in line %d has none: delete any lines above the header, and quote cells that contain a separator", header)
+		problem = fmt.Sprintf("has separators, but the header in line %d has none: quote cells that contain a separator", header)
+	default:
+		return nil
 	}
-	return nil
+	return c.lines.errorf("%s; if line %d (%.40q) is a title, delete all lines above the header", problem, header, strings.Join(columns, ", "))
 }
 
 // detectSeparator determines the separator from a file's first line. That line is either the header

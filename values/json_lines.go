@@ -10,7 +10,7 @@ import (
 )
 
 // readJSONLines returns a table for a JSON Lines file, given its first line. Every object must have
-// the same keys as the first object, in any order.
+// the same keys as the first object, in any order; see [PackWithOptionalKeys] for the exception.
 func readJSONLines(file *lineReader, line string) (*Table, error) {
 	o := &jsonLinesReader{lines: file}
 	if err := o.read(line); err != nil {
@@ -21,7 +21,7 @@ func readJSONLines(file *lineReader, line string) (*Table, error) {
 	}
 	o.columns, o.header = slices.Clone(o.names), file.line
 	pending, blank := true, 0
-	t := &Table{Columns: o.columns, name: file.name, count: -1, once: true, blank: func() int { return blank }}
+	t := &Table{Columns: o.columns, name: file.name, count: -1, once: true, blank: func() int { return blank }, objects: o}
 	t.start = func() rowIter {
 		return func() ([]string, error) {
 			if pending {
@@ -53,6 +53,11 @@ type jsonLinesReader struct {
 
 	names, row []string // keys and values of the current object
 	sorted     []string
+
+	// isOptional reports whether objects may differ in a key. If it is nil, they may not.
+	isOptional func(key string) bool
+	missing    []int    // the columns that the current object lacks
+	extra      []member // the members of the current object that have no column
 }
 
 // read decodes one line into o.names and o.row.
@@ -123,19 +128,27 @@ func argumentText(value json.RawMessage) (string, error) {
 
 // inOrder returns the current object's values in column order.
 func (o *jsonLinesReader) inOrder() ([]string, error) {
+	o.missing, o.extra = o.missing[:0], o.extra[:0]
 	if slices.Equal(o.names, o.columns) {
 		return o.row, nil
 	}
 	o.sorted = o.sorted[:0]
-	for _, column := range o.columns {
-		i := slices.Index(o.names, column)
-		if i < 0 {
+	for at, column := range o.columns {
+		switch i := slices.Index(o.names, column); {
+		case i >= 0:
+			o.sorted = append(o.sorted, o.row[i])
+		case o.isOptional != nil && o.isOptional(column):
+			o.sorted, o.missing = append(o.sorted, ""), append(o.missing, at)
+		default:
 			return nil, o.lines.errorf("lacks the key %q, which line %d has: write null for an empty value", column, o.header)
 		}
-		o.sorted = append(o.sorted, o.row[i])
 	}
-	for _, name := range o.names {
-		if !slices.Contains(o.columns, name) {
+	for i, name := range o.names {
+		switch {
+		case slices.Contains(o.columns, name):
+		case o.isOptional != nil && o.isOptional(name):
+			o.extra = append(o.extra, member{name, o.row[i]})
+		default:
 			return nil, o.lines.errorf("has the key %q, which line %d lacks: write null there for an empty value", name, o.header)
 		}
 	}

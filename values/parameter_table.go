@@ -39,6 +39,8 @@ type Table struct {
 	start func() rowIter // returns an iterator at the first row
 	once  bool           // the rows come from a reader, so the start function works only once
 	blank func() int     // returns the number of blank lines skipped; may be nil
+
+	objects *jsonLinesReader // set if the first columns are streamed from a JSON Lines file
 }
 
 // A rowIter returns the next row, or [io.EOF]. The row is valid until the next call. For a blank
@@ -149,6 +151,7 @@ func Cross(tables ...*Table) *Table {
 // product returns the Cartesian product of a and b.
 func product(a, b *Table) *Table {
 	t := joinColumns(a, b)
+	t.objects = a.objects
 	if a.count >= 0 && b.count >= 0 {
 		high, low := bits.Mul64(uint64(a.count), uint64(b.count))
 		if t.count = int(low); high > 0 || low > math.MaxInt {

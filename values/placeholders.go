@@ -11,6 +11,9 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
+// ErrNoColumn reports that a placeholder has a name that no column has.
+var ErrNoColumn = errors.New("there is no column")
+
 // FitArgv validates the placeholders in a command against the given columns, and rewrites them in
 // the canonical form that package task/array expands. If the command has no placeholder, FitArgv
 // appends {}. It returns an error for placeholders that would expand incorrectly or not at all.
@@ -211,7 +214,7 @@ func parsePlaceholder(s string, columns []string) (r placeholder, err error) {
 		}
 	}
 	if names := columnList(columns); names != "" && identifier().MatchString(inner) {
-		return r, fmt.Errorf("there is no column for {%s}, only %s. To pass {%[1]s} to the command literally, write { %[1]s }", inner, names)
+		return r, fmt.Errorf("%w for {%s}, only %s. To pass {%[2]s} to the command literally, write { %[2]s }", ErrNoColumn, inner, names)
 	}
 	return r, nil
 }

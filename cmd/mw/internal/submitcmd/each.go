@@ -8,7 +8,6 @@ import (
 	"io"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
@@ -106,7 +105,7 @@ func runEach(c *cli.Context) error {
 	}
 	signals, stop := foreground.NotifySignals(c)
 	defer stop()
-	table, closeFiles, err := readTable(c, inputs)
+	table, header, closeFiles, err := readTable(c, inputs)
 	defer closeFiles()
 	if err != nil {
 		return cmp.Or(context.Cause(c.Context), err)
@@ -116,10 +115,11 @@ func runEach(c *cli.Context) error {
 	}
 	var a task.Array
 	blocks, err := interrupt.Await(c.Context, func() (blocks [][]byte, err error) {
-		a, blocks, err = values.Pack(table)
+		a, blocks, err = values.PackWithOptionalKeys(table, keyCheck(c, spec, table.Columns))
 		return blocks, err
 	})
 	if errors.Is(err, values.ErrNone) {
+		warnAboutHeader(c, header)
 		console.Notef("%v, so there is nothing to run", err)
 		if !namesValues(c, inputs) && slices.ContainsFunc(c.Args().Slice(), resemblesSeparator) {
 			console.Notef("warning: the values were read from stdin; to list them on the command line, put them after a separate, unquoted :::")
@@ -136,8 +136,9 @@ func runEach(c *cli.Context) error {
 		console.Notef("empty lines skipped: %d", n)
 	}
 	if err := applyValues(c, &spec, a, table.Columns); err != nil {
-		return err
+		return withTitleHint(c, header, err)
 	}
+	warnAboutHeader(c, header)
 	if err := applyTransfer(c, &spec, blocks); err != nil {
 		return err
 	}
@@ -167,13 +168,21 @@ func applyValues(c *cli.Context, spec *task.Spec, a task.Array, columns []string
 	if err := readPacing(c, &a); err != nil {
 		return err
 	}
-	if c.IsSet("max-args") && c.Int("max-args") == 0 {
-		columns = nil // no value is appended
-	}
 	a.MaxFails = cmp.Or(a.MaxFails, c.Int("max-fails"))
-	err := option.SetArray(spec, a, columns)
+	err := option.SetArray(spec, a, fittedColumns(c, columns))
 	warnUnreplacedPlaceholders(c)
-	return cmdline.AsUsage(c, err)
+	if err != nil {
+		return cmdline.Usagef(c, "%w", err)
+	}
+	return nil
+}
+
+// fittedColumns returns the columns that the command's placeholders can name.
+func fittedColumns(c *cli.Context, columns []string) []string {
+	if c.IsSet("max-args") && c.Int("max-args") == 0 {
+		return nil // no value is appended
+	}
+	return columns
 }
 
 // submitEach uploads the inputs and submits the array. The recorder may be nil.
@@ -322,9 +331,9 @@ func isShellOperator(word string) bool {
 	return slices.Contains([]string{"|", "||", "&&", "&", ";", ">", ">>", "<", "2>", "2>&1"}, word)
 }
 
-// readTable combines the values from all inputs of "mw each" into one table. The caller must call
-// closeFiles, even after an error.
-func readTable(c *cli.Context, inputs []values.Input) (t *values.Table, closeFiles func(), err error) {
+// readTable combines the values from all inputs of "mw each" into one table. The header holds the first row of
+// --rows, if that row names the columns. The caller must call closeFiles, even after an error.
+func readTable(c *cli.Context, inputs []values.Input) (t *values.Table, header []string, closeFiles func(), err error) {
 	var open []io.Closer
 	closeFiles = func() {
 		for _, f := range open {
@@ -346,7 +355,7 @@ func readTable(c *cli.Context, inputs []values.Input) (t *values.Table, closeFil
 	}
 	shape, err := readShape(c)
 	if err != nil {
-		return nil, closeFiles, err
+		return nil, nil, closeFiles, err
 	}
 	var files []values.Input
 	for _, name := range c.StringSlice("arg-file") {
@@ -360,14 +369,17 @@ func readTable(c *cli.Context, inputs []values.Input) (t *values.Table, closeFil
 			t, err = readRows(c, name, f)
 		}
 		if err != nil {
-			return nil, closeFiles, cmdline.Usagef(c, "%v", err)
+			return nil, nil, closeFiles, cmdline.Usagef(c, "%v", err)
+		}
+		if t.Header {
+			header = t.Columns
 		}
 		t.Warn = func(message string) { console.Notef("warning: %s", message) }
 		tables = append(tables, t)
 	}
 	for _, text := range c.StringSlice("var") {
 		if t, err = values.ParseVar(text); err != nil {
-			return nil, closeFiles, cmdline.Usagef(c, "--var: %v", err)
+			return nil, nil, closeFiles, cmdline.Usagef(c, "--var: %v", err)
 		}
 		tables = append(tables, t)
 	}
@@ -380,20 +392,20 @@ func readTable(c *cli.Context, inputs []values.Input) (t *values.Table, closeFil
 		}
 		inputs[i].Null = c.Bool("null")
 		if inputs[i].Text, err = read(inputs[i].File); err != nil {
-			return nil, closeFiles, cmdline.Usagef(c, "%v", err)
+			return nil, nil, closeFiles, cmdline.Usagef(c, "%v", err)
 		}
 	}
 	var names []string
 	if len(inputs) > 0 {
 		if t, names, err = shape.Combine(inputs); err != nil {
-			return nil, closeFiles, cmdline.Usagef(c, "%v", err)
+			return nil, nil, closeFiles, cmdline.Usagef(c, "%v", err)
 		}
 		tables = append(tables, t)
 	}
 	all := values.Cross(tables...)
 	t, note, err := shape.Apply(all, names)
 	if err != nil {
-		return nil, closeFiles, cmdline.Usagef(c, "%v", err)
+		return nil, nil, closeFiles, cmdline.Usagef(c, "%v", err)
 	}
 	if note != "" {
 		console.Notef("warning: %s", note)
@@ -401,29 +413,5 @@ func readTable(c *cli.Context, inputs []values.Input) (t *values.Table, closeFil
 	if t != all && all.Blank() > 0 {
 		console.Notef("empty lines skipped: %d", all.Blank())
 	}
-	return t, closeFiles, nil
-}
-
-// readRows reads the table of --rows. If the command uses no column by name, the table may have no
-// header, so readRows warns that the first row does not run.
-func readRows(c *cli.Context, name string, r io.Reader) (*values.Table, error) {
-	if c.Bool("no-header") {
-		return values.ReadRowsWithoutHeader(name, r)
-	}
-	t, err := values.ReadRows(name, r)
-	if err != nil || !t.Header || c.IsSet("no-header") || c.IsSet("handler") {
-		return t, err
-	}
-	command := strings.ToLower(strings.Join(c.Args().Slice(), " "))
-	for _, column := range t.Columns {
-		_, notNumber := strconv.Atoi(column)
-		for _, modifier := range []string{"", ".", "/", "//", "/."} {
-			if column != "" && notNumber != nil && strings.Contains(command, "{"+strings.ToLower(column)+modifier+"}") {
-				return t, nil
-			}
-		}
-	}
-	console.Notef("warning: the first row of %s (%s) is used as the header and does not run; add --no-header to run it, or --no-header=false to hide this warning",
-		name, console.Abbreviate(strings.Join(t.Columns, ", "), 60))
-	return t, nil
+	return t, header, closeFiles, nil
 }

@@ -30,7 +30,7 @@ func eachCommands(t *testing.T, words ...string) (lines []string, err error) {
 			if err != nil {
 				return err
 			}
-			table, closeFiles, err := readTable(c, inputs)
+			table, _, closeFiles, err := readTable(c, inputs)
 			defer closeFiles()
 			if err != nil {
 				return err

@@ -1,0 +1,89 @@
+package submitcmd
+
+import (
+	"encoding/json"
+	"errors"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/internal/policy/option"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+	"github.com/mwqueue/mw/values"
+	"github.com/urfave/cli/v2"
+)
+
+// readRows reads the table of --rows.
+func readRows(c *cli.Context, name string, r io.Reader) (*values.Table, error) {
+	if c.Bool("no-header") {
+		return values.ReadRowsWithoutHeader(name, r)
+	}
+	return values.ReadRows(name, r)
+}
+
+// warnAboutHeader warns that the first row of --rows does not run. If the command uses no column by name, the table
+// may have no header.
+func warnAboutHeader(c *cli.Context, header []string) {
+	if header == nil || c.IsSet("no-header") || c.IsSet("handler") || namesColumn(c, header) {
+		return
+	}
+	console.Notef("warning: the first row of %s (%s) is used as the header and does not run; add --no-header to run it, or --no-header=false to hide this warning",
+		c.String("rows"), console.Abbreviate(strings.Join(header, ", "), 60))
+}
+
+// namesColumn reports whether the command has a placeholder with one of the column names.
+func namesColumn(c *cli.Context, columns []string) bool {
+	command := strings.ToLower(strings.Join(c.Args().Slice(), " "))
+	for _, column := range columns {
+		_, notNumber := strconv.Atoi(column)
+		for _, modifier := range []string{"", ".", "/", "//", "/."} {
+			if column != "" && notNumber != nil && strings.Contains(command, "{"+strings.ToLower(column)+modifier+"}") {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// withTitleHint points at the first row of --rows, if the command names none of its cells, but an unknown column.
+func withTitleHint(c *cli.Context, header []string, err error) error {
+	if header == nil || !errors.Is(err, values.ErrNoColumn) || namesColumn(c, header) {
+		return err
+	}
+	return cmdline.WithHint(err, "the first row of %s (%s) names the columns; if it is a title, delete all lines above the header",
+		c.String("rows"), console.Abbreviate(strings.Join(header, ", "), 60))
+}
+
+// keyCheck returns a check that expands the command and the paths of its files, with and without a key.
+func keyCheck(c *cli.Context, typed task.Spec, tableColumns []string) values.KeyCheck {
+	fit := func(columns []string) (task.Spec, error) {
+		spec := typed
+		err := option.SetArray(&spec, task.Array{Count: 1}, fittedColumns(c, columns))
+		return spec, err
+	}
+	return func(columns []string, with, without json.RawMessage) bool {
+		if typed.Handler != "" { // A handler receives each object as a whole.
+			return false
+		}
+		spec, err := fit(columns)
+		if err != nil { // If the command fits no columns, a later error explains that.
+			_, err = fit(tableColumns)
+			return err == nil
+		}
+		spec.Outputs = slices.Concat(spec.Outputs, c.StringSlice("input"))
+		if results := c.String("results"); strings.Contains(results, "{") {
+			template, _ := values.FitArgv([]string{results}, columns) // newJobRecorder reports an error.
+			spec.Outputs = append(spec.Outputs, template...)
+		}
+		full, err1 := array.Fill(spec, 0, with)
+		reduced, err2 := array.Fill(spec, 0, without)
+		if err1 != nil || err2 != nil { // The command reads the variable of a missing field.
+			return true
+		}
+		return shellLine(full) != shellLine(reduced) || !slices.Equal(full.Outputs, reduced.Outputs)
+	}
+}
