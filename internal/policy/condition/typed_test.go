@@ -13,6 +13,7 @@ var typedOutcomes = map[string][]string{
 		`version("1.10") >= version("1.9")`, `version("v1.2") == version("1.2.0+build.7")`, `version("1.2.0.1") > version("1.2")`,
 		`version("1.0-rc.2") < version("1.0-rc.10")`, `version("1.0-rc.1") < version("1.0")`, `version("1.0-1") < version("1.0-a")`,
 		`date(scheduled.date) == date("2027-01-05")`, `date(scheduled.time) < date("2027-01-05T01:30:00Z")`,
+		`date("2027-01-05 02:00:00+01:00") == date("2027-01-05t01:00:00z")`,
 		`J.ok`, `J.list[-1] == 2`, `J.list == [1, 2]`, `2 in J.list`, `"ok" in J`, `J.none == nil`, `J?.gone != "x"`,
 		`J?.gone.deeper[0] == nil`, `J.list?.[5] == nil`, `(J?.gone ?? 0) == 0`, `J.text[0:1] == "é"`, `J.text[-2:] == "té"`,
 		`"failed" not in states`, `states == ["done"]`, `scheduled.day == 5 || J.gone`, `J.ok ? true : J.gone`, `1 < len(J.list) < 3`,
@@ -23,6 +24,7 @@ var typedOutcomes = map[string][]string{
 		`J.text < J.text`, `J.text == 1`, `J.ok == "true"`, `"1" in J.list`, `J.list == ["1", "2"]`, `J.text[0] == 1`,
 		`J.none contains "a"`, `1 in J.none`, `int("1.5") == 1`, `int("") == 0`, `float("NaN") > 0`, `1 / 0 > 0`, `1 % 0 == 0`,
 		`date(scheduled.date) < date(scheduled.time)`, `date("5.1.2027") == nil`, `version("latest") == nil`, `fromJSON("") == 1`,
+		`date("2027-01-05 02:00:00") == nil`,
 	},
 	"is refused": {
 		`"1.10" >= "1.9"`, `params.n > 9`, `params.n == 10`, `params.n in [10]`, `steps.a.result > "0"`, `params.n`, `!params.n`,

@@ -166,7 +166,8 @@ func parseDate(text string) (any, error) {
 	if t, err := time.Parse(time.DateOnly, text); err == nil {
 		return day{t}, nil
 	}
-	if t, err := time.Parse(time.RFC3339, text); err == nil {
+	// RFC 3339, section 5.6, allows a lower-case t and z, and a space in place of the T.
+	if t, err := time.Parse(time.RFC3339, strings.Replace(strings.ToUpper(text), " ", "T", 1)); err == nil {
 		return instant{t}, nil
 	}
 	return nil, fmt.Errorf("date(%s): want 2027-01-05, or a time with an offset such as 2027-01-05T02:00:00+01:00", describe(text))
