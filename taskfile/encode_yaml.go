@@ -25,8 +25,8 @@ func (f Format) Encode(file *File) ([]byte, error) {
 		tasks.Content = append(tasks.Content, textNode(t.Name), node)
 	}
 	root := &yaml.Node{Kind: yaml.MappingNode}
-	if file.Version != 0 {
-		root.Content = append(root.Content, textNode(versionField), plainNode(strconv.Itoa(file.Version)))
+	if file.Version != 0 || file.StatesVersion1 {
+		root.Content = append(root.Content, textNode(versionField), plainNode(strconv.Itoa(max(file.Version, 1))))
 	}
 	root.Content = append(root.Content, scheduleNodes(file)...)
 	if file.Key != "" {

@@ -67,6 +67,8 @@ type File struct {
 	Version      int     // 2, or 0 for version 1
 	HookDefaults []Value // in version 2, the defaults that also apply to hooks
 
+	StatesVersion1 bool // the file has "version: 1", as opposed to no version
+
 	Schedule       []Value  // the fields of the top-level field "schedule"; only their names have been checked
 	AfterSchedules []string // the names of the schedules in the top-level field "after"
 	WaitTimeout    Value    // the top-level field "wait-timeout", which has no Texts if it is absent

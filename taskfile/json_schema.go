@@ -14,7 +14,7 @@ func (f Format) Schema() []byte {
 	command := object{"oneOf": []any{object{"type": "string", "minLength": 1}, object{"type": "array", "minItems": 1, "items": texts}}}
 	run := object{"description": "The command: a string is run by a shell, and a list is a program with its arguments. For a handler, this is its payload and can have any type"}
 	script := object{"type": "string", "description": "Version 1 only: a script, instead of run. A #! line selects the interpreter. A shell script stops at the first failing command"}
-	description := object{"type": "string", "description": "A comment for readers, which has no effect"}
+	description := object{"type": []string{"string", "null"}, "description": "A comment for readers, which has no effect"}
 	fields := object{runField: run, scriptField: script, descriptionField: description}
 	for _, field := range f.Fields {
 		fields[field.Name] = field.schema(texts)

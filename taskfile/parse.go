@@ -119,7 +119,7 @@ func (r *parser) file(root *yaml.Node) (*File, error) {
 	if err := r.readVersion(top); err != nil {
 		return nil, err
 	}
-	file, tasks, defaults := &File{Version: r.version}, (*yaml.Node)(nil), &rawTask{}
+	file, tasks, defaults := &File{Version: r.version, StatesVersion1: r.statesVersion1}, (*yaml.Node)(nil), &rawTask{}
 	for _, p := range top {
 		switch p.name {
 		case versionField:
@@ -134,7 +134,7 @@ func (r *parser) file(root *yaml.Node) (*File, error) {
 		case "tasks":
 			tasks = p.value
 		case descriptionField:
-			_, err = r.text(p.value, p.name)
+			err = r.checkDescription(p)
 		case scheduleField, afterField, waitTimeoutField:
 			err = r.scheduleValue(file, p)
 		case "params":
@@ -181,6 +181,15 @@ func (r *parser) file(root *yaml.Node) (*File, error) {
 		return file, err
 	}
 	return file, r.resolveInheritance(file.Tasks, defaults.values[inheritField])
+}
+
+// checkDescription accepts text, or no value.
+func (r *parser) checkDescription(p pair) error {
+	if resolveAlias(p.value).Tag == "!!null" {
+		return nil
+	}
+	_, err := r.text(p.value, p.name)
+	return err
 }
 
 // topLevelValue parses a field that applies to the whole workflow.
@@ -231,7 +240,7 @@ func (r *parser) rawTask(n *yaml.Node, what string) (*rawTask, error) {
 			continue
 		}
 		if p.name == descriptionField && !ok {
-			if _, err := r.text(p.value, p.name); err != nil {
+			if err := r.checkDescription(p); err != nil {
 				return nil, err
 			}
 			continue

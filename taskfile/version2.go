@@ -28,8 +28,11 @@ func (r *parser) readVersion(top []pair) error {
 		return nil
 	}
 	switch text, err := r.text(top[i].value, versionField); {
-	case err != nil, text == "1":
+	case err != nil:
 		return err
+	case text == "1":
+		r.statesVersion1 = true
+		return nil
 	case text != "2":
 		return placeOf(top[i].value).errorf("version is %.20q, but this mw reads only the versions 1 and 2", text)
 	}
@@ -44,7 +47,8 @@ func (r *parser) checkVersion(p pair) error {
 	case f.Version > r.version:
 		return p.at.errorf(`%s needs "version: %d" at the top of the file`, p.name, f.Version)
 	case p.name == scriptField && r.version >= 2:
-		return p.at.errorf(`version 2 has no script: write "run: |" instead, and read an item from $MW_ITEM instead of $1`)
+		return p.at.errorf(`version 2 has no script: write "run: |" instead, and read an item from $MW_ITEM instead of $1; ` +
+			`with a #! line or shell, the script needs its own "set -e"`)
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
 	"github.com/mwqueue/mw/task"
@@ -14,9 +15,6 @@ import (
 )
 
 const systemShell = "/bin/sh"
-
-// strictBash runs the command lines of version 2.
-var strictBash = []string{"bash", "--norc", "-eo", "pipefail"}
 
 // withScriptFile writes a command line of version 2 to a file, if it has its own interpreter or does not fit into an
 // argument. It then returns a copy of the attempt that runs the file. The file is beside the result file, so that a
@@ -36,7 +34,7 @@ func withScriptFile(a *attempt) (*attempt, error) {
 	}
 	runWith := s.RunWith
 	if len(runWith) == 0 {
-		runWith = strictBash
+		runWith = workflow.StrictBash
 	}
 	script := *a
 	script.spec.Shell, script.spec.Argv = "", append(slices.Clip(runWith), path)
@@ -68,7 +66,7 @@ func commandOf(user *account.Account, s *task.Spec, env []string, dir string) (p
 		if path, err = findBash(); err != nil {
 			return "", nil, fmt.Errorf("the command needs bash: install it on the worker or in the image, or set shell to sh: %w", err)
 		}
-		return path, slices.Concat(strictBash, []string{"-c", "--", s.Shell}), nil
+		return path, slices.Concat(workflow.StrictBash, []string{"-c", "--", s.Shell}), nil
 	}
 	callsFunction := s.Version < 2 && shellsyntax.CallsExportedFunction(s.Shell, s.Argv, s.Env)
 	if len(s.Argv) > 0 && !callsFunction {

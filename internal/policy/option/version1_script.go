@@ -30,15 +30,9 @@ type ScriptUse struct {
 // the text's #! line. A shell script from the field "script" also stops at the first failure, and gets the item
 // of a fan-out as its argument. Call ApplyScript before [ParseArray].
 func ApplyScript(spec *task.Spec, use ScriptUse) error {
-	if !use.IsScript && !strings.HasPrefix(spec.Shell, "#!") {
+	text, isConverted := normalizeScript(*spec, use.IsScript)
+	if !isConverted {
 		return nil
-	}
-	if _, isShell := strictOptions[programName(spec.Interpreter)]; !isShell && !use.IsScript {
-		return nil // The option "shell" has chosen the language.
-	}
-	text := strings.ReplaceAll(strings.TrimPrefix(spec.Shell, "\ufeff"), "\r\n", "\n")
-	if trimmed := strings.TrimLeft(text, " \t\n"); strings.HasPrefix(trimmed, "#!") {
-		text = trimmed
 	}
 	words, err := interpreterOf(text, spec.Interpreter)
 	if err != nil {
@@ -73,6 +67,46 @@ func ApplyScript(spec *task.Spec, use ScriptUse) error {
 		spec.Shell, spec.Interpreter = prefix+strings.Replace(text, "\n", note+"\n", 1), shell
 	}
 	return err
+}
+
+// normalizeScript returns the normalized text of a command string. It reports false if [ApplyScript] leaves the string as it is.
+func normalizeScript(spec task.Spec, isScript bool) (text string, isConverted bool) {
+	if !isScript && !strings.HasPrefix(spec.Shell, "#!") {
+		return "", false
+	}
+	if _, isShell := strictOptions[programName(spec.Interpreter)]; !isShell && !isScript {
+		return "", false // The option "shell" has chosen the language.
+	}
+	text = strings.ReplaceAll(strings.TrimPrefix(spec.Shell, "\ufeff"), "\r\n", "\n")
+	if trimmed := strings.TrimLeft(text, " \t\n"); strings.HasPrefix(trimmed, "#!") {
+		text = trimmed
+	}
+	return text, true
+}
+
+// DescribeInterpreter names the program that runs a command string of version 1, with its options. The spec is the
+// argument of a successful [ApplyScript], from before that call.
+func DescribeInterpreter(spec task.Spec, isScript bool) string {
+	words := []string{spec.Interpreter}
+	if text, isConverted := normalizeScript(spec, isScript); isConverted {
+		words, _ = interpreterOf(text, spec.Interpreter)
+	}
+	at := shellIndex(words)
+	if at < 0 {
+		return strings.Join(words, " ")
+	}
+	name := programName(words[at])
+	if isScript {
+		words = append(words, strictOptions[name])
+	}
+	switch {
+	case name == "" && isScript: // The worker chooses bash for pipefail.
+		words[at] = "bash"
+	case name == "", name == "sh" && at == 0 && spec.Interpreter == "":
+		words[at] = "sh"
+		words = append(words, "(or bash, if the command needs it)")
+	}
+	return strings.Join(words, " ")
 }
 
 // optionalArgument matches the references that also make sense without arguments, such as "$@" and ${1:-x}.

@@ -18,6 +18,9 @@ const RulesCapability = "step_rules"
 // Version2Capability is the capability to apply [task.Spec].Version and the fields that depend on it.
 const Version2Capability = "workflow_v2"
 
+// StrictBash runs the command strings of version 2 that name no other interpreter.
+var StrictBash = []string{"bash", "--norc", "-eo", "pipefail"}
+
 // HookDefaults holds the settings that all hooks of a workflow take from its defaults.
 type HookDefaults struct{ Dir, Queue string }
 

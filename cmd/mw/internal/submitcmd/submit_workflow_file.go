@@ -33,7 +33,7 @@ func fileFlags() []cli.Flag {
 		&cli.StringFlag{Category: category, Name: "file", Usage: "submit the workflow in `FILE` (YAML or JSON) atomically, either all tasks or none; - reads stdin"},
 		&cli.StringSliceFlag{Category: category, Name: "param", KeepSpace: true, Usage: "set the workflow parameter `K=V`, which every step receives as an environment variable; repeatable"},
 		&cli.BoolFlag{Category: category, Name: "id-only", Usage: "with --file, print only the workflow's ID and exit without waiting"},
-		&cli.BoolFlag{Category: category, Name: "dry-run", Usage: "print the tasks as a workflow file instead of submitting them"},
+		&cli.BoolFlag{Category: category, Name: "dry-run", Usage: "print the tasks as a workflow file instead of submitting them; with --file, also report the file's version and each step's interpreter"},
 		&cli.BoolFlag{Category: category, Name: "schema", Usage: "print the JSON Schema of workflow files, for use in editors"},
 	}
 }

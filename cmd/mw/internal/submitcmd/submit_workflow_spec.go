@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/condition"
 	"github.com/mwqueue/mw/internal/policy/option"
@@ -17,6 +18,7 @@ import (
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/taskfile"
 	"github.com/urfave/cli/v2"
+	"golang.org/x/term"
 )
 
 var (
@@ -69,7 +71,11 @@ func checkFlagsWithFile(c *cli.Context, allowed ...string) error {
 
 // readWorkflow reads the file that --file names.
 func readWorkflow(c *cli.Context) (*workflowFile, error) {
-	return readWorkflowFile(c, c.String("file"))
+	w, err := readWorkflowFile(c, c.String("file"))
+	if err == nil && w.lacksVersion() && !c.Bool("dry-run") && term.IsTerminal(int(os.Stderr.Fd())) {
+		w.noteVersion()
+	}
+	return w, err
 }
 
 func readWorkflowFile(c *cli.Context, name string) (*workflowFile, error) {
@@ -322,7 +328,44 @@ func (w *workflowFile) print(c *cli.Context) error {
 		}
 	}
 	w.file.Values = slices.DeleteFunc(w.file.Values, func(v taskfile.Value) bool { return !slices.Contains(topLevelFields, v.Field) })
-	return printFile(c, format, w.file)
+	if err := printFile(c, format, w.file); err != nil {
+		return err
+	}
+	w.noteVersion() // The notes go to stderr, because stdout is a workflow file.
+	for i, t := range w.tasks {
+		console.Notef("%s: %s", t.Name, describeInterpreter(t, w.spec.Workflow.Plan[i].Spec))
+	}
+	return nil
+}
+
+func (w *workflowFile) lacksVersion() bool { return w.file.Version == 0 && !w.file.StatesVersion1 }
+
+// noteVersion prints the version whose rules apply to the file.
+func (w *workflowFile) noteVersion() {
+	name := w.name
+	if name == fromStdin {
+		name = "the file"
+	}
+	if w.lacksVersion() {
+		console.Notef(`%s has no version, so version 1 applies, where a command continues after a failed line; add "version: 2", or "version: 1" to keep these rules`, name)
+	} else {
+		console.Notef("%s has version %d", name, max(w.file.Version, 1))
+	}
+}
+
+// describeInterpreter names the program that runs a step's command, with its options.
+func describeInterpreter(t fileTask, prepared task.Spec) string {
+	switch {
+	case prepared.Handler != "":
+		return "handler " + prepared.Handler
+	case t.Shell == "":
+		return "no shell"
+	case prepared.Version < 2:
+		return option.DescribeInterpreter(t.typed, t.IsScript)
+	case len(prepared.RunWith) > 0:
+		return strings.Join(prepared.RunWith, " ")
+	}
+	return strings.Join(workflow.StrictBash, " ")
 }
 
 // checkDefaults rejects a reference in the default of a parameter. A resume keeps the values of its run, so a
