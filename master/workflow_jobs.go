@@ -239,6 +239,7 @@ func (j jobRunner) readFailure(ctx context.Context, s *workflow.FinishedStep, su
 	f, err := j.loadTask(ctx, s.ID)
 	s.Name, s.Last = cmp.Or(f.Spec.Step, f.Spec.Name), f.Last().Attempt
 	s.After, s.Tolerated, s.Finally = f.Spec.After, f.Spec.Tolerates(s.Status), f.Spec.Finally
+	s.Undoes = f.Spec.Undoes
 	if !f.Spec.OrderContinue && !f.Spec.AllowFailure {
 		s.OrderKey = f.Spec.OrderKey
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
 )
 
 // supervise returns the tasks that a workflow must wait for, or else its final state. It applies the workflow's
@@ -78,10 +79,59 @@ func (j jobRunner) conclude(ctx context.Context, job board.Job, spec task.Spec, 
 		text := workflow.OrderWarning(job.Unit.ID(), steps, hasSucceeded)
 		warning.Add(&attempt, task.Warning{Code: warning.OrderKeyReleased, Message: text})
 	}
+	if err := j.warnAboutTeardowns(ctx, steps, &attempt); err != nil {
+		return err
+	}
 	m.Cancelled = job.Stop == task.StatusCancelled && status == task.StatusFailed
 	attempt.Steps = m.Encode()
 	result.Status, result.Attempt = status, &attempt
 	return nil
+}
+
+// maxTeardownWarnings limits the size of a workflow's record.
+const maxTeardownWarnings = 20
+
+// warnAboutTeardowns adds a warning to a workflow's record for each skipped teardown of an interrupted setup.
+func (j jobRunner) warnAboutTeardowns(ctx context.Context, steps []workflow.FinishedStep, record *task.Attempt) error {
+	for _, teardown := range workflow.SkippedTeardowns(steps) {
+		var setups []workflow.FinishedStep
+		for _, s := range steps {
+			if !slices.Contains(teardown.Undoes, s.Name) { // Only an unsuccessful step has its name.
+				continue
+			}
+			interrupted, err := j.wasInterrupted(ctx, s.ID)
+			if err != nil {
+				return err
+			}
+			if interrupted {
+				setups = append(setups, s)
+			}
+		}
+		if len(setups) > 0 && len(record.Warnings) < maxTeardownWarnings {
+			warning.Add(record, task.Warning{Code: warning.SkippedTeardown, Message: workflow.TeardownWarning(teardown, setups)})
+		}
+	}
+	return nil
+}
+
+// wasInterrupted reports whether a finished task or array has started, and was then stopped.
+func (j jobRunner) wasInterrupted(ctx context.Context, id task.ID) (bool, error) {
+	t, err := taskstore.Load(ctx, j.s, id, taskstore.Parts{Attempts: taskstore.AllAttempts})
+	switch {
+	case errors.Is(err, taskstore.ErrNoTask):
+		return false, nil
+	case err != nil:
+		return false, err
+	case t.Counts != nil:
+		progress, _, err := j.s.Get(ctx, array.CountsPath(id))
+		hasRunTime := len(records.ParseUsage(progress)) > 0
+		return len(t.Interruptions.List) > 0 || workflow.WasArrayInterrupted(*t.Counts, hasRunTime), unlessGone(err)
+	}
+	attempts := slices.Clone(t.Earlier)
+	for _, a := range t.Attempts {
+		attempts = append(attempts, a.Attempt)
+	}
+	return workflow.WasInterrupted(t.Status, attempts), nil
 }
 
 // startTime returns when a workflow was ready and its dependencies were met, or the zero time if they are not

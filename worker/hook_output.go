@@ -25,7 +25,7 @@ func (w *Worker) writeEndedOutput(ctx context.Context, a *attempt) error {
 	if a.endedCause = new(dependency.Cause); found {
 		*a.endedCause = w.dependencyReader(a).FailureCause(ctx, a.spec.HookOf, last)
 	}
-	text := endedOutput(a.spec.HookOf, last, found, a.endedCause.Elements...)
+	text := endedOutput(a.spec.HookOf, last, found, append(dependency.HookWarnings(last), a.endedCause.Elements...)...)
 	if w.isFunction(&a.spec) {
 		a.endedText = string(text)
 		return nil

@@ -180,7 +180,7 @@ type Job struct {
 type EndedTask struct {
 	Handler string          `json:"handler,omitempty"` // The finished task's handler.
 	Payload json.RawMessage `json:"payload,omitempty" doc:"Absent for a job array, or if the payload is not stored."`
-	Error   string          `json:"error,omitempty" doc:"The last attempt's error."`
+	Error   string          `json:"error,omitempty" doc:"The last attempt's error, followed by any warnings about skipped teardowns."`
 	Stderr  task.Tail       `json:"stderr,omitempty" doc:"The end of the last attempt's stderr."`
 
 	Cause *EndedCause `json:"cause,omitempty" doc:"The failed step or element, if the task is a workflow or a job array."`

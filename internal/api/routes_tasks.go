@@ -254,7 +254,8 @@ type TaskReport struct {
 	Retry *ops.Ref `json:"retry,omitempty" doc:"The new task."`
 	Error *Problem `json:"error,omitempty"` // Set if the operation failed for this task.
 
-	// If a retry has created a new run of a workflow, Plan has up to 20 steps that wait or repeat successful work.
+	// If a retry has created a new run of a workflow, Plan has up to 20 steps that wait or repeat successful work, and
+	// up to 100 steps that are reused across a teardown.
 	Plan []retries.Decision `json:"plan,omitempty"`
 }
 

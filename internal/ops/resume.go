@@ -16,7 +16,8 @@ type Rerun struct {
 	Of task.ID `json:"of"` // The original task.
 	As Ref     `json:"as"` // The new task. Its ID is empty in a dry run.
 
-	// In a dry run, Plan has every step. Otherwise it has up to 20 steps that wait or repeat successful work.
+	// In a dry run, Plan has every step. Otherwise it has up to 20 steps that wait or repeat successful work, and
+	// up to 100 steps that are reused across a teardown.
 	Plan []retries.Decision `json:"plan,omitempty"`
 
 	// ReusesUploads is true if a resumed task receives the files that were uploaded for the original.
@@ -26,16 +27,31 @@ type Rerun struct {
 func newRerun(r repair.Rerun) Rerun {
 	plan := r.Plan
 	if r.As != nil {
-		plan = slices.DeleteFunc(slices.Clone(plan), func(s retries.Decision) bool {
-			return !s.Repeats && !s.Held && s.At.IsZero() && s.Action != retries.ActionDrop
-		})
-		plan = plan[:min(len(plan), maxNotable)]
+		plan = notableDecisions(plan)
 	}
 	return Rerun{Of: r.Of, As: NewRef(r.As), Plan: plan}
 }
 
-// maxNotable limits [Rerun].Plan, which must fit into a receipt.
-const maxNotable = 20
+// These constants limit [Rerun].Plan, which must fit into a receipt.
+const (
+	maxNotable        = 20
+	MaxAcrossTeardown = 100
+)
+
+// notableDecisions returns the parts of a plan that the user may not expect.
+func notableDecisions(plan []retries.Decision) (notable []retries.Decision) {
+	across := 0
+	for _, d := range plan {
+		isUnexpected := d.Repeats || d.Held || !d.At.IsZero() || d.Action == retries.ActionDrop
+		if d.Setup != "" && across < MaxAcrossTeardown {
+			notable = append(notable, d)
+			across++
+		} else if d.Setup == "" && isUnexpected && len(notable)-across < maxNotable {
+			notable = append(notable, d)
+		}
+	}
+	return notable
+}
 
 // Resume is like [Direct.ResumeMany] for one task. After an error, it returns the tasks that it has submitted.
 func (d Direct) Resume(ctx context.Context, id task.ID, changes retries.Changes) (reruns []Rerun, err error) {

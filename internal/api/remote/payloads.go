@@ -76,7 +76,7 @@ func (w *Worker) readEnded(ctx context.Context, j *job) (*api.EndedTask, error) 
 	if err != nil || place == taskstore.Gone {
 		return nil, err
 	}
-	ended := &api.EndedTask{Handler: spec.Handler, Error: last.Error, Stderr: last.Stderr}
+	ended := &api.EndedTask{Handler: spec.Handler, Error: dependency.WithHookWarnings(last.Error, last), Stderr: last.Stderr}
 	ended.Cause = w.loadCause(ctx, j, last)
 	if spec.Array == nil {
 		if ended.Payload, err = w.Payload(ctx, w.caller, spec); err != nil && !dependency.IsPermanent(err) {

@@ -73,3 +73,27 @@ func TestVersion2OnRemoteWorkers(t *testing.T) {
 	}
 	serve("unlock", done)
 }
+
+func TestRemoteHookReceivesTheTeardownWarning(t *testing.T) {
+	t.Parallel()
+	for name, items := range map[string]string{"task": "", "array": `,"array":"1-2","jobs":1`} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := newFixture(t)
+			w := f.register(`{"name":"r","handlers":["remote"],"ttl":"1h"}`)
+			f.expect(201, "", "alice", "POST /v1/workflows", `{"version":2,"on-failure-handler":"remote","tasks":{
+				"create":{"handler":"remote"`+items+`},
+				"check":{"handler":"remote","after-any":"create"},
+				"delete":{"handler":"remote","finally":true,"undoes":"create"}}}`)
+			setup := w.next()
+			f.send("alice", "POST /v1/tasks/"+setup.Task.Short()+"/cancel-requests", "")
+			f.expect(200, `"reason":"cancelled"`, "worker", w.route("fetch"), `{"wait":50,"held":["`+setup.ID+`"]}`)
+			w.report(setup, `"outcome":"cancelled"`)
+			w.report(w.next(), `"outcome":"failed"`)
+			const want = "; warning: the teardown delete"
+			if hook := w.next(); !strings.Contains(hook.Env["MW_ENDED_ERROR"], want) || !strings.Contains(hook.Ended.Error, want) {
+				t.Errorf("the hook received %q and %+v, want %q in both", hook.Env, hook.Ended, want)
+			}
+		})
+	}
+}

@@ -219,6 +219,24 @@ func testArrayFiles(c *cluster, p *tab, word string) {
 	c.awaitFile(filepath.Join(dir, "cache"), "text-Pear")
 }
 
+func TestInteropBrowserResumeAcrossTeardown(t *testing.T) {
+	t.Parallel()
+	c, b := newClusterWithWorkers(t), newBrowser(t)
+	run := c.as("alice", "submit", "--id-only", "--file", c.file("stage.yaml", `
+version: 2
+tasks:
+  stage: "true"
+  schema: {after: stage, run: "true"}
+  extract: {after: schema, each: [orders, users], run: test $MW_ITEM = orders}
+  clean: {finally: true, undoes: stage, run: "true"}`))
+	c.wait(run)
+	p := b.signIn(c.urls[0], c.tokens["alice"])
+	p.visit("tasks/" + run)
+	p.use("Resume")
+	p.shows("between stage and its teardown clean", "schema, extract (1 of 2 elements)", "mw resume --from STEP "+run, "undoes")
+	p.checkFaults()
+}
+
 // testResume starts from the list of problems.
 func testResume(c *cluster, p *tab, s scene) {
 	c.file(filepath.Base(s.fixed), "")

@@ -1838,7 +1838,9 @@ export interface RerunDecision {
   "reason": string;
   "repeats"?: boolean;
   "reused_elements"?: number;
+  "setup"?: string;
   "task"?: string;
+  "teardown"?: string;
 }
 
 export interface RetriesChanges {

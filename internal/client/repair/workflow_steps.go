@@ -207,6 +207,9 @@ func (r *workflowRepair) nodes() (nodes []retries.Node) {
 		n.OutlivesSetup, n.Restores = s.definition().Version >= 2, s.old.Spec.Restores
 		for _, e := range s.after {
 			visit(e.step)
+			if s.isSetup(e) {
+				nodes[position[e.step]].Teardown = s.node.Name
+			}
 			n.Conditional = n.Conditional || e.If == task.IfFailed
 			sawFailure := !needsSuccess(e.After) || e.step.old.Spec.AllowFailure
 			wasRepaired := e.step.repeatedAs.ID == "" && e.Task != "" && task.CompareIDs(e.Task, e.step.reusedAs()) < 0

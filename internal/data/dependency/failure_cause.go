@@ -1,12 +1,15 @@
 package dependency
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 	"unicode"
 
+	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
@@ -48,9 +51,33 @@ func (d Reader) Ending(ctx context.Context, id task.ID, hook *task.Spec) (task.A
 // FailureCause follows a failed workflow to its failed step, and an array to its failed elements. It omits
 // details that it cannot read, because an incomplete alert is better than no alert.
 func (d Reader) FailureCause(ctx context.Context, id task.ID, last task.Attempt) (c Cause) {
-	if last.Outcome == task.OutcomeDone {
-		return c
+	if last.Outcome != task.OutcomeDone {
+		c = d.findCause(ctx, id, last)
 	}
+	c.Message = WithHookWarnings(c.Message, last)
+	return c
+}
+
+// HookWarnings returns the warnings of a workflow's record that its hook receives, as one line each.
+func HookWarnings(last task.Attempt) (lines []string) {
+	for _, w := range last.Warnings {
+		if w.Code == warning.SkippedTeardown {
+			lines = append(lines, "warning: "+alertText(cmp.Or(w.Message, w.Code)))
+		}
+	}
+	return lines
+}
+
+// WithHookWarnings appends the [HookWarnings] to a message, which may be empty.
+func WithHookWarnings(message string, last task.Attempt) string {
+	parts := HookWarnings(last)
+	if message != "" {
+		parts = slices.Insert(parts, 0, message)
+	}
+	return strings.Join(parts, "; ")
+}
+
+func (d Reader) findCause(ctx context.Context, id task.ID, last task.Attempt) (c Cause) {
 	ctx, cancel := context.WithTimeout(ctx, alertPatience)
 	defer cancel()
 	if step := workflow.BlamedStep(last); step != "" {

@@ -54,6 +54,7 @@ type Node struct {
 
 	Finally  bool
 	UndoneBy string // the finally step that names this node as its setup and has run, if any
+	Teardown string // a finally step that names this node as its setup, even if it has not run
 
 	// OutlivesSetup is set if the node's success stays valid although a setup before it was undone. That is the rule
 	// of version 2, in which a finally step lists everything that it undoes.
@@ -98,6 +99,11 @@ type Decision struct {
 	Elements       int `json:"elements,omitempty"`
 	ReusedElements int `json:"reused_elements,omitempty"`
 
+	// Setup names a step that runs again after its teardown, if the plan reuses successful work that depends on that
+	// step. The teardown may have removed the reused work.
+	Setup    string `json:"setup,omitempty"`
+	Teardown string `json:"teardown,omitempty"` // The finally step that undoes the setup.
+
 	// StaleInput is true if the node is downstream of successful work that runs again.
 	StaleInput bool `json:"-"`
 
@@ -130,7 +136,26 @@ func Plan(nodes []Node) []Decision {
 			plan[i] = decideAction(n, repeats[i], plan)
 		}
 	}
+	markReuseAcrossTeardown(nodes, plan)
 	return plan
+}
+
+// markReuseAcrossTeardown sets [Decision].Setup and Teardown. It omits a node that a teardown lists itself, because
+// the plan repeats that node whenever its work is needed.
+func markReuseAcrossTeardown(nodes []Node, plan []Decision) {
+	setups := make([]*Node, len(nodes)) // the repeated setup that each node is, or depends on
+	for i, n := range nodes {
+		for _, e := range n.After {
+			setups[i] = cmp.Or(setups[i], setups[e.Node])
+		}
+		isReused := plan[i].Action != ActionRun && n.hasSuccess() && n.OutlivesSetup
+		switch setup := setups[i]; {
+		case plan[i].Restores && n.Teardown != "":
+			setups[i] = &nodes[i]
+		case setup != nil && isReused && n.UndoneBy == "":
+			plan[i].Setup, plan[i].Teardown = setup.Name, cmp.Or(setup.UndoneBy, setup.Teardown)
+		}
+	}
 }
 
 // A setupRepeat is the reason why a setup runs again after its teardown.
@@ -184,7 +209,7 @@ func decideAction(n Node, repeat setupRepeat, earlier []Decision) Decision {
 			invalid = cmp.Or(invalid, input.Name+" was retried")
 		}
 	}
-	hasSuccess := n.State == NodeSucceeded || n.Undone < n.Elements
+	hasSuccess := n.hasSuccess()
 	switch {
 	case n.Forced != "" || invalid != "":
 		d.Reason, d.Repeats = cmp.Or(n.Forced, invalid), hasSuccess
@@ -201,6 +226,9 @@ func decideAction(n Node, repeat setupRepeat, earlier []Decision) Decision {
 	d.Conditional = n.Conditional && d.Runs()
 	return d
 }
+
+// hasSuccess reports whether the node, or one of its elements, has succeeded.
+func (n *Node) hasSuccess() bool { return n.State == NodeSucceeded || n.Undone < n.Elements }
 
 // SetOutcome fills in the node's state.
 func (n *Node) SetOutcome(o Outcome) {

@@ -79,3 +79,38 @@ func TestPlanKeepsSuccessesIfTheRepeatedSetupHasFailed(t *testing.T) {
 		}
 	}
 }
+
+func TestPlanNamesReuseAcrossTeardown(t *testing.T) {
+	stage := Node{Name: "stage", State: NodeSucceeded, UndoneBy: "clean", Teardown: "clean"}
+	done := Node{State: NodeSucceeded, OutlivesSetup: true}
+	for _, tt := range []struct {
+		name        string
+		setup, work Node
+		isNamed     bool
+	}{
+		{"a success", stage, done, true},
+		{"some elements", stage, Node{Elements: 2, Undone: 1, OutlivesSetup: true}, true},
+		{"the repeated setup has failed", Node{Name: "stage", Restores: true, Teardown: "clean"}, done, true},
+		{"no element has succeeded", stage, Node{Elements: 2, Undone: 2, OutlivesSetup: true}, false},
+		{"not needed", stage, Node{State: NodeAccepted, OutlivesSetup: true}, false},
+		{"listed under undoes", stage, Node{State: NodeSucceeded, OutlivesSetup: true, UndoneBy: "clean", Teardown: "clean"}, false},
+		{"requested", stage, Node{State: NodeSucceeded, OutlivesSetup: true, Forced: "requested"}, false},
+		{"the teardown has not run", Node{Name: "stage", State: NodeSucceeded, Teardown: "clean"}, done, false},
+		{"version 1", stage, Node{State: NodeSucceeded}, false},
+	} {
+		tt.work.After = []Edge{{Node: 0}}
+		plan := Plan([]Node{tt.setup, tt.work, {OutlivesSetup: true, After: []Edge{{Node: 1}}}, done})
+		if d := plan[1]; (d.Setup == "stage" && d.Teardown == "clean") != tt.isNamed {
+			t.Errorf("%s: got %+v, want it named: %v", tt.name, d, tt.isNamed)
+		}
+		if plan[0].Setup+plan[2].Setup+plan[3].Setup != "" {
+			t.Errorf("%s: the plan names the setup, a failed step or an unrelated step: %+v", tt.name, plan)
+		}
+	}
+
+	indirect := done
+	done.After, indirect.After = []Edge{{Node: 0}}, []Edge{{Node: 1}}
+	if d := Plan([]Node{stage, done, indirect, {OutlivesSetup: true, After: []Edge{{Node: 2}}}})[2]; d.Setup != "stage" {
+		t.Errorf("an indirect dependent: got %+v, want the setup stage", d)
+	}
+}

@@ -53,6 +53,7 @@ const (
 	ItemsNotCompared = "items_not_compared"
 	OrderKeyReleased = "order_key_released"
 	SingleItem       = "single_item"
+	SkippedTeardown  = "skipped_teardown"
 
 	// Child tasks and durable functions.
 	FailedCompensation = "failed_compensation"

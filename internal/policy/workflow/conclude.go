@@ -22,6 +22,7 @@ type FinishedStep struct {
 	After     []task.After
 	Tolerated bool // the step has had an allowed failure
 	Finally   bool
+	Undoes    []string
 	Reported  bool // an [Alert] has reported the step's failure
 
 	// OrderKey is the key that a failure of the step blocks. It is empty if the key continues after a failure.

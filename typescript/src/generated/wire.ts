@@ -679,7 +679,9 @@ export interface RerunDecision {
   "reason": string;
   "repeats"?: boolean;
   "reused_elements"?: number;
+  "setup"?: string;
   "task"?: string;
+  "teardown"?: string;
 }
 
 export interface RetriesOutcome {

@@ -223,6 +223,7 @@ func (c *Group) Wait(ctx context.Context) int {
 	}
 	if c.Workflow.ID != "" && ctx.Err() == nil {
 		r, err := c.client.Wait(ctx, c.Workflow)
+		noteOwnWarning(r)
 		if r.Status == task.StatusExpired { // The timeout explains why steps were cancelled.
 			console.Notef("%s", failureText(r))
 			return r.ExitCode()
@@ -278,6 +279,10 @@ func (c *Group) cancel(sig interrupt.Signal) {
 		if request.ID != "" && c.client.AwaitCancel(ctx, refs[i], request) != nil && ctx.Err() != nil {
 			left.Add(1)
 		}
+	}
+	if c.open[c.Workflow] {
+		r, _ := c.client.Result(ctx, c.Workflow) // An unfinished workflow has no warnings.
+		noteOwnWarning(r)
 	}
 	if n := left.Load(); n > 0 {
 		console.Notef("%d tasks have not been cancelled yet; \"mw ps\" lists them", n)

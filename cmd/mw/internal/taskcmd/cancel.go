@@ -148,7 +148,8 @@ func unfinishedRerun(ctx context.Context, client ops.Queue, id task.ID) string {
 	return fmt.Sprintf("; it runs again as %s, which is unchanged", o.Decider)
 }
 
-// warnAboutCleanups prints a warning for each cancelled workflow whose finally step has failed.
+// warnAboutCleanups prints a warning for each cancelled workflow whose finally step has failed, and the
+// workflow's own warnings.
 func warnAboutCleanups(ctx context.Context, client ops.Queue, cancelled []task.ID) {
 	const maxTasks = 1000 // Reading every task would slow down a larger cancellation.
 	if len(cancelled) == 0 || len(cancelled) > maxTasks {
@@ -156,11 +157,15 @@ func warnAboutCleanups(ctx context.Context, client ops.Queue, cancelled []task.I
 	}
 	tasks, _ := client.Lookup(ctx, cancelled) // The cancellation is recorded, so a failed read is not an error.
 	for _, t := range tasks {
-		if t.State != string(task.StatusFailed) {
+		if t.State != string(task.StatusFailed) && t.Spec.Workflow == nil {
 			continue
 		}
-		if r, err := client.Result(ctx, ops.Ref{ID: t.ID}); err == nil && workflow.FailedAfterCancel(r.Last) {
+		r, _ := client.Result(ctx, ops.Ref{ID: t.ID})
+		if workflow.FailedAfterCancel(r.Last) {
 			console.Notef("warning: %s ended as failed: %s", t.ID, r.Last.Error)
+		}
+		if t.Spec.Workflow != nil {
+			foreground.NoteWarnings(string(t.ID), r.Last)
 		}
 	}
 }

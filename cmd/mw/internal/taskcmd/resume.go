@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -123,6 +124,7 @@ func resumeAndWait(c *cli.Context, client ops.Queue, id task.ID, how retries.Pla
 func submitResume(c *cli.Context, client ops.Queue, ids []task.ID, how retries.PlanRequest, announce func(ops.Rerun) error) error {
 	var plan []retries.Decision
 	var failed error
+	var planned []ops.Rerun
 	reusesUploads := false
 	err := client.ResumeMany(c.Context, ids, how, func(r ops.Rerun, err error) {
 		if r.As.ID != "" {
@@ -132,6 +134,7 @@ func submitResume(c *cli.Context, client ops.Queue, ids []task.ID, how retries.P
 		switch {
 		case err == nil:
 			plan, reusesUploads = append(plan, r.Plan...), reusesUploads || r.ReusesUploads
+			planned = append(planned, r)
 		case failed != nil || errors.Is(err, submit.ErrSucceeded):
 			console.Notef("%s", cmdline.ErrorText(err))
 		default:
@@ -143,6 +146,9 @@ func submitResume(c *cli.Context, client ops.Queue, ids []task.ID, how retries.P
 	}
 	if how.DryRun && len(plan) > 0 {
 		err = cmp.Or(err, planListing(plan).Print(c))
+		for _, r := range planned {
+			noteReuseAcrossTeardown(r)
+		}
 	}
 	err = cmp.Or(err, failed)
 	switch _, invalid := errors.AsType[ops.InvalidError](err); {
@@ -222,6 +228,36 @@ func notePlan(r ops.Rerun) {
 			console.Notef("%s waits until %s", target, d.At.Local().Format(time.DateTime))
 		}
 	}
+	noteReuseAcrossTeardown(r)
+}
+
+// noteReuseAcrossTeardown names the reused steps whose work a teardown may have removed, and the remedies.
+func noteReuseAcrossTeardown(r ops.Rerun) {
+	type scope struct{ setup, teardown string }
+	var scopes []scope
+	steps, total := make(map[scope][]string), 0
+	for _, d := range r.Plan {
+		if d.Setup == "" {
+			continue
+		}
+		s, name := scope{d.Setup, d.Teardown}, d.Name
+		if d.Action == retries.ActionComplete {
+			name += fmt.Sprintf(" (%d of %d elements)", d.ReusedElements, d.ReusedElements+d.Elements)
+		}
+		if steps[s] == nil {
+			scopes = append(scopes, s)
+		}
+		steps[s] = append(steps[s], name)
+		total++
+	}
+	for _, s := range scopes {
+		console.Notef(`reusing work that ran between %s and its teardown %s: %s; `+
+			`if %[2]s removes that work, use "mw resume --from STEP %[4]s", or list the step under undoes`,
+			s.setup, s.teardown, strings.Join(steps[s], ", "), r.Of.Short())
+	}
+	if r.As.ID != "" && total == ops.MaxAcrossTeardown {
+		console.Notef("only the first %d such steps are named", total)
+	}
 }
 
 func planListing(plan []retries.Decision) cmdline.Listing[retries.Decision] {
@@ -231,6 +267,9 @@ func planListing(plan []retries.Decision) cmdline.Listing[retries.Decision] {
 		Cells: func(d retries.Decision) []string {
 			if d.Conditional {
 				d.Reason += "; a condition may skip it"
+			}
+			if d.Setup != "" {
+				d.Reason += "; ran between " + d.Setup + " and " + d.Teardown
 			}
 			if d.Held {
 				d.Reason += "; held"

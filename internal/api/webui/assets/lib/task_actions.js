@@ -1,7 +1,7 @@
 // Actions on tasks, arrays and workflows.
 import {html} from './html.js';
 import {call, canSubmit, collect, get, owns} from './api.js';
-import {taskHref} from './components.js';
+import {Notice, taskHref} from './components.js';
 import {ask, Field, notify, perform} from './dialogs.js';
 import {capitalize, count, dateTime, excerpt, plural, short, sum, words} from './format.js';
 import {href, navigate} from './router.js';
@@ -50,6 +50,21 @@ function planSummary(rows) {
   return capitalize(`${running} to run, ${amount(reusedTasks, sum(inPart.map(row => row.reused_elements)))} reused.`);
 }
 
+// TeardownNotices names the reused steps whose work a teardown may have removed, and the remedies.
+/** @param {{report: wire.ResumeReport}} props */
+function TeardownNotices({report}) {
+  const rows = (report.plan ?? []).filter(row => row.setup);
+  const scopeOf = row => `${row.setup} and its teardown ${row.teardown}`;
+  const label = row => row.reused_elements ? `${row.name} (${count(row.reused_elements)} of ${count(row.reused_elements + row.elements)} elements)` : row.name;
+  return [...new Set(rows.map(scopeOf))].map(scope => {
+    const steps = rows.filter(row => scopeOf(row) === scope);
+    return html`<${Notice} title=${`Reusing work that ran between ${scope}`}>
+      <p>${steps.map(label).join(', ')}</p>
+      <p>If ${steps[0].teardown} removes that work, use <code>mw resume --from STEP ${short(report.of)}</code>, or list the step under <code>undoes</code>.</p>
+    <//>`;
+  });
+}
+
 // ResumePlan lists what a resume would run and reuse, and what it would refuse.
 function ResumePlan({reports}) {
   const accepted = reports.filter(report => !report.error), refused = reports.filter(report => report.error);
@@ -62,6 +77,7 @@ function ResumePlan({reports}) {
     <ul class="resume-plan" tabindex="0" aria-label="Plan">${[...running, ...reused].slice(0, maxPlanRows).map(row => html`<li>
       <strong>${row.name}</strong>${` ${planWords[row.action]} `}<span class="muted">(${notes(row).filter(Boolean).join('; ')})</span>
     </li>`)}</ul>
+    ${accepted.map(report => html`<${TeardownNotices} report=${report} />`)}
     ${refused.length > 0 && html`<p class="muted">${count(refused.length)} left out. First reason: ${detailOf(refused[0])}</p>`}
   <//>`;
 }
