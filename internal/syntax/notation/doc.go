@@ -1,3 +1,3 @@
-// Package notation parses the short notations that users type: durations, sizes, cron expressions, host lists
+// Package notation parses the short notations that users type: durations, sizes, dates, cron expressions, host lists
 // and constraints. It does no I/O.
 package notation

@@ -4,13 +4,11 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/sys/hostinfo"
 	"github.com/urfave/cli/v2"
 )
 
@@ -40,6 +38,9 @@ Example:
 			if !c.IsSet("from") {
 				return cmdline.Usagef(c, "backfill needs --from")
 			}
+			if c.IsSet("to") && c.String("to") == "" { // A script's variable is unset.
+				return cmdline.Usagef(c, "--to is empty: give a time, or omit the flag to end the period now")
+			}
 			return withSchedule(c, func(client ops.Queue, name string) error { return backfill(c, client, name) })
 		},
 	}
@@ -50,20 +51,18 @@ func backfill(c *cli.Context, client ops.Queue, name string) error {
 	if err != nil {
 		return err
 	}
-	zone, err := time.LoadLocation(s.Zone)
-	if err != nil {
-		return err
-	}
-	b := ops.Backfill{To: time.Now(), All: c.Bool("all"), DryRun: c.Bool("dry-run")}
-	if b.From, err = readPeriodEnd(c, "from", zone); err == nil && c.IsSet("to") {
-		b.To, err = readPeriodEnd(c, "to", zone)
+	b, err := ops.ParsePeriod(s, c.String("from"), c.String("to"))
+	if _, invalid := errors.AsType[ops.InvalidError](err); invalid {
+		return cmdline.Usagef(c, "--%v", err)
 	}
 	if err != nil {
 		return err
 	}
-	omitted, times := 0, make(map[int64]bool)
+	b.All, b.DryRun = c.Bool("all"), c.Bool("dry-run")
+	var reports []ops.BackfillRun
+	omitted := 0
 	err = client.Backfill(c.Context, name, b, func(run ops.BackfillRun) (err error) {
-		times[run.At.Unix()] = true
+		reports = append(reports, run)
 		if run.Exists {
 			omitted++
 		} else {
@@ -77,40 +76,13 @@ func backfill(c *cli.Context, client ops.Queue, name string) error {
 	if _, invalid := errors.AsType[ops.InvalidError](err); invalid {
 		return cmdline.Usagef(c, "%v", err)
 	}
-	if err == nil && omitted < len(times) {
-		warnOfOtherTimes(c, client, name, b, times)
+	if err != nil {
+		return err
 	}
-	return err
-}
-
-// warnOfOtherTimes warns if the period has successful runs that match none of the backfill's times, as it does after
-// a change of the schedule. The backfill has succeeded, so a failed search is not an error.
-func warnOfOtherTimes(c *cli.Context, client ops.Queue, name string, b ops.Backfill, times map[int64]bool) {
-	for t, err := range ops.ScheduleRuns(c.Context, client, name, true) {
-		if err != nil || b.All {
-			return
-		}
-		at := t.Spec.ScheduledAt
-		if t.Group == ops.GroupDone && !times[at.Unix()] && !at.Before(b.From) && !at.After(b.To) {
-			const format = `warning: %s has succeeded for %s, which is not one of the backfill's times, so the backfill may repeat its work; see "mw cron history %s"`
-			console.Notef(format, t.ID, at.Format(time.RFC3339), name)
-			return
-		}
+	// The backfill has succeeded, so a failed search is not an error.
+	if run, _ := ops.FindUnmatchedRun(c.Context, client, name, b, reports); run != nil {
+		const format = `warning: %s has succeeded for %s, which is not one of the backfill's times, so the backfill may repeat its work; see "mw cron history %s"`
+		console.Notef(format, run.Task, run.At.Format(time.RFC3339), name)
 	}
-}
-
-// readPeriodEnd parses --from or --to.
-func readPeriodEnd(c *cli.Context, flag string, zone *time.Location) (time.Time, error) {
-	text := strings.ToUpper(strings.Join(strings.Fields(c.String(flag)), " "))
-	if at, ok := parseAny(zonedLayouts, text); ok {
-		return at, nil
-	}
-	wall, ok := parseAny(dateLayouts, text)
-	if !ok {
-		return wall, cmdline.Usagef(c, "--%s: invalid time %q: use a form such as 2027-01-05 or '2027-01-05 03:00'", flag, c.String(flag))
-	}
-	if flag == "to" && len(text) == len(time.DateOnly) { // A day ends where the next day starts.
-		return hostinfo.FirstInstant(wall.AddDate(0, 0, 1), zone).Add(-1), nil
-	}
-	return hostinfo.Instant(wall, zone), nil
+	return nil
 }

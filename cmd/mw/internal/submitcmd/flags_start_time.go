@@ -8,6 +8,7 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/internal/syntax/notation"
 	"github.com/mwqueue/mw/internal/sys/hostinfo"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
@@ -19,7 +20,7 @@ func readTimeFlag(c *cli.Context, name string) (at time.Time, err error) {
 	if text == "" {
 		return at, nil
 	}
-	if _, zoned := parseAny(zonedLayouts, strings.ToUpper(strings.TrimSpace(text))); !zoned {
+	if _, zoned := notation.ZonedTime(text); !zoned {
 		if _, err := hostinfo.LoadZone(); err != nil {
 			return at, cmdline.Usagef(c, "--%s: %v: correct TZ, or give a UTC offset, as in 2027-01-05T03:00+09:00", name, err)
 		}
@@ -33,13 +34,6 @@ func readTimeFlag(c *cli.Context, name string) (at time.Time, err error) {
 	}
 	return at, nil
 }
-
-// These are the time layouts that --at accepts. The seconds may have a fractional part.
-var (
-	zonedLayouts = []string{time.RFC3339, "2006-01-02T15:04Z07:00", "2006-01-02 15:04:05Z07:00", "2006-01-02 15:04:05 Z07:00"}
-	dateLayouts  = []string{"2006-01-02 15:04:05", "2006-01-02 15:04", "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly}
-	clockLayouts = []string{"15:04:05", "15:04"}
-)
 
 // pastTolerance is how far in the past an absolute start time may be. It allows for a slow script
 // that computed the time a moment ago.
@@ -56,7 +50,7 @@ func readTime(text string, now time.Time) (at time.Time, err error) {
 			plain = hostinfo.Date(now).AddDate(0, 0, days).Format(time.DateOnly) + " " + clock
 		}
 	}
-	if clock, ok := parseAny(clockLayouts, plain); ok {
+	if clock, ok := notation.TimeOfDay(plain); ok {
 		year, month, day := now.Date()
 		wall := clock.AddDate(year, int(month)-1, day-1)
 		if at, err = inZone(wall, now.Location()); err == nil && at.Before(now) {
@@ -64,9 +58,9 @@ func readTime(text string, now time.Time) (at time.Time, err error) {
 		}
 		return at, err
 	}
-	at, ok := parseAny(zonedLayouts, plain)
+	at, ok := notation.ZonedTime(plain)
 	if !ok {
-		wall, ok := parseAny(dateLayouts, plain)
+		wall, ok := notation.WallTime(plain)
 		if !ok {
 			return at, fmt.Errorf("invalid time %q: use a form such as 03:00, 'tomorrow 3:00' or '2027-01-05 03:00'", text)
 		}
@@ -80,15 +74,6 @@ func readTime(text string, now time.Time) (at time.Time, err error) {
 		return at, fmt.Errorf("%s is %w", timeText(at), errPast)
 	}
 	return at, nil
-}
-
-func parseAny(forms []string, text string) (time.Time, bool) {
-	for _, form := range forms {
-		if t, err := time.Parse(form, text); err == nil {
-			return t, true
-		}
-	}
-	return time.Time{}, false
 }
 
 // inZone interprets the date and time of day of the wall parameter in the given time zone. It fails
