@@ -135,9 +135,18 @@ type GraphQuery struct {
 
 // A RunsQuery selects a part of a schedule's grid of runs and steps.
 type RunsQuery struct {
-	Name   string  `path:"name" doc:"The schedule's name."`
-	Cursor task.ID `query:"cursor" doc:"The field next of the previous page. A page has 20 runs."`
-	Offset int     `query:"offset" doc:"The number of steps to skip. A page has 50 steps."`
+	Name   string `path:"name" doc:"The schedule's name."`
+	ByTime bool   `query:"by_time" doc:"Order the runs by their scheduled time instead of their submission."`
+	Cursor string `query:"cursor" doc:"The field next of the previous page. A page has 20 runs."`
+	Offset int    `query:"offset" doc:"The number of steps to skip. A page has 50 steps."`
+}
+
+// A BackfillQuery selects past times of a schedule, like the flags of "mw cron backfill".
+type BackfillQuery struct {
+	Name string `path:"name" doc:"The schedule's name."`
+	From string `query:"from" doc:"The start of the period: a date, or a date and time, in the schedule's time zone."`
+	To   string `query:"to" doc:"The inclusive end of the period. A date means the end of that day. Default: now."`
+	All  bool   `query:"all" doc:"Also run the times that have already succeeded."`
 }
 
 // An ElementMapQuery selects consecutive elements.

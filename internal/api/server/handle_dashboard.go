@@ -46,6 +46,10 @@ var (
 		Name: "listRuns", Method: "GET", Path: "/v1/schedules/{name}/runs", Role: auth.Viewer, Audience: api.ForUI,
 		Summary: "Get a schedule's recent runs with the states of their steps",
 	}
+	previewBackfillRoute = api.Call[api.BackfillQuery, ops.BackfillPreview]{
+		Name: "previewBackfill", Method: "GET", Path: "/v1/schedules/{name}/backfill", Role: auth.User, OwnSchedule: true, Audience: api.ForUI,
+		Summary: "List the times that a backfill would run or omit",
+	}
 	getElementMapRoute = api.Call[api.ElementMapQuery, dashboard.ElementMap]{
 		Name: "getElementMap", Method: "GET", Path: "/v1/tasks/{id}/elements/map", Role: auth.Viewer, Audience: api.ForUI,
 		Summary: "Count an array's elements by state, in cells of consecutive elements",
@@ -92,7 +96,10 @@ func (s *Server) routeDashboard() {
 		return c.dashboard.Graph(ctx, in.ID, dashboard.StepFilter{Text: in.Text, Group: in.Group, Node: in.Node, Offset: in.Offset}, c.mayRead)
 	})
 	handle(s, listRunsRoute, func(c *call, ctx context.Context, in api.RunsQuery) (dashboard.RunGrid, error) {
-		return c.dashboard.Runs(ctx, in.Name, in.Cursor, in.Offset, c.mayRead)
+		return c.dashboard.Runs(ctx, in.Name, dashboard.RunPage{ByTime: in.ByTime, Cursor: in.Cursor, StepOffset: in.Offset}, c.mayRead)
+	})
+	handle(s, previewBackfillRoute, func(c *call, ctx context.Context, in api.BackfillQuery) (ops.BackfillPreview, error) {
+		return ops.PreviewBackfill(ctx, c.queue, in.Name, in.From, in.To, in.All)
 	})
 	handle(s, getElementMapRoute, func(c *call, ctx context.Context, in api.ElementMapQuery) (dashboard.ElementMap, error) {
 		return c.dashboard.ElementMap(ctx, in.ID, in.From, in.Count, in.Retries)

@@ -44,6 +44,7 @@ var samples = map[string]sample{
 	"getGraph":             {target: "workflow"},
 	"listSteps":            {target: "workflow"},
 	"backfill":             {body: `{"from":"2020-01-01T00:00:00Z","to":"2020-01-02T00:00:00Z","dry_run":true}`},
+	"previewBackfill":      {query: "from=2020-01-01&to=2020-01-02"},
 	"resumeTasks":          {target: "new failed", body: `{"ids":["ID"]}`},
 	"resumeTask":           {target: "new failed", body: `{}`},
 	"submitSpecs":          {body: `{"specs":[{"shell":"true","after":[{"task":"ID"}]}]}`},

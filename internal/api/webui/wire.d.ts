@@ -1216,6 +1216,11 @@ export interface OpsBackfill {
   "to": string;
 }
 
+export interface OpsBackfillPreview {
+  "times": Array<OpsBackfillRun> | null;
+  "unmatched"?: OpsUnmatchedRun;
+}
+
 export interface OpsBackfillRun {
   "at": string;
   "exists"?: boolean;
@@ -1744,6 +1749,11 @@ export interface OpsTotals {
   "waiting": number;
 }
 
+export interface OpsUnmatchedRun {
+  "at": string;
+  "task": string;
+}
+
 export interface OpsUsageTotal {
   "account"?: string;
   "cpu_hours": number;
@@ -2189,6 +2199,7 @@ export type Get<Path> =
   Path extends `tasks/${string}/elements/counts` ? ArrayCounts :
   Path extends `tasks/${string}/elements/values` ? ElementValues :
   Path extends `tasks/${string}/published-state` ? JournalPublishedState :
+  Path extends `schedules/${string}/backfill` ? OpsBackfillPreview :
   Path extends `tasks/${string}/elements/map` ? DashboardElementMap :
   Path extends `webhooks/deliveries` ? WebhookDeliveries :
   Path extends `tasks/${string}/explanation` ? OpsExplanation :

@@ -1,9 +1,12 @@
 package dashboard
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -30,8 +33,8 @@ func (s *Service) Schedules(ctx context.Context, text string, offset int) ([]ops
 // A RunGrid holds the recent runs of a schedule, and the states of their steps.
 type RunGrid struct {
 	Coverage
-	Runs  []ScheduleRun `json:"runs" doc:"Newest first, including retries."`
-	Next  task.ID       `json:"next,omitempty" doc:"The cursor of the next page of runs."`
+	Runs  []ScheduleRun `json:"runs" doc:"Newest first, including retries. With by_time, the latest scheduled time comes first."`
+	Next  string        `json:"next,omitempty" doc:"The cursor of the next page of runs."`
 	Steps []string      `json:"steps" doc:"One page of step names. If there are several pages, failed steps come first."`
 	Total int           `json:"total" doc:"The number of step names on all pages."`
 }
@@ -43,8 +46,72 @@ type ScheduleRun struct {
 	Steps       map[string]StepRow `json:"steps,omitempty" doc:"By name."`
 }
 
-// Runs returns a schedule's runs that are older than the cursor, with the steps from the given offset on.
-func (s *Service) Runs(ctx context.Context, schedule string, cursor task.ID, offset int, mayRead MayRead) (RunGrid, error) {
+// A RunPage selects one page of a [RunGrid].
+type RunPage struct {
+	ByTime     bool   // Order the runs by their scheduled time, and only then by their submission.
+	Cursor     string // The field Next of the previous page.
+	StepOffset int
+}
+
+// A runPosition is a run's place in the order of a [RunPage]. As a cursor, it stays valid when the run leaves the history.
+type runPosition struct {
+	at millis // 0 unless the order is by time
+	id task.ID
+}
+
+func (p RunPage) positionOf(e *entry) runPosition {
+	if !p.ByTime {
+		return runPosition{id: e.id}
+	}
+	return runPosition{cmp.Or(e.scheduledAt, e.submitted), e.id} // Older masters do not record the scheduled time.
+}
+
+func (p runPosition) compare(other runPosition) int {
+	return cmp.Or(cmp.Compare(p.at, other.at), task.CompareIDs(p.id, other.id))
+}
+
+func (p runPosition) cursor() string {
+	if p.at == 0 {
+		return string(p.id)
+	}
+	return fmt.Sprintf("%s_%d", p.id, p.at)
+}
+
+// parseRunCursor returns the zero position for an empty cursor.
+func parseRunCursor(cursor string) (runPosition, error) {
+	if cursor == "" {
+		return runPosition{}, nil
+	}
+	idText, atText, _ := strings.Cut(cursor, "_")
+	id, idErr := task.ParseID(idText)
+	at, atErr := strconv.ParseInt(cmp.Or(atText, "0"), 10, 64)
+	if idErr != nil || atErr != nil {
+		return runPosition{}, ops.InvalidError(fmt.Sprintf("invalid cursor %.60q: use the field next of the previous page", cursor))
+	}
+	return runPosition{millis(at), id}, nil
+}
+
+// runs returns one page of a schedule's runs, and the cursor of the next page.
+func (x *index) runs(schedule string, p RunPage) (runs []*entry, next string, err error) {
+	end, err := parseRunCursor(p.Cursor)
+	if err != nil {
+		return nil, "", err
+	}
+	for _, e := range slices.Backward(x.entries()) {
+		isRun := e.schedule == schedule && e.stepOf == "" && e.hookOf == ""
+		if isRun && (end.id == "" || p.positionOf(e).compare(end) < 0) {
+			runs = append(runs, e)
+		}
+	}
+	slices.SortFunc(runs, func(a, b *entry) int { return p.positionOf(b).compare(p.positionOf(a)) })
+	if len(runs) <= runsPerPage {
+		return runs, "", nil
+	}
+	return runs[:runsPerPage], p.positionOf(runs[runsPerPage-1]).cursor(), nil
+}
+
+// Runs returns one page of a schedule's runs, with one page of their steps.
+func (s *Service) Runs(ctx context.Context, schedule string, p RunPage, mayRead MayRead) (RunGrid, error) {
 	f, err := s.follow(ctx)
 	if err != nil {
 		return RunGrid{}, err
@@ -52,17 +119,15 @@ func (s *Service) Runs(ctx context.Context, schedule string, cursor task.ID, off
 	grid := RunGrid{Runs: []ScheduleRun{}, Steps: []string{}}
 	f.with(func(x *index) {
 		grid.Coverage = x.coverage()
-		for _, e := range slices.Backward(x.entries()) {
-			if e.schedule != schedule || e.stepOf != "" || e.hookOf != "" || cursor != "" && task.CompareIDs(e.id, cursor) >= 0 {
-				continue
-			}
-			if len(grid.Runs) == runsPerPage {
-				grid.Next = grid.Runs[runsPerPage-1].ID
-				break
-			}
+		var runs []*entry
+		runs, grid.Next, err = x.runs(schedule, p)
+		for _, e := range runs {
 			grid.Runs = append(grid.Runs, ScheduleRun{TaskRow: x.row(e, mayRead, millisOf(time.Now())), ScheduledAt: e.scheduledAt.time()})
 		}
 	})
+	if err != nil {
+		return grid, err
+	}
 	all := make([][]StepRow, len(grid.Runs))
 	failed := make(map[string]bool) // has a key for every name
 	for i, run := range grid.Runs {
@@ -82,7 +147,7 @@ func (s *Service) Runs(ctx context.Context, schedule string, cursor task.ID, off
 	if grid.Total = len(grid.Steps); grid.Total > stepsPerPage {
 		slices.SortStableFunc(grid.Steps, func(a, b string) int { return boolInt(failed[b]) - boolInt(failed[a]) })
 	}
-	grid.Steps = page(grid.Steps, offset, stepsPerPage)
+	grid.Steps = page(grid.Steps, p.StepOffset, stepsPerPage)
 	for i, steps := range all {
 		grid.Runs[i].Steps = make(map[string]StepRow)
 		for _, step := range steps {

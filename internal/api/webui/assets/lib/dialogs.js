@@ -3,7 +3,7 @@ import {html, useLayoutEffect, useRef, useState} from './html.js';
 import {Icon} from './icons.js';
 import {refresh, useEvent} from './poll.js';
 
-let dialog = null, message = null, messageTimer;
+let dialog = null, dialogCount = 0, message = null, messageTimer;
 const changed = () => dispatchEvent(new Event('mw-dialog'));
 
 export function notify(text, tone = 'done') {
@@ -23,27 +23,35 @@ export async function perform(run) {
   refresh();
 }
 
-// ask opens a dialog. If the user confirms, it calls run with the values of the fields in the body.
-// Without run, the dialog only informs.
-/** @param {{title: string, body: any, verb: string, danger?: boolean, run?: (fields: any) => any}} options */
-export function ask({title, body, verb, danger = false, run = undefined}) {
-  dialog = {title, body, verb, danger, run};
+/** @typedef {{title: string, body: any, verb: string, danger?: boolean, run?: (fields: any) => any, back?: DialogOptions}} DialogOptions */
+
+// ask opens a dialog. If the user confirms, it calls run with the values of the fields in the body. The result is a
+// message, or the options of the next dialog. Without run, the dialog only informs. The button Back opens the dialog in back.
+/** @param {DialogOptions} options */
+export function ask(options) {
+  dialog = {...options, number: ++dialogCount};
   changed();
 }
 
-function Dialog({title, body, verb, danger, run}) {
+function Dialog({number, title, body, verb, danger, run, back}) {
   const ref = useRef(), [{busy, error}, setState] = useState({});
   useLayoutEffect(() => {
     ref.current.showModal();
     ref.current.querySelector('input, [type=submit]').focus();
   }, []);
+  const close = next => {
+    if (!ref.current?.open) return;
+    ref.current.close();
+    if (next) ask(next);
+  };
   const submit = async event => {
     event.preventDefault();
     if (busy) return;
     setState({busy: true});
     try {
-      if (run) notify(await run(Object.fromEntries(new FormData(event.target))));
-      ref.current?.close();
+      const result = await run?.(Object.fromEntries(new FormData(event.target))), next = result?.title && result;
+      if (run && !next) notify(result);
+      close(next);
     } catch (error) {
       if (ref.current) setState({error});
       else notify(error.message, 'failed');
@@ -51,7 +59,7 @@ function Dialog({title, body, verb, danger, run}) {
     refresh();
   };
   const closed = () => {
-    dialog = null;
+    if (dialog?.number === number) dialog = null;
     changed();
   };
   return html`<dialog ref=${ref} aria-labelledby="dialog-title" onClose=${closed}><form onSubmit=${submit}>
@@ -59,7 +67,7 @@ function Dialog({title, body, verb, danger, run}) {
     <div class="dialog-body">${body}</div>
     ${error && html`<p class="error" role="alert">${error.message}</p>`}
     <div class="actions">
-      ${run && html`<button type="button" onClick=${() => ref.current.close()}>Back</button>`}
+      ${(run || back) && html`<button type="button" onClick=${() => close(back)}>Back</button>`}
       <button type="submit" class=${danger ? 'danger' : 'primary'} aria-busy=${busy}>${busy ? 'Working…' : verb}</button>
     </div>
   </form></dialog>`;
@@ -68,7 +76,7 @@ function Dialog({title, body, verb, danger, run}) {
 export function Dialogs() {
   useEvent('mw-dialog');
   return html`<>
-    ${dialog && html`<${Dialog} ...${dialog} />`}
+    ${dialog && html`<${Dialog} key=${dialog.number} ...${dialog} />`}
     <div role="status">${message && html`<div class="toast ${message.tone}">
       <${Icon} name=${message.tone} /><span>${message.text}</span><button class="plain" onClick=${() => notify('')}>Close</button>
     </div>`}</div>

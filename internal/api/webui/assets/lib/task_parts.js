@@ -4,6 +4,7 @@ import {Card, Chips, Coverage, Empty, Facts, Header, Notice, scheduleHref, State
 import {amount, bytes, capitalize, count, dateTime, duration, elapsed, excerpt, lastLine, pairs, short, textOf, words} from './format.js';
 import {useGet} from './poll.js';
 import {href} from './router.js';
+import {recordedTime} from './schedule_time.js';
 import {kindOf, TaskActions} from './task_actions.js';
 import {TaskTable} from './task_table.js';
 
@@ -11,7 +12,8 @@ import {TaskTable} from './task_table.js';
 export function TaskHeader({task}) {
   const kind = kindOf(task), {spec} = task, id = short(task.id);
   const parents = spec.step_of ? [['Workflows', href('workflows')], ['Workflow ' + short(spec.step_of), taskHref(spec.step_of)]] : [[capitalize(kind) + 's', href(kind + 's')]];
-  const about = [spec.name && `${capitalize(kind)} ${id}`, 'submitted ' + dateTime(task.submitted), task.owner && 'by ' + task.owner].filter(Boolean);
+  const scheduled = spec.schedule && spec.scheduled_at && 'scheduled for ' + recordedTime(spec.scheduled_at);
+  const about = [spec.name && `${capitalize(kind)} ${id}`, scheduled, 'submitted ' + dateTime(task.submitted), task.owner && 'by ' + task.owner].filter(Boolean);
   return html`<>
     <${Header} title=${spec.name || `${capitalize(kind)} ${id}`} parents=${parents} badge=${html`<${State} state=${task.display_state} />`} about=${capitalize(about.join(' · ').replace(' · by', ' by'))}>
       <${TaskActions} task=${task} />
@@ -64,6 +66,7 @@ export function Settings({task, facts = []}) {
       ['Ended', task.ended && dateTime(task.ended)],
       ['Queue', !spec.workflow && html`<a href=${href('tasks', {queue: spec.queue || 'default'})}>${spec.queue || 'default'}</a>`],
       ['Schedule', spec.schedule && html`<a href=${scheduleHref(spec.schedule)}>${spec.schedule}</a>`],
+      ['Scheduled for', spec.scheduled_at && recordedTime(spec.scheduled_at)],
       ['Labels', chips(pairs(spec.labels).map(label => html`<a href=${href('tasks', {label})}>${label}</a>`))],
       ['Priority', spec.priority],
       ['Order key', spec.order_key],

@@ -1,11 +1,13 @@
 // The page of one schedule: a grid of steps by runs, the list of runs, and the stored definition.
 import {html, useLayoutEffect, useRef} from '../lib/html.js';
 import {owns} from '../lib/api.js';
+import {askBackfill} from '../lib/backfill.js';
 import {Card, Chips, Coverage, Empty, Facts, Header, Notice, Pager, Pending, State, Table, taskHref, toneOf} from '../lib/components.js';
-import {dateTime, day, duration, elapsed, minute, relative, short, excerpt, words} from '../lib/format.js';
+import {duration, elapsed, relative, short, excerpt, words} from '../lib/format.js';
 import {Icon} from '../lib/icons.js';
 import {useGet} from '../lib/poll.js';
 import {href} from '../lib/router.js';
+import {zoneClock} from '../lib/schedule_time.js';
 import {confirmAction, confirmResume} from '../lib/task_actions.js';
 import {ScheduleActions, ScheduleState} from './schedules.js';
 
@@ -17,13 +19,21 @@ function Cell({id, state, label, reused}) {
   return html`<a class="cell ${tone} ${reused ? 'reused' : ''}" href=${taskHref(id)} title=${text} aria-label=${text}><${Icon} name=${tone} /></a>`;
 }
 
-/** @param {wire.DashboardRunGrid} props */
-function Grid({runs, steps}) {
+// Headings names the columns of the grid. It omits the seconds if all are zero, and the UTC offsets if all are equal.
+function Headings({times}) {
+  const hasSeconds = times.some(time => !time.clock.endsWith(':00')), hasOffsets = times.some(time => time.offset !== times[0].offset);
+  return times.map(({date, day, clock, offset}) => html`<th scope="col" title=${`${date} ${clock} ${offset}`}>
+    ${day}<br />${hasSeconds ? clock : clock.slice(0, -':00'.length)}${hasOffsets && html`<><br />${offset}<//>`}
+  </th>`);
+}
+
+/** @param {{runs: wire.DashboardScheduleRun[], steps: string[], zone: ReturnType<typeof zoneClock>}} props */
+function Grid({runs, steps, zone}) {
   const box = useRef();
   runs = [...runs].reverse();
   useLayoutEffect(() => box.current.scrollTo(box.current.scrollWidth, 0), [runs.at(-1).id]);
   return html`<div ref=${box} class="scroll"><table class="run-grid">
-    <thead><tr><th scope="col">Step</th>${runs.map(run => html`<th scope="col">${day(timeOf(run))}<br />${minute(timeOf(run))}</th>`)}<td></td></tr></thead>
+    <thead><tr><th scope="col">Step</th><${Headings} times=${runs.map(run => zone.parts(timeOf(run)))} /><td></td></tr></thead>
     <tbody>
       <tr><th scope="row"><strong>Whole run</strong></th>${runs.map(run => html`<td key=${run.id}><${Cell} id=${run.id} state=${run.display_state} label=${'Run ' + short(run.id)} /></td>`)}<td></td></tr>
       ${steps.map(name => html`<tr key=${name}><th scope="row">${name}</th>${runs.map(run => {
@@ -73,25 +83,27 @@ function Definition({schedule: {spec, steps, command}}) {
 
 export function Schedule({name, params}) {
   const path = 'schedules/' + encodeURIComponent(name), poll = useGet(path, {}, 3000), schedule = poll.data;
-  const grid = useGet(path + '/runs', {cursor: params.cursor, offset: params.offset}), {data} = grid;
-  const about = schedule && [`${schedule.cron} ${schedule.zone ?? ''}`, schedule.owner && 'owned by ' + schedule.owner, !schedule.paused && schedule.next[0] && `next run ${relative(schedule.next[0])} (${dateTime(schedule.next[0])})`];
+  const grid = useGet(path + '/runs', {by_time: true, cursor: params.cursor, offset: params.offset}), {data} = grid;
+  const zone = zoneClock(schedule?.zone);
+  const about = schedule && [`${schedule.cron} ${schedule.zone ?? ''}`, schedule.owner && 'owned by ' + schedule.owner, !schedule.paused && schedule.next[0] && `next run ${relative(schedule.next[0])} (${zone.text(schedule.next[0])})`];
   return html`<>
     <${Header} title=${name} parents=${[['Schedules', href('schedules')]]} badge=${schedule && html`<${ScheduleState} state=${schedule.state} />`} about=${about?.filter(Boolean).join(' · ')}>
+      ${schedule && owns(schedule.owner) && html`<button onClick=${() => askBackfill(schedule)}>Backfill</button>`}
       ${schedule && html`<${ScheduleActions} schedule=${schedule} />`}
     <//>
     ${poll.error && html`<${Pending} poll=${poll} />`}
     ${(schedule?.broken || schedule?.error) && html`<${Notice} tone="failed" title="The schedule cannot create tasks">${schedule.broken || schedule.error}<//>`}
     <${Coverage} data=${data} />
-    ${!data ? html`<${Pending} poll=${grid} />` : data.runs.length === 0 ? html`<${Card}><${Empty}>${data.loading ? 'No runs so far.' : 'No runs yet.'}<//><//>` : html`<>
-      <${Card} id="grid" title="Steps by run">
-        <${Grid} runs=${data.runs} steps=${data.steps} />
+    ${!data || !schedule && !poll.error ? html`<${Pending} poll=${grid} />` : data.runs.length === 0 ? html`<${Card}><${Empty}>${data.loading ? 'No runs so far.' : 'No runs yet.'}<//><//>` : html`<>
+      <${Card} id="grid" title="Steps by run" tools=${html`<span class="muted">Scheduled times in ${zone.name}</span>`}>
+        <${Grid} runs=${data.runs} steps=${data.steps} zone=${zone} />
         <${Pager} shown=${data.steps.length} total=${data.total} size=${stepsPerPage} />
       <//>
       <${Card} id="runs" title="Runs">
         <${Table} label="Runs" rows=${data.runs} rowKey=${run => run.id} columns=${[
           ['ID', run => short(run.id), 'number muted optional'],
           ['Scheduled for', run => html`<>
-            <a class="row-link" href=${taskHref(run.id)}>${dateTime(timeOf(run))}</a>
+            <a class="row-link" href=${taskHref(run.id)}>${zone.text(timeOf(run))}</a>
             ${run.group === 'failed' && html`<span class="error wrap phone-only">${excerpt(run.error ?? '')}</span>`}
           <//>`],
           ['State', run => html`<${State} state=${run.display_state} />`],
