@@ -21,12 +21,15 @@ groups:
           summary: No master is active, so no task can start. Start "mw master", or check its log if it is running.
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#no-active-master
 
+      # Workers may scale to zero while no task waits. In a paused queue, the waiting time is 0.
       - alert: MwNoWorker
-        expr: sum(mw_workers{state="ready"}) == 0
+        expr: |
+          sum(mw_workers{state="ready"}) == 0
+          and sum(mw_queue_waiting unless mw_queue_oldest_waiting_seconds == 0) > 0
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: No worker is accepting tasks. Start "mw worker", or run "mw undrain" for a worker that "mw workers" lists as draining.
+          summary: Tasks are waiting, but no worker is accepting tasks. Start "mw worker", or run "mw undrain" for a worker that "mw workers" lists as draining.
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#no-available-workers
 
       - alert: MwWorkerBroken

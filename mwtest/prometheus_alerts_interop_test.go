@@ -1,6 +1,7 @@
 package mwtest_test
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -23,6 +24,7 @@ var healthy = []series{
 	{`mw_workers{state="ready"}`, "2x80"},
 	{`mw_workers{state="quarantined"}`, "0x80"},
 	{`mw_tasks_disconnected{instance="m1"}`, "0x80"},
+	{`mw_queue_waiting{queue="night"}`, "3x80"},
 	{`mw_queue_oldest_waiting_seconds{queue="night"}`, "60x80"},
 	{`mw_backlog_high{scope="cluster"}`, "0x80"},
 	{`mw_backlog_full{scope="queue",name="night"}`, "0x80"},
@@ -100,6 +102,27 @@ var alertCases = []alertCase{
 	{"MwServerDiskSlow", "the disk is overloaded", series{`fsynctime_sum{instance="zk1"}`, "0+1000x10 10000+400000x70"}, 15, 20},
 	{"MwServerLimitReached", "a client leaks watches", series{`watches_refused_total{instance="zk1"}`, "0x10 5x70"}, 10, 11},
 	{"MwServerDiskFull", "the disk is full", series{`data_disk_available_bytes{instance="zk1"}`, "5e9x10 5e8x70"}, 15, 16},
+}
+
+// A cluster without workers raises no alert while its queues are empty or paused.
+func TestInteropAlertsAllowScalingToZero(t *testing.T) {
+	reference.Interop(t)
+	t.Parallel()
+	reference.Install(t, "/usr/bin/promtool", "prometheus")
+	tests := "rule_files: [" + must(filepath.Abs(deploy+"alerts.yml"))(t) + "]\nevaluation_interval: 1m\ntests:\n"
+	for name, waiting := range map[string]string{"empty": "0x80", "paused": "3x80"} {
+		changed := map[string]string{
+			`mw_workers{state="ready"}`:                      "2x10 0x70",
+			`mw_queue_waiting{queue="night"}`:                waiting,
+			`mw_queue_oldest_waiting_seconds{queue="night"}`: "0x80",
+		}
+		tests += fmt.Sprintf("- name: %s\n  interval: 1m\n  input_series:\n", name)
+		for _, s := range healthy {
+			tests += fmt.Sprintf("  - {series: '%s', values: '%s'}\n", s.name, cmp.Or(changed[s.name], s.values))
+		}
+		tests += "  promql_expr_test: [{expr: ALERTS, eval_time: 70m}]\n"
+	}
+	testRules(t, tests)
 }
 
 // Each fault triggers its alert from deploy/alerts.yml, and no other alert.
