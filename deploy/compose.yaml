@@ -30,7 +30,7 @@ services:
   mw1:
     <<: *server
     hostname: mw1
-    command: cluster init --address mw1 --host localhost --no-worker --store /blobs --token-dir /tokens --token-expires 0
+    command: cluster init --address mw1 --host localhost --no-worker --reserve-mem auto --store /blobs --token-dir /tokens --token-expires 0
     ports: ["127.0.0.1:7181:7181"]
     volumes: ["mw1:/var/lib/mw", "blobs:/blobs", "tokens:/tokens"]
   mw2:
@@ -56,7 +56,7 @@ services:
       mw3: {condition: service_healthy}
   worker:
     <<: *host
-    command: cluster join --token-file /join/token --server servers --wait 5m
+    command: cluster join --temporary --token-file /join/token --server servers --wait 5m
     volumes: ["worker-token:/join:ro"]
     depends_on: {worker-token: {condition: service_completed_successfully}}
     # A stopping worker gives its tasks 10 minutes. It then sends them SIGTERM; their grace period is at most an hour.

@@ -1,4 +1,4 @@
-# Scales the workers of kubernetes.yaml with KEDA 2. Prometheus must scrape port 9101 of the server pods.
+# Scales the workers of kubernetes.yaml with KEDA 2. Prometheus must scrape the masters, as that file describes.
 # Remove "replicas" from the workers' StatefulSet.
 apiVersion: keda.sh/v1alpha1
 kind: ScaledObject

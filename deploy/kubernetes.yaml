@@ -1,5 +1,6 @@
 # The cluster of "mw cluster" on Kubernetes: three servers, each with a master, plus workers. It has mTLS,
-# the HTTP API, the web UI and a blob store. Push the image to your registry, change its name below, and run:
+# the HTTP API, the web UI and a blob store. The Helm chart creates the same cluster without manual steps.
+# Push the image to your registry, change its name below, and run:
 #
 #   kubectl apply -f kubernetes.yaml
 #   kubectl wait --for condition=Ready --timeout 10m pod/mw-server-0
@@ -16,13 +17,14 @@
 #   mw login --tls-ca ca.pem https://localhost:7181 < me.token
 #
 # The servers' annotations let Prometheus scrape every master, which covers the workers with a token. To include the
-# servers and the pods of mw-worker, use the scrape configuration in docs/operations/cluster.md instead.
+# servers, the hosts and the pods of mw-worker, use prometheus-kubernetes.yml instead.
 #
 # The blob store is a directory on the volume of mw-server-0, and is not replicated. To use S3, first create
 # the secret mw-store with MW_CLUSTER_INIT_STORE=s3://BUCKET/PREFIX, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
 #
 # Keep the secret mw-server-token after its token has expired: it prevents mw-server-0 from creating a second
-# cluster. If a server loses its volume, put a new token into that secret.
+# cluster. If a server loses its volume, put a new token into that secret. The workers are temporary hosts. After
+# "mw cluster rotate", put a new token into mw-worker-token, or workers that were scaled in cannot return.
 apiVersion: v1
 kind: Service
 metadata: {name: mw-server}
@@ -83,10 +85,11 @@ spec:
             - sh
             - -ec
             - |
-              set -- --address $POD.mw-server --no-worker --wait 1h \
-                --host mw-api --host mw-api.$NAMESPACE.svc --host localhost
+              domain=$(hostname -d) # mw-server.NAMESPACE.svc.CLUSTER_DOMAIN
+              set -- --address $POD.mw-server --no-worker --wait 1h --host localhost --host mw-api \
+                --host mw-api.$NAMESPACE --host mw-api.$NAMESPACE.svc --host mw-api.${domain#*.}
               if [ $POD = mw-server-0 ] && [ ! -e /join/token ]; then
-                exec mw cluster init --token-dir /tmp/tokens "$@"
+                exec mw cluster init --reserve-mem auto --token-dir /tmp/tokens "$@"
               elif [ ! -e /var/lib/mw/cluster/grant.json ]; then
                 set -- --token-file /join/token --server mw-server "$@"
               fi
@@ -119,7 +122,7 @@ kind: StatefulSet
 metadata: {name: mw-worker}
 spec:
   serviceName: mw-worker
-  replicas: 2 # safe to scale: on SIGTERM a worker finishes its running tasks
+  replicas: 2 # safe to scale: on SIGTERM a worker finishes its running tasks, and leaves the cluster
   podManagementPolicy: Parallel
   selector: {matchLabels: {app.kubernetes.io/name: mw-worker}}
   template:
@@ -138,7 +141,7 @@ spec:
       containers:
         - name: worker
           image: mw:1 # use an image that contains the programs that your tasks run
-          command: [mw, cluster, join, --token-file, /join/token, --server, mw-server, --wait, 1h, --, --slots, "4"]
+          command: [mw, cluster, join, --temporary, --token-file, /join/token, --server, mw-server, --wait, 1h, --, --slots, "4"]
           env: [{name: MW_WORKER_DRAIN_TIMEOUT, value: 10m}]
           securityContext:
             allowPrivilegeEscalation: false
