@@ -32,6 +32,10 @@ install -m 644 "$here/../LICENSE" "$here/../CHANGELOG.md" "$here/../README.md" "
 done
 install -m 644 "$here"/../docs/pictures/*.png "$share/doc/mw/docs/pictures"
 install -m 644 "$here"/README.md "$here"/*.yaml "$here"/*.yml "$here"/dashboard.json "$here"/zoo.cfg "$share/doc/mw/deploy"
+(cd "$here" && find helm ! -type d) | while read -r file; do
+	install -d "$share/doc/mw/deploy/${file%/*}"
+	install -m 644 "$here/$file" "$share/doc/mw/deploy/$file"
+done
 mw=${MW:-$root/bin/mw}
 "$mw" help --man "$share/man/man1"
 "$mw" completion bash > "$share/bash-completion/completions/mw"

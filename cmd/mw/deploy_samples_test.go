@@ -101,7 +101,7 @@ func (p deployed) start(t *testing.T) (server zkserver.Config, service coordinat
 // start, even if it was built on the node.
 func TestDeployNamesOneImage(t *testing.T) {
 	image := regexp.MustCompile(`(?:image:|docker build .* -t) (\S+)`)
-	for _, name := range []string{"Dockerfile", "README.md", "compose.yaml", "kubernetes.yaml"} {
+	for _, name := range []string{"Dockerfile", "README.md", "compose.yaml", "kubernetes.yaml", "helm/values.yaml"} {
 		found := image.FindAllSubmatch(readDeployed(t, name), -1)
 		if len(found) == 0 {
 			t.Errorf("%s names no image", name)
@@ -116,11 +116,12 @@ func TestDeployNamesOneImage(t *testing.T) {
 
 // Every sample drains its workers for the same time, and then allows the longest grace period of a task.
 func TestDeploySamplesStopTasksAlike(t *testing.T) {
-	drain := regexp.MustCompile(`MW_WORKER_DRAIN_TIMEOUT(=|: |, value: )10m\b`)
+	drain := regexp.MustCompile(`MW_WORKER_DRAIN_TIMEOUT(=|: |, value: |" "value" ")10m\b`)
 	for name, limit := range map[string]string{
-		"mw-worker.service": "TimeoutStopSec=71min",
-		"compose.yaml":      "stop_grace_period: 71m",
-		"kubernetes.yaml":   "terminationGracePeriodSeconds: 4260",
+		"mw-worker.service":         "TimeoutStopSec=71min",
+		"compose.yaml":              "stop_grace_period: 71m",
+		"kubernetes.yaml":           "terminationGracePeriodSeconds: 4260",
+		"helm/templates/pools.yaml": "terminationGracePeriodSeconds: 4260",
 	} {
 		if text := readDeployed(t, name); !drain.Match(text) || !bytes.Contains(text, []byte(limit)) {
 			t.Errorf("%s lacks a drain timeout of 10 minutes, or %q", name, limit)

@@ -38,3 +38,13 @@ func TestChangelogHasTheRelease(t *testing.T) {
 		t.Errorf("the first section of CHANGELOG.md is %q, but version.go has %s", newest, release)
 	}
 }
+
+// The Helm chart has the release's version.
+func TestChartHasTheRelease(t *testing.T) {
+	chart := string(readDeployed(t, "helm/Chart.yaml"))
+	for _, field := range []string{"version", "appVersion"} {
+		if line := field + ": " + release; !strings.Contains(chart, "\n"+line+"\n") {
+			t.Errorf("deploy/helm/Chart.yaml lacks the line %q", line)
+		}
+	}
+}

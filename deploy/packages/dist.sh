@@ -69,6 +69,7 @@ binaries=()
 for platform in {linux,darwin}-{amd64,arm64}; do binaries+=("$platform=$work/$platform"); done
 python3 python/build_backend.py "$work/files" "$version" "$work/copyright" "${binaries[@]}"
 typescript/pack.sh "$work/files"
+"$packages/chart.sh" "$version" "$work/files/mw-$version.tgz"
 
 # Licenses are read from the local module cache, so nothing is downloaded; go.sum has already verified those
 # modules. The first hashes in the output describe cyclonedx-gomod itself and differ between machines, so they

@@ -1,0 +1,139 @@
+# Creates the cluster, admits servers that have no data, and keeps valid credentials in the release's Secrets.
+# Every step can be repeated. Each line of TOKENS has the name of an API token and its flags.
+PATH=$PATH:/tools
+dir=/var/lib/mw/cluster
+
+kube() { timeout 60 kubectl "$@"; }
+on_server() { kube exec "$server" --container server -- env MW_ACCESS=$dir/access "$@"; }
+has_line() { echo "$1" | grep -qxF -- "$2"; }
+read_secret() { kube get secret "$NAME-$1" --output "go-template={{with .data}}{{with index . \"$2\"}}{{base64decode .}}{{end}}{{end}}"; }
+
+write_secret() { # SECRET KEY VALUE [KEY VALUE]
+	secret=$1 data=''
+	while shift && [ $# != 0 ]; do
+		data="$data${data:+,}\"$1\": \"$(printf %s "$2" | base64 -w 0)\""
+		shift
+	done
+	echo "{\"data\": {$data}}" | kube patch secret "$NAME-$secret" --type merge --patch-file /dev/stdin
+}
+
+# server_state prints "empty" for a server that waits in server.sh, "member" for a server of a complete cluster,
+# and otherwise "starting".
+server_state() {
+	kube exec "$1" --container server -- sh -c "
+		if [ -e /tmp/waiting ]; then echo empty
+		elif grep -qs '\"first\": true' $dir/host.json && ! grep -q '\"initialized\": true' $dir/host.json; then echo starting
+		elif [ -e $dir/grant.json ]; then echo member
+		else echo starting; fi" 2> /dev/null || echo starting
+}
+
+create_cluster() {
+	ca=$(read_secret ca ca.crt)
+	if [ -n "$ca" ]; then
+		echo "all servers have lost their data; restore their volumes, or delete the key ca.crt of the Secret $NAME-ca to create an empty cluster"
+		return
+	fi
+	echo "creating the cluster on $NAME-server-0"
+	kube exec "$NAME-server-0" --container server -- mv /tmp/waiting /tmp/create
+}
+
+admit_server() {
+	echo "admitting $1"
+	token=$(on_server mw cluster token create --role server)
+	echo "$token" | kube exec --stdin "$1" --container server -- sh -ec 'umask 077; cat > /tmp/join.token; rm /tmp/waiting'
+}
+
+update_ca() {
+	ca=$(on_server cat $dir/ca.pem)
+	stored=$(read_secret ca ca.crt)
+	[ "$ca" = "$stored" ] || write_secret ca ca.crt "$ca
+"
+}
+
+# Every new pod of a pool joins, so the token does not expire. A rotation of the CA revokes it.
+update_join_token() {
+	stored=$(read_secret join id)
+	if [ -z "$stored" ] || ! has_line "$join_ids" "$stored"; then
+		token=$(on_server mw cluster token create --role worker --expires 0)
+		write_secret join token "$token" id "$(echo "$token" | cut -d_ -f3)"
+	fi
+}
+
+update_api_token() { # NAME FLAG...
+	name=$1
+	shift
+	stored=$(read_secret "$name" token)
+	if has_line "$api_tokens" "helm-$name"; then
+		[ -z "$stored" ] || return 0
+		on_server mw token revoke "helm-$name" # Its Secret was deleted, so nobody can read it again.
+	elif [ -n "$stored" ]; then
+		write_secret "$name" token "" # Otherwise an interruption would leave a revoked token under a valid name.
+	fi
+	token=$(on_server mw token create "helm-$name" "$@")
+	write_secret "$name" token "$token"
+}
+
+tokens_of_pods() {
+	kube get pods --selector "$SELECTOR,mw-token" --output 'jsonpath={range .items[*]}{.metadata.labels.mw-token}{"\n"}{end}'
+}
+
+# The pods of a removed pool need their token until they have finished their tasks.
+revoke_unused_tokens() {
+	wanted=$(echo "$TOKENS" | cut -d' ' -f1)
+	used=$(tokens_of_pods)
+	for name in $(echo "$api_tokens" | sed -n 's/^helm-//p'); do
+		has_line "$wanted" "$name" || has_line "$used" "$name" || on_server mw token revoke "helm-$name"
+	done
+}
+
+# reconcile fails until all servers are members.
+reconcile() {
+	members='' empty='' join_ids=''
+	for pod in "$NAME-server-0" "$NAME-server-1" "$NAME-server-2"; do
+		case $(server_state "$pod") in
+		member) members="$members $pod" ;;
+		empty) empty="$empty $pod" ;;
+		esac
+	done
+	[ "$(echo "$empty" | wc -w)" != 3 ] || { create_cluster; exit 1; }
+	is_reachable=false
+	for server in $members; do
+		if join_ids=$(on_server mw cluster token ls --output id); then
+			is_reachable=true
+			break
+		fi
+	done
+	$is_reachable || { echo "waiting for a quorum of servers, or for three running servers without data"; exit 1; }
+
+	update_ca
+	for pod in $empty; do admit_server "$pod"; done
+	update_join_token
+	api_tokens=$(on_server mw token ls --output id)
+	echo "$TOKENS" | while read -r line; do
+		[ -z "$line" ] || update_api_token $line
+	done
+	revoke_unused_tokens
+	touch /tools/ready
+	[ "$(echo "$members" | wc -w)" = 3 ]
+}
+
+# observe prints a text that changes with the servers' pods, the Secrets and the tokens in use, and every five minutes.
+observe() {
+	secrets=$(echo "$TOKENS" | awk -v name="$NAME" 'NF { print "secret/" name "-" $1 }')
+	kube get "pod/$NAME-server-0" "pod/$NAME-server-1" "pod/$NAME-server-2" "secret/$NAME-ca" "secret/$NAME-join" $secrets \
+		--output 'jsonpath={.items[*].metadata.resourceVersion}'
+	tokens_of_pods | sort -u
+	echo " $(($(date +%s) / 300))"
+}
+
+trap exit TERM
+reconciled=''
+while :; do
+	observed=$(observe)
+	if [ "$observed" != "$reconciled" ]; then
+		(set -e; reconcile) # NB: "set -e" has no effect inside a condition.
+		[ $? != 0 ] || reconciled=$observed
+	fi
+	if [ -e /tools/ready ]; then sleep 10; else sleep 2; fi &
+	wait
+done

@@ -1,0 +1,108 @@
+{{- define "mw.poolPod" -}}
+{{- $root := first . }}{{ $pool := last . }}{{ $name := include "mw.name" $root -}}
+automountServiceAccountToken: false
+enableServiceLinks: false
+shareProcessNamespace: true # the pod's init process reaps orphans
+# A stopping worker gives its tasks 10 minutes. It then sends them SIGTERM; their grace period is at most an hour.
+terminationGracePeriodSeconds: 4260
+securityContext: {seccompProfile: {type: RuntimeDefault}}
+containers:
+  - name: worker
+    image: {{ quote $pool.image }}
+    # Without a request, the worker's heartbeats would get no CPU time on a busy node.
+    resources: {{ $pool.resources | default (dict "requests" (dict "cpu" "100m" "memory" "128Mi")) | toJson }}
+    {{- with $pool.envFrom }}
+    envFrom: {{ toJson . }}
+    {{- end }}
+    {{- if $pool.command }}
+    command: {{ toJson $pool.command }}
+    args: {{ default list $pool.args | toJson }}
+    securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
+    {{- else }}
+    command: [mw, cluster, join, --temporary, --token-file, /etc/mw-cluster/token, --server, {{ $name }}-server, --wait, 1h, --]
+    args:
+      - --slots={{ int $pool.slots }}
+      {{- range $pool.queues }}
+      - --queue={{ . }}
+      {{- end }}
+      {{- if $root.Values.serviceMonitor.enabled }}
+      - --metrics=0.0.0.0:9102
+      - --insecure # applies only to the metrics
+      {{- end }}
+      {{- range $pool.args }}
+      - {{ toJson . }}
+      {{- end }}
+    ports: [{name: metrics, containerPort: 9102}]
+    startupProbe: # The pod is ready when its worker has registered.
+      exec: {command: [sh, -c, 'mw workers --output id | grep -q "^$(hostname)"']}
+      periodSeconds: 5
+      timeoutSeconds: 15
+      failureThreshold: 720
+    # Only root can run tasks as other users, which keeps them away from the worker's keys and from each other.
+    securityContext:
+      runAsUser: 0
+      allowPrivilegeEscalation: false
+      capabilities: {drop: [ALL], add: [CHOWN, DAC_OVERRIDE, FOWNER, KILL, SETGID, SETUID]}
+    {{- end }}
+    env:
+      {{- /* The container starts soon after the Secret has the key. A missing file would delay it by minutes. */}}
+      {{- $id := dict "secretKeyRef" (dict "name" (printf "%s-join" $name) "key" "id") }}
+      {{- $defaults := list (dict "name" "MW_WORKER_DRAIN_TIMEOUT" "value" "10m") (dict "name" "JOIN_TOKEN_ID" "valueFrom" $id) }}
+      {{- if $pool.command }}
+      {{- $token := dict "secretKeyRef" (dict "name" (printf "%s-%s" $name $pool.token) "key" "token") }}
+      {{- $defaults = list
+        (dict "name" "MW_URL" "value" (printf "https://%s:7181" (include "mw.apiHost" $root)))
+        (dict "name" "MW_TOKEN" "valueFrom" $token)
+        (dict "name" "MW_TLS_CA" "value" "/etc/mw-cluster/ca.crt") }}
+      {{- end }}
+      {{- $given := list }}
+      {{- range $pool.env }}{{ $given = append $given .name }}{{ end }}
+      {{- range $defaults }}
+      {{- if not (has .name $given) }}
+      - {{ toJson . }}
+      {{- end }}
+      {{- end }}
+      {{- range $pool.env }}
+      - {{ toJson . }}
+      {{- end }}
+    volumeMounts:
+      - {name: mw-cluster, mountPath: /etc/mw-cluster, readOnly: true}
+      {{- range $pool.volumeMounts }}
+      - {{ toJson . }}
+      {{- end }}
+volumes:
+  {{- if $pool.command }}
+  # With "items", the container does not start until the Secret has the key.
+  - {name: mw-cluster, secret: {secretName: {{ $name }}-ca, items: [{key: ca.crt, path: ca.crt}]}}
+  {{- else }}
+  - {name: mw-cluster, secret: {secretName: {{ $name }}-join, defaultMode: 0400}}
+  {{- end }}
+{{- end -}}
+
+{{- range $pool := include "mw.pools" . | fromYaml }}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  {{- include "mw.metadata" (list $ (printf "worker-%s" .name) "worker") | nindent 2 }}
+spec:
+  {{- if not .keda }}
+  replicas: {{ int .replicas }}
+  {{- end }}
+  selector:
+    matchLabels:
+      {{- include "mw.labels" (list $ "worker") | nindent 6 }}
+      mw-pool: {{ quote .name }}
+  template:
+    metadata:
+      labels:
+        {{- include "mw.labels" (list $ "worker") | nindent 8 }}
+        mw-pool: {{ quote .name }}
+        {{- if .command }}
+        mw-token: {{ .token }}
+        {{- else }}
+        mw-runs: commands
+        {{- end }}
+    spec:
+      {{- include "mw.podSpec" (list $ (include "mw.poolPod" (list $ $pool)) .pod) | nindent 6 }}
+{{- end }}
