@@ -12,7 +12,7 @@ jobs:
     timeout-minutes: 240
     container:
       image: golang:1.26-bookworm
-      options: --init --privileged # the tests create namespaces and cgroups
+      options: --init --privileged --cgroupns=host # the tests create namespaces and cgroups
     strategy:
       fail-fast: false
       matrix:

@@ -68,9 +68,7 @@ func readSample(t *testing.T, name string) string {
 // startDocker returns a host that runs Debian's Docker with Compose, and can read the shared directory.
 func startDocker(t *testing.T, share string) *Host {
 	reference.Install(t, "/usr/sbin/dockerd", "docker.io")
-	reference.Install(t, "/usr/share/doc/bash-static", "bash-static")
-	reference.Install(t, "/usr/share/doc/busybox-static", "busybox-static")
-	reference.Install(t, "/usr/share/ca-certificates/mozilla", "ca-certificates")
+	installImagePackages(t)
 	compose := testenv.Conda(t, "docker-compose", "docker-compose", "docker-compose=5")
 	cgroup := "mw-bed-" + rand.Text()
 	t.Cleanup(func() { removeCgroup(cgroup) })
@@ -80,6 +78,13 @@ func startDocker(t *testing.T, share string) *Host {
 	h.Start("dockerd --storage-driver vfs --log-level warn --cgroup-parent /" + cgroup)
 	h.Await("docker info")
 	return h
+}
+
+// installImagePackages installs the packages that image.sh copies with USE_INSTALLED=1.
+func installImagePackages(t *testing.T) {
+	reference.Install(t, "/usr/share/doc/bash-static", "bash-static")
+	reference.Install(t, "/usr/share/doc/busybox-static", "busybox-static")
+	reference.Install(t, "/usr/share/ca-certificates/mozilla", "ca-certificates")
 }
 
 // removeCgroup removes a top-level cgroup without processes, and its descendants, from all hierarchies.

@@ -1,193 +1,139 @@
 package testbed
 
 import (
-	"cmp"
 	"fmt"
-	"path"
+	"os/exec"
 	"regexp"
 	"strings"
 	"testing"
 
 	"go.yaml.in/yaml/v3"
-
-	"github.com/mwqueue/mw/internal/testing/testenv"
 )
 
-// A manifest holds the fields of a Kubernetes object that these tests use.
-type manifest struct {
-	text       string
-	APIVersion string `yaml:"apiVersion"`
-	Kind       string
-	Metadata   struct{ Name string }
-	Spec       struct {
-		Replicas int
-		Service  string `yaml:"serviceName"`
-		Template struct {
-			Spec struct {
-				Containers []container
-				Security   struct {
-					NonRoot bool `yaml:"runAsNonRoot"`
-				} `yaml:"securityContext"`
-			}
+// The commands at the top of kubernetes.yaml give a working cluster, which Prometheus can monitor.
+func TestInteropKubernetesSample(t *testing.T) {
+	n := startNode(t)
+	n.installSample(readSample(t, "kubernetes.yaml"))
+	n.checkServiceNames("jobs")
+	checkDeployment(n.Shell, "https://mw-api.jobs:7181")
+
+	config := readSample(t, "prometheus-kubernetes.yml")
+	n.runInstructions(config)
+	n.Run(`cp "$REPOSITORY"/deploy/alerts.yml .`)
+	p := n.startPrometheus(strings.ReplaceAll(config, "NAMESPACE", "jobs"))
+	p.awaitTargets(2)
+
+	scaler := parseScaledObject(t, readSample(t, "keda.yaml"))
+	n.Run("kubectl scale --replicas 0 " + scaler.Spec.Target.Kind + "/" + scaler.Spec.Target.Name)
+	n.awaitHosts(0)
+	n.awaitRollouts()
+	n.checkRestricted("jobs")
+	p.awaitIdle()
+	id := n.Run("mw submit --detach true")
+	p.await(scaler.Spec.Triggers[0].Metadata.Query + " == 1")
+	n.Run("kubectl scale --replicas 1 statefulset/mw-worker; mw wait " + id)
+
+	n.deleteServerVolume("mw-server-1")
+	n.awaitRollouts()
+	n.awaitHosts(1)
+}
+
+// kubernetes.yaml can be applied over the file of mw 1.4, whose workers then become temporary.
+func TestInteropKubernetesSampleUpgrade(t *testing.T) {
+	n := startNode(t)
+	released, err := exec.Command("git", "show", "d3461a0a:deploy/kubernetes.yaml").Output()
+	if err != nil {
+		t.Fatalf("read the released file, which needs a full clone: %v", err)
+	}
+	n.installSample(string(released))
+	id := checkDeployment(n.Shell, "https://mw-api.jobs.svc:7181")
+
+	n.Run(`kubectl apply -f "$REPOSITORY"/deploy/kubernetes.yaml`)
+	n.awaitRollouts()
+	n.awaitHosts(2)
+	n.checkServiceNames("jobs")
+	n.Await("mw files " + id + " -C restored; cmp ca.pem restored/copy")
+	n.Run("kubectl scale --replicas 1 statefulset/mw-worker")
+	n.awaitHosts(1)
+}
+
+// installSample follows the instructions of a version of kubernetes.yaml, in the namespace "jobs".
+func (n node) installSample(file string) {
+	n.t.Helper()
+	n.useNamespace("jobs", "baseline")
+	n.addVolumes(6)
+	n.WriteFile("kubernetes.yaml", file)
+	n.runInstructions(file)
+	n.awaitRollouts()
+	n.awaitHosts(2)
+	n.Run("mw login --tls-ca ca.pem https://mw-api.jobs.svc:7181 < me.token") // A forwarded port ends with its pod.
+}
+
+// runInstructions runs the indented commands in a file's comments, or in the chart's notes.
+func (n node) runInstructions(text string) {
+	n.t.Helper()
+	for _, command := range regexp.MustCompile(`(?m)^(?:# )?  ((?:kubectl|mw) [^&\n]*)`).FindAllStringSubmatch(text, -1) {
+		if strings.Contains(command[1], "port-forward") {
+			n.Start(command[1]).AwaitOutput("^Forwarding from")
+		} else {
+			n.Await(command[1])
 		}
+	}
+}
+
+// deleteServerVolume makes a server's pod start again with an empty volume.
+func (n node) deleteServerVolume(pod string) {
+	n.t.Helper()
+	n.Run(fmt.Sprintf("kubectl delete --wait=false pvc/data-%s; kubectl delete pod/%[1]s", pod))
+	n.Await("kubectl wait --for condition=Ready --timeout 10s pod/" + pod)
+}
+
+// A scaledObject holds the fields of KEDA's resource that the tests use.
+type scaledObject struct {
+	Spec struct {
 		Target   struct{ Kind, Name string } `yaml:"scaleTargetRef"`
 		Triggers []struct{ Metadata struct{ Query string } }
 	}
 }
 
-type container struct {
-	Command []string
-	Env     []struct {
-		Name, Value string
-		From        map[string]map[string]string `yaml:"valueFrom"`
-	}
-	Probe struct {
-		Get struct{ Scheme, Port, Path string } `yaml:"httpGet"`
-	} `yaml:"readinessProbe"`
-}
-
-// readManifests returns a sample's objects by KIND/NAME.
-func readManifests(t *testing.T, file string) map[string]manifest {
+func parseScaledObject(t *testing.T, text string) (s scaledObject) {
 	t.Helper()
-	all := make(map[string]manifest)
-	for text := range strings.SplitSeq(readSample(t, file), "\n---\n") {
-		m := manifest{text: text}
-		if err := yaml.Unmarshal([]byte(text), &m); err != nil {
-			t.Fatal(err)
-		}
-		all[m.Kind+"/"+m.Metadata.Name] = m
+	if err := yaml.Unmarshal([]byte(text), &s); err != nil || len(s.Spec.Triggers) != 1 {
+		t.Fatalf("want a ScaledObject with one trigger: %v\n%s", err, text)
 	}
-	return all
+	return s
 }
 
-// A real API server accepts each object of kubernetes.yaml with strict validation.
-func TestInteropKubernetesAcceptsManifests(t *testing.T) {
-	t.Parallel()
-	Need(t)
-	bin := path.Dir(testenv.Conda(t, "kubernetes", "kube-apiserver", "kubernetes-server=1.34", "etcd"))
-	h := New(t, Config{Share: []string{path.Dir(bin)}}).AddHost("kubernetes")
-	h.WriteFile("tokens", "secret,admin,1,system:masters\n")
-	h.Run("mw access new kubernetes; mw access issue --role client signer") // any PEM key will do
-	h.Start(Quote(bin) + "/etcd --log-level error")
-	h.Start(Quote(bin) + `/kube-apiserver --etcd-servers http://127.0.0.1:2379 --cert-dir . --token-auth-file tokens \
-		--service-account-issuer test --service-account-key-file signer.access \
-		--service-account-signing-key-file signer.access --advertise-address ` + h.IP)
-	const curl = "curl -sS --fail-with-body --cacert apiserver.crt -H 'Authorization: Bearer secret' https://kubernetes:6443"
-	h.Await(curl + "/readyz; " + curl + "/api/v1/namespaces/default")
+// A prometheus is a Prometheus server on a node.
+type prometheus struct{ node }
 
-	create := func(m manifest) Result {
-		group := "/apis/" + m.APIVersion
-		if m.APIVersion == "v1" {
-			group = "/api/v1"
-		}
-		return h.Try(fmt.Sprintf("%s%s/namespaces/default/%ss?fieldValidation=Strict -H 'Content-Type: application/yaml' -d %s",
-			curl, group, strings.ToLower(m.Kind), Quote(m.text)))
-	}
-	for name, m := range readManifests(t, "kubernetes.yaml") {
-		if r := create(m); r.Code != 0 {
-			t.Errorf("%s: %v", name, r)
-		}
-		m.text = strings.Replace(m.text, "selector:", "selektor:", 1)
-		if r := create(m); !strings.Contains(r.Stdout, "unknown field") {
-			t.Errorf("%s with a misspelled field: %v", name, r)
-		}
-	}
-
-	// The API server warns about the pods that a namespace's Pod Security level would reject.
-	for name, level := range map[string]string{"mw-server": "restricted", "mw-worker": "baseline"} {
-		h.Run(fmt.Sprintf(`%s/api/v1/namespaces -H 'Content-Type: application/yaml' \
-			-d '{metadata: {name: %s, labels: {pod-security.kubernetes.io/warn: %[2]s}}, apiVersion: v1, kind: Namespace}'`, curl, level))
-		post := func(text string) string {
-			return h.Run(fmt.Sprintf("%s/apis/apps/v1/namespaces/%s/statefulsets?dryRun=All -i -H 'Content-Type: application/yaml' -d %s",
-				curl, level, Quote(text)))
-		}
-		text := readManifests(t, "kubernetes.yaml")["StatefulSet/"+name].text
-		if reply := post(text); strings.Contains(reply, "would violate") {
-			t.Errorf("%s does not meet the level %s: %s", name, level, reply)
-		}
-		if reply := post(strings.Replace(text, "RuntimeDefault", "Unconfined", 1)); !strings.Contains(reply, "would violate") {
-			t.Errorf("the level %s accepts an unconfined pod: %s", level, reply)
-		}
-	}
+func (n node) startPrometheus(config string) prometheus {
+	n.t.Helper()
+	n.WriteFile("prometheus.yml", strings.Replace(config, "{scrape_interval: 15s}", "{scrape_interval: 3s, evaluation_interval: 3s}", 1))
+	n.Start("prometheus --config.file prometheus.yml")
+	return prometheus{n}
 }
 
-// The containers of kubernetes.yaml form a cluster. Hosts of the bed take the place of the pods.
-func TestInteropKubernetesPodsFormACluster(t *testing.T) {
-	t.Parallel()
-	bed := New(t, Config{Ports: DocumentedPorts + ", 9101"})
-	objects, scaler := readManifests(t, "kubernetes.yaml"), readManifests(t, "keda.yaml")["ScaledObject/mw-worker"].Spec
-	servers := startPods(bed, objects["StatefulSet/mw-server"])
-	workers := startPods(bed, objects[scaler.Target.Kind+"/"+scaler.Target.Name])
-	first := servers[0]
-	servers[1].AddNames("mw-api")
-
-	user := bed.AddHost("user")
-	probe := objects["StatefulSet/mw-server"].Spec.Template.Spec.Containers[0].Probe.Get
-	user.Await(fmt.Sprintf("curl -fsSk %s://%s:%s%s", probe.Scheme, first.IP, probe.Port, probe.Path))
-	execLine := regexp.MustCompile(`kubectl exec mw-server-0 -- (.*) > (\S+)`)
-	for _, command := range execLine.FindAllStringSubmatch(readSample(t, "kubernetes.yaml"), -1) {
-		user.WriteFile(command[2], first.container.Await(command[1]))
-	}
-	mountToken := func(file string, pods ...pod) {
-		for _, p := range pods {
-			p.WriteFile("/join/token", user.Run("cat "+file))
-			p.Run("chmod -R a+rX /join")
-		}
-	}
-	mountToken("server.token", servers...)
-	mountToken("worker.token", workers...)
-	for _, p := range append(workers, servers...) {
-		p.main.AwaitOutput(" is ready$")
-	}
-	user.Run("mw login --tls-ca ca.pem https://mw-api:7181 < me.token")
-	id := checkDeployment(user.Shell, "https://mw-api:7181")
-	series := regexp.MustCompile(`\w+\{.*\}`).FindString(scaler.Triggers[0].Metadata.Query)
-	user.Await("curl -fsS mw-server-{0,1,2}:9101/metrics | grep -F " + Quote(series))
-
-	// The first pod returns with its volume, and then without it.
-	first.main.Restart()
-	first.main.AwaitOutput(" is ready$")
-	user.Await("mw files " + id + " -C restored")
-	first.main.Stop()
-	first.Reinstall()
-	first.Run(mountVolume)
-	mountToken("server.token", first)
-	first.main.Restart()
-	first.main.AwaitOutput(" is ready$")
-	first.container.Run("mw wait " + id)
+// await waits until a query has a result.
+func (p prometheus) await(query string) {
+	p.t.Helper()
+	p.With("QUERY=" + query).Await(`
+		ask() { curl -fsS localhost:9090/api/v1/query --data-urlencode "query=$1"; }
+		ask "$QUERY" | grep '"value"' || { echo "no result: $QUERY"; ask 'up or ALERTS'; exit 1; }`)
 }
 
-// imageEnv is the variable that the container image sets.
-const imageEnv = "MW_DATA=/var/lib/mw"
-
-// mountVolume prepares a pod's volume as fsGroup does.
-const mountVolume = "install -d -g mw -m 2775 /var/lib/mw"
-
-type pod struct {
-	*Host
-	container Shell
-	main      *Process
+// awaitTargets waits until Prometheus gets the metrics of three servers and this many workers, with the alerts' jobs.
+func (p prometheus) awaitTargets(workers int) {
+	p.t.Helper()
+	for job, series := range map[string]string{"agent": "mw_host_agent_up", "server": "fsynctime_count", "master": "mw_master_leading"} {
+		p.await(fmt.Sprintf(`count(count by (instance) (%s{job="mw-%s",instance=~"mw-server-[012]"})) == 3`, series, job))
+	}
+	p.await(fmt.Sprintf(`count(mw_worker_spool_blobs{job="mw-worker"}) == %d`, workers))
+	p.await("min(up) == 1")
 }
 
-// startPods runs a StatefulSet's container on one host per replica.
-func startPods(bed *Bed, set manifest) (pods []pod) {
-	c := set.Spec.Template.Spec.Containers[0]
-	for i := range set.Spec.Replicas {
-		h := bed.AddHost(fmt.Sprintf("%s-%d", set.Metadata.Name, i))
-		h.AddNames(set.Spec.Service, h.Name+"."+set.Spec.Service)
-		fields := map[string]string{"metadata.name": h.Name, "metadata.namespace": "default"}
-		shell, line := h.With(imageEnv), "exec"
-		if set.Spec.Template.Spec.Security.NonRoot {
-			h.Run(mountVolume)
-			shell = h.As("mw").With(imageEnv, "HOME=/tmp")
-		}
-		for _, e := range c.Env {
-			shell = shell.With(e.Name + "=" + cmp.Or(e.Value, fields[e.From["fieldRef"]["fieldPath"]]))
-		}
-		for _, word := range c.Command {
-			line += " " + Quote(word)
-		}
-		pods = append(pods, pod{h, shell, shell.Start(line)})
-	}
-	return pods
+// awaitIdle waits until Prometheus reports no workers, and no alert is pending or firing.
+func (p prometheus) awaitIdle() {
+	p.t.Helper()
+	p.await(`max(max_over_time(mw_workers[10s])) == 0 unless on () ALERTS`)
 }
