@@ -118,7 +118,10 @@ func (c Cluster) CAHash() (string, error) {
 }
 
 // revision returns a text that changes whenever hosts need a new grant.
-func (c Cluster) revision() string { return hashOf(encode(c)) }
+func (c Cluster) revision() string {
+	c.Removed = nil // It changes together with Members, and servers of 1.4 must compute the same revision.
+	return hashOf(encode(c))
+}
 
 // addMember lists a server. A server keeps its ID unless its address changes.
 func (c *Cluster) addMember(name, address string) error {

@@ -21,10 +21,10 @@ const (
 	kernelShare   = 50        // the kernel's own structures grow with the memory, so 2% of it is added
 )
 
-// On returns the reserve in bytes for a host with the given role and memory. An automatic reserve leaves at least
-// half of the memory to tasks.
+// On returns the reserve in bytes for a host with the given role and memory. An automatic reserve is at most
+// half of the memory. A host that is too small for a fixed reserve uses the automatic one, because it could not start.
 func (r Reserve) On(role Role, memory int64) int64 {
-	if !r.Auto {
+	if !r.Auto && r.Bytes < memory {
 		return r.Bytes
 	}
 	bytes := systemReserve + memory/kernelShare

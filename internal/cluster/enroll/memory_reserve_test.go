@@ -11,6 +11,7 @@ func TestReserveOnAHost(t *testing.T) {
 	}{
 		{Reserve{}, Server, 8000 * mib, 0},
 		{Reserve{Bytes: 6000 * mib}, Worker, 8000 * mib, 6000 * mib},
+		{Reserve{Bytes: 8000 * mib}, Worker, 8000 * mib, 672 * mib},
 		{Reserve{Auto: true}, Worker, 8000 * mib, 672 * mib},
 		{Reserve{Auto: true}, Server, 8000 * mib, 1184 * mib},
 		{Reserve{Auto: true}, Server, 1000 * mib, 500 * mib},

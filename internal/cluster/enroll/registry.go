@@ -210,12 +210,19 @@ func readAll[T any](ctx context.Context, s *coordinator.Session, dir string) (re
 		return nil, err
 	}
 	slices.Sort(names)
-	for _, name := range names {
-		switch record, _, err := read[T](ctx, s, dir+"/"+name); {
-		case err == nil:
-			records = append(records, record)
-		case !errors.Is(err, coordinator.ErrNoNode):
-			return nil, err
+	paths := make([]string, len(names))
+	for i, name := range names {
+		paths[i] = dir + "/" + name
+	}
+	for i, got := range s.GetEach(ctx, paths) {
+		if errors.Is(got.Err, coordinator.ErrNoNode) {
+			continue
+		}
+		if got.Err != nil {
+			return nil, got.Err
+		}
+		if records, err = appendRecord(records, got.Bytes); err != nil {
+			return nil, fmt.Errorf("read %s: %w", paths[i], err)
 		}
 	}
 	return records, nil

@@ -142,6 +142,9 @@ func (r *Registry) join(ctx context.Context, q JoinRequest) (g Grant, err error)
 		}
 		record := encode(hostRecord{Host: h, SHA256: hashOf(q.Secret), CAHash: issuer})
 		entry := audit.Entry{Action: "cluster join", Target: h.Name}
+		if h.Temporary {
+			entry.Action = audit.TemporaryJoin
+		}
 		entry.Detail = fmt.Sprintf("role %s, address %s, token %s", h.Role, h.Address, q.TokenID)
 		ops := []coordinator.Op{coordinator.CreateOp(hostPath(h.Name), record, coordinator.Persistent)}
 		if exists {
@@ -299,7 +302,11 @@ func (r *Registry) Remove(ctx context.Context, name string) error {
 	if isInvalidName(name) {
 		return unknown
 	}
-	err := r.deleteHost(ctx, name)
+	hadDeparted, err := r.removeDeparted(ctx, name) // first, because such a host could return once its name is free
+	if err != nil {
+		return err
+	}
+	err = r.deleteHost(ctx, name)
 	wasListed := err == nil
 	if !wasListed && !errors.Is(err, coordinator.ErrNoNode) {
 		return err
@@ -308,7 +315,7 @@ func (r *Registry) Remove(ctx context.Context, name string) error {
 	case err != nil:
 		const format = `%s is not in the cluster, but a removed server's login may still be valid; repeat "mw cluster remove %[1]s": %w`
 		return fmt.Errorf(format, name, zkretry.Unfinished(err))
-	case !wasListed && !slices.Contains(revoked, loginName(name)):
+	case !wasListed && !hadDeparted && !slices.Contains(revoked, loginName(name)):
 		return unknown
 	}
 	return nil

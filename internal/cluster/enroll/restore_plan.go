@@ -236,7 +236,7 @@ type names struct{ workers, apiTokens, joinTokens []string }
 func (s *RestoreSource) names(c Cluster) names {
 	n := names{apiTokens: s.apiTokens}
 	for _, h := range s.registry.Hosts {
-		if h.Role == Worker {
+		if h.Role == Worker && !h.Temporary {
 			n.workers = append(n.workers, h.Name)
 		}
 	}

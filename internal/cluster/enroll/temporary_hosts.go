@@ -3,19 +3,19 @@ package enroll
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/security/audit"
 	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/internal/sys/async"
+	"github.com/mwqueue/mw/internal/zkretry"
 	"github.com/mwqueue/mw/task"
 )
 
 // A temporary host departs when it shuts down, or when it has been gone for a while. Unlike a removal, a departure
 // keeps the host's secret valid: its next renewal lists it again. It needs no join token for that, because the token
-// may have expired. An unlisted host cannot be removed, so the start of a rotation revokes its secret.
+// may have expired. The secret ends with a removal of the host's name, or with the start of a rotation.
 
 // departuresPath is the parent of the last records of departed hosts, which are named by the hash of the host's secret.
 const departuresPath = clusterPath + "/departed"
@@ -43,8 +43,11 @@ func (v edit) depart(ctx context.Context, h hostRecord, version int32, reason st
 	if err != nil {
 		return err
 	}
-	ops = slices.Concat(ops, node.Deletion(), []coordinator.Op{coordinator.DeleteOp(hostPath(h.Name), version)})
-	err = v.commit(ctx, audit.Entry{Action: "cluster leave", Target: h.Name, Detail: reason}, ops...)
+	if node.Reason == "" { // A drain with a reason outlasts a reboot.
+		ops = append(ops, node.Deletion()...)
+	}
+	ops = append(ops, coordinator.DeleteOp(hostPath(h.Name), version))
+	err = v.commit(ctx, audit.Entry{Action: audit.TemporaryLeave, Target: h.Name, Detail: reason}, ops...)
 	if errors.Is(err, coordinator.ErrNoNode) {
 		return coordinator.ErrBadVersion // Another server was faster, so the update starts over.
 	}
@@ -103,9 +106,35 @@ func (r *Registry) readmit(ctx context.Context, q Renewal) error {
 			return ErrUnknown
 		}
 		h.Joined = time.Now().UTC()
-		return v.commit(ctx, audit.Entry{Action: "cluster join", Target: h.Name, Detail: "a temporary host has returned"},
+		return v.commit(ctx, audit.Entry{Action: audit.TemporaryJoin, Target: h.Name, Detail: "returned"},
 			coordinator.CreateOp(hostPath(h.Name), encode(h), coordinator.Persistent), coordinator.DeleteOp(path, coordinator.AnyVersion))
 	})
+}
+
+// removeDeparted records the removal of the departed hosts with the given name, and reports whether there were any.
+func (r *Registry) removeDeparted(ctx context.Context, name string) (found bool, err error) {
+	err = r.update(ctx, func(v edit) error {
+		hosts, err := readAll[hostRecord](ctx, v.s, departuresPath)
+		if errors.Is(err, coordinator.ErrNoNode) {
+			return nil
+		}
+		for _, h := range hosts {
+			if h.Name != name {
+				continue
+			}
+			found = true
+			ops, err := v.recordRemoval(ctx, h)
+			if err != nil {
+				return err
+			}
+			ops = append(ops, coordinator.DeleteOp(departuresPath+"/"+h.SHA256, coordinator.AnyVersion))
+			if err := v.commit(ctx, audit.Entry{Action: "cluster remove", Target: name, Detail: "departed"}, ops...); err != nil {
+				return zkretry.Unfinished(err)
+			}
+		}
+		return err
+	})
+	return found, err
 }
 
 // ExpireHosts takes vanished temporary hosts off the list, until ctx is done.

@@ -116,6 +116,19 @@ func TestVanishedHostLeavesAfterItsTasks(t *testing.T) {
 	})
 }
 
+func TestDrainWithAReasonOutlastsADeparture(t *testing.T) {
+	inVirtualTime(t, func(f fixture) {
+		ctx, q := f.t.Context(), f.joinWorker("t1", true)
+		s := must(f.sessions.Session(ctx))
+		must(0, inventory.UpdateNode(ctx, s, "t1", func(n *inventory.Node) { n.Reason = "bad GPU" }))
+		must(f.leave(ctx, q))
+		f.expectHosts("after a shutdown", "h1")
+		if node := must(inventory.GetNode(ctx, s, "t1")); node.Reason != "bad GPU" {
+			f.t.Errorf("the node is %+v", node)
+		}
+	})
+}
+
 func TestHostChangesItsKindWithARenewal(t *testing.T) {
 	inVirtualTime(t, func(f fixture) {
 		wasTemporary, wasPermanent := f.joinWorker("t1", true), f.joinWorker("w1", false)
@@ -128,13 +141,21 @@ func TestHostChangesItsKindWithARenewal(t *testing.T) {
 	})
 }
 
-func TestTemporaryHostsNameIsReusedWithoutConfirmation(t *testing.T) {
+func TestReusedNameAndItsRemoval(t *testing.T) {
 	inVirtualTime(t, func(f fixture) {
 		first, second := f.joinWorker("t1", true), f.joinWorker("t1", true)
 		if _, err := f.renew(f.t.Context(), first); !errors.Is(err, ErrRemoved) {
 			f.t.Errorf("renewal of the replaced host: %v", err)
 		}
 		must(f.renew(f.t.Context(), second))
+
+		must(f.leave(f.t.Context(), second))
+		must(0, f.Remove(f.t.Context(), "t1"))
+		for _, q := range []Renewal{first, second} {
+			if _, err := f.renew(f.t.Context(), q); !errors.Is(err, ErrRemoved) {
+				f.t.Errorf("return after the removal of the name: %v", err)
+			}
+		}
 	})
 }
 

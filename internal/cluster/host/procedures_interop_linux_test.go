@@ -149,7 +149,7 @@ func operateCluster(t *testing.T, m *manual) {
 	h1.Run("mw cluster token revoke " + cloudToken)
 	cloud.Run("systemctl restart mw-agent")
 	cloud.Run("systemctl stop 'mw-*'")
-	h1.Run("! mw cluster ls | grep cloud; test $(mw audit | grep -c 'cluster leave') = 1")
+	h1.Run("! mw cluster ls | grep cloud && test $(mw audit | grep -c 'cluster leave') = 1")
 	cloud.PowerOff()
 	cloud.PowerOn()
 	h1.Await("mw cluster ls | grep 'cloud.*temporary.* up '")
@@ -173,6 +173,8 @@ func operateCluster(t *testing.T, m *manual) {
 	h1.Run("mw cluster join --systemd " + h2.Await("mw cluster token create --role server"))
 	awaitServers(h1, 3)
 	awaitTaskOn(h1, "w1")
+	printed = h2.Run("mw cluster init --systemd --reserve-mem 2G 2>&1")
+	mustContain(t, printed, "new reserve", "the cluster exists")
 }
 
 // awaitRejected waits until the servers reject a host's access file.

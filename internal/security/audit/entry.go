@@ -36,6 +36,19 @@ const (
 	maxText   = 256
 )
 
+// These are the actions of temporary hosts.
+const (
+	TemporaryJoin  = "cluster join --temporary"
+	TemporaryLeave = "cluster leave"
+)
+
+// isFrequent reports whether the entry is routine, and must therefore not displace the changes of settings.
+func (e Entry) isFrequent() bool {
+	isPrivateSecret := strings.HasPrefix(e.Action, "secret ") && e.Target == ""
+	isTemporaryHost := e.Action == TemporaryJoin || e.Action == TemporaryLeave
+	return e.Count > 0 || isPrivateSecret || isTemporaryHost || strings.HasPrefix(e.Action, "cron ")
+}
+
 // ForTasks returns the entry for an action on the given tasks.
 func ForTasks(action string, ids ...task.ID) Entry {
 	e := Entry{Action: action}

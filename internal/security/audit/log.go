@@ -90,7 +90,7 @@ func (l Log) Append(ctx context.Context, e Entry) error {
 		return err
 	}
 	part := settingsPart
-	if isPrivateSecret := strings.HasPrefix(e.Action, "secret ") && e.Target == ""; e.Count > 0 || isPrivateSecret || strings.HasPrefix(e.Action, "cron ") {
+	if e.isFrequent() {
 		part = tasksPart
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), writeTimeout)

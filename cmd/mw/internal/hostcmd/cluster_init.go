@@ -69,7 +69,9 @@ func initCluster(c *cli.Context, parseWorker WorkerParser) error {
 	if err != nil {
 		return err
 	}
-	if m.Joined() && !m.First && !c.Bool("recover") {
+	if m.Joined() && m.Role == enroll.Server && !m.First && c.IsSet("reserve-mem") {
+		m.Initialized = true // Any server can change the reserve, because the first host may have been replaced.
+	} else if m.Joined() && !m.First && !c.Bool("recover") {
 		return cmdline.Usagef(c, `this host has joined a cluster; start it with "mw cluster join", or delete %s`, m.Dir)
 	}
 	if err := m.reserve(c); err != nil {

@@ -37,7 +37,8 @@ Flags after -- are passed to "mw worker". Repeating the command completes an
 interrupted join, or applies the new flags. A host that has joined needs no
 token, and follows a moved server with --server. A reinstalled host can join
 under its old name. That removes the earlier host of that name, so the command
-first prints a warning, and on a terminal asks for confirmation.
+first prints a warning, and on a terminal asks for confirmation, unless the
+earlier host is temporary.
 
 Exits with 77 if the host is refused, and with 69 if no server is available.
 

@@ -28,15 +28,17 @@ func removeHost(c *cli.Context) error {
 		if err != nil {
 			return err
 		}
-		var losses, tokens []string
+		var losses []string
+		role := enroll.Server // An interrupted call may have unlisted a server.
 		if i := slices.IndexFunc(hosts, func(h enroll.HostStatus) bool { return h.Name == name }); i >= 0 {
 			if losses, err = removalLosses(c, r, hosts[i].Host, hosts); err != nil {
 				return err
 			}
-			// The tokens are read first, because the removal of a server can end this connection.
-			if tokens, err = remainingTokens(c, r, hosts[i].Role); err != nil {
-				return err
-			}
+			role = hosts[i].Role
+		}
+		tokens, err := remainingTokens(c, r, role) // before the removal, which can end this connection
+		if err != nil {
+			return err
 		}
 		if err := confirmLosses(c, losses); err != nil {
 			return err
