@@ -1,6 +1,7 @@
 package submitcmd
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -30,14 +31,14 @@ paused state.
 DIR stands for its .yaml, .yml and .json files that have a schedule, without
 subdirectories. The schedules record DIR as their source: its path in the Git
 repository and the name of the remote "origin", or else only the directory's
-name. The command names your schedules from that source whose files are gone,
+name. The command names your schedules from that source that no file defines,
 and --prune removes them.
 
 Example:
    mw cron apply --dry-run --prune pipelines`,
 		Flags: append([]cli.Flag{
 			&cli.BoolFlag{Name: "dry-run", Usage: "print the changes without making them"},
-			&cli.BoolFlag{Name: "prune", Usage: "remove your schedules from DIR whose files are gone"},
+			&cli.BoolFlag{Name: "prune", Usage: "remove your schedules from DIR that no file defines"},
 		}, cmdline.ServiceFlags()...),
 		Action: applySchedules,
 	}
@@ -51,10 +52,14 @@ type scheduleFile struct {
 	source       directorySource // of the directory that contains the file
 	isListed     bool            // the command line names that directory instead of the file
 
+	stored ops.Schedule // zero for a new schedule
+
 	// [scheduleFile.compare] sets these fields.
-	stored, wanted ops.Schedule // stored is zero for a new schedule
-	changes        []string     // how they differ
+	wanted  ops.Schedule
+	changes []string // how it differs from the stored schedule
 }
+
+func (f *scheduleFile) isNew() bool { return f.stored.Name == "" }
 
 func applySchedules(c *cli.Context) error {
 	files, err := readScheduleFiles(c)
@@ -65,7 +70,11 @@ func applySchedules(c *cli.Context) error {
 		var names []string
 		for _, f := range files {
 			names = append(names, f.scheduleName)
+			if f.stored, err = client.Schedule(c.Context, f.scheduleName); err != nil && !errors.Is(err, submit.ErrNoSchedule) {
+				return err
+			}
 		}
+		completeSources(files)
 		var wanted []ops.Schedule
 		for _, f := range files {
 			if err := f.checkUpstreams(c, client, names...); err != nil {
@@ -159,15 +168,24 @@ func readScheduleFile(c *cli.Context, path string, earlier []*scheduleFile) (*sc
 	return f, nil
 }
 
+// completeSources gives a directory without an origin, such as an unpacked archive, the repository that its schedules
+// have recorded.
+func completeSources(files []*scheduleFile) {
+	completed := make(map[directorySource]directorySource)
+	for _, f := range files {
+		if recorded := recordedSource(f.stored.Spec); recorded.repository != "" && recorded.matches(f.source) {
+			completed[f.source] = recorded
+		}
+	}
+	for _, f := range files {
+		f.source = cmp.Or(completed[f.source], f.source)
+	}
+}
+
 // compare completes the file's schedule with its inputs and its source, and compares it with the stored schedule.
-func (f *scheduleFile) compare(c *cli.Context, client ops.Queue) (err error) {
+func (f *scheduleFile) compare(c *cli.Context, client ops.Queue) error {
 	f.hashOnly = c.Bool("dry-run")
 	if err := f.uploadInputs(c, client); err != nil {
-		return err
-	}
-	f.stored, err = client.Schedule(c.Context, f.scheduleName)
-	isNew := errors.Is(err, submit.ErrNoSchedule)
-	if err != nil && !isNew {
 		return err
 	}
 	f.schedule.Spec = task.Inline(f.spec.WithLabels(f.sourceToRecord().labels()).WithRequires().Encode())
@@ -176,7 +194,7 @@ func (f *scheduleFile) compare(c *cli.Context, client ops.Queue) (err error) {
 	}
 	f.wanted = ops.ScheduleView(f.scheduleName, f.schedule.WithOwner(caller.From(c.Context).Name))
 	switch token := connect.Token(c.Context); {
-	case isNew:
+	case f.isNew():
 		f.changes = []string{"created, with the times " + timesText(f.wanted)}
 	case token.Owner != "" && !token.Owns(f.stored.Owner):
 		err := fmt.Errorf("%s: the schedule %s belongs to another owner", f.name, f.scheduleName)
@@ -193,10 +211,10 @@ func (f *scheduleFile) compare(c *cli.Context, client ops.Queue) (err error) {
 // sourceToRecord returns the source of the new schedule. A single file records none, but keeps its own.
 func (f *scheduleFile) sourceToRecord() directorySource {
 	switch recorded := recordedSource(f.stored.Spec); {
-	case recorded.matches(f.source) && (recorded.repository != "" || !f.isListed):
-		return recorded
 	case f.isListed:
 		return f.source
+	case recorded.matches(f.source):
+		return recorded
 	}
 	return directorySource{}
 }
@@ -233,72 +251,6 @@ func (f *scheduleFile) apply(c *cli.Context, client ops.Queue) error {
 }
 
 const partlyApplied = "only the changes above were made; it is safe to repeat the command"
-
-// planPrune finds the schedules from the listed directories whose files are gone. It returns the names of those to
-// remove, and a warning about each other one.
-func planPrune(c *cli.Context, client ops.Queue, files []*scheduleFile) (pruned, kept []string, _ error) {
-	var sources []directorySource
-	defined, formerOwners := make(map[string]bool), make(map[string]bool)
-	for _, f := range files {
-		defined[f.scheduleName] = true
-		if f.isListed && !slices.Contains(sources, f.source) {
-			sources = append(sources, f.source)
-		}
-		if recordedSource(f.stored.Spec).matches(f.source) {
-			formerOwners[f.stored.Owner] = true
-		}
-	}
-	if len(sources) == 0 {
-		return nil, nil, nil
-	}
-	all, err := client.Schedules(c.Context)
-	if err != nil {
-		return nil, nil, err
-	}
-	for _, s := range all {
-		source, isOwn := recordedSource(s.Spec), s.Owner == caller.From(c.Context).Name
-		if defined[s.Name] || !slices.ContainsFunc(sources, source.matches) {
-			continue
-		}
-		problem := fmt.Sprintf("the schedule %s has no file in %s", s.Name, source.directory)
-		switch {
-		case isOwn && c.Bool("prune"):
-			pruned = append(pruned, s.Name)
-		case isOwn:
-			kept = append(kept, problem+"; to remove it, pass --prune")
-		case formerOwners[s.Owner]: // The caller takes over that owner's directory.
-			kept = append(kept, fmt.Sprintf(`%s, but belongs to %s; if it is obsolete, run "mw cron rm %s"`, problem, s.Owner, s.Name))
-		}
-	}
-	return pruned, kept, checkPruned(c, files, pruned)
-}
-
-// checkPruned refuses to remove a schedule that one of the files waits for.
-func checkPruned(c *cli.Context, files []*scheduleFile, pruned []string) error {
-	for _, f := range files {
-		for _, name := range f.spec.AfterSchedules {
-			if slices.Contains(pruned, name) {
-				return cmdline.Usagef(c, "%s: after: --prune would remove the schedule %s, whose file is gone; change the field, or restore the file", f.name, name)
-			}
-		}
-	}
-	return nil
-}
-
-// prune removes schedules, unless this is a dry run, and prints their names.
-func prune(c *cli.Context, client ops.Queue, names []string) error {
-	for _, name := range names {
-		if !c.Bool("dry-run") {
-			if err := client.DeleteSchedule(c.Context, name); err != nil && !errors.Is(err, submit.ErrNoSchedule) {
-				return cmdline.WithHint(err, partlyApplied)
-			}
-		}
-		if _, err := fmt.Fprintf(c.App.Writer, "%s: removed\n", name); err != nil {
-			return err
-		}
-	}
-	return nil
-}
 
 // upstreamsFirst puts each file after the files that it waits for, so that no run finds its upstream schedule missing.
 func upstreamsFirst(files []*scheduleFile) (sorted []*scheduleFile) {

@@ -41,7 +41,7 @@ func sourceOfDirectory(ctx context.Context, dir string) (directorySource, error)
 	case "":
 	case dir:
 		repository = repositoryName(ctx, root)
-		path = cmp.Or(repository, path)
+		path = filepath.Base(cmp.Or(repository, path))
 	default:
 		repository = repositoryName(ctx, root)
 		path = strings.TrimPrefix(dir[len(root):], "/")
@@ -68,10 +68,18 @@ func repositoryName(ctx context.Context, root string) string {
 	return nameInGitURL(string(url))
 }
 
-// nameInGitURL returns the last part of a repository's URL, which is the same for every protocol and mirror.
+// nameInGitURL returns the last two parts of the path in a repository's URL, such as "data/shop". They are the same for
+// every protocol, and contain no credentials.
 func nameInGitURL(url string) string {
-	url = strings.TrimRight(strings.TrimSuffix(strings.TrimRight(strings.TrimSpace(url), "/"), ".git"), "/.")
-	return strings.ToLower(url[strings.LastIndexAny(url, "/:@")+1:])
+	url = strings.ToLower(strings.TrimSpace(url))
+	if _, rest, hasScheme := strings.Cut(url, "://"); hasScheme {
+		_, url, _ = strings.Cut(rest[strings.LastIndex(rest, "@")+1:], "/")
+	}
+	url, _, _ = strings.Cut(url[strings.LastIndex(url, ":")+1:], "?")
+	parts := slices.DeleteFunc(strings.Split(url, "/"), func(part string) bool {
+		return slices.Contains([]string{"", ".", ".git", "_git"}, part) // Azure DevOps has "_git" only in HTTPS.
+	})
+	return strings.TrimSuffix(strings.Join(parts[max(0, len(parts)-2):], "/"), ".git")
 }
 
 // recordedSource returns the source in a schedule's spec, or the zero value.
@@ -90,7 +98,7 @@ func (s directorySource) labels() map[string]string {
 	return map[string]string{directoryLabel: s.directory, repositoryLabel: s.repository}
 }
 
-// matches reports whether two sources are the same. A copy without an origin, such as an archive, matches any repository.
+// matches reports whether two sources may be the same. A copy without an origin, such as an archive, matches any repository.
 func (s directorySource) matches(other directorySource) bool {
 	inSameRepository := s.repository == other.repository || s.repository == "" || other.repository == ""
 	return s.directory != "" && s.directory == other.directory && inSameRepository

@@ -9,18 +9,19 @@ import (
 
 func TestNameInGitURL(t *testing.T) {
 	for _, url := range []string{
-		"https://ci:secret@example.com/data/shop.git\n", "git@example.com:data/Shop.git", "example.com:shop",
-		"ssh://git@example.com:2222/data/shop/", "/srv/shop/.git", "/srv/shop/.",
+		"https://ci:secret@example.com/data/shop.git\n", "git@example.com:data/Shop.git", "example.com:data/shop",
+		"ssh://git@example.com:2222/data/shop/", "/srv/data/shop/.git", "/srv/data/shop/.", "file:///srv/data/shop",
+		"https://example.com/data/shop.git?token=secret", "https://example.com/org/data/_git/shop",
 	} {
-		if got := nameInGitURL(url); got != "shop" {
-			t.Errorf("nameInGitURL(%q) = %q, want shop", url, got)
+		if got := nameInGitURL(url); got != "data/shop" {
+			t.Errorf("nameInGitURL(%q) = %q, want data/shop", url, got)
 		}
 	}
 }
 
 func TestSourceMatchesOtherCheckouts(t *testing.T) {
 	top := t.TempDir()
-	for checkout, origin := range map[string]string{"a": "git@example.com:shop.git", "b": "https://example.com/shop", "c": "example.com:ads"} {
+	for checkout, origin := range map[string]string{"a": "git@example.com:shop.git", "b": "https://ci:a/b@example.com/shop", "c": "example.com:ads/shop"} {
 		root := filepath.Join(top, checkout)
 		for _, args := range [][]string{{"init", root}, {"-C", root, "remote", "add", "origin", origin}} {
 			if out, err := exec.Command("git", args...).CombinedOutput(); err != nil {
