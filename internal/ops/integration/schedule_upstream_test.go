@@ -190,6 +190,7 @@ func TestAirflowSensorExample(t *testing.T) {
 			t.Errorf("the run ended with %q", text)
 		}
 		c.expectBlockedWaits(0)
+		c.expectMetric(`mw_tasks_ended_total{queue="default",name="child",status="expired"}`, 1)
 		if hooks := must(c.queue.List(ctx, submit.Query{Name: "on-failure of " + waiter.Short()})); len(hooks.Tasks) != 1 {
 			t.Errorf("the expired run has %d hooks, want 1", len(hooks.Tasks))
 		}
@@ -206,11 +207,17 @@ func TestAirflowSensorExample(t *testing.T) {
 // expectBlockedWaits fails unless the master's metrics count that many blocked waits.
 func (c *steppedCluster) expectBlockedWaits(want int) {
 	c.t.Helper()
+	c.expectMetric("mw_schedule_waits_blocked", want)
+}
+
+// expectMetric fails unless a series of the master's metrics has the value.
+func (c *steppedCluster) expectMetric(series string, want int) {
+	c.t.Helper()
 	time.Sleep(time.Second)
 	page := httptest.NewRecorder()
 	c.master.Metrics().ServeHTTP(page, httptest.NewRequest("GET", "/metrics", nil))
-	if line := fmt.Sprintf("\nmw_schedule_waits_blocked %d\n", want); !strings.Contains(page.Body.String(), line) {
-		c.t.Fatalf("the metrics lack %q", line)
+	if line := fmt.Sprintf("\n%s %d\n", series, want); !strings.Contains(page.Body.String(), line) {
+		c.t.Fatalf("the metrics lack %q:\n%s", line, page.Body)
 	}
 }
 
