@@ -11,6 +11,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/internal/policy/option"
+	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 	"github.com/mwqueue/mw/values"
@@ -58,12 +59,17 @@ func withTitleHint(c *cli.Context, header []string, err error) error {
 		c.String("rows"), console.Abbreviate(strings.Join(header, ", "), 60))
 }
 
-// keyCheck returns a check that expands the command and the paths of its files, with and without a key.
+// keyCheck returns a check that expands the command and the paths of its files, with and without a key. It also
+// searches the command and its script for the key's variable.
 func keyCheck(c *cli.Context, typed task.Spec, tableColumns []string) values.KeyCheck {
 	fit := func(columns []string) (task.Spec, error) {
 		spec := typed
 		err := option.SetArray(&spec, task.Array{Count: 1}, fittedColumns(c, columns))
 		return spec, err
+	}
+	code := strings.Join(typed.Argv, " ") + "\n" + shellsyntax.WithoutComments(typed.Shell)
+	if script := scriptOf(c); script != nil {
+		code += "\n" + string(script.Text)
 	}
 	return func(columns []string, with, without json.RawMessage) bool {
 		if typed.Handler != "" { // A handler receives each object as a whole.
@@ -84,6 +90,14 @@ func keyCheck(c *cli.Context, typed task.Spec, tableColumns []string) values.Key
 		if err1 != nil || err2 != nil { // The command reads the variable of a missing field.
 			return true
 		}
-		return shellLine(full) != shellLine(reduced) || !slices.Equal(full.Outputs, reduced.Outputs)
+		return shellLine(full) != shellLine(reduced) || !slices.Equal(full.Outputs, reduced.Outputs) || readsUnsetField(code, full, reduced)
 	}
+}
+
+// readsUnsetField reports whether code names a variable that only the full spec has, without ever giving it a default.
+func readsUnsetField(code string, full, reduced task.Spec) bool {
+	return slices.ContainsFunc(shellsyntax.ItemVariables(code, reduced.Env), func(name string) bool {
+		_, isField := full.Env[name]
+		return isField && !strings.Contains(code, "${"+name+":-") && !strings.Contains(code, "${"+name+"-")
+	})
 }
