@@ -51,9 +51,10 @@ func (d Reader) Ending(ctx context.Context, id task.ID, hook *task.Spec) (task.A
 // FailureCause follows a failed workflow to its failed step, and an array to its failed elements. It omits
 // details that it cannot read, because an incomplete alert is better than no alert.
 func (d Reader) FailureCause(ctx context.Context, id task.ID, last task.Attempt) (c Cause) {
-	if last.Outcome != task.OutcomeDone {
-		c = d.findCause(ctx, id, last)
+	if last.Outcome == task.OutcomeDone { // A hook can take any message as the sign of a failure.
+		return c
 	}
+	c = d.findCause(ctx, id, last)
 	c.Message = WithHookWarnings(c.Message, last)
 	return c
 }
