@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -10,18 +11,25 @@ import (
 	"github.com/mwqueue/mw/task/array"
 )
 
-// Cells returns the column names and cells of a row. If a column of the array's input values
-// has the same name as a built-in column, the built-in column gets the prefix "mw_".
-func (r ElementResult) Cells(usage bool) (names, cells []string, err error) {
-	names, cells, err = array.Columns(r.Value)
-	own := []string{"element", "state", "exit", "seconds", "worker", "result"}
-	if usage {
-		own = append(own, UsageColumns...)
+// A ResultTable converts the results of an array's elements to the rows of a table. The rows are streamed, so the
+// first element determines the columns of the input values. An element that lacks one of them has an empty cell.
+type ResultTable struct {
+	Usage bool // adds the [UsageColumns]
+
+	hasHeader bool
+	columns   []string // of the input values
+	omitted   string   // the first input column that the table lacks
+}
+
+// Rows returns an element's row, and before the first element's row the header.
+func (t *ResultTable) Rows(r ElementResult) (rows [][]string, err error) {
+	names, values, err := array.Columns(r.Value)
+	if err != nil {
+		return nil, err
 	}
-	for i, name := range own {
-		if slices.Contains(names, name) {
-			own[i] = "mw_" + name
-		}
+	if !t.hasHeader {
+		t.hasHeader, t.columns = true, names
+		rows = append(rows, t.header())
 	}
 	exit, seconds := "", ""
 	if r.Exit != nil {
@@ -30,12 +38,50 @@ func (r ElementResult) Cells(usage bool) (names, cells []string, err error) {
 	if r.Seconds != nil {
 		seconds = strconv.FormatFloat(*r.Seconds, 'f', 3, 64)
 	}
-	names = slices.Concat(own[:1], names, own[1:])
-	cells = slices.Concat([]string{strconv.Itoa(r.Element)}, cells, []string{r.State, exit, seconds, r.Worker, strings.TrimRight(string(r.Result), "\r\n")})
-	if usage {
-		cells = append(cells, usageCells(r)...)
+	outcome := []string{r.State, exit, seconds, r.Worker, strings.TrimRight(string(r.Result), "\r\n")}
+	if t.Usage {
+		outcome = append(outcome, usageCells(r)...)
 	}
-	return names, cells, err
+	return append(rows, slices.Concat([]string{strconv.Itoa(r.Element)}, t.arrange(names, values), outcome)), nil
+}
+
+// header returns the column names. If an input column has the name of a built-in column, the built-in column gets
+// the prefix "mw_".
+func (t *ResultTable) header() []string {
+	own := []string{"element", "state", "exit", "seconds", "worker", "result"}
+	if t.Usage {
+		own = append(own, UsageColumns...)
+	}
+	for i, name := range own {
+		if slices.Contains(t.columns, name) {
+			own[i] = "mw_" + name
+		}
+	}
+	return slices.Concat(own[:1], t.columns, own[1:])
+}
+
+// arrange returns the named values in the order of the table's columns.
+func (t *ResultTable) arrange(names, values []string) []string {
+	if slices.Equal(names, t.columns) {
+		return values
+	}
+	cells := make([]string, len(t.columns))
+	for i, name := range names {
+		if column := slices.Index(t.columns, name); column >= 0 {
+			cells[column] = values[i]
+		} else if t.omitted == "" {
+			t.omitted = name
+		}
+	}
+	return cells
+}
+
+// Omission describes the input columns that the rows so far have left out. It is empty if there are none.
+func (t *ResultTable) Omission() string {
+	if t.omitted == "" {
+		return ""
+	}
+	return fmt.Sprintf(`the table omits input keys that its first element lacks, such as %.40q; "mw results -o jsonl" shows them`, t.omitted)
 }
 
 // UsageColumns names the cells with the resource usage. Memory is in bytes.

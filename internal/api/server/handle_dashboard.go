@@ -5,7 +5,6 @@ import (
 	"encoding/csv"
 	"errors"
 	"io"
-	"slices"
 	"time"
 
 	"github.com/mwqueue/mw/internal/api"
@@ -128,27 +127,25 @@ func (c *call) writeElementsCSV(ctx context.Context, s ops.Selection, withRetrie
 		read = c.queue.MergedResults
 	}
 	out := csv.NewWriter(w)
-	var columns []string
+	table := ops.ResultTable{Usage: true}
 	err := read(ctx, s, func(r ops.ElementResult) error {
 		if r.ResultMasked {
 			c.warn(attempts.MaskedResultWarning)
 		}
-		names, cells, err := r.Cells(true)
-		switch {
-		case err != nil:
-			return err
-		case r.ResultMissing:
+		if r.ResultMissing {
 			return errors.Join(submit.ErrNoRecords, errors.New("the result of "+r.ID+" is missing"))
-		case columns == nil:
-			columns = names
-			_ = out.Write(ops.EscapeFormulas(slices.Clone(names))) // The next write reports the same error.
-		case !slices.Equal(names, columns):
-			return invalidf("%s has other columns than earlier elements; use POST /v1/tasks/%s/elements/results", r.ID, s.ID.Short())
 		}
-		return out.Write(ops.EscapeFormulas(cells))
+		rows, err := table.Rows(r)
+		for _, row := range rows {
+			err = errors.Join(err, out.Write(ops.EscapeFormulas(row)))
+		}
+		return err
 	})
 	if err != nil {
 		return err
+	}
+	if omission := table.Omission(); omission != "" {
+		c.warn(omission)
 	}
 	out.Flush()
 	return out.Error()

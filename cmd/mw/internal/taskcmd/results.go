@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/csv"
 	"errors"
-	"fmt"
 	"iter"
 	"slices"
 	"strings"
@@ -140,7 +139,7 @@ const maxTableRows = 1000
 
 // results prints one row per selected element.
 func (e elementSelection) results(c *cli.Context, format string) error {
-	r := rowReader{elementSelection: e, read: e.client.ElementResults}
+	r := rowReader{elementSelection: e, read: e.client.ElementResults, layout: ops.ResultTable{Usage: c.Bool("usage")}}
 	if countsRetries(c, 0) || mergesRuns(c) {
 		r.read = e.client.MergedResults
 	}
@@ -151,7 +150,7 @@ func (e elementSelection) results(c *cli.Context, format string) error {
 		if format == "tsv" {
 			w.Comma = '\t'
 		}
-		err = writeCells(w, cellsOf(r.all(c.Context), c.Bool("usage")))
+		err = writeCells(w, r.cells(c.Context))
 	case "table":
 		err = r.table(c)
 	default:
@@ -163,6 +162,9 @@ func (e elementSelection) results(c *cli.Context, format string) error {
 	}
 	if r.unknown > 0 {
 		console.Notef("the exit code, duration and worker of %d elements are unknown: no reachable worker has their records", r.unknown)
+	}
+	if omission := r.layout.Omission(); omission != "" {
+		console.Notef("%s", omission)
 	}
 	r.noteMasked()
 	if r.missing > 0 {
@@ -181,6 +183,7 @@ func (e elementSelection) results(c *cli.Context, format string) error {
 type rowReader struct {
 	elementSelection
 	read        func(context.Context, ops.Selection, func(ops.ElementResult) error) error
+	layout      ops.ResultTable
 	unknown     int   // number of elements that ran but have no record on any worker
 	unreachable error // set if a worker could not be reached
 
@@ -230,29 +233,22 @@ func (r *rowReader) all(ctx context.Context) iter.Seq2[ops.ElementResult, error]
 	}
 }
 
-// cellsOf yields the header, followed by the cells of each row. It fails if a row has different
-// columns than the first.
-func cellsOf(rows iter.Seq2[ops.ElementResult, error], usage bool) iter.Seq2[[]string, error] {
+// cells yields the header, followed by the cells of each row.
+func (r *rowReader) cells(ctx context.Context) iter.Seq2[[]string, error] {
 	return func(yield func([]string, error) bool) {
-		var columns []string
-		for r, err := range rows {
-			var names, cells []string
+		for result, err := range r.all(ctx) {
+			var rows [][]string
 			if err == nil {
-				names, cells, err = r.Cells(usage)
+				rows, err = r.layout.Rows(result)
 			}
-			switch {
-			case err != nil:
-			case columns == nil:
-				columns = names
-				if !yield(slices.Clone(columns), nil) {
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			for _, row := range rows {
+				if !yield(row, nil) {
 					return
 				}
-			case !slices.Equal(names, columns):
-				err = cmdline.WithHint(fmt.Errorf("%s has the columns %s, but earlier elements have %s", r.ID, strings.Join(names, ","), strings.Join(columns, ",")),
-					"use -o jsonl, which allows different columns per element")
-			}
-			if !yield(cells, err) || err != nil {
-				return
 			}
 		}
 	}
@@ -277,7 +273,7 @@ func (r *rowReader) table(c *cli.Context) error {
 	all := ops.Count(r.Ranges)
 	r.Selection = r.Head(maxTableRows)
 	l := cmdline.Listing[[]string]{Cells: func(cells []string) []string { return cells }, Truncate: true}
-	for cells, err := range cellsOf(r.all(c.Context), c.Bool("usage")) {
+	for cells, err := range r.cells(c.Context) {
 		switch {
 		case err != nil:
 			return err
