@@ -77,8 +77,8 @@ func TestInteropTemporaryHostsComeAndGo(t *testing.T) {
 		}
 	}
 	h1.Run("! (mw doctor || true) | grep '^hosts'")
+	start(bed.AddHost("w1"), "join "+token+" -- --slots 8")
 	h2.Run("touch /nfs/hurry; mw cluster rotate")
-	start(bed.AddHost("w1"), "join "+h2.Run("mw cluster token create")+" -- --slots 8")
 	h2.Await("mw cluster rotate --finish")
 
 	alice.Run("mw wait " + job)
