@@ -260,7 +260,14 @@ func (d *disaster) stopDrill() {
 func (d *disaster) recover() {
 	c, tasks, _ := d.open()
 	d.heal()
-	Must(c.startMasters().Adopt(c.ctx))
+	_, err := c.startMasters().Adopt(c.ctx)
+	if errors.Is(err, ErrRefused) {
+		// Another master, of this cluster or of the former one, can update the claim at the same instant. The error advises a repeat.
+		d.t.Log("repeating the adoption after:", err)
+		time.Sleep(2*challengeWait + time.Second/2)
+		_, err = c.Adopt(c.ctx)
+	}
+	Must(0, err)
 	d.lost = map[string]time.Time{}
 	for _, t := range d.tasks {
 		d.live.remove(t)
