@@ -1,9 +1,10 @@
-"""Generates the manual's page of the Python API from the signatures and docstrings.
+"""Generates the manual's page of the Python API from the signatures, the docstrings and the worker's flags.
 
 It parses the source, because an import would need Django, Sentry and OpenTelemetry, and would lose the docstrings of
 attributes.
 """
 
+import argparse
 import ast
 import itertools
 from collections.abc import Iterator
@@ -12,14 +13,25 @@ from pathlib import Path
 import pytest
 from support import REPOSITORY
 
+from mwqueue.__main__ import _parser
+
 PAGE = REPOSITORY / "docs/reference/python-api.md"
 REGENERATE = "make test-python FLAGS='-k api_page --update'"
 HEAD = """# Python API
 
 <!-- Generated from the docstrings by python/tests/test_api_page.py. DO NOT EDIT. -->
 
-This page lists the public names of the package `mwqueue`. The [Python guide](../guides/python.md) introduces them,
-and [Task options](task-options.md) describes the fields of `Options`.
+This page lists the public names of the package `mwqueue`, and the [worker's flags](#worker-flags).
+The [Python guide](../guides/python.md) introduces them, and [Task options](task-options.md) describes the fields of
+`Options`.
+"""
+FLAGS_HEAD = """
+## Worker flags
+
+`python -m mwqueue worker [FLAG...] MODULE...` starts a [worker](../guides/python.md#the-worker).
+
+| Flag | Meaning |
+|---|---|
 """
 MODULES = ["", ".django", ".outbox", ".integrations.sentry", ".integrations.opentelemetry", ".testing"]
 
@@ -31,10 +43,27 @@ Scope = dict[str, ast.stmt]
 
 
 def test_api_page(request: pytest.FixtureRequest) -> None:
-    text = HEAD + "".join(module_section("mwqueue" + module) for module in MODULES)
+    text = HEAD + "".join(module_section("mwqueue" + module) for module in MODULES) + flags_section()
     if request.config.getoption("--update"):
         PAGE.write_text(text)
     assert PAGE.read_text() == text, f"{PAGE.name} is stale; run: {REGENERATE}"
+
+
+def flags_section() -> str:
+    """List the worker's flags from its parser, because the layout of --help depends on Python's version."""
+    (commands,) = (action for action in _parser()._actions if isinstance(action, argparse._SubParsersAction))
+    worker: argparse.ArgumentParser = commands.choices["worker"]
+    return FLAGS_HEAD + "".join(flag_row(action) for action in worker._actions if action.option_strings)
+
+
+def flag_row(flag: argparse.Action) -> str:
+    usage = ", ".join(flag.option_strings)
+    assert flag.help, f"{usage} needs a help text"
+    if flag.choices:
+        usage += " {" + ",".join(flag.choices) + "}"
+    elif flag.nargs != 0:
+        usage += f" {flag.metavar or flag.dest.upper()}"
+    return f"| `{usage}` | {flag.help} |\n"
 
 
 def module_section(module: str) -> str:

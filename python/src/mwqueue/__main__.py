@@ -79,7 +79,7 @@ def _parser() -> argparse.ArgumentParser:
     )
     add("-q", "--queue", action="append", default=[], metavar="NAME", help="serve only this queue; repeatable")
     add("--name", default=socket.gethostname().partition(".")[0] + "-python", help="the worker's name in listings")
-    add("--label", type=_label, action="append", default=[], metavar="NAME=VALUE", help="a label for the option on")
+    add("--label", type=_label, action="append", default=[], metavar="NAME=VALUE", help="a label that tasks can select")
     add("--offer", type=_offer, action="append", default=[], metavar="NAME=N", help="a resource, such as mem=16G")
     add("--allow-pickle", action="store_true", help="run the calls of mwqueue.Executor, which can contain any code")
     add("--django", action="store_true", help="set up Django, and import the task modules of the installed apps")
@@ -101,7 +101,13 @@ def _parser() -> argparse.ArgumentParser:
         metavar="TIME",
         help="reassign a silent worker's tasks after TIME (default: 40s)",
     )
-    add("--log-level", type=str.upper, choices=["DEBUG", "INFO", "WARNING", "ERROR"], default="INFO")
+    add(
+        "--log-level",
+        type=str.upper,
+        choices=["DEBUG", "INFO", "WARNING", "ERROR"],
+        default="INFO",
+        help="the lowest level to log, unless your modules configure the root logger (default: INFO)",
+    )
     return parser
 
 
