@@ -24,7 +24,7 @@ func BenchCommand() *cli.Command {
 		Usage:     "benchmark mw on this machine",
 		UsageText: "mw bench queue|server|ensemble|soak [flags]",
 		Description: `Each benchmark starts its own servers. "server" and "ensemble" also start Apache
-ZooKeeper from Debian's zookeeper package, unless you pass --alone.
+ZooKeeper, unless you pass --alone.
 
 Examples:
    mw bench queue

@@ -46,7 +46,7 @@ func Command() *cli.Command {
 		Usage:     "run Slurm's commands, such as sbatch and squeue",
 		UsageText: "mw slurm COMMAND [ARGUMENT]…\n   mw slurm install DIR",
 		Description: `These commands have the options, output formats and exit codes of Slurm, so that
-scripts and workflow tools for Slurm work unchanged. A job is a task, a
+most scripts and workflow tools for Slurm work unchanged. A job is a task, a
 partition is a queue, and a node is a worker.
 
 The commands connect as other mw commands do, but accept none of mw's flags.

@@ -74,9 +74,9 @@ all tasks are submitted immediately and their IDs are printed.
 
 --script uploads a copy of the file, so later edits do not affect the task. The
 #! line selects the interpreter. Lines such as "#MW --mem 8G --retries 2" at the
-top set flags, which the command line overrides. Slurm scripts run unchanged,
-and any ignored #SBATCH lines are listed on stderr. Add --detach to return
-immediately, as sbatch does.
+top set flags, which the command line overrides. Most Slurm scripts run
+unchanged, and any ignored #SBATCH lines are listed on stderr. Add --detach to
+return immediately, as sbatch does.
 
 --file submits a workflow: a set of tasks with dependencies (a DAG). Either all
 tasks are submitted or none. Start a new file with "version: 2". The exit code
