@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// The README's job must compress the submitter's files, although the workers have other files at the same paths.
+// A job with --transfer must compress the submitter's files, although the workers have other files at the same paths.
 func TestInteropBedTransferWithAbsolutePaths(t *testing.T) {
 	t.Parallel()
 	c := NewCluster(t, ClusterConfig{})
@@ -17,7 +17,7 @@ func TestInteropBedTransferWithAbsolutePaths(t *testing.T) {
 
 	r := c.Alice.Try(`cd && mw each --transfer --fetch archive 'gzip < {} > {/}.gz' ::: /srv/logs/* && gzip -dc archive/*`)
 	if r.Code != 0 || r.Stdout != "laptop logs/a\nlaptop logs/b\n" || strings.Contains(r.Stderr, "warning") {
-		t.Errorf("the README's job: %v", r)
+		t.Errorf("the job: %v", r)
 	}
 
 	got := c.Alice.Run(`cd && mw each --transfer --fetch tree gzip ::: /srv/*/a.log ../../srv/logs/b.log && gzip -dc tree/srv/*/* tree/__/__/srv/*/*`)
