@@ -26,8 +26,6 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// README.md quotes the following declarations verbatim.
-
 type Greeting struct{ Name string }
 
 // Greet defines a kind of task. Clients and workers share this definition.

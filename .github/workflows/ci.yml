@@ -27,7 +27,7 @@ jobs:
           - test-abilities
           - long
           - race
-          - interop AREA='Browser|Bed|Chat'
+          - interop AREA='Browser|Bed|Chat|Readme'
           - docs
     steps:
       - uses: actions/checkout@v7

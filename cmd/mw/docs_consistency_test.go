@@ -192,6 +192,9 @@ func TestManualGoSnippetsAreExamples(t *testing.T) {
 	}
 	block := regexp.MustCompile("(?s)```go\n(.*?)```")
 	for _, name := range pages(t) {
+		if name == readmePath {
+			continue // TestInteropReadme runs its program.
+		}
 		text, err := os.ReadFile(name)
 		if err != nil {
 			t.Fatal(err)

@@ -16,7 +16,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
-// TestLongManual runs the commands in README.md and the manual. Each page has a script in
+// TestLongManual runs the commands in the manual. Each page has a script in
 // testdata/manual with the page's base name. The scripts use these commands:
 //
 //	page FILE              select the page
@@ -233,6 +233,9 @@ func hasExited(pid int) bool {
 // testdata/manual.
 func TestEveryCommandOfTheManualIsRunOrNamed(t *testing.T) {
 	for _, page := range pages(t) {
+		if page == readmePath {
+			continue // TestInteropReadme runs its commands.
+		}
 		text, err := os.ReadFile(page)
 		if err != nil {
 			t.Fatal(err)
@@ -268,7 +271,7 @@ func TestEveryManualScriptHasThePageOfItsName(t *testing.T) {
 // scriptOf returns the path of a page's script.
 func scriptOf(page string) string {
 	name := strings.TrimSuffix(strings.ToLower(filepath.Base(page)), ".md")
-	if dir := filepath.Base(filepath.Dir(page)); name == "readme" && dir != ".." {
+	if dir := filepath.Base(filepath.Dir(page)); name == "readme" {
 		name = dir // deploy/README.md and docs/README.md
 	}
 	return filepath.Join("testdata", "manual", name+".txt")

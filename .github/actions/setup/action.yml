@@ -6,7 +6,7 @@ runs:
     # The checkout belongs to the runner's user, and the Makefile and the compatibility tests read its history.
     - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
       shell: bash
-    - run: apt-get update && apt-get install -y --no-install-recommends bzip2 iproute2 python3
+    - run: apt-get update && apt-get install -y --no-install-recommends bzip2 iproute2 python3 python3-venv
       shell: bash
     - uses: actions/setup-node@v7
       with:
