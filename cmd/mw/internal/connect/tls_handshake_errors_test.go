@@ -92,8 +92,8 @@ func TestWaitingCommandsOutlastCertificateErrors(t *testing.T) {
 		name, flag string
 		want       error
 	}{
-		{"wait", "", nil}, {"submit", "", nil}, {"logs", "follow", nil},
-		{"logs", "", access.ErrRefused}, {"submit", "detach", access.ErrRefused},
+		{"wait", "", nil}, {"submit", "", nil}, {"logs", "follow", nil}, {"resume", "wait", nil}, {"resume", "fetch", nil},
+		{"logs", "", access.ErrRefused}, {"resume", "", access.ErrRefused}, {"submit", "detach", access.ErrRefused},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			err := WhileTrusted(t.Context(), func(ctx context.Context) error {

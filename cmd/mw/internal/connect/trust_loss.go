@@ -47,6 +47,9 @@ func WhileTrusted(ctx context.Context, command func(context.Context) error) erro
 // waitsIndefinitely reports whether a command can run for as long as tasks do. Such a command outlasts every outage,
 // because a script would mistake its exit for the end of the work.
 func waitsIndefinitely(c *cli.Context) bool {
+	if c.Command.Name == "resume" {
+		return c.Bool("wait") || c.String("fetch") != ""
+	}
 	waiting := []string{"submit", "each", "wait", "top", "lock", "drain", "sbatch", "srun", "salloc"}
 	return slices.Contains(waiting, c.Command.Name) && !c.Bool("detach") || c.Bool("follow") || c.Bool("wait-if-full")
 }
