@@ -315,7 +315,7 @@ func (e goneError) Error() string { return string(e) }
 func (goneError) Unwrap() error   { return ErrGone }
 
 const (
-	errVanished goneError = "the task disappeared during an outage: the service was restored from an older backup, or the task was deleted"
+	errVanished goneError = "the task no longer exists: it was deleted or has left the history, or the service was restored from an older backup"
 	errReplaced goneError = "this ID belongs to a different task: the service was restored from an older backup"
 )
 
