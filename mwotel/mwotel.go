@@ -49,7 +49,7 @@ func Middleware(provider trace.TracerProvider) mw.Middleware {
 			trace.WithSpanKind(trace.SpanKindConsumer), trace.WithAttributes(attributes(a)...))
 		defer span.End()
 		err := next(ctx)
-		if isFailure(err) {
+		if isFailure(ctx, err) {
 			recordFailure(span, err, len(a.Secrets) > 0)
 		}
 		return err
@@ -73,13 +73,16 @@ func attributes(a *library.Attempt) []attribute.KeyValue {
 	return all
 }
 
-// isFailure reports whether a handler's error is a failure, as opposed to a pause or a cancellation.
-func isFailure(err error) (failed bool) {
+// isFailure reports whether a handler's error is a failure, as opposed to a pause, an interruption or a cancellation.
+func isFailure(ctx context.Context, err error) (failed bool) {
 	defer func() { // The methods of a nil pointer may panic, which must not replace the handler's error.
 		if recover() != nil {
 			failed = true
 		}
 	}()
+	if cause := context.Cause(ctx); err != nil && cause != nil {
+		return errors.Is(cause, mw.ErrTimedOut) // The worker records this cause instead of the handler's error.
+	}
 	return err != nil && !errors.Is(err, mw.ErrSnoozed) && !errors.Is(err, mw.ErrCancelled)
 }
 

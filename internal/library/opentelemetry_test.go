@@ -95,3 +95,28 @@ func TestEachAttemptHasASpan(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyATimeoutMakesAStoppedAttemptAnError(t *testing.T) {
+	inBubble(t, func(b bubble) {
+		started := make(chan struct{}, 1)
+		mux := countMux(func(ctx context.Context, _ int) (int, error) {
+			started <- struct{}{}
+			<-ctx.Done()
+			return 0, fmt.Errorf("query: %w", ctx.Err())
+		})
+		spans := spanLog{lines: make(chan string, 1)}
+		mux.Use(mwotel.Middleware(spans))
+		b.runWorker(b.ctx, mw.WorkerConfig{Mux: mux})
+
+		cancelled := orPanic(count.Submit(b.ctx, b.client, 0))
+		<-started
+		orPanic(0, cancelled.Cancel(b.ctx))
+		got := []string{<-spans.lines}
+		orPanic(count.Submit(b.ctx, b.client, 0, mw.Timeout(time.Second)))
+		got = append(got, <-spans.lines)
+		want := []string{"process count in default, parent 0", "process count in default, parent 0, *fmt.wrapError, exception"}
+		if diff := cmp.Diff(want, got); diff != "" {
+			b.Error(diff)
+		}
+	})
+}

@@ -77,6 +77,18 @@ def test_events_and_spans(mw_worker, mw_client, mw_dev, queue, tmp_path, pool):
     assert "hunter2" not in json.dumps([records, spans])
 
 
+@pytest.mark.usefixtures("patient_flush")
+def test_span_of_an_element(mw_worker, mw_dev, queue, tmp_path):
+    worker = mw_worker("monitored_tasks", "-q", queue, "-c1")
+    submit = [find_mw(), "submit", "--queue", queue, "--handler", "monitored_tasks.fail", "--array", "7-7"]
+    subprocess.run([*submit, '{"user": null}'], env=mw_dev.env, check=False, timeout=PATIENCE)
+    worker.process.terminate()
+    assert worker.process.wait(PATIENCE) == 0
+
+    (span,) = read(tmp_path / "spans")
+    assert (span["attributes"]["mw.index"], span["attributes"]["mw.position"]) == (7, 6)
+
+
 @pytest.mark.parametrize("pool", ["process", "thread"])
 @pytest.mark.usefixtures("patient_flush")
 def test_exporters_flush_before_a_kill(mw_worker, mw_client, queue, tmp_path, pool):

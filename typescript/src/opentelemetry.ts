@@ -49,7 +49,7 @@ async function traceAttempt(job: Job, next: () => Promise<void>): Promise<void> 
     "messaging.message.id": job.taskId,
     "mw.handler": job.handler,
     "mw.attempt": job.attempt,
-    ...(index === undefined ? {} : { "mw.position": index - 1 }),
+    ...(index === undefined ? {} : { "mw.index": index }),
   };
   // The active context belongs to the code that has started the worker.
   const parent = propagation.extract(ROOT_CONTEXT, traceHeaders(job.labels));

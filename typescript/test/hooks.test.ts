@@ -198,6 +198,13 @@ test("a span records a failure, but no pause and no secret", async (t) => {
   }
 });
 
+test("an element's span has the element's number", async (t) => {
+  instrument(provider);
+  serve(t, [labelled]);
+  await mw(["submit", "--handler", "labelled", "--array", "7-7", "{}"]);
+  await eventually(() => exporter.getFinishedSpans().find(({ attributes }) => attributes["mw.index"] === 7));
+});
+
 test("trace labels yield to the task's own labels", async (t) => {
   instrument();
   serve(t, [labelled]);

@@ -49,6 +49,7 @@ def _trace_attempt(job: Job) -> Iterator[None]:
         "mw.attempt": job.attempt,
     }
     if job.position is not None:
+        attributes["mw.index"] = job.position + 1
         attributes["mw.position"] = job.position
     token = context.attach(propagate.extract(monitoring.trace_headers(job.labels), context.Context()))
     try:
