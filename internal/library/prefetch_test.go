@@ -18,12 +18,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-const (
-	shortRun = time.Millisecond
-
-	// returnTime is the 250 ms that a task may wait for a slot, plus the time for its reassignment.
-	returnTime = 300 * time.Millisecond
-)
+const shortRun = time.Millisecond
 
 // A nap is the argument of a task that sleeps.
 type nap struct {
@@ -58,6 +53,14 @@ func testPrefetching(t *testing.T, test func(p *prefetchTest)) {
 
 func newPrefetchTest(b bubble) *prefetchTest {
 	return &prefetchTest{bubble: b, starts: make(map[string]int)}
+}
+
+// returnTime returns how long a task may wait for a slot, plus the time for its reassignment.
+func (p *prefetchTest) returnTime() time.Duration {
+	if p.api == nil {
+		return 300 * time.Millisecond
+	}
+	return 1050 * time.Millisecond
 }
 
 // handle returns the name of the worker's instance.
@@ -143,13 +146,13 @@ func TestUrgentTaskOvertakesPrefetchedTasks(t *testing.T) {
 	tests := []struct {
 		name    string
 		backlog []nap
-		want    time.Duration
+		rounds  time.Duration // of prefetched tasks, which can run before the urgent task
 	}{
-		{name: "short tasks", backlog: naps("short", 400, shortRun), want: returnTime},
-		{name: "tasks become slow", backlog: naps("slow", 15, slow), want: returnTime},
+		{name: "short tasks", backlog: naps("short", 400, shortRun), rounds: 1},
+		{name: "tasks become slow", backlog: naps("slow", 15, slow), rounds: 1},
 		{
 			// The worker returns the urgent task too, which then waits behind a second round of prefetched tasks.
-			name: "many tasks become slow", backlog: naps("slow", 80, slow), want: 2 * returnTime,
+			name: "many tasks become slow", backlog: naps("slow", 80, slow), rounds: 2,
 		},
 	}
 	for _, tt := range tests {
@@ -160,8 +163,8 @@ func TestUrgentTaskOvertakesPrefetchedTasks(t *testing.T) {
 				p.prefetchBehind(tt.backlog[0], tt.backlog[1:])
 				began := time.Now()
 				p.expectOneRun(p.submitAll(naps("urgent", 1, 0), mw.Priority(10))...)
-				if took := time.Since(began); took > tt.want {
-					p.Errorf("the urgent task took %v, want at most %v", took, tt.want)
+				if took, want := time.Since(began), tt.rounds*p.returnTime(); took > want {
+					p.Errorf("the urgent task took %v, want at most %v", took, want)
 				}
 			})
 		})
@@ -254,10 +257,28 @@ func TestTasksBehindALongTaskMoveToAnotherWorker(t *testing.T) {
 		long, prefetched := p.prefetchBehind(nap{"long", 10 * time.Second}, naps("prefetched", 10, shortRun))
 		p.startWorker(p.ctx, mw.WorkerConfig{Slots: 10})
 		p.expectOneRun(prefetched...)
-		if took := time.Since(began); took > returnTime {
-			p.Errorf("the prefetched tasks took %v, want at most %v", took, returnTime)
+		if took := time.Since(began); took > p.returnTime() {
+			p.Errorf("the prefetched tasks took %v, want at most %v", took, p.returnTime())
 		}
 		p.expectOneRun(long)
+	})
+}
+
+func TestTasksBehindABrieflySlowTaskStayInOrder(t *testing.T) {
+	withTokens(t, func(b bubble) {
+		p := newPrefetchTest(b)
+		p.startWorker(p.ctx, mw.WorkerConfig{Slots: 1})
+		p.warmUp()
+		slow, rest := p.prefetchBehind(nap{"slow", 300 * time.Millisecond}, naps("short", 200, shortRun))
+		p.expectOneRun(slow)
+		p.expectOneRun(rest...)
+		const firstFar = 10 // The master can swap tasks that it assigns at the same time.
+		next := p.record(rest[0]).Attempts[0].Started
+		for _, later := range rest[firstFar:] {
+			if p.record(later).Attempts[0].Started.Before(next) {
+				p.Fatalf("%s overtook %s, which was next", later.ID(), rest[0].ID())
+			}
+		}
 	})
 }
 

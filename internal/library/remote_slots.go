@@ -14,8 +14,9 @@ const (
 	prefetchTime  = 100 * time.Millisecond
 	elementMemory = 10 * time.Second
 
-	// slotWait is how long a job waits for a slot before it is returned to the master.
-	slotWait = 250 * time.Millisecond
+	// slotWait is how long a job waits for a slot before it is returned to the master. After a shorter wait, the master
+	// still expects short tasks, and refills the worker with newer tasks before it has requeued the returned job.
+	slotWait = time.Second
 )
 
 // A slotQueue decides when a worker's jobs start, and how many more jobs the worker needs. It reads no clock, and is
