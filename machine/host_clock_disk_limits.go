@@ -79,9 +79,8 @@ type Report struct {
 	// Key is the file with which the process authenticates, or nil if it has no credentials.
 	Key *KeyFile `json:"key,omitempty"`
 
-	// Certificate and CA are the process's certificate and its trusted CAs, if they have their own files.
-	Certificate *KeyFile `json:"certificate,omitempty"`
-	CA          *KeyFile `json:"ca,omitempty"`
+	Certificate *KeyFile `json:"certificate,omitempty"` // the process's certificate, if it has its own file
+	CA          *KeyFile `json:"ca,omitempty"`          // the process's trusted CAs, if they have their own file
 
 	// APICertificate is the certificate of a master's HTTP API, or nil if the API has none of its own.
 	APICertificate *KeyFile `json:"api_certificate,omitempty"`

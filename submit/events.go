@@ -29,7 +29,7 @@ const (
 type Event struct {
 	Cursor Cursor    `json:"cursor"` // position of this event in the stream
 	Event  string    `json:"event"`  // the kind of event
-	Time   time.Time `json:"time"`   // by the service's clock
+	Time   time.Time `json:"time"`   // when the event happened, on the ZooKeeper server's clock
 
 	Task     task.ID     `json:"task,omitempty"`     // the task's ID; empty in a worker's event
 	Name     string      `json:"name,omitempty"`     // task name
@@ -53,7 +53,7 @@ type Event struct {
 	Cause      string `json:"cause,omitempty"`       // why a worker is considered dead: "connection refused" or "session expired"
 	Tasks      int    `json:"tasks,omitempty"`       // number of tasks and array ranges taken from the worker
 	FirstTasks string `json:"first_tasks,omitempty"` // the first five tasks taken from a dead worker, separated by commas; array ranges have positions
-	FirstNames string `json:"first_names,omitempty"` // the same list with element numbers; absent if it has no array range
+	FirstNames string `json:"first_names,omitempty"` // like FirstTasks, but with element numbers; absent if it has no array range
 
 	// Elements names the array elements that were interrupted or repeated, such as "42.7" or "42.10-20". The outcome of
 	// an interruption is "lost" if the worker died.

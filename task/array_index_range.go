@@ -30,9 +30,10 @@ type Array struct {
 	First int `json:"first,omitempty"` // number of the first element
 	Step  int `json:"step,omitempty"`  // difference between element numbers; 0 means 1
 
-	// Together limits how many elements run concurrently. MaxFails is the number of failed elements
-	// at which the unfinished elements are cancelled. For both fields, 0 means no limit.
+	// Together limits how many elements run concurrently. 0 means no limit.
 	Together int `json:"together,omitempty"`
+
+	// MaxFails is the number of failed elements at which the unfinished elements are cancelled. 0 means no limit.
 	MaxFails int `json:"max_fails,omitempty"`
 
 	// PerWorker limits how many elements run concurrently on each worker. 0 means no limit. An array at this limit

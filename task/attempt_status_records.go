@@ -20,35 +20,40 @@ type Attempt struct {
 	// produced no output and no files.
 	Addr string `json:"addr,omitempty"`
 
-	// Store identifies the directory that holds the output. Every worker with the same [Registration].Store serves
-	// it.
+	// Store identifies the directory that holds the output. Every worker that uses this directory serves it.
 	Store string `json:"store,omitempty"`
 
-	// Started and Ended are on the worker's clock, and only for display. If the worker died, the master writes both,
-	// and Started may be the time of the assignment.
-	Started     time.Time `json:"started,omitzero"`
-	Ended       time.Time `json:"ended,omitzero"`
-	Outcome     Outcome   `json:"outcome"`          // how the attempt ended
-	Exit        int       `json:"exit"`             // exit status, or 128+n for signal n
-	Signal      string    `json:"signal,omitempty"` // the signal that killed the command
-	Error       string    `json:"error,omitempty"`  // why the task could not be run, or was rejected
-	Stdout      Tail      `json:"stdout,omitempty"` // the end of each stream, at most 16 KiB together
-	Stderr      Tail      `json:"stderr,omitempty"`
-	StdoutBytes int64     `json:"stdout_bytes,omitempty"` // the full size of each stream
-	StderrBytes int64     `json:"stderr_bytes,omitempty"`
+	// Started is the start time on the worker's clock, only for display. If the worker died, the master writes it, and
+	// it may be the time of the assignment.
+	Started time.Time `json:"started,omitzero"`
 
-	// Result holds what the command wrote to the file $MW_RESULT, or what the handler returned, up to [MaxResult].
-	// Dependent tasks receive it. If the history has dropped the result, ResultBytes holds its original size.
-	Result      Tail `json:"result,omitempty"`
-	ResultBytes int  `json:"result_bytes,omitempty"`
+	// Ended is the end time on the worker's clock, only for display. If the worker died, the master writes it.
+	Ended time.Time `json:"ended,omitzero"`
+
+	Outcome     Outcome `json:"outcome"`                // how this attempt ended; the task may have further attempts
+	Exit        int     `json:"exit"`                   // exit status, or 128+n for signal n
+	Signal      string  `json:"signal,omitempty"`       // the signal that killed the command
+	Error       string  `json:"error,omitempty"`        // why the task could not be run, or was rejected
+	Stdout      Tail    `json:"stdout,omitempty"`       // the end of the standard output; with Stderr, at most 16 KiB
+	Stderr      Tail    `json:"stderr,omitempty"`       // the end of the standard error
+	StdoutBytes int64   `json:"stdout_bytes,omitempty"` // the size of the full standard output
+	StderrBytes int64   `json:"stderr_bytes,omitempty"` // the size of the full standard error
+
+	// Result holds the handler's return value, or what the command wrote to the file $MW_RESULT, up to [MaxResult].
+	// Dependent tasks receive it.
+	Result Tail `json:"result,omitempty"`
+
+	// ResultBytes is the result's size, if the result is only in the blob store or the history has dropped it.
+	ResultBytes int `json:"result_bytes,omitempty"`
 
 	// ResultMasked is true if the worker replaced the value of a secret in the result.
 	ResultMasked bool `json:"result_masked,omitempty"`
 
 	// CPUMillis is the user and system time of the command and its descendants, in milliseconds.
-	// PeakMemory is their peak resident memory, in bytes. It is 0 if the attempt was not measured,
-	// for example because it ran a Go handler.
-	CPUMillis  int64 `json:"cpu_ms,omitempty"`
+	CPUMillis int64 `json:"cpu_ms,omitempty"`
+
+	// PeakMemory is the peak resident memory of the command and its descendants, in bytes. It is 0 if the attempt was
+	// not measured, for example because it ran a Go handler.
 	PeakMemory int64 `json:"peak_memory,omitempty"`
 
 	// Allocation holds the resources that the attempt occupied. It may be absent if the task requests no resources and
@@ -67,12 +72,12 @@ type Attempt struct {
 	// SkippedFor is the dependency that caused this task to be skipped.
 	SkippedFor ID `json:"skipped_for,omitempty"`
 
-	// Again is the delay before the retry. It is measured from the creation of this attempt's
-	// znode, on the ZooKeeper server's clock. Charged is the number of attempts so far, including
-	// this one, that count against [Spec].Retries. Failures and timeouts count, but exit code 75 does not if it
-	// leads to a retry.
-	Again   Duration `json:"again,omitzero"`
-	Charged int      `json:"charged,omitempty"`
+	// Again is the delay before the retry, from the creation of the attempt's record on the ZooKeeper server's clock.
+	Again Duration `json:"again,omitzero"`
+
+	// Charged is the number of attempts so far, including this one, that count against [Spec].Retries. Failures and
+	// timeouts count, but exit code 75 does not if it leads to a retry.
+	Charged int `json:"charged,omitempty"`
 
 	// Uncharged is the number of an array element's earlier attempts that used up no retry. The attempt numbers in an
 	// element's records omit those attempts, and $MW_ATTEMPT includes them.
@@ -312,11 +317,11 @@ const MaxProgressText = 200
 //mw:record Progress report: One entry in the response of a worker to `GET /progress`.
 type Progress struct {
 	Task    ID        `json:"task"`             // for an array element, includes its position: "task-0000000042.7"
-	Attempt int       `json:"attempt"`          // the attempt's number
-	Started time.Time `json:"started,omitzero"` // on the worker's clock, like At
+	Attempt int       `json:"attempt"`          // the attempt's number, starting at 1
+	Started time.Time `json:"started,omitzero"` // when the attempt started, on the worker's clock
 	Part    float64   `json:"part"`             // fraction completed, from 0 to 1
 	Text    string    `json:"text,omitempty"`   // one-line status message
-	At      time.Time `json:"at,omitzero"`      // time of the report; zero if there has been none
+	At      time.Time `json:"at,omitzero"`      // time of the report, on the worker's clock; zero if there has been none
 
 	Uncharged int `json:"uncharged,omitempty"` // the earlier attempts of an array element that the attempt's number omits
 }

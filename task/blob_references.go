@@ -20,10 +20,11 @@ type Inputs struct {
 	// Files refers to a manifest of the files that are placed in the scratch directory.
 	Files string `json:"files,omitempty"`
 
-	// ElementPaths are paths with placeholders, which select the files of one array element from
-	// the manifest ElementFiles. That manifest has one top-level directory per expanded path, whose name is the
-	// first 32 hex digits of the cleaned path's SHA-256.
-	ElementFiles string   `json:"element_files,omitempty"`
+	// ElementFiles refers to a manifest of the files of an array's elements. It has one top-level directory per
+	// expanded path, whose name is the first 32 hex digits of the cleaned path's SHA-256.
+	ElementFiles string `json:"element_files,omitempty"`
+
+	// ElementPaths lists paths with placeholders, which select the files of one element from ElementFiles.
 	ElementPaths []string `json:"element_paths,omitempty"`
 
 	// Transfer is true if the array's values are paths, and the command receives the paths of their uploaded
@@ -42,10 +43,11 @@ type Inputs struct {
 	// Metadata requires a worker that restores the files' modification times, permissions and hard links.
 	Metadata bool `json:"metadata,omitempty"`
 
-	// FilesDigest and ElementFilesDigest are the references that the two manifests would have with only "path",
-	// "blob", "link" and a "mode" of 0644 or 0755. They name no blobs, and replace the manifests' references in the
-	// digest for an idempotency key.
-	FilesDigest        string `json:"files_digest,omitempty"`
+	// FilesDigest is the reference that the manifest Files would have with only "path", "blob", "link" and a "mode" of
+	// 0644 or 0755. It names no blob, and replaces the manifest's reference in the digest for an idempotency key.
+	FilesDigest string `json:"files_digest,omitempty"`
+
+	// ElementFilesDigest is like FilesDigest, for the manifest ElementFiles.
 	ElementFilesDigest string `json:"element_files_digest,omitempty"`
 }
 
@@ -119,19 +121,17 @@ func (s *Spec) validateInputs() error {
 // the form of a reference.
 type Artifacts struct {
 	Namespace string `json:"namespace,omitempty"` // the part of the store that belongs to the task: "tasks/<tree>/T"
-	Stdout    string `json:"stdout,omitempty"`    // refers to the data, unless the history keeps it anyway
-	Stderr    string `json:"stderr,omitempty"`
-	Result    string `json:"result,omitempty"`
-	Files     string `json:"files,omitempty"` // refers to a manifest
+	Stdout    string `json:"stdout,omitempty"`    // refers to the standard output, unless the history keeps it anyway
+	Stderr    string `json:"stderr,omitempty"`    // refers to the standard error, unless the history keeps it anyway
+	Result    string `json:"result,omitempty"`    // refers to the result, unless the history keeps it anyway
+	Files     string `json:"files,omitempty"`     // refers to a manifest
 
 	// Passed refers to a JSON list of the inherited files that the attempt left unchanged, with their origins. In
 	// that list, "removed" marks a file that the chain has removed.
 	Passed string `json:"passed,omitempty"`
 
-	// StdoutStart and StderrStart are the numbers of bytes that the worker had discarded from the
-	// start of each stream.
-	StdoutStart int64 `json:"stdout_start,omitempty"`
-	StderrStart int64 `json:"stderr_start,omitempty"`
+	StdoutStart int64 `json:"stdout_start,omitempty"` // the bytes discarded from the start of the standard output
+	StderrStart int64 `json:"stderr_start,omitempty"` // the bytes discarded from the start of the standard error
 
 	// Spooled is true if some blobs were still waiting for their upload when the attempt was recorded.
 	// It stays true after the upload.

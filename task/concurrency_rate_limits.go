@@ -20,10 +20,11 @@ import (
 type Limit struct {
 	Most int64 `json:"most,omitempty"` // concurrency limit, across all workers
 
-	// Starts is a rate limit: the maximum number of starts in any window of length Per, which defaults to one
-	// second. It overrides Most.
-	Starts int64    `json:"starts,omitempty"`
-	Per    Duration `json:"per,omitempty"`
+	// Starts is a rate limit: the maximum number of starts in any window of length Per. It overrides Most.
+	Starts int64 `json:"starts,omitempty"`
+
+	// Per is the length of a rate limit's sliding window. Default: one second.
+	Per Duration `json:"per,omitempty"`
 }
 
 // maxPer is the longest window of a rate limit.
@@ -138,13 +139,13 @@ func (l Limit) Rate() string {
 
 // LimitState is a limit together with its current usage, as reported by the master.
 type LimitState struct {
-	Name string `json:"name"` // the limit's name
+	Name string `json:"name"` // the resource that is limited
 	Limit
-	Used    int64     `json:"used"`           // for a concurrency limit, the quantity in use; for a rate limit, the starts in the current window
-	By      []ID      `json:"by,omitempty"`   // up to 100 tasks that hold the resource, oldest first
-	Next    time.Time `json:"next,omitzero"`  // for a rate limit, when the oldest start leaves the window
-	Kept    int64     `json:"kept,omitempty"` // quantity reserved for the task KeptFor, so that smaller tasks cannot starve that task
-	KeptFor ID        `json:"kept_for,omitzero"`
+	Used    int64     `json:"used"`              // for a concurrency limit, the quantity in use; for a rate limit, the starts in the current window
+	By      []ID      `json:"by,omitempty"`      // up to 100 tasks that hold the resource, oldest first
+	Next    time.Time `json:"next,omitzero"`     // for a rate limit, when the oldest start leaves the window
+	Kept    int64     `json:"kept,omitempty"`    // quantity reserved for the task KeptFor, so that smaller tasks cannot starve that task
+	KeptFor ID        `json:"kept_for,omitzero"` // the task for which a quantity is reserved
 
 	// These fields are set for a limit per key, such as "tenant:*". Used is then the sum over all keys.
 	Keys    int      `json:"keys,omitempty"`    // number of keys with unfinished tasks or recent starts
@@ -153,8 +154,8 @@ type LimitState struct {
 
 // KeyUse is the quantity that one key of a concurrency limit has in use.
 type KeyUse struct {
-	Name string `json:"name"` // the keyed name
-	Used int64  `json:"used"` // the quantity in use
+	Name string `json:"name"` // the key of a concurrency limit
+	Used int64  `json:"used"` // the quantity that the key has in use
 }
 
 // Part splits d into the requirements that a worker must meet (own) and the quantities drawn from

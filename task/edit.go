@@ -19,12 +19,13 @@ const ControlEdit = "edit"
 //
 //mw:record Edit: The field `edit` in the payload of an edit request. Absent fields change nothing.
 type Edit struct {
-	Priority *int   `json:"priority,omitempty"` // replaces the priority
-	Queue    string `json:"queue,omitempty"`    // replaces the queue
+	Priority *int   `json:"priority,omitempty"` // the new priority, from -100 to 100
+	Queue    string `json:"queue,omitempty"`    // the queue to move the task to
 
-	// At is the new start time. Alternatively, Delay gives that time relative to the creation of the
-	// request. The new start time also replaces a pending retry delay. The task's expiry does not move.
-	At    time.Time `json:"at,omitzero"`
+	// At is the new start time. It also replaces a pending retry delay. The task's expiry does not move.
+	At time.Time `json:"at,omitzero"`
+
+	// Delay is an alternative to At. It is measured from the creation of the request.
 	Delay *Duration `json:"delay,omitempty"`
 
 	Needs   Amounts           `json:"needs,omitempty"`   // replaces the amounts of these resources; 0 removes a resource

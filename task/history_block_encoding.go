@@ -35,8 +35,8 @@ type Finished struct {
 	Definition *records.DefinitionRef `json:"definition,omitempty"`
 
 	Status    Status    `json:"status"`             // the final state
-	Submitted time.Time `json:"submitted,omitzero"` // Submitted and Ended are on the ZooKeeper server's clock
-	Ended     time.Time `json:"ended,omitzero"`
+	Submitted time.Time `json:"submitted,omitzero"` // when the task was created, on the ZooKeeper server's clock
+	Ended     time.Time `json:"ended,omitzero"`     // when the task finished, on the same clock
 	Zxid      int64     `json:"zxid,omitempty"`     // zxid that finished the task; 0 if written by an older master
 	Attempts  int       `json:"attempts,omitempty"` // number of the last attempt; 0 if the task never ran
 	Last      Attempt   `json:"last,omitzero"`      // the last attempt, with 512 bytes of each stream, and its result if that is at most 1 KiB

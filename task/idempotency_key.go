@@ -18,11 +18,12 @@ type Key struct {
 	Key  string `json:"key,omitempty"`  // the key itself, for display; omitted if over 1 KiB
 	Spec string `json:"spec,omitempty"` // the first 32 hex digits of the SHA-256 of the spec, as mw encodes it
 
-	// From is a lower bound on the task's number. Until a master fills in the Task field, clients
-	// search upward from this number for the task that has the same czxid as the key's znode. The master writes Task
-	// at the latest when it moves the task to the history.
+	// From is a lower bound on the task's number. While the Task field is empty, clients search upward from this number
+	// for the task that has the same czxid as the key's znode.
 	From Seq `json:"from,omitempty"`
-	Task ID  `json:"task,omitempty"`
+
+	// Task is the task's ID. The master writes it at the latest when it moves the task to the history.
+	Task ID `json:"task,omitempty"`
 
 	// By is a random token that identifies the submit call. After a lost reply, a client uses it to
 	// distinguish its own task from another client's task with the same key.

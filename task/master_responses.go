@@ -11,11 +11,12 @@ type Ends struct {
 	// Until then, the Ended list is incomplete.
 	Settled bool `json:"settled"`
 
-	// Ended lists the tasks that have finished since the given time, except those already in the
-	// history. It also lists the tasks that a large cancellation has moved there within the last 5 s.
-	// Open lists the tasks whose state the master is unsure of: they may have just finished.
+	// Ended lists the tasks that have finished since the given time, except those already in the history. It also lists
+	// the tasks that a large cancellation has moved there within the last 5 s.
 	Ended []Seq `json:"ended"`
-	Open  []Seq `json:"open"`
+
+	// Open lists the tasks whose state the master is unsure of: they may have just finished.
+	Open []Seq `json:"open"`
 
 	// Archived is true if the history may hold tasks that finished within the last 5 s.
 	Archived bool `json:"archived,omitempty"`
@@ -47,14 +48,17 @@ type Place struct {
 	Before int  `json:"before"`         // number of the owner's tasks ahead; -1 if the task is not waiting or not loaded yet
 	Next   []ID `json:"next,omitempty"` // up to 5 of the tasks ahead, in order
 
-	// Reserved names a worker instance that could run the task, but whose free capacity is reserved
-	// for another task. ReservedFor is that other task. Both are empty if there is no such worker.
-	Reserved    string `json:"reserved,omitempty"`
-	ReservedFor ID     `json:"reservedFor,omitempty"`
+	// Reserved names a worker instance that could run the task, but whose free capacity is reserved for another task.
+	// It is empty if there is no such worker.
+	Reserved string `json:"reserved,omitempty"`
 
-	// OwnerLimit is set if the task's owner has reached that limit on running tasks. OwnerAssigned is
-	// then the owner's number of assigned tasks.
-	OwnerLimit    int `json:"ownerLimit,omitempty"`
+	// ReservedFor is the task for which that capacity is reserved.
+	ReservedFor ID `json:"reservedFor,omitempty"`
+
+	// OwnerLimit is set if the task's owner has reached that limit on running tasks.
+	OwnerLimit int `json:"ownerLimit,omitempty"`
+
+	// OwnerAssigned is the owner's number of assigned tasks, if OwnerLimit is set.
 	OwnerAssigned int `json:"ownerAssigned,omitempty"`
 
 	// OwnersAhead lists up to 5 owners who wait in the same queue and have used it less.

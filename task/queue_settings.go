@@ -41,9 +41,11 @@ type Queue struct {
 	Most   int  `json:"most,omitempty"`   // cluster-wide limit on the queue's running tasks; 0 means no limit
 	Paused bool `json:"paused,omitempty"` // no new tasks start; running tasks continue
 
-	// MaxWaiting and MaxWaitingBytes limit the number and the total size of the queue's waiting
-	// tasks. Clients reject submits that would exceed them. 0 means no limit.
-	MaxWaiting      int64 `json:"max_waiting,omitempty"`
+	// MaxWaiting limits the number of the queue's waiting tasks. Clients reject submits that would exceed it. 0 means
+	// no limit.
+	MaxWaiting int64 `json:"max_waiting,omitempty"`
+
+	// MaxWaitingBytes is like MaxWaiting, for the total size of the waiting tasks.
 	MaxWaitingBytes int64 `json:"max_waiting_bytes,omitempty"`
 
 	DefaultTimeout Duration `json:"default_timeout,omitzero"` // time limit of the tasks without a timeout; 0 means the maximum
@@ -52,10 +54,12 @@ type Queue struct {
 	LostAfter      Duration `json:"lost_after,omitzero"`      // default disconnection tolerance of commands
 	Preemptible    bool     `json:"preemptible,omitempty"`    // running commands are requeued for the tasks of other queues
 
-	// PreemptNotice is the longest time between a preempted command's own [Signal] and SIGTERM. With 0, the
-	// command receives only SIGTERM. PreemptCancel lets preemption cancel the tasks that cannot be requeued.
+	// PreemptNotice is the longest time between a preempted command's own signal and SIGTERM. With 0, the command
+	// receives only SIGTERM.
 	PreemptNotice Duration `json:"preempt_notice,omitzero"`
-	PreemptCancel bool     `json:"preempt_cancel,omitempty"`
+
+	// PreemptCancel lets preemption cancel the tasks that cannot be requeued.
+	PreemptCancel bool `json:"preempt_cancel,omitempty"`
 }
 
 // MaxWeight is the highest weight of a queue.
@@ -82,7 +86,7 @@ func (q Queue) Update(old []byte) []byte {
 
 // QueueState is a queue's settings together with its task counts, as reported by the master.
 type QueueState struct {
-	Name string `json:"name"`
+	Name string `json:"name"` // the queue's name
 	Queue
 	Waiting  int `json:"waiting"`  // tasks waiting for a worker
 	Assigned int `json:"assigned"` // tasks assigned to workers

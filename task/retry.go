@@ -29,8 +29,8 @@ const (
 //
 // The default for First is 1 s. The default for Most is 10 minutes or First, whichever is longer.
 type Backoff struct {
-	First Duration `json:"first,omitzero"` // the first delay
-	Most  Duration `json:"most,omitzero"`  // the longest delay
+	First Duration `json:"first,omitzero"` // the first delay, which doubles after each failure; default: 1s
+	Most  Duration `json:"most,omitzero"`  // the longest delay; default: 10m or First, whichever is longer
 }
 
 // delay returns the time to wait after the failure with the given number, counted from 1. The

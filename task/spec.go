@@ -22,10 +22,11 @@ type Spec struct {
 	// caller does not set it, the client generates a new key for each submit.
 	Key string `json:"key,omitempty"`
 
-	// If Unique is set, the idempotency key can be reused as soon as the task finishes. If KeyFor
-	// is set, the key can be reused that long after the task finishes. By default, the key stays in
-	// use until the task leaves the history.
-	Unique bool     `json:"unique,omitempty"`
+	// Unique lets the idempotency key be reused as soon as the task finishes. By default, the key stays in use until
+	// the task leaves the history.
+	Unique bool `json:"unique,omitempty"`
+
+	// KeyFor lets the idempotency key be reused this long after the task finishes.
 	KeyFor Duration `json:"key_for,omitzero"`
 
 	// Debounce lets a submit with a unique key replace the waiting task, or follow the running task.
@@ -55,11 +56,12 @@ type Spec struct {
 	// Webhook is a URL to which the master posts the task's final state.
 	Webhook string `json:"webhook,omitempty"`
 
-	// Parent names the task or array element that submitted this task, if any. Depth is the number of the
-	// task's ancestors, at most [MaxDepth]. While any worker has lent slots, the master adds Depth to Priority.
-	// Steps inherit Depth.
-	Parent ID  `json:"parent,omitempty"`
-	Depth  int `json:"depth,omitempty"`
+	// Parent names the task or array element that submitted this task, if any.
+	Parent ID `json:"parent,omitempty"`
+
+	// Depth is the number of the task's ancestors, at most [MaxDepth]. While any worker has lent slots, the master adds
+	// it to Priority. Steps inherit it.
+	Depth int `json:"depth,omitempty"`
 
 	// Seal proves that Owner submitted the task. A master sets it for a task that arrives with a
 	// token. Changing a field that affects the task's execution invalidates the seal.
@@ -163,11 +165,13 @@ type Spec struct {
 	// instead of listing a long backlog.
 	BehindOlder bool `json:"behind_older,omitempty"`
 
-	// OrderKey makes an owner's tasks with this key run one at a time, in submit order. A task that ends in a
-	// failure blocks the later tasks until it is resubmitted or removed, unless it sets OrderContinue. The key has
-	// at most 200 bytes, without control characters.
-	OrderKey      string `json:"order_key,omitempty"`
-	OrderContinue bool   `json:"order_continue,omitempty"`
+	// OrderKey makes an owner's tasks with this key run one at a time, in submit order. A task that ends in a failure
+	// blocks the later tasks until it is resubmitted or removed. The key has at most 200 bytes, without control
+	// characters.
+	OrderKey string `json:"order_key,omitempty"`
+
+	// OrderContinue keeps a failure of this task from blocking the later tasks with its OrderKey.
+	OrderContinue bool `json:"order_continue,omitempty"`
 
 	// Held makes the task wait until it is released. The task's znode "held" overrides it.
 	Held bool `json:"held,omitempty"`
@@ -178,21 +182,26 @@ type Spec struct {
 	Control string `json:"control,omitempty"` // a request for the master: [ControlCancel], [ControlHold], [ControlRelease] or [ControlStart]
 	Task    ID     `json:"task,omitempty"`    // the target of the request; a bulk request has its targets in Payload
 
-	// Retries is the number of additional attempts after a failure or timeout; the default is 0.
-	// Backoff sets the delay before each retry. If RetryOn is set, only its exit codes are retried.
-	// Exit codes in FailOn are never retried. Attempts that exit with [ExitAgain] or lose their
-	// worker do not count against Retries. There can be [MaxRetries] retries. Exit codes have the form "75" or
-	// "130-140". The signal n counts as 128+n, and a timeout as 124.
-	Retries int       `json:"retries,omitempty"`
-	Backoff Backoff   `json:"backoff,omitzero"`
-	RetryOn ExitCodes `json:"retry_on,omitempty"`
-	FailOn  ExitCodes `json:"fail_on,omitempty"`
+	// Retries is the number of additional attempts after a failure or timeout, at most [MaxRetries]; the default is 0.
+	// Attempts that exit with [ExitAgain] or lose their worker do not count.
+	Retries int `json:"retries,omitempty"`
 
-	// At is the task's earliest start time. Alternatively, Delay gives that time relative to the
-	// task's creation. Both use the ZooKeeper server's clock. By default, the task can start
+	// Backoff sets the delay before each retry.
+	Backoff Backoff `json:"backoff,omitzero"`
+
+	// RetryOn, if set, lists the only exit codes that are retried. They have the form "75" or "130-140". The signal n
+	// counts as 128+n, and a timeout as 124.
+	RetryOn ExitCodes `json:"retry_on,omitempty"`
+
+	// FailOn lists the exit codes that are never retried, in the same form as RetryOn.
+	FailOn ExitCodes `json:"fail_on,omitempty"`
+
+	// At is the task's earliest start time, on the ZooKeeper server's clock. By default, the task can start
 	// immediately.
-	At    time.Time `json:"at,omitzero"`
-	Delay Duration  `json:"delay,omitzero"`
+	At time.Time `json:"at,omitzero"`
+
+	// Delay is an alternative to At. It is measured from the task's creation.
+	Delay Duration `json:"delay,omitzero"`
 
 	// Expire sets a deadline on the ZooKeeper server's clock. It is measured from the task's
 	// creation or, if At or Delay is set, from the task's earliest start time. At the deadline, a
@@ -218,11 +227,14 @@ type Spec struct {
 	// Array, if set, makes the task a job array that runs once per element.
 	Array *Array `json:"array,omitempty"`
 
-	// Workflow, if set, makes the task a workflow. In the workflow's steps and their retries, StepOf is
-	// the workflow's ID and Step is the step's name.
+	// Workflow, if set, makes the task a workflow.
 	Workflow *Workflow `json:"workflow,omitempty"`
-	StepOf   ID        `json:"step_of,omitempty"`
-	Step     string    `json:"step,omitempty"`
+
+	// StepOf is the workflow's ID, in a workflow's steps and their retries.
+	StepOf ID `json:"step_of,omitempty"`
+
+	// Step is the step's name, if StepOf is set.
+	Step string `json:"step,omitempty"`
 
 	// Version is 2 in a workflow of version 2, and in its steps and hooks. Nothing then interprets the text of the
 	// command: it has no placeholders, and Shell runs in bash with -eo pipefail. If is strictly typed. Only a successful
@@ -264,11 +276,13 @@ type Spec struct {
 	// steps are cancelled and the workflow ends as [StatusExpired].
 	WorkflowTimeout Duration `json:"workflow_timeout,omitzero"`
 
-	// If is a step's condition, which the master evaluates when the dependencies are met. If it is true, the
-	// master sets IfMet. Otherwise the step is skipped, with its own ID in [Attempt].SkippedFor. For a doubtful
-	// comparison, the master also creates the task's znode "warning".
-	If    string `json:"if,omitempty"`
-	IfMet bool   `json:"if_met,omitempty"`
+	// If is a step's condition, which the master evaluates when the dependencies are met. If it is false, the step is
+	// skipped, with its own ID in [Attempt].SkippedFor. For a doubtful comparison, the master also creates the task's
+	// znode "warning".
+	If string `json:"if,omitempty"`
+
+	// IfMet is set by the master when the step's condition is true.
+	IfMet bool `json:"if_met,omitempty"`
 
 	// SkipOn lists the exit codes with which a step skips itself, as if its condition were false.
 	SkipOn ExitCodes `json:"skip_on,omitempty"`
@@ -286,20 +300,24 @@ type Spec struct {
 	// Overrides records the settings of a workflow that did not come from its file. Older versions ignore it.
 	Overrides *Overrides `json:"overrides,omitempty"`
 
-	// EachJobs and EachMaxFails become [Array].Together and [Array].MaxFails in a fan-out.
-	EachJobs     int `json:"each_jobs,omitempty"`
+	// EachJobs becomes [Array].Together in a fan-out.
+	EachJobs int `json:"each_jobs,omitempty"`
+
+	// EachMaxFails becomes [Array].MaxFails in a fan-out.
 	EachMaxFails int `json:"each_max_fails,omitempty"`
 
-	// Schedule names the schedule that submitted this task, if any. ScheduledAt is the time for which
-	// the run was scheduled. Steps, hooks and retries inherit ScheduledAt. Any other workflow of version 2 gets the
-	// ScheduledAt of its parent, or else the time of its submit.
-	Schedule    string    `json:"schedule,omitempty"`
+	// Schedule names the schedule that submitted this task, if any.
+	Schedule string `json:"schedule,omitempty"`
+
+	// ScheduledAt is the time for which the run was scheduled. Steps, hooks and retries inherit it. Any other workflow
+	// of version 2 gets its parent's time, or else the time of its submit.
 	ScheduledAt time.Time `json:"scheduled_at,omitzero"`
 
-	// RetryOf is the ID of the original task if this task is a resubmission. It is empty if the task
-	// repeats only some of an array's unsuccessful elements. RetryRoot is set in both cases, and is the
-	// ID of the task with which the series of resubmissions began.
-	RetryOf   ID `json:"retry_of,omitempty"`
+	// RetryOf is the ID of the original task if this task is a resubmission. It is empty if the task repeats only some
+	// of an array's unsuccessful elements.
+	RetryOf ID `json:"retry_of,omitempty"`
+
+	// RetryRoot is the ID of the task with which the series of resubmissions began. Every resubmission has it.
 	RetryRoot ID `json:"retry_root,omitempty"`
 
 	// RetryPartial is set if the resubmission omits elements of the first run that had not succeeded in
@@ -327,11 +345,14 @@ type Spec struct {
 	// waits for both kinds.
 	Singleton bool `json:"singleton,omitempty"`
 
-	// OnSuccess and OnFailure are hooks: tasks that are submitted atomically when this task finishes. In a hook's
-	// own spec, HookOf is the ID of the task that triggered it.
+	// OnSuccess is a hook: a task that is submitted atomically when this task succeeds.
 	OnSuccess *Spec `json:"on_success,omitempty"`
+
+	// OnFailure is the hook that is submitted when this task fails.
 	OnFailure *Spec `json:"on_failure,omitempty"`
-	HookOf    ID    `json:"hook_of,omitempty"`
+
+	// HookOf is set in a hook's own spec. It is the ID of the task that triggered the hook.
+	HookOf ID `json:"hook_of,omitempty"`
 
 	// Edited is set if the task was changed after its submit.
 	Edited *Edited `json:"edited,omitempty"`

@@ -43,10 +43,11 @@ type Registration struct {
 	// image require it.
 	Runtime string `json:"runtime,omitempty"`
 
-	// Handlers lists the worker's handlers, and Commands reports whether the worker runs commands. If either field
-	// is absent, as in release 0.1.0, it does not restrict which tasks are assigned.
+	// Handlers lists the worker's handlers. If it is absent, as in release 0.1.0, any handler's tasks are assigned.
 	Handlers []string `json:"handlers,omitzero"`
-	Commands *bool    `json:"commands,omitempty"`
+
+	// Commands reports whether the worker runs commands. If it is absent, as in release 0.1.0, commands are assigned.
+	Commands *bool `json:"commands,omitempty"`
 
 	// Marks is true if the worker writes [Assignment].Started when an assignment requires it.
 	Marks bool `json:"marks,omitempty"`
@@ -78,9 +79,10 @@ type Registration struct {
 	// Suspended lists the capabilities for which the worker accepts no tasks until the blob store is back.
 	Suspended []string `json:"suspended,omitempty"`
 
-	// Spooled and SpooledBytes measure the blobs that wait on the worker's disk for their upload. The numbers can be
-	// five seconds old.
-	Spooled      int   `json:"spooled,omitempty"`
+	// Spooled counts the blobs that wait on the worker's disk for their upload. It can be five seconds old.
+	Spooled int `json:"spooled,omitempty"`
+
+	// SpooledBytes is the total size of those blobs.
 	SpooledBytes int64 `json:"spooled_bytes,omitempty"`
 
 	// StoreError is the reason why the worker cannot use the blob store, or "".
@@ -109,10 +111,11 @@ type Registration struct {
 	// worker for progress only if this field is true.
 	Reports bool `json:"reports,omitempty"`
 
-	// Store is the ID of the directory in which the worker stores outputs. Shared is true if
-	// workers on other machines use the same directory, so that any of them can serve every output.
-	Store  string `json:"store,omitempty"`
-	Shared bool   `json:"shared,omitempty"`
+	// Store is the ID of the directory in which the worker stores outputs.
+	Store string `json:"store,omitempty"`
+
+	// Shared is true if workers on other machines use the same directory, so that any of them can serve every output.
+	Shared bool `json:"shared,omitempty"`
 
 	// Direct lets masters detect the worker's death before its session expires, and lets clients
 	// read outputs.

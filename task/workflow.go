@@ -38,7 +38,7 @@ type Workflow struct {
 
 // A Step is a task of a workflow, before the task is created.
 type Step struct {
-	Name string `json:"name"` // unique in the plan
+	Name string `json:"name"` // the step's name, which is unique in the plan
 
 	// Spec has no key, and its dependencies may refer only to existing tasks. The master adds [Spec].Step,
 	// [Spec].StepOf and [Spec].HeldWith, and copies the workflow's owner and scheduled time.
@@ -46,19 +46,20 @@ type Step struct {
 
 	After []StepAfter `json:"after,omitempty"` // dependencies on other steps
 
-	// If the step is an array, Values holds the data of its values znodes, and Chosen holds the first
-	// and last position of each range of elements that runs. Both are optional.
+	// Values holds the data of the values znodes, if the step is an array with values.
 	Values [][]byte `json:"values,omitempty"`
+
+	// Chosen holds the first and last position of each range of an array's elements that runs. Default: all.
 	Chosen [][2]int `json:"chosen,omitempty"`
 }
 
 // A StepAfter is like [After], but refers to a step by its index in the plan.
 type StepAfter struct {
-	Step int    `json:"step"`         // an index into the plan
-	If   Ending `json:"if,omitempty"` // as in a dependency
-	Each Each   `json:"each,omitempty"`
+	Step int    `json:"step"`           // the dependency's index in the plan
+	If   Ending `json:"if,omitempty"`   // the required outcome, as in a dependency
+	Each Each   `json:"each,omitempty"` // makes a fan-out or an element-wise dependency
 
-	OrderOnly bool `json:"order_only,omitempty"` // as in a dependency
+	OrderOnly bool `json:"order_only,omitempty"` // hides the step's result, files and state, as in a dependency
 }
 
 // Each makes a dependency apply to each element of the dependent.

@@ -67,7 +67,7 @@ type EntryRequest struct {
 	Seconds *float64 `json:"seconds,omitempty" doc:"The duration of a sleep, the optional timeout of a receive, or the backoff of a step."`
 	Sent    []string `json:"sent,omitempty" doc:"Up to 500 digests of accepted messages, which a new entry stores. Send it only if the job has the field durable."`
 
-	Durable bool           `json:"durable,omitempty" doc:"The job's function is declared durable. The remaining fields require it."`
+	Durable bool           `json:"durable,omitempty" doc:"The job's function is declared durable. The fields begin, cancel, task and cases require it."`
 	Begin   bool           `json:"begin,omitempty" doc:"The step, child or send is about to run, so earlier failures become final."`
 	Cancel  bool           `json:"cancel,omitempty" doc:"The call receives the task's cancellation. Set it with begin or in a wait, as the journal's field cancelling describes."`
 	Task    task.ID        `json:"task,omitempty" doc:"The task that a result waits for."`

@@ -57,7 +57,7 @@ type TaskRequest struct {
 
 	Nodes  int             `json:"nodes,omitempty" doc:"The number of workers, each of which provides the requested resources."`
 	CPUs   Text            `json:"cpus,omitempty" doc:"The number of worker slots."`
-	Mem    Text            `json:"mem,omitempty" doc:"Memory, such as 8G."`
+	Mem    Text            `json:"mem,omitempty" doc:"Memory with the unit K, M, G or T, such as 8G."`
 	MaxMem Text            `json:"max-mem,omitempty" doc:"After an out-of-memory kill, double mem for the next retry, up to this size."`
 	GPUs   Text            `json:"gpus,omitempty" doc:"The number of GPUs, or a share of one GPU such as 0.5."`
 	Need   map[string]Text `json:"need,omitempty" doc:"Units of worker resources, concurrency limits and rate limits."`

@@ -124,7 +124,7 @@ func (d Direct) countGPUs(ctx context.Context, workers []Worker) error {
 // GPUCounts describes a worker's GPUs. GPU shares count as fractions.
 type GPUCounts struct {
 	Used float64 `json:"used"` // The GPUs of the assigned tasks.
-	Free float64 `json:"free"` // The other GPUs, or 0 if the worker accepts no tasks.
+	Free float64 `json:"free"` // The unassigned GPUs, or 0 if the worker accepts no tasks.
 }
 
 // RemoveNode deletes the record of a node that is down, including its drain.

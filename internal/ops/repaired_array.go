@@ -15,7 +15,7 @@ import (
 // A RepairedArray is an array together with the runs that have resumed or retried its elements.
 type RepairedArray struct {
 	Array   task.ID        `json:"array"`           // The run that has all elements.
-	Runs    []task.ID      `json:"runs"`            // That run and the retries that determine its outcome, oldest first.
+	Runs    []task.ID      `json:"runs"`            // The run in Array and the retries that determine its outcome, oldest first.
 	Status  task.Status    `json:"state,omitempty"` // Absent while the deciding run is unfinished.
 	Decider task.ID        `json:"decider"`         // The run that explains the state.
 	Counts  array.Counts   `json:"counts"`          // The number of elements in each state.

@@ -58,9 +58,9 @@ type Worker struct {
 	// Stopped is true for a node that is down because its worker was shut down, instead of dying.
 	Stopped bool `json:"stopped,omitempty"`
 
-	GPUs      *GPUCounts `json:"gpus,omitempty"`       // The used and free GPUs. Only lists of nodes have them.
+	GPUs      *GPUCounts `json:"gpus,omitempty"`       // The GPU usage. Only lists of nodes have it.
 	DrainedBy string     `json:"drained_by,omitempty"` // The user who gave the reason of the drain.
-	DrainedAt time.Time  `json:"drained_at,omitzero"`  // When that reason was given.
+	DrainedAt time.Time  `json:"drained_at,omitzero"`  // When the reason of the drain was given.
 }
 
 // NewWorker returns the view of w.
@@ -176,7 +176,7 @@ type QueueUpdate struct {
 	Paused *bool `json:"paused,omitempty"` // Whether to keep the queue's tasks from starting.
 
 	MaxWaiting      *int64 `json:"max_waiting,omitempty"`       // The limit on waiting tasks, or 0 for none.
-	MaxWaitingBytes *int64 `json:"max_waiting_bytes,omitempty"` // The limit on their total size, or 0 for none.
+	MaxWaitingBytes *int64 `json:"max_waiting_bytes,omitempty"` // The limit on the total size of waiting tasks, or 0 for none.
 
 	DefaultTimeout *task.Duration `json:"default_timeout,omitempty"` // The time limit of tasks without a timeout, or 0 for the maximum.
 	MaxTimeout     *task.Duration `json:"max_timeout,omitempty"`     // The longest timeout with which a task starts, or 0 for no limit.

@@ -42,12 +42,15 @@ func (d DefinitionDigest) Path() string { return DefinitionsPath + "/" + string(
 
 // A DefinitionRef is the field of a history record that refers to the task's parts.
 type DefinitionRef struct {
-	// Spec and Fields together hold the spec, which is the union of the JSON objects in these parts and of Fields.
-	// The parts have the largest fields, so that runs of the same work share them. A single part without Fields is
-	// the spec itself, which may be plain text. Both are empty if the record has the whole spec.
-	Spec   []DefinitionDigest `json:"spec,omitempty"`
-	Fields json.RawMessage    `json:"fields,omitempty"`
-	Inputs bool               `json:"inputs,omitempty"` // the spec may refer to the blob store; the record's own spec then keeps its inputs, for 1.2 masters
+	// Spec names the parts with the spec's largest fields, so that runs of the same work share them. The spec is the
+	// union of the JSON objects in these parts and of Fields. A single part without Fields is the spec itself, which
+	// may be plain text. The list is empty if the record has the whole spec.
+	Spec []DefinitionDigest `json:"spec,omitempty"`
+
+	// Fields holds the rest of the spec. It is empty if the record has the whole spec.
+	Fields json.RawMessage `json:"fields,omitempty"`
+
+	Inputs bool `json:"inputs,omitempty"` // the spec may refer to the blob store; the record's own spec then keeps its inputs, for 1.2 masters
 
 	// Attempt is the whole record of the last attempt. It is kept for the manifest of a workflow, and for the result
 	// of a step.

@@ -40,19 +40,20 @@ type GangShare struct {
 
 	LauncherKey string `json:"launcher_key,omitempty"` // from the first worker: the public key that may start processes
 
-	// Addrs and AgentKey describe the further worker's agent. The command starts when all agents are listening.
-	Addrs    []string `json:"addrs,omitempty"`
-	AgentKey string   `json:"agent_key,omitempty"`
-	Stop     bool     `json:"stop,omitempty"` // from the first worker: the command has exited
+	// Addrs lists the addresses of the further worker's agent. The command starts when all agents are listening.
+	Addrs []string `json:"addrs,omitempty"`
+
+	AgentKey string `json:"agent_key,omitempty"` // the agent's public key
+	Stop     bool   `json:"stop,omitempty"`      // from the first worker: the command has exited
 
 	// End is set by the further worker once its processes are dead. It is "stopped", "failed", or "left" if the
 	// attempt is interrupted.
 	End GangEnd `json:"end,omitempty"`
 
-	Error      string `json:"error,omitempty"`  // set if End is "failed"
-	CPUMillis  int64  `json:"cpu_ms,omitempty"` // the usage of those processes, as in an attempt
-	PeakMemory int64  `json:"peak_memory,omitempty"`
-	LeftFiles  bool   `json:"left_files,omitempty"` // the worker has discarded files in its scratch directory
+	Error      string `json:"error,omitempty"`       // set if End is "failed"
+	CPUMillis  int64  `json:"cpu_ms,omitempty"`      // the CPU time of those processes, as in an attempt
+	PeakMemory int64  `json:"peak_memory,omitempty"` // the peak memory of those processes, as in an attempt
+	LeftFiles  bool   `json:"left_files,omitempty"`  // the worker has discarded files in its scratch directory
 }
 
 // A GangEnd is the reason why a worker's part in an attempt has ended.

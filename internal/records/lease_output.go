@@ -10,11 +10,11 @@ const MaxLeaseOutput = 64 << 10
 
 // A LeaseOutput is the end of one output stream of a running attempt.
 type LeaseOutput struct {
-	Task    string `json:"task"` // the attempt that wrote the output
-	Attempt int    `json:"attempt"`
-	Stream  string `json:"stream"` // "stdout" or "stderr"
-	Offset  int64  `json:"offset"` // of Data in the attempt's final output; negative if unknown
-	Data    []byte `json:"data"`   // the output
+	Task    string `json:"task"`    // the task that wrote the output
+	Attempt int    `json:"attempt"` // the number of its attempt
+	Stream  string `json:"stream"`  // "stdout" or "stderr"
+	Offset  int64  `json:"offset"`  // of Data in the attempt's final output; negative if unknown
+	Data    []byte `json:"data"`    // the output
 }
 
 // From returns the data from an offset of the stream, or nil if the output does not include that offset.

@@ -29,11 +29,12 @@ type SignalRequest struct {
 	// Timeout, if set, replaces the action. It extends the commands' time limit, or removes it if it is 0.
 	Timeout *time.Duration `json:"timeout_ns,omitempty"`
 
-	// Notice and Cancel apply to a preemption. The command receives its own signal up to Notice before SIGTERM.
-	// With Cancel, a task that cannot be requeued is cancelled. Notice also limits the spec's grace period, but not
-	// below the worker's default.
+	// Notice is the longest time between a preempted command's own signal and SIGTERM. It also limits the spec's grace
+	// period, but not below the worker's default.
 	Notice time.Duration `json:"notice_ns,omitempty"`
-	Cancel bool          `json:"cancel,omitempty"`
+
+	// Cancel makes a preemption cancel a task that cannot be requeued.
+	Cancel bool `json:"cancel,omitempty"`
 
 	// Join, if set, replaces the action. It starts an agent for one step of srun.
 	Join *StepJoin `json:"join,omitempty"`

@@ -26,10 +26,10 @@ const (
 
 // A UsageKey identifies a total.
 type UsageKey struct {
-	Day     string `json:"day,omitempty"` // what the total covers; the day has the form "YYYY-MM-DD"
-	Owner   string `json:"owner,omitempty"`
-	Account string `json:"account,omitempty"`
-	Queue   string `json:"queue,omitempty"`
+	Day     string `json:"day,omitempty"`     // the day that the total covers, as "YYYY-MM-DD"
+	Owner   string `json:"owner,omitempty"`   // the owner of the tasks
+	Account string `json:"account,omitempty"` // the Slurm account of the tasks
+	Queue   string `json:"queue,omitempty"`   // the queue of the tasks
 }
 
 // A UsageRow is one total, in CPU seconds and GPU seconds.
@@ -37,8 +37,8 @@ type UsageKey struct {
 //mw:record Usage total: One entry in the list `usage` of /usage, of /usage/<day>, or of the progress of an array.
 type UsageRow struct {
 	UsageKey
-	CPU float64 `json:"cpu"` // CPU seconds and GPU seconds
-	GPU float64 `json:"gpu,omitempty"`
+	CPU float64 `json:"cpu"`           // the slots, multiplied by seconds
+	GPU float64 `json:"gpu,omitempty"` // the GPUs, multiplied by seconds
 }
 
 // UsageDay returns the name of the day that contains t.

@@ -65,15 +65,15 @@ func CompareDeliveryNames(a, b string) int {
 
 // A WebhookEvent describes a finished task. It is the "data" field of the payload.
 type WebhookEvent struct {
-	ID       string            `json:"id"` // the task, with the values that it had when it finished
-	Name     string            `json:"name,omitempty"`
-	State    string            `json:"state"`
-	Exit     *int              `json:"exit,omitempty"`
-	Owner    string            `json:"owner,omitempty"`
-	Queue    string            `json:"queue"`
-	Labels   map[string]string `json:"labels,omitempty"`
-	Workflow string            `json:"workflow,omitempty"`
-	RetryOf  string            `json:"retry_of,omitempty"`
+	ID       string            `json:"id"`                 // the task's ID
+	Name     string            `json:"name,omitempty"`     // the task's name
+	State    string            `json:"state"`              // the task's final state
+	Exit     *int              `json:"exit,omitempty"`     // the task's exit code, if it has one
+	Owner    string            `json:"owner,omitempty"`    // the task's owner
+	Queue    string            `json:"queue"`              // the task's queue when it finished
+	Labels   map[string]string `json:"labels,omitempty"`   // the task's labels
+	Workflow string            `json:"workflow,omitempty"` // the workflow of which the task is a step
+	RetryOf  string            `json:"retry_of,omitempty"` // the task that this task repeats
 }
 
 // A Delivery is one message with the record of the attempts to send it.
@@ -83,9 +83,10 @@ type Delivery struct {
 	URL   string       `json:"url"`   // the spec's webhook
 	Event WebhookEvent `json:"event"` // the "data" field of the message
 
-	// ID and Ended identify the message and its time. The first reader derives them from the znode's czxid and
-	// ctime, and later writes preserve them.
-	ID    string    `json:"id,omitempty"`
+	// ID identifies the message. The first reader derives it from the znode's czxid, and later writes preserve it.
+	ID string `json:"id,omitempty"`
+
+	// Ended is the message's time. The first reader derives it from the znode's ctime, and later writes preserve it.
 	Ended time.Time `json:"ended,omitzero"`
 
 	Attempts int       `json:"attempts,omitempty"` // the number of recorded attempts

@@ -24,9 +24,8 @@ const (
 type WebhookSecrets struct {
 	Secret string `json:"secret"` // "whsec_" and 32 bytes in base64
 
-	// Previous is the secret before a rotation. Messages are also signed with it until PreviousUntil.
-	Previous      string    `json:"previous,omitempty"`
-	PreviousUntil time.Time `json:"previous_until,omitzero"`
+	Previous      string    `json:"previous,omitempty"`      // the secret before a rotation
+	PreviousUntil time.Time `json:"previous_until,omitzero"` // until this time, messages are also signed with Previous
 }
 
 // NewWebhookSecret returns a random signing secret.

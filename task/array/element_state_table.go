@@ -96,7 +96,10 @@ func (p *Progress) forEachBlock(r Range, do func(b *block, i, n int)) {
 }
 
 // Range is the inclusive range of element positions from First to Last.
-type Range struct{ First, Last int }
+type Range struct {
+	First int // the zero-based position of the first element
+	Last  int // the position of the last element, inclusive
+}
 
 // Len returns the number of elements in the range.
 func (r Range) Len() int { return r.Last - r.First + 1 }
@@ -163,15 +166,14 @@ func (p *Progress) Letters(r Range) (text Letters) {
 type Counts struct {
 	Left int `json:"left,omitempty"` // unfinished elements
 
-	// Done, Failed, TimedOut, Cancelled, Dead, Skipped, Lost and Expired count the finished elements.
-	Done      int `json:"done,omitempty"`
-	Failed    int `json:"failed,omitempty"`
-	TimedOut  int `json:"timed_out,omitempty"`
-	Cancelled int `json:"cancelled,omitempty"`
-	Dead      int `json:"dead,omitempty"`
-	Skipped   int `json:"skipped,omitempty"`
-	Lost      int `json:"lost,omitempty"`
-	Expired   int `json:"expired,omitempty"`
+	Done      int `json:"done,omitempty"`      // elements that succeeded
+	Failed    int `json:"failed,omitempty"`    // elements that failed
+	TimedOut  int `json:"timed_out,omitempty"` // elements that exceeded their timeout
+	Cancelled int `json:"cancelled,omitempty"` // elements that were cancelled
+	Dead      int `json:"dead,omitempty"`      // elements that were given up after too many worker deaths
+	Skipped   int `json:"skipped,omitempty"`   // elements whose dependency did not meet its condition
+	Lost      int `json:"lost,omitempty"`      // at-most-once elements whose worker died or was stopped
+	Expired   int `json:"expired,omitempty"`   // elements that passed the deadline
 
 	// ResultsStored is the sum of [Part].ResultsStored over the merged reports, minus the results
 	// that exceeded [MaxResults].

@@ -53,11 +53,14 @@ type Part struct {
 	// or is included in Results.
 	ResultsStored int `json:"results_stored,omitempty"`
 
-	// Warned is the number of elements that succeeded with a warning. WarningLists holds a few of those
-	// warnings, keyed by position. Warnings holds their messages; releases up to 1.3.0 use only that field.
-	Warned       int                    `json:"warned,omitempty"`
+	// Warned is the number of elements that succeeded with a warning.
+	Warned int `json:"warned,omitempty"`
+
+	// WarningLists holds a few of those warnings, keyed by position.
 	WarningLists map[int][]task.Warning `json:"warning_lists,omitempty"`
-	Warnings     map[int]string         `json:"warnings,omitempty"`
+
+	// Warnings holds the messages of those warnings. Releases up to 1.3.0 use only this field.
+	Warnings map[int]string `json:"warnings,omitempty"`
 
 	// Interruptions lists the elements that the worker has stopped so that they run again, as during a shutdown.
 	Interruptions []records.Interruption `json:"interruptions,omitempty"`

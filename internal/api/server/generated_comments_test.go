@@ -142,24 +142,20 @@ func (p *packageSource) add(node ast.Node) bool {
 	return true
 }
 
-// comment returns a field's own comment, or else the preceding comment if that mentions the field.
+// comment returns a field's own comment. A doc comment loses its subject, which is the field.
 func (p *packageSource) comment(typeName, field string) string {
-	preceding := ""
 	for _, f := range p.structs[typeName] {
 		if len(f.Names) > 0 && f.Names[0].Name == field {
-			if !regexp.MustCompile(`\b` + field + `\b`).MatchString(preceding) {
-				preceding = ""
-			}
-			return cmp.Or(f.Comment.Text(), f.Doc.Text(), preceding)
+			subject := regexp.MustCompile(`^` + field + ` ((is|holds) |([a-z]+s ))`)
+			return cmp.Or(f.Comment.Text(), subject.ReplaceAllString(f.Doc.Text(), "$3"))
 		}
-		preceding = cmp.Or(f.Doc.Text(), preceding)
 	}
 	return ""
 }
 
 var (
 	goReference = regexp.MustCompile(`(; see|\. See) \[[\w.]+\](\.\w+)?`)
-	goLink      = regexp.MustCompile(`\[\w+\]`)
+	goLink      = regexp.MustCompile(`\[\w+\](\.[A-Z]\w*)?`)
 	goName      = regexp.MustCompile(`\b[A-Z]\w+( (the|default|that|tasks)\b)?`) // "At the" and "By default" are English.
 	goNil       = regexp.MustCompile(`\b[Nn]il\b`)
 )
@@ -172,9 +168,7 @@ func (p *packageSource) describe(t reflect.Type, field string) string {
 	}
 	text = regexp.MustCompile(`^`+field+` (is|holds) `).ReplaceAllString(text, "")
 	text = goNil.ReplaceAllString(goReference.ReplaceAllString(text, ""), "unset")
-	text = goLink.ReplaceAllStringFunc(text, func(link string) string {
-		return cmp.Or(p.literals[strings.Trim(link, "[]")], link)
-	})
+	text = goLink.ReplaceAllStringFunc(text, p.describeLink)
 	text = goName.ReplaceAllStringFunc(text, func(word string) string {
 		if f, ok := t.FieldByName(word); ok && !f.Anonymous && word != "If" && word != strings.ToUpper(word) {
 			return "`" + wireName(f) + "`"
@@ -183,4 +177,16 @@ func (p *packageSource) describe(t reflect.Type, field string) string {
 	})
 	text = strings.ReplaceAll(text, "If is ", "`if` is ") // Elsewhere, the word is a conjunction.
 	return strings.ToUpper(text[:1]) + strings.TrimSuffix(text[1:], ".") + "."
+}
+
+// describeLink replaces a link to a constant with its value, and a link such as [Spec].MaxMemory with a JSON name.
+func (p *packageSource) describeLink(link string) string {
+	name, field, _ := strings.Cut(strings.TrimPrefix(link, "["), "].")
+	for _, f := range p.structs[name] {
+		if len(f.Names) > 0 && f.Names[0].Name == field && f.Tag != nil {
+			tag := reflect.StructTag(strings.Trim(f.Tag.Value, "`"))
+			return "`" + strings.ToLower(name) + "." + wireName(reflect.StructField{Name: field, Tag: tag}) + "`"
+		}
+	}
+	return cmp.Or(p.literals[strings.Trim(link, "[]")], link)
 }

@@ -41,8 +41,10 @@ type Entry struct {
 	Sticky   bool `json:"sticky,omitempty"`    // a directory has the sticky bit
 	HardLink Name `json:"hard_link,omitempty"` // the path of the same file's only entry without HardLink
 
-	// An input that is placed under its base name records the submitter's path, and the ID of the file there.
-	Source   Name   `json:"source,omitempty"`
+	// Source is the submitter's path of an input that is placed under its base name.
+	Source Name `json:"source,omitempty"`
+
+	// SourceID is the ID of the submitter's file at Source.
 	SourceID string `json:"source_id,omitempty"`
 }
 

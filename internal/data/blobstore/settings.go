@@ -112,19 +112,20 @@ type Settings struct {
 	RequestedNew bool     `json:"requested_new,omitempty"` // asks for an empty store
 	Refused      string   `json:"refused,omitempty"`       // why the master cannot use the requested location
 
-	// A client increments Collect to request a garbage collection. The collector copies the number
-	// to Collected when it has finished.
-	Collect   int `json:"collect,omitempty"`
+	// Collect is a number that a client increments to request a garbage collection.
+	Collect int `json:"collect,omitempty"`
+
+	// Collected is the value of Collect for which the collector last finished.
 	Collected int `json:"collected,omitempty"`
 }
 
 // Usage is the result of the latest garbage collection.
 type Usage struct {
 	Bytes    int64     `json:"bytes"`             // the store's size after the last garbage collection
-	Blobs    int64     `json:"blobs"`             // the number of blobs after that collection
-	Freed    int64     `json:"freed"`             // the bytes that the collection deleted
-	Measured time.Time `json:"measured,omitzero"` // when the collection ran
-	Error    string    `json:"error,omitempty"`   // why the collection failed
+	Blobs    int64     `json:"blobs"`             // the number of blobs after the last collection
+	Freed    int64     `json:"freed"`             // the bytes that the last collection deleted
+	Measured time.Time `json:"measured,omitzero"` // when the last collection ran
+	Error    string    `json:"error,omitempty"`   // why the last collection failed
 
 	Unknown   int64  `json:"unknown,omitempty"`   // the bytes of unknown tasks' blobs, which are kept for a grace period
 	Suspended string `json:"suspended,omitempty"` // why the cluster may not delete blobs, and the remedy

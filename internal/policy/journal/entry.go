@@ -326,7 +326,7 @@ func (r *Request) checkDeclared() error {
 type Reply struct {
 	Entry
 	Awaits     string  `json:"awaits,omitempty"`      // Set for a wait that is not done. The job must stop, and report this text.
-	RetryAfter float64 `json:"retry_after,omitempty"` // The delay for that report, in seconds.
+	RetryAfter float64 `json:"retry_after,omitempty"` // The delay for the report of Awaits, in seconds.
 	Ready      bool    `json:"ready,omitempty"`       // The task of a result has finished. The job must read its outcome, and store it.
 }
 

@@ -95,8 +95,10 @@ type Decision struct {
 
 	Conditional bool `json:"conditional,omitempty"` // A condition may skip the new task.
 
-	// Elements and ReusedElements count the elements that run again and that do not, if the action is "complete".
-	Elements       int `json:"elements,omitempty"`
+	// Elements counts the elements that run again, if the action is "complete".
+	Elements int `json:"elements,omitempty"`
+
+	// ReusedElements counts the elements that do not run again, if the action is "complete".
 	ReusedElements int `json:"reused_elements,omitempty"`
 
 	// Setup names a step that runs again after its teardown, if the plan reuses successful work that depends on that

@@ -18,10 +18,11 @@ const (
 type Sample struct {
 	Warned int `json:"warned,omitempty"` // The number of elements that succeeded with a warning.
 
-	// Lists holds the first warnings of each kind, by the position of their element. Texts holds the same warnings
-	// for releases up to 1.3.0, which write only that field.
+	// Lists holds the first warnings of each kind, by the position of their element.
 	Lists map[int][]task.Warning `json:"warning_lists,omitempty"`
-	Texts map[int]string         `json:"warnings,omitempty"`
+
+	// Texts holds the same warnings for releases up to 1.3.0, which write only this field.
+	Texts map[int]string `json:"warnings,omitempty"`
 }
 
 // Add counts an element if it has warnings.

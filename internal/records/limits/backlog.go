@@ -27,10 +27,12 @@ const (
 
 // A Scope is a set of tasks that share a limit.
 type Scope struct {
-	// Kind is "cluster", or else "queue" or "owner" with a Name. The limit of the owner "*" applies to each owner
-	// without an entry. The kinds "keys" and "children" count reserved tasks, and apply to specs with "key_for" and
-	// "parent"; with a Name, they apply to that owner. Clients ignore other kinds.
+	// Kind is "cluster", or else "queue" or "owner" with a Name. The kinds "keys" and "children" count reserved tasks,
+	// and apply to specs with "key_for" and "parent"; with a Name, they apply to that owner. Clients ignore other
+	// kinds.
 	Kind string `json:"scope"`
+
+	// Name is the queue or the owner. The limit of the owner "*" applies to each owner without an entry.
 	Name string `json:"name,omitempty"`
 }
 

@@ -14,11 +14,13 @@ const (
 //
 //mw:record Past usage: One of up to 2,000 entries in /fair-share.
 type OwnerUsage struct {
-	Queue string `json:"queue"` // the queue and the owner that the entry describes
-	Owner string `json:"owner"`
+	Queue string `json:"queue"` // the queue that the entry describes
+	Owner string `json:"owner"` // the owner that the entry describes
 
-	// Average and Current are the owner's dominant share of the queue, in slots, at the znode's modification time.
+	// Average is the moving average of Current.
 	Average float64 `json:"average"`
+
+	// Current is the owner's dominant share of the queue, in slots, at the znode's modification time.
 	Current float64 `json:"current,omitempty"`
 }
 

@@ -21,11 +21,14 @@ type Entry struct {
 	Action   string    `json:"action"`           // The command that performs the operation, such as "cancel" or "queue set".
 	Target   string    `json:"target,omitempty"` // The object of the operation, such as a queue's name.
 
-	// Tasks lists the numbers of the affected tasks, as in "7,9-12". Count is their number. If the
-	// list is too long, it omits the tasks between its last two ranges, and Truncated is true.
-	Tasks     string `json:"tasks,omitempty"`
-	Count     int64  `json:"count,omitempty"`
-	Truncated bool   `json:"truncated,omitempty"`
+	// Tasks lists the numbers of the affected tasks, as in "7,9-12".
+	Tasks string `json:"tasks,omitempty"`
+
+	// Count is the number of affected tasks.
+	Count int64 `json:"count,omitempty"`
+
+	// Truncated is true if Tasks was too long, and omits the tasks between its last two ranges.
+	Truncated bool `json:"truncated,omitempty"`
 
 	Detail string `json:"detail,omitempty"` // The new settings, or other arguments.
 }

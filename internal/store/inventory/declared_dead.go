@@ -24,9 +24,9 @@ const immediately = task.Duration(time.Millisecond)
 //
 //mw:record Drain request: The data of /assign/W.
 type declaration struct {
-	Draining bool          `json:"draining"` // as in any drain request
-	HandBack task.Duration `json:"hand_back"`
-	Reason   string        `json:"reason"`
+	Draining bool          `json:"draining"`  // as in any drain request
+	HandBack task.Duration `json:"hand_back"` // the drain deadline, as in any drain request
+	Reason   string        `json:"reason"`    // the reason, as in any drain request
 
 	// Dead is the name of an instance that is declared dead. It applies only together with Draining and a HandBack
 	// of 1 ms. It names the instance because a worker copies its drain request to its next instance.

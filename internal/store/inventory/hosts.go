@@ -31,8 +31,8 @@ const (
 //mw:record Host: The data of /hosts/<name>, which the agents of the servers write.
 type Host struct {
 	Name    string    `json:"-"`
-	Role    string    `json:"role"` // the role and the address with which the host has joined
-	Address string    `json:"address"`
+	Role    string    `json:"role"`             // the role with which the host has joined
+	Address string    `json:"address"`          // the address with which the host has joined
 	Worker  bool      `json:"worker,omitempty"` // the host is meant to run a worker
 	Seen    time.Time `json:"seen,omitzero"`    // when its agent called a server; zero if no server has recorded a call
 

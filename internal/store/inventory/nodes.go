@@ -36,10 +36,9 @@ type Node struct {
 	// Its field Draining is set when that worker has shut down, and the next worker of any release clears it.
 	Worker *task.Registration `json:"worker,omitempty"`
 
-	// These fields are set while the node is drained.
-	Reason    string    `json:"reason,omitempty"`
-	DrainedBy string    `json:"drained_by,omitempty"`
-	DrainedAt time.Time `json:"drained_at,omitzero"`
+	Reason    string    `json:"reason,omitempty"`     // why the node is drained; empty if it is not
+	DrainedBy string    `json:"drained_by,omitempty"` // the user who gave that reason
+	DrainedAt time.Time `json:"drained_at,omitzero"`  // when that reason was given
 
 	data    []byte // as stored
 	exists  bool

@@ -22,8 +22,8 @@ const maxSpans = 100
 type span struct {
 	From  int64   `json:"from"`           // the first time, in Unix seconds
 	Until int64   `json:"until"`          // the end of the series, which it does not include
-	Cron  string  `json:"cron,omitempty"` // the timetable whose times the series covers
-	Zone  string  `json:"zone,omitempty"`
+	Cron  string  `json:"cron,omitempty"` // the expression whose times the series covers
+	Zone  string  `json:"zone,omitempty"` // the expression's time zone
 	Task  task.ID `json:"task"`           // the newest run
 	Gaps  bool    `json:"gaps,omitempty"` // only some of the times have succeeded
 }

@@ -57,11 +57,11 @@ type nestedRecord struct {
 	field string
 }
 
-// A fieldRow describes one field, or adjacent fields that share a comment.
+// A fieldRow describes one field.
 type fieldRow struct {
-	names, kinds []string
-	comment      string
-	scope        declaredType
+	name, kind string
+	comment    string
+	scope      declaredType
 }
 
 func (p *fieldsPage) format() string {
@@ -80,7 +80,7 @@ func (p *fieldsPage) format() string {
 			p.nested = p.nested[1:]
 			fmt.Fprintf(&b, "\n### %s\n\n", p.titles[next.spec])
 			subject := regexp.MustCompile(`^(An? )?` + next.spec.Name.Name)
-			intro := p.prose(subject.ReplaceAllString(next.doc.Text(), "This object"), next.declaredType, nil)
+			intro := p.prose(subject.ReplaceAllString(next.doc.Text(), "This object"), next.declaredType, "")
 			b.WriteString(intro + "\n\n" + p.table("`"+next.field+"`", next.declaredType))
 		}
 	}
@@ -94,22 +94,19 @@ func (p *fieldsPage) table(record string, structs ...declaredType) string {
 	isListed := make(map[string]bool)
 	for _, typ := range structs {
 		for _, row := range p.rows(record, typ) {
-			if isListed[row.names[0]] {
+			if isListed[row.name] {
 				continue
 			}
-			isListed[row.names[0]] = true
-			description := strings.ReplaceAll(p.prose(row.comment, row.scope, row.names), "|", `\|`)
-			fmt.Fprintf(&b, "| `%s` | %s | %s |\n", strings.Join(row.names, "`, `"), strings.Join(slices.Compact(row.kinds), ", "), description)
+			isListed[row.name] = true
+			description := strings.ReplaceAll(p.prose(row.comment, row.scope, row.name), "|", `\|`)
+			fmt.Fprintf(&b, "| `%s` | %s | %s |\n", row.name, row.kind, description)
 		}
 	}
 	return b.String()
 }
 
 func (p *fieldsPage) rows(record string, typ declaredType) (rows []fieldRow) {
-	previousLine := 0
 	for _, field := range typ.fields() {
-		isAdjacent := fset.Position(field.Pos()).Line == previousLine+1
-		previousLine = fset.Position(field.End()).Line
 		if len(field.Names) == 0 {
 			embedded, _ := p.source.findType(typ, field.Type)
 			rows = append(rows, p.rows(record, embedded)...)
@@ -119,15 +116,12 @@ func (p *fieldsPage) rows(record string, typ declaredType) (rows []fieldRow) {
 		if name == "" {
 			continue
 		}
-		kind, comment := p.kind(typ, field.Type, name, record), fieldComment(field)
-		switch last := len(rows) - 1; {
-		case comment != "":
-			rows = append(rows, fieldRow{names: []string{name}, kinds: []string{kind}, comment: comment, scope: typ})
-		case isAdjacent && last >= 0:
-			rows[last].names, rows[last].kinds = append(rows[last].names, name), append(rows[last].kinds, kind)
-		default:
-			p.t.Errorf("%s: the stored field %s needs a comment", fset.Position(field.Pos()), name)
+		comment := fieldComment(field)
+		subject, _, _ := strings.Cut(field.Doc.Text(), " ")
+		if other := typ.jsonNameOf(subject); comment == "" || other != "" && other != name && !slices.Contains(openingWords, subject) {
+			p.t.Errorf("%s: the stored field %s needs a comment of its own", fset.Position(field.Pos()), name)
 		}
+		rows = append(rows, fieldRow{name: name, kind: p.kind(typ, field.Type, name, record), comment: comment, scope: typ})
 	}
 	return rows
 }
@@ -179,9 +173,9 @@ var (
 	openingWords  = []string{"After", "At", "By", "If", "On", "Since", "Until", "Without"}
 )
 
-// prose converts the comment of a struct, or of its given fields, to Markdown. It replaces the Go names of fields
+// prose converts the comment of a struct, or of one of its fields, to Markdown. It replaces the Go names of fields
 // with their JSON names, and links to constants with their values.
-func (p *fieldsPage) prose(comment string, scope declaredType, fields []string) string {
+func (p *fieldsPage) prose(comment string, scope declaredType, field string) string {
 	comment = strings.Join(strings.Fields(comment), " ")
 	if comment == "" {
 		return ""
@@ -191,7 +185,7 @@ func (p *fieldsPage) prose(comment string, scope declaredType, fields []string) 
 	for _, at := range goReference.FindAllStringSubmatchIndex(comment, -1) {
 		before, word := comment[:at[0]], comment[at[0]:at[1]]
 		name := scope.jsonNameOf(word)
-		isSubject := before == "" && slices.Contains(fields, name)
+		isSubject := before == "" && name == field
 		isOrdinaryWord := slices.Contains(abbreviations, word) || slices.Contains(openingWords, word) && (before == "" || strings.HasSuffix(before, ". "))
 		switch {
 		case at[2] >= 0:
@@ -203,8 +197,8 @@ func (p *fieldsPage) prose(comment string, scope declaredType, fields []string) 
 		end = at[1]
 	}
 	text := strings.ReplaceAll(strings.TrimSuffix(b.String()+comment[end:], ".")+".", " nil ", " absent ")
-	if len(fields) == 1 { // the row's first cell has the subject
-		text = strings.TrimPrefix(strings.TrimPrefix(text, "`"+fields[0]+"` "), "is ")
+	if field != "" { // the row's first cell has the subject
+		text = strings.TrimPrefix(strings.TrimPrefix(text, "`"+field+"` "), "is ")
 	}
 	return markdown(strings.ToUpper(text[:1]) + text[1:])
 }
