@@ -29,7 +29,7 @@ const (
 type Event struct {
 	Cursor Cursor    `json:"cursor"` // position of this event in the stream
 	Event  string    `json:"event"`  // the kind of event
-	Time   time.Time `json:"time"`   // when the event happened, on the ZooKeeper server's clock
+	Time   time.Time `json:"time"`   // when the event happened, on the ZooKeeper server's clock if the server recorded it
 
 	Task     task.ID     `json:"task,omitempty"`     // the task's ID; empty in a worker's event
 	Name     string      `json:"name,omitempty"`     // task name

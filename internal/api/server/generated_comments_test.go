@@ -190,3 +190,22 @@ func (p *packageSource) describeLink(link string) string {
 	}
 	return cmp.Or(p.literals[strings.Trim(link, "[]")], link)
 }
+
+// A comment that two fields share, or that starts with another field, misdescribes one of them.
+func TestEveryDescriptionBelongsToItsField(t *testing.T) {
+	t.Parallel()
+	subjects := regexp.MustCompile("^(?:If )?`(\\w+)`(?:,? (?:and )?`(\\w+)`)? [a-z]")
+	for name, s := range decodeOpenAPI[wireDocument](t).Components.Schemas {
+		described := map[string]string{}
+		for field, property := range s.Properties {
+			text := ownDescription(property)
+			if other := described[text]; other != "" {
+				t.Errorf("%s: %s and %s have the same description: %s", name, field, other, text)
+			}
+			described[text] = field
+			if match := subjects.FindStringSubmatch(text); match != nil && (match[1] != field || match[2] != "") {
+				t.Errorf("%s: the description of %s starts with another field: %s", name, field, text)
+			}
+		}
+	}
+}

@@ -130,11 +130,33 @@ func getResponseType(paths map[string]wirePath) string {
 	return out + "  any;\n"
 }
 
+// A wireDocument is the part of the OpenAPI document that describes bodies and parameters.
+type wireDocument struct {
+	Paths      map[string]map[string]wireOperation
+	Components struct{ Schemas map[string]*wireSchema }
+}
+
+type wireOperation struct {
+	Parameters  []wireParameter
+	RequestBody wireBody
+	Responses   map[string]wireBody
+}
+
+type wireParameter struct {
+	Name, In, Description string
+	Schema                *wireSchema
+}
+
+type wireBody struct {
+	Content map[string]struct{ Schema *wireSchema }
+}
+
 // A wireSchema is the subset of JSON Schema that the API uses.
 type wireSchema struct {
 	Ref                         string `json:"$ref"`
 	Type                        any    // a name or a list of names
-	Description                 string
+	Description, Format         string
+	ContentEncoding             string
 	Enum, Required              []string
 	AnyOf                       []*wireSchema
 	Items, AdditionalProperties *wireSchema
