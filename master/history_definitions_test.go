@@ -113,7 +113,8 @@ func TestDefinitionsCountTowardTheHistorysSize(t *testing.T) {
 		tasks := q.failed(commands...)
 		huge := q.submit(1, noise(99, 100<<10))
 		q.end(task.StatusFailed, huge...)
-		q.master(inMemory, retainOneMinute, func(c *master.Config) { c.HistoryBytes = 200 << 10 })
+		// Failures can add half to the limit.
+		q.master(inMemory, retainOneMinute, func(c *master.Config) { c.HistoryBytes = 140 << 10 })
 		time.Sleep(3 * time.Minute)
 		q.children(records.DefinitionsPath, 8)
 		records := q.history(0)

@@ -109,7 +109,22 @@ func TestFailuresOutliveSuccesses(t *testing.T) {
 	})
 }
 
-func TestFailuresTakeAtMostHalfOfTheHistory(t *testing.T) {
+// An evicted success releases its idempotency key, so a repeated submit would run it again.
+func TestKeptFailuresDisplaceNoSuccess(t *testing.T) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
+		const limit = 4 * task.HistoryBlock
+		q.master(inMemory, withHistoryOf(limit))
+		failures := q.submitEnded(limit/2, task.StatusFailed, "false")
+		successes := q.submitEnded(limit, task.StatusDone, "true")
+		q.archiveSuccesses(0)
+		edges := []task.ID{failures[0], successes[0], successes[task.HistoryBlock]}
+		q.wantArchived("at the limit", edges, edges...)
+		q.archiveSuccesses(task.HistoryBlock)
+		q.wantArchived("one block later", edges, edges[0], edges[2])
+	})
+}
+
+func TestFailuresAddAtMostHalfOfTheLimit(t *testing.T) {
 	inBubble(t, func(q *cluster, _ *faultyLink) {
 		first := q.master(inMemory, withHistoryOf(20))
 		failures := q.submitEnded(10, task.StatusFailed, "false")
@@ -228,8 +243,8 @@ func TestLongFailuresSurviveManySuccessesWithDefaultLimits(t *testing.T) {
 			time.Sleep(10 * time.Second)
 		}
 		q.wantArchived("after 300,000 successes", failures, failures...)
-		if total := q.historyTotal(); total.Tasks < 100_000 || total.Tasks >= 100_000+task.HistoryBlock {
-			q.t.Errorf("the history has %d tasks, want 100,000 and less than a block", total.Tasks)
+		if total := q.historyTotal(); total.Tasks < 100_100 || total.Tasks >= 100_100+task.HistoryBlock {
+			q.t.Errorf("the history has %d tasks, want 100,000, the failures and less than a block", total.Tasks)
 		}
 
 		c, failed := q.openClient(), submit.Query{States: []string{string(task.StatusFailed)}, Limit: 200}

@@ -192,8 +192,8 @@ type Config struct {
 	History time.Duration
 
 	// HistoryTasks and HistoryBytes limit the size of the history. Beyond either limit, the tasks
-	// with the lowest numbers are deleted, 256 at a time. Failures without a retry stay, unless
-	// they take half of a limit. Default: 100,000 tasks and 64 MiB of stored data.
+	// with the lowest numbers are deleted, 256 at a time. Failures without a retry stay, and
+	// can add half to each limit. Default: 100,000 tasks and 64 MiB of stored data.
 	HistoryTasks int
 	HistoryBytes int
 

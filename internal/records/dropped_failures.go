@@ -60,6 +60,6 @@ func (d DroppedFailures) Problem(now time.Time) string {
 	if !d.isRecent(now) {
 		return ""
 	}
-	return fmt.Sprintf("failures fill half of the history, so failed tasks or their dependencies were deleted early: %d so far, most recently %.20s",
+	return fmt.Sprintf("old failures exceed their share of the history, so failed tasks or their dependencies were deleted early: %d so far, most recently %.20s",
 		d.Count, d.Task)
 }

@@ -12,7 +12,7 @@
 // [records.DefinitionRef].
 //
 // A full history deletes the oldest tasks, except for failures without a retry, and the tasks that their retries
-// need. Those tasks stay in their blocks, so readers need no other format. They can take half of each size limit.
+// need. Those tasks stay in their blocks, so readers need no other format. They can add half to each size limit.
 package history
 
 import (
@@ -56,6 +56,9 @@ type History struct {
 	arrays    []keptArray // sorted by end time
 	protected protectedBlocks
 	summaries map[task.Seq]*blockSummary // of listed blocks only
+
+	// lastKeptSize is the size of the kept tasks after the last [sizeTrim]. It saves a pass after every write.
+	lastKeptSize task.HistoryTotal
 
 	// These buffers are reused by consecutive large batches, which need megabytes each. The records are zero beyond
 	// the slice's length.

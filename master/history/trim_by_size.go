@@ -11,7 +11,8 @@ import (
 )
 
 // A sizeTrim is one pass over the blocks of a full history, oldest first. It deletes the tasks that the [failureIndex]
-// does not keep. If the kept tasks that it has passed fill half of the history, it deletes the oldest of them too.
+// does not keep. The kept tasks that it has passed do not count against the limits, so they displace no newer task.
+// If they exceed half of a limit, it deletes the oldest of them too.
 type sizeTrim struct {
 	*History
 	exempt task.HistoryTotal // the size of the protected blocks, which do not count
@@ -26,9 +27,10 @@ type sizeTrim struct {
 // 255 extra tasks remain.
 func (h *History) trimBySize(ctx context.Context) error {
 	t := &sizeTrim{History: h, exempt: h.protected.expire(h.now()), keptParts: make(map[records.DefinitionDigest]int)}
-	if len(h.blocks) == 0 || !t.isTooLarge() {
+	if len(h.blocks) == 0 || !t.isTooLargeWithout(h.lastKeptSize) {
 		return nil
 	}
+	defer func() { h.lastKeptSize = t.keptSize }()
 	if err := h.summarizeBlocks(ctx); err != nil {
 		return err
 	}
@@ -48,7 +50,7 @@ func (h *History) trimBySize(ctx context.Context) error {
 		if err := t.deleteUnkept(ctx, n); err != nil {
 			return err
 		}
-		if h.summaries[n] != nil {
+		if h.summaries[n] != nil && t.isTooLarge() { // Otherwise the block may still have tasks that are not kept.
 			t.kept = append(t.kept, n)
 			t.countKept(n, +1)
 		}
@@ -70,11 +72,14 @@ func oldestBlock(ascending []task.Seq, next task.Seq) int {
 	return i % len(ascending)
 }
 
-// isTooLarge reports whether the history exceeds a limit. The overhead of znodes counts, because every kept failure
-// can have a block of its own.
-func (t *sizeTrim) isTooLarge() bool {
-	bytes := t.total.Bytes - t.exempt.Bytes + t.definitions.bytes + len(t.blocks)*znodeBytes
-	return t.total.Tasks-t.exempt.Tasks >= t.limits.Tasks+task.HistoryBlock || bytes > t.limits.Bytes
+func (t *sizeTrim) isTooLarge() bool { return t.isTooLargeWithout(t.keptSize) }
+
+// isTooLargeWithout reports whether the history exceeds a limit, apart from the share of the kept tasks. The overhead
+// of znodes counts, because every kept failure can have a block of its own.
+func (t *sizeTrim) isTooLargeWithout(kept task.HistoryTotal) bool {
+	kept.Tasks, kept.Bytes = min(kept.Tasks, t.limits.Tasks/2), min(kept.Bytes, t.limits.Bytes/2)
+	bytes := t.total.Bytes - t.exempt.Bytes - kept.Bytes + t.definitions.bytes + len(t.blocks)*znodeBytes
+	return t.total.Tasks-t.exempt.Tasks-kept.Tasks >= t.limits.Tasks+task.HistoryBlock || bytes > t.limits.Bytes
 }
 
 func (t *sizeTrim) keepsTooMuch() bool {
