@@ -135,7 +135,7 @@ def test_each_stop_has_one_entry(
     eventually(lambda: (tmp_path / "a").exists() and (tmp_path / "b").exists())
     expected = {plain.id: ["WARNING block 1 retry interrupted"], other.id: ["ERROR block 1 interrupted"]}
     if stop == "cancellation":
-        expected = {plain.id: ["INFO block 1 cancelled"], other.id: ["WARNING block 1 stack cancelled"]}
+        expected = {plain.id: ["INFO block 1 cancelled"], other.id: ["ERROR block 1 stack cancelled"]}
         plain.cancel()
         other.cancel()
     elif stop == "shutdown":

@@ -137,7 +137,7 @@ def _log(job: Document, report: Document, ending: _Ending, masked_traceback: str
     elif is_retried:
         details += ", will be retried"
     if is_failure:
-        level = logging.WARNING if is_retried or outcome == "cancelled" else logging.ERROR
+        level = logging.WARNING if is_retried else logging.ERROR
         text = text if error is not None else f"{text}\n{masked_traceback}".rstrip()
         for observer in failure_observers:
             with _surviving_errors():
