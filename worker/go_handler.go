@@ -238,7 +238,7 @@ func (w *Worker) logFunctionEnd(a *attempt, r *task.Attempt, status task.Status)
 	}
 	attempts.FunctionEnd{
 		Task: a.displayID(), Handler: a.spec.Handler, Attempt: a.ordinal(),
-		Outcome: outcome, Error: r.Error, Stack: a.handlerEnd.stack, Cause: a.handlerEnd.cause,
+		Outcome: outcome, Exit: r.Exit, Error: r.Error, Stack: a.handlerEnd.stack, Cause: a.handlerEnd.cause,
 		Retry: retry, Delay: time.Duration(r.Again), Expires: a.expires,
 	}.Log(new(w.cfg.Log.With().Str("worker", a.instance).Logger()))
 }

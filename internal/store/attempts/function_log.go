@@ -18,6 +18,7 @@ type FunctionEnd struct {
 	Handler string
 	Attempt int
 	Outcome task.Outcome
+	Exit    int // 0 on a remote worker
 	Error   string
 	Stack   []byte // of a panic
 	Cause   error  // why the worker has stopped the handler, or nil
@@ -52,6 +53,9 @@ func (f FunctionEnd) Log(log *zerolog.Logger) {
 		e.Str("cause", "no time left for a retry")
 	case isInterrupted && f.Cause != nil:
 		e.Str("cause", f.Cause.Error())
+	}
+	if f.Exit != 0 {
+		e.Int("exit", f.Exit)
 	}
 	if f.Error != "" {
 		e.Str("err", f.Error[:min(len(f.Error), MaxErrorText)])
