@@ -135,17 +135,17 @@ func TestEachFailureHasOneEntry(t *testing.T) {
 	}{
 		{"succeed", nil, nil},
 		{"snooze", nil, nil},
-		{"snooze", options{atMostOnce}, []string{"ERROR act 1 failed retry=false stack=false snoozed"}},
-		{"error", options{once}, []string{"WARN act 1 failed retry=true stack=false no", "ERROR act 2 failed retry=false stack=false no"}},
-		{"panic", options{once}, []string{"WARN act 1 failed retry=true stack=true panic: no", "ERROR act 2 failed retry=false stack=true panic: no"}},
-		{"permanent", options{once}, []string{"ERROR act 1 failed retry=false stack=false no"}},
-		{"block", options{once, timeout}, []string{"WARN act 1 timed_out retry=true", "ERROR act 2 timed_out retry=false"}},
-		{"block", options{once, timeout, finalTimeouts}, []string{"ERROR act 1 timed_out retry=false"}},
-		{"block and panic", options{noRetries, timeout}, []string{"ERROR act 1 timed_out retry=false stack=true"}},
-		{"block", options{once, mw.Expire(5 * time.Second)}, []string{"ERROR act 1 expired retry=false"}},
-		{"error", options{retries(1, 2*time.Hour), expire}, []string{"ERROR act 1 failed retry=false"}},
+		{"snooze", options{atMostOnce}, []string{"WARN act 1 failed retry=false stack=false snoozed"}},
+		{"error", options{once}, []string{"WARN act 1 failed retry=true stack=false no", "WARN act 2 failed retry=false stack=false no"}},
+		{"panic", options{once}, []string{"WARN act 1 failed retry=true stack=true panic: no", "WARN act 2 failed retry=false stack=true panic: no"}},
+		{"permanent", options{once}, []string{"WARN act 1 failed retry=false stack=false no"}},
+		{"block", options{once, timeout}, []string{"WARN act 1 timed_out retry=true", "WARN act 2 timed_out retry=false"}},
+		{"block", options{once, timeout, finalTimeouts}, []string{"WARN act 1 timed_out retry=false"}},
+		{"block and panic", options{noRetries, timeout}, []string{"WARN act 1 timed_out retry=false stack=true"}},
+		{"block", options{once, mw.Expire(5 * time.Second)}, []string{"WARN act 1 expired retry=false"}},
+		{"error", options{retries(1, 2*time.Hour), expire}, []string{"WARN act 1 failed retry=false"}},
 		{"error", options{retries(1, 30*time.Minute), expire}, []string{"WARN act 1 failed retry=true"}},
-		{"retry after", options{once, expire}, []string{"ERROR act 1 failed retry=false"}},
+		{"retry after", options{once, expire}, []string{"WARN act 1 failed retry=false"}},
 	}
 	inBubble(t, func(b bubble) {
 		log := runLoggedWorker(b.ctx, b, nil)
@@ -159,10 +159,10 @@ func TestEachFailureHasOneEntry(t *testing.T) {
 		suspended := orPanic(sleeper.Submit(b.ctx, b.client, "permanent"))
 		array := orPanic(actor.SubmitArray(b.ctx, b.client, []string{"succeed", "panic"}, once))
 		advance(10 * time.Second)
-		log.expect(b, undecodable.ID(), "ERROR act 1 failed retry=false")
-		log.expect(b, suspended.ID(), "ERROR sleeper 2 failed retry=false stack=false no")
+		log.expect(b, undecodable.ID(), "WARN act 1 failed retry=false")
+		log.expect(b, suspended.ID(), "WARN sleeper 2 failed retry=false stack=false no")
 		log.expect(b, array.ID()+".0")
-		log.expect(b, array.ID()+".1", "WARN act 1 failed retry=true stack=true", "ERROR act 2 failed retry=false stack=true")
+		log.expect(b, array.ID()+".1", "WARN act 1 failed retry=true stack=true", "WARN act 2 failed retry=false stack=true")
 	})
 }
 
@@ -177,7 +177,7 @@ func TestEntriesMaskSecrets(t *testing.T) {
 		failed := orPanic(actor.Submit(ctx, admin, "secret", mw.Secret("PASSWORD"), noRetries))
 		c.expect("***")(failed.Wait(ctx))
 		stop()
-		log.expect(t, failed.ID(), "ERROR act 1 failed retry=false stack=true panic: ***")
+		log.expect(t, failed.ID(), "WARN act 1 failed retry=false stack=true panic: ***")
 	}
 }
 
@@ -200,7 +200,7 @@ func TestRejectedResultHasOneEntry(t *testing.T) {
 	rejected := orPanic(actor.Submit(ctx, c.login("alice", auth.User), "2 KiB"))
 	c.expect("cannot report")(rejected.Wait(ctx))
 	stop()
-	log.expect(t, rejected.ID(), "ERROR act 1 failed retry=false stack=false cannot report")
+	log.expect(t, rejected.ID(), "WARN act 1 failed retry=false stack=false cannot report")
 }
 
 func TestEntriesHaveNoRateLimit(t *testing.T) {
@@ -209,7 +209,7 @@ func TestEntriesHaveNoRateLimit(t *testing.T) {
 		tasks := orPanic(actor.SubmitMany(b.ctx, b.client, slices.Repeat([]string{"permanent"}, 30)))
 		advance(10 * time.Second)
 		for _, failed := range tasks {
-			log.expect(b, failed.ID(), "ERROR act 1 failed")
+			log.expect(b, failed.ID(), "WARN act 1 failed")
 		}
 	})
 }
@@ -251,7 +251,7 @@ func TestEachInterruptionHasOneEntry(t *testing.T) {
 				link.SetMode(zktest.Pass)
 				advance(time.Minute)
 				log.expect(b, repeated.ID(), "WARN act 1 interrupted retry=true")
-				log.expect(b, lost.ID(), "ERROR act 1 interrupted retry=false")
+				log.expect(b, lost.ID(), "WARN act 1 interrupted retry=false")
 				log.expect(b, array.ID()+".0", "WARN act 1 interrupted retry=true")
 			})
 		})

@@ -242,7 +242,7 @@ func TestWorkerLogsToSlog(t *testing.T) {
 		}
 		stop()
 		b.wg.Wait()
-		wants := []string{`level=INFO msg="worker joined" app=shop worker=`, `msg="worker left"`, `level=ERROR msg="attempt failed" app=shop `}
+		wants := []string{`level=INFO msg="worker joined" app=shop worker=`, `msg="worker left"`, `level=WARN msg="attempt failed" app=shop `}
 		if !b.hasTokens() { // A remote worker has no address, and logs no exit code.
 			wants = append(wants, " peer=", " exit=1 ")
 		}

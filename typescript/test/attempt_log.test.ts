@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { test, type TestContext } from "node:test";
-import { defineTask, type Job, type Logger, PermanentError, Snooze, type SubmitOptions, type WorkerOptions } from "mwqueue";
+import { defineTask, type Job, PermanentError, Snooze, type SubmitOptions, type WorkerOptions } from "mwqueue";
 import { cluster, expireLease, latch, mw, serve } from "./support/dev_cluster.js";
 import { eventually, instanceIn, quiet } from "./support/processes.js";
 import { startProxy } from "./support/proxy.js";
@@ -35,7 +35,7 @@ function serveLogged(t: TestContext, options: WorkerOptions = {}) {
   const queue = t.name.replaceAll(/\W+/g, "-").slice(0, 40);
   const lines: [string, string][] = [];
   const at = (level: string) => (message: string) => void lines.push([level, message]);
-  const logger: Logger = { info: at("INFO"), warn: at("WARN"), error: at("ERROR") };
+  const logger = { info: at("INFO"), warn: at("WARN"), error: at("ERROR") };
   const worker = serve(t, [act, sleeper], { logger, concurrency: 8, queues: [queue], ...options });
   const entriesOf = (id: string): string[] => lines.flatMap(([level, message]) => {
     const [, handler, task, cause, attempt, retry] = /^mwqueue: (\w+) \((\S+)\) (.*) \(attempt (\d+), (.*)\)/.exec(message) ?? [];
@@ -59,17 +59,17 @@ test("each failure has one entry", async (t) => {
   await mw(["secret", "set", "db"], "hunter22");
   const { queue, lines, submit, check } = serveLogged(t);
   const retry = { retries: 1, backoff: "1ms" } as const;
-  const failures = ["WARN act 1 retry stack failed: RangeError: no", "ERROR act 2 stack failed: RangeError: no"];
+  const failures = ["WARN act 1 retry stack failed: RangeError: no", "WARN act 2 stack failed: RangeError: no"];
   const cases: [string, SubmitOptions, string[]][] = [
     ["succeed", {}, []],
     ["snooze", {}, []],
-    ["snooze", { atMostOnce: true }, ["ERROR act 1 failed: the task's options forbid a snooze"]],
+    ["snooze", { atMostOnce: true }, ["WARN act 1 failed: the task's options forbid a snooze"]],
     ["error", retry, failures],
-    ["permanent", retry, ["ERROR act 1 stack failed: PermanentError: no"]],
-    ["secret", { secrets: { PASSWORD: "db" } }, ["ERROR act 1 stack failed: PermanentError: ***"]],
-    ["block", { ...retry, timeout: "50ms" }, ["WARN act 1 retry timed out", "ERROR act 2 timed out"]],
-    ["block and throw", { retries: 0, timeout: "50ms" }, ["ERROR act 1 stack timed out: RangeError: no"]],
-    ["error", { retries: 1, backoff: "2h", expire: "1h" }, ["ERROR act 1 stack failed"]],
+    ["permanent", retry, ["WARN act 1 stack failed: PermanentError: no"]],
+    ["secret", { secrets: { PASSWORD: "db" } }, ["WARN act 1 stack failed: PermanentError: ***"]],
+    ["block", { ...retry, timeout: "50ms" }, ["WARN act 1 retry timed out", "WARN act 2 timed out"]],
+    ["block and throw", { retries: 0, timeout: "50ms" }, ["WARN act 1 stack timed out: RangeError: no"]],
+    ["error", { retries: 1, backoff: "2h", expire: "1h" }, ["WARN act 1 stack failed"]],
     ["error", { retries: 1, backoff: "30m", expire: "1h" }, ["WARN act 1 retry stack failed"]],
   ];
   const expected: [string, string[]][] = [];
@@ -89,10 +89,10 @@ test("each failure has one entry", async (t) => {
   await check([
     ...expected,
     [`${array}.1`, []], [`${array}.2`, failures],
-    [await post('"run": 9007199254740993'), ["ERROR act 1 failed: args"]],
-    [await post('"run": "block", "timeout": "50ms", "fail-on": "124"'), ["ERROR act 1 timed out"]],
+    [await post('"run": 9007199254740993'), ["WARN act 1 failed: args"]],
+    [await post('"run": "block", "timeout": "50ms", "fail-on": "124"'), ["WARN act 1 timed out"]],
     // On a busy machine, the sleep can end without a suspension.
-    [(await cluster.client.submit(sleeper, undefined, { queue })).id, ["ERROR sleeper"]],
+    [(await cluster.client.submit(sleeper, undefined, { queue })).id, ["WARN sleeper"]],
   ]);
   assert.doesNotMatch(lines.join(), /hunter22/);
 });
@@ -104,14 +104,14 @@ test("an expiry has one entry", async (t) => {
     await assert.rejects(handle.result());
     return started.has(handle.id) ? handle.id : undefined; // The task can expire before it starts.
   });
-  await check([[id, ["ERROR act 1 expired"]]]);
+  await check([[id, ["WARN act 1 expired"]]]);
 });
 
 test("a rejected result has one entry", async (t) => {
   const proxy = await startProxy(cluster.env.MW_URL, (_, body) => (body.includes("xxxx") ? "too large" : undefined));
   const { submit, check } = serveLogged(t, { url: proxy.url });
   t.after(proxy.close);
-  await check([[(await submit("2 KiB")).id, ["ERROR act 1 failed: the master rejected the result"]]]);
+  await check([[(await submit("2 KiB")).id, ["WARN act 1 failed: the master rejected the result"]]]);
 });
 
 test("each cancellation has one entry", async (t) => {
@@ -128,12 +128,12 @@ for (const cause of ["shutting down", "lease"]) {
     const [repeated, lost] = [await submit("block once"), await submit("block once", { atMostOnce: true })];
     await eventually(() => started.has(repeated.id) && started.has(lost.id));
     await (cause === "lease" ? expireLease(instanceIn(lines.join())) : worker.close());
-    await check([[repeated.id, ["WARN act 1 retry interrupted"]], [lost.id, ["ERROR act 1 interrupted"]]]);
+    await check([[repeated.id, ["WARN act 1 retry interrupted"]], [lost.id, ["WARN act 1 interrupted"]]]);
     assert.match(lines.join("\n"), new RegExp(`interrupted: .*${cause}`));
   });
 }
 
-test("a logger without the method error receives a final failure as one string", async (t) => {
+test("a logger receives a final failure as one string", async (t) => {
   const [warned, warn] = latch<unknown[]>();
   const { submit } = serveLogged(t, { logger: { ...quiet, warn: (...values: unknown[]) => warn(values) } });
   const { id } = await submit("permanent");

@@ -36,12 +36,11 @@ func (f FunctionEnd) Log(log *zerolog.Logger) {
 	expiresFirst := !isInterrupted && !f.Expires.IsZero() && time.Until(f.Expires) <= f.Delay+retryLatency
 	retry := f.Retry && !expiresFirst
 
-	level, message := zerolog.ErrorLevel, failureMessage
-	switch {
-	case isCancelled && len(f.Stack) == 0:
+	// Even a final failure is a warning. An application may submit a task for each error in its log, and the failure of
+	// that task would then start an endless chain.
+	level, message := zerolog.WarnLevel, failureMessage
+	if isCancelled && len(f.Stack) == 0 {
 		level = zerolog.InfoLevel
-	case isCancelled, retry:
-		level = zerolog.WarnLevel
 	}
 	if isCancelled {
 		message = "task cancelled"

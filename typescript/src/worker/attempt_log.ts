@@ -36,8 +36,7 @@ export function logAttempt(logger: Logger, job: wire.Job, reported: Entry): void
   const message = `mwqueue: ${labelOf(job)} ${cause} (attempt ${job.attempt}, ${retry})${stack ? `\n${stack.trimEnd()}` : ""}`;
   try {
     if (outcome === "cancelled" && !stack) logger.info(message);
-    else if (outcome === "cancelled" || isRetried || !logger.error) logger.warn(message);
-    else logger.error(message);
+    else logger.warn(message);
   } catch (thrown) {
     console.error("mwqueue: the logger has failed:", thrown); // A broken logger must not lose the report.
   }

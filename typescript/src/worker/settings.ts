@@ -9,8 +9,6 @@ import { checkNames } from "../values/options.js";
 export interface Logger {
   info(message: string): void;
   warn(message: string): void;
-  /** Receives final failures. Default: `warn`. */
-  error?(message: string): void;
 }
 
 export interface WorkerOptions extends ConnectionOptions {
