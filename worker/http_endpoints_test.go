@@ -213,7 +213,7 @@ func TestProgressOfRunningTaskIsServed(t *testing.T) {
 	if code, body := get(t, url, ""); code != 200 || !strings.HasPrefix(body, `[{"task":"task-0000000000","attempt":1,"started":"`) || !strings.Contains(body, want) {
 		t.Errorf("%d %s, want %s", code, body, want)
 	}
-	metrics, inAll := fmt.Sprintf("http://%s/metrics", r.Addr()), `mw_task_progress_ratio{queue="default",name="pages"} 0.4`
+	metrics, inAll := fmt.Sprintf("http://%s/metrics", r.Addr()), `mw_task_progress_ratio{queue="default",name=""} 0.4`
 	if _, body := get(t, metrics, ""); !strings.Contains(body, inAll) {
 		t.Errorf("missing: %s, got:\n%s", inAll, body)
 	}

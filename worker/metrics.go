@@ -26,16 +26,25 @@ type stats struct {
 	slots   struct{ busy, free, drained int }
 }
 
+// metricsKey returns the key under which the worker counts a task. A task without a name is not listed under its
+// handler, because queries can select the empty name.
+func metricsKey(s *task.Spec) taskmetrics.Key {
+	if s.Name == "" {
+		return taskmetrics.Key{Queue: s.QueueName()}
+	}
+	return taskmetrics.KeyOf(s)
+}
+
 // observeStart records how long a task or array element waited before its first attempt.
 func (t *stats) observeStart(a *attempt) {
 	if a.ordinal() == 1 {
-		t.tasks.CountWait(taskmetrics.KeyOf(&a.spec), time.Duration(a.assigned.Waited)*time.Second+time.Since(a.readAt))
+		t.tasks.CountWait(metricsKey(&a.spec), time.Duration(a.assigned.Waited)*time.Second+time.Since(a.readAt))
 	}
 }
 
 // trackRunning counts an attempt as running until the returned function is called.
 func (t *stats) trackRunning(s *task.Spec, a *progress.Attempt) (ended func()) {
-	labels := t.tasks.Labels(taskmetrics.KeyOf(s))
+	labels := t.tasks.Labels(metricsKey(s))
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.running == nil {
@@ -60,7 +69,7 @@ func (t *stats) observeSlots(s *slots) {
 }
 
 // Metrics returns the handler for the worker's GET /metrics, in Prometheus format. At most
-// [metrics.MaxNames] task names get their own series. Other tasks are listed under their handlers.
+// [metrics.MaxNames] task names get their own series. Tasks with further names are listed under their handlers.
 func (w *Worker) Metrics() http.Handler {
 	return metrics.Handler(func(_ context.Context, p *metrics.Page) {
 		w.stats.tasks.Write(p)

@@ -10,7 +10,6 @@ import (
 	"github.com/mwqueue/mw/internal/data/dependency"
 	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/store/attempts"
-	"github.com/mwqueue/mw/internal/store/taskmetrics"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -168,7 +167,7 @@ func (i *instance) writeBatch(live context.Context, batch []*report) (result bat
 	for _, r := range batch {
 		if r.Err == nil {
 			if r.IsRecorded() {
-				i.w.stats.tasks.CountAttempt(taskmetrics.KeyOf(r.Spec), &r.Record, r.Status)
+				i.w.stats.tasks.CountAttempt(metricsKey(r.Spec), &r.Record, r.Status)
 			}
 			i.rememberStep(r)
 			result.done = append(result.done, r)

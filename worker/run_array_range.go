@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/records"
-	"github.com/mwqueue/mw/internal/store/taskmetrics"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 	"github.com/mwqueue/mw/worker/output"
@@ -188,7 +187,7 @@ func (w *Worker) runPreparedElement(next turns.Element, a *attempt) (turns.End, 
 		status = task.StatusDead
 	}
 	if a.late == nil { // A late result was counted when its command exited.
-		w.stats.tasks.CountElementAttempt(taskmetrics.KeyOf(&a.spec), &r, status)
+		w.stats.tasks.CountElementAttempt(metricsKey(&a.spec), &r, status)
 		if w.isFunction(&a.spec) {
 			w.logFunctionEnd(a, &r, status)
 		} else if r.Outcome != task.OutcomeDone { // saves formatting the ID of every element
