@@ -32,7 +32,7 @@ s3:
 #   slots: 4            concurrent tasks per pod; with a command, only KEDA uses this number
 #   queues: []          default: all queues
 #   image: mw:1         an image with the programs or functions that the tasks need
-#   command: []         starts an application's own worker, which gets MW_URL, MW_TOKEN and MW_TLS_CA
+#   command: []         starts an application's own worker, which gets MW_URL, MW_TLS_CA and a token
 #   args: []            further flags of "mw worker", or the command's arguments
 #   keda: {min: 0, max: 20}   replaces "replicas" with a ScaledObject
 #   resources: {requests: {cpu: 100m, memory: 128Mi}}

@@ -19,7 +19,12 @@ containers:
     args: {{ default list $pool.args | toJson }}
     securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
     {{- else }}
-    command: [mw, cluster, join, --temporary, --token-file, /etc/mw-cluster/token, --server, {{ $name }}-server, --wait, 1h, --]
+    # The token is not mounted, because an fsGroup would make its file readable for the tasks.
+    command:
+      - sh
+      - -c
+      - token=$JOIN_TOKEN; unset JOIN_TOKEN; exec mw cluster join --temporary --server {{ $name }}-server --wait 1h "$token" -- "$@"
+      - sh
     args:
       - --slots={{ int $pool.slots }}
       {{- range $pool.queues }}
@@ -45,18 +50,17 @@ containers:
       capabilities: {drop: [ALL], add: [CHOWN, DAC_OVERRIDE, FOWNER, KILL, SETGID, SETUID]}
     {{- end }}
     env:
-      {{- /* The container starts soon after the Secret has the key. A missing file would delay it by minutes. */}}
-      {{- $id := dict "secretKeyRef" (dict "name" (printf "%s-join" $name) "key" "id") }}
-      {{- $defaults := list (dict "name" "MW_WORKER_DRAIN_TIMEOUT" "value" "10m") (dict "name" "JOIN_TOKEN_ID" "valueFrom" $id) }}
+      {{- $given := list }}
+      {{- range $pool.env }}{{ $given = append $given .name }}{{ end }}
+      {{- $join := dict "secretKeyRef" (dict "name" (printf "%s-join" $name) "key" "token") }}
+      {{- $defaults := list (dict "name" "MW_WORKER_DRAIN_TIMEOUT" "value" "10m") (dict "name" "JOIN_TOKEN" "valueFrom" $join) }}
       {{- if $pool.command }}
       {{- $token := dict "secretKeyRef" (dict "name" (printf "%s-%s" $name $pool.token) "key" "token") }}
       {{- $defaults = list
         (dict "name" "MW_URL" "value" (printf "https://%s:7181" (include "mw.apiHost" $root)))
-        (dict "name" "MW_TOKEN" "valueFrom" $token)
+        (dict "name" (ternary "MW_WORKER_TOKEN" "MW_TOKEN" (has "MW_TOKEN" $given)) "valueFrom" $token)
         (dict "name" "MW_TLS_CA" "value" "/etc/mw-cluster/ca.crt") }}
       {{- end }}
-      {{- $given := list }}
-      {{- range $pool.env }}{{ $given = append $given .name }}{{ end }}
       {{- range $defaults }}
       {{- if not (has .name $given) }}
       - {{ toJson . }}
@@ -66,17 +70,17 @@ containers:
       - {{ toJson . }}
       {{- end }}
     volumeMounts:
+      {{- if $pool.command }}
       - {name: mw-cluster, mountPath: /etc/mw-cluster, readOnly: true}
+      {{- end }}
       {{- range $pool.volumeMounts }}
       - {{ toJson . }}
       {{- end }}
+{{- if $pool.command }}
 volumes:
-  {{- if $pool.command }}
   # With "items", the container does not start until the Secret has the key.
   - {name: mw-cluster, secret: {secretName: {{ $name }}-ca, items: [{key: ca.crt, path: ca.crt}]}}
-  {{- else }}
-  - {name: mw-cluster, secret: {secretName: {{ $name }}-join, defaultMode: 0400}}
-  {{- end }}
+{{- end }}
 {{- end -}}
 
 {{- range $pool := include "mw.pools" . | fromYaml }}
@@ -88,6 +92,9 @@ metadata:
 spec:
   {{- if not .keda }}
   replicas: {{ int .replicas }}
+  {{- end }}
+  {{- if .command }}
+  minReadySeconds: 30 # These pods have no probe. A release that crashes at its start must not replace the old pods.
   {{- end }}
   selector:
     matchLabels:

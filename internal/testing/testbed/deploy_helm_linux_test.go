@@ -21,7 +21,10 @@ ingress: {enabled: true, host: mw.example.com}
 serviceMonitor: {enabled: true}
 keda: {prometheus: "http://prometheus:9090"}
 pools:
-  default: {queues: [default]}
+  default:
+    queues: [default]
+    volumeMounts: [{name: data, mountPath: /data}]
+    pod: {securityContext: {fsGroup: 999}, volumes: [{name: data, emptyDir: {}}]}
   python:
     image: application:1
     command: [python3, -m, mwqueue, worker, tasks, --concurrency, "1"]
@@ -45,7 +48,9 @@ func TestInteropKubernetesChart(t *testing.T) {
 	n.Run("mw login --tls-ca ca.pem https://mw-api.jobs:7181 < me.token")
 	n.checkServiceNames("jobs", "lb.example.com", "mw.example.com")
 	checkDeployment(n.Shell, "https://mw-api.jobs:7181")
-	n.Run("mw submit '! cat /etc/mw-cluster/token'")
+	tokenID := n.Run("kubectl get secret mw-join --output 'jsonpath={.data.id}' | base64 -d")
+	n.Run("mw submit 'touch /data/file && { env; cat /proc/*/cmdline /proc/*/environ /etc/mw-cluster/*; true; }' > visible")
+	n.Run("grep -q MW_TASK_ID visible && ! grep -aF " + Quote(tokenID) + " visible")
 	const callPython = `mw submit --queue python --handler tasks.add '{"a": 40, "b": 2}' | grep -x 42`
 	n.Run(callPython)
 
@@ -100,6 +105,39 @@ func TestInteropKubernetesChart(t *testing.T) {
 	n.Await("mw token ls > tokens; ! grep helm-pool-python tokens")
 	n.Run("helm uninstall mw")
 	n.awaitRollouts()
+}
+
+// A pool's tasks can submit to any queue with a user token, and a release that crashes replaces no worker.
+func TestInteropKubernetesChartApplicationPool(t *testing.T) {
+	n := startChartNode(t)
+	n.addVolumes(3)
+	n.addApplicationImage()
+	n.WriteFile("values.yaml", `
+pools:
+  default: null
+  python:
+    replicas: 1
+    image: application:1
+    command: [python3, -m, mwqueue, worker, --concurrency, "1"]
+    args: [tasks]
+    queues: [python]
+    env: [{name: MW_TOKEN, valueFrom: {secretKeyRef: {name: shop, key: token}}}]
+`)
+	n.Run("helm install mw chart.tgz --values values.yaml")
+	n.Await("kubectl exec mw-server-0 -- mw token create shop > shop.token")
+	n.Run(`kubectl create secret generic shop --from-literal token=$(cat shop.token)`)
+	n.awaitRollouts()
+	n.Run(`kubectl get secret mw-ca --output 'jsonpath={.data.ca\.crt}' | base64 -d > ca.pem`)
+	n.Run("mw login --tls-ca ca.pem https://mw-api.jobs:7181 < shop.token")
+	const callPython = "mw submit --queue python --handler tasks.submit_to_mail '{}'"
+	n.Run(callPython + "; mw ps --queue mail | grep tasks.add")
+
+	workers := n.Run("mw workers --output id")
+	n.Run("! helm upgrade mw chart.tgz --values values.yaml --set 'pools.python.args={broken}' --wait --timeout 45s")
+	n.Run(callPython)
+	if after := n.Run("mw workers --output id"); after != workers {
+		t.Errorf("the workers are %q after a broken release, want %q", after, workers)
+	}
 }
 
 // Without Helm's releases, the chart keeps one cluster through lost volumes, a reinstallation and a rotation.
@@ -189,17 +227,29 @@ func startChartNode(t *testing.T, share ...string) node {
 	return n
 }
 
-// addApplicationImage loads the image application:1, which has Python, mw's package and the module "tasks".
+// addApplicationImage loads the image application:1, which has Python, mw's package and the modules "tasks" and "broken".
 func (n node) addApplicationImage() {
 	n.t.Helper()
 	reference.Install(n.t, "/usr/bin/python3", "python3")
-	n.WriteFile("tasks.py", "import mwqueue as mw\n\n\n@mw.task\ndef add(a: int, b: int) -> int:\n    return a + b\n")
+	n.WriteFile("tasks.py", `import mwqueue as mw
+
+
+@mw.task
+def add(a: int, b: int) -> int:
+    return a + b
+
+
+@mw.task
+def submit_to_mail() -> str:
+    return add.options(queue="mail").submit(1, 2).id
+`)
+	n.WriteFile("broken.py", "import time\n\ntime.sleep(5)  # like a large application\nimport missing\n")
 	n.buildImage("application:1", `
 		library=$(/usr/bin/python3 -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')
 		add /usr/bin/python3 usr/bin/python3
 		for module in $library/lib-dynload/*.so; do add $module .$module; done
 		cp -RL --parents $library .
-		install -D -m 644 ~/tasks.py app/tasks.py
+		install -D -m 644 -t app ~/tasks.py ~/broken.py
 		cp -R "$REPOSITORY"/python/src/mwqueue app
 		mkdir -m 1777 tmp`,
 		`"Env": ["PATH=/usr/bin"], "WorkingDir": "/app", "User": "1000"`)
