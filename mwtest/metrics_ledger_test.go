@@ -257,6 +257,9 @@ func (c *ledgerCluster) run(ctx context.Context, kind, queue string, row ledgerR
 	} else {
 		spec.Handler, spec.Payload = row.handler, must(json.Marshal(ledgerArgs{marker}))(t)
 	}
+	if kind == "go-direct" { // Only masters list a task without a name under its handler.
+		spec.Name = row.handler
+	}
 	var h *submit.Handle
 	if elements == 0 {
 		h = must(c.client.Submit(ctx, spec))(t)
