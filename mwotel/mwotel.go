@@ -80,8 +80,9 @@ func isFailure(ctx context.Context, err error) (failed bool) {
 			failed = true
 		}
 	}()
-	if cause := context.Cause(ctx); err != nil && cause != nil {
-		return errors.Is(cause, mw.ErrTimedOut) // The worker records this cause instead of the handler's error.
+	switch context.Cause(ctx) {
+	case mw.ErrCancelled, mw.ErrStopping, mw.ErrLost:
+		return false // The worker records this cause instead of the handler's error.
 	}
 	return err != nil && !errors.Is(err, mw.ErrSnoozed) && !errors.Is(err, mw.ErrCancelled)
 }

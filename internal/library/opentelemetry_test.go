@@ -105,6 +105,11 @@ func TestOnlyATimeoutMakesAStoppedAttemptAnError(t *testing.T) {
 			return 0, fmt.Errorf("query: %w", ctx.Err())
 		})
 		spans := spanLog{lines: make(chan string, 1)}
+		mux.Use(func(ctx context.Context, _ mw.Info, next mw.Next) error {
+			ctx, cancel := context.WithTimeout(ctx, time.Minute) // the application's own timeout
+			defer cancel()
+			return next(ctx)
+		})
 		mux.Use(mwotel.Middleware(spans))
 		b.runWorker(b.ctx, mw.WorkerConfig{Mux: mux})
 
@@ -112,9 +117,13 @@ func TestOnlyATimeoutMakesAStoppedAttemptAnError(t *testing.T) {
 		<-started
 		orPanic(0, cancelled.Cancel(b.ctx))
 		got := []string{<-spans.lines}
-		orPanic(count.Submit(b.ctx, b.client, 0, mw.Timeout(time.Second)))
-		got = append(got, <-spans.lines)
-		want := []string{"process count in default, parent 0", "process count in default, parent 0, *fmt.wrapError, exception"}
+		for _, timeout := range []time.Duration{time.Second, time.Hour} {
+			orPanic(count.Submit(b.ctx, b.client, 0, mw.Timeout(timeout)))
+			<-started
+			got = append(got, <-spans.lines)
+		}
+		const failed = "process count in default, parent 0, *fmt.wrapError, exception"
+		want := []string{"process count in default, parent 0", failed, failed}
 		if diff := cmp.Diff(want, got); diff != "" {
 			b.Error(diff)
 		}
