@@ -11,8 +11,8 @@ import (
 )
 
 // A sizeTrim is one pass over the blocks of a full history, oldest first. It deletes the tasks that the [failureIndex]
-// does not keep. The kept tasks that it has passed do not count against the limits, so they displace no newer task.
-// If they exceed half of a limit, it deletes the oldest of them too.
+// does not keep. The kept tasks that it has passed do not count against the limits, so they displace no task of
+// a later block. If they exceed half of a limit, it deletes the oldest of them too.
 type sizeTrim struct {
 	*History
 	exempt task.HistoryTotal // the size of the protected blocks, which do not count
