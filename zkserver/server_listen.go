@@ -97,7 +97,12 @@ const (
 
 // accept accepts connections on one listener until ctx ends.
 func (s *Server) accept(ctx context.Context, l net.Listener, p portMode, conns *sync.WaitGroup) {
-	defer context.AfterFunc(ctx, func() { l.Close() })()
+	var closing sync.WaitGroup
+	defer closing.Wait() // The listener's owner may reopen it as soon as Run has returned.
+	closing.Go(func() {
+		<-ctx.Done()
+		l.Close()
+	})
 
 	pause := minAcceptPause
 	for {

@@ -1,15 +1,20 @@
 package zkserver_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/mwqueue/mw/zkserver"
+	"github.com/mwqueue/mw/zkserver/wal/waltest"
 	"github.com/mwqueue/mw/zkserver/wire"
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
@@ -73,6 +78,51 @@ func TestCloseReleasesPortAndDirectory(t *testing.T) {
 		if err := s.Close(); err != nil {
 			t.Fatal(err)
 		}
+	}
+}
+
+// A slowClose is a listener whose first Close returns late.
+type slowClose struct {
+	net.Listener
+	calls, returns atomic.Int32
+}
+
+func (l *slowClose) Close() error {
+	defer l.returns.Add(1)
+	isFirst := l.calls.Add(1) == 1
+	err := l.Listener.Close()
+	if isFirst {
+		time.Sleep(time.Second)
+	}
+	return err
+}
+
+// A goroutine that outlived Run could close a listener that has been reopened for the next server.
+func TestRunWaitsUntilListenersAreClosed(t *testing.T) {
+	for _, name := range []string{"members", "clients"} {
+		synctest.Test(t, func(t *testing.T) {
+			slow := &slowClose{Listener: zktest.NewListener()}
+			listeners := map[string]net.Listener{"clients": zktest.NewListener(), "members": zktest.NewListener()}
+			listeners[name] = slow
+			s, err := zkserver.Open(zkserver.Config{
+				Listener: listeners["clients"], Dir: "/data", FS: waltest.New(1),
+				Ensemble: zkserver.Ensemble{
+					Number: 1, Listener: listeners["members"],
+					Members: []zkserver.Member{{Number: 1, Address: "127.0.0.1:1"}, {Number: 2, Address: "127.0.0.1:2"}},
+					Dial:    func(context.Context, zkserver.Member) (net.Conn, error) { return nil, errors.New("unreachable") },
+				},
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			_ = s.Run(ctx) // only the shutdown matters
+			if pending := slow.calls.Load() - slow.returns.Load(); pending != 0 {
+				t.Errorf("Run has returned while it was closing the listener for %s", name)
+			}
+			time.Sleep(time.Second)
+		})
 	}
 }
 

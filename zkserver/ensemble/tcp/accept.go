@@ -48,7 +48,6 @@ func (t *Transport) closeRefused(ctx context.Context, r ensemble.Receiver) error
 
 // accept accepts connections until ctx is done or the listener fails.
 func (t *Transport) accept(ctx context.Context, r ensemble.Receiver) error {
-	defer context.AfterFunc(ctx, func() { t.cfg.Listener.Close() })()
 	var g errgroup.Group
 	defer g.Wait()
 	for {

@@ -144,6 +144,11 @@ func (t *Transport) Run(ctx context.Context, r ensemble.Receiver) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return t.accept(ctx, r) })
 	g.Go(func() error { return t.closeRefused(ctx, r) })
+	g.Go(func() error {
+		<-ctx.Done()
+		t.cfg.Listener.Close() // ends accept
+		return nil
+	})
 	err := g.Wait()
 	t.end()
 	return err
