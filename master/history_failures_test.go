@@ -124,6 +124,38 @@ func TestKeptFailuresDisplaceNoSuccess(t *testing.T) {
 	})
 }
 
+// With large definitions, the byte limit is reached within one block.
+func TestKeptFailuresDisplaceNoSuccessOfTheirBlock(t *testing.T) {
+	for _, failureCount := range []int{5, 20} { // 20 failures exceed their half
+		inBubble(t, func(q *cluster, _ *faultyLink) {
+			const limit, definition, fitting = 400 << 10, 20 << 10, 24 // a definition is stored in 15 KiB
+			small := func(c *master.Config) { c.HistoryBytes = limit }
+			first := q.master(inMemory, withHistoryOf(1000), small)
+			seed := 0
+			finish := func(count int, status task.Status) (ids []task.ID) {
+				for range count {
+					seed++
+					ids = append(ids, q.submitEnded(1, status, noise(seed, definition))...)
+					q.archiveSuccesses(0)
+				}
+				return ids
+			}
+			failures := finish(failureCount, task.StatusFailed)
+			successes := finish(fitting, task.StatusDone)
+			q.wantArchived("at the limit", successes, successes...)
+
+			first.stop()
+			q.master(inMemory, withHistoryOf(1000), small)
+			q.archiveSuccesses(1)
+			q.wantArchived("after a failover", successes, successes...)
+
+			newest := finish(2*fitting, task.StatusDone)[2*fitting-fitting/2:]
+			among := slices.Concat(failures[failureCount-5:], successes, newest)
+			q.wantArchived("above the limit", among, slices.Concat(failures[failureCount-5:], newest)...)
+		})
+	}
+}
+
 func TestFailuresAddAtMostHalfOfTheLimit(t *testing.T) {
 	inBubble(t, func(q *cluster, _ *faultyLink) {
 		first := q.master(inMemory, withHistoryOf(20))

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -10,17 +11,25 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// A sizeTrim is one pass over the blocks of a full history, oldest first. It deletes the tasks that the [failureIndex]
-// does not keep. The kept tasks that it has passed do not count against the limits, so they displace no task of
-// a later block. If they exceed half of a limit, it deletes the oldest of them too.
+// A sizeTrim is one pass over the tasks of a full history, oldest first. It deletes the tasks that the [failureIndex]
+// does not keep. The kept tasks that it has passed do not count against the limits, so they displace no newer task.
+// If they exceed half of a limit, it deletes the oldest of them too.
 type sizeTrim struct {
 	*History
 	exempt task.HistoryTotal // the size of the protected blocks, which do not count
 	keeps  func(task.Seq) bool
 
-	kept      []task.Seq                       // the passed blocks that still have tasks, oldest first
+	kept      []keptGroup                      // oldest first
 	keptSize  task.HistoryTotal                // includes their definitions
-	keptParts map[records.DefinitionDigest]int // the number of those blocks that refer to a part
+	keptParts map[records.DefinitionDigest]int // the number of groups that refer to a part
+}
+
+// A keptGroup holds kept tasks of one block that a [sizeTrim] has passed together.
+type keptGroup struct {
+	block task.Seq
+	tasks records.TaskSet
+	bytes int // their share of the block's znode
+	parts []records.DefinitionDigest
 }
 
 // trimBySize deletes tasks while the history exceeds a size limit. The tasks of a block are deleted together, so up to
@@ -47,17 +56,8 @@ func (h *History) trimBySize(ctx context.Context) error {
 		if _, isProtected := h.protected[n]; isProtected {
 			continue
 		}
-		if err := t.deleteUnkept(ctx, n); err != nil {
+		if err := t.passBlock(ctx, n); err != nil {
 			return err
-		}
-		if h.summaries[n] != nil && t.isTooLarge() { // Otherwise the block may still have tasks that are not kept.
-			t.kept = append(t.kept, n)
-			t.countKept(n, +1)
-		}
-		for t.isTooLarge() && t.keepsTooMuch() {
-			if err := t.dropOldestKept(ctx); err != nil {
-				return err
-			}
 		}
 	}
 	return nil
@@ -86,12 +86,101 @@ func (t *sizeTrim) keepsTooMuch() bool {
 	return t.keptSize.Tasks > t.limits.Tasks/2 || t.keptSize.Bytes > t.limits.Bytes/2
 }
 
-// countKept adds the size of block n to t.keptSize if the sign is +1, and subtracts it if the sign is -1.
-func (t *sizeTrim) countKept(n task.Seq, sign int) {
+// passBlock passes the tasks of block n, or as many as necessary.
+func (t *sizeTrim) passBlock(ctx context.Context, n task.Seq) error {
+	remaining := t.summaries[n].tasks
+	for {
+		step, later := t.nextStep(n, remaining)
+		kept, err := t.deleteUnkept(ctx, n, step)
+		if err != nil {
+			return err
+		}
+		group, err := t.measure(ctx, n, kept)
+		if err != nil {
+			return err
+		}
+		if group.tasks.Len() > 0 {
+			t.kept = append(t.kept, group)
+			t.countKept(group, +1)
+		}
+		for t.isTooLarge() && t.keepsTooMuch() {
+			if err := t.dropOldestKept(ctx); err != nil {
+				return err
+			}
+		}
+		if later.Len() == 0 || t.summaries[n] == nil || !t.isTooLarge() {
+			return nil
+		}
+		remaining = later
+	}
+}
+
+// nextStep splits off the tasks of block n that are passed next. If the block takes several steps, its leading kept
+// tasks form a step of their own, because passing them may suffice.
+func (t *sizeTrim) nextStep(n task.Seq, tasks records.TaskSet) (step, later records.TaskSet) {
+	count := t.stepSize(n, tasks)
+	if int64(count) == tasks.Len() {
+		return tasks, nil
+	}
+	leadingKept := 0
+	for number := range tasks.All() {
+		if !t.keeps(task.Seq(number)) {
+			break
+		}
+		leadingKept++
+	}
+	return split(tasks, cmp.Or(leadingKept, count))
+}
+
+// deleteUnkept deletes those of the given tasks of block n that are not kept, and returns the others.
+func (t *sizeTrim) deleteUnkept(ctx context.Context, n task.Seq, tasks records.TaskSet) (kept records.TaskSet, err error) {
+	var leaving records.TaskSet
+	for number := range tasks.All() {
+		if t.keeps(task.Seq(number)) {
+			kept.Add(number)
+		} else {
+			leaving.Add(number)
+		}
+	}
+	if leaving.Len() == t.summaries[n].tasks.Len() {
+		if deleted, err := t.deletePlain(ctx, n); deleted || err != nil {
+			return nil, err
+		}
+	} else if leaving.Len() == 0 {
+		return kept, nil
+	}
+	return kept, t.evict(ctx, n, leaving)
+}
+
+// measure returns the group for some tasks of block n. The group is empty if the block is gone or ignored.
+func (t *sizeTrim) measure(ctx context.Context, n task.Seq, tasks records.TaskSet) (keptGroup, error) {
 	summary := t.summaries[n]
-	t.keptSize.Tasks += sign * int(summary.tasks.Len())
-	t.keptSize.Bytes += sign * (summary.bytes + znodeBytes)
-	for _, d := range t.definitions.byBlock[n] {
+	if summary == nil || tasks.Len() == 0 {
+		return keptGroup{}, nil
+	}
+	group := keptGroup{block: n, tasks: tasks, bytes: summary.bytes + znodeBytes, parts: t.definitions.byBlock[n]}
+	if tasks.Len() >= summary.tasks.Len() {
+		return group, nil
+	}
+	b, err := t.readBlock(ctx, n)
+	if err != nil {
+		return keptGroup{}, err
+	}
+	for number := range b.tasks.Numbers().All() {
+		if !tasks.Has(number) {
+			b.tasks.Delete(task.Seq(number))
+		}
+	}
+	group.bytes = group.bytes * int(tasks.Len()) / int(summary.tasks.Len())
+	group.parts = b.tasks.Definitions()
+	return group, nil
+}
+
+// countKept adds the size of a group to t.keptSize if the sign is +1, and subtracts it if the sign is -1.
+func (t *sizeTrim) countKept(group keptGroup, sign int) {
+	t.keptSize.Tasks += sign * int(group.tasks.Len())
+	t.keptSize.Bytes += sign * group.bytes
+	for _, d := range group.parts {
 		before := t.keptParts[d]
 		t.keptParts[d] += sign
 		if before == 0 || t.keptParts[d] == 0 {
@@ -100,52 +189,31 @@ func (t *sizeTrim) countKept(n task.Seq, sign int) {
 	}
 }
 
-// deleteUnkept deletes the tasks of block n that are not kept, or as many as necessary.
-func (t *sizeTrim) deleteUnkept(ctx context.Context, n task.Seq) error {
-	summary := t.summaries[n]
-	var leaving records.TaskSet
-	for number := range summary.tasks.All() {
-		if !t.keeps(task.Seq(number)) {
-			leaving.Add(number)
-		}
-	}
-	if leaving.Len() == summary.tasks.Len() {
-		if deleted, err := t.deletePlain(ctx, n); deleted || err != nil {
-			return err
-		}
-	} else if leaving.Len() == 0 {
-		return nil
-	}
-	for {
-		now, later := split(leaving, t.stepSize(n, leaving))
-		if err := t.evict(ctx, n, now); err != nil {
-			return err
-		}
-		if later.Len() == 0 || t.summaries[n] == nil || !t.isTooLarge() {
-			return nil
-		}
-		leaving = later
-	}
-}
-
 // dropOldestKept deletes some of the oldest kept tasks, and records that.
 func (t *sizeTrim) dropOldestKept(ctx context.Context) error {
-	n := t.kept[0]
-	tasks := t.summaries[n].tasks
-	count := t.stepSize(n, tasks)
+	oldest := t.kept[0]
+	count := t.stepSize(oldest.block, oldest.tasks)
 	if t.keptSize.Bytes <= t.limits.Bytes/2 {
 		count = min(count, t.keptSize.Tasks-t.limits.Tasks/2)
 	}
-	leaving, _ := split(tasks, count)
-	t.noteDroppedFailures(leaving)
-	t.countKept(n, -1)
-	err := t.evict(ctx, n, leaving)
-	if t.summaries[n] == nil {
-		t.kept = t.kept[1:]
-	} else {
-		t.countKept(n, +1)
+	leaving, staying := split(oldest.tasks, count)
+	if t.summaries[oldest.block] != nil { // Otherwise the block is ignored.
+		t.noteDroppedFailures(leaving)
+		if err := t.evict(ctx, oldest.block, leaving); err != nil {
+			return err
+		}
 	}
-	return err
+	rest, err := t.measure(ctx, oldest.block, staying)
+	if err != nil {
+		return err
+	}
+	t.countKept(oldest, -1)
+	t.countKept(rest, +1)
+	t.kept[0] = rest
+	if rest.tasks.Len() == 0 {
+		t.kept = t.kept[1:]
+	}
+	return nil
 }
 
 // maxBlockShare is the inverse of the fraction of Limits.Bytes up to which the definitions of a block are deleted together.
