@@ -101,7 +101,7 @@ groups:
         expr: time() - max(mw_history_failures_dropped_timestamp_seconds > 0) < 3600
         labels: {severity: warning}
         annotations:
-          summary: The history was full, so failed tasks were deleted early. "mw doctor" shows the details.
+          summary: Failed tasks exceeded their share of the history, so the oldest were deleted early. "mw doctor" shows the details.
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#dropped-failures
 
       - alert: MwHookFailed

@@ -283,7 +283,7 @@ func (x *index) dropRemoved() {
 	}
 }
 
-// evictBeyond removes the oldest entries above the limit. Like the history, it spares failures and their retries,
+// evictBeyond removes the oldest entries above the limit. It spares failures and their retries,
 // unless they fill half of the limit.
 func (x *index) evictBeyond(limit int) {
 	extra := len(x.order) - limit
