@@ -3,6 +3,7 @@
 import json
 import math
 import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from support import PATIENCE
@@ -27,21 +28,39 @@ class SlowFirstRequest:
         return {"tasks": tasks}
 
 
+def submission(number, options=()):
+    return submitter.Submission(json.dumps({"run": number, **dict(options)}).encode())
+
+
 @pytest.mark.parametrize("waits", [False, True])
 def test_a_slow_submit_delays_only_the_submits_that_must_follow_it(monkeypatch, waits):
     monkeypatch.setattr(submitter, "_PATIENCE", 0.01)
     sender = submitter.Submitter(transport := SlowFirstRequest())
     options = [{"unique": "doc"}, {"unique": "doc", "order-key": "a"}, {"order-key": "a"}, {"after": ["key=doc"]}]
     options += [{}, {}]
-    slow, *later = (submitter.Submission(json.dumps({"run": n, **each}).encode()) for n, each in enumerate(options))
+    slow, *later = (submission(n, each) for n, each in enumerate(options))
+    for each, thread in zip([slow, *later], [1, 2, 3, 4, 4, 5], strict=True):
+        each.thread = thread
     threading.Thread(target=lambda: sender.send(slow) if waits else sender.add([slow])).start()
     assert transport.has_begun.wait(PATIENCE)
-    for call in later[:1], later[1:2], later[2:4], later[4:]:
-        sender.add(call)
+    sender.add(later)
     later[-1].future.result(PATIENCE)
     transport.may_end.set()
     later[-2].future.result(PATIENCE)
     assert transport.received == [5, 0, 1, 2, 3, 4]
+
+
+def test_the_submits_of_one_thread_stay_in_order_behind_a_slow_submit(monkeypatch):
+    monkeypatch.setattr(submitter, "_PATIENCE", 0.01)
+    sender = submitter.Submitter(transport := SlowFirstRequest())
+    sender.add([submission(0)])
+    assert transport.has_begun.wait(PATIENCE)
+    sender.add([second := submission(1)])
+    with ThreadPoolExecutor(1) as other_thread:
+        other_thread.submit(lambda: sender.send(submission(2))).result(PATIENCE)
+    transport.may_end.set()
+    second.future.result(PATIENCE)
+    assert transport.received == [2, 0, 1]
 
 
 def test_the_key_limit_of_an_older_master_refuses_no_call():

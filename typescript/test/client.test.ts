@@ -195,26 +195,27 @@ test("a submit outlasts an outage that began before it", async (t) => {
   assert.equal((await late).id, "task-0000000007");
 });
 
-test("a slow submit delays only the submits that must follow it", async (t) => {
-  const { server, client } = await startFakeMaster(t);
-  const slow = client.submit(unserved, 0, { unique: "doc", debounce: "1h" });
-  const [, response] = (await once(server, "request")) as [unknown, ServerResponse];
-  const received: number[] = [];
-  server.on("request", (request, next) => void json(request).then((body) => {
+test("submits stay in the order of their calls during a failover", async (t) => {
+  const { server, url } = await startFakeMaster(t);
+  const client = new Client({ url, token: "t", retryFor: "1m" });
+  const stored: number[] = [];
+  const recovery = Date.now() + 1500;
+  const sent = once(server, "request");
+  const names = new Set<string>();
+  server.on("request", (request, response) => void json(request).then((body) => {
     const tasks = body as { name: string }[];
-    received.push(...tasks.map(({ name }) => Number(name)));
-    next.end(JSON.stringify({ tasks: tasks.map(() => ({ id: "task-0000000007" })) }));
+    for (const { name } of tasks) names.add(name);
+    if (Date.now() < recovery && names.size === 1) {
+      response.writeHead(503).end();
+      return;
+    }
+    stored.push(...tasks.map(({ name }) => Number(name)));
+    response.end(JSON.stringify({ tasks: tasks.map(() => ({ id: "task-0000000007" })) }));
   }));
-  const followers = [
-    client.submit(unserved, 0, { name: "1", unique: "doc", orderKey: "account" }),
-    client.submit(unserved, 0, { name: "2", orderKey: "account" }),
-    client.submit(unserved, 0, { name: "3", after: ["key=doc"] }),
-  ];
-  await client.submit(unserved, 0, { name: "4", signal: AbortSignal.timeout(10_000) });
-  assert.deepEqual(received, [4]);
-  response.end('{"tasks":[{"id":"task-0000000006"}]}');
-  await Promise.all([slow, ...followers]);
-  assert.deepEqual(received, [4, 1, 2, 3]);
+  const first = client.submit(unserved, 0, { name: "1" });
+  await sent;
+  await Promise.all([first, client.submit(unserved, 0, { name: "2" })]);
+  assert.deepEqual(stored, [1, 2]);
 });
 
 test("a submit merges its maps with the definition's, and replaces its start time", async (t) => {

@@ -65,9 +65,8 @@ export class Client {
     const requests = await Promise.all(Array.from(items, (args) => toRequest(task, args, options)));
     if (requests[0]?.unique) throw new TypeError("several tasks cannot share a unique key; call submit for each task");
     const connection = this.#connect();
-    const series = Symbol();
     const refs = await Promise.all(requests.map(runSubmitHooks).map((request, i) => {
-      return connection.submit(request.key ? { ...request, key: `${request.key}/${i}` } : request, signal, { series });
+      return connection.submit(request.key ? { ...request, key: `${request.key}/${i}` } : request, signal);
     }));
     return refs.map((ref) => new TaskHandle(this.#connect, ref));
   }

@@ -3,7 +3,7 @@ import type * as wire from "../generated/wire.js";
 import type { Transport } from "../http/transport.js";
 import { textOf } from "../values/json.js";
 import { OutcomeWatcher } from "./outcome_watcher.js";
-import { type Origin, SubmitBatcher } from "./submit_batcher.js";
+import { SubmitBatcher } from "./submit_batcher.js";
 import { latestRun, resolveRef } from "./task_ids.js";
 
 /** The operations that clients, task handles and durable functions share. */
@@ -17,8 +17,8 @@ export class Connection {
     this.#batcher = new SubmitBatcher(transport);
   }
 
-  submit(request: wire.TaskRequest, signal: AbortSignal | undefined, origin: Origin = {}): Promise<wire.OpsRef> {
-    return this.#batcher.submit(this.lineage ? { ...request, ...this.lineage } : request, signal, origin);
+  submit(request: wire.TaskRequest, signal: AbortSignal | undefined, replayKey?: string): Promise<wire.OpsRef> {
+    return this.#batcher.submit(this.lineage ? { ...request, ...this.lineage } : request, signal, replayKey);
   }
 
   async send(idOrKey: string, message: wire.Message, signal: AbortSignal | undefined): Promise<void> {

@@ -121,7 +121,7 @@ export async function submitChild({ attempt }: Execution, request: wire.TaskRequ
   const { connection, signal } = attempt;
   let ref: wire.OpsRef;
   try {
-    ref = await connection.submit(runSubmitHooks(request), signal, { replayKey: key });
+    ref = await connection.submit(runSubmitHooks(request), signal, key);
   } catch (error) {
     if (!hasCode(error, "key_used") || request.key || request.unique) throw error;
     // An attempt with other arguments has crashed after its submit.

@@ -32,14 +32,14 @@ class Submission:
     alone: bool = False
     matches_by_key: bool = False  # The key's task is this task, although its payload has another timestamp.
     future: Future[Document] = field(default_factory=Future)
-    series: int = 0  # is shared by the requests of one call, which stay in order
+    thread: int = field(default_factory=threading.get_ident)  # The submits of one thread stay in order.
 
     @functools.cached_property
     def order(self) -> _Order:
         """What keeps the request behind earlier requests. Only a slow request makes the submitter read it."""
         request = json.loads(self.body)
         keys = {"key": request.get("key") or request.get("unique"), "order": request.get("order-key")}
-        keys["series"] = self.series
+        keys["thread"] = self.thread
         dependencies = [value for name, value in request.items() if name.startswith(("after", "each-from"))]
         return _Order({f"{kind}={key}" for kind, key in keys.items() if key}, "=" in str(dependencies))
 
@@ -59,6 +59,10 @@ class _Flight:
 
     batch: list[Submission]
     began: float = field(default_factory=time.monotonic)
+    threads: set[int] = field(init=False)  # of the submitters
+
+    def __post_init__(self) -> None:
+        self.threads = {each.thread for each in self.batch}
 
     def keys(self) -> set[str]:
         return {key for each in self.batch for key in each.order.keys}
@@ -67,7 +71,7 @@ class _Flight:
 class Submitter:
     """Sends a request immediately if none is in flight. Otherwise the request joins the next batch.
 
-    The next batch overtakes a slow request, without the submits that must follow that request.
+    The next batch overtakes a slow request, without the submits that share a thread or a key with that request.
     """
 
     def __init__(self, transport: Transport) -> None:
@@ -77,7 +81,6 @@ class Submitter:
         self._flights: list[_Flight] = []  # oldest first
         self._threads = self._idle_threads = 0
         self._delayed_threads = 0  # the idle threads that wake up by the end of the delay
-        self._series = 0
         self._last_response = 0.0
 
     def send(self, submission: Submission) -> Document:
@@ -105,11 +108,10 @@ class Submitter:
     def add(self, submissions: Sequence[Submission]) -> None:
         """Queue requests. A request whose future is cancelled in time is not sent."""
         with self._changed:
-            self._series += 1
-            for each in submissions:
-                each.series = self._series
             self._queue += submissions
-            self._wake_thread()
+            caller = threading.get_ident()
+            if not any(caller in flight.threads for flight in self._flights):  # Otherwise that flight must end first.
+                self._wake_thread()
 
     def _wake_thread(self) -> None:
         """Make a thread attend to the queue. The caller holds the lock."""
