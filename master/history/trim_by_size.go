@@ -86,7 +86,7 @@ func (t *sizeTrim) keepsTooMuch() bool {
 	return t.keptSize.Tasks > t.limits.Tasks/2 || t.keptSize.Bytes > t.limits.Bytes/2
 }
 
-// passBlock passes the tasks of block n, or as many as necessary.
+// passBlock deletes the unkept tasks of block n and counts its kept tasks, until the history fits its limits.
 func (t *sizeTrim) passBlock(ctx context.Context, n task.Seq) error {
 	remaining := t.summaries[n].tasks
 	for {
@@ -197,7 +197,7 @@ func (t *sizeTrim) dropOldestKept(ctx context.Context) error {
 		count = min(count, t.keptSize.Tasks-t.limits.Tasks/2)
 	}
 	leaving, staying := split(oldest.tasks, count)
-	if t.summaries[oldest.block] != nil { // Otherwise the block is ignored.
+	if t.summaries[oldest.block] != nil { // ZooKeeper may have denied an earlier deletion.
 		t.noteDroppedFailures(leaving)
 		if err := t.evict(ctx, oldest.block, leaving); err != nil {
 			return err

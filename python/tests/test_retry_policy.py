@@ -33,17 +33,19 @@ def submission(number, options=()):
 
 
 @pytest.mark.parametrize("waits", [False, True])
-def test_a_slow_submit_delays_only_the_submits_that_must_follow_it(monkeypatch, waits):
+def test_a_slow_submit_delays_only_the_submits_that_must_follow_it(monkeypatch, request, waits):
     monkeypatch.setattr(submitter, "_PATIENCE", 0.01)
     sender = submitter.Submitter(transport := SlowFirstRequest())
     options = [{"unique": "doc"}, {"unique": "doc", "order-key": "a"}, {"order-key": "a"}, {"after": ["key=doc"]}]
     options += [{}, {}]
     slow, *later = (submission(n, each) for n, each in enumerate(options))
-    for each, thread in zip([slow, *later], [1, 2, 3, 4, 4, 5], strict=True):
-        each.thread = thread
-    threading.Thread(target=lambda: sender.send(slow) if waits else sender.add([slow])).start()
+    threads = [ThreadPoolExecutor(1) for _ in range(5)]  # Idle threads keep their IDs.
+    for thread in threads:
+        request.addfinalizer(thread.shutdown)
+    threads[0].submit(lambda: sender.send(slow) if waits else sender.add([slow]))
     assert transport.has_begun.wait(PATIENCE)
-    sender.add(later)
+    for thread, call in zip(threads[1:], [later[:1], later[1:2], later[2:4], later[4:]], strict=True):
+        thread.submit(sender.add, call).result(PATIENCE)
     later[-1].future.result(PATIENCE)
     transport.may_end.set()
     later[-2].future.result(PATIENCE)
@@ -61,6 +63,21 @@ def test_the_submits_of_one_thread_stay_in_order_behind_a_slow_submit(monkeypatc
     transport.may_end.set()
     second.future.result(PATIENCE)
     assert transport.received == [2, 0, 1]
+
+
+def test_a_signal_handler_can_submit_during_a_submit(monkeypatch):
+    class Interrupted:
+        idle_seconds = 0.01
+
+        def call(self, method, path, body):
+            if json.loads(body) == [{"run": 0}]:
+                sender.add([nested := submission(1)])
+                nested.future.result(PATIENCE)
+            return {"tasks": json.loads(body)}
+
+    monkeypatch.setattr(submitter, "_PATIENCE", 0.01)
+    sender = submitter.Submitter(Interrupted())
+    assert sender.send(submission(0)) == {"run": 0}
 
 
 def test_the_key_limit_of_an_older_master_refuses_no_call():

@@ -32,7 +32,7 @@ class Submission:
     alone: bool = False
     matches_by_key: bool = False  # The key's task is this task, although its payload has another timestamp.
     future: Future[Document] = field(default_factory=Future)
-    thread: int = field(default_factory=threading.get_ident)  # The submits of one thread stay in order.
+    thread: int = 0  # The requests that one thread has queued stay in order.
 
     @functools.cached_property
     def order(self) -> _Order:
@@ -59,7 +59,7 @@ class _Flight:
 
     batch: list[Submission]
     began: float = field(default_factory=time.monotonic)
-    threads: set[int] = field(init=False)  # of the submitters
+    threads: set[int] = field(init=False)  # the threads that have queued the batch
 
     def __post_init__(self) -> None:
         self.threads = {each.thread for each in self.batch}
@@ -107,10 +107,13 @@ class Submitter:
 
     def add(self, submissions: Sequence[Submission]) -> None:
         """Queue requests. A request whose future is cancelled in time is not sent."""
+        caller = threading.get_ident()
+        for each in submissions:
+            each.thread = caller
         with self._changed:
             self._queue += submissions
-            caller = threading.get_ident()
-            if not any(caller in flight.threads for flight in self._flights):  # Otherwise that flight must end first.
+            # If the caller has an earlier request in flight, the end of that flight resumes the queue.
+            if not any(caller in flight.threads for flight in self._flights):
                 self._wake_thread()
 
     def _wake_thread(self) -> None:
