@@ -30,6 +30,7 @@ func TestInteropVM(t *testing.T) {
 	vm := NewVM(t, map[string]string{"old": release, "new": filepath.Join(Repository(t), "bin", "mw")})
 	t.Run("reload", func(t *testing.T) { testReload(t, vm.For(t)) })
 	vm.Run("install /opt/new /usr/local/bin/mw; sync; " + initVM)
+	vm.Run("systemctl restart mw-worker") // An upgrade only reloads the worker, which keeps the settings of its old unit.
 	for _, test := range []struct {
 		name string
 		run  func(*testing.T, *VM)
