@@ -233,6 +233,15 @@ func (i *instance) loop(live, stop context.Context, drain <-chan struct{}) error
 	var deadline <-chan time.Time // fires when a graceful stop has taken too long
 	stopped := stop.Done()
 	streak := 0 // consecutive iterations that have handled only finished attempts
+
+	// A worker can register again during its shutdown. The select below might then choose a new assignment first.
+	select {
+	case <-drain:
+		i.drain()
+	case <-stopped:
+		i.drain()
+	default:
+	}
 	for {
 		i.advance(live, timer)
 		if i.finished() && !i.shouldLinger(time.Now(), timer) && !i.waitsForSpool(stop, time.Now(), timer) {

@@ -248,6 +248,7 @@ func TestEachInterruptionHasOneEntry(t *testing.T) {
 				interrupt(stop, link)
 				advance(time.Minute)
 				stop()
+				synctest.Wait() // the shutdown begins before the worker can register again
 				link.SetMode(zktest.Pass)
 				advance(time.Minute)
 				log.expect(b, repeated.ID(), "WARN act 1 interrupted retry=true")
