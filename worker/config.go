@@ -219,6 +219,10 @@ type Config struct {
 	// Log receives messages for operators. The zero Logger is silent.
 	Log zerolog.Logger
 
+	// LogEveryFailure removes the limit of 10 logged failures per minute. If a log handler submits a task for each
+	// entry, it must then skip the entries of its own tasks.
+	LogEveryFailure bool
+
 	previous *savedWorker // set by New after a reload
 }
 

@@ -236,11 +236,11 @@ func (w *Worker) logFunctionEnd(a *attempt, r *task.Attempt, status task.Status)
 	case status == task.StatusCancelled:
 		outcome = task.OutcomeCancelled
 	}
-	attempts.FunctionEnd{
-		Task: a.displayID(), Handler: a.spec.Handler, Attempt: a.ordinal(),
+	w.failures.ObserveFunction(attempts.FunctionEnd{
+		Worker: a.instance, Task: a.displayID(), Handler: a.spec.Handler, Attempt: a.ordinal(),
 		Outcome: outcome, Exit: r.Exit, Error: r.Error, Stack: a.handlerEnd.stack, Cause: a.handlerEnd.cause,
 		Retry: retry, Delay: time.Duration(r.Again), Expires: a.expires,
-	}.Log(new(w.cfg.Log.With().Str("worker", a.instance).Logger()))
+	})
 }
 
 // recordError sets the outcome of an attempt whose handler failed.

@@ -177,7 +177,8 @@ func New(cfg Config) (*Worker, error) {
 		launcher: guard.NewLauncher(cfg.Guard, cfg.Log), ended: async.NewInbox[*attemptEnd](), gpus: gpus, traces: traces,
 		progress: progress.New(), containers: containers, pool: async.NewPool(),
 	}
-	w.failures.Log, w.healthTracker.changed = cfg.Log, make(chan struct{}, 1)
+	w.failures.Log, w.failures.Unlimited = cfg.Log, cfg.LogEveryFailure
+	w.healthTracker.changed = make(chan struct{}, 1)
 	w.lifetime.begin(&cfg)
 	w.reloads, w.commands.workerDeadline = make(chan struct{}, 1), w.lifetime.deadline
 	w.commands.defaultGrace = cfg.StopGrace

@@ -33,7 +33,7 @@ type attemptLog struct {
 
 type logEntry struct {
 	Level, Task, Handler, Outcome, Cause, Err, Stack string
-	Attempt                                          int
+	Attempt, Suppressed                              int
 	Retry                                            bool
 }
 
@@ -44,6 +44,15 @@ func (l *attemptLog) Write(line []byte) (int, error) {
 	defer l.mu.Unlock()
 	l.entries = append(l.entries, e)
 	return len(line), err
+}
+
+// take returns and removes all entries.
+func (l *attemptLog) take() []logEntry {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	entries := l.entries
+	l.entries = nil
+	return entries
 }
 
 // expect compares the entries of a task with the wanted lines. A line of an entry may be longer than the wanted line.
@@ -96,7 +105,7 @@ func perform(ctx context.Context, what string) (string, error) {
 	return "", nil
 }
 
-// runLoggedWorker runs a worker for the kinds above.
+// runLoggedWorker runs a worker for the kinds above, without a limit on its entries.
 func runLoggedWorker(ctx context.Context, b bubble, client *mw.Client) *attemptLog {
 	log, mux := new(attemptLog), mw.NewMux()
 	actor.Handle(mux, perform)
@@ -106,7 +115,9 @@ func runLoggedWorker(ctx context.Context, b bubble, client *mw.Client) *attemptL
 		}
 		return perform(ctx, what)
 	})
-	b.runWorker(ctx, mw.WorkerConfig{Client: client, Mux: mux, Slots: 20, Grace: time.Second, Log: slog.New(slog.NewJSONHandler(log, nil))})
+	cfg := mw.WorkerConfig{Client: client, Mux: mux, Slots: 20, Grace: time.Second, Log: slog.New(slog.NewJSONHandler(log, nil))}
+	cfg.Worker.LogEveryFailure = true
+	b.runWorker(ctx, cfg)
 	return log
 }
 
@@ -203,7 +214,30 @@ func TestRejectedResultHasOneEntry(t *testing.T) {
 	log.expect(t, rejected.ID(), "WARN act 1 failed retry=false stack=false cannot report")
 }
 
-func TestEntriesHaveNoRateLimit(t *testing.T) {
+func TestFailureEntriesAreRateLimitedByDefault(t *testing.T) {
+	inBubble(t, func(b bubble) {
+		log, mux := new(attemptLog), mw.NewMux()
+		actor.Handle(mux, perform)
+		logger := slog.New(slog.NewJSONHandler(log, &slog.HandlerOptions{Level: slog.LevelWarn}))
+		ctx, stop := context.WithCancel(b.ctx)
+		defer stop()
+		b.runWorker(ctx, mw.WorkerConfig{Mux: mux, Grace: time.Second, Log: logger})
+		failures := slices.Repeat([]string{"permanent"}, 15)
+		for _, endWindow := range []func(){func() { advance(time.Minute) }, stop} {
+			orPanic(actor.SubmitMany(b.ctx, b.client, failures))
+			orPanic(actor.SubmitArray(b.ctx, b.client, failures))
+			advance(10 * time.Second)
+			endWindow()
+			advance(10 * time.Second)
+			got := log.take()
+			if len(got) != 11 || got[9].Outcome != "failed" || got[10].Suppressed != 20 {
+				b.Errorf("got %+v, want 10 failures and a count of the other 20", got)
+			}
+		}
+	})
+}
+
+func TestLogEveryFailure(t *testing.T) {
 	inBubble(t, func(b bubble) {
 		log := runLoggedWorker(b.ctx, b, nil)
 		tasks := orPanic(actor.SubmitMany(b.ctx, b.client, slices.Repeat([]string{"permanent"}, 30)))

@@ -27,7 +27,9 @@ import (
 const maxRemoteResult = 64 << 20
 
 // remoteSettings lists the fields of [worker.Config] that are valid for a remote worker.
-var remoteSettings = []string{"Name", "Slots", "Queues", "Labels", "Offers", "Version", "Dir", "Coordinator", "Handlers", "Leave", "Log"}
+var remoteSettings = []string{
+	"Name", "Slots", "Queues", "Labels", "Offers", "Version", "Dir", "Coordinator", "Handlers", "Leave", "Log", "LogEveryFailure",
+}
 
 // runRemote runs the worker over the HTTP API.
 func (c *Client) runRemote(ctx context.Context, cfg worker.Config, handlers map[string]Handler, grace time.Duration) error {
@@ -51,8 +53,9 @@ func (c *Client) runRemote(ctx context.Context, cfg worker.Config, handlers map[
 	defer connection.Close()
 	host, _ := os.Hostname()
 	remote := remoteWorker{
-		Client: connection,
-		Log:    cfg.Log,
+		Client:   connection,
+		Log:      cfg.Log,
+		Failures: &attempts.FailureLog{Log: cfg.Log, Unlimited: cfg.LogEveryFailure},
 		Registration: api.WorkerRequest{
 			Name: cmp.Or(cfg.Name, host, "worker"), Slots: cmp.Or(cfg.Slots, runtime.GOMAXPROCS(0)),
 			Handlers: slices.Sorted(maps.Keys(handlers)), Queues: cfg.Queues, Labels: cfg.Labels, Offers: cfg.Offers,

@@ -140,7 +140,7 @@ func (j *remoteJob) logFailure(r api.JobReport, cause error) {
 	}
 	canRetry := (r.Outcome == "failed" || r.Outcome == "timed_out") && !r.Permanent && used < total
 	end := attempts.FunctionEnd{
-		Task: j.displayID(), Handler: j.Handler, Attempt: j.Attempt,
+		Worker: j.Instance, Task: j.displayID(), Handler: j.Handler, Attempt: j.Attempt,
 		Outcome: task.Outcome(r.Outcome), Error: r.Error, Stack: r.Stderr, Cause: cause,
 		Retry: (canRetry || r.Outcome == "interrupted") && !slices.Contains(j.FinalOutcomes, r.Outcome),
 		Delay: cmp.Or(time.Duration(r.RetryAfter), seconds(backoff)),
@@ -148,7 +148,7 @@ func (j *remoteJob) logFailure(r api.JobReport, cause error) {
 	if j.ExpiresIn != 0 {
 		end.Expires = j.received.Add(seconds(j.ExpiresIn))
 	}
-	end.Log(&j.worker.Log)
+	j.worker.Failures.ObserveFunction(end)
 }
 
 // run calls the handler.

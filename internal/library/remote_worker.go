@@ -9,6 +9,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/api/client"
+	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/rs/zerolog"
 )
 
@@ -21,6 +22,7 @@ type remoteWorker struct {
 	Client       *client.Client
 	Registration api.WorkerRequest // Slots must be positive.
 	Log          zerolog.Logger
+	Failures     *attempts.FailureLog
 
 	// Handle runs a job. The worker adds the ID and the run time to the report. It replaces the outcome of a
 	// job that does not succeed after its context was cancelled.
@@ -32,6 +34,7 @@ type remoteWorker struct {
 func (w remoteWorker) Run(ctx context.Context, drain <-chan struct{}) error {
 	accepting, stopAccepting := context.WithCancel(ctx)
 	defer stopAccepting()
+	defer w.Failures.Flush()
 	go func() {
 		select {
 		case <-drain:

@@ -19,19 +19,20 @@ const (
 	failureMessage = "attempt failed"
 )
 
-// A FailureLog logs failed attempts of commands with rate limiting. The first failure opens a window. When the
+// A FailureLog logs failed attempts with rate limiting. The first failure opens a window. When the
 // window ends, one more line gives the number of failures that were suppressed.
 //
 // A FailureLog is safe for concurrent use.
 type FailureLog struct {
-	Log zerolog.Logger
+	Log       zerolog.Logger
+	Unlimited bool // turns off the rate limit
 
 	mu       sync.Mutex  // protects the fields below
 	failures int         // failures in the current window
 	window   *time.Timer // ends the current window; nil if there is none
 }
 
-// Observe logs attempt number n of a task or array element, if it failed. An empty status means
+// Observe logs attempt number n of a command or its array element, if it failed. An empty status means
 // that the task runs again.
 func (f *FailureLog) Observe(id task.ID, n int, spec *task.Spec, r *task.Attempt, status task.Status) {
 	askedForRetry := r.Exit == task.ExitAgain && status == ""
@@ -53,6 +54,9 @@ func (f *FailureLog) Observe(id task.ID, n int, spec *task.Spec, r *task.Attempt
 
 // allow counts a failure and reports whether it may be logged.
 func (f *FailureLog) allow() bool {
+	if f.Unlimited {
+		return true
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.window == nil {

@@ -56,3 +56,17 @@ func TestFailureLogIsRateLimited(t *testing.T) {
 		}
 	})
 }
+
+func TestInterruptionsAndCancellationsDoNotHideAFailure(t *testing.T) {
+	var log bytes.Buffer
+	f := FailureLog{Log: zerolog.New(&log)}
+	for range failureLogBurst {
+		f.ObserveFunction(FunctionEnd{Outcome: task.OutcomeInterrupted})
+		f.ObserveFunction(FunctionEnd{Outcome: task.OutcomeCancelled})
+	}
+	f.ObserveFunction(FunctionEnd{Outcome: task.OutcomeFailed})
+	f.Flush()
+	if got := log.String(); strings.Count(got, `"outcome"`) != 2*failureLogBurst+1 {
+		t.Errorf("got %s, want an entry for each attempt", got)
+	}
+}

@@ -14,6 +14,7 @@ const retryLatency = 250 * time.Millisecond
 // A FunctionEnd describes an attempt of a Go handler that has neither succeeded nor postponed its task. Its texts
 // must be masked.
 type FunctionEnd struct {
+	Worker  string  // the instance
 	Task    task.ID // with the number of the element
 	Handler string
 	Attempt int
@@ -28,9 +29,15 @@ type FunctionEnd struct {
 	Expires time.Time     // the task's expiry time, or zero
 }
 
-// Log writes the attempt's only entry, by the rules in docs/guides/retries.md. Unlike a [FailureLog], it has no rate
-// limit, because applications alert on these entries.
-func (f FunctionEnd) Log(log *zerolog.Logger) {
+// ObserveFunction writes an attempt's only entry, by the rules in docs/guides/retries.md. Cancellations and
+// interruptions do not count toward the rate limit, so that a shutdown cannot hide a failure.
+func (f *FailureLog) ObserveFunction(end FunctionEnd) {
+	if end.Outcome == task.OutcomeCancelled || end.Outcome == task.OutcomeInterrupted || f.allow() {
+		end.write(&f.Log)
+	}
+}
+
+func (f FunctionEnd) write(log *zerolog.Logger) {
 	isCancelled, isInterrupted := f.Outcome == task.OutcomeCancelled, f.Outcome == task.OutcomeInterrupted
 	// Only the master sees an expiry during the backoff, so no later entry would report it.
 	expiresFirst := !isInterrupted && !f.Expires.IsZero() && time.Until(f.Expires) <= f.Delay+retryLatency
@@ -45,8 +52,8 @@ func (f FunctionEnd) Log(log *zerolog.Logger) {
 	if isCancelled {
 		message = "task cancelled"
 	}
-	e := log.WithLevel(level).Str("task", string(f.Task)).Str("handler", f.Handler).Int("attempt", f.Attempt).
-		Str("outcome", string(f.Outcome)).Bool("retry", retry)
+	e := log.WithLevel(level).Str("worker", f.Worker).Str("task", string(f.Task)).Str("handler", f.Handler).
+		Int("attempt", f.Attempt).Str("outcome", string(f.Outcome)).Bool("retry", retry)
 	switch {
 	case f.Retry && expiresFirst:
 		e.Str("cause", "no time left for a retry")
