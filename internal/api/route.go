@@ -38,6 +38,10 @@ const (
 	RetryForHeader = "Mw-Retry-For"
 )
 
+// WrapErrorsHeader, with the value "true", makes a master send errors with status 207, which no proxy replaces with
+// its own page. The problem document has the real status. Status 503 is not wrapped, because load balancers act on it.
+const WrapErrorsHeader = "Mw-Wrap-Errors"
+
 // RepeatParameter ends the query of a repeated request that is only safe with [CallHeader]. It has no value and no
 // effect, but masters up to 1.4.0 reject it.
 const RepeatParameter = "repeated-call"

@@ -2,6 +2,7 @@ package library_test
 
 import (
 	"context"
+	"errors"
 	"io"
 	"log"
 	"net/http"
@@ -21,6 +22,8 @@ type ingress struct {
 	status      int
 	media, body string
 	downFor     atomic.Pointer[string] // a part of the affected paths
+
+	replacesErrors bool // like nginx with proxy_intercept_errors
 }
 
 func (g *ingress) redeploy(paths string, d time.Duration) {
@@ -32,6 +35,13 @@ func (g *ingress) open(b bubble) *mw.Client {
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: "api.invalid"})
 	proxy.Transport = &http.Transport{DialContext: b.api.Dial, DisableKeepAlives: true}
 	proxy.ErrorLog = log.New(io.Discard, "", 0)
+	proxy.ModifyResponse = func(r *http.Response) error {
+		if g.replacesErrors && r.StatusCode >= 400 {
+			r.Body.Close()
+			r.Header, r.Body = http.Header{"Content-Type": {"text/html"}}, http.NoBody
+		}
+		return nil
+	}
 	front := zktest.NewListener()
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
@@ -93,6 +103,23 @@ func TestWorkerOutlastsItsProxy(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestDurableFunctionGetsTheErrorsThatAProxyReplaces(t *testing.T) {
+	withTokens(t, func(b bubble) {
+		c, mux := (&ingress{replacesErrors: true}).open(b), mw.NewMux()
+		sender := mw.Define[string, bool]("sender", mw.Durable())
+		sender.Handle(mux, func(ctx context.Context, id string) (bool, error) {
+			return errors.Is(c.Send(ctx, id, "go", 1, "once"), mw.ErrNoTask), nil
+		})
+		b.runWorker(b.ctx, mw.WorkerConfig{Client: c, Mux: mux})
+
+		ctx, cancel := context.WithTimeout(b.ctx, time.Minute)
+		defer cancel()
+		if isMissing, err := orPanic(sender.Submit(ctx, b.client, "task-0999999999")).Wait(ctx); !isMissing || err != nil {
+			b.Errorf("got %t, %v; want the function to get ErrNoTask", isMissing, err)
+		}
+	})
 }
 
 func TestWorkerRejectsAWrongURL(t *testing.T) {

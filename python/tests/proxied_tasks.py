@@ -36,3 +36,33 @@ def submit_to(url: str) -> str:
         return mw.Client(url, "token", retry_for=1).command("true").id
     except mw.NotFound:
         return "not found"
+
+
+def _refusal(call: str) -> str:
+    client, queue = mw.default_client(), mw.current_job().queue
+    try:
+        if call == "delete":
+            client.schedules.delete("missing")
+        elif call == "reuse":
+            for size in 1, 2:
+                text.options(key=queue, queue=queue).submit(size)
+        elif call == "cancel twice":
+            waiting = text.options(queue=f"{queue}-unserved").submit(1)
+            return f"{waiting.cancel()} {waiting.cancel()}"
+        elif call == "download":
+            client.attach("task-0999999999").download("file", os.devnull)
+        else:
+            getattr(client.attach("task-0999999999"), call)()
+    except mw.APIError as error:
+        return f"{type(error).__name__} {error.status} {error.code}"
+    return "no error"
+
+
+@mw.task
+def refusal(call: str) -> str:
+    return _refusal(call)
+
+
+@mw.task(durable=True)
+def durable_refusal(call: str) -> str:
+    return _refusal(call)

@@ -29,6 +29,7 @@ class Proxy(http.server.ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), Handler)
         self.master, self.url = master, f"http://127.0.0.1:{self.server_port}"
         self.intercept = lambda route, body: None
+        self.replaces_errors = False  # like nginx with proxy_intercept_errors
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -47,6 +48,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         with contextlib.closing(http.client.HTTPConnection(self.server.master.removeprefix("http://"))) as master:
             master.request(self.command, self.path, body, dict(self.headers))
             response = master.getresponse()
+            if self.server.replaces_errors and response.status >= 400:
+                return response.status, *PAGE
             return response.status, response.getheader("Content-Type", ""), response.read()
 
     do_GET = do_POST = do_DELETE = respond
@@ -107,6 +110,21 @@ def test_a_worker_and_its_durable_functions_continue(proxy, start, mw_client, qu
         mw_client.request("POST", f"/v1/remote-workers/{instance}/expire")
         eventually(lambda: worker.log().count("ready as ") == 2)
     assert requests.keys() >= {"fetch", "reports", "journal", "entries", "tasks", "keys", "messages", "remote-workers"}
+
+
+@pytest.mark.parametrize("task", [tasks.refusal, tasks.durable_refusal], ids=["plain", "durable"])
+def test_a_handler_gets_the_errors_that_a_proxy_replaces(proxy, start, queue, task):
+    errors = {
+        "status": "NotFound 404 no_task",
+        "cancel": "NotFound 404 no_task",
+        "cancel twice": "True False",
+        "download": "NotFound 404 no_task",
+        "delete": "NotFound 404 no_schedule",
+        "reuse": "KeyUsed 409 key_used",
+    }
+    proxy.replaces_errors = True
+    with start():
+        assert {call: task.options(queue=queue).submit(call).result(PATIENCE) for call in errors} == errors
 
 
 def test_a_size_limit_does_not_block_a_worker(proxy, start, queue):

@@ -5,7 +5,7 @@ import { type AddressInfo, connect, type Socket } from "node:net";
 import { pipeline } from "node:stream";
 import { test, type TestContext } from "node:test";
 import { createServer } from "node:tls";
-import { Client, defineTask, Worker } from "mwqueue";
+import { type ApiError, Client, defineTask, Worker } from "mwqueue";
 import { issue, loopbackServer } from "./support/certificates.js";
 import { cluster, expireLease, latch, serve } from "./support/dev_cluster.js";
 import { eventually, instanceIn, quiet } from "./support/processes.js";
@@ -67,6 +67,27 @@ async function runBehind(t: TestContext, page: Page, suffix: number): Promise<vo
 
 test("a worker repeats every request that its proxy has answered", { concurrency: 3 }, async (t) => {
   await Promise.all(pages.map((page, i) => t.test(JSON.stringify(page), (each) => runBehind(each, page, i))));
+});
+
+test("a handler gets the errors that a proxy replaces", async (t) => {
+  const missing = "task-0999999999";
+  const listed = defineTask("listed", {}, () => undefined);
+  const calls: [string, (client: Client) => Promise<unknown>][] = [
+    ["404 no_task", (client) => client.task(missing).status()],
+    ["404 no_task", (client) => client.task(missing).cancel()],
+    ["400 invalid", (client) => client.tasks(listed, { states: ["no such state"] })[Symbol.asyncIterator]().next()], // a stream
+  ];
+  for (const [i, [want, call]] of calls.entries()) {
+    await t.test(`call ${i}`, async (each) => {
+      const proxy = await startProxy(cluster.env.MW_URL, () => "replace an error");
+      const refused = defineTask(`refused${i}`, {}, (_: void, job) =>
+        call(job.client).catch((error: ApiError) => `${error.status} ${error.code}`),
+      );
+      serve(each, [refused], { url: proxy.url });
+      each.after(proxy.close);
+      assert.equal(await (await cluster.client.submit(refused)).result(), want);
+    });
+  }
 });
 
 test("a worker sends less if a fetch or a heartbeat is too large for its proxy", async (t) => {

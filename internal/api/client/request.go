@@ -142,6 +142,9 @@ func (c *Client) roundTrip(r *response, method, target string, header http.Heade
 	if request.ContentLength = int64(body.Len()); body.Len() == 0 {
 		request.Body = http.NoBody
 	}
+	if c.isVerified { // An error that a proxy has replaced would look like an outage.
+		header.Set(api.WrapErrorsHeader, "true")
+	}
 	if request.Header = header; body.Len() < api.DefaultMaxBody { // An upload can take longer.
 		r.timer.Reset(r.silence)
 	}
@@ -152,7 +155,7 @@ func (c *Client) roundTrip(r *response, method, target string, header http.Heade
 	r.body, r.status = reply.Body, reply.StatusCode
 	media := reply.Header.Get("Content-Type")
 	r.media = media
-	if reply.StatusCode/100 == 2 && !strings.HasPrefix(media, "text/html") {
+	if reply.StatusCode/100 == 2 && reply.StatusCode != http.StatusMultiStatus && !strings.HasPrefix(media, "text/html") {
 		c.lastResponse.Store(new(time.Now()))
 		return nil
 	}

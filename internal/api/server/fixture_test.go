@@ -228,7 +228,7 @@ func (v *validator) RoundTrip(r *http.Request) (*http.Response, error) {
 	method, path, _ := strings.Cut(strings.ReplaceAll(pattern, "...}", "}"), " ")
 	operation, media := []string{"paths", path, strings.ToLower(method)}, response.Header.Get("Content-Type")
 	where := append(operation[:3:3], "responses", strconv.Itoa(response.StatusCode))
-	if response.StatusCode >= 400 {
+	if response.StatusCode >= 400 || response.StatusCode == http.StatusMultiStatus { // the default response
 		where = []string{"components", "responses", "Problem"}
 	} else if r.ContentLength > 0 && r.Header.Get("Content-Type") != api.MediaBytes {
 		body := bytes.TrimPrefix(must(io.ReadAll(must(r.GetBody()))), []byte("\ufeff"))

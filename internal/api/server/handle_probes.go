@@ -25,7 +25,7 @@ func (s *Server) serveProbe(w http.ResponseWriter, r *http.Request) bool {
 	case r.Method != http.MethodGet && r.Method != http.MethodHead, path != api.HealthPath && path != api.ReadyPath:
 		return false
 	case path == api.ReadyPath && !s.isReady():
-		writeProblem(w, api.NewProblem(fmt.Errorf("%w: it cannot reach the queue on a quorum of servers", api.ErrNotReady)))
+		writeProblem(w, api.NewProblem(fmt.Errorf("%w: it cannot reach the queue on a quorum of servers", api.ErrNotReady)), false)
 	default:
 		writeLine(w, http.StatusOK, "text/plain", []byte("ok\n"))
 	}

@@ -131,7 +131,7 @@ func (c *call) resume(ctx context.Context, serve func(context.Context) error) (a
 		return nil
 	}
 	if err != nil {
-		writeProblem(c.w, c.problem(ctx, err))
+		c.writeError(ctx, err)
 	}
 	c.parked.finish()
 	return nil

@@ -39,6 +39,8 @@ type call struct {
 	reserved int64 // the request's share of the body budget
 	caughtUp bool  // see [call.catchUp]
 
+	wrapsErrors bool // outlives r, which a parked request drops
+
 	ownParent task.ID // the last parent that [call.verifyParent] has accepted
 
 	key       string        // the idempotency key of the request's receipt
@@ -132,14 +134,14 @@ func register[In any](s *Server, op api.Operation, serve func(context.Context, *
 	s.mux.HandleFunc(op.Method+" "+op.Path, func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithCancelCause(r.Context())
 		defer cancel(nil)
-		c := &call{Server: s, w: w, r: r}
+		c := &call{Server: s, w: w, r: r, wrapsErrors: wantsWrappedErrors(r)}
 		grant, err := s.authenticate(ctx, r, op.Route)
 		if err == nil && !s.requests.tryAcquire(grant.Owner, 1) {
 			w.Header().Set("Connection", "close")
 			err = api.ErrOverloaded
 		}
 		if err != nil {
-			writeProblem(w, c.problem(ctx, err))
+			c.writeError(ctx, err)
 			return
 		}
 		s.limitAttempt(grant)
@@ -160,7 +162,7 @@ func register[In any](s *Server, op api.Operation, serve func(context.Context, *
 				panic(http.ErrAbortHandler) // The server is stopping, so the client must try another master.
 			}
 		} else if err != nil {
-			writeProblem(w, c.problem(ctx, err))
+			c.writeError(ctx, err)
 		}
 	})
 }
@@ -265,7 +267,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer s.active.Add(-1)
 	if s.active.Add(1) > int64(s.cfg.MaxRequests) {
 		w.Header().Set("Connection", "close")
-		writeProblem(w, api.NewProblem(api.ErrOverloaded))
+		writeProblem(w, api.NewProblem(api.ErrOverloaded), wantsWrappedErrors(r))
 		return
 	}
 	if i := strings.Index(r.URL.EscapedPath(), "/v1/"); i > 0 {
@@ -292,7 +294,7 @@ func (s *Server) recoverPanic(w http.ResponseWriter, r *http.Request) {
 		panic(v)
 	default:
 		s.logPanic(r.URL.Path, v)
-		writeProblem(w, api.NewProblem(api.ErrInternal))
+		writeProblem(w, api.NewProblem(api.ErrInternal), wantsWrappedErrors(r))
 		_ = http.NewResponseController(w).Flush()
 		panic(http.ErrAbortHandler) // A part of a successful response may have been sent already.
 	}
@@ -318,14 +320,20 @@ func (s *Server) notFound(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	if len(allowed) == 0 {
-		writeProblem(w, api.NewProblem(fmt.Errorf("%w: %.100q; /v1/openapi.json lists the routes", api.ErrNoRoute, r.URL.Path)))
+		writeProblem(w, api.NewProblem(fmt.Errorf("%w: %.100q; /v1/openapi.json lists the routes", api.ErrNoRoute, r.URL.Path)), wantsWrappedErrors(r))
 		return
 	}
 	w.Header().Set("Allow", strings.Join(allowed, ", "))
-	writeProblem(w, api.NewProblem(fmt.Errorf("%w: use %s", api.ErrMethod, strings.Join(allowed, " or "))))
+	writeProblem(w, api.NewProblem(fmt.Errorf("%w: use %s", api.ErrMethod, strings.Join(allowed, " or "))), wantsWrappedErrors(r))
 }
 
-func writeProblem(w http.ResponseWriter, p *api.Problem) {
+func wantsWrappedErrors(r *http.Request) bool { return r.Header.Get(api.WrapErrorsHeader) == "true" }
+
+func (c *call) writeError(ctx context.Context, err error) {
+	writeProblem(c.w, c.problem(ctx, err), c.wrapsErrors)
+}
+
+func writeProblem(w http.ResponseWriter, p *api.Problem, wrap bool) {
 	switch p.Status {
 	case http.StatusUnauthorized:
 		w.Header().Set("WWW-Authenticate", `Bearer realm="mw"`)
@@ -334,7 +342,11 @@ func writeProblem(w http.ResponseWriter, p *api.Problem) {
 	}
 	w.Header().Del("Content-Disposition")
 	line, _ := encodeLine(p) // A Problem always encodes.
-	writeLine(w, p.Status, api.MediaProblem, line)
+	status := p.Status
+	if wrap && status != http.StatusServiceUnavailable {
+		status = http.StatusMultiStatus
+	}
+	writeLine(w, status, api.MediaProblem, line)
 }
 
 // writeLine sends a complete response.

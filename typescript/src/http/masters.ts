@@ -11,6 +11,7 @@ import { isOwnResponse, parseObject, type Response } from "./own_responses.js";
 import { trustOptions, trustRemedy } from "./trust.js";
 
 const connectTimeout = 3000;
+const wrappedError = 207;
 
 /** A request has failed for a temporary reason. It may have had an effect. */
 export class Interrupted extends Error {}
@@ -89,6 +90,7 @@ export class Masters {
   #exchange(master: Master, request: Request, token: string, timeout: number): Promise<Response> {
     return new Promise((resolve, reject) => {
       const headers = headersOf(request, token);
+      if (this.isConfirmed) headers["mw-wrap-errors"] = "true"; // An error that a proxy has replaced would look like an outage.
       const path = `${master.prefix}/v1${request.path}`;
       const outgoing = master.send({ ...master.options, method: request.method, path, headers, timeout: connectTimeout });
       outgoing.on("close", onAbort(request.signal, () => outgoing.destroy(new Error("aborted"))));
@@ -140,11 +142,12 @@ function newMaster(text: string, ca: string[] | undefined): Master {
 function readResponse(response: http.IncomingMessage, onLine: Request["onLine"]): Promise<Response> {
   return new Promise((resolve, reject) => {
     const status = response.statusCode ?? 0;
+    const mediaType = response.headers["content-type"]?.split(";")[0];
     let text = "";
     response.setEncoding("utf8");
     response.on("data", (chunk: string) => {
       text += chunk;
-      if (!onLine || status >= 300 || !chunk.includes("\n")) return;
+      if (!onLine || status >= 300 || status === wrappedError || !chunk.includes("\n")) return;
       const lines = text.split("\n");
       text = lines.pop() ?? "";
       try {
@@ -155,8 +158,15 @@ function readResponse(response: http.IncomingMessage, onLine: Request["onLine"])
       }
     });
     response.on("error", () => reject(new Interrupted("the response was cut off")));
-    response.on("end", () => resolve({ status, mediaType: response.headers["content-type"]?.split(";")[0], text }));
+    response.on("end", () => resolve({ status: unwrap(status, text), mediaType, text }));
   });
+}
+
+/** Returns the status that a response stands for. */
+function unwrap(status: number, text: string): number {
+  if (status !== wrappedError) return status;
+  const problem: Partial<wire.Problem> = parseObject(text) ?? {};
+  return problem.status ?? status;
 }
 
 function isFromProxy(request: Request, response: Response): boolean {

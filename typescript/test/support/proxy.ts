@@ -9,7 +9,7 @@ export interface Page {
   body: string;
 }
 
-export type Fault = Page | "lose the response" | "unavailable" | "too large" | undefined;
+export type Fault = Page | "lose the response" | "unavailable" | "too large" | "replace an error" | undefined;
 
 /** A proxy for a master that injects faults. */
 export async function startProxy(target: string, faultOf: (path: string, body: string) => Fault) {
@@ -23,8 +23,10 @@ export async function startProxy(target: string, faultOf: (path: string, body: s
       forwarded.on("error", () => outgoing.destroy());
       outgoing.on("close", () => forwarded.destroy());
       forwarded.on("response", (response) => {
-        if (fault) return void outgoing.destroy();
-        response.on("error", () => outgoing.destroy()).pipe(outgoing.writeHead(response.statusCode ?? 502, response.headers));
+        if (fault === "lose the response") return void outgoing.destroy();
+        const status = response.statusCode ?? 502;
+        if (fault === "replace an error" && status >= 400) return void outgoing.writeHead(status).end("<html>error</html>");
+        response.on("error", () => outgoing.destroy()).pipe(outgoing.writeHead(status, response.headers));
       });
       forwarded.end(body);
     }, () => undefined);

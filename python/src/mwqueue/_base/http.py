@@ -39,6 +39,7 @@ _FIRST_CONTACT = 3.0  # An address that has never responded is probably wrong, s
 _MIN_BYTES_PER_SECOND = 100_000  # A large request gets more time.
 _MAX_IDLE = 32
 _NETWORK_ERRORS = (OSError, http.client.HTTPException)
+_WRAPPED_ERROR = 207
 _NO_EFFECT_CODES = ("overloaded", "not_ready", "no_queue")
 
 
@@ -194,7 +195,7 @@ class Response:
     def check_head(self) -> None:
         """Close the response and raise its error, unless it is a success."""
         status, outlasts_proxy = self.raw.status, self._transport.outlasts_proxy
-        if status >= 300:
+        if status >= 300 or status == _WRAPPED_ERROR:
             with self:
                 problem = _read_problem(self.raw)
                 if outlasts_proxy and not proxies.is_own_problem(problem):
@@ -328,6 +329,8 @@ class Transport:
         data = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
         master, size = self._current, len(data or b"")
         timeout = timeout.timeout(size) if isinstance(timeout, Backoff) else timeout + size / _MIN_BYTES_PER_SECOND
+        if self.outlasts_proxy:  # An error that a proxy has replaced would look like an outage.
+            headers += "Mw-Wrap-Errors: true\r\n"
         head = request_head(method, self.masters[master], path, self.login.token, size, headers)
         connection, connected = self.pool.get().take(master, min(timeout, _CONNECT_TIMEOUT)), False
         try:
@@ -441,5 +444,6 @@ def _parse_url(text: str) -> SplitResult:
 def _read_problem(response: RawResponse) -> Document:
     data = response.read()
     with contextlib.suppress(ValueError, TypeError):
-        return {**json.loads(data), "status": response.status}
+        problem = {**json.loads(data)}
+        return problem if response.status == _WRAPPED_ERROR else {**problem, "status": response.status}
     return {"status": response.status, "detail": f"HTTP status {response.status}: {data[:200]!r}"}
