@@ -14,22 +14,22 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/trace"
-	"go.opentelemetry.io/otel/trace/noop"
 )
 
 // A spanLog describes each span in a line. The SDK is no dependency of this module; internal/testing/abilities uses it.
+// The embedded interfaces are nil, because the API version in go.mod has no package noop.
 type spanLog struct {
-	noop.TracerProvider
+	trace.TracerProvider
 	lines chan string
 }
 
 type loggingTracer struct {
-	noop.Tracer
+	trace.Tracer
 	lines chan string
 }
 
 type loggedSpan struct {
-	noop.Span
+	trace.Span
 	line  string
 	lines chan string
 }
@@ -49,6 +49,7 @@ func (l loggingTracer) Start(ctx context.Context, name string, options ...trace.
 	return ctx, &loggedSpan{line: line, lines: l.lines}
 }
 
+func (s *loggedSpan) SetAttributes(...attribute.KeyValue)          {}
 func (s *loggedSpan) SetStatus(_ codes.Code, text string)          { s.line += ", " + text }
 func (s *loggedSpan) AddEvent(name string, _ ...trace.EventOption) { s.line += ", " + name }
 func (s *loggedSpan) End(...trace.SpanEndOption)                   { s.lines <- s.line }
