@@ -30,6 +30,7 @@
 //	isolated-host       an archive of root's host, whose owners have their own Unix accounts
 //
 // The recordings pin names and data. They do not pin sentences that are meant for people.
+// A go.mod file excludes testdata from mw's module, so the tests need a checkout of the repository.
 //
 // The directory program is a separate module that uses mw's packages as a user's program would.
 //

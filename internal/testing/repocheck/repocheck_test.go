@@ -1,5 +1,5 @@
 // Package repocheck tests the conventions of the repository as a whole: import rules, package
-// documentation and examples. It has only tests.
+// documentation, examples and the module's files. It has only tests.
 package repocheck
 
 import (
