@@ -10,7 +10,9 @@ import (
 	"github.com/mwqueue/mw/mwtest"
 )
 
-func TestAccessFilesWork(t *testing.T) { forEachRecording(t, releases[1:], testAccessFiles) }
+func TestAccessFilesWork(t *testing.T) {
+	forEachRecording(t, withRecording("access", releases[1:]), testAccessFiles)
+}
 
 // testAccessFiles runs a cluster with the release's access files, and issues a new file with the
 // release's authority. The cluster's own address overrides the server address in the files.

@@ -24,6 +24,9 @@ import (
 // releases lists the commits of all releases, oldest first.
 var releases []string
 
+// unchangedFormats holds the lines of unchanged_formats.txt.
+var unchangedFormats []string
+
 // current is the path of the mw binary that "make build" builds from the working tree.
 var current string
 
@@ -43,6 +46,12 @@ func run(m *testing.M) int {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
+	unchanged, err := os.ReadFile("unchanged_formats.txt")
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 1
+	}
+	unchangedFormats = strings.Split(string(unchanged), "\n")
 	if current, err = filepath.Abs("../bin/mw"); err == nil {
 		_, err = os.Stat(current)
 	}

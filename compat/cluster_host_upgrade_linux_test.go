@@ -12,7 +12,9 @@ import (
 	"testing"
 )
 
-func TestLongClusterHostsRestart(t *testing.T) { forEachRecording(t, releases[3:], testClusterHosts) }
+func TestLongClusterHostsRestart(t *testing.T) {
+	forEachRecording(t, withRecording("hosts", releases[3:]), testClusterHosts)
+}
 
 // testClusterHosts starts a server host and a worker host from the directories that "mw cluster" wrote.
 // Their credentials and the join token must still work.

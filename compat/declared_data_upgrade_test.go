@@ -18,7 +18,7 @@ import (
 var declaredStops = []string{"cancel", "child", "failure", "select"}
 
 func TestLongDeclaredFunctionsResume(t *testing.T) {
-	forEachRecording(t, releases[4:], testDeclaredFunctions)
+	forEachRecording(t, withRecording("declared", releases[4:]), testDeclaredFunctions)
 }
 
 func testDeclaredFunctions(t *testing.T, r recorded) {

@@ -29,6 +29,8 @@
 //	hosts               the directories of two hosts of "mw cluster"
 //	isolated-host       an archive of root's host, whose owners have their own Unix accounts
 //
+// A release omits a recording whose format it has not changed. The file unchanged_formats.txt lists those recordings.
+//
 // The recordings pin names and data. They do not pin sentences that are meant for people.
 // A go.mod file excludes testdata from mw's module, so the tests need a checkout of the repository.
 //

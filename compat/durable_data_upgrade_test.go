@@ -44,7 +44,9 @@ echo $receipt ${#scan} $a $b $reserved $packed sent $veto $approver slept $note 
 
 const functionResult = "receipt 5000 a b declined packed sent no-veto alice slept fragile shipped"
 
-func TestLongDurableDataResumes(t *testing.T) { forEachRecording(t, releases[3:], testDurableData) }
+func TestLongDurableDataResumes(t *testing.T) {
+	forEachRecording(t, withRecording("durable", releases[3:]), testDurableData)
+}
 
 // testDurableData resumes a queue with journals, order keys and usage records.
 func testDurableData(t *testing.T, r recorded) {

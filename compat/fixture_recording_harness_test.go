@@ -43,6 +43,13 @@ func forEachRecording(t *testing.T, releases []string, test func(*testing.T, rec
 	}
 }
 
+// withRecording returns the given releases, except those for which unchanged_formats.txt lists the named recording.
+func withRecording(name string, commits []string) []string {
+	return slices.DeleteFunc(slices.Clone(commits), func(commit string) bool {
+		return slices.Contains(unchangedFormats, commit+" "+name)
+	})
+}
+
 // binary returns the binary under test: the release's with -record, otherwise the working tree's.
 func (r recorded) binary(t *testing.T) string {
 	t.Helper()
@@ -86,8 +93,8 @@ func TestRecordCommandLines(t *testing.T) {
 // TestRecordOutboxTable records an outbox table. TestReleasedTableIsRelayed writes and checks that table
 // in the module that has the database drivers.
 func TestRecordOutboxTable(t *testing.T) {
-	if !recording() {
-		t.Skip("runs only with -record")
+	if !slices.Contains(withRecording("outbox.sqlite", releases), *record) {
+		t.Skip("runs only with -record, for a release that has changed the table")
 	}
 	const module = "../internal/testing/outboxtest/databases"
 	file := must(filepath.Abs(recorded(*record).path("outbox.sqlite")))(t)

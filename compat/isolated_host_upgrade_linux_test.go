@@ -9,7 +9,7 @@ import (
 )
 
 func TestInteropBedIsolatedHostRestarts(t *testing.T) {
-	forEachRecording(t, releases[4:], testIsolatedHost)
+	forEachRecording(t, withRecording("isolated-host", releases[4:]), testIsolatedHost)
 }
 
 // testIsolatedHost starts a host that gives each owner a Unix account. The recording is an archive, because Git does not

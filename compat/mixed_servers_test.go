@@ -99,7 +99,8 @@ func TestInteropEarlierRolesOnCurrentServer(t *testing.T) {
 func testReleasedRoles(t *testing.T, release string, hasSecrets bool) {
 	t.Parallel()
 	dir := t.TempDir()
-	recorded(release).unpack(t, "access", dir)
+	issuers := withRecording("access", releases[:slices.Index(releases, release)+1])
+	recorded(issuers[len(issuers)-1]).unpack(t, "access", dir)
 	for _, file := range must(filepath.Glob(dir + "/*"))(t) {
 		check(t, os.Chmod(file, 0o600))
 	}

@@ -13,7 +13,9 @@ import (
 // largePadding makes a command so long that the history stores its spec as a separate definition.
 var largePadding = "; : " + strings.Repeat("x", 3000)
 
-func TestLongOperatedDataResumes(t *testing.T) { forEachRecording(t, releases[4:], testOperatedData) }
+func TestLongOperatedDataResumes(t *testing.T) {
+	forEachRecording(t, withRecording("operated", releases[4:]), testOperatedData)
+}
 
 // testOperatedData resumes a queue with stored definitions, a removed owner and disconnected attempts.
 func testOperatedData(t *testing.T, r recorded) {

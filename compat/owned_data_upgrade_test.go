@@ -14,7 +14,9 @@ import (
 	"github.com/mwqueue/mw/zkserver/client"
 )
 
-func TestLongOwnedDataResumes(t *testing.T) { forEachRecording(t, releases[2:], testOwnedData) }
+func TestLongOwnedDataResumes(t *testing.T) {
+	forEachRecording(t, withRecording("owned", releases[2:]), testOwnedData)
+}
 
 // ownedWorkflow stops at a gate. Its later steps need a seal, a private secret, and blobs of the first step.
 const ownedWorkflow = `name: pipeline

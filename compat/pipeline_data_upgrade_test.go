@@ -60,7 +60,9 @@ func writePipelineFiles(t *testing.T) (run, upstream, downstream string) {
 	return filepath.Join(dir, "run.yaml"), filepath.Join(dir, "import.yaml"), filepath.Join(dir, "report.yaml")
 }
 
-func TestLongPipelinesResume(t *testing.T) { forEachRecording(t, releases[5:], testPipelines) }
+func TestLongPipelinesResume(t *testing.T) {
+	forEachRecording(t, withRecording("pipelines", releases[5:]), testPipelines)
+}
 
 // testPipelines resumes a queue with workflows of version 2. One run waits at a gate, one has failed, and one waits
 // for a time of another schedule. Both schedules have a successful run in the history.

@@ -14,7 +14,9 @@ import (
 // forever is a retention period that keeps recordings from expiring.
 const forever = "876000h"
 
-func TestLongQueueFeaturesResume(t *testing.T) { forEachRecording(t, releases[1:], testQueueFeatures) }
+func TestLongQueueFeaturesResume(t *testing.T) {
+	forEachRecording(t, withRecording("features", releases[1:]), testQueueFeatures)
+}
 
 // testQueueFeatures resumes a queue and its worker from their data directories. The queue uses
 // features that release 0.1.0 lacks: arrays, idempotency keys, history, a schedule, a limit and

@@ -44,7 +44,9 @@ set /line/n-0000000000 again
 create /öffentlich 'é and "quotes"'
 `
 
-func TestServerReadsStandaloneData(t *testing.T) { forEachRecording(t, releases, testStandaloneData) }
+func TestServerReadsStandaloneData(t *testing.T) {
+	forEachRecording(t, withRecording("server", releases), testStandaloneData)
+}
 
 // testStandaloneData opens the data directory of a standalone server. The directory has a
 // snapshot, later log entries, and an open session.
@@ -65,7 +67,9 @@ func testStandaloneData(t *testing.T, r recorded) {
 	}
 }
 
-func TestServerRestoresMemberData(t *testing.T) { forEachRecording(t, releases, testMemberData) }
+func TestServerRestoresMemberData(t *testing.T) {
+	forEachRecording(t, withRecording("member", releases), testMemberData)
+}
 
 // testMemberData backs up the data directory of one of three members and restores it, as an
 // operator would after losing the other two.

@@ -13,7 +13,9 @@ import (
 	"github.com/mwqueue/mw/mwtest"
 )
 
-func TestServerMonitoringIsKept(t *testing.T) { forEachRecording(t, releases, testServerMonitoring) }
+func TestServerMonitoringIsKept(t *testing.T) {
+	forEachRecording(t, withRecording("operators.txt", releases), testServerMonitoring)
+}
 
 // testServerMonitoring queries a server as a monitoring system would. The server must still provide
 // everything that the release did: the metrics, the lines in replies to four-letter words, and the

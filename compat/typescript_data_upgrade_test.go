@@ -23,7 +23,7 @@ var tripStages = map[string]string{
 }
 
 func TestLongPublishedStateIsKept(t *testing.T) {
-	forEachRecording(t, releases[5:], testPublishedState)
+	forEachRecording(t, withRecording("typescript", releases[5:]), testPublishedState)
 }
 
 func testPublishedState(t *testing.T, r recorded) {
@@ -64,11 +64,20 @@ func (r recorded) buildNodePackage(t *testing.T) string {
 	return dir
 }
 
-// recordTypeScript records the Node.js package's public names, and a queue with its journals.
+// TestRecordTypeScriptNames records the Node.js package's public names, which typescript/test/released.test.ts checks.
+func TestRecordTypeScriptNames(t *testing.T) {
+	if !recording() {
+		t.Skip("runs only with -record")
+	}
+	r := recorded(*record)
+	list := exec.Command("node", filepath.Join(r.buildNodePackage(t), "build/test/programs/public_api.js"))
+	r.write(t, "typescript-api.txt", string(must(list.Output())(t)))
+}
+
+// recordTypeScript records a queue with the Node.js package's journals.
 func recordTypeScript(t *testing.T, r recorded) {
 	node := r.buildNodePackage(t)
 	programs := filepath.Join(node, "build/test/programs")
-	r.write(t, "typescript-api.txt", string(must(exec.Command("node", filepath.Join(programs, "public_api.js")).Output())(t)))
 
 	dir, addr := t.TempDir(), holdAddress(t)
 	c := start(t, mwtest.Config{Binary: r.binary(t), Dir: dir, Via: withEnv(map[string][]string{

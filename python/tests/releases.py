@@ -14,6 +14,12 @@ COMMITS: list[str] = list(COMMIT_OF.values())
 CHANGES_FILE = "compat/changed_expectations.txt"
 
 
+def with_recording(name: str, commits: list[str]) -> list[str]:
+    """Return the given releases, except those for which compat/unchanged_formats.txt lists the named recording."""
+    unchanged = (REPOSITORY / "compat/unchanged_formats.txt").read_text().splitlines()
+    return [commit for commit in commits if f"{commit} {name}" not in unchanged]
+
+
 def extract(commit: str, directory: Path, *paths: str) -> Path:
     """Write some paths of a commit into a directory, and return the directory."""
     run("git", "archive", "--output", directory / "source.tar", commit, *paths, cwd=REPOSITORY)

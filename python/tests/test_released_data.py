@@ -19,7 +19,7 @@ import mwqueue as mw
 from mwqueue.testing import Worker, find_mw, skip_sleep
 
 # These releases have a recording from compat/durable_data_upgrade_test.go.
-RECORDED = releases.COMMITS[3:]
+RECORDED = releases.with_recording("durable", releases.COMMITS[3:])
 RESULT = "receipt 5000 a b declined packed sent no-veto alice slept fragile shipped"
 FOREVER = "876000h"
 SEGMENT_SIZE = 16 << 20
@@ -88,7 +88,7 @@ def test_suspended_and_failed_functions_finish_without_repeating_a_step(client, 
     assert mailbox.result(PATIENCE) == names
 
 
-@pytest.mark.parametrize("commit", releases.COMMITS[4:])
+@pytest.mark.parametrize("commit", releases.with_recording("declared", releases.COMMITS[4:]))
 def test_declared_functions_finish_without_repeating_a_call(commit, tmp_path):
     """compat/declared_data_upgrade_test.go describes the recording."""
     with (

@@ -7,7 +7,7 @@ import { Client } from "mwqueue";
 import { Daemon, eventually, linesOf, mwBinary, packageRoot, reservedAddress, run, scratch } from "./support/processes.js";
 
 const testdata = join(packageRoot, "../compat/testdata");
-const releases = readdirSync(testdata).filter((commit) => existsSync(join(testdata, commit, "typescript")));
+const releasesWith = (name: string) => readdirSync(testdata).filter((commit) => existsSync(join(testdata, commit, name)));
 const segmentSize = 16 << 20; // A recording omits the zeros at the end of a log segment.
 const forever = "876000h";
 
@@ -35,12 +35,12 @@ async function resume(t: TestContext, commit: string) {
 
 test("the package has the names of every release", async () => {
   const names = new Set((await run(process.execPath, [join(__dirname, "programs/public_api.js")])).split("\n"));
-  const recorded = releases.flatMap((commit) => linesOf(join(testdata, commit, "typescript-api.txt")));
+  const recorded = releasesWith("typescript-api.txt").flatMap((commit) => linesOf(join(testdata, commit, "typescript-api.txt")));
   assert.ok(recorded.includes("mwqueue Client.submit"));
   assert.deepEqual(recorded.filter((line) => !names.has(line)), []);
 });
 
-for (const commit of releases) {
+for (const commit of releasesWith("typescript")) {
   test(`the functions that ${commit} has suspended finish without repeating a call`, async (t) => {
     const { stepLog, withKey } = await resume(t, commit);
     const selecting = await withKey("select");
