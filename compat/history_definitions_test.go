@@ -35,12 +35,13 @@ func TestLongDefinitionsSurviveAMasterOfRelease120(t *testing.T) {
 	}
 }
 
-// The working tree keeps a failure that the latest release has archived. After a rollback, that release lists and
-// retries the failure, and continues to trim the history.
-func TestLongKeptFailureSurvivesARollback(t *testing.T) {
+// The working tree keeps a failure that 1.4.0 has archived. After a rollback, that release lists and retries the
+// failure, and continues to trim the history. It is the last release that deletes failures together with successes.
+func TestInteropKeptFailureSurvivesARollback(t *testing.T) {
+	requireInterop(t)
 	t.Parallel()
 	env := withEnv(map[string][]string{"master": {"MW_MASTER_RETENTION=1ms", "MW_MASTER_HISTORY_TASKS=10"}})
-	old := start(t, mwtest.Config{Binary: binaryOf(t, releases[len(releases)-1]), Via: env})
+	old := start(t, mwtest.Config{Binary: binaryOf(t, releases[5]), Via: env})
 	upgraded := start(t, mwtest.Config{Binary: current, Servers: old.Servers(), Via: env})
 	startWorker(t, old, "worker", 4)
 	awaitArchival := func() {
