@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -48,28 +49,53 @@ func testClusterHosts(t *testing.T, r recorded) {
 
 	m.start("cluster", "join", "--data", "/mnt/newcomer", "--name", "newcomer", "--token-file", "/mnt/tokens/worker.token", "--wait", "1m")
 	m.awaitWorker("newcomer")
-	hosts := string(must(m.command("--access", "/mnt/first/access", "cluster", "ls", "-o", "jsonl").Output())(t))
+	hosts := m.hosts()
 	for _, name := range []string{"first", "joined", "newcomer"} {
 		if !strings.Contains(hosts, fmt.Sprintf(`"name":%q`, name)) {
 			t.Errorf("mw cluster ls lacks the host %s:\n%s", name, hosts)
 		}
 	}
+	if slices.Contains(releases[6:], string(r)) {
+		testTemporaryHost(t, m)
+		grant := string(must(os.ReadFile(filepath.Join(dir, "newcomer", "grant.json")))(t))
+		if !regexp.MustCompile(`"reserve":\s*\{\s*"auto":\s*true`).MatchString(grant) {
+			t.Error("the new host has not received the cluster's memory reserve")
+		}
+	}
+}
+
+// testTemporaryHost starts a host that left the cluster before the recording. The host must return without a join
+// token, and leave again at its shutdown.
+func testTemporaryHost(t *testing.T, m machine) {
+	listed := func() string { return linesWith(m.hosts(), `"name":"spot"`) }
+	if got := listed(); got != "" {
+		t.Errorf("the departed host is listed: %s", got)
+	}
+	stop := m.start("cluster", "run", "--data", "/mnt/spot")
+	m.awaitWorker("spot")
+	await(t, "the temporary host's return", func() bool { return strings.Contains(listed(), `"temporary":true`) })
+	stop()
+	await(t, "the temporary host's departure", func() bool { return listed() == "" })
 }
 
 func recordClusterHosts(t *testing.T, r recorded) {
 	dir := t.TempDir()
 	m := newMachine(t, r.binary(t), dir)
 	stopFirst := m.start("cluster", "init", "--data", "/mnt/first", "--name", "first", "--address", "127.0.0.1",
-		"--cert-lifetime", "175200h", "--token-dir", "/mnt/tokens", "--token-expires", "0")
+		"--cert-lifetime", "175200h", "--token-dir", "/mnt/tokens", "--token-expires", "0", "--reserve-mem", "auto")
 	stopJoined := m.start("cluster", "join", "--data", "/mnt/joined", "--name", "joined",
 		"--token-file", "/mnt/tokens/worker.token", "--wait", "1m", "--", "--slots", "3")
 	m.awaitWorker("joined")
 	m.asAdmin("submit", "--key", "stored", "seq 3000")
+	stopSpot := m.start("cluster", "join", "--data", "/mnt/spot", "--name", "spot", "--temporary",
+		"--token-file", "/mnt/tokens/worker.token", "--wait", "1m")
+	m.awaitWorker("spot")
+	stopSpot()
 	stopJoined()
 	stopFirst()
 
 	check(t, os.RemoveAll(r.path("hosts")))
-	for _, host := range []string{"first", "joined", "tokens"} {
+	for _, host := range []string{"first", "joined", "spot", "tokens"} {
 		r.pack(t, filepath.Join(dir, host), "hosts/"+host, "*")
 	}
 	r.packServer(t, filepath.Join(dir, "first", "server"), "hosts/first/server")
@@ -121,6 +147,12 @@ func (m machine) asAdmin(args ...string) string {
 	cmd := m.command(args...)
 	cmd.Stderr = m.t.Output()
 	return string(must(cmd.Output())(m.t))
+}
+
+// hosts returns one line of JSON for each host of the cluster.
+func (m machine) hosts() string {
+	m.t.Helper()
+	return string(must(m.command("--access", "/mnt/first/access", "cluster", "ls", "-o", "jsonl").Output())(m.t))
 }
 
 func (m machine) awaitWorker(name string) {

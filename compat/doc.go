@@ -25,8 +25,11 @@
 //	operated            a queue with stored definitions, a removed owner and disconnected attempts
 //	pipelines           a queue with runs and schedules of version 2 workflows, and its blob store
 //	typescript          a queue with published state and TypeScript journals, which a test in typescript/test finishes
+//	busy                a queue with kept failures, receipts, schedules with a source, an interrupted array,
+//	                    and the journal of a lookup by key
+//	chart               the Helm chart's defaults and schema, and values files that it accepts
 //	outbox.sqlite       an outbox table; checked by a test in internal/testing/outboxtest
-//	hosts               the directories of two hosts of "mw cluster"
+//	hosts               the directories of hosts of "mw cluster"; since 1.5.0, one host is temporary
 //	isolated-host       an archive of root's host, whose owners have their own Unix accounts
 //
 // A release omits a recording whose format it has not changed. The file unchanged_formats.txt lists those recordings.

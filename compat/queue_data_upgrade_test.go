@@ -100,14 +100,15 @@ func recordQueueFeatures(t *testing.T, r recorded) {
 	mw(t, c, "submit", "--name", "output", "--queue", "batch", "--need", "db=1", "seq 5000; echo kept > artifact.txt; echo 7 > $MW_RESULT")
 	try(t, c, "submit", "--name", "failed", "--key", "failed", "--retries", "1", "--backoff", "1ms..1ms", "exit 3")
 	const element = "echo {}; echo {} > $MW_RESULT"
-	try(t, c, "each", "--name", "array", "--dir", "/", "--jobs", "1", element+"; test {} != b", ":::", "a", "b", "c")
+	path := []string{"PATH=/usr/bin:/bin"} // "mw each" stores the caller's PATH.
+	tryWithEnv(t, c, path, "each", "--name", "array", "--dir", "/", "--jobs", "1", element+"; test {} != b", ":::", "a", "b", "c")
 	submit(t, c, "held", "--hold", "--priority", "5", "echo released")
 	submit(t, c, "future", "--unique", "future", "--at", "2100-01-01T00:00:00Z", "true")
 
 	check(t, os.WriteFile(busyFile, nil, 0o600))
 	defer os.Remove(busyFile)
-	array := strings.TrimSpace(mw(t, c, "each", "--detach", "--name", "unfinished array", "--dir", "/", "--jobs", "1",
-		"test {} = 1 || { "+blockingCommand+"; } > /dev/null; "+element, ":::", "1", "2", "3"))
+	array := strings.TrimSpace(must(tryWithEnv(t, c, path, "each", "--detach", "--name", "unfinished array", "--dir", "/", "--jobs", "1",
+		"test {} = 1 || { "+blockingCommand+"; } > /dev/null; "+element, ":::", "1", "2", "3"))(t))
 	submit(t, c, "dependent", "--after", array, "echo dependent")
 	await(t, "the first element", func() bool { return strings.Contains(mw(t, c, "status", "-o", "jsonl", array), `"done":1`) })
 

@@ -35,7 +35,7 @@ def build(kind, directory):
     else:
         platform = f"{sys.platform}-{'amd64' if os.uname().machine == 'x86_64' else 'arm64'}"
         script = SOURCE / "build_backend.py"
-        run(sys.executable, script, directory, "1.5.0-dev+g123", REPOSITORY / "LICENSE", f"{platform}={find_mw()}")
+        run(sys.executable, script, directory, "1.6.0-dev+g123", REPOSITORY / "LICENSE", f"{platform}={find_mw()}")
     (wheel,) = (path for path in directory.glob("*.whl") if path.name.endswith("-any.whl") == (kind == "wheel"))
     return wheel
 

@@ -1,0 +1,4 @@
+service: {type: NodePort}
+pools:
+  plain: {}
+  application: {image: application:1, command: [worker]}
