@@ -71,10 +71,11 @@ test-typescript: build-dev ## lint, type-check and test the Node.js package; nee
 	$(if $(FLAGS),,$(LIBRARY_FAULTS)=typescript)
 
 # The SQLite driver compiles much faster without optimization.
-test-abilities: build-dev ## test docs/reference/libraries.md, and one trace through all libraries; needs npm and micromamba; e.g. FLAGS='-run /Python'
+test-abilities: build-dev ## test docs/reference/libraries.md, and traces with the oldest and newest SDK; needs npm and micromamba; e.g. FLAGS='-run /Python'
 	cd typescript && { [ node_modules/.package-lock.json -nt package-lock.json ] || npm ci --ignore-scripts --no-audit --no-fund; }
 	cd typescript && node prepare.js && node_modules/.bin/tsc --project tsconfig.test.json
 	cd internal/testing/abilities && $(TEST) -count=1 -gcflags='modernc.org/...=-N -l -dwarf=false' $(FLAGS) .
+	cd internal/testing/oldotel && $(TEST) -count=1 $(FLAGS) .
 
 nightly: build-dev ## repeat tests that CI runs once: on the oldest Python, and in the versions of earlier releases
 	$(TEST) -run '^TestLongReleasedScripts' ./cmd/mw -released.earlier
@@ -85,7 +86,7 @@ interop: build ## run TestInterop…, which install other programs and need root
 	MW_INTEROP=1 $(TEST) -timeout 90m -count=1 -run '^TestInterop.*($(AREA))' -skip '$(SKIP)' $(call matching,^func TestInterop\w*($(AREA)))
 
 # These modules have their own go.mod.
-MODULES := compat/program internal/testing/abilities internal/testing/outboxtest/databases bench/peers
+MODULES := compat/program internal/testing/abilities internal/testing/oldotel internal/testing/outboxtest/databases bench/peers
 
 modules: ## check go.mod, and download the Go modules that the linters need
 	go mod tidy -diff
@@ -99,6 +100,7 @@ lint: modules ## run gofmt, vet, staticcheck and go mod tidy
 	go -C bench/peers test -vet=off ./...
 	go tool staticcheck ./...
 	go -C internal/testing/abilities tool staticcheck ./...
+	go -C internal/testing/oldotel tool staticcheck ./...
 
 lint-js: ## lint and type-check the JavaScript; needs npm, and installs its tools
 	internal/testing/jscheck/check.sh
