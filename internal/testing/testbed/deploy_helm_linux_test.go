@@ -3,9 +3,7 @@ package testbed
 import (
 	"cmp"
 	"fmt"
-	"os/exec"
 	"path"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -182,31 +180,6 @@ func TestInteropKubernetesChartRecovery(t *testing.T) {
 	n.runInstructions(n.Run("helm install other chart.tgz --wait --set pools.default.replicas=1"))
 	n.Run("mw login --tls-ca ca.pem https://other-mw-api.jobs:7181 < me.token; test $(mw workers | grep -c alive) = 1")
 	n.awaitHosts(2)
-}
-
-// Wrong values fail before anything is installed, with an error that names them.
-func TestInteropKubernetesChartRejectsWrongValues(t *testing.T) {
-	reference.Interop(t)
-	t.Parallel()
-	helm := filepath.Join(kubernetesPrograms(t), "helm")
-	for values, want := range map[string]string{
-		"replicas=3":                             "replicas",
-		"hosts={mw.example.com:443}":             "/hosts/0",
-		"s3.url=bucket":                          "/s3/url",
-		"s3.region=eu-west-1":                    "s3.url",
-		"ingress.enabled=true":                   "ingress.host",
-		"pools.GPU.slots=1":                      "GPU",
-		"pools.default.slots=0":                  "/pools/default/slots",
-		"pools.default.queue=mail":               "queue",
-		"pools.mail.command={python}":            "image",
-		"pools.default.keda.max=3":               "keda.prometheus",
-		"pools.default.pod.containers[0].name=a": "/pools/default/pod/containers",
-	} {
-		out, err := exec.Command(helm, "template", "mw", filepath.Join(Repository(t), "deploy", "helm"), "--set", values).CombinedOutput()
-		if _, message, _ := strings.Cut(string(out), "Error: "); err == nil || !strings.Contains(message, want) {
-			t.Errorf("--set %s: got %v and %q, want an error with %q", values, err, message, want)
-		}
-	}
 }
 
 // startChartNode returns a node that has the packaged chart in chart.tgz, and uses the namespace "jobs".

@@ -66,7 +66,7 @@ func startNode(t *testing.T, share ...string) node {
 func kubernetesPrograms(t *testing.T) string {
 	t.Helper()
 	return path.Dir(testenv.Conda(t, "kubernetes-node", "helm",
-		"kubernetes-server=1.34", "kubernetes-node=1.34", "kubernetes-client=1.34", "kubernetes-helm=4",
+		"kubernetes-server=1.34", "kubernetes-node=1.34", "kubernetes-client=1.34", helmPackage,
 		"etcd", "coredns", "prometheus"))
 }
 
