@@ -27,7 +27,7 @@ jobs:
           - test-abilities
           - long
           - race
-          - interop AREA='Browser|Bed|Chat|Readme'
+          - interop AREA='Browser|Bed|Chat|Readme|Helm'
           - docs
     steps:
       - uses: actions/checkout@v7
