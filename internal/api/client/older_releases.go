@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"net/http"
 	"slices"
 	"strings"
 
@@ -29,6 +30,18 @@ func explainOlderMaster(p *api.Problem) {
 	if strings.Contains(p.Detail, "only version 2 has run_with, outputs,") {
 		p.Detail = "the master is too old for --outputs (capability outputs): upgrade the masters and workers to 1.5.0"
 	}
+}
+
+// noRoomForReceipt is the text with which masters up to 1.4.0 refuse a request with an [api.KeyHeader]. That error has no
+// code of its own. The text belongs to those releases, so it must not follow the wording of current masters.
+const noRoomForReceipt = "too many requests had idempotency keys"
+
+// lacksRoomForReceipt reports whether a master up to 1.4.0 would accept a request only without its [api.KeyHeader].
+func lacksRoomForReceipt(err error) bool { return strings.Contains(err.Error(), noRoomForReceipt) }
+
+// rejectsRepeat reports whether a master up to 1.4.0 has rejected [api.RepeatParameter].
+func rejectsRepeat(p *api.Problem) bool {
+	return p.Status == http.StatusBadRequest && strings.Contains(p.Detail, api.RepeatParameter)
 }
 
 // withoutDirIDs returns copies of the specs without [task.Spec].DirID. The retry result is true if err is

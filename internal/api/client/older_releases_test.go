@@ -1,10 +1,12 @@
 package client
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/task"
@@ -29,5 +31,20 @@ func TestOlderMasterReceivesWarningsAsText(t *testing.T) {
 	})
 	if err != nil || received != "first; second" {
 		t.Errorf("the master received %q, with the error %v", received, err)
+	}
+}
+
+func TestCallOmitsItsKeyIfAnOlderMasterHasNoRoom(t *testing.T) {
+	// This is the response of release 1.4.0.
+	detail := "the master is overloaded; try again later: too many requests had idempotency keys in the last 24 hours"
+	call := &callState{route: api.Route(api.RetryTask), id: "call"}
+	ctx := context.WithValue(t.Context(), callStateKey{}, call)
+	for _, want := range []string{"call", ""} {
+		header := make(http.Header)
+		identifyCall(ctx, call.route, "/", header)
+		if header.Get(api.KeyHeader) != want {
+			t.Errorf("the key is %q, want %q", header.Get(api.KeyHeader), want)
+		}
+		call.record(&outage{err: errors.New(detail)}, time.Now())
 	}
 }

@@ -96,7 +96,7 @@ func (s *callState) record(o *outage, began time.Time) {
 	if s.lost != nil {
 		return
 	}
-	s.withoutKey = s.withoutKey || strings.Contains(o.Error(), receipts.ErrFull.Error())
+	s.withoutKey = s.withoutKey || lacksRoomForReceipt(o)
 	if o.unknown && s.route.HasEffect() {
 		s.lost, s.repeatEnd = o.err, began.Add(min(time.Since(began)+repeatFor, callLifetime))
 	}
@@ -157,9 +157,4 @@ func identifyCall(ctx context.Context, route api.Route, target string, header ht
 		return target + "&" + api.RepeatParameter
 	}
 	return target + "?" + api.RepeatParameter
-}
-
-// rejectsRepeat reports whether a master up to 1.4.0 has rejected [api.RepeatParameter].
-func rejectsRepeat(p *api.Problem) bool {
-	return p.Status == http.StatusBadRequest && strings.Contains(p.Detail, api.RepeatParameter)
 }

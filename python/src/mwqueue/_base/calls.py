@@ -4,15 +4,11 @@ from __future__ import annotations
 
 import math
 import os
-import re
 
+from . import older_masters
 from .errors import APIError, Unavailable
 
 _MAX_LIFETIME = 24 * 3600
-
-# Masters up to 1.4.0 ignore Mw-Call, and protect these routes only with an Idempotency-Key. A submit sends none,
-# because those masters limit such keys per day, and refuse the submit after a crash.
-_KEYED_FOR_OLDER_MASTERS = re.compile(r"/tasks/[^/]+/(wake|resume)")
 
 
 class Call:
@@ -21,7 +17,7 @@ class Call:
     def __init__(self, method: str, path: str, lifetime: float) -> None:
         self._method, self._path, self._lifetime = method, path, lifetime
         self._id = os.urandom(16).hex() if method == "POST" else ""
-        self._needs_key = self._sends_key = bool(_KEYED_FOR_OLDER_MASTERS.fullmatch(path))
+        self._needs_key = self._sends_key = older_masters.needs_key(path)
         self._is_in_doubt = False
 
     def headers(self) -> str:
@@ -34,7 +30,7 @@ class Call:
     def record(self, cause: Exception, may_have_effect: bool) -> None:
         """Note an interrupted request. Raises `Unavailable` if the call must not be repeated."""
         self._is_in_doubt |= may_have_effect
-        if not self._is_in_doubt and "too many requests had idempotency keys" in str(cause):
+        if not self._is_in_doubt and older_masters.lacks_room_for_receipt(cause):
             self._sends_key = False
         if self._is_in_doubt and self._needs_key and not self._sends_key:
             raise self._unknown(cause) from None
