@@ -8,7 +8,10 @@ import (
 	"net/http"
 	"net/http/httputil"
 	"net/url"
+	"slices"
+	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -24,6 +27,8 @@ type ingress struct {
 	downFor     atomic.Pointer[string] // a part of the affected paths
 
 	replacesErrors bool // like nginx with proxy_intercept_errors
+
+	blocks func(body string) bool // if set, selects the requests that a firewall refuses
 }
 
 func (g *ingress) redeploy(paths string, d time.Duration) {
@@ -45,7 +50,9 @@ func (g *ingress) open(b bubble) *mw.Client {
 	front := zktest.NewListener()
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
-		if paths := g.downFor.Load(); paths == nil || !strings.Contains(r.URL.Path, *paths) {
+		paths := g.downFor.Load()
+		isDown := paths != nil && strings.Contains(r.URL.Path, *paths)
+		if !isDown && (g.blocks == nil || !g.blocks(string(body))) {
 			r.Body = io.NopCloser(strings.NewReader(string(body)))
 			proxy.ServeHTTP(w, r)
 			return
@@ -68,6 +75,7 @@ func TestWorkerOutlastsItsProxy(t *testing.T) {
 		{status: 401, media: "application/problem+json", body: `{"type":"about:blank","status":401,"code":"unauthenticated"}`},
 		{status: 200, media: "text/plain", body: "maintenance"},
 		{status: 200, media: "application/json", body: `{"message":"maintenance"}`},
+		{status: 200, media: "application/json", body: `{}`},
 	} {
 		t.Run(http.StatusText(g.status), func(t *testing.T) {
 			withTokens(t, func(b bubble) {
@@ -120,6 +128,51 @@ func TestDurableFunctionGetsTheErrorsThatAProxyReplaces(t *testing.T) {
 			b.Errorf("got %t, %v; want the function to get ErrNoTask", isMissing, err)
 		}
 	})
+}
+
+func TestRepeatedKeyFailsNoOtherSubmitBehindAProxy(t *testing.T) {
+	withTokens(t, func(b bubble) {
+		c := (&ingress{replacesErrors: true}).open(b)
+		key := func(n int) mw.Option { return mw.Key(strconv.Itoa(n)) }
+		const repeated = 15
+		orPanic(count.Submit(b.ctx, c, repeated, key(repeated)))
+		var submits sync.WaitGroup
+		for n := range 30 {
+			submits.Go(func() {
+				if task, err := count.Submit(b.ctx, c, n, key(n)); err != nil || task.Found() != (n == repeated) {
+					b.Errorf("submit %d: got %+v, %v", n, task, err)
+				}
+			})
+		}
+		submits.Wait()
+	})
+}
+
+func TestRefusedReportBlocksNoOtherReport(t *testing.T) {
+	const blocked = 666_666_666_666
+	for name, blocks := range map[string]func(string) bool{
+		"content": func(body string) bool { return strings.Contains(body, strconv.Itoa(blocked)) },
+		"size":    func(body string) bool { return strings.Count(body, `"outcome"`) > 2 },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withTokens(t, func(b bubble) {
+				var isOver atomic.Bool
+				defer isOver.Store(true) // lets the worker shut down
+				g := &ingress{status: 403, blocks: func(body string) bool { return !isOver.Load() && blocks(body) }}
+				tasks := orPanic(count.SubmitMany(b.ctx, b.client, []int{1, 2, blocked, 3, 4, 5}))
+				mux := countMux(func(_ context.Context, n int) (int, error) { return n, nil })
+				b.runWorker(b.ctx, mw.WorkerConfig{Client: g.open(b), Mux: mux, Slots: len(tasks)})
+
+				ctx, cancel := context.WithTimeout(b.ctx, 10*time.Second)
+				defer cancel()
+				for _, task := range append(slices.Delete(tasks, 2, 3), b.submit()) {
+					if _, err := task.Wait(ctx); err != nil {
+						b.Errorf("%s: %v", task.ID(), err)
+					}
+				}
+			})
+		})
+	}
 }
 
 func TestWorkerRejectsAWrongURL(t *testing.T) {

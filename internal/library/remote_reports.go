@@ -121,6 +121,7 @@ func (i *instance) sendBatch(jobs []*remoteJob) {
 	err := i.Client.ReportJobs(i.live, i.name, reportsOf(jobs))
 	if err != nil {
 		i.noteFailure(err)
+		_ = i.Client.ReportJobs(i.live, i.name, nil) // If the cause is an outage of the proxy, only one request waits for its end.
 		for _, j := range jobs {
 			i.requests.Go(func() { i.sendAlone(j) })
 		}

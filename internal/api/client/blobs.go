@@ -105,7 +105,7 @@ func (c *Client) PutInput(ctx context.Context, ref blob.Ref, source blob.Source)
 		r.timer = time.AfterFunc(callSilence, func() { r.cancel(errSilent) })
 		defer r.Close()
 		defer c.watch(r, base, api.Route(route))()
-		err = c.roundTrip(r, route.Method, base+target, header, &uploadBody{blob.Verify(content, ref), ref.Size(), r})
+		err = c.roundTrip(r, route, base+target, header, &uploadBody{blob.Verify(content, ref), ref.Size(), r})
 		if failed, ok := errors.AsType[*blob.SourceError](context.Cause(r.ctx)); ok {
 			return callbackError{failed}
 		}

@@ -16,20 +16,25 @@ func (c *Client) SendHeartbeat(ctx context.Context, instance string, h api.Heart
 	return call(ctx, c, api.SendHeartbeat, named(instance, h))
 }
 
-// FetchJobs waits for a remote worker's new jobs and cancellations.
+// FetchJobs waits for a remote worker's new jobs and cancellations. A fetch with reports fails like [Client.ReportJobs].
 func (c *Client) FetchJobs(ctx context.Context, instance string, f api.Fetch) (api.Fetched, error) {
-	return call(ctx, c, api.FetchJobs, named(instance, f))
+	return call(sharedIf(ctx, len(f.Reports) > 0), c, api.FetchJobs, named(instance, f))
 }
 
-// ReportJobs records the outcomes of a remote worker's jobs.
+// ReportJobs records the outcomes of a remote worker's jobs. It fails if a proxy refuses a request with reports, because
+// one report may be the cause. Without reports, it waits until a master responds.
 func (c *Client) ReportJobs(ctx context.Context, instance string, reports []api.JobReport) error {
+	return c.sendReports(sharedIf(ctx, len(reports) > 0), instance, reports...)
+}
+
+// ReportJob records the outcome of one job, whose report may have warnings. It outlasts a proxy's refusal.
+func (c *Client) ReportJob(ctx context.Context, instance string, r api.JobReport) error {
+	return withWarningCodes(r, func(r api.JobReport) error { return c.sendReports(ctx, instance, r) })
+}
+
+func (c *Client) sendReports(ctx context.Context, instance string, reports ...api.JobReport) error {
 	_, err := call(ctx, c, api.ReportJobs, named(instance, api.Reports{Reports: reports}))
 	return err
-}
-
-// ReportJob is like [Client.ReportJobs] for one job, whose report may have warnings.
-func (c *Client) ReportJob(ctx context.Context, instance string, r api.JobReport) error {
-	return withWarningCodes(r, func(r api.JobReport) error { return c.ReportJobs(ctx, instance, []api.JobReport{r}) })
 }
 
 // DeregisterWorker removes a remote worker that has reported all of its jobs.

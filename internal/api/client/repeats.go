@@ -68,7 +68,7 @@ func (c *Client) retry(ctx context.Context, route api.Route, attempt func(ctx co
 			err = &outage{fmt.Errorf("%s: %w", base, m.error), false}
 		}
 		o, isOutage := err.(*outage)
-		if !isOutage {
+		if !isOutage || isShared(ctx) && errors.Is(err, errForeign) {
 			c.outageLogged.Store(false)
 			return call.conclude(err)
 		}

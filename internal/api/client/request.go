@@ -12,7 +12,6 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
-	"reflect"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -69,8 +68,6 @@ func (c *Client) leave(current int64, o *outage) {
 // A response is the body of a successful response. A read fails after a long silence.
 type response struct {
 	body    io.ReadCloser
-	status  int
-	media   string
 	ctx     context.Context
 	cancel  context.CancelCauseFunc
 	timer   *time.Timer
@@ -117,7 +114,7 @@ func (c *Client) send(ctx context.Context, base string, route api.Route, in any,
 	r.ctx, r.cancel = context.WithCancelCause(ctx)
 	r.timer = time.AfterFunc(callSilence, func() { r.cancel(errSilent) })
 	defer c.watch(r, base, route)()
-	err := c.roundTrip(r, route.Method, base+target, header, &body)
+	err := c.roundTrip(r, route, base+target, header, &body)
 	if err != nil {
 		r.Close()
 		return nil, err
@@ -130,19 +127,20 @@ type sizedBody interface {
 	Len() int
 }
 
-func (c *Client) roundTrip(r *response, method, target string, header http.Header, body sizedBody) error {
+func (c *Client) roundTrip(r *response, route api.Route, target string, header http.Header, body sizedBody) error {
 	if c.life.Err() != nil {
 		return coordinator.ErrClosed
 	}
 	r.release = context.AfterFunc(c.life, func() { r.cancel(coordinator.ErrClosed) })
-	request, err := http.NewRequestWithContext(r.ctx, method, target, body)
+	request, err := http.NewRequestWithContext(r.ctx, route.Method, target, body)
 	if err != nil {
 		return err
 	}
 	if request.ContentLength = int64(body.Len()); body.Len() == 0 {
 		request.Body = http.NoBody
 	}
-	if c.isVerified { // An error that a proxy has replaced would look like an outage.
+	requiresOwn := c.requiresOwnResponse(r.ctx)
+	if requiresOwn { // An error that a proxy has replaced would look like an outage.
 		header.Set(api.WrapErrorsHeader, "true")
 	}
 	if request.Header = header; body.Len() < api.DefaultMaxBody { // An upload can take longer.
@@ -152,30 +150,30 @@ func (c *Client) roundTrip(r *response, method, target string, header http.Heade
 	if err != nil {
 		return err
 	}
-	r.body, r.status = reply.Body, reply.StatusCode
+	r.body = reply.Body
 	media := reply.Header.Get("Content-Type")
-	r.media = media
-	if reply.StatusCode/100 == 2 && reply.StatusCode != http.StatusMultiStatus && !strings.HasPrefix(media, "text/html") {
+	isSuccess := reply.StatusCode/100 == 2 && reply.StatusCode != http.StatusMultiStatus && !strings.HasPrefix(media, "text/html")
+	if isSuccess && (!requiresOwn || successes[route.Name].matchesHead(reply.StatusCode, media)) {
 		c.lastResponse.Store(new(time.Now()))
 		return nil
 	}
 	data, _ := io.ReadAll(io.LimitReader(r, 4<<20))
-	p := new(api.Problem)
-	if strings.HasPrefix(media, api.MediaProblem) && json.Unmarshal(data, p) == nil && strings.HasPrefix(p.Type, api.ProblemPrefix) {
+	if p := ownProblem(data); p != nil {
 		return classify(p)
 	}
-	err = fmt.Errorf("%s://%s responded with %q, which is not a response of mw's API", request.URL.Scheme, request.URL.Host, reply.Status)
+	answered := fmt.Sprintf("%s://%s responded with %q", request.URL.Scheme, request.URL.Host, reply.Status)
 	switch reply.StatusCode {
 	case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout, http.StatusTooManyRequests:
-		return &outage{err, true}
-	case http.StatusRequestEntityTooLarge:
-		return fmt.Errorf("%w: %w", err, ErrProxyLimit)
+		return &outage{fmt.Errorf("%s, which is %v", answered, errForeign), true} // A smaller request would not help.
 	}
-	if c.isVerified {
+	err = fmt.Errorf("%s, which is %w", answered, errForeign)
+	switch {
+	case reply.StatusCode == http.StatusRequestEntityTooLarge:
+		return fmt.Errorf("%w: %w", err, ErrProxyLimit)
+	case requiresOwn:
 		isRefusal := reply.StatusCode/100 == 4 && reply.StatusCode != http.StatusRequestTimeout
 		return &outage{err, !isRefusal}
-	}
-	if bytes.Contains(data, []byte("HTTPS")) && request.URL.Scheme == "http" {
+	case bytes.Contains(data, []byte("HTTPS")) && request.URL.Scheme == "http":
 		return fmt.Errorf("%w: use https:// in the URL", err)
 	}
 	return fmt.Errorf("%w: check the URL", err)
@@ -235,36 +233,16 @@ func callOnce[In, Out any](ctx context.Context, c *Client, base string, route ap
 		return out, &outage{err, true}
 	}
 	if _, empty := any(out).(api.None); empty {
-		if c.isVerified && r.status != http.StatusNoContent {
-			return out, foreignResponse(base)
-		}
 		return out, nil
 	}
 	err = json.Unmarshal(data, &out)
-	if c.isVerified && (err != nil || reflect.ValueOf(&out).Elem().IsZero() && hasOnlyForeignFields[Out](data)) {
-		return out, foreignResponse(base)
+	if c.requiresOwnResponse(ctx) && (err != nil || !successes[route.Name].matchesDocument(data)) {
+		return out, &outage{fmt.Errorf("the response of %s is %w", base, errForeign), true}
 	}
 	if err != nil {
 		return out, fmt.Errorf("decode the response of %s: %w", base, err)
 	}
 	return out, nil
-}
-
-// foreignResponse returns the outage for a proxy's own page with a status of success.
-func foreignResponse(base string) error {
-	return &outage{fmt.Errorf("the response of %s is not a response of mw's API", base), true}
-}
-
-// hasOnlyForeignFields reports whether a JSON object has fields, and the type Out has none of them.
-func hasOnlyForeignFields[Out any](object []byte) bool {
-	var fields map[string]json.RawMessage
-	_ = json.Unmarshal(object, &fields) // The caller has already decoded the object.
-	for name, value := range fields {
-		if api.DecodeStrict(fmt.Appendf(nil, "{%q:%s}", name, value), new(Out)) == nil {
-			return false
-		}
-	}
-	return len(fields) > 0
 }
 
 // do is like call, for a route without a response.
@@ -325,8 +303,9 @@ func streamFixedItems[In, Item any](ctx context.Context, c *Client, route api.St
 // A frameReader decodes a stream.
 type frameReader[Item, End any] struct {
 	*response
-	decoder *json.Decoder
-	end     End // valid after next has returned nil and no error
+	decoder     *json.Decoder
+	requiresOwn bool // see [Client.requiresOwnResponse]
+	end         End  // valid after next has returned nil and no error
 }
 
 func openStream[In, Item, End any](ctx context.Context, c *Client, base string, route api.Stream[In, Item, End], in In) (*frameReader[Item, End], error) {
@@ -334,21 +313,21 @@ func openStream[In, Item, End any](ctx context.Context, c *Client, base string, 
 	if err != nil {
 		return nil, err
 	}
-	if c.isVerified && !strings.HasPrefix(r.media, api.MediaStream) {
-		r.Close()
-		return nil, foreignResponse(base)
-	}
-	return &frameReader[Item, End]{response: r, decoder: json.NewDecoder(r)}, nil
+	return &frameReader[Item, End]{response: r, decoder: json.NewDecoder(r), requiresOwn: c.requiresOwnResponse(ctx)}, nil
 }
 
 // next returns the next item. At the end of the stream, it returns nil.
 func (r *frameReader[Item, End]) next() (*Item, error) {
 	var f api.Frame[Item, End]
 	err := r.decoder.Decode(&f)
-	if _, wrongType := errors.AsType[*json.UnmarshalTypeError](err); wrongType {
-		return nil, fmt.Errorf("decode a response: %w", err)
-	}
+	_, wrongType := errors.AsType[*json.UnmarshalTypeError](err)
+	_, notJSON := errors.AsType[*json.SyntaxError](err)
+	isWhole := err == nil || wrongType || notJSON
 	switch {
+	case r.requiresOwn && isWhole && !isOwnFrame(f):
+		return nil, &outage{fmt.Errorf("a line of the stream is %w", errForeign), true}
+	case wrongType:
+		return nil, fmt.Errorf("decode a response: %w", err)
 	case err != nil:
 		return nil, &outage{fmt.Errorf("the response broke off: %w", err), true}
 	case f.Item != nil:
@@ -372,9 +351,6 @@ func download[In any](ctx context.Context, c *Client, route api.Download[In], in
 			return err
 		}
 		defer r.Close()
-		if c.isVerified && !strings.HasPrefix(r.media, route.Media) {
-			return foreignResponse(base)
-		}
 		if err := read(r); err != nil {
 			return callbackError{err}
 		}

@@ -238,6 +238,9 @@ func (c *Client) submitSpecs(ctx context.Context, key string, specs []task.Spec)
 	}
 	attempt := func(ctx context.Context, base string) ([]ops.Ref, error) {
 		out, err := callOnce(ctx, c, base, api.SubmitSpecs, in)
+		if err == nil {
+			err = checkTaskCount(out, len(specs))
+		}
 		return out.Tasks, err
 	}
 	if len(specs) > 1 || !isQuick(&specs[0]) || ctx.Err() != nil {
@@ -253,6 +256,14 @@ func (c *Client) submitSpecs(ctx context.Context, key string, specs []task.Spec)
 	case <-ctx.Done():
 	}
 	return c.continueSubmit(ctx, first, specs[0].Key, false, attempt)
+}
+
+// checkTaskCount returns an error unless a successful response has one task per spec.
+func checkTaskCount(out api.Submitted, specs int) error {
+	if len(out.Tasks) != specs {
+		return fmt.Errorf("the response has %d tasks instead of %d: check the URL", len(out.Tasks), specs)
+	}
+	return nil
 }
 
 // awaitOutcome waits for the outcome of an interrupted submit, for callers that cannot resolve an

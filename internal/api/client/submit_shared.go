@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -173,41 +172,39 @@ type encodedSpecs struct {
 
 var submitEncodedSpecs = api.Call[api.Body[encodedSpecs], api.Submitted](api.SubmitSpecs)
 
-// sendShared makes one request, and sets the outcome of each submit.
+// sendShared makes one request, and sets the outcome of each submit. The failure of a request with several submits
+// is the result of none of them.
 func (c *Client) sendShared(ctx context.Context, batch []*sharedSubmit) {
 	var in api.Body[encodedSpecs]
 	for _, s := range batch {
 		in.Body.Specs = append(in.Body.Specs, s.spec)
 	}
 	at := c.current.Load()
-	out, err := callOnce(ctx, c, c.bases[at%int64(len(c.bases))], submitEncodedSpecs, in)
-	switch o := err.(type) {
-	case nil:
+	out, err := callOnce(sharedIf(ctx, len(batch) > 1), c, c.bases[at%int64(len(c.bases))], submitEncodedSpecs, in)
+	if err == nil {
 		c.outageLogged.Store(false)
-	case *outage:
-		if ctx.Err() == nil {
-			c.leave(at, o)
-		}
-	case mismatch: // Each submit then tries all URLs.
-		err = errSendAlone
+		err = checkTaskCount(out, len(batch))
 	}
-	if err == nil && len(out.Tasks) != len(batch) {
-		err = fmt.Errorf("the master responded with %d tasks instead of %d", len(out.Tasks), len(batch))
+	o, isOutage := err.(*outage)
+	if errors.Is(err, errForeign) {
+		isOutage = isOutage && c.isVerified // as for a lone request
+	} else if isOutage && ctx.Err() == nil {
+		c.leave(at, o)
 	}
-	problem, isRejected := err.(*api.Problem)
-	if isRejected {
+	if problem, isRejected := err.(*api.Problem); isRejected {
 		out.Tasks = problem.Created
 	}
+	_, isMismatch := err.(mismatch)
 	for i, s := range batch {
 		switch {
-		case len(batch) == 1:
+		case isOutage: // The submit repeats its request alone, and knows whether its task may exist.
+			s.err = err
+		case len(batch) == 1 && !isMismatch: // After a mismatch, the submit must try all URLs.
 			s.refs, s.err = out.Tasks, err
 		case len(out.Tasks) == len(batch) && out.Tasks[i].ID != "":
 			s.refs = out.Tasks[i : i+1]
-		case isRejected, errors.Is(err, ErrProxyLimit):
-			s.err = errSendAlone
 		default:
-			s.err = err
+			s.err = errSendAlone
 		}
 	}
 }

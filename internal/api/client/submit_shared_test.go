@@ -26,6 +26,10 @@ const roundTrip = 2 * time.Millisecond
 // A fakeQueue is a transport that creates and finishes tasks. A task's ID is its handler's name and a number. That name
 // also selects a fault.
 type fakeQueue struct {
+	proxyPage     cannedResponse // replaces errors, and answers the requests with a "blocked" task or over maxTasks
+	maxTasks      int
+	isOlderMaster bool // ignores [api.WrapErrorsHeader]
+
 	mu       sync.Mutex
 	byKey    map[string]task.ID
 	requests int
@@ -58,9 +62,17 @@ func (q *fakeQueue) RoundTrip(r *http.Request) (*http.Response, error) {
 	switch {
 	case r.URL.Host == "down":
 		return nil, errors.New("connection reset")
+	case has("blocked"), q.maxTasks > 0 && len(in.Specs)+len(in.Refs) > q.maxTasks:
+		return q.proxyPage.response(), nil
 	case has("invalid"):
+		status := http.StatusBadRequest
+		if r.Header.Get(api.WrapErrorsHeader) != "" && !q.isOlderMaster {
+			status = http.StatusMultiStatus
+		} else if q.proxyPage.Status != 0 {
+			return q.proxyPage.response(), nil
+		}
 		w.Header().Set("Content-Type", api.MediaProblem)
-		w.WriteHeader(http.StatusBadRequest)
+		w.WriteHeader(status)
 		_ = respond(api.NewProblem(ops.InvalidError("invalid task")))
 	case in.Specs != nil:
 		refs, isNew := q.create(in.Specs)
@@ -201,5 +213,85 @@ func TestSharedSubmitsSurviveLostRepliesAndFailover(t *testing.T) {
 				t.Errorf("%s: %v, tasks %v; want one task per call", url, err, q.byKey)
 			}
 		})
+	}
+}
+
+// proxyPages are the responses with which proxies refuse a request, or replace an error.
+var proxyPages = []cannedResponse{
+	{Status: http.StatusConflict, Type: "text/html", Body: "<html>Sorry</html>"},
+	{Status: http.StatusUnauthorized},
+	{Status: http.StatusRequestEntityTooLarge},
+	{Status: http.StatusInternalServerError},
+	{Status: http.StatusFound},
+	{Status: http.StatusOK, Type: "text/plain", Body: "blocked\n"},
+	{Status: http.StatusOK, Type: api.MediaJSON, Body: "{}\n"},
+}
+
+// A sharingCall submits a task of a handler, or waits for such a task.
+type sharingCall func(ctx context.Context, c *Client, handler string) error
+
+var sharingCalls = map[string]sharingCall{
+	"submit": func(ctx context.Context, c *Client, handler string) error {
+		ref, err := c.Submit(ctx, task.Spec{Handler: handler})
+		if err == nil && (ref.Joined || !strings.HasPrefix(string(ref.ID), handler+"-")) {
+			return fmt.Errorf("a task of %s got %+v", handler, ref)
+		}
+		return err
+	},
+	"wait": func(ctx context.Context, c *Client, handler string) error {
+		r, err := c.Wait(ctx, ops.Ref{ID: task.ID(handler)})
+		if err == nil && r.ID != task.ID(handler) {
+			return fmt.Errorf("%s got the result of %s", handler, r.ID)
+		}
+		return err
+	},
+}
+
+// checkSharing compares the results of calls that share a request with the results that they get alone.
+func checkSharing(t *testing.T, configure func(*fakeQueue), handlers ...string) {
+	for name, call := range sharingCalls {
+		for _, isVerified := range []bool{false, true} {
+			withFakeQueue(t, "http://up", func(t *testing.T, c *Client, q *fakeQueue) {
+				configure(q)
+				c.isVerified = isVerified
+				defer time.Sleep(interruptGrace + time.Second) // Abandoned submits continue for that time.
+				result := func(handler string) string {
+					ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+					defer cancel()
+					if err := call(ctx, c, handler); ctx.Err() == nil {
+						return fmt.Sprint(err)
+					}
+					return "no end"
+				}
+				isOutage := func(handler string) bool { return result(handler) == "no end" }
+				got := make([]string, len(handlers))
+				var calls sync.WaitGroup
+				calls.Go(func() { result("first") })
+				synctest.Wait()
+				for i, handler := range handlers {
+					calls.Go(func() { got[i] = result(handler) })
+				}
+				calls.Wait()
+				for i, handler := range handlers {
+					if name == "wait" && got[i] == "no end" && slices.ContainsFunc(handlers, isOutage) {
+						continue // The refusal of a lone wait counts as an outage, which delays all waits of its request.
+					}
+					if alone := result(handler); got[i] != alone || strings.HasPrefix(handler, "good") != (alone == "<nil>") {
+						t.Errorf("%s of %s behind %+v, verified %t:\nshared: %s\nalone:  %s", name, handler, q.proxyPage, isVerified, got[i], alone)
+					}
+				}
+			})
+		}
+	}
+}
+
+func TestSharedCallGetsTheResultThatItWouldGetAlone(t *testing.T) {
+	checkSharing(t, func(*fakeQueue) {}, "good1", "invalid", "good2")
+	checkSharing(t, func(q *fakeQueue) { q.proxyPage.Status = http.StatusBadGateway }, "good1", "invalid", "good2")
+	for _, page := range proxyPages {
+		checkSharing(t, func(q *fakeQueue) { q.proxyPage = page }, "good1", "invalid", "good2")
+		checkSharing(t, func(q *fakeQueue) { q.proxyPage, q.isOlderMaster = page, true }, "good1", "invalid", "good2")
+		checkSharing(t, func(q *fakeQueue) { q.proxyPage = page }, "good1", "good2", "blocked", "good3")
+		checkSharing(t, func(q *fakeQueue) { q.proxyPage, q.maxTasks = page, 2 }, "good1", "good2", "good3", "good4", "good5")
 	}
 }

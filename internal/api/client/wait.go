@@ -11,6 +11,7 @@ import (
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/launch/parent"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/submit"
 )
 
@@ -40,6 +41,9 @@ const (
 	// mergeSpacing is the minimum time between merges, per waiting task. A merge makes the master
 	// read every task again.
 	mergeSpacing = 100 * time.Microsecond
+
+	// refusalPause is the time before a refused request is sent again. A proxy may refuse it every time, because of its size.
+	refusalPause = time.Second
 )
 
 // A waiter is one call of [Client.Wait]. Its fields are protected by the lock of the waitSet.
@@ -162,20 +166,63 @@ func (s *waitSet) nextRequestLocked() (due time.Time) {
 	return due
 }
 
+// await serves a request until it has no waiters.
 func (c *Client) await(ctx context.Context, request *waitRequest) {
 	defer request.cancel()
+	for {
+		waiters := c.waits.waitersOf(request)
+		err := c.sendWait(ctx, request, waiters, nil)
+		if err == nil {
+			err = errors.New("the master ended the wait before the task had finished")
+		}
+		c.isolate(ctx, request, waiters, err)
+		if len(c.waits.waitersOf(request)) == 0 || async.Sleep(ctx, refusalPause) != nil {
+			return
+		}
+	}
+}
+
+// isolate gives the error of a request only to the waiters that would get it alone. It finds them by polling the halves
+// of a refused request, one at a time. A poll also ends the waits for finished tasks.
+func (c *Client) isolate(ctx context.Context, request *waitRequest, waiters []*waiter, err error) {
+	if len(waiters) <= 1 || !mayDependOnTasks(err) {
+		for _, w := range c.waits.unfinished(request, waiters) {
+			c.waits.finish(w, submit.Result{}, err)
+		}
+		return
+	}
+	for half := range slices.Chunk(waiters, (len(waiters)+1)/2) {
+		if err := c.sendWait(ctx, request, half, new(api.Duration(0))); err != nil {
+			c.isolate(ctx, request, half, err)
+		}
+	}
+}
+
+// mayDependOnTasks reports whether a request with fewer tasks might not have the error.
+func mayDependOnTasks(err error) bool {
+	if p, isProblem := err.(*api.Problem); isProblem {
+		return !p.Has("unauthenticated")
+	}
+	return errors.Is(err, errForeign)
+}
+
+// sendWait waits for some of a request's tasks, and ends the waits that the master answers. A nil limit means no limit.
+func (c *Client) sendWait(ctx context.Context, request *waitRequest, waiters []*waiter, limit *api.Duration) error {
 	s := &c.waits
 	var sent []*waiter
-	unfinished := func() (in api.Body[api.WaitRequest]) {
+	next := func() (in api.Body[api.WaitRequest]) {
+		sent, in.Body.Wait = s.unfinished(request, waiters), limit
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		sent = slices.Collect(maps.Keys(request.waiters))
 		for _, w := range sent {
 			in.Body.Refs = append(in.Body.Refs, w.ref)
 		}
 		return in
 	}
-	_, err := stream(ctx, c, api.WaitTasks, unfinished, func(item api.Waited) error {
+	if len(s.unfinished(request, waiters)) == 0 {
+		return nil
+	}
+	_, err := stream(sharedIf(ctx, len(waiters) > 1), c, api.WaitTasks, next, func(item api.Waited) error {
 		switch {
 		case item.Index < 0 || item.Index >= len(sent):
 			return errors.New("the master reported a task that was not requested")
@@ -190,13 +237,24 @@ func (c *Client) await(ctx context.Context, request *waitRequest) {
 		}
 		return nil
 	})
-	if err == nil {
-		err = errors.New("the master ended the wait before the task had finished")
-	}
-	unfinished()
-	for _, w := range sent {
-		s.finish(w, submit.Result{}, err)
-	}
+	return err
+}
+
+// waitersOf returns the waiters of a request that have neither ended nor moved to another request.
+func (s *waitSet) waitersOf(request *waitRequest) []*waiter {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Keys(request.waiters))
+}
+
+// unfinished is like waitersOf, for some of a request's waiters.
+func (s *waitSet) unfinished(request *waitRequest, waiters []*waiter) []*waiter {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(waiters), func(w *waiter) bool {
+		_, isOpen := request.waiters[w]
+		return !isOpen
+	})
 }
 
 // Result implements [ops.Waiter].

@@ -137,6 +137,7 @@ type wireDocument struct {
 }
 
 type wireOperation struct {
+	OperationID string
 	Parameters  []wireParameter
 	RequestBody wireBody
 	Responses   map[string]wireBody
