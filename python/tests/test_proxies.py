@@ -3,10 +3,12 @@
 import contextlib
 import http.client
 import http.server
+import json
 import os
 import ssl
 import threading
 from collections import Counter
+from pathlib import Path
 
 import proxied_tasks as tasks
 import pytest
@@ -15,11 +17,15 @@ from support import PATIENCE, eventually
 import mwqueue as mw
 from mwqueue._base.config import Login
 from mwqueue._base.http import Interrupted, Transport
+from mwqueue._remote.watcher import Watcher
 from mwqueue.testing import Worker
 
 PAGE = "text/html", b"<html>\nBack soon\n</html>\n"
 FOREIGN_JSON = "application/json", b'{"type": "about:blank", "code": "lease_expired", "error": "no backend"}\n'
 EMPTY = "", b""
+
+# The Go and TypeScript libraries are tested with the same examples.
+EXAMPLES = json.loads((Path(__file__).parents[2] / "internal/api/client/testdata/own_responses.json").read_text())
 
 
 class Proxy(http.server.ThreadingHTTPServer):
@@ -30,6 +36,7 @@ class Proxy(http.server.ThreadingHTTPServer):
         self.master, self.url = master, f"http://127.0.0.1:{self.server_port}"
         self.intercept = lambda route, body: None
         self.replaces_errors = False  # like nginx with proxy_intercept_errors
+        self.error_status = 0  # if set, also replaces an error's status
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -49,10 +56,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
             master.request(self.command, self.path, body, dict(self.headers))
             response = master.getresponse()
             if self.server.replaces_errors and response.status >= 400:
-                return response.status, *PAGE
+                return self.server.error_status or response.status, *PAGE
             return response.status, response.getheader("Content-Type", ""), response.read()
 
-    do_GET = do_POST = do_DELETE = respond
+    do_GET = do_POST = do_PUT = do_DELETE = respond
 
 
 @pytest.fixture
@@ -65,7 +72,8 @@ def proxy(mw_dev):
 
 @pytest.fixture
 def start(mw_dev, mw_client, proxy, queue):
-    return lambda: Worker(["proxied_tasks", "-c1", f"--queue={queue}"], mw_dev.env | {"MW_URL": proxy.url})
+    env = mw_dev.env | {"MW_URL": proxy.url}
+    return lambda slots=1: Worker(["proxied_tasks", f"-c{slots}", f"--queue={queue}"], env)
 
 
 @pytest.mark.parametrize("content", [PAGE, FOREIGN_JSON, EMPTY], ids=["page", "json", "empty"])
@@ -81,6 +89,67 @@ def test_every_foreign_response_is_an_outage(proxy, content):
             list(response.frames())
         with pytest.raises(Interrupted):
             transport.open("GET", "/tasks/task-0000000001/result")
+
+
+def test_the_libraries_agree_on_which_responses_are_foreign(proxy):
+    transport = Transport(Login(proxy.url, "token"), 0, outlasts_proxy=True)
+
+    def is_own(example):
+        proxy.intercept = lambda route, body: (example["status"], example["type"], example["body"].encode())
+        method, path = example["request"].split()
+        try:
+            with contextlib.suppress(mw.NotFound), transport.open(method, path) as response:
+                if path in ("/tasks/wait", "/tasks/all"):
+                    list(response.frames())
+                elif not path.endswith("/result"):
+                    response.document()
+        except Interrupted:
+            return False
+        return True
+
+    assert EXAMPLES
+    assert [example for example in EXAMPLES if is_own(example) != example["own"]] == []
+
+
+@pytest.mark.parametrize("status", [409, 502, 200])
+def test_a_replaced_error_fails_no_other_submit(proxy, mw_dev, queue, status):
+    proxy.replaces_errors, proxy.error_status = True, status
+    with mw.Client(proxy.url, mw_dev.env["MW_TOKEN"], retry_for=PATIENCE) as client:
+        calls = [tasks.text.options(queue=queue, key=f"{queue}-{n}").prepare(n) for n in range(8)]
+        [first] = mw.submit_all(calls[3:4], client=client)
+        ids = [handle.id for handle in mw.submit_all(calls, client=client)]
+    assert ids[3] == first.id
+    assert len(set(ids)) == len(calls)
+
+
+@pytest.mark.parametrize("page", [(403, *PAGE), (413, *EMPTY), (200, *PAGE), (200, "application/json", b"{}\n")])
+def test_calls_that_a_proxy_refuses_only_together_succeed(proxy, start, mw_dev, queue, page):
+    def refuse_shared(route, body):
+        return page if max(body.count(b'"handler"'), body.count(b'"stamp"'), body.count(b'"outcome"')) > 2 else None
+
+    proxy.intercept = refuse_shared
+    with mw.Client(proxy.url, mw_dev.env["MW_TOKEN"]) as client:
+        handles = mw.submit_all([tasks.text.options(queue=queue).prepare(n) for n in range(8)], client=client)
+        outcomes = client._backend.watch([handle._ref for handle in handles])
+        with start():
+            assert [outcome.result(PATIENCE)["state"] for outcome in outcomes] == ["done"] * 8
+
+
+def test_a_rejected_wait_fails_no_other_wait(mw_client):
+    refs = [{"id": mw_client.command("true").id} for _ in range(4)]
+    invalid, *valid = Watcher(mw_client._backend.http).watch([{"id": "task-9999999999999"}, *refs])
+    assert invalid.exception(PATIENCE).code == "invalid"
+    assert [outcome.result(PATIENCE)["state"] for outcome in valid] == ["done"] * 4
+
+
+@pytest.mark.parametrize("status", [403, 503])
+def test_a_refused_report_blocks_no_other_report(proxy, start, queue, status):
+    proxy.intercept = lambda route, body: (status, *PAGE) if b"x" * 100 in body else None
+    refused, *others = mw.submit_all(tasks.text.options(queue=queue).prepare(n) for n in (100, 1, 2, 3))
+    with start(slots=2):  # The refused job keeps its slot.
+        assert [handle.result(PATIENCE) for handle in others] == ["x", "xx", "xxx"]
+        proxy.intercept = lambda route, body: None
+        assert refused.result(PATIENCE) == "x" * 100
 
 
 @pytest.mark.parametrize(("outlasts_proxy", "error"), [(True, Interrupted), (False, mw.ConfigError)])

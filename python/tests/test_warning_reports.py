@@ -18,7 +18,7 @@ def test_an_older_master_receives_the_messages_as_one_string() -> None:
             raise APIError('reports: unknown field "warnings"', "invalid", 400)
         accepted.extend(reports)
 
-    lease = SimpleNamespace(_path="", _release=released.append)
+    lease = SimpleNamespace(_path="", _release=released.append, _defer=lambda *args: None)
     lease._deliver = lambda caller, batch: Lease._deliver(lease, caller, batch)
     warnings = [{"code": "a", "message": "first"}, {"code": "b", "message": "second"}]
     batch = [{"id": "1", "result": "x", "warnings": warnings}, {"id": "2"}]

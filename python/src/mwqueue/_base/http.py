@@ -40,15 +40,17 @@ _MIN_BYTES_PER_SECOND = 100_000  # A large request gets more time.
 _MAX_IDLE = 32
 _NETWORK_ERRORS = (OSError, http.client.HTTPException)
 _WRAPPED_ERROR = 207
+_OUTAGE_STATUSES = (502, 503, 504)
 _NO_EFFECT_CODES = ("overloaded", "not_ready", "no_queue")
 
 
 class Interrupted(Exception):
     """A request failed for a temporary reason. If `unknown` is true, it may have had an effect."""
 
-    def __init__(self, cause: object, *, unknown: bool = True) -> None:
+    def __init__(self, cause: object, *, unknown: bool = True, is_response: bool = False) -> None:
         super().__init__(cause)
         self.unknown, self.timed_out = unknown, isinstance(cause, TimeoutError)
+        self.is_response = is_response  # A master or a proxy has responded, so the request itself may be the cause.
 
 
 def api_error(problem: Document) -> APIError:
@@ -65,14 +67,8 @@ def _failure(problem: Document) -> Exception:
     status = problem.get("status")
     from_proxy = "code" not in problem and status in (502, 504)
     if status == 503 or from_proxy:
-        return Interrupted(api_error(problem), unknown=problem.get("code") not in _NO_EFFECT_CODES)
+        return Interrupted(api_error(problem), unknown=problem.get("code") not in _NO_EFFECT_CODES, is_response=True)
     return api_error(problem)
-
-
-def _proxy_failure(status: int) -> Exception:
-    """Return the error for a response that no master has sent. Only a size limit is not an outage."""
-    message = f"a proxy has responded with HTTP status {status}"
-    return APIError(message, status=status) if status == 413 else Interrupted(message)
 
 
 _deadline: ContextVar[float | None] = ContextVar("mwqueue.deadline", default=None)
@@ -166,7 +162,9 @@ class Response:
         method: str,
         path: str,
         abort: Abort | None,
+        is_shared: bool,
     ) -> None:
+        self._is_shared, self._requires_own = is_shared, is_shared or transport.outlasts_proxy
         self._transport, self._master, self._connection = transport, master, connection
         self._abort, self._pool = abort, transport.pool.get()  # Under gevent, a request can outlive a fork.
         self._route = f"{method} {path.partition('?')[0]}"
@@ -190,20 +188,29 @@ class Response:
         if isinstance(error, (*_NETWORK_ERRORS, Interrupted)):
             if not aborted:
                 self._transport.avoid(self._master)
-            raise Interrupted(error, unknown=not isinstance(error, Interrupted) or error.unknown) from None
+            if not isinstance(error, Interrupted):
+                raise Interrupted(error) from None
 
     def check_head(self) -> None:
         """Close the response and raise its error, unless it is a success."""
-        status, outlasts_proxy = self.raw.status, self._transport.outlasts_proxy
+        status = self.raw.status
         if status >= 300 or status == _WRAPPED_ERROR:
             with self:
                 problem = _read_problem(self.raw)
-                if outlasts_proxy and not proxies.is_own_problem(problem):
-                    raise _proxy_failure(status)
+                if self._requires_own and not proxies.is_own_problem(problem):
+                    raise self._proxy_failure()
                 raise _failure(problem)
-        if outlasts_proxy and not proxies.is_own_head(self._route, status, self.raw.media_type):
+        if self._requires_own and not proxies.is_own_head(self._route, status, self.raw.media_type):
             with self:
-                raise _proxy_failure(status)
+                raise self._proxy_failure()
+
+    def _proxy_failure(self) -> Exception:
+        """Return the error for a response that no master has sent. It is an outage, unless sending less can help."""
+        status = self.raw.status
+        message = f"a proxy has responded with HTTP status {status}"
+        if status == 413 or (self._is_shared and status not in _OUTAGE_STATUSES):
+            return APIError(message, status=status)
+        return Interrupted(message, is_response=True)
 
     def read(self) -> bytes:
         """Read the body."""
@@ -212,17 +219,17 @@ class Response:
     def document(self) -> Any:
         """Read a JSON body."""
         data = self.read()
-        if not self._transport.outlasts_proxy or not proxies.has_known_fields(self._route):
+        if not self._requires_own or not proxies.has_known_fields(self._route):
             return json.loads(data or b"{}")
         return self._decode(data, functools.partial(proxies.is_own_document, self._route))
 
     def _decode(self, data: bytes | bytearray, is_own: Callable[[object], bool]) -> Any:
-        if not self._transport.outlasts_proxy:
+        if not self._requires_own:
             return json.loads(data)
         with contextlib.suppress(ValueError):
             if is_own(value := json.loads(data)):
                 return value
-        raise _proxy_failure(self.raw.status)
+        raise self._proxy_failure()
 
     def frames(self) -> Iterator[Document]:
         """Yield the `item` frames of a stream, and then its `end` frame."""
@@ -324,12 +331,18 @@ class Transport:
         timeout: float | Backoff = _READ_TIMEOUT,
         abort: Abort | None = None,
         headers: str = "",
+        *,
+        is_shared: bool = False,
     ) -> Response:
-        """Send a request once. The body is encoded as JSON, unless it consists of bytes."""
+        """Send a request once. The body is encoded as JSON, unless it consists of bytes.
+
+        A request that `is_shared` by several calls raises `APIError` for any response that is neither a success nor an
+        outage. One call or the size may be the cause, so the caller must continue with smaller requests.
+        """
         data = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
         master, size = self._current, len(data or b"")
         timeout = timeout.timeout(size) if isinstance(timeout, Backoff) else timeout + size / _MIN_BYTES_PER_SECOND
-        if self.outlasts_proxy:  # An error that a proxy has replaced would look like an outage.
+        if self.outlasts_proxy or is_shared:  # An error that a proxy has replaced would look like an outage.
             headers += "Mw-Wrap-Errors: true\r\n"
         head = request_head(method, self.masters[master], path, self.login.token, size, headers)
         connection, connected = self.pool.get().take(master, min(timeout, _CONNECT_TIMEOUT)), False
@@ -343,7 +356,7 @@ class Transport:
             # A master that rejects a large body closes the connection, but its response is readable.
             with contextlib.suppress(BrokenPipeError, ConnectionResetError):
                 _send(connection.sock, head, data or b"")
-            response = Response(self, master, connection, method, path, abort)
+            response = Response(self, master, connection, method, path, abort, is_shared)
         except BaseException as error:
             aborted = abort and abort.attach(None)
             connection.close()
@@ -380,13 +393,14 @@ class Transport:
         read: Callable[[Response], T],
         empty: T,
         on_unknown: Callable[[Interrupted], None] | None = None,
+        is_shared: bool = False,
     ) -> T:
         backoff, call = Backoff(self), self._new_call(method, path)
         if method == "DELETE":
             self.close()  # An idle connection that the master has closed would look like a lost response.
         while True:
             try:
-                with self.open(method, path, body, backoff, headers=call.headers()) as response:
+                with self.open(method, path, body, backoff, headers=call.headers(), is_shared=is_shared) as response:
                     return read(response)
             except APIError as error:
                 call.check_refusal(error)
@@ -400,9 +414,9 @@ class Transport:
     def _new_call(self, method: str, path: str) -> Call:
         return Call(method, path, _READ_TIMEOUT + max(self.retry_for, _MIN_PATIENCE))
 
-    def call(self, method: str, path: str, body: object = None) -> Any:
+    def call(self, method: str, path: str, body: object = None, *, is_shared: bool = False) -> Any:
         """Like `read`, for a JSON response. Annotate the result with its type from `wire`."""
-        return self._repeat(method, path, body, Response.document, {})
+        return self._repeat(method, path, body, Response.document, {}, is_shared=is_shared)
 
     def stream(self, method: str, path: str, body: object = None) -> Generator[Document, None, None]:
         """Yield a stream's frames. After a failure, yield `{"restart": True}` and start again."""

@@ -218,7 +218,7 @@ class Submitter:
 
     def _store(self, batch: list[Submission]) -> list[Document]:
         def post(items: bytes) -> Any:
-            return self._transport.call("POST", "/tasks", b"[%b]" % items)
+            return self._transport.call("POST", "/tasks", b"[%b]" % items, is_shared=len(batch) > 1)
 
         try:
             response = post(b",".join(each.body for each in batch))

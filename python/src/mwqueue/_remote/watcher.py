@@ -24,6 +24,7 @@ _MAX_STREAMS = 16
 _MAX_TASKS = 10_000  # the API's limit for one stream
 _MERGE_DELAY = 0.02
 _FIRST_WAIT, _LATER_WAIT = 5, 60
+_REFUSAL_PAUSE = 1.0  # A proxy may refuse a stream every time, because of its size.
 
 _Key = tuple[str, str]  # a task's ID and stamp
 
@@ -125,7 +126,10 @@ class Watcher:
         while stream.tasks and not stream.abort.is_set:
             before, started = len(stream.tasks), time.monotonic()
             try:
-                self._request(stream, wait, backoff.stream_timeout())
+                if not self._request(stream, list(stream.tasks), wait, backoff.stream_timeout()):
+                    time.sleep(_REFUSAL_PAUSE)
+                    backoff.reset()
+                    continue
             except Interrupted as error:
                 if len(stream.tasks) < before or time.monotonic() - started > _LATER_WAIT:
                     backoff.reset()
@@ -137,10 +141,29 @@ class Watcher:
             backoff.reset()
             wait = _LATER_WAIT
 
-    def _request(self, stream: _Stream, wait: int, timeout: float) -> None:
-        keys = list(stream.tasks)
+    def _request(self, stream: _Stream, keys: list[_Key], wait: int, timeout: float) -> bool:
+        """Wait for some of a stream's tasks, and report whether the request was accepted.
+
+        Only a task that is refused alone gets the error. Polls of the halves find it, and end the finished waits too.
+        """
+        try:
+            self._read_outcomes(stream, keys, wait, timeout)
+        except APIError as error:
+            if error.code == "unauthenticated":
+                raise
+            unanswered = [key for key in keys if key in stream.tasks]
+            if len(keys) == 1 and unanswered:
+                self._finish(stream, keys[0]).set_exception(error)
+            else:
+                for half in filter(None, (unanswered[: len(unanswered) // 2], unanswered[len(unanswered) // 2 :])):
+                    self._request(stream, half, 0, timeout)
+            return False
+        return True
+
+    def _read_outcomes(self, stream: _Stream, keys: list[_Key], wait: int, timeout: float) -> None:
         body = {"refs": [{"id": task_id, "stamp": stamp} for task_id, stamp in keys], "wait": wait}
-        with self._transport.open("POST", "/tasks/wait", body, timeout, stream.abort) as response:
+        is_shared = len(keys) > 1
+        with self._transport.open("POST", "/tasks/wait", body, timeout, stream.abort, is_shared=is_shared) as response:
             for frame in response.frames():
                 item: wire.Waited = frame.get("item", {})
                 if "outcome" in item:

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import logging
 import queue
 import random
 import threading
 import time
+from collections import Counter
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any
 
@@ -62,12 +64,13 @@ class Caller:
         body: Callable[[], Document | None],
         timeout: float,
         first_timeout: float = 0,
-        unavailable: Callable[[], None] | None = None,
+        on_refusal: Callable[[Exception, int], None] | None = None,
         handles_size_limit: bool = False,
     ) -> Any:
         """Repeat a request until a master responds.
 
-        `body` is called for each attempt, and `unavailable` after each failure of the blob store.
+        `body` is called for each attempt, and `on_refusal` after each response that leads to a retry, with the number of
+        earlier failures.
         A proxy's status 413 counts as an outage too, unless the caller `handles_size_limit`.
         """
         failures, self._first_attempt = 0, Abort()
@@ -84,9 +87,9 @@ class Caller:
                     raise
                 cause: Exception = error
             except Interrupted as error:
-                if unavailable and "(blob store: " in str(error):
-                    unavailable()
                 cause = error
+            if on_refusal and (not isinstance(cause, Interrupted) or cause.is_response):
+                on_refusal(cause, failures)
             failures += 1
             if failures % 60 == 5:
                 log.warning("cannot reach mw at %s: %s; retrying", self._transport.login.url, cause)
@@ -133,6 +136,7 @@ class Lease:
         self._held: dict[str, wire.Job] = {}
         self._stopping: set[str] = set()
         self._reports: list[Document] = []
+        self._refusals = Counter[str]()  # how often each job's report was in a refused request
         self._has_reports, self._has_news, self._is_idle = asyncio.Event(), asyncio.Event(), asyncio.Event()
         self._in_fetch: list[Document] = []  # the reports in the current fetch
         self._all_finished = asyncio.Event()
@@ -194,6 +198,7 @@ class Lease:
     def _release(self, job_id: str) -> None:
         self._held.pop(job_id, None)
         self._stopping.discard(job_id)
+        self._refusals.pop(job_id, None)
         if not self._held:
             self._is_idle.set()
 
@@ -293,11 +298,11 @@ class Lease:
                 path,
                 body,
                 _FETCH_WAIT + 10,
-                unavailable=lambda: self._defer(self._in_fetch),
+                on_refusal=functools.partial(self._defer, self._in_fetch),
                 handles_size_limit=bool(self._in_fetch),
             )
 
-        with_reports = True  # until a proxy rejects a fetch as too large
+        with_reports = True  # until a fetch is rejected; only `_deliver` can find the report that is the cause
         while True:
             has_warnings = any("warnings" in report for report in self._reports)  # `_deliver` handles their rejection.
             takes_reports = with_reports and not self._draining and not has_warnings
@@ -310,10 +315,10 @@ class Lease:
             try:
                 fetched = await fetch()
             except APIError as error:
-                if _is_proxy_limit(error):
-                    with_reports = False
-                elif error.status == 400 and reports_overdue:
+                if error.status == 400 and reports_overdue:
                     self._reports_overdue = False
+                elif _is_proxy_limit(error) or (self._in_fetch and error.status in (400, 413, 422)):
+                    with_reports = False
                 else:
                     raise
                 self._reports[:0] = self._in_fetch
@@ -373,7 +378,7 @@ class Lease:
                 self._path + "/reports",
                 lambda: {"reports": batch},
                 60,
-                unavailable=lambda: self._defer(batch),
+                on_refusal=functools.partial(self._defer, batch),
                 handles_size_limit=can_shrink,
             )
         except APIError as error:
@@ -396,14 +401,26 @@ class Lease:
             for report in batch:
                 self._release(report["id"])
 
-    def _defer(self, batch: list[Document]) -> None:
-        """Take the large reports out of a request and send them later, so that they do not block the others."""
-        later = [report for report in batch if _size(report) > _SMALL_REPORT_BYTES]
-        # Any output may have to wait if the master's spool is full.
-        later = later or [report for report in batch if report.get("stdout") or report.get("stderr")]
+    def _defer(self, batch: list[Document], cause: Exception, earlier_failures: int) -> None:
+        """Take the reports out of a refused request that may be its cause, so that they do not block the others.
+
+        Each report returns after a random delay, which separates it from the other reports. The request continues,
+        even if it is empty, so a single request waits for the end of an outage.
+        """
+        if "(blob store: " in str(cause):
+            later = [report for report in batch if _size(report) > _SMALL_REPORT_BYTES]
+            # Any output may have to wait if the master's spool is full.
+            later = later or [report for report in batch if report.get("stdout") or report.get("stderr")]
+            delays = 1, min(2 + len(self._held), 30)
+        elif not earlier_failures:  # Another master may accept the request.
+            return
+        else:
+            later, delays = list(batch), (0, 1)
+            self._refusals.update(report["id"] for report in batch)
+            if any(self._refusals[report["id"]] % 60 == 5 for report in batch):
+                log.warning("cannot report a job to %s: %s; retrying", self._transport.login.url, cause)
         for report in later:
-            delay = random.uniform(1, min(2 + len(self._held), 30))
-            asyncio.get_running_loop().call_later(delay, self.report, report)
+            asyncio.get_running_loop().call_later(random.uniform(*delays), self.report, report)
         deferred = {report["id"] for report in later}
         batch[:] = [report for report in batch if report["id"] not in deferred]
 

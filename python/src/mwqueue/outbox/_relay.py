@@ -14,7 +14,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.utils.module_loading import import_string
 
 from .._api.client import Client, default_client
-from .._base.errors import APIError, Error, KeyUsed, NotFound
+from .._base.errors import APIError, Error, KeyUsed, NotFound, Unavailable
 from .._base.http import Document, within
 from .._inline.backend import InlineBackend
 from .._remote.key_conflicts import resubmit
@@ -193,7 +193,10 @@ class _Sender:
 
     def _store(self, batch: list[_Delivery]) -> None:
         def post(items: bytes) -> Any:
-            return self._http.call("POST", "/tasks", b"[%b]" % items)
+            response = self._http.call("POST", "/tasks", b"[%b]" % items, is_shared=len(batch) > 1)
+            if "tasks" not in response:  # The row must not count as delivered.
+                raise Unavailable("the response to a submit has no tasks: check the URL")
+            return response
 
         if time.time() - self._began > LEASE:
             raise TimeoutError("the relay's claim has expired")
