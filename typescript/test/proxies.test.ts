@@ -1,14 +1,17 @@
 // A worker that has registered outlasts every response that is not mw's own.
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { readFileSync } from "node:fs";
 import { type AddressInfo, connect, type Socket } from "node:net";
+import { join } from "node:path";
 import { pipeline } from "node:stream";
 import { test, type TestContext } from "node:test";
 import { createServer } from "node:tls";
-import { type ApiError, Client, defineTask, Worker } from "mwqueue";
+import { pathToFileURL } from "node:url";
+import { ApiError, Client, defineTask, Worker } from "mwqueue";
 import { issue, loopbackServer } from "./support/certificates.js";
 import { cluster, expireLease, latch, serve } from "./support/dev_cluster.js";
-import { eventually, instanceIn, quiet } from "./support/processes.js";
+import { eventually, instanceIn, packageRoot, quiet } from "./support/processes.js";
 import { type Page, startProxy } from "./support/proxy.js";
 
 const pages: Page[] = [
@@ -88,6 +91,77 @@ test("a handler gets the errors that a proxy replaces", async (t) => {
       assert.equal(await (await cluster.client.submit(refused)).result(), want);
     });
   }
+});
+
+interface Example extends Page {
+  request: string;
+  own: boolean;
+}
+
+/** The part of the package's private transport that the examples need. */
+interface Transport {
+  masters: { isConfirmed: boolean };
+  once(request: object): Promise<unknown>;
+  streamOnce(request: object, onItem: () => void): Promise<unknown>;
+}
+
+test("the libraries agree on which responses are foreign", async (t) => {
+  const file = join(packageRoot, "../internal/api/client/testdata/own_responses.json");
+  const examples = JSON.parse(readFileSync(file, "utf8")) as Example[];
+  const module = pathToFileURL(join(packageRoot, "dist/http/transport.js")).href;
+  const { Transport } = (await import(module)) as { Transport: new (login: object) => Transport };
+  let current: Example | undefined;
+  const proxy = await startProxy(cluster.env.MW_URL, () => current);
+  t.after(proxy.close);
+  const transport = new Transport({ url: proxy.url, token: "token" });
+  transport.masters.isConfirmed = true;
+
+  assert.ok(examples.length > 0);
+  for (current of examples) {
+    const [method, path = ""] = current.request.split(" ");
+    const isStream = ["/tasks/wait", "/tasks/all"].includes(path);
+    const sent = isStream ? transport.streamOnce({ method, path }, () => undefined) : transport.once({ method, path });
+    assert.equal(await sent.then(() => true, (error) => error instanceof ApiError), current.own, JSON.stringify(current));
+  }
+});
+
+test("a replaced error fails no other submit", async (t) => {
+  const proxy = await startProxy(cluster.env.MW_URL, () => "hide an error");
+  t.after(proxy.close);
+  const client = new Client({ url: proxy.url, token: cluster.env.MW_TOKEN });
+  const keyed = defineTask("keyed", {}, (n: number) => n);
+  const submit = async (n: number): Promise<string> => (await client.submit(keyed, n, { key: `keyed-${n}` })).id;
+  const first = await submit(3);
+  const ids = await Promise.all([0, 1, 2, 3, 4, 5].map(submit));
+  assert.equal(ids[3], first);
+  assert.equal(new Set(ids).size, 6);
+});
+
+test("calls that a proxy refuses only together succeed", { concurrency: true }, async (t) => {
+  const refusals = [{ status: 401, body: "" }, { status: 413, body: "" }, { status: 200, body: "{}\n" }];
+  await Promise.all(refusals.map((page, i) => t.test(JSON.stringify(page), async (each) => {
+    const isShared = (body: string): boolean => ['"handler"', '"stamp"', '"outcome"'].some((part) => body.split(part).length > 3);
+    const proxy = await startProxy(cluster.env.MW_URL, (_, body) => (isShared(body) ? page : undefined));
+    const echo = defineTask(`together${i}`, {}, (n: number) => n);
+    const numbers = [0, 1, 2, 3, 4, 5, 6, 7];
+    const handles = await new Client({ url: proxy.url, token: cluster.env.MW_TOKEN }).submitMany(echo, numbers);
+    const results = Promise.all(handles.map((handle) => handle.result()));
+    serve(each, [echo], { url: proxy.url, concurrency: numbers.length });
+    each.after(proxy.close);
+    assert.deepEqual(await results, numbers);
+  })));
+});
+
+test("a refused report blocks no other report", async (t) => {
+  let refusal: Page | undefined = { status: 403, body: "" };
+  const proxy = await startProxy(cluster.env.MW_URL, (_, body) => (body.includes("forbidden") ? refusal : undefined));
+  const echo = defineTask("firewalled", {}, (text: string) => text);
+  const [refused, ...others] = await cluster.client.submitMany(echo, ["forbidden", "a", "b"]);
+  serve(t, [echo], { url: proxy.url, concurrency: 3 });
+  t.after(proxy.close);
+  assert.deepEqual(await Promise.all(others.map((handle) => handle.result())), ["a", "b"]);
+  refusal = undefined;
+  assert.equal(await refused?.result(), "forbidden");
 });
 
 test("a worker sends less if a fetch or a heartbeat is too large for its proxy", async (t) => {

@@ -1,5 +1,6 @@
+import { ApiError } from "../errors.js";
 import type * as wire from "../generated/wire.js";
-import { onAbort } from "../http/abort.js";
+import { onAbort, sleep } from "../http/abort.js";
 import { toFailure } from "../http/masters.js";
 import type { Transport } from "../http/transport.js";
 
@@ -7,6 +8,7 @@ const maxTasks = 10_000; // the API's limit for one stream
 const maxSmallStreams = 16;
 const mergeDelay = 20; // milliseconds
 const streamSeconds = 10; // A stream is renewed after this time, which shows that the master is available.
+const refusalPause = 1; // seconds; a proxy may refuse a stream every time, because of its size
 
 interface Waiter {
   ref: wire.OpsRef;
@@ -86,18 +88,42 @@ export class OutcomeWatcher {
   async #follow(stream: Stream): Promise<void> {
     this.#streams.add(stream);
     try {
-      while (stream.waiters.size > 0) await this.transport.retry(() => this.#request(stream), stream.abort.signal);
+      const { waiters, abort } = stream;
+      while (waiters.size > 0) {
+        const wasAccepted = await this.transport.retry(() => this.#request(stream, [...waiters], streamSeconds), abort.signal);
+        if (!wasAccepted && waiters.size > 0) await sleep(refusalPause, abort.signal);
+      }
     } catch (error) {
       for (const waiter of stream.waiters) waiter.reject(error);
     }
     this.#streams.delete(stream);
   }
 
-  async #request({ waiters, abort }: Stream): Promise<void> {
-    const listed = [...waiters];
-    if (listed.length === 0) return;
-    const body: wire.WaitRequest = { refs: listed.map(({ ref }) => ({ id: ref.id, stamp: ref.stamp })), wait: streamSeconds };
-    const request = { method: "POST", path: "/tasks/wait", body: JSON.stringify(body), signal: abort.signal } as const;
+  /**
+   * Waits for some of a stream's tasks, and reports whether the request was accepted. Only a task that is refused alone
+   * gets the error. Polls of the halves find that task, and also end the waits for finished tasks.
+   */
+  async #request(stream: Stream, candidates: Waiter[], wait: number): Promise<boolean> {
+    const listed = candidates.filter((waiter) => stream.waiters.has(waiter));
+    try {
+      if (listed.length > 0) await this.#readOutcomes(stream, listed, wait);
+      return true;
+    } catch (error) {
+      if (!(error instanceof ApiError) || error.code === "unauthenticated") throw error;
+      if (listed.length > 1) {
+        await this.#request(stream, listed.slice(0, listed.length >> 1), 0);
+        await this.#request(stream, listed.slice(listed.length >> 1), 0);
+      } else {
+        for (const waiter of listed) if (stream.waiters.delete(waiter)) waiter.reject(error);
+      }
+      return false;
+    }
+  }
+
+  async #readOutcomes({ waiters, abort }: Stream, listed: Waiter[], wait: number): Promise<void> {
+    const refs = listed.map(({ ref }) => ({ id: ref.id, stamp: ref.stamp }));
+    const body = JSON.stringify({ refs, wait } satisfies wire.WaitRequest);
+    const request = { method: "POST", path: "/tasks/wait", body, isShared: listed.length > 1, signal: abort.signal } as const;
     let unanswered = listed.length;
     await this.transport.streamOnce(request, (item) => {
       const { index, outcome, error } = item as wire.Waited;

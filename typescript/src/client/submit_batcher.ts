@@ -84,7 +84,7 @@ export class SubmitBatcher {
       const { tasks } = await this.#post(batch);
       batch.forEach((submission, i) => submission.resolve(tasks?.[i] as wire.OpsRef));
     } catch (error) {
-      if (error instanceof ApiError && error.status !== 401 && batch.length > 1) {
+      if (error instanceof ApiError && error.code !== "unauthenticated" && batch.length > 1) {
         // Bisect, so that only the invalid task fails. The keys prevent duplicates.
         await this.#send(batch.slice(0, batch.length >> 1));
         await this.#send(batch.slice(batch.length >> 1));
@@ -108,7 +108,8 @@ export class SubmitBatcher {
     try {
       const body = `[${batch.map((submission) => submission.body).join()}]`;
       const keys = { idempotencyKey: batch[0]?.replayKey, isKeyedForOlderMasters: batch[0]?.isAlone };
-      return await this.transport.json({ method: "POST", path: "/tasks", body, ...keys, signal: abandoned?.signal });
+      const request = { method: "POST", path: "/tasks", body, isShared: batch.length > 1 } as const;
+      return await this.transport.json({ ...request, ...keys, signal: abandoned?.signal });
     } finally {
       for (const forget of subscriptions) forget();
     }

@@ -7,14 +7,17 @@ import type * as wire from "../generated/wire.js";
 import { toError } from "../values/thrown.js";
 import { onAbort } from "./abort.js";
 import { type Login, splitUrls } from "./login.js";
-import { isOwnResponse, parseObject, type Response } from "./own_responses.js";
+import { isOwnFrame, isOwnResponse, parseObject, type Response, wrappedError } from "./own_responses.js";
 import { trustOptions, trustRemedy } from "./trust.js";
 
 const connectTimeout = 3000;
-const wrappedError = 207;
+const outageStatuses = [502, 503, 504];
 
 /** A request has failed for a temporary reason. It may have had an effect. */
 export class Interrupted extends Error {}
+
+/** A master or a proxy has responded with a temporary error, so the request itself may be the cause. */
+export class Refused extends Interrupted {}
 
 /** A registered worker's request exceeds the size limit of a proxy. That can fail a job, but never ends the worker. */
 export class ProxyLimitError extends ApiError {
@@ -35,6 +38,11 @@ export interface Request {
   isKeyedForOlderMasters?: boolean | undefined;
   /** Identifies the requests of one call, which are all sent within `lifetime` seconds. */
   call?: { id: string; lifetime: number };
+  /**
+   * Several calls share the request. Any response that is neither a success nor an outage is then an `ApiError`. One call or
+   * the size may be the cause, so the sender must continue with smaller requests.
+   */
+  isShared?: boolean;
   signal?: AbortSignal | undefined;
   /** For how many seconds the connection may be silent. */
   timeout?: number;
@@ -75,8 +83,8 @@ export class Masters {
     try {
       const response = await this.#exchange(this.#all[index] as Master, request, token, timeout);
       const { status, text } = response;
-      if (this.isConfirmed && isFromProxy(request, response)) {
-        throw status === 413 ? new ProxyLimitError() : new Interrupted(`a response with HTTP status ${status} is not from mw`);
+      if (this.#requiresOwnResponse(request) && !isOwnResponse(request.method, request.path, response)) {
+        throw proxyFailure(request, status);
       }
       if (status >= 300) throw toFailure({ ...parseObject(text), status });
       return text;
@@ -87,10 +95,15 @@ export class Masters {
     }
   }
 
+  #requiresOwnResponse({ isShared = false }: Request): boolean {
+    return this.isConfirmed || isShared;
+  }
+
   #exchange(master: Master, request: Request, token: string, timeout: number): Promise<Response> {
     return new Promise((resolve, reject) => {
       const headers = headersOf(request, token);
-      if (this.isConfirmed) headers["mw-wrap-errors"] = "true"; // An error that a proxy has replaced would look like an outage.
+      const requiresOwn = this.#requiresOwnResponse(request);
+      if (requiresOwn) headers["mw-wrap-errors"] = "true"; // An error that a proxy has replaced would look like an outage.
       const path = `${master.prefix}/v1${request.path}`;
       const outgoing = master.send({ ...master.options, method: request.method, path, headers, timeout: connectTimeout });
       outgoing.on("close", onAbort(request.signal, () => outgoing.destroy(new Error("aborted"))));
@@ -108,7 +121,7 @@ export class Masters {
       outgoing.on("response", (response) => {
         this.hasResponded = true;
         for (const each of this.#all) each.isUntrusted = false;
-        readResponse(response, request.onLine).then(resolve, reject);
+        readResponse(response, requiresOwn ? withFrameCheck(request) : request.onLine).then(resolve, reject);
       });
       outgoing.end(request.body);
     });
@@ -142,7 +155,7 @@ function newMaster(text: string, ca: string[] | undefined): Master {
 function readResponse(response: http.IncomingMessage, onLine: Request["onLine"]): Promise<Response> {
   return new Promise((resolve, reject) => {
     const status = response.statusCode ?? 0;
-    const mediaType = response.headers["content-type"]?.split(";")[0];
+    const mediaType = response.headers["content-type"]?.split(";")[0]?.trim();
     let text = "";
     response.setEncoding("utf8");
     response.on("data", (chunk: string) => {
@@ -162,6 +175,16 @@ function readResponse(response: http.IncomingMessage, onLine: Request["onLine"])
   });
 }
 
+/** Returns a request's `onLine`, which rejects the lines that no master has sent. */
+function withFrameCheck(request: Request): Request["onLine"] {
+  const { onLine } = request;
+  if (!onLine) return undefined;
+  return (line) => {
+    if (!isOwnFrame(line)) throw proxyFailure(request, 200);
+    onLine(line);
+  };
+}
+
 /** Returns the status that a response stands for. */
 function unwrap(status: number, text: string): number {
   if (status !== wrappedError) return status;
@@ -169,14 +192,16 @@ function unwrap(status: number, text: string): number {
   return problem.status ?? status;
 }
 
-function isFromProxy(request: Request, response: Response): boolean {
-  if (request.onLine && response.status < 300) return false; // The reader of a stream checks each frame.
-  return !isOwnResponse(request.path, response);
+/** Returns the error for a response that no master has sent. It is an outage, unless sending less can help. */
+function proxyFailure({ isShared }: Request, status: number): Error {
+  if (status === 413) return new ProxyLimitError();
+  const message = `a response with HTTP status ${status} is not from mw`;
+  return isShared && !outageStatuses.includes(status) ? new ApiError(message, "", status) : new Refused(message);
 }
 
 /** Converts a problem document to an `Interrupted` error if a retry can help, and otherwise to an `ApiError`. */
 export function toFailure({ status = 0, code, detail = `HTTP status ${status}` }: Partial<wire.Problem>): Error {
   const isBadGateway = code === undefined && (status === 502 || status === 504);
-  if (status === 503 || isBadGateway) return new Interrupted(detail);
+  if (status === 503 || isBadGateway) return new Refused(detail);
   return new ApiError(detail, code ?? "", status);
 }

@@ -1,4 +1,9 @@
-// Tells mw's own responses from those of a proxy, such as an error page or a maintenance page.
+// Tells mw's own responses from those of a proxy, such as an error page or a maintenance page. The Go and Python libraries
+// apply the same rule with tables from the same generator.
+import { successes } from "../generated/successes.js";
+
+/** The status with which a master sends its errors on request. */
+export const wrappedError = 207;
 
 /** A complete response. */
 export interface Response {
@@ -7,33 +12,18 @@ export interface Response {
   text: string;
 }
 
-type Check = (response: Response) => boolean;
-
-/** The form of a success, by path. It lists the routes whose responses a worker acts on, or stores in a journal. */
-const successes: [RegExp, Check][] = [
-  [/^\/remote-workers$/, hasField("instance")],
-  [/^\/remote-workers\/[^/]+\/heartbeat$/, hasField("draining")],
-  [/^\/remote-workers\/[^/]+\/fetch$/, hasField("jobs")],
-  [/^\/remote-workers\/[^/]+\/reports$/, hasField("stale")],
-  [/^\/remote-workers\/[^/]+\/journal$/, hasField("entries")],
-  [/^\/remote-workers\/[^/]+\/entries$/, hasField("done")],
-  [/^\/remote-workers\/[^/]+(\/expire)?$/, hasNoContent],
-  [/^\/keys$/, hasField("id")],
-  [/^\/whoami$/, hasField("role")],
-  [/^\/tasks$/, hasField("tasks")],
-  [/^\/tasks\/[^/]+$/, hasField("phase")],
-  [/^\/tasks\/[^/]+\/retries$/, hasField("decider")],
-  [/^\/tasks\/[^/]+\/cancel-requests$/, hasField("id")],
-  [/^\/tasks\/[^/]+\/(messages|release)$/, hasNoContent],
-  [/^\/tasks\/[^/]+\/(result|output)$/, ({ mediaType }) => mediaType === "application/octet-stream"],
-];
-
-/** Reports whether a response is a problem document of mw, or has the form of a success for a path below /v1. */
-export function isOwnResponse(path: string, response: Response): boolean {
-  if (response.status >= 300) return isProblem(parseObject(response.text));
-  const route = path.replace(/\?.*/, "");
-  const check = successes.find(([pattern]) => pattern.test(route))?.[1];
-  return check ? check(response) : hasNoContent(response) || parseObject(response.text) !== undefined;
+/** Reports whether a response is a problem document of mw, or has the form of the success of a request below /v1. */
+export function isOwnResponse(method: string, path: string, { status, mediaType = "", text }: Response): boolean {
+  if (status >= 300 || status === wrappedError) return isProblem(parseObject(text));
+  const route = `${method} ${path.replace(/\?.*/, "")}`;
+  const [, kind, names = []] = successes.find(([pattern]) => pattern.test(route)) ?? [];
+  if (kind === "noContent") return status === 204;
+  if (kind === "frames") return true; // The reader of a stream checks each line.
+  if (kind === "mediaType") return names.includes(mediaType);
+  const document = parseObject(text);
+  if (!document || Array.isArray(document)) return false;
+  if (Object.keys(document).length === 0) return kind === "optionalFields";
+  return names.some((name) => name in document); // An older master may lack the other fields.
 }
 
 /** Reports whether a line is a frame of one of mw's streams. */
@@ -55,12 +45,4 @@ export function parseObject(text: string): object | undefined {
 function isProblem(value: unknown): boolean {
   const { type } = Object(value) as { type?: unknown };
   return typeof type === "string" && type.startsWith("urn:mw:problem:");
-}
-
-function hasNoContent({ status }: Response): boolean {
-  return status === 204;
-}
-
-function hasField(name: string): Check {
-  return ({ text }) => name in (parseObject(text) ?? {});
 }

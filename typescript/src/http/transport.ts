@@ -5,7 +5,6 @@ import { now } from "../values/durations.js";
 import { sleep } from "./abort.js";
 import type { Login } from "./login.js";
 import { Interrupted, Masters, type Request, toFailure } from "./masters.js";
-import { isOwnFrame } from "./own_responses.js";
 
 const defaultRetryFor = 30;
 const maxSilence = 35;
@@ -60,7 +59,6 @@ export class Transport {
   async streamOnce(request: Request, onItem: (item: unknown) => void): Promise<void> {
     const stream = { hasEnded: false };
     const onLine = (line: string): void => {
-      if (this.masters.isConfirmed && !isOwnFrame(line)) throw new Interrupted("a response is not from mw");
       const frame = JSON.parse(line) as { item?: unknown; end?: unknown; error?: wire.Problem };
       if (frame.error) throw toFailure(frame.error);
       if ("item" in frame) onItem(frame.item);

@@ -1,7 +1,7 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { hasCode } from "../errors.js";
 import type * as wire from "../generated/wire.js";
-import { ProxyLimitError } from "../http/masters.js";
+import { Interrupted } from "../http/masters.js";
 import { after, now } from "../values/durations.js";
 import { hasRoundedInteger, markRoundedIntegers, roundingMessage } from "../values/json.js";
 import { toError } from "../values/thrown.js";
@@ -9,7 +9,7 @@ import type { AttemptHost } from "./attempt.js";
 import { logAttempt } from "./attempt_log.js";
 import { Pool } from "./pool.js";
 import { ReportQueue } from "./report_queue.js";
-import { persist } from "./retries.js";
+import { isRejection, persist, wasRefused } from "./retries.js";
 
 const prefetch = 500; // The master decides how many jobs the worker gets beyond its slots.
 const fetchWait = 10;
@@ -44,6 +44,7 @@ export class Lease {
         const job = this.#held.get(report.id);
         if (job && report.outcome === "done") logAttempt(host.settings.logger, job, failure);
       },
+      onStuck: (error) => host.settings.logger.warn(`mwqueue: cannot report a job: ${toError(error).message}; retrying`),
       onError: (error) => this.#lose(error),
     });
   }
@@ -142,7 +143,7 @@ export class Lease {
     }
   }
 
-  /** Sends a fetch. If it is too large for a proxy, its reports move to the queue, which can send them one by one. */
+  /** Sends a fetch. If it is not accepted, its reports move to the queue, which can find the report that is the cause. */
   async #fetchOnce(reports: wire.JobReport[]): Promise<string> {
     const { transport, path } = this.host;
     const { signal } = this.#over;
@@ -150,10 +151,12 @@ export class Lease {
     try {
       return await transport.once({ method: "POST", path: `${path}/fetch`, body, signal, timeout: fetchWait + 5 });
     } catch (error) {
-      if (error instanceof ProxyLimitError) {
+      if (isRejection(error) && reports.length > 0) {
         for (const report of reports.splice(0)) this.#reports.add(report);
         this.#reports.flush();
+        throw new Interrupted(error.message);
       }
+      if (wasRefused(error)) this.#reports.scatter(reports.splice(0), error);
       throw error;
     }
   }

@@ -3,7 +3,7 @@ import type * as wire from "../generated/wire.js";
 import { sleep } from "../http/abort.js";
 import { ProxyLimitError } from "../http/masters.js";
 import type { Transport } from "../http/transport.js";
-import { isTemporary } from "./retries.js";
+import { isRejection, isTemporary, wasRefused } from "./retries.js";
 
 const maxReports = 5000;
 const maxBatchLength = 4 << 20;
@@ -13,12 +13,15 @@ export interface ReportListener {
   onAcknowledged(reports: wire.JobReport[]): void;
   /** The master has rejected a report, and receives the failure instead. */
   onRejected(report: wire.JobReport, failure: wire.JobReport): void;
+  /** A report was refused many times, and is still repeated. */
+  onStuck(error: unknown): void;
   onError(error: unknown): void;
 }
 
 /** Holds the reports of finished jobs until a fetch takes them, or sends them in requests of their own. */
 export class ReportQueue {
   #reports: wire.JobReport[] = [];
+  readonly #refusals = new WeakMap<wire.JobReport, number>();
   #isSending = false;
 
   constructor(
@@ -46,6 +49,21 @@ export class ReportQueue {
     this.#sendAll().catch((error: unknown) => this.listener.onError(error));
   }
 
+  /**
+   * Takes back the reports of a refused request, because one of them or their size may be the cause. Each report returns
+   * after a random delay, which separates it from the other reports.
+   */
+  scatter(reports: wire.JobReport[], refusal: unknown): void {
+    let isStuck = false;
+    for (const report of reports) {
+      const refusals = (this.#refusals.get(report) ?? 0) + 1;
+      this.#refusals.set(report, refusals);
+      isStuck ||= refusals % 60 === 6;
+      this.#sendLater(report);
+    }
+    if (isStuck) this.listener.onStuck(refusal);
+  }
+
   async #sendAll(): Promise<void> {
     while (this.#reports.length > 0) {
       let length = 0;
@@ -59,7 +77,8 @@ export class ReportQueue {
   }
 
   async #send(reports: wire.JobReport[]): Promise<void> {
-    for (let failures = 1; reports.length > 0; failures++) {
+    let isScattered = false; // The request then continues without reports, so one request waits for the end of an outage.
+    for (let failures = 1; reports.length > 0 || isScattered; failures++) {
       try {
         const body = JSON.stringify({ reports } satisfies wire.Reports);
         await this.transport.once({ method: "POST", path: `${this.path}/reports`, body, signal: this.signal });
@@ -69,26 +88,30 @@ export class ReportQueue {
         if (error instanceof ProxyLimitError) {
           const canShrink = reports.length > 1 || reports.some(mayNeedStore);
           if (canShrink) return this.#isolate(reports, error);
-        } else if (error instanceof ApiError && [400, 413, 422].includes(error.status)) {
+        } else if (isRejection(error) && reports.length > 0) {
           return this.#isolate(reports, error);
         } else if (!isTemporary(error)) {
           throw error;
         }
+        if (failures > 1 && wasRefused(error)) {
+          this.scatter(reports.splice(0), error);
+          isScattered = true;
+        }
       }
       // During an outage of the blob store, the large reports must not hold up the others.
-      this.#sendLater(reports.filter(mayNeedStore));
+      for (const report of reports.filter(mayNeedStore)) this.#sendLater(report);
       reports = reports.filter((report) => !mayNeedStore(report));
       await this.transport.backOff(failures, this.signal);
     }
   }
 
-  #sendLater(reports: wire.JobReport[]): void {
-    if (reports.length === 0) return;
+  #sendLater(report: wire.JobReport): void {
     const requeue = (): void => {
-      this.#reports.push(...reports);
+      this.#reports.push(report);
       this.flush();
     };
-    sleep(1 + Math.random() * 2, this.signal).then(requeue, () => undefined);
+    const seconds = mayNeedStore(report) ? 1 + Math.random() * 2 : Math.random();
+    sleep(seconds, this.signal).then(requeue, () => undefined);
   }
 
   /** Sends the reports of a rejected request one by one, and fails the job whose report is the cause. */

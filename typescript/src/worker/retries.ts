@@ -1,5 +1,5 @@
 import { ApiError } from "../errors.js";
-import { Interrupted, ProxyLimitError } from "../http/masters.js";
+import { Interrupted, ProxyLimitError, Refused } from "../http/masters.js";
 import type { Transport } from "../http/transport.js";
 import { toError } from "../values/thrown.js";
 import type { Logger } from "./settings.js";
@@ -7,6 +7,16 @@ import type { Logger } from "./settings.js";
 /** Reports whether a worker should repeat a failed request. */
 export function isTemporary(error: unknown): boolean {
   return error instanceof Interrupted || (error instanceof ApiError && (error.status >= 500 || error.status === 429));
+}
+
+/** Reports whether a temporary failure has come with a response. */
+export function wasRefused(error: unknown): boolean {
+  return error instanceof Refused || (error instanceof ApiError && isTemporary(error));
+}
+
+/** Reports whether a request has failed for good because of its content or its size. */
+export function isRejection(error: unknown): error is ApiError {
+  return error instanceof ApiError && [400, 413, 422].includes(error.status);
 }
 
 /** Repeats a request until a master responds or the signal aborts. Unlike a client, a worker outlasts any outage. */

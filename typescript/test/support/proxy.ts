@@ -7,16 +7,19 @@ import { text } from "node:stream/consumers";
 export interface Page {
   status: number;
   body: string;
+  type?: string;
 }
 
-export type Fault = Page | "lose the response" | "unavailable" | "too large" | "replace an error" | undefined;
+export type Fault = Page | "lose the response" | "unavailable" | "too large" | "replace an error" | "hide an error" | undefined;
 
 /** A proxy for a master that injects faults. */
 export async function startProxy(target: string, faultOf: (path: string, body: string) => Fault) {
   const server = createServer((incoming, outgoing) => {
     void text(incoming).then((body) => {
       const fault = faultOf(incoming.url ?? "", body);
-      if (typeof fault === "object") return void outgoing.writeHead(fault.status).end(fault.body);
+      if (typeof fault === "object") {
+        return void outgoing.writeHead(fault.status, fault.type ? { "content-type": fault.type } : {}).end(fault.body);
+      }
       if (fault === "unavailable") return void outgoing.writeHead(503).end('{"code":"unavailable"}');
       if (fault === "too large") return void outgoing.writeHead(413).end();
       const forwarded = request(target + (incoming.url ?? ""), { method: incoming.method, headers: incoming.headers });
@@ -26,6 +29,7 @@ export async function startProxy(target: string, faultOf: (path: string, body: s
         if (fault === "lose the response") return void outgoing.destroy();
         const status = response.statusCode ?? 502;
         if (fault === "replace an error" && status >= 400) return void outgoing.writeHead(status).end("<html>error</html>");
+        if (fault === "hide an error" && status >= 400) return void outgoing.writeHead(502).end();
         response.on("error", () => outgoing.destroy()).pipe(outgoing.writeHead(status, response.headers));
       });
       forwarded.end(body);
