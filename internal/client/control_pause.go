@@ -49,8 +49,10 @@ func (c *Client) ReleaseWorkflow(ctx context.Context, id task.ID) error {
 	if err != nil {
 		return err
 	}
+	releasesSteps := len(steps) > 0
 	if isHeld {
 		all, err := c.unfinishedSteps(ctx, id, func(task.Spec) bool { return true })
+		releasesSteps = len(all) > 0
 		if err == nil {
 			err = c.changePause(ctx, task.ControlRelease, id, all)
 		}
@@ -61,7 +63,11 @@ func (c *Client) ReleaseWorkflow(ctx context.Context, id task.ID) error {
 			return err
 		}
 	}
-	return c.controlWorkflow(ctx, task.ControlRelease, id, append(steps, id))
+	err = c.controlWorkflow(ctx, task.ControlRelease, id, append(steps, id))
+	if releasesSteps && errors.Is(err, ErrFinal) { // The released steps can finish before the workflow's own request arrives.
+		return nil
+	}
+	return err
 }
 
 // readPause reports whether a workflow is held. The second result is false if a plain hold request has held it. Clients and
