@@ -8,6 +8,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -19,7 +20,7 @@ func (s *Server) routeControl() {
 	}
 	handle(s, api.CancelTask, controlOne(ops.Cancel))
 	handle(s, api.HoldTask, controlOne(ops.Hold))
-	handle(s, api.ReleaseTask, controlOne(ops.Release))
+	handle(s, api.ReleaseTask, (*call).releaseTask)
 	handle(s, api.RemoveTask, controlOne(ops.Remove))
 	handle(s, api.RetryTask, func(c *call, ctx context.Context, in api.TaskPath) (ops.Ref, error) {
 		return ops.RetryOne(ctx, c.queue, in.ID)
@@ -39,6 +40,28 @@ func (s *Server) routeControl() {
 	handleStream(s, api.AwaitCancel, func(c *call, ctx context.Context, in api.CancelRequestPath, _ func(api.None) error) (api.None, error) {
 		return acknowledge(c.queue.AwaitCancel(ctx, in.Ref(), ops.Ref{ID: in.Request}))
 	})
+}
+
+// releaseTask releases a task. The task may finish before a client repeats its call, and the repeat must not be refused.
+//
+// A receipt therefore records that the call has found the task unfinished. The receipt precedes the release, so a crash of
+// the master cannot lose it. It is enough even if the release has not followed: the task has then finished in a way that
+// a release would have allowed. Unlike a claim of [once], it never blocks the repeat.
+func (c *call) releaseTask(ctx context.Context, in api.TaskPath) (api.None, error) {
+	if !c.hasGeneratedKey() {
+		return acknowledge(ops.ControlOne(ctx, c.queue, ops.Release, in.ID))
+	}
+	key := c.key + " releases " + string(in.ID)
+	if _, err := c.queue.Result(ctx, ops.Ref{ID: in.ID}); errors.Is(err, submit.ErrNotEnded) {
+		c.record(ctx, key, api.None{})
+	}
+	err := ops.ControlOne(ctx, c.queue, ops.Release, in.ID)
+	if errors.Is(err, submit.ErrFinal) {
+		if wasUnfinished, readErr := c.receipts.Exists(ctx, c.grant.Holder(), key); wasUnfinished || readErr != nil {
+			err = readErr
+		}
+	}
+	return acknowledge(err)
 }
 
 // ownTargets removes the tasks of other owners from the targets of a bulk operation. It fails if a filter

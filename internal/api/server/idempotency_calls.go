@@ -14,7 +14,7 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// recordTimeout limits how long the receipt of a successful submit can delay its response.
+// recordTimeout limits how long a receipt without a claim can delay a response.
 const recordTimeout = 2 * time.Second
 
 // readKey sets the key of the request's receipt. A user's own idempotency key overrides the ID of a client's call.
@@ -78,10 +78,15 @@ func submitOnce[T any](ctx context.Context, c *call, needed bool, run func(conte
 	if _, err = run(caller.WithCall(ctx, c.key), &out); err != nil || c.isPlainJoin(out) {
 		return out, err
 	}
-	ctx, cancel = context.WithTimeout(ctx, recordTimeout)
-	defer cancel()
-	if err := c.receipts.Record(ctx, c.grant.Holder(), c.key, c.request(), receipt[T]{Value: out}); err != nil {
-		c.cfg.Log.Debug().Err(err).Msg("receipt of a submit not stored")
-	}
+	c.record(ctx, c.key, receipt[T]{Value: out})
 	return out, nil
+}
+
+// record stores a receipt without a claim. The request continues if that fails, for example because the bucket is full.
+func (c *call) record(ctx context.Context, key string, outcome any) {
+	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
+	defer cancel()
+	if err := c.receipts.Record(ctx, c.grant.Holder(), key, c.request(), outcome); err != nil {
+		c.cfg.Log.Debug().Err(err).Str("path", c.r.URL.Path).Msg("receipt not stored")
+	}
 }

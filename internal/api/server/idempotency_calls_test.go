@@ -175,3 +175,19 @@ func TestClientRepeatsAfterLostResponse(t *testing.T) {
 		t.Errorf("with an older master, Submit = %v", err)
 	}
 }
+
+func TestRepeatedReleaseSucceedsAfterItsTaskHasFinished(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	held, finished := f.submit("alice", `{"handler":"echo","hold":true}`), f.run("alice", `{"handler":"echo"}`)
+	release := func(id task.ID) string { return "POST /v1/tasks/" + id.Short() + "/release" }
+	f.expect(204, "", "alice", release(held), "", inCall("first")...)
+	f.expect(200, `"done"`, "alice", "GET /v1/tasks/"+held.Short()+"?wait=1m", "")
+
+	f.expect(204, "", "alice", release(held), "", inCall("first")...)
+	f.expect(409, `"finished"`, "alice", release(held), "")
+	for range 2 {
+		f.expect(409, `"finished"`, "alice", release(held), "", inCall("second")...)
+		f.expect(409, `"finished"`, "alice", release(finished), "", inCall("first")...)
+	}
+}
