@@ -58,6 +58,8 @@ type cluster struct {
 	effects  atomic.Int64 // counts the runs of the function, and the signals
 	isBroken atomic.Bool  // makes the function fail
 
+	unblocked chan struct{} // is closed to let all tasks succeed that would run forever
+
 	binary     string
 	url, token string
 	withToken  ops.Queue
@@ -66,7 +68,7 @@ type cluster struct {
 
 // startCluster starts what the subjects in a state need, unless they are processes.
 func startCluster(t *testing.T, s state, isVirtual bool) *cluster {
-	c := &cluster{t: t, isVirtual: isVirtual, dir: t.TempDir()}
+	c := &cluster{t: t, isVirtual: isVirtual, dir: t.TempDir(), unblocked: make(chan struct{})}
 	listener := c.listen()
 	c.servers = coordinator.Config{Servers: []string{listener.Addr().String()}, SessionTimeout: time.Hour}
 	if isVirtual {
@@ -82,7 +84,7 @@ func startCluster(t *testing.T, s state, isVirtual bool) *cluster {
 	} else {
 		c.startMaster(day)
 	}
-	c.startFunctionWorker()
+	c.startFunctionWorker("functions", activeQueue)
 	return c
 }
 
@@ -132,8 +134,8 @@ func (c *cluster) startMaster(retention time.Duration) {
 
 var functionKind = mw.Define[string, mw.None](function)
 
-// startFunctionWorker starts the worker of the Go handler, whose argument selects what it does.
-func (c *cluster) startFunctionWorker() {
+// startFunctionWorker starts a worker of the Go handler, whose argument selects what it does.
+func (c *cluster) startFunctionWorker(name, queue string) {
 	mux := mw.NewMux()
 	functionKind.Do(mux, func(ctx context.Context, behavior string) error {
 		c.effects.Add(1)
@@ -142,8 +144,11 @@ func (c *cluster) startFunctionWorker() {
 		}
 		switch behavior {
 		case "block":
-			<-ctx.Done()
-			return context.Cause(ctx)
+			select {
+			case <-ctx.Done():
+				return context.Cause(ctx)
+			case <-c.unblocked:
+			}
 		case "sleep":
 			return mw.Sleep(ctx, "nap", day)
 		case "fail":
@@ -152,8 +157,8 @@ func (c *cluster) startFunctionWorker() {
 		return nil
 	})
 	c.start(mw.NewWorker(mw.WorkerConfig{
-		Client: c.openLibrary(mw.ClientConfig{Coordinator: c.servers}), Mux: mux, Slots: slots, Queues: []string{activeQueue},
-		Grace: time.Millisecond, Worker: worker.Config{Name: "functions", Dir: filepath.Join(c.dir, "functions"), Listener: c.listen()},
+		Client: c.openLibrary(mw.ClientConfig{Coordinator: c.servers}), Mux: mux, Slots: slots, Queues: []string{queue},
+		Grace: time.Millisecond, Worker: worker.Config{Name: name, Dir: filepath.Join(c.dir, name), Listener: c.listen()},
 	}).Run)
 }
 

@@ -28,7 +28,7 @@ var libraryName = flag.String("faults.library", "", "the library of TestLongLibr
 // libraryRows lists the rows that both libraries have a method for.
 var libraryRows = []string{
 	"submit-task-plain", "submit-task-keyed", "submit-task-key-for", "submit-task-unique", "submit-task-debounced",
-	"cancel-task", "cancel-running", "release-task", "resume-task", "resume-workflow", "send", "send-keyed",
+	"cancel-task", "cancel-running", "release-task", "release-workflow", "resume-task", "resume-workflow", "send", "send-keyed",
 	"limit-set", "cron-add", "cron-pause", "cron-resume", "cron-rm",
 }
 
@@ -80,7 +80,7 @@ func dependsOnLibrary(row string, p point) bool {
 	if p.link == httpLink {
 		return p.fault != kill
 	}
-	return p.fault == kill && strings.HasPrefix(row, "submit-task-")
+	return p.fault == kill && (strings.HasPrefix(row, "submit-task-") || row == "release-task")
 }
 
 // A libraryCall is one line of the input of a library's program. The program responds with a problem, or with {}.

@@ -97,7 +97,7 @@ func sendRow(name, key string) row {
 		return c.queue.Send(ctx, c.id, durable.Message{Topic: "topic", Key: key, Value: []byte("1")})
 	})
 	r.observe = func(ctx context.Context, c *caller) string {
-		return fmt.Sprint(must(c.direct.Journal(ctx, c.id)).Unread, " messages")
+		return fmt.Sprint(must(c.direct.Journal(ctx, c.id)).Unread, " messages; ", observeTasks(ctx, c))
 	}
 	return r
 }

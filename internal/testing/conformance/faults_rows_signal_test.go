@@ -19,9 +19,15 @@ func init() {
 		return fmt.Sprintf("timeout %v, extended on the worker: %t", stored, c.effects.Load() > 0)
 	}
 
+	// The worker extends the timeout before the spec records it. If the task ends in between, the edit is refused.
+	extend.exceptions = []exception{{points: "/zk-late@", violation: `extended on the worker: true", want`}}
+
 	// The API client repeats a join, which starts a second agent. The first agent receives no step, and exits.
 	join := taskRow("join-job", "Join", startFakeCommand, joinJob).checkedFirst()
-	join.exceptions = []exception{{points: "^api/", violation: `success leaves the state "task running; 2 effects"`}}
+	join.exceptions = []exception{
+		{points: "^api/", violation: `success leaves the state "task running; 2 effects"`},
+		{points: "^api/http-late@", violation: `a definite error leaves the state "task done; 1 effects"`}, // The agent ends with the job.
+	}
 	addRows(
 		taskRow("signal", "Signal", startFakeCommand, signalling(records.Action{Signal: "USR1"})).checkedFirst(),
 		taskRow("requeue", "Signal", startFakeCommand, signalling(records.Action{Requeue: true})).checkedFirst(),
@@ -77,4 +83,13 @@ func (c *cluster) answerSignals(ctx context.Context, s *coordinator.Session) {
 			_, _ = s.Set(ctx, path, records.WithSignalRequests(record.Bytes, requests), record.Stat.Version)
 		}
 	}
+}
+
+// finishFakeCommand reports the success of the fake worker's command.
+func (c *cluster) finishFakeCommand(ctx context.Context, id task.ID) {
+	record := task.Attempt{Worker: fakeWorker, Outcome: task.OutcomeDone}
+	must(must(c.direct.Session(ctx)).Multi(ctx,
+		coordinator.DeleteOp(task.AssignmentPath(fakeWorker, id), coordinator.AnyVersion),
+		coordinator.CreateOp(task.AttemptPath(id, 1), record.Encode(), coordinator.Persistent),
+		coordinator.CreateOp(task.StatusPath(id), []byte(task.StatusDone), coordinator.Persistent)))
 }

@@ -8,10 +8,22 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/submit"
 )
 
 // A transition holds the observed states around an operation without faults.
-type transition struct{ before, after string }
+type transition struct {
+	before, after string
+
+	// These are the same states, once [trial.finishTasks] has followed.
+	finishedBefore, finishedAfter string
+
+	// tooLate is the state if the tasks finish first, and the operation follows. That operation may be refused.
+	tooLate          string
+	isRefusedTooLate bool
+
+	hasUnfinishedTasks bool // before or after the operation
+}
 
 var (
 	errKilled      = errors.New("the caller was killed")
@@ -24,13 +36,20 @@ var (
 //   - A definite error means the state before it.
 //   - After an unknown outcome or the caller's death, the advised command leads to the state after it.
 //   - Whatever is half made is described truthfully, blocks no repeat, and goes away.
+//
+// After the fault [late], the rule applies to the states in which the tasks have finished. The operation may also
+// have the result that it has if they finish first.
 func (x *trial) checkRule(want transition) error {
 	if err := x.expectState(want.before); err != nil {
 		return fmt.Errorf("the preparation %w", err)
 	}
+	if x.point.fault == late {
+		want.before, want.after, x.finishedState = want.finishedBefore, want.finishedAfter, want.finishedAfter
+	}
 	var violation error
 	outcome := x.callWithFault()
 	switch {
+	case x.point.fault == late && x.cameTooLate(outcome, want):
 	case outcome == nil:
 		if err := x.expectState(want.after); err != nil {
 			return fmt.Errorf("success %w", err)
@@ -46,6 +65,13 @@ func (x *trial) checkRule(want transition) error {
 		return fmt.Errorf("after %q: %w", outcome, violation)
 	}
 	return x.checkLeftovers(want)
+}
+
+// cameTooLate reports whether an operation has ended as it does if the tasks finish before it.
+func (x *trial) cameTooLate(outcome error, want transition) bool {
+	isRefused := outcome != nil && !errors.Is(outcome, errWrongAnswer) && !errors.Is(outcome, coordinator.ErrUnknownOutcome)
+	isExpected := want.isRefusedTooLate && isRefused || !want.isRefusedTooLate && outcome == nil
+	return isExpected && x.settledState(want.after) == want.tooLate
 }
 
 func (x *trial) checkDefiniteError(want transition) error {
@@ -64,7 +90,11 @@ func (x *trial) checkUnknownOutcome(want transition) error {
 	if advised == nil {
 		advised = x.operation()
 	}
-	return x.checkRepeat(advised, x.row.alreadyDone, want)
+	alreadyDone := x.row.alreadyDone
+	if x.point.fault == late {
+		alreadyDone = append(slices.Clone(alreadyDone), submit.ErrFinal)
+	}
+	return x.checkRepeat(advised, alreadyDone, want)
 }
 
 // checkRepeat runs a command in a new process without faults. It may fail only with one of the allowed errors.

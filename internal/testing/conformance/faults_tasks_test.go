@@ -91,6 +91,23 @@ func observeTasks(ctx context.Context, c *caller) string {
 	return fmt.Sprintf("%s; %d effects", strings.Join(lines, ", "), c.effects.Load())
 }
 
+// finishTasks lets all tasks finish that are not held, including those that arrive later.
+func (x *trial) finishTasks() {
+	ctx := x.t.Context()
+	close(x.unblocked)
+	tasks, _ := x.listTasks(ctx)
+	if slices.ContainsFunc(tasks, func(t ops.Task) bool { return t.Spec.Queue == idleQueue }) {
+		x.startFunctionWorker("late", idleQueue)
+	}
+	for _, t := range tasks {
+		if t.Suspended {
+			check(x.direct.Wake(ctx, t.ID))
+		} else if t.Spec.Queue == fakeWorker {
+			x.finishFakeCommand(ctx, t.ID)
+		}
+	}
+}
+
 func kindOf(spec task.Spec) kind {
 	switch {
 	case spec.Workflow != nil:

@@ -86,14 +86,15 @@ type fault string
 const (
 	cut    fault = "cut"    // the request is lost, and the session lives
 	drop   fault = "drop"   // the session lives
+	late   fault = "late"   // like drop, but the tasks finish before the sender notices; see [trial.finishTasks]
 	expire fault = "expire" // the session ends, and a new session is available immediately
 	outage fault = "outage" // the session ends, and the link stays down until the call has returned
 	kill   fault = "kill"   // the process that has sent the write dies
 )
 
 var faultsOf = map[link][]fault{
-	zooKeeperLink: {cut, drop, expire, outage, kill},
-	httpLink:      {cut, drop, outage, kill},
+	zooKeeperLink: {cut, drop, late, expire, outage, kill},
+	httpLink:      {cut, drop, late, outage, kill},
 }
 
 // A point is a fault at one write of an operation. The zero value injects nothing.
@@ -206,6 +207,13 @@ func rehearse(t *testing.T, r row, via route) (want transition, points []point) 
 	if via.perform != nil {
 		want, _ = rehearse(t, r, apiRoute)
 	}
+	finish := func(x *trial) (state string) {
+		tasks := observeTasks(x.t.Context(), x.observer)
+		x.finishTasks()
+		state = x.settledState("")
+		want.hasUnfinishedTasks = want.hasUnfinishedTasks || observeTasks(x.t.Context(), x.observer) != tasks
+		return state
+	}
 	var err error
 	x := runTrial(t, r, via, point{}, func(x *trial) {
 		if !x.isVirtual {
@@ -215,11 +223,22 @@ func rehearse(t *testing.T, r row, via route) (want transition, points []point) 
 		want.before = x.settledState("")
 		err = x.callWithFault()
 		want.after = x.settledState("")
+		want.finishedAfter = finish(x)
 	})
+	if x.isVirtual {
+		runTrial(t, r, via, point{}, func(x *trial) {
+			x.settledState("")
+			want.finishedBefore = finish(x)
+			want.isRefusedTooLate = x.callWithFault() != nil
+			want.tooLate = x.settledState("")
+		})
+	}
 	for _, l := range []link{zooKeeperLink, httpLink} {
 		for i := range x.writes[l] {
 			for _, f := range faultsOf[l] {
-				points = append(points, point{l, f, i + 1})
+				if f != late || want.hasUnfinishedTasks { // Otherwise the fault is the same as a drop.
+					points = append(points, point{l, f, i + 1})
+				}
 			}
 		}
 	}

@@ -42,6 +42,8 @@ type trial struct {
 	lossy     *faultproxy.Transport
 	masters   []string // the URLs of the API; the first master's connection to ZooKeeper has the faults
 
+	finishedState string // the state that the fault [late] waits for in real time
+
 	killCaller, killMaster func()
 	timers                 sync.WaitGroup
 
@@ -234,8 +236,20 @@ func (x *trial) faultsOn(l link) func([]faultproxy.Change) *faultproxy.Fault {
 	}
 }
 
+// delayReply lets the tasks finish while a reply is withheld.
+func (x *trial) delayReply() {
+	x.finishTasks()
+	if x.isVirtual {
+		time.Sleep(time.Second) // After a longer time, the caller would leave the silent master.
+	} else {
+		x.settledState(x.finishedState)
+	}
+}
+
 func (x *trial) breakHTTP() {
 	switch x.point.fault {
+	case late:
+		x.delayReply()
 	case outage:
 		x.lossy.Disconnect()
 	case kill:
@@ -246,6 +260,8 @@ func (x *trial) breakHTTP() {
 
 func (x *trial) breakZooKeeper() {
 	switch x.point.fault {
+	case late:
+		x.delayReply()
 	case expire:
 		x.expireSessions(x.zooKeeper.Sessions())
 	case outage:
