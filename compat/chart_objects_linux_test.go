@@ -17,7 +17,7 @@ import (
 
 // The templates have defaults of their own, such as a pool's slots, and can ignore a key that the schema accepts.
 // With a release's values files, the working tree's chart must render every field that the release's chart renders.
-func TestInteropKubernetesChartKeepsReleasedObjects(t *testing.T) {
+func TestInteropHelmChartKeepsReleasedObjects(t *testing.T) {
 	requireInterop(t)
 	helm := testenv.Conda(t, "helm", "helm", "kubernetes-helm=4")
 	forEachRecording(t, withRecording("chart", releases[6:]), func(t *testing.T, r recorded) {
