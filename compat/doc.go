@@ -65,6 +65,9 @@
 // implement does not gain methods. A comparable struct stays comparable. Structs may gain
 // fields, so struct literals without field names are not covered.
 //
+// The file raised_requirements.txt gives the reason for each requirement that go.mod has raised or added since the
+// latest release.
+//
 // # Recording a release
 //
 // The file releases.txt lists the releases. CONTRIBUTING.md describes how to add one.
