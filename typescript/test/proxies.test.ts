@@ -164,6 +164,21 @@ test("a refused report blocks no other report", async (t) => {
   assert.equal(await refused?.result(), "forbidden");
 });
 
+test("an outage of the proxy fails the submits of a batch together", async (t) => {
+  let loneRequests = 0;
+  const proxy = await startProxy(cluster.env.MW_URL, (_, body) => {
+    const tasks = JSON.parse(body) as { run: number }[];
+    if (tasks.length > 1) return { status: 404, body: "" };
+    if (tasks[0]?.run !== 0) loneRequests++;
+    return "unavailable";
+  });
+  t.after(proxy.close);
+  const client = new Client({ url: proxy.url, token: "token", retryFor: "1ms" });
+  const unused = defineTask("unreachable", {}, (n: number) => n);
+  await Promise.all([0, 1, 2, 3].map((n) => assert.rejects(client.submit(unused, n), { name: "UnavailableError" })));
+  assert.equal(loneRequests, 0, "only the first task waits for the end of the outage");
+});
+
 test("a worker sends less if a fetch or a heartbeat is too large for its proxy", async (t) => {
   const events = new Set<string>();
   const proxy = await startProxy(cluster.env.MW_URL, (path, body) => {

@@ -1,5 +1,5 @@
 import { randomUUID } from "node:crypto";
-import { ApiError, UnavailableError } from "../errors.js";
+import { ApiError, ConfigError, UnavailableError } from "../errors.js";
 import type * as wire from "../generated/wire.js";
 import { onAbort } from "../http/abort.js";
 import type { Transport } from "../http/transport.js";
@@ -59,7 +59,14 @@ export class SubmitBatcher {
     this.#isSending = true;
     while (this.#queue.length > 0) {
       await new Promise((resolve) => process.nextTick(resolve)); // Concurrent callers join the batch.
-      await this.#send(this.#takeBatch());
+      const batch = this.#takeBatch();
+      const queuedEarlier = this.#queue.length;
+      try {
+        await this.#send(batch);
+      } catch (error) {
+        // These queued tasks have waited through the whole outage. Later tasks get their own retries.
+        for (const submission of batch.concat(this.#queue.splice(0, queuedEarlier))) submission.reject(error);
+      }
     }
     this.#isSending = false;
   }
@@ -76,23 +83,23 @@ export class SubmitBatcher {
     return this.#queue.splice(0, count);
   }
 
+  /** Settles the submissions, or throws `UnavailableError`. */
   async #send(candidates: Submission[]): Promise<void> {
     const batch = candidates.filter(({ signal }) => !signal?.aborted);
     if (batch.length === 0) return;
-    const queuedEarlier = this.#queue.length;
     try {
       const { tasks } = await this.#post(batch);
-      batch.forEach((submission, i) => submission.resolve(tasks?.[i] as wire.OpsRef));
+      if (tasks?.length !== batch.length) throw new ConfigError("the response to a submit lacks its tasks: check the URL");
+      batch.forEach((submission, i) => submission.resolve(tasks[i] as wire.OpsRef));
     } catch (error) {
+      if (error instanceof UnavailableError) throw error;
       if (error instanceof ApiError && error.code !== "unauthenticated" && batch.length > 1) {
         // Bisect, so that only the invalid task fails. The keys prevent duplicates.
         await this.#send(batch.slice(0, batch.length >> 1));
         await this.#send(batch.slice(batch.length >> 1));
         return;
       }
-      // These queued tasks have waited through the whole outage. Later tasks get their own retries.
-      const failed = error instanceof UnavailableError ? batch.concat(this.#queue.splice(0, queuedEarlier)) : batch;
-      for (const submission of failed) submission.reject(error);
+      for (const submission of batch) submission.reject(error);
     }
   }
 

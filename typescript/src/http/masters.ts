@@ -16,7 +16,7 @@ const outageStatuses = [502, 503, 504];
 /** A request has failed for a temporary reason. It may have had an effect. */
 export class Interrupted extends Error {}
 
-/** A master or a proxy has responded with a temporary error, so the request itself may be the cause. */
+/** A proxy has answered a request by itself. That counts as an outage, although the request may be the cause. */
 export class Refused extends Interrupted {}
 
 /** A registered worker's request exceeds the size limit of a proxy. That can fail a job, but never ends the worker. */
@@ -202,6 +202,6 @@ function proxyFailure({ isShared }: Request, status: number): Error {
 /** Converts a problem document to an `Interrupted` error if a retry can help, and otherwise to an `ApiError`. */
 export function toFailure({ status = 0, code, detail = `HTTP status ${status}` }: Partial<wire.Problem>): Error {
   const isBadGateway = code === undefined && (status === 502 || status === 504);
-  if (status === 503 || isBadGateway) return new Refused(detail);
+  if (status === 503 || isBadGateway) return new Interrupted(detail);
   return new ApiError(detail, code ?? "", status);
 }

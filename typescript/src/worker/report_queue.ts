@@ -59,7 +59,7 @@ export class ReportQueue {
       const refusals = (this.#refusals.get(report) ?? 0) + 1;
       this.#refusals.set(report, refusals);
       isStuck ||= refusals % 60 === 6;
-      this.#sendLater(report);
+      this.#sendLater([report]);
     }
     if (isStuck) this.listener.onStuck(refusal);
   }
@@ -93,24 +93,26 @@ export class ReportQueue {
         } else if (!isTemporary(error)) {
           throw error;
         }
-        if (failures > 1 && wasRefused(error)) {
+        if (!wasRefused(error)) {
+          // During an outage of the blob store, the large reports must not hold up the others.
+          this.#sendLater(reports.filter(mayNeedStore));
+          reports = reports.filter((report) => !mayNeedStore(report));
+        } else if (failures > 1) {
           this.scatter(reports.splice(0), error);
           isScattered = true;
         }
       }
-      // During an outage of the blob store, the large reports must not hold up the others.
-      for (const report of reports.filter(mayNeedStore)) this.#sendLater(report);
-      reports = reports.filter((report) => !mayNeedStore(report));
       await this.transport.backOff(failures, this.signal);
     }
   }
 
-  #sendLater(report: wire.JobReport): void {
+  #sendLater(reports: wire.JobReport[]): void {
+    if (reports.length === 0) return;
     const requeue = (): void => {
-      this.#reports.push(report);
+      this.#reports.push(...reports);
       this.flush();
     };
-    const seconds = mayNeedStore(report) ? 1 + Math.random() * 2 : Math.random();
+    const seconds = reports.some(mayNeedStore) ? 1 + Math.random() * 2 : Math.random();
     sleep(seconds, this.signal).then(requeue, () => undefined);
   }
 

@@ -9,7 +9,7 @@ export function isTemporary(error: unknown): boolean {
   return error instanceof Interrupted || (error instanceof ApiError && (error.status >= 500 || error.status === 429));
 }
 
-/** Reports whether a temporary failure has come with a response. */
+/** Reports whether a request's content or size may have caused a temporary failure. */
 export function wasRefused(error: unknown): boolean {
   return error instanceof Refused || (error instanceof ApiError && isTemporary(error));
 }
