@@ -135,6 +135,15 @@ def test_calls_that_a_proxy_refuses_only_together_succeed(proxy, start, mw_dev, 
             assert [outcome.result(PATIENCE)["state"] for outcome in outcomes] == ["done"] * 8
 
 
+@pytest.mark.parametrize("page", [(403, *PAGE), (200, *PAGE), (200, "application/json", b"{}")])
+def test_a_refused_submit_fails_no_other_submit(proxy, mw_dev, queue, page):
+    proxy.intercept = lambda route, body: page if b"forbidden" in body else None
+    with mw.Client(proxy.url, mw_dev.env["MW_TOKEN"]) as client:
+        requests = [{"handler": "unserved", "queue": queue, "run": text} for text in ("a", "forbidden", "b", "c")]
+        failures = [future.exception(PATIENCE) for future in client._backend.submit(requests)]
+    assert [failure is not None for failure in failures] == [False, True, False, False]
+
+
 def test_a_rejected_wait_fails_no_other_wait(mw_client):
     refs = [{"id": mw_client.command("true").id} for _ in range(4)]
     invalid, *valid = Watcher(mw_client._backend.http).watch([{"id": "task-9999999999999"}, *refs])

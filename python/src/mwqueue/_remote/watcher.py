@@ -126,7 +126,8 @@ class Watcher:
         while stream.tasks and not stream.abort.is_set:
             before, started = len(stream.tasks), time.monotonic()
             try:
-                if not self._request(stream, list(stream.tasks), wait, backoff.stream_timeout()):
+                was_accepted = self._request(stream, list(stream.tasks), wait, backoff.stream_timeout())
+                if not was_accepted and stream.tasks:
                     time.sleep(_REFUSAL_PAUSE)
                     backoff.reset()
                     continue

@@ -69,8 +69,8 @@ class Caller:
     ) -> Any:
         """Repeat a request until a master responds.
 
-        `body` is called for each attempt, and `on_refusal` after each response that leads to a retry, with the number of
-        earlier failures.
+        `body` is called for each attempt, and `on_refusal` after each response that leads to a retry.
+        It receives the error and the number of earlier failures.
         A proxy's status 413 counts as an outage too, unless the caller `handles_size_limit`.
         """
         failures, self._first_attempt = 0, Abort()
