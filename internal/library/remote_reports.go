@@ -112,16 +112,18 @@ func (i *instance) sendReports(q *reportQueue) {
 	}
 }
 
-// sendBatch reports jobs in one request, which it repeats during an outage. If the request is rejected,
-// each report continues on its own.
+// sendBatch reports jobs in one request, which it repeats during an outage. If the request is rejected although an
+// empty request succeeds, each report continues on its own.
 func (i *instance) sendBatch(jobs []*remoteJob) {
 	if len(jobs) == 0 {
 		return
 	}
 	err := i.Client.ReportJobs(i.live, i.name, reportsOf(jobs))
+	if err != nil && i.Client.ReportJobs(i.live, i.name, nil) == nil { // The empty request outlasts an outage of the proxy.
+		err = i.Client.ReportJobs(i.live, i.name, reportsOf(jobs))
+	}
 	if err != nil {
 		i.noteFailure(err)
-		_ = i.Client.ReportJobs(i.live, i.name, nil) // If the cause is an outage of the proxy, only one request waits for its end.
 		for _, j := range jobs {
 			i.requests.Go(func() { i.sendAlone(j) })
 		}

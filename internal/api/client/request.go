@@ -164,7 +164,7 @@ func (c *Client) roundTrip(r *response, route api.Route, target string, header h
 	answered := fmt.Sprintf("%s://%s responded with %q", request.URL.Scheme, request.URL.Host, reply.Status)
 	switch reply.StatusCode {
 	case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout, http.StatusTooManyRequests:
-		return &outage{fmt.Errorf("%s, which is %v", answered, errForeign), true} // A smaller request would not help.
+		return &outage{errors.New(answered + ", which is not a response of mw's API"), true} // not [errForeign]: sending less cannot help
 	}
 	err = fmt.Errorf("%s, which is %w", answered, errForeign)
 	switch {
