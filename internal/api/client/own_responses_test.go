@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
 )
 
 // A cannedResponse is a transport that answers every request in the same way.
@@ -73,6 +75,22 @@ func TestOwnResponses(t *testing.T) {
 		if isOwn := err == nil || isProblem; isOwn != e.Own || !isOwn && !errors.Is(err, errForeign) {
 			t.Errorf("%+v: got the error %v", e, err)
 		}
+	}
+}
+
+func TestEmptyDocumentIsNoSuccessfulSubmit(t *testing.T) {
+	c, _ := New(Config{URL: "http://proxy.invalid", Transport: cannedResponse{http.StatusOK, api.MediaJSON, "{}"}})
+	work := task.Spec{Handler: "work"}
+	if ref, err := c.Submit(t.Context(), task.Spec{Shell: "true"}); !errors.Is(err, errNoTasks) {
+		t.Errorf("Submit = %+v, %v", ref, err)
+	}
+	array := task.Spec{Handler: "work", Array: &task.Array{Count: 2}}
+	if s, err := c.SubmitArray(t.Context(), array, submit.Elements{}); !errors.Is(err, errNoTasks) {
+		t.Errorf("SubmitArray = %+v, %v", s.Ref, err)
+	}
+	workflow := task.Spec{Workflow: &task.Workflow{Plan: []task.Step{{Name: "a", Spec: work}}}}
+	if w, err := c.SubmitWorkflow(t.Context(), workflow); !errors.Is(err, errNoTasks) {
+		t.Errorf("SubmitWorkflow = %+v, %v", w, err)
 	}
 }
 

@@ -258,10 +258,13 @@ func (c *Client) submitSpecs(ctx context.Context, key string, specs []task.Spec)
 	return c.continueSubmit(ctx, first, specs[0].Key, false, attempt)
 }
 
+// errNoTasks means that something other than a master has answered a submit with a status of success.
+var errNoTasks = errors.New("the response to a submit lacks its tasks: check the URL")
+
 // checkTaskCount returns an error unless a successful response has one task per spec.
 func checkTaskCount(out api.Submitted, specs int) error {
 	if len(out.Tasks) != specs {
-		return fmt.Errorf("the response has %d tasks instead of %d: check the URL", len(out.Tasks), specs)
+		return errNoTasks
 	}
 	return nil
 }
@@ -292,6 +295,9 @@ func (c *Client) SubmitArray(ctx context.Context, spec task.Spec, values submit.
 	refs, err := c.submit(ctx, cmp.Or(spec.Key, in.Key), keyExpires(spec), func(ctx context.Context, base string) (_ []ops.Ref, err error) {
 		if out, err = callOnce(ctx, c, base, api.SubmitArraySpec, in); err != nil {
 			return nil, err
+		}
+		if out.ID == "" {
+			return nil, errNoTasks
 		}
 		return []ops.Ref{out.Ref}, nil
 	})

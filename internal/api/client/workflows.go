@@ -24,6 +24,9 @@ func (c *Client) SubmitWorkflow(ctx context.Context, spec task.Spec) (ops.Workfl
 	expires := keyExpires(spec) || slices.ContainsFunc(plan, func(s task.Step) bool { return keyExpires(s.Spec) })
 	refs, err := c.awaitOutcome(c.submit(ctx, cmp.Or(spec.Key, in.Key), expires, func(ctx context.Context, base string) ([]ops.Ref, error) {
 		out, err := callOnce(ctx, c, base, api.SubmitWorkflowSpec, in)
+		if err == nil && out.ID == "" {
+			return nil, errNoTasks
+		}
 		return append([]ops.Ref{out.Ref}, out.Steps...), err
 	}))
 	if plain, retry := withoutDirIDs(err, spec); retry {
