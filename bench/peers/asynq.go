@@ -11,10 +11,10 @@ import (
 // asynqKind configures asynq. Redis needs "appendfsync always" to sync before each reply. An idle
 // asynq worker polls once per second by default, so the interval is lowered.
 var asynqKind = kind{
-	name: "asynq", figures: []string{"single", "sustained", "latency", "paced"},
+	name: "asynq", figures: basic,
 	programs: []program{{name: "redis-server", install: fromConda, pack: "redis-server"}},
 	done:     "its handler has returned",
-	start: func(ctx context.Context, t *trial) (queue, error) {
+	start: func(ctx context.Context, t *trial) (*queue, error) {
 		address, err := freeAddress()
 		if err != nil {
 			return nil, err
@@ -29,29 +29,28 @@ var asynqKind = kind{
 		if err := t.startServer(ctx, "server", address, cmd); err != nil {
 			return nil, err
 		}
-		if err := t.startWorker(address); err != nil {
-			return nil, err
-		}
-		return &asynqClient{completionWaiter: t.tasks, client: asynq.NewClient(asynq.RedisClientOpt{Addr: address, PoolSize: submitters})}, nil
+		completions, err := t.startWorkers(address)
+		return &queue{nodes: []string{address}, dial: openAsynq, completions: completions}, err
 	},
-	work: func(_ context.Context, address string, done func()) error {
+	work: func(_ context.Context, address string, count func(stage)) error {
 		s := asynq.NewServer(asynq.RedisClientOpt{Addr: address}, asynq.Config{Concurrency: slots, TaskCheckInterval: time.Millisecond, LogLevel: asynq.ErrorLevel})
 		return s.Run(asynq.HandlerFunc(func(context.Context, *asynq.Task) error {
-			done()
+			count(handled)
+			count(confirmed)
 			return nil
 		}))
 	},
 }
 
-type asynqClient struct {
-	*completionWaiter
-	client *asynq.Client
+type asynqClient struct{ client *asynq.Client }
+
+func openAsynq(_ context.Context, address string) (client, error) {
+	return asynqClient{asynq.NewClient(asynq.RedisClientOpt{Addr: address, PoolSize: 1})}, nil
 }
 
-func (q *asynqClient) submit(ctx context.Context, _ int) error {
-	_, err := q.client.EnqueueContext(ctx, asynq.NewTask("nothing", nil))
-	q.submitted.Add(1)
+func (c asynqClient) submit(ctx context.Context, _ int, spec taskSpec) error {
+	_, err := c.client.EnqueueContext(ctx, asynq.NewTask("nothing", []byte(spec.payload)))
 	return err
 }
 
-func (q *asynqClient) close() { _ = q.client.Close() }
+func (c asynqClient) close() { _ = c.client.Close() }

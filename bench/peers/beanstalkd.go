@@ -10,10 +10,10 @@ import (
 
 // beanstalkdKind configures beanstalkd, which needs -b to write a log and -f 0 to sync every write.
 var beanstalkdKind = kind{
-	name: "beanstalkd", figures: []string{"single", "sustained", "latency", "paced"},
+	name: "beanstalkd", figures: basic,
 	programs: []program{{name: "beanstalkd", install: fromDebian, pack: "beanstalkd"}},
 	done:     "beanstalkd has deleted it",
-	start: func(ctx context.Context, t *trial) (queue, error) {
+	start: func(ctx context.Context, t *trial) (*queue, error) {
 		address, err := freeAddress()
 		if err != nil {
 			return nil, err
@@ -26,20 +26,10 @@ var beanstalkdKind = kind{
 		if err := t.startServer(ctx, "server", address, cmd); err != nil {
 			return nil, err
 		}
-		if err := t.startWorker(address); err != nil {
-			return nil, err
-		}
-		q := &beanstalkdClient{completionWaiter: t.tasks, free: make(chan *beanstalk.Conn, submitters)}
-		for range submitters {
-			c, err := beanstalk.Dial("tcp", address)
-			if err != nil {
-				return nil, err
-			}
-			q.free <- c
-		}
-		return q, nil
+		completions, err := t.startWorkers(address)
+		return &queue{nodes: []string{address}, dial: openBeanstalkd, completions: completions}, err
 	},
-	work: func(ctx context.Context, address string, done func()) error {
+	work: func(ctx context.Context, address string, count func(stage)) error {
 		return concurrently(ctx, slots, func(context.Context) error {
 			c, err := beanstalk.Dial("tcp", address)
 			if err != nil {
@@ -50,32 +40,26 @@ var beanstalkdKind = kind{
 				if err != nil {
 					return err
 				}
+				count(handled)
 				if err := c.Delete(id); err != nil {
 					return err
 				}
-				done()
+				count(confirmed)
 			}
 		})
 	},
 }
 
-// beanstalkdClient has one connection per submitter, because a connection handles one request at a
-// time.
-type beanstalkdClient struct {
-	*completionWaiter
-	free chan *beanstalk.Conn
+type beanstalkdClient struct{ conn *beanstalk.Conn }
+
+func openBeanstalkd(_ context.Context, address string) (client, error) {
+	conn, err := beanstalk.Dial("tcp", address)
+	return beanstalkdClient{conn}, err
 }
 
-func (q *beanstalkdClient) submit(context.Context, int) error {
-	c := <-q.free
-	defer func() { q.free <- c }()
-	_, err := c.Put([]byte{}, 1, 0, time.Minute)
-	q.submitted.Add(1)
+func (c beanstalkdClient) submit(_ context.Context, _ int, spec taskSpec) error {
+	_, err := c.conn.Put([]byte(spec.payload), 1, 0, time.Minute)
 	return err
 }
 
-func (q *beanstalkdClient) close() {
-	for range submitters {
-		_ = (<-q.free).Close()
-	}
-}
+func (c beanstalkdClient) close() { _ = c.conn.Close() }

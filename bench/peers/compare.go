@@ -8,7 +8,6 @@ import (
 	"runtime/debug"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/mwqueue/mw/internal/sys/hostinfo"
@@ -16,7 +15,8 @@ import (
 
 // allFigures lists the values of -figures, in measurement order.
 var allFigures = []string{
-	"latency", "paced", "chain", "rest", "single", "batch", "calls", "sustained", "drain", "waiting", "command", "submit", "sets",
+	"latency", "handler", "paced", "chain", "rest", "single", "batch", "large", "key", "expiring", "unique", "debounced",
+	"calls", "sustained", "drain", "waiting", "command", "submit", "sets",
 }
 
 // values maps the key of a table row to its measurement.
@@ -73,9 +73,15 @@ type group struct {
 
 var groups = []group{
 	// Latency gets its own trial, because it leaves a variable number of finished tasks behind.
-	{[]string{"latency", "paced"}, measureTasks, true},
+	{[]string{"latency", "handler", "paced"}, measureTasks, true},
 	{[]string{"chain"}, measureTasks, false},
 	{[]string{"rest", "single", "batch"}, measureTasks, false},
+	// Each variant of "single" gets a new cluster too, so that the rates are comparable.
+	{[]string{"large"}, measureTasks, false},
+	{[]string{"key"}, measureTasks, false},
+	{[]string{"expiring"}, measureTasks, false},
+	{[]string{"unique"}, measureTasks, false},
+	{[]string{"debounced"}, measureTasks, false},
 	{[]string{"calls"}, measureTasks, false},
 	{[]string{"sustained"}, measureTasks, false},
 	{[]string{"drain"}, measureDrain, false},
@@ -118,6 +124,11 @@ func measure(ctx context.Context, cfg config, k kind) (v values, version string,
 		}
 		maps.Copy(v, got)
 	}
+	for _, variant := range singleVariants {
+		if v[variant.name] > 0 && v["single"] > 0 {
+			v[variant.name+"_ratio"] = v[variant.name] / v["single"]
+		}
+	}
 	return v, version, nil
 }
 
@@ -140,10 +151,15 @@ const trialTimeout = 15 * time.Minute
 // startTimeout bounds the start of a queue. Three RabbitMQ nodes take the longest.
 const startTimeout = 3 * time.Minute
 
-func startQueue(ctx context.Context, t *trial) (queue, error) {
+// startQueue starts the trial's queue, and connects the submitters.
+func startQueue(ctx context.Context, t *trial) (*queue, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, startTimeout, fmt.Errorf("the queue did not start within %v", startTimeout))
 	defer cancel()
-	return t.kind.start(ctx, t)
+	q, err := t.kind.start(ctx, t)
+	if err != nil {
+		return nil, err
+	}
+	return q, q.connect(ctx, submitters)
 }
 
 // measureTasks measures a queue with no-op tasks.
@@ -166,29 +182,37 @@ func measureTasks(ctx context.Context, t *trial, figures []string, v values) err
 
 // verifyReplicas fails the trial of a replicated queue unless all replicas catch up within a
 // minute. A queue with fewer replicas than intended would look too fast.
-func verifyReplicas(ctx context.Context, q queue) error {
-	r, ok := q.(replicatedQueue)
-	if !ok {
+func verifyReplicas(ctx context.Context, q *queue) error {
+	if q.checkReplication == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	if err := retry(ctx, r.checkReplication); err != nil {
+	if err := retry(ctx, q.checkReplication); err != nil {
 		return fmt.Errorf("check the replicas: %w", err)
 	}
 	return nil
 }
 
-var taskFigures = map[string]func(context.Context, *trial, queue, values) error{
+// A taskFigure measures one figure on a running queue.
+type taskFigure func(context.Context, *trial, *queue, values) error
+
+var taskFigures = map[string]taskFigure{
 	"latency": measureLatency,
+	"handler": measureHandlerLatency,
 	"paced":   measurePaced,
-	"rest": func(ctx context.Context, t *trial, _ queue, v values) (err error) {
+	"rest": func(ctx context.Context, t *trial, _ *queue, v values) (err error) {
 		v["rest"], err = idleCPU(ctx, t)
 		return err
 	},
-	"single": measureSingle,
-	"calls":  measureWaitingCallers,
-	"batch": func(ctx context.Context, t *trial, q queue, v values) (err error) {
+	"single":    measureSingle("single", taskSpec{}),
+	"large":     measureSingle("large", taskSpec{payload: randomText(10_000)}),
+	"key":       measureSingle("key", taskSpec{key: idempotencyKey}),
+	"expiring":  measureSingle("expiring", taskSpec{key: expiringKey}),
+	"unique":    measureSingle("unique", taskSpec{key: uniqueKey}),
+	"debounced": measureSingle("debounced", taskSpec{key: debounceKey}),
+	"calls":     measureWaitingCallers,
+	"batch": func(ctx context.Context, t *trial, q *queue, v values) (err error) {
 		v["batch"], err = throughput(ctx, q, t.cfg.tasks, batchSize)
 		return err
 	},
@@ -197,53 +221,66 @@ var taskFigures = map[string]func(context.Context, *trial, queue, values) error{
 	"chain":     measureChain,
 }
 
-// measureSingle measures the rate of single submits, and the CPU time per task of each role.
-func measureSingle(ctx context.Context, t *trial, q queue, v values) (err error) {
-	readCPU := t.startCPUMeter()
-	if v["single"], err = throughput(ctx, q, t.cfg.tasks, 1); err != nil {
+// measureSingle returns a figure for single submits of a task: their rate, their duration and their CPU time.
+func measureSingle(name string, spec taskSpec) taskFigure {
+	return func(ctx context.Context, t *trial, q *queue, v values) error {
+		readCPU := t.startCPUMeter()
+		rate, submits, err := runTasks(ctx, q, t.cfg.tasks, 1, spec)
+		if err != nil {
+			return err
+		}
+		used, err := readCPU()
+		v.addCPU(name, used, t.cfg.tasks)
+		p50, p99 := percentiles(submits)
+		v[name], v[name+"_p50"], v[name+"_p99"] = rate, p50.Seconds()*1e3, p99.Seconds()*1e3
+		v[name+"_cores"] = v[name+"_processor"] * rate / 1e6
 		return err
 	}
-	used, err := readCPU()
-	if err != nil {
-		return err
+}
+
+// addCPU records a figure's CPU time per task in microseconds: in total, per role and per process.
+func (v values) addCPU(figure string, seconds values, tasks int) {
+	key := figure + "_processor"
+	for process, used := range seconds {
+		perTask, role := used*1e6/float64(tasks), roleOf(process)
+		v[key] += perTask
+		v[key+"_"+role] += perTask
+		if process != role {
+			v[key+"_"+process] = perTask
+		}
 	}
-	for role, seconds := range used {
-		perTask := seconds * 1e6 / float64(t.cfg.tasks)
-		v["processor_"+roleOf(role)] += perTask
-		v["processor"] += perTask
-	}
-	v["cores"] = v["processor"] * v["single"] / 1e6
-	return nil
 }
 
 // roleOf returns the row of the report to which a process belongs.
 func roleOf(process string) string {
-	if process != "master" && process != "worker" && process != "client" {
+	role, _, _ := strings.Cut(process, "-")
+	if role != "master" && role != "worker" && role != "client" {
 		return "servers"
 	}
-	return process
+	return role
 }
 
 // measureWaitingCallers measures the rate of callers that each wait for their result, and the CPU time of each role.
-func measureWaitingCallers(ctx context.Context, t *trial, q queue, v values) error {
+func measureWaitingCallers(ctx context.Context, t *trial, q *queue, v values) error {
+	if err := q.connect(ctx, t.cfg.callers); err != nil {
+		return err
+	}
+	if err := warm(ctx, q); err != nil {
+		return err
+	}
 	readCPU, start := t.startCPUMeter(), time.Now()
-	var begun atomic.Int64
-	err := concurrently(ctx, t.cfg.callers, func(ctx context.Context) error {
-		for begun.Add(1) <= int64(t.cfg.tasks) {
-			if err := q.(callingQueue).call(ctx); err != nil {
-				return err
-			}
+	_, err := timeConcurrently(ctx, q.clients[:t.cfg.callers], t.cfg.tasks, func(ctx context.Context, c client) error {
+		if err := q.submit(ctx, c, 1, taskSpec{}); err != nil {
+			return err
 		}
-		return nil
+		return c.(resultClient).awaitNewest(ctx)
 	})
 	if err != nil {
 		return err
 	}
 	v["calls"] = float64(t.cfg.tasks) / time.Since(start).Seconds()
 	used, err := readCPU()
-	for process, seconds := range used {
-		v["calls_processor_"+roleOf(process)] += seconds * 1e6 / float64(t.cfg.tasks)
-	}
+	v.addCPU("calls", used, t.cfg.tasks)
 	return err
 }
 
@@ -251,9 +288,9 @@ func measureWaitingCallers(ctx context.Context, t *trial, q queue, v values) err
 const latencySamples = 2000
 
 // measureLatency measures latency up to -tries times and keeps the result with the least CPU steal.
-func measureLatency(ctx context.Context, t *trial, q queue, v values) error {
+func measureLatency(ctx context.Context, t *trial, q *queue, v values) error {
 	got, stolen, err := hostinfo.Quietest(t.cfg.tries, func(int) (values, error) {
-		p50, p99, err := latency(ctx, q, latencySamples)
+		p50, p99, err := latency(ctx, q, latencySamples, timeTask)
 		return values{"p50": p50.Seconds() * 1e3, "p99": p99.Seconds() * 1e3}, err
 	})
 	maps.Copy(v, got)
@@ -261,8 +298,19 @@ func measureLatency(ctx context.Context, t *trial, q queue, v values) error {
 	return err
 }
 
+// measureHandlerLatency is like [measureLatency] for the time until the handler has returned.
+func measureHandlerLatency(ctx context.Context, t *trial, q *queue, v values) error {
+	got, stolen, err := hostinfo.Quietest(t.cfg.tries, func(int) (values, error) {
+		p50, p99, err := latency(ctx, q, latencySamples, timeHandler)
+		return values{"handler_p50": p50.Seconds() * 1e3, "handler_p99": p99.Seconds() * 1e3}, err
+	})
+	maps.Copy(v, got)
+	v["stolen_handler"] = stolen
+	return err
+}
+
 // measurePaced is like [measureLatency] for a load of 100 tasks per second.
-func measurePaced(ctx context.Context, t *trial, q queue, v values) error {
+func measurePaced(ctx context.Context, t *trial, q *queue, v values) error {
 	got, stolen, err := hostinfo.Quietest(t.cfg.tries, func(int) (values, error) {
 		p50, p99, err := pacedLatency(ctx, q)
 		return values{"paced_p50": p50.Seconds() * 1e3, "paced_p99": p99.Seconds() * 1e3}, err

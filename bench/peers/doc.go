@@ -9,29 +9,31 @@
 //
 // # Method
 //
-// Each trial starts new processes in an empty directory. This process is the client, with 16
-// concurrent submitters. The worker is a separate process that runs 10 no-op tasks concurrently,
-// with the same GOMAXPROCS as an mw worker. Servers listen on loopback. A task counts as done when
-// the queue has confirmed its completion to the worker. If a queue sends no confirmation, the task
-// counts as done when the worker sends its acknowledgement. Each queue's file states which rule
-// applies.
+// Each trial starts new processes in an empty directory. This process has 16 clients, each with its own
+// connection. With -shared, the clients of mw share one connection per node instead, which lets mw batch their submits.
+// A worker is a separate process that runs 10 no-op tasks concurrently, with the same GOMAXPROCS as an mw worker.
+// Servers listen on loopback. Each queue's file states when a task counts as done.
 //
 // The sustained rate follows a first run of -tasks tasks without a pause. For mw, the load continues until
 // the history is full, and only then does the measurement start. The figure "single" is from a new cluster.
 //
 // The figure "latency" runs one task after another without a pause. The figure "paced" starts 100 tasks per second.
+// The figure "handler" is like "latency", but ends when the handler has returned. The clients take turns.
 //
-// The figure "calls" has -callers callers, each of which waits for its result. For the figure "drain", the worker starts
-// when -waiting tasks have been submitted.
+// The figure "large" repeats "single" with payloads of 10 kB. The figures "key", "expiring", "unique" and "debounced"
+// repeat it with a new key for each task. The delay of a debounced task is 1 ms.
+//
+// The figure "calls" has -callers callers, each of which is a client that waits for its result. For the figure "drain",
+// the workers start when -waiting tasks have been submitted.
 //
 // The queues whose names end in "-token" run mw as "mw cluster" does: the servers and the master use mTLS, and the
-// client and the worker use package mw over HTTPS, with tokens.
+// clients and the workers use package mw over HTTPS, with tokens.
 // "mw-access" is the same program on the same cluster, but connects directly, with an access file. The other kinds of mw
 // use the packages submit and worker, without TLS.
 //
-// The queues whose names contain "-three" run three servers with three replicas. Clients of NATS and
-// RabbitMQ connect to the queue's leader, and clients of mw connect to any member. A trial of NATS
-// or RabbitMQ fails unless all three replicas are up to date at its end.
+// The queues whose names contain "-three" run three servers with three replicas. Each server has a worker, and in mw
+// a master. The clients are spread evenly over the three nodes, except in "mw-three-token-one", where they all use the
+// first master. A trial of NATS or RabbitMQ fails unless all three replicas are up to date at its end.
 //
 // On a virtual machine, the table also shows CPU steal time. More than 2% of steal makes a queue
 // look slower than it is. A noisy trial is therefore repeated, up to -tries times in total, and the

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// measureDrain fills a queue that has no worker, and measures the rate at which the worker then empties it.
+// measureDrain fills a queue that has no worker, and measures the rate at which the workers then empty it.
 func measureDrain(ctx context.Context, t *trial, _ []string, v values) error {
 	t.holdsWorker = true
 	q, err := startQueue(ctx, t)
@@ -17,12 +17,13 @@ func measureDrain(ctx context.Context, t *trial, _ []string, v values) error {
 		return err
 	}
 	defer q.close()
-	tasks, err := submitAll(ctx, q, t.cfg.waiting, batchSize)
+	batches, err := submitAll(ctx, q, t.cfg.waiting, batchSize, taskSpec{})
 	if err != nil {
 		return err
 	}
+	tasks := len(batches) * batchSize
 	readCPU, start := t.startCPUMeter(), time.Now()
-	if err := t.tasks.release(); err != nil {
+	if err := q.completions.release(); err != nil {
 		return err
 	}
 	if err := q.finish(ctx); err != nil {
@@ -30,9 +31,7 @@ func measureDrain(ctx context.Context, t *trial, _ []string, v values) error {
 	}
 	v["drain"] = float64(tasks) / time.Since(start).Seconds()
 	used, err := readCPU()
-	for process, seconds := range used {
-		v["drain_processor_"+roleOf(process)] += seconds * 1e6 / float64(tasks)
-	}
+	v.addCPU("drain", used, tasks)
 	if err != nil || t.kind.service == nil { // A peer's server can be a tree of processes.
 		return err
 	}

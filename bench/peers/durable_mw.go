@@ -25,7 +25,11 @@ func measureDurableMW(ctx context.Context, t *trial, v values) error {
 }
 
 func measureDurableWithTokens(ctx context.Context, t *trial, v values) error {
-	client, err := startSecured(ctx, t)
+	user, err := startSecured(ctx, t)
+	if err != nil {
+		return err
+	}
+	client, err := mw.Open(user)
 	if err != nil {
 		return err
 	}

@@ -52,6 +52,8 @@ type config struct {
 	tries    int    // the maximum number of trials per metric when there is CPU steal
 	tasks    int    // tasks per throughput measurement
 	waiting  int    // the backlog size for the "waiting" metric
+	history  int    // the size of mw's history
+	shared   bool   // mw's clients share one connection per node
 	mw       string // the path of the mw binary
 	programs string // the directory for installed programs
 	dir      string // the parent of the data directories; selects the disk to measure
@@ -73,6 +75,8 @@ func runCompare(ctx context.Context, args []string) error {
 	f.IntVar(&cfg.tries, "tries", 3, "run a trial up to `N` times if the virtual machine has CPU steal")
 	f.IntVar(&cfg.tasks, "tasks", 20_000, "run `N` tasks for each rate")
 	f.IntVar(&cfg.waiting, "waiting", 100_000, "drain `N` tasks, and measure mw's throughput beside as many waiting tasks")
+	f.IntVar(&cfg.history, "history", historyTasks, "keep `N` tasks in mw's history, which the figure sustained fills first")
+	f.BoolVar(&cfg.shared, "shared", false, "let mw's clients share one connection per node, like the goroutines of one program")
 	f.StringVar(&cfg.mw, "mw", "../../bin/mw", "mw `binary` for the server, master and commands; the worker and client are built from this source tree")
 	f.StringVar(&cfg.programs, "programs", "../../bin/peers", "install missing programs under `DIR`")
 	f.StringVar(&cfg.dir, "dir", "", "store data under `DIR`, to measure that disk (default: the temporary directory)")
@@ -115,8 +119,8 @@ func (c *config) check(rest []string, queues, figures string) (err error) {
 	if c.rounds < 1 || c.tries < 1 || c.tasks < batchSize || c.waiting < batchSize {
 		return fmt.Errorf("-rounds and -tries must be at least 1, and -tasks and -waiting %d", batchSize)
 	}
-	if c.workers < 1 || c.workerSlots < 1 || c.steps < 1 || c.commands < 1 || c.callers < 1 || c.window < time.Second {
-		return errors.New("-workers, -worker-slots, -steps, -commands and -callers must be at least 1, and -window 1s")
+	if c.workers < 1 || c.workerSlots < 1 || c.steps < 1 || c.commands < 1 || c.callers < 1 || c.history < 1 || c.window < time.Second {
+		return errors.New("-workers, -worker-slots, -steps, -commands, -callers and -history must be at least 1, and -window 1s")
 	}
 	if c.kinds, err = kindsOf(queues); err != nil {
 		return err

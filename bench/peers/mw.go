@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/submit"
@@ -26,12 +25,13 @@ var (
 var (
 	mwToken      = withLibrary(mwKind, "mw-token", startWithTokens)
 	mwThreeToken = withLibrary(mwThree, "mw-three-token", startWithTokens)
+	mwOneMaster  = withLibrary(mwThree, "mw-three-token-one", startWithOneAPI)
 	mwAccess     = withLibrary(mwKind, "mw-access", startWithAccessFiles)
 )
 
-func withLibrary(k kind, name string, start func(context.Context, *trial) (queue, error)) kind {
+func withLibrary(k kind, name string, start func(context.Context, *trial) (*queue, error)) kind {
 	k.name, k.start, k.work = name, start, libraryWork
-	k.figures = append([]string{"calls", "rest"}, common...)
+	k.figures = append([]string{"calls", "rest", "key", "expiring", "unique", "debounced"}, common...)
 	return k
 }
 
@@ -40,25 +40,63 @@ func mwOn(name string, service func(*trial) (string, error), programs ...program
 		name: name, programs: programs, figures: append([]string{"calls", "chain", "rest", "waiting", "command", "submit"}, common...),
 		done: "the client has its result",
 		work: mwWork, service: service,
-		start: func(ctx context.Context, t *trial) (queue, error) {
-			servers, err := startRoles(ctx, t)
-			if err != nil {
+		start: func(ctx context.Context, t *trial) (*queue, error) {
+			if _, err := startRoles(ctx, t); err != nil {
 				return nil, err
 			}
-			if err := t.startWorker(servers); err != nil {
-				return nil, err
-			}
-			return openClient(servers, task.Spec{Handler: "nothing"})
+			return t.startMWWorkers(ctx, t.nodes(), t.directDialer(task.Spec{Handler: "nothing"}))
 		},
 	}
 }
 
-// startRoles starts the servers and a master, and returns the servers' addresses.
+// startWithOneAPI is like [startWithTokens], but all clients use the first master. The workers are still spread.
+func startWithOneAPI(ctx context.Context, t *trial) (*queue, error) {
+	q, err := startWithTokens(ctx, t)
+	if err != nil {
+		return nil, err
+	}
+	q.nodes = q.nodes[:1]
+	return q, nil
+}
+
+// startMWWorkers starts a worker per node, and returns the queue.
+func (t *trial) startMWWorkers(ctx context.Context, nodes []string, dial dialFunc) (*queue, error) {
+	completions, err := t.startWorkers(nodes...)
+	if err == nil && len(nodes) > 1 && !t.holdsWorker { // the warm-up would wait for only one worker
+		err = t.awaitWorkers(ctx, len(nodes))
+	}
+	return &queue{nodes: nodes, dial: dial, completions: completions}, err
+}
+
+// shareIfAsked returns open, or with -shared a function that calls open only once per node.
+func shareIfAsked[Conn any](cfg config, open func(node string) (Conn, error)) func(string) (Conn, error) {
+	if !cfg.shared {
+		return open
+	}
+	opened := make(map[string]Conn)
+	return func(node string) (Conn, error) {
+		if c, ok := opened[node]; ok {
+			return c, nil
+		}
+		c, err := open(node)
+		if err == nil {
+			opened[node] = c
+		}
+		return c, err
+	}
+}
+
+// startRoles starts the servers and a master per server, and returns the servers' addresses.
 func startRoles(ctx context.Context, t *trial) (string, error) {
 	if err := startServers(ctx, t); err != nil {
 		return "", err
 	}
-	return t.servers, t.startMaster()
+	for i := range t.nodes() {
+		if err := t.startMaster(i); err != nil {
+			return "", err
+		}
+	}
+	return t.servers, nil
 }
 
 func startServers(ctx context.Context, t *trial) (err error) {
@@ -78,8 +116,17 @@ func startServers(ctx context.Context, t *trial) (err error) {
 	return nil
 }
 
-func (t *trial) startMaster(flags ...string) error {
-	return t.start("master", t.command(t.found["mw"], append([]string{"master", "--listen", "127.0.0.1:0"}, flags...)...))
+// nodes returns the addresses of mw's servers.
+func (t *trial) nodes() []string { return strings.Split(t.servers, ",") }
+
+// startMaster starts the master that connects to server i.
+func (t *trial) startMaster(i int, flags ...string) error {
+	if t.cfg.history != historyTasks { // older commits lack the flag
+		flags = append(flags, "--history-tasks", fmt.Sprint(t.cfg.history))
+	}
+	cmd := t.command(t.found["mw"], append([]string{"master", "--listen", "127.0.0.1:0"}, flags...)...)
+	cmd.Env = append(cmd.Env, "MW_SERVERS="+t.nodes()[i])
+	return t.start(processName("master", i, len(t.nodes())), cmd)
 }
 
 // issueAccess writes the access files of a secured trial. All servers share one file, because they share a host.
@@ -171,17 +218,20 @@ func apacheServer(t *trial) (string, error) {
 	return address, t.start("server", cmd)
 }
 
-// mwWork runs an mw worker with a no-op handler. It ignores the "done" callback, because mw's
-// client can wait for results without the worker's help.
-func mwWork(ctx context.Context, servers string, _ func()) error {
-	dir, err := os.Getwd()
+// mwWork runs an mw worker with a no-op handler.
+func mwWork(ctx context.Context, server string, count func(stage)) error {
+	dir, err := workerDir()
 	if err != nil {
 		return err
 	}
+	nothing := func(context.Context, worker.Task) ([]byte, error) {
+		count(handled)
+		return nil, nil
+	}
 	w, err := worker.New(worker.Config{
-		Coordinator: coordinator.Config{Servers: strings.Split(servers, ",")},
-		Slots:       slots, Dir: filepath.Join(dir, "worker"),
-		Handlers: map[string]worker.Handler{"nothing": func(context.Context, worker.Task) ([]byte, error) { return nil, nil }},
+		Coordinator: coordinator.Config{Servers: []string{server}},
+		Slots:       slots, Dir: dir,
+		Handlers: map[string]worker.Handler{"nothing": nothing},
 	})
 	if err != nil {
 		return err
@@ -189,57 +239,51 @@ func mwWork(ctx context.Context, servers string, _ func()) error {
 	return w.Run(ctx, nil)
 }
 
-// mwClient submits copies of one task.
+// workerDir returns the data directory of this worker process.
+func workerDir() (string, error) { return filepath.Abs(fmt.Sprint("worker-data-", os.Getpid())) }
+
+// mwClient submits copies of one task on a direct connection.
 type mwClient struct {
 	client *submit.Client
 	spec   task.Spec
-
-	mu   sync.Mutex     // protects last
-	last *submit.Handle // the newest task
+	newest *submit.Handle // nil once the client has its result
 }
 
-func openClient(servers string, spec task.Spec) (*mwClient, error) {
-	c, err := submit.Open(submit.Config{Coordinator: coordinator.Config{Servers: strings.Split(servers, ",")}})
-	if err != nil {
-		return nil, err
+// directDialer returns a function that connects an [mwClient] to a server.
+func (t *trial) directDialer(spec task.Spec) dialFunc {
+	open := shareIfAsked(t.cfg, openDirect)
+	return func(_ context.Context, server string) (client, error) {
+		c, err := open(server)
+		return &mwClient{client: c, spec: spec}, err
 	}
-	return &mwClient{client: c, spec: spec}, nil
 }
 
-func (c *mwClient) submit(ctx context.Context, n int) error {
-	var h *submit.Handle
+func openDirect(server string) (*submit.Client, error) {
+	return submit.Open(submit.Config{Coordinator: coordinator.Config{Servers: []string{server}}})
+}
+
+func (c *mwClient) submit(ctx context.Context, n int, s taskSpec) (err error) {
+	spec := c.spec
+	if s.payload != "" {
+		spec.Payload = []byte(`"` + s.payload + `"`)
+	}
 	if n == 1 {
-		var err error
-		if h, err = c.client.Submit(ctx, c.spec); err != nil {
-			return err
-		}
-	} else {
-		handles, err := c.client.SubmitMany(ctx, slices.Repeat([]task.Spec{c.spec}, n))
-		if err != nil {
-			return err
-		}
-		h = handles[n-1]
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.last == nil || h.ID() > c.last.ID() {
-		c.last = h
-	}
-	return nil
-}
-
-// finish waits only for the newest task, because tasks start in ID order.
-func (c *mwClient) finish(ctx context.Context) error { return awaitDone(ctx, c.last) }
-
-func (c *mwClient) call(ctx context.Context) error {
-	h, err := c.client.Submit(ctx, c.spec)
-	if err != nil {
+		c.newest, err = c.client.Submit(ctx, spec)
 		return err
 	}
-	return awaitDone(ctx, h)
+	handles, err := c.client.SubmitMany(ctx, slices.Repeat([]task.Spec{spec}, n))
+	if err == nil {
+		c.newest = handles[n-1]
+	}
+	return err
 }
 
-func awaitDone(ctx context.Context, h *submit.Handle) error {
+func (c *mwClient) awaitNewest(ctx context.Context) error {
+	h := c.newest
+	if h == nil {
+		return nil
+	}
+	c.newest = nil
 	r, err := h.Wait(ctx)
 	if err == nil && r.Status != task.StatusDone {
 		err = fmt.Errorf("%s is %s", h.ID(), r.Status)
@@ -250,14 +294,14 @@ func awaitDone(ctx context.Context, h *submit.Handle) error {
 func (c *mwClient) close() { _ = c.client.Close() }
 
 // startCommands starts mw with a worker that runs commands.
-func startCommands(ctx context.Context, t *trial, slots int) (queue, error) {
-	servers, err := startRoles(ctx, t)
-	if err != nil {
+func startCommands(ctx context.Context, t *trial, slots int) (*queue, error) {
+	if _, err := startRoles(ctx, t); err != nil {
 		return nil, err
 	}
 	cmd := t.command(t.found["mw"], "worker", "--slots", fmt.Sprint(slots), "--data", filepath.Join(t.dir, "worker"), "--listen", "127.0.0.1:0")
 	if err := t.start("worker", cmd); err != nil {
 		return nil, err
 	}
-	return openClient(servers, task.Spec{Argv: []string{"/bin/true"}})
+	q := &queue{nodes: t.nodes(), dial: t.directDialer(task.Spec{Argv: []string{"/bin/true"}})}
+	return q, q.connect(ctx, submitters)
 }

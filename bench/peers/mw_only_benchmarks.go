@@ -16,13 +16,13 @@ import (
 // measureWaiting compares the throughput of a queue that has a large backlog with the throughput of
 // a second, empty queue. The two queues alternate, because a machine's speed can change within
 // seconds.
-func measureWaiting(ctx context.Context, t *trial, q queue, v values) (err error) {
+func measureWaiting(ctx context.Context, t *trial, q *queue, v values) (err error) {
 	other, ctx, err := newTrial(ctx, t.cfg, t.kind)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(other.explain(ctx, err), other.end()) }()
-	empty, err := other.kind.start(ctx, other)
+	empty, err := startQueue(ctx, other)
 	if err != nil {
 		return err
 	}
@@ -32,13 +32,13 @@ func measureWaiting(ctx context.Context, t *trial, q queue, v values) (err error
 		return err
 	}
 	const atOnce = 10_000
-	c := q.(*mwClient).client
+	c := q.clients[0].(*mwClient).client
 	for left := t.cfg.waiting; left > 0; left -= atOnce {
 		if _, err := c.SubmitMany(ctx, slices.Repeat([]task.Spec{{Handler: "nobody-has-it"}}, min(left, atOnce))); err != nil {
 			return err
 		}
 	}
-	for _, q := range []queue{empty, q} { // fill both queues with as many finished tasks as the master retains
+	for _, q := range []*queue{empty, q} { // fill both queues with as many finished tasks as the master retains
 		if _, err := throughput(ctx, q, t.cfg.tasks, 1); err != nil {
 			return err
 		}
@@ -54,13 +54,13 @@ func measureWaiting(ctx context.Context, t *trial, q queue, v values) (err error
 
 // relativeRate runs n tasks on each of two queues, alternating between the queues in short runs. It
 // returns the throughput of the first queue divided by that of the second.
-func relativeRate(ctx context.Context, q, other queue, n int) (float64, error) {
+func relativeRate(ctx context.Context, q, other *queue, n int) (float64, error) {
 	const turns = 8
 	var ofOther, ofQ float64 // the sum of seconds per task
 	for range turns {
 		for _, m := range []struct {
-			queue
-			sum *float64
+			queue *queue
+			sum   *float64
 		}{{other, &ofOther}, {q, &ofQ}} {
 			rate, err := throughput(ctx, m.queue, n/turns, 1)
 			if err != nil {
@@ -123,7 +123,7 @@ func measureCommands(ctx context.Context, t *trial, figures []string, v values) 
 // measureShare runs n commands and compares their rate with the machine's raw fork/exec rate. It
 // measures the raw rate both before and after the commands, because the raw rate can change within
 // seconds.
-func measureShare(ctx context.Context, q queue, n int, v values) error {
+func measureShare(ctx context.Context, q *queue, n int, v values) error {
 	before, err := bench.ForkExec(ctx)
 	if err != nil {
 		return err

@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
@@ -11,69 +12,80 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"sync"
+	"slices"
+	"strings"
+	"time"
 
 	"github.com/mwqueue/mw"
 	"github.com/mwqueue/mw/access"
+	"github.com/mwqueue/mw/worker"
 )
 
-var noOp = mw.Define[int, int]("nothing")
+var noOp = mw.Define[string, int]("nothing")
 
-// startWithTokens starts mw like [startSecured], with a worker and a client of package mw.
-func startWithTokens(ctx context.Context, t *trial) (queue, error) {
-	client, err := startSecured(ctx, t)
+// startWithTokens starts mw like [startSecured], with workers and clients of package mw that are spread over the masters.
+func startWithTokens(ctx context.Context, t *trial) (*queue, error) {
+	user, err := startSecured(ctx, t)
 	if err != nil {
 		return nil, err
 	}
-	return &libraryClient{client: client}, t.startWorker("")
+	return t.startMWWorkers(ctx, strings.Split(user.URL, ","), t.libraryDialer(user))
 }
 
-// startWithAccessFiles is like [startWithTokens], but the client and the worker connect directly.
-func startWithAccessFiles(ctx context.Context, t *trial) (queue, error) {
-	withToken, err := startSecured(ctx, t)
-	if err != nil {
+// startWithAccessFiles is like [startWithTokens], but the clients and the worker connect directly.
+func startWithAccessFiles(ctx context.Context, t *trial) (*queue, error) {
+	if _, err := startSecured(ctx, t); err != nil {
 		return nil, err
 	}
-	defer withToken.Close()
 	t.workerEnv = nil
-	client, err := mw.Open(mw.ClientConfig{Access: t.accessFile("master")})
-	if err != nil {
-		return nil, err
-	}
-	return &libraryClient{client: client}, t.startWorker("")
+	noURL := []string{""}
+	return t.startMWWorkers(ctx, noURL, t.libraryDialer(mw.ClientConfig{Access: t.accessFile("master")}))
 }
 
-// startSecured starts the servers and a master as "mw cluster" does: with mTLS between them, and with HTTPS for the API.
-// It returns a client with a user's token. The worker processes of the trial get a worker's token.
-func startSecured(ctx context.Context, t *trial) (*mw.Client, error) {
-	api, err := freeAddress()
-	if err != nil {
-		return nil, err
-	}
+// startSecured starts the servers and a master per server as "mw cluster" does: with mTLS between them, and with HTTPS
+// for the API. It returns a user's settings, with the URLs of all masters. The trial's workers get a worker's token.
+func startSecured(ctx context.Context, t *trial) (mw.ClientConfig, error) {
 	t.isSecured = true
 	if err := startServers(ctx, t); err != nil {
-		return nil, err
+		return mw.ClientConfig{}, err
 	}
 	file, err := access.Read(t.accessFile("master"))
 	if err != nil {
-		return nil, err
+		return mw.ClientConfig{}, err
 	}
 	certFile, caFile := filepath.Join(t.dir, "api.pem"), filepath.Join(t.dir, "ca.pem")
 	if err := errors.Join(writeAPICertificate(certFile, file), os.WriteFile(caFile, file.CACertificates(), 0o600)); err != nil {
-		return nil, err
+		return mw.ClientConfig{}, err
 	}
-	if err := t.startMaster("--api-listen", api, "--api-cert", certFile); err != nil {
-		return nil, err
+	urls, err := startAPIs(ctx, t, certFile)
+	if err != nil {
+		return mw.ClientConfig{}, err
 	}
-	user, userErr := t.runMW(ctx, "token", "create", "application")
-	worker, workerErr := t.runMW(ctx, "token", "create", "worker", "--role", "worker")
-	if err := errors.Join(userErr, workerErr, t.reachable(ctx, api)); err != nil {
-		return nil, err
-	}
-	url, roots := "https://"+api, x509.NewCertPool()
+	userToken, userErr := t.runMW(ctx, "token", "create", "application")
+	workerToken, workerErr := t.runMW(ctx, "token", "create", "worker", "--role", "worker")
+	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(file.CACertificates())
-	t.workerEnv = []string{"MW_SERVERS=", "MW_ACCESS=none", "MW_URL=" + url, "MW_TOKEN=" + worker, "MW_TLS_CA=" + caFile}
-	return mw.Open(mw.ClientConfig{URL: url, Token: user, TLS: &tls.Config{RootCAs: roots}})
+	t.workerEnv = []string{"MW_SERVERS=", "MW_ACCESS=none", "MW_URL=" + urls, "MW_TOKEN=" + workerToken, "MW_TLS_CA=" + caFile}
+	return mw.ClientConfig{URL: urls, Token: userToken, TLS: &tls.Config{RootCAs: roots}}, errors.Join(userErr, workerErr)
+}
+
+// startAPIs starts a master with an API per server, and returns the comma-separated URLs. The first master is active.
+func startAPIs(ctx context.Context, t *trial, certFile string) (string, error) {
+	var urls []string
+	for i := range t.nodes() {
+		api, err := freeAddress()
+		if err != nil {
+			return "", err
+		}
+		if err := t.startMaster(i, "--api-listen", api, "--api-cert", certFile); err != nil {
+			return "", err
+		}
+		if err := t.reachable(ctx, api); err != nil {
+			return "", err
+		}
+		urls = append(urls, "https://"+api)
+	}
+	return strings.Join(urls, ","), nil
 }
 
 // writeAPICertificate copies the API's certificate from an access file. On loopback, a master would not use it otherwise.
@@ -102,54 +114,77 @@ func dialerOf(path string) (func(context.Context, string, string) (net.Conn, err
 	return file.Follow().Dial, nil
 }
 
-// libraryWork is like [mwWork], with the connection settings of the environment.
-func libraryWork(ctx context.Context, _ string, _ func()) error {
-	client, err := mw.Open(mw.ClientConfig{})
+// libraryWork is like [mwWork], with package mw. The environment has the other connection settings.
+func libraryWork(ctx context.Context, url string, count func(stage)) error {
+	dir, err := workerDir()
+	if err != nil {
+		return err
+	}
+	client, err := mw.Open(mw.ClientConfig{URL: url})
 	if err != nil {
 		return err
 	}
 	defer client.Close()
 	mux := mw.NewMux()
-	noOp.Handle(mux, func(context.Context, int) (int, error) { return 0, nil })
-	return mw.NewWorker(mw.WorkerConfig{Client: client, Mux: mux, Slots: slots}).Run(ctx)
+	noOp.Handle(mux, func(context.Context, string) (int, error) {
+		count(handled)
+		return 0, nil
+	})
+	return mw.NewWorker(mw.WorkerConfig{Client: client, Mux: mux, Slots: slots, Worker: worker.Config{Dir: dir}}).Run(ctx)
 }
 
 // A libraryClient is like an [mwClient], with package mw.
 type libraryClient struct {
 	client *mw.Client
-
-	mu   sync.Mutex         // protects last
-	last *mw.Task[int, int] // the newest task
+	newest *mw.Task[string, int] // nil once the client has its result
 }
 
-func (c *libraryClient) submit(ctx context.Context, n int) (err error) {
-	tasks := make([]*mw.Task[int, int], 1)
-	if n == 1 {
-		tasks[0], err = noOp.Submit(ctx, c.client, 0)
-	} else {
-		tasks, err = noOp.SubmitMany(ctx, c.client, make([]int, n))
+// libraryDialer returns a function that connects a [libraryClient]. The node replaces cfg.URL.
+func (t *trial) libraryDialer(cfg mw.ClientConfig) dialFunc {
+	open := shareIfAsked(t.cfg, func(url string) (*mw.Client, error) {
+		cfg.URL = url
+		return mw.Open(cfg)
+	})
+	return func(_ context.Context, url string) (client, error) {
+		c, err := open(url)
+		return &libraryClient{client: c}, err
 	}
-	if err != nil {
+}
+
+func (c *libraryClient) submit(ctx context.Context, n int, spec taskSpec) (err error) {
+	if n == 1 {
+		c.newest, err = noOp.Submit(ctx, c.client, spec.payload, newKey(spec.key)...)
 		return err
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if t := tasks[n-1]; c.last == nil || t.ID() > c.last.ID() {
-		c.last = t
+	tasks, err := noOp.SubmitMany(ctx, c.client, slices.Repeat([]string{spec.payload}, n))
+	if err == nil {
+		c.newest = tasks[n-1]
+	}
+	return err
+}
+
+// newKey returns the options that give a task a random key.
+func newKey(kind keyKind) []mw.Option {
+	switch kind {
+	case idempotencyKey:
+		return []mw.Option{mw.Key(rand.Text())}
+	case expiringKey:
+		return []mw.Option{mw.Key(rand.Text()), mw.KeyFor(time.Hour)}
+	case uniqueKey:
+		return []mw.Option{mw.Unique(rand.Text())}
+	case debounceKey:
+		return []mw.Option{mw.Debounce(rand.Text(), time.Millisecond, 0)}
 	}
 	return nil
 }
 
-func (c *libraryClient) finish(ctx context.Context) error {
-	_, err := c.last.Wait(ctx)
-	return err
-}
-
-func (c *libraryClient) call(ctx context.Context) error {
-	t, err := noOp.Submit(ctx, c.client, 0)
-	if err == nil {
-		_, err = t.Wait(ctx)
+func (c *libraryClient) awaitNewest(ctx context.Context) error {
+	t := c.newest
+	if t == nil {
+		return nil
 	}
+	c.newest = nil
+	_, err := t.Wait(ctx)
 	return err
 }
 

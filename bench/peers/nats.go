@@ -24,30 +24,24 @@ func natsOn(name string, servers int) kind {
 		programs: []program{{name: "nats-server", install: fromModule, pack: "github.com/nats-io/nats-server/v2"}},
 		done:     "NATS has confirmed the worker's acknowledgement",
 		work:     natsWork,
-		start: func(ctx context.Context, t *trial) (queue, error) {
+		start: func(ctx context.Context, t *trial) (*queue, error) {
 			addresses, err := startNATS(ctx, t, servers)
 			if err != nil {
 				return nil, err
 			}
-			address, err := createStream(ctx, addresses)
-			if err != nil {
+			if err := createStream(ctx, addresses); err != nil {
 				return nil, err
 			}
-			nc, js, err := dialNATS(address)
-			if err != nil {
-				return nil, err
-			}
-			if err := t.startWorker(address); err != nil {
-				return nil, err
-			}
-			return &natsClient{completionWaiter: t.tasks, nc: nc, js: js, replicas: servers}, nil
+			completions, err := t.startWorkers(addresses...)
+			check := func(ctx context.Context) error { return checkStream(ctx, addresses) }
+			return &queue{nodes: addresses, dial: openNATS, completions: completions, checkReplication: check}, err
 		},
 	}
 }
 
-// startNATS starts n servers, and returns their client addresses by server name. JetStream needs
+// startNATS starts n servers, and returns their client addresses. JetStream needs
 // "sync_interval: always" to sync before each acknowledgement.
-func startNATS(ctx context.Context, t *trial, n int) (map[string]string, error) {
+func startNATS(ctx context.Context, t *trial, n int) ([]string, error) {
 	var err error
 	if t.version, err = t.versionOf("nats-server", "--version"); err != nil {
 		return nil, err
@@ -57,7 +51,6 @@ func startNATS(ctx context.Context, t *trial, n int) (map[string]string, error) 
 		return nil, err
 	}
 	clients, routes := free[:n], free[n:]
-	addresses := make(map[string]string)
 	for i, address := range clients {
 		name := fmt.Sprintf("server-%d", i+1)
 		text := fmt.Appendf(nil, "server_name: %q\nlisten: %q\njetstream: {store_dir: %q, sync_interval: always}\n", name, address, filepath.Join(t.dir, name))
@@ -72,21 +65,18 @@ func startNATS(ctx context.Context, t *trial, n int) (map[string]string, error) 
 		if err := t.startServer(ctx, name, address, cmd); err != nil {
 			return nil, err
 		}
-		addresses[name] = address
 	}
-	return addresses, nil
+	return clients, nil
 }
 
-// createStream creates the stream and its consumer with one replica per server. It returns the
-// address of the stream's leader, which is the fastest server for clients.
-func createStream(ctx context.Context, addresses map[string]string) (leader string, err error) {
-	leader = addresses["server-1"]
-	nc, js, err := dialNATS(leader)
+// createStream creates the stream and its consumer with one replica per server.
+func createStream(ctx context.Context, addresses []string) error {
+	nc, js, err := dialNATS(addresses[0])
 	if err != nil {
-		return "", err
+		return err
 	}
 	defer nc.Close()
-	err = retry(ctx, func(ctx context.Context) error { // a cluster needs time to elect its leaders
+	return retry(ctx, func(ctx context.Context) error { // a cluster needs time to elect its leaders
 		s, err := js.CreateStream(ctx, jetstream.StreamConfig{
 			Name: "tasks", Subjects: []string{"tasks"}, Retention: jetstream.WorkQueuePolicy, Storage: jetstream.FileStorage, Replicas: len(addresses),
 		})
@@ -96,17 +86,30 @@ func createStream(ctx context.Context, addresses map[string]string) (leader stri
 		if _, err := s.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "worker", AckPolicy: jetstream.AckExplicitPolicy}); err != nil {
 			return err
 		}
-		if len(addresses) == 1 {
-			return nil
-		}
-		cluster := s.CachedInfo().Cluster
-		if err := checkReplicas(cluster, len(addresses)); err != nil {
-			return err
-		}
-		leader = addresses[cluster.Leader]
-		return nil
+		return checkStream(ctx, addresses)
 	})
-	return leader, err
+}
+
+// checkStream checks the replicas of the stream and of its consumer.
+func checkStream(ctx context.Context, addresses []string) error {
+	n := len(addresses)
+	if n == 1 {
+		return nil
+	}
+	nc, js, err := dialNATS(addresses[0])
+	if err != nil {
+		return err
+	}
+	defer nc.Close()
+	s, err := js.Stream(ctx, "tasks")
+	if err != nil {
+		return err
+	}
+	c, err := s.Consumer(ctx, "worker")
+	if err != nil {
+		return err
+	}
+	return errors.Join(checkReplicas(s.CachedInfo().Cluster, n), checkReplicas(c.CachedInfo().Cluster, n))
 }
 
 // checkReplicas returns an error unless a Raft group has n members, and all of them are up to date.
@@ -125,7 +128,7 @@ func checkReplicas(c *jetstream.ClusterInfo, n int) error {
 	return nil
 }
 
-func natsWork(ctx context.Context, address string, done func()) error {
+func natsWork(ctx context.Context, address string, count func(stage)) error {
 	_, js, err := dialNATS(address)
 	if err != nil {
 		return err
@@ -144,10 +147,11 @@ func natsWork(ctx context.Context, address string, done func()) error {
 			if err != nil {
 				return err
 			}
+			count(handled)
 			if err := m.DoubleAck(ctx); err != nil {
 				return err
 			}
-			done()
+			count(confirmed)
 		}
 	})
 }
@@ -162,23 +166,26 @@ func dialNATS(address string) (*nats.Conn, jetstream.JetStream, error) {
 }
 
 type natsClient struct {
-	*completionWaiter
-	nc       *nats.Conn
-	js       jetstream.JetStream
-	replicas int
+	nc *nats.Conn
+	js jetstream.JetStream
+}
+
+func openNATS(_ context.Context, address string) (client, error) {
+	nc, js, err := dialNATS(address)
+	return &natsClient{nc: nc, js: js}, err
 }
 
 // submit pipelines the messages of a batch and then waits for all acknowledgements.
-func (q *natsClient) submit(ctx context.Context, n int) error {
-	defer q.submitted.Add(int64(n))
+func (c *natsClient) submit(ctx context.Context, n int, spec taskSpec) error {
+	payload := []byte(spec.payload)
 	if n == 1 {
-		_, err := q.js.Publish(ctx, "tasks", nil)
+		_, err := c.js.Publish(ctx, "tasks", payload)
 		return err
 	}
 	published := make([]jetstream.PubAckFuture, n)
 	for i := range published {
 		var err error
-		if published[i], err = q.js.PublishAsync("tasks", nil); err != nil {
+		if published[i], err = c.js.PublishAsync("tasks", payload); err != nil {
 			return err
 		}
 	}
@@ -194,20 +201,4 @@ func (q *natsClient) submit(ctx context.Context, n int) error {
 	return nil
 }
 
-// checkReplication checks the replicas of the stream and of its consumer.
-func (q *natsClient) checkReplication(ctx context.Context) error {
-	if q.replicas == 1 {
-		return nil
-	}
-	s, err := q.js.Stream(ctx, "tasks")
-	if err != nil {
-		return err
-	}
-	c, err := s.Consumer(ctx, "worker")
-	if err != nil {
-		return err
-	}
-	return errors.Join(checkReplicas(s.CachedInfo().Cluster, q.replicas), checkReplicas(c.CachedInfo().Cluster, q.replicas))
-}
-
-func (q *natsClient) close() { q.nc.Close() }
+func (c *natsClient) close() { c.nc.Close() }

@@ -8,15 +8,15 @@ import (
 	"net"
 )
 
-// This file replaces durable_*.go and mw_token.go in [buildCommit], because an old commit may lack the API that they use.
+// This file replaces durable_*.go and mw_token.go in [buildCommit], if an old commit lacks the API that they use.
 
-var errOldCommit = errors.New("durable functions and tokens are measured only in the working tree")
+var errOldCommit = errors.New("durable functions and tokens cannot be measured at this commit")
 
-func startWithTokens(context.Context, *trial) (queue, error) { return nil, errOldCommit }
+func startWithTokens(context.Context, *trial) (*queue, error) { return nil, errOldCommit }
 
-func startWithAccessFiles(context.Context, *trial) (queue, error) { return nil, errOldCommit }
+func startWithAccessFiles(context.Context, *trial) (*queue, error) { return nil, errOldCommit }
 
-func libraryWork(context.Context, string, func()) error { return errOldCommit }
+func libraryWork(context.Context, string, func(stage)) error { return errOldCommit }
 
 func dialerOf(string) (func(context.Context, string, string) (net.Conn, error), error) {
 	return nil, errOldCommit

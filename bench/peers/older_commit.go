@@ -20,6 +20,7 @@ func measureCommit(ctx context.Context, cfg config, k kind) (values, string, err
 	}
 	cmd := exec.CommandContext(ctx, filepath.Join(bin, "peers"), "-json", "-queues", strings.TrimSuffix(k.name, "@"+k.commit), "-figures", strings.Join(k.wanted(cfg), ","), "-rounds", "1",
 		"-tries", fmt.Sprint(cfg.tries), "-tasks", fmt.Sprint(cfg.tasks), "-waiting", fmt.Sprint(cfg.waiting),
+		"-history", fmt.Sprint(cfg.history), "-callers", fmt.Sprint(cfg.callers), fmt.Sprint("-shared=", cfg.shared),
 		"-window", cfg.window.String(), "-mw", filepath.Join(bin, "mw"), "-programs", cfg.programs, "-dir", cfg.dir)
 	var r report
 	if err := runBenchmark(cmd, &r); err != nil {
@@ -45,7 +46,7 @@ func runBenchmark(cmd *exec.Cmd, result any) error {
 // buildCommit builds mw and this program against a commit and returns the directory of the
 // binaries. The mw binary is cached. This program is copied into the commit's source and built there,
 // because its measurement method may have changed. The packages hostinfo, async and slurmcluster are copied
-// too, because an old commit may lack them.
+// too, because an old commit may lack them. If the commit also lacks the API for tokens, those kinds are left out.
 func buildCommit(ctx context.Context, programs, commit string) (string, error) {
 	dir := filepath.Join(programs, "mw@"+commit)
 	bin := filepath.Join(dir, "bin")
@@ -63,7 +64,8 @@ func buildCommit(ctx context.Context, programs, commit string) (string, error) {
 		fi
 		rm -rf "$0/bench/peers"
 		cp -R --parents bench/peers internal/sys/hostinfo internal/sys/async internal/testing/slurmcluster "$0"
-		go build -C "$0/bench/peers" -ldflags '-s -w' -tags oldcommit -o "$0/bin/peers" .`
+		go build -C "$0/bench/peers" -ldflags '-s -w' -o "$0/bin/peers" . ||
+			go build -C "$0/bench/peers" -ldflags '-s -w' -tags oldcommit -o "$0/bin/peers" .`
 	if out, err := exec.CommandContext(ctx, "bash", "-eo", "pipefail", "-c", build, dir, commit).CombinedOutput(); err != nil {
 		return "", errors.Join(fmt.Errorf("build mw at %s: %w\n%s", commit, err, out), os.RemoveAll(dir))
 	}

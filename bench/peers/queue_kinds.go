@@ -17,13 +17,12 @@ type kind struct {
 	// programs lists the external programs that the start function needs.
 	programs []program
 
-	// start starts the queue's servers and worker, and connects a client.
-	start func(ctx context.Context, t *trial) (queue, error)
+	// start starts the queue's servers and workers. The returned queue has no clients yet.
+	start func(ctx context.Context, t *trial) (*queue, error)
 
-	// work runs in the worker process until that process is killed, and calls the done function
-	// after each task. The address parameter is the value that the start function passed to
-	// trial.startWorker.
-	work func(ctx context.Context, address string, done func()) error
+	// work runs in a worker process until that process is killed, and calls count for each stage of each task.
+	// The address parameter is one of the values that the start function passed to [trial.startWorkers].
+	work func(ctx context.Context, address string, count func(stage)) error
 
 	// service starts the ZooKeeper servers and returns their addresses. It is set only for mw.
 	service func(t *trial) (string, error)
@@ -35,36 +34,15 @@ type kind struct {
 	done string
 }
 
-// A queue is a client of a running queue.
-type queue interface {
-	// submit submits n tasks, as a batch if n > 1, and returns once they are durable. It is called
-	// concurrently.
-	submit(ctx context.Context, n int) error
-
-	// finish waits until all submitted tasks are done. It is never called concurrently with submit.
-	finish(ctx context.Context) error
-
-	close()
-}
-
-// A callingQueue is a queue whose client can wait for one task.
-type callingQueue interface {
-	// call submits a task and waits for its result. It is called concurrently.
-	call(ctx context.Context) error
-}
-
-// A replicatedQueue is a queue whose servers report the state of its replicas.
-type replicatedQueue interface {
-	// checkReplication returns an error unless every server has an up-to-date replica.
-	checkReplication(ctx context.Context) error
-}
+// basic lists the metrics of every queue.
+var basic = []string{"single", "large", "sustained", "latency", "handler", "paced"}
 
 // common lists the metrics of a queue that supports both single and batch submits.
-var common = []string{"single", "sustained", "batch", "latency", "paced", "drain"}
+var common = append([]string{"batch", "drain"}, basic...)
 
 // kinds lists the queues in the order of the table's columns.
 var kinds = []kind{
-	mwKind, mwToken, mwAccess, mwThree, mwThreeToken, mwApache,
+	mwKind, mwToken, mwAccess, mwThree, mwThreeToken, mwOneMaster, mwApache,
 	natsKind, natsThree, asynqKind, beanstalkdKind, riverKind, rabbitmqKind, rabbitmqThree,
 }
 

@@ -31,27 +31,22 @@ func rabbitmqOn(name string, nodes int) kind {
 		},
 		done: "its worker has sent the acknowledgement, which RabbitMQ does not confirm",
 		work: rabbitmqWork,
-		start: func(ctx context.Context, t *trial) (queue, error) {
+		start: func(ctx context.Context, t *trial) (*queue, error) {
 			cluster := &rabbitmqCluster{trial: t, nodes: nodes}
-			address, err := cluster.start(ctx)
+			addresses, err := cluster.start(ctx)
 			if err != nil {
 				return nil, err
 			}
-			q, err := openRabbitMQ(ctx, cluster, address)
-			if err != nil {
+			if err := cluster.declareQueue(ctx, addresses[0]); err != nil {
 				return nil, err
 			}
-			t.version, _ = q.nc.Properties["version"].(string)
-			if err := t.startWorker(address); err != nil {
-				return nil, err
-			}
-			q.completionWaiter = t.tasks
-			return q, nil
+			completions, err := t.startWorkers(addresses...)
+			return &queue{nodes: addresses, dial: openRabbitMQ, completions: completions, checkReplication: cluster.checkReplication}, err
 		},
 	}
 }
 
-func rabbitmqWork(ctx context.Context, address string, done func()) error {
+func rabbitmqWork(ctx context.Context, address string, count func(stage)) error {
 	nc, err := dialRabbitMQ(ctx, address)
 	if err != nil {
 		return err
@@ -69,10 +64,11 @@ func rabbitmqWork(ctx context.Context, address string, done func()) error {
 			return err
 		}
 		for m := range messages {
+			count(handled)
 			if err := m.Ack(false); err != nil {
 				return err
 			}
-			done()
+			count(confirmed)
 		}
 		return nil
 	})
@@ -88,22 +84,21 @@ type rabbitmqCluster struct {
 
 func rabbitmqNode(i int) string { return fmt.Sprintf("server-%d@localhost", i+1) }
 
-// start starts the nodes one after another, and returns the first node's address. Clients use that
-// node, which makes it the queue's leader.
-func (c *rabbitmqCluster) start(ctx context.Context) (address string, err error) {
+// start starts the nodes one after another, and returns their client addresses.
+func (c *rabbitmqCluster) start(ctx context.Context) ([]string, error) {
 	t := c.trial
 	free, err := freeAddresses(1 + 2*c.nodes)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	epmd, clients, members := free[0], free[1:1+c.nodes], free[1+c.nodes:]
 	c.epmdPort = portOf(epmd)
 	cmd := t.command(t.found["epmd"], "-port", c.epmdPort, "-address", "127.0.0.1")
 	if err := t.startServer(ctx, "epmd", epmd, cmd); err != nil {
-		return "", err
+		return nil, err
 	}
 	if err := os.WriteFile(filepath.Join(t.dir, ".erlang.cookie"), []byte(rand.Text()), 0o400); err != nil {
-		return "", err
+		return nil, err
 	}
 	config := ""
 	for i := range c.nodes {
@@ -114,17 +109,17 @@ func (c *rabbitmqCluster) start(ctx context.Context) (address string, err error)
 		}
 		file := filepath.Join(t.dir, name+".conf")
 		if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
-			return "", err
+			return nil, err
 		}
 		node := c.command("rabbitmq-server")
 		node.Env = append(node.Env, "RABBITMQ_NODENAME="+rabbitmqNode(i), "RABBITMQ_NODE_IP_ADDRESS=127.0.0.1",
 			"RABBITMQ_NODE_PORT="+portOf(clients[i]), "RABBITMQ_DIST_PORT="+portOf(members[i]),
 			"RABBITMQ_PID_FILE="+filepath.Join(t.dir, name+".pid"), "RABBITMQ_CONFIG_FILE="+file)
 		if err := t.startServer(ctx, name, clients[i], node); err != nil {
-			return "", err
+			return nil, err
 		}
 	}
-	return clients[0], nil
+	return clients, nil
 }
 
 // command returns a command for one of RabbitMQ's programs. The program listens only on loopback.
@@ -142,6 +137,35 @@ func (c *rabbitmqCluster) command(name string, args ...string) *exec.Cmd {
 func portOf(address string) string {
 	_, port, _ := net.SplitHostPort(address)
 	return port
+}
+
+// declareQueue declares the queue, with one replica per node. The node at the address becomes its leader.
+func (c *rabbitmqCluster) declareQueue(ctx context.Context, address string) error {
+	nc, err := dialRabbitMQ(ctx, address)
+	if err != nil {
+		return err
+	}
+	defer nc.Close()
+	c.trial.version, _ = nc.Properties["version"].(string)
+	channel, err := nc.Channel()
+	if err != nil {
+		return err
+	}
+	args := amqp.Table{amqp.QueueTypeArg: amqp.QueueTypeQuorum, "x-quorum-initial-group-size": c.nodes}
+	_, err = channel.QueueDeclare("tasks", true, false, false, false, args)
+	return err
+}
+
+// checkReplication checks the replicas of the queue.
+func (c *rabbitmqCluster) checkReplication(context.Context) error {
+	if c.nodes == 1 {
+		return nil
+	}
+	status, err := c.command("rabbitmq-queues", "--node", rabbitmqNode(0), "--timeout", "30", "quorum_status", "tasks", "--formatter", "json").Output()
+	if err != nil {
+		return fmt.Errorf("rabbitmq-queues: %w: %s", err, status)
+	}
+	return checkQuorumStatus(status, c.nodes)
 }
 
 // checkQuorumStatus returns an error unless the queue has n members, which have all written the
@@ -176,59 +200,34 @@ func dialRabbitMQ(ctx context.Context, address string) (nc *amqp.Connection, err
 }
 
 type rabbitmqClient struct {
-	*completionWaiter
-	cluster *rabbitmqCluster
 	nc      *amqp.Connection
-	free    chan *amqp.Channel // one channel per submitter
+	channel *amqp.Channel
 }
 
-// openRabbitMQ connects a client and declares the queue, with one replica per node.
-func openRabbitMQ(ctx context.Context, cluster *rabbitmqCluster, address string) (*rabbitmqClient, error) {
+func openRabbitMQ(ctx context.Context, address string) (client, error) {
 	nc, err := dialRabbitMQ(ctx, address)
 	if err != nil {
 		return nil, err
 	}
-	q := &rabbitmqClient{cluster: cluster, nc: nc, free: make(chan *amqp.Channel, submitters)}
-	var c *amqp.Channel
-	for range submitters {
-		if c, err = nc.Channel(); err != nil {
-			return nil, err
-		}
-		if err := c.Confirm(false); err != nil {
-			return nil, err
-		}
-		q.free <- c
-	}
-	_, err = c.QueueDeclare("tasks", true, false, false, false, amqp.Table{amqp.QueueTypeArg: amqp.QueueTypeQuorum, "x-quorum-initial-group-size": cluster.nodes})
-	return q, err
-}
-
-// checkReplication checks the replicas of the queue.
-func (q *rabbitmqClient) checkReplication(context.Context) error {
-	if q.cluster.nodes == 1 {
-		return nil
-	}
-	status, err := q.cluster.command("rabbitmq-queues", "--node", rabbitmqNode(0), "--timeout", "30", "quorum_status", "tasks", "--formatter", "json").Output()
+	channel, err := nc.Channel()
 	if err != nil {
-		return fmt.Errorf("rabbitmq-queues: %w: %s", err, status)
+		return nil, err
 	}
-	return checkQuorumStatus(status, q.cluster.nodes)
+	return &rabbitmqClient{nc: nc, channel: channel}, channel.Confirm(false)
 }
 
 // submit pipelines the messages of a batch and then waits for all confirmations.
-func (q *rabbitmqClient) submit(ctx context.Context, n int) error {
-	c := <-q.free
-	defer func() { q.free <- c }()
-	defer q.submitted.Add(int64(n))
-	confirmed := make([]*amqp.DeferredConfirmation, n)
-	for i := range confirmed {
+func (c *rabbitmqClient) submit(ctx context.Context, n int, spec taskSpec) error {
+	message := amqp.Publishing{DeliveryMode: amqp.Persistent, Body: []byte(spec.payload)}
+	confirmations := make([]*amqp.DeferredConfirmation, n)
+	for i := range confirmations {
 		var err error
-		confirmed[i], err = c.PublishWithDeferredConfirmWithContext(ctx, "", "tasks", false, false, amqp.Publishing{DeliveryMode: amqp.Persistent})
+		confirmations[i], err = c.channel.PublishWithDeferredConfirmWithContext(ctx, "", "tasks", false, false, message)
 		if err != nil {
 			return err
 		}
 	}
-	for _, d := range confirmed {
+	for _, d := range confirmations {
 		if ok, err := d.WaitContext(ctx); err != nil {
 			return err
 		} else if !ok {
@@ -238,4 +237,4 @@ func (q *rabbitmqClient) submit(ctx context.Context, n int) error {
 	return nil
 }
 
-func (q *rabbitmqClient) close() { _ = q.nc.Close() }
+func (c *rabbitmqClient) close() { _ = c.nc.Close() }

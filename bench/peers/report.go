@@ -44,13 +44,15 @@ func newReport(cfg config) *report {
 func (r *report) finish() {
 	for i := range r.Queues {
 		r.compareWithCommit(r.Queues[i])
+		r.compareWithBaselines(r.Queues[i])
 		r.Queues[i].Values = medians(r.Queues[i].rounds)
 	}
 }
 
 // commitRatios lists the rows that compare the working tree with an earlier commit.
 var commitRatios = []struct{ ratio, ofTree, ofCommit string }{
-	{"processor_ratio", "processor", "processor"},
+	{"single_commit_ratio", "single", "single"},
+	{"processor_ratio", "single_processor", "single_processor"},
 	{"chain_commit_ratio", "chain", "chain_p50"},
 }
 
@@ -72,6 +74,32 @@ func (r *report) compareWithCommit(old queueResult) {
 	}
 }
 
+// baselines lists the queues that a queue is compared with. The ratio of value V has the key V_vs_LABEL.
+var baselines = []struct{ queue, baseline, label string }{
+	{mwThreeToken.name, mwOneMaster.name, "one_master"},
+	{mwThreeToken.name, rabbitmqThree.name, "rabbitmq"},
+	{mwToken.name, rabbitmqKind.name, "rabbitmq"},
+}
+
+// compareWithBaselines adds the ratios to a queue's baselines to each of its rounds. Both values of a ratio come from
+// the same round.
+func (r *report) compareWithBaselines(m queueResult) {
+	for _, b := range baselines {
+		i := slices.IndexFunc(r.Queues, func(other queueResult) bool { return other.Name == b.baseline })
+		if b.queue != m.Name || i < 0 {
+			continue
+		}
+		for round := range min(len(m.rounds), len(r.Queues[i].rounds)) {
+			own, other := m.rounds[round], r.Queues[i].rounds[round]
+			for _, key := range []string{"sustained", "single", "single_p99"} {
+				if own[key] > 0 && other[key] > 0 {
+					own[key+"_vs_"+b.label] = own[key] / other[key]
+				}
+			}
+		}
+	}
+}
+
 // medians returns the median of each metric over all rounds.
 func medians(rounds []values) values {
 	all := make(map[string][]float64)
@@ -88,49 +116,97 @@ func medians(rounds []values) values {
 	return m
 }
 
+// singleVariants lists the figures that repeat the figure "single" with another task.
+var singleVariants = []struct{ name, title string }{
+	{"large", "with 10 kB payloads"},
+	{"key", "with idempotency keys"},
+	{"expiring", "with expiring keys"},
+	{"unique", "unique tasks"},
+	{"debounced", "debounced tasks"},
+}
+
 // rows lists the table's rows with their number formats.
-var rows = []struct{ value, title, format string }{
-	{"sustained", "sustained tasks a second", "%.0f"},
-	{"sustained_ratio", "  relative to a new cluster", "%.2f"},
-	{"sustained_processor", "  CPU time per task, µs", "%.0f"},
-	{"sustained_archived", "  tasks archived per task run", "%.2f"},
-	{"single", "single tasks a second", "%.0f"},
-	{"processor", "  CPU time per task, µs", "%.0f"},
-	{"processor_servers", "    servers", "%.0f"},
-	{"processor_master", "    master", "%.0f"},
-	{"processor_worker", "    worker", "%.0f"},
-	{"processor_client", "    client", "%.0f"},
-	{"processor_ratio", "  CPU time, working tree / this commit", "%.2f"},
-	{"cores", "  busy cores", "%.2f"},
-	{"batch", "in batches of 100, a second", "%.0f"},
-	{"calls", "calls a second, each with its result", "%.0f"},
-	{"calls_processor_servers", "  CPU time per call: servers, µs", "%.0f"},
-	{"calls_processor_master", "    master", "%.0f"},
-	{"calls_processor_worker", "    worker", "%.0f"},
-	{"calls_processor_client", "    client", "%.0f"},
-	{"drain", "drain of %d waiting tasks, a second", "%.0f"},
-	{"drain_processor_servers", "  CPU time per task: servers, µs", "%.0f"},
-	{"drain_processor_master", "    master", "%.0f"},
-	{"drain_processor_worker", "    worker", "%.0f"},
-	{"drain_memory_servers", "  peak memory: servers, MiB", "%.0f"},
-	{"drain_memory_master", "    master", "%.0f"},
-	{"drain_memory_worker", "    worker", "%.0f"},
-	{"p50", "submit to result, p50, ms", "%.2f"},
-	{"p99", "  p99, ms", "%.2f"},
-	{"stolen_idle", "  CPU steal, %", "%.0f"},
-	{"paced_p50", "at 100 tasks a second, p50, ms", "%.2f"},
-	{"paced_p99", "  p99, ms", "%.2f"},
-	{"stolen_paced", "  CPU steal, %", "%.0f"},
-	{"chain", "time per step of a chain, ms", "%.2f"},
-	{"chain_ratio", "  relative to one task's p50", "%.2f"},
-	{"chain_commit_ratio", "  working tree's step / this commit's p50", "%.2f"},
-	{"waiting", "rate beside %d waiting / alone", "%.2f"},
-	{"stolen_waiting", "  CPU steal, %", "%.0f"},
-	{"command", "/bin/true a second, 4 slots", "%.0f"},
-	{"share", "  of the fork/exec rate", "%.2f"},
-	{"submit", "mw submit -d true, ms", "%.1f"},
-	{"rest", "idle CPU, % of a core", "%.2f"},
-	{"stolen", "highest CPU steal in other rows, %", "%.0f"},
+var rows = slices.Concat(
+	[]row{
+		{"sustained", "sustained tasks a second", "%.0f"},
+		{"sustained_ratio", "  relative to a new cluster", "%.2f"},
+		{"sustained_vs_one_master", "  relative to all clients on one master", "%.2f"},
+		{"sustained_vs_rabbitmq", "  relative to RabbitMQ", "%.2f"},
+		{"sustained_archived", "  tasks archived per task run", "%.2f"},
+	},
+	cpuRows("sustained"),
+	[]row{
+		{"single", "single tasks a second", "%.0f"},
+		{"single_vs_one_master", "  relative to all clients on one master", "%.2f"},
+		{"single_vs_rabbitmq", "  relative to RabbitMQ", "%.2f"},
+		{"single_commit_ratio", "  working tree / this commit", "%.2f"},
+		{"single_p50", "  a submit, p50, ms", "%.2f"},
+		{"single_p99", "  a submit, p99, ms", "%.2f"},
+		{"single_p99_vs_one_master", "    relative to all clients on one master", "%.2f"},
+	},
+	cpuRows("single"),
+	[]row{
+		{"processor_ratio", "  CPU time, working tree / this commit", "%.2f"},
+		{"single_cores", "  busy cores", "%.2f"},
+	},
+	variantRows(),
+	[]row{
+		{"batch", "in batches of 100, a second", "%.0f"},
+		{"calls", "calls a second, each with its result", "%.0f"},
+	},
+	cpuRows("calls"),
+	[]row{{"drain", "drain of %d waiting tasks, a second", "%.0f"}},
+	cpuRows("drain"),
+	[]row{
+		{"drain_memory_servers", "  peak memory: servers, MiB", "%.0f"},
+		{"drain_memory_master", "    master", "%.0f"},
+		{"drain_memory_worker", "    worker", "%.0f"},
+		{"p50", "submit to result, p50, ms", "%.2f"},
+		{"p99", "  p99, ms", "%.2f"},
+		{"stolen_idle", "  CPU steal, %", "%.0f"},
+		{"handler_p50", "submit to the handler's return, p50, ms", "%.2f"},
+		{"handler_p99", "  p99, ms", "%.2f"},
+		{"stolen_handler", "  CPU steal, %", "%.0f"},
+		{"paced_p50", "at 100 tasks a second, p50, ms", "%.2f"},
+		{"paced_p99", "  p99, ms", "%.2f"},
+		{"stolen_paced", "  CPU steal, %", "%.0f"},
+		{"chain", "time per step of a chain, ms", "%.2f"},
+		{"chain_ratio", "  relative to one task's p50", "%.2f"},
+		{"chain_commit_ratio", "  working tree's step / this commit's p50", "%.2f"},
+		{"waiting", "rate beside %d waiting / alone", "%.2f"},
+		{"stolen_waiting", "  CPU steal, %", "%.0f"},
+		{"command", "/bin/true a second, 4 slots", "%.0f"},
+		{"share", "  of the fork/exec rate", "%.2f"},
+		{"submit", "mw submit -d true, ms", "%.1f"},
+		{"rest", "idle CPU, % of a core", "%.2f"},
+		{"stolen", "highest CPU steal in other rows, %", "%.0f"},
+	},
+)
+
+// cpuRows returns the rows for the values of [values.addCPU]. Only the JSON output has every process.
+func cpuRows(figure string) []row {
+	key := figure + "_processor"
+	return []row{
+		{key, "  CPU time per task, µs", "%.0f"},
+		{key + "_servers", "    servers", "%.0f"},
+		{key + "_master", "    masters", "%.0f"},
+		{key + "_master-1", "      the first master", "%.0f"},
+		{key + "_worker", "    workers", "%.0f"},
+		{key + "_client", "    clients", "%.0f"},
+	}
+}
+
+// variantRows returns the rows of the [singleVariants].
+func variantRows() (all []row) {
+	for _, v := range singleVariants {
+		all = append(all,
+			row{v.name, v.title + ", a second", "%.0f"},
+			row{v.name + "_ratio", "  relative to single tasks", "%.2f"},
+			row{v.name + "_p99", "  a submit, p99, ms", "%.2f"},
+		)
+		all = append(all, cpuRows(v.name)...)
+	}
+	return all
 }
 
 func (r *report) print(w io.Writer) error {
@@ -173,7 +249,7 @@ func (r *report) stolen() float64 {
 		most = max(most, s.StolenMW, s.StolenApache)
 	}
 	for _, m := range r.Queues {
-		most = max(most, m.Values["stolen"], m.Values["stolen_idle"], m.Values["stolen_paced"], m.Values["stolen_waiting"])
+		most = max(most, m.Values["stolen"], m.Values["stolen_idle"], m.Values["stolen_handler"], m.Values["stolen_paced"], m.Values["stolen_waiting"])
 	}
 	return most
 }

@@ -87,25 +87,27 @@ func TestKindsOf(t *testing.T) {
 	}
 }
 
-// The counter replies once per request, whether or not the count has already been reached.
-func TestCounterAnswersOnce(t *testing.T) {
-	var out strings.Builder
-	c := counter{out: &out}
-	c.add()
-	c.want(1)
-	c.want(3)
-	c.add()
-	c.add()
-	c.add()
-	if got, want := out.String(), "1\n3\n"; got != want {
-		t.Errorf("answers = %q, want %q", got, want)
+func TestBaselineRatiosCompareTheSameRounds(t *testing.T) {
+	r := report{Queues: []queueResult{
+		{Name: "mw-three-token", rounds: []values{{"single": 100, "single_p99": 8}, {"single": 300, "single_p99": 8}}},
+		{Name: "mw-three-token-one", rounds: []values{{"single": 200, "single_p99": 2}}},
+		{Name: "rabbitmq", rounds: []values{{"single": 1}}},
+		{Name: "rabbitmq-three", rounds: []values{{"single": 400}, {"single": 1200}}},
+	}}
+	r.finish()
+	want := values{
+		"single": 300, "single_p99": 8,
+		"single_vs_one_master": 0.5, "single_p99_vs_one_master": 4, "single_vs_rabbitmq": 0.25,
+	}
+	if got := r.Queues[0].Values; !maps.Equal(got, want) {
+		t.Errorf("values = %v, want %v", got, want)
 	}
 }
 
 func TestCPURatioComparesTheSameRounds(t *testing.T) {
 	r := report{Queues: []queueResult{
-		{Name: "mw@51893a46", rounds: []values{{"processor": 100}, {"processor": 200}, {"processor": 400}}},
-		{Name: "mw", rounds: []values{{"processor": 50}, {"processor": 300}, {"processor": 200}, {"processor": 1}}},
+		{Name: "mw@51893a46", rounds: []values{{"single_processor": 100}, {"single_processor": 200}, {"single_processor": 400}}},
+		{Name: "mw", rounds: []values{{"single_processor": 50}, {"single_processor": 300}, {"single_processor": 200}, {"single_processor": 1}}},
 	}}
 	if r.finish(); r.Queues[0].Values["processor_ratio"] != 0.5 {
 		t.Errorf("values = %v, want the ratio 0.5", r.Queues[0].Values)

@@ -26,7 +26,7 @@ var riverKind = kind{
 	name: "river", figures: common,
 	programs: []program{postgres("initdb"), postgres("postgres")},
 	done:     "PostgreSQL has recorded its completion, which River does every 250 ms or every 100 tasks",
-	start: func(ctx context.Context, t *trial) (queue, error) {
+	start: func(ctx context.Context, t *trial) (*queue, error) {
 		address, err := startPostgres(ctx, t, moduleVersion("github.com/riverqueue/river"))
 		if err != nil {
 			return nil, err
@@ -35,30 +35,27 @@ var riverKind = kind{
 		if err != nil {
 			return nil, err
 		}
-		driver := riverpgxv5.New(pool)
-		migrator, err := rivermigrate.New(driver, &rivermigrate.Config{Logger: slog.New(slog.DiscardHandler)})
+		defer pool.Close()
+		migrator, err := rivermigrate.New(riverpgxv5.New(pool), &rivermigrate.Config{Logger: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			return nil, err
 		}
 		if _, err := migrator.Migrate(ctx, rivermigrate.DirectionUp, nil); err != nil {
 			return nil, err
 		}
-		client, err := river.NewClient(driver, &river.Config{})
-		if err != nil {
-			return nil, err
-		}
-		if err := t.startWorker(address); err != nil {
-			return nil, err
-		}
-		return &riverClient{completionWaiter: t.tasks, pool: pool, client: client}, nil
+		completions, err := t.startWorkers(address)
+		return &queue{nodes: []string{address}, dial: openRiver, completions: completions}, err
 	},
-	work: func(ctx context.Context, address string, done func()) error {
+	work: func(ctx context.Context, address string, count func(stage)) error {
 		pool, err := dialPostgres(ctx, address)
 		if err != nil {
 			return err
 		}
 		workers := river.NewWorkers()
-		river.AddWorker(workers, river.WorkFunc(func(context.Context, *river.Job[nothing]) error { return nil }))
+		river.AddWorker(workers, river.WorkFunc(func(context.Context, *river.Job[nothing]) error {
+			count(handled)
+			return nil
+		}))
 		client, err := river.NewClient(riverpgxv5.New(pool), &river.Config{
 			Queues:  map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: slots}},
 			Workers: workers, FetchCooldown: time.Millisecond, Logger: slog.New(slog.DiscardHandler),
@@ -71,7 +68,7 @@ var riverKind = kind{
 			return err
 		}
 		for range completed {
-			done()
+			count(confirmed)
 		}
 		return nil
 	},
@@ -138,24 +135,35 @@ func dialPostgres(ctx context.Context, address string) (*pgxpool.Pool, error) {
 }
 
 // The nothing type is the no-op job for River.
-type nothing struct{}
+type nothing struct {
+	Payload string `json:"payload,omitempty"`
+}
 
 func (nothing) Kind() string { return "nothing" }
 
 type riverClient struct {
-	*completionWaiter
 	pool   *pgxpool.Pool
 	client *river.Client[pgx.Tx]
 }
 
-func (q *riverClient) submit(ctx context.Context, n int) (err error) {
-	defer q.submitted.Add(int64(n))
+// openRiver connects a client. Its pool opens only one connection, because the client makes one request at a time.
+func openRiver(ctx context.Context, address string) (client, error) {
+	pool, err := dialPostgres(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	c, err := river.NewClient(riverpgxv5.New(pool), &river.Config{})
+	return &riverClient{pool: pool, client: c}, err
+}
+
+func (c *riverClient) submit(ctx context.Context, n int, spec taskSpec) (err error) {
+	job := nothing{Payload: spec.payload}
 	if n == 1 {
-		_, err = q.client.Insert(ctx, nothing{}, nil)
+		_, err = c.client.Insert(ctx, job, nil)
 		return err
 	}
-	_, err = q.client.InsertManyFast(ctx, slices.Repeat([]river.InsertManyParams{{Args: nothing{}}}, n))
+	_, err = c.client.InsertManyFast(ctx, slices.Repeat([]river.InsertManyParams{{Args: job}}, n))
 	return err
 }
 
-func (q *riverClient) close() { q.pool.Close() }
+func (c *riverClient) close() { c.pool.Close() }

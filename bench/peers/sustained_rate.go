@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
@@ -16,7 +15,7 @@ const historyTasks = 100_000
 // measureSustained measures the rate of single submits in the steady state, in which mw archives one
 // task and deletes another for each task that it runs. The load never pauses, because a master would
 // use the pause to catch up.
-func measureSustained(ctx context.Context, t *trial, q queue, v values) error {
+func measureSustained(ctx context.Context, t *trial, q *queue, v values) error {
 	fresh, err := throughput(ctx, q, t.cfg.tasks, 1)
 	if err != nil {
 		return err
@@ -29,31 +28,29 @@ func measureSustained(ctx context.Context, t *trial, q queue, v values) error {
 		}
 	}
 	readCPU := t.startCPUMeter()
-	start, tasks := time.Now(), 0.0
-	for ; time.Since(start) < t.cfg.window; tasks += float64(t.cfg.tasks) {
+	start, tasks := time.Now(), 0
+	for ; time.Since(start) < t.cfg.window; tasks += t.cfg.tasks {
 		if _, err := throughput(ctx, q, t.cfg.tasks, 1); err != nil {
 			return err
 		}
 	}
-	v["sustained"] = tasks / time.Since(start).Seconds()
+	v["sustained"] = float64(tasks) / time.Since(start).Seconds()
 	v["sustained_ratio"] = v["sustained"] / fresh
 	used, err := readCPU()
-	for _, seconds := range used {
-		v["sustained_processor"] += seconds * 1e6 / tasks
-	}
+	v.addCPU("sustained", used, tasks)
 	if err != nil || !isMW {
 		return err
 	}
 	live, _, err := countTasks(ctx, t)
-	v["sustained_archived"] = 1 - float64(live-liveBefore)/tasks
+	v["sustained_archived"] = 1 - float64(live-liveBefore)/float64(tasks)
 	return err
 }
 
 // fillHistory runs tasks until the history is full. It returns the number of tasks in /tasks.
-func fillHistory(ctx context.Context, t *trial, q queue) (int, error) {
+func fillHistory(ctx context.Context, t *trial, q *queue) (int, error) {
 	for {
 		live, archived, err := countTasks(ctx, t)
-		if err != nil || archived >= historyTasks {
+		if err != nil || archived >= t.cfg.history {
 			return live, err
 		}
 		if _, err := throughput(ctx, q, t.cfg.tasks, 1); err != nil {
@@ -64,7 +61,7 @@ func fillHistory(ctx context.Context, t *trial, q queue) (int, error) {
 
 // countTasks returns the number of tasks in /tasks, and in the history.
 func countTasks(ctx context.Context, t *trial) (live, archived int, err error) {
-	cfg := coordinator.Config{Servers: strings.Split(t.servers, ",")}
+	cfg := coordinator.Config{Servers: t.nodes()}
 	if t.isSecured {
 		if cfg.Dial, err = dialerOf(t.accessFile("master")); err != nil {
 			return 0, 0, err

@@ -16,44 +16,60 @@ const (
 	batchSize  = 100
 )
 
-// warm runs a few tasks to warm up connections and caches.
-func warm(ctx context.Context, q queue) error {
-	for range 30 {
-		if err := q.submit(ctx, 1); err != nil {
-			return err
-		}
-		if err := q.finish(ctx); err != nil {
+// warm runs a few tasks, and at least one per client, to warm up connections and caches.
+func warm(ctx context.Context, q *queue) error {
+	for i := range max(30, len(q.clients)) {
+		if _, err := timeTask(ctx, q, i); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// throughput submits n tasks in batches and returns tasks per second, measured from the first
+// throughput submits n empty tasks in batches and returns tasks per second, measured from the first
 // submit until the last task is done.
-func throughput(ctx context.Context, q queue, n, batch int) (float64, error) {
-	start := time.Now()
-	tasks, err := submitAll(ctx, q, n, batch)
-	if err != nil {
-		return 0, err
-	}
-	if err := q.finish(ctx); err != nil {
-		return 0, err
-	}
-	return float64(tasks) / time.Since(start).Seconds(), nil
+func throughput(ctx context.Context, q *queue, n, batch int) (float64, error) {
+	rate, _, err := runTasks(ctx, q, n, batch, taskSpec{})
+	return rate, err
 }
 
-// submitAll submits as many whole batches as fit into n tasks, and returns the number of tasks.
-func submitAll(ctx context.Context, q queue, n, batch int) (int, error) {
-	var begun atomic.Int64
-	return n / batch * batch, concurrently(ctx, submitters, func(ctx context.Context) error {
-		for begun.Add(int64(batch)) <= int64(n) {
-			if err := q.submit(ctx, batch); err != nil {
-				return err
-			}
-		}
-		return nil
+// runTasks is like [throughput] for any task. It also returns the duration of each submit.
+func runTasks(ctx context.Context, q *queue, n, batch int, spec taskSpec) (rate float64, submits []time.Duration, err error) {
+	start := time.Now()
+	if submits, err = submitAll(ctx, q, n, batch, spec); err != nil {
+		return 0, nil, err
+	}
+	if err := q.finish(ctx); err != nil {
+		return 0, nil, err
+	}
+	return float64(len(submits)*batch) / time.Since(start).Seconds(), submits, nil
+}
+
+// submitAll submits as many whole batches as fit into n tasks, and returns the duration of each submit.
+func submitAll(ctx context.Context, q *queue, n, batch int, spec taskSpec) ([]time.Duration, error) {
+	return timeConcurrently(ctx, q.clients, n/batch, func(ctx context.Context, c client) error {
+		return q.submit(ctx, c, batch, spec)
 	})
+}
+
+// timeConcurrently calls f n times in total, on one goroutine per client, and returns the duration of each call.
+func timeConcurrently(ctx context.Context, clients []client, n int, f func(context.Context, client) error) ([]time.Duration, error) {
+	took := make([]time.Duration, n)
+	var begun atomic.Int64
+	g, ctx := errgroup.WithContext(ctx)
+	for _, c := range clients {
+		g.Go(func() error {
+			for i := begun.Add(1) - 1; i < int64(n); i = begun.Add(1) - 1 {
+				start := time.Now()
+				if err := f(ctx, c); err != nil {
+					return err
+				}
+				took[i] = time.Since(start)
+			}
+			return nil
+		})
+	}
+	return took, g.Wait()
 }
 
 // concurrently calls f on n goroutines, and returns the first error.
@@ -65,13 +81,15 @@ func concurrently(ctx context.Context, n int, f func(context.Context) error) err
 	return g.Wait()
 }
 
-// latency runs up to n tasks, one at a time and for at most four seconds, and returns the p50 and
-// p99 time from submit to completion.
-func latency(ctx context.Context, q queue, n int) (p50, p99 time.Duration, err error) {
+// A taskTimer runs task i of a series on an idle queue, and returns its latency.
+type taskTimer func(ctx context.Context, q *queue, i int) (time.Duration, error)
+
+// latency runs up to n tasks, one at a time and for at most four seconds, and returns their p50 and p99 latency.
+func latency(ctx context.Context, q *queue, n int, timer taskTimer) (p50, p99 time.Duration, err error) {
 	const long = 4 * time.Second
 	var took []time.Duration
 	for began := time.Now(); len(took) < n && time.Since(began) < long; {
-		d, err := timeTask(ctx, q)
+		d, err := timer(ctx, q, len(took))
 		if err != nil {
 			return 0, 0, err
 		}
@@ -83,7 +101,7 @@ func latency(ctx context.Context, q queue, n int) (p50, p99 time.Duration, err e
 
 // pacedLatency is like [latency], but starts 100 tasks per second for five seconds. A queue that needs more than
 // 10 ms per task runs fewer tasks.
-func pacedLatency(ctx context.Context, q queue) (p50, p99 time.Duration, err error) {
+func pacedLatency(ctx context.Context, q *queue) (p50, p99 time.Duration, err error) {
 	const interval, long = 10 * time.Millisecond, 5 * time.Second
 	var took []time.Duration
 	began := time.Now()
@@ -92,7 +110,7 @@ func pacedLatency(ctx context.Context, q queue) (p50, p99 time.Duration, err err
 		if err := sleep(ctx, time.Until(began.Add(due+rand.N(interval/2)))); err != nil {
 			return 0, 0, err
 		}
-		d, err := timeTask(ctx, q)
+		d, err := timeTask(ctx, q, len(took))
 		if err != nil {
 			return 0, 0, err
 		}
@@ -102,14 +120,32 @@ func pacedLatency(ctx context.Context, q queue) (p50, p99 time.Duration, err err
 	return p50, p99, nil
 }
 
-// timeTask runs one task and returns the time from its submit to its completion.
-func timeTask(ctx context.Context, q queue) (time.Duration, error) {
+// timeTask is the [taskTimer] for the time from the submit until the task is done.
+func timeTask(ctx context.Context, q *queue, i int) (time.Duration, error) {
 	start := time.Now()
-	if err := q.submit(ctx, 1); err != nil {
+	if err := submitInTurn(ctx, q, i); err != nil {
 		return 0, err
 	}
 	err := q.finish(ctx)
 	return time.Since(start), err
+}
+
+// timeHandler is the [taskTimer] for the time from the submit until the handler has returned.
+func timeHandler(ctx context.Context, q *queue, i int) (time.Duration, error) {
+	start := time.Now()
+	if err := submitInTurn(ctx, q, i); err != nil {
+		return 0, err
+	}
+	if err := q.completions.await(ctx, handled); err != nil {
+		return 0, err
+	}
+	took := time.Since(start)
+	return took, q.finish(ctx)
+}
+
+// submitInTurn submits task i of a series. The clients take turns, so that the series covers all nodes.
+func submitInTurn(ctx context.Context, q *queue, i int) error {
+	return q.submit(ctx, q.clients[i%len(q.clients)], 1, taskSpec{})
 }
 
 // percentiles sorts the durations and returns their p50 and p99.

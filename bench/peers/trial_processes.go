@@ -30,11 +30,10 @@ type trial struct {
 
 	isSecured   bool     // mw's servers and master have access files
 	workerEnv   []string // further variables for the processes that run this program
-	holdsWorker bool     // the worker connects only after [completionWaiter.release]
+	holdsWorker bool     // the workers connect only after [completionWaiter.release]
 
 	cancel    context.CancelCauseFunc // ends the trial's context
 	processes []process               // in start order
-	tasks     *completionWaiter       // nil if the client can wait for results itself
 }
 
 type process struct {
@@ -123,14 +122,40 @@ func awaitExit(pid int) {
 	}
 }
 
-// startWorker runs this program as the queue's worker, which counts completed tasks.
-func (t *trial) startWorker(address string) error {
-	ask, answers, err := t.startPiped("worker", t.self("worker", t.kind.name, address))
-	t.tasks = &completionWaiter{ask: ask, answers: answers}
-	if err != nil || t.holdsWorker {
-		return err
+// startWorkers runs this program as a worker for each address.
+func (t *trial) startWorkers(addresses ...string) (*completionWaiter, error) {
+	file, err := newCountersFile()
+	if err != nil {
+		return nil, err
 	}
-	return t.tasks.release()
+	defer file.Close()
+	shared, err := mapCounters(int(file.Fd()))
+	if err != nil {
+		return nil, err
+	}
+	w := newCompletionWaiter(shared)
+	for i, address := range addresses {
+		cmd := t.self("worker", t.kind.name, address)
+		cmd.ExtraFiles = []*os.File{file}
+		stdin, stdout, err := t.startPiped(processName("worker", i, len(addresses)), cmd)
+		if err != nil {
+			return nil, err
+		}
+		w.stdins = append(w.stdins, stdin)
+		go w.listen(stdout)
+	}
+	if t.holdsWorker {
+		return w, nil
+	}
+	return w, w.release()
+}
+
+// processName returns the name of process i among the n processes of a role.
+func processName(role string, i, n int) string {
+	if n == 1 {
+		return role
+	}
+	return fmt.Sprintf("%s-%d", role, i+1)
 }
 
 // startPiped is like [trial.start], but returns the process's stdin and stdout.

@@ -80,13 +80,13 @@ func measureUtilization(ctx context.Context, t *trial, workers int, took time.Du
 	if f.ask, f.answers, err = startSleepers(ctx, t, workers); err != nil {
 		return err
 	}
-	c, err := openClient(servers, task.Spec{})
+	c, err := openDirect(servers)
 	if err != nil {
 		return err
 	}
-	defer c.close()
+	defer c.Close()
 	capacity := workers * t.cfg.workerSlots
-	f.client, f.backlog = c.client, capacity*int(backlogTime/took)
+	f.client, f.backlog = c, capacity*int(backlogTime/took)
 
 	if _, _, err := f.feed(ctx, 0); err != nil {
 		return err

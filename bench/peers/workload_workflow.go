@@ -42,9 +42,9 @@ func afterPrevious(i, _ int) []int {
 
 // measureChain compares the time per step of a chain, including its submit, with the latency of a single task. It
 // measures the latency both before and after the chain, because a machine's speed can change within seconds.
-func measureChain(ctx context.Context, t *trial, q queue, v values) error {
+func measureChain(ctx context.Context, t *trial, q *queue, v values) error {
 	const steps = 1000
-	before, _, err := latency(ctx, q, steps/2)
+	before, _, err := latency(ctx, q, steps/2, timeTask)
 	if err != nil {
 		return err
 	}
@@ -52,7 +52,7 @@ func measureChain(ctx context.Context, t *trial, q queue, v values) error {
 	if err := runWorkflow(ctx, t, steps, afterPrevious, run); err != nil {
 		return err
 	}
-	after, _, err := latency(ctx, q, steps/2)
+	after, _, err := latency(ctx, q, steps/2, timeTask)
 	perStep := run["total"] / steps
 	v["chain"], v["chain_p50"] = perStep*1e3, (before+after).Seconds()/2*1e3
 	v["chain_ratio"] = v["chain"] / v["chain_p50"]
@@ -82,7 +82,7 @@ Layers have %d steps, each of which depends on two steps of the previous layer. 
 }
 
 func measureWorkflow(ctx context.Context, t *trial, after func(i, n int) []int, v values) error {
-	q, err := t.kind.start(ctx, t)
+	q, err := startQueue(ctx, t)
 	if err != nil {
 		return err
 	}
