@@ -10,7 +10,7 @@ GO_LDFLAGS := -ldflags "-s -w -X main.version=$(VERSION)"
 
 # These targets need static binaries. All others use Go's default flags, and so share a build cache with plain "go test".
 # The tag removes urfave/cli's man page generator, which mw does not use and which slows down every start.
-STATIC := build interop bench-queue
+STATIC := build interop bench-queue bench-profile
 $(STATIC): export GOFLAGS     := $(strip -tags=urfave_cli_no_docs -gcflags=all=-dwarf=false $(shell go env GOFLAGS 2>/dev/null) -trimpath)
 $(STATIC): export CGO_ENABLED := 0
 

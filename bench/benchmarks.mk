@@ -1,5 +1,5 @@
 # Benchmarks. The top-level Makefile includes this file.
-.PHONY: bench bench-queue bench-python bench-typescript bench-ensemble bench-zookeeper
+.PHONY: bench bench-queue bench-profile bench-python bench-typescript bench-ensemble bench-zookeeper
 bench: build bench-zookeeper ## benchmark the queue against raw fork/exec, and the server against Apache ZooKeeper
 	bin/mw bench queue
 	bin/mw bench server
@@ -7,6 +7,11 @@ bench: build bench-zookeeper ## benchmark the queue against raw fork/exec, and t
 bench-queue: build ## benchmark against NATS, asynq, beanstalkd, River and RabbitMQ (installed if missing); e.g. FLAGS='-queues mw,nats -rounds 1'
 	@[ -x /usr/share/zookeeper/bin/zkServer.sh ] || apt-get install -y --no-install-recommends zookeeper default-jre-headless || echo 'without Apache ZooKeeper'
 	cd bench/peers && go run . $(FLAGS)
+
+bench-profile: ## write CPU profiles of the queue benchmark to bin/profiles; needs perf; e.g. FLAGS='-queues mw-token -figures single'
+	$(GO) build -o bin/mw-symbols ./cmd/mw
+	$(GO) build -C bench/peers -o ../../bin/peers-symbols .
+	cd bench/peers && ../../bin/peers-symbols -mw ../../bin/mw-symbols -profile ../../bin/profiles -rounds 1 -tries 1 $(FLAGS)
 
 bench-python: build ## benchmark the Python package against Celery, RQ and Dask, which must be installed; e.g. FLAGS='map --rounds 1'
 	python3 bench/python/run.py $(or $(FLAGS),queue)

@@ -140,7 +140,7 @@ func (g group) run(ctx context.Context, cfg config, k kind) (v values, version s
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, trialTimeout, fmt.Errorf("the trial took more than %v", trialTimeout))
 	defer cancel()
-	v = make(values)
+	v, t.figure = make(values), g.figures[0]
 	err = t.explain(ctx, g.measure(ctx, t, g.figures, v))
 	return v, t.version, errors.Join(err, t.end())
 }
@@ -173,6 +173,7 @@ func measureTasks(ctx context.Context, t *trial, figures []string, v values) err
 		return err
 	}
 	for _, name := range figures {
+		t.figure = name
 		if err := taskFigures[name](ctx, t, q, v); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}

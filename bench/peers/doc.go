@@ -33,12 +33,20 @@
 //
 // The queues whose names contain "-three" run three servers with three replicas. Each server has a worker, and in mw
 // a master. The clients are spread evenly over the three nodes, except in "mw-three-token-one", where they all use the
-// first master. A trial of NATS or RabbitMQ fails unless all three replicas are up to date at its end.
+// active master. A trial of NATS or RabbitMQ fails unless all three replicas are up to date at its end.
 //
 // On a virtual machine, the table also shows CPU steal time. More than 2% of steal makes a queue
 // look slower than it is. A noisy trial is therefore repeated, up to -tries times in total, and the
 // trial with the least steal is used regardless of its results. Latency, sets and the rate with a
 // backlog are repeated without restarting the queue.
+//
+// # Profiles
+//
+// With -profile, perf records each process while its CPU time is measured. The binaries need their symbols, which
+// "make bench-profile" keeps. The active one of three masters is master-1.
+//
+//	make bench-profile FLAGS='-queues mw-three-token -figures single'
+//	perf report -i bin/profiles/mw-three-token.single.master-1.data
 //
 // # Workloads
 //
@@ -52,7 +60,8 @@
 //
 // # Structure
 //
-//	main ── compare ──► start server and worker      mw.go, nats.go, …
+//	main ── compare ──► start servers and workers    mw.go, nats.go, …
+//	                    connect clients              queue_clients.go
 //	                    measure single, batch, …     throughput_latency.go
 //	                    stop                         trial_processes.go
 //	     └─ workload ─► one trial per column         workload*.go

@@ -57,6 +57,7 @@ type config struct {
 	mw       string // the path of the mw binary
 	programs string // the directory for installed programs
 	dir      string // the parent of the data directories; selects the disk to measure
+	profile  string // the directory for CPU profiles, or ""
 
 	// These fields size the workloads.
 	workers, workerSlots int
@@ -80,6 +81,7 @@ func runCompare(ctx context.Context, args []string) error {
 	f.StringVar(&cfg.mw, "mw", "../../bin/mw", "mw `binary` for the server, master and commands; the worker and client are built from this source tree")
 	f.StringVar(&cfg.programs, "programs", "../../bin/peers", "install missing programs under `DIR`")
 	f.StringVar(&cfg.dir, "dir", "", "store data under `DIR`, to measure that disk (default: the temporary directory)")
+	f.StringVar(&cfg.profile, "profile", "", "write a perf profile of each process to `DIR`, for each figure that reports CPU time")
 	mode := f.String("mode", "queues", "run this `benchmark`: queues, utilization, workflow, commands or durable")
 	f.IntVar(&cfg.workers, "workers", 1000, "in mode utilization, run `N` workers for 1 s tasks, and proportionally fewer for shorter tasks")
 	f.IntVar(&cfg.workerSlots, "worker-slots", 2, "in mode utilization, give each worker `N` slots")

@@ -49,7 +49,7 @@ func mwOn(name string, service func(*trial) (string, error), programs ...program
 	}
 }
 
-// startWithOneAPI is like [startWithTokens], but all clients use the first master. The workers are still spread.
+// startWithOneAPI is like [startWithTokens], but all clients use the active master. The workers are still spread.
 func startWithOneAPI(ctx context.Context, t *trial) (*queue, error) {
 	q, err := startWithTokens(ctx, t)
 	if err != nil {
@@ -92,7 +92,7 @@ func startRoles(ctx context.Context, t *trial) (string, error) {
 		return "", err
 	}
 	for i := range t.nodes() {
-		if err := t.startMaster(i); err != nil {
+		if err := t.startMaster(ctx, i); err != nil {
 			return "", err
 		}
 	}
@@ -119,14 +119,43 @@ func startServers(ctx context.Context, t *trial) (err error) {
 // nodes returns the addresses of mw's servers.
 func (t *trial) nodes() []string { return strings.Split(t.servers, ",") }
 
-// startMaster starts the master that connects to server i.
-func (t *trial) startMaster(i int, flags ...string) error {
+// startMaster starts the master that connects to server i. The first master becomes the active one.
+func (t *trial) startMaster(ctx context.Context, i int, flags ...string) error {
+	if i > 0 {
+		if err := t.awaitActiveMaster(ctx); err != nil {
+			return err
+		}
+	}
 	if t.cfg.history != historyTasks { // older commits lack the flag
 		flags = append(flags, "--history-tasks", fmt.Sprint(t.cfg.history))
 	}
 	cmd := t.command(t.found["mw"], append([]string{"master", "--listen", "127.0.0.1:0"}, flags...)...)
 	cmd.Env = append(cmd.Env, "MW_SERVERS="+t.nodes()[i])
 	return t.start(processName("master", i, len(t.nodes())), cmd)
+}
+
+// awaitActiveMaster waits until a master has won the election.
+func (t *trial) awaitActiveMaster(ctx context.Context) error {
+	s, err := t.connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	return retry(ctx, func(ctx context.Context) error {
+		_, _, err := s.Get(ctx, task.MasterPath)
+		return err
+	})
+}
+
+// connect opens a session with mw's servers.
+func (t *trial) connect(ctx context.Context) (s *coordinator.Session, err error) {
+	cfg := coordinator.Config{Servers: t.nodes()}
+	if t.isSecured {
+		if cfg.Dial, err = dialerOf(t.accessFile("master")); err != nil {
+			return nil, err
+		}
+	}
+	return coordinator.Connect(ctx, cfg)
 }
 
 // issueAccess writes the access files of a secured trial. All servers share one file, because they share a host.

@@ -69,7 +69,7 @@ func startSecured(ctx context.Context, t *trial) (mw.ClientConfig, error) {
 	return mw.ClientConfig{URL: urls, Token: userToken, TLS: &tls.Config{RootCAs: roots}}, errors.Join(userErr, workerErr)
 }
 
-// startAPIs starts a master with an API per server, and returns the comma-separated URLs. The first master is active.
+// startAPIs starts a master with an API per server, and returns the comma-separated URLs.
 func startAPIs(ctx context.Context, t *trial, certFile string) (string, error) {
 	var urls []string
 	for i := range t.nodes() {
@@ -77,7 +77,7 @@ func startAPIs(ctx context.Context, t *trial, certFile string) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		if err := t.startMaster(i, "--api-listen", api, "--api-cert", certFile); err != nil {
+		if err := t.startMaster(ctx, i, "--api-listen", api, "--api-cert", certFile); err != nil {
 			return "", err
 		}
 		if err := t.reachable(ctx, api); err != nil {

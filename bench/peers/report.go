@@ -190,7 +190,7 @@ func cpuRows(figure string) []row {
 		{key, "  CPU time per task, µs", "%.0f"},
 		{key + "_servers", "    servers", "%.0f"},
 		{key + "_master", "    masters", "%.0f"},
-		{key + "_master-1", "      the first master", "%.0f"},
+		{key + "_master-1", "      the active master", "%.0f"},
 		{key + "_worker", "    workers", "%.0f"},
 		{key + "_client", "    clients", "%.0f"},
 	}

@@ -61,13 +61,7 @@ func fillHistory(ctx context.Context, t *trial, q *queue) (int, error) {
 
 // countTasks returns the number of tasks in /tasks, and in the history.
 func countTasks(ctx context.Context, t *trial) (live, archived int, err error) {
-	cfg := coordinator.Config{Servers: t.nodes()}
-	if t.isSecured {
-		if cfg.Dial, err = dialerOf(t.accessFile("master")); err != nil {
-			return 0, 0, err
-		}
-	}
-	s, err := coordinator.Connect(ctx, cfg)
+	s, err := t.connect(ctx)
 	if err != nil {
 		return 0, 0, err
 	}

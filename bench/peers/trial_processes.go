@@ -23,6 +23,7 @@ import (
 type trial struct {
 	cfg     config
 	kind    kind
+	figure  string // the figure or column that is being measured
 	dir     string
 	found   map[string]string // maps program names to paths
 	version string            // the queue's version; set by kind.start

@@ -67,7 +67,7 @@ func (w *workload) run(ctx context.Context, cfg config) (failures error) {
 }
 
 func (c *column) runRound(ctx context.Context, cfg config) error {
-	g := group{measure: func(ctx context.Context, t *trial, _ []string, v values) (err error) {
+	g := group{figures: []string{c.Name}, measure: func(ctx context.Context, t *trial, _ []string, v values) (err error) {
 		_, v["stolen"], err = hostinfo.Quietest(1, func(int) (values, error) { return v, c.measure(ctx, t, v) })
 		return err
 	}}
@@ -117,7 +117,9 @@ func (t *trial) cpuByProcess() (map[string]time.Duration, error) {
 }
 
 // startCPUMeter returns a function that reports the CPU seconds that each process has used since this call.
+// With -profile, the processes are profiled for the same period.
 func (t *trial) startCPUMeter() func() (values, error) {
+	stopProfiles := t.startProfiles()
 	before, startErr := t.cpuByProcess()
 	return func() (values, error) {
 		after, err := t.cpuByProcess()
@@ -125,7 +127,7 @@ func (t *trial) startCPUMeter() func() (values, error) {
 		for name := range after {
 			used[name] = (after[name] - before[name]).Seconds()
 		}
-		return used, errors.Join(startErr, err)
+		return used, errors.Join(startErr, err, stopProfiles())
 	}
 }
 
