@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/task"
 )
@@ -127,6 +128,57 @@ func TestKeyStaysWithTheTaskThatGotItLast(t *testing.T) {
 		q.children(task.TasksPath, 2)
 		q.hasKey("again", "")
 	})
+}
+
+// A master overwrites the znode when it gives a key to a new task, and can crash before it adds that task's ID.
+func TestOverwrittenKeyBelongsToTheNewTask(t *testing.T) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
+		before := q.withKey("again")
+		q.end(task.StatusDone, before)
+		n, _ := before.Seq()
+		_, err := q.s.Multi(q.t.Context(),
+			coordinator.CreateOp(task.PathPrefix, task.Spec{Shell: "true", Key: "again"}.Encode(), coordinator.Sequential),
+			coordinator.SetOp(task.KeyPath("again"), task.Key{From: n + 1}.Encode(), 0))
+		q.must(err)
+		m := q.master(inMemory, retainOneMinute)
+		time.Sleep(3 * time.Minute)
+		q.children(task.TasksPath, 1)
+		q.hasKey("again", "")
+
+		m.stop()
+		q.end(task.StatusDone, (n + 1).TaskID())
+		q.master(inMemory, retainOneMinute)
+		time.Sleep(3 * time.Minute)
+		q.hasKey("again", (n + 1).TaskID())
+	})
+}
+
+// The move to the history does not touch a call key, unless an older master needs the task's ID there.
+func TestCallKeysLastAsLongAsTheHistory(t *testing.T) {
+	if testing.Short() {
+		t.Skip("an hour of virtual time takes long under the race detector")
+	}
+	for _, hasOlderMaster := range []bool{false, true} {
+		inBubble(t, func(q *cluster, _ *faultyLink) {
+			key := "mw:owner:ann:" + caller.NewCallKey()
+			id, recorded := q.withKey(key), task.ID("")
+			q.end(task.StatusDone, id)
+			if hasOlderMaster {
+				_, err := q.s.Multi(q.t.Context(),
+					coordinator.CreateOp("/endpoints", nil, coordinator.Persistent),
+					coordinator.CreateOp("/endpoints/old", []byte(`{"url":"http://old.invalid"}`), coordinator.Ephemeral))
+				q.must(err)
+				recorded = id
+			}
+			q.master(inMemory, retainOneMinute, func(c *master.Config) { c.History = 5 * time.Minute })
+			time.Sleep(3 * time.Minute)
+			q.children(task.TasksPath, 0)
+			q.children(task.KeysPath, 1)
+			q.hasKey(key, recorded)
+			time.Sleep(time.Hour)
+			q.children(task.KeysPath, 0)
+		})
+	}
 }
 
 func TestKeysAreDeletedWithTasksWithoutHistory(t *testing.T) {

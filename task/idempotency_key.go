@@ -11,7 +11,7 @@ import (
 )
 
 // Key maps an idempotency key to its task. It is the data of the znode at [KeyPath]. That znode is
-// created in the same transaction as the task, so two tasks can never have the same key.
+// written in the same transaction as the task, so two tasks can never have the same key.
 //
 //mw:record Idempotency key: The data of /keys/<hash>.
 type Key struct {
@@ -19,10 +19,10 @@ type Key struct {
 	Spec string `json:"spec,omitempty"` // the first 32 hex digits of the SHA-256 of the spec, as mw encodes it
 
 	// From is a lower bound on the task's number. While the Task field is empty, clients search upward from this number
-	// for the task that has the same czxid as the key's znode.
+	// for the task whose transaction has written the key's znode.
 	From Seq `json:"from,omitempty"`
 
-	// Task is the task's ID. The master writes it at the latest when it moves the task to the history.
+	// Task is the task's ID. The master writes it at the latest when it moves the task to the history, except for a call key.
 	Task ID `json:"task,omitempty"`
 
 	// By is a random token that identifies the submit call. After a lost reply, a client uses it to
@@ -161,7 +161,7 @@ func digest(data []byte) string {
 // Keyed records how complete the index of idempotency keys under /keys is, so that clients can
 // avoid scanning all tasks. It is the data of /tasks.
 //
-// Every client that submits a task with a caller-supplied key increments the data version of
+// Every direct client that submits a task with a caller-supplied key increments the data version of
 // /tasks. A client of release 0.1.0 does so too, but it creates no key znode and writes this
 // record back unchanged. The Version field then falls behind the znode's data version, which marks
 // the index as incomplete.

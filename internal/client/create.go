@@ -15,6 +15,7 @@ import (
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/internal/security/caller"
+	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/internal/store/webhooks"
 	"github.com/mwqueue/mw/task"
 )
@@ -27,27 +28,30 @@ import (
 //	check the fence, or increment /tasks    a lost request can be invalidated
 //	create /tasks/task-                     once per task
 //	check /assign                           the master still has the required capabilities
-//	check the fence, if keys are unprobed   the cached limits on waiting tasks still apply
 //	the operations of the guards            nothing that the guards have read has changed
 type creator struct {
 	client *Client
 
 	index   taskIndex
 	backlog limits.Ledger
-	keyed   *keyedWriter
+	serial  *serialWriter
 
-	singles    coalescer[singleCreate, createResult] // batches single tasks that have no guard
-	keyProbes  coalescer[*batch, keyProbe]           // batches the first reads of submits with idempotency keys
-	leader     coalescer[struct{}, leaderInfo]       // batches reads of the master's term
-	lastLeader atomic.Pointer[leaderInfo]            // the latest of those reads
+	olderMasters inventory.OlderMasterWatch
+	lastCommit   atomic.Pointer[time.Time] // when a transaction with independent keys last succeeded
+	lastRepeat   atomic.Pointer[time.Time] // when a lookup last found a key, or a try without a lookup failed
+
+	singles    coalescer[*singleCreate, createResult] // batches small submits that are not serialized
+	keyProbes  coalescer[*batch, keyProbe]            // batches the first reads of submits with idempotency keys
+	leader     coalescer[struct{}, leaderInfo]        // batches reads of the master's term
+	lastLeader atomic.Pointer[leaderInfo]             // the latest of those reads
 
 	fullLogged atomic.Bool // a wait for room has been logged
 }
 
 func newCreator(client *Client) *creator {
 	c := &creator{client: client}
-	c.keyed = newKeyedWriter(&c.index)
-	c.singles.Send, c.singles.Select, c.singles.MaxLinger = sendUnkeyed, selectUnkeyed, unkeyedLinger
+	c.serial = newSerialWriter(&c.index)
+	c.singles.Send, c.singles.Select, c.singles.MaxLinger = sendShared, selectSameFence, sharedLinger
 	c.leader.Send, c.keyProbes.Send = readLeaderInfo, c.probeKeys
 	return c
 }
@@ -76,7 +80,8 @@ func (c *creator) create(ctx context.Context, specs []task.Spec, inputs *blobsto
 		at     int
 	)
 	g.SetLimit(batchesInFlight)
-	// Transactions with guards would invalidate each other if they ran concurrently.
+	// Concurrent transactions with guards can invalidate each other. Also, a repeated request of the HTTP API expects
+	// the tasks that exist to be a prefix.
 	isGuarded := search != nil || slices.ContainsFunc(batches, func(b *batch) bool { return b.keyed })
 	if isGuarded || slices.ContainsFunc(specs, func(s task.Spec) bool { return s.OrderKey != "" }) {
 		g.SetLimit(1)
@@ -279,16 +284,17 @@ func (sub *submission) try(ctx context.Context, s *coordinator.Session) ([]task.
 		}
 		sub.lost = snapshot{}
 	}
-	if b := sub.b; b.keyed && b.canShareTransaction() && !b.needsScan {
-		sub.c.keyed.active.Add(1)
-		defer sub.c.keyed.active.Add(-1)
+	sub.chooseKeyProtocol(ctx, s)
+	if b := sub.b; b.isSerialized() && b.canShareTransaction() && !b.needsScan {
+		sub.c.serial.active.Add(1)
+		defer sub.c.serial.active.Add(-1)
 	}
-	if sub.maySkipProbe(ctx) {
+	if sub.maySkipProbe() {
 		if ids, err := sub.tryUnprobed(ctx, s); err != nil || ids != nil {
 			return ids, err
 		}
 	}
-	sub.b.unprobedFence = fence{}
+	sub.b.isUnprobed = false
 	if ids, err := sub.checkGuards(ctx, s); err != nil || ids != nil {
 		return ids, err
 	}
@@ -367,6 +373,10 @@ func (sub *submission) send(ctx context.Context, s *coordinator.Session, at snap
 	sub.created, sub.b.joined = time.Now(), false
 	if n, ok := ids[len(ids)-1].Seq(); ok {
 		sub.gen = sub.c.index.recordCreated(at, n)
+	}
+	if sub.b.isIndependent {
+		sub.c.lastCommit.Store(new(sub.created))
+		sub.b.recordHolders(ctx, s, at, ids)
 	}
 	return ids, nil
 }

@@ -66,9 +66,8 @@ type batch struct {
 
 	reusesTerm bool // the next try need not read the term; see checkCapabilities
 
-	// unprobedFence is set if the keys have not been looked up. The lookup also reads the limits on waiting tasks,
-	// so the transaction checks this fence instead.
-	unprobedFence fence
+	isIndependent bool // the keys need no write to /tasks; see chooseKeyProtocol
+	isUnprobed    bool // the keys have not been looked up
 
 	// The "sent" field is true if a create request was sent and its reply was lost. The "joined"
 	// field is true if the tasks already existed because another submit had created them.
@@ -78,10 +77,9 @@ type batch struct {
 	// keys.
 	searched snapshot
 
-	// The nodes field holds the versions of the existing znodes of the caller's idempotency keys,
-	// indexed by key. The batch creates its tasks only if these keys have expired, and then
-	// replaces their znodes.
-	nodes map[string]int32
+	// The nodes field holds the existing znodes of the caller's idempotency keys, indexed by key. The batch
+	// creates its tasks only if these keys have expired, and then replaces their znodes.
+	nodes map[string]keyNode
 }
 
 // newBatches generates missing keys, and splits valid specs into batches.
@@ -182,22 +180,27 @@ func (b *batch) rewrite(i int, spec *task.Spec) {
 	b.ops[i] = createTaskOp(spec, b.specs[i])
 }
 
-// multi returns the transaction that creates the batch's tasks. Normally, the first operation
-// checks the snapshot's [fence]. If the batch has idempotency keys, the first operation instead
-// checks and increments the version of /tasks. A concurrent submit that looked up the same key at
-// that version then fails and repeats its lookup.
-//
-// The transaction skips a sequence number by creating and deleting a znode, because every znode
-// created below /tasks consumes one number.
-func (b *batch) multi(v snapshot) []coordinator.Op {
-	if b.keyed {
-		return b.appendOps([]coordinator.Op{coordinator.SetOp(task.TasksPath, v.bumpedData(), v.version)}, v)
+// fence returns the version that the first operation of the batch's transaction depends on.
+func (b *batch) fence(v snapshot) fence {
+	if b.isSerialized() {
+		return fence{task.TasksPath, v.version}
 	}
-	return b.appendOps([]coordinator.Op{v.fence.op()}, v)
+	return v.fence
 }
 
-// appendOps appends all of the batch's operations except the initial version check.
-func (b *batch) appendOps(ops []coordinator.Op, v snapshot) []coordinator.Op {
+// firstOp checks the batch's fence. A serialized batch also increments it, so that a concurrent submit that has
+// looked up the same key fails and repeats its lookup.
+func (b *batch) firstOp(v snapshot) coordinator.Op {
+	if b.isSerialized() {
+		return coordinator.SetOp(task.TasksPath, v.bumpedData(), v.version)
+	}
+	return v.fence.op()
+}
+
+// multi returns the transaction that creates the batch's tasks. It skips a sequence number by creating and deleting
+// a znode, because every znode created below /tasks consumes one number.
+func (b *batch) multi(v snapshot) []coordinator.Op {
+	ops := []coordinator.Op{b.firstOp(v)}
 	for i, op := range b.ops {
 		ops = append(append(ops, coordinator.PassNumbers(task.TasksPath, b.skip(i))...), op)
 	}
@@ -211,9 +214,6 @@ func (b *batch) appendOps(ops []coordinator.Op, v snapshot) []coordinator.Op {
 func (b *batch) appendChecks(checks []fence) []fence {
 	if term := (fence{task.AssignPath, b.term}); b.checksTerm() && !slices.Contains(checks, term) {
 		checks = append(checks, term)
-	}
-	if b.unprobedFence != (fence{}) && !slices.Contains(checks, b.unprobedFence) {
-		checks = append(checks, b.unprobedFence)
 	}
 	return checks
 }

@@ -50,10 +50,7 @@ func (sub *submission) findLost(ctx context.Context, s *coordinator.Session) ([]
 	lost, log := sub.lost, sub.c.client.cfg.Log
 	// Increment the version that the lost request checks (its fence), so that the request cannot be
 	// applied later.
-	raise := fence{task.TasksPath, lost.version}
-	if !sub.b.keyed {
-		raise = lost.fence
-	}
+	raise := sub.b.fence(lost)
 	var data []byte // /keys has no data
 	if raise.path == task.TasksPath {
 		data = lost.bumpedData()
@@ -127,7 +124,7 @@ func (sub *submission) findLostByKeys(ctx context.Context, s *coordinator.Sessio
 		// since expired. A request without a lookup has instead failed on their keys.
 		found := len(tasks)
 		maps.DeleteFunc(tasks, func(_ string, t foundTask) bool { return sub.lost.sameGeneration(now) && sub.lost.has(t.id) })
-		if len(tasks) < found && sub.b.unprobedFence != (fence{}) {
+		if len(tasks) < found && sub.b.isUnprobed {
 			return nil, true, nil
 		}
 		ids, err = sub.b.match(tasks)

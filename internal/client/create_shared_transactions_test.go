@@ -10,11 +10,12 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// Many applications that each send a small batch must not need one transaction each.
-func TestKeyedBatchesShareATransaction(t *testing.T) {
+// Callers that each send a small batch must not need one transaction each.
+func TestSerializedBatchesShareATransaction(t *testing.T) {
 	withBusyClient(t, func(c *busyClient) {
+		c.ctx = c.t.Context() // has no token
 		c.requests.Counts()
-		c.creator.keyed.lock <- struct{}{} // as if a transaction were in flight
+		c.creator.serial.lock <- struct{}{} // as if a transaction were in flight
 		var submits sync.WaitGroup
 		for i := range 10 {
 			submits.Go(func() {
@@ -35,7 +36,7 @@ func TestKeyedBatchesShareATransaction(t *testing.T) {
 			})
 		}
 		synctest.Wait()
-		<-c.creator.keyed.lock
+		<-c.creator.serial.lock
 		submits.Wait()
 		if n := c.requests.Counts()[wire.OpMulti]; n != 1 {
 			t.Errorf("%d transactions, want 1", n)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/records"
@@ -39,15 +38,14 @@ type snapshot struct {
 	// missing if the data of /tasks was overwritten; see [task.NextTaskSeq].
 	next task.Seq
 
-	// The fence field guards submits that have no idempotency key. It is zero if the fence's version
-	// was not read.
+	// The fence field guards the submits that are not serialized. It is zero if the fence's version was not read.
 	fence fence
 }
 
 // A fence is a znode version that a create request checks. After a lost reply, the client
 // increments the version, so that the request cannot be applied later. The znode is normally /keys.
-// If /keys is missing, /tasks is used instead. /tasks is a worse choice, because every submit with
-// an idempotency key increments its version and thereby invalidates all in-flight requests.
+// If /keys is missing, /tasks is used instead. /tasks is a worse choice, because every serialized submit
+// increments its version and thereby invalidates all in-flight requests.
 type fence struct {
 	path    string
 	version int32
@@ -86,18 +84,17 @@ func (v snapshot) bumpedData() []byte {
 	return task.Keyed{Version: v.version + 1, Below: v.next}.Encode()
 }
 
-// bumpVersion increments the version of /tasks. It returns the new snapshot and the service's
-// current time.
-func (v snapshot) bumpVersion(ctx context.Context, s *coordinator.Session) (snapshot, time.Time, error) {
+// bumpVersion increments the version of /tasks, and returns the new snapshot.
+func (v snapshot) bumpVersion(ctx context.Context, s *coordinator.Session) (snapshot, error) {
 	stat, err := s.Set(ctx, task.TasksPath, v.bumpedData(), v.version)
 	if errors.Is(err, coordinator.ErrBadVersion) || errors.Is(err, coordinator.ErrUnknownOutcome) {
-		return v, time.Time{}, fmt.Errorf("%w: %v", errStaleSnapshot, err) // %v hides ErrUnknownOutcome, because no task was sent
+		return v, fmt.Errorf("%w: %v", errStaleSnapshot, err) // %v hides ErrUnknownOutcome, because no task was sent
 	}
 	if err != nil {
-		return v, time.Time{}, fmt.Errorf("submit: increment the version of %s: %w", task.TasksPath, err)
+		return v, fmt.Errorf("submit: increment the version of %s: %w", task.TasksPath, err)
 	}
 	v.data, v.version = v.bumpedData(), stat.Version
-	return v, stat.Mtime, nil
+	return v, nil
 }
 
 // after returns the updated snapshot, given the results of a transaction whose first operation

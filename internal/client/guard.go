@@ -20,7 +20,7 @@ import (
 // A guard serves one submit at a time.
 //
 //	rule                                   guard           the transaction is conditional on
-//	key, key-for, unique, debounce         keyGuard        the version of /tasks, and the key's znode
+//	key, key-for, unique, debounce         keyGuard        the key's znode, and /tasks if serialized
 //	singleton                              singletonGuard  the version of /schedules
 //	a schedule's overlap policy            [RunClaim]      the version of the schedule
 //	a retry's array limit or key-for       [Condition]     the version of /schedules

@@ -48,34 +48,9 @@ func (keyGuard) check(ctx context.Context, s *coordinator.Session, sub *submissi
 	return holders, err
 }
 
-// appendOps creates or replaces the znodes of the caller's keys. The transaction's first operation increments the
-// version of /tasks; see [batch.multi].
-func (keyGuard) appendOps(ops []coordinator.Op, b *batch, v snapshot) []coordinator.Op {
-	for i, key := range b.keys {
-		if !b.isCallerKey[i] || !task.HasKeyNode(key) {
-			continue
-		}
-		if version, ok := b.nodes[key]; ok {
-			ops = append(ops, coordinator.DeleteOp(task.KeyPath(key), version))
-		}
-		k := task.NewKey(key, b.specs[i])
-		if forms := b.forms[key]; len(forms) > 0 {
-			k.Spec = task.DigestSpec(forms[0])
-		}
-		k.From, k.By = v.next, b.submitID
-		ops = append(ops, coordinator.CreateOp(task.KeyPath(key), k.Encode(), coordinator.Persistent))
-	}
-	return ops
-}
-
 // findKeys returns the tasks that hold the caller's idempotency keys. If the keys are unused or
 // expired, it returns no IDs, and the snapshot of /tasks at which the keys were free.
 func (sub *submission) findKeys(ctx context.Context, s *coordinator.Session) ([]task.ID, snapshot, error) {
-	if sub.b.keysExpire { // sync first: a lagging server may show a finished task as unfinished, and its key as unexpired
-		if err := s.Sync(ctx, task.TasksPath); err != nil {
-			return nil, snapshot{}, err
-		}
-	}
 	if caller.CallOf(sub.b.submitID) == "" {
 		sub.b.submitID = caller.InCall(ctx, sub.b.submitID)
 	}
@@ -85,12 +60,12 @@ func (sub *submission) findKeys(ctx context.Context, s *coordinator.Session) ([]
 	}
 	if err == nil && sub.b.debounced != nil {
 		var joins bool
-		if joins, v, err = sub.follow(ctx, s, v, tasks[sub.b.keys[0]]); !joins {
+		if joins, err = sub.follow(ctx, s, tasks[sub.b.keys[0]]); !joins {
 			clear(tasks)
 		}
 	} else if err == nil {
 		if err = revertToUnfinished(ctx, s, tasks); err == nil {
-			v, err = sub.dropExpired(ctx, s, v, tasks)
+			err = dropExpired(ctx, s, tasks)
 		}
 	}
 	if err != nil {
@@ -119,12 +94,12 @@ func (b *batch) createdByCall(holders map[string]foundTask) []task.ID {
 // has created yet.
 func (sub *submission) tasksWithKeys(ctx context.Context, s *coordinator.Session) (map[string]foundTask, snapshot, error) {
 	b := sub.b
-	probe, err := sub.c.keyProbes.Do(ctx, s, b)
-	v := probe.at
-	sub.leader = probe.leader
-	if err = cmp.Or(err, probe.err); err != nil {
+	probe, err := sub.probe(ctx, s)
+	if err != nil {
 		return nil, snapshot{}, err
 	}
+	v := probe.at
+	sub.leader = probe.leader
 	if b.reusesGeneratedKey && !b.searched.known {
 		if v, err = fenceUnkeyed(ctx, s, v); err != nil {
 			return nil, snapshot{}, err
@@ -135,7 +110,7 @@ func (sub *submission) tasksWithKeys(ctx context.Context, s *coordinator.Session
 		return nil, snapshot{}, err
 	}
 	if len(b.nodes) > 0 && !b.keysExpire && b.debounced == nil {
-		sub.c.keyed.lastRepeat.Store(new(time.Now()))
+		sub.c.lastRepeat.Store(new(time.Now()))
 	}
 	var rest []string // keys that may be in use without a znode
 	since := b.searched
@@ -144,7 +119,7 @@ func (sub *submission) tasksWithKeys(ctx context.Context, s *coordinator.Session
 		since.next = task.ParseKeyed(v.data).Below
 	}
 	for i, key := range b.keys {
-		if _, found := tasks[key]; !found && b.isCallerKey[i] && (mayLackNode(key) || !v.allKeyed()) {
+		if _, found := tasks[key]; !found && b.isCallerKey[i] && (mayLackNode(key) || !v.allKeyed() && !b.isIndependent) {
 			rest = append(rest, key)
 		}
 	}
@@ -159,7 +134,7 @@ func (sub *submission) tasksWithKeys(ctx context.Context, s *coordinator.Session
 		// Scan the history after /tasks, so that a task is found even if it moves to the history
 		// between the two scans.
 		if !since.known {
-			if err := found.searchHistory(ctx, s, rest); err != nil {
+			if err := found.searchHistory(ctx, s, found.missingWithoutNodes(rest), 0); err != nil {
 				return nil, snapshot{}, err
 			}
 		}
@@ -180,8 +155,25 @@ type keyProbe struct {
 	err    error
 }
 
+// probe checks which of the batch's keys have znodes.
+func (sub *submission) probe(ctx context.Context, s *coordinator.Session) (keyProbe, error) {
+	b := sub.b
+	p, err := sub.c.keyProbes.Do(ctx, s, b)
+	err = cmp.Or(err, p.err)
+	if err == nil && b.isIndependent {
+		var cached snapshot
+		cached, err = sub.c.currentSnapshot(ctx, s)
+		p.at.fence = cached.fence
+	}
+	mayBeUsed := func(key string) bool { return !p.unused[key] }
+	if err == nil && b.keysExpire && (!p.at.allKeyed() || slices.ContainsFunc(b.keys, mayBeUsed)) {
+		err = s.Sync(ctx, task.TasksPath) // A lagging server may show a finished task as unfinished, and its key as unexpired.
+	}
+	return p, err
+}
+
 // probeKeys checks the keys of several batches in one round trip. It reads the version of /tasks before
-// the keys, because any task with a key that is created afterwards increments that version.
+// the keys, because any serialized submit that follows increments that version.
 func (c *creator) probeKeys(ctx context.Context, s *coordinator.Session, batches []*batch) []keyProbe {
 	var keys []string
 	var reads []coordinator.Read
@@ -209,20 +201,39 @@ func (c *creator) probeKeys(ctx context.Context, s *coordinator.Session, batches
 }
 
 // dropExpired deletes the entries with expired keys from the tasks map. The local clock may be
-// wrong, so dropExpired confirms each expiry against the service's time. It obtains that time by
-// incrementing the version of /tasks, and returns the resulting snapshot.
-func (sub *submission) dropExpired(ctx context.Context, s *coordinator.Session, v snapshot, tasks map[string]foundTask) (snapshot, error) {
+// wrong, so dropExpired confirms each expiry against the service's time.
+func dropExpired(ctx context.Context, s *coordinator.Session, tasks map[string]foundTask) error {
+	maps.DeleteFunc(tasks, func(_ string, t foundTask) bool { return t.expires.Equal(longAgo) })
 	isFree := func(t foundTask, now time.Time) bool { return !t.expires.IsZero() && !now.Before(t.expires) }
 	ours := time.Now()
 	if !slices.ContainsFunc(slices.Collect(maps.Values(tasks)), func(t foundTask) bool { return isFree(t, ours) }) {
-		return v, nil
+		return nil
 	}
-	v, now, err := v.bumpVersion(ctx, s)
+	now, err := serviceTime(ctx, s)
 	if err != nil {
-		return v, err
+		return err
 	}
 	maps.DeleteFunc(tasks, func(_ string, t foundTask) bool { return isFree(t, now) })
-	return v, nil
+	return nil
+}
+
+// serviceTime reads the service's clock. Only a write reveals it, so serviceTime writes to a znode that exists only
+// within the transaction, and on which no other transaction can therefore depend.
+func serviceTime(ctx context.Context, s *coordinator.Session) (time.Time, error) {
+	const path = task.KeysPath + "/clock"
+	results, err := s.Multi(ctx,
+		coordinator.CreateOp(path, nil, coordinator.Persistent).WithAccess(task.Access{Write: task.RoleClient}),
+		coordinator.SetOp(path, nil, coordinator.AnyVersion),
+		coordinator.DeleteOp(path, coordinator.AnyVersion))
+	switch {
+	case errors.Is(err, coordinator.ErrUnknownOutcome):
+		return time.Time{}, fmt.Errorf("%w: %v", errStaleSnapshot, err) // %v hides ErrUnknownOutcome, because no task was sent
+	case errors.Is(err, coordinator.ErrNoNode):
+		return time.Time{}, handleKeyConflict(ctx, s, err)
+	case err != nil:
+		return time.Time{}, fmt.Errorf("submit: read the server's clock: %w", err)
+	}
+	return results[1].Stat.Mtime, nil
 }
 
 // fenceUnkeyed invalidates all in-flight create requests that have no idempotency key. It
@@ -235,8 +246,7 @@ func fenceUnkeyed(ctx context.Context, s *coordinator.Session, v snapshot) (snap
 	if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
 		return v, fmt.Errorf("submit: prevent an earlier, unconfirmed submit from taking effect later: %w", err)
 	}
-	v, _, err = v.bumpVersion(ctx, s) // requests that were sent while /keys did not exist check the version of /tasks instead
-	return v, err
+	return v.bumpVersion(ctx, s) // requests that were sent while /keys did not exist check the version of /tasks instead
 }
 
 // lookUp reads the znodes of the caller's idempotency keys, and returns the tasks that they refer
@@ -246,7 +256,7 @@ func (sub *submission) lookUp(ctx context.Context, s *coordinator.Session, in ge
 	b := sub.b
 	var mu sync.Mutex // protects tasks and b.nodes
 	tasks := make(map[string]foundTask)
-	b.nodes = make(map[string]int32)
+	b.nodes = make(map[string]keyNode)
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(ReadsInFlight)
 	for i, key := range b.keys {
@@ -261,7 +271,7 @@ func (sub *submission) lookUp(ctx context.Context, s *coordinator.Session, in ge
 			mu.Lock()
 			defer mu.Unlock()
 			if k.exists {
-				b.nodes[key] = k.version
+				b.nodes[key] = k
 			}
 			if k.task.id != "" {
 				tasks[key] = k.task

@@ -19,36 +19,36 @@ var errLongSeries = errors.New("submit: too many debounced submits of this key a
 // return the holder instead, "joins" is true.
 //
 // The holder can start at any moment. That is safe, because the master decides whether it is replaced.
-func (sub *submission) follow(ctx context.Context, s *coordinator.Session, v snapshot, holder foundTask) (joins bool, _ snapshot, err error) {
+func (sub *submission) follow(ctx context.Context, s *coordinator.Session, holder foundTask) (joins bool, err error) {
 	spec := *sub.b.debounced
 	d := task.Debounce{Replace: spec.Debounce.Replace, MaxDelay: spec.Debounce.MaxDelay, By: sub.b.submitID}
 	series, err := readSeries(ctx, s, holder)
 	if err != nil {
-		return false, v, err
+		return false, err
 	}
 	if len(series) > 0 {
 		// Only the oldest task can have started, because the other tasks follow it.
 		started, err := hasStarted(ctx, s, series[0], d.Replace)
 		switch {
 		case err != nil:
-			return false, v, err
+			return false, err
 		case !d.Replace && series[len(series)-1].ID == holder.id && (!started || len(series) > 1):
-			return true, v, nil
+			return true, nil
 		case len(series) > task.MaxFollows:
-			return false, v, errLongSeries
+			return false, errLongSeries
 		}
 		for _, t := range series {
 			d.Follows = append(d.Follows, t.ID)
 		}
 		if d.Replace {
-			if v, err = replaceSeries(ctx, s, v, series, started, &d); err != nil {
-				return false, v, err
+			if err := replaceSeries(ctx, s, series, started, &d); err != nil {
+				return false, err
 			}
 		}
 	}
 	spec.Debounce = &d
 	sub.b.rewrite(0, &spec)
-	return false, v, nil
+	return false, nil
 }
 
 // readSeries returns the unfinished tasks among a key's last holder and the tasks that it follows, oldest first.
@@ -113,14 +113,14 @@ func hasStarted(ctx context.Context, s *coordinator.Session, t Task, replacing b
 
 // replaceSeries makes d replace the waiting tasks of a series. The oldest task stays if it has started, or if its
 // maximum delay is over. A stream of submits could otherwise starve the key on a busy cluster.
-func replaceSeries(ctx context.Context, s *coordinator.Session, v snapshot, series []Task, started bool, d *task.Debounce) (_ snapshot, err error) {
+func replaceSeries(ctx context.Context, s *coordinator.Session, series []Task, started bool, d *task.Debounce) (err error) {
 	first, last := series[0], series[len(series)-1]
 	d.Replaces = d.Follows
 	if deadline := first.Spec.Debounce.Deadline(first.Submitted); started {
 		d.Replaces = d.Follows[1:]
 	} else if !deadline.IsZero() && !time.Now().Before(deadline) {
 		var now time.Time // the local clock may be wrong
-		if v, now, err = v.bumpVersion(ctx, s); err == nil && !now.Before(deadline) {
+		if now, err = serviceTime(ctx, s); err == nil && !now.Before(deadline) {
 			d.Replaces = d.Follows[1:]
 		}
 	}
@@ -129,5 +129,5 @@ func replaceSeries(ctx context.Context, s *coordinator.Session, v snapshot, seri
 			d.Since = last.Spec.Debounce.Since
 		}
 	}
-	return v, err
+	return err
 }

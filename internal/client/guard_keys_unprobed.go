@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -14,7 +13,7 @@ import (
 // the submit then starts again with the lookup. This saves one of a submit's two round trips.
 
 const (
-	// maxSnapshotAge is how long after a transaction its snapshot of /tasks is likely to be current.
+	// maxSnapshotAge is how long after a transaction its task's number is a useful start for a later lookup; see [task.Key].From.
 	maxSnapshotAge = time.Second
 
 	// probePeriod is how long all submits look up their keys after a repeated key or a failure. A rejected
@@ -23,26 +22,26 @@ const (
 )
 
 // maySkipProbe reports whether the transaction alone can prove that the batch's keys are unused, and is likely to.
-func (sub *submission) maySkipProbe(ctx context.Context) bool {
-	b, w := sub.b, sub.c.keyed
-	hasOnlyPlainKeys := b.keyed && len(b.guards) == 1 && !b.needsScan && !b.keysExpire && b.debounced == nil && b.hasKeyNodes()
-	isLikely := isWithin(&w.lastCommit, maxSnapshotAge) && !isWithin(&w.lastRepeat, probePeriod) && !isWithin(&w.contended, contendedFor)
+func (sub *submission) maySkipProbe() bool {
+	b, c := sub.b, sub.c
+	hasOnlyPlainKeys := b.isIndependent && len(b.guards) == 1 && !b.keysExpire && b.debounced == nil && b.hasKeyNodes()
+	isLikely := isWithin(&c.lastCommit, maxSnapshotAge) && !isWithin(&c.lastRepeat, probePeriod)
 	isFirstTry := b.nodes == nil && !b.sent
-	return hasOnlyPlainKeys && isLikely && isFirstTry && caller.From(ctx).Verified
+	return hasOnlyPlainKeys && isLikely && isFirstTry
 }
 
 // tryUnprobed sends the batch on the cached snapshot. If it returns no IDs and no error, it has created nothing.
 func (sub *submission) tryUnprobed(ctx context.Context, s *coordinator.Session) ([]task.ID, error) {
 	at, err := sub.c.currentSnapshot(ctx, s)
-	if err != nil || !at.allKeyed() || at.fence.path != task.KeysPath {
+	if err != nil || at.fence.path != task.KeysPath {
 		return nil, nil // The lookup reports a lasting error.
 	}
-	sub.at, sub.b.unprobedFence, sub.b.reusesTerm = at, at.fence, true
+	sub.at, sub.b.isUnprobed, sub.b.reusesTerm = at, true, true
 	ids, err := sub.createAt(ctx, s)
 	if err == nil || sub.lost.known {
 		return ids, err
 	}
 	// No other rule may refuse a repeated submit, so every error needs the lookup.
-	sub.c.keyed.lastRepeat.Store(new(time.Now()))
+	sub.c.lastRepeat.Store(new(time.Now()))
 	return nil, nil
 }

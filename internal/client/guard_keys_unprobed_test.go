@@ -119,7 +119,7 @@ func TestUnprobedSubmitObeysANewLimit(t *testing.T) {
 		if _, err := c.Submit(c.ctx, keyedSpec("c")); !errors.Is(err, ErrFull) {
 			c.t.Errorf("got %v, want %v", err, ErrFull)
 		}
-		c.creator.keyed.lastRepeat.Store(nil)
+		c.creator.lastRepeat.Store(nil)
 		if h := c.submitKey("a"); h.ID() != c.first {
 			c.t.Errorf("a repeated submit to a full queue returned %s, want %s", h.ID(), c.first)
 		}
@@ -134,7 +134,7 @@ func TestLostReplyToAnUnprobedRepeat(t *testing.T) {
 		sub := c.creator.newSubmission(batches[0], Options{}, nil)
 		sub.lost, err = c.creator.currentSnapshot(c.ctx, c.s)
 		c.check(err)
-		sub.b.sent, sub.b.unprobedFence = true, sub.lost.fence
+		sub.b.sent, sub.b.isIndependent, sub.b.isUnprobed = true, true, true
 		later, err := c.other.Submit(c.ctx, task.Spec{Shell: "later"})
 		c.check(err)
 		c.check(c.s.Delete(c.ctx, task.Path(later.ID()), coordinator.AnyVersion))

@@ -7,7 +7,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// A transaction that bypasses the keyedWriter starves behind the client's other submits with idempotency keys. The
+// A transaction that bypasses the serialWriter starves behind the client's other submits with idempotency keys. The
 // writer also mistakes it for another client, and slows down.
 func TestKeyedSingletonIsNotMistakenForAnotherClient(t *testing.T) {
 	t.Parallel()
@@ -18,7 +18,7 @@ func TestKeyedSingletonIsNotMistakenForAnotherClient(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if c.keyed.contended.Load() != nil {
+	if c.serial.contended.Load() != nil {
 		t.Error("the client pauses for another client, but there is none")
 	}
 }

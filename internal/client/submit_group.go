@@ -245,7 +245,7 @@ func (t *groupSubmit) submit(ctx context.Context, level []int) error {
 	var many []int
 	var specs []task.Spec
 	var g errgroup.Group
-	// Transactions with idempotency keys would invalidate each other if they ran concurrently.
+	// Serialized transactions would invalidate each other if they ran concurrently.
 	g.SetLimit(batchesInFlight)
 	if t.key != "" {
 		g.SetLimit(1)

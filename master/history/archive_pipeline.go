@@ -87,7 +87,7 @@ func (p *pipeline) sendBlock(ctx context.Context, tasks []*finished) (unsent []*
 	block, path := task.ParseHistory(n, nil), task.HistoryBlockPath(n)
 	var written task.HistoryTotal
 	for version := int32(-1); len(tasks) > 0; version++ {
-		count := firstPart(tasks)
+		count := p.h.firstPart(tasks)
 		s := &step{tasks: tasks[:count]}
 		keyOps, err := p.h.keyOps(ctx, s.tasks)
 		if err != nil {

@@ -197,7 +197,7 @@ func (h *History) indexLive(tasks []*finished) {
 // their outcomes to out.
 func (h *History) retireAll(ctx context.Context, tasks []*finished, out []board.Outcome) (_ []board.Outcome, err error) {
 	for len(tasks) > 0 {
-		n, most := blockOf(tasks[0]), firstPart(tasks)
+		n, most := blockOf(tasks[0]), h.firstPart(tasks)
 		if out, err = h.retire(ctx, n, slices.Clone(tasks[:most]), out); err != nil {
 			return out, err
 		}
@@ -227,21 +227,21 @@ func blockOf(t *finished) task.Seq { return task.HistoryOf(t.move.Unit.Task) }
 
 // firstPart is like batchSize. If a block needs two transactions, the smaller part goes first, because the second
 // transaction compresses it again.
-func firstPart(tasks []*finished) int {
-	n := batchSize(tasks)
+func (h *History) firstPart(tasks []*finished) int {
+	n := h.batchSize(tasks)
 	if n < len(tasks) && blockOf(tasks[n]) == blockOf(tasks[0]) {
-		return min(n, batchSize(tasks[n:]))
+		return min(n, h.batchSize(tasks[n:]))
 	}
 	return n
 }
 
 // batchSize returns how many tasks from the front of the list belong to the same history block and
 // fit into one transaction. The result is at least 1.
-func batchSize(tasks []*finished) int {
+func (h *History) batchSize(tasks []*finished) int {
 	ops := 0
 	for i, t := range tasks {
 		ops += 1 + len(t.children)
-		if t.hasKeyNode {
+		if h.writesKey(t) {
 			ops++
 		}
 		if i > 0 && (ops > blockOps || blockOf(t) != blockOf(tasks[0])) {

@@ -11,6 +11,8 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/security/caller"
+	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/master/keys"
@@ -32,6 +34,7 @@ type finished struct {
 	isArray     bool
 	isScheduled bool    // the task is a run of a schedule
 	hasKeyNode  bool    // see [task.HasKeyNode]
+	keepsKey    bool    // the move to the history leaves the key's znode as it is
 	workflow    task.ID // the task itself if it is a workflow, or the workflow of which it is a step
 
 	mailbox task.ID // the ID under which the task's messages are stored; see [journal.Of]
@@ -65,6 +68,7 @@ func (h *History) readFinished(ctx context.Context, moves []board.Move) (tasks [
 	}
 	wg.Wait()
 	h.countUnread(ctx, all, errs)
+	h.markUntouchedKeys(ctx, all)
 	tasks = make([]*finished, 0, len(all))
 	for i := range all {
 		switch err := errs[i]; {
@@ -109,6 +113,18 @@ func (h *History) countUnread(ctx context.Context, tasks []finished, errs []erro
 				errs[i] = err
 			}
 		}
+	}
+}
+
+// markUntouchedKeys spares the tasks with call keys a read and a write. A repeated call searches the history instead,
+// unless an older master serves it.
+func (h *History) markUntouchedKeys(ctx context.Context, tasks []finished) {
+	hasOlderMaster := sync.OnceValue(func() bool {
+		isFound, err := inventory.HasOlderMaster(ctx, h.s)
+		return isFound || err != nil
+	})
+	for i := range tasks {
+		tasks[i].keepsKey = caller.IsCallKey(tasks[i].key.Key) && !hasOlderMaster()
 	}
 }
 
@@ -228,12 +244,15 @@ func (h *History) readTask(ctx context.Context, f *finished, spec, attempt coord
 func (h *History) keyOps(ctx context.Context, tasks []*finished) ([][]coordinator.Op, error) {
 	keyed := make([]keys.Task, len(tasks))
 	for i, t := range tasks {
-		if t.hasKeyNode {
+		if h.writesKey(t) {
 			keyed[i] = t.key
 		}
 	}
 	return keys.RetireEach(ctx, h.s, keyed, func(i int) bool { return h.archives(tasks[i]) })
 }
+
+// writesKey reports whether the transaction that retires a task may update or delete its key's znode.
+func (h *History) writesKey(t *finished) bool { return t.hasKeyNode && !(t.keepsKey && h.archives(t)) }
 
 // get reads a znode. If the ACL denies read access, get returns only the znode's metadata.
 func (h *History) get(ctx context.Context, path string) ([]byte, coordinator.Stat, error) {

@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
@@ -138,7 +139,9 @@ func numbersFrom(names []string, from task.Seq) []task.Seq {
 }
 
 // Concerns reports whether a task with this key must be passed to [Keeper.TaskRead].
-func Concerns(key string) bool { return task.HasKeyNode(key) && !task.IsPlainUUID(key) }
+func Concerns(key string) bool {
+	return task.HasKeyNode(key) && !task.IsPlainUUID(key) && !caller.IsCallKey(key)
+}
 
 // TaskRead creates a task's key znode if it is missing. The master calls it for tasks that it has
 // read for other reasons. This covers submitters that [Keeper.Run] cannot detect because they do
@@ -239,7 +242,7 @@ func (k *Keeper) unusedKeys(ctx context.Context, names []string, numbers []task.
 		if err != nil {
 			return nil, lookup.UnlessMissing(err)
 		}
-		if used, err := k.isUsed(ctx, task.ParseKey(data), stat.Czxid, numbers); err != nil || used {
+		if used, err := k.isUsed(ctx, task.ParseKey(data), stat, numbers); err != nil || used {
 			return nil, err
 		}
 		return []coordinator.Op{coordinator.DeleteOp(path, stat.Version)}, nil
@@ -249,16 +252,15 @@ func (k *Keeper) unusedKeys(ctx context.Context, names []string, numbers []task.
 
 // isUsed reports whether a key's task exists.
 //
-// If the key does not record a task ID, isUsed searches for the task that has the same creation
-// zxid as the key. Creation zxids increase with task numbers, so the search ends at the first task
-// that is not older than the key.
-func (k *Keeper) isUsed(ctx context.Context, key task.Key, czxid int64, numbers []task.Seq) (bool, error) {
+// If the key does not record a task ID, isUsed searches /tasks for the task whose transaction has written the key.
+// A call key therefore counts as unused once its task is in the history.
+func (k *Keeper) isUsed(ctx context.Context, key task.Key, stat coordinator.Stat, numbers []task.Seq) (bool, error) {
 	if key.Task != "" {
-		return taskExists(ctx, k.s, key, czxid)
+		return taskExists(ctx, k.s, key, stat)
 	}
 	at := 0
 	if key.From != 0 {
 		at, _ = slices.BinarySearchFunc(numbers, key.From, task.Seq.Compare)
 	}
-	return probeTask(ctx, k.s, numbers[at:], czxid)
+	return probeTask(ctx, k.s, numbers[at:], stat)
 }

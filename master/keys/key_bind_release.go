@@ -4,7 +4,7 @@
 //
 // A client normally creates the key's znode together with the task. Clients of release 0.1.0 and
 // zkCli users do not, so a [Keeper] creates the znode for them. When a task moves to the history,
-// [Leaving] records the task's ID in the key's znode. When the task is deleted from the history,
+// [Leaving] records the task's ID in the key's znode, unless a client has generated the key. When the task is deleted from the history,
 // [Free] deletes the key's znode.
 package keys
 
@@ -78,7 +78,7 @@ func readKeyNode(ctx context.Context, s *coordinator.Session, key string) keyNod
 // needed. The "leaving" parameter is true if the task is moving to the history. A key znode that
 // was created together with its task does not need the ID before that move.
 func bindKey(ctx context.Context, s *coordinator.Session, t Task, leaving bool) ([]coordinator.Op, error) {
-	if !task.HasKeyNode(t.Key) || task.IsPlainUUID(t.Key) && !leaving {
+	if !task.HasKeyNode(t.Key) || !leaving && !Concerns(t.Key) {
 		return nil, nil
 	}
 	return readKeyNode(ctx, s, t.Key).bind(ctx, s, t, leaving)
@@ -86,22 +86,23 @@ func bindKey(ctx context.Context, s *coordinator.Session, t Task, leaving bool) 
 
 func (n keyNode) bind(ctx context.Context, s *coordinator.Session, t Task, leaving bool) ([]coordinator.Op, error) {
 	path, data, stat, err := n.path, n.Bytes, n.Stat, n.Err
-	now := task.NewKey(t.Key, t.Data)
-	now.Task = t.ID
 	switch {
 	case errors.Is(err, coordinator.ErrNoNode) && task.IsPlainUUID(t.Key), errors.Is(err, coordinator.ErrNoAuth):
 		return nil, nil // the key needs no znode, or its znode is hand-made and inaccessible
 	case errors.Is(err, coordinator.ErrNoNode):
-		return []coordinator.Op{coordinator.CreateOp(path, now.Encode(), coordinator.Persistent)}, nil
+		return []coordinator.Op{coordinator.CreateOp(path, t.record().Encode(), coordinator.Persistent)}, nil
 	case err != nil:
 		return nil, fmt.Errorf("read the idempotency key of %s: %w", t.ID, err)
 	}
 	was := task.ParseKey(data)
 	switch {
-	case stat.Czxid == t.Stat.Czxid: // the key was created together with the task
-		if was.Task != "" || !leaving {
+	case was.Task == t.ID:
+		return nil, nil
+	case n.standsFor(was, t.ID, t.Stat.Czxid):
+		if !leaving {
 			return nil, nil
 		}
+		now := t.record()
 		if caller.CallOf(was.By) != "" { // The HTTP client may still repeat its call.
 			now.By = was.By
 		}
@@ -110,21 +111,43 @@ func (n keyNode) bind(ctx context.Context, s *coordinator.Session, t Task, leavi
 			bound = jsonfields.KeepUnknown[task.Key](data, bound)
 		}
 		return []coordinator.Op{coordinator.SetOp(path, bound, stat.Version)}, nil
-	case stat.Czxid > t.Stat.Czxid && (was.Task == t.ID || was.Task == ""): // a master created the key, or a newer task owns it
+	case was.Task == "" && stat.Mzxid > t.Stat.Czxid: // a newer task owns the key
 		return nil, nil
 	default: // the key belongs to another task
-		if known, err := taskExists(ctx, s, was, stat.Czxid); err != nil || known {
+		if known, err := taskExists(ctx, s, was, stat); err != nil || known {
 			return nil, err
 		}
 	}
-	return []coordinator.Op{coordinator.SetOp(path, now.Encode(), stat.Version)}, nil
+	return []coordinator.Op{coordinator.SetOp(path, t.record().Encode(), stat.Version)}, nil
 }
 
-// taskExists reports whether a key's task is in /tasks or in the history. czxid is the creation
-// zxid of the key's znode.
-func taskExists(ctx context.Context, s *coordinator.Session, k task.Key, czxid int64) (bool, error) {
+// record returns the record of the task's key, with the task's ID.
+func (t Task) record() task.Key {
+	k := task.NewKey(t.Key, t.Data)
+	k.Task = t.ID
+	return k
+}
+
+// standsFor reports whether the znode's record has no ID, and was written for the task with the given creation zxid.
+// That task's transaction has created the znode, or has overwritten the record of an earlier holder.
+func (n keyNode) standsFor(k task.Key, id task.ID, czxid int64) bool {
+	return k.Task == "" && isWrittenAt(n.Stat, czxid) && !precedes(id, k)
+}
+
+func isWrittenAt(key coordinator.Stat, zxid int64) bool {
+	return key.Czxid == zxid || key.Mzxid == zxid
+}
+
+// precedes reports whether a task is too old to be the holder in a record without an ID.
+func precedes(id task.ID, k task.Key) bool {
+	n, ok := id.Seq()
+	return ok && k.From != 0 && n.Compare(k.From.Near(n)) < 0
+}
+
+// taskExists reports whether a key's task is in /tasks or in the history.
+func taskExists(ctx context.Context, s *coordinator.Session, k task.Key, stat coordinator.Stat) (bool, error) {
 	tasks, _, err := s.Exists(ctx, task.TasksPath)
-	if err != nil || czxid < tasks.Czxid { // the key is older than /tasks, so its task number refers to a deleted /tasks
+	if err != nil || stat.Czxid < tasks.Czxid { // the key is older than /tasks, so its task number refers to a deleted /tasks
 		return false, err
 	}
 	if k.Task == "" {
@@ -132,7 +155,7 @@ func taskExists(ctx context.Context, s *coordinator.Session, k task.Key, czxid i
 		for i := range numbers {
 			numbers[i] = k.From + task.Seq(i)
 		}
-		return probeTask(ctx, s, numbers, czxid)
+		return probeTask(ctx, s, numbers, stat)
 	}
 	exists, err := lookup.Exists(ctx, s, task.Path(k.Task))
 	if err != nil || exists {
@@ -147,16 +170,16 @@ func taskExists(ctx context.Context, s *coordinator.Session, k task.Key, czxid i
 // and the submit.
 const maxProbes = 100
 
-// probeTask reports whether a task with the creation zxid czxid exists. It checks the given
-// task numbers in order, and stops at the first task whose creation zxid is >= czxid.
-func probeTask(ctx context.Context, s *coordinator.Session, numbers []task.Seq, czxid int64) (bool, error) {
+// probeTask reports whether a task exists whose transaction has written a key's znode. It checks the given
+// task numbers in order, and stops at the first task that is newer than the znode's data.
+func probeTask(ctx context.Context, s *coordinator.Session, numbers []task.Seq, key coordinator.Stat) (bool, error) {
 	for _, n := range numbers {
 		stat, exists, err := s.Exists(ctx, task.Path(n.TaskID()))
 		if errors.Is(err, coordinator.ErrNoAuth) { // a hand-made task
 			continue
 		}
-		if err != nil || exists && stat.Czxid >= czxid {
-			return stat.Czxid == czxid, err
+		if isHolder := exists && isWrittenAt(key, stat.Czxid); err != nil || isHolder || stat.Czxid > key.Mzxid {
+			return isHolder, err
 		}
 	}
 	return false, nil
@@ -174,12 +197,14 @@ func Free(ctx context.Context, s *coordinator.Session, id task.ID, key string, c
 
 func (n keyNode) free(ctx context.Context, s *coordinator.Session, id task.ID, key string, czxid int64) ([]coordinator.Op, error) {
 	was, stat, err := task.ParseKey(n.Bytes), n.Stat, n.Err
-	switch holder := was.Task; {
+	switch {
 	case errors.Is(err, coordinator.ErrNoNode), errors.Is(err, coordinator.ErrNoAuth):
 		return nil, nil
 	case err != nil:
 		return nil, fmt.Errorf("read the idempotency key of %s: %w", id, err)
-	case holder != id && (holder != "" || stat.Czxid != czxid):
+	case was.Task == id, n.standsFor(was, id, czxid):
+	case was.Task == "" && !precedes(id, was) && caller.IsCallKey(key): // It gets no ID in the history.
+	default:
 		return nil, nil
 	}
 	switch previous, err := previousHolder(ctx, s, key, was.Follows); {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/store/receipts"
 )
 
@@ -44,7 +45,7 @@ type callStateKey struct{}
 func (c *Client) retry(ctx context.Context, route api.Route, attempt func(ctx context.Context, base string) error) error {
 	call := &callState{route: route}
 	if route.Receipt {
-		call.id = newKey()
+		call.id = caller.NewCallKey()
 		ctx = context.WithValue(ctx, callStateKey{}, call)
 	}
 	pause := coordinator.Backoff{First: 20 * time.Millisecond, Most: time.Second}

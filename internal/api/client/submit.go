@@ -9,25 +9,21 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/google/uuid"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
 
-// newKey returns an idempotency key for one call. It is not a plain UUID, because looking up a plain
-// UUID scans all tasks.
-func newKey() string { return "api-" + uuid.NewString() }
-
-// requestKey is like newKey, but returns "" if the spec has an expiring key. A master up to 1.4.0 would keep
+// requestKey returns a call key, or "" if the spec has an expiring key. A master up to 1.4.0 would keep
 // the receipt of such a request for a day, and run out of room.
 func requestKey(spec task.Spec) string {
 	if spec.Key != "" && keyExpires(spec) {
 		return ""
 	}
-	return newKey()
+	return caller.NewCallKey()
 }
 
 // interruptGrace is how long a submit continues after its context is done, to learn its outcome.
@@ -203,7 +199,7 @@ func (c *Client) SubmitMany(ctx context.Context, specs []task.Spec) ([]ops.Ref, 
 // submitBatch submits specs in one request. If none has a key and they do not fit within a limit on waiting
 // tasks, it submits as many as fit, like a direct client.
 func (c *Client) submitBatch(ctx context.Context, specs []task.Spec) ([]ops.Ref, error) {
-	key := newKey()
+	key := caller.NewCallKey()
 	if slices.ContainsFunc(specs, func(s task.Spec) bool { return s.Key != "" }) {
 		return c.submitSpecs(ctx, key, specs)
 	}

@@ -31,7 +31,8 @@ func (s *Server) publishEndpoint(ctx context.Context) {
 }
 
 // describeEndpoint returns the server's record, given the local address of its connection to ZooKeeper.
-func (s *Server) describeEndpoint(local net.Addr) (r inventory.Endpoint) {
+func (s *Server) describeEndpoint(local net.Addr) inventory.Endpoint {
+	r := inventory.Endpoint{IndependentKeys: true}
 	scheme, chain := "http://", certificateChain(s.cfg.TLS)
 	var leaf *x509.Certificate
 	if len(chain) > 0 {

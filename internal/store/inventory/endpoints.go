@@ -36,6 +36,10 @@ type Endpoint struct {
 	URL     string `json:"url"`               // the address of the API; comma-separated in a merged record
 	CA      string `json:"ca,omitempty"`      // PEM certificates that verify the master
 	Network string `json:"network,omitempty"` // for a loopback address, identifies the machine and network namespace
+
+	// IndependentKeys is true if the master submits the idempotency keys of tokens without writing to /tasks, once all
+	// masters have this field.
+	IndependentKeys bool `json:"independent_keys,omitempty"`
 }
 
 // LocalNetwork returns a text that is equal for processes that share a loopback interface.

@@ -19,6 +19,12 @@ interface Submission {
   reject: (error: unknown) => void;
 }
 
+/** Returns a key with a version 8 UUID; see "Generated keys" in docs/internals/znodes.md. */
+function newCallKey(): string {
+  const text = randomUUID();
+  return `api-${text.slice(0, 14)}8${text.slice(15)}`;
+}
+
 /** Submits tasks in order, exactly once. The tasks that arrive while a request is in flight form the next batch. */
 export class SubmitBatcher {
   #queue: Submission[] = [];
@@ -30,7 +36,7 @@ export class SubmitBatcher {
   submit(request: wire.TaskRequest, signal: AbortSignal | undefined, replayKey?: string): Promise<wire.OpsRef> {
     return new Promise((resolve, reject) => {
       signal?.throwIfAborted();
-      const key = replayKey ?? randomUUID();
+      const key = replayKey ?? newCallKey();
       const body = JSON.stringify(request.key || request.unique ? request : { ...request, key });
       if (body.length > maxBatchLength && Buffer.byteLength(body) > maxRequestBytes) {
         throw new RangeError("the arguments exceed the limit of 64 MiB; pass their location instead");

@@ -5,8 +5,8 @@ from __future__ import annotations
 import base64
 import bisect
 import functools
-import os
 import time
+import uuid
 from collections import Counter
 from collections.abc import Generator, Sequence
 from concurrent.futures import Future
@@ -134,7 +134,9 @@ def _key_prefix(parent: Parent, request: Document) -> str:
 
 
 def _random_key() -> str:
-    return "py-" + os.urandom(12).hex()
+    """Return a call key; see "Generated keys" in docs/internals/znodes.md."""
+    text = str(uuid.uuid4())
+    return f"api-{text[:14]}8{text[15:]}"
 
 
 class HTTPBackend:
