@@ -41,6 +41,7 @@ var workloads = []struct {
 	{"task in a batch, through the HTTP API", 200, direct, runThroughAPI, cost{6.2, 0.011, 1110, 250, 52_000}},
 	{"lone call with tokens", 50, withTokens, runLoneCalls, cost{16.7, 3.3, 1900, 1420, 131_000}},
 	{"call of 64 callers with tokens", 640, withTokens, runConcurrentCalls, cost{6.9, 0.057, 1270, 387, 62_000}},
+	{"task in a batch with tokens, archived", 512, withTokens, runAndArchiveWithTokens, cost{5.6, 0.044, 1320, 335, 60_000}},
 }
 
 // The cluster runs in virtual time on one processor, so the machine's load has almost no effect on batching. What
@@ -100,6 +101,14 @@ func runAndArchive(c *cluster, n int) {
 	handles, err := c.client.SubmitMany(c.t.Context(), slices.Repeat([]task.Spec{plain}, n))
 	c.must(err)
 	c.wait(handles[n-1])
+	time.Sleep(2 * retention)
+}
+
+func runAndArchiveWithTokens(c *cluster, n int) {
+	tasks, err := plainKind.SubmitMany(c.t.Context(), c.library, make([]mw.None, n))
+	c.must(err)
+	_, err = tasks[n-1].Wait(c.t.Context())
+	c.must(err)
 	time.Sleep(2 * retention)
 }
 

@@ -92,40 +92,53 @@ func direct(c *cluster, service coordinator.Config) {
 
 // withTokens starts an API server, and a worker and a client of the Go library that connect to it.
 func withTokens(c *cluster, service coordinator.Config) {
-	// The listeners' addresses are only labels, which must not be dialed on the real network.
-	listener, closed := zktest.NewListener(), zktest.NewListener()
-	c.must(closed.Close())
-	offline := &http.Client{Transport: &http.Transport{DialContext: closed.Dial}}
-	api, err := apiserver.New(apiserver.Config{Coordinator: service, Listener: listener, WorkerHTTP: offline})
-	c.must(err)
-	serving, stop := context.WithCancel(context.Background()) // The worker needs the API for its shutdown.
-	c.background(func(context.Context) error { return api.Run(serving) })
-	c.t.Cleanup(stop)
-	synctest.Wait()
-
-	tokens := auth.Store{Sessions: coordinator.NewClient(service)}
-	defer tokens.Sessions.Close()
-	transport := library.MemoryTransport{Transport: &http.Transport{
-		DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
-			conn, err := listener.Dial(ctx, network, addr)
-			return countingConn{conn, &c.httpRequests}, err
-		},
-	}}
-	open := func(name string, role auth.Role) *mw.Client {
-		token, err := tokens.CreateToken(c.t.Context(), auth.Token{Name: name, Role: role})
-		c.must(err)
-		client, err := mw.Open(mw.ClientConfig{URL: "http://api.invalid", Token: token, HTTP: &http.Client{Transport: transport}})
-		c.must(err)
-		c.t.Cleanup(func() { _ = client.Close() })
-		return client
-	}
+	api := c.startAPI(service)
 	mux := mw.NewMux()
 	plainKind.Do(mux, func(context.Context, mw.None) error {
 		time.Sleep(remoteRunTime)
 		return nil
 	})
-	c.background(mw.NewWorker(mw.WorkerConfig{Client: open("workers", auth.Worker), Mux: mux, Slots: 10}).Run)
-	c.library = open("ann", auth.User)
+	workers := c.openWithToken(service, api, "workers", auth.Worker)
+	c.background(mw.NewWorker(mw.WorkerConfig{Client: workers, Mux: mux, Slots: 10}).Run)
+	c.library = c.openWithToken(service, api, "ann", auth.User)
+}
+
+// startAPI starts an API server, and returns its listener.
+func (c *cluster) startAPI(service coordinator.Config) *zktest.Listener {
+	listener := zktest.NewListener()
+	api, err := apiserver.New(apiserver.Config{Coordinator: service, Listener: listener, WorkerHTTP: offlineClient()})
+	c.must(err)
+	serving, stop := context.WithCancel(context.Background()) // The worker needs the API for its shutdown.
+	c.background(func(context.Context) error { return api.Run(serving) })
+	c.t.Cleanup(stop)
+	synctest.Wait()
+	return listener
+}
+
+// offlineClient returns an HTTP client whose requests all fail. The listeners' addresses are only labels, which must
+// not be dialed on the real network.
+func offlineClient() *http.Client {
+	closed := zktest.NewListener()
+	_ = closed.Close()
+	return &http.Client{Transport: &http.Transport{DialContext: closed.Dial}}
+}
+
+// openWithToken creates a token, and returns a client of the Go library that sends it to the given API server.
+func (c *cluster) openWithToken(service coordinator.Config, api *zktest.Listener, name string, role auth.Role) *mw.Client {
+	tokens := auth.Store{Sessions: coordinator.NewClient(service)}
+	defer tokens.Sessions.Close()
+	token, err := tokens.CreateToken(c.t.Context(), auth.Token{Name: name, Role: role})
+	c.must(err)
+	transport := library.MemoryTransport{Transport: &http.Transport{
+		DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
+			conn, err := api.Dial(ctx, network, addr)
+			return countingConn{conn, &c.httpRequests}, err
+		},
+	}}
+	client, err := mw.Open(mw.ClientConfig{URL: "http://api.invalid", Token: token, HTTP: &http.Client{Transport: transport}})
+	c.must(err)
+	c.t.Cleanup(func() { _ = client.Close() })
+	return client
 }
 
 // post sends a request to the HTTP API, and returns the body of a successful response.

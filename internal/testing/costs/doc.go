@@ -1,7 +1,8 @@
-// Package costs holds the test of the queue's cost budgets: ZooKeeper requests, HTTP requests, logged bytes and
-// allocations per task, array element and workflow step. To print the current costs, run:
+// Package costs holds the tests of the queue's cost budgets: ZooKeeper requests, HTTP requests, logged bytes and
+// allocations per task, array element and workflow step. It also counts the transactions that the server
+// rejects while three masters submit unrelated tasks. To print the current costs, run:
 //
 //	go test -v ./internal/testing/costs
 //
-// The test has its own package, because allocations can only be counted for a whole process.
+// The tests have their own package, because allocations can only be counted for a whole process.
 package costs
