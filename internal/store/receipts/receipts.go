@@ -97,11 +97,20 @@ func (r record) readOutcome(to any) error {
 
 // finished returns the record of a request that has ended.
 func finished(request Request, outcome any, partial bool) (record, error) {
+	data, err := json.Marshal(outcome)
+	if err != nil {
+		return record{}, err
+	}
+	writers := &compressingWriters
+	if len(data) < minCompressed {
+		writers = &storingWriters
+	}
 	var packed bytes.Buffer
-	zip := compressors.Get().(*gzip.Writer)
-	defer compressors.Put(zip)
+	zip := writers.Get().(*gzip.Writer)
+	defer writers.Put(zip)
 	zip.Reset(&packed)
-	err := errors.Join(json.NewEncoder(zip).Encode(outcome), zip.Close())
+	_, err = zip.Write(data)
+	err = errors.Join(err, zip.Close())
 	r := record{Request: request, Partial: partial}
 	if packed.Len() <= maxOutcome {
 		r.Outcome = packed.Bytes()
@@ -109,8 +118,17 @@ func finished(request Request, outcome any, partial bool) (record, error) {
 	return r, err
 }
 
-// compressors holds gzip writers, each of which allocates about 1 MB.
-var compressors = sync.Pool{New: func() any { return gzip.NewWriter(nil) }}
+// minCompressed is the size below which compression saves almost nothing. Resetting a compressor clears 640 kB.
+const minCompressed = 256
+
+// These pools hold gzip writers, each of which allocates about 1 MB.
+var (
+	compressingWriters = sync.Pool{New: func() any { return gzip.NewWriter(nil) }}
+	storingWriters     = sync.Pool{New: func() any {
+		zip, _ := gzip.NewWriterLevel(nil, gzip.NoCompression) // The level is valid.
+		return zip
+	}}
+)
 
 func pathOf(owner, key string) string {
 	sum := sha256.Sum256([]byte(key))
