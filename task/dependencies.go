@@ -20,7 +20,7 @@ func scanAfter(value []byte, to *[]After) bool {
 	}
 	*to = []After{}
 	s := scanner{rest: value}
-	return s.list(0, func(value []byte) bool {
+	return s.list(func(value []byte) bool {
 		*to = append(*to, After{})
 		return scanFields(value, (*to)[len(*to)-1].scan)
 	})

@@ -4,29 +4,25 @@ import (
 	"bytes"
 	"encoding/json"
 	"strconv"
-	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/mwqueue/mw/internal/syntax/rawjson"
 )
 
-// maxNesting is the deepest nesting that scanner accepts. Deeper records fall back to
-// encoding/json.
-const maxNesting = 20
-
 // scanFields is the fast path for decoding records. It calls visit with the name and raw value of
-// each field of a JSON object. It returns false if the object contains white space or deep
-// nesting, or if visit returns false. The caller must then fall back to encoding/json, so the
+// each field of a JSON object. It returns false if the object contains white space,
+// or if visit returns false. The caller must then fall back to encoding/json, so the
 // result is the same either way. Escapes in names are not decoded, so visit must reject unknown names.
 //
 // Most records can use the fast path, which is ten times faster than encoding/json. Together with
 // objectWriter, it saves up to a quarter of a no-op task's CPU time: 25 µs of 90 µs.
 func scanFields(data []byte, visit func(name, value []byte) bool) bool {
 	s := scanner{rest: data}
-	return s.object(0, visit) && len(s.rest) == 0
+	return s.object(visit) && len(s.rest) == 0
 }
 
-// A scanner consumes JSON that has no white space. Its methods return false on any other
-// input, and on nesting deeper than maxNesting.
+// A scanner consumes JSON that has no white space. Its methods return false on any other input.
 type scanner struct{ rest []byte }
 
 func (s *scanner) consume(c byte) bool {
@@ -37,8 +33,8 @@ func (s *scanner) consume(c byte) bool {
 	return true
 }
 
-func (s *scanner) object(depth int, visit func(name, value []byte) bool) bool {
-	if depth > maxNesting || !s.consume('{') {
+func (s *scanner) object(visit func(name, value []byte) bool) bool {
+	if !s.consume('{') {
 		return false
 	}
 	if s.consume('}') {
@@ -51,7 +47,7 @@ func (s *scanner) object(depth int, visit func(name, value []byte) bool) bool {
 		}
 		name = name[1 : len(name)-len(s.rest)-2]
 		value := s.rest
-		if !s.value(depth) || visit != nil && !visit(name, value[:len(value)-len(s.rest)]) {
+		if !s.value() || visit != nil && !visit(name, value[:len(value)-len(s.rest)]) {
 			return false
 		}
 		if !s.consume(',') {
@@ -60,29 +56,15 @@ func (s *scanner) object(depth int, visit func(name, value []byte) bool) bool {
 	}
 }
 
-func (s *scanner) value(depth int) bool {
-	if len(s.rest) == 0 {
-		return false
-	}
-	switch s.rest[0] {
-	case '"':
-		return s.quoted()
-	case '{':
-		return s.object(depth+1, nil)
-	case '[':
-		return s.list(depth+1, nil)
-	case 't':
-		return s.literal("true")
-	case 'f':
-		return s.literal("false")
-	case 'n':
-		return s.literal("null")
-	}
-	return s.number()
+// value consumes a member or an item of the outermost object or list.
+func (s *scanner) value() bool {
+	n, hasSpace := rawjson.Scan(s.rest, 1)
+	s.rest = s.rest[n:]
+	return n > 0 && !hasSpace
 }
 
-func (s *scanner) list(depth int, visit func(value []byte) bool) bool {
-	if depth > maxNesting || !s.consume('[') {
+func (s *scanner) list(visit func(value []byte) bool) bool {
+	if !s.consume('[') {
 		return false
 	}
 	if s.consume(']') {
@@ -90,7 +72,7 @@ func (s *scanner) list(depth int, visit func(value []byte) bool) bool {
 	}
 	for {
 		value := s.rest
-		if !s.value(depth) || visit != nil && !visit(value[:len(value)-len(s.rest)]) {
+		if !s.value() || visit != nil && !visit(value[:len(value)-len(s.rest)]) {
 			return false
 		}
 		if !s.consume(',') {
@@ -107,60 +89,7 @@ func (s *scanner) literal(w string) bool {
 
 // quoted consumes a JSON string.
 func (s *scanner) quoted() bool {
-	if len(s.rest) == 0 || s.rest[0] != '"' {
-		return false
-	}
-	for i := 1; i < len(s.rest); i++ {
-		switch c := s.rest[i]; {
-		case c == '"':
-			s.rest = s.rest[i+1:]
-			return true
-		case c < ' ':
-			return false
-		case c == '\\':
-			n := escapeLen(s.rest[i+1:])
-			if n == 0 {
-				return false
-			}
-			i += n
-		}
-	}
-	return false
-}
-
-// escapeLen returns the length of the escape sequence at the start of b, whose backslash has been
-// consumed. It returns 0 if the sequence is invalid.
-func escapeLen(b []byte) int {
-	const hexDigits = "0123456789abcdefABCDEF"
-	switch {
-	case len(b) > 0 && strings.IndexByte(`"\/bfnrt`, b[0]) >= 0:
-		return 1
-	case len(b) >= 5 && b[0] == 'u' && len(bytes.TrimLeft(b[1:5], hexDigits)) == 0:
-		return 5
-	}
-	return 0
-}
-
-func (s *scanner) number() bool {
-	s.consume('-')
-	if !s.consume('0') && !s.digits() {
-		return false
-	}
-	if s.consume('.') && !s.digits() {
-		return false
-	}
-	if s.consume('e') || s.consume('E') {
-		_ = s.consume('-') || s.consume('+')
-		return s.digits()
-	}
-	return true
-}
-
-func (s *scanner) digits() bool {
-	n := 0
-	for n < len(s.rest) && '0' <= s.rest[n] && s.rest[n] <= '9' {
-		n++
-	}
+	n := rawjson.StringLength(s.rest)
 	s.rest = s.rest[n:]
 	return n > 0
 }
@@ -197,7 +126,7 @@ func scanBool(value []byte, to *bool) bool {
 func scanStrings(value []byte, to *[]string) bool {
 	s := scanner{rest: value}
 	*to = []string{}
-	return s.list(0, func(value []byte) bool {
+	return s.list(func(value []byte) bool {
 		*to = append(*to, "")
 		return scanString(value, &(*to)[len(*to)-1])
 	})
@@ -248,16 +177,6 @@ func (o *objectWriter) texts(name string, values []string) {
 		separator = ','
 	}
 	o.b = append(o.b, ']')
-}
-
-// compact adds a field whose value is valid JSON, removing its white space.
-func (o *objectWriter) compact(name string, value []byte) {
-	if len(value) > 0 {
-		o.name(name)
-		b := bytes.NewBuffer(o.b)
-		_ = json.Compact(b, value)
-		o.b = b.Bytes()
-	}
 }
 
 func (o *objectWriter) number(name string, value int64) {

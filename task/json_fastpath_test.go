@@ -58,7 +58,8 @@ func TestMostRecordsAreReadWithoutReflection(t *testing.T) {
 		`{"key":"\x"}`, `{"key":"\u12"}`, `{"key":"\u12g4"}`, `{"key":"a\"}`, `{"key":"a\`, `{"k\u0065y":"a"}`, `{"payload":"\q"}`,
 		`{"retries":01}`, `{"retries":1.5}`, `{"retries":1e2}`, `{"retries":99999999999999999999}`, `{"payload":{a}}`, `{"payload":[1,]}`, `{"payload":tru}`,
 		`{"after":null}`, `{"after":[null]}`, `{"after":[{"if":"any"}],"after":[{"task":"a"}]}`,
-		`{"from":-1}`, `{"keyed_below":4294967296}`, `{"payload":-}`, `{"payload":1.}`, `{"payload":1e}`, `{"argv":["a",1]}`, `{"argv":"a"}`, `{"payload":` + strings.Repeat("[", 30) + strings.Repeat("]", 30) + "}",
+		`{"from":-1}`, `{"keyed_below":4294967296}`, `{"payload":-}`, `{"payload":1.}`, `{"payload":1e}`, `{"argv":["a",1]}`, `{"argv":"a"}`, `{"payload":[1, 2]}`,
+		`{"payload":` + strings.Repeat("[", 10_000) + strings.Repeat("]", 10_000) + "}",
 	} {
 		if a, b, c := checkScan(t, []byte(unusual)); a || b || c {
 			t.Errorf("%s was not left to encoding/json", unusual)
@@ -118,4 +119,35 @@ func TestEncodeWritesAllFields(t *testing.T) {
 		values[reflect.TypeFor[Attempt]()] = last
 		fill(reflect.ValueOf(&f).Elem(), func() { check(f, f.encode) })
 	}
+}
+
+func FuzzPayloadsAreEncodedAndParsedLikeEncodingJSON(f *testing.F) {
+	for _, payload := range []string{``, `0`, ` [ 1 , "a b" ] `, "\"<\u2028\xff\\u003c\"", `{"payload":1}`, `1,"payload":2`, `{`} {
+		f.Add(payload)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		for _, payload := range []string{text, `["` + strings.Repeat("x", 2000) + `",` + text + `]`} {
+			for _, spec := range []Spec{{Handler: "h"}, {Handler: "h", Timeout: 1e9}} {
+				spec.Payload = json.RawMessage(payload)
+				data := spec.Encode()
+				if payload != "" && !json.Valid(spec.Payload) {
+					spec.Payload = encodeJSON(payload)
+				}
+				if want := encodeJSON(spec); string(data) != string(want) {
+					t.Errorf("encoded %s, want %s", data, want)
+				}
+			}
+			for _, end := range []string{`}`, `,"timeout":1}`} {
+				data := []byte(`{"payload":` + payload + end)
+				want, wantErr := Spec{Shell: string(data)}, error(nil)
+				if json.Valid(data) {
+					want = Spec{}
+					wantErr = json.Unmarshal(data, &want)
+				}
+				if got, err := ParseSpec(data); (err == nil) != (wantErr == nil) || err == nil && !reflect.DeepEqual(got, want) {
+					t.Errorf("parsed %s as %+v, %v, want %+v, %v", data, got, err, want, wantErr)
+				}
+			}
+		}
+	})
 }

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/mwqueue/mw/internal/syntax/rawjson"
 )
 
 // Spec describes a task: a command or handler to run, or a control request for the master. It is
@@ -386,13 +388,19 @@ func ParseSpec(data []byte) (Spec, error) {
 	return unmarshalSpec(data)
 }
 
+var payloadPath = rawjson.Path{"payload"}
+
 func unmarshalSpec(data []byte) (s Spec, err error) {
-	err = json.Unmarshal(data, &s)
+	rest, payloads := rawjson.Detach(data, payloadPath)
+	err = json.Unmarshal(rest, &s)
 	if _, ok := errors.AsType[*json.SyntaxError](err); ok && !json.Valid(data) { // a shell command that starts with a brace
 		return Spec{Shell: string(data)}, nil
 	}
 	if err != nil {
 		return Spec{}, fmt.Errorf("task: read spec: %w", err)
+	}
+	if payloads != nil {
+		s.Payload = bytes.Clone(payloads.Restore(s.Payload))
 	}
 	return s, nil
 }
@@ -448,24 +456,38 @@ func (s *Spec) scan(name, value []byte) bool {
 // Encode returns the spec as a JSON object for [ParseSpec]. The spec must be valid; see
 // [Spec.Validate].
 func (s Spec) Encode() []byte {
-	if len(s.Payload) > 0 && !json.Valid(s.Payload) {
+	if payload, ok := rawjson.Compact(s.Payload); ok {
+		s.Payload = payload
+	} else if len(s.Payload) > 0 {
 		s.Payload = encodeJSON(string(s.Payload))
 	}
 	if !s.isSimple() {
-		return encodeJSON(s)
+		return s.marshal()
 	}
 	// Avoid encoding/json for simple specs. Its first use on Spec spends 0.2 ms on reflection,
 	// which every short-lived mw process would pay.
-	var o objectWriter
+	o := objectWriter{append(make([]byte, 0, initialRecordSize+len(s.Payload)), '{')}
 	o.text("key", s.Key)
 	o.text("shell", s.Shell)
 	o.texts("argv", s.Argv)
 	o.text("handler", s.Handler)
-	o.compact("payload", s.Payload)
+	if len(s.Payload) > 0 {
+		o.raw("payload", s.Payload)
+	}
 	o.text("name", s.Name)
 	o.text("owner", s.Owner)
 	o.text("seal", s.Seal)
 	return o.end()
+}
+
+// marshal encodes a spec whose payload is compact JSON.
+func (s Spec) marshal() []byte {
+	payload := s.Payload
+	if len(payload) < rawjson.MinSize {
+		return encodeJSON(s)
+	}
+	s.Payload = rawjson.Placeholder
+	return rawjson.Fill(encodeJSON(s), payloadPath, payload)
 }
 
 // Validate returns an error if the spec is invalid.
@@ -501,7 +523,7 @@ func (s Spec) Validate() error {
 		return fmt.Errorf("task: spec: priority is %d, must be from %d to %d", s.Priority, -MaxPriority, MaxPriority)
 	case s.Dir != "" && !path.IsAbs(s.Dir):
 		return fmt.Errorf("task: spec: dir %.40q is relative: it is a path on the worker's machine and must begin with /", s.Dir)
-	case len(s.Payload) > 0 && !json.Valid(s.Payload):
+	case len(s.Payload) > 0 && !rawjson.Valid(s.Payload):
 		return errors.New("task: spec: payload is not JSON")
 	case len(s.Stdin) > MaxStdin:
 		return fmt.Errorf("task: spec: stdin has %d bytes, but at most %d are allowed", len(s.Stdin), MaxStdin)

@@ -7,6 +7,9 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/mwqueue/mw/internal/syntax/jsonfields"
+	"github.com/mwqueue/mw/internal/syntax/rawjson"
 )
 
 // SplitSpec divides an encoded spec into a new part and the remaining fields, which take at most limit bytes. The part
@@ -73,29 +76,27 @@ func (f field) size() int { return len(f.name) + len(f.value) + len(`"":,`) }
 // fieldsOf returns the members of a JSON object. It returns nil for other data, and for an object whose meaning could
 // depend on the order of its members: encoding/json ignores the case of names, and merges duplicates.
 func fieldsOf(data []byte) (fields []field) {
-	if !bytes.HasPrefix(data, []byte("{")) || !utf8.Valid(data) || !json.Valid(data) {
+	if !bytes.HasPrefix(data, []byte("{")) || !utf8.Valid(data) || !rawjson.Valid(data) {
 		return nil
 	}
 	seen := make(map[string]bool)
-	decoder := json.NewDecoder(bytes.NewReader(data))
-	_, _ = decoder.Token() // the opening brace; valid JSON causes no errors
-	for decoder.More() {
-		token, _ := decoder.Token()
-		name, _ := token.(string)
+	for name, value := range jsonfields.Members(data) {
 		if seen[name] || strings.Trim(name, "abcdefghijklmnopqrstuvwxyz0123456789_") != "" {
 			return nil
 		}
 		seen[name] = true
-		f := field{name: name}
-		_ = decoder.Decode(&f.value)
-		fields = append(fields, f)
+		fields = append(fields, field{name, value})
 	}
 	return fields
 }
 
 // encodeFields returns an object with the given members. There must be at least one.
 func encodeFields(fields []field) []byte {
-	var out []byte
+	size := len("}")
+	for _, f := range fields {
+		size += f.size()
+	}
+	out := make([]byte, 0, size)
 	for _, f := range fields {
 		out = append(out, `,"`+f.name+`":`...)
 		out = append(out, f.value...)

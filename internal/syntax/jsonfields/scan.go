@@ -6,6 +6,8 @@ import (
 	"bytes"
 	"encoding/json"
 	"iter"
+
+	"github.com/mwqueue/mw/internal/syntax/rawjson"
 )
 
 // Members yields the name and the encoded value of each member of an object, including duplicates. The
@@ -48,7 +50,7 @@ func cutValue(data []byte) (value, rest []byte) {
 	for depth := 0; ; {
 		switch data[end] {
 		case '"':
-			end += stringLength(data[end:])
+			end += rawjson.StringLength(data[end:])
 		case '{', '[':
 			depth, end = depth+1, end+1
 		case '}', ']':
@@ -62,17 +64,6 @@ func cutValue(data []byte) (value, rest []byte) {
 			return data[:end], skipSeparators(data[end:])
 		}
 	}
-}
-
-// stringLength returns the length of the string at the start of data, with its quotes.
-func stringLength(data []byte) int {
-	end := 1
-	for ; data[end] != '"'; end++ {
-		if data[end] == '\\' {
-			end++
-		}
-	}
-	return end + 1
 }
 
 func unquote(quoted []byte) string {
