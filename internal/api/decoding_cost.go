@@ -6,6 +6,7 @@ import (
 	"reflect"
 
 	"github.com/mwqueue/mw/internal/syntax/jsonfields"
+	"github.com/mwqueue/mw/internal/syntax/rawjson"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -23,11 +24,18 @@ const (
 // DecodingCost estimates the memory for the values that a JSON text yields in the type t, without decoding
 // them. The text alone gives no bound: each "0," in a list of specs takes a kilobyte before it is rejected.
 // The cost of invalid JSON is 0, because it is never decoded.
-func DecodingCost(t reflect.Type, data []byte) int64 {
-	if !json.Valid(data) {
+func DecodingCost(t reflect.Type, data []byte) (cost int64) {
+	if t == reflect.TypeFor[Specs]() {
+		var payloads rawjson.Detached
+		data, payloads = rawjson.Detach(data, specPayloads)
+		for _, payload := range payloads {
+			cost += escapeCost(payload)
+		}
+	}
+	if !rawjson.Valid(data) {
 		return 0
 	}
-	return valueCost(t, data, 0)
+	return cost + valueCost(t, data, 0)
 }
 
 func valueCost(t reflect.Type, data []byte, depth int) (cost int64) {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/syntax/jsonfields"
 	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
+	"github.com/mwqueue/mw/internal/syntax/rawjson"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -24,12 +25,25 @@ const maxNesting = 16
 
 // DecodeStrict decodes one JSON value. It rejects everything that encoding/json would drop or change:
 // unknown and repeated fields, trailing data, null in place of a list item, surplus items of a pair, and
-// strings that are not Unicode.
+// strings that are not Unicode. The decoded payloads may share the memory of data.
 func DecodeStrict(data []byte, to any) error {
+	specs, ok := to.(*Specs)
+	if !ok {
+		return decodeStrict(data, to)
+	}
+	rest, payloads := rawjson.Detach(data, specPayloads)
+	err := decodeStrict(rest, specs)
+	for i := range specs.Specs {
+		specs.Specs[i].Payload = payloads.Restore(specs.Specs[i].Payload)
+	}
+	return err
+}
+
+func decodeStrict(data []byte, to any) error {
 	if specs, ok := to.(*Specs); ok && specs.decodeCompact(data) {
 		return lossCheck{}.value(reflect.TypeFor[Specs](), data)
 	}
-	if err := json.Unmarshal(data, to); err != nil { // A json.Decoder would copy the data.
+	if err := Decode(data, to); err != nil { // A json.Decoder would copy the data.
 		if strings.HasSuffix(err.Error(), "after top-level value") {
 			return errors.New("more data follows the JSON value")
 		}
@@ -42,7 +56,7 @@ func DecodeStrict(data []byte, to any) error {
 // unchanged, if the body has another form or an error. It ignores any further fields, which a [lossCheck] rejects.
 func (s *Specs) decodeCompact(data []byte) bool {
 	list, ok := bytes.CutPrefix(data, []byte(`{"specs":`))
-	if !ok || !bytes.HasPrefix(list, []byte("[")) || !json.Valid(data) {
+	if !ok || !bytes.HasPrefix(list, []byte("[")) || !rawjson.Valid(data) {
 		return false
 	}
 	n := 0
@@ -67,7 +81,7 @@ func (s *Specs) decodeCompact(data []byte) bool {
 // locateError adds the path of the wrong value to an error of encoding/json, which omits the keys of maps, the
 // positions in lists, and every field whose type has its own decoder.
 func locateError(t reflect.Type, data []byte, err error) error {
-	if !json.Valid(data) {
+	if !rawjson.Valid(data) {
 		return err
 	}
 	var path []string

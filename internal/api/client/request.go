@@ -68,6 +68,7 @@ func (c *Client) leave(current int64, o *outage) {
 // A response is the body of a successful response. A read fails after a long silence.
 type response struct {
 	body    io.ReadCloser
+	length  int64 // the Content-Length, or -1
 	ctx     context.Context
 	cancel  context.CancelCauseFunc
 	timer   *time.Timer
@@ -85,6 +86,16 @@ func (r *response) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// maxPreallocation limits the memory that a response can claim before its bytes have arrived.
+const maxPreallocation = 16 << 20
+
+// readAll is like [io.ReadAll], but usually needs no copy.
+func (r *response) readAll() ([]byte, error) {
+	b := bytes.NewBuffer(make([]byte, 0, min(max(r.length, 0), maxPreallocation)+bytes.MinRead))
+	_, err := b.ReadFrom(r)
+	return b.Bytes(), err
+}
+
 func (r *response) Close() {
 	r.timer.Stop()
 	if r.body != nil {
@@ -98,13 +109,12 @@ func (r *response) Close() {
 
 // send makes one request. The in parameter is a pointer to the route's request type.
 func (c *Client) send(ctx context.Context, base string, route api.Route, in any, silence time.Duration) (*response, error) {
-	var body bytes.Buffer
+	var body []byte
 	target, header := api.WriteParameters(route.Path, in)
 	target = identifyCall(ctx, route, target, header)
 	if v := api.BodyOf(in); v != nil {
-		enc := json.NewEncoder(&body)
-		enc.SetEscapeHTML(false)
-		if err := enc.Encode(v); err != nil {
+		var err error
+		if body, err = encodeBody(v); err != nil {
 			return nil, err
 		}
 		header.Set("Content-Type", api.MediaJSON)
@@ -114,12 +124,19 @@ func (c *Client) send(ctx context.Context, base string, route api.Route, in any,
 	r.ctx, r.cancel = context.WithCancelCause(ctx)
 	r.timer = time.AfterFunc(callSilence, func() { r.cancel(errSilent) })
 	defer c.watch(r, base, route)()
-	err := c.roundTrip(r, route, base+target, header, &body)
+	err := c.roundTrip(r, route, base+target, header, bytes.NewReader(body))
 	if err != nil {
 		r.Close()
 		return nil, err
 	}
 	return r, nil
+}
+
+func encodeBody(v any) ([]byte, error) {
+	if specs, ok := v.(*encodedSpecs); ok {
+		return specs.encode(), nil
+	}
+	return api.Encode(v)
 }
 
 type sizedBody interface {
@@ -150,7 +167,7 @@ func (c *Client) roundTrip(r *response, route api.Route, target string, header h
 	if err != nil {
 		return err
 	}
-	r.body = reply.Body
+	r.body, r.length = reply.Body, reply.ContentLength
 	media := reply.Header.Get("Content-Type")
 	isSuccess := reply.StatusCode/100 == 2 && reply.StatusCode != http.StatusMultiStatus && !strings.HasPrefix(media, "text/html")
 	if isSuccess && (!requiresOwn || successes[route.Name].matchesHead(reply.StatusCode, media)) {
@@ -228,14 +245,14 @@ func callOnce[In, Out any](ctx context.Context, c *Client, base string, route ap
 		return out, err
 	}
 	defer r.Close()
-	data, err := io.ReadAll(r)
+	data, err := r.readAll()
 	if err != nil {
 		return out, &outage{err, true}
 	}
 	if _, empty := any(out).(api.None); empty {
 		return out, nil
 	}
-	err = json.Unmarshal(data, &out)
+	err = api.Decode(data, &out)
 	if c.requiresOwnResponse(ctx) && (err != nil || !successes[route.Name].matchesDocument(data)) {
 		return out, &outage{fmt.Errorf("the response of %s is %w", base, errForeign), true}
 	}

@@ -174,7 +174,10 @@ func (c *Client) SubmitMany(ctx context.Context, specs []task.Spec) ([]ops.Ref, 
 	}
 	for first, end := 0, 0; first < len(specs); first = end {
 		for size := 0; end < len(specs) && end-first < maxSubmitTasks; end++ {
-			if size += len(specs[end].Encode()); size > maxSubmitBytes && end > first {
+			if len(specs) > 1 { // A lone spec always fits.
+				size += len(specs[end].Encode())
+			}
+			if size > maxSubmitBytes && end > first {
 				break
 			}
 		}

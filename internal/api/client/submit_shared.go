@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"slices"
 	"sync"
@@ -55,7 +54,7 @@ type submitQueue struct {
 
 // A sharedSubmit is the first attempt to submit one task, which has an idempotency key.
 type sharedSubmit struct {
-	spec      json.RawMessage
+	spec      []byte
 	abandoned chan struct{} // closed when the caller has stopped waiting
 
 	done chan struct{} // closed when the fields below are valid
@@ -165,9 +164,23 @@ func (q *submitQueue) take() []*sharedSubmit {
 	return batch
 }
 
-// encodedSpecs has the JSON form of [api.Specs].
-type encodedSpecs struct {
-	Specs []json.RawMessage `json:"specs"`
+// encodedSpecs holds the results of [task.Spec.Encode].
+type encodedSpecs [][]byte
+
+// encode returns the JSON form of [api.Specs].
+func (s encodedSpecs) encode() []byte {
+	size := len(`{"specs":[]}`) + len(s)
+	for _, spec := range s {
+		size += len(spec)
+	}
+	body := append(make([]byte, 0, size), `{"specs":[`...)
+	for i, spec := range s {
+		if i > 0 {
+			body = append(body, ',')
+		}
+		body = append(body, spec...)
+	}
+	return append(body, "]}\n"...)
 }
 
 var submitEncodedSpecs = api.Call[api.Body[encodedSpecs], api.Submitted](api.SubmitSpecs)
@@ -177,7 +190,7 @@ var submitEncodedSpecs = api.Call[api.Body[encodedSpecs], api.Submitted](api.Sub
 func (c *Client) sendShared(ctx context.Context, batch []*sharedSubmit) {
 	var in api.Body[encodedSpecs]
 	for _, s := range batch {
-		in.Body.Specs = append(in.Body.Specs, s.spec)
+		in.Body = append(in.Body, s.spec)
 	}
 	at := c.current.Load()
 	out, err := callOnce(sharedIf(ctx, len(batch) > 1), c, c.bases[at%int64(len(c.bases))], submitEncodedSpecs, in)

@@ -16,6 +16,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/data/blobstore"
+	"github.com/mwqueue/mw/internal/syntax/rawjson"
 )
 
 const (
@@ -146,14 +147,14 @@ func bodyCost(t reflect.Type, data []byte) int64 {
 
 // structureCost estimates the memory for the objects and list items of a JSON text.
 func structureCost(data []byte) (cost int64) {
-	inString := false
 	for i := 0; i < len(data); i++ {
 		switch b := data[i]; {
 		case b == '"':
-			inString = !inString
-		case inString && b == '\\':
-			i++
-		case inString:
+			n := rawjson.StringLength(data[i:])
+			if n == 0 { // Invalid JSON is never decoded.
+				return cost
+			}
+			i += n - 1
 		case b == '{':
 			cost += costPerObject
 		case b == ',' || b == '[':

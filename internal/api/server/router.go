@@ -1,10 +1,8 @@
 package server
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -358,13 +356,11 @@ func writeLine(w http.ResponseWriter, status int, media string, line []byte) {
 }
 
 func encodeLine(v any) ([]byte, error) {
-	var b bytes.Buffer
-	enc := json.NewEncoder(&b)
-	enc.SetEscapeHTML(false)
-	if err := enc.Encode(v); err != nil {
+	line, err := api.Encode(v)
+	if err != nil {
 		return nil, fmt.Errorf("%w: encode the response: %v", api.ErrInternal, err)
 	}
-	return b.Bytes(), nil
+	return line, nil
 }
 
 // invalid marks err as the caller's mistake. It returns nil if err is nil.
