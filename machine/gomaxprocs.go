@@ -10,7 +10,7 @@ import (
 //
 // Masters and workers call it. They do little work per task and should leave the CPUs to the tasks'
 // commands. Their goroutines also wake each other often, and waking another CPU each time would
-// double their CPU time per task.
+// double their CPU time per task. "mw master" lifts the limit while it is busy.
 func ShareProcessors() {
 	if os.Getenv("GOMAXPROCS") == "" {
 		runtime.GOMAXPROCS(share(runtime.GOMAXPROCS(0)))

@@ -76,6 +76,7 @@ Examples:
 				return err
 			}
 			machine.ShareProcessors()
+			go adaptProcessors(ctx, nextCollection, processCPUTime) // ends with ctx
 			addGCHeadroom()
 			stopMetrics, err := serveMetrics(c, m.Metrics())
 			if err != nil {
