@@ -281,7 +281,7 @@ func (d *delivery) isFull() bool {
 func (d *delivery) run(ctx context.Context, fresh []*job) error {
 	var old []*job
 	d.jobs = slices.Grow(d.jobs, min(len(fresh), d.limit))
-	for _, j := range fresh {
+	for i, j := range fresh {
 		left, err := false, error(nil)
 		switch {
 		case j.elements != nil:
@@ -291,6 +291,7 @@ func (d *delivery) run(ctx context.Context, fresh []*job) error {
 		case d.isFull():
 			left = true
 		default:
+			d.readSpecs(ctx, fresh[i:i+min(len(fresh)-i, d.limit-len(d.jobs))])
 			if err = d.loadForDelivery(ctx, j); err == nil {
 				left, err = d.add(ctx, j, new(*sharedInputs))
 			}

@@ -69,6 +69,8 @@ type job struct {
 	cancels   *array.Unit      // set if the znode is a request to cancel elements
 	uncharged int              // an element's earlier attempts that used up no retry
 
+	specRead *coordinator.Got // the task's znode, between Worker.readSpecs and Worker.load
+
 	// These fields are set by Worker.load and Worker.loadForDelivery.
 	loaded   bool
 	owner    string   // the verified owner, if the task has secrets or an attempt token
@@ -232,6 +234,7 @@ func (w *Worker) findJobs(ctx context.Context, texts []string) (_ []*job, err er
 		if found[key] = true; j.elements == nil {
 			j.jobID = id
 		}
+		w.readSpecs(ctx, assignments[index[id.task]:])
 		if err := w.load(ctx, j); err != nil {
 			return nil, err
 		}
@@ -250,6 +253,40 @@ func (j *job) matches(id jobID) bool {
 	return j.task == id.task && id.position == noElement && (j.cancelled || j.fence == id.fence) && (j.assigned.Attempt == 0 || j.assigned.Attempt == id.attempt)
 }
 
+// specBatch limits the specs that are read ahead. Each can have a megabyte.
+const specBatch = 16
+
+// readSpecs prepares [Worker.load] for the first job. If that job's spec is too large for its assignment, readSpecs reads
+// it together with the specs of the next such jobs, which saves a round trip for each. The list may contain nil.
+func (w *Worker) readSpecs(ctx context.Context, jobs []*job) {
+	if !jobs[0].lacksSpec() {
+		return
+	}
+	var batch []*job
+	var paths []string
+	for _, j := range jobs[:min(len(jobs), specBatch)] {
+		if j.lacksSpec() {
+			batch, paths = append(batch, j), append(paths, task.Path(j.task))
+		}
+	}
+	for i, got := range w.s.GetEach(ctx, paths) {
+		batch[i].specRead = &got
+	}
+}
+
+func (j *job) lacksSpec() bool {
+	return j != nil && j.elements == nil && !j.loaded && j.assigned.Spec == "" && j.specRead == nil
+}
+
+// readSpec returns the znode of a job's task.
+func (w *Worker) readSpec(ctx context.Context, j *job) ([]byte, coordinator.Stat, error) {
+	if got := j.specRead; got != nil {
+		j.specRead = nil
+		return got.Bytes, got.Stat, got.Err
+	}
+	return w.s.Get(ctx, task.Path(j.id()))
+}
+
 // load reads a job's spec and secrets, unless they are loaded. A typical job needs no read.
 func (w *Worker) load(ctx context.Context, j *job) error {
 	if j.loaded {
@@ -259,7 +296,7 @@ func (w *Worker) load(ctx context.Context, j *job) error {
 		j.spec, j.fault = attempts.ParseSpec([]byte(j.assigned.Spec), j.elements != nil, capabilities)
 	}
 	if j.assigned.Spec == "" || j.spec.Expire > 0 {
-		data, stat, err := w.s.Get(ctx, task.Path(j.id()))
+		data, stat, err := w.readSpec(ctx, j)
 		if errors.Is(err, coordinator.ErrNoNode) {
 			j.fault = errors.New("the task was deleted")
 			return nil
