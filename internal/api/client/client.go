@@ -100,6 +100,7 @@ func New(cfg Config) (*Client, error) {
 			DialContext:         dial,
 			TLSClientConfig:     cfg.TLS,
 			TLSHandshakeTimeout: 10 * time.Second,
+			WriteBufferSize:     16 << 10,         // A submit that fits into one TLS record takes one system call.
 			MaxIdleConnsPerHost: 256,              // Each slot of a worker can need a connection for its journal.
 			IdleConnTimeout:     30 * time.Second, // Shorter than the timeouts of the master and nginx.
 		}

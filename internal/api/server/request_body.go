@@ -37,6 +37,10 @@ const (
 	// smallBody is the size up to which a body is harmless whatever its type.
 	smallBody = 4 << 10
 
+	// wholeBody is the size below which a body gets its memory before its bytes have arrived. It is that of a TLS record,
+	// which a stalled connection can hold anyway.
+	wholeBody = 16 << 10
+
 	// costPerWait is the estimated memory for one more task in a wait request.
 	costPerWait = 4 << 10
 )
@@ -78,7 +82,7 @@ func (c *call) readAll(limit int64) (data []byte, err error) {
 		if len(data) == cap(data) {
 			grow := min(max(cap(data), 4096), int(limit)+1-len(data))
 			if left := int(c.r.ContentLength) - len(data); left >= 0 {
-				if grow = min(grow, left+1); len(data) >= api.DefaultMaxBody {
+				if grow = min(grow, left+1); len(data) >= api.DefaultMaxBody || left < wholeBody {
 					grow = left + 1 // Further doubling would leave as much garbage as the body is long.
 				}
 			}
