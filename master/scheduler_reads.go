@@ -303,7 +303,7 @@ func parseTask(got *coordinator.Got, a *board.Answer) (key string) {
 	created, spec := got.Stat.Ctime, &a.Spec
 	a.Inline, a.Bytes, a.Submitted = task.InlineSpec(got.Bytes), len(got.Bytes), created
 	var err error
-	*spec, err = task.ParseSpec(got.Bytes)
+	*spec, err = taskstore.ParseSpec(got.Bytes)
 	key = spec.Key
 	if err == nil && (len(spec.Requires)+len(spec.After)+len(spec.OrderKey) > 0 || spec.Array != nil || spec.Debounce != nil || limits.FindPattern(spec.Needs) != "") {
 		err = spec.Validate()

@@ -182,7 +182,7 @@ func (h *History) readTask(ctx context.Context, f *finished, spec, attempt coord
 	if stat.Czxid == 0 { // the creation time is unreadable
 		r.Submitted = r.Ended
 	}
-	parsed, _ := task.ParseSpec(data) // an unparsable spec has no key
+	parsed, _ := taskstore.ParseSpec(data) // an unparsable spec has no key
 	f.key, f.isArray = keys.Task{ID: id, Key: parsed.Key, Data: data, Stat: stat}, parsed.Array != nil
 	f.hasKeyNode, f.lineage, f.owner = task.HasKeyNode(parsed.Key), lineageOf(&parsed), parsed.Owner
 	f.mailbox, f.isScheduled = journal.Of(id, &parsed), bytes.Contains(data, []byte("scheduled_at"))

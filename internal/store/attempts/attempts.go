@@ -9,18 +9,21 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 )
 
 // ParseSpec parses an assigned task's spec. The error explains why a worker with the given
 // capabilities cannot run the task.
 func ParseSpec(data []byte, isUnit bool, knows []string) (task.Spec, error) {
-	spec, err := task.ParseSpec(data)
+	spec, err := taskstore.ParseSpec(data)
 	if unknown := spec.Unknown(knows); len(unknown) > 0 {
 		return spec, errors.New(task.UnknownText("this worker", unknown))
 	}
 	if err == nil {
-		err = spec.Validate()
+		rest := spec
+		rest.Payload = nil // The parser has validated it.
+		err = rest.Validate()
 	}
 	if err == nil && (spec.Control != "" || spec.Workflow != nil || spec.AwaitsItems() || spec.AwaitsCondition() || spec.AwaitsDelay()) {
 		err = errors.New("worker: a control task can only be handled by the master")

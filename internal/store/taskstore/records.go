@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/syntax/rawjson"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -36,6 +37,16 @@ func Spec(ctx context.Context, s *coordinator.Session, id task.ID) (task.Spec, e
 	spec, _ := task.ParseSpec(data) // an invalid spec has no name
 	return spec, err
 }
+
+// ParseSpec is like [task.ParseSpec], but a large payload shares the memory of data.
+func ParseSpec(data []byte) (task.Spec, error) {
+	rest, payloads := rawjson.Detach(data, payloadPath)
+	spec, err := task.ParseSpec(rest)
+	spec.Payload = payloads.Restore(spec.Payload)
+	return spec, err
+}
+
+var payloadPath = rawjson.Path{"payload"}
 
 // Stats is like [Specs], but reads no data.
 func Stats(ctx context.Context, s *coordinator.Session, ids ...task.ID) []coordinator.Got {
