@@ -266,7 +266,7 @@ func (w *Worker) readSpecs(ctx context.Context, jobs []*job) {
 	var paths []string
 	for _, j := range jobs[:min(len(jobs), specBatch)] {
 		if j.lacksSpec() {
-			batch, paths = append(batch, j), append(paths, task.Path(j.task))
+			batch, paths = append(batch, j), append(paths, task.Path(j.id()))
 		}
 	}
 	for i, got := range w.s.GetEach(ctx, paths) {

@@ -2,6 +2,7 @@ package remote
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"sync/atomic"
 	"testing"
@@ -102,6 +103,39 @@ func TestRoundTripsOfAnIdleWorker(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestLargeSpecsAreReadTogether(t *testing.T) {
+	withWorker(t, func(f fixture) {
+		const tasks, maxTrips = 3 * specBatch, specBatch
+		payloads := make(map[task.ID]string)
+		for i := range tasks {
+			payload := fmt.Sprintf(`"%10000d"`, i)
+			payloads[f.assign(f.submit(task.Spec{Handler: "h", Payload: []byte(payload)}))] = payload
+			f.assignInline(limited)
+		}
+		trips := f.countRoundTrips(f.dial)
+		f.worker() // connects
+		trips.Store(0)
+		jobs := f.prefetch(0)
+		if n := trips.Swap(0); len(jobs) != 2*tasks || n > maxTrips {
+			f.Fatalf("got %d jobs in %d round trips, want %d in at most %d", len(jobs), n, 2*tasks, maxTrips)
+		}
+		var reports []api.JobReport
+		for _, j := range jobs {
+			reports = append(reports, api.JobReport{ID: j.ID, Outcome: "done"})
+			if string(j.Payload) != payloads[j.Task] {
+				f.Errorf("%s has another task's payload", j.Task)
+			}
+		}
+		f.prefetch(0, reports...)
+		if n := trips.Load(); n > maxTrips {
+			f.Errorf("the reports took %d round trips, want at most %d", n, maxTrips)
+		}
+		for _, j := range jobs {
+			f.expect(j.Task, "attempt-1 done")
+		}
+	})
 }
 
 func TestJobsWithTimeoutsArePrefetchedOnRequest(t *testing.T) {
