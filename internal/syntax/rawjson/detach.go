@@ -25,18 +25,25 @@ type Detached [][]byte
 // into a type that has a [json.RawMessage] at that path, and then calls [Detached.Restore] for each of those fields.
 // That has the same result as decoding the document itself.
 //
-// Detach returns the document unchanged if it is invalid, or has no such values, or has fewer than [MinSize] bytes for
-// each. The last rule also keeps the memory for the values far below the document's size.
+// Detach returns the document unchanged if it is invalid, or if the values are too small to be worth it; see [MinSize].
+// Detach thus needs no more memory than the document has.
 func Detach(document []byte, path Path) (rest []byte, values Detached) {
 	w := walker{data: document, limit: len(document) / MinSize}
-	if w.limit == 0 || !w.document(path, 0) || len(w.found) == 0 {
+	if w.limit == 0 || !w.document(path, 0) {
 		return document, nil
 	}
-	size, values := len(document), make(Detached, len(w.found))
+	size := 0
+	for _, s := range w.found {
+		size += s.end - s.start
+	}
+	if size < MinSize {
+		return document, nil
+	}
+	values = make(Detached, len(w.found))
 	for i, s := range w.found {
 		values[i] = document[s.start:s.end:s.end]
-		size += len("999") - len(values[i])
 	}
+	size = len(document) - size + len(values)*len("999")
 	return w.replace(size, func(out []byte, i int) []byte { return strconv.AppendInt(out, int64(i), 10) }), values
 }
 

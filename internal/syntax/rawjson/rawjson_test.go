@@ -63,7 +63,10 @@ type document struct {
 	Payload json.RawMessage `json:"payload,omitempty"`
 }
 
-var payloads = Path{"jobs", Each, "payload"}
+var (
+	payloads = Path{"jobs", Each, "payload"}
+	long     = `"` + strings.Repeat("x", 2*MinSize) + `"`
+)
 
 func checkDetach(t *testing.T, data []byte) {
 	t.Helper()
@@ -87,15 +90,14 @@ func checkDetach(t *testing.T, data []byte) {
 func FuzzDetachAgreesWithEncodingJSON(f *testing.F) {
 	for _, text := range texts {
 		f.Add([]byte(text))
-		f.Add([]byte(`{"jobs":[{"id":1},{"payload":` + text + `},{"payload":7,"id":2}],"payload":1}`))
+		f.Add([]byte(`{"jobs":[{"id":1},{"payload":` + text + `},{"payload":` + long + `,"id":2}],"payload":1}`))
 	}
-	f.Add([]byte(`{ "JOBſ" : [ { "Payload" : 5 , "p\u0061yload" : null } , null , 3 ] , "jobs" : [ { "id" : "x" } ] }`))
+	f.Add([]byte(`{ "JOBſ" : [ { "Payload" : ` + long + ` , "p\u0061yload" : null } , null , 3 ] , "jobs" : [ { "id" : "x" } ] }`))
 	f.Add([]byte(`{"jobs":{"payload":1},"":[{"payload":2}]}`))
 	f.Fuzz(checkDetach)
 }
 
 func TestDetachRemovesTheValues(t *testing.T) {
-	long := `"` + strings.Repeat("x", 2*MinSize) + `"`
 	rest, values := Detach([]byte(`{"jobs":[{"payload":`+long+`},{},{"payload":[1]}]}`), payloads)
 	if want := `{"jobs":[{"payload":0},{},{"payload":1}]}`; string(rest) != want || len(values) != 2 {
 		t.Errorf("got %s and %d values, want %s and 2", rest, len(values), want)
