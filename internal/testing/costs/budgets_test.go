@@ -40,6 +40,7 @@ var workloads = []struct {
 	{"step", 50, direct, runChain, cost{13, 0, 1700, 600, 78_500}},
 	{"task in a batch, through the HTTP API", 200, direct, runThroughAPI, cost{6.2, 0.011, 1110, 250, 52_000}},
 	{"lone call with tokens", 50, withTokens, runLoneCalls, cost{16.7, 3.3, 1900, 1420, 131_000}},
+	{"lone call with tokens and 10 kB", 50, withTokens, runLoneLargeCalls, cost{18.9, 3.3, 12_700, 1540, 365_000}},
 	{"call of 64 callers with tokens", 640, withTokens, runConcurrentCalls, cost{6.9, 0.057, 1270, 387, 62_000}},
 	{"task in a batch with tokens, archived", 512, withTokens, runAndArchiveWithTokens, cost{5.6, 0.044, 1320, 335, 60_000}},
 }
@@ -86,6 +87,7 @@ func isDebugBuild() bool {
 var (
 	plain     = task.Spec{Handler: "work"}
 	plainKind = mw.Define[mw.None, mw.None](plain.Handler)
+	largeKind = mw.Define[map[string]string, mw.None](plain.Handler) // The handler ignores the fields.
 )
 
 func runSingleTasks(c *cluster, n int) {
@@ -150,6 +152,18 @@ func runThroughAPI(c *cluster, n int) {
 func runLoneCalls(c *cluster, n int) {
 	for range n {
 		c.must(c.call())
+		time.Sleep(settleTime)
+	}
+}
+
+// runLoneLargeCalls counts the copies of a payload: each adds 10 kB to the allocated bytes.
+func runLoneLargeCalls(c *cluster, n int) {
+	payload := map[string]string{"text": strings.Repeat("x", 10_000)}
+	for range n {
+		t, err := largeKind.Submit(c.t.Context(), c.library, payload)
+		c.must(err)
+		_, err = t.Wait(c.t.Context())
+		c.must(err)
 		time.Sleep(settleTime)
 	}
 }
