@@ -1,4 +1,4 @@
-// Package costs holds the tests of the queue's cost budgets: ZooKeeper requests, HTTP requests, logged bytes and
+// Package costs holds the test of the queue's cost budgets: ZooKeeper requests, HTTP requests, logged bytes and
 // allocations per task, array element and workflow step. It also counts the transactions that the server
 // rejects while three masters submit unrelated tasks. To print the current costs, run:
 //
