@@ -25,14 +25,7 @@ func TestLongTokenLibraryMixedWithLatestRelease(t *testing.T) {
 
 // runTokenProgram builds the application with a workspace's library, and runs it against a binary's server and master.
 func runTokenProgram(t *testing.T, workspace, binary string) {
-	// With -trimpath, the build cache also serves a release that was extracted into a new directory.
-	program := filepath.Join(t.TempDir(), "tokens")
-	build := exec.Command("go", "build", "-buildvcs=false", "-trimpath", "-ldflags", "-s -w", "-o", program, "./tokens")
-	build.Dir, build.Env = "program", append(os.Environ(), "GOWORK="+workspace)
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-
+	program := buildProgram(t, workspace, "tokens")
 	addr := holdAddress(t)
 	c := start(t, mwtest.Config{Binary: binary, Via: withEnv(map[string][]string{"master": {"MW_MASTER_API_LISTEN=" + addr}})})
 	must(c.StartMaster("master"))(t)
@@ -43,4 +36,16 @@ func runTokenProgram(t *testing.T, workspace, binary string) {
 	run.Env = append(tokenEnv(addr, token), "MW_WORKER_TOKEN="+strings.TrimSpace(workerToken), "HOME="+t.TempDir())
 	run.Stdout, run.Stderr = t.Output(), t.Output()
 	check(t, run.Run())
+}
+
+// buildProgram builds a command in the directory program with a workspace's library, and returns the binary's path.
+func buildProgram(t *testing.T, workspace, name string) string {
+	// With -trimpath, the build cache also serves a release that was extracted into a new directory.
+	program := filepath.Join(t.TempDir(), name)
+	build := exec.Command("go", "build", "-buildvcs=false", "-trimpath", "-ldflags", "-s -w", "-o", program, "./"+name)
+	build.Dir, build.Env = "program", append(os.Environ(), "GOWORK="+workspace)
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	return program
 }
