@@ -67,7 +67,7 @@ func (p *backlogPublisher) run() {
 }
 
 // write stores r unless the stored record has the same effect. If r restricts clients further, write
-// also increments the version of /keys. Every submit without an idempotency key checks that version,
+// also increments the version of /keys. Every submit checks that version or reads the record,
 // so each client reads the new record before it creates another task.
 func (p *backlogPublisher) write(ctx context.Context, r limits.Backlog) error {
 	data, stat, err := p.s.Get(ctx, limits.BacklogPath)

@@ -134,7 +134,7 @@ func (sub *submission) tasksWithKeys(ctx context.Context, s *coordinator.Session
 		// Scan the history after /tasks, so that a task is found even if it moves to the history
 		// between the two scans.
 		if !since.known {
-			if err := found.searchHistory(ctx, s, found.missingWithoutNodes(rest), 0); err != nil {
+			if err := found.searchHistory(ctx, s, found.missingWithoutNodes(rest)); err != nil {
 				return nil, snapshot{}, err
 			}
 		}
@@ -165,16 +165,19 @@ func (sub *submission) probe(ctx context.Context, s *coordinator.Session) (keyPr
 		cached, err = sub.c.currentSnapshot(ctx, s)
 		p.at.fence = cached.fence
 	}
-	mayBeUsed := func(key string) bool { return !p.unused[key] }
-	if err == nil && b.keysExpire && (!p.at.allKeyed() || slices.ContainsFunc(b.keys, mayBeUsed)) {
-		err = s.Sync(ctx, task.TasksPath) // A lagging server may show a finished task as unfinished, and its key as unexpired.
-	}
 	return p, err
 }
 
 // probeKeys checks the keys of several batches in one round trip. It reads the version of /tasks before
 // the keys, because any serialized submit that follows increments that version.
 func (c *creator) probeKeys(ctx context.Context, s *coordinator.Session, batches []*batch) []keyProbe {
+	// A lagging server may show a finished task as unfinished, and its key as unexpired. After a lost reply, a task that
+	// is newer than the snapshot would also pass for the submit's own.
+	if slices.ContainsFunc(batches, func(b *batch) bool { return b.keysExpire }) {
+		if err := s.Sync(ctx, task.TasksPath); err != nil {
+			return slices.Repeat([]keyProbe{{err: err}}, len(batches))
+		}
+	}
 	var keys []string
 	var reads []coordinator.Read
 	for _, b := range batches {
@@ -236,7 +239,7 @@ func serviceTime(ctx context.Context, s *coordinator.Session) (time.Time, error)
 	return results[1].Stat.Mtime, nil
 }
 
-// fenceUnkeyed invalidates all in-flight create requests that have no idempotency key. It
+// fenceUnkeyed invalidates all in-flight create requests, including those without an idempotency key. It
 // increments the versions of /keys and /tasks, and returns the resulting snapshot.
 func fenceUnkeyed(ctx context.Context, s *coordinator.Session, v snapshot) (snapshot, error) {
 	_, err := s.Set(ctx, task.KeysPath, nil, coordinator.AnyVersion)

@@ -11,8 +11,8 @@ import (
 
 // This file writes the znodes of idempotency keys. There are two protocols; see docs/internals/znodes.md.
 //
-// The keys of a token's user are independent: a transaction depends only on the znodes of its own keys. It creates
-// the znode of an unused key. It overwrites the znode of an expired key at the version that it has read, because a
+// The keys of a token's user are independent: a transaction writes nothing that submits of other keys check. It
+// creates the znode of an unused key. It overwrites the znode of an expired key at the version that it has read, because a
 // znode that is deleted and created again could have that version a second time.
 //
 // Other keys are serialized: each transaction increments the version of /tasks, and so invalidates all concurrent
@@ -38,12 +38,15 @@ func (b *batch) hasOnlyScopedKeys() bool {
 // isSerialized reports whether the batch's transaction increments the version of /tasks.
 func (b *batch) isSerialized() bool {
 	for _, node := range b.nodes {
-		if node.version == 0 { // A serialized submit may replace the znode with another one that has this version.
+		if node.isStale || node.version == 0 { // A serialized submit may replace a znode with another one of version 0.
 			return true
 		}
 	}
 	return b.keyed && !b.isIndependent
 }
+
+// overwrites reports whether the batch sets a key's existing znode, instead of deleting it and creating it again.
+func (b *batch) overwrites(node keyNode) bool { return b.isIndependent && !node.isStale }
 
 // appendOps creates or replaces the znodes of the caller's keys.
 func (keyGuard) appendOps(ops []coordinator.Op, b *batch, at snapshot) []coordinator.Op {
@@ -53,9 +56,9 @@ func (keyGuard) appendOps(ops []coordinator.Op, b *batch, at snapshot) []coordin
 		}
 		path, data := task.KeyPath(key), b.keyRecord(i, at).Encode()
 		switch node, exists := b.nodes[key]; {
-		case exists && b.isIndependent:
-			if node.liveHolder != "" { // Removing the holder deletes the znode, whose successor would have the same version.
-				ops = append(ops, coordinator.CheckOp(task.Path(node.liveHolder), coordinator.AnyVersion))
+		case exists && b.overwrites(node):
+			if node.task.isLive { // Removing the holder deletes the znode, whose successor could reach the same version.
+				ops = append(ops, coordinator.CheckOp(task.Path(node.task.id), coordinator.AnyVersion))
 			}
 			ops = append(ops, coordinator.SetOp(path, data, node.version))
 		case exists:
@@ -78,7 +81,7 @@ func (b *batch) keyRecord(i int, at snapshot) (k task.Key) {
 			k.Spec = task.DigestSpec(forms[0])
 		}
 	}
-	k.From, k.By = at.next, b.submitID
+	k.From, k.By = at.next+task.Seq(i), b.submitID
 	if previous, ok := b.nodes[key].task.id.Seq(); ok { // The previous holder can be newer than the snapshot.
 		k.From = newer(k.From.Near(previous), previous+1)
 	}
@@ -91,10 +94,14 @@ func (b *batch) keyRecord(i int, at snapshot) (k task.Key) {
 func (b *batch) recordHolders(ctx context.Context, s *coordinator.Session, at snapshot, ids []task.ID) {
 	var ops []coordinator.Op
 	for key, node := range b.nodes {
+		if !b.overwrites(node) {
+			continue
+		}
 		i := slices.Index(b.keys, key)
 		k := b.keyRecord(i, at)
 		k.Task = ids[i]
-		ops = append(ops, coordinator.SetOp(task.KeyPath(key), k.Encode(), node.version+1))
+		ops = append(ops, coordinator.CheckOp(task.Path(k.Task), coordinator.AnyVersion),
+			coordinator.SetOp(task.KeyPath(key), k.Encode(), node.version+1))
 	}
 	if len(ops) > 0 {
 		_, _ = s.Commit(ctx, ops...)

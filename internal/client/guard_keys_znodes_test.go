@@ -64,6 +64,17 @@ func (c *busyClient) asDirectRetry(spec task.Spec) task.ID {
 func TestDelayedTakeoverOfAKeyIsRejected(t *testing.T) {
 	withToken := func(c *busyClient) task.ID { return c.finished(c.ctx, c.other, uniqueSpec) }
 	direct := func(c *busyClient) task.ID { return c.asDirectRetry(uniqueSpec) }
+	twice := func(c *busyClient) task.ID {
+		withToken(c)
+		return withToken(c)
+	}
+	remove := func(c *busyClient, holder task.ID) {
+		_, err := c.s.Multi(c.ctx,
+			coordinator.DeleteOp(task.KeyPath(caller.ScopedKey(c.ctx, uniqueSpec.Key)), coordinator.AnyVersion),
+			coordinator.DeleteOp(task.StatusPath(holder), coordinator.AnyVersion),
+			coordinator.DeleteOp(task.Path(holder), coordinator.AnyVersion))
+		c.check(err)
+	}
 	tests := map[string]struct {
 		before    func(*busyClient) task.ID
 		meanwhile func(c *busyClient, holder task.ID)
@@ -72,12 +83,12 @@ func TestDelayedTakeoverOfAKeyIsRejected(t *testing.T) {
 		"a direct client takes the key":  {withToken, func(c *busyClient, _ task.ID) { direct(c) }},
 		"direct clients pass the key on": {direct, func(c *busyClient, _ task.ID) { direct(c) }},
 		"the holder is removed, and the key is used again": {withToken, func(c *busyClient, holder task.ID) {
-			_, err := c.s.Multi(c.ctx,
-				coordinator.DeleteOp(task.KeyPath(caller.ScopedKey(c.ctx, uniqueSpec.Key)), coordinator.AnyVersion),
-				coordinator.DeleteOp(task.StatusPath(holder), coordinator.AnyVersion),
-				coordinator.DeleteOp(task.Path(holder), coordinator.AnyVersion))
-			c.check(err)
+			remove(c, holder)
 			withToken(c)
+		}},
+		"the second holder is removed, and the key is used twice": {twice, func(c *busyClient, holder task.ID) {
+			remove(c, holder)
+			twice(c)
 		}},
 	}
 	for name, tt := range tests {
@@ -101,6 +112,20 @@ func TestTakeoverRecordsTheNewHolder(t *testing.T) {
 		second := c.finished(c.ctx, c.Client, uniqueSpec)
 		if k := c.keyRecord(uniqueSpec.Key); k.Task != second || k.From.TaskID() == first {
 			c.t.Errorf("the record is %+v, want the task %s and a number after %s", k, second, first)
+		}
+	})
+}
+
+func TestKeyThatIsOlderThanTasksIsRenewed(t *testing.T) {
+	withBusyClient(t, func(c *busyClient) {
+		ids, _, err := c.s.Children(c.ctx, task.TasksPath)
+		c.check(err)
+		for _, id := range ids {
+			c.check(c.s.Delete(c.ctx, task.Path(task.ID(id)), coordinator.AnyVersion))
+		}
+		c.check(c.s.Delete(c.ctx, task.TasksPath, coordinator.AnyVersion))
+		if first, again := c.submitKey("a"), c.submitKey("a"); first.Joined() || again.ID() != first.ID() {
+			c.t.Errorf("got %s (joined: %v) and %s, want one new task", first.ID(), first.Joined(), again.ID())
 		}
 	})
 }
@@ -189,5 +214,11 @@ func TestCallKeyIsFoundWithoutADigestOrAnID(t *testing.T) {
 			coordinator.CreateOp(task.HistoryBlockPath(0), block.Encode(), coordinator.Persistent))
 		c.check(err)
 		repeat(task.HistoryPath)
+
+		c.requests.Counts()
+		c.submitKey(spec.Key)
+		if counts := c.requests.Counts(); counts[wire.OpGetChildren2]+counts[wire.OpGetChildren] > 0 || counts[wire.OpGetData] > 2*ReadsInFlight {
+			c.t.Errorf("a repeat of an archived task made the requests %v, want no listing and few reads", counts)
+		}
 	})
 }

@@ -174,6 +174,8 @@ const (
 	sweepBatch     = 100 // keys that are checked together, and deleted in one multi
 	countKeysEvery = time.Minute
 	sweepKeysEvery = time.Hour // minimum interval between sweeps
+
+	callKeyLifetime = time.Hour // far exceeds the retries of a call
 )
 
 // maybeSweep deletes orphaned keys if there appear to be many. A key is orphaned when its task is
@@ -253,10 +255,13 @@ func (k *Keeper) unusedKeys(ctx context.Context, names []string, numbers []task.
 // isUsed reports whether a key's task exists.
 //
 // If the key does not record a task ID, isUsed searches /tasks for the task whose transaction has written the key.
-// A call key therefore counts as unused once its task is in the history.
+// It does not search the history for a call key, but keeps that key for [callKeyLifetime].
 func (k *Keeper) isUsed(ctx context.Context, key task.Key, stat coordinator.Stat, numbers []task.Seq) (bool, error) {
 	if key.Task != "" {
 		return taskExists(ctx, k.s, key, stat)
+	}
+	if isCallKey := key.Spec == "" && key.By != ""; isCallKey && time.Since(stat.Mtime) < callKeyLifetime {
+		return true, nil
 	}
 	at := 0
 	if key.From != 0 {

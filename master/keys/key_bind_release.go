@@ -4,7 +4,7 @@
 //
 // A client normally creates the key's znode together with the task. Clients of release 0.1.0 and
 // zkCli users do not, so a [Keeper] creates the znode for them. When a task moves to the history,
-// [Leaving] records the task's ID in the key's znode, unless a client has generated the key. When the task is deleted from the history,
+// [Leaving] records the task's ID in the key's znode; package history omits that for call keys. When the task is deleted from the history,
 // [Free] deletes the key's znode.
 package keys
 

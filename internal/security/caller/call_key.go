@@ -22,10 +22,11 @@ func NewCallKey() string {
 // IsCallKey reports whether a stored key is scoped, and comes from [NewCallKey].
 func IsCallKey(stored string) bool {
 	const textLength = 36 // uuid.Parse also accepts other forms
+	const maxLength = 512 // the history must not shorten the key
 	key := UnscopedKey(stored)
 	request, _, _ := strings.Cut(key, "/")
 	text, hasPrefix := strings.CutPrefix(request, callKeyPrefix)
-	if key == stored || !hasPrefix || len(text) != textLength {
+	if key == stored || len(stored) > maxLength || !hasPrefix || len(text) != textLength {
 		return false
 	}
 	id, err := uuid.Parse(text)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/ops"
+	identity "github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/testing/faultproxy"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/submit"
@@ -20,7 +21,7 @@ import (
 // A master reads a key's znode, and then records the task that it archives there, at the version that it has read. In
 // 1.5.0, a submit that reused the key in between recreated the znode with the same version. The key then referred to
 // the archived task, so the next submit created a duplicate.
-func TestArchivingKeepsReusedKey(t *testing.T) {
+func TestArchivingKeepsReusedKeyOfAToken(t *testing.T) {
 	for name, apply := range map[string]option{
 		"unique":  withUnique,
 		"key-for": func(s *task.Spec) { s.Key, s.KeyFor = "key", task.Duration(time.Second) },
@@ -51,21 +52,22 @@ func reuseKeyDuringArchiving(t *testing.T, apply option) {
 	delayed := coordinator.Config{Servers: c.servers.Servers, Dial: proxy.Dial}
 	c.start(must(master.New(master.Config{Coordinator: delayed, Listener: c.listen(), Retention: 2 * time.Second})).Run)
 
+	ctx := identity.With(t.Context(), identity.Identity{Name: "ann", Verified: true}) // as in the HTTP API
 	spec := functionSpec("succeed") // No worker runs it.
 	apply(&spec)
-	first := must(c.direct.Submit(t.Context(), spec))
+	first := must(c.direct.Submit(ctx, spec))
 	check(ops.ControlOne(t.Context(), c.direct, ops.Cancel, first.ID))
 	for deadline := time.Now().Add(patience); !isDelayed.Load(); time.Sleep(pause / 10) {
 		if time.Now().After(deadline) {
 			t.Fatal("the master did not write the key's znode")
 		}
 	}
-	second := must(c.direct.Submit(t.Context(), spec))
+	second := must(c.direct.Submit(ctx, spec))
 	if second.ID == first.ID {
 		t.Fatalf("the submit returned %s, whose key has expired", first.ID)
 	}
 	time.Sleep(2 * pause)
-	if got := must(c.direct.Submit(t.Context(), spec)); got.ID != second.ID {
+	if got := must(c.direct.Submit(ctx, spec)); got.ID != second.ID {
 		t.Errorf("the repeated submit returned %s, want the waiting task %s", got.ID, second.ID)
 	}
 }
