@@ -11,6 +11,8 @@ import (
 	"slices"
 	"syscall"
 	"time"
+
+	"github.com/mwqueue/mw/internal/sys/socket"
 )
 
 // Dial opens a TLS connection, and verifies that the peer has a server certificate from the file's
@@ -105,7 +107,7 @@ func Connect(ctx context.Context, network, addr string, cfg *tls.Config) (net.Co
 	if err != nil {
 		return nil, err
 	}
-	secure := tls.Client(nc, cfg)
+	secure := tls.Client(socket.WrapTCP(nc), cfg)
 	if err := secure.HandshakeContext(ctx); err != nil {
 		nc.Close()
 		if _, ok := errors.AsType[tls.RecordHeaderError](err); ok || errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {

@@ -12,6 +12,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/internal/sys/async"
+	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/mwqueue/mw/zkserver/certs"
 	"github.com/mwqueue/mw/zkserver/operators"
 )
@@ -257,7 +258,7 @@ func (s *Server) negotiateTLS(ctx context.Context, nc net.Conn, p portMode) (net
 	}
 	s.stats.Handshakes.Add(1)
 	defer s.stats.Handshakes.Add(-1)
-	secure := tls.Server(nc, s.certs.Server())
+	secure := tls.Server(socket.WrapTCP(nc), s.certs.Server())
 	if err := secure.HandshakeContext(ctx); err != nil {
 		s.stats.BadHandshakes.Add(1)
 		if ctx.Err() != nil {

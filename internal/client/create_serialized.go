@@ -32,9 +32,6 @@ const (
 	// serialBurst is the time between pauses while no other client sends such transactions.
 	serialBurst = 200 * time.Millisecond
 
-	// serialLinger is how long a transaction may wait for the callers of the previous transaction.
-	serialLinger = 5 * time.Millisecond
-
 	// contendedFor is how long a client pauses after every transaction, once another client has sent one.
 	contendedFor = 5 * time.Second
 )
@@ -43,7 +40,7 @@ func newSerialWriter(index *taskIndex) *serialWriter {
 	w := &serialWriter{index: index, lock: make(chan struct{}, 1)}
 	w.singles.Send, w.singles.Select = w.sendSingles, w.selectSingles
 	w.singles.Semaphore, w.singles.MinGap, w.singles.Burst = w.lock, serialGap, w.burst
-	w.singles.MaxLinger, w.singles.Callers = serialLinger, &w.active
+	w.singles.MaxLinger, w.singles.Callers = sharedLinger, &w.active
 	return w
 }
 

@@ -28,10 +28,10 @@ type createResult struct {
 // then retries in its own transaction.
 var errRetryAlone = errors.New("submit: the combined transaction was rejected")
 
-// sharedLinger is how long a transaction may wait for the callers of the previous transaction. On three servers,
-// waiting raises the rate of 16 callers by about a fifth
-// ("make bench-queue FLAGS='-queues mw-three -figures single'").
-const sharedLinger = time.Millisecond
+// sharedLinger is how long a transaction may wait for the callers of the previous transaction, if that
+// transaction took as long. On three servers, waiting raises the rate of 16 callers by about a fifth
+// ("make bench-queue FLAGS='-queues mw-three -shared -figures single'"). Callers of the HTTP API need a few milliseconds.
+const sharedLinger = 5 * time.Millisecond
 
 // transact sends the batch's transaction. It returns the snapshot that the transaction was
 // conditional on, which may be newer than the snapshot passed in.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/mwqueue/mw/zkserver/certs"
 	"github.com/mwqueue/mw/zkserver/ensemble"
 	"github.com/mwqueue/mw/zkserver/ensemble/tcp"
@@ -128,7 +129,7 @@ func (v *verifier) handshake(ctx context.Context, nc net.Conn) (*tls.Conn, error
 	c.InsecureSkipVerify = true
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	secure := tls.Client(nc, c)
+	secure := tls.Client(socket.WrapTCP(nc), c)
 	return secure, secure.HandshakeContext(ctx)
 }
 
