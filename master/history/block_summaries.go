@@ -18,9 +18,10 @@ type blockSummary struct {
 	bytes   int
 	version int32
 
-	// isPlain is set if this term has written the block, and its deletion affects no other znode: its tasks have no
-	// idempotency keys, schedules or stored definitions.
-	isPlain bool
+	// isPlain is set if this term has written the block, and its deletion affects no other znodes than callKeys: its
+	// tasks have no other idempotency keys, and no schedules or stored definitions.
+	isPlain  bool
+	callKeys []string // the paths of their znodes; empty unless isPlain is set
 }
 
 func (b blockSummary) size() task.HistoryTotal {
@@ -41,8 +42,18 @@ func (h *History) noteWrite(n task.Seq, written blockSummary, parts []records.De
 		delete(h.summaries, n)
 		return
 	}
-	needsCleanUp := func(t *finished) bool { return t.hasKeyNode || t.isScheduled }
+	needsCleanUp := func(t *finished) bool { return h.writesKey(t) || t.isScheduled }
 	written.isPlain = (isNew || old.isPlain) && len(parts) == 0 && !slices.ContainsFunc(added, needsCleanUp)
+	if written.isPlain {
+		if !isNew {
+			written.callKeys = old.callKeys
+		}
+		for _, t := range added {
+			if t.keepsKey {
+				written.callKeys = append(written.callKeys, task.KeyPath(t.key.Key))
+			}
+		}
+	}
 	h.summaries[n] = &written
 }
 
@@ -81,16 +92,20 @@ func (h *History) summarize(ctx context.Context, b storedBlock) error {
 	return nil
 }
 
-// deletePlain deletes block n without reading it, if it is plain and has not changed. Otherwise it returns false, and the
+// deletePlain deletes block n without reading it, if it is plain and nothing has changed. Otherwise it returns false, and the
 // caller must read the block.
 func (h *History) deletePlain(ctx context.Context, n task.Seq) (deleted bool, err error) {
 	b := h.summaries[n]
 	if !b.isPlain {
 		return false, nil
 	}
-	b.isPlain = false
 	total := task.HistoryTotal{Tasks: h.total.Tasks - int(b.tasks.Len()), Bytes: h.total.Bytes - b.bytes}
-	err = h.term.Write(ctx, h.totalOp(total), coordinator.DeleteOp(task.HistoryBlockPath(n), b.version))
+	ops := []coordinator.Op{h.totalOp(total), coordinator.DeleteOp(task.HistoryBlockPath(n), b.version)}
+	for _, path := range b.callKeys {
+		ops = append(ops, coordinator.DeleteOp(path, 0)) // A key that was used again has another version.
+	}
+	b.isPlain, b.callKeys = false, nil
+	err = h.term.Write(ctx, ops...)
 	if _, refused := errors.AsType[*coordinator.MultiError](err); refused {
 		return false, nil
 	}
