@@ -107,7 +107,7 @@ func Connect(ctx context.Context, network, addr string, cfg *tls.Config) (net.Co
 	if err != nil {
 		return nil, err
 	}
-	secure := tls.Client(socket.WrapTCP(nc), cfg)
+	secure := tls.Client(socket.WrapTCPInDaemon(nc), cfg)
 	if err := secure.HandshakeContext(ctx); err != nil {
 		nc.Close()
 		if _, ok := errors.AsType[tls.RecordHeaderError](err); ok || errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {

@@ -246,6 +246,7 @@ func (s *Server) negotiateTLS(ctx context.Context, nc net.Conn, p portMode) (net
 	}
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
+	nc = socket.WrapTCP(nc)
 	if p == unifiedPort {
 		sniffed, isTLS, err := sniff(ctx, nc)
 		if err != nil {
@@ -258,7 +259,7 @@ func (s *Server) negotiateTLS(ctx context.Context, nc net.Conn, p portMode) (net
 	}
 	s.stats.Handshakes.Add(1)
 	defer s.stats.Handshakes.Add(-1)
-	secure := tls.Server(socket.WrapTCP(nc), s.certs.Server())
+	secure := tls.Server(nc, s.certs.Server())
 	if err := secure.HandshakeContext(ctx); err != nil {
 		s.stats.BadHandshakes.Add(1)
 		if ctx.Err() != nil {

@@ -3,8 +3,6 @@ package certs
 import (
 	"errors"
 	"net"
-
-	"github.com/mwqueue/mw/internal/sys/socket"
 )
 
 // tlsRecord is the first byte of a TLS handshake. It is unambiguous: no four-letter command, such
@@ -16,7 +14,7 @@ const tlsRecord = 0x16
 func SniffTLS(nc net.Conn) (conn net.Conn, isTLS bool, err error) {
 	first := make([]byte, 1)
 	n, err := nc.Read(first)
-	return &peekedConn{Conn: socket.WrapTCP(nc), first: first[:n]}, n > 0 && first[0] == tlsRecord, err
+	return &peekedConn{Conn: nc, first: first[:n]}, n > 0 && first[0] == tlsRecord, err
 }
 
 // A peekedConn is a connection whose first bytes have already been read.

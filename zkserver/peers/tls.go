@@ -235,7 +235,7 @@ func (l tlsListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &acceptedConn{Conn: nc, verifier: l.verifier}, nil
+	return &acceptedConn{Conn: socket.WrapTCP(nc), verifier: l.verifier}, nil
 }
 
 // An acceptedConn is an incoming connection that detects TLS from its first byte. If plaintext is

@@ -24,7 +24,6 @@ import (
 
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/security/auth"
-	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/rs/zerolog"
 	"golang.org/x/sync/singleflight"
 )
@@ -94,7 +93,7 @@ func New(cfg Config) (*Client, error) {
 	if transport == nil {
 		dial := cfg.Dial
 		if dial == nil {
-			dial = dialRaw
+			dial = (&net.Dialer{Timeout: 5 * time.Second}).DialContext
 		}
 		transport = &http.Transport{
 			Proxy:               http.ProxyFromEnvironment,
@@ -109,15 +108,6 @@ func New(cfg Config) (*Client, error) {
 	// A redirect would turn a POST into a GET, which could then succeed without doing anything.
 	c.http = &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	return c, nil
-}
-
-// dialRaw opens a connection whose system calls do not wake the runtime's monitor thread; see package socket.
-func dialRaw(ctx context.Context, network, addr string) (net.Conn, error) {
-	conn, err := (&net.Dialer{Timeout: 5 * time.Second}).DialContext(ctx, network, addr)
-	if err != nil {
-		return nil, err
-	}
-	return socket.WrapTCP(conn), nil
 }
 
 // CurrentURL returns the address of the next request. After a successful request, it is the address that responded.

@@ -2,6 +2,7 @@ package socket
 
 import (
 	"net"
+	"sync/atomic"
 	"syscall"
 )
 
@@ -23,6 +24,21 @@ func WrapTCP(nc net.Conn) net.Conn {
 		return nc
 	}
 	return &RawTCPConn{TCPConn: tcp, stream: stream}
+}
+
+// runsOwnCode is set by [RunsOnlyOwnCode].
+var runsOwnCode atomic.Bool
+
+// RunsOnlyOwnCode declares that the process runs no code of mw's users. A user's handler can compute for seconds, and
+// would delay all other goroutines while the runtime's monitor thread sleeps.
+func RunsOnlyOwnCode() { runsOwnCode.Store(true) }
+
+// WrapTCPInDaemon is like [WrapTCP] after [RunsOnlyOwnCode]. Otherwise it returns the connection unchanged.
+func WrapTCPInDaemon(nc net.Conn) net.Conn {
+	if !runsOwnCode.Load() {
+		return nc
+	}
+	return WrapTCP(nc)
 }
 
 // Read implements [net.Conn].

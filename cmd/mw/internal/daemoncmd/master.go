@@ -15,6 +15,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/cluster/host"
 	"github.com/mwqueue/mw/internal/records/limits"
+	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/task"
@@ -71,6 +72,7 @@ Examples:
 			}
 			ctx, stop := interrupt.ServiceContext(c.Context)
 			defer stop()
+			socket.RunsOnlyOwnCode()
 			m, err := cmdline.RetryBind(master.New, cfg)
 			if err != nil {
 				return err
