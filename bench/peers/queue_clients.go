@@ -80,6 +80,10 @@ func (q *queue) submit(ctx context.Context, c client, n int, spec taskSpec) erro
 	if q.completions != nil {
 		q.completions.submitted.Add(int64(n))
 	}
+	if spec.payload != "" { // mw's history would store equal payloads only once.
+		prefix := rand.Text()
+		spec.payload = prefix + spec.payload[len(prefix):]
+	}
 	return c.submit(ctx, n, spec)
 }
 

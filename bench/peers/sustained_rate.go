@@ -13,8 +13,8 @@ import (
 const historyTasks = 100_000
 
 // measureSustained measures the rate of single submits in the steady state, in which mw archives one
-// task and deletes another for each task that it runs. The load never pauses, because a master would
-// use the pause to catch up.
+// task and deletes another for each task that it runs. The rounds follow each other
+// immediately, because a master would use a pause to catch up.
 func measureSustained(ctx context.Context, t *trial, q *queue, v values) error {
 	fresh, err := throughput(ctx, q, t.cfg.tasks, 1)
 	if err != nil {
