@@ -115,7 +115,7 @@ func (sub *submission) findLostFinished(ctx context.Context, s *coordinator.Sess
 }
 
 // findLostByKeys implements findLost for a batch in which every task has a key znode. A key znode
-// exists as long as its task is in /tasks or the history, or at least for an hour in the case of a call key. The "known" result is false if the keys
+// exists as long as its task is in /tasks or the history. The "known" result is false if the keys
 // are not conclusive: for example, without a history the tasks may have run and been deleted.
 func (sub *submission) findLostByKeys(ctx context.Context, s *coordinator.Session) (ids []task.ID, known bool, err error) {
 	tasks, now, err := sub.tasksWithKeys(ctx, s)

@@ -64,7 +64,7 @@ func (x *taskIndex) taskOf(ctx context.Context, s *coordinator.Session, key stri
 		}
 		return finishedWithKey(ctx, s, k)
 	}
-	// k.From is the next sequence number as the submitter read it, so the task is shortly after it. The znode of a call
+	// The submitter has read k.From shortly before it created the task. The znode of a call
 	// key does not get the ID of an archived task, so that search includes the history.
 	keys, from, mayBeArchived := []string{key}, k.From, caller.IsCallKey(key)
 	for _, n := range []int{1, ReadsInFlight, 4 * ReadsInFlight, 16 * ReadsInFlight} {

@@ -102,7 +102,7 @@ func (h *History) deletePlain(ctx context.Context, n task.Seq) (deleted bool, er
 	total := task.HistoryTotal{Tasks: h.total.Tasks - int(b.tasks.Len()), Bytes: h.total.Bytes - b.bytes}
 	ops := []coordinator.Op{h.totalOp(total), coordinator.DeleteOp(task.HistoryBlockPath(n), b.version)}
 	for _, path := range b.callKeys {
-		ops = append(ops, coordinator.DeleteOp(path, 0)) // A key that was used again has another version.
+		ops = append(ops, coordinator.DeleteOp(path, 0))
 	}
 	b.isPlain, b.callKeys = false, nil
 	err = h.term.Write(ctx, ops...)

@@ -34,6 +34,7 @@ type finished struct {
 	isArray     bool
 	isScheduled bool    // the task is a run of a schedule
 	hasKeyNode  bool    // see [task.HasKeyNode]
+	keyExpires  bool    // another task can take the key
 	keepsKey    bool    // the move to the history leaves the key's znode as it is
 	workflow    task.ID // the task itself if it is a workflow, or the workflow of which it is a step
 
@@ -124,7 +125,7 @@ func (h *History) markUntouchedKeys(ctx context.Context, tasks []finished) {
 		return isFound || err != nil
 	})
 	for i := range tasks {
-		tasks[i].keepsKey = caller.IsCallKey(tasks[i].key.Key) && !hasOlderMaster()
+		tasks[i].keepsKey = caller.IsCallKey(tasks[i].key.Key) && !tasks[i].keyExpires && !hasOlderMaster()
 	}
 }
 
@@ -185,6 +186,7 @@ func (h *History) readTask(ctx context.Context, f *finished, spec, attempt coord
 	parsed, _ := taskstore.ParseSpec(data) // an unparsable spec has no key
 	f.key, f.isArray = keys.Task{ID: id, Key: parsed.Key, Data: data, Stat: stat}, parsed.Array != nil
 	f.hasKeyNode, f.lineage, f.owner = task.HasKeyNode(parsed.Key), lineageOf(&parsed), parsed.Owner
+	f.keyExpires = parsed.Unique || parsed.KeyFor > 0
 	f.mailbox, f.isScheduled = journal.Of(id, &parsed), bytes.Contains(data, []byte("scheduled_at"))
 	if f.isArray {
 		f.valueBlocks = len(parsed.Array.Values)
@@ -243,10 +245,17 @@ func (h *History) readTask(ctx context.Context, f *finished, spec, attempt coord
 // time.
 func (h *History) keyOps(ctx context.Context, tasks []*finished) ([][]coordinator.Op, error) {
 	keyed := make([]keys.Task, len(tasks))
+	var expiring []keys.Task
 	for i, t := range tasks {
-		if h.writesKey(t) {
-			keyed[i] = t.key
+		if !h.writesKey(t) {
+			continue
 		}
+		if keyed[i] = t.key; t.keyExpires {
+			expiring = append(expiring, t.key)
+		}
+	}
+	if err := keys.BindExpiring(ctx, h.s, h.term, expiring); err != nil {
+		return nil, err
 	}
 	return keys.RetireEach(ctx, h.s, keyed, func(i int) bool { return h.archives(tasks[i]) })
 }

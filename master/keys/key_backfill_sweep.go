@@ -260,7 +260,8 @@ func (k *Keeper) isUsed(ctx context.Context, key task.Key, stat coordinator.Stat
 	if key.Task != "" {
 		return taskExists(ctx, k.s, key, stat)
 	}
-	if isCallKey := key.Spec == "" && key.By != ""; isCallKey && time.Since(stat.Mtime) < callKeyLifetime {
+	isCallKey := key.Spec == "" && key.By != "" || caller.IsCallKey(key.Key)
+	if isCallKey && time.Since(stat.Mtime) < callKeyLifetime {
 		return true, nil
 	}
 	at := 0

@@ -21,18 +21,20 @@ import (
 // A master reads a key's znode, and then records the task that it archives there, at the version that it has read. In
 // 1.5.0, a submit that reused the key in between recreated the znode with the same version. The key then referred to
 // the archived task, so the next submit created a duplicate.
-func TestArchivingKeepsReusedKeyOfAToken(t *testing.T) {
+func TestArchivingKeepsReusedKey(t *testing.T) {
 	for name, apply := range map[string]option{
 		"unique":  withUnique,
 		"key-for": func(s *task.Spec) { s.Key, s.KeyFor = "key", task.Duration(time.Second) },
 	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { reuseKeyDuringArchiving(t, apply) })
-		})
+		for client, user := range map[string]identity.Identity{"direct": {}, "token": {Name: "ann", Verified: true}} {
+			t.Run(name+"/"+client, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) { reuseKeyDuringArchiving(t, apply, user) })
+			})
+		}
 	}
 }
 
-func reuseKeyDuringArchiving(t *testing.T, apply option) {
+func reuseKeyDuringArchiving(t *testing.T, apply option, user identity.Identity) {
 	const pause = time.Second
 	server := zktest.NewServer(t, zktest.InMemory)
 	c := &cluster{t: t, isVirtual: true, servers: coordinator.Config{Servers: []string{server.Addr()}, Dial: server.Dial}}
@@ -52,7 +54,7 @@ func reuseKeyDuringArchiving(t *testing.T, apply option) {
 	delayed := coordinator.Config{Servers: c.servers.Servers, Dial: proxy.Dial}
 	c.start(must(master.New(master.Config{Coordinator: delayed, Listener: c.listen(), Retention: 2 * time.Second})).Run)
 
-	ctx := identity.With(t.Context(), identity.Identity{Name: "ann", Verified: true}) // as in the HTTP API
+	ctx := identity.With(t.Context(), user)
 	spec := functionSpec("succeed") // No worker runs it.
 	apply(&spec)
 	first := must(c.direct.Submit(ctx, spec))
