@@ -299,7 +299,7 @@ func readKeyExpiry(ctx context.Context, s *coordinator.Session, id task.ID, spec
 	return keyExpiry(spec, t.Ended), nil
 }
 
-// longAgo is the expiry of a key that is free whatever the clocks say.
+// longAgo is the expiry time of a key that is free regardless of any clock.
 var longAgo = time.Unix(0, 0)
 
 // keyExpiry returns when the key of a finished task expires. The zero time means that the key lasts

@@ -105,7 +105,7 @@ func TestDelayedTakeoverOfAKeyIsRejected(t *testing.T) {
 	}
 }
 
-// A master of 1.5.0 would take a record without an ID for that of the previous holder.
+// A master of 1.5.0 would attribute a record without an ID to the previous holder.
 func TestTakeoverRecordsTheNewHolder(t *testing.T) {
 	withBusyClient(t, func(c *busyClient) {
 		first := c.finished(c.ctx, c.Client, uniqueSpec)
