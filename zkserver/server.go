@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -105,7 +106,20 @@ func (s *Server) clockAt(d time.Duration) time.Time { return s.start.Add(d) }
 // rateLimited returns a logger that writes at most ten lines per second. Each returned logger has
 // its own limit.
 func rateLimited(l zerolog.Logger) zerolog.Logger {
-	return l.Sample(&zerolog.BurstSampler{Burst: 10, Period: time.Second})
+	return l.Sample(&lockedSampler{burst: zerolog.BurstSampler{Burst: 10, Period: time.Second}})
+}
+
+// A lockedSampler is an exact [zerolog.BurstSampler]. Without the lock, a goroutine that is delayed at the start of a
+// period resets the count a second time.
+type lockedSampler struct {
+	mu    sync.Mutex
+	burst zerolog.BurstSampler
+}
+
+func (s *lockedSampler) Sample(level zerolog.Level) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.burst.Sample(level)
 }
 
 // Open locks the data directory, opens the listeners and recovers the state. Clients are not served
