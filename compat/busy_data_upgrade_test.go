@@ -273,7 +273,8 @@ func (q busyQueue) overflowHistory(t *testing.T) {
 		incompressible := make([]byte, 800) // A spec over 2 KiB would be stored apart from its history block.
 		rand.Read(incompressible)
 		id := submit(t, q.Cluster, "large", "--hold", fmt.Sprintf("echo %x", incompressible))
-		mw(t, q.Cluster, "cancel", id)
+		// "mw cancel" waits for a minute if the master archives the request before the command has set its watch.
+		mw(t, q.Cluster, "zk", "create", "-s", "/tasks/task-", fmt.Sprintf(`{"control":"cancel","task":%q}`, id))
 		await(t, "the archival of "+id, func() bool { return !strings.Contains(mw(t, q.Cluster, "zk", "ls", "/tasks"), id) })
 		ids = append(ids, id)
 		return q.isDeleted(t, ids[0])
