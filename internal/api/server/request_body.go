@@ -37,8 +37,8 @@ const (
 	// smallBody is the size up to which a body is harmless whatever its type.
 	smallBody = 4 << 10
 
-	// wholeBody is the size below which a body gets its memory before its bytes have arrived. It is that of a TLS record,
-	// which a stalled connection can hold anyway.
+	// wholeBody is the size below which a body's whole buffer is allocated in advance. A stalled connection can already
+	// hold that much memory for one TLS record.
 	wholeBody = 16 << 10
 
 	// costPerWait is the estimated memory for one more task in a wait request.
