@@ -22,6 +22,7 @@ import (
 	"github.com/mwqueue/mw/internal/security/certexpiry"
 	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/store/attempts"
+	"github.com/mwqueue/mw/internal/store/durable"
 	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/sys/async"
@@ -67,6 +68,7 @@ type Worker struct {
 	progress *progress.Board
 	users    *userTable
 	sealKey  seal.KeyCache
+	masters  durable.MasterCheck
 
 	endpoints inventory.EndpointCache
 

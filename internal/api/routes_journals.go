@@ -36,7 +36,14 @@ var (
 		Name: "writeEntry", Method: "POST", Path: "/v1/remote-workers/{name}/entries", Role: auth.Worker, MaxBody: MaxArrayBody,
 		Summary: "Store the outcome of a job's step, child or send, perform a wait, or publish a state",
 	}
+	CallJournals = Call[Named[JournalCalls], JournalResults]{
+		Name: "callJournals", Method: "POST", Path: "/v1/remote-workers/{name}/journal-calls", Role: auth.Worker,
+		Summary: "Load the journals and write the entries of several jobs together",
+	}
 )
+
+// MaxJournalCalls is the maximum number of calls in a request to [CallJournals]. They normally fit into one transaction.
+const MaxJournalCalls = 100
 
 // A MessageQuery is the request of [SendMessage].
 type MessageQuery struct {
@@ -72,4 +79,42 @@ type EntryRequest struct {
 	Cancel  bool           `json:"cancel,omitempty" doc:"The call receives the task's cancellation. Set it with begin or in a wait, as the journal's field cancelling describes."`
 	Task    task.ID        `json:"task,omitempty" doc:"The task that a result waits for."`
 	Cases   []journal.Case `json:"cases,omitempty" doc:"The events that a select waits for."`
+}
+
+// Request returns the call without its job.
+func (e *EntryRequest) Request() journal.Request {
+	return journal.Request{
+		Key: e.Key, Failure: e.Failure, Value: e.Value, Seconds: e.Seconds, Sent: e.Sent,
+		Durable: e.Durable, Begin: e.Begin, Cancel: e.Cancel, Task: e.Task, Cases: e.Cases,
+	}
+}
+
+// NewEntryRequest is the inverse of [EntryRequest.Request].
+func NewEntryRequest(job string, r journal.Request) EntryRequest {
+	return EntryRequest{
+		Job: job, Key: r.Key, Failure: r.Failure, Value: r.Value, Seconds: r.Seconds, Sent: r.Sent,
+		Durable: r.Durable, Begin: r.Begin, Cancel: r.Cancel, Task: r.Task, Cases: r.Cases,
+	}
+}
+
+// JournalCalls holds the journal calls of several jobs.
+type JournalCalls struct {
+	Calls []JournalCall `json:"calls"` // Up to 100 calls, each of another job.
+}
+
+// A JournalCall has exactly one field.
+type JournalCall struct {
+	Load  *JournalRequest `json:"load,omitempty"`  // A request for the route journal.
+	Entry *EntryRequest   `json:"entry,omitempty"` // A request for the route entries.
+}
+
+// JournalResults is the response to [JournalCalls].
+type JournalResults struct {
+	Results []JournalResult `json:"results"` // One result per call, in the same order.
+}
+
+// A JournalResult has the same field as its call. If it is empty, the worker must post the call to its own route.
+type JournalResult struct {
+	Load  *journal.Listing `json:"load,omitempty"`  // The response of the route journal.
+	Entry *journal.Reply   `json:"entry,omitempty"` // The response of the route entries.
 }

@@ -12,26 +12,33 @@ import (
 
 // NewJournal implements [parent.JournalHost]. An older master does not set Replay.
 func (j *remoteJob) NewJournal() *journal.Run {
-	return journal.NewRun(journalStore{j}, j.Replay || j.Attempt > 1)
+	return journal.NewRun(journalStore{j, make(chan struct{}, 1)}, j.Replay || j.Attempt > 1)
 }
 
 // A journalStore implements [journal.Store] over the API.
-type journalStore struct{ job *remoteJob }
-
-func (s journalStore) Load(ctx context.Context) (entries []journal.Entry, err error) {
-	err = s.insist(ctx, func() error {
-		entries, err = s.job.worker.Client.LoadJournal(ctx, s.job.Instance, s.job.ID)
-		return err
-	})
-	return entries, err
+type journalStore struct {
+	job  *remoteJob
+	turn chan struct{} // capacity 1; a request can have only one call of the job
 }
 
-func (s journalStore) Open(ctx context.Context) (l journal.Listing, err error) {
+func (s journalStore) Load(ctx context.Context) ([]journal.Entry, error) {
+	l, err := s.load(ctx, api.JournalRequest{Job: s.job.ID})
+	return l.Entries, err
+}
+
+func (s journalStore) Open(ctx context.Context) (journal.Listing, error) {
 	if !s.job.Durable {
-		return l, journal.ErrOldMaster
+		return journal.Listing{}, journal.ErrOldMaster
+	}
+	return s.load(ctx, api.JournalRequest{Job: s.job.ID, Durable: true})
+}
+
+func (s journalStore) load(ctx context.Context, request api.JournalRequest) (l journal.Listing, err error) {
+	if shared := s.share(ctx, api.JournalCall{Load: &request}).Load; shared != nil {
+		return *shared, nil
 	}
 	err = s.insist(ctx, func() error {
-		l, err = s.job.worker.Client.OpenJournal(ctx, s.job.Instance, s.job.ID)
+		l, err = s.job.worker.Client.LoadJournal(ctx, s.job.Instance, request)
 		return err
 	})
 	return l, err
@@ -49,11 +56,30 @@ func (s journalStore) Apply(ctx context.Context, r journal.Request) (reply journ
 	if !s.job.Durable { // An older master rejects these fields.
 		r.Detail, r.Sent = "", nil
 	}
+	request := api.NewEntryRequest(s.job.ID, r)
+	if shared := s.share(ctx, api.JournalCall{Entry: &request}).Entry; shared != nil {
+		return *shared, nil
+	}
 	err = s.insist(ctx, func() error {
-		reply, err = s.job.worker.Client.WriteEntry(ctx, s.job.Instance, s.job.ID, r)
+		reply, err = s.job.worker.Client.WriteEntry(ctx, s.job.Instance, request)
 		return err
 	})
 	return reply, err
+}
+
+// share tries a call together with the calls of the worker's other jobs. If the result is empty, the call needs a
+// request of its own.
+func (s journalStore) share(ctx context.Context, call api.JournalCall) api.JournalResult {
+	if !s.job.JournalCalls || callBytes(call) > maxSharedCall {
+		return api.JournalResult{}
+	}
+	select {
+	case s.turn <- struct{}{}:
+		defer func() { <-s.turn }()
+		return s.job.worker.journalCalls.share(ctx, call)
+	case <-ctx.Done():
+		return api.JournalResult{}
+	}
 }
 
 // insist repeats a request until it succeeds or is refused.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/policy/journal"
@@ -31,14 +32,8 @@ func (c *Client) Send(ctx context.Context, id task.ID, m durable.Message) error 
 }
 
 // LoadJournal returns the journal of a remote worker's job.
-func (c *Client) LoadJournal(ctx context.Context, instance, job string) ([]journal.Entry, error) {
-	l, err := call(ctx, c, api.LoadJournal, named(instance, api.JournalRequest{Job: job}))
-	return l.Entries, err
-}
-
-// OpenJournal is like [Client.LoadJournal], for a declared function.
-func (c *Client) OpenJournal(ctx context.Context, instance, job string) (journal.Listing, error) {
-	return call(ctx, c, api.LoadJournal, named(instance, api.JournalRequest{Job: job, Durable: true}))
+func (c *Client) LoadJournal(ctx context.Context, instance string, in api.JournalRequest) (journal.Listing, error) {
+	return call(ctx, c, api.LoadJournal, named(instance, in))
 }
 
 // PeekJournal returns the progress of the journal of a remote worker's job.
@@ -47,8 +42,21 @@ func (c *Client) PeekJournal(ctx context.Context, instance, job string) (journal
 }
 
 // WriteEntry performs one step, sleep or receive of a remote worker's job.
-func (c *Client) WriteEntry(ctx context.Context, instance, job string, r journal.Request) (journal.Reply, error) {
-	in := api.EntryRequest{Job: job, Key: r.Key, Failure: r.Failure, Value: r.Value, Seconds: r.Seconds, Sent: r.Sent}
-	in.Durable, in.Begin, in.Cancel, in.Task, in.Cases = r.Durable, r.Begin, r.Cancel, r.Task, r.Cases
+func (c *Client) WriteEntry(ctx context.Context, instance string, in api.EntryRequest) (journal.Reply, error) {
 	return call(ctx, c, api.WriteEntry, named(instance, in))
+}
+
+// CallJournals makes one request with the journal calls of a remote worker's jobs, and returns a result per call. If
+// the request fails, all results are empty. The caller must repeat such calls on their own routes, which report errors.
+func (c *Client) CallJournals(ctx context.Context, instance string, calls []api.JournalCall) []api.JournalResult {
+	at, in := c.current.Load(), named(instance, api.JournalCalls{Calls: calls})
+	out, err := callOnce(sharedIf(ctx, true), c, c.bases[at%int64(len(c.bases))], api.CallJournals, in)
+	if err == nil && len(out.Results) == len(calls) {
+		c.outageLogged.Store(false)
+		return out.Results
+	}
+	if o, isOutage := err.(*outage); isOutage && !errors.Is(err, errForeign) && ctx.Err() == nil {
+		c.leave(at, o)
+	}
+	return make([]api.JournalResult, len(calls))
 }

@@ -78,6 +78,7 @@ var successes = map[string]success{
 	"fetchJobs":             {requiredFields, []string{"jobs", "stale", "stop"}},
 	"sendHeartbeat":         {requiredFields, []string{"draining"}},
 	"loadJournal":           {requiredFields, []string{"entries"}},
+	"callJournals":          {requiredFields, []string{"results"}},
 	"peekJournal":           {optionalFields, []string{"declared", "legacy", "origin", "waiting"}},
 	"reportJobs":            {requiredFields, []string{"stale"}},
 	"deleteSchedule":        {noContent, []string{}},

@@ -41,16 +41,16 @@ type writerCache [1024]atomic.Pointer[durable.Writer]
 // maxCachedSpec limits the memory that a cached writer retains.
 const maxCachedSpec = 8 << 10
 
-func (c *writerCache) writerOf(j *job, a durable.Attempt) *durable.Writer {
+func (c *writerCache) writerOf(j *job, a durable.Attempt, isEmpty bool) *durable.Writer {
 	hasSmallSpec := j.assigned.Spec != "" && len(j.assigned.Spec) <= maxCachedSpec
 	if !hasSmallSpec || len(j.spec.Secrets) > 0 { // The values of secrets can change.
-		return durable.NewWriter(a, false)
+		return durable.NewWriter(a, isEmpty)
 	}
 	n, _ := a.Task.Seq()
 	slot := &c[n%task.Seq(len(c))]
 	w := slot.Load()
 	if w == nil || w.Task != a.Task || w.Instance != a.Instance || w.Fence != a.Fence {
-		w = durable.NewWriter(a, false)
+		w = durable.NewWriter(a, isEmpty)
 		slot.Store(w)
 	}
 	return w

@@ -25,6 +25,7 @@ import (
 	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/security/seal"
+	"github.com/mwqueue/mw/internal/store/durable"
 	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/store/taskmetrics"
@@ -61,6 +62,7 @@ type Service struct {
 
 	registrations registrationCache
 	writers       writerCache
+	masters       durable.MasterCheck
 
 	registering chan struct{} // capacity 1; a lock that keeps concurrent registrations within the limits
 }
@@ -246,38 +248,45 @@ type Worker struct {
 // Open checks that an instance is registered and belongs to the token. If the request has reports, the same round
 // trip reads their assignments.
 func (v *Service) Open(ctx context.Context, c Caller, instance string, reports ...api.JobReport) (*Worker, error) {
+	w, _, err := v.open(ctx, c, instance, nil, reportedAssignments(reports[:min(len(reports), maxReadAhead)]))
+	return w, err
+}
+
+// open is like Open. Its round trip also performs the extra reads, and then reads the assignments with the given names.
+func (v *Service) open(
+	ctx context.Context, c Caller, instance string, extra []coordinator.Read, names []string,
+) (*Worker, []coordinator.Got, error) {
 	if name := task.InstanceName(instance); name == instance || task.CheckOwner(name) != nil {
-		return nil, invalidf("%.80q is not an instance name; use the instance from the registration's response", instance)
+		return nil, nil, invalidf("%.80q is not an instance name; use the instance from the registration's response", instance)
 	}
 	s, err := v.sessions.Session(ctx)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	reads := []coordinator.Read{
+	reads := slices.Concat([]coordinator.Read{
 		// Another master may have served the previous request. A stale read could deliver a job twice.
 		coordinator.ReadSync(task.AssignPath),
 		coordinator.ReadData(records.LeasePath(instance)), coordinator.ReadData(task.WorkerPath(instance)), coordinator.ReadExists(task.TasksPath),
-	}
-	names := reportedAssignments(reports[:min(len(reports), maxReadAhead)])
+	}, extra)
 	for _, name := range names {
 		reads = append(reads, coordinator.ReadData(task.AssignmentPath(instance, task.ID(name))))
 	}
 	got := s.ReadEach(ctx, reads)
-	synced, leased, registered, tasks, assignments := got[0], got[1], got[2], got[3], got[4:]
+	synced, leased, registered, tasks, rest := got[0], got[1], got[2], got[3], got[4:]
 	if err := cmp.Or(synced.Err, leased.Err, registered.Err, tasks.Err); err != nil {
-		return nil, expiredIfMissing(err)
+		return nil, nil, expiredIfMissing(err)
 	}
 	w := &Worker{
 		Service: v, caller: c, s: s, instance: instance, lease: records.ParseLease(leased.Bytes), renewed: leased.Stat.Mtime,
 		registration: v.registrations.parse(registered), tasks: tasks.Stat, readAhead: make(map[string]coordinator.Got),
 	}
 	for i, name := range names {
-		w.readAhead[name] = assignments[i]
+		w.readAhead[name] = rest[len(extra)+i]
 	}
 	if w.lease.Token != c.Token {
-		return nil, fmt.Errorf("%w: another token registered the worker %s", api.ErrForbidden, instance)
+		return nil, nil, fmt.Errorf("%w: another token registered the worker %s", api.ErrForbidden, instance)
 	}
-	return w, c.admit(w.registration)
+	return w, rest[:len(extra)], c.admit(w.registration)
 }
 
 func expiredIfMissing(err error) error {

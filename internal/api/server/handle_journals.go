@@ -47,6 +47,9 @@ func (s *Server) routeJournals() {
 		}
 		return w.WriteEntry(ctx, in.Body)
 	})
+	handle(s, api.CallJournals, func(c *call, ctx context.Context, in api.Named[api.JournalCalls]) (api.JournalResults, error) {
+		return s.remoteWorkers.CallJournals(ctx, c.asWorker(), in.Name, in.Body.Calls)
+	})
 }
 
 // checkTarget returns an error unless the caller owns a request's task. It redirects a message for a deleted task to

@@ -66,6 +66,7 @@ var samples = map[string]sample{
 	"peekJournal":          {body: `{"job":"JOB"}`},
 	"loadJournal":          {body: `{"job":"JOB"}`},
 	"writeEntry":           {body: `{"job":"JOB","kind":"step","name":"a","n":1}`},
+	"callJournals":         {body: `{"calls":[{"load":{"job":"JOB"}}]}`},
 	"cancelTask":           {target: "new held"},
 	"holdTask":             {target: "new held"},
 	"releaseTask":          {target: "new held"},

@@ -254,6 +254,7 @@ export interface Job {
   "id": string;
   "idempotency_key": string;
   "index"?: number;
+  "journal_calls"?: boolean;
   "key"?: string;
   "labels"?: Record<string, string>;
   "name"?: string;
@@ -312,9 +313,27 @@ export interface JobStop {
   "reason": string;
 }
 
+export interface JournalCall {
+  "entry"?: EntryRequest;
+  "load"?: JournalRequest;
+}
+
+export interface JournalCalls {
+  "calls": Array<JournalCall> | null;
+}
+
 export interface JournalRequest {
   "durable"?: boolean;
   "job": string;
+}
+
+export interface JournalResult {
+  "entry"?: JournalReply;
+  "load"?: JournalListing;
+}
+
+export interface JournalResults {
+  "results": Array<JournalResult> | null;
 }
 
 export interface Limits {

@@ -24,12 +24,12 @@ func (w *Writer) publish(ctx context.Context, s *coordinator.Session, value []by
 	e := journal.Entry{Key: journal.StateKey, Content: journal.Content{Value: masked, Bytes: len(masked)}, Done: true}
 	data, entryPath := encode(record{Entry: e}), journal.EntryPath(w.id, e.Key)
 	err := w.transact(func() error {
-		got, _, err := w.read(ctx, s, coordinator.ReadData(entryPath))
-		if err != nil || bytes.Equal(got[0].Bytes, data) {
+		got, err := w.readEntry(ctx, s, e.Key)
+		if err != nil || bytes.Equal(got.Bytes, data) {
 			return err
 		}
 		op, h := coordinator.SetOp(entryPath, data, coordinator.AnyVersion), w.head
-		if got[0].Err != nil {
+		if got.Err != nil {
 			op = coordinator.CreateOp(entryPath, data, coordinator.Persistent)
 		}
 		h.StateBytes = len(data)

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"slices"
 	"strings"
@@ -27,6 +26,10 @@ type Attempt struct {
 	Blobs    Blobs
 
 	IdempotencyKey string // see [journal.Progress].Origin
+
+	// Only a declared function needs these fields.
+	Term    int32 // of the assignment
+	Masters *MasterCheck
 }
 
 // IsReplay reports whether an attempt must load its journal. An array element must do so too, in order to be refused
@@ -43,13 +46,16 @@ type Writer struct {
 	Attempt
 	id task.ID // of the journal
 
+	batch     *Batch            // nil unless the writer serves one call of a batch
+	readAhead []coordinator.Got // the results of [EntryReads] for that call; the first read consumes them
+
 	turn    chan struct{} // capacity 1; protects the fields below
 	isKnown bool          // head and version are probably current, so a step needs no read
 	head    head
 	version int32 // -1 if the head does not exist
 }
 
-// NewWriter returns a Writer. If isEmpty is true, its first step assumes that the journal does not exist.
+// NewWriter returns a Writer. If isEmpty is true, it assumes that the journal does not exist, until a write fails.
 func NewWriter(a Attempt, isEmpty bool) *Writer {
 	return &Writer{Attempt: a, id: journal.Of(a.Task, a.Spec), turn: make(chan struct{}, 1), isKnown: isEmpty, version: -1}
 }
@@ -97,19 +103,27 @@ func (w *Writer) startAttempt(ctx context.Context, s *coordinator.Session, isDec
 	}
 	var reads []coordinator.Read
 	if isDeclared {
-		reads = append(reads, coordinator.ReadData(task.AssignPath), coordinator.ReadExists(journal.CancellingPath(w.Task)),
+		if err := w.Masters.check(ctx, s, w.Term); err != nil {
+			return h, false, err
+		}
+		reads = append(reads, coordinator.ReadExists(journal.CancellingPath(w.Task)),
 			coordinator.ReadExists(journal.DeclaredPath(w.Task)), coordinator.ReadExists(task.Path(w.Task)))
 	}
 	keepsFailures := false
 	start := func() error {
+		if isDeclared && w.isKnown && w.version < 0 {
+			// The creates fail if an earlier attempt has opened the journal, which a cancellation requires too.
+			h = head{Progress: journal.Progress{Declared: true, Origin: w.IdempotencyKey}}
+			return w.write(ctx, s, h, w.declareOps()...)
+		}
 		got, _, err := w.read(ctx, s, reads...)
 		if err != nil {
 			return err
 		}
 		h = w.head
 		switch {
-		case isDeclared && len(got[0].Bytes) > 0 && !slices.Contains(task.ParseTerm(got[0].Bytes).Knows, journal.DeclaredCapability):
-			return journal.ErrOldMaster
+		case w.batch != nil && h.Bytes > maxBatchJournal:
+			return errSlow
 		case isDeclared && !h.Declared:
 			h.Declared, h.Legacy, h.Origin = true, h.Entries > 0, cmp.Or(h.Origin, w.IdempotencyKey)
 		case !isDeclared && h.NeedsDeclaration():
@@ -129,10 +143,10 @@ func (w *Writer) startAttempt(ctx context.Context, s *coordinator.Session, isDec
 			return err
 		}
 		if isDeclared {
-			cancelling, declared, spec := got[1], got[2], got[3]
+			cancelling, declared, spec := got[0], got[1], got[2]
 			isCancelling = cancelling.Err == nil
-			if declared.Err != nil && spec.Err == nil && !w.Spec.AtMostOnce {
-				ops = append(ops, coordinator.CreateOp(journal.DeclaredPath(w.Task), nil, coordinator.Persistent))
+			if declared.Err != nil && spec.Err == nil {
+				ops = append(ops, w.declareOps()...)
 			}
 		}
 		return w.write(ctx, s, h, ops...)
@@ -143,6 +157,14 @@ func (w *Writer) startAttempt(ctx context.Context, s *coordinator.Session, isDec
 			return h, isCancelling, err
 		}
 	}
+}
+
+// declareOps returns the operations that let the task compensate after a cancellation.
+func (w *Writer) declareOps() []coordinator.Op {
+	if w.Spec.AtMostOnce {
+		return nil
+	}
+	return []coordinator.Op{coordinator.CreateOp(journal.DeclaredPath(w.Task), nil, coordinator.Persistent)}
 }
 
 // Peek reads the journal's progress without writing.
@@ -214,9 +236,9 @@ func (w *Writer) Apply(ctx context.Context, s *coordinator.Session, r journal.Re
 func (w *Writer) announce(ctx context.Context, s *coordinator.Session, key journal.Key, cancel bool) (journal.Entry, error) {
 	var r record
 	err := w.transact(func() error {
-		got, _, err := w.read(ctx, s, coordinator.ReadData(journal.EntryPath(w.id, key)))
-		if r = (record{Entry: journal.Entry{Key: key}}); err == nil && got[0].Err == nil {
-			r, err = parseRecord(got[0])
+		got, err := w.readEntry(ctx, s, key)
+		if r = (record{Entry: journal.Entry{Key: key}}); err == nil && got.Err == nil {
+			r, err = parseRecord(got)
 		}
 		if err != nil || r.IsFinal() {
 			return err
@@ -247,9 +269,9 @@ func (w *Writer) storeOutcome(ctx context.Context, s *coordinator.Session, r jou
 	err = w.transact(func() error {
 		var old record
 		if _, full := w.grown(1, len(data)); !w.isKnown || full != nil {
-			got, _, err := w.read(ctx, s, coordinator.ReadData(journal.EntryPath(w.id, r.Key)))
-			if err == nil && got[0].Err == nil {
-				old, err = parseRecord(got[0])
+			got, err := w.readEntry(ctx, s, r.Key)
+			if err == nil && got.Err == nil {
+				old, err = parseRecord(got)
 			}
 			if err != nil {
 				return err
@@ -300,13 +322,34 @@ func (w *Writer) read(ctx context.Context, s *coordinator.Session, more ...coord
 	if got[1].Err != nil || got[1].Stat.Czxid != w.Fence {
 		return nil, time.Time{}, journal.ErrStale
 	}
-	if w.head, w.version = (head{}), -1; got[0].Err == nil {
-		w.version = got[0].Stat.Version
-		_ = json.Unmarshal(got[0].Bytes, &w.head) // A damaged head only resets the limits.
+	return got[2:], got[0].Stat.Mtime, w.setHead(ctx, s, got[0])
+}
+
+// readEntry is like read, for one entry.
+func (w *Writer) readEntry(ctx context.Context, s *coordinator.Session, key journal.Key) (coordinator.Got, error) {
+	if got := w.readAhead; got != nil {
+		w.readAhead = nil
+		if err := readError(got...); err != nil {
+			return coordinator.Got{}, err
+		}
+		return got[1], w.setHead(ctx, s, got[0])
+	}
+	got, _, err := w.read(ctx, s, coordinator.ReadData(journal.EntryPath(w.id, key)))
+	if err != nil {
+		return coordinator.Got{}, err
+	}
+	return got[0], nil
+}
+
+// setHead remembers a head that was just read, and checks it.
+func (w *Writer) setHead(ctx context.Context, s *coordinator.Session, got coordinator.Got) error {
+	w.head, w.version = head{}, -1
+	if got.Err == nil {
+		w.head, w.version = parseHead(got), got.Stat.Version // A damaged head only resets the limits.
 	}
 	err := w.checkHead(ctx, s)
 	w.isKnown = w.isKnown && err == nil
-	return got[2:], got[0].Stat.Mtime, err
+	return err
 }
 
 // checkHead returns an error if the task must not continue the journal. Concurrent resumes create several tasks with
@@ -364,7 +407,12 @@ func (w *Writer) write(ctx context.Context, s *coordinator.Session, h head, ops 
 		advance = coordinator.CreateOp(advance.Path(), data, coordinator.Persistent)
 	}
 	fence := []coordinator.Op{coordinator.CheckOp(task.AssignmentPath(w.Instance, w.Task), coordinator.AnyVersion), advance}
-	err := commit(ctx, s, append(fence, ops...)...)
+	var err error
+	if w.batch != nil {
+		err = w.batch.commit(append(fence, ops...))
+	} else {
+		err = commit(ctx, s, append(fence, ops...)...)
+	}
 	w.head, w.version, w.isKnown = h, w.version+1, err == nil
 	return err
 }

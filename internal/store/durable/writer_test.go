@@ -55,13 +55,21 @@ func (f *fixture) create(paths ...string) {
 	}
 }
 
+func attemptOf(id task.ID, spec *task.Spec, fence int64) Attempt {
+	return Attempt{
+		Task: id, Spec: spec, Instance: "w", Fence: fence, Mask: secret.NewMasker(nil), Blobs: noBlobs{}, IdempotencyKey: "key",
+		Masters: new(MasterCheck),
+	}
+}
+
 // assign starts a new attempt on the same worker.
 func (f *fixture) assign() *Writer {
 	path := task.AssignmentPath("w", testTask)
 	isFirst := f.s.Delete(f.Context(), path, coordinator.AnyVersion) != nil
 	f.create(path)
 	stat, _, err := f.s.Exists(f.Context(), path)
-	a := Attempt{testTask, new(task.Spec), "w", must(stat, err).Czxid, secret.NewMasker([]string{"hunter2-hunter2"}), noBlobs{}, "key"}
+	a := attemptOf(testTask, new(task.Spec), must(stat, err).Czxid)
+	a.Mask = secret.NewMasker([]string{"hunter2-hunter2"})
 	return NewWriter(a, isFirst)
 }
 
@@ -162,7 +170,7 @@ func (f *fixture) resume(id task.ID) *Writer {
 	f.create(task.Path(id), task.AssignmentPath("w", id))
 	stat, _, err := f.s.Exists(f.Context(), task.AssignmentPath("w", id))
 	spec := &task.Spec{Journal: testTask, RetryRoot: testTask}
-	return NewWriter(Attempt{id, spec, "w", must(stat, err).Czxid, secret.NewMasker(nil), noBlobs{}, "key"}, false)
+	return NewWriter(attemptOf(id, spec, must(stat, err).Czxid), false)
 }
 
 func TestOnlyOneOfTwoResumesUsesTheJournal(t *testing.T) {

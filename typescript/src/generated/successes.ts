@@ -78,6 +78,7 @@ export const successes: [RegExp, Kind, string[]][] = [
   [new RegExp("^POST /remote-workers/[^/]+/fetch$"), "requiredFields", ["jobs", "stale", "stop"]],
   [new RegExp("^POST /remote-workers/[^/]+/heartbeat$"), "requiredFields", ["draining"]],
   [new RegExp("^POST /remote-workers/[^/]+/journal$"), "requiredFields", ["entries"]],
+  [new RegExp("^POST /remote-workers/[^/]+/journal-calls$"), "requiredFields", ["results"]],
   [new RegExp("^POST /remote-workers/[^/]+/origin$"), "optionalFields", ["declared", "legacy", "origin", "waiting"]],
   [new RegExp("^POST /remote-workers/[^/]+/reports$"), "requiredFields", ["stale"]],
   [new RegExp("^DELETE /schedules/[^/]+$"), "noContent", []],

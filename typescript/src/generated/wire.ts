@@ -106,6 +106,7 @@ export interface Job {
   "id": string;
   "idempotency_key": string;
   "index"?: number;
+  "journal_calls"?: boolean;
   "key"?: string;
   "labels"?: Record<string, string>;
   "name"?: string;

@@ -78,6 +78,7 @@ SUCCESSES: list[tuple[str, str, list[str]]] = [
     ("POST /remote-workers/[^/]+/fetch", "requiredFields", ["jobs", "stale", "stop"]),
     ("POST /remote-workers/[^/]+/heartbeat", "requiredFields", ["draining"]),
     ("POST /remote-workers/[^/]+/journal", "requiredFields", ["entries"]),
+    ("POST /remote-workers/[^/]+/journal-calls", "requiredFields", ["results"]),
     ("POST /remote-workers/[^/]+/origin", "optionalFields", ["declared", "legacy", "origin", "waiting"]),
     ("POST /remote-workers/[^/]+/reports", "requiredFields", ["stale"]),
     ("DELETE /schedules/[^/]+", "noContent", []),

@@ -75,6 +75,7 @@ Job = TypedDict("Job", {
     "id": 'str',
     "idempotency_key": 'str',
     "index": NotRequired['int'],
+    "journal_calls": NotRequired['bool'],
     "key": NotRequired['str'],
     "labels": NotRequired['dict[str, str]'],
     "name": NotRequired['str'],
