@@ -92,14 +92,36 @@ func direct(c *cluster, service coordinator.Config) {
 
 // withTokens starts an API server, and a worker and a client of the Go library that connect to it.
 func withTokens(c *cluster, service coordinator.Config) {
-	api := c.startAPI(service)
 	mux := mw.NewMux()
 	plainKind.Do(mux, func(context.Context, mw.None) error {
 		time.Sleep(remoteRunTime)
 		return nil
 	})
+	c.startWithTokens(service, mux, 10)
+}
+
+// withDurableWorker is like withTokens, but the handler is a durable function with three steps, and has 64 slots.
+func withDurableWorker(c *cluster, service coordinator.Config) {
+	step := func(context.Context) (int, error) {
+		time.Sleep(remoteRunTime)
+		return 1, nil
+	}
+	mux := mw.NewMux()
+	durableKind.Do(mux, func(ctx context.Context, _ mw.None) error {
+		for _, name := range []string{"first", "second", "third"} {
+			if _, err := mw.Step(ctx, name, step); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	c.startWithTokens(service, mux, 64)
+}
+
+func (c *cluster) startWithTokens(service coordinator.Config, mux *mw.Mux, slots int) {
+	api := c.startAPI(service)
 	workers := c.openWithToken(service, api, "workers", auth.Worker)
-	c.background(mw.NewWorker(mw.WorkerConfig{Client: workers, Mux: mux, Slots: 10}).Run)
+	c.background(mw.NewWorker(mw.WorkerConfig{Client: workers, Mux: mux, Slots: slots}).Run)
 	c.library = c.openWithToken(service, api, "ann", auth.User)
 }
 
