@@ -37,13 +37,13 @@ func measureDBOS(ctx context.Context, t *trial, v values) (err error) {
 	if err := dbos.Launch(app); err != nil {
 		return err
 	}
-	return measureCalls(ctx, t, v, func(_ context.Context, n int) (int, error) {
+	return measureCalls(ctx, t, v, t.sharedBy(func(_ context.Context, n int) (int, error) {
 		call, err := dbos.RunWorkflow(app, addThreeDBOS, n)
 		if err != nil {
 			return 0, err
 		}
 		return call.GetResult()
-	})
+	}))
 }
 
 func addThreeDBOS(ctx dbos.Context, n int) (_ int, err error) {

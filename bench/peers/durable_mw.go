@@ -5,6 +5,7 @@ package main
 import (
 	"context"
 	"strconv"
+	"strings"
 
 	"github.com/mwqueue/mw"
 	"github.com/mwqueue/mw/worker"
@@ -36,6 +37,37 @@ func measureDurableWithTokens(ctx context.Context, t *trial, v values) error {
 	return measureFunctions(ctx, t, v, client)
 }
 
+// measureDurableSpread gives each of the separate callers its own client, and spreads the clients and the workers over
+// the masters.
+func measureDurableSpread(ctx context.Context, t *trial, v values) error {
+	user, err := startSecured(ctx, t)
+	if err != nil {
+		return err
+	}
+	urls := strings.Split(user.URL, ",")
+	for i := range spreadWorkers {
+		cmd := t.self("durable-worker", strconv.Itoa(slots))
+		cmd.Env = append(cmd.Env, "MW_URL="+urls[i%len(urls)])
+		if err := t.start(processName("worker", i, spreadWorkers), cmd); err != nil {
+			return err
+		}
+	}
+	if err := t.awaitWorkers(ctx, spreadWorkers); err != nil {
+		return err
+	}
+	callers := make([]addThreeFunc, submitters)
+	for i := range callers {
+		user.URL = urls[i%len(urls)]
+		client, err := mw.Open(user)
+		if err != nil {
+			return err
+		}
+		defer client.Close()
+		callers[i] = addThreeWith(client)
+	}
+	return measureCalls(ctx, t, v, callers)
+}
+
 // measureFunctions starts a worker, and calls its function. It closes the client.
 func measureFunctions(ctx context.Context, t *trial, v values, client *mw.Client) error {
 	defer client.Close()
@@ -45,18 +77,26 @@ func measureFunctions(ctx context.Context, t *trial, v values, client *mw.Client
 	if err := t.awaitWorkers(ctx, 1); err != nil {
 		return err
 	}
-	return measureCalls(ctx, t, v, func(ctx context.Context, n int) (int, error) {
+	return measureCalls(ctx, t, v, t.sharedBy(addThreeWith(client)))
+}
+
+func addThreeWith(client *mw.Client) addThreeFunc {
+	return func(ctx context.Context, n int) (int, error) {
 		call, err := addThree.Submit(ctx, client, n)
 		if err != nil {
 			return 0, err
 		}
 		return call.Wait(ctx)
-	})
+	}
 }
 
-// runDurableWorker is the main function of the worker process. It has a slot for each caller.
-func runDurableWorker(ctx context.Context, callers string) error {
-	slots, err := strconv.Atoi(callers)
+// runDurableWorker is the main function of the worker process.
+func runDurableWorker(ctx context.Context, slotCount string) error {
+	slots, err := strconv.Atoi(slotCount)
+	if err != nil {
+		return err
+	}
+	dir, err := workerDir()
 	if err != nil {
 		return err
 	}
@@ -74,5 +114,5 @@ func runDurableWorker(ctx context.Context, callers string) error {
 		}
 		return n, nil
 	})
-	return mw.NewWorker(mw.WorkerConfig{Client: client, Mux: mux, Slots: slots, Worker: worker.Config{Dir: "worker"}}).Run(ctx)
+	return mw.NewWorker(mw.WorkerConfig{Client: client, Mux: mux, Slots: slots, Worker: worker.Config{Dir: dir}}).Run(ctx)
 }

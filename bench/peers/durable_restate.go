@@ -60,7 +60,7 @@ func measureRestate(ctx context.Context, t *trial, v values) error {
 	if err != nil {
 		return err
 	}
-	return measureCalls(ctx, t, v, call)
+	return measureCalls(ctx, t, v, t.sharedBy(call))
 }
 
 // startRestate starts the server, and returns the URLs of its two APIs.

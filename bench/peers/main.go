@@ -83,6 +83,7 @@ func runCompare(ctx context.Context, args []string) error {
 	f.StringVar(&cfg.dir, "dir", "", "store data under `DIR`, to measure that disk (default: the temporary directory)")
 	f.StringVar(&cfg.profile, "profile", "", "write a perf profile of each process to `DIR`, for each figure that reports CPU time")
 	mode := f.String("mode", "queues", "run this `benchmark`: queues, utilization, workflow, commands or durable")
+	columns := f.String("columns", "", "in a mode other than queues, measure only these `columns`")
 	f.IntVar(&cfg.workers, "workers", 1000, "in mode utilization, run `N` workers for 1 s tasks, and proportionally fewer for shorter tasks")
 	f.IntVar(&cfg.workerSlots, "worker-slots", 2, "in mode utilization, give each worker `N` slots")
 	f.DurationVar(&cfg.window, "window", 10*time.Second, "measure the sustained rate, the utilization and durable functions for this `duration`")
@@ -103,6 +104,9 @@ func runCompare(ctx context.Context, args []string) error {
 		r, err = compare(ctx, cfg)
 	case newWorkload != nil:
 		w := newWorkload(cfg)
+		if err := w.keepColumns(*columns); err != nil {
+			return err
+		}
 		r, err = w, w.run(ctx, cfg)
 	default:
 		return fmt.Errorf("unknown mode %q; choose from queues, utilization, workflow, commands and durable", *mode)

@@ -24,6 +24,8 @@ func dialerOf(string) (func(context.Context, string, string) (net.Conn, error), 
 
 func measureDurableWithTokens(context.Context, *trial, values) error { return errOldCommit }
 
+func measureDurableSpread(context.Context, *trial, values) error { return errOldCommit }
+
 func measureDurableMW(context.Context, *trial, values) error { return errOldCommit }
 
 func measureDBOS(context.Context, *trial, values) error { return errOldCommit }

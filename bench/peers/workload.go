@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -42,6 +43,23 @@ type column struct {
 	kind    kind
 	measure func(context.Context, *trial, values) error
 	rounds  []values
+}
+
+// keepColumns removes the columns that are missing from a comma-separated list. An empty list keeps all columns.
+func (w *workload) keepColumns(list string) error {
+	if list == "" {
+		return nil
+	}
+	var kept []column
+	for name := range strings.SplitSeq(list, ",") {
+		i := slices.IndexFunc(w.Columns, func(c column) bool { return c.Name == name })
+		if i < 0 {
+			return fmt.Errorf("this mode has no column %q", name)
+		}
+		kept = append(kept, w.Columns[i])
+	}
+	w.Columns = kept
+	return nil
 }
 
 // run measures each column once per round. A column that fails does not stop the other columns, unless

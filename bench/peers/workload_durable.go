@@ -5,12 +5,18 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"slices"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // stepNames lists the steps of the durable function. Each step adds one to the argument.
 var stepNames = []string{"first", "second", "third"}
+
+// spreadWorkers is the number of worker processes in the columns with separate clients.
+const spreadWorkers = 4
 
 // An addThreeFunc starts the durable function and waits for its result.
 type addThreeFunc func(ctx context.Context, n int) (int, error)
@@ -30,6 +36,8 @@ func durableWorkload(cfg config) *workload {
 			{Name: "mw-token", kind: mwToken, measure: measureDurableWithTokens},
 			{Name: "DBOS", kind: dbos, measure: measureDBOS},
 			{Name: "Restate", kind: restate, measure: measureRestate},
+			{Name: "separate", kind: mwToken, measure: measureDurableSpread},
+			{Name: "separate-three", kind: mwThreeToken, measure: measureDurableSpread},
 		},
 		rows: []row{
 			{"rate", "three-step functions per second", "%.0f"},
@@ -39,18 +47,25 @@ func durableWorkload(cfg config) *workload {
 		Method: fmt.Sprintf(`%d callers each call a function, wait for its result and check it, for %v after an equally long warm-up.
 Each system has one server that syncs its log to disk, and one process that runs the functions.
 The functions and the callers use each system's Go library.
-DBOS's callers run inside its application process, without a queue.`, cfg.callers, cfg.window),
+DBOS's callers run inside its application process, without a queue.
+The "separate" columns are mw with tokens, %d callers with a client each, and %d worker processes of %d slots.
+In "separate-three", they are spread over three servers and masters.`, cfg.callers, cfg.window, submitters, spreadWorkers, slots),
 	}
 }
 
+// sharedBy returns the callers of a system with one client.
+func (t *trial) sharedBy(addThree addThreeFunc) []addThreeFunc {
+	return slices.Repeat([]addThreeFunc{addThree}, t.cfg.callers)
+}
+
 // measureCalls warms up a system, and measures its throughput and the CPU time of all its processes.
-func measureCalls(ctx context.Context, t *trial, v values, addThree addThreeFunc) error {
-	if _, err := callFor(ctx, t.cfg.window, t.cfg.callers, addThree); err != nil {
+func measureCalls(ctx context.Context, t *trial, v values, callers []addThreeFunc) error {
+	if _, err := callFor(ctx, t.cfg.window, callers); err != nil {
 		return fmt.Errorf("warm up: %w", err)
 	}
 	readCPU := t.startCPUMeter()
 	start := time.Now()
-	calls, err := callFor(ctx, t.cfg.window, t.cfg.callers, addThree)
+	calls, err := callFor(ctx, t.cfg.window, callers)
 	if err != nil {
 		return err
 	}
@@ -64,23 +79,27 @@ func measureCalls(ctx context.Context, t *trial, v values, addThree addThreeFunc
 	return err
 }
 
-// callFor calls the function from several goroutines for a period. It waits for the calls in progress, and returns the
-// number of completed calls.
-func callFor(ctx context.Context, period time.Duration, callers int, addThree addThreeFunc) (int, error) {
+// callFor runs the callers concurrently for a period. It waits for the calls in progress, and returns the number of
+// completed calls.
+func callFor(ctx context.Context, period time.Duration, callers []addThreeFunc) (int, error) {
 	end := time.Now().Add(period)
 	var calls atomic.Int64
-	err := concurrently(ctx, callers, func(ctx context.Context) error {
-		for time.Now().Before(end) {
-			n := int(calls.Add(1))
-			result, err := addThree(ctx, n)
-			if err != nil {
-				return err
+	g, ctx := errgroup.WithContext(ctx)
+	for _, addThree := range callers {
+		g.Go(func() error {
+			for time.Now().Before(end) {
+				n := int(calls.Add(1))
+				result, err := addThree(ctx, n)
+				if err != nil {
+					return err
+				}
+				if result != n+3 {
+					return fmt.Errorf("addThree(%d) returned %d", n, result)
+				}
 			}
-			if result != n+3 {
-				return fmt.Errorf("addThree(%d) returned %d", n, result)
-			}
-		}
-		return nil
-	})
+			return nil
+		})
+	}
+	err := g.Wait()
 	return int(calls.Load()), err
 }
