@@ -14,6 +14,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/data/blobstore"
+	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/task"
@@ -40,7 +41,7 @@ func withWorker(t *testing.T, test func(f fixture)) {
 		s, err := sessions.Session(t.Context())
 		f := fixture{T: t, s: s, dial: server.Dial}
 		f.check(err)
-		_, err = s.CampaignAs(t.Context(), task.Term{Master: "m1:1", Knows: []string{records.LeaseCapability}})
+		_, err = s.CampaignAs(t.Context(), task.Term{Master: "m1:1", Knows: []string{records.LeaseCapability, journal.DeclaredCapability}})
 		f.check(err)
 		f.service = NewService(sessions, blobstore.NewClient(sessions.Session, nil), nil, t.TempDir(), zerolog.Nop())
 		defer f.service.Close()

@@ -117,6 +117,58 @@ func TestStepCostsOneRequest(t *testing.T) {
 	})
 }
 
+// lead starts the term of a master with the given capabilities, and returns its number.
+func (f *fixture) lead(knows ...string) int32 {
+	data := task.Term{Master: "master:1", Knows: knows}.Encode()
+	return must(f.s.Set(f.Context(), task.AssignPath, data, coordinator.AnyVersion)).Version
+}
+
+func TestFirstAttemptOpensItsJournalWithoutARead(t *testing.T) {
+	withTask(t, func(f *fixture) {
+		earlier := f.resume("task-0000000001")
+		earlier.Spec, earlier.id, earlier.Term = new(task.Spec), earlier.Task, f.lead(journal.DeclaredCapability)
+		must(earlier.Open(f.Context(), f.s))
+		w := f.assign()
+		w.Term, w.Masters = earlier.Term, earlier.Masters
+		f.tally.Counts() // resets the counts
+		l := must(w.Open(f.Context(), f.s))
+		got := f.tally.Counts()
+		delete(got, wire.OpSync) // The session renews its lease in the background.
+		if len(got) != 1 || got[wire.OpMulti] != 1 || l.Origin != "key" {
+			f.Errorf("requests: %v, want 1 multi; journal: %+v", got, l)
+		}
+	})
+}
+
+// A worker that reloads its program, or repeats its request, opens the journal of a first attempt again.
+func TestFirstAttemptFindsAJournalThatExists(t *testing.T) {
+	withTask(t, func(f *fixture) {
+		w := f.assign()
+		must(w.Open(f.Context(), f.s))
+		must(w.Apply(f.Context(), f.s, journal.Request{Key: journal.Key{Kind: journal.Step, Name: "a", N: 1}, Durable: true}))
+		f.create(journal.CancellingPath(testTask))
+		if l := must(NewWriter(w.Attempt, true).Open(f.Context(), f.s)); len(l.Entries) != 1 || !l.Cancelling {
+			f.Errorf("journal: %+v, want one entry and the cancellation", l)
+		}
+	})
+}
+
+func TestEveryTermIsCheckedForAnOldMaster(t *testing.T) {
+	withTask(t, func(f *fixture) {
+		masters := new(MasterCheck)
+		for _, want := range []error{journal.ErrOldMaster, nil, journal.ErrOldMaster} {
+			w := f.assign()
+			w.Masters, w.Term = masters, f.lead()
+			if want == nil {
+				w.Term = f.lead(journal.DeclaredCapability)
+			}
+			if _, err := w.Open(f.Context(), f.s); !errors.Is(err, want) {
+				f.Errorf("term %d: %v, want %v", w.Term, err, want)
+			}
+		}
+	})
+}
+
 func TestValuesAndLimits(t *testing.T) {
 	withTask(t, func(f *fixture) {
 		w, largest := f.assign(), strings.Repeat("\x01", task.MaxResult)
