@@ -121,6 +121,7 @@ test("switching the integration on changes no recorded or unrecorded child", asy
   });
   const lostEntries = new Set<string>();
   const proxy = await startProxy(cluster.env.MW_URL, (path, body) => {
+    if (path.endsWith("/journal-calls")) return "unavailable"; // Each call continues on its own route.
     if (!path.endsWith("/entries") || !/"unrecorded".*"value"/.test(body)) return undefined;
     lostEntries.add(body);
     return "unavailable";

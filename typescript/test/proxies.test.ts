@@ -31,7 +31,10 @@ function watchRegistrations() {
   return { instances, logger: { ...quiet, info: (line: string) => void instances.push(instanceIn(line)) } };
 }
 
-/** Runs durable functions behind a proxy that answers every second request of each route with a page. */
+/**
+ * Runs durable functions behind a proxy that answers every second request of each route with a page.
+ * It answers every batch of journal calls, so that the calls reach their own routes.
+ */
 async function runBehind(t: TestContext, page: Page, suffix: number): Promise<void> {
   const { instances, logger } = watchRegistrations();
   const counts = new Map<string, number>();
@@ -40,7 +43,7 @@ async function runBehind(t: TestContext, page: Page, suffix: number): Promise<vo
     const route = path.split("/").at(-1) ?? "";
     const count = counts.get(route) ?? 0;
     counts.set(route, count + 1);
-    return count % 2 === 0 ? page : undefined;
+    return count % 2 === 0 || route === "journal-calls" ? page : undefined;
   });
   const effects: string[] = [];
   const child = defineTask(`child${suffix}`, { durable: true }, async (_: void, job) => {

@@ -1,6 +1,7 @@
 import { createHash } from "node:crypto";
 import type * as wire from "../generated/wire.js";
 import type { Attempt } from "../worker/attempt.js";
+import type { JournalRoute } from "../worker/journal_queue.js";
 
 /** Identifies a call in all attempts. Names are unique, so the protocol's counter `n` is always 1. */
 export interface Key {
@@ -118,7 +119,9 @@ function textOfKey({ kind, name }: Key, n = 1): string {
 }
 
 /** The job's signal does not end the request, because the result of a finished step must be stored. */
-function post<T>({ host }: Attempt, route: string, request: object): Promise<T> {
+async function post<T>({ host, job }: Attempt, route: JournalRoute, request: object): Promise<T> {
   const body = JSON.stringify(request);
+  const shared = job.journal_calls ? await host.journalQueue.share(route, body) : undefined;
+  if (shared) return shared as T;
   return host.transport.json({ method: "POST", path: `${host.path}/${route}`, body, signal: host.leaseSignal });
 }

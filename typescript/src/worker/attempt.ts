@@ -15,6 +15,7 @@ import { labelOf, logAttempt } from "./attempt_log.js";
 import type { Heartbeats } from "./heartbeats.js";
 import { Job } from "./job.js";
 import { JobOutput } from "./job_output.js";
+import type { JournalQueue } from "./journal_queue.js";
 import type { Settings } from "./settings.js";
 
 const maxResultBytes = 64 << 20;
@@ -49,6 +50,7 @@ export interface AttemptHost {
   readonly heartbeats: Heartbeats;
   /** Aborts when the lease is over. */
   readonly leaseSignal: AbortSignal;
+  readonly journalQueue: JournalQueue;
 }
 
 /** Runs one job. The attempt lasts until the handler returns, even after an abort, so it cannot overlap the next. */

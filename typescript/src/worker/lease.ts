@@ -7,6 +7,7 @@ import { hasRoundedInteger, markRoundedIntegers, roundingMessage } from "../valu
 import { toError } from "../values/thrown.js";
 import type { AttemptHost } from "./attempt.js";
 import { logAttempt } from "./attempt_log.js";
+import { JournalQueue } from "./journal_queue.js";
 import { Pool } from "./pool.js";
 import { ReportQueue } from "./report_queue.js";
 import { isRejection, persist, wasRefused } from "./retries.js";
@@ -33,8 +34,9 @@ export class Lease {
   #cancelOperatorStop: (() => void) | undefined;
   #finish: () => void = () => undefined;
 
-  constructor(private readonly host: Omit<AttemptHost, "leaseSignal">, private readonly ttl: number) {
-    this.#pool = new Pool({ ...host, leaseSignal: this.#over.signal }, {
+  constructor(private readonly host: Omit<AttemptHost, "leaseSignal" | "journalQueue">, private readonly ttl: number) {
+    const journalQueue = new JournalQueue(host.transport, host.path, this.#over.signal);
+    this.#pool = new Pool({ ...host, leaseSignal: this.#over.signal, journalQueue }, {
       onReport: (report) => this.#report(report),
       onLending: () => host.heartbeats.setStatus(this.#isDraining, this.#pool.lent),
     });

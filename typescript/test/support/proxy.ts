@@ -12,8 +12,12 @@ export interface Page {
 
 export type Fault = Page | "lose the response" | "unavailable" | "too large" | "replace an error" | "hide an error" | undefined;
 
-/** A proxy for a master that injects faults. */
-export async function startProxy(target: string, faultOf: (path: string, body: string) => Fault) {
+/** A proxy for a master that injects faults. `rewrite` can change a response's body, but not its length. */
+export async function startProxy(
+  target: string,
+  faultOf: (path: string, body: string) => Fault,
+  rewrite?: (response: string) => string,
+) {
   const server = createServer((incoming, outgoing) => {
     void text(incoming).then((body) => {
       const fault = faultOf(incoming.url ?? "", body);
@@ -30,7 +34,9 @@ export async function startProxy(target: string, faultOf: (path: string, body: s
         const status = response.statusCode ?? 502;
         if (fault === "replace an error" && status >= 400) return void outgoing.writeHead(status).end("<html>error</html>");
         if (fault === "hide an error" && status >= 400) return void outgoing.writeHead(502).end();
-        response.on("error", () => outgoing.destroy()).pipe(outgoing.writeHead(status, response.headers));
+        outgoing.writeHead(status, response.headers);
+        if (rewrite) text(response).then((whole) => outgoing.end(rewrite(whole)), () => outgoing.destroy());
+        else response.on("error", () => outgoing.destroy()).pipe(outgoing);
       });
       forwarded.end(body);
     }, () => undefined);
