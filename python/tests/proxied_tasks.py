@@ -66,3 +66,8 @@ def refusal(call: str) -> str:
 @mw.task(durable=True)
 def durable_refusal(call: str) -> str:
     return _refusal(call)
+
+
+@mw.task(durable=True)
+def three_steps(n: int) -> int:
+    return sum(mw.step(name, abs, n) for name in "abc")

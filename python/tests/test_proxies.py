@@ -229,3 +229,41 @@ def test_a_durable_function_can_catch_a_wrong_url(proxy, start, queue):
     proxy.intercept = lambda route, body: (404, *PAGE) if route == "tasks" else None
     with start():
         assert tasks.submit_to.options(queue=queue).submit(proxy.url + "/other").result(PATIENCE) == "not found"
+
+
+def run_functions(queue, count):
+    handles = mw.submit_all(tasks.three_steps.options(queue=queue).prepare(n) for n in range(count))
+    assert [handle.result(PATIENCE) for handle in handles] == [3 * n for n in range(count)]
+
+
+@pytest.mark.parametrize("pool", ["process", "thread"])
+def test_concurrent_functions_share_journal_requests(proxy, mw_dev, mw_client, queue, pool):
+    requests = []
+    with Worker(["proxied_tasks", "-c4", f"--pool={pool}", f"--queue={queue}"], mw_dev.env | {"MW_URL": proxy.url}):
+        run_functions(queue, 1)  # Only the route journal creates a cluster's first journal.
+        proxy.intercept = lambda route, body: requests.append((route, body))
+        run_functions(queue, 20)
+    sizes = [len(json.loads(body)["calls"]) for route, body in requests if route == "journal-calls"]
+    assert sum(sizes) == 20 * 4
+    assert max(sizes) > 1
+    assert not {"journal", "entries"} & {route for route, _ in requests}
+
+
+@pytest.mark.parametrize("page", [(404, *PAGE), (413, *EMPTY), (200, "application/json", b'{"results":[]}')])
+def test_journal_calls_fall_back_to_their_own_routes(proxy, start, queue, page):
+    proxy.intercept = lambda route, body: page if route == "journal-calls" else None
+    with start(slots=2):
+        run_functions(queue, 4)
+
+
+def test_only_jobs_with_the_field_share_journal_requests(proxy, start, queue, monkeypatch):
+    def forward_as_older_master(handler, body, forward=Handler.forward):
+        status, media_type, data = forward(handler, body)
+        return status, media_type, data.replace(b'"journal_calls":true', b'"journal_calls":false')
+
+    routes = []
+    monkeypatch.setattr(Handler, "forward", forward_as_older_master)
+    proxy.intercept = lambda route, body: routes.append(route)
+    with start():
+        run_functions(queue, 1)
+    assert [routes.count(route) for route in ("journal-calls", "journal", "entries")] == [0, 1, 3]

@@ -7,10 +7,9 @@ from collections.abc import Callable, Iterable
 
 from .._base.errors import APIError, Error
 from .._base.http import Document, Transport
-from .lease import Caller, Lease, LeaseExpired
+from .lease import JOURNAL_TIMEOUT, Caller, Lease, LeaseExpired
 
 _MAX_REQUESTS = 64
-_TIMEOUT, _FAILOVER_TIMEOUT = 30.0, 5.0
 _STALE = {"stale": True}
 
 
@@ -28,12 +27,18 @@ class JournalRelay:
         lease = next((lease for lease in leases if lease.holds(request["body"]["job"])), None)
 
         async def run() -> None:
-            async with self._turns:
-                reply = await self._call(lease, request["route"], request["body"]) if lease else _STALE
+            reply = await self._exchange(lease, request["route"], request["body"]) if lease else _STALE
             respond({"number": request["number"], "reply": reply})
 
         self._tasks.add(task := asyncio.create_task(run()))
         task.add_done_callback(self._tasks.remove)
+
+    async def _exchange(self, lease: Lease, route: str, fields: Document) -> Document:
+        reply = await lease.share_journal_call(route, fields)
+        if reply is not None:
+            return reply
+        async with self._turns:
+            return await self._call(lease, route, fields)
 
     async def _call(self, lease: Lease, route: str, fields: Document) -> Document:
         def body() -> Document:
@@ -43,9 +48,10 @@ class JournalRelay:
 
         caller = self._idle.pop() if self._idle else Caller(self._transport)
         path = f"/remote-workers/{lease.instance}/{route}"
-        first_timeout = _FAILOVER_TIMEOUT if len(self._transport.masters) > 1 else _TIMEOUT
         try:
-            reply: Document = await caller.call("POST", path, body, _TIMEOUT, first_timeout, handles_size_limit=True)
+            reply: Document = await caller.call(
+                "POST", path, body, JOURNAL_TIMEOUT, lease.first_journal_timeout, handles_size_limit=True
+            )
             return reply
         except APIError as error:
             if error.code == "no_route":

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any
 
 from .._base.errors import APIError
 from .._base.http import Abort, Document, Interrupted, Transport
+from .journal_queue import JournalQueue
 from .pool import Pool
 
 if TYPE_CHECKING:
@@ -33,6 +34,7 @@ _OMITTED_OUTPUT = "mwqueue: a proxy has rejected this output as too large; raise
 _LINGER, _BACKLOG_LINGER = 0.003, 0.02
 _PROGRESS_INTERVAL = 0.2
 _FAILOVER_TIMEOUT = 3.0  # the timeout of a heartbeat's first attempt, if there are other masters
+JOURNAL_TIMEOUT, _JOURNAL_FAILOVER_TIMEOUT = 30.0, 5.0
 
 
 class LeaseExpired(Exception):
@@ -95,8 +97,13 @@ class Caller:
                 log.warning("cannot reach mw at %s: %s; retrying", self._transport.login.url, cause)
             await asyncio.sleep(min(1.0, 0.01 * 2 ** min(failures, 10)))
 
+    async def post_shared(self, path: str, body: bytes, timeout: float) -> Any:
+        """Send a request that several calls share. It is tried once, so `restart` makes it fail."""
+        self._first_attempt = Abort()
+        return await self._once("POST", path, body, timeout, self._first_attempt, is_shared=True)
+
     def _once(
-        self, method: str, path: str, body: Document | None, timeout: float, abort: Abort | None
+        self, method: str, path: str, body: object, timeout: float, abort: Abort | None, is_shared: bool = False
     ) -> asyncio.Future[Document]:
         future: asyncio.Future[Document] = self._loop.create_future()
 
@@ -106,7 +113,7 @@ class Caller:
 
         def request() -> None:
             try:
-                with self._transport.open(method, path, body, timeout, abort) as response:
+                with self._transport.open(method, path, body, timeout, abort, is_shared=is_shared) as response:
                     document = response.document()
                 self._loop.call_soon_threadsafe(resolve, future.set_result, document)
             except Exception as error:
@@ -131,6 +138,8 @@ class Lease:
         self._path, self._ttl = f"/remote-workers/{registration['instance']}", registration["ttl"]
         self._renewed = sent
         self.instance: str = registration["instance"]
+        self.first_journal_timeout = _JOURNAL_FAILOVER_TIMEOUT if len(transport.masters) > 1 else JOURNAL_TIMEOUT
+        self._journal_queue = JournalQueue()
         self._shutdown = asyncio.Event()
         self._strands_children = False  # The worker is draining, and no other worker can run its tasks.
         self._held: dict[str, wire.Job] = {}
@@ -146,10 +155,10 @@ class Lease:
 
     async def run(self) -> None:
         """Serve until `drain` is called and all jobs are reported. Raises `LeaseExpired`."""
-        callers = [Caller(self._transport) for _ in range(3)]
+        callers = [Caller(self._transport) for _ in range(4)]
         loops = self._heartbeats(*callers), self._fetches(callers[1]), self._send_reports(callers[2])
         watches = self._watch_expiry(), self._watch_parents(), self._drain()
-        tasks = [asyncio.create_task(each) for each in (*loops, *watches)]
+        tasks = [asyncio.create_task(each) for each in (*loops, self._send_journal_calls(callers[3]), *watches)]
         try:
             done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
             for task in tasks:
@@ -173,6 +182,11 @@ class Lease:
     def holds(self, job_id: str) -> bool:
         """Report whether a job belongs to this lease."""
         return job_id in self._held
+
+    async def share_journal_call(self, route: str, body: Document) -> Document | None:
+        """Like `JournalQueue.share`, if the job's master supports batches."""
+        job = self._held.get(body["job"])
+        return await self._journal_queue.share(route, body) if job and job.get("journal_calls") else None
 
     def kill_jobs(self) -> None:
         """Kill the jobs of an expired lease."""
@@ -199,6 +213,7 @@ class Lease:
         self._held.pop(job_id, None)
         self._stopping.discard(job_id)
         self._refusals.pop(job_id, None)
+        self._journal_queue.release(job_id)
         if not self._held:
             self._is_idle.set()
 
@@ -351,6 +366,10 @@ class Lease:
         timer = asyncio.get_running_loop().call_later(delay, self._all_finished.set)
         await self._all_finished.wait()
         timer.cancel()
+
+    async def _send_journal_calls(self, caller: Caller) -> None:
+        path = self._path + "/journal-calls"
+        await self._journal_queue.run(lambda body: caller.post_shared(path, body, self.first_journal_timeout))
 
     def _take_reports(self, max_bytes: int) -> list[Document]:
         count = size = 0
