@@ -38,7 +38,8 @@ type instance struct {
 	gathered chan struct{} // the jobs of the last fetch have ended
 	idle     chan struct{} // all jobs are reported
 
-	journalCalls journalQueue
+	journalCalls atomic.Int64 // the calls in progress that could share a request
+	journalQueue journalQueue
 
 	mu          sync.Mutex   // protects the fields below, and the state of the jobs
 	jobs        []*remoteJob // the received jobs whose reports are not acknowledged, oldest first
@@ -65,7 +66,7 @@ func newInstance(w remoteWorker, lease api.WorkerLease) *instance {
 		taskReports: reportQueue{due: signal()}, elementReports: reportQueue{due: signal()},
 	}
 	i.live, i.end = context.WithCancelCause(context.Background())
-	i.journalCalls.send = func(calls []api.JournalCall) []api.JournalResult {
+	i.journalQueue.send = func(calls []api.JournalCall) []api.JournalResult {
 		return i.Client.CallJournals(i.live, i.name, calls)
 	}
 	return i

@@ -18,7 +18,7 @@ func (j *remoteJob) NewJournal() *journal.Run {
 // A journalStore implements [journal.Store] over the API.
 type journalStore struct {
 	job  *remoteJob
-	turn chan struct{} // capacity 1; a request can have only one call of the job
+	turn chan struct{} // capacity 1; held during a call, because a request can have only one call of the job
 }
 
 func (s journalStore) Load(ctx context.Context) ([]journal.Entry, error) {
@@ -33,11 +33,14 @@ func (s journalStore) Open(ctx context.Context) (journal.Listing, error) {
 	return s.load(ctx, api.JournalRequest{Job: s.job.ID, Durable: true})
 }
 
-func (s journalStore) load(ctx context.Context, request api.JournalRequest) (l journal.Listing, err error) {
-	if shared := s.share(ctx, api.JournalCall{Load: &request}).Load; shared != nil {
-		return *shared, nil
+func (s journalStore) load(ctx context.Context, request api.JournalRequest) (journal.Listing, error) {
+	shared, end := s.share(ctx, api.JournalCall{Load: &request})
+	defer end()
+	if shared.Load != nil {
+		return *shared.Load, nil
 	}
-	err = s.insist(ctx, func() error {
+	var l journal.Listing
+	err := s.insist(ctx, func() (err error) {
 		l, err = s.job.worker.Client.LoadJournal(ctx, s.job.Instance, request)
 		return err
 	})
@@ -57,8 +60,10 @@ func (s journalStore) Apply(ctx context.Context, r journal.Request) (reply journ
 		r.Detail, r.Sent = "", nil
 	}
 	request := api.NewEntryRequest(s.job.ID, r)
-	if shared := s.share(ctx, api.JournalCall{Entry: &request}).Entry; shared != nil {
-		return *shared, nil
+	shared, end := s.share(ctx, api.JournalCall{Entry: &request})
+	defer end()
+	if shared.Entry != nil {
+		return *shared.Entry, nil
 	}
 	err = s.insist(ctx, func() error {
 		reply, err = s.job.worker.Client.WriteEntry(ctx, s.job.Instance, request)
@@ -67,19 +72,27 @@ func (s journalStore) Apply(ctx context.Context, r journal.Request) (reply journ
 	return reply, err
 }
 
-// share tries a call together with the calls of the worker's other jobs. If the result is empty, the call needs a
-// request of its own.
-func (s journalStore) share(ctx context.Context, call api.JournalCall) api.JournalResult {
+// share tries a call together with the calls of the worker's other jobs. If the result is empty, the call must use its
+// own route. In both cases, the caller must call end afterwards.
+func (s journalStore) share(ctx context.Context, call api.JournalCall) (_ api.JournalResult, end func()) {
 	if !s.job.JournalCalls || callBytes(call) > maxSharedCall {
-		return api.JournalResult{}
+		return api.JournalResult{}, func() {}
 	}
 	select {
 	case s.turn <- struct{}{}:
-		defer func() { <-s.turn }()
-		return s.job.worker.journalCalls.share(ctx, call)
 	case <-ctx.Done():
-		return api.JournalResult{}
+		return api.JournalResult{}, func() {}
 	}
+	w := s.job.worker
+	end = func() {
+		w.journalCalls.Add(-1)
+		<-s.turn
+	}
+	isLone := w.journalCalls.Add(1) == 1
+	if isLone {
+		return api.JournalResult{}, end
+	}
+	return w.journalQueue.share(ctx, call), end
 }
 
 // insist repeats a request until it succeeds or is refused.

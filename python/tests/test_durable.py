@@ -270,7 +270,7 @@ def lossy_master(url, seen):
                 upstream.request(self.command, self.path, body, dict(self.headers))
                 response = upstream.getresponse()
                 data, request = response.read(), (os.path.basename(self.path), body)
-                if request[0] in ("journal-calls", "journal", "entries", "messages") and request not in seen:
+                if request[0] in ("journal", "entries", "messages") and request not in seen:
                     seen.add(request)
                     return
                 self.send_response_only(response.status)
@@ -301,7 +301,7 @@ def test_lost_replies_and_failover(mw_dev, mw_client, queue, path):
                 mw.Client(urls, mw_dev.token).attach(reader.id).send("inbox", value)
             skip_sleep(reader)
             assert reader.result(PATIENCE) == [1, 2, "timeout"]
-    assert {route for route, _ in seen} == {"journal-calls", "journal", "entries", "messages"}
+    assert {route for route, _ in seen} == {"journal", "entries", "messages"}
 
 
 @pytest.mark.parametrize(("key", "target"), [("order 9&", "key=order 9&"), ("mw-outbox-9", "mw-outbox-9")])

@@ -244,9 +244,9 @@ def test_concurrent_functions_share_journal_requests(proxy, mw_dev, mw_client, q
         proxy.intercept = lambda route, body: requests.append((route, body))
         run_functions(queue, 20)
     sizes = [len(json.loads(body)["calls"]) for route, body in requests if route == "journal-calls"]
-    assert sum(sizes) == 20 * 4
+    lone_calls = sum(route in ("journal", "entries") for route, _ in requests)
+    assert sum(sizes) + lone_calls == 20 * 4
     assert max(sizes) > 1
-    assert not {"journal", "entries"} & {route for route, _ in requests}
 
 
 @pytest.mark.parametrize("page", [(404, *PAGE), (413, *EMPTY), (200, "application/json", b'{"results":[]}')])
@@ -264,6 +264,6 @@ def test_only_jobs_with_the_field_share_journal_requests(proxy, start, queue, mo
     routes = []
     monkeypatch.setattr(Handler, "forward", forward_as_older_master)
     proxy.intercept = lambda route, body: routes.append(route)
-    with start():
-        run_functions(queue, 1)
-    assert [routes.count(route) for route in ("journal-calls", "journal", "entries")] == [0, 1, 3]
+    with start(slots=4):
+        run_functions(queue, 8)
+    assert [routes.count(route) for route in ("journal-calls", "journal", "entries")] == [0, 8, 8 * 3]

@@ -303,7 +303,6 @@ test("a lost lease ends a write to the journal, so the worker survives", async (
   const [refused, refuse] = latch();
   let cutOff = "no instance";
   const proxy = await startProxy(cluster.env.MW_URL, (path) => {
-    if (path.endsWith(`${cutOff}/journal-calls`)) return "unavailable";
     if (!path.endsWith(`${cutOff}/entries`)) return undefined;
     refuse();
     return "unavailable";

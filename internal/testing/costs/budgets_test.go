@@ -42,8 +42,8 @@ var workloads = []struct {
 	{"lone call with tokens", 50, withTokens, runLoneCalls, cost{16.7, 3.3, 1900, 1420, 131_000}},
 	{"lone call with tokens and 10 kB", 50, withTokens, runLoneLargeCalls, cost{18.9, 3.3, 12_700, 1540, 365_000}},
 	{"call of 64 callers with tokens", 640, withTokens, runConcurrentCalls, cost{6.9, 0.057, 1270, 387, 62_000}},
-	{"lone durable function with tokens", 50, withDurableWorker, runLoneCalls, cost{48.5, 7.7, 4000, 3150, 290_000}},
-	{"durable function of 64 callers with tokens", 640, withDurableWorker, runConcurrentCalls, cost{18.6, 0.21, 2790, 945, 128_000}},
+	{"lone durable function with tokens", 50, withDurableWorker, runLoneCalls, cost{42, 7.7, 4000, 3150, 290_000}},
+	{"durable function of 64 callers with tokens", 640, withDurableWorker, runConcurrentCalls, cost{19, 0.28, 2790, 965, 129_000}},
 	{"task in a batch with tokens, archived", 512, withTokens, runAndArchiveWithTokens, cost{5.6, 0.044, 1320, 335, 60_000}},
 }
 

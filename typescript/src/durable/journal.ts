@@ -119,9 +119,9 @@ function textOfKey({ kind, name }: Key, n = 1): string {
 }
 
 /** The job's signal does not end the request, because the result of a finished step must be stored. */
-async function post<T>({ host, job }: Attempt, route: JournalRoute, request: object): Promise<T> {
+function post<T>({ host, job }: Attempt, route: JournalRoute, request: object): Promise<T> {
   const body = JSON.stringify(request);
-  const shared = job.journal_calls ? await host.journalQueue.share(route, body) : undefined;
-  if (shared) return shared as T;
-  return host.transport.json({ method: "POST", path: `${host.path}/${route}`, body, signal: host.leaseSignal });
+  const path = `${host.path}/${route}`;
+  const postAlone = (): Promise<T> => host.transport.json({ method: "POST", path, body, signal: host.leaseSignal });
+  return job.journal_calls ? host.journalQueue.perform(route, body, postAlone) : postAlone();
 }

@@ -18,9 +18,22 @@ interface Call {
 export class JournalQueue {
   readonly #waiting: Call[] = [];
   #isSending = false;
+  #callsInProgress = 0;
 
   /** `path` is the path of the worker's instance. Once the signal aborts, no call gets a reply. */
   constructor(private readonly transport: Transport, private readonly path: string, private readonly signal: AbortSignal) {}
+
+  /** Returns a call's reply. `postAlone` uses the call's own route, which a lone call does immediately. */
+  async perform<T>(route: JournalRoute, body: string, postAlone: () => Promise<T>): Promise<T> {
+    const isLone = this.#callsInProgress === 0;
+    this.#callsInProgress++;
+    try {
+      const shared = isLone ? undefined : await this.share(route, body);
+      return (shared as T | undefined) ?? await postAlone();
+    } finally {
+      this.#callsInProgress--;
+    }
+  }
 
   /**
    * Returns a call's reply, or undefined if the caller must post the call to its own route. `body` is JSON text.

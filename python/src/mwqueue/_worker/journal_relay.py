@@ -18,6 +18,7 @@ class JournalRelay:
 
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
+        self._calls = 0  # in progress
         self._idle: list[Caller] = []
         self._turns = asyncio.Semaphore(_MAX_REQUESTS)
         self._tasks: set[asyncio.Task[None]] = set()
@@ -34,11 +35,16 @@ class JournalRelay:
         task.add_done_callback(self._tasks.remove)
 
     async def _exchange(self, lease: Lease, route: str, fields: Document) -> Document:
-        reply = await lease.share_journal_call(route, fields)
-        if reply is not None:
-            return reply
-        async with self._turns:
-            return await self._call(lease, route, fields)
+        is_lone = self._calls == 0
+        self._calls += 1
+        try:
+            reply = None if is_lone else await lease.share_journal_call(route, fields)
+            if reply is not None:
+                return reply
+            async with self._turns:
+                return await self._call(lease, route, fields)
+        finally:
+            self._calls -= 1
 
     async def _call(self, lease: Lease, route: str, fields: Document) -> Document:
         def body() -> Document:
