@@ -76,6 +76,7 @@ type SearchQuery struct {
 	Text           string   `query:"q" doc:"Words that the name, command or error must contain, in any case, or an ID."`
 	States         []string `query:"state" doc:"States or groups, such as waiting, active, done or failed."`
 	Kind           string   `query:"kind" doc:"One of task, array and workflow."`
+	Handler        string   `query:"handler" doc:"Return only the tasks that call this handler."`
 	Owner          string   `query:"owner" doc:"Return only the tasks of this owner."`
 	Queue          string   `query:"queue" doc:"Return only the tasks in this queue."`
 	Worker         string   `query:"worker" doc:"The name or instance of a worker that ran an attempt."`

@@ -143,6 +143,7 @@ var states = strings.Fields("waiting held assigned running cancelling done faile
 type ListQuery struct {
 	States    []string `query:"state" doc:"States such as waiting, running, done or failed."`
 	Name      string   `query:"name" doc:"Return only the tasks with this name."`
+	Handler   string   `query:"handler" doc:"Return only the tasks that call this handler."`
 	Queue     string   `query:"queue" doc:"Return only the tasks in this queue."`
 	Owner     string   `query:"owner" doc:"Return only the tasks of this owner."`
 	Labels    []string `query:"label" split:"no" doc:"K=V for a label with that value, or K for any value. A task must match all."`
@@ -155,7 +156,10 @@ type ListQuery struct {
 
 // NewListQuery converts a query to its HTTP form.
 func NewListQuery(q submit.Query) ListQuery {
-	return ListQuery{States: q.States, Name: q.Name, Queue: q.Queue, Owner: q.Owner, Labels: q.Labels, Limit: q.Limit, Cursor: q.Before, Requests: !q.NoControl, Workflows: q.Workflows, Brief: q.Brief}
+	return ListQuery{
+		States: q.States, Name: q.Name, Handler: q.Handler, Queue: q.Queue, Owner: q.Owner, Labels: q.Labels,
+		Limit: q.Limit, Cursor: q.Before, Requests: !q.NoControl, Workflows: q.Workflows, Brief: q.Brief,
+	}
 }
 
 // Query is the inverse of [NewListQuery].
@@ -166,7 +170,7 @@ func (q ListQuery) Query() (submit.Query, error) {
 		}
 	}
 	return submit.Query{
-		States: q.States, Name: q.Name, Queue: q.Queue, Owner: q.Owner, Labels: q.Labels,
+		States: q.States, Name: q.Name, Handler: q.Handler, Queue: q.Queue, Owner: q.Owner, Labels: q.Labels,
 		Limit: min(q.Limit, MaxBatch), Before: q.Cursor, NoControl: !q.Requests, Workflows: q.Workflows, Brief: q.Brief,
 	}, nil
 }

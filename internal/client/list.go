@@ -49,6 +49,10 @@ type Query struct {
 	// Labels is a filter like the above. A task must match all entries; see [task.Spec.HasLabels].
 	Labels []string
 
+	// Handler is a filter like the above. It matches the tasks, arrays and workflow steps that call this handler,
+	// whatever their names are.
+	Handler string
+
 	// NoControl omits control requests, such as a request to cancel a task. It also omits workflows,
 	// whose steps represent the same work, unless Workflows or Name is set.
 	NoControl bool
@@ -63,7 +67,7 @@ type Query struct {
 }
 
 func (q Query) hasFilter() bool {
-	return q.Name != "" || q.Queue != "" || q.Owner != "" || len(q.States)+len(q.Labels) > 0
+	return q.Name != "" || q.Handler != "" || q.Queue != "" || q.Owner != "" || len(q.States)+len(q.Labels) > 0
 }
 
 // matchesFinished reports whether q can match finished tasks, and therefore has to search the
@@ -90,11 +94,20 @@ func (q Query) matches(t Task) bool {
 	if t.Retried() {
 		state = StateRetried
 	}
-	return (q.Name == "" || t.Spec.Name == q.Name) &&
+	return (q.Name == "" || t.Spec.Name == q.Name) && (q.Handler == "" || HandlerOf(t.Spec, t.SpecGone) == q.Handler) &&
 		(q.Owner == "" || t.Spec.Owner == q.Owner) && t.Spec.HasLabels(q.Labels) &&
 		(q.Queue == "" || t.Spec.QueueName() == q.Queue && t.Spec.Control == "" && t.Spec.Workflow == nil && t.State != StateUnreadable) &&
 		(len(q.States) == 0 || slices.Contains(q.States, state) || t.Running && slices.Contains(q.States, StateRunning)) &&
 		(!q.NoControl || t.Spec.Control == "" && (t.Spec.Workflow == nil || q.Workflows || q.Name != ""))
+}
+
+// HandlerOf returns the handler by which [Query].Handler selects a task. A master of mw 1.2 or older did not keep the
+// handler of a large spec in the history. The name replaces it, because package mw names a task after its handler.
+func HandlerOf(spec task.Spec, specGone bool) string {
+	if specGone && spec.Workflow == nil {
+		return spec.Name
+	}
+	return spec.Handler
 }
 
 // A Listing is the result of a [Query].

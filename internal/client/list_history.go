@@ -32,8 +32,11 @@ type taskIterator struct {
 func newTaskIterator(ctx context.Context, s *coordinator.Session, ids []task.ID, q Query) (*taskIterator, int, error) {
 	w := &taskIterator{ids: ids, onEarlierPage: q.onEarlierPage}
 	w.candidates = func(h *task.History) []task.Finished { return h.Having(q.Name) }
-	if q.wantsFailures() {
+	switch {
+	case q.wantsFailures():
 		w.candidates = (*task.History).FailuresAndRetries // The retries show which failures are replaced.
+	case q.Name == "" && q.Handler != "":
+		w.candidates = func(h *task.History) []task.Finished { return mayCallHandler(h, q.Handler) }
 	}
 	names, err := Children(ctx, s, task.HistoryPath)
 	if err != nil || len(names) == 0 {
@@ -51,6 +54,14 @@ func newTaskIterator(ctx context.Context, s *coordinator.Session, ids []task.ID,
 		err = nil
 	}
 	return w, len(ids) + task.ParseHistoryTotal(data).Tasks, err
+}
+
+// mayCallHandler returns the records of a block that may have a handler, oldest first. They include every shortened
+// spec, because its handler is stored outside the block.
+func mayCallHandler(h *task.History, handler string) []task.Finished {
+	records := append(h.Having(handler), h.Having("spec_bytes")...)
+	slices.SortFunc(records, func(a, b task.Finished) int { return task.CompareIDs(a.ID, b.ID) })
+	return slices.CompactFunc(records, func(a, b task.Finished) bool { return a.ID == b.ID })
 }
 
 // compareBlocks orders the numbers of history blocks, oldest first.

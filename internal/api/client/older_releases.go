@@ -13,8 +13,8 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// explainOlderMaster rewords an older master's rejection of a field of a spec. Submitting without the
-// field would change what the task receives.
+// explainOlderMaster rewords an older master's rejection of a filter or of a field of a spec. Omitting it
+// would change which tasks are selected, or what the task receives.
 func explainOlderMaster(p *api.Problem) {
 	if strings.Contains(p.Detail, `unknown field "metadata"`) {
 		p.Detail = "the master is too old for this client's --input and --inherit-files (capability file_metadata): " +
@@ -30,7 +30,12 @@ func explainOlderMaster(p *api.Problem) {
 	if strings.Contains(p.Detail, "only version 2 has run_with, outputs,") {
 		p.Detail = "the master is too old for --outputs (capability outputs): upgrade the masters and workers to 1.5.0"
 	}
+	if strings.Contains(p.Detail, `unknown query parameter "handler"`) {
+		p.Detail = noHandlerFilter
+	}
 }
+
+const noHandlerFilter = "the master is too old to filter tasks by handler: upgrade the masters to 1.6.0"
 
 // noRoomForReceipt is the text with which masters up to 1.4.0 refuse a request with an [api.KeyHeader]. That error has no
 // code of its own. The text belongs to those releases, so it must not follow the wording of current masters.

@@ -81,6 +81,8 @@ func TestSearch(t *testing.T) {
 		{states("blocked", "held"), "", "6 4"},
 		{states("scheduled", "running"), "", "7 5"},
 		{Filter{Owner: "bob", Queue: "mail"}, "", "3 2"},
+		{Filter{Handler: "mail"}, "", "3 2"},
+		{Filter{Handler: "Render-1"}, "", ""},
 		{Filter{Worker: "w1"}, "", "7 0"},
 		{Filter{Worker: "w"}, "", ""},
 		{Filter{FailedOn: "w2"}, "", "2 1"},

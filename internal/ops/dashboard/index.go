@@ -69,7 +69,7 @@ func (m millis) time() time.Time {
 // An entry holds what the index keeps of one task.
 type entry struct {
 	id                        task.ID
-	name, command             string
+	name, command, handler    string
 	kind, owner, queue, state string // The state of an assigned task is "waiting"; see index.active.
 	how                       string // how the last attempt failed; public
 	cause                     string // why the last attempt failed; private
@@ -208,7 +208,7 @@ func (x *index) put(t submit.Task, attempts []submit.Attempt, now time.Time) {
 func (e *entry) setSpec(t submit.Task) {
 	s := t.Spec
 	e.name, e.command, e.kind = shorten(s.Name), commandOf(s), kindOf(s, t.Elements)
-	e.origin = seal.OriginOf(t.ID, &s)
+	e.handler, e.origin = intern(client.HandlerOf(s, t.SpecGone)), seal.OriginOf(t.ID, &s)
 	e.owner, e.queue, e.relations = intern(s.Owner), intern(s.QueueName()), noRelations
 	r := relations{schedule: s.Schedule, scheduledAt: millisOf(s.ScheduledAt), stepOf: s.StepOf, retryOf: repair.Replaced(s), retryRoot: s.RetryRoot, hookOf: s.HookOf, labels: s.Labels}
 	for _, a := range ops.Dependencies(s) {

@@ -23,6 +23,7 @@ type Filter struct {
 	Labels []string // each is KEY or KEY=VALUE
 
 	Kind, Owner, Queue, Schedule string
+	Handler                      string
 	Worker                       string // a name or an instance that ran any attempt
 	FailedOn                     string // like Worker, for attempts that failed, timed out or were lost
 	DependentsOf, DependenciesOf task.ID
@@ -174,6 +175,7 @@ func (x *index) matches(e *entry, f *Filter) bool {
 		}
 	}
 	return is(f.Kind, e.kind) && is(f.Owner, e.owner) && is(f.Queue, e.queue) && is(f.Schedule, e.schedule) &&
+		is(f.Handler, e.handler) &&
 		(f.DependentsOf == "" || slices.Contains(e.after, f.DependentsOf)) && (f.DependenciesOf == "" || f.dependencies[e.id]) &&
 		(f.RetryRoot == "" || f.RetryRoot == e.id || f.RetryRoot == cmp.Or(e.retryRoot, e.retryOf)) &&
 		f.spans(e) &&
