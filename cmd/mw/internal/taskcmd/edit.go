@@ -22,8 +22,8 @@ func EditCommand() *cli.Command {
 		UsageText: "mw edit [flags] ID…\n   mw edit [flags] --state STATE | --name NAME | --queue NAME | --all",
 		Description: `Changes waiting or held tasks, which keep their IDs. Each ID is printed once the
 new values are in effect. The exit code is 1 if a task had already started or
-finished. It is an error if --name or --label matches no waiting or held task,
-or if no selected task has a name that --without gives.
+finished. It is an error if --name, --handler or --label matches no waiting or
+held task, or if no selected task has a name that --without gives.
 
 With an ID and no other change, --timeout also extends the time limit of a
 running command or array, up to the queue's maximum. Otherwise an array with
@@ -41,7 +41,7 @@ Examples:
 				return err
 			}
 			return sel.run(c, nil, func(client ops.Queue, selected selection) error {
-				if len(selected.IDs) == 0 && (c.IsSet("name") || c.IsSet("label")) {
+				if len(selected.IDs) == 0 && (c.IsSet("name") || c.IsSet("handler") || c.IsSet("label")) {
 					return &cmdline.Failure{Err: errors.New("no waiting or held task matches, so nothing was changed"), Code: 1}
 				}
 				_, err := request(c, client, task.ControlEdit, selected.Targets, func(report func(task.ID, error)) error {

@@ -30,7 +30,7 @@ func psHint(word string) string {
 	if slices.Contains(view.States, word) {
 		return fmt.Sprintf("to filter by state, use \"mw ps --state %s\"", word)
 	}
-	return "filter tasks with --state, --name, --queue or --user"
+	return "filter tasks with --state, --name, --handler, --queue or --user"
 }
 
 // PsCommand returns the "mw ps" command.
@@ -129,7 +129,7 @@ Examples:
 // truncationNotice describes which tasks a listing omits, and how to list them if that is possible.
 func truncationNotice(q submit.Query, l ops.TaskList) string {
 	switch {
-	case len(q.States)+len(q.Labels) == 0 && q.Name == "" && q.Queue == "" && q.Owner == "":
+	case len(q.States)+len(q.Labels) == 0 && q.Name+q.Handler+q.Queue+q.Owner == "":
 		return fmt.Sprintf("%d listed: the newest of %d tasks, plus assigned tasks; use -n to list more", len(l.Tasks), l.Total)
 	case len(l.Tasks) >= q.Limit:
 		return fmt.Sprintf("%d listed: the newest matches; use -n to list more", len(l.Tasks))

@@ -47,7 +47,8 @@ A workflow is repeated with all of its steps; "mw resume" reruns only the rest.
 Examples:
    mw retry 42
    mw wait $(mw retry 42)
-   mw retry --state failed --name conv`,
+   mw retry --state failed --name conv
+   mw retry --state failed --handler shop.invoice`,
 		Flags: slices.Concat(submitcmd.ChangeFlags(), sel.flags(), cmdline.ServiceFlags()),
 		Action: func(c *cli.Context) error {
 			changes, err := submitcmd.ReadChanges(c)

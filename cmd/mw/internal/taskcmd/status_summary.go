@@ -175,10 +175,10 @@ func (d *statusSummary) print(c *cli.Context) error {
 	return err
 }
 
-// typedFilters returns the --name and --queue flags as shell arguments, or " --all" if neither is
-// set.
+// typedFilters returns the flags --name, --handler and --queue as shell arguments, or " --all" if
+// none is set.
 func typedFilters(c *cli.Context) (text string) {
-	for _, name := range []string{"name", "queue"} {
+	for _, name := range []string{"name", "handler", "queue"} {
 		if c.IsSet(name) {
 			value := c.String(name)
 			if strings.ContainsFunc(value, func(r rune) bool {

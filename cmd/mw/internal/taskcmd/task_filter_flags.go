@@ -31,7 +31,7 @@ type selector struct {
 	defaultStates []string // states matched without --state; nil means all
 
 	singleID  bool // accept only one ID
-	needsName bool // fail if no task has the name that --name gives, or the labels of --label
+	needsName bool // fail if no task has the value of --name, --handler or --label
 	anyOwner  bool // match the tasks of all owners if none of the caller's tasks matches
 	distinct  bool // without --state, match each piece of work once; see [ops.Direct.Distinct]
 
@@ -41,11 +41,12 @@ type selector struct {
 // confirmThreshold is the number of matching tasks above which a command asks for confirmation.
 const confirmThreshold = 100
 
-// filterFlags returns the flags that filter tasks by state, name, label, queue and owner.
+// filterFlags returns the flags that filter tasks by state, name, handler, label, queue and owner.
 func filterFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringSliceFlag{Name: "state", Aliases: []string{"s"}, Usage: "match only tasks in `STATE`; repeatable or comma-separated"},
 		&cli.StringFlag{Name: "name", Usage: "match only tasks named `NAME`"},
+		&cli.StringFlag{Name: "handler", Usage: "match only tasks that call the handler `NAME`, such as a library's function"},
 		&cli.StringSliceFlag{Name: "label", KeepSpace: true, Usage: "match only tasks with the label `K=V`; K alone matches any value; repeatable"},
 		&cli.StringFlag{Name: "queue", Usage: "match only tasks in the queue `NAME`"},
 		&cli.StringFlag{Name: "user", Aliases: []string{"u"}, Usage: "match only tasks owned by `NAME`"},
@@ -206,6 +207,11 @@ func (s selector) checkNames(c *cli.Context, client ops.Queue, q submit.Query) e
 			return err
 		}
 	}
+	if q.Handler != "" {
+		if err := check(submit.Query{Handler: q.Handler}, fmt.Errorf("no task has the handler %q", q.Handler)); err != nil {
+			return err
+		}
+	}
 	if len(q.Labels) == 0 {
 		return nil
 	}
@@ -233,13 +239,19 @@ func countsRetries(c *cli.Context, i int) bool {
 
 // hasFilters reports whether the command line selects tasks by filter.
 func hasFilters(c *cli.Context) bool {
-	return len(c.StringSlice("state"))+len(c.StringSlice("label")) > 0 || c.IsSet("name") || c.IsSet("queue") || c.IsSet("user") || c.Bool("mine") || c.Bool("all")
+	return len(c.StringSlice("state"))+len(c.StringSlice("label")) > 0 || c.Bool("mine") || c.Bool("all") ||
+		slices.ContainsFunc([]string{"name", "handler", "queue", "user"}, c.IsSet)
 }
 
 // parseFilters builds a query from the flags that filterFlags defines. The allowed parameter lists
 // the valid values of --state.
 func parseFilters(c *cli.Context, allowed []string) (submit.Query, error) {
-	q := submit.Query{Name: c.String("name"), Queue: c.String("queue"), Labels: c.StringSlice("label")}
+	q := submit.Query{
+		Name: c.String("name"), Handler: c.String("handler"), Queue: c.String("queue"), Labels: c.StringSlice("label"),
+	}
+	if c.IsSet("handler") && q.Handler == "" { // An unset shell variable must not match every task.
+		return q, cmdline.Usagef(c, "--handler is empty")
+	}
 	for _, selector := range q.Labels {
 		name, value, _ := strings.Cut(selector, "=")
 		if err := task.CheckLabel(name, value); err != nil {
@@ -279,10 +291,12 @@ func parseFilters(c *cli.Context, allowed []string) (submit.Query, error) {
 func (s selector) changesTasks() bool { return s.prompt != "" }
 
 // filterOwner is like [filterMine], but also restricts the query to the token's owner where that is implied: a
-// name or a label stands for the caller's own tasks, and a user can change no others.
+// name or a label stands for the caller's own tasks, and a user can change no others. Owners share a handler, so it
+// is restricted only for a user, who cannot read the results of others.
 func (s selector) filterOwner(c *cli.Context, q *submit.Query) error {
 	token := connect.Token(c.Context)
-	isImplied := token.Role != auth.Viewer && (q.Name != "" || len(q.Labels) > 0) && !c.Bool("all")
+	isPersonal := q.Name != "" || len(q.Labels) > 0 || q.Handler != "" && token.Role == auth.User
+	isImplied := token.Role != auth.Viewer && isPersonal && !c.Bool("all")
 	if s.changesTasks() {
 		isImplied = token.Role == auth.User
 	}

@@ -35,11 +35,11 @@ If a task does not exist, mw wait still waits for the others and then exits 125.
 If --timeout is reached, it exits 124. Ctrl-C stops waiting but cancels nothing.
 
 A filter is evaluated once, at the start. It excludes tasks that have been
-retried, unless you pass --state retried. If no task has the --name, the exit
-code is 125. A filter or key=K counts retries ("mw retry"): an array succeeds if
-each element has succeeded in some run. An ID stands for one run, unless you
-pass --with-retries. A success is final: to wait for a later run of a successful
-workflow, pass that run's ID.
+retried, unless you pass --state retried. If no task has the --name or the
+--handler, the exit code is 125. A filter or key=K counts retries ("mw retry"):
+an array succeeds if each element has succeeded in some run. An ID stands for
+one run, unless you pass --with-retries. A success is final: to wait for a later
+run of a successful workflow, pass that run's ID.
 
 On a terminal, a progress bar shows the numbers of done, failed and running
 tasks, and the estimated time left. Each array element counts as one task.
