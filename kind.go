@@ -182,11 +182,11 @@ func (k *Kind[A, R]) Task(c *Client, id string) (*Task[A, R], error) {
 }
 
 // Tasks yields the tasks of this kind that are in one of the given states, newest first. Without
-// states, it yields all tasks of the kind. Finished tasks are included while they are in the
-// history, 30 days by default. A token with the role user lists only its owner's tasks. An error
-// ends the iteration.
+// states, it yields all tasks of the kind, including arrays and workflow steps. Finished tasks are
+// included while they are in the history, 30 days by default. A token with the role user lists only
+// its owner's tasks. An error ends the iteration.
 func (k *Kind[A, R]) Tasks(ctx context.Context, c *Client, states ...State) iter.Seq2[*Task[A, R], error] {
-	q := submit.Query{Name: k.name, NoControl: true}
+	q := submit.Query{Handler: k.name, NoControl: true}
 	for _, s := range states {
 		if s == Running {
 			s = submit.StateAssigned
@@ -200,13 +200,10 @@ func (k *Kind[A, R]) Tasks(ctx context.Context, c *Client, states ...State) iter
 			yield(nil, fmt.Errorf("mw: tasks of %s: %w", k.name, err))
 			return
 		}
-		for t, err := range via.All(ctx, q) {
+		for t, err := range library.HandlerTasks(ctx, via, q) {
 			if err != nil {
 				yield(nil, fmt.Errorf("mw: tasks of %s: %w", k.name, err))
 				return
-			}
-			if t.Spec.Handler != k.name && !t.SpecGone { // Skip shell commands that have the same name as this kind.
-				continue
 			}
 			found := &Task[A, R]{kind: k, c: c, ref: c.conn.RefOf(t.ID)}
 			if !t.Ended.IsZero() {

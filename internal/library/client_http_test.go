@@ -6,6 +6,10 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -17,6 +21,7 @@ import (
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/local"
+	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -86,6 +91,36 @@ func (c *apiCluster) expect(want string) func(...any) {
 		if got := fmt.Sprintln(values...); !strings.Contains(got, want) {
 			c.Errorf("got %.300q, want %q", got, want)
 		}
+	}
+}
+
+func TestKindListsItsTasksOnEveryMaster(t *testing.T) {
+	c, listed := newAPICluster(t), mw.Define[int, int]("listed")
+	token := c.token("alice", auth.User)
+	alice := c.open(mw.ClientConfig{URL: c.url, Token: token})
+	first := orPanic(listed.Submit(ctx, alice, 1))
+	orPanic(listed.Submit(ctx, c.login("bob", auth.User), 2))
+	queue := orPanic(submit.Open(submit.Config{Coordinator: c.servers}))
+	defer queue.Close()
+	orPanic(queue.Submit(ctx, task.Spec{Handler: "other", Name: "listed", Owner: "alice"}))
+	unnamed := orPanic(queue.Submit(ctx, task.Spec{Handler: "listed", Owner: "alice"}))
+
+	master, _, _ := strings.Cut(c.url, ",")
+	proxy := httputil.NewSingleHostReverseProxy(orPanic(url.Parse(master)))
+	older := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Query().Has("handler") {
+			http.Error(w, "a proxy has replaced the error of mw 1.5.0", http.StatusBadRequest)
+			return
+		}
+		proxy.ServeHTTP(w, r)
+	}))
+	defer older.Close()
+	for _, client := range []*mw.Client{alice, c.open(mw.ClientConfig{URL: older.URL, Token: token})} {
+		var ids []string
+		for found, err := range listed.Tasks(ctx, client, mw.Waiting) {
+			ids = append(ids, orPanic(found, err).ID())
+		}
+		c.expect(fmt.Sprintf("[%s %s]", unnamed.ID(), first.ID()))(ids)
 	}
 }
 

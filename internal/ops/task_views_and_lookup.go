@@ -5,6 +5,7 @@ import (
 	"iter"
 	"time"
 
+	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/client/repair"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/security/caller"
@@ -84,6 +85,9 @@ const (
 	GroupClosed  Group = "closed"  // The task was cancelled or skipped, or has an unknown final state.
 	GroupRetried Group = "retried" // The task did not succeed and was submitted again.
 )
+
+// HandlerOf returns the handler by which a query selects a task.
+func HandlerOf(t Task) string { return client.HandlerOf(t.Spec, t.SpecGone) }
 
 // NewTask returns the view of t at the given time.
 func NewTask(t submit.Task, now time.Time) Task {

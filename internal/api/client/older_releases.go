@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"slices"
 	"strings"
@@ -36,6 +37,13 @@ func explainOlderMaster(p *api.Problem) {
 }
 
 const noHandlerFilter = "the master is too old to filter tasks by handler: upgrade the masters to 1.6.0"
+
+// MayLackHandlerFilter reports whether the error of a listing can mean that the master is older than 1.6.0. A proxy
+// can replace that error.
+func MayLackHandlerFilter(err error) bool {
+	p, ok := errors.AsType[*api.Problem](err)
+	return ok && p.Detail == noHandlerFilter || errors.Is(err, errForeign)
+}
 
 // noRoomForReceipt is the text with which masters up to 1.4.0 refuse a request with an [api.KeyHeader]. That error has no
 // code of its own. The text belongs to those releases, so it must not follow the wording of current masters.

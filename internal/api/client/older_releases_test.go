@@ -19,6 +19,13 @@ func TestRejectedFileMetadataNamesTheRemedy(t *testing.T) {
 	}
 }
 
+func TestRejectedHandlerFilterNamesTheRemedy(t *testing.T) {
+	err := classify(&api.Problem{Status: http.StatusBadRequest, Detail: `unknown query parameter "handler"`})
+	if !strings.Contains(err.Error(), "upgrade the masters") || !MayLackHandlerFilter(err) {
+		t.Error(err)
+	}
+}
+
 func TestOlderMasterReceivesWarningsAsText(t *testing.T) {
 	var received string
 	report := api.JobReport{Warnings: []task.Warning{{Code: "a", Message: "first"}, {Code: "b", Message: "second"}}}

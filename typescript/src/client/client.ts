@@ -80,8 +80,8 @@ export class Client {
   }
 
   /**
-   * Yields the tasks of a handler that are in one of the states, or in any state, newest first. It reads all tasks in
-   * those states, including the history. A token with the role user lists only its owner's tasks.
+   * Yields the tasks of a handler that are in one of the states, or in any state, newest first. It includes the
+   * history. A token with the role user lists only its owner's tasks.
    */
   async *tasks<Result>(
     task: Submittable<unknown, Result>,

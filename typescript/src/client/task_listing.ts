@@ -1,4 +1,5 @@
 import { Readable } from "node:stream";
+import { ApiError } from "../errors.js";
 import type * as wire from "../generated/wire.js";
 import { onAbort } from "../http/abort.js";
 import type { Transport } from "../http/transport.js";
@@ -38,7 +39,7 @@ async function streamIds(
   signal: AbortSignal,
   add: (id: string) => void,
 ): Promise<void> {
-  const query = new URLSearchParams({ brief: "true" });
+  const query = new URLSearchParams({ brief: "true", handler: filter.handler });
   for (const state of filter.states) query.append("state", state);
   const { role, owner } = await transport.json<{ role: string; owner?: string }>({ method: "GET", path: "/whoami", signal });
   if (role === "user" && owner) query.set("owner", owner); // The results of other owners are hidden.
@@ -46,10 +47,16 @@ async function streamIds(
   const onTask = (item: unknown): void => {
     const task = item as wire.OpsTask;
     query.set("cursor", task.id); // A repeated request continues after this task.
-    // The API filters only by name, which most tasks lack. Without a definition, only that name is left.
+    // This repeats the master's filter. Without a definition, only the name is left.
     const handler = task.spec_gone ? task.spec.name : task.spec.handler;
     if (handler === filter.handler) add(task.id);
   };
   const request = () => transport.streamOnce({ method: "GET", path: `/tasks/all?${query.toString()}`, signal }, onTask);
-  await transport.retry(request, signal);
+  try {
+    await transport.retry(request, signal);
+  } catch (error) {
+    if (!(error instanceof ApiError) || error.status !== 400) throw error;
+    query.delete("handler"); // Masters up to 1.5.0 reject the filter, with a text that a proxy can replace.
+    await transport.retry(request, signal);
+  }
 }

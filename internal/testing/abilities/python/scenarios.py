@@ -127,6 +127,15 @@ def find_by_key() -> object:
     }
 
 
+@scenario("List tasks")
+def list_tasks() -> object:
+    tasks.listed.submit(1).result()
+    tasks.listed.submit(2).result()
+    tasks.double.submit(3).result()
+    tasks.listed.options(delay="1h").submit(4)
+    return [task.result() for task in reversed(tasks.listed.tasks("done"))]
+
+
 @scenario("Progress and cancellation")
 def progress_and_cancellation() -> object:
     task = tasks.block.submit()

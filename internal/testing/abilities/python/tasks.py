@@ -57,6 +57,11 @@ def double(n: int) -> int:
 
 
 @mw.task
+def listed(n: int) -> int:
+    return 2 * n
+
+
+@mw.task
 def total(numbers: list[int]) -> int:
     return sum(numbers)
 

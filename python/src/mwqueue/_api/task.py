@@ -14,6 +14,7 @@ from .._base.http import Document
 from .._base.options import Options, to_fields
 from .._context.job import Handler, Job
 from .._context.registry import Definition, HandlerName, register, resolve_names
+from .._remote.listing import list_tasks
 from .._running.signature import Signature
 from .._values.classes import qualified_name
 from .aio import in_thread
@@ -171,6 +172,22 @@ class Task(Generic[P, R]):
     def attach(self, task_id: str | int) -> Handle[R]:
         """Return the handle of a call of this function, given its ID or "key=K". It makes no request."""
         return Handle(self._target()._backend, task_ref(task_id), self._decoder)
+
+    def tasks(self, *states: str) -> list[Handle[R] | ArrayHandle[R]]:
+        """Return the tasks of this function that are in one of the states, or in any state, newest first.
+
+        The states are those of `mw ps --state`, such as "failed". The list includes job arrays, workflow steps and
+        the history. A token with the role user lists only its owner's tasks. The inline mode has no listings.
+        """
+        backend = self._target()._backend
+        return [
+            (ArrayHandle if is_array else Handle)(backend, {"id": task_id}, self._decoder)
+            for task_id, is_array in list_tasks(backend.http, self.handler, states).items()
+        ]
+
+    async def atasks(self, *states: str) -> list[Handle[R] | ArrayHandle[R]]:
+        """Like `tasks`, for asyncio."""
+        return await in_thread(self.tasks)(*states)
 
     def _run(self, job: Job) -> Any:
         args, kwargs = self._signature.from_payload(job)
