@@ -94,7 +94,7 @@ groups:
           ) > 0
         labels: {severity: info}
         annotations:
-          summary: A task {{ with $labels.name }}named {{ . }} {{ end }}in the queue {{ $labels.queue }} failed in the last 15 minutes. "mw ps --queue {{ $labels.queue }} --state failed,timed_out,dead,lost,expired" lists the failures.
+          summary: A task {{ with $labels.name }}named {{ . }} {{ end }}in the queue {{ $labels.queue }} failed in the last 15 minutes. "mw ps --queue {{ $labels.queue }} --state failed,timed_out,dead,lost,expired" lists the failures, and "mw logs --stderr ID" prints a traceback.
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#failed-task
 
       - alert: MwFailuresDropped

@@ -91,7 +91,7 @@ func findFailingWorkers(f *Facts) (found []Finding, known bool) {
 			found = append(found, Finding{
 				About: w.Instance,
 				Text:  fmt.Sprintf("%s has failed %d of its last %d tasks, while the other workers failed %d of %d", w.Instance, c.failed, c.ended, others.failed, others.ended),
-				Do:    fmt.Sprintf("run mw drain %s, then inspect the failures with mw ps --state failed", w.Instance),
+				Do:    fmt.Sprintf("run mw drain %s, then inspect the failures with mw ps --state failed and mw logs --stderr ID", w.Instance),
 			})
 		}
 	}

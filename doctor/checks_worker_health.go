@@ -16,7 +16,7 @@ func findSickWorkers(f *Facts) (found []Finding, known bool) {
 		case w.Unhealthy != "":
 			do = "repair the machine; the worker accepts tasks again when its health check passes"
 		case w.Health == string(workerhealth.Suspect):
-			do = "inspect the failures with mw ps --state failed; if the tasks are at fault, cancel them"
+			do = "inspect the failures with mw ps --state failed and mw logs --stderr ID; if the tasks are at fault, cancel them"
 		}
 		found = append(found, Finding{About: w.Instance, Text: fmt.Sprintf("%s is %s: %s", w.Instance, w.Health, w.HealthReason), Do: do})
 	}

@@ -142,11 +142,11 @@ func (s *Canceller) leftBehind(cause error) string {
 	case s.Joined:
 		return fmt.Sprintf("%s was not cancelled because another submit created it; use \"mw cancel %[1]s\" to cancel it", id)
 	case s.over.Load(): // The task has finished, so the wait was stuck on writing its output.
-		return fmt.Sprintf("%s has finished, but its output was not fully read; \"mw logs %[1]s\" prints it", id)
+		return fmt.Sprintf("%s has finished, but its output was not fully read; \"mw logs --both %[1]s\" prints it", id)
 	case errors.Is(cause, errLeft) && request != nil:
 		return fmt.Sprintf("%s continues until the cancel request %s is processed; use \"mw wait %[1]s\" to wait for it", id, *request)
 	case errors.Is(cause, errLeft):
-		return fmt.Sprintf("%s was not cancelled; use \"mw wait %[1]s\" to wait for it, or \"mw logs %[1]s\" to see its output", id)
+		return fmt.Sprintf("%s was not cancelled; use \"mw wait %[1]s\" to wait for it, or \"mw logs --both %[1]s\" to see its output", id)
 	case request != nil:
 		return fmt.Sprintf("%s was not cancelled within %s; it continues until the cancel request %s is processed", id, ShutdownTimeout, *request)
 	}

@@ -369,7 +369,7 @@ func stderrEnd(id task.ID, a task.Attempt) (lines []string) {
 		}
 	}
 	if len(lines) > maxLines || a.StderrBytes > int64(len(a.Stderr)) {
-		omitted := fmt.Sprintf(`… ("mw logs %s" prints all output)`, id.Short())
+		omitted := fmt.Sprintf(`… ("mw logs --both %s" prints all output)`, id.Short())
 		return append([]string{omitted}, lines[max(0, len(lines)-maxLines):]...)
 	}
 	return lines
