@@ -175,21 +175,30 @@ func (d *statusSummary) print(c *cli.Context) error {
 	return err
 }
 
-// typedFilters returns the flags --name, --handler and --queue as shell arguments, or " --all" if
-// none is set.
+// typedFilters returns the command's filters except --state as shell arguments, or " --all" if it has none.
 func typedFilters(c *cli.Context) (text string) {
-	for _, name := range []string{"name", "handler", "queue"} {
+	for _, name := range []string{"name", "handler", "queue", "user"} {
 		if c.IsSet(name) {
-			value := c.String(name)
-			if strings.ContainsFunc(value, func(r rune) bool {
-				return !strings.ContainsRune("-_.:/", r) && !unicode.IsLetter(r) && !unicode.IsDigit(r)
-			}) {
-				value = "'" + strings.ReplaceAll(value, "'", `'\''`) + "'"
-			}
-			text += fmt.Sprintf(" --%s %s", name, value)
+			text += fmt.Sprintf(" --%s %s", name, quoteFilter(c.String(name)))
 		}
 	}
+	for _, label := range c.StringSlice("label") {
+		text += " --label " + quoteFilter(label)
+	}
+	if c.Bool("mine") {
+		text += " --mine"
+	}
 	return cmp.Or(text, " --all")
+}
+
+func quoteFilter(value string) string {
+	needsQuotes := strings.ContainsFunc(value, func(r rune) bool {
+		return !strings.ContainsRune("-_.:/=", r) && !unicode.IsLetter(r) && !unicode.IsDigit(r)
+	})
+	if needsQuotes {
+		return "'" + strings.ReplaceAll(value, "'", `'\''`) + "'"
+	}
+	return value
 }
 
 // findFailures returns an array's failed elements, grouped by cause, or nil if no element failed.
