@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -14,7 +15,8 @@ import (
 // hooksTimeout limits the query for the master's report on hooks.
 const hooksTimeout = 2 * time.Second
 
-// collectHooks reads the master's reports on hooks, order keys and standbys. Another check reports an unreachable master.
+// collectHooks reads the master's reports on hooks, order keys, unserved tasks and standbys.
+// Another check reports an unreachable master.
 func (q *Queue) collectHooks(ctx context.Context, _ *coordinator.Session, client *submit.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, hooksTimeout)
 	defer cancel()
@@ -23,9 +25,10 @@ func (q *Queue) collectHooks(ctx context.Context, _ *coordinator.Session, client
 		Members   []masterProcess
 		Hooks     *records.HookHealth
 		OrderKeys records.OrderReport `json:"order_keys"`
+		Unserved  []placement.Unserved
 	}
 	if client.ReadBoard(ctx, &view) == nil && view.Role == "leading" {
-		q.hooks, q.orderKeys, q.masters = view.Hooks, view.OrderKeys, view.Members
+		q.hooks, q.orderKeys, q.masters, q.unserved = view.Hooks, view.OrderKeys, view.Members, view.Unserved
 	}
 	return nil
 }

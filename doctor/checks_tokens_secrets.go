@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/records/secret"
@@ -23,17 +22,13 @@ func (q *Queue) collectTokens(ctx context.Context, s *coordinator.Session, _ *su
 	return err
 }
 
-// A token with a lifetime of up to a week is meant to expire. A token that expired over a week ago
-// is evidently not needed.
-const week = 7 * 24 * time.Hour
-
 func findExpiringTokens(f *Facts) (found []Finding, known bool) {
 	if f.Queue == nil || f.Queue.tokensHidden {
 		return nil, false
 	}
 	for _, t := range f.Queue.tokens {
 		left := t.Expires.Sub(f.Now)
-		if t.Expires.Sub(t.Created) <= week || left < -week || !certexpiry.Due(t.Created, t.Expires, f.Now) {
+		if !t.NeedsRenewal(f.Now) || !certexpiry.Due(t.Created, t.Expires, f.Now) {
 			continue
 		}
 		create := "mw token create"

@@ -111,6 +111,9 @@ func collectQueue(ctx context.Context, cfg coordinator.Config) (*Queue, error) {
 	if err := g.Wait(); err != nil {
 		return nil, err
 	}
+	if err := q.collectStuck(ctx, client); err != nil {
+		return nil, err
+	}
 	if err := q.collectSecrets(ctx, s); err != nil {
 		return nil, err
 	}
@@ -216,10 +219,18 @@ func (q *Queue) collectTasks(ctx context.Context, _ *coordinator.Session, client
 		return err
 	}
 	q.waiting = waiting.Tasks
-	for _, group := range groupByRequirements(waiting.Tasks) {
-		o, err := client.Outlook(ctx, group[0])
+	return nil
+}
+
+// collectStuck finds the tasks that no worker can run. It examines the newest waiting tasks, which needs no master,
+// and the master's unserved tasks, which may be much older.
+func (q *Queue) collectStuck(ctx context.Context, client *submit.Client) error {
+	type queueAndHandler [2]string
+	reported := make(map[queueAndHandler]bool)
+	examine := func(first task.ID, count int) error {
+		o, err := client.Outlook(ctx, first)
 		if errors.Is(err, submit.ErrNoTask) {
-			continue
+			return nil
 		}
 		if err != nil {
 			return err
@@ -227,9 +238,24 @@ func (q *Queue) collectTasks(ctx context.Context, _ *coordinator.Session, client
 		o.Workers = append(o.Workers, q.futureWorkers(o.Task.Spec.Nodes, time.Now())...)
 		for _, r := range o.Reasons(time.Now()) {
 			if r.Obstacle == submit.NotMet || r.Obstacle == submit.NotServed {
-				q.Stuck = append(q.Stuck, Stuck{First: group[0], Others: len(group) - 1, Why: r.Text})
+				q.Stuck = append(q.Stuck, Stuck{First: first, Others: count - 1, Why: r.Text})
+				reported[queueAndHandler{o.Task.Spec.QueueName(), o.Task.Spec.Handler}] = true
 				break
 			}
+		}
+		return nil
+	}
+	for _, group := range groupByRequirements(q.waiting) {
+		if err := examine(group[0], len(group)); err != nil {
+			return err
+		}
+	}
+	for _, u := range q.unserved[:min(len(q.unserved), maxTaskGroups)] {
+		if reported[queueAndHandler{u.Queue, u.Handler}] {
+			continue
+		}
+		if err := examine(u.First, u.Count); err != nil {
+			return err
 		}
 	}
 	return nil

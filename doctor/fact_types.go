@@ -7,6 +7,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/autoscale"
 	"github.com/mwqueue/mw/internal/data/blobstore"
+	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/records/limits"
@@ -84,9 +85,10 @@ type Queue struct {
 	Recent    []submit.Task // a sample of the newest tasks
 	Stuck     []Stuck
 
-	hooks     *records.HookHealth // from the active master
-	masters   []masterProcess     // from the active master
-	orderKeys records.OrderReport // from the active master
+	hooks     *records.HookHealth  // from the active master
+	masters   []masterProcess      // from the active master
+	orderKeys records.OrderReport  // from the active master
+	unserved  []placement.Unserved // from the active master
 
 	hosts           []inventory.HostStatus
 	accountMode     inventory.AccountMode

@@ -229,7 +229,7 @@ var problemCases = []problemCase{
 		f.Queue.masters = []masterProcess{{"a", "1.2.0-dev"}, {"b", "1.10.0"}, {"c", ""}, {"d", "v1.1.0"}}
 	}, `the standby d \(v1.1.0\) is older`},
 	{"tokens", func(f *Facts) {
-		f.Queue.tokens = []auth.Token{{Name: "ci", Role: auth.User, Created: noon.Add(-50 * week), Expires: noon.Add(week)}}
+		f.Queue.tokens = []auth.Token{{Name: "ci", Role: auth.User, Created: noon.AddDate(0, 0, -350), Expires: noon.AddDate(0, 0, 7)}}
 	}, "the user token ci expires in 7 days"},
 	{"paused", func(f *Facts) { f.Queue.Queues[0].Paused = true }, "queue default has been paused for 4 days, and 3 tasks are waiting"},
 	{"drained", func(f *Facts) {

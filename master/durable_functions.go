@@ -98,6 +98,7 @@ func (l *leader) takeWakeups(ctx context.Context) error {
 
 // sweepJournals deletes the journals of removed tasks until the term ends.
 func (l *leader) sweepJournals() {
+	defer l.m.counters.endedUnread.Store(0) // A later term must not report this term's tasks.
 	sweeper := durable.Sweeper{Session: l.s, Term: l.term, MaxBytes: l.m.cfg.HistoryBytes}
 	for ctx := l.term.Context(); ctx.Err() == nil; _ = async.Sleep(ctx, journalSweepInterval) {
 		n, err := sweeper.Sweep(ctx)

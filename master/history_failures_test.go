@@ -169,13 +169,14 @@ func TestFailuresAddAtMostHalfOfTheLimit(t *testing.T) {
 
 		first.stop()
 		second := q.master(inMemory, withHistoryOf(20))
+		q.leads(second)
+		page := httptest.NewRecorder() // The master has not used the history yet.
+		second.Metrics().ServeHTTP(page, httptest.NewRequest("GET", "/metrics", nil))
 		q.archiveSuccesses(1)
 		d := q.droppedFailures()
 		if want := "3 so far, most recently " + string(failures[2]); !strings.Contains(d.Warning(time.Now()), want) {
 			q.t.Errorf("after a failover, the warning is %q, want %q", d.Warning(time.Now()), want)
 		}
-		page := httptest.NewRecorder()
-		second.Metrics().ServeHTTP(page, httptest.NewRequest("GET", "/metrics", nil))
 		var at float64
 		_, value, _ := strings.Cut(page.Body.String(), "\nmw_history_failures_dropped_timestamp_seconds ")
 		if _, err := fmt.Sscan(value, &at); err != nil || int64(at) != d.At.Unix() {

@@ -1,7 +1,10 @@
 package master_test
 
 import (
+	"fmt"
+	"net/http/httptest"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -93,9 +96,15 @@ func TestMasterReportsOverdueAndFailedHooks(t *testing.T) {
 			m = q.master(inMemory)
 			q.leads(m)
 		}
+		failed := float64(after(0).Failures[0].Ended.Unix())
 		restart()
 		if r := after(time.Second); len(r.Failures) != 1 {
 			t.Errorf("after a restart: %+v", r)
+		}
+		page := httptest.NewRecorder()
+		m.Metrics().ServeHTTP(page, httptest.NewRequest("GET", "/metrics", nil))
+		if want := fmt.Sprintln("\nmw_hooks_failed_timestamp_seconds", failed); !strings.Contains(page.Body.String(), want) {
+			t.Errorf("after a restart, the metrics lack %q", want)
 		}
 		q.submit(1, `{"shell":"mail","hook_of":"task-0000000099","retry_of":"`+string(hook)+`"}`)
 		if r := after(time.Second); len(r.Failures) > 0 {

@@ -14,6 +14,7 @@ import (
 	"github.com/mwqueue/mw/direct"
 	"github.com/mwqueue/mw/httpguard"
 	"github.com/mwqueue/mw/internal/data/blob"
+	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/master/board"
@@ -285,6 +286,8 @@ type View struct {
 	Hooks     records.HookHealth  `json:"hooks"`      // hooks that failed or do not start
 	OrderKeys records.OrderReport `json:"order_keys"` // order keys that failed tasks or deadlocks block
 
+	Unserved []placement.Unserved `json:"unserved,omitempty"` // waiting tasks that no live worker can run
+
 	// Members lists this master first. The active master adds the standbys that can reach it directly.
 	Members []Member `json:"members,omitempty"`
 }
@@ -320,6 +323,7 @@ func (c *candidate) view(role string, term int32) View {
 		Role: role, Addr: c.m.advertised, Term: term,
 		Tasks: c.b.Counts(), Workers: c.b.Workers(), Queues: c.b.Queues(), Limits: c.b.Limits(), Moves: c.recent.views(), Deaths: c.deaths.views(), Minutes: c.b.Minutes(),
 		Suspended: c.b.Suspended(), Hooks: c.b.Hooks(), OrderKeys: c.b.BlockedOrderKeys(), Members: c.standbys.after(c.m.member()),
+		Unserved: c.b.Unserved(),
 	}
 }
 

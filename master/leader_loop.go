@@ -67,6 +67,8 @@ type leader struct {
 	keyJournal *keyJournal
 	usages     chan []byte // from offerSuccessorRecords to saveRecord; capacity 1
 	hooks      chan []byte // like usages
+
+	droppedBeforeTerm time.Time // replaces [history.History.LastDroppedFailure] until the history is loaded
 }
 
 // A writeResult is the result of a multi or of a history operation.

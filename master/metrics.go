@@ -1,12 +1,14 @@
 package master
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/internal/records/workerhealth"
@@ -125,12 +127,14 @@ type load struct {
 	disconnected     int
 	droppedFailure   time.Time
 	blockedWaits     int
+	unserved         []placement.Unserved
 }
 
 func (l *leader) load() load {
 	workers, drained := l.b.Alive()
+	dropped := cmp.Or(l.history.LastDroppedFailure(), l.droppedBeforeTerm)
 	return load{l.b.Loads(), workers, drained, l.b.Sick(), l.b.Counts(), l.b.Hooks(), l.b.BlockedOrderKeys(), l.b.Suspended(), l.b.Backlog(), l.b.SlotsWanted(), l.b.Disconnected(),
-		l.history.LastDroppedFailure(), l.waits.countBlocked(l.clock.now())}
+		dropped, l.waits.countBlocked(l.clock.now()), l.b.Unserved()}
 }
 
 // TaskMetrics returns the task counters that [Master.Metrics] serves. It is for mw's own packages.
@@ -221,6 +225,13 @@ func writeLoad(p *metrics.Page, l load) {
 	p.Value(float64(blocked))
 	p.Metric("mw_hooks_failed_total", metrics.Counter, "Hooks that ended in a failure state while this master was leading.")
 	p.Value(float64(l.hooks.FailedTotal))
+	p.Metric("mw_hooks_failed_timestamp_seconds", metrics.Gauge,
+		"Unix time of the latest failure of a hook that was not retried or removed, or 0.")
+	var lastFailure int64
+	for _, f := range l.hooks.Failures {
+		lastFailure = max(lastFailure, f.Ended.Unix())
+	}
+	p.Value(float64(lastFailure))
 	p.Metric("mw_order_keys_blocked", metrics.Gauge, "Order keys that a failed task blocks.")
 	p.Value(float64(l.orderKeys.Blocked))
 	p.Metric("mw_order_key_deadlocks", metrics.Gauge, "Cycles of tasks that wait for each other through an order key.")
@@ -231,6 +242,11 @@ func writeLoad(p *metrics.Page, l load) {
 	p.Metric("mw_history_failures_dropped_timestamp_seconds", metrics.Gauge,
 		"Unix time at which the full history last deleted a failed task before its age limit, or 0.")
 	p.Value(float64(max(0, l.droppedFailure.Unix())))
+	p.Metric("mw_tasks_unserved", metrics.Gauge,
+		"Waiting tasks and array elements that no live worker can run, except in paused queues. Absent if there are none.")
+	for _, u := range l.unserved {
+		p.Value(float64(u.Count), "queue", u.Queue, "handler", u.Handler)
+	}
 	writeBacklog(p, l.backlog)
 	var queues metrics.Series[board.Load]
 	wanted := make(map[*board.Load]int)

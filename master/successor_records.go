@@ -11,17 +11,19 @@ import (
 	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/master/board"
+	"github.com/mwqueue/mw/task"
 )
 
-// readSuccessorRecords reads the owners' usage and the failed hooks that an earlier term saved.
+// readSuccessorRecords reads the owners' usage, the failed hooks and the dropped failures that an earlier term saved.
 func (l *leader) readSuccessorRecords(ctx context.Context) (update, error) {
-	stored := l.s.GetEach(ctx, []string{limits.OwnerUsagePath, records.HookHealthPath})
+	stored := l.s.GetEach(ctx, []string{limits.OwnerUsagePath, records.HookHealthPath, task.HistoryPath})
 	for _, got := range stored {
 		if err := got.Err; err != nil && !errors.Is(err, coordinator.ErrNoNode) && !errors.Is(err, coordinator.ErrNoAuth) {
 			return nil, err
 		}
 	}
 	usages, hooks := stored[0], stored[1]
+	l.droppedBeforeTerm = records.ParseDroppedFailures(stored[2].Bytes).At
 	var failures []records.HookFailure
 	_ = json.Unmarshal(hooks.Bytes, &failures) // malformed data has no entries
 	return func(b *board.Board) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/data/blobstore"
+	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -149,6 +150,7 @@ func (d Direct) readBacklog(ctx context.Context, s *Summary) records.HookHealth 
 		Members    []MasterInfo
 		Hooks      records.HookHealth
 		OrderKeys  records.OrderReport `json:"order_keys"`
+		Unserved   []placement.Unserved
 		Suspended  int
 		Tasks      boardCounts
 	}
@@ -166,7 +168,25 @@ func (d Direct) readBacklog(ctx context.Context, s *Summary) records.HookHealth 
 	for _, p := range view.OrderKeys.Problems() {
 		s.warnf("%s; run %s", p.Text, p.Remedy)
 	}
+	s.addUnserved(view.Unserved)
 	return view.Hooks
+}
+
+// maxUnservedWarnings is the number of groups of unserved tasks that get a warning of their own.
+const maxUnservedWarnings = 5
+
+func (s *Summary) addUnserved(groups []placement.Unserved) {
+	others := 0
+	for i, u := range groups {
+		if i < maxUnservedWarnings {
+			s.Warnings = append(s.Warnings, u.Warning())
+		} else {
+			others += u.Count
+		}
+	}
+	if others > 0 {
+		s.warnf("waiting tasks of other queues and handlers that no live worker can run: %d", others)
+	}
 }
 
 // addWarnings reports unavailable servers and the conditions that prevent tasks from starting.

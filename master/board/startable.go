@@ -109,18 +109,25 @@ func (s *startCounter) admit(c *class) int {
 
 // startableOf returns the number of a waiting array's elements that wait only for a slot.
 func (t *arrayTable) startableOf(seq task.Seq) int {
-	n, running := t.sizes[seq], 0
-	if a := t.byTask[seq]; a != nil {
-		if running = a.ranges; a.Array != nil {
-			n = a.Waiting()
-		} else if a.wasRead {
-			n = a.lastWaiting
-		}
-	}
+	n, running := t.progressOf(seq)
 	if most := t.concurrency[seq]; most > 0 {
 		n = min(n, max(0, most-running))
 	}
 	return n
+}
+
+// progressOf returns the numbers of an array's ready elements and of its assigned ranges.
+func (t *arrayTable) progressOf(seq task.Seq) (ready, ranges int) {
+	switch a := t.byTask[seq]; {
+	case a == nil:
+		return t.sizes[seq], 0
+	case a.Array != nil:
+		return a.Waiting(), a.ranges
+	case a.wasRead:
+		return a.lastWaiting, a.ranges
+	default:
+		return t.sizes[seq], a.ranges
+	}
 }
 
 // SlotsWanted returns, by queue, the slots that the assigned units occupy plus the slots that the

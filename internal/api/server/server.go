@@ -174,7 +174,10 @@ func (s *Server) Close() error {
 }
 
 // WriteMetrics writes the metrics that the API adds to those of its master.
-func (s *Server) WriteMetrics(p *metrics.Page) { s.remoteWorkers.WriteMetrics(p) }
+func (s *Server) WriteMetrics(p *metrics.Page) {
+	s.remoteWorkers.WriteMetrics(p)
+	s.verifier.WriteMetrics(p)
+}
 
 // shutdownGrace is how long interrupted requests get to send their errors.
 const shutdownGrace = 2 * time.Second

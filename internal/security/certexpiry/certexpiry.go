@@ -22,7 +22,7 @@ const (
 )
 
 // Due reports whether a certificate should be renewed: it expires within 30 days and within a
-// quarter of its lifetime. The alert MwCertificateExpires uses the same rule.
+// quarter of its lifetime. The alerts MwCertificateExpires and MwTokenExpires use the same rule.
 func Due(issued, expires, now time.Time) bool {
 	return expires.Sub(now) <= min(maxWarningPeriod, expires.Sub(issued)/4)
 }

@@ -25,7 +25,7 @@ type exporter struct {
 
 // exporters is in the order of the page. A metric belongs to the first exporter that matches it.
 var exporters = []exporter{
-	{"Master metrics", "mw_store_", "master/... internal/api/..."},
+	{"Master metrics", "mw_store_", "master/... internal/api/... internal/security/auth"},
 	{"Worker metrics", "mw_worker_", "worker/..."},
 	{"Task metrics", "mw_task_", "internal/store/taskmetrics"},
 	{"Host metrics", "mw_host_", ""},
