@@ -1,39 +1,66 @@
 # Prometheus alerting rules for mw. The thresholds are starting points: adjust them to your
 # workload.
+#
+# A gauge is absent during a failover, a restart or a failed scrape. The rules bridge that gap with last_over_time(),
+# because an alert would otherwise end and fire again.
 groups:
   - name: mw
     rules:
-      # increase() ignores the first value of a series, so it misses a burst that is over before the
-      # first scrape of a new process, queue or task name. The rules for counters therefore take
-      # the whole value of a series that did not exist 15 minutes ago.
-      - record: mw:tasks_ended:increase15m
+      # increase() ignores the first value of a series, so it misses a burst that is over before the first scrape
+      # of a new process, queue or task name. This rule takes the whole value of a series instead, if the value
+      # is higher and is certain to be recent. A series that is merely new to Prometheus may be days old.
+      - record: mw:tasks_ended_by_name:increase15m
         expr: |
-          sum by (queue, status) (
-            max_over_time(mw_tasks_ended_total[15m]) unless last_over_time(mw_tasks_ended_total[5m] offset 15m)
-            or increase(mw_tasks_ended_total[15m])
-          )
+          sum by (queue, name, status) (max without (estimate) (
+            increase(mw_tasks_ended_total[15m])
+            or label_replace(
+              # The running process is young.
+              mw_tasks_ended_total and ignoring (queue, name, status) time() - process_start_time_seconds < 900
+              # The process was young, and has exited.
+              or max_over_time(mw_tasks_ended_total[15m])
+                and ignoring (queue, name, status) time() - min_over_time(process_start_time_seconds[15m]) < 900
+              # The series was missing from a recent scrape of the same process.
+              or max_over_time(mw_tasks_ended_total[15m]) and (
+                count_over_time(mw_tasks_ended_total[15m]) < ignoring (queue, name, status) group_left ()
+                  (count_over_time(process_start_time_seconds[15m]) and changes(process_start_time_seconds[15m]) == 0)
+              ),
+              "estimate", "whole", "", ""
+            )
+          ))
+
+      - record: mw:tasks_ended:increase15m
+        expr: sum by (queue, status) (mw:tasks_ended_by_name:increase15m)
 
       - alert: MwNoMaster
         expr: absent(mw_master_leading == 1)
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: No master is active, so no task can start. Start "mw master", or check its log if it is running.
+          summary: Prometheus finds no active master. Without one, no task can start. Start "mw master", or check its log and its scrape target if it is running.
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#no-active-master
 
       # Workers may scale to zero while no task waits. In a paused queue, the waiting time is 0.
       - alert: MwNoWorker
         expr: |
-          sum(mw_workers{state="ready"}) == 0
-          and sum(mw_queue_waiting unless mw_queue_oldest_waiting_seconds == 0) > 0
+          max(last_over_time(mw_workers{state="ready"}[2m])) == 0
+          and sum(last_over_time(mw_queue_waiting[2m]) unless last_over_time(mw_queue_oldest_waiting_seconds[2m]) == 0) > 0
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: Tasks are waiting, but no worker is accepting tasks. Start "mw worker", or run "mw undrain" for a worker that "mw workers" lists as draining.
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#no-available-workers
 
+      # The series is also absent after a repair, so its last value counts only while no master reports its workers.
+      - alert: MwTasksUnserved
+        expr: max by (queue, handler) (mw_tasks_unserved or last_over_time(mw_tasks_unserved[2m]) unless on () mw_workers) > 0
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: Tasks {{ with $labels.handler }}with the handler {{ . }} {{ end }}are waiting in the queue {{ $labels.queue }}, but no live worker can run them. "mw status" names the oldest task, and "mw explain ID" shows the reason.
+          runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#tasks-without-a-worker
+
       - alert: MwWorkerBroken
-        expr: sum by (state) (mw_workers{state=~"unhealthy|quarantined"}) > 0
+        expr: max by (state) (last_over_time(mw_workers{state=~"unhealthy|quarantined"}[2m])) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -41,7 +68,7 @@ groups:
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#broken-worker
 
       - alert: MwTasksDisconnected
-        expr: max(mw_tasks_disconnected) > 0
+        expr: max(last_over_time(mw_tasks_disconnected[2m])) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -49,7 +76,7 @@ groups:
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#disconnected-tasks
 
       - alert: MwTaskWaitsTooLong
-        expr: max by (queue) (mw_queue_oldest_waiting_seconds) > 3600
+        expr: max by (queue) (last_over_time(mw_queue_oldest_waiting_seconds[2m])) > 3600
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -57,7 +84,7 @@ groups:
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#long-queue-wait
 
       - alert: MwBacklogHigh
-        expr: max by (scope, name) (mw_backlog_high) == 1
+        expr: max by (scope, name) (last_over_time(mw_backlog_high[2m])) == 1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -65,7 +92,7 @@ groups:
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#large-backlog
 
       - alert: MwBacklogFull
-        expr: max by (scope, name) (mw_backlog_full) == 1
+        expr: max by (scope, name) (last_over_time(mw_backlog_full[1m])) == 1
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -82,34 +109,22 @@ groups:
           summary: "More than a fifth of the tasks in the queue {{ $labels.queue }} failed in the last 15 minutes: {{ $value | humanize }}. \"mw ps --queue {{ $labels.queue }} --state failed\" lists them."
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#high-failure-rate
 
-      # A restarted process can reach its earlier count before it is scraped, so its whole count is new.
       - alert: MwTaskFailed
-        expr: |
-          sum by (queue, name) (
-            mw_tasks_ended_total{status=~"failed|timed_out|dead|lost|expired"} > 0
-              and ignoring (queue, name, status) time() - process_start_time_seconds < 900
-            or max_over_time(mw_tasks_ended_total{status=~"failed|timed_out|dead|lost|expired"}[15m])
-              unless last_over_time(mw_tasks_ended_total[5m] offset 15m)
-            or increase(mw_tasks_ended_total{status=~"failed|timed_out|dead|lost|expired"}[15m])
-          ) > 0
+        expr: sum by (queue, name) (mw:tasks_ended_by_name:increase15m{status=~"failed|timed_out|dead|lost|expired"}) > 0
         labels: {severity: info}
         annotations:
           summary: A task {{ with $labels.name }}named {{ . }} {{ end }}in the queue {{ $labels.queue }} failed in the last 15 minutes. "mw ps --queue {{ $labels.queue }} --state failed,timed_out,dead,lost,expired" lists the failures, and "mw logs --stderr ID" prints a traceback.
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#failed-task
 
       - alert: MwFailuresDropped
-        expr: time() - max(mw_history_failures_dropped_timestamp_seconds > 0) < 3600
+        expr: time() - max(max_over_time(mw_history_failures_dropped_timestamp_seconds[1h]) > 0) < 3600
         labels: {severity: warning}
         annotations:
           summary: Failed tasks exceeded their share of the history, so the oldest were deleted early. "mw doctor" shows the details.
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#dropped-failures
 
       - alert: MwHookFailed
-        expr: |
-          sum(
-            max_over_time(mw_hooks_failed_total[15m]) unless last_over_time(mw_hooks_failed_total[5m] offset 15m)
-            or increase(mw_hooks_failed_total[15m])
-          ) > 0
+        expr: time() - max(max_over_time(mw_hooks_failed_timestamp_seconds[15m]) > 0) < 900
         labels: {severity: warning}
         annotations:
           summary: A hook failed in the last 15 minutes, so a notification may be missing. "mw status" names the hook.
@@ -124,7 +139,7 @@ groups:
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#journals-are-not-deleted
 
       - alert: MwHookBlocked
-        expr: max(mw_hooks_blocked) > 0
+        expr: max(last_over_time(mw_hooks_blocked[2m])) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -132,7 +147,7 @@ groups:
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#failed-or-blocked-hooks
 
       - alert: MwOrderKeyBlocked
-        expr: max(mw_order_keys_blocked) > 0
+        expr: max(last_over_time(mw_order_keys_blocked[2m])) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -140,7 +155,7 @@ groups:
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#blocked-order-keys
 
       - alert: MwOrderKeyDeadlock
-        expr: max(mw_order_key_deadlocks) > 0
+        expr: max(last_over_time(mw_order_key_deadlocks[2m])) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -148,7 +163,7 @@ groups:
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#blocked-order-keys
 
       - alert: MwScheduleWaitBlocked
-        expr: max(mw_schedule_waits_blocked) > 0
+        expr: max(last_over_time(mw_schedule_waits_blocked[2m])) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -162,19 +177,24 @@ groups:
           summary: A task has ended without receiving all of its messages. "mw doctor" names the task.
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#unread-messages
 
+      # Like the first rule, this one takes the whole count of a young process. round() undoes the extrapolation of increase().
       - alert: MwWorkersDie
         expr: |
-          sum(
-            max_over_time(mw_worker_deaths_total[15m]) unless last_over_time(mw_worker_deaths_total[5m] offset 15m)
-            or increase(mw_worker_deaths_total[15m])
-          ) > 2
+          sum(max without (estimate) (
+            round(increase(mw_worker_deaths_total[15m]))
+            or label_replace(
+              mw_worker_deaths_total and time() - process_start_time_seconds < 900
+              or max_over_time(mw_worker_deaths_total[15m]) and time() - min_over_time(process_start_time_seconds[15m]) < 900,
+              "estimate", "whole", "", ""
+            )
+          )) > 2
         labels: {severity: warning}
         annotations:
           summary: "{{ $value | humanize }} workers died in the last 15 minutes. Check for machines that ran out of memory. \"mw ps --state dead\" lists poison tasks that crashed their workers."
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#worker-crashes
 
       - alert: MwStoreFailing
-        expr: max(mw_store_state{state=~"missing|full|unwritable|unavailable"}) == 1
+        expr: max(last_over_time(mw_store_state{state=~"missing|full|unwritable|unavailable"}[2m])) == 1
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -184,7 +204,7 @@ groups:
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#blob-store-problems
 
       - alert: MwStoreAlmostFull
-        expr: max(mw_store_warning{kind="space"}) == 1
+        expr: max(last_over_time(mw_store_warning{kind="space"}[2m])) == 1
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -192,7 +212,7 @@ groups:
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#blob-store-problems
 
       - alert: MwStoreNotCollected
-        expr: max(mw_store_warning{kind="collection"}) == 1
+        expr: max(last_over_time(mw_store_warning{kind="collection"}[2m])) == 1
         for: 30m
         labels: {severity: warning}
         annotations:
@@ -200,7 +220,7 @@ groups:
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#blob-store-problems
 
       - alert: MwUploadsPending
-        expr: mw_worker_spool_blobs > 0 or mw_master_spool_blobs > 0
+        expr: last_over_time(mw_worker_spool_blobs[2m]) > 0 or last_over_time(mw_master_spool_blobs[2m]) > 0
         for: 30m
         labels: {severity: warning}
         annotations:
@@ -222,7 +242,8 @@ groups:
 
       # Only the agents of "mw cluster" export the metrics of the next three rules.
       - alert: MwHostDown
-        expr: max by (host) (mw_host_worker_up) == 0
+        expr: |
+          max by (host) (mw_host_worker_up or last_over_time(mw_host_worker_up[2m]) unless on () mw_host_agent_up) == 0
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -230,7 +251,8 @@ groups:
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#host-or-agent-down
 
       - alert: MwAgentDown
-        expr: max by (host) (mw_host_agent_up) == 0
+        expr: |
+          max by (host) (mw_host_agent_up or last_over_time(mw_host_agent_up[2m]) unless on () mw_host_agent_up) == 0
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -272,7 +294,7 @@ groups:
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#server-limit-reached
 
       - alert: MwServerDiskFull
-        expr: data_disk_available_bytes < 0.1 * data_disk_size_bytes
+        expr: last_over_time(data_disk_available_bytes[2m]) < 0.1 * last_over_time(data_disk_size_bytes[2m])
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -280,12 +302,12 @@ groups:
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#server-disk-slow-or-full
 
       # The metric exists only on Apache ZooKeeper. The forecast starts below 1.8e9, because the
-      # counter cannot be moved while it is still low.
+      # counter cannot be moved while it is still low. It needs the value of a day ago, so that it never extrapolates a burst.
       - alert: MwTaskIDsRunOut
         expr: |
-          min(
-            mw_task_ids_left < 1e9
-            or mw_task_ids_left < 1.8e9 and predict_linear(mw_task_ids_left[1d], 180 * 86400) < 0
+          min(last_over_time(mw_task_ids_left[2m])) < 1e9
+          or min(last_over_time(mw_task_ids_left[2m])) < clamp_max(
+            180 * (min(last_over_time(mw_task_ids_left[1h] offset 1d)) - min(last_over_time(mw_task_ids_left[2m]))), 1.8e9
           )
         for: 15m
         labels: {severity: warning}
@@ -295,10 +317,26 @@ groups:
 
       - alert: MwCertificateExpires
         expr: |
-          mw_certificate_expiry_timestamp_seconds - time()
-            < clamp_max((mw_certificate_expiry_timestamp_seconds - mw_certificate_start_timestamp_seconds) / 4, 30 * 86400)
+          last_over_time(mw_certificate_expiry_timestamp_seconds[2m]) - time() < clamp_max(
+            (last_over_time(mw_certificate_expiry_timestamp_seconds[2m]) - last_over_time(mw_certificate_start_timestamp_seconds[2m])) / 4,
+            30 * 86400
+          )
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The certificate {{ $labels.path }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}. After that, new connections fail.
+          summary: The certificate {{ $labels.path }} of {{ $labels.instance }} {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}. New connections fail with an expired certificate.
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#certificate-expiry
+
+      - alert: MwTokenExpires
+        expr: |
+          min by (name, role) (
+            last_over_time(mw_token_expiry_timestamp_seconds[2m]) - time() < clamp_max(
+              (last_over_time(mw_token_expiry_timestamp_seconds[2m]) - last_over_time(mw_token_start_timestamp_seconds[2m])) / 4,
+              30 * 86400
+            )
+          )
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The {{ $labels.role }} token {{ $labels.name }} {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}. Replace it, and then run "mw token revoke {{ $labels.name }}".
+          runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#token-expiry

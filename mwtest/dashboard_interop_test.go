@@ -21,6 +21,7 @@ import (
 type monitoredCluster struct {
 	*mwtest.Cluster
 	addresses map[string]string
+	apis      map[string]string // the addresses of the masters' APIs, by process name
 }
 
 func startMonitoredCluster(t *testing.T) monitoredCluster {
@@ -36,16 +37,25 @@ func startMonitoredCluster(t *testing.T) monitoredCluster {
 		name, role, _ := strings.Cut(of, " ")
 		at[target], variables[name] = held.String(), "MW_"+role+"_METRICS="+held.String()
 	}
-	return monitoredCluster{startCluster(t, mwtest.Config{Members: 3, Via: func(name string) []string { return []string{"/usr/bin/env", variables[name]} }}), at}
+	apis := make(map[string]string)
+	for _, name := range []string{"m1", "m2"} {
+		held := must(mwtest.HoldAddress())(t)
+		t.Cleanup(held.Release)
+		apis[name] = held.String()
+	}
+	via := func(name string) []string {
+		return []string{"/usr/bin/env", variables[name], "MW_MASTER_API_LISTEN=" + apis[name]}
+	}
+	return monitoredCluster{startCluster(t, mwtest.Config{Members: 3, SessionTimeout: longSession, Via: via}), at, apis}
 }
 
-// startPrometheus starts Prometheus with deploy/prometheus.yml, changing only the targets and the
-// scrape interval.
-func (c monitoredCluster) startPrometheus(t *testing.T) (url string) {
+// startPrometheus starts Prometheus with deploy/prometheus.yml, changing only the targets, the
+// scrape interval, and the given pairs of old and new text.
+func (c monitoredCluster) startPrometheus(t *testing.T, replace ...string) (url string) {
 	t.Helper()
 	reference.Install(t, "/usr/bin/prometheus", "prometheus")
 	dir, addr := t.TempDir(), reference.FreeAddr(t)
-	replace := []string{"15s", "200ms"}
+	replace = append(replace, "15s", "200ms")
 	for target, address := range c.addresses {
 		replace = append(replace, target, address)
 	}

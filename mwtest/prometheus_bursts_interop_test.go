@@ -20,20 +20,26 @@ func TestInteropAlertsFireForBursts(t *testing.T) {
 		return series{`mw_tasks_ended_total{queue="night",name="load",status="` + status + `"}`, values}
 	}
 	const old, appears = "0x30 ", "_x31 " // Each burst is first scraped in minute 31.
+	started := func(values string) series { return series{"process_start_time_seconds", values} }
+	running, young := started("-3600x60"), started(appears+"1830x30")
 	tests := "rule_files: [" + must(filepath.Abs(deploy+"alerts.yml"))(t) + "]\nevaluation_interval: 1m\ntests:\n"
 	for _, c := range []struct {
 		what, alert string
 		series      []series
 	}{
 		{"failures in a known series", "MwFailuresRise", []series{ended("failed", old+"40x30")}},
-		{"failures in a new series", "MwFailuresRise", []series{ended("failed", appears+"40x30"), ended("done", appears+"0x30")}},
-		{"the first timeouts", "MwFailuresRise", []series{ended("timed_out", appears+"40x30"), ended("done", "0+1x60")}},
+		{"failures in a new series", "MwFailuresRise", []series{running, ended("failed", appears+"40x30"), ended("done", appears+"0x30")}},
+		{"a new series in a new Prometheus", "MwFailuresRise", []series{started("_x29 -3600x30"), ended("failed", appears+"40x30")}},
+		{"the first timeouts", "MwFailuresRise", []series{running, ended("timed_out", appears+"40x30"), ended("done", "0+1x60")}},
 		{"failures that skip many dependents", "MwFailuresRise", []series{ended("failed", old+"40x30"), ended("skipped", old+"400x30")}},
-		{"failures on a worker that exits", "MwFailuresRise", []series{ended("failed", appears+"40 stale")}},
-		{"few failures on a new worker", "", []series{ended("failed", appears+"40x30"), ended("done", appears+"4000x30")}},
+		{"failures on a worker that exits", "MwFailuresRise", []series{started(appears + "1830 stale"), ended("failed", appears+"40 stale")}},
+		{"few failures on a new worker", "", []series{young, ended("failed", appears+"40x30"), ended("done", appears+"4000x30")}},
+		{"few failures before a restart", "", []series{
+			started("-3600x32 1950x30"), ended("failed", old+"40 40 0x30"), ended("done", old+"4000 4000 5x30"),
+		}},
 		{"one failed scrape", "", []series{ended("failed", "0x2 40x13 stale 40x40")}},
-		{"deaths before the first scrape of a master", "MwWorkersDie", []series{{"mw_worker_deaths_total", appears + "3x30"}}},
-		{"a hook fails just after a takeover", "MwHookFailed", []series{{"mw_hooks_failed_total", appears + "1x30"}}},
+		{"deaths before the first scrape of a master", "MwWorkersDie", []series{young, {"mw_worker_deaths_total", appears + "3x30"}}},
+		{"a hook fails just after a takeover", "MwHookFailed", []series{{"mw_hooks_failed_timestamp_seconds", appears + "1830x30"}}},
 	} {
 		tests += fmt.Sprintf("- name: %s\n  interval: 1m\n  input_series:\n  - {series: mw_master_leading, values: 1x60}\n", c.what)
 		for _, s := range c.series {
