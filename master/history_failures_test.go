@@ -170,6 +170,7 @@ func TestFailuresAddAtMostHalfOfTheLimit(t *testing.T) {
 		first.stop()
 		second := q.master(inMemory, withHistoryOf(20))
 		q.leads(second)
+		time.Sleep(time.Second)
 		page := httptest.NewRecorder() // The master has not used the history yet.
 		second.Metrics().ServeHTTP(page, httptest.NewRequest("GET", "/metrics", nil))
 		q.archiveSuccesses(1)
