@@ -128,13 +128,18 @@ type load struct {
 	droppedFailure   time.Time
 	blockedWaits     int
 	unserved         []placement.Unserved
+	slots            slotCounts
 }
 
+type slotCounts struct{ busy, free, drained int }
+
 func (l *leader) load() load {
+	var slots slotCounts
+	slots.busy, slots.free, slots.drained = l.b.Slots()
 	workers, drained := l.b.Alive()
 	dropped := cmp.Or(l.history.LastDroppedFailure(), l.droppedBeforeTerm)
 	return load{l.b.Loads(), workers, drained, l.b.Sick(), l.b.Counts(), l.b.Hooks(), l.b.BlockedOrderKeys(), l.b.Suspended(), l.b.Backlog(), l.b.SlotsWanted(), l.b.Disconnected(),
-		dropped, l.waits.countBlocked(l.clock.now()), l.b.Unserved()}
+		dropped, l.waits.countBlocked(l.clock.now()), l.b.Unserved(), slots}
 }
 
 // TaskMetrics returns the task counters that [Master.Metrics] serves. It is for mw's own packages.
@@ -204,6 +209,11 @@ func writeLoad(p *metrics.Page, l load) {
 	for _, state := range []workerhealth.State{workerhealth.Unhealthy, workerhealth.Suspect, workerhealth.Quarantined} {
 		p.Value(float64(l.sick[string(state)]), "state", string(state))
 	}
+	p.Metric("mw_cluster_slots", metrics.Gauge, "Slots of all workers, including those of the libraries: busy, free or drained. "+
+		"The idle slots of an unhealthy or quarantined worker count as drained.")
+	p.Value(float64(l.slots.busy), "state", "busy")
+	p.Value(float64(l.slots.free), "state", "free")
+	p.Value(float64(l.slots.drained), "state", "drained")
 	p.Metric("mw_tasks_pending", metrics.Gauge, "Tasks and array elements that cannot start yet: scheduled (later), on hold (held), "+
 		"blocked by dependencies or order keys (after), stalled because the server refused an operation (refused), "+
 		"or not yet read by the master (unread).")

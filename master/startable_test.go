@@ -54,3 +54,31 @@ func TestSlotsWantedRespectsLimits(t *testing.T) {
 		check("with running tasks")
 	})
 }
+
+// The workers of the libraries serve no metrics, so the master counts slots from the registrations.
+func TestClusterSlotsCountEveryWorker(t *testing.T) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
+		m := q.master(inMemory)
+		q.leads(m)
+		for name, r := range map[string]task.Registration{
+			"library":   {Slots: 8, Handlers: []string{"mail"}, Commands: new(false)},
+			"commands":  {Slots: 4, Handlers: []string{"other"}},
+			"draining":  {Slots: 16, Draining: true},
+			"unhealthy": {Slots: 32, Unhealthy: "the disk is full"},
+		} {
+			r.Knows, r.Cancels = task.Words(), true
+			q.registered(name, string(r.Encode()))
+		}
+		q.submit(20, string(task.Spec{Handler: "mail"}.WithRequires().Encode()))
+		q.submit(1, string(task.Spec{Shell: "true", Needs: task.Amounts{task.CPUs: 3}}.WithRequires().Encode()))
+		time.Sleep(2 * time.Second)
+		page := httptest.NewRecorder()
+		m.Metrics().ServeHTTP(page, httptest.NewRequest("GET", "/metrics", nil))
+		for state, n := range map[string]int{"busy": 8 + 3, "free": 1, "drained": 16 + 32} {
+			want := fmt.Sprintf("mw_cluster_slots{state=%q} %d\n", state, n)
+			if !strings.Contains(page.Body.String(), want) {
+				q.t.Errorf("the metrics lack %s%s", want, page.Body)
+			}
+		}
+	})
+}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/mwqueue/mw/internal/records/workerhealth"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -116,6 +117,24 @@ func (b *Board) Sick() map[string]int {
 		}
 	}
 	return counts
+}
+
+// Slots counts the slots of all live workers. Prefetched units and lent slots do not count as busy. The idle slots of
+// workers that are drained, unhealthy or quarantined count as drained.
+func (b *Board) Slots() (busy, free, drained int) {
+	for _, w := range b.workers.byName {
+		if !w.alive || !w.registered {
+			continue
+		}
+		idle := b.workers.usageOf(w).FreeSlots(&w.reg)
+		busy += w.reg.Slots - idle
+		if w.acceptsUnits() && w.record.State != workerhealth.Quarantined {
+			free += idle
+		} else {
+			drained += idle
+		}
+	}
+	return busy, free, drained
 }
 
 // Load describes the waiting and assigned work of one queue.
