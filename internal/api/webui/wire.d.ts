@@ -992,6 +992,7 @@ export interface DashboardRunGrid {
 }
 
 export interface DashboardScheduleRun {
+  "arguments"?: string;
   "attempts": number;
   "command"?: string;
   "display_state": string;
@@ -999,6 +1000,7 @@ export interface DashboardScheduleRun {
   "ended"?: string;
   "error"?: string;
   "group": "waiting" | "active" | "done" | "failed" | "closed" | "retried";
+  "handler"?: string;
   "id": string;
   "kind": "task" | "array" | "workflow";
   "labels"?: Record<string, string>;
@@ -1044,6 +1046,7 @@ export interface DashboardStepRow {
 }
 
 export interface DashboardTaskRow {
+  "arguments"?: string;
   "attempts": number;
   "command"?: string;
   "display_state": string;
@@ -1051,6 +1054,7 @@ export interface DashboardTaskRow {
   "ended"?: string;
   "error"?: string;
   "group": "waiting" | "active" | "done" | "failed" | "closed" | "retried";
+  "handler"?: string;
   "id": string;
   "kind": "task" | "array" | "workflow";
   "labels"?: Record<string, string>;

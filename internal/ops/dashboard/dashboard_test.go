@@ -432,3 +432,23 @@ func TestFullIndexEvictsSuccessesFirst(t *testing.T) {
 		t.Errorf("the index has %v, want %v", got, want)
 	}
 }
+
+func TestOnlyTheOwnerSeesArguments(t *testing.T) {
+	call := task.Spec{Handler: "shop.invoice", Payload: []byte(`{"order":7,"$has_results":{"mwqueue":1}}`)}
+	inBlobStore := task.Spec{Handler: "shop.invoice", Inputs: &task.Inputs{Arguments: "blob"}}
+	for _, tt := range []struct {
+		name    string
+		spec    task.Spec
+		mayRead MayRead
+		want    string
+	}{
+		{"owner", call, everything, `{"order":7}`},
+		{"other user", call, nobody, ""},
+		{"large arguments", inBlobStore, everything, "…"},
+	} {
+		row := indexOf(waiting(0, tt.spec)).search(Filter{}, tt.mayRead, start).Tasks[0]
+		if row.Handler != "shop.invoice" || row.Arguments != tt.want {
+			t.Errorf("%s: got %s(%s), want shop.invoice(%s)", tt.name, row.Handler, row.Arguments, tt.want)
+		}
+	}
+}

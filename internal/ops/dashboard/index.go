@@ -11,6 +11,7 @@ import (
 	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/client/repair"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/jobscript"
@@ -21,7 +22,7 @@ import (
 
 const (
 	maxIndexed  = 250_000 // tasks; each takes about 500 bytes
-	maxText     = 240     // bytes of a command or an error
+	maxText     = 240     // bytes of a command, of arguments or of an error
 	maxAttempts = 20      // attempts per task
 	maxSamples  = 240     // progress samples per array
 	maxMarks    = 5000    // worker events
@@ -70,6 +71,7 @@ func (m millis) time() time.Time {
 type entry struct {
 	id                        task.ID
 	name, command, handler    string
+	arguments                 string // of the handler; private
 	kind, owner, queue, state string // The state of an assigned task is "waiting"; see index.active.
 	how                       string // how the last attempt failed; public
 	cause                     string // why the last attempt failed; private
@@ -162,6 +164,14 @@ func commandOf(spec task.Spec) string {
 	return shorten(jobscript.Text(spec))
 }
 
+// argumentsOf returns the start of a handler's arguments, or an ellipsis if the spec does not hold them.
+func argumentsOf(t submit.Task) string {
+	if t.SpecGone || t.Spec.Inputs != nil && t.Spec.Inputs.Arguments != "" {
+		return "…"
+	}
+	return shorten(workflow.ArgumentsText(t.Spec.Payload))
+}
+
 // put adds or updates a task. The attempts may be incomplete. It keeps earlier attempts that it has
 // seen, because the history stores only the last attempt.
 func (x *index) put(t submit.Task, attempts []submit.Attempt, now time.Time) {
@@ -209,6 +219,9 @@ func (e *entry) setSpec(t submit.Task) {
 	s := t.Spec
 	e.name, e.command, e.kind = shorten(s.Name), commandOf(s), kindOf(s, t.Elements)
 	e.handler, e.origin = intern(client.HandlerOf(s, t.SpecGone)), seal.OriginOf(t.ID, &s)
+	if e.handler != "" {
+		e.arguments = argumentsOf(t)
+	}
 	e.owner, e.queue, e.relations = intern(s.Owner), intern(s.QueueName()), noRelations
 	r := relations{schedule: s.Schedule, scheduledAt: millisOf(s.ScheduledAt), stepOf: s.StepOf, retryOf: repair.Replaced(s), retryRoot: s.RetryRoot, hookOf: s.HookOf, labels: s.Labels}
 	for _, a := range ops.Dependencies(s) {

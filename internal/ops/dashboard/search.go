@@ -44,6 +44,8 @@ type TaskRow struct {
 	Kind      string            `json:"kind" doc:"One of task, array and workflow."`
 	Name      string            `json:"name,omitempty"` // The task's display name.
 	Command   string            `json:"command,omitempty" doc:"The start of the command, without a handler's argument."`
+	Handler   string            `json:"handler,omitempty"` // The handler that the task calls.
+	Arguments string            `json:"arguments,omitempty" doc:"The start of the handler's arguments, for display. Other owners do not see it."`
 	State     string            `json:"state" doc:"A task's state, or one of running, scheduled, blocked and retried."`
 	Group     ops.Group         `json:"group" doc:"One of waiting, active, done, failed, closed and retried."`
 	Owner     string            `json:"owner,omitempty"`  // The user whom the task belongs to.
@@ -235,6 +237,10 @@ func (x *index) row(e *entry, mayRead MayRead, now millis) TaskRow {
 		ID: e.id, Kind: e.kind, Name: e.name, Command: e.command, Owner: e.owner, Queue: e.queue, Labels: e.labels,
 		Worker: last.worker, Attempts: last.number, Submitted: e.submitted.time(), Ended: e.ended.time(),
 		Error: e.errorFor(mayRead), RetriedAs: x.retriedAs[e.id], StepOf: e.stepOf, Schedule: e.schedule, origin: e.origin,
+	}
+	r.Handler = e.handler
+	if e.arguments != "" && mayRead(e.owner, r.Submitted, e.origin) {
+		r.Arguments = e.arguments
 	}
 	r.DisplayState, r.Group = x.stateOf(e, now)
 	r.State = listedState(r.DisplayState)

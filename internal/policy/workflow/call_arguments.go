@@ -8,7 +8,7 @@ import (
 )
 
 // The Python package adds these fields to a call's arguments. See "Python payloads" in
-// docs/reference/remote-workers.md.
+// docs/reference/remote-workers.md. The web UI's json.js has the same lists.
 var (
 	envelopeFields = []string{"$has_results", "$requires"}
 	djangoFields   = []string{"args", "kwargs", "backend", "priority", "run_after", "enqueued_at"}
@@ -20,8 +20,11 @@ func ArgumentsText(payload []byte) string {
 		return string(payload)
 	}
 	names, members := objectMembers(payload)
-	hidden := envelopeFields
-	if slices.Equal(names, djangoFields) {
+	var hidden []string
+	switch {
+	case slices.Contains(names, envelopeFields[0]):
+		hidden = envelopeFields
+	case slices.Equal(names, djangoFields):
 		hidden = djangoFields[2:]
 	}
 	var shown []string

@@ -16,6 +16,7 @@ var displayedArguments = map[string]string{
 	// These payloads have only the caller's data.
 	`{"priority": 1, "enqueued_at": 2}`: `{"priority": 1, "enqueued_at": 2}`,
 	`{"a": {"$has_results": 1}}`:        `{"a": {"$has_results": 1}}`,
+	`{"$requires": "approval"}`:         `{"$requires": "approval"}`,
 	`["$has_results"]`:                  `["$has_results"]`,
 	`{"$has_results":`:                  `{"$has_results":`,
 }

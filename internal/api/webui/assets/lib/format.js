@@ -68,6 +68,9 @@ export const lastLine = text => excerpt(text).trim().split(/[\r\n]/).pop();
 // excerpt prepares an error for display: it removes color codes, and shortens task IDs.
 export const excerpt = text => text.replace(/\x1b\[[0-9;]*[mK]/g, '').replace(/\btask-\d{10}\b/g, short);
 
+// callText formats the call of a handler. A Python call without arguments has an empty object.
+export const callText = (handler, args) => `${handler}(${args === '{}' ? '' : args})`;
+
 export const pairs = map => Object.entries(map ?? {}).map(([key, value]) => `${key}=${value}`);
 
 /**

@@ -56,6 +56,47 @@ export function fieldText(text, name) {
   return out;
 }
 
+/** @param {string} text */
+export function isJSON(text) {
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+// members returns the JSON of the name and of the value of each field of an object, or nothing for other text.
+/** @param {string} text @returns {string[][]} */
+function members(text) {
+  if (!text.startsWith('{') || !isJSON(text)) return [];
+  /** @type {string[][]} */
+  const all = [];
+  let depth = 0, previous = '';
+  for (const token of tokens(text)) {
+    if (closes(token)) depth--;
+    if (depth === 1 && token === ':') all.push([previous, '']);
+    else if (depth > 1 || depth === 1 && (previous === ':' || closes(token))) all[all.length - 1][1] += token;
+    if (opens(token)) depth++;
+    previous = token;
+  }
+  return all;
+}
+
+// The Python package adds these fields to a call's arguments. Go's workflow.ArgumentsText has the same lists.
+const envelopeFields = ['"$has_results"', '"$requires"'];
+const djangoFields = ['"args"', '"kwargs"', '"backend"', '"priority"', '"run_after"', '"enqueued_at"'];
+
+// argumentsText returns a handler's payload without the fields that the caller has not passed.
+/** @param {string} payload */
+export function argumentsText(payload) {
+  const all = members(payload), names = all.map(([name]) => name);
+  const isDjango = names.join() === djangoFields.join();
+  if (!isDjango && !names.includes(envelopeFields[0])) return payload;
+  const hidden = isDjango ? djangoFields.slice(2) : envelopeFields;
+  return `{${all.filter(([name]) => !hidden.includes(name)).map(member => member.join(':')).join()}}`;
+}
+
 // A RawJSON is a field of a request that is sent as it was typed. The constructor throws if the text is not JSON.
 export class RawJSON {
   /** @param {string} text */
@@ -76,11 +117,7 @@ export function encodeRequest(body) {
 // prettyJSON indents JSON. It returns any other text unchanged.
 /** @param {string} text */
 export function prettyJSON(text) {
-  try {
-    JSON.parse(text);
-  } catch {
-    return text;
-  }
+  if (!isJSON(text)) return text;
   let out = '', depth = 0, previous = '';
   for (const token of tokens(text)) {
     if (closes(token)) depth--;

@@ -4,6 +4,7 @@ import {call, canSubmit, collect, get, owns} from './api.js';
 import {Notice, taskHref} from './components.js';
 import {ask, Field, notify, perform} from './dialogs.js';
 import {capitalize, count, dateTime, excerpt, plural, short, sum, words} from './format.js';
+import {isJSON} from './json.js';
 import {href, navigate} from './router.js';
 
 const actions = {
@@ -112,16 +113,6 @@ async function awaitedTopics(task) {
   const journal = await get(`tasks/${task.id}/journal`).catch(() => ({})); // The user can type the topic.
   const wait = journal.entries?.find(entry => !entry.done && task.last?.awaits === `${entry.kind}:${entry.name}#${entry.n}`);
   return wait?.kind === 'receive' ? [wait.name] : (wait?.cases ?? []).map(event => event.topic).filter(Boolean);
-}
-
-/** @param {string} text */
-function isJSON(text) {
-  try {
-    JSON.parse(text);
-    return true;
-  } catch {
-    return false;
-  }
 }
 
 // askForMessage opens a dialog that sends a message to a task.

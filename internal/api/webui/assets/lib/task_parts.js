@@ -1,7 +1,9 @@
 // The parts that the pages of tasks, arrays and workflows share.
 import {html} from './html.js';
+import {owns} from './api.js';
 import {Card, Chips, Coverage, Empty, Facts, Header, Notice, scheduleHref, State, taskHref, TaskLink, WorkerLink} from './components.js';
-import {amount, bytes, capitalize, count, dateTime, duration, elapsed, excerpt, lastLine, pairs, short, textOf, words} from './format.js';
+import {amount, bytes, callText, capitalize, count, dateTime, duration, elapsed, excerpt, lastLine, pairs, short, textOf, words} from './format.js';
+import {argumentsText} from './json.js';
 import {useGet} from './poll.js';
 import {href} from './router.js';
 import {recordedTime} from './schedule_time.js';
@@ -28,15 +30,20 @@ export function TaskHeader({task}) {
   <//>`;
 }
 
-const howOf = attempt => words(attempt.outcome) + (attempt.signal ? ' by ' + attempt.signal : attempt.exit ? ' with exit code ' + attempt.exit : '');
+// exitOf returns the exit code to display, or undefined. A function has none: its record has 0, 1, or a code
+// that accompanies an error. The other codes come from a handler that is a program.
+/** @param {wire.OpsDetails} task @param {{exit?: number, error?: string}} attempt */
+export const exitOf = (task, {exit, error}) => task.spec.handler && (exit <= 1 || error) ? undefined : exit;
+
+const howOf = (attempt, exit) => words(attempt.outcome) + (attempt.signal ? ' by ' + attempt.signal : exit ? ' with exit code ' + exit : '');
 
 // Failure explains an attempt that did not succeed.
-/** @param {{attempt: wire.TaskAttempt, id: string}} props */
-export function Failure({attempt, id}) {
+/** @param {{attempt: wire.TaskAttempt, task: wire.OpsDetails}} props */
+export function Failure({attempt, task}) {
   if (!attempt?.outcome || attempt.awaits || ['done', 'cancelled'].includes(attempt.outcome)) return null;
-  return html`<${Notice} tone=${attempt.outcome === 'skipped' ? 'closed' : 'failed'} title=${capitalize(howOf(attempt))}>
+  return html`<${Notice} tone=${attempt.outcome === 'skipped' ? 'closed' : 'failed'} title=${capitalize(howOf(attempt, exitOf(task, attempt)))}>
     <span class="mono">${excerpt(attempt.error ?? '') || lastLine(textOf(attempt.stderr))}</span>
-    ${attempt.skipped_for && attempt.skipped_for !== id && html`<> (see task <${TaskLink} id=${attempt.skipped_for} />)<//>`}
+    ${attempt.skipped_for && attempt.skipped_for !== task.id && html`<> (see task <${TaskLink} id=${attempt.skipped_for} />)<//>`}
   <//>`;
 }
 
@@ -55,10 +62,18 @@ export function usageFacts(attempt, needs = {}) {
   ];
 }
 
+// callOf formats the call of a spec's handler. It returns only the handler if the arguments are private or vary by element.
+export function callOf(spec, owner) {
+  if (spec.payload) return callText(spec.handler, argumentsText(spec.payload));
+  if (spec.array || !owns(owner)) return spec.handler;
+  return callText(spec.handler, spec.inputs?.arguments ? '…' : '');
+}
+
 /** @param {{task: wire.OpsDetails, facts?: any[]}} props */
 export function Settings({task, facts = []}) {
   const {spec} = task, chips = items => items.length > 0 && html`<${Chips} items=${items} />`, link = id => id && html`<${TaskLink} id=${id} />`;
-  const command = spec.handler ? `${spec.handler}(${spec.payload ?? ''})` : spec.name ? task.command.replace(spec.name + ': ', '') : task.command;
+  const command = spec.handler ? callOf(spec, task.owner) : spec.name ? task.command.replace(spec.name + ': ', '') : task.command;
+  const labels = pairs(spec.labels).filter(label => !label.startsWith('trace/'));
   return html`<${Card} title="Details" padded>
     ${!spec.workflow && html`<pre class="command" tabindex="0">${command}</pre>`}
     <${Facts} items=${[
@@ -67,7 +82,7 @@ export function Settings({task, facts = []}) {
       ['Queue', !spec.workflow && html`<a href=${href('tasks', {queue: spec.queue || 'default'})}>${spec.queue || 'default'}</a>`],
       ['Schedule', spec.schedule && html`<a href=${scheduleHref(spec.schedule)}>${spec.schedule}</a>`],
       ['Scheduled for', spec.scheduled_at && recordedTime(spec.scheduled_at)],
-      ['Labels', chips(pairs(spec.labels).map(label => html`<a href=${href('tasks', {label})}>${label}</a>`))],
+      ['Labels', chips(labels.map(label => html`<a href=${href('tasks', {label})}>${label}</a>`))],
       ['Priority', spec.priority],
       ['Order key', spec.order_key],
       ['Resources', chips(Object.entries(spec.needs ?? {}).map(([name, n]) => `${name} ${amount(name, n)}`))],

@@ -1,12 +1,15 @@
 // The table of task summaries from /v1/tasks/search.
 import {html} from './html.js';
 import {Bar, elementParts, State, Table, taskHref, Time, WorkerLink} from './components.js';
-import {count, elapsed, relative, short, sum, excerpt} from './format.js';
+import {owns} from './api.js';
+import {callText, count, elapsed, relative, short, sum, excerpt} from './format.js';
 import {Icon} from './icons.js';
 
 /** @param {{task: wire.DashboardTaskRow}} props */
 function Title({task}) {
-  const parts = task.elements && elementParts(task.elements), title = task.name || task.command || task.kind;
+  const showsCall = task.handler && task.kind === 'task' && owns(task.owner);
+  const command = showsCall ? callText(task.handler, task.arguments ?? '') : task.handler || task.command;
+  const parts = task.elements && elementParts(task.elements), title = task.name || command || task.kind;
   return html`<div class="title">
     <a class="row-link" href=${taskHref(task.id)}>
       ${task.kind !== 'task' && html`<${Icon} name=${task.kind + 's'} /><span class="offscreen">${task.kind} </span>`}
@@ -14,7 +17,7 @@ function Title({task}) {
     </a>
     ${parts ? html`<span class="meter"><${Bar} parts=${parts} /><span>${count(task.elements.done)} / ${count(sum(parts.map(([, n]) => n)))}</span></span>`
       : task.part > 0 ? html`<span class="meter"><${Bar} parts=${[['active', task.part]]} total=${1} /><span>${Math.floor(task.part * 100)}%</span></span>`
-      : task.name && task.command && html`<span class="mono muted optional">${task.command}</span>`}
+      : task.name && command && html`<span class="mono muted optional">${command}</span>`}
     ${task.error && html`<span class="error phone-only">${excerpt(task.error)}</span>`}
   </div>`;
 }

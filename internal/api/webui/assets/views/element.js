@@ -10,8 +10,8 @@ import {prettyJSON} from '../lib/json.js';
 import {Output} from '../lib/output.js';
 import {useGet, usePoll} from '../lib/poll.js';
 import {href, navigate} from '../lib/router.js';
-import {Failure, MaskedResult, Private, usageFacts} from '../lib/task_parts.js';
-import {loadElements, runOf} from './array.js';
+import {exitOf, Failure, MaskedResult, Private, usageFacts} from '../lib/task_parts.js';
+import {loadElements, runOf, valueOf} from './array.js';
 
 function Action({id, number, isFinished}) {
   const name = `element ${id}.${number}`, body = {select: [number]};
@@ -39,13 +39,14 @@ export function Element({id, element: number}) {
   if (!element) {
     return html`<>${header}${task && !mayRead ? html`<${Private} owner=${task.owner} />` : poll.data ? html`<${Notice} tone="failed">The array has no element ${number}.<//>` : html`<${Pending} poll=${task ? poll : array} />`}<//>`;
   }
+  const exit = exitOf(task, {exit: element.exit, error: record?.error});
   return html`<>
     ${header}
     ${repaired && repaired.id !== element.id && html`<${Notice} tone="retried">Another run has this element’s current state: <a href=${taskHref(repaired.id)}>element ${repaired.id}</a>.<//>`}
     ${runOf(element) !== String(short(task.id)) && html`<${Notice} tone="retried">This run reuses <a href=${taskHref(element.id)}>element ${element.id}</a>.<//>`}
     ${poll.data.warning && html`<${Notice}>${poll.data.warning}<//>`}
     ${record?.warning && html`<${Notice}>${record.warning}<//>`}
-    <${Failure} attempt=${record} id=${task.id} />
+    <${Failure} attempt=${record} task=${task} />
     <div class="columns">
       <div>
         ${record ? html`<${Output} id=${runOf(element)} element=${number} version=${record.ended} />` : html`<${Notice} tone="waiting">${isFinished ? 'No worker has output of this element.' : 'The output appears when the element has finished.'}<//>`}
@@ -53,7 +54,7 @@ export function Element({id, element: number}) {
       </div>
       <div>
         <${Card} title="Details" padded><${Facts} items=${[
-          ['Value', element.value && html`<span class="mono">${element.value}</span>`], ['Exit code', element.exit !== undefined && String(element.exit)],
+          ['Value', element.value && html`<span class="mono">${valueOf(task, element)}</span>`], ['Exit code', exit !== undefined && String(exit)],
           ...usageFacts(record ?? {worker: element.worker, started: element.progress?.started}, task.spec.needs),
           ['Progress', element.progress?.text], ['Ended', record?.ended && dateTime(record.ended)],
         ]} /><//>

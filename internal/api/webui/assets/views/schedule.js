@@ -9,6 +9,7 @@ import {useGet} from '../lib/poll.js';
 import {href} from '../lib/router.js';
 import {zoneClock} from '../lib/schedule_time.js';
 import {confirmAction, confirmResume} from '../lib/task_actions.js';
+import {callOf} from '../lib/task_parts.js';
 import {ScheduleActions, ScheduleState} from './schedules.js';
 
 const stepsPerPage = 50, maxOpenSteps = 20;
@@ -66,12 +67,12 @@ function settingsOf(spec) {
 function Definition({schedule: {spec, steps, command}}) {
   const params = Object.entries(spec.workflow?.params ?? {}).map(pair => pair.join('='));
   return html`<${Card} id="definition" title=${spec.workflow ? 'Stored workflow' : 'Stored task'} padded>
-    ${!spec.workflow && html`<pre class="command" tabindex="0">${command}</pre>`}
+    ${!spec.workflow && html`<pre class="command" tabindex="0">${spec.handler ? callOf(spec, spec.owner) : command}</pre>`}
     ${spec.workflow && !steps && html`<p class="muted">Only the owner and administrators can see the steps.</p>`}
     <${Facts} items=${[['parameters', params.length > 0 && html`<${Chips} items=${params} />`], ...settingsOf(spec)]} />
     ${steps?.map(step => html`<details key=${step.name} class="stored-step" open=${steps.length <= maxOpenSteps}>
       <summary>${step.name}</summary>
-      <pre class="command" tabindex="0">${step.command}</pre>
+      <pre class="command" tabindex="0">${step.spec.handler ? callOf(step.spec, spec.owner) : step.command}</pre>
       <${Facts} items=${[
         ...Object.entries(step.after ?? {}).map(([field, names]) => [field, names.join(', ')]),
         ['each', step.items && excerpt(JSON.stringify(step.items))],

@@ -12,7 +12,7 @@ import {Output} from '../lib/output.js';
 import {useGet, usePoll} from '../lib/poll.js';
 import {href, withParams} from '../lib/router.js';
 import {kindOf} from '../lib/task_actions.js';
-import {Failure, MaskedResult, Private, Related, Settings, TaskHeader, usageFacts} from '../lib/task_parts.js';
+import {exitOf, Failure, MaskedResult, Private, Related, Settings, TaskHeader, usageFacts} from '../lib/task_parts.js';
 import {JobArray} from './array.js';
 import {Workflow} from './workflow.js';
 
@@ -43,11 +43,12 @@ function Result({task}) {
 function Attempts({task}) {
   const current = task.current && {...task.current, started: task.current.assigned, outcome: task.phase};
   const attempts = [...task.runs, current].filter(Boolean).slice(-maxAttempts).reverse();
+  const exit = a => !a.awaits && (a.signal ?? exitOf(task, a));
   return attempts.length > 0 && html`<${Card} title="Attempts" id="attempts"><${Table} label="Attempts" rows=${attempts} rowKey=${a => a.attempt} columns=${[
     ['Attempt', a => a.attempt, 'number'],
     ['Outcome', a => html`<${State} state=${a.awaits ? 'suspended' : a.outcome} />`],
     ['Worker', a => html`<${WorkerLink} instance=${a.worker} />`, 'grow'],
-    ['Exit', a => !a.awaits && (a.signal ?? a.exit), 'number optional'],
+    (!task.spec.handler || attempts.some(exit)) && ['Exit', exit, 'number optional'],
     ['Started', a => a.started && dateTime(a.started), 'muted spacious'],
     ['Duration', a => elapsed(a.started, a.ended), 'number'],
     attempts.length > 1 && owns(task.owner) && ['', a => html`<a href=${withParams({attempt: a === attempts[0] ? '' : a.attempt})} aria-label=${'Output of attempt ' + a.attempt}>Output</a>`],
@@ -59,12 +60,13 @@ function PlainTask({task, params}) {
   const last = task.last ?? /** @type {wire.TaskAttempt} */ ({});
   const mayRead = owns(task.owner), attempt = Number(params.attempt) || undefined, {progress, current} = task;
   const isMoving = !task.ended && ['lost', 'interrupted'].includes(last.outcome); // The task has only lost its worker.
+  const exit = exitOf(task, {exit: task.exit, error: last.error});
   const facts = current
     ? [['Worker', html`<${WorkerLink} instance=${current.worker} />`], ['Running for', elapsed(current.assigned)],
       ['Progress', progress?.at && html`<><${Meter} used=${progress.part} total=${1} format=${percent} /> ${progress.text}<//>`]]
-    : last.awaits ? [] : [['Exit code', task.exit !== undefined && String(task.exit)], ...usageFacts(last, task.spec.needs), ['Next attempt', task.next && dateTime(task.next)]];
+    : last.awaits ? [] : [['Exit code', exit !== undefined && String(exit)], ...usageFacts(last, task.spec.needs), ['Next attempt', task.next && dateTime(task.next)]];
   return html`<>
-    ${!current && !isMoving && html`<${Failure} attempt=${last} id=${task.id} />`}
+    ${!current && !isMoving && html`<${Failure} attempt=${last} task=${task} />`}
     ${last.warning && html`<${Notice}>${last.warning}<//>`}
     ${task.unread_messages > 0 && html`<${Notice}>This task ended with ${plural(task.unread_messages, 'unread message')}.<//>`}
     <div class="columns">
