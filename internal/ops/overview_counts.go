@@ -91,7 +91,7 @@ func Cause(last task.Attempt) string {
 	switch line := LastLine(WithoutColors(string(failureTail(last)))); {
 	case last.Outcome == "" || last.Outcome == task.OutcomeDone || last.Awaits != "":
 		return ""
-	case last.Error != "" && line != "" && len(last.Steps) > 0:
+	case last.Error != "" && line != "" && len(last.Steps) > 0 && !strings.HasSuffix(last.Error, line):
 		return LastLine(last.Error) + ": " + line
 	case last.Error != "":
 		return strings.Join(strings.Fields(last.Error), " ")

@@ -141,3 +141,11 @@ func TestFinishedPrefix(t *testing.T) {
 		}
 	}
 }
+
+func TestCauseOfWorkflowHasStepErrorOnce(t *testing.T) {
+	const want = "step charge (41) failed: ValueError: declined"
+	last := task.Attempt{Outcome: task.OutcomeFailed, Error: want, Stderr: task.Tail("Traceback\nValueError: declined\n"), Steps: []byte("{}")}
+	if got := Cause(last); got != want {
+		t.Errorf("Cause = %q, want %q", got, want)
+	}
+}
