@@ -86,6 +86,7 @@ type SearchQuery struct {
 	DependentsOf   task.ID  `query:"dependents_of" doc:"Select the tasks that depend on this task."`
 	DependenciesOf task.ID  `query:"dependencies_of" doc:"Select the tasks on which this task depends."`
 	RetryRoot      task.ID  `query:"retry_root" doc:"Select this task and all of its retries."`
+	FailedLike     task.ID  `query:"failed_like" doc:"Select the unresolved failures that the list of problems groups with this task."`
 	ByEnd          bool     `query:"ended" doc:"Return only finished tasks, and apply from and to to their end instead of their submission."`
 	Limit          int      `query:"limit" doc:"The size of a page, up to 500, or up to 10,000 with ids. Default: 50."`
 	Cursor         task.ID  `query:"cursor" doc:"The field next of the previous page."`

@@ -15,6 +15,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/client/repair"
 	"github.com/mwqueue/mw/internal/policy/retries"
+	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/security/audit"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -146,6 +147,9 @@ type Element struct {
 	Progress *task.Progress `json:"progress,omitempty"` // Set while the element is running.
 	Record   *task.Attempt  `json:"record,omitempty"`   // The last attempt, if a worker still has it.
 
+	// Arguments holds the JSON arguments of a Python call without their envelope, for display. Hidden from other owners.
+	Arguments string `json:"arguments,omitempty"`
+
 	Disconnected bool `json:"disconnected,omitempty"` // The element may still be running on a worker that has lost its session.
 
 	Interruptions []Interruption `json:"interruptions,omitempty"` // The attempts that were interrupted, oldest first.
@@ -175,6 +179,9 @@ func (d Direct) Elements(ctx context.Context, s Selection) (l ElementList, err e
 			if value != nil {
 				e.Value = valueText(s.Shape, position, value)
 			}
+			if text := workflow.ArgumentsText(value); s.array.Spec.Handler != "" && text != string(value) {
+				e.Arguments = text
+			}
 			index[position] = len(l.Elements)
 			l.Elements = append(l.Elements, e)
 		}
@@ -195,9 +202,10 @@ func (d Direct) Elements(ctx context.Context, s Selection) (l ElementList, err e
 		}
 		switch e := &l.Elements[i]; {
 		case e.State == submit.StateWaiting: // Replace the whole entry, because its Record field would describe an earlier attempt.
-			*e = Element{ID: e.ID, State: submit.StateRunning, Value: e.Value, Worker: r.Worker, Progress: &r.Progress, Disconnected: r.Disconnected}
+			*e = Element{ID: e.ID, State: submit.StateRunning, Value: e.Value, Arguments: e.Arguments,
+				Worker: r.Worker, Progress: &r.Progress, Disconnected: r.Disconnected}
 		case e.State == string(task.StatusCancelled) && r.Disconnected:
-			*e = Element{ID: e.ID, State: submit.StateCancelling, Value: e.Value, Worker: r.Worker, Disconnected: true}
+			*e = Element{ID: e.ID, State: submit.StateCancelling, Value: e.Value, Arguments: e.Arguments, Worker: r.Worker, Disconnected: true}
 		}
 	}
 	return l, s.addElementInterruptions(ctx, l.Elements, index)

@@ -171,6 +171,6 @@ func parseFilter(q api.SearchQuery, now time.Time) (dashboard.Filter, error) {
 	return dashboard.Filter{
 		Text: q.Text, States: q.States, Labels: q.Labels, Kind: q.Kind, Owner: q.Owner, Queue: q.Queue, Schedule: q.Schedule, Worker: q.Worker, FailedOn: q.FailedOn,
 		DependentsOf: q.DependentsOf, DependenciesOf: q.DependenciesOf, RetryRoot: q.RetryRoot, From: from, To: to, ByEnd: q.ByEnd, Cursor: q.Cursor, Limit: q.Limit, OnlyIDs: q.OnlyIDs,
-		Handler: q.Handler,
+		Handler: q.Handler, FailedLike: q.FailedLike,
 	}, err
 }

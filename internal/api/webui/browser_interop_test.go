@@ -118,6 +118,9 @@ func TestInteropBrowserUI(t *testing.T) {
 					return
 				}
 			}
+			if way == "direct" {
+				testFunctions(c, b, url)
+			}
 		})
 	}
 }

@@ -884,6 +884,8 @@ export interface DashboardClusterProblem {
   "at"?: string;
   "count"?: number;
   "detail"?: string;
+  "handler"?: string;
+  "is_group"?: boolean;
   "name"?: string;
   "severity": string;
   "subject": "cluster" | "worker" | "queue" | "schedule" | "task";
@@ -1335,6 +1337,7 @@ export interface OpsDrainResult {
 }
 
 export interface OpsElement {
+  "arguments"?: string;
   "disconnected"?: boolean;
   "exit"?: number;
   "id": string;

@@ -452,3 +452,43 @@ func TestOnlyTheOwnerSeesArguments(t *testing.T) {
 		}
 	}
 }
+
+func TestGroupOfFailuresCanBeListed(t *testing.T) {
+	invoice, charge := task.Spec{Handler: "shop.invoice"}, task.Spec{Handler: "shop.charge"}
+	old := ran(0, invoice, w1, 0, 1, "no rate for 0")
+	old.Ended = start.Add(-failurePeriod)
+	x := indexOf(
+		old,
+		ran(1, invoice, w1, 0, 1, "no rate for 1"),
+		ran(2, charge, w1, 0, 1, "no rate for 2"),
+		ran(3, invoice, w1, 0, 1, "timeout"),
+		ran(4, invoice, w1, 0, 1, "no rate for 4"),
+		ran(5, invoice, w1, 0, 1, ""),
+	)
+	list := func(like int, mayRead MayRead) string {
+		var ids []string
+		for _, row := range x.search(Filter{FailedLike: id(like)}, mayRead, second(10)).Tasks {
+			ids = append(ids, row.ID.Short())
+		}
+		return strings.Join(ids, " ")
+	}
+	var got []string
+	for _, p := range x.failures(everything, second(10)) {
+		got = append(got, fmt.Sprintf("%s; group=%v %s", p.Title, p.IsGroup, p.Handler))
+	}
+	got = append(got, "owner: "+list(4, everything), "viewer: "+list(4, nobody), "unknown task: "+list(99, everything))
+	x.put(waiting(6, task.Spec{Handler: "shop.invoice", RetryOf: id(4)}), nil, start)
+	got = append(got, "after a retry: "+list(4, everything))
+	want := []string{
+		"2 tasks of shop.invoice failed; group=true shop.invoice",
+		"Task shop.invoice (3) failed; group=false ",
+		"Task shop.charge (2) failed; group=false ",
+		"owner: 4 1",
+		"viewer: 4 3 1", // The group must not reveal which private errors are equal.
+		"unknown task: ",
+		"after a retry: 1",
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Error(diff)
+	}
+}

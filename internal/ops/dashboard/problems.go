@@ -36,6 +36,8 @@ type ClusterProblem struct {
 	Detail   string    `json:"detail,omitempty"` // The cause or the remedy.
 	At       time.Time `json:"at,omitzero"`      // When the problem occurred, if known.
 	Count    int       `json:"count,omitempty" doc:"The number of failures, schedules or blocked workflows that the problem represents. For failures, the field name holds the ID of the newest task."`
+	IsGroup  bool      `json:"is_group,omitempty" doc:"The problem represents several failures. To list them, search with failed_like and the field name."`
+	Handler  string    `json:"handler,omitempty" doc:"The handler that all tasks of the group call."`
 
 	array *TaskRow // an array with failed elements, if the caller may read their causes
 }
@@ -102,7 +104,7 @@ func (s *Service) Problems(ctx context.Context, mayRead MayRead) (p ClusterProbl
 	for _, row := range oldest {
 		// An error is ignored, because the task may have been deleted.
 		if reason, _ := s.queue.PendingReason(ctx, row.ID); reason.Topic == "workers" {
-			cluster = append(cluster, ClusterProblem{Severity: severityWarning, Subject: "task", Name: row.ID.Short(), Title: titleOf(row.Kind, row.Name, row.ID) + " cannot start", Detail: reason.Text, At: row.Submitted})
+			cluster = append(cluster, ClusterProblem{Severity: severityWarning, Subject: "task", Name: row.ID.Short(), Title: titleOf(row.Kind, cmp.Or(row.Name, row.Handler), row.ID) + " cannot start", Detail: reason.Text, At: row.Submitted})
 		}
 	}
 	p.Total, p.Problems = len(cluster)+len(failures), mostImportant(cluster, failures)
@@ -252,25 +254,13 @@ func (x *index) clusterProblems(now time.Time) (all []ClusterProblem) {
 func (x *index) failures(mayRead MayRead, now time.Time) []ClusterProblem {
 	var large, small []ClusterProblem
 	groups := make(map[string]int) // positions in large or small
-	since, repaired := millisOf(now.Add(-failurePeriod)), x.repairedWorkflows()
-	backfilled := make(map[scheduledTime]bool) // the times for which a later run has succeeded
-	for _, e := range slices.Backward(x.entries()) {
-		at := scheduledTime{e.schedule, e.owner, e.scheduledAt}
-		if at.at != 0 && e.stepOf == "" && e.hookOf == "" && e.retryRoot == "" && e.state == string(task.StatusDone) {
-			backfilled[at] = true
-		}
-		failedElements := e.ended == 0 && e.array != nil && e.array.counts.Failures() > 0
-		isRepaired := x.retriedAs[e.id] != "" || repaired[e.id] || backfilled[at] && e.hookOf == ""
-		failed := e.ended >= since && task.Status(e.state).IsFailure() && !isRepaired
-		if workflow := x.byID[e.stepOf]; !failed && !failedElements || workflow != nil && workflow.ended != 0 {
-			continue
-		}
-		title := titleOf(e.kind, e.name, e.id)
+	for _, e := range x.unrepaired(now) {
+		title := titleOf(e.kind, cmp.Or(e.name, e.handler), e.id)
 		if e.kind == KindArray {
-			title = titleOf(e.kind, cmp.Or(e.name, abbreviate(e.command)), e.id)
+			title = titleOf(e.kind, cmp.Or(e.name, e.handler, abbreviate(e.command)), e.id)
 		}
 		p := ClusterProblem{Severity: severityError, Subject: "task", Name: e.id.Short(), Title: title + " failed", Detail: e.errorFor(mayRead), At: e.ended.time()}
-		if failedElements {
+		if e.ended == 0 {
 			p.Severity, p.Title = severityWarning, title+" has failed elements"
 		}
 		if e.array != nil && e.array.counts.Failures() > 0 && mayRead(e.owner, e.submitted.time(), e.origin) {
@@ -284,6 +274,7 @@ func (x *index) failures(mayRead MayRead, now time.Time) []ClusterProblem {
 		if i, ok := groups[key]; ok {
 			group := &(*list)[i]
 			group.Count++
+			group.IsGroup, group.Handler = true, e.handler
 			group.Title = fmt.Sprintf("%d %s failed", group.Count, plural)
 			continue
 		}
@@ -291,6 +282,43 @@ func (x *index) failures(mayRead MayRead, now time.Time) []ClusterProblem {
 		groups[key], *list = len(*list), append(*list, p)
 	}
 	return append(large, small...)
+}
+
+// unrepaired returns the tasks that count as problems, newest first: recent failures, and unfinished arrays with
+// failed elements.
+func (x *index) unrepaired(now time.Time) (all []*entry) {
+	since, repaired := millisOf(now.Add(-failurePeriod)), x.repairedWorkflows()
+	backfilled := make(map[scheduledTime]bool) // the times for which a later run has succeeded
+	for _, e := range slices.Backward(x.entries()) {
+		at := scheduledTime{e.schedule, e.owner, e.scheduledAt}
+		if at.at != 0 && e.stepOf == "" && e.hookOf == "" && e.retryRoot == "" && e.state == string(task.StatusDone) {
+			backfilled[at] = true
+		}
+		failedElements := e.ended == 0 && e.array != nil && e.array.counts.Failures() > 0
+		isRepaired := x.retriedAs[e.id] != "" || repaired[e.id] || backfilled[at] && e.hookOf == ""
+		failed := e.ended >= since && task.Status(e.state).IsFailure() && !isRepaired
+		if workflow := x.byID[e.stepOf]; !failed && !failedElements || workflow != nil && workflow.ended != 0 {
+			continue
+		}
+		all = append(all, e)
+	}
+	return all
+}
+
+// failedLike returns the tasks that one problem groups with the given task. That task may have been repaired since.
+func (x *index) failedLike(id task.ID, mayRead MayRead, now time.Time) map[task.ID]bool {
+	example := x.byID[id]
+	if example == nil {
+		return nil
+	}
+	want, _ := failureGroup(example, example.errorFor(mayRead))
+	group := make(map[task.ID]bool)
+	for _, e := range x.unrepaired(now) {
+		if key, _ := failureGroup(e, e.errorFor(mayRead)); key == want {
+			group[e.id] = true
+		}
+	}
+	return group
 }
 
 // repairedWorkflows returns the workflows whose unsuccessful steps were all retried one by one.
@@ -329,10 +357,13 @@ type scheduledTime struct {
 }
 
 // failureGroup returns the key that repeated failures share, and a plural noun for them. The runs of a schedule
-// are one group. Other workflows and arrays are grouped by name, and tasks by name and cause.
+// are one group. Other workflows and arrays are grouped by name, and tasks by name and cause. A group never
+// mixes handlers.
 func failureGroup(e *entry, cause string) (key, plural string) {
 	if plural = e.kind + "s"; e.name != "" {
 		plural += " named " + e.name
+	} else if e.handler != "" {
+		plural += " of " + e.handler
 	}
 	switch {
 	case e.ended == 0, e.kind != KindTask && e.name == "":
@@ -346,7 +377,7 @@ func failureGroup(e *entry, cause string) (key, plural string) {
 	default:
 		key = e.owner
 	}
-	return e.kind + "\n" + plural + "\n" + key, plural
+	return e.kind + "\n" + e.handler + "\n" + plural + "\n" + key, plural
 }
 
 // abbreviate shortens a command for a title.

@@ -28,6 +28,7 @@ type Filter struct {
 	FailedOn                     string // like Worker, for attempts that failed, timed out or were lost
 	DependentsOf, DependenciesOf task.ID
 	RetryRoot                    task.ID // the first task of a series of retries
+	FailedLike                   task.ID // a task of a group of failures; see [ClusterProblem]
 	From, To                     time.Time
 	ByEnd                        bool // From and To apply to the end of a task instead of its submission.
 
@@ -36,6 +37,7 @@ type Filter struct {
 	OnlyIDs bool
 
 	dependencies map[task.ID]bool // of the task DependenciesOf
+	failures     map[task.ID]bool // the group of the task FailedLike
 }
 
 // A TaskRow is the summary of a task in a list.
@@ -144,6 +146,7 @@ func (x *index) search(f Filter, mayRead MayRead, now time.Time) SearchResult {
 			f.dependencies[id] = true
 		}
 	}
+	f.failures = x.failedLike(f.FailedLike, mayRead, now)
 	for _, e := range slices.Backward(all) {
 		if !x.matches(e, &f) || !e.contains(words, mayRead) {
 			continue
@@ -180,7 +183,7 @@ func (x *index) matches(e *entry, f *Filter) bool {
 		is(f.Handler, e.handler) &&
 		(f.DependentsOf == "" || slices.Contains(e.after, f.DependentsOf)) && (f.DependenciesOf == "" || f.dependencies[e.id]) &&
 		(f.RetryRoot == "" || f.RetryRoot == e.id || f.RetryRoot == cmp.Or(e.retryRoot, e.retryOf)) &&
-		f.spans(e) &&
+		(f.FailedLike == "" || f.failures[e.id]) && f.spans(e) &&
 		(f.Worker == "" || x.ranOn(e, f.Worker)) &&
 		(f.FailedOn == "" || slices.ContainsFunc(e.attempts, func(a attempt) bool {
 			return (a.failed() || a.outcome == task.OutcomeLost) && isWorker(a.worker, f.FailedOn)

@@ -283,10 +283,10 @@ func (x *index) timeline(f TimelineFilter, elements []Bar, now time.Time) Timeli
 			continue
 		}
 		for _, a := range e.attempts {
-			add(Bar{ID: e.id.Short(), Name: cmp.Or(e.name, e.command), Attempt: a.number, Outcome: string(a.outcome), Start: int64(a.started), End: int64(a.ended), instance: a.worker})
+			add(Bar{ID: e.id.Short(), Name: cmp.Or(e.name, e.handler, e.command), Attempt: a.number, Outcome: string(a.outcome), Start: int64(a.started), End: int64(a.ended), instance: a.worker})
 		}
 		if t := x.assigned(e); t != nil && t.Phase != submit.StateAssigned {
-			add(Bar{ID: e.id.Short(), Name: cmp.Or(e.name, e.command), Attempt: e.lastAttempt().number + 1, Outcome: submit.StateRunning, Start: int64(startOf(t)), instance: t.Worker})
+			add(Bar{ID: e.id.Short(), Name: cmp.Or(e.name, e.handler, e.command), Attempt: e.lastAttempt().number + 1, Outcome: submit.StateRunning, Start: int64(startOf(t)), instance: t.Worker})
 		}
 	}
 	for _, b := range elements {

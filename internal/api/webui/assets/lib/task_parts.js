@@ -12,12 +12,12 @@ import {TaskTable} from './task_table.js';
 
 /** @param {{task: wire.OpsDetails}} props */
 export function TaskHeader({task}) {
-  const kind = kindOf(task), {spec} = task, id = short(task.id);
+  const kind = kindOf(task), {spec} = task, id = short(task.id), name = spec.name || spec.handler;
   const parents = spec.step_of ? [['Workflows', href('workflows')], ['Workflow ' + short(spec.step_of), taskHref(spec.step_of)]] : [[capitalize(kind) + 's', href(kind + 's')]];
   const scheduled = spec.schedule && spec.scheduled_at && 'scheduled for ' + recordedTime(spec.scheduled_at);
-  const about = [spec.name && `${capitalize(kind)} ${id}`, scheduled, 'submitted ' + dateTime(task.submitted), task.owner && 'by ' + task.owner].filter(Boolean);
+  const about = [name && `${capitalize(kind)} ${id}`, scheduled, 'submitted ' + dateTime(task.submitted), task.owner && 'by ' + task.owner].filter(Boolean);
   return html`<>
-    <${Header} title=${spec.name || `${capitalize(kind)} ${id}`} parents=${parents} badge=${html`<${State} state=${task.display_state} />`} about=${capitalize(about.join(' · ').replace(' · by', ' by'))}>
+    <${Header} title=${name || `${capitalize(kind)} ${id}`} parents=${parents} badge=${html`<${State} state=${task.display_state} />`} about=${capitalize(about.join(' · ').replace(' · by', ' by'))}>
       <${TaskActions} task=${task} />
     <//>
     ${task.retried_as && html`<${Notice} tone="retried">This ${kind} was submitted again as <a href=${taskHref(task.retried_as)}>${kind} ${short(task.retried_as)}</a>.<//>`}
@@ -79,6 +79,7 @@ export function Settings({task, facts = []}) {
     <${Facts} items=${[
       ...facts,
       ['Ended', task.ended && dateTime(task.ended)],
+      ['Handler', spec.handler && html`<a href=${href('tasks', {handler: spec.handler})}>${spec.handler}</a>`],
       ['Queue', !spec.workflow && html`<a href=${href('tasks', {queue: spec.queue || 'default'})}>${spec.queue || 'default'}</a>`],
       ['Schedule', spec.schedule && html`<a href=${scheduleHref(spec.schedule)}>${spec.schedule}</a>`],
       ['Scheduled for', spec.scheduled_at && recordedTime(spec.scheduled_at)],

@@ -1,23 +1,28 @@
 // The table of task summaries from /v1/tasks/search.
 import {html} from './html.js';
 import {Bar, elementParts, State, Table, taskHref, Time, WorkerLink} from './components.js';
-import {owns} from './api.js';
 import {callText, count, elapsed, relative, short, sum, excerpt} from './format.js';
 import {Icon} from './icons.js';
 
+// detailOf returns the line below a task's name: its command, or its handler's arguments.
+/** @param {wire.DashboardTaskRow} task */
+function detailOf({name, command, handler, arguments: args}) {
+  if (!handler) return name && command;
+  if (name && name !== handler) return args ? callText(handler, args) : handler;
+  return args !== '{}' && args;
+}
+
 /** @param {{task: wire.DashboardTaskRow}} props */
 function Title({task}) {
-  const showsCall = task.handler && task.kind === 'task' && owns(task.owner);
-  const command = showsCall ? callText(task.handler, task.arguments ?? '') : task.handler || task.command;
-  const parts = task.elements && elementParts(task.elements), title = task.name || command || task.kind;
+  const parts = task.elements && elementParts(task.elements), name = task.name || task.handler, detail = detailOf(task);
   return html`<div class="title">
     <a class="row-link" href=${taskHref(task.id)}>
       ${task.kind !== 'task' && html`<${Icon} name=${task.kind + 's'} /><span class="offscreen">${task.kind} </span>`}
-      <span class=${task.name ? '' : 'mono'}>${title}</span>
+      <span class=${name ? '' : 'mono'}>${name || task.command || task.kind}</span>
     </a>
     ${parts ? html`<span class="meter"><${Bar} parts=${parts} /><span>${count(task.elements.done)} / ${count(sum(parts.map(([, n]) => n)))}</span></span>`
       : task.part > 0 ? html`<span class="meter"><${Bar} parts=${[['active', task.part]]} total=${1} /><span>${Math.floor(task.part * 100)}%</span></span>`
-      : task.name && command && html`<span class="mono muted optional">${command}</span>`}
+      : detail && html`<span class=${task.handler ? 'mono muted' : 'mono muted optional'} title=${detail}>${detail}</span>`}
     ${task.error && html`<span class="error phone-only">${excerpt(task.error)}</span>`}
   </div>`;
 }

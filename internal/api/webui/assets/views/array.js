@@ -8,7 +8,6 @@ import {downloadArrayFiles} from '../lib/files.js';
 import {bytes, count, elapsed, plural, short, sum, textOf, excerpt} from '../lib/format.js';
 import {Icon} from '../lib/icons.js';
 import {Interruptions} from '../lib/interruptions.js';
-import {argumentsText} from '../lib/json.js';
 import {useGet, usePoll} from '../lib/poll.js';
 import {navigate, setFilter, withParams} from '../lib/router.js';
 import {Private, Related, Settings} from '../lib/task_parts.js';
@@ -16,9 +15,6 @@ import {Private, Related, Settings} from '../lib/task_parts.js';
 const pageSize = 50, maxCauses = 20, maxCauseRanges = 200, minZoom = 2000;
 
 export const runOf = element => element.id.split('.')[0];
-
-// valueOf returns an element's value for display. The value of a handler's element can be a whole payload.
-export const valueOf = (task, {value}) => task.spec.handler && value ? argumentsText(value) : value;
 
 // loadElements returns a page of elements, each with its result.
 export async function loadElements(id, params, signal) {
@@ -113,7 +109,7 @@ function Elements({task, params, interval, counts, retries, causes}) {
       ${data.warning && html`<${Notice}>${data.warning}<//>`}
       <${Table} label="Elements" rows=${data.elements} rowKey=${e => e.id} stale=${poll.stale} empty="No elements match." columns=${[
         ['Element', e => html`<a class="row-link" href=${taskHref(e.id)}>${e.id}</a>`, has(e => e.value) ? '' : 'grow'],
-        has(e => e.value) && ['Value', e => valueOf(task, e), 'grow mono'],
+        has(e => e.value) && ['Value', e => e.arguments ?? e.value, 'grow mono'],
         ['State', e => html`<${State} state=${e.state} />`],
         has(errorOf) && ['Error', e => html`<span class="error" title=${errorOf(e) || undefined}>${errorOf(e)}</span>`, 'grow optional'],
         has(e => e.result || e.missing) && ['Result', e => e.missing ? html`<em>unavailable</em>` : e.result?.slice(0, 200), 'grow mono optional'],

@@ -11,7 +11,7 @@ import {Output} from '../lib/output.js';
 import {useGet, usePoll} from '../lib/poll.js';
 import {href, navigate} from '../lib/router.js';
 import {exitOf, Failure, MaskedResult, Private, usageFacts} from '../lib/task_parts.js';
-import {loadElements, runOf, valueOf} from './array.js';
+import {loadElements, runOf} from './array.js';
 
 function Action({id, number, isFinished}) {
   const name = `element ${id}.${number}`, body = {select: [number]};
@@ -54,7 +54,7 @@ export function Element({id, element: number}) {
       </div>
       <div>
         <${Card} title="Details" padded><${Facts} items=${[
-          ['Value', element.value && html`<span class="mono">${valueOf(task, element)}</span>`], ['Exit code', exit !== undefined && String(exit)],
+          ['Value', element.value && html`<span class="mono">${element.arguments ?? element.value}</span>`], ['Exit code', exit !== undefined && String(exit)],
           ...usageFacts(record ?? {worker: element.worker, started: element.progress?.started}, task.spec.needs),
           ['Progress', element.progress?.text], ['Ended', record?.ended && dateTime(record.ended)],
         ]} /><//>

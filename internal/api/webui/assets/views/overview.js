@@ -11,7 +11,8 @@ import {href, withParams} from '../lib/router.js';
 const fewProblems = 8;
 
 /** @param {wire.DashboardClusterProblem} problem */
-function causeHref({subject, name}) {
+function causeHref({subject, name, is_group, handler}) {
+  if (is_group) return href('tasks', {state: 'failed', handler, failed_like: name});
   if (subject === 'cluster' || subject === 'queue') return href(subject === 'queue' ? 'queues' : 'cluster');
   return href(subject + 's' + (name ? '/' + encodeURIComponent(name) : ''));
 }

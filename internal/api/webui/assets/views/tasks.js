@@ -1,5 +1,5 @@
 // The list of tasks, arrays or workflows, with filters and bulk actions.
-import {html, useLayoutEffect, useState} from '../lib/html.js';
+import {html, useLayoutEffect, useRef, useState} from '../lib/html.js';
 import {get, owns, session} from '../lib/api.js';
 import {Card, Choice, Coverage, Filter, Header, Pager, Pending, Tabs} from '../lib/components.js';
 import {notify} from '../lib/dialogs.js';
@@ -9,15 +9,28 @@ import {withParams} from '../lib/router.js';
 import {confirmAction, confirmResumeAll} from '../lib/task_actions.js';
 import {TaskTable} from '../lib/task_table.js';
 
-const filterNames = ['q', 'state', 'owner', 'queue', 'worker', 'label', 'from', 'to', 'ended', 'schedule', 'failed_on', 'dependents_of', 'dependencies_of', 'retry_root'];
+const filterNames = ['q', 'state', 'handler', 'owner', 'queue', 'worker', 'label', 'from', 'to', 'ended', 'schedule', 'failed_on', 'failed_like', 'dependents_of', 'dependencies_of', 'retry_root'];
 const groups = [['waiting', 'Waiting'], ['active', 'Running'], ['failed', 'Failed'], ['done', 'Done'], ['closed', 'Cancelled or skipped'], ['retried', 'Retried']];
 const states = ['held', 'scheduled', 'suspended', 'blocked', 'timed_out', 'cancelled', 'skipped', 'expired', 'lost', 'dead'];
 const maxSelection = 10000;
 
-function BulkActions({selection, onSelect, filter, total}) {
+// useSelection holds the selected IDs, and clears them when the filter changes.
+function useSelection(filter) {
+  const [selection, setSelection] = useState(new Set()), key = JSON.stringify(filter), currentKey = useRef(key);
+  // A deferred effect would also clear what the user has selected since the filter changed.
+  useLayoutEffect(() => {
+    currentKey.current = key;
+    setSelection(new Set());
+  }, [key]);
+  const selectAll = () => get('tasks/search', {...filter, ids: true, limit: maxSelection}).then(result => {
+    if (currentKey.current === key) setSelection(new Set(result.ids));
+  }, error => notify(error.message, 'failed'));
+  return {selection, setSelection, selectAll};
+}
+
+function BulkActions({selection, onSelect, selectAll, total}) {
   const button = (action, text, key) => html`<button data-key=${key} onClick=${() => confirmAction(action, [...selection], plural(selection.size, 'task'), () => onSelect(new Set()))}>${text}</button>`;
   const resume = () => confirmResumeAll([...selection], plural(selection.size, 'task'), () => onSelect(new Set()));
-  const selectAll = () => get('tasks/search', {...filter, ids: true, limit: maxSelection}).then(result => onSelect(new Set(result.ids)), error => notify(error.message, 'failed'));
   return html`<div class="bulk">
     <span><strong>${count(selection.size)} selected</strong>
       ${selection.size < Math.min(total, maxSelection) && html`<button class="plain" onClick=${selectAll}>${total > maxSelection ? `Select the newest ${count(maxSelection)}` : `Select all ${count(total)}`}</button>`}
@@ -32,19 +45,29 @@ export function Tasks({kind, params}) {
   const filter = {kind, ...Object.fromEntries(filterNames.map(name => [name, params[name]]))};
   filter.q ??= params.name;
   const poll = useGet('tasks/search', {...filter, cursor: params.cursor}), {data} = poll;
-  const [selection, setSelection] = useState(new Set()), noun = (kind ?? 'task') + 's', isFiltered = filterNames.some(name => filter[name]);
-  // A deferred effect would also clear what the user has selected since the filter changed.
-  useLayoutEffect(() => setSelection(new Set()), [JSON.stringify(filter)]);
+  const noun = (kind ?? 'task') + 's', isFiltered = filterNames.some(name => filter[name]);
+  const {selection, setSelection, selectAll} = useSelection(filter);
+  // A group of failures is selected once when it opens, so that it is ready for a retry.
+  const selectedGroup = useRef(), hasLoaded = data && !data.loading && !poll.stale;
+  useLayoutEffect(() => {
+    if (!hasLoaded || selectedGroup.current === filter.failed_like) return;
+    selectedGroup.current = filter.failed_like;
+    if (filter.failed_like && data.tasks.every(task => owns(task.owner))) selectAll();
+  });
   const tally = n => data && (n ?? 0);
   return html`<>
-    <${Header} title=${capitalize(noun)}>${isFiltered && html`<a href=${'#/' + noun}>Clear filters</a>`}<//>
+    <${Header} title=${capitalize(noun)}>
+      ${isFiltered && html`<a href=${'#/' + noun}>Clear filters</a>`}
+      ${session.token && !params.owner && html`<a class="button" href=${withParams({owner: session.user.owner, cursor: ''})}>Mine</a>`}
+    <//>
     <div class="filters">
       <${Filter} name="q" label="Name, command or error" wide />
+      ${kind !== 'workflow' && html`<${Filter} name="handler" label="Handler" />`}
       <${Filter} name="owner" label="Owner" /><${Filter} name="queue" label="Queue" /><${Filter} name="worker" label="Worker" /><${Filter} name="label" label="Label" />
       <${Choice} name="state" label="State" options=${[['', 'Any state'], ...groups, ...states.map(state => [state, state === 'scheduled' ? 'Scheduled or suspended' : capitalize(words(state))]), ['failed,retried', 'Failed or retried']]} />
       <${Choice} name="from" label=${params.ended ? 'Finished' : 'Submitted'} options=${[['', 'Any time'], ['15m', 'Last 15 minutes'], ['1h', 'Last hour'], ['24h', 'Last 24 hours'], ['7d', 'Last 7 days']]} />
       ${params.ended && html`<span class="chip">finished tasks</span>`}
-      ${session.token && !params.owner && html`<a class="button" href=${withParams({owner: session.user.owner, cursor: ''})}>Mine</a>`}
+      ${params.failed_like && html`<a class="chip" href=${withParams({failed_like: '', cursor: ''})} title="Remove this filter">failed like ${params.failed_like} ×</a>`}
       ${['to', 'schedule', 'failed_on', 'dependents_of', 'dependencies_of', 'retry_root'].filter(name => params[name]).map(name => html`<span class="chip">${words(name)} ${params[name]}</span>`)}
     </div>
     <${Coverage} data=${data} />
@@ -58,6 +81,6 @@ export function Tasks({kind, params}) {
         <${Pager} shown=${data.tasks.length} total=${data.total} next=${data.next} />
       <//>`}
     <//>
-    ${selection.size > 0 && html`<${BulkActions} selection=${selection} onSelect=${setSelection} filter=${filter} total=${data?.total ?? 0} />`}
+    ${selection.size > 0 && html`<${BulkActions} selection=${selection} onSelect=${setSelection} selectAll=${selectAll} total=${data?.total ?? 0} />`}
   <//>`;
 }
