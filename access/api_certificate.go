@@ -40,8 +40,12 @@ const (
 // another key identifier, which makes OpenSSL continue.
 const issuerBlockType = "MW API ISSUER"
 
-// A link is the cross-signed CA certificate of a finished rotation. The API presents the links, newest first, so
-// that clients with an earlier CA can verify it. Links grant nothing to the holders of earlier access files.
+// agentBlockType holds a copy of a server's certificate that the intermediate has signed, for the agent's port. That
+// port cannot use the series, because joining hosts require a server's name. Package zkserver/certs reads the block.
+const agentBlockType = "MW AGENT LEAF"
+
+// A link is the cross-signed CA certificate of a finished rotation. Masters and servers present the links, newest first, so
+// that clients with an earlier CA can verify them. Links grant nothing to the holders of earlier access files.
 const (
 	linkBlockType = "MW AUTHORITY LINK"
 	maxLinks      = 16
@@ -94,6 +98,11 @@ func (a *Authority) apiBlocks(key crypto.Signer, r Request, now time.Time) (bloc
 	whole := a.template(r, now, true)
 	if r.Role == task.RoleMaster {
 		if err := add(apiBlockType, whole, a.root); err != nil {
+			return nil, err
+		}
+	}
+	if r.Role == task.RoleServer && issuer != a.root {
+		if err := add(agentBlockType, a.template(r, now, false), issuer); err != nil {
 			return nil, err
 		}
 	}
