@@ -180,8 +180,11 @@ func (i *instance) sendHeartbeats(renewed func()) {
 		// A drain with a deadline is polled, because an operator can undo it.
 		if next := i.heartbeat(); time.Since(sent) >= i.ttl/8 || drain.StopIn != nil || !reflect.DeepEqual(next, last) {
 			send := func() (err error) {
+				// If a master's host fails behind a load balancer, the request can hang for longer than the lease.
+				ctx, cancel := context.WithTimeout(i.live, i.ttl/2)
+				defer cancel()
 				sent = time.Now()
-				drain, err = i.Client.SendHeartbeat(i.live, i.name, next)
+				drain, err = i.Client.SendHeartbeat(ctx, i.name, next)
 				return err
 			}
 			if !i.retry(i.live, send) {

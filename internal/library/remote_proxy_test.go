@@ -29,6 +29,8 @@ type ingress struct {
 	replacesErrors bool // like nginx with proxy_intercept_errors
 
 	blocks func(body string) bool // if set, selects the requests that a firewall refuses
+
+	loses atomic.Pointer[string] // the end of a path whose next request goes to a host that then loses power
 }
 
 func (g *ingress) redeploy(paths string, d time.Duration) {
@@ -50,6 +52,11 @@ func (g *ingress) open(b bubble) *mw.Client {
 	front := zktest.NewListener()
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
+		lost := g.loses.Load()
+		if lost != nil && strings.HasSuffix(r.URL.Path, *lost) && g.loses.CompareAndSwap(lost, nil) {
+			<-r.Context().Done()
+			return
+		}
 		paths := g.downFor.Load()
 		isDown := paths != nil && strings.Contains(r.URL.Path, *paths)
 		if !isDown && (g.blocks == nil || !g.blocks(string(body))) {
@@ -107,6 +114,41 @@ func TestWorkerOutlastsItsProxy(t *testing.T) {
 				defer cancel()
 				if n, err := orPanic(parent.Submit(ctx, b.client, 0)).Wait(ctx); n != 1 || err != nil {
 					b.Errorf("got %d, %v; want one run of the child", n, err)
+				}
+			})
+		})
+	}
+}
+
+func TestWorkerOutlastsARequestWithoutAResponse(t *testing.T) {
+	for _, route := range []string{"heartbeat", "fetch"} {
+		t.Run(route, func(t *testing.T) {
+			withTokens(t, func(b bubble) {
+				var g ingress
+				var runs atomic.Int32
+				mux := countMux(func(ctx context.Context, seconds int) (int, error) {
+					runs.Add(1)
+					select {
+					case <-time.After(time.Duration(seconds) * time.Second):
+					case <-ctx.Done():
+					}
+					return 0, ctx.Err()
+				})
+				b.runWorker(b.ctx, mw.WorkerConfig{Client: g.open(b), Mux: mux, Slots: 2})
+				long := orPanic(count.Submit(b.ctx, b.client, 120))
+				time.Sleep(time.Second)
+				g.loses.Store(&route)
+				for g.loses.Load() != nil {
+					time.Sleep(time.Second)
+				}
+
+				ctx, cancel := context.WithTimeout(b.ctx, 40*time.Second)
+				defer cancel()
+				if _, err := orPanic(count.Submit(ctx, b.client, 0)).Wait(ctx); err != nil {
+					b.Errorf("a new task: %v", err)
+				}
+				if _, err := long.Wait(b.ctx); err != nil || runs.Load() != 2 {
+					b.Errorf("got %v after %d runs; want one run of each task", err, runs.Load())
 				}
 			})
 		})

@@ -24,6 +24,7 @@ import (
 const (
 	streamSilence = 3 * api.KeepAliveInterval
 	callSilence   = 150 * time.Second // A master waits up to two minutes for a worker.
+	fetchGrace    = 15 * time.Second  // in addition to the fetch's own wait
 )
 
 var errSilent = errors.New("the master stopped responding")
@@ -240,7 +241,11 @@ func call[In, Out any](ctx context.Context, c *Client, route api.Call[In, Out], 
 }
 
 func callOnce[In, Out any](ctx context.Context, c *Client, base string, route api.Call[In, Out], in In) (out Out, err error) {
-	r, err := c.send(ctx, base, api.Route(route), &in, callSilence)
+	silence := callSilence
+	if fetch, ok := any(&in).(*api.Named[api.Fetch]); ok {
+		silence = time.Duration(fetch.Body.Wait) + fetchGrace
+	}
+	r, err := c.send(ctx, base, api.Route(route), &in, silence)
 	if err != nil {
 		return out, err
 	}
