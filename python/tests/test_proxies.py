@@ -3,6 +3,7 @@
 import contextlib
 import http.client
 import http.server
+import itertools
 import json
 import os
 import ssl
@@ -109,6 +110,24 @@ def test_the_libraries_agree_on_which_responses_are_foreign(proxy):
 
     assert EXAMPLES
     assert [example for example in EXAMPLES if is_own(example) != example["own"]] == []
+
+
+@pytest.mark.parametrize("answered", [0, 1], ids=["slow master", "failed host"])
+def test_a_slow_submit_is_hedged_and_takes_either_response(proxy, mw_dev, queue, answered):
+    positions, both_sent, done = itertools.count(), threading.Barrier(2), threading.Event()
+
+    def hold(route, body):
+        position = next(positions)
+        both_sent.wait(PATIENCE)
+        if position != answered:
+            done.wait(PATIENCE)
+            return 504, *PAGE
+
+    proxy.intercept = hold
+    with mw.Client(proxy.url, mw_dev.env["MW_TOKEN"], retry_for=3) as client, contextlib.ExitStack() as cleanup:
+        cleanup.callback(done.set)
+        assert tasks.text.options(queue=queue).using(client).submit(1).id
+    assert next(positions) == 2
 
 
 @pytest.mark.parametrize("status", [409, 502, 200])

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import http.client
+import io
 import json
 import random
 import socket
@@ -18,7 +19,7 @@ from contextvars import ContextVar
 from typing import Any, TypeVar
 from urllib.parse import SplitResult, urlsplit
 
-from . import proxies
+from . import hedging, proxies
 from .calls import Call
 from .config import Login
 from .errors import APIError, ConfigError, KeyUsed, NotFound, Unavailable
@@ -163,12 +164,13 @@ class Response:
         path: str,
         abort: Abort | None,
         is_shared: bool,
+        stream: io.BufferedReader | None = None,
     ) -> None:
         self._is_shared, self._requires_own = is_shared, is_shared or transport.outlasts_proxy
         self._transport, self._master, self._connection = transport, master, connection
         self._abort, self._pool = abort, transport.pool.get()  # Under gevent, a request can outlive a fork.
         self._route = f"{method} {path.partition('?')[0]}"
-        self._stream = connection.sock.makefile("rb")
+        self._stream = stream or connection.sock.makefile("rb")
         try:
             self.raw = RawResponse(self._stream, method)
         except BaseException:
@@ -333,11 +335,14 @@ class Transport:
         headers: str = "",
         *,
         is_shared: bool = False,
+        on_hedge: Callable[[], None] | None = None,
     ) -> Response:
         """Send a request once. The body is encoded as JSON, unless it consists of bytes.
 
         A request that `is_shared` by several calls raises `APIError` for any response that is neither a success nor an
         outage. One call or the size may be the cause, so the caller must continue with smaller requests.
+
+        With `on_hedge`, a slow request is sent a second time, after a call of that function.
         """
         data = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
         master, size = self._current, len(data or b"")
@@ -356,7 +361,11 @@ class Transport:
             # A master that rejects a large body closes the connection, but its response is readable.
             with contextlib.suppress(BrokenPipeError, ConnectionResetError):
                 _send(connection.sock, head, data or b"")
-            response = Response(self, master, connection, method, path, abort, is_shared)
+            stream = None
+            if on_hedge:
+                resend = functools.partial(self._resend, master, head, data or b"", on_hedge)
+                connection, stream = hedging.first_response(connection, resend, timeout)
+            response = Response(self, master, connection, method, path, abort, is_shared, stream)
         except BaseException as error:
             aborted = abort and abort.attach(None)
             connection.close()
@@ -371,6 +380,21 @@ class Transport:
         self._untrusted.clear()
         response.check_head()
         return response
+
+    def _resend(
+        self, master: int, head: bytes, body: bytes, on_hedge: Callable[[], None], timeout: float
+    ) -> http.client.HTTPConnection:
+        on_hedge()
+        self.avoid(master)  # An idle connection may lead to the same failed host.
+        connection = self.pool.get().take(master, min(timeout, _CONNECT_TIMEOUT))
+        try:
+            if connection.sock is None:
+                connection.connect()
+            _send(connection.sock, head, body)
+        except BaseException:
+            connection.close()
+            raise
+        return connection
 
     def read(
         self,
@@ -398,9 +422,13 @@ class Transport:
         backoff, call = Backoff(self), self._new_call(method, path)
         if method == "DELETE":
             self.close()  # An idle connection that the master has closed would look like a lost response.
+        on_hedge = None
+        if len(self.masters) == 1 and self.retry_for and not on_unknown:  # `on_unknown` handles its own timeouts.
+            on_hedge = functools.partial(call.record, TimeoutError("timed out"), True)
+        send = functools.partial(self.open, method, path, body, backoff, is_shared=is_shared, on_hedge=on_hedge)
         while True:
             try:
-                with self.open(method, path, body, backoff, headers=call.headers(), is_shared=is_shared) as response:
+                with send(headers=call.headers()) as response:
                     return read(response)
             except APIError as error:
                 call.check_refusal(error)
