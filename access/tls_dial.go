@@ -125,6 +125,9 @@ var refusalAlerts = []tls.AlertError{42, 43, 44, 45, 46, 48, 49, 116}
 // wrapRefusal wraps err with ErrRefused if it is one of refusalAlerts. It compares error texts,
 // because crypto/tls uses an unexported type for alerts received over TCP.
 func wrapRefusal(err error) error {
+	if errors.Is(err, ErrRefused) {
+		return err
+	}
 	op, ok := errors.AsType[*net.OpError](err)
 	if ok && op.Op == "remote error" && slices.ContainsFunc(refusalAlerts, func(a tls.AlertError) bool { return a.Error() == op.Err.Error() }) {
 		return fmt.Errorf("%w: %w", ErrRefused, err)
