@@ -3,6 +3,8 @@ nginx.ingress.kubernetes.io/backend-protocol: HTTPS
 nginx.ingress.kubernetes.io/proxy-ssl-secret: {{ .Release.Namespace }}/{{ include "mw.name" . }}-ca
 nginx.ingress.kubernetes.io/proxy-ssl-name: {{ include "mw.apiHost" . }}
 nginx.ingress.kubernetes.io/proxy-ssl-verify: "on"
+nginx.ingress.kubernetes.io/proxy-ssl-verify-depth: "20" # Each rotation of the CA lengthens the chain.
+nginx.ingress.kubernetes.io/proxy-connect-timeout: "1" # A node without power does not refuse connections.
 nginx.ingress.kubernetes.io/proxy-ssl-protocols: TLSv1.2 TLSv1.3
 nginx.ingress.kubernetes.io/proxy-body-size: "0" # The master limits request bodies itself.
 {{- end -}}

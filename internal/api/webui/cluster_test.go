@@ -145,7 +145,7 @@ func (c *cluster) file(name, text string) string {
 	return path
 }
 
-// nginx starts a proxy for both masters with the configuration from the manual, and returns its URL.
+// nginx starts a proxy for both masters with the manual's configuration, less TLS, and returns its URL.
 // The other settings only keep nginx within the test's directory.
 func (c *cluster) nginx() string {
 	c.t.Helper()
@@ -154,7 +154,10 @@ func (c *cluster) nginx() string {
 	_, config, _ := strings.Cut(manual, "```nginx\n")
 	config, _, _ = strings.Cut(config, "```")
 	addr, dir := reference.FreeAddr(c.t), c.t.TempDir()
-	config = strings.NewReplacer("127.0.0.1:7181", c.urls[0][len("http://"):], "127.0.0.1:7182", c.urls[1][len("http://"):], "server {", "server { listen "+addr+";").Replace(config)
+	config = regexp.MustCompile(`(?m)^ *(ssl_|proxy_ssl_|server h3).*$`).ReplaceAllString(config, "")
+	config = strings.NewReplacer(
+		"h1:7181", c.urls[0][len("http://"):], "h2:7181", c.urls[1][len("http://"):], "443 ssl", addr, "https:", "http:",
+	).Replace(config)
 	for _, name := range []string{"client_body", "proxy", "fastcgi", "uwsgi", "scgi"} {
 		config += fmt.Sprintf("%s_temp_path %s;\n", name, dir)
 	}
