@@ -155,6 +155,35 @@ func TestWorkerOutlastsARequestWithoutAResponse(t *testing.T) {
 	}
 }
 
+func TestJournalCallsOutlastARequestWithoutAResponse(t *testing.T) {
+	withTokens(t, func(b bubble) {
+		const functions = 20
+		var g ingress
+		var runs atomic.Int32
+		kind, mux := mw.Define[int, int]("counted-step", mw.Durable()), mw.NewMux()
+		kind.Handle(mux, func(ctx context.Context, n int) (int, error) {
+			return mw.Step(ctx, "count", func(context.Context) (int, error) {
+				runs.Add(1)
+				return n, nil
+			})
+		})
+		g.loses.Store(new("journal-calls"))
+		tasks := orPanic(kind.SubmitMany(b.ctx, b.client, make([]int, functions)))
+		b.runWorker(b.ctx, mw.WorkerConfig{Client: g.open(b), Mux: mux, Slots: functions})
+
+		ctx, cancel := context.WithTimeout(b.ctx, 6*time.Second)
+		defer cancel()
+		for _, task := range tasks {
+			if _, err := task.Wait(ctx); err != nil {
+				b.Fatal(err)
+			}
+		}
+		if g.loses.Load() != nil || runs.Load() != functions {
+			b.Errorf("%d steps ran, want %d; a request was lost: %t", runs.Load(), functions, g.loses.Load() == nil)
+		}
+	})
+}
+
 func TestDurableFunctionGetsTheErrorsThatAProxyReplaces(t *testing.T) {
 	withTokens(t, func(b bubble) {
 		c, mux := (&ingress{replacesErrors: true}).open(b), mw.NewMux()

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"time"
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/policy/journal"
@@ -46,9 +47,14 @@ func (c *Client) WriteEntry(ctx context.Context, instance string, in api.EntryRe
 	return call(ctx, c, api.WriteEntry, named(instance, in))
 }
 
+// journalCallsTimeout limits how long a host that has failed behind a load balancer can block a worker's journal calls.
+const journalCallsTimeout = 5 * time.Second
+
 // CallJournals makes one request with the journal calls of a remote worker's jobs, and returns a result per call. If
 // the request fails, all results are empty. The caller must repeat such calls on their own routes, which report errors.
 func (c *Client) CallJournals(ctx context.Context, instance string, calls []api.JournalCall) []api.JournalResult {
+	ctx, cancel := context.WithTimeout(ctx, journalCallsTimeout)
+	defer cancel()
 	at, in := c.current.Load(), named(instance, api.JournalCalls{Calls: calls})
 	out, err := callOnce(sharedIf(ctx, true), c, c.bases[at%int64(len(c.bases))], api.CallJournals, in)
 	if err == nil && len(out.Results) == len(calls) {

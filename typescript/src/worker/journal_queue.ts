@@ -3,6 +3,8 @@ import type { Transport } from "../http/transport.js";
 
 const maxCalls = 100;
 const maxCallBytes = 4 << 10;
+/** A host that has failed behind a load balancer blocks all journal calls for this many seconds. */
+const timeout = 5;
 const fields = { journal: "load", entries: "entry" } as const;
 
 export type JournalRoute = keyof typeof fields;
@@ -60,7 +62,7 @@ export class JournalQueue {
   async #post(batch: Call[]): Promise<Result[]> {
     const { transport, path, signal } = this;
     const body = `{"calls":[${batch.map(({ text }) => text).join(",")}]}`;
-    const text = await transport.once({ method: "POST", path: `${path}/journal-calls`, body, signal, isShared: true });
+    const text = await transport.once({ method: "POST", path: `${path}/journal-calls`, body, signal, timeout, isShared: true });
     const { results } = JSON.parse(text) as { results: Result[] };
     return results.length === batch.length ? results : [];
   }

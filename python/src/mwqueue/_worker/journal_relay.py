@@ -7,9 +7,10 @@ from collections.abc import Callable, Iterable
 
 from .._base.errors import APIError, Error
 from .._base.http import Document, Transport
-from .lease import JOURNAL_TIMEOUT, Caller, Lease, LeaseExpired
+from .lease import Caller, Lease, LeaseExpired
 
 _MAX_REQUESTS = 64
+_TIMEOUT, _FAILOVER_TIMEOUT = 30.0, 5.0
 _STALE = {"stale": True}
 
 
@@ -54,10 +55,9 @@ class JournalRelay:
 
         caller = self._idle.pop() if self._idle else Caller(self._transport)
         path = f"/remote-workers/{lease.instance}/{route}"
+        first_timeout = _FAILOVER_TIMEOUT if len(self._transport.masters) > 1 else _TIMEOUT
         try:
-            reply: Document = await caller.call(
-                "POST", path, body, JOURNAL_TIMEOUT, lease.first_journal_timeout, handles_size_limit=True
-            )
+            reply: Document = await caller.call("POST", path, body, _TIMEOUT, first_timeout, handles_size_limit=True)
             return reply
         except APIError as error:
             if error.code == "no_route":

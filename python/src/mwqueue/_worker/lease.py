@@ -34,7 +34,7 @@ _OMITTED_OUTPUT = "mwqueue: a proxy has rejected this output as too large; raise
 _LINGER, _BACKLOG_LINGER = 0.003, 0.02
 _PROGRESS_INTERVAL = 0.2
 _FAILOVER_TIMEOUT = 3.0  # the timeout of a heartbeat's first attempt, if there are other masters
-JOURNAL_TIMEOUT, _JOURNAL_FAILOVER_TIMEOUT = 30.0, 5.0
+_JOURNAL_CALLS_TIMEOUT = 5.0  # A host that has failed behind a load balancer blocks all journal calls for this long.
 
 
 class LeaseExpired(Exception):
@@ -138,7 +138,6 @@ class Lease:
         self._path, self._ttl = f"/remote-workers/{registration['instance']}", registration["ttl"]
         self._renewed = sent
         self.instance: str = registration["instance"]
-        self.first_journal_timeout = _JOURNAL_FAILOVER_TIMEOUT if len(transport.masters) > 1 else JOURNAL_TIMEOUT
         self._journal_queue = JournalQueue()
         self._shutdown = asyncio.Event()
         self._strands_children = False  # The worker is draining, and no other worker can run its tasks.
@@ -369,7 +368,7 @@ class Lease:
 
     async def _send_journal_calls(self, caller: Caller) -> None:
         path = self._path + "/journal-calls"
-        await self._journal_queue.run(lambda body: caller.post_shared(path, body, self.first_journal_timeout))
+        await self._journal_queue.run(lambda body: caller.post_shared(path, body, _JOURNAL_CALLS_TIMEOUT))
 
     def _take_reports(self, max_bytes: int) -> list[Document]:
         count = size = 0
