@@ -95,6 +95,9 @@ func observeTasks(ctx context.Context, c *caller) string {
 func (x *trial) finishTasks() {
 	ctx := x.t.Context()
 	close(x.unblocked)
+	if x.remote != nil {
+		x.remote.finishJobs(ctx)
+	}
 	tasks, _ := x.listTasks(ctx)
 	if slices.ContainsFunc(tasks, func(t ops.Task) bool { return t.Spec.Queue == idleQueue }) {
 		x.startFunctionWorker("late", idleQueue)

@@ -22,6 +22,7 @@ type row struct {
 	name       string
 	covers     []string // the methods that the row tests, such as "Queue.Submit"
 	directOnly bool     // the API does not offer the operation
+	apiOnly    bool     // only the API offers the operation
 	isFirstUse bool     // the cluster lacks the znodes of [trial.createSharedParents]
 
 	// prepare, if set, creates the state before the operation. Its caller has no faults.
@@ -129,8 +130,11 @@ var (
 )
 
 func (r row) routes() []route {
-	if r.directOnly {
+	switch {
+	case r.directOnly:
 		return []route{directRoute}
+	case r.apiOnly:
+		return []route{apiRoute}
 	}
 	return []route{directRoute, apiRoute}
 }

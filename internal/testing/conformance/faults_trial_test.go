@@ -34,8 +34,9 @@ type trial struct {
 	point point
 
 	// A row's functions pass values to each other in these fields.
-	id    task.ID
-	notes map[string]string
+	id     task.ID
+	notes  map[string]string
+	remote *remoteWorker
 
 	observer  *caller
 	zooKeeper *faultproxy.ZooKeeper
