@@ -61,6 +61,7 @@ func (c *keyCluster) startMasters(retention time.Duration, versions ...build) {
 		env := map[string][]string{name: {
 			"MW_MASTER_API_LISTEN=" + c.apis[i], "MW_MASTER_RETENTION=" + retention.String(),
 			"MW_MASTER_HISTORY_TASKS=1000000", // A full history would release keys.
+			"MW_MASTER_MAX_LOST=100",          // No task is a poison task.
 		}}
 		host := start(c.t, mwtest.Config{Binary: v.binary, Servers: c.Servers(), SessionTimeout: failoverSession, Via: withEnv(env)})
 		c.masters = append(c.masters, must(host.StartMaster(name))(c.t))
