@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"sync/atomic"
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/api/client"
@@ -12,13 +13,13 @@ import (
 
 // NewJournal implements [parent.JournalHost]. An older master does not set Replay.
 func (j *remoteJob) NewJournal() *journal.Run {
-	return journal.NewRun(journalStore{j, make(chan struct{}, 1)}, j.Replay || j.Attempt > 1)
+	return journal.NewRun(journalStore{j, new(atomic.Bool)}, j.Replay || j.Attempt > 1)
 }
 
 // A journalStore implements [journal.Store] over the API.
 type journalStore struct {
-	job  *remoteJob
-	turn chan struct{} // capacity 1; held during a call, because a request can have only one call of the job
+	job       *remoteJob
+	isSharing *atomic.Bool // A request can have only one call of the job, so concurrent calls use their own routes.
 }
 
 func (s journalStore) Load(ctx context.Context) ([]journal.Entry, error) {
@@ -78,15 +79,14 @@ func (s journalStore) share(ctx context.Context, call api.JournalCall) (_ api.Jo
 	if !s.job.JournalCalls || callBytes(call) > maxSharedCall {
 		return api.JournalResult{}, func() {}
 	}
-	select {
-	case s.turn <- struct{}{}:
-	case <-ctx.Done():
+	wasSharing := s.isSharing.Swap(true)
+	if wasSharing {
 		return api.JournalResult{}, func() {}
 	}
 	w := s.job.worker
 	end = func() {
 		w.journalCalls.Add(-1)
-		<-s.turn
+		s.isSharing.Store(false)
 	}
 	isLone := w.journalCalls.Add(1) == 1
 	if isLone {

@@ -184,6 +184,31 @@ func TestJournalCallsOutlastARequestWithoutAResponse(t *testing.T) {
 	})
 }
 
+func TestConcurrentStepsAreStoredConcurrently(t *testing.T) {
+	withTokens(t, func(b bubble) {
+		const steps, roundTrip = 50, 100 * time.Millisecond
+		kind, mux := mw.Define[int, time.Duration]("concurrent-steps", mw.Durable()), mw.NewMux()
+		kind.Handle(mux, func(ctx context.Context, _ int) (time.Duration, error) {
+			began := time.Now()
+			var running sync.WaitGroup
+			for n := range steps {
+				running.Go(func() {
+					_, _ = mw.Step(ctx, strconv.Itoa(n), func(context.Context) (int, error) { return n, nil })
+				})
+			}
+			running.Wait()
+			return time.Since(began), nil
+		})
+		c, link := b.openThroughProxy()
+		link.SetDelay(roundTrip/2, roundTrip/2)
+		b.runWorker(b.ctx, mw.WorkerConfig{Client: c, Mux: mux})
+
+		if took, err := orPanic(kind.Submit(b.ctx, b.client, 0)).Wait(b.ctx); took > 5*roundTrip || err != nil {
+			b.Errorf("%d steps took %v, want at most 5 round trips of %v; error: %v", steps, took, roundTrip, err)
+		}
+	})
+}
+
 func TestDurableFunctionGetsTheErrorsThatAProxyReplaces(t *testing.T) {
 	withTokens(t, func(b bubble) {
 		c, mux := (&ingress{replacesErrors: true}).open(b), mw.NewMux()

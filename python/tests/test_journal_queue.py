@@ -67,11 +67,11 @@ def test_calls_wait_for_the_request_in_flight_and_share_the_next():
     play(scenario)
 
 
-def test_a_request_has_one_call_per_job_in_the_order_of_the_calls():
+def test_further_calls_of_a_job_do_not_wait():
     async def scenario(master):
-        for n, job in enumerate("aaab"):
-            master.call(job, n=n)
-        assert [[call["entry"]["n"] for call in await master.echo()] for _ in range(3)] == [[0, 3], [1], [2]]
+        replies = [master.call(job, n=n) for n, job in enumerate("aaab")]
+        assert await asyncio.gather(*replies[1:3]) == [None, None]
+        assert [call["entry"]["n"] for call in await master.echo()] == [0, 3]
 
     play(scenario)
 

@@ -6,7 +6,6 @@ import asyncio
 import contextlib
 import itertools
 import json
-from collections import deque
 from collections.abc import Awaitable, Callable
 from typing import Any, NamedTuple
 
@@ -32,13 +31,13 @@ class JournalQueue:
     """Keeps one request in flight. A call is sent immediately if there is none, and otherwise joins the next one."""
 
     def __init__(self) -> None:
-        self._waiting: dict[str, deque[_Call]] = {}  # by job; a request can have only one call of each job
+        self._waiting: dict[str, _Call] = {}  # by job; a request can have only one call of each job
         self._has_calls = asyncio.Event()
         self._is_closed = False
 
     async def share(self, route: str, body: Document) -> Document | None:
         """Return a call's reply, or None if the caller must post the call to its own route."""
-        if self._is_closed or route not in _FIELDS:
+        if self._is_closed or route not in _FIELDS or body["job"] in self._waiting:
             return None
         try:
             text = json.dumps(body, allow_nan=False)
@@ -47,13 +46,14 @@ class JournalQueue:
         if len(text) > _MAX_CALL_BYTES:  # The text is ASCII.
             return None
         call = _Call(_FIELDS[route], text, asyncio.get_running_loop().create_future())
-        self._waiting.setdefault(body["job"], deque()).append(call)
+        self._waiting[body["job"]] = call
         self._has_calls.set()
         return await call.reply
 
     def release(self, job_id: str) -> None:
-        """Give a job's waiting calls back to their callers."""
-        for call in self._waiting.pop(job_id, ()):
+        """Give a job's waiting call back to its caller."""
+        call = self._waiting.pop(job_id, None)
+        if call is not None:
             call.resolve(None)
 
     async def run(self, post: Callable[[bytes], Awaitable[Any]]) -> None:
@@ -70,13 +70,8 @@ class JournalQueue:
                 self.release(job_id)
 
     def _take(self) -> list[_Call]:
-        batch = []
-        for job_id in list(itertools.islice(self._waiting, _MAX_CALLS)):
-            calls = self._waiting.pop(job_id)
-            batch.append(calls.popleft())
-            if calls:
-                self._waiting[job_id] = calls  # behind the other jobs
-        return batch
+        jobs = list(itertools.islice(self._waiting, _MAX_CALLS))
+        return [self._waiting.pop(job_id) for job_id in jobs]
 
     async def _send(self, batch: list[_Call], post: Callable[[bytes], Awaitable[Any]]) -> None:
         calls = ",".join(f'{{"{call.field}":{call.text}}}' for call in batch)
