@@ -172,7 +172,7 @@ type Job struct {
 	Replay  bool `json:"replay,omitempty" doc:"The job must load its journal before its first step, sleep or receive."`
 	Durable bool `json:"durable,omitempty" doc:"The master supports functions that are declared durable."`
 
-	JournalCalls bool `json:"journal_calls,omitempty" doc:"The master has the route journal-calls."`
+	JournalCalls bool `json:"journal_calls,omitempty" doc:"The job can use the route journal-calls."`
 
 	Index *int               `json:"index,omitempty" doc:"The element's number, if the task is a job array."`
 	After []DependencyResult `json:"after,omitempty" doc:"The results of the task's dependencies."`

@@ -89,13 +89,20 @@ func (v *Service) openForCalls(ctx context.Context, c Caller, instance string, c
 	return w, jobs, err
 }
 
+// maxSharingJob limits the memory that a job's spec takes in a shared request.
+const maxSharingJob = 32 << 10
+
+// canShareCalls reports whether the calls of a loaded job are cheap enough for a shared request. Each secret costs a
+// call a round trip, and much memory for the masker.
+func (j *job) canShareCalls() bool { return len(j.secrets) == 0 && j.size() <= maxSharingJob }
+
 // performCall sets the result of a call, if the call succeeds.
 func (w *Worker) performCall(ctx context.Context, b *durable.Batch, j *job, call *sharedCall) {
 	if j == nil || !j.matches(call.id) {
 		return
 	}
 	j.jobID = call.id
-	if w.load(ctx, j) != nil || j.fault != nil {
+	if w.load(ctx, j) != nil || j.fault != nil || !j.canShareCalls() {
 		return
 	}
 	if call.Load != nil {

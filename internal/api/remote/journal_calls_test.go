@@ -9,6 +9,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/policy/journal"
+	"github.com/mwqueue/mw/internal/records/secret"
 	"github.com/mwqueue/mw/internal/store/durable"
 	"github.com/mwqueue/mw/task"
 )
@@ -183,6 +184,27 @@ func (f fixture) callAlone(call api.JournalCall) (err error) {
 		_, err = f.worker().WriteEntry(f.Context(), *call.Entry)
 	}
 	return err
+}
+
+func TestJobsWithSecretsOrALargeSpecShareNoJournalCalls(t *testing.T) {
+	withWorker(t, func(f fixture) {
+		plain := f.startFunctions(1)[0]
+		f.create(secret.SharedPath, nil)
+		f.create(secret.Path("", "key"), []byte("hunter2"))
+		f.assignInline(task.Spec{Handler: "h", Secrets: map[string]string{"KEY": "key"}})
+		f.assign(f.submit(task.Spec{Handler: "h", Payload: make([]byte, maxSharingJob+1)}))
+		jobs := f.prefetch(0)
+		if len(jobs) != 4 {
+			f.Fatalf("fetched %d jobs, want 4", len(jobs))
+		}
+		for _, j := range jobs[2:] {
+			got := f.callJournals(stepCall(j, "a", "x"), stepCall(plain, "a", "x"))
+			if j.JournalCalls || got[0].Entry != nil || !plain.JournalCalls || got[1].Entry == nil {
+				f.Errorf("%s: journal_calls is %t, and the results are %v", j.Task, j.JournalCalls, got)
+			}
+			f.check(f.callAlone(stepCall(j, "a", "x")))
+		}
+	})
 }
 
 func TestJournalCallsSkipMalformedAndRepeatedJobs(t *testing.T) {
