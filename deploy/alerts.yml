@@ -2,7 +2,8 @@
 # workload.
 #
 # A gauge is absent during a failover, a restart or a failed scrape. The rules bridge that gap with last_over_time(),
-# because an alert would otherwise end and fire again.
+# because an alert would otherwise end and fire again. "unless on () mw_workers" drops that last value as soon as
+# an active master reports again, so that neither a former master nor a removed series prolongs a fault.
 groups:
   - name: mw
     rules:
@@ -50,7 +51,6 @@ groups:
           summary: Tasks are waiting, but no worker is accepting tasks. Start "mw worker", or run "mw undrain" for a worker that "mw workers" lists as draining.
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#no-available-workers
 
-      # The series is also absent after a repair, so its last value counts only while no master reports its workers.
       - alert: MwTasksUnserved
         expr: max by (queue, handler) (mw_tasks_unserved or last_over_time(mw_tasks_unserved[2m]) unless on () mw_workers) > 0
         for: 3m
@@ -60,7 +60,11 @@ groups:
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#tasks-without-a-worker
 
       - alert: MwWorkerBroken
-        expr: max by (state) (last_over_time(mw_workers{state=~"unhealthy|quarantined"}[2m])) > 0
+        expr: |
+          max by (state) (
+            mw_workers{state=~"unhealthy|quarantined"}
+            or last_over_time(mw_workers{state=~"unhealthy|quarantined"}[2m]) unless on () mw_workers
+          ) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -68,7 +72,7 @@ groups:
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#broken-worker
 
       - alert: MwTasksDisconnected
-        expr: max(last_over_time(mw_tasks_disconnected[2m])) > 0
+        expr: max(mw_tasks_disconnected or last_over_time(mw_tasks_disconnected[2m]) unless on () mw_workers) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -76,7 +80,11 @@ groups:
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#disconnected-tasks
 
       - alert: MwTaskWaitsTooLong
-        expr: max by (queue) (last_over_time(mw_queue_oldest_waiting_seconds[2m])) > 3600
+        expr: |
+          max by (queue) (
+            mw_queue_oldest_waiting_seconds
+            or last_over_time(mw_queue_oldest_waiting_seconds[2m]) unless on () mw_workers
+          ) > 3600
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -84,7 +92,7 @@ groups:
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#long-queue-wait
 
       - alert: MwBacklogHigh
-        expr: max by (scope, name) (last_over_time(mw_backlog_high[2m])) == 1
+        expr: max by (scope, name) (mw_backlog_high or last_over_time(mw_backlog_high[2m]) unless on () mw_workers) == 1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -92,7 +100,7 @@ groups:
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#large-backlog
 
       - alert: MwBacklogFull
-        expr: max by (scope, name) (last_over_time(mw_backlog_full[1m])) == 1
+        expr: max by (scope, name) (mw_backlog_full or last_over_time(mw_backlog_full[1m]) unless on () mw_workers) == 1
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -139,7 +147,7 @@ groups:
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#journals-are-not-deleted
 
       - alert: MwHookBlocked
-        expr: max(last_over_time(mw_hooks_blocked[2m])) > 0
+        expr: max(mw_hooks_blocked or last_over_time(mw_hooks_blocked[2m]) unless on () mw_workers) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -147,7 +155,7 @@ groups:
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#failed-or-blocked-hooks
 
       - alert: MwOrderKeyBlocked
-        expr: max(last_over_time(mw_order_keys_blocked[2m])) > 0
+        expr: max(mw_order_keys_blocked or last_over_time(mw_order_keys_blocked[2m]) unless on () mw_workers) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -155,7 +163,7 @@ groups:
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#blocked-order-keys
 
       - alert: MwOrderKeyDeadlock
-        expr: max(last_over_time(mw_order_key_deadlocks[2m])) > 0
+        expr: max(mw_order_key_deadlocks or last_over_time(mw_order_key_deadlocks[2m]) unless on () mw_workers) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -163,7 +171,7 @@ groups:
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#blocked-order-keys
 
       - alert: MwScheduleWaitBlocked
-        expr: max(last_over_time(mw_schedule_waits_blocked[2m])) > 0
+        expr: max(mw_schedule_waits_blocked or last_over_time(mw_schedule_waits_blocked[2m]) unless on () mw_workers) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -194,7 +202,11 @@ groups:
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#worker-crashes
 
       - alert: MwStoreFailing
-        expr: max(last_over_time(mw_store_state{state=~"missing|full|unwritable|unavailable"}[2m])) == 1
+        expr: |
+          max(
+            mw_store_state{state=~"missing|full|unwritable|unavailable"}
+            or last_over_time(mw_store_state{state=~"missing|full|unwritable|unavailable"}[2m]) unless on () mw_store_state
+          ) == 1
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -204,7 +216,11 @@ groups:
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#blob-store-problems
 
       - alert: MwStoreAlmostFull
-        expr: max(last_over_time(mw_store_warning{kind="space"}[2m])) == 1
+        expr: |
+          max(
+            mw_store_warning{kind="space"}
+            or last_over_time(mw_store_warning{kind="space"}[2m]) unless on () mw_store_state
+          ) == 1
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -212,7 +228,11 @@ groups:
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#blob-store-problems
 
       - alert: MwStoreNotCollected
-        expr: max(last_over_time(mw_store_warning{kind="collection"}[2m])) == 1
+        expr: |
+          max(
+            mw_store_warning{kind="collection"}
+            or last_over_time(mw_store_warning{kind="collection"}[2m]) unless on () mw_store_state
+          ) == 1
         for: 30m
         labels: {severity: warning}
         annotations:

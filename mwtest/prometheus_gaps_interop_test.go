@@ -134,6 +134,26 @@ func TestInteropAlertsIgnoreOldEvents(t *testing.T) {
 	runRuleTests(t, tests)
 }
 
+// A fault that is too short for its alert stays too short if a failover follows, or if the repair removes its series.
+func TestInteropAlertsDoNotProlongShortFaults(t *testing.T) {
+	reference.Interop(t)
+	t.Parallel()
+	var tests []ruleTest
+	for name, minutes := range map[string]int{
+		`mw_store_state{state="unavailable",`: 2, `mw_backlog_full{`: 1, `mw_backlog_high{`: 5, `mw_workers{state="unhealthy",`: 5,
+		`mw_tasks_disconnected{`: 10, `mw_hooks_blocked{`: 5, `mw_order_keys_blocked{`: 5, `mw_order_key_deadlocks{`: 5,
+		`mw_schedule_waits_blocked{`: 5, `mw_store_warning{kind="space",`: 15, `mw_store_warning{kind="collection",`: 30,
+	} {
+		tests = append(tests, ruleTest{name, []series{
+			{"mw_master_leading", "1x40"},
+			{name + `instance="m1"}`, fmt.Sprintf("1x%d stale", minutes-1)},
+			{`mw_workers{instance="m2",state="ready"}`, fmt.Sprintf("_x%d 1x9", minutes)},
+			{`mw_store_state{instance="m2",state="ok"}`, fmt.Sprintf("_x%d 1x9", minutes)},
+		}, map[int][]string{minutes: nil, minutes + 1: nil}})
+	}
+	runRuleTests(t, tests)
+}
+
 func TestInteropAlertsAcrossFailoversAndDeploys(t *testing.T) {
 	reference.Interop(t)
 	t.Parallel()
