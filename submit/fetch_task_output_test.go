@@ -113,6 +113,27 @@ func TestOutputIsCompleteOrReportsMissingBytes(t *testing.T) {
 	}
 }
 
+// A remote worker is registered, but has no endpoint to ask or to wait for.
+func TestOutputOfWorkerWithoutEndpoint(t *testing.T) {
+	t.Parallel()
+	addr := server(t)
+	register := coordinator.CreateOp(task.WorkerPath("w1-0"), task.Registration{Slots: 1}.Encode(), coordinator.Ephemeral)
+	h, err := open(t, addr).Submit(t.Context(), task.Spec{Handler: "invoice"})
+	if err == nil {
+		_, err = connect(t, addr).Multi(t.Context(), register)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	last := task.Attempt{Worker: "w1-0", Stderr: []byte("tail"), StderrBytes: 769}
+	var got bytes.Buffer
+	err = h.Output(t.Context(), submit.Result{Attempts: 1, Last: last}, submit.Stderr, &got)
+	partial, ok := errors.AsType[*submit.PartialError](err)
+	if !ok || got.String() != "tail" || !strings.HasPrefix(partial.Err.Error(), "worker w1-0 serves no output") {
+		t.Errorf("Output wrote %q and returned %v", got.String(), err)
+	}
+}
+
 // After a broken connection, the transfer resumes at the same offset.
 func TestOutputResumesAfterBrokenConnection(t *testing.T) {
 	t.Parallel()

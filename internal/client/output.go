@@ -114,6 +114,9 @@ func (h *Handle) outputFrom(ctx context.Context, r Result, stream Stream, has *s
 // fetchEnded copies a finished attempt's data from a worker.
 func (h *Handle) fetchEnded(ctx context.Context, r Result, path string, out *output.Copy) error {
 	return h.c.ask(ctx, h.c.endedAttempt(r.Last), func(at location) error {
+		if !at.Serves() {
+			return fmt.Errorf("worker %s serves %w, so only a blob store keeps all of it", at.instance, output.ErrNoOutput)
+		}
 		had := out.At()
 		err := h.c.outputs.Fetch(ctx, at.Place, path, out)
 		if err != nil && out.At() > had {
