@@ -89,12 +89,20 @@ func (v *Service) openForCalls(ctx context.Context, c Caller, instance string, c
 	return w, jobs, err
 }
 
-// maxSharingJob limits the memory that a job's spec takes in a shared request.
-const maxSharingJob = 32 << 10
+// These sizes limit the memory that a job takes in a shared request. A masker is hundreds of times larger than its secrets.
+const (
+	maxSharingJob     = 32 << 10
+	maxSharingSecrets = 512
+)
 
-// canShareCalls reports whether the calls of a loaded job are cheap enough for a shared request. Each secret costs a
-// call a round trip, and much memory for the masker.
-func (j *job) canShareCalls() bool { return len(j.secrets) == 0 && j.size() <= maxSharingJob }
+// canShareCalls reports whether the calls of a loaded job are cheap enough for a shared request.
+func (j *job) canShareCalls() bool {
+	secretBytes := 0
+	for name, value := range j.secrets {
+		secretBytes += len(name) + len(value)
+	}
+	return secretBytes <= maxSharingSecrets && j.size() <= maxSharingJob
+}
 
 // performCall sets the result of a call, if the call succeeds.
 func (w *Worker) performCall(ctx context.Context, b *durable.Batch, j *job, call *sharedCall) {

@@ -186,11 +186,11 @@ func (f fixture) callAlone(call api.JournalCall) (err error) {
 	return err
 }
 
-func TestJobsWithSecretsOrALargeSpecShareNoJournalCalls(t *testing.T) {
+func TestJobsWithLargeSecretsOrSpecsShareNoJournalCalls(t *testing.T) {
 	withWorker(t, func(f fixture) {
 		plain := f.startFunctions(1)[0]
 		f.create(secret.SharedPath, nil)
-		f.create(secret.Path("", "key"), []byte("hunter2"))
+		f.create(secret.Path("", "key"), []byte(strings.Repeat("k", maxSharingSecrets)))
 		f.assignInline(task.Spec{Handler: "h", Secrets: map[string]string{"KEY": "key"}})
 		f.assign(f.submit(task.Spec{Handler: "h", Payload: make([]byte, maxSharingJob+1)}))
 		jobs := f.prefetch(0)
@@ -236,6 +236,20 @@ func TestJournalCallsOfAResumedTaskUseTheFirstJournal(t *testing.T) {
 		f.callJournals(stepCall(resumed, "b", "two"))
 		if got := f.storedValues(first); !slices.Equal(got, []string{"one", "two"}) {
 			f.Errorf("stored values: %q", got)
+		}
+	})
+}
+
+func TestJournalCallsMaskSecrets(t *testing.T) {
+	withWorker(t, func(f fixture) {
+		f.startFunctions(0)
+		f.create(secret.SharedPath, nil)
+		f.create(secret.Path("", "key"), []byte("hunter2-hunter2"))
+		f.assignInline(task.Spec{Handler: "h", Secrets: map[string]string{"KEY": "key"}})
+		j := f.prefetch(0)[1]
+		f.callJournals(stepCall(j, "a", "is hunter2-hunter2"))
+		if got := f.storedValues(j); !j.JournalCalls || !slices.Equal(got, []string{"is " + secret.MaskReplacement}) {
+			f.Errorf("journal_calls is %t, and the stored values are %q", j.JournalCalls, got)
 		}
 	})
 }

@@ -3,7 +3,10 @@ package durable
 import (
 	"context"
 	"errors"
+	"fmt"
+	"runtime/debug"
 	"sync"
+	"sync/atomic"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/journal"
@@ -33,12 +36,19 @@ type batchWrite struct {
 }
 
 // RunBatch runs the calls 0 to n-1, and returns when all of them have returned. The calls must not wait for each other.
+// A call's panic continues in the caller's goroutine, where an HTTP server can recover from it.
 func RunBatch(ctx context.Context, s *coordinator.Session, n int, call func(b *Batch, i int)) {
 	b := &Batch{writes: make(chan *batchWrite, n)}
+	var panicked atomic.Value
 	for i := range n {
 		go func() {
+			defer func() {
+				if p := recover(); p != nil {
+					panicked.Store(fmt.Sprintf("%v\n%s", p, debug.Stack()))
+				}
+				b.writes <- nil
+			}()
 			call(b, i)
-			b.writes <- nil
 		}()
 	}
 	for running := n; running > 0; {
@@ -50,6 +60,9 @@ func RunBatch(ctx context.Context, s *coordinator.Session, n int, call func(b *B
 		}
 		commitWrites(ctx, s, writes)
 		running = len(writes)
+	}
+	if p := panicked.Load(); p != nil {
+		panic(p)
 	}
 }
 
