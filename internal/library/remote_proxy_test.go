@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw"
+	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
@@ -31,6 +32,8 @@ type ingress struct {
 	blocks func(body string) bool // if set, selects the requests that a firewall refuses
 
 	loses atomic.Pointer[string] // the end of a path whose next request goes to a host that then loses power
+
+	fetchDelay time.Duration // like a slow link or a slow master
 }
 
 func (g *ingress) redeploy(paths string, d time.Duration) {
@@ -55,6 +58,9 @@ func (g *ingress) open(b bubble) *mw.Client {
 		lost := g.loses.Load()
 		if lost != nil && strings.HasSuffix(r.URL.Path, *lost) && g.loses.CompareAndSwap(lost, nil) {
 			<-r.Context().Done()
+			return
+		}
+		if strings.HasSuffix(r.URL.Path, "fetch") && async.Sleep(r.Context(), g.fetchDelay) != nil {
 			return
 		}
 		paths := g.downFor.Load()
@@ -205,6 +211,19 @@ func TestConcurrentStepsAreStoredConcurrently(t *testing.T) {
 
 		if took, err := orPanic(kind.Submit(b.ctx, b.client, 0)).Wait(b.ctx); took > 5*roundTrip || err != nil {
 			b.Errorf("%d steps took %v, want at most 5 round trips of %v; error: %v", steps, took, roundTrip, err)
+		}
+	})
+}
+
+func TestWorkerRunsTasksIfEveryFetchIsSlow(t *testing.T) {
+	withTokens(t, func(b bubble) {
+		g := ingress{fetchDelay: 50 * time.Second}
+		mux := countMux(func(_ context.Context, n int) (int, error) { return n, nil })
+		b.runWorker(b.ctx, mw.WorkerConfig{Client: g.open(b), Mux: mux})
+		ctx, cancel := context.WithTimeout(b.ctx, 10*time.Minute)
+		defer cancel()
+		if _, err := orPanic(count.Submit(ctx, b.client, 0)).Wait(ctx); err != nil {
+			b.Error(err)
 		}
 	})
 }

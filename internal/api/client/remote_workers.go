@@ -2,6 +2,8 @@ package client
 
 import (
 	"context"
+	"errors"
+	"time"
 
 	"github.com/mwqueue/mw/internal/api"
 )
@@ -17,8 +19,16 @@ func (c *Client) SendHeartbeat(ctx context.Context, instance string, h api.Heart
 }
 
 // FetchJobs waits for a remote worker's new jobs and cancellations. A fetch with reports fails like [Client.ReportJobs].
-func (c *Client) FetchJobs(ctx context.Context, instance string, f api.Fetch) (api.Fetched, error) {
-	return call(sharedIf(ctx, len(f.Reports) > 0), c, api.FetchJobs, named(instance, f))
+func (c *Client) FetchJobs(ctx context.Context, instance string, f api.Fetch) (out api.Fetched, err error) {
+	ctx, silence := sharedIf(ctx, len(f.Reports) > 0), time.Duration(f.Wait)+fetchGrace
+	err = c.retry(ctx, api.Route(api.FetchJobs), func(ctx context.Context, base string) (err error) {
+		out, err = callOnceWithin(ctx, c, base, api.FetchJobs, named(instance, f), silence)
+		if errors.Is(err, errSilent) { // The master or the link may only be slow.
+			silence = callSilence
+		}
+		return err
+	})
+	return out, err
 }
 
 // ReportJobs records the outcomes of a remote worker's jobs. It fails if a proxy refuses a request with reports, because

@@ -240,11 +240,13 @@ func call[In, Out any](ctx context.Context, c *Client, route api.Call[In, Out], 
 	return out, err
 }
 
-func callOnce[In, Out any](ctx context.Context, c *Client, base string, route api.Call[In, Out], in In) (out Out, err error) {
-	silence := callSilence
-	if fetch, ok := any(&in).(*api.Named[api.Fetch]); ok {
-		silence = time.Duration(fetch.Body.Wait) + fetchGrace
-	}
+func callOnce[In, Out any](ctx context.Context, c *Client, base string, route api.Call[In, Out], in In) (Out, error) {
+	return callOnceWithin(ctx, c, base, route, in, callSilence)
+}
+
+func callOnceWithin[In, Out any](
+	ctx context.Context, c *Client, base string, route api.Call[In, Out], in In, silence time.Duration,
+) (out Out, err error) {
 	r, err := c.send(ctx, base, api.Route(route), &in, silence)
 	if err != nil {
 		return out, err
