@@ -8,6 +8,7 @@ import json
 import os
 import ssl
 import threading
+import time
 from collections import Counter
 from pathlib import Path
 
@@ -128,6 +129,53 @@ def test_a_slow_submit_is_hedged_and_takes_either_response(proxy, mw_dev, queue,
         cleanup.callback(done.set)
         assert tasks.text.options(queue=queue).using(client).submit(1).id
     assert next(positions) == 2
+
+
+def delay_first_request(proxy, second):
+    """Make the master slow for the first request. Later requests get `second`. Returns the requested routes."""
+    routes = []
+
+    def hold(route, body):
+        routes.append(route)
+        return second if len(routes) > 1 else time.sleep(1.3)
+
+    proxy.intercept = hold
+    return routes
+
+
+@pytest.mark.parametrize(("status", "code"), [(409, "unresolved"), (409, "key_used"), (429, "full"), (502, "")])
+def test_an_error_of_the_second_request_does_not_fail_a_slow_submit(proxy, mw_dev, queue, status, code):
+    problem = json.dumps({"status": status, "code": code}).encode()
+    routes = delay_first_request(proxy, (status, "application/problem+json", problem))
+    with mw.Client(proxy.url, mw_dev.env["MW_TOKEN"], retry_for=3) as client:
+        assert tasks.text.options(queue=queue).using(client).submit(1).id
+    assert routes.count("tasks") == 2
+
+
+def test_a_success_of_the_second_request_overrides_an_error_of_the_first(proxy, mw_dev, queue):
+    positions, both_sent = itertools.count(), threading.Barrier(2)
+
+    def hold(route, body):
+        position = next(positions)
+        if route == "tasks":
+            both_sent.wait(PATIENCE)
+        return (429, "application/problem+json", b'{"status": 429, "code": "full"}') if position == 0 else None
+
+    proxy.intercept = hold
+    with mw.Client(proxy.url, mw_dev.env["MW_TOKEN"], retry_for=3) as client:
+        assert tasks.text.options(queue=queue).using(client).submit(1).id
+
+
+@pytest.mark.parametrize("call", ["request", "unique", "key_for", "large"])
+def test_other_slow_calls_are_sent_once(proxy, mw_dev, queue, call):
+    routes = delay_first_request(proxy, None)
+    options = {"unique": {"unique": queue}, "key_for": {"key": queue, "key_for": 1}}.get(call, {})
+    with mw.Client(proxy.url, mw_dev.env["MW_TOKEN"], retry_for=3) as client:
+        if call == "request":
+            client.request("POST", "/tasks", {"run": "true", "queue": queue})
+        else:
+            tasks.text.options(queue=queue, **options).using(client).submit("x" * 70_000 if call == "large" else 1)
+    assert routes.count("tasks") == 1
 
 
 @pytest.mark.parametrize("status", [409, 502, 200])

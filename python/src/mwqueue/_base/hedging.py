@@ -1,4 +1,4 @@
-"""Hedged requests, for a client with a single URL.
+"""Hedged submits, for a client with a single URL and little time for retries.
 
 That URL may belong to a load balancer. If a master's host fails after it has received a request, only another request
 can get a response in time. The first request stays open, because its master may only be slow.
@@ -8,58 +8,72 @@ from __future__ import annotations
 
 import contextlib
 import io
+import re
 import time
 from collections.abc import Callable
-from http.client import HTTPConnection, RemoteDisconnected
+from http.client import HTTPConnection
 
-_FIRST_SHARE = 1 / 3  # the part of the time limit after which the second request is sent
+_MAX_DELAY = 2.0  # A key lasts for five seconds after its task, and the second request must arrive by then.
 _TURN = 0.02  # Connections are read in turn, because `select` would also report TLS's own messages.
+_SUCCESS = re.compile(rb"HTTP/1\.[01] 20[01]")
+
+
+class _Request:
+    """A request that has been sent. It ends when its response begins, or when its connection fails."""
+
+    def __init__(self, connection: HTTPConnection) -> None:
+        self.connection = connection
+        self.stream: io.BufferedReader | None = None
+        self.error: OSError | None = None
+        self.is_pending, self.has_succeeded = True, False
+
+    def poll(self, patience: float) -> None:
+        """Wait for the request to end, for at most `patience`."""
+        if not self.is_pending:
+            return
+        if self.stream:
+            self.stream.close()  # A stream cannot be read again after a timeout.
+        self.stream = stream = self.connection.sock.makefile("rb")
+        try:
+            self.connection.sock.settimeout(patience)
+            self.has_succeeded = bool(_SUCCESS.match(stream.peek(1)))
+            self.is_pending, self.error = False, None
+        except OSError as error:
+            self.error = error
+            self.is_pending = isinstance(error, TimeoutError) and error.errno is None  # The kernel's timeout is final.
+
+    def close(self) -> None:
+        if self.stream:
+            self.stream.close()
+        self.connection.close()
 
 
 def first_response(
-    first: HTTPConnection, resend: Callable[[float], HTTPConnection], timeout: float
-) -> tuple[HTTPConnection, io.BufferedReader]:
-    """Return the connection whose response begins first, and its stream. The other connection is closed.
+    connection: HTTPConnection, resend: Callable[[float], HTTPConnection], timeout: float
+) -> tuple[HTTPConnection, io.BufferedReader | None]:
+    """Return the connection whose response counts, and its stream. The other connection is closed.
 
-    The request has been sent on `first`. `resend` sends it on another connection, within the given time.
+    The request has been sent on `connection`. `resend` repeats it, within the given time. Either request can cause an
+    error of the other, so a success overrides an error. Without a success, the first request counts.
     """
-    deadline = time.monotonic() + timeout
-    if stream := _await_response(first, timeout * _FIRST_SHARE, timeout):
-        return first, stream
-    waiting = [first]
+    deadline, delay = time.monotonic() + timeout, min(timeout / 3, _MAX_DELAY)
+    requests = [first := _Request(connection)]
     try:
-        with contextlib.suppress(OSError):
-            waiting.append(resend(timeout * (1 - _FIRST_SHARE)))
-        while True:
-            connection = waiting[0]
-            try:
-                stream = _await_response(connection, _TURN, timeout)
-            except OSError:
-                waiting.pop(0).close()
-                if not waiting:
-                    raise
-                continue
-            if stream:
-                return waiting.pop(0), stream
+        first.poll(delay)
+        if first.is_pending:
+            with contextlib.suppress(OSError):
+                requests.append(_Request(resend(timeout - delay)))
+        while any(each.is_pending for each in requests) and not any(each.has_succeeded for each in requests):
+            for each in requests:
+                each.poll(_TURN)
             if time.monotonic() >= deadline:
-                raise TimeoutError("timed out")
-            waiting.reverse()
+                break
+        chosen = next((each for each in requests if each.has_succeeded), first)
+        if chosen.error:
+            raise chosen.error
+        chosen.connection.sock.settimeout(timeout)
+        requests.remove(chosen)
+        return chosen.connection, chosen.stream
     finally:
-        for connection in waiting:
-            connection.close()
-
-
-def _await_response(connection: HTTPConnection, patience: float, timeout: float) -> io.BufferedReader | None:
-    """Return the stream of a response that begins within `patience`. Its further reads have the `timeout`."""
-    stream: io.BufferedReader = connection.sock.makefile("rb")  # A stream cannot be read again after a timeout.
-    try:
-        connection.sock.settimeout(patience)
-        if not stream.peek(1):
-            raise RemoteDisconnected("the server closed the connection before the end of its response")
-        connection.sock.settimeout(timeout)
-    except BaseException as error:
-        stream.close()
-        if isinstance(error, TimeoutError) and error.errno is None:  # The kernel's timeout ends the connection.
-            return None
-        raise
-    return stream
+        for each in requests:
+            each.close()

@@ -335,14 +335,14 @@ class Transport:
         headers: str = "",
         *,
         is_shared: bool = False,
-        on_hedge: Callable[[], None] | None = None,
+        is_hedged: bool = False,
     ) -> Response:
         """Send a request once. The body is encoded as JSON, unless it consists of bytes.
 
         A request that `is_shared` by several calls raises `APIError` for any response that is neither a success nor an
         outage. One call or the size may be the cause, so the caller must continue with smaller requests.
 
-        With `on_hedge`, a slow request is sent a second time, after a call of that function.
+        A small request that `is_hedged` is sent a second time if it is slow; see `hedging`.
         """
         data = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
         master, size = self._current, len(data or b"")
@@ -362,8 +362,8 @@ class Transport:
             with contextlib.suppress(BrokenPipeError, ConnectionResetError):
                 _send(connection.sock, head, data or b"")
             stream = None
-            if on_hedge:
-                resend = functools.partial(self._resend, master, head, data or b"", on_hedge)
+            if is_hedged and size <= _SEND_BYTES:
+                resend = functools.partial(self._resend, master, head + (data or b""))
                 connection, stream = hedging.first_response(connection, resend, timeout)
             response = Response(self, master, connection, method, path, abort, is_shared, stream)
         except BaseException as error:
@@ -381,16 +381,13 @@ class Transport:
         response.check_head()
         return response
 
-    def _resend(
-        self, master: int, head: bytes, body: bytes, on_hedge: Callable[[], None], timeout: float
-    ) -> http.client.HTTPConnection:
-        on_hedge()
+    def _resend(self, master: int, request: bytes, timeout: float) -> http.client.HTTPConnection:
         self.avoid(master)  # An idle connection may lead to the same failed host.
         connection = self.pool.get().take(master, min(timeout, _CONNECT_TIMEOUT))
         try:
             if connection.sock is None:
                 connection.connect()
-            _send(connection.sock, head, body)
+            connection.sock.sendall(request)
         except BaseException:
             connection.close()
             raise
@@ -418,14 +415,14 @@ class Transport:
         empty: T,
         on_unknown: Callable[[Interrupted], None] | None = None,
         is_shared: bool = False,
+        may_hedge: bool = False,
     ) -> T:
         backoff, call = Backoff(self), self._new_call(method, path)
         if method == "DELETE":
             self.close()  # An idle connection that the master has closed would look like a lost response.
-        on_hedge = None
-        if len(self.masters) == 1 and self.retry_for and not on_unknown:  # `on_unknown` handles its own timeouts.
-            on_hedge = functools.partial(call.record, TimeoutError("timed out"), True)
-        send = functools.partial(self.open, method, path, body, backoff, is_shared=is_shared, on_hedge=on_hedge)
+        # With several URLs or a longer `retry_for`, a request's timeout leaves time for another attempt.
+        is_hedged = may_hedge and len(self.masters) == 1 and 0 < self.retry_for <= _READ_TIMEOUT
+        send = functools.partial(self.open, method, path, body, backoff, is_shared=is_shared, is_hedged=is_hedged)
         while True:
             try:
                 with send(headers=call.headers()) as response:
@@ -442,9 +439,14 @@ class Transport:
     def _new_call(self, method: str, path: str) -> Call:
         return Call(method, path, _READ_TIMEOUT + max(self.retry_for, _MIN_PATIENCE))
 
-    def call(self, method: str, path: str, body: object = None, *, is_shared: bool = False) -> Any:
-        """Like `read`, for a JSON response. Annotate the result with its type from `wire`."""
-        return self._repeat(method, path, body, Response.document, {}, is_shared=is_shared)
+    def call(
+        self, method: str, path: str, body: object = None, *, is_shared: bool = False, may_hedge: bool = False
+    ) -> Any:
+        """Like `read`, for a JSON response. Annotate the result with its type from `wire`.
+
+        Set `may_hedge` only if two concurrent requests have the effect of one, and get the same result.
+        """
+        return self._repeat(method, path, body, Response.document, {}, is_shared=is_shared, may_hedge=may_hedge)
 
     def stream(self, method: str, path: str, body: object = None) -> Generator[Document, None, None]:
         """Yield a stream's frames. After a failure, yield `{"restart": True}` and start again."""

@@ -246,7 +246,8 @@ class HTTPBackend:
         # The API accepts an array only alone. A unique key does not make the bisection of a batch safe.
         alone = "values" in request or "unique" in request
         matches_by_key = isinstance(request, TimestampedRequest) and request.keys().isdisjoint(("key", "unique"))
-        return Submission(body, hook_labels, alone, matches_by_key)
+        may_hedge = request.keys().isdisjoint(("unique", "key-for"))
+        return Submission(body, hook_labels, alone, matches_by_key, may_hedge)
 
     def submit(self, requests: Sequence[Document]) -> list[Future[Document]]:
         submissions = [self._submission(request) for request in requests]

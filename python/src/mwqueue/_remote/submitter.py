@@ -31,6 +31,7 @@ class Submission:
     hook_labels: frozenset[str] = frozenset()
     alone: bool = False
     matches_by_key: bool = False  # The key's task is this task, although its payload has another timestamp.
+    may_hedge: bool = False  # The key outlives the task, so a concurrent request finds the same task.
     future: Future[Document] = field(default_factory=Future)
     thread: int = 0  # The requests that one thread has queued stay in order.
 
@@ -222,7 +223,8 @@ class Submitter:
 
     def _store(self, batch: list[Submission]) -> list[Document]:
         def post(items: bytes) -> Any:
-            return self._transport.call("POST", "/tasks", b"[%b]" % items, is_shared=len(batch) > 1)
+            body, may_hedge = b"[%b]" % items, all(each.may_hedge for each in batch)
+            return self._transport.call("POST", "/tasks", body, is_shared=len(batch) > 1, may_hedge=may_hedge)
 
         try:
             response = post(b",".join(each.body for each in batch))
