@@ -56,6 +56,7 @@ type File struct {
 
 	apiSeries []*x509.Certificate // see seriesBlockType; oldest first
 	apiIssuer *x509.Certificate   // see issuerBlockType; may be nil
+	agentCert *x509.Certificate   // see agentBlockType; may be nil
 }
 
 // maxFileSize is far larger than any valid access file.

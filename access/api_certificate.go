@@ -41,11 +41,15 @@ const (
 const issuerBlockType = "MW API ISSUER"
 
 // agentBlockType holds a copy of a server's certificate that the intermediate has signed, for the agent's port. That
-// port cannot use the series, because joining hosts require a server's name. Package zkserver/certs reads the block.
+// port cannot use the series, because joining hosts require a server's name.
 const agentBlockType = "MW AGENT LEAF"
 
-// A link is the cross-signed CA certificate of a finished rotation. Masters and servers present the links, newest first, so
-// that clients with an earlier CA can verify them. Links grant nothing to the holders of earlier access files.
+// maxAgentChain is the longest chain that Java's clients accept by default, even from a CA that they trust.
+const maxAgentChain = 10
+
+// A link is the cross-signed CA certificate of a finished rotation. The API and the agent present the links, newest
+// first, so that clients with an earlier CA can verify them. Links grant nothing to the holders of earlier access files.
+// ZooKeeper's ports present none, because each of their clients has the current CA in its access file.
 const (
 	linkBlockType = "MW AUTHORITY LINK"
 	maxLinks      = 16
@@ -148,6 +152,28 @@ func (f *File) apiCertificateAt(now time.Time) (tls.Certificate, bool) {
 	return tls.Certificate{Certificate: chain, PrivateKey: f.key, Leaf: leaf}, slices.Contains(leaf.ExtKeyUsage, x509.ExtKeyUsageServerAuth)
 }
 
+// AgentCertificate returns the certificate with which the agent of "mw cluster" serves HTTPS. The chain includes the
+// roots, because a joining host has only the hash of one. The file must be a server's [X509] file.
+func (f *File) AgentCertificate() tls.Certificate {
+	head := f.certs
+	if f.agentCert != nil && f.apiIssuer != nil {
+		head = slices.Concat([]*x509.Certificate{f.agentCert, f.apiIssuer}, f.certs[1:])
+	}
+	cert := tls.Certificate{PrivateKey: f.key, Leaf: head[0]}
+	for _, c := range head {
+		cert.Certificate = append(cert.Certificate, c.Raw)
+	}
+	for _, link := range f.links {
+		if len(cert.Certificate)+len(f.roots) < maxAgentChain {
+			cert.Certificate = append(cert.Certificate, link.Bytes)
+		}
+	}
+	for _, c := range f.roots { // They come last, because OpenSSL stops at a root.
+		cert.Certificate = append(cert.Certificate, c.Raw)
+	}
+	return cert
+}
+
 // CACertificates returns the authority's certificates in PEM format, with the current CA first. They are not secret.
 func (f *File) CACertificates() (text []byte) {
 	for _, c := range append(slices.Clip(f.roots), f.apiIssuer) {
@@ -162,7 +188,7 @@ func (f *File) CACertificates() (text []byte) {
 func (f *File) loadAPICertificate(d document) {
 	f.links = d.links()
 	for _, block := range d.blocks {
-		if !slices.Contains([]string{apiBlockType, seriesBlockType, issuerBlockType}, block.Type) {
+		if !slices.Contains([]string{apiBlockType, seriesBlockType, issuerBlockType, agentBlockType}, block.Type) {
 			continue
 		}
 		switch c, err := x509.ParseCertificate(block.Bytes); {
@@ -173,6 +199,8 @@ func (f *File) loadAPICertificate(d document) {
 			f.apiSeries = append(f.apiSeries, c)
 		case block.Type == apiBlockType && matchesKey(c, f.key):
 			f.apiCert = c
+		case block.Type == agentBlockType && matchesKey(c, f.key):
+			f.agentCert = c
 		}
 	}
 }

@@ -23,7 +23,7 @@ func TestInteropAPICertificateAfterRotations(t *testing.T) {
 	for rotations := 1; rotations <= 4; rotations++ {
 		current := rotate(t, a)
 		cert, _ := issue(t, a, task.RoleMaster, "m1").APICertificate()
-		for _, cert := range []tls.Certificate{cert, serverCertificate(t, a, false)} {
+		for _, cert := range []tls.Certificate{cert, issue(t, a, task.RoleServer, "s1").AgentCertificate()} {
 			server := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 			server.TLS = &tls.Config{Certificates: []tls.Certificate{cert}}
 			server.StartTLS()

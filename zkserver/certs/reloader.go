@@ -98,9 +98,6 @@ func (r *Reloader) Current(now time.Time) *tls.Config {
 // load builds a TLS configuration from the files.
 func (r *Reloader) load() (*tls.Config, error) {
 	pair, err := ReadKeyPair(r.files.Cert, r.files.Key)
-	if err == nil {
-		err = addAuthorityLinks(&pair, r.files)
-	}
 	if err != nil {
 		return nil, err
 	}

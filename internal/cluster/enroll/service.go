@@ -11,7 +11,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/mwqueue/mw/zkserver/certs"
+	"github.com/mwqueue/mw/access"
 )
 
 const (
@@ -19,14 +19,20 @@ const (
 	requestTimeout  = 8 * time.Second
 )
 
-// Serve answers the requests of hosts on l until ctx is done, and closes l. It presents all certificates
-// of the server's access file, because a new host has only the hash of the CA's certificate.
+// Serve answers the requests of hosts on l until ctx is done, and closes l.
 func (r *Registry) Serve(ctx context.Context, l net.Listener, accessFile string) error {
 	defer l.Close()
-	base := &tls.Config{MinVersion: tls.VersionTLS13, ClientAuth: tls.RequestClientCert} // A renewal may need the certificate.
-	files, err := certs.Open(certs.Files{Cert: accessFile, Key: accessFile}, base, r.log)
+	file, err := access.Read(accessFile)
 	if err != nil {
 		return err
+	}
+	current := file.Follow()
+	config := &tls.Config{
+		MinVersion: tls.VersionTLS13,
+		ClientAuth: tls.RequestClientCert, // A renewal may need the certificate.
+		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+			return new(current.File().AgentCertificate()), nil
+		},
 	}
 	mux := http.NewServeMux()
 	mux.Handle("POST "+joinRoute, handler(r, r.join))
@@ -40,7 +46,7 @@ func (r *Registry) Serve(ctx context.Context, l net.Listener, accessFile string)
 		ErrorLog: log.New(io.Discard, "", 0), // would log every port scan
 	}
 	defer context.AfterFunc(ctx, func() { server.Close() })()
-	if err := server.Serve(tls.NewListener(l, files.Server())); ctx.Err() == nil {
+	if err := server.Serve(tls.NewListener(l, config)); ctx.Err() == nil {
 		return err
 	}
 	return nil

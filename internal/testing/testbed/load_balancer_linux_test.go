@@ -101,19 +101,19 @@ func (c *Cluster) rotate() {
 	first.Run("cp /etc/mw/access revoked; mw cluster rotate")
 	first.Await("mw cluster rotate --finish")
 	for _, n := range c.Nodes[:3] {
-		first.Await("code=0; timeout 10 mw zk --access revoked --servers " + n.Name + ":2181 ls / || code=$?; test $code = 77")
+		first.Await("code=0; timeout 10 mw zk --access revoked --servers " + n.Name + ":2181 ls / || code=$?; test $code = 69")
 	}
 }
 
 // This test has no "Bed" in its name, because each rotation waits for the agents.
-func TestInteropFirstCAVerifiesEveryPort(t *testing.T) {
+func TestInteropFirstCAVerifiesTheAPIAndTheMetrics(t *testing.T) {
 	Need(t)
 	reference.Install(t, "/usr/bin/openssl", "openssl")
 	c := NewCluster(t, ClusterConfig{})
 	for rotation := range 3 {
 		c.rotate()
 		for _, n := range c.Nodes {
-			for _, port := range []string{"2181", "2888", "7181", "7182"} {
+			for _, port := range []string{"7181", "7182"} {
 				r := c.Laptop.Try(fmt.Sprintf("openssl s_client -CAfile %s -verify_hostname %s -connect %[2]s:%s", CAFile, n.Name, port))
 				if !strings.Contains(r.Stdout, "Verification: OK") || !strings.Contains(r.Stdout, "BEGIN CERTIFICATE") {
 					t.Errorf("after %d rotations, %s:%s: %v", rotation+1, n.Name, port, r)

@@ -126,7 +126,7 @@ func AccessHint(err error) string {
 	case errors.Is(err, access.ErrNoTLS):
 		return "use --access none or MW_ACCESS=none to connect without an access file and without TLS"
 	case errors.Is(err, access.ErrRefused):
-		return "the access file has expired, predates a rotation, or belongs to another cluster; " + another
+		return "the access file has expired or belongs to another cluster; " + another
 	}
 	return another
 }
