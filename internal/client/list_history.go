@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -56,12 +57,18 @@ func newTaskIterator(ctx context.Context, s *coordinator.Session, ids []task.ID,
 	return w, len(ids) + task.ParseHistoryTotal(data).Tasks, err
 }
 
-// mayCallHandler returns the records of a block that may have a handler, oldest first. They include every shortened
-// spec, because its handler is stored outside the block.
+// mayCallHandler returns the records of a block that may have a handler, oldest first. They include shortened specs
+// whose handler may be stored outside the block.
 func mayCallHandler(h *task.History, handler string) []task.Finished {
-	records := append(h.Having(handler), h.Having("spec_bytes")...)
+	records := append(h.Having(handler), slices.DeleteFunc(h.Having("spec_bytes"), hasInlineHandler)...)
 	slices.SortFunc(records, func(a, b task.Finished) int { return task.CompareIDs(a.ID, b.ID) })
 	return slices.CompactFunc(records, func(a, b task.Finished) bool { return a.ID == b.ID })
+}
+
+// hasInlineHandler reports whether the record of a shortened spec contains the handler, as it usually does.
+func hasInlineHandler(f task.Finished) bool {
+	var fields struct{ Handler string }
+	return f.Definition != nil && json.Unmarshal(f.Definition.Fields, &fields) == nil && fields.Handler != ""
 }
 
 // compareBlocks orders the numbers of history blocks, oldest first.
