@@ -112,7 +112,9 @@ func (m *Master) View(ctx context.Context) View {
 // until the returned function is called.
 func (c *candidate) serveQueries(l *direct.Listener) (stop func()) {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /tasks", c.findTasks)
+	mux.HandleFunc("GET /tasks", c.findTasks("name", (*board.Board).Named))
+	// Masters up to 1.5.0 ignore unknown parameters, so this search needs a path that they reject.
+	mux.HandleFunc("GET /tasks/by-handler", c.findTasks("handler", (*board.Board).Calling))
 	mux.HandleFunc("GET /queues", boardQuery(c, (*board.Board).Queues))
 	mux.HandleFunc("GET /limits", boardQuery(c, (*board.Board).Limits))
 	mux.HandleFunc("GET /owners", boardQuery(c, (*board.Board).Owners))
@@ -154,14 +156,16 @@ func (c *candidate) serveQueries(l *direct.Listener) (stop func()) {
 	}
 }
 
-// findTasks serves GET /tasks?name=NAME&below=N and responds with [task.Named].
-func (c *candidate) findTasks(w http.ResponseWriter, r *http.Request) {
-	below, err := strconv.ParseUint(r.FormValue("below"), 10, 32)
-	if err != nil {
-		http.Error(w, "below must be a task number", http.StatusBadRequest)
-		return
+// findTasks returns the handler of a search with the query PARAMETER=VALUE&below=N, which responds with [task.Named].
+func (c *candidate) findTasks(parameter string, find func(*board.Board, string, task.Seq) task.Named) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		below, err := strconv.ParseUint(r.FormValue("below"), 10, 32)
+		if err != nil {
+			http.Error(w, "below must be a task number", http.StatusBadRequest)
+			return
+		}
+		c.serveFromBoard(w, r, func(b *board.Board) any { return find(b, r.FormValue(parameter), task.Seq(below)) })
 	}
-	c.serveFromBoard(w, r, func(b *board.Board) any { return b.Named(r.FormValue("name"), task.Seq(below)) })
 }
 
 // matchTasks serves GET /match?below=N&queue=NAME&owner=NAME&state=STATE and responds with a

@@ -25,15 +25,15 @@ type Ends struct {
 	Interrupted []Seq `json:"interrupted,omitempty"`
 }
 
-// Named is the master's response to a query for the tasks with a given name. The master can answer
+// Named is the master's response to a query for the tasks with a given name or handler. The master can answer
 // quickly because it has already read every spec. A client would need minutes to read the specs of
 // a million waiting tasks.
 //
-//mw:record Response to /tasks: The tasks that may have a given name. A client reads them and all newer tasks, instead of every task.
+//mw:record Response to /tasks: The tasks that may have a given name or handler. A client reads them and all newer tasks, instead of every task.
 type Named struct {
 	Tree int64 `json:"tree"` // creation zxid of /tasks; 0 until the master has listed the tasks
 
-	// Tasks lists the tasks that may have the name, oldest first. It can contain a few false
+	// Tasks lists the tasks that may match, oldest first. It can contain a few false
 	// positives.
 	Tasks []Seq `json:"tasks"`
 

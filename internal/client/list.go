@@ -49,8 +49,8 @@ type Query struct {
 	// Labels is a filter like the above. A task must match all entries; see [task.Spec.HasLabels].
 	Labels []string
 
-	// Handler is a filter like the above. It matches the tasks, arrays and workflow steps that call this handler,
-	// whatever their names are.
+	// Handler is a filter that searches as far as Name. It matches the tasks, arrays and workflow steps that call
+	// this handler, whatever their names are.
 	Handler string
 
 	// NoControl omits control requests, such as a request to cancel a task. It also omits workflows,
@@ -69,6 +69,9 @@ type Query struct {
 func (q Query) hasFilter() bool {
 	return q.Name != "" || q.Handler != "" || q.Queue != "" || q.Owner != "" || len(q.States)+len(q.Labels) > 0
 }
+
+// isIndexed reports whether q has a filter for which the master has an index.
+func (q Query) isIndexed() bool { return q.Name != "" || q.Handler != "" }
 
 // matchesFinished reports whether q can match finished tasks, and therefore has to search the
 // history.
@@ -130,8 +133,8 @@ func (c *Client) Tasks(ctx context.Context, q Query) (Listing, error) {
 	})
 }
 
-// iteratorFor returns an iterator over the newest tasks or, in a search by name, over the tasks
-// that may have that name. It also returns the total number of tasks.
+// iteratorFor returns an iterator over the newest tasks or, in a search by name or handler, over the tasks
+// that may match. It also returns the total number of tasks.
 func (c *Client) iteratorFor(ctx context.Context, s *coordinator.Session, q Query) (left *taskIterator, total int, assignments taskstore.Assignments, err error) {
 	enough := 2 * max(q.Limit, maxScan)
 	if q.wantsFailures() { // The search continues in the history, so it must not skip older tasks in /tasks.
@@ -144,7 +147,7 @@ func (c *Client) iteratorFor(ctx context.Context, s *coordinator.Session, q Quer
 	if assignments, err = taskstore.AllAssignments(ctx, s); err != nil {
 		return nil, 0, nil, err
 	}
-	if found, ok := c.master.findByName(ctx, s, q.Name, ShortQueryTimeout); ok {
+	if found, ok := c.master.findIndexed(ctx, s, q, ShortQueryTimeout); ok {
 		ids = slices.DeleteFunc(found, q.onEarlierPage)
 	} else if len(ids) < own && q.Before == "" {
 		ids = withAssigned(ids, assignments)
@@ -244,7 +247,7 @@ func (l *lister) readNewest(ctx context.Context, s *coordinator.Session, left *t
 		if err != nil {
 			return err
 		}
-		if l.q.Name != "" || l.q.wantsFailures() { // these searches decode few records, so the history is not counted
+		if l.q.isIndexed() || l.q.wantsFailures() { // these searches decode few records, so the history is not counted
 			reach += len(tasks) - countLive(tasks)
 		}
 		reach -= max(1, len(tasks))
@@ -429,7 +432,7 @@ func (c *Client) Unfinished(ctx context.Context, name string) iter.Seq2[Task, er
 }
 
 // candidates returns the tasks to examine for q, newest first, and the current assignments. It
-// returns all tasks, unless q matches only assigned tasks or the master's name index narrows the
+// returns all tasks, unless q matches only assigned tasks or the master's index narrows the
 // search.
 func (c *Client) candidates(ctx context.Context, s *coordinator.Session, q Query) ([]task.ID, taskstore.Assignments, error) {
 	ofWorkers := len(q.States) > 0 && !slices.ContainsFunc(q.States, func(state string) bool {
@@ -437,7 +440,7 @@ func (c *Client) candidates(ctx context.Context, s *coordinator.Session, q Query
 	})
 	var names []string
 	if !ofWorkers {
-		ids, ok := c.master.findByName(ctx, s, q.Name, LongQueryTimeout)
+		ids, ok := c.master.findIndexed(ctx, s, q, LongQueryTimeout)
 		if ok {
 			assignments, err := taskstore.AllAssignments(ctx, s)
 			return ids, assignments, err

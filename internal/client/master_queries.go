@@ -154,8 +154,8 @@ func (m *Master) allKnow(ctx context.Context, s *coordinator.Session, capability
 var ErrUnsupportedQuery = errors.New("the master does not support this query")
 
 const (
-	// NewestTasks is the number of recent tasks that a search by name always reads, because the
-	// master's name index may not contain them yet.
+	// NewestTasks is the number of recent tasks that a search by name or handler always reads, because the
+	// master's index may not contain them yet.
 	NewestTasks = 1000
 
 	// Timeouts for queries to the master, which may be unreachable from this machine.
@@ -165,11 +165,11 @@ const (
 	ShortQueryTimeout = time.Second
 )
 
-// findByName returns the tasks that may have the given name, newest first. It uses the master's
-// name index, because reading a million specs takes minutes. ok is false if the queue is too small
-// to need the index, or if the master gives no usable response.
-func (m *Master) findByName(ctx context.Context, s *coordinator.Session, name string, within time.Duration) (ids []task.ID, ok bool) {
-	if name == "" {
+// findIndexed returns the tasks that may have the query's name or, without a name, its handler, newest first. It uses
+// the master's index, because reading a million specs takes minutes. ok is false if the query has neither filter, if
+// the queue is too small to need the index, or if the master gives no usable response.
+func (m *Master) findIndexed(ctx context.Context, s *coordinator.Session, q Query, within time.Duration) (ids []task.ID, ok bool) {
+	if !q.isIndexed() {
 		return nil, false
 	}
 	next, stat, err := taskstore.Counter(ctx, s)
@@ -178,13 +178,17 @@ func (m *Master) findByName(ctx context.Context, s *coordinator.Session, name st
 	}
 	// Even a former master's response is usable; it is merely missing more of the newest tasks.
 	var answer task.Named
-	query := url.Values{"name": {name}, "below": {fmt.Sprint(uint32(next))}}
-	err = m.QueryWithin(ctx, s, within, "/tasks?"+query.Encode(), &answer)
+	path, query := "/tasks", url.Values{"name": {q.Name}}
+	if q.Name == "" {
+		path, query = "/tasks/by-handler", url.Values{"handler": {q.Handler}}
+	}
+	query.Set("below", fmt.Sprint(uint32(next)))
+	err = m.QueryWithin(ctx, s, within, path+"?"+query.Encode(), &answer)
 	if err == nil {
 		ids, ok = nameCandidates(answer, stat.Czxid, next)
 	}
 	if !ok {
-		m.log.Debug().Err(err).Msg("cannot look up tasks by name on the master")
+		m.log.Debug().Err(err).Msg("cannot look up tasks by name or handler on the master")
 	}
 	return ids, ok
 }

@@ -3,6 +3,7 @@ package board
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -89,6 +90,42 @@ func TestTasksAreFoundByName(t *testing.T) {
 	if n := b.Named("z", 10); len(n.Tasks) > 0 {
 		t.Errorf("z is found as %+v", n)
 	}
+}
+
+func TestTasksAreFoundByHandler(t *testing.T) {
+	twin := "0"
+	for n := 1; handlerHash(twin) != handlerHash("x"); n++ {
+		twin = strconv.Itoa(n)
+	}
+	specs := map[task.Seq]task.Spec{
+		1: {Handler: "x"}, 2: {Shell: "true", Name: "x"}, 3: {Handler: twin}, 4: {Handler: "x", Name: "y"},
+		5: {Handler: "y", Array: &task.Array{Count: 2}}, 6: {Handler: "x", Array: &task.Array{Count: 2}},
+	}
+	var listed []string
+	for n := range specs {
+		listed = append(listed, string(n.TaskID()))
+	}
+	now := time.Now()
+	b := New(Limits{}, now)
+	want := func(when string, tasks ...task.Seq) {
+		t.Helper()
+		if got := b.Calling("x", 10).Tasks; !slices.Equal(got, tasks) {
+			t.Errorf("%s, the tasks %v may call x, want %v", when, got, tasks)
+		}
+	}
+	b.RootListed(task.TasksPath, 7)
+	b.TasksListed(listed, 9)
+	b.Lead(now, nil)
+	want("before the reads", 1, 2, 3, 4, 5, 6)
+	for range 10 {
+		b.Tick(now)
+		for _, q := range b.Questions() {
+			b.Answered(q, Answer{Spec: specs[q.Unit.Task]})
+		}
+	}
+	want("after the reads", 1, 4, 6)
+	b.Lead(now, nil)
+	want("in a new term, which resets the classes of arrays", 1, 4, 6)
 }
 
 // Board.Ends returns the tasks that finished since a given time in the Ended field. It returns

@@ -210,6 +210,7 @@ const pageSize = 256
 type page struct {
 	records   [pageSize]record
 	names     [pageSize]uint32      // see nameHash
+	handlers  [pageSize]uint16      // see handlerHash
 	submitted [pageSize]uint32      // see recordStore.submitted
 	sizes     [pageSize]uint32      // see recordStore.size
 	keys      *[pageSize]*limitKey  // nil until a task in the page needs a key
@@ -248,6 +249,7 @@ func (rs *recordStore) add(u Unit) *record {
 	}
 	p.has[u.Task%pageSize/64] |= 1 << (u.Task % 64)
 	p.records[u.Task%pageSize], p.names[u.Task%pageSize], p.submitted[u.Task%pageSize] = record{}, 0, 0
+	p.handlers[u.Task%pageSize] = 0
 	if rs.added++; rs.added == 1 || int32(u.Task-rs.newest) > 0 {
 		rs.newest = u.Task
 	}
@@ -258,6 +260,11 @@ func (rs *recordStore) add(u Unit) *record {
 
 // name returns a pointer to the hash of the task's name. The task must have a record.
 func (rs *recordStore) name(u Unit) *uint32 { return &rs.pages[u.Task/pageSize].names[u.Task%pageSize] }
+
+// handler returns a pointer to the hash of the task's handler. The task must have a record.
+func (rs *recordStore) handler(u Unit) *uint16 {
+	return &rs.pages[u.Task/pageSize].handlers[u.Task%pageSize]
+}
 
 // submitted returns a pointer to the time at which the task became eligible to start: its submit
 // time, or its start time if that is later. The time is in Unix seconds on ZooKeeper's clock, and
@@ -283,13 +290,23 @@ func (rs *recordStore) delete(u Unit) {
 	}
 }
 
-// named yields the tasks whose name has the given hash or has not been read, oldest first. It scans
-// all tasks, which takes 5 ms per million.
+// named yields the tasks whose name has the given hash or has not been read, oldest first.
 func (rs *recordStore) named(hash uint32) iter.Seq2[Unit, *record] {
+	return withHash(rs, hash, func(p *page) *[pageSize]uint32 { return &p.names })
+}
+
+// calling is like named, for the hash of a handler.
+func (rs *recordStore) calling(hash uint16) iter.Seq2[Unit, *record] {
+	return withHash(rs, hash, func(p *page) *[pageSize]uint16 { return &p.handlers })
+}
+
+// withHash yields the tasks that have the given hash or 0 in a column of their page, oldest first. It scans
+// all tasks, which takes 5 ms per million.
+func withHash[H uint16 | uint32](rs *recordStore, hash H, column func(*page) *[pageSize]H) iter.Seq2[Unit, *record] {
 	return func(yield func(Unit, *record) bool) {
 		for _, at := range rs.pagesByAge() {
 			p := rs.pages[at]
-			for n, known := range p.names {
+			for n, known := range column(p) {
 				if known != hash && known != 0 || p.has[n/64]&(1<<(n%64)) == 0 {
 					continue
 				}

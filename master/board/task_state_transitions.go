@@ -177,7 +177,7 @@ func (b *Board) updateRecord(u Unit, r *record, a *Answer) bool {
 		b.workers.noteParent(a.Spec.Parent)
 	}
 	b.units.setSize(u, &a.Spec, a.Bytes)
-	*b.units.name(u) = nameHash(a.Spec.Name)
+	*b.units.name(u), *b.units.handler(u) = nameHash(a.Spec.Name), handlerHash(a.Spec.Handler)
 	*b.units.submitted(u) = uint32(min(max(0, a.Spec.Starts(a.Submitted).Unix()), math.MaxUint32))
 	if isFirst && len(b.classes.all[id].demand.Needs) > 0 && b.units.isStarving(u) {
 		b.starvation.next = 0 // the previous master may have had a reservation for the task

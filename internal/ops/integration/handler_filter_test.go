@@ -62,7 +62,7 @@ func TestHandlerFilterSelectsLiveAndArchivedTasks(t *testing.T) {
 	})
 }
 
-// In a long queue, the master matches waiting tasks for the client, but it has no filter for handlers.
+// The bulk match of the master has no filter for handlers, so a client must not use it.
 func TestHandlerFilterHoldsInLongQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startSteppedCluster(t)

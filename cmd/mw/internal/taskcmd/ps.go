@@ -67,9 +67,9 @@ the tasks that are displayed as scheduled, blocked or suspended.
 Finished tasks are kept for 30 days by default (see "mw master --history").
 
 The table shows the newest 50 matches. Its filters search only the newest 5,000
-tasks and the assigned tasks. With --name, or if --state lists only failure
-states, they search the whole history. The table has an OWNER column if the
-listed tasks have different owners.
+tasks and the assigned tasks. With --name or --handler, or if --state lists only
+failure states, they search the whole history. The table has an OWNER column if
+the listed tasks have different owners.
 
 The formats json, jsonl and id search all tasks and list every match, even with
 filters. With --limit, they search the same tasks as the table.
