@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"os/exec"
@@ -16,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/creack/pty"
 	"github.com/mwqueue/mw/cmd/mw/internal/slurmcmd"
 	"github.com/mwqueue/mw/internal/testing/testenv"
 	"github.com/mwqueue/mw/mwtest"
@@ -114,6 +116,7 @@ func scripts(dir string) testscript.Params {
 			"envfile":    envFile,
 			"eventually": eventually,
 			"certs":      certsCommand,
+			"terminal":   onTerminal,
 		},
 	}
 }
@@ -139,6 +142,28 @@ func exitCodeOf(ts *testscript.TestScript, args []string) int {
 	}
 	ts.Check(err)
 	return 0
+}
+
+// onTerminal implements the script command "terminal COMMAND…". It runs a command with the path of a
+// pseudo-terminal in $TTY, and reports what was written there as stdout. The built-in command ttyout can lose
+// output, because testscript closes its terminal without draining it.
+func onTerminal(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) == 0 {
+		ts.Fatalf("usage: terminal COMMAND…")
+	}
+	outside, inside, err := pty.Open()
+	ts.Check(err)
+	defer outside.Close()
+	shown := make(chan []byte)
+	go func() {
+		text, _ := io.ReadAll(outside) // Linux reports the end as EIO.
+		shown <- text
+	}()
+	ts.Setenv("TTY", inside.Name())
+	err = ts.Exec(args[0], args[1:]...)
+	inside.Close()
+	ts.Stdout().Write(<-shown)
+	ts.Check(err)
 }
 
 // free implements the script command "free VARIABLE". It sets the variable to an unused address
