@@ -32,6 +32,8 @@ type stepWorker struct {
 func buildStepWorkers(t *testing.T, release string) []stepWorker {
 	root, workspace := must(compat.Root())(t), must(filepath.Abs("program/go.work"))(t)
 	programs, dir := filepath.Join(root, "compat/program/steps"), t.TempDir()
+	// Inside the working tree's package, the program would never import a release.
+	install(t, filepath.Join(root, "typescript/test/programs/steps.js"), filepath.Join(dir, "steps.js"))
 	if release != "" {
 		root, workspace = t.TempDir(), releaseWorkspace(t, release, "program")
 		check(t, compat.Extract(release, root))
@@ -45,7 +47,7 @@ func buildStepWorkers(t *testing.T, release string) []stepWorker {
 	python := slices.Concat([]string{"python3", "-m", "mwqueue", "worker", "steps"}, flags)
 	threads := slices.Concat(python, []string{"--pool=thread", "--concurrency=25"})
 	pythonEnv := []string{"PYTHONPATH=" + filepath.Join(root, "python/src") + ":" + programs, "PYTHONPYCACHEPREFIX=" + t.TempDir()}
-	node := []string{"node", filepath.Join(dir, "mwqueue/bin/mwqueue.js"), "worker", filepath.Join(programs, "steps.cjs")}
+	node := []string{"node", filepath.Join(dir, "mwqueue/bin/mwqueue.js"), "worker", filepath.Join(dir, "steps.js")}
 	batches := release == ""
 	return []stepWorker{
 		{"Go", []string{buildProgram(t, workspace, "steps")}, nil, batches},

@@ -1,5 +1,5 @@
 // Command steps is a worker for a durable function with five steps. It also builds with mw 1.5.0.
-// The files steps.py and steps.cjs have the same function.
+// The files steps.py and typescript/test/programs/steps.js have the same function.
 //
 // Each execution of a step returns a random value. The function appends these lines to the file in STEP_LOG:
 //
