@@ -162,8 +162,9 @@ groups:
           summary: A failed task blocks the later tasks with its order key. "mw status" names the task.
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#blocked-order-keys
 
+      # A new master reports 0 until it has found a deadlock twice, so the former master's value still counts.
       - alert: MwOrderKeyDeadlock
-        expr: max(mw_order_key_deadlocks or last_over_time(mw_order_key_deadlocks[2m]) unless on () mw_workers) > 0
+        expr: max(last_over_time(mw_order_key_deadlocks[2m])) > 0
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -141,7 +141,7 @@ func TestInteropAlertsDoNotProlongShortFaults(t *testing.T) {
 	var tests []ruleTest
 	for name, minutes := range map[string]int{
 		`mw_store_state{state="unavailable",`: 2, `mw_backlog_full{`: 1, `mw_backlog_high{`: 5, `mw_workers{state="unhealthy",`: 5,
-		`mw_tasks_disconnected{`: 10, `mw_hooks_blocked{`: 5, `mw_order_keys_blocked{`: 5, `mw_order_key_deadlocks{`: 5,
+		`mw_tasks_disconnected{`: 10, `mw_hooks_blocked{`: 5, `mw_order_keys_blocked{`: 5,
 		`mw_schedule_waits_blocked{`: 5, `mw_store_warning{kind="space",`: 15, `mw_store_warning{kind="collection",`: 30,
 	} {
 		tests = append(tests, ruleTest{name, []series{
@@ -167,7 +167,7 @@ func TestInteropAlertsAcrossFailoversAndDeploys(t *testing.T) {
 			series{`mw_workers{instance="m1",state="ready"}`, "1x12 stale"}, series{`mw_workers{instance="m2",state="ready"}`, "_x14 1x60"})
 	}
 	const onM1, onM2 = `mw_tasks_unserved{instance="m1",queue="q",handler="h"}`, `mw_tasks_unserved{instance="m2",queue="q",handler="h"}`
-	unserved, dropped := []string{"MwTasksUnserved"}, []string{"MwFailuresDropped"}
+	unserved, dropped, deadlock := []string{"MwTasksUnserved"}, []string{"MwFailuresDropped"}, []string{"MwOrderKeyDeadlock"}
 	runRuleTests(t, []ruleTest{
 		{"a failover does not delay the alert, and the repair ends it",
 			failover(series{onM1, "_x11 5 5 stale"}, series{onM2, "_x14 5x6 stale"}),
@@ -179,6 +179,10 @@ func TestInteropAlertsAcrossFailoversAndDeploys(t *testing.T) {
 			series{`mw_history_failures_dropped_timestamp_seconds{instance="m1"}`, "0x5 300x6 stale"},
 			series{`mw_history_failures_dropped_timestamp_seconds{instance="m2"}`, "_x14 0x2 300x60"},
 		), map[int][]string{12: dropped, 13: dropped, 16: dropped, 17: dropped, 65: nil}},
+		{"the new master has not found a deadlock yet", []series{
+			{"mw_master_leading", "1x40"}, {`mw_workers{state="ready"}`, "1x40"},
+			{`mw_order_key_deadlocks{instance="m1"}`, "1x12 stale"}, {`mw_order_key_deadlocks{instance="m2"}`, "_x13 0 1x5 0x9"},
+		}, map[int][]string{12: deadlock, 13: deadlock, 14: deadlock, 20: nil}},
 		{"two deaths are not three", steady(series{"mw_worker_deaths_total", "0x20 2x30"}), map[int][]string{21: nil, 30: nil}},
 		{"a short burst of submits", steady(series{"mw_task_ids_left", "1700000000-60000x80"}), map[int][]string{30: nil}},
 		{"1,000 tasks per second for a day", []series{{"mw_master_leading", "1x1460"}, {"mw_task_ids_left", "1800000000-60000x1460"}},
