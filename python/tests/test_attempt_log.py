@@ -209,10 +209,10 @@ PROXY_LIMIT = """
 from mwqueue import APIError
 from mwqueue._base.http import Transport
 
-def limited(self, method, path, body, *rest, send=Transport.open):
+def limited(self, method, path, body, *rest, send=Transport.open, **options):
     if any("result" in report for report in (body or {}).get("reports", ())):
         raise APIError("too large", status=413)
-    return send(self, method, path, body, *rest)
+    return send(self, method, path, body, *rest, **options)
 
 Transport.open = limited
 """

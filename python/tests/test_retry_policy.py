@@ -19,7 +19,7 @@ class SlowFirstRequest:
     def __init__(self):
         self.received, self.has_begun, self.may_end = [], threading.Event(), threading.Event()
 
-    def call(self, method, path, body, is_shared):
+    def call(self, method, path, body, **options):
         if not self.has_begun.is_set():
             self.has_begun.set()
             self.may_end.wait(PATIENCE)
@@ -69,7 +69,7 @@ def test_a_signal_handler_can_submit_during_a_submit(monkeypatch):
     class Interrupted:
         idle_seconds = 0.01
 
-        def call(self, method, path, body, is_shared):
+        def call(self, method, path, body, **options):
             if json.loads(body) == [{"run": 0}]:
                 sender.add([nested := submission(1)])
                 nested.future.result(PATIENCE)
