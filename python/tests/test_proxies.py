@@ -118,6 +118,8 @@ def test_a_slow_submit_is_hedged_and_takes_either_response(proxy, mw_dev, queue,
     positions, both_sent, done = itertools.count(), threading.Barrier(2), threading.Event()
 
     def hold(route, body):
+        if route != "tasks":
+            return None  # After a submit, the client looks for a worker.
         position = next(positions)
         both_sent.wait(PATIENCE)
         if position != answered:
@@ -149,7 +151,26 @@ def test_an_error_of_the_second_request_does_not_fail_a_slow_submit(proxy, mw_de
     routes = delay_first_request(proxy, (status, "application/problem+json", problem))
     with mw.Client(proxy.url, mw_dev.env["MW_TOKEN"], retry_for=3) as client:
         assert tasks.text.options(queue=queue).using(client).submit(1).id
-    assert routes.count("tasks") == 2
+    assert routes.count("tasks") == 2 or status == 502  # Only an outage leads to further requests.
+
+
+@pytest.mark.parametrize("first", [None, 429], ids=["failed host", "refusal"])
+def test_a_hedged_submit_is_repeated_after_an_outage_of_the_second_request(proxy, mw_dev, queue, first):
+    positions, second_sent, done = itertools.count(), threading.Event(), threading.Event()
+
+    def hold(route, body):
+        position = next(positions) if route == "tasks" else None
+        if position == 0:
+            (second_sent if first else done).wait(PATIENCE)
+            return 429, "application/problem+json", b'{"status": 429, "code": "full"}'
+        if position == 1:
+            second_sent.set()
+            return 502, *PAGE
+
+    proxy.intercept = hold
+    with mw.Client(proxy.url, mw_dev.env["MW_TOKEN"], retry_for=6) as client, contextlib.ExitStack() as cleanup:
+        cleanup.callback(done.set)
+        assert tasks.text.options(queue=queue).using(client).submit(1).id
 
 
 def test_a_success_of_the_second_request_overrides_an_error_of_the_first(proxy, mw_dev, queue):

@@ -15,7 +15,9 @@ from http.client import HTTPConnection
 
 _MAX_DELAY = 2.0  # A key lasts for five seconds after its task, and the second request must arrive by then.
 _TURN = 0.02  # Connections are read in turn, because `select` would also report TLS's own messages.
+_PAUSE = 0.5  # The minimum interval between the repeated requests.
 _SUCCESS = re.compile(rb"HTTP/1\.[01] 20[01]")
+_REFUSAL = re.compile(rb"HTTP/1\.[01] 4")
 
 
 class _Request:
@@ -25,7 +27,7 @@ class _Request:
         self.connection = connection
         self.stream: io.BufferedReader | None = None
         self.error: OSError | None = None
-        self.is_pending, self.has_succeeded = True, False
+        self.is_pending, self.has_succeeded, self.is_refused = True, False, False
 
     def poll(self, patience: float) -> None:
         """Wait for the request to end, for at most `patience`."""
@@ -36,7 +38,8 @@ class _Request:
         self.stream = stream = self.connection.sock.makefile("rb")
         try:
             self.connection.sock.settimeout(patience)
-            self.has_succeeded = bool(_SUCCESS.match(stream.peek(1)))
+            head = stream.peek(1)
+            self.has_succeeded, self.is_refused = bool(_SUCCESS.match(head)), bool(_REFUSAL.match(head))
             self.is_pending, self.error = False, None
         except OSError as error:
             self.error = error
@@ -53,22 +56,27 @@ def first_response(
 ) -> tuple[HTTPConnection, io.BufferedReader | None]:
     """Return the connection whose response counts, and its stream. The other connection is closed.
 
-    The request has been sent on `connection`. `resend` repeats it, within the given time. Either request can cause an
-    error of the other, so a success overrides an error. Without a success, the first request counts.
+    The request has been sent on `connection`. `resend` repeats it, within the given time, and is called again after an
+    outage. Either request can cause a refusal of the other, so a refusal counts only if both requests are refused.
     """
-    deadline, delay = time.monotonic() + timeout, min(timeout / 3, _MAX_DELAY)
+    deadline = time.monotonic() + timeout
     requests = [first := _Request(connection)]
     try:
-        first.poll(delay)
-        if first.is_pending:
-            with contextlib.suppress(OSError):
-                requests.append(_Request(resend(timeout - delay)))
+        first.poll(min(timeout / 3, _MAX_DELAY))
+        resend_at = time.monotonic()
         while any(each.is_pending for each in requests) and not any(each.has_succeeded for each in requests):
+            if (now := time.monotonic()) >= deadline:
+                break
+            if first.is_pending and now >= resend_at:
+                resend_at = now + _PAUSE
+                if len(requests) == 2 and not (requests[1].is_pending or requests[1].is_refused):
+                    requests.pop().close()
+                if len(requests) == 1:
+                    with contextlib.suppress(OSError):
+                        requests.append(_Request(resend(deadline - now)))
             for each in requests:
                 each.poll(_TURN)
-            if time.monotonic() >= deadline:
-                break
-        chosen = next((each for each in requests if each.has_succeeded), first)
+        chosen = min(requests, key=lambda each: (not each.has_succeeded, each.is_refused))
         if chosen.error:
             raise chosen.error
         chosen.connection.sock.settimeout(timeout)
