@@ -299,6 +299,10 @@ func (l *leader) applyResult(w writeResult) error {
 	for i := range w.outcomes {
 		o := &w.outcomes[i]
 		l.b.MoveEnded(o.Move, o.Result)
+		if o.Result == board.Done && (o.Move.Kind.FollowsDeath() || o.Move.Kind == board.RemoveList) {
+			// After a clean stop, these moves fail. This call must precede removalEnded, which forgets the worker.
+			l.departures.confirm(o.Move.From, &l.m.counters)
+		}
 		if o.Move.Kind == board.RemoveList {
 			l.departures.removalEnded(*o, l.log)
 		}
@@ -376,7 +380,8 @@ func (l *leader) logEvents() {
 			delete(l.departures, n.Worker) // a disconnected worker returns under its old name
 			e.Msg("worker joined")
 		case board.WorkerLeft:
-			l.departures.get(n.Worker).left = true
+			d := l.departures.get(n.Worker)
+			d.left, d.awaitsCount = true, n.Died
 		case board.WorkerRefuses:
 			l.log.Warn().Str("worker", name).Msg("cannot assign tasks to the worker; retrying later")
 		case board.TaskNotDeleted:
@@ -390,6 +395,7 @@ func (l *leader) logEvents() {
 			e.Int("reassigned", n.Tally.Reassigned).Int("queued", n.Tally.Queued).Int("dead", n.Tally.Dead).Msg("tasks reassigned")
 		}
 	}
+	l.departures.confirmDisconnections(l.b, &l.m.counters)
 	l.departures.logCleanStops(l.b, l.log)
 }
 

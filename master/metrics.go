@@ -52,13 +52,17 @@ func (t *counters) beginTerm(term int32) (end func()) {
 	}
 }
 
-// countEvent counts the worker deaths and recovered tasks in a scheduler event.
+// countDeath counts a worker's death; see [departures.confirm].
+func (t *counters) countDeath() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.deaths++
+}
+
+// countEvent counts the recovered tasks in a scheduler event.
 func (t *counters) countEvent(n board.News) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if n.Died {
-		t.deaths++
-	}
 	t.lost.Reassigned += n.Tally.Reassigned
 	t.lost.Queued += n.Tally.Queued
 	t.lost.Dead += n.Tally.Dead

@@ -27,6 +27,11 @@ type departure struct {
 	left     bool // the board has reported WorkerLeft in this term
 	removing int  // RemoveList moves in flight; a new listing can cause a second move
 
+	// awaitsCount is true if the departure looks like a death, and the metrics have not counted it yet. The board's
+	// view of the assignments can be outdated, so a busy worker's clean stop looks the same at first. The next
+	// master does not count a death that is still unconfirmed at a failover.
+	awaitsCount bool
+
 	// units maps the names of the units that the master takes from the worker to their names for people.
 	units map[string]string
 }
@@ -72,6 +77,24 @@ func (ds departures) record(m board.Move) records.Death {
 		r.FirstNames = names
 	}
 	return r
+}
+
+// confirm reports that a worker has left znodes behind. It counts the death if the departure awaits its count.
+func (ds departures) confirm(worker string, c *counters) {
+	if d := ds[worker]; d != nil && d.awaitsCount {
+		d.awaitsCount = false
+		c.countDeath()
+	}
+}
+
+// confirmDisconnections confirms the departures of the workers whose tasks wait for their return. No move follows
+// such a departure until the tolerance has passed.
+func (ds departures) confirmDisconnections(b *board.Board, c *counters) {
+	for name := range ds {
+		if b.AwaitsReturn(name) {
+			ds.confirm(name, c)
+		}
+	}
 }
 
 // removalEnded handles the result of a RemoveList move, and logs the death if the move succeeded.

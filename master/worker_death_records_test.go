@@ -178,3 +178,44 @@ func TestDeadWorkerIsRemovedIfItsRecordIsRejected(t *testing.T) {
 		q.children(task.AssignPath, 0)
 	})
 }
+
+// The master can see that a registration is gone before it sees that the worker's last tasks have left too.
+func TestCleanStopOfABusyWorkerIsNotCountedAsADeath(t *testing.T) {
+	t.Parallel()
+	q := newCluster(t)
+	m := q.master()
+	q.leads(m)
+	id := q.submit(1, "true")[0]
+	for i := range 20 {
+		w := q.worker(fmt.Sprint("w", i), 1)
+		w.hasOnly(id)
+		_, err := w.s.Multi(t.Context(),
+			coordinator.DeleteOp(task.WorkerPath(w.name), coordinator.AnyVersion),
+			coordinator.DeleteOp(task.AssignmentPath(w.name, id), coordinator.AnyVersion),
+			coordinator.DeleteOp(task.AssignmentsPath(w.name), coordinator.AnyVersion))
+		q.must(err)
+	}
+	last := q.worker("last", 1)
+	last.hasOnly(id)
+	last.die()
+	q.metrics(m, `mw_tasks_lost_total{then="queued"} 1`, "mw_worker_deaths_total 1")
+}
+
+func TestDisconnectedWorkerIsCountedBeforeItsToleranceEnds(t *testing.T) {
+	t.Parallel()
+	q := newCluster(t)
+	m := q.master()
+	q.leads(m)
+	w := q.registered("w", string(task.Registration{Name: "w", Slots: 1, Knows: task.Words()}.Encode()))
+	id := q.submit(1, `{"shell":"true","lost_after":"1h","requires":["lost_after"]}`)[0]
+	w.hasOnly(id)
+	path := task.AssignmentPath(w.name, id)
+	data, stat, err := w.s.Get(t.Context(), path)
+	q.must(err)
+	started := task.ParseAssignment(data)
+	started.Started = time.Now().UnixMilli()
+	_, err = w.s.Set(t.Context(), path, started.Encode(), stat.Version)
+	q.must(err)
+	w.die()
+	q.metrics(m, "mw_tasks_disconnected 1", "mw_worker_deaths_total 1")
+}

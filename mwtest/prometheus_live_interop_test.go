@@ -79,6 +79,9 @@ func TestInteropAlertsInPrometheus(t *testing.T) {
 		deployed.Unix()))
 	stopLoad()
 	load.Wait()
+	if !c.has(`sum(mw_worker_deaths_total) == 0`) {
+		t.Error("the deploy has counted as a worker's death")
+	}
 
 	crashed := time.Now()
 	for _, p := range pool[1:] { // Three crashes would raise MwWorkersDie.

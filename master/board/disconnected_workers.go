@@ -85,6 +85,12 @@ func (b *Board) WorkerSilent(name string, isSilent bool) {
 	w.changed()
 }
 
+// AwaitsReturn reports whether a worker is gone, and has left units with a disconnection tolerance behind.
+func (b *Board) AwaitsReturn(name string) bool {
+	w := b.workers.byName[name]
+	return w != nil && len(w.absences) > 0
+}
+
 // Disconnected returns the number of assignments and shares that wait for their workers to reconnect.
 func (b *Board) Disconnected() (n int) {
 	for _, w := range b.workers.byName {

@@ -298,7 +298,7 @@ type News struct {
 	Task   task.ID // set for TaskNotDeleted and TaskParked
 	Why    string  // the cause of TaskParked, or the states of UnlistedTransition
 	Count  int     // for WorkerLeft, the number of tasks that the worker had
-	Died   bool    // for WorkerLeft, whether the exit was abnormal; it is false if the worker was idle or temporary when its session expired
+	Died   bool    // for WorkerLeft, whether the exit looks abnormal; it is false if the worker was idle or temporary when its session expired
 	Tally  Tally   // set for TasksMoved
 }
 
