@@ -41,7 +41,8 @@ func TestInteropAlertsInPrometheus(t *testing.T) {
 	workers := []*mwtest.Process{must(c.StartWorker("w1", 2))(t), must(c.StartWorker("w2", 2))(t)}
 	c.token = c.mw("token", "create", "pool", "--role", "worker", "--expires", "90d")
 	pool := []*exec.Cmd{c.startPython(), c.startPython(), c.startPython()}
-	c.prometheus = c.startPrometheus(t,
+	// The scrape interval is also the scrape timeout. A shorter interval raises MwNoMaster on a busy machine.
+	c.prometheus = c.startPrometheus(t, "15s", "1s",
 		"for: 2m", "for: "+minutes(2), "for: 3m", "for: "+minutes(3), "for: 5m", "for: "+minutes(5), "[2m]", "["+minutes(2)+"]")
 	c.await(ctx, `sum(up) == 7 and sum(mw_workers{state="ready"}) == 5`)
 
@@ -79,9 +80,7 @@ func TestInteropAlertsInPrometheus(t *testing.T) {
 		deployed.Unix()))
 	stopLoad()
 	load.Wait()
-	if !c.has(`sum(mw_worker_deaths_total) == 0`) {
-		t.Error("the deploy has counted as a worker's death")
-	}
+	c.await(ctx, `count(mw_worker_deaths_total == 0) == 2`) // Neither master has counted the deploy.
 
 	crashed := time.Now()
 	for _, p := range pool[1:] { // Three crashes would raise MwWorkersDie.
@@ -171,7 +170,7 @@ func (c *liveCluster) has(expression string) bool {
 
 func (c *liveCluster) await(ctx context.Context, expression string) {
 	c.t.Helper()
-	tick := time.Tick(200 * time.Millisecond) // the scrape interval
+	tick := time.Tick(200 * time.Millisecond)
 	await(c.t, ctx, expression, func() bool {
 		<-tick
 		return c.has(expression)
