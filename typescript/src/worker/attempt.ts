@@ -12,6 +12,7 @@ import { encode } from "../values/json.js";
 import { validate } from "../values/schema.js";
 import { chainOf, summarize } from "../values/thrown.js";
 import { labelOf, logAttempt } from "./attempt_log.js";
+import { DependencyResults } from "./dependency_results.js";
 import type { Heartbeats } from "./heartbeats.js";
 import { Job } from "./job.js";
 import { JobOutput } from "./job_output.js";
@@ -61,6 +62,7 @@ export class Attempt implements EnclosingJob {
   #abortReason: AbortReason | undefined;
   #connection: Connection | undefined;
   #client: Client | undefined;
+  #dependencies: DependencyResults | undefined;
   #deadline: { time: number; reason: AbortReason } | undefined;
   #waits = 0;
   #hasOwnError = false; // The handler has thrown something other than the reason for its stop.
@@ -89,6 +91,10 @@ export class Attempt implements EnclosingJob {
 
   get client(): Client {
     return (this.#client ??= Client.over(this.connection));
+  }
+
+  get dependencies(): DependencyResults {
+    return (this.#dependencies ??= new DependencyResults(this.job));
   }
 
   async lendSlot<T>(wait: Promise<T>): Promise<T> {
@@ -160,6 +166,7 @@ export class Attempt implements EnclosingJob {
       stack: typeof stderr === "string" ? stderr : undefined,
       elapsed: ended - received,
     });
+    if (this.#dependencies?.warning) ending.warnings = [this.#dependencies.warning];
     return { id: job.id, ...ending, stdout: this.output.close(), took: formatSeconds(ended - started) };
   }
 

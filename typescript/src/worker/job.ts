@@ -56,6 +56,19 @@ export class Job {
     return this.#attempt.client;
   }
 
+  /**
+   * The results of the task's dependencies, by task ID. A dependency that has failed or has returned nothing has
+   * `undefined`. A job array has an array of results. A result that is not JSON is a string, or a Buffer if it is binary.
+   */
+  get after(): Readonly<Record<string, unknown>> {
+    return this.#attempt.dependencies.all;
+  }
+
+  /** Returns one result of `after`, given the dependency's task ID or step name. Throws for any other task. */
+  readonly resultOf = <Result = unknown>(dependency: string): Result => {
+    return this.#attempt.dependencies.get(dependency) as Result;
+  };
+
   /** Reports the completed fraction, from 0 to 1. It also works while the handler blocks the event loop. */
   readonly progress = (fraction: number, text = ""): void => {
     this.#attempt.output.setProgress(fraction, text);

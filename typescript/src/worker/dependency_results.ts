@@ -1,0 +1,70 @@
+import type * as wire from "../generated/wire.js";
+import { decode } from "../values/json.js";
+
+const firstElement = 1;
+const pythonTag = "$mwqueue"; // See "Python payloads" in docs/reference/remote-workers.md.
+
+/** The results of a job's dependencies. Each result is decoded when the handler reads it. */
+export class DependencyResults {
+  /** The warning for the attempt's record, once the handler has read a masked result. */
+  warning: wire.TaskWarning | undefined;
+  readonly #byIdOrName = new Map<string, wire.DependencyResult>();
+  #all: Record<string, unknown> | undefined;
+
+  constructor(private readonly job: wire.Job) {
+    // If names repeat, the last one wins, because the steps of the job's own workflow come last.
+    for (const dependency of job.after ?? []) if (dependency.name) this.#byIdOrName.set(dependency.name, dependency);
+    for (const dependency of job.after ?? []) this.#byIdOrName.set(dependency.task, dependency);
+  }
+
+  /** All results, by task ID. */
+  get all(): Record<string, unknown> {
+    return (this.#all ??= Object.fromEntries((this.job.after ?? []).map((each) => [each.task, this.#read(each)])));
+  }
+
+  get(idOrName: string): unknown {
+    const dependency = this.#byIdOrName.get(idOrName);
+    if (dependency) return this.#read(dependency);
+    throw new RangeError(`${JSON.stringify(idOrName)} is not a dependency of ${this.job.task}; add it to the option after`);
+  }
+
+  #read(dependency: wire.DependencyResult): unknown {
+    const { task } = dependency;
+    if (dependency.result_masked) {
+      const message = `the result of its dependency ${task} has *** in place of the value of a secret`;
+      this.warning ??= { code: "masked_input", message };
+    }
+    return dependency.array ? parseElements(dependency) : parse(dependency.result, task);
+  }
+}
+
+/** Returns the results of a job array, with `undefined` for each element that has none. */
+function parseElements({ task, elements = [], without_result: gaps = 0 }: wire.DependencyResult): unknown[] {
+  const results: unknown[] = [];
+  for (const { index, result } of elements) {
+    for (; gaps > 0 && firstElement + results.length < index; gaps--) results.push(undefined);
+    results.push(parse(result, `${task}.${index}`));
+  }
+  return results.concat(Array.from({ length: gaps }));
+}
+
+/** Returns a result's JSON value. Any other result, such as a command's, is returned as text or as bytes. */
+function parse(field: string | Record<string, unknown> | null | undefined, id: string): unknown {
+  if (!field) return undefined;
+  if (typeof field === "object") return Buffer.from(String(field.base64), "base64");
+  try {
+    return withoutPythonTags(decode(field, `the result of ${id}`));
+  } catch (error) {
+    if (error instanceof SyntaxError) return field;
+    throw error;
+  }
+}
+
+function withoutPythonTags(result: unknown): unknown {
+  if (Array.isArray(result) && isTagged(result[0])) return result.map((item: { value: unknown }) => item.value);
+  return isTagged(result) ? result.value : result;
+}
+
+function isTagged(result: unknown): result is { value: unknown } {
+  return typeof result === "object" && result !== null && pythonTag in result;
+}

@@ -1,0 +1,72 @@
+import assert from "node:assert/strict";
+import { test, type TestContext } from "node:test";
+import { defineTask, type Job, type TaskOptions } from "mwqueue";
+import { cluster, mw, serve } from "./support/dev_cluster.js";
+
+const echo = defineTask("echo", {}, (value: unknown): unknown => {
+  if (value === "fail") throw new Error("broken");
+  return value;
+});
+
+let count = 0;
+
+/** Returns the job of a finished task with these options. */
+async function jobWith(t: TestContext, options: TaskOptions): Promise<Job> {
+  let seen: Job | undefined;
+  const reader = defineTask(`reader-${++count}`, {}, (_: void, job) => void (seen = job));
+  serve(t, [echo, reader]);
+  await (await cluster.client.submit(reader, undefined, options)).result();
+  return seen as Job;
+}
+
+test("a job has the results of its dependencies by ID and by name", async (t) => {
+  const large = "x".repeat(200_000);
+  const named = await cluster.client.submit(echo, { n: 1 }, { name: "first" });
+  const values = [large, null, undefined, "fail", ...Array.from({ length: 200 }, (_, i) => i)];
+  const others = await cluster.client.submitMany(echo, values);
+  const job = await jobWith(t, { after: [named], afterAny: others });
+
+  const results = others.map(({ id }, i) => [id, values[i] === "fail" ? undefined : values[i]]);
+  assert.deepEqual(job.after, { [named.id]: { n: 1 }, ...Object.fromEntries(results) });
+  assert.deepEqual([job.resultOf("first"), job.resultOf(named.id)], [{ n: 1 }, { n: 1 }]);
+  assert.throws(() => job.resultOf("second"), /"second" is not a dependency of task-/);
+  assert.deepEqual((await jobWith(t, {})).after, {});
+});
+
+test("results from other languages lose their tags, and are never rounded", async (t) => {
+  const command = (output: string): Promise<string> => mw(["submit", "--detach", `printf '${output}' > $MW_RESULT`]);
+  const tagged = '{"$mwqueue":1,"value":[1,2],"type":["tuple",[]]}';
+  const cases: [string, unknown][] = [
+    ["two words", "two words"],
+    ["\\377\\376", Buffer.from([255, 254])],
+    [tagged, [1, 2]],
+    [`[${tagged}]`, [[1, 2]]],
+  ];
+  const ids = await Promise.all(cases.map(([output]) => command(output)));
+  const huge = await command("9007199254740993");
+  const job = await jobWith(t, { after: [...ids, huge] });
+  assert.deepEqual(ids.map((id) => job.resultOf(id)), cases.map(([, result]) => result));
+  assert.throws(() => job.resultOf(huge), /has an integer that a JavaScript number cannot hold/);
+  assert.throws(() => job.after, /has an integer that a JavaScript number cannot hold/);
+});
+
+test("the results of a job array keep their positions", async (t) => {
+  const array = await mw(["submit", "--detach", "--array", "1-5", "[ $((MW_INDEX % 2)) = 0 ] && echo $MW_INDEX > $MW_RESULT"]);
+  const job = await jobWith(t, { afterAny: [array] });
+  assert.deepEqual(job.resultOf(array), [undefined, 2, undefined, 4, undefined]);
+});
+
+test("every attempt of a durable function has the results, and a masked result adds a warning", async (t) => {
+  await mw(["secret", "set", "db"], "hunter2hunter2");
+  const leak = defineTask("leak", { secrets: { DB: "db" } }, (_: void, job) => job.secrets.DB);
+  const reader = defineTask("sleeper", { durable: true }, async (_: void, job) => {
+    const before = await job.step("read", () => Object.values(job.after));
+    await job.sleep("nap", "1h");
+    return [before, Object.values(job.after)];
+  });
+  serve(t, [leak, reader]);
+  const task = await cluster.client.submit(reader, undefined, { after: [await cluster.client.submit(leak)] });
+  await cluster.skipSleep(task);
+  assert.deepEqual(await task.result(), [["***"], ["***"]]);
+  assert.match(await mw(["status", "-o", "json", task.id]), /masked_input/);
+});
