@@ -114,3 +114,10 @@ export async function toRequest(task: unknown, args: unknown, options: TaskOptio
   request.run = await checkArguments(task, args);
   return request;
 }
+
+/** @internal Returns the requests that submit one task per item. Each item's index extends the option `key`. */
+export async function toRequests(task: unknown, items: Iterable<unknown>, options: TaskOptions): Promise<wire.TaskRequest[]> {
+  const requests = await Promise.all(Array.from(items, (args) => toRequest(task, args, options)));
+  if (requests[0]?.unique) throw new TypeError("several tasks cannot share a unique key; call submit for each task");
+  return requests.map((request, i) => (request.key ? { ...request, key: `${request.key}/${i}` } : request));
+}

@@ -277,6 +277,67 @@ test("children are submitted once, get messages, race, and fail with a TaskError
   assert.equal(failures, 1);
 });
 
+test("a batch of children is submitted once, even if a crash loses its entry", async (t) => {
+  const child = defineTask("batched", { hold: true }, (n: number) => 2 * n);
+  const seen: string[][] = [];
+  const parent = durable(async (job) => {
+    const children = await job.submitMany("all", child, Array.from({ length: 501 }, (_, i) => i));
+    seen.push(children.map(({ id }) => id));
+    assert.deepEqual(await job.submitMany("none", child, []), []);
+    const keyed = await job.submitMany("keyed", child, new Set([20, 21]), { key: "batch", hold: false });
+    await job.sleep("nap", "1h");
+    return Promise.all(keyed.map((each) => each.result()));
+  });
+  let hasCrashed = false;
+  const proxy = await startProxy(cluster.env.MW_URL, (_, body) => {
+    if (hasCrashed || !/"n":2.*"name":"all".*"value"/.test(body)) return undefined;
+    hasCrashed = true;
+    return { status: 409, type: "application/json", body: '{"code":"stale_attempt","message":"revoked"}' };
+  });
+  serve(t, [parent, child], { url: proxy.url });
+  t.after(proxy.close);
+  const handle = await cluster.client.submit(parent);
+  await cluster.skipSleep(handle);
+  assert.deepEqual(await handle.result(), [40, 42]);
+  assert.ok(hasCrashed);
+  assert.deepEqual(seen.at(-1), seen[0]);
+
+  const stored: string[] = [];
+  for await (const { id } of cluster.client.tasks(child, { states: ["held"] })) stored.unshift(id);
+  assert.equal(stored.length, 501);
+  assert.deepEqual(seen[0], stored);
+  assert.equal(await cluster.client.task("key=batch/1").result(), 42);
+});
+
+test("a replay refuses a batch of another size", async (t) => {
+  const child = defineTask("resized", { hold: true }, () => undefined);
+  for (const sizes of [[0, 1], [2, 1], [500, 501]]) {
+    const parent = durable(async (job) => {
+      await job.submitMany("all", child, new Array<void>(sizes[job.attempt - 1] ?? 0)).catch(() => undefined);
+      throw new Snooze("1ms");
+    }, 3);
+    serve(t, [parent]);
+    await assert.rejects((await cluster.client.submit(parent)).result(), /another number of children as "all"/);
+  }
+});
+
+test("a rejected child fails its batch, and a resume adds only the missing children", async (t) => {
+  let runs = 0;
+  const child = defineTask("contested", {}, (n: number) => (runs++, n));
+  let items = [1, 2];
+  await cluster.client.submit(child, 3, { key: "contested/1" });
+  const parent = durable(async (job) => {
+    const children = await job.submitMany("all", child, items, { key: "contested" });
+    return children[0]?.result();
+  });
+  serve(t, [parent, child]);
+  const handle = await cluster.client.submit(parent);
+  await assert.rejects(handle.result(), /the step "all" failed: ApiError/);
+  items = [1, 3];
+  assert.equal(await (await handle.resume()).result(), 1);
+  assert.equal(runs, 2);
+});
+
 test("a parent continues after its failed child is resumed", async (t) => {
   let [failed, held] = ["", ""];
   const child = defineTask("flaky", {}, (n: number, job) => {

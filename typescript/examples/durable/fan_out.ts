@@ -4,7 +4,7 @@ export const count = defineTask("count", {}, (text: string) => text.split(/\s+/)
 
 /** Counts the words of several texts, with one child task per text. */
 export const report = defineTask("report", { durable: true }, async (texts: string[], job) => {
-  const children = await Promise.all(texts.map((text, i) => job.submit(`text ${i}`, count, text)));
+  const children = await job.submitMany("texts", count, texts);
   const counts = await Promise.all(children.map((child) => child.result()));
   return counts.reduce((sum, words) => sum + words, 0);
 });

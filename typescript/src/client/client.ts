@@ -2,11 +2,11 @@ import { runSubmitHooks } from "../hooks/before_submit.js";
 import type { WaitOptions } from "../http/abort.js";
 import { attemptLogin, connectionOptionNames, type ConnectionOptions, findLogin } from "../http/login.js";
 import { Transport } from "../http/transport.js";
-import { checkDeclared, type Submittable, toRequest } from "../task_definition.js";
+import { checkDeclared, type Submittable, toRequest, toRequests } from "../task_definition.js";
 import { type Duration, toSeconds } from "../values/durations.js";
 import type { JsonOnly } from "../values/json.js";
 import { toLimit } from "../values/limits.js";
-import { checkNames, type TaskOptions } from "../values/options.js";
+import { type BatchOptions, checkNames, type TaskOptions } from "../values/options.js";
 import { Connection } from "./connection.js";
 import { Schedules } from "./schedules.js";
 import { TaskHandle } from "./task_handle.js";
@@ -60,14 +60,11 @@ export class Client {
   async submitMany<Input, Result>(
     task: Submittable<Input, Result>,
     items: Iterable<NoInfer<Input & JsonOnly<Input>>>,
-    { signal, ...options }: Omit<SubmitOptions, "unique" | "join" | "debounce" | "maxDelay" | "successor"> = {},
+    { signal, ...options }: BatchOptions & WaitOptions = {},
   ): Promise<TaskHandle<Result>[]> {
-    const requests = await Promise.all(Array.from(items, (args) => toRequest(task, args, options)));
-    if (requests[0]?.unique) throw new TypeError("several tasks cannot share a unique key; call submit for each task");
+    const requests = await toRequests(task, items, options);
     const connection = this.#connect();
-    const refs = await Promise.all(requests.map(runSubmitHooks).map((request, i) => {
-      return connection.submit(request.key ? { ...request, key: `${request.key}/${i}` } : request, signal);
-    }));
+    const refs = await Promise.all(requests.map(runSubmitHooks).map((request) => connection.submit(request, signal)));
     return refs.map((ref) => new TaskHandle(this.#connect, ref));
   }
 

@@ -1,17 +1,18 @@
 import { PermanentError, ReceiveTimeoutError } from "../errors.js";
 import type * as wire from "../generated/wire.js";
-import { checkArguments, type Declared, type Submittable, type Task, toRequest } from "../task_definition.js";
+import { checkArguments, type Declared, type Submittable, type Task, toRequest, toRequests } from "../task_definition.js";
 import { type Duration, toSeconds } from "../values/durations.js";
 import { decode, encode, type JsonOnly, textOf } from "../values/json.js";
-import { checkNames, type TaskOptions } from "../values/options.js";
+import { type BatchOptions, checkNames, type TaskOptions } from "../values/options.js";
 import type { Attempt, Ending } from "../worker/attempt.js";
 import { Job } from "../worker/job.js";
-import { prepareRequest, prepareStep, type Step, type StepOptions, submitChild } from "./effects.js";
+import { prepareRequest, prepareStep, type Step, type StepOptions, submitChild, submitChildren } from "./effects.js";
 import { endingAfter, Execution } from "./execution.js";
 import { Journal, type Key } from "./journal.js";
 import { findWinner, messageOf, type SelectCase, toWireCase, Waits } from "./waits.js";
 
 const noArguments = "undefined"; // The journal cannot store an empty input.
+const childrenPerEntry = 500; // Their IDs fit into an entry without a blob store.
 const isoTime = /^\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)$/;
 
 /** A task that a durable function has submitted. */
@@ -116,9 +117,34 @@ export class DurableJob<Input = unknown> extends Job {
       request.catch(() => undefined);
       return prepareRequest(execution, key, async (idempotencyKey) => submitChild(execution, await request, idempotencyKey));
     };
-    return execution.call(key, prepare, (entry) => {
-      const [{ id }] = JSON.parse(textOf(entry.value)) as [wire.OpsRef];
-      return { value: { id, result: () => this.#resultOf(id) as Promise<Result> } };
+    return execution.call(key, prepare, (entry) => ({ value: this.#childrenIn<Result>(entry, 1)[0] as Child<Result> }));
+  };
+
+  /** Submits one child per item, once. With the option `key`, each child gets the key `KEY/INDEX`. */
+  readonly submitMany = <ChildInput, Result>(
+    name: string,
+    task: Submittable<ChildInput, Result>,
+    items: Iterable<NoInfer<ChildInput & JsonOnly<ChildInput>>>,
+    options: BatchOptions = {},
+  ): Promise<Child<Result>[]> => {
+    const key: Key = { kind: "child", name };
+    const execution = this.#execution;
+    const children: Child<Result>[] = [];
+    let count = 0;
+    const prepare = () => {
+      const list = [...items];
+      const requests = toRequests(task, list, options);
+      requests.catch(() => undefined);
+      count = list.length;
+      // The last part is never full, so a replay with another number of items differs in one of the stored parts.
+      return Array.from({ length: Math.floor(count / childrenPerEntry) + 1 }, (_, i) => {
+        const part = async () => (await requests).slice(i * childrenPerEntry, (i + 1) * childrenPerEntry);
+        return prepareRequest(execution, key, async (partKey) => submitChildren(execution, await part(), partKey), i + 1);
+      });
+    };
+    return execution.callInParts(key, prepare, (entry) => {
+      children.push(...this.#childrenIn<Result>(entry, Math.min(childrenPerEntry, count - children.length)));
+      return { value: children };
     });
   };
 
@@ -158,7 +184,15 @@ export class DurableJob<Input = unknown> extends Job {
     });
   };
 
-  #resultOf(id: string): Promise<unknown> {
+  #childrenIn<Result>(entry: wire.JournalEntry, count: number): Child<Result>[] {
+    const refs = JSON.parse(textOf(entry.value)) as wire.OpsRef[];
+    if (refs.length !== count) {
+      throw new Error(`an earlier attempt submitted another number of children as "${entry.name}"; compute the list in a step`);
+    }
+    return refs.map(({ id }) => ({ id, result: () => this.#awaitChild(id) as Promise<Result> }));
+  }
+
+  #awaitChild(id: string): Promise<unknown> {
     const key: Key = { kind: "result", name: id };
     const result = this.#results.get(id) ?? this.#execution.call(key, () => this.#waits.prepareResult(key), valueOf);
     this.#results.set(id, result);

@@ -95,9 +95,13 @@ async function backOff(execution: Execution, reply: wire.JournalReply): Promise<
   });
 }
 
-/** Returns the work of a submit or a send. `request` gets the call's idempotency key, and returns the value to store. */
-export function prepareRequest(execution: Execution, key: Key, request: (idempotencyKey: string) => Promise<string>): Perform {
+/**
+ * Returns the work of a submit or a send, or of its part `n`. `request` gets the idempotency key, and returns the
+ * value to store.
+ */
+export function prepareRequest(execution: Execution, call: Key, request: (key: string) => Promise<string>, n = 1): Perform {
   const { attempt, journal } = execution;
+  const key = { ...call, n };
   return async () => {
     const announced = await journal.begin(key, 0);
     if (announced && isFinal(announced)) return announced;
@@ -107,25 +111,42 @@ export function prepareRequest(execution: Execution, key: Key, request: (idempot
       fields = { value: await request(journal.idempotencyKey(key)) };
     } catch (error) {
       execution.checkLive();
-      // Only a rejection is an outcome. After any other error, the request may have had an effect.
-      if (!(error instanceof ApiError) || error.status === 401 || error.status >= 500) throw error;
+      if (!isOutcome(error)) throw error;
       fields = { failed: true, ...describeFailure(error, (text) => attempt.output.mask(text)) };
-      await execution.beforeFailure(key);
+      await execution.beforeFailure(call);
     }
     return journal.write(key, fields);
   };
 }
 
+/** Only a rejection is an outcome. After any other error, the request may have had an effect. */
+function isOutcome(error: unknown): boolean {
+  return error instanceof ApiError && error.status !== 401 && error.status < 500;
+}
+
 /** Submits a child, and returns the value of its entry. */
-export async function submitChild({ attempt }: Execution, request: wire.TaskRequest, key: string): Promise<string> {
+export async function submitChild(execution: Execution, request: wire.TaskRequest, key: string): Promise<string> {
+  return JSON.stringify([await submitOnce(execution, runSubmitHooks(request), key)]);
+}
+
+/** Like `submitChild`, for several children. It ends only when all submits have ended, even if one has failed. */
+export async function submitChildren(execution: Execution, requests: wire.TaskRequest[], key: string): Promise<string> {
+  const submits = requests.map(runSubmitHooks).map((request, i) => submitOnce(execution, request, `${key}/${i}`));
+  for (const submit of await Promise.allSettled(submits)) {
+    if (submit.status === "rejected" && !isOutcome(submit.reason)) throw submit.reason;
+  }
+  return JSON.stringify(await Promise.all(submits));
+}
+
+async function submitOnce({ attempt }: Execution, request: wire.TaskRequest, key: string): Promise<wire.OpsRef> {
   const { connection, signal } = attempt;
   let ref: wire.OpsRef;
   try {
-    ref = await connection.submit(runSubmitHooks(request), signal, key);
+    ref = await connection.submit(request, signal, key);
   } catch (error) {
     if (!hasCode(error, "key_used") || request.key || request.unique) throw error;
     // An attempt with other arguments has crashed after its submit.
     ref = await findByKey(connection.transport, key, signal);
   }
-  return JSON.stringify([{ id: ref.id }]);
+  return { id: ref.id };
 }

@@ -67,13 +67,23 @@ export class Execution {
 
   /** Replays or performs a call, and converts its entry. `prepare` validates the arguments, and returns the work. */
   call<T>(key: Key, prepare: () => Perform, convert: (entry: wire.JournalEntry) => Settlement<T>): Promise<T> {
+    return this.callInParts(key, () => [prepare()], convert);
+  }
+
+  /** Like `call`, with one entry per part. The parts run in order until one fails, and the last conversion is the result. */
+  callInParts<T>(key: Key, prepare: () => Perform[], convert: (entry: wire.JournalEntry) => Settlement<T>): Promise<T> {
     return this.track(key, async () => {
       this.#claimName(key);
-      const entry = await this.#resolve(key, prepare());
-      this.checkLive();
-      this.journal.hasSeenCancellation ||= entry.cancelled === true;
-      const error = errorOf(entry);
-      return error ? { error } : convert(entry);
+      let settlement!: Settlement<T>;
+      for (const [i, perform] of prepare().entries()) {
+        const entry = await this.#resolve({ ...key, n: i + 1 }, perform);
+        this.checkLive();
+        this.journal.hasSeenCancellation ||= entry.cancelled === true;
+        const error = errorOf(entry);
+        if (error) return { error };
+        settlement = convert(entry);
+      }
+      return settlement;
     });
   }
 

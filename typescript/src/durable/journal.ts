@@ -3,10 +3,12 @@ import type * as wire from "../generated/wire.js";
 import type { Attempt } from "../worker/attempt.js";
 import type { JournalRoute } from "../worker/journal_queue.js";
 
-/** Identifies a call in all attempts. Names are unique, so the protocol's counter `n` is always 1. */
+/** Identifies a call in all attempts. */
 export interface Key {
   kind: wire.JournalEntry["kind"];
   name: string;
+  /** The protocol's counter. Names are unique, so it is 1 except in a call with several entries. */
+  n?: number;
 }
 
 export type Fields = Omit<wire.EntryRequest, "job" | "kind" | "name" | "n" | "durable">;
@@ -34,9 +36,9 @@ export class Journal {
 
   private constructor(private readonly attempt: Attempt, readonly listing: wire.JournalListing) {
     for (const entry of listing.entries ?? []) {
-      this.#entries.set(textOfKey(entry, entry.n), { entry, position: this.#nextPosition++ });
+      this.#entries.set(textOfKey(entry), { entry, position: this.#nextPosition++ });
       if (entry.failed && !entry.rerun) this.#failures = 1; // After a backoff, such a failure may not be final yet.
-      if (entry.kind !== "continue") this.#unreachedLastEntry = textOfKey(entry, entry.n);
+      if (entry.kind !== "continue") this.#unreachedLastEntry = textOfKey(entry);
     }
     this.#isReplaying = this.#unreachedLastEntry !== undefined;
   }
@@ -79,7 +81,7 @@ export class Journal {
 
   /** Posts a request for an entry. Requests are sent one at a time, so replies arrive in the journal's order. */
   async write(key: Key, fields: Fields): Promise<wire.JournalReply> {
-    const request: wire.EntryRequest = { job: this.attempt.job.id, ...key, n: 1, durable: true, ...fields };
+    const request: wire.EntryRequest = { job: this.attempt.job.id, n: 1, ...key, durable: true, ...fields };
     const send = (): Promise<wire.JournalReply> => post(this.attempt, "entries", request);
     const written = this.#lastWrite.then(send, send);
     this.#lastWrite = written;
@@ -114,7 +116,7 @@ export class Journal {
   }
 }
 
-function textOfKey({ kind, name }: Key, n = 1): string {
+function textOfKey({ kind, name, n = 1 }: Key): string {
   return `${kind}:${name}#${n}`;
 }
 

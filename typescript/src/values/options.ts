@@ -11,6 +11,9 @@ export interface TaskOptions extends GeneratedOptions {
   onSuccess?: string | undefined;
 }
 
+/** The options that several tasks can share. */
+export type BatchOptions = Omit<TaskOptions, "unique" | "join" | "debounce" | "maxDelay" | "successor">;
+
 const fromBullMq = new Map([["attempts", "retries"], ["jobId", "key"], ["deduplication", "unique"]]);
 const optionNames = Object.keys(optionFields);
 
