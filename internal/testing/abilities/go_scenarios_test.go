@@ -74,6 +74,16 @@ var goScenarios = map[string]func(context.Context, application) any{
 		return must(last.Wait(ctx))
 	},
 
+	"Results of dependencies": func(ctx context.Context, app application) any {
+		flow := mw.NewWorkflow("read")
+		double.Step(flow, "double", 21)
+		giveUp.Step(flow, "failed", mw.None{})
+		readAfter.Step(flow, "read", mw.None{}, mw.AfterAny("double", "failed"))
+		run := must(flow.Submit(ctx, app.client))
+		last := must(readAfter.Task(app.client, must(run.StepID(ctx, "read"))))
+		return must(last.Wait(ctx))
+	},
+
 	"Recurring tasks": func(ctx context.Context, app application) any {
 		task := must(order.Submit(ctx, app.client, mw.None{}))
 		check(approve.Schedule(ctx, app.client, "approver", mw.Cron("@every 1s", time.UTC), task.ID()))
@@ -176,6 +186,10 @@ var goScenarios = map[string]func(context.Context, application) any{
 
 	"Durable functions": func(ctx context.Context, app application) any {
 		return call(ctx, app.client, nap, mw.None{})
+	},
+
+	"Batches in durable functions": func(ctx context.Context, app application) any {
+		return call(ctx, app.client, fanOut, []int{1, 2, 3})
 	},
 
 	"Messages": func(ctx context.Context, app application) any {

@@ -21,12 +21,14 @@ var (
 	double     = mw.Define[int, int]("double")
 	listed     = mw.Define[int, int]("listed")
 	total      = mw.Define[mw.None, int]("total")
+	readAfter  = mw.Define[mw.None, object]("read_after")
 	block      = mw.Define[mw.None, mw.None]("block")
 	giveUp     = mw.Define[mw.None, mw.None]("give_up", mw.Retry(5, shortBackoff))
 	approve    = mw.Define[string, mw.None]("approve")
 	parent     = mw.Define[mw.None, object]("parent", mw.Retry(1, shortBackoff))
 	order      = mw.Define[mw.None, string]("order", mw.Durable())
 	nap        = mw.Define[mw.None, object]("nap", mw.Durable())
+	fanOut     = mw.Define[[]int, []int]("fan_out", mw.Durable())
 	failOnce   = mw.Define[mw.None, string]("fail_once", mw.Durable())
 	ownName    = mw.Define[mw.None, string]("own_name")
 	readNote   = mw.Define[mw.None, string]("read_note")
@@ -44,6 +46,7 @@ func startGoWorker(t *testing.T, c *cluster) {
 	double.Handle(mux, runDouble)
 	listed.Handle(mux, runDouble)
 	total.Handle(mux, runTotal)
+	readAfter.Handle(mux, runReadAfter)
 	block.Do(mux, runBlock)
 	giveUp.Do(mux, runGiveUp)
 	order.Handle(mux, runOrder)
@@ -51,6 +54,9 @@ func startGoWorker(t *testing.T, c *cluster) {
 	failOnce.Handle(mux, runFailOnce)
 	parent.Handle(mux, func(ctx context.Context, _ mw.None) (object, error) {
 		return runParent(ctx, client)
+	})
+	fanOut.Handle(mux, func(ctx context.Context, numbers []int) ([]int, error) {
+		return runFanOut(ctx, client, numbers)
 	})
 	approve.Do(mux, func(ctx context.Context, id string) error {
 		return client.Send(ctx, id, "approval", "the schedule", "once")
@@ -86,6 +92,11 @@ func runTotal(ctx context.Context, _ mw.None) (sum int, err error) {
 		sum += n
 	}
 	return sum, err
+}
+
+func runReadAfter(ctx context.Context, _ mw.None) (object, error) {
+	failed, err := mw.Define[mw.None, *int](giveUp.Name()).StepResult(ctx, "failed")
+	return object{"double": must(double.StepResult(ctx, "double")), "failed": failed}, err
 }
 
 func runBlock(ctx context.Context, _ mw.None) error {
@@ -130,6 +141,15 @@ func runNap(ctx context.Context, _ mw.None) (object, error) {
 		return nil, err
 	}
 	return object{"sleptSinceStep": time.Since(began) > 900*time.Millisecond}, nil
+}
+
+func runFanOut(ctx context.Context, client *mw.Client, numbers []int) ([]int, error) {
+	children, err := double.SubmitMany(ctx, client, numbers)
+	results := make([]int, len(children))
+	for i := 0; i < len(children) && err == nil; i++ {
+		results[i], err = children[i].Wait(ctx)
+	}
+	return results, err
 }
 
 // runFailOnce succeeds only with the journal of an earlier task.

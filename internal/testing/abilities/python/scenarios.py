@@ -60,6 +60,13 @@ def workflows() -> object:
     return flow.submit()[total].result()
 
 
+@scenario("Results of dependencies")
+def dependency_results() -> object:
+    doubled = tasks.double.options(name="double").submit(21)
+    failed = tasks.give_up.options(name="failed").submit()
+    return tasks.read_after.options(after_any=[doubled, failed]).submit().result()
+
+
 @scenario("Shell commands")
 def commands() -> object:
     command = mw.default_client().command("echo $((2 * 21))")
@@ -182,6 +189,11 @@ def child_reuse() -> object:
 @scenario("Durable functions")
 def durable_functions() -> object:
     return tasks.nap.submit().result()
+
+
+@scenario("Batches in durable functions")
+def durable_batches() -> object:
+    return tasks.fan_out.submit([1, 2, 3]).result()
 
 
 @scenario("Messages")

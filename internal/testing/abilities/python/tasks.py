@@ -67,6 +67,11 @@ def total(numbers: list[int]) -> int:
 
 
 @mw.task
+def read_after() -> dict[str, object]:
+    return {name: mw.current_job().result_of(name) for name in ("double", "failed")}
+
+
+@mw.task
 async def block() -> None:
     mw.progress(0.5, "halfway")
     await asyncio.Event().wait()
@@ -109,6 +114,11 @@ def nap() -> dict[str, bool]:
     began = mw.step("time", time.time)
     mw.sleep("nap", "1s")
     return {"sleptSinceStep": time.time() - began > 0.9}
+
+
+@mw.task(durable=True)
+def fan_out(numbers: list[int]) -> list[int]:
+    return mw.gather(mw.submit_all(double.prepare(n) for n in numbers))
 
 
 @mw.task(durable=True)

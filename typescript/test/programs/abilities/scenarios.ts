@@ -39,6 +39,12 @@ const scenarios: Record<string, () => Promise<unknown>> = {
     return Promise.all(handles.map((handle) => handle.result()));
   },
 
+  "Results of dependencies": async () => {
+    const doubled = await client.submit(tasks.double, 21);
+    const failed = await client.submit(tasks.giveUp, undefined, { name: "failed" });
+    return resultOf(client.submit(tasks.readAfter, doubled.id, { afterAny: [doubled, failed] }));
+  },
+
   "Recurring tasks": async () => {
     const order = await client.submit(tasks.order);
     await client.schedules.put("approver", tasks.approve, order.id, { cron: "@every 1s" });
@@ -116,6 +122,8 @@ const scenarios: Record<string, () => Promise<unknown>> = {
   },
 
   "Durable functions": () => resultOf(client.submit(tasks.nap)),
+
+  "Batches in durable functions": () => resultOf(client.submit(tasks.fanOut, [1, 2, 3])),
 
   "Step timeouts": () => resultOf(client.submit(tasks.slowStep)),
 

@@ -17,6 +17,10 @@ export const tasks = {
 
   listed: defineTask("listed", {}, (n: number) => 2 * n),
 
+  readAfter: defineTask("read_after", {}, (id: string, job) => {
+    return { double: job.after[id], failed: job.resultOf("failed") ?? null };
+  }),
+
   block: defineTask("block", {}, async (_: void, job) => {
     job.progress(0.5, "halfway");
     await once(job.signal, "abort");
@@ -41,6 +45,11 @@ export const tasks = {
     const began = await job.step("time", () => Date.now());
     await job.sleep("nap", "1s");
     return { sleptSinceStep: Date.now() - began > 900 };
+  }),
+
+  fanOut: defineTask("fan_out", { durable: true }, async (numbers: number[], job): Promise<number[]> => {
+    const children = await job.submitMany("numbers", tasks.double, numbers);
+    return Promise.all(children.map((child) => child.result()));
   }),
 
   /** Succeeds only with the journal of an earlier task. */
