@@ -10,8 +10,8 @@ if [ -z "$package" ]; then
 	package=$work/clone
 	mkdir "$package"
 	tar -C "$repository/typescript" --exclude={./node_modules,./dist,./build} -c . | tar -C "$package" -x
-elif [ "$(tar -xzOf "$package" package/package.json | grep -c '"scripts"')" != 0 ]; then
-	echo "the tarball has an install script; build it with pack.sh" >&2
+elif [ "$(tar -xzOf "$package" package/package.json | grep -cE '"(scripts|optionalDependencies)"')" != 0 ]; then
+	echo "the tarball has an install script or optional dependencies; use mwqueue-VERSION.tgz from pack.sh" >&2
 	exit 1
 fi
 mkdir "$work/app"
@@ -34,7 +34,7 @@ await_line() {
 
 unset MW_URL MW_TOKEN
 export MW_DATA=$work/data XDG_CONFIG_HOME=$work
-"${MW_BINARY:-mw}" dev --workers=1 --listen=127.0.0.1:0 --api-listen=127.0.0.1:0 > dev.log 2>&1 &
+node_modules/.bin/mwqueue dev --workers=1 --listen=127.0.0.1:0 --api-listen=127.0.0.1:0 > dev.log 2>&1 &
 await_line "$MW_DATA/dev-login.json" url > /dev/null
 for program in dist/words.js words.mjs words.cjs; do
 	[ "$(timeout 60 node $program | tail -1)" = 3 ]

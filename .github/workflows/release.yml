@@ -1,4 +1,4 @@
-# Builds a release's archives, packages, images, wheels and npm tarball from its tag. It publishes nothing.
+# Builds a release's archives, packages, images, wheels and npm packages from its tag. It publishes nothing.
 name: Release
 on:
   push:

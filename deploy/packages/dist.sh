@@ -68,7 +68,7 @@ done
 binaries=()
 for platform in {linux,darwin}-{amd64,arm64}; do binaries+=("$platform=$work/$platform"); done
 python3 python/build_backend.py "$work/files" "$version" "$work/copyright" "${binaries[@]}"
-typescript/pack.sh "$work/files"
+typescript/pack.sh "$work/files" "$work/copyright" "${binaries[@]}"
 "$packages/chart.sh" "$version" "$work/files/mw-$version.tgz"
 
 # Licenses are read from the local module cache, so nothing is downloaded; go.sum has already verified those

@@ -1,6 +1,6 @@
 #!/bin/bash
 # test.sh tests each way of installing mw in a fresh Debian 12: the .deb, the .rpm, the archive, the image, the wheel,
-# the npm tarball and "go install". It runs "mw dev" and a task, uninstalls mw, and checks that the data remains. It also
+# the npm packages and "go install". It runs "mw dev" and a task, uninstalls mw, and checks that the data remains. It also
 # starts the .deb's units under systemd. It requires root, npm, and the Debian packages mmdebstrap, systemd-container and rpm.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -147,9 +147,10 @@ must "a Python worker runs a function" inside "$activate"'
 	[ "$(timeout 60 python -c "import sums; print(sums.add.submit(1, 2).result())")" = 3 ]'
 must "uninstalls" inside "$activate; pip uninstall -y mwqueue; test ! -e venv/bin/mw; ls /root/data/*"
 
-echo "== npm tarball" # Debian 12's Node.js is too old, so this part runs on the host.
+echo "== npm packages" # Debian 12's Node.js is too old, so this part runs on the host.
 tar -C "$work" --strip-components=1 -xzf "$files/mw-$version-linux-$arch.tar.gz"
 must "the example runs tasks" env MW_BINARY="$work/bin/mw" typescript/test_install.sh "$files"/mwqueue-*.tgz
+typescript/test_registry.sh "$files"
 
 echo "== go install"
 fresh

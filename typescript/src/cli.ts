@@ -1,17 +1,25 @@
-// The command "mwqueue worker".
+// The command "mwqueue". It runs a worker, or passes its arguments to the mw binary.
+import type { ChildProcess } from "node:child_process";
+import { once } from "node:events";
 import { existsSync } from "node:fs";
+import { constants } from "node:os";
 import { pathToFileURL } from "node:url";
 import { parseArgs } from "node:util";
 import { jobStorage } from "./client/enclosing_job.js";
 import { ApiError, ConfigError } from "./errors.js";
+import { spawnMw } from "./mw_binary.js";
 import { type AnyTask, Task } from "./task_definition.js";
 import { toError } from "./values/thrown.js";
 import type { WorkerOptions } from "./worker/settings.js";
 import { Worker } from "./worker/worker.js";
 
 const usage = `usage: mwqueue worker [FLAGS] FILE...
+       mwqueue dev [FLAGS]
 
-Runs the tasks that the files export. The worker uses MW_URL and MW_TOKEN, "mw login" or "mw dev".
+"dev" starts a queue for development. It runs the mw binary, as do mw's other commands, such as "mwqueue ps".
+"mwqueue help" lists them.
+
+"worker" runs the tasks that the files export. It uses MW_URL and MW_TOKEN, "mwqueue login" or "mwqueue dev".
 MW_WORKER_TOKEN overrides the token for the worker, but not for its tasks.
 SIGTERM drains the worker, and a second signal aborts its running jobs.
 
@@ -24,12 +32,15 @@ SIGTERM drains the worker, and a second signal aborts its running jobs.
   --drain-timeout D   abort the running jobs D after SIGTERM (default: no limit)
   --kill-after D      kill the process if a handler ignores its signal for D (default: no limit)`;
 
+const forwardedSignals = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT"] as const;
+
 class UsageError extends Error {}
 
 /** Runs the command, and returns its exit code. */
 export async function main(args: string[]): Promise<number> {
   const parent = process.ppid;
   try {
+    if (args[0] && args[0] !== "worker" && !args[0].startsWith("-")) return await runMw(args, parent);
     const command = asUsage(() => parse(args));
     if (!command) {
       console.log(usage);
@@ -38,7 +49,10 @@ export async function main(args: string[]): Promise<number> {
     const tasks: AnyTask[] = [];
     for (const file of command.files) tasks.push(...(await loadTasks(file)));
     const worker = asUsage(() => new Worker(tasks, command.options));
-    if (process.env.npm_lifecycle_event) drainAfterExit(parent, worker);
+    afterNpmExits(parent, () => {
+      console.info("mwqueue: draining, because npm has exited");
+      void worker.close();
+    });
     process.on("unhandledRejection", logRejection);
     await worker.run();
     return 0;
@@ -49,6 +63,26 @@ export async function main(args: string[]): Promise<number> {
   }
 }
 
+/** Runs mw, and ends as mw does: it returns the exit code, or kills this process with the same signal. */
+async function runMw(args: string[], parent: number): Promise<number> {
+  let child: ChildProcess | undefined;
+  // Ctrl-C also reaches mw directly, but mw ignores a signal's immediate duplicate.
+  const forward = (signal: NodeJS.Signals): void => void child?.kill(signal);
+  for (const name of forwardedSignals) process.on(name, forward);
+  try {
+    child = await spawnMw(args, { stdio: "inherit" });
+    afterNpmExits(parent, () => {
+      if (!child?.killed) forward("SIGTERM"); // A second signal would cut the graceful shutdown short.
+    });
+    await once(child, "exit");
+  } finally {
+    for (const name of forwardedSignals) process.off(name, forward);
+  }
+  if (!child.signalCode) return child.exitCode ?? 1;
+  process.kill(process.pid, child.signalCode);
+  return 128 + constants.signals[child.signalCode]; // Node.js ignores SIGPIPE, and the kernel protects PID 1.
+}
+
 /** By default, Node.js would exit, and all other jobs in the process would run again. */
 function logRejection(reason: unknown): void {
   const job = jobStorage.getStore()?.job;
@@ -56,12 +90,12 @@ function logRejection(reason: unknown): void {
 }
 
 /** npx and "npm run" forward SIGTERM only to a shell, which can exit without passing it on. */
-function drainAfterExit(parent: number, worker: Worker): void {
+function afterNpmExits(parent: number, stop: () => void): void {
+  if (!process.env.npm_lifecycle_event) return;
   const timer = setInterval(() => {
     if (process.ppid === parent) return;
     clearInterval(timer);
-    console.info("mwqueue: draining, because npm has exited");
-    void worker.close();
+    stop();
   }, 200).unref();
 }
 

@@ -1,5 +1,5 @@
 // A real queue for tests. It depends on no test runner.
-import { type ChildProcess, spawn } from "node:child_process";
+import type { ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -8,12 +8,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Client } from "./client/client.js";
 import { taskPath } from "./client/connection.js";
 import { resolveRef } from "./client/task_ids.js";
-import { ConfigError, hasCode } from "./errors.js";
+import { hasCode } from "./errors.js";
 import type { WaitOptions } from "./http/abort.js";
 import { type Login, readLogin } from "./http/login.js";
 import { Transport } from "./http/transport.js";
+import { spawnMw } from "./mw_binary.js";
 import type { AnyTask } from "./task_definition.js";
-import { toError } from "./values/thrown.js";
 import type { WorkerOptions } from "./worker/settings.js";
 import { Worker } from "./worker/worker.js";
 
@@ -37,21 +37,22 @@ export class DevCluster {
     this.#stopProcess = stopProcess;
   }
 
-  /** Starts the program in MW_BINARY, or else `mw` from the PATH, and waits until it is ready. */
+  /** Starts the queue, and waits until it is ready. It uses MW_BINARY, `mw` from the PATH, or else the package's binary. */
   static async start(): Promise<DevCluster> {
     const directory = mkdtempSync(join(tmpdir(), "mwqueue-"));
-    const child = spawnDev(directory);
+    let child: ChildProcess | undefined;
     const kill = (): void => {
-      child.kill("SIGKILL");
+      child?.kill("SIGKILL");
       rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
     };
     const stop = async (): Promise<void> => {
       process.off("exit", kill);
-      if (child.pid !== undefined && child.kill("SIGKILL")) await once(child, "exit");
+      if (child?.kill("SIGKILL")) await once(child, "exit");
       kill();
     };
     process.on("exit", kill);
     try {
+      child = await spawnDev(directory);
       return new DevCluster(await awaitLogin(child, directory), stop);
     } catch (error) {
       await stop();
@@ -91,21 +92,16 @@ export class DevCluster {
   }
 }
 
-function spawnDev(directory: string): ChildProcess {
+function spawnDev(directory: string): Promise<ChildProcess> {
   const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith("MW_"));
   // A stall of a busy test machine must not end a session.
   const env = { ...Object.fromEntries(inherited), MW_DATA: directory, XDG_CONFIG_HOME: directory, MW_SESSION_TIMEOUT: "40s" };
   const flags = ["--workers=1", "--listen=127.0.0.1:0", "--api-listen=127.0.0.1:0", `--data=${directory}`];
   const log = openSync(join(directory, "log"), "w");
-  const child = spawn(process.env.MW_BINARY || "mw", ["dev", ...flags], { env, stdio: ["ignore", log, log] });
-  closeSync(log);
-  return child;
+  return spawnMw(["dev", ...flags], { env, stdio: ["ignore", log, log] }).finally(() => closeSync(log));
 }
 
 async function awaitLogin(child: ChildProcess, directory: string): Promise<Login> {
-  await once(child, "spawn").catch((error: unknown) => {
-    throw new ConfigError(`cannot start mw: ${toError(error).message}; add mw to PATH, or set MW_BINARY`);
-  });
   for (const deadline = performance.now() + patience; performance.now() < deadline; await sleep(pollInterval)) {
     const login = readLogin(join(directory, "dev-login.json"));
     if (login) return login;

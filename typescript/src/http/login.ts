@@ -29,7 +29,7 @@ export function findLogin(options: ConnectionOptions): Login {
   const env = process.env;
   const url = options.url || env.MW_URL || "";
   const login = storedLogin(url) ?? { url, token: "" };
-  if (!login.url) throw new ConfigError('no queue found: start "mw dev", run "mw login URL", or set MW_URL and MW_TOKEN');
+  if (!login.url) throw new ConfigError('no queue found: run "npx mwqueue dev" or "mw login URL", or set MW_URL and MW_TOKEN');
   login.token = (options.token || env.MW_TOKEN || login.token).trim();
   if (!login.token) throw new ConfigError(`there is no token for ${url}: run "mw login ${url}", or set MW_TOKEN`);
   if (!/^[ -~]+$/.test(login.token)) throw new ConfigError("the token contains invalid characters");
