@@ -170,6 +170,9 @@ var problemCases = []problemCase{
 	{"health", func(f *Facts) {
 		f.Queue.Workers[1].Health, f.Queue.Workers[1].HealthReason = "quarantined", "failed: no license"
 	}, "e-01234567 is quarantined: failed: no license"},
+	{"health", func(f *Facts) {
+		f.Queue.Workers[1].Blocked, f.Queue.Workers[1].BlockReason = true, "the event loop is blocked"
+	}, "e-01234567 gets no tasks: the event loop is blocked"},
 	{"failing", func(f *Facts) {
 		for i := range 20 {
 			t := submit.Task{State: "done", Worker: "d-01234567", Ended: noon}

@@ -107,6 +107,12 @@ type Registration struct {
 	Fault     string `json:"fault,omitempty"`     // a local problem that prevented the last start; the master keeps trying, with pauses
 	Failing   string `json:"failing,omitempty"`   // the last of three consecutive quick failures
 
+	// Blocked is true while a remote worker's event loop is blocked. The worker is assigned no task.
+	Blocked bool `json:"blocked,omitempty"`
+
+	// BlockReason describes a block that has lasted for several seconds, and names the running handlers.
+	BlockReason string `json:"block_reason,omitempty"`
+
 	// Reports is true once an attempt on this worker has reported [Progress]. Clients query a
 	// worker for progress only if this field is true.
 	Reports bool `json:"reports,omitempty"`

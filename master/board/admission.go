@@ -59,7 +59,7 @@ func init() {
 		{placement.Unhealthy, func(w *worker) bool { return w.reg.Unhealthy != "" }},
 	}
 	admission.pause = rules[*worker]{
-		{placement.WorkerPaused, func(w *worker) bool { return w.table.clock.now.Before(w.pausedUntil) }},
+		{placement.WorkerPaused, func(w *worker) bool { return w.reg.Blocked || w.table.clock.now.Before(w.pausedUntil) }},
 		{placement.Silent, func(w *worker) bool { return w.table.clock.now.Before(w.silentUntil) }},
 	}
 	admission.slots = rules[workerLoad]{

@@ -59,6 +59,7 @@ func TestWorkerCauses(t *testing.T) {
 	for want, change := range map[placement.Cause]func(*task.Registration, *task.Spec){
 		placement.Draining:     func(w *task.Registration, _ *task.Spec) { w.Draining = true },
 		placement.Unhealthy:    func(w *task.Registration, _ *task.Spec) { w.Unhealthy = "disk full" },
+		placement.WorkerPaused: func(w *task.Registration, _ *task.Spec) { w.Blocked = true },
 		placement.Unsuitable:   func(w *task.Registration, _ *task.Spec) { w.Queues = []string{"other"} },
 		placement.OnlyChildren: func(w *task.Registration, _ *task.Spec) { w.Lent = 16 * w.Slots },
 		placement.NoCapacity:   func(w *task.Registration, _ *task.Spec) { w.Stopping = w.Slots },

@@ -23,6 +23,7 @@ type sim struct {
 	read         map[string]int64  // the zxid at which each path was last listed
 	knew         []string
 	stopping     map[string]int  // the Stopping count that each worker registers
+	blocked      map[string]bool // workers that register a block
 	drained      map[string]bool // workers that an operator has drained
 
 	trustsIndexes bool // rounds skip checkIndexes
@@ -81,7 +82,7 @@ func (s *sim) deliver(which string) {
 	if which == "workers" {
 		for name := range s.b.workers.byName {
 			reg := s.registration(name)
-			reg.Marks, reg.Stopping = true, s.stopping[name]
+			reg.Marks, reg.Stopping, reg.Blocked = true, s.stopping[name], s.blocked[name]
 			s.b.WorkerRegistered(name, reg.Encode())
 			s.b.WorkerDrained(name, s.drained[name], s.zxid)
 		}

@@ -123,6 +123,9 @@ func (w *worker) register(data []byte) {
 	if (w.reg.Stopping < before.Stopping || w.reg.Lent > before.Lent || w.reg.Failing != before.Failing || w.reg.Unhealthy != before.Unhealthy) && w.handedBack > 0 {
 		w.pausedUntil, w.handedBack = time.Time{}, 0
 	}
+	if before.Blocked && !w.reg.Blocked { // A completion may have reset handedBack during the block.
+		w.pausedUntil, w.handedBack = time.Time{}, 0
+	}
 	w.leaving = w.reg.Draining
 	w.reg.Draining = w.leaving || w.drained
 	w.registered, w.hasPool, w.usage = true, false, nil

@@ -24,6 +24,33 @@ func TestHandedBackTaskDoesNotPingPong(t *testing.T) {
 	}
 }
 
+func TestWorkerGetsTasksAsSoonAsItsBlockEnds(t *testing.T) {
+	s := newSim(t)
+	s.startTerm()
+	s.register("w1")
+	running, returned := s.submit(simTask{}), s.submit(simTask{})
+	s.untilIdle()
+	steps := func() { // The clock stands still, so no pause can expire.
+		for range 5 {
+			s.step()
+		}
+	}
+	s.blocked = map[string]bool{"w1": true}
+	steps()
+	s.report("w1", returned, "", "")
+	steps()
+	s.report("w1", running, "done", "done")
+	steps()
+	if got := len(s.assign["w1"]); got != 0 {
+		t.Fatalf("the blocked worker has %d tasks, want 0", got)
+	}
+	s.blocked = nil
+	steps()
+	if got := len(s.assign["w1"]); got != 1 {
+		t.Errorf("the recovered worker has %d tasks, want 1", got)
+	}
+}
+
 // If ZooKeeper rejects all assignments to a worker, that worker always appears to have the most
 // free slots. It must not block tasks that could run elsewhere.
 func TestUnfitWorkerDoesNotBlockTasks(t *testing.T) {

@@ -23,6 +23,7 @@ import (
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/records/limits"
+	"github.com/mwqueue/mw/internal/records/workerhealth"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/store/durable"
@@ -308,8 +309,7 @@ func (w *Worker) Heartbeat(ctx context.Context, in api.Heartbeat) (out api.Drain
 	if in.Lent < 0 || in.Lent > maxSlots {
 		return out, invalidf("lent is %d, but must be from 0 to %d", in.Lent, maxSlots)
 	}
-	if lent := in.Lent + len(w.registration.Parked); in.Draining && !w.registration.Draining || lent != w.registration.Lent {
-		w.registration.Draining, w.registration.Lent = w.registration.Draining || in.Draining, lent
+	if applyStatus(&w.registration, in) {
 		registration = coordinator.SetOp(task.WorkerPath(w.instance), w.registration.Encode(), coordinator.AnyVersion)
 	}
 	results, err := w.s.Multi(ctx, coordinator.SetOp(records.LeasePath(w.instance), w.lease.Encode(), coordinator.AnyVersion), registration)
@@ -329,6 +329,17 @@ func (w *Worker) Heartbeat(ctx context.Context, in api.Heartbeat) (out api.Drain
 	}
 	out.Substitute = (out.Draining || w.registration.Draining) && in.Lent > 0 && w.hasSubstitute(ctx)
 	return out, expiredIfMissing(err)
+}
+
+// applyStatus copies the status in a heartbeat to the registration, and reports whether the registration has changed.
+func applyStatus(r *task.Registration, in api.Heartbeat) (changed bool) {
+	before := *r
+	r.Draining, r.Lent = r.Draining || in.Draining, in.Lent+len(r.Parked)
+	r.Blocked, r.BlockReason = in.Blocked, ""
+	if in.Blocked {
+		r.BlockReason = workerhealth.CleanReason(in.BlockReason)
+	}
+	return r.Draining != before.Draining || r.Lent != before.Lent || r.Blocked != before.Blocked || r.BlockReason != before.BlockReason
 }
 
 // encodeProgress returns the progress for the lease. It masks secrets, and omits stale jobs.

@@ -258,6 +258,25 @@ func TestHeartbeatEnforcesTimeoutAfterGrace(t *testing.T) {
 	})
 }
 
+func TestRegistrationHasTheBlockOfTheLastHeartbeat(t *testing.T) {
+	withWorker(t, func(f fixture) {
+		for _, tt := range []struct {
+			in     api.Heartbeat
+			reason string
+		}{
+			{api.Heartbeat{Blocked: true}, ""},
+			{api.Heartbeat{Blocked: true, BlockReason: "running:\nparse"}, "running: parse"},
+			{api.Heartbeat{BlockReason: "running: parse"}, ""},
+		} {
+			_, err := f.worker().Heartbeat(f.Context(), tt.in)
+			f.check(err)
+			if r := f.worker().registration; r.Blocked != tt.in.Blocked || r.BlockReason != tt.reason {
+				t.Errorf("after %+v: blocked = %v, reason = %q", tt.in, r.Blocked, r.BlockReason)
+			}
+		}
+	})
+}
+
 func TestQueueTimeLimitIsEnforced(t *testing.T) {
 	withWorker(t, func(f fixture) {
 		id := f.submit(task.Spec{Handler: "h"})

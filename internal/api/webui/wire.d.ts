@@ -230,6 +230,8 @@ export interface Group {
 }
 
 export interface Heartbeat {
+  "block_reason"?: string;
+  "blocked"?: boolean;
   "draining"?: boolean;
   "lent"?: number;
   "output"?: Array<JobOutput>;

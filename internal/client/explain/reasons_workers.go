@@ -36,7 +36,7 @@ var workerCauses = []struct {
 	{placement.NoCapacity, (*Outlook).shortfallText, "it has too little free capacity"},
 	{placement.Reserved, (*Outlook).reservedText, "its free capacity is reserved for a task that has waited longer"},
 	{placement.Emptying, (*Outlook).reservedText, "it is being emptied for a task that must run alone"},
-	{placement.WorkerPaused, nil, "it gets no tasks for a moment, because it has rejected or returned a task, or its host is silent"},
+	{placement.WorkerPaused, (*Outlook).blockedText, "it gets no tasks for a moment, because it has rejected or returned a task, or its host is silent"},
 	{placement.Silent, nil, "it does not respond to the master, and may be disconnected"},
 	{placement.UnknownLoad, nil, "the master is still reading its tasks"},
 	{placement.OnlyChildren, nil, "it takes only child tasks, because too many of its tasks wait for other tasks"},
@@ -125,6 +125,13 @@ func (o *Outlook) timeLimitText(w client.Worker) string {
 func (o *Outlook) unhealthyText(w client.Worker) string {
 	if text := o.avoidanceText(w); text != "" {
 		return "it " + text
+	}
+	return ""
+}
+
+func (o *Outlook) blockedText(w client.Worker) string {
+	if w.Blocked {
+		return "its event loop is blocked"
 	}
 	return ""
 }

@@ -82,6 +82,8 @@ export interface FormattedSource {
 }
 
 export interface Heartbeat {
+  "block_reason"?: string;
+  "blocked"?: boolean;
   "draining"?: boolean;
   "lent"?: number;
   "output"?: Array<JobOutput>;

@@ -6,6 +6,7 @@ import { now } from "../values/durations.js";
 export interface ThreadData {
   login: Login;
   shared: SharedArrayBuffer;
+  started: SharedArrayBuffer;
 }
 
 export interface JobNews {
@@ -21,6 +22,8 @@ export type ToThread =
 
 export type FromThread =
   | { type: "started" }
+  | { type: "ping" }
+  | { type: "unblocked"; warning: string | undefined }
   | { type: "renewed"; state: wire.DrainState }
   | { type: "lost"; rejection?: { message: string; code: string; status: number } };
 
@@ -38,9 +41,11 @@ export function killDelay(ttl: number, left: number): number {
 /** The facts that each thread must see even while the main thread is blocked. */
 export class SharedState {
   readonly #cells: BigInt64Array;
+  readonly #counters: Int32Array;
 
-  constructor(readonly buffer = new SharedArrayBuffer(16)) {
-    this.#cells = new BigInt64Array(buffer);
+  constructor(readonly buffer = new SharedArrayBuffer(24)) {
+    this.#cells = new BigInt64Array(buffer, 0, 2);
+    this.#counters = new Int32Array(buffer, 16, 2);
   }
 
   /** The number of handlers that have not returned. */
@@ -60,4 +65,30 @@ export class SharedState {
   setSafeUntil(time: number): void {
     Atomics.store(this.#cells, 1, BigInt(Math.floor(time * 1000)));
   }
+
+  /** A counter that stands still while the event loop is blocked. */
+  get activity(): number {
+    return Atomics.load(this.#counters, 0);
+  }
+
+  noteActivity(): void {
+    Atomics.add(this.#counters, 0, 1);
+  }
+
+  /**
+   * A counter that advances before and after the heartbeat thread returns the jobs of a blocked event loop.
+   * A job may start only in the epoch in which its fetch was sent.
+   */
+  get epoch(): number {
+    return Atomics.load(this.#counters, 1);
+  }
+
+  advanceEpoch(): void {
+    Atomics.add(this.#counters, 1, 1);
+  }
+}
+
+/** Reports whether the heartbeat thread returns jobs in an epoch. The main thread must not fetch then. */
+export function isReturning(epoch: number): boolean {
+  return epoch % 2 === 1;
 }

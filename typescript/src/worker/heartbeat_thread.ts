@@ -1,4 +1,5 @@
 // This thread renews one lease, so that a handler that blocks the event loop does not lose it.
+// It acts for the main thread during such a block; see block_monitor.ts.
 // It also kills the process if a handler could otherwise overlap its next attempt.
 import { writeSync } from "node:fs";
 import { type MessagePort, parentPort, workerData } from "node:worker_threads";
@@ -8,6 +9,7 @@ import { sleep } from "../http/abort.js";
 import { ProxyLimitError } from "../http/masters.js";
 import { Transport } from "../http/transport.js";
 import { after, now } from "../values/durations.js";
+import { type Block, BlockMonitor } from "./block_monitor.js";
 import {
   type FromThread, type JobNews, killDelay, safePart, SharedState, type ThreadData, type ToThread,
 } from "./heartbeat_messages.js";
@@ -27,11 +29,13 @@ const killTimers = new Map<string, () => void>();
 let status = { draining: false, lent: 0 };
 let changed = new AbortController(); // aborts when the next heartbeat has something new
 let omitsNews = false; // The last heartbeat was too large for a proxy.
+let block: Block | undefined;
 
 port.on("message", (message: ToThread) => {
   switch (message.type) {
     case "registered":
       void keepLease(message.path, message.ttl, message.sent);
+      void new BlockMonitor({ shared, started: data.started, transport, path: message.path, post, log, announce }).run();
       break;
     case "status":
       status = { draining: message.draining, lent: message.lent };
@@ -50,6 +54,11 @@ post({ type: "started" });
 
 function post(message: FromThread): void {
   port.postMessage(message);
+}
+
+function announce(current: Block | undefined): void {
+  block = current;
+  changed.abort();
 }
 
 function setKillTime(id: string, task: string, time: number | undefined): void {
@@ -97,16 +106,34 @@ async function sendHeartbeat(path: string, ttl: number, failures: number, signal
   };
   const hasUntriedMaster = failures + 1 < transport.masters.count;
   const timeout = hasUntriedMaster ? Math.min(ttl / 4, 3) : ttl / 3;
-  const body = JSON.stringify(heartbeat);
-  const text = await transport.once({ method: "POST", path: `${path}/heartbeat`, body, timeout, signal });
-  return JSON.parse(text) as wire.DrainState;
+  const send = async (fields: wire.Heartbeat): Promise<wire.DrainState> => {
+    const body = JSON.stringify({ ...heartbeat, ...fields });
+    const text = await transport.once({ method: "POST", path: `${path}/heartbeat`, body, timeout, signal });
+    return JSON.parse(text) as wire.DrainState;
+  };
+  const announced = block;
+  if (!announced) return send({});
+  try {
+    const state = await send({ blocked: true, block_reason: announced.reason });
+    announced.isKnownToMaster = true;
+    return state;
+  } catch (error) {
+    if (error instanceof ApiError && error.status === 400) return send({}); // Masters before 1.6.0 reject these fields.
+    throw error;
+  }
+}
+
+/** Writes to stderr, because the logger and the console of a thread need the main thread. */
+function log(message: string): void {
+  try {
+    writeSync(2, `mwqueue: ${message}\n`);
+  } catch {
+    // A full or closed pipe must not end this thread.
+  }
 }
 
 /** Nothing else can stop JavaScript code on another thread. */
 function kill(cause: string): void {
-  try {
-    writeSync(2, `mwqueue: killing the process: ${cause}\n`); // The console of a thread needs the main thread.
-  } finally {
-    process.kill(process.pid, "SIGKILL");
-  }
+  log(`killing the process: ${cause}`);
+  process.kill(process.pid, "SIGKILL");
 }

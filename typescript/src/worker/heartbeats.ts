@@ -6,9 +6,12 @@ import type * as wire from "../generated/wire.js";
 import type { Login } from "../http/login.js";
 import { toError } from "../values/thrown.js";
 import { type FromThread, type JobNews, safePart, SharedState, type ThreadData, type ToThread } from "./heartbeat_messages.js";
+import { StartedJobs } from "./started_jobs.js";
 
 export interface HeartbeatListener {
   onRenewed(state: wire.DrainState): void;
+  /** The event loop was blocked. Only a long block has a warning. */
+  onUnblocked(warning: string | undefined): void;
   /** The error is undefined if no master has responded in time. */
   onLost(error: Error | undefined): void;
 }
@@ -16,10 +19,11 @@ export interface HeartbeatListener {
 /** The main thread's side of heartbeat_thread.ts. */
 export class Heartbeats {
   readonly shared = new SharedState();
+  readonly startedJobs = new StartedJobs(this.shared);
   readonly #thread: Thread;
 
   constructor(login: Login, private readonly killAfter: number | undefined) {
-    const workerData: ThreadData = { login, shared: this.shared.buffer };
+    const workerData: ThreadData = { login, shared: this.shared.buffer, started: this.startedJobs.buffer };
     // The thread needs none of the application's loaders and preloaded modules.
     const env = { ...process.env, NODE_OPTIONS: "" };
     this.#thread = new Thread(heartbeatScript, { eval: true, workerData, execArgv: [], env });
@@ -39,6 +43,8 @@ export class Heartbeats {
     this.shared.setSafeUntil(sent + ttl * safePart);
     this.#thread.on("error", (error) => listener.onLost(error));
     this.#thread.on("message", (message: FromThread) => {
+      if (message.type === "ping") this.shared.noteActivity();
+      if (message.type === "unblocked") listener.onUnblocked(message.warning);
       if (message.type === "renewed") listener.onRenewed(message.state);
       if (message.type !== "lost") return;
       const { rejection } = message;

@@ -7,6 +7,7 @@ import { hasRoundedInteger, markRoundedIntegers, roundingMessage } from "../valu
 import { toError } from "../values/thrown.js";
 import type { AttemptHost } from "./attempt.js";
 import { logAttempt } from "./attempt_log.js";
+import { isReturning } from "./heartbeat_messages.js";
 import { JournalQueue } from "./journal_queue.js";
 import { Pool } from "./pool.js";
 import { ReportQueue } from "./report_queue.js";
@@ -33,6 +34,7 @@ export class Lease {
   #strandedSince: number | undefined;
   #cancelOperatorStop: (() => void) | undefined;
   #finish: () => void = () => undefined;
+  #resumeFetching: (() => void) | undefined;
 
   constructor(private readonly host: Omit<AttemptHost, "leaseSignal" | "journalQueue">, private readonly ttl: number) {
     const journalQueue = new JournalQueue(host.transport, host.path, this.#over.signal);
@@ -53,10 +55,14 @@ export class Lease {
 
   /** Serves until the lease is drained or lost, and all handlers have returned. `sent` is the registration's time. */
   async run(sent: number): Promise<void> {
-    const { heartbeats, path, transport } = this.host;
+    const { heartbeats, path, settings, transport } = this.host;
     const finished = new Promise<void>((resolve) => (this.#finish = resolve));
     heartbeats.keep(path, this.ttl, sent, {
       onRenewed: (state) => this.#followOperator(state),
+      onUnblocked: (warning) => {
+        this.#resumeFetching?.();
+        if (warning) settings.logger.warn(`mwqueue: ${warning}`);
+      },
       onLost: (error) => this.#lose(error),
     });
     this.#fetchJobs().catch((error: unknown) => this.#lose(error));
@@ -115,6 +121,7 @@ export class Lease {
     for (const { id } of reports) {
       this.#held.delete(id);
       this.#stopping.delete(id);
+      this.host.heartbeats.startedJobs.delete(id);
     }
     this.#finishIfDone();
   }
@@ -131,18 +138,30 @@ export class Lease {
   }
 
   async #fetchJobs(): Promise<void> {
-    const { transport, settings } = this.host;
+    const { transport, settings, heartbeats: { shared } } = this.host;
     const { signal } = this.#over;
     while (!signal.aborted) {
+      const { epoch } = shared;
+      if (isReturning(epoch)) {
+        await this.#awaitReturns();
+        continue;
+      }
       const reports = this.#isDraining ? [] : this.#reports.takeSmall();
       this.#inFetch = reports;
       this.#reports.flush();
       const text = await persist(transport, settings.logger, signal, () => this.#fetchOnce(reports));
       this.#inFetch = undefined;
-      this.#accept(text);
+      this.#accept(text, epoch);
       this.#release(reports);
       await nextTurn(); // Short jobs finish meanwhile, and their reports travel in the next fetch.
     }
+  }
+
+  /** Waits until the heartbeat thread has returned the jobs of a block. Reports do not wait for the next fetch meanwhile. */
+  async #awaitReturns(): Promise<void> {
+    this.#inFetch = [];
+    this.#reports.flush();
+    await new Promise<void>((resolve) => (this.#resumeFetching = resolve));
   }
 
   /** Sends a fetch. If it is not accepted, its reports move to the queue, which can find the report that is the cause. */
@@ -177,13 +196,15 @@ export class Lease {
     };
   }
 
-  #accept(text: string): void {
+  #accept(text: string, epoch: number): void {
     if (this.#over.signal.aborted) return;
     const fetched = JSON.parse(text) as wire.Fetched;
     for (const { id, reason } of fetched.stop ?? []) {
       if (this.#held.has(id)) this.#stopping.add(id);
       this.#pool.stop(id, reason === "cancelled" ? "cancelled" : "lease_lost");
     }
+    // The heartbeat thread may have returned these jobs. If it has not, the next fetch delivers them again.
+    if (epoch !== this.host.heartbeats.shared.epoch && !this.#isDraining) return;
     const rounded = jobsWithRoundedIntegers(text);
     const runnable: wire.Job[] = [];
     for (const job of fetched.jobs ?? []) {
@@ -194,7 +215,7 @@ export class Lease {
       else if (rounded.has(id)) this.#refuse(job, roundingMessage("args"));
       else runnable.push(job);
     }
-    this.#pool.add(runnable);
+    this.#pool.add(runnable, epoch);
   }
 
   #refuse(job: wire.Job, error: string): void {

@@ -6,6 +6,14 @@ import { Attempt, type AttemptHost } from "./attempt.js";
 
 const maxQueueSeconds = 1; // After this time, another worker may be faster.
 
+const nextTick = process.nextTick.bind(process); // A test's fake timers may replace it.
+
+interface QueuedJob {
+  job: wire.Job;
+  received: number;
+  epoch: number;
+}
+
 export interface PoolListener {
   onReport(report: wire.JobReport): void;
   onLending(): void;
@@ -15,7 +23,10 @@ export interface PoolListener {
 export class Pool {
   /** The number of slots whose jobs are waiting for other tasks. */
   lent = 0;
-  readonly #queued = new Map<string, { job: wire.Job; received: number }>();
+  readonly #queued = new Map<string, QueuedJob>();
+  /** The jobs that have slots. They all start before the event loop continues. */
+  readonly #starting: QueuedJob[] = [];
+  #isStarting = false;
   readonly #running = new Map<string, Attempt>();
   readonly #workerContext = new AsyncResource("mwqueue.Worker");
   #used = 0; // slots
@@ -24,7 +35,7 @@ export class Pool {
   constructor(private readonly host: AttemptHost, private readonly listener: PoolListener) {}
 
   get isIdle(): boolean {
-    return this.#running.size === 0;
+    return this.#running.size === 0 && this.#starting.length === 0;
   }
 
   get hasBacklog(): boolean {
@@ -36,9 +47,10 @@ export class Pool {
     return this.lent > 0 && this.lent === this.#used;
   }
 
-  add(jobs: wire.Job[]): void {
+  /** Queues the jobs of a fetch that was sent in the given epoch. */
+  add(jobs: wire.Job[], epoch: number): void {
     const received = now();
-    for (const job of jobs) this.#queued.set(job.id, { job, received });
+    for (const job of jobs) this.#queued.set(job.id, { job, received, epoch });
     this.#startJobs();
     if (this.hasBacklog) this.#returnTimer ??= setInterval(() => this.returnQueued(maxQueueSeconds), 250);
   }
@@ -67,14 +79,42 @@ export class Pool {
 
   #startJobs(): void {
     const { settings, heartbeats } = this.host;
-    for (const [id, { job, received }] of this.#queued) {
+    for (const [id, queued] of this.#queued) {
+      const { job, received } = queued;
       const busy = this.#used - this.lent;
-      if ((busy > 0 && busy + slotsOf(job) > settings.slots) || !heartbeats.shared.isLeaseSafe) return;
+      if ((busy > 0 && busy + slotsOf(job) > settings.slots) || !heartbeats.shared.isLeaseSafe) break;
       this.#queued.delete(id);
       // A handler that blocks the event loop also blocks the timer, and the job may have been cancelled meanwhile.
-      if (now() - received > maxQueueSeconds) this.listener.onReport({ id, outcome: "returned" });
-      else this.#inNewContext(() => void this.#run(job, received));
+      if (now() - received > maxQueueSeconds) {
+        this.listener.onReport({ id, outcome: "returned" });
+      } else {
+        this.#used += slotsOf(job);
+        this.#starting.push(queued);
+      }
     }
+    if (!this.#isStarting) this.#startNext();
+  }
+
+  /**
+   * Starts one job, and the next when all microtasks have run. A handler is called from a microtask, and if it blocks the
+   * event loop, the jobs behind it must not count as started.
+   */
+  #startNext(): void {
+    const next = this.#starting.shift();
+    this.#isStarting = next !== undefined;
+    if (!next) return;
+    const { job, received, epoch } = next;
+    const { shared, startedJobs } = this.host.heartbeats;
+    if (shared.isLeaseSafe && startedJobs.add(job, epoch)) {
+      this.#inNewContext(() => void this.#run(job, received));
+    } else {
+      this.#used -= slotsOf(job);
+      this.listener.onReport({ id: job.id, outcome: "returned" });
+    }
+    void Promise.resolve().then(() => nextTick(() => {
+      this.#isStarting = false;
+      this.#startJobs();
+    }));
   }
 
   /** Calls a function in a copy of the worker's async context, which `AsyncLocalStorage.enterWith` can then change. */
@@ -83,10 +123,9 @@ export class Pool {
   }
 
   async #run(job: wire.Job, received: number): Promise<void> {
-    const { shared } = this.host.heartbeats;
+    const { shared, startedJobs } = this.host.heartbeats;
     const attempt = new Attempt(job, this.host, () => this.#countLent());
     this.#running.set(job.id, attempt);
-    this.#used += slotsOf(job);
     shared.running = this.#running.size;
 
     const report = await attempt.run(received);
@@ -94,6 +133,7 @@ export class Pool {
     this.#running.delete(job.id);
     this.#used -= slotsOf(job);
     shared.running = this.#running.size;
+    startedJobs.finish(report);
     this.listener.onReport(report);
     if (attempt.isLending) this.#countLent();
     else this.#startJobs();

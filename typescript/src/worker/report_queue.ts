@@ -132,7 +132,7 @@ export class ReportQueue {
   }
 }
 
-function lengthOf({ result, stdout, stderr }: wire.JobReport): number {
+export function lengthOf({ result, stdout, stderr }: wire.JobReport): number {
   return [result, stdout, stderr].reduce<number>((sum, text) => sum + (typeof text === "string" ? text.length : 0), 0);
 }
 

@@ -26,6 +26,13 @@ export const blocking = defineTask("blocking", {}, (milliseconds: number, job) =
   return job.attempt;
 });
 
+/** Notes its start. With a gate, it blocks the event loop until the test creates that file. */
+export const computing = defineTask("computing", {}, ({ n, file, gate }: { n: number; file: string; gate?: string }, job) => {
+  note(file, String(n));
+  while (gate && !existsSync(gate)) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20);
+  return { pid: process.pid, attempt: job.attempt };
+});
+
 /** Waits at a gate, and ignores its signal. */
 export const stubborn = defineTask("stubborn", {}, async (gate: string, job) => {
   job.progress(0);

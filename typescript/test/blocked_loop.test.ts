@@ -1,0 +1,124 @@
+import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { describe, test, type TestContext } from "node:test";
+import { computing } from "./programs/tasks.js";
+import { cluster, mw } from "./support/dev_cluster.js";
+import { Daemon, eventually, instanceIn, linesOf, scratch } from "./support/processes.js";
+import { type Fault, startProxy } from "./support/proxy.js";
+
+/** Returns the helpers for a test's own queue. */
+function setUp(t: TestContext, queue: string) {
+  const file = join(scratch, `${queue}.starts`);
+  const gate = join(scratch, `${queue}.gate`);
+  let count = 0;
+  const quick = (n: number) => Array.from({ length: n }, () => ({ n: count++, file }));
+  return {
+    quick,
+    blocker: () => ({ n: count++, file, gate }),
+    unblock: () => writeFileSync(gate, ""),
+    starts: () => linesOf(file).map((line) => Number(line.split(" ")[0])).sort((a, b) => a - b),
+    allOnce: () => [...Array(count).keys()],
+    submit: (args: ReturnType<typeof quick>, atMostOnce = false) => {
+      return cluster.client.submitMany(computing, args, { queue, atMostOnce });
+    },
+    startWorker: async (concurrency: number, faultOf: (path: string, body: string) => Fault = () => undefined) => {
+      const proxy = await startProxy(cluster.env.MW_URL, faultOf);
+      const flags = [`--queue=${queue}`, `--concurrency=${concurrency}`];
+      const worker = Daemon.worker("tasks.js", flags, { ...cluster.env, MW_URL: proxy.url });
+      t.after(() => worker.kill().then(proxy.close));
+      await worker.logged(/ready as/);
+      return worker;
+    },
+  };
+}
+
+async function resultsOf<T>(tasks: { result(): Promise<T> }[]): Promise<T[]> {
+  return Promise.all(tasks.map((task) => task.result()));
+}
+
+/** Returns the output of mw doctor, whose exit code depends on the other tests. */
+function doctor(): Promise<string> {
+  return mw(["doctor"]).catch((error: unknown) => (error as { stdout: string }).stdout);
+}
+
+describe("a blocked worker", { concurrency: true }, () => {
+  test("returns its prefetched jobs, and reports its finished jobs", async (t) => {
+    const { quick, blocker, submit, startWorker, starts, allOnce, unblock } = setUp(t, "prefetched");
+    const first = await startWorker(1);
+    await resultsOf(await submit(quick(300))); // The master prefetches only for a worker whose jobs are short.
+    const tasks = await submit([...quick(3), blocker(), ...quick(20)]);
+    const blocked = tasks.splice(3, 1);
+    await resultsOf(tasks.splice(0, 3));
+    await eventually(() => starts().includes(303));
+
+    const second = await startWorker(1);
+    assert.deepEqual(await resultsOf(tasks), Array(20).fill({ pid: second.child.pid, attempt: 1 }));
+    await second.kill();
+    unblock();
+    assert.deepEqual(await resultsOf(blocked), [{ pid: first.child.pid, attempt: 1 }]);
+    first.child.kill("SIGTERM");
+    assert.equal(await first.exited, 0);
+    assert.deepEqual(starts(), allOnce());
+  });
+
+  test("gets no tasks, is named in its log and by mw doctor, and recovers", async (t) => {
+    const { quick, blocker, submit, startWorker, starts, allOnce, unblock } = setUp(t, "hung");
+    const worker = await startWorker(8);
+    const instance = instanceIn(worker.output);
+    const [blocked] = await submit([blocker()]);
+    await eventually(() => starts().length);
+    const tasks = [...(await submit(quick(3))), ...(await submit(quick(3), true))]; // The main thread's fetch is waiting.
+
+    const reason = `the event loop has been blocked for over 5s; running handlers: computing (${blocked?.id})`;
+    await eventually(() => worker.output.includes(reason));
+    await eventually(async () => (await doctor()).includes(`${instance} gets no tasks: ${reason}`));
+    tasks.push(...(await submit(quick(1))));
+    for (const task of tasks) await eventually(async () => (await task.status()).state === "waiting");
+    await eventually(async () => (await mw(["explain", tasks[0]?.id ?? ""])).includes("its event loop is blocked"));
+
+    unblock();
+    assert.deepEqual(await resultsOf(tasks), Array(7).fill({ pid: worker.child.pid, attempt: 1 }));
+    await worker.logged(/the event loop was blocked for \d+s; running handlers: computing/);
+    assert.ok(!(await doctor()).includes(`${instance} gets no tasks`));
+    assert.deepEqual(starts(), allOnce());
+  });
+
+  test("starts no job whose return is unacknowledged", async (t) => {
+    const { quick, blocker, submit, startWorker, starts, allOnce, unblock } = setUp(t, "unacknowledged");
+    let refusals = 0;
+    let isRefusing = true;
+    const worker = await startWorker(8, (_, body) => {
+      if (!isRefusing || !body.includes('"returned"')) return undefined;
+      refusals++;
+      return "unavailable";
+    });
+    const tasks = await submit([blocker(), ...quick(4)]);
+    const blocked = tasks.splice(0, 1);
+    await eventually(() => refusals);
+    unblock();
+    await resultsOf(blocked);
+    const seen = refusals;
+    await eventually(() => refusals > seen + 2);
+    assert.deepEqual(starts(), [0]);
+
+    isRefusing = false;
+    assert.deepEqual(await resultsOf(tasks), Array(4).fill({ pid: worker.child.pid, attempt: 1 }));
+    assert.deepEqual(starts(), allOnce());
+  });
+
+  test("returns its jobs to a master that rejects the announcement, as 1.5.0 does", async (t) => {
+    const { quick, blocker, submit, startWorker, starts, allOnce, unblock } = setUp(t, "older");
+    const body = JSON.stringify({ type: "urn:mw:problem:invalid", code: "invalid", detail: 'unknown field "blocked"' });
+    const rejection = { status: 400, body, type: "application/problem+json" };
+    const first = await startWorker(8, (_, request) => (request.includes('"blocked":') ? rejection : undefined));
+    const blocked = await submit([blocker()]);
+    await eventually(() => starts().length);
+    const tasks = await submit(quick(6));
+    const second = await startWorker(1);
+    assert.deepEqual(await resultsOf(tasks), Array(6).fill({ pid: second.child.pid, attempt: 1 }));
+    unblock();
+    assert.deepEqual(await resultsOf(blocked), [{ pid: first.child.pid, attempt: 1 }]);
+    assert.deepEqual(starts(), allOnce());
+  });
+});
