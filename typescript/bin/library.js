@@ -11,6 +11,7 @@ exports.declareTask = undefined;
 exports.defineTask = undefined;
 exports.JobAbortedError = undefined;
 exports.middleware = undefined;
+exports.Outbox = undefined;
 exports.PermanentError = undefined;
 exports.ReceiveTimeoutError = undefined;
 exports.Snooze = undefined;

@@ -21,6 +21,8 @@ export {
 export { beforeSubmit, type PendingSubmit } from "./hooks/before_submit.js";
 export { middleware } from "./hooks/middleware.js";
 export type { WaitOptions } from "./http/abort.js";
+export type { OutboxPool, OutboxTransaction } from "./outbox/database.js";
+export { Outbox, type OutboxOptions, type RelayOptions } from "./outbox/outbox.js";
 export { type AnyTask, declareTask, defineTask, type Task, type TaskDeclaration } from "./task_definition.js";
 export type { Duration } from "./values/durations.js";
 export type { JsonOnly } from "./values/json.js";

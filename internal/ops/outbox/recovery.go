@@ -21,7 +21,7 @@ const (
 const unreservedPatience = time.Hour
 
 // decide returns the verdict for a row whose idempotency key belongs to the given task, or to none.
-// The Python relay has the same rules.
+// The Python and TypeScript relays have the same rules.
 func decide(r *row, holder task.ID) verdict {
 	isNewHolder := holder != "" && holder != r.priorHolder
 	isReserved := r.age+2*lease < time.Duration(r.spec.KeyFor)

@@ -16,7 +16,7 @@ import (
 )
 
 // Times are Unix milliseconds on the database's clock, which all relays share. SQLite's drivers need the
-// placeholders of a statement in ascending order.
+// placeholders of a statement in ascending order. TypeScript shares the table; see typescript/src/outbox.
 const (
 	createTable = `CREATE TABLE IF NOT EXISTS {table} (
 		id           {serial},

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/mwqueue/mw/internal/testing/testenv"
 )
 
 // expected holds the observation of each row's scenarios, as JSON. It is the same in every library.
@@ -80,17 +82,18 @@ func TestAbilities(t *testing.T) {
 
 func startPython(t *testing.T, c *cluster) map[string]scenario {
 	start(t, c.workerEnv(), python(t), "-m", "mwqueue", "worker", "worker", "--concurrency=2")
-	return scenariosOf(t, c, python(t), "python/scenarios.py")
+	return scenariosOf(t, c, nil, python(t), "python/scenarios.py")
 }
 
 func startTypeScript(t *testing.T, c *cluster) map[string]scenario {
 	start(t, c.workerEnv(), "node", compiledTypeScript+"/worker.js")
-	return scenariosOf(t, c, "node", compiledTypeScript+"/scenarios.js")
+	database := []string{"PGHOST=" + testenv.Postgres(t), "PGUSER=mw", "PGDATABASE=postgres"}
+	return scenariosOf(t, c, database, "node", compiledTypeScript+"/scenarios.js")
 }
 
 // scenariosOf returns a program's scenarios. Each runs in its own process, because hooks are process-wide.
-func scenariosOf(t *testing.T, c *cluster, interpreter, program string) map[string]scenario {
-	env := append(c.userEnv(), "ADMIN_TOKEN="+c.adminToken, "OUTAGE_URL="+c.proxy.outageURL)
+func scenariosOf(t *testing.T, c *cluster, extraEnv []string, interpreter, program string) map[string]scenario {
+	env := append(slices.Concat(c.userEnv(), extraEnv), "ADMIN_TOKEN="+c.adminToken, "OUTAGE_URL="+c.proxy.outageURL)
 	scenarios := make(map[string]scenario)
 	for ability := range strings.SplitSeq(run(t, env, interpreter, program), "\n") {
 		scenarios[ability] = func(t *testing.T) string {

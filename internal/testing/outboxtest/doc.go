@@ -1,3 +1,3 @@
-// Package outboxtest tests the Go and Django outboxes on real databases. The Go tests are a separate module in the
-// directory "databases", so that mw depends on no database driver.
+// Package outboxtest tests the Go, Django and TypeScript outboxes on real databases. The Go tests are a separate module
+// in the directory "databases", so that mw depends on no database driver.
 package outboxtest

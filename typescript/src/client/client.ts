@@ -41,6 +41,11 @@ export class Client {
     return client;
   }
 
+  /** @internal */
+  get transport(): Transport {
+    return this.#connect().transport;
+  }
+
   /** Submits a task, and returns its handle once the task is stored. Concurrent submits share requests. */
   submit<Result>(task: Submittable<void, Result>): Promise<TaskHandle<Result>>;
   submit<Input, Result>(

@@ -1,5 +1,6 @@
 /** @internal This keeps the declarations independent of Node's types. */
 import { AsyncLocalStorage } from "node:async_hooks";
+import { enclosingJob } from "../client/enclosing_job.js";
 import { CancelledError, hasCode, UnavailableError } from "../errors.js";
 import type * as wire from "../generated/wire.js";
 import { formatSeconds, now } from "../values/durations.js";
@@ -13,8 +14,14 @@ import { errorOf } from "./stored_errors.js";
 /** Unwinds the library's side of a call whose promise must never settle. */
 export class Blocked extends Error {}
 
-/** @internal The step whose function the caller belongs to. */
-export const stepStorage = new AsyncLocalStorage<{ execution: Execution; name: string }>();
+/** @internal The step whose function the caller belongs to. In the rest of a durable function, it has no name. */
+export const stepStorage = new AsyncLocalStorage<{ execution: Execution; name?: string }>();
+
+/** Fails the task and throws, if the caller belongs to a durable function but to none of its steps. */
+export function refuseOutsideStep(message: string): void {
+  const { execution, name } = stepStorage.getStore() ?? {};
+  if (execution && name === undefined && execution.attempt === enclosingJob()) throw execution.refuse(message);
+}
 
 /** Runs a call that has no stored outcome, and returns its final entry. */
 export type Perform = (loaded: wire.JournalEntry | undefined) => Promise<wire.JournalEntry>;
@@ -56,7 +63,7 @@ export class Execution {
   async run(callFunction: () => Promise<Ending>): Promise<Ending> {
     await new Promise<void>((resolve) => {
       this.#onQuiet = resolve;
-      void callFunction().then((ending) => {
+      void stepStorage.run({ execution: this }, callFunction).then((ending) => {
         this.#returned = ending;
         this.#endIfQuiet();
       });
@@ -90,15 +97,13 @@ export class Execution {
   /** Runs the library's side of a call. Only a returned error reaches the function; a thrown error ends the attempt. */
   track<T>(key: Key, work: () => Promise<Settlement<T>>): Promise<T> {
     const step = stepStorage.getStore();
-    if (step?.execution === this) { // The step could never finish if this call blocked.
-      const error = new Error(`the step "${step.name}" calls ${labelOf(key)}; move that call out of the step`);
-      this.#halt ??= this.attempt.failure(error, true);
+    if (step?.execution === this && step.name !== undefined) { // The step could never finish if this call blocked.
+      const error = this.refuse(`the step "${step.name}" calls ${labelOf(key)}; move that call out of the step`);
       return CallPromise.of((_, reject) => reject(error));
     }
     const refuseRace = (): void => {
       const remedy = "race children, messages and timers with select, and put any other race or timeout inside a step";
-      const error = new Error(`${labelOf(key)} is in a Promise.race or Promise.any, which a replay cannot repeat; ${remedy}`);
-      this.#halt ??= this.attempt.failure(error, true);
+      this.refuse(`${labelOf(key)} is in a Promise.race or Promise.any, which a replay cannot repeat; ${remedy}`);
     };
     const promise: CallPromise<T> = CallPromise.of<T>((resolve, reject) => {
       // A branch that the function has not awaited continues after a success, which would otherwise hide missing work.
@@ -123,6 +128,13 @@ export class Execution {
       });
     }, refuseRace);
     return promise;
+  }
+
+  /** Fails the task for a misuse, even if the function catches the returned error. */
+  refuse(message: string): Error {
+    const error = new Error(message);
+    this.#halt ??= this.attempt.failure(error, true);
+    return error;
   }
 
   /** Keeps the attempt from ending until work that belongs to no call has finished. */

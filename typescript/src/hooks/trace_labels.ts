@@ -33,6 +33,18 @@ export function traceLabels(own: Readonly<Texts>): Texts {
   return added;
 }
 
+/** Throws if a master would reject a task's labels. */
+export function checkLabels(labels: Readonly<Texts>): void {
+  const entries = Object.entries(labels);
+  for (const [name, value] of entries) {
+    if (!validName.test(name)) throw new TypeError(`invalid label name "${name}": use 1 to 63 letters, digits and _.-/`);
+    if (!validValue.test(value)) throw new TypeError(`the label ${name} must not have control characters`);
+  }
+  if (entries.length > maxLabels || Buffer.byteLength(entries.flat().join("")) > maxBytes) {
+    throw new RangeError(`a task can have at most ${maxLabels} labels with ${maxBytes} bytes`);
+  }
+}
+
 /** Returns the headers that `traceLabels` has stored in a task's labels. */
 export function traceHeaders(labels: Readonly<Texts>): Texts {
   const stored = Object.entries(labels).filter(([name]) => name.startsWith(prefix));

@@ -12,6 +12,7 @@ import { trustOptions, trustRemedy } from "./trust.js";
 
 const connectTimeout = 3000;
 const outageStatuses = [502, 503, 504];
+const problems = new WeakMap<ApiError, Partial<wire.Problem>>();
 
 /** A request has failed for a temporary reason. It may have had an effect. */
 export class Interrupted extends Error {}
@@ -200,8 +201,16 @@ function proxyFailure({ isShared }: Request, status: number): Error {
 }
 
 /** Converts a problem document to an `Interrupted` error if a retry can help, and otherwise to an `ApiError`. */
-export function toFailure({ status = 0, code, detail = `HTTP status ${status}` }: Partial<wire.Problem>): Error {
+export function toFailure(problem: Partial<wire.Problem>): Error {
+  const { status = 0, code, detail = `HTTP status ${status}` } = problem;
   const isBadGateway = code === undefined && (status === 502 || status === 504);
   if (status === 503 || isBadGateway) return new Interrupted(detail);
-  return new ApiError(detail, code ?? "", status);
+  const error = new ApiError(detail, code ?? "", status);
+  problems.set(error, problem);
+  return error;
+}
+
+/** Returns the problem document of a master's error. */
+export function problemOf(error: ApiError): Partial<wire.Problem> | undefined {
+  return problems.get(error);
 }

@@ -109,6 +109,7 @@ func TestOutbox(t *testing.T) {
 		if driver == "postgres" {
 			cases["slow transaction"] = slowTransactionIsNotSkipped
 			cases["pgx"], cases["isolation"] = pgxTransactionsEnqueue, relaySetsItsIsolationLevel
+			cases["rows from TypeScript"], cases["relay in TypeScript"] = goRelaysTypeScriptRows, typeScriptRelaysGoRows
 		}
 		for name, test := range cases {
 			t.Run(driver+" "+name, func(t *testing.T) {

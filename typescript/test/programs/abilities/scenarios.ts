@@ -2,7 +2,7 @@
 // Runs the scenario that the argument names, and prints its observation. Without an argument, lists the scenarios.
 import { setTimeout as sleep } from "node:timers/promises";
 import { trace } from "@opentelemetry/api";
-import { ApiError, beforeSubmit, Client, type TaskHandle } from "mwqueue";
+import { ApiError, beforeSubmit, Client, Outbox, type TaskHandle } from "mwqueue";
 import { instrument } from "mwqueue/opentelemetry";
 import { tasks } from "./tasks.js";
 
@@ -51,6 +51,29 @@ const scenarios: Record<string, () => Promise<unknown>> = {
     const result = await order.result();
     await client.schedules.delete("approver");
     return result;
+  },
+
+  "Transactional enqueue": async () => {
+    const { Pool } = await import("pg");
+    const pool = new Pool({ allowExitOnIdle: true });
+    const outbox = await Outbox.open(pool);
+    const enqueue = async (ending: string): Promise<string> => {
+      const tx = await pool.connect();
+      await tx.query("BEGIN");
+      const key = await outbox.enqueue(tx, tasks.double, 21);
+      await tx.query(ending);
+      tx.release();
+      return key;
+    };
+    const rolledBack = await enqueue("ROLLBACK");
+    const committed = await enqueue("COMMIT");
+    const stopping = new AbortController();
+    const relay = outbox.relay(client, { signal: stopping.signal });
+    const result = await client.task(await outbox.taskId(client, committed)).result();
+    const error = await rejection(outbox.taskId(client, rolledBack));
+    stopping.abort();
+    await relay;
+    return { committed: result, rolledBackExists: error?.code !== "no_task" };
   },
 
   "Idempotency keys": async () => {

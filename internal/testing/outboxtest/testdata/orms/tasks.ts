@@ -1,0 +1,3 @@
+import { declareTask } from "mwqueue";
+
+export const greet = declareTask<{ name: string }>("greet");
