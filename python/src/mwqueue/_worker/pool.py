@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 import signal
 import time
 from collections import Counter, deque
@@ -175,7 +176,7 @@ class Pool:
         if not (job := self._jobs.get(job_id)):
             return
         if not job.child:
-            self._finish(job, {"outcome": reason if reason in ("expired", "revoked") else "returned"})
+            self._finish(job, {"outcome": reason if reason == "revoked" else "returned"})
             return
         if not job.stop_reason:
             job.stop_reason = reason
@@ -228,6 +229,7 @@ class Pool:
         if self._is_serial and len(self._active_children()) < self._settings.concurrency + len(self._waiting):
             self._spawn()
         self._lend_slots()
+        self._dispatch()
 
     def _lend_slots(self) -> None:
         """Lend the slots of waiting jobs. In the process pool, each loan needs an additional ready process."""
@@ -238,7 +240,6 @@ class Pool:
         if not lenders:
             return
         self._waiting.update(dict.fromkeys(lenders, True))
-        self.return_queued()  # Prefetched jobs must not overtake the children of the waiting jobs.
         before, limit = self.lent_slots, _MAX_LOANS_PER_SLOT * self._settings.concurrency
         self.lent_slots += sum(job.slots for job in lenders)
         if before < limit <= self.lent_slots:
@@ -281,12 +282,13 @@ class Pool:
                 self.stop(job.fields["id"], "returned")
                 continue
             job.started = time.monotonic()
+            # The timers of a frozen process fire late. The master records the expiry of a returned job.
+            if job.started - job.received >= min(_MAX_QUEUED_SECONDS, job.fields.get("expires_in", math.inf)):
+                self.stop(job.fields["id"], "returned")
+                continue
             limits = {"timed_out": job.fields["timeout"]} if "timeout" in job.fields else {}
             if "expires_in" in job.fields:
                 limits["expired"] = job.received + job.fields["expires_in"] - job.started
-                if limits["expired"] <= 0:
-                    self.stop(job.fields["id"], "expired")
-                    continue
                 job.fields["expires_in"] = limits["expired"]  # For the log, it counts from the job's start.
             fields = {**job.fields, "worker": self._settings.name}
             if limits:
