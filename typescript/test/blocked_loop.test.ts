@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test, type TestContext } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import { computing } from "./programs/tasks.js";
 import { cluster, mw } from "./support/dev_cluster.js";
 import { Daemon, eventually, instanceIn, linesOf, scratch } from "./support/processes.js";
@@ -60,6 +61,20 @@ describe("a blocked worker", { concurrency: true }, () => {
     first.child.kill("SIGTERM");
     assert.equal(await first.exited, 0);
     assert.deepEqual(starts(), allOnce());
+  });
+
+  test("starts no prefetched job after a signal that has arrived during a short block", async (t) => {
+    const { quick, blocker, submit, startWorker, starts, unblock } = setUp(t, "signalled");
+    const worker = await startWorker(1);
+    await resultsOf(await submit(quick(300)));
+    await submit([blocker(), ...quick(20)]);
+    await eventually(() => starts().includes(300));
+    const before = starts();
+    worker.child.kill("SIGTERM");
+    await sleep(50); // the block's minimum duration
+    unblock();
+    assert.equal(await worker.exited, 0);
+    assert.deepEqual(starts(), before);
   });
 
   test("gets no tasks, is named in its log and by mw doctor, and recovers", async (t) => {

@@ -1,10 +1,12 @@
 import { AsyncResource } from "node:async_hooks";
+import { setImmediate as nextTurn } from "node:timers/promises";
 import type { AbortReason } from "../errors.js";
 import type * as wire from "../generated/wire.js";
 import { now } from "../values/durations.js";
 import { Attempt, type AttemptHost } from "./attempt.js";
 
 const maxQueueSeconds = 1; // After this time, another worker may be faster.
+const maxBusySeconds = 0.02; // Jobs start back to back for this long without a turn of the event loop.
 
 const nextTick = process.nextTick.bind(process); // A test's fake timers may replace it.
 
@@ -27,6 +29,8 @@ export class Pool {
   /** The jobs that have slots. They all start before the event loop continues. */
   readonly #starting: QueuedJob[] = [];
   #isStarting = false;
+  #lastTurn = 0;
+  #isYielding = false;
   readonly #running = new Map<string, Attempt>();
   readonly #workerContext = new AsyncResource("mwqueue.Worker");
   #used = 0; // slots
@@ -50,6 +54,7 @@ export class Pool {
   /** Queues the jobs of a fetch that was sent in the given epoch. */
   add(jobs: wire.Job[], epoch: number): void {
     const received = now();
+    this.#lastTurn = received;
     for (const job of jobs) this.#queued.set(job.id, { job, received, epoch });
     this.#startJobs();
     if (this.hasBacklog) this.#returnTimer ??= setInterval(() => this.returnQueued(maxQueueSeconds), 250);
@@ -80,19 +85,28 @@ export class Pool {
   #startJobs(): void {
     const { settings, heartbeats } = this.host;
     for (const [id, queued] of this.#queued) {
-      const { job, received } = queued;
+      const { job } = queued;
       const busy = this.#used - this.lent;
       if ((busy > 0 && busy + slotsOf(job) > settings.slots) || !heartbeats.shared.isLeaseSafe) break;
-      this.#queued.delete(id);
-      // A handler that blocks the event loop also blocks the timer, and the job may have been cancelled meanwhile.
-      if (now() - received > maxQueueSeconds) {
-        this.listener.onReport({ id, outcome: "returned" });
-      } else {
-        this.#used += slotsOf(job);
-        this.#starting.push(queued);
+      if (now() - this.#lastTurn > maxBusySeconds) {
+        if (!this.#isYielding) void this.#startJobsAfterEvents();
+        break;
       }
+      this.#queued.delete(id);
+      this.#used += slotsOf(job);
+      this.#starting.push(queued);
     }
     if (!this.#isStarting) this.#startNext();
+  }
+
+  /** Lets the event loop deliver the cancellations and signals that have arrived while a handler was computing. */
+  async #startJobsAfterEvents(): Promise<void> {
+    this.#isYielding = true;
+    await nextTurn();
+    await nextTurn(); // The first turn can end without polling for I/O.
+    this.#isYielding = false;
+    this.#lastTurn = now();
+    this.#startJobs();
   }
 
   /**
@@ -105,7 +119,9 @@ export class Pool {
     if (!next) return;
     const { job, received, epoch } = next;
     const { shared, startedJobs } = this.host.heartbeats;
-    if (shared.isLeaseSafe && startedJobs.add(job, epoch)) {
+    // A handler that blocks the event loop also blocks the return timer. The master records the expiry of a returned job.
+    const isInTime = now() - received < Math.min(maxQueueSeconds, job.expires_in ?? Infinity);
+    if (isInTime && shared.isLeaseSafe && startedJobs.add(job, epoch)) {
       this.#inNewContext(() => void this.#run(job, received));
     } else {
       this.#used -= slotsOf(job);
