@@ -50,12 +50,14 @@ type scenario func(t *testing.T) string
 type library struct {
 	start   func(*testing.T, *cluster) map[string]scenario // starts a worker, and returns the scenarios by ability
 	sources string                                         // a glob of the scenarios and their tasks
+
+	gatedWorker func(*testing.T) []string // returns the command of a worker for a [scriptedMaster]
 }
 
 var libraries = map[string]library{
-	"Go":         {startGo, "go_*_test.go"},
-	"Python":     {startPython, "python/*.py"},
-	"TypeScript": {startTypeScript, "../../../typescript/test/programs/abilities/*.ts"},
+	"Go":         {startGo, "go_*_test.go", gatedGoWorker},
+	"Python":     {startPython, "python/*.py", gatedPythonWorker},
+	"TypeScript": {startTypeScript, "../../../typescript/test/programs/abilities/*.ts", gatedTypeScriptWorker},
 }
 
 func TestAbilities(t *testing.T) {

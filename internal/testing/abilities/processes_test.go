@@ -56,6 +56,7 @@ func run(t *testing.T, env []string, args ...string) string {
 // A process runs in the background until the test ends. A failed test prints its output.
 type process struct {
 	logFile string
+	pid     int
 }
 
 func start(t *testing.T, env []string, args ...string) process {
@@ -77,7 +78,19 @@ func start(t *testing.T, env []string, args ...string) process {
 	if err := cmd.Start(); err != nil {
 		t.Fatalf("%v; run this test with make test-abilities", err)
 	}
+	p.pid = cmd.Process.Pid
 	return p
+}
+
+// signal sends a signal to the process, but not to its children.
+func (p process) signal(s syscall.Signal) {
+	check(syscall.Kill(p.pid, s))
+}
+
+// freeze returns when all threads of the process have stopped.
+func (p process) freeze() {
+	p.signal(syscall.SIGSTOP)
+	must(syscall.Wait4(p.pid, nil, syscall.WUNTRACED, nil))
 }
 
 func (p process) output() string {

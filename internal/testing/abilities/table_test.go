@@ -21,16 +21,23 @@ type column map[string]string
 
 var markdownLink = regexp.MustCompile(`\[(.*?)\]\(.*?\)`)
 
-func readTable(t *testing.T) table {
-	var rows [][]string
-	for line := range strings.Lines(string(must(os.ReadFile(tablePage)))) {
-		if strings.HasPrefix(line, "|") {
-			rows = append(rows, splitRow(line))
+// readRows returns all lines of the table whose first column has the given heading.
+func readRows(t *testing.T, heading string) (rows [][]string) {
+	for paragraph := range strings.SplitSeq(string(must(os.ReadFile(tablePage))), "\n\n") {
+		if strings.HasPrefix(paragraph, "| "+heading+" |") {
+			for line := range strings.Lines(paragraph) {
+				rows = append(rows, splitRow(line))
+			}
 		}
 	}
 	if len(rows) < 3 {
-		t.Fatalf("%s has no table", tablePage)
+		t.Fatalf("%s has no table with the column %q", tablePage, heading)
 	}
+	return rows
+}
+
+func readTable(t *testing.T) table {
+	rows := readRows(t, "Ability")
 	libraries := rows[0][1:]
 	parsed := table{columns: make(map[string]column)}
 	for _, library := range libraries {
