@@ -79,7 +79,7 @@ var prefetchRules = []struct {
 		return s.fate(j)
 	}},
 
-	{"The task is requeued", "not started", func(s *stage) string {
+	{"The master revokes the job", "not started", func(s *stage) string {
 		j := s.prefetch(api.Job{})
 		s.stop(j, "revoked")
 		return s.whetherStarted(j)
