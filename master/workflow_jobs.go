@@ -237,7 +237,7 @@ func (j jobRunner) readStatuses(ctx context.Context, ids []task.ID, unfinished f
 // entered as a success.
 func (j jobRunner) readFailure(ctx context.Context, s *workflow.FinishedStep, succeeded map[task.ID]bool) error {
 	f, err := j.loadTask(ctx, s.ID)
-	s.Name, s.Last = cmp.Or(f.Spec.Step, f.Spec.Name), f.Last().Attempt
+	s.Name, s.Last, s.Attempts = cmp.Or(f.Spec.Step, f.Spec.Name), f.Last().Attempt, f.LastNumber
 	s.After, s.Tolerated, s.Finally = f.Spec.After, f.Spec.Tolerates(s.Status), f.Spec.Finally
 	s.Undoes = f.Spec.Undoes
 	if !f.Spec.OrderContinue && !f.Spec.AllowFailure {

@@ -32,7 +32,8 @@ type Workflow struct {
 	Plan []Step `json:"plan,omitempty"`
 
 	// Digest is a hash of a plan that is not stored. It lets a submit with an idempotency key detect
-	// that the key was used for different steps.
+	// that the key was used for different steps. In a resumed run of a schedule, it identifies the schedule's
+	// definition on which the run is based.
 	Digest string `json:"digest,omitempty"`
 }
 

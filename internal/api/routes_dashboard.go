@@ -149,6 +149,7 @@ type BackfillQuery struct {
 	From string `query:"from" doc:"The start of the period: a date, or a date and time, in the schedule's time zone."`
 	To   string `query:"to" doc:"The inclusive end of the period. A date means the end of that day. Default: now."`
 	All  bool   `query:"all" doc:"Also run the times that have already succeeded."`
+	Step string `query:"step" doc:"Run only this step and its dependents again, and reuse the other steps."`
 }
 
 // An ElementMapQuery selects consecutive elements.

@@ -99,6 +99,7 @@ type Repair struct {
 	DryRun   bool            `json:"dry_run,omitempty" doc:"Return the plan, and submit nothing."`
 	Workflow *Workflow       `json:"workflow,omitempty" doc:"A corrected workflow, with all parameters. Its changed steps run again."`
 	Spec     *task.Spec      `json:"spec,omitempty" doc:"A corrected workflow in its stored form."`
+	Current  bool            `json:"current,omitempty" doc:"Correct scheduled runs with the present definition of their schedules."`
 }
 
 // A ResumeReport holds a new task, a plan or a refusal.

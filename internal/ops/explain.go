@@ -94,6 +94,21 @@ func (d Direct) PendingReason(ctx context.Context, ids ...task.ID) (Reason, erro
 	return NewReason(r), err
 }
 
+// BlockingReason returns the first main reason of the tasks that does not pass without intervention, or nil.
+func (d Direct) BlockingReason(ctx context.Context, ids []task.ID) (*Reason, error) {
+	for _, id := range ids {
+		r, err := d.client.WaitsFor(ctx, id)
+		if err != nil {
+			return nil, err
+		}
+		switch r.Obstacle {
+		case submit.OrderBlocked, submit.Held, submit.QueuePaused, submit.NoWorker, submit.NotServed, submit.NotMet:
+			return new(NewReason(r)), nil
+		}
+	}
+	return nil, nil
+}
+
 func newPending(o submit.Outlook, now time.Time) (p Pending) {
 	if isMisnamed(o.Task) {
 		return Pending{Reasons: []Reason{{Text: "masters ignore this task: its znode was created manually with an invalid name", Remedy: "create -s /tasks/task-"}}}

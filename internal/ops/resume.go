@@ -22,6 +22,13 @@ type Rerun struct {
 
 	// ReusesUploads is true if a resumed task receives the files that were uploaded for the original.
 	ReusesUploads bool `json:"reuses_uploads,omitempty"`
+
+	// ChangedSchedule names the original's schedule, if that has changed and the resume keeps the old definition.
+	ChangedSchedule string `json:"changed_schedule,omitempty"`
+
+	// KeptParams names the parameters that keep the original's value, although the resume uses the present definition of
+	// a schedule that has another value.
+	KeptParams []string `json:"kept_params,omitempty"`
 }
 
 func newRerun(r repair.Rerun) Rerun {
@@ -29,7 +36,7 @@ func newRerun(r repair.Rerun) Rerun {
 	if r.As != nil {
 		plan = notableDecisions(plan)
 	}
-	return Rerun{Of: r.Of, As: NewRef(r.As), Plan: plan}
+	return Rerun{Of: r.Of, As: NewRef(r.As), Plan: plan, ChangedSchedule: r.ChangedSchedule, KeptParams: r.KeptParams}
 }
 
 // These constants limit [Rerun].Plan, which must fit into a receipt.
@@ -74,7 +81,7 @@ func (d Direct) ResumeMany(ctx context.Context, ids []task.ID, how retries.PlanR
 			resumed = append(resumed, r.Of)
 		}
 		rerun := newRerun(r)
-		rerun.ReusesUploads = err == nil && how.File == nil && d.hasUploads(ctx, r.Plan)
+		rerun.ReusesUploads = err == nil && how.File == nil && !how.Current && d.hasUploads(ctx, r.Plan)
 		report(rerun, unfinishedIf(hasBegun, err))
 		hasBegun = hasBegun || r.As != nil || zkretry.IsOutage(err) && !how.DryRun
 	})

@@ -43,7 +43,7 @@ func FindUnmatchedRun(ctx context.Context, q Queue, name string, b Backfill, rep
 		times[run.At.Unix()] = true
 		runsAny = runsAny || !run.Exists
 	}
-	if b.All || !runsAny {
+	if b.All || len(b.Steps) > 0 || !runsAny {
 		return nil, nil
 	}
 	for t, err := range ScheduleRuns(ctx, q, name, true) {
@@ -62,10 +62,12 @@ func FindUnmatchedRun(ctx context.Context, q Queue, name string, b Backfill, rep
 type BackfillPreview struct {
 	Times     []BackfillRun `json:"times"`               // Oldest first, and never empty.
 	Unmatched *UnmatchedRun `json:"unmatched,omitempty"` // A successful run for another time of the period.
+
+	Outdated []OutdatedSchedule `json:"outdated,omitempty"` // The dependent schedules whose runs a backfill of steps outdates.
 }
 
 // PreviewBackfill performs a dry run for a period in the form of [ParsePeriod].
-func PreviewBackfill(ctx context.Context, q Queue, name, from, to string, all bool) (p BackfillPreview, err error) {
+func PreviewBackfill(ctx context.Context, q Queue, name, from, to string, all bool, steps []string) (p BackfillPreview, err error) {
 	s, err := q.Schedule(ctx, name)
 	if err != nil {
 		return p, err
@@ -74,13 +76,16 @@ func PreviewBackfill(ctx context.Context, q Queue, name, from, to string, all bo
 	if err != nil {
 		return p, err
 	}
-	b.All, b.DryRun = all, true
+	b.All, b.Steps, b.DryRun = all, steps, true
 	err = q.Backfill(ctx, name, b, func(run BackfillRun) error {
 		p.Times = append(p.Times, run)
 		return nil
 	})
 	if err == nil {
 		p.Unmatched, err = FindUnmatchedRun(ctx, q, name, b, p.Times)
+	}
+	if err == nil {
+		p.Outdated, err = FindOutdatedSchedules(ctx, q, name, p.Times)
 	}
 	return p, err
 }

@@ -52,10 +52,9 @@ func RepairedRuns(runs []Task) map[task.ID]task.ID {
 	}
 	repaired := make(map[task.ID]task.ID)
 	for _, t := range runs {
-		state, success := index.State(t.Spec.ScheduledAt)
 		isUnsuccessful := !t.Ended.IsZero() && t.State != string(task.StatusDone)
-		if isUnsuccessful && state == lookup.RunSucceeded && task.CompareIDs(success.ID, t.ID) > 0 {
-			repaired[t.ID] = success.ID
+		if success := index.RepairOf(t.ID, t.Spec.ScheduledAt); isUnsuccessful && success != "" {
+			repaired[t.ID] = success
 		}
 	}
 	return repaired

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/client/repair"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/store/lookup"
@@ -48,6 +49,10 @@ type Backfill struct {
 	To     time.Time `json:"to"`                // Inclusive. Times in the future never run.
 	All    bool      `json:"all,omitempty"`     // Also run the times that have already succeeded.
 	DryRun bool      `json:"dry_run,omitempty"` // Submit nothing.
+
+	// Steps makes the backfill resume the stored run of every time, with the schedule's present definition. These steps
+	// and their dependents run again.
+	Steps []string `json:"steps,omitempty"`
 }
 
 // A BackfillRun reports on one scheduled time of a [Backfill].
@@ -55,6 +60,18 @@ type BackfillRun struct {
 	At     time.Time `json:"at"`               // The scheduled time.
 	Task   task.ID   `json:"task,omitempty"`   // Empty in a dry run, unless Exists is true, and for a run that has left the history.
 	Exists bool      `json:"exists,omitempty"` // Nothing was submitted, because Task has succeeded or is unfinished.
+
+	// Stopped is the newest run for a time that was omitted as successful, if that run was cancelled or has never started.
+	Stopped task.ID `json:"stopped,omitempty"`
+
+	// Resumes is the stored run whose other steps are reused. Only a backfill of steps sets this field and the following fields.
+	Resumes task.ID `json:"resumes,omitempty"`
+	// Refused explains why nothing was submitted. Resumes is empty if the reason is that the time has no stored run.
+	Refused string `json:"refused,omitempty"`
+	// Changed names up to 5 further steps that run because the schedule has changed them.
+	Changed []string `json:"changed,omitempty"`
+	// KeptParams names up to 5 parameters that keep the stored run's value, although the schedule has another value.
+	KeptParams []string `json:"kept_params,omitempty"`
 }
 
 // maxBackfill is the maximum number of scheduled times in one backfill.
@@ -62,7 +79,7 @@ const maxBackfill = 1000
 
 // Backfill submits one run of a schedule for each selected time that has not succeeded and has no unfinished
 // run, oldest first. It is therefore safe to repeat, even concurrently. If the schedule has an overlap policy, each
-// run waits for all earlier runs.
+// run waits for all earlier runs. See [Backfill].Steps for a rerun of some steps.
 func (d Direct) Backfill(ctx context.Context, name string, b Backfill, report func(BackfillRun) error) error {
 	s, err := d.client.Schedule(ctx, name)
 	if err = cmp.Or(err, s.Err); err != nil {
@@ -72,39 +89,60 @@ func (d Direct) Backfill(ctx context.Context, name string, b Backfill, report fu
 	if err != nil {
 		return err
 	}
-	search := runSearch{d: d, schedule: name, unsuccessful: make(map[int64][]task.ID)}
-	if err := search.start(ctx, s.Owner()); err != nil {
+	search := runSearch{d: d, schedule: s, unsuccessful: make(map[int64][]task.ID)}
+	if err := search.start(ctx); err != nil {
 		return err
 	}
-	if err := b.checkOutcomesKnown(&search.runs, times); err != nil {
+	runTime := d.runWhole
+	if len(b.Steps) > 0 {
+		err = b.checkSteps(s)
+		runTime = stepRerun{repair.NewSeries(d.repairer())}.run
+	} else {
+		err = b.checkOutcomesKnown(&search.runs, times)
+	}
+	if err != nil {
 		return err
 	}
 	var submitted []task.ID
 	defer func() { _ = d.auditTasks(ctx, nil, "cron backfill", name, submitted...) }()
 	for _, at := range times {
-		run := b.plan(&search.runs, at)
-		if !run.Exists && !b.DryRun {
-			extra := submit.ExtraRun{At: at, Queue: true, Repairs: search.unsuccessful[at.Unix()]}
-			h, err := d.client.SubmitExtraRunIf(ctx, s, extra, func(ctx context.Context) error {
-				if err := search.refresh(ctx); err != nil {
-					return err
-				}
-				if run = b.plan(&search.runs, at); run.Exists {
-					return errRunExists
-				}
-				return nil
-			})
-			if err == nil {
-				run.Task, submitted = h.ID(), append(submitted, h.ID())
-			} else if !errors.Is(err, errRunExists) {
-				return fmt.Errorf("backfill %s: %w", at.Format(time.RFC3339), unfinishedIf(len(submitted) > 0, err))
-			}
+		run, err := runTime(ctx, b, &search, at)
+		if err != nil {
+			return fmt.Errorf("backfill %s: %w", at.Format(time.RFC3339), unfinishedIf(len(submitted) > 0, err))
+		}
+		if run.Task != "" && !run.Exists {
+			submitted = append(submitted, run.Task)
 		}
 		if err := report(run); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// runWhole submits a complete run for one time, unless the backfill omits that time.
+func (d Direct) runWhole(ctx context.Context, b Backfill, search *runSearch, at time.Time) (BackfillRun, error) {
+	run := b.plan(&search.runs, at)
+	if run.Exists || b.DryRun {
+		return run, nil
+	}
+	extra := submit.ExtraRun{At: at, Queue: true, Repairs: search.unsuccessful[at.Unix()]}
+	h, err := d.client.SubmitExtraRunIf(ctx, search.schedule, extra, func(ctx context.Context) error {
+		if err := search.refresh(ctx); err != nil {
+			return err
+		}
+		if run = b.plan(&search.runs, at); run.Exists {
+			return errRunExists
+		}
+		return nil
+	})
+	switch {
+	case errors.Is(err, errRunExists):
+		return run, nil
+	case err == nil:
+		run.Task = h.ID()
+	}
+	return run, err
 }
 
 // errRunExists reports that another client has submitted a run for the same time during a backfill.
@@ -114,7 +152,7 @@ var errRunExists = errors.New("the scheduled time already has a run")
 func (b Backfill) plan(runs *lookup.PastRunIndex, at time.Time) BackfillRun {
 	state, run := runs.State(at)
 	if state == lookup.RunUnfinished || state == lookup.RunSucceeded && !b.All {
-		return BackfillRun{At: at, Task: run.ID, Exists: true}
+		return BackfillRun{At: at, Task: run.ID, Exists: true, Stopped: runs.StoppedRerun(at).ID}
 	}
 	return BackfillRun{At: at}
 }
@@ -133,7 +171,7 @@ func (b Backfill) checkOutcomesKnown(runs *lookup.PastRunIndex, times []time.Tim
 // A runSearch keeps the index of a schedule's runs up to date during a backfill.
 type runSearch struct {
 	d        Direct
-	schedule string
+	schedule submit.Schedule
 	removals seal.OwnerHistory // of the schedule's owner
 	runs     lookup.PastRunIndex
 	newest   task.ID // the newest run in the index
@@ -145,7 +183,7 @@ type runSearch struct {
 // owners, including removed owners with the same name.
 func (r *runSearch) listed(ctx context.Context) iter.Seq2[Task, error] {
 	return func(yield func(Task, error) bool) {
-		for t, err := range ScheduleRuns(ctx, r.d, r.schedule, caller.From(ctx).Verified) {
+		for t, err := range ScheduleRuns(ctx, r.d, r.schedule.Name, caller.From(ctx).Verified) {
 			isForeign := err == nil && t.Spec.Owner != "" && r.removals.HasTask(t.Submitted, seal.OriginOf(t.ID, &t.Spec))
 			if !isForeign && !yield(t, err) {
 				return
@@ -155,8 +193,8 @@ func (r *runSearch) listed(ctx context.Context) iter.Seq2[Task, error] {
 }
 
 // start reads all runs, including the runs that have left the history.
-func (r *runSearch) start(ctx context.Context, owner string) error {
-	if caller.From(ctx).Verified && task.CheckOwner(owner) == nil {
+func (r *runSearch) start(ctx context.Context) error {
+	if owner := r.schedule.Owner(); caller.From(ctx).Verified && task.CheckOwner(owner) == nil {
 		err := r.d.withSession(ctx, func(s *coordinator.Session) (err error) {
 			r.removals, err = seal.ReadOwnerHistory(ctx, s, owner, nil)
 			return err
@@ -178,16 +216,17 @@ func (r *runSearch) start(ctx context.Context, owner string) error {
 	}
 	s, err := r.d.client.Session(ctx)
 	if err == nil {
-		r.runs.Expired, err = lookup.ReadPastRuns(ctx, s, r.schedule)
+		r.runs.Expired, err = lookup.ReadPastRuns(ctx, s, r.schedule.Name)
 	}
 	return err
 }
 
 func pastRunOf(t Task) lookup.PastRun {
+	run := lookup.NewPastRun(t.ID, &t.Spec)
 	if t.Ended.IsZero() {
-		return lookup.NewPastRun(t.ID, &t.Spec, "")
+		return run
 	}
-	return lookup.NewPastRun(t.ID, &t.Spec, task.Status(t.State))
+	return run.Ended(task.Status(t.State), t.Attempts, t.Last)
 }
 
 // refresh adds the runs that were submitted since the last search. They count as unfinished, so that concurrent
@@ -201,7 +240,7 @@ func (r *runSearch) refresh(ctx context.Context) error {
 		if r.newest != "" && task.CompareIDs(t.ID, r.newest) <= 0 {
 			break
 		}
-		r.runs.Add(lookup.NewPastRun(t.ID, &t.Spec, ""))
+		r.runs.Add(lookup.NewPastRun(t.ID, &t.Spec))
 		newest = cmp.Or(newest, t.ID)
 	}
 	r.newest = cmp.Or(newest, r.newest)

@@ -138,21 +138,26 @@ func (m *missingRunSearch) visit(ctx context.Context, waiters []string, name str
 // skippedTime returns the time of a schedule that a run with the given time waits for. It reports whether that time
 // is past, and is neither the latest time that the master has processed nor one that it will process.
 func skippedTime(s Schedule, runAt, now time.Time) (at time.Time, isSkipped bool) {
-	table, err := timetable.Parse(s.Cron, s.Zone)
-	if err != nil {
-		return at, false
-	}
-	next, phase := s.Last, time.Time{}
-	if len(s.Next) > 0 {
-		next = s.Next[0]
-	}
-	if strings.HasPrefix(s.Cron, "@every") {
-		phase = next
-	}
-	at = workflow.AwaitedTime(table, phase, runAt)
-	isPending := len(s.Next) > 0 && next.Unix() <= at.Unix()
+	at = s.awaitedTime(runAt)
+	isPending := len(s.Next) > 0 && s.Next[0].Unix() <= at.Unix()
 	wasProcessed := s.Task != nil && s.Last.Unix() == at.Unix()
 	return at, !at.IsZero() && !at.After(now) && !isPending && !wasProcessed
+}
+
+// awaitedTime returns the time of the schedule for which a dependent run with the given time waits, or the zero time if
+// there is none.
+func (s Schedule) awaitedTime(runAt time.Time) time.Time {
+	table, err := timetable.Parse(s.Cron, s.Zone)
+	if err != nil {
+		return time.Time{}
+	}
+	var phase time.Time
+	if strings.HasPrefix(s.Cron, "@every") {
+		if phase = s.Last; len(s.Next) > 0 {
+			phase = s.Next[0]
+		}
+	}
+	return workflow.AwaitedTime(table, phase, runAt)
 }
 
 // timeHasRun reports whether a time of a schedule has succeeded or has an unfinished run.

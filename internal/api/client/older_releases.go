@@ -31,6 +31,9 @@ func explainOlderMaster(p *api.Problem) {
 	if strings.Contains(p.Detail, "only version 2 has run_with, outputs,") {
 		p.Detail = "the master is too old for --outputs (capability outputs): upgrade the masters and workers to 1.5.0"
 	}
+	if strings.Contains(p.Detail, `unknown field "current"`) || strings.Contains(p.Detail, `unknown field "steps"`) {
+		p.Detail = "the master is too old for resume --current and backfill --step: upgrade the masters to 1.6.0, or resume with --file"
+	}
 	if strings.Contains(p.Detail, `unknown query parameter "handler"`) {
 		p.Detail = noHandlerFilter
 	}

@@ -53,11 +53,11 @@ func (c *Client) Resume(ctx context.Context, id task.ID, changes retries.Changes
 
 // ResumeMany implements [ops.Controller].
 func (c *Client) ResumeMany(ctx context.Context, ids []task.ID, how retries.PlanRequest, report func(ops.Rerun, error)) error {
-	if len(ids) == 1 && len(how.From) == 0 && how.File == nil && !how.DryRun {
+	if len(ids) == 1 && len(how.From) == 0 && how.File == nil && !how.Current && !how.DryRun {
 		c.resumeOne(ctx, ids[0], how.Changes, report)
 		return nil
 	}
-	in := api.Repair{IDs: ids, Changes: how.Changes, From: how.From, DryRun: how.DryRun, Spec: how.File}
+	in := api.Repair{IDs: ids, Changes: how.Changes, From: how.From, DryRun: how.DryRun, Spec: how.File, Current: how.Current}
 	_, err := stream(ctx, c, api.ResumeTasks, fixed(api.Body[api.Repair]{Body: in}), func(r api.ResumeReport) error {
 		report(r.Rerun, r.Error.Err())
 		return nil

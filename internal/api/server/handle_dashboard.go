@@ -98,7 +98,11 @@ func (s *Server) routeDashboard() {
 		return c.dashboard.Runs(ctx, in.Name, dashboard.RunPage{ByTime: in.ByTime, Cursor: in.Cursor, StepOffset: in.Offset}, c.mayRead)
 	})
 	handle(s, previewBackfillRoute, func(c *call, ctx context.Context, in api.BackfillQuery) (ops.BackfillPreview, error) {
-		return ops.PreviewBackfill(ctx, c.queue, in.Name, in.From, in.To, in.All)
+		var steps []string
+		if in.Step != "" {
+			steps = []string{in.Step}
+		}
+		return ops.PreviewBackfill(ctx, c.queue, in.Name, in.From, in.To, in.All, steps)
 	})
 	handle(s, getElementMapRoute, func(c *call, ctx context.Context, in api.ElementMapQuery) (dashboard.ElementMap, error) {
 		return c.dashboard.ElementMap(ctx, in.ID, in.From, in.Count, in.Retries)

@@ -160,7 +160,7 @@ func (c *call) resumeTasks(ctx context.Context, in api.Body[api.Repair], send fu
 	if err != nil {
 		return acknowledge(err)
 	}
-	how := retries.PlanRequest{Changes: b.Changes, From: b.From, DryRun: b.DryRun, File: file}
+	how := retries.PlanRequest{Changes: b.Changes, From: b.From, DryRun: b.DryRun, File: file, Current: b.Current}
 	return acknowledge(c.queue.ResumeMany(ctx, targets.IDs, how, func(r ops.Rerun, err error) {
 		_ = send(api.ResumeReport{Rerun: r, Error: api.NewProblem(err)}) // A failed write cancels ctx.
 	}))

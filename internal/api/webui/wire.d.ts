@@ -474,6 +474,7 @@ export interface Refs {
 
 export interface Repair {
   "changes"?: RetriesChanges;
+  "current"?: boolean;
   "dry_run"?: boolean;
   "from"?: Array<string>;
   "ids": Array<string | number> | null | null;
@@ -499,7 +500,9 @@ export interface ResolvedDependencies {
 
 export interface ResumeReport {
   "as": OpsRef;
+  "changed_schedule"?: string;
   "error"?: Problem;
+  "kept_params"?: Array<string>;
   "of": string;
   "plan"?: Array<RerunDecision>;
   "reuses_uploads"?: boolean;
@@ -962,6 +965,12 @@ export interface DashboardMetrics {
   "wait_p95": Array<number | null> | null;
 }
 
+export interface DashboardPendingRun {
+  "blocked"?: OpsReason;
+  "id": string;
+  "scheduled_at"?: string;
+}
+
 export interface DashboardQueueActivity {
   "assigned": number;
   "default_timeout"?: string | number;
@@ -989,6 +998,7 @@ export interface DashboardRunGrid {
   "indexed": number;
   "loading"?: boolean;
   "next"?: string;
+  "pending"?: DashboardPendingRun;
   "runs": Array<DashboardScheduleRun> | null;
   "steps": Array<string> | null;
   "total": number;
@@ -1013,6 +1023,7 @@ export interface DashboardScheduleRun {
   "owner"?: string;
   "part"?: number;
   "queue": string;
+  "repaired_by"?: string;
   "retried_as"?: string;
   "schedule"?: string;
   "scheduled_at"?: string;
@@ -1240,17 +1251,24 @@ export interface OpsBackfill {
   "all"?: boolean;
   "dry_run"?: boolean;
   "from": string;
+  "steps"?: Array<string>;
   "to": string;
 }
 
 export interface OpsBackfillPreview {
+  "outdated"?: Array<OpsOutdatedSchedule>;
   "times": Array<OpsBackfillRun> | null;
   "unmatched"?: OpsUnmatchedRun;
 }
 
 export interface OpsBackfillRun {
   "at": string;
+  "changed"?: Array<string>;
   "exists"?: boolean;
+  "kept_params"?: Array<string>;
+  "refused"?: string;
+  "resumes"?: string;
+  "stopped"?: string;
   "task"?: string;
 }
 
@@ -1502,6 +1520,13 @@ export interface OpsMasters {
   "term"?: number;
 }
 
+export interface OpsOutdatedSchedule {
+  "from": string;
+  "name": string;
+  "times": number;
+  "to": string;
+}
+
 export interface OpsOverview {
   "backlog": OpsBacklog;
   "counted": boolean;
@@ -1583,6 +1608,8 @@ export interface OpsRepairedArray {
 
 export interface OpsRerun {
   "as": OpsRef;
+  "changed_schedule"?: string;
+  "kept_params"?: Array<string>;
   "of": string;
   "plan"?: Array<RerunDecision>;
   "reuses_uploads"?: boolean;

@@ -2,7 +2,7 @@
 // package client. The decisions are pure: package retries plans what runs again, and defines the outcome
 // of a family of runs.
 //
-//	to run work again          [Repairer.Retry], [Repairer.RetryElements], [Repairer.Resume], [Repairer.Workflow]
+//	to run work again          [Repairer.Retry], [Repairer.RetryElements], [Repairer.Resume], [Repairer.Workflow], [Series]
 //	to show the present state  [Repairer.Newest], [Repairer.Outcome]
 //	to read results            [Repairer.Representative], [Repairer.Distinct]
 //	to mark a replaced run     [Repairer.Successor], [Repairer.MarkRetried], and [client.RetryIndex] in a listing

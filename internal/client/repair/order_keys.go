@@ -90,19 +90,31 @@ func (c *Repairer) WithoutBlockedRuns(ctx context.Context, repair task.Spec, pen
 		return nil, nil
 	}
 	places, err := c.blockedPlaces(ctx, repair)
-	if err != nil || len(places) == 0 {
-		return pending, err
+	if err != nil {
+		return nil, err
+	}
+	return c.newCall(false).withoutRunsBehind(ctx, repair.Owner, places, pending)
+}
+
+// withoutRunsBehind removes the runs that wait for a repair with the given places in the order of each key, and the runs
+// that wait for such a run.
+func (c *call) withoutRunsBehind(ctx context.Context, owner string, places map[string]task.ID, pending []task.ID) (rest []task.ID, err error) {
+	if len(places) == 0 {
+		return pending, nil
 	}
 	followsBlockedRun := false
 	for _, id := range pending {
-		tasks, err := c.orderedTasks(ctx, id)
-		if err != nil {
-			return nil, err
+		tasks, isKnown := c.ordered[id]
+		if !isKnown {
+			if tasks, err = c.orderedTasks(ctx, id); err != nil {
+				return nil, err
+			}
+			c.ordered[id] = tasks
 		}
 		isBehind, isAhead := false, false
 		for _, t := range tasks {
 			place := places[t.Spec.OrderKey]
-			if place == "" || t.Spec.Owner != repair.Owner {
+			if place == "" || t.Spec.Owner != owner {
 				continue
 			}
 			position := cmp.Or(orderPosition(&t.Spec), t.ID)
@@ -138,6 +150,19 @@ func (c *Repairer) blockedPlaces(ctx context.Context, repair task.Spec) (map[str
 		}
 	}
 	return places, nil
+}
+
+// takenPlaces returns the first position that a retry takes in the order of each key. The retry holds that position even
+// while it waits for other runs.
+func takenPlaces(retry *task.Spec) map[string]task.ID {
+	places := make(map[string]task.ID)
+	for _, spec := range orderedSpecs(retry) {
+		position, first := orderPosition(spec), places[spec.OrderKey]
+		if position != "" && (first == "" || task.CompareIDs(position, first) < 0) {
+			places[spec.OrderKey] = position
+		}
+	}
+	return places
 }
 
 // orderPosition returns the task whose place in the order a retry takes, or "" for a first run.

@@ -39,10 +39,19 @@ type call struct {
 
 	// lastPlanned maps the first run of each resumed family to the newest run that the plan has considered.
 	lastPlanned map[task.ID]task.ID
+
+	// ordered caches the result of [Repairer.orderedTasks].
+	ordered map[task.ID][]client.Task
+
+	// isNewest is set only in a [Series]. It replaces the search for other runs of the scheduled time.
+	isNewest func(context.Context) error
 }
 
 func (c *Repairer) newCall(onlyMissing bool) *call {
-	return &call{c, onlyMissing, make(map[string][]task.ID), make(map[task.ID]bool), make(map[task.ID]task.ID)}
+	return &call{
+		Repairer: c, onlyMissing: onlyMissing, ordered: make(map[task.ID][]client.Task),
+		scheduleRuns: make(map[string][]task.ID), submitted: make(map[task.ID]bool), lastPlanned: make(map[task.ID]task.ID),
+	}
 }
 
 // recordRun notes a new task that may belong to a schedule.

@@ -132,7 +132,9 @@ func (c *call) scheduleGuards(ctx context.Context, retry *task.Spec, reusesData 
 		return nil, nil
 	}
 	var guards []client.Guard
-	if (reusesData || c.onlyMissing) && !retry.ScheduledAt.IsZero() && lookup.IsScheduled(s, retry.ScheduledAt) {
+	if c.isNewest != nil {
+		guards = append(guards, client.Condition(c.isNewest))
+	} else if (reusesData || c.onlyMissing) && !retry.ScheduledAt.IsZero() && lookup.IsScheduled(s, retry.ScheduledAt) {
 		isMissing := func(ctx context.Context) error { return c.checkTimeIsMissing(ctx, s, retry, reusesData) }
 		if err := isMissing(ctx); err != nil {
 			return nil, err
@@ -150,11 +152,18 @@ func (c *call) scheduleGuards(ctx context.Context, retry *task.Spec, reusesData 
 }
 
 // claimRun returns the guard of a schedule that forbids overlapping runs. It returns an error while a run of that
-// schedule is unfinished, unless the same repair has submitted that run. It makes the retry wait for such runs.
+// schedule is unfinished, unless [call.admittedRuns] has that run. It makes the retry wait for such runs.
 func (c *call) claimRun(ctx context.Context, retry *task.Spec) (*client.RunClaim, error) {
-	own := c.scheduleRuns[retry.Schedule]
+	own, err := c.admittedRuns(ctx, retry.Schedule)
+	if err != nil {
+		return nil, err
+	}
 	if retry.OrderKey == "" && len(own) > 0 { // An order key already runs the retries one at a time.
-		retry.Behind = task.NewIDList(own...)
+		ahead, err := c.withoutRunsBehind(ctx, retry.Owner, takenPlaces(retry), own)
+		if err != nil {
+			return nil, err
+		}
+		retry.Behind = task.NewIDList(ahead...)
 		retry.Expire *= task.Duration(len(own) + 1) // Each earlier run may use its whole time.
 	}
 	return c.client.ClaimRun(ctx, retry.Schedule, func(ctx context.Context, pending []task.ID) error {
@@ -168,6 +177,19 @@ func (c *call) claimRun(ctx context.Context, retry *task.Spec) (*client.RunClaim
 		}
 		return err
 	})
+}
+
+// admittedRuns returns the runs of a schedule that do not prevent a retry: the call's own runs, or in a [Series], all
+// unfinished runs.
+func (c *call) admittedRuns(ctx context.Context, schedule string) ([]task.ID, error) {
+	if c.isNewest == nil {
+		return c.scheduleRuns[schedule], nil
+	}
+	claim, err := c.client.ClaimRun(ctx, schedule, func(context.Context, []task.ID) error { return nil })
+	if err != nil {
+		return nil, err
+	}
+	return claim.Pending(), nil
 }
 
 // concurrencyLimit returns how many elements of an array may run concurrently, in total or per worker, or 0.
@@ -254,9 +276,14 @@ func (c *Repairer) checkTimeIsMissing(ctx context.Context, s task.Schedule, retr
 		if t.Spec.Schedule != retry.Schedule || isForeign {
 			continue
 		}
-		run := lookup.NewPastRun(t.ID, &t.Spec, "")
+		run := lookup.NewPastRun(t.ID, &t.Spec)
+		if t.State == string(task.StatusExpired) && run.At.Equal(retry.ScheduledAt) { // A brief listing has no attempts.
+			if t, err = c.client.Task(ctx, t.ID); err != nil {
+				return err
+			}
+		}
 		if !t.Ended.IsZero() {
-			run.Status = task.Status(t.State)
+			run = run.Ended(task.Status(t.State), t.Attempts, t.Last)
 		}
 		if run.ID == retry.RetryOf && run.Status == task.StatusDone && !reusesData {
 			return nil

@@ -22,6 +22,9 @@ type Rerun struct {
 	Of   task.ID
 	As   *client.Handle // nil in a dry run, and after a refusal
 	Plan []retries.Decision
+
+	ChangedSchedule string   // the run's schedule, if it has changed and the new task keeps the old definition
+	KeptParams      []string // the parameters whose old values replace those of the schedule's present definition
 }
 
 // Resume repairs finished tasks, arrays and workflows as [retries.Plan] decides. Work that several IDs
@@ -40,6 +43,9 @@ func (c *Repairer) Resume(ctx context.Context, ids []task.ID, how retries.PlanRe
 	if how.File != nil && (how.File.Workflow == nil || len(how.File.Workflow.Plan) == 0) {
 		return client.InvalidError("the corrected workflow has no steps")
 	}
+	if how.File != nil && how.Current {
+		return client.InvalidError("a resume uses either a corrected workflow or the schedule's present definition")
+	}
 	selected, err := c.readWork(ctx, ids)
 	if err != nil {
 		return err
@@ -55,6 +61,8 @@ func (c *Repairer) Resume(ctx context.Context, ids []task.ID, how retries.PlanRe
 			workflows = append(workflows, w)
 		case how.File != nil:
 			return errNoSteps(id)
+		case how.Current && w.schedule == "":
+			report(Rerun{Of: id}, errNotScheduled(id))
 		default:
 			tasks = append(tasks, w)
 		}
@@ -68,11 +76,11 @@ func (c *Repairer) Resume(ctx context.Context, ids []task.ID, how retries.PlanRe
 	for _, w := range workflows {
 		if root := w.workflow.FamilyRoot(); !covered[root] && ctx.Err() == nil {
 			covered[root] = true
-			h, plan, err := resume.rerunWorkflow(ctx, w.workflow.ID, how)
+			rerun, err := resume.rerunWorkflow(ctx, w.workflow.ID, how)
 			if errors.Is(err, retries.ErrNoStep) {
 				err = client.InvalidError(err.Error())
 			}
-			report(Rerun{w.workflow.ID, h, plan}, err)
+			report(rerun, err)
 		}
 	}
 	return context.Cause(ctx)
@@ -83,6 +91,7 @@ type work struct {
 	retries.Link
 	workflow retries.Link // the task itself, the workflow whose step it is, or zero
 	owner    string
+	schedule string
 	step     string
 	state    task.Status
 	isArray  bool
@@ -98,7 +107,7 @@ func (c *Repairer) readWork(ctx context.Context, ids []task.ID) (map[task.ID]wor
 			return nil, err
 		}
 		for _, t := range tasks {
-			w := work{Link: retries.LinkOf(t.ID, t.Spec), owner: t.Spec.Owner, step: t.Spec.Step, state: task.Status(t.State), isArray: t.Spec.Array != nil}
+			w := work{Link: retries.LinkOf(t.ID, t.Spec), owner: t.Spec.Owner, schedule: t.Spec.Schedule, step: t.Spec.Step, state: task.Status(t.State), isArray: t.Spec.Array != nil}
 			switch of := t.Spec.StepOf; {
 			case t.Spec.Control != "":
 				_, w.refusal = t.Repeat()

@@ -30,6 +30,11 @@ type lineage struct {
 	runs     lookup.Family
 	node     int // the position in the plan, plus 1; 0 if the lineage has an unfinished run
 	decision retries.Decision
+
+	// These fields apply to a selected run of a schedule; see [Repairer.compareTask].
+	schedule        string
+	changedSchedule string
+	replacement     *task.Spec
 }
 
 // resumeTasks resumes tasks that are not steps. It returns the first runs of the families that run again.
@@ -47,7 +52,11 @@ func (c *call) resumeTasks(ctx context.Context, selected []work, how retries.Pla
 	}))
 	var nodes []retries.Node
 	for _, l := range all {
-		switch n, err := c.readNode(ctx, l, byRun, how.DryRun); {
+		n, err := c.readNode(ctx, l, byRun, how.DryRun)
+		if err == nil && l.schedule != "" {
+			err = c.compareTask(ctx, l, &n, how.Current)
+		}
+		switch {
 		case err == nil:
 			nodes = append(nodes, n)
 			l.node = len(nodes)
@@ -80,7 +89,7 @@ func (c *Repairer) findDependents(ctx context.Context, selected []work) (map[tas
 	byRun, first := make(map[task.ID]*lineage), selected[0].FamilyRoot()
 	for _, w := range selected {
 		root := w.FamilyRoot()
-		l := cmp.Or(byRun[root], &lineage{member: w.Link, owner: w.owner, selected: true, after: make(map[task.ID][]task.After)})
+		l := cmp.Or(byRun[root], &lineage{member: w.Link, owner: w.owner, schedule: w.schedule, selected: true, after: make(map[task.ID][]task.After)})
 		if l.origin, byRun[root], byRun[w.ID] = l, l, l; task.CompareIDs(root, first) < 0 {
 			first = root
 		}
@@ -180,7 +189,7 @@ func (c *call) submitPlanned(ctx context.Context, ids []task.ID, planned map[tas
 				}
 			}
 		}
-		report(Rerun{of, as, []retries.Decision{l.decision}}, err)
+		report(Rerun{Of: of, As: as, Plan: []retries.Decision{l.decision}, ChangedSchedule: l.changedSchedule}, err)
 		return nil
 	}
 	apply := r.retryMany
@@ -209,11 +218,17 @@ func (r *retrier) previewMany(ctx context.Context, ids []task.ID) error {
 // change applies the gates of t and the retrier's changes to the retry of t, and records the gates in the plan.
 func (r *retrier) change(t client.Task, spec task.Spec) task.Spec {
 	l, skipped := r.planned[t.ID], t.State == string(task.StatusSkipped)
+	isReplaced := l != nil && l.replacement != nil
+	if isReplaced {
+		spec = *l.replacement
+	}
 	if skipped || l != nil && (!l.selected || t.State == string(task.StatusCancelled)) {
 		spec = retries.KeepGates(spec, t.Spec, t.Submitted, time.Now())
 	}
 	if l != nil {
-		spec.Journal = l.decision.Journal(t.ID, &t.Spec)
+		if spec.Journal = l.decision.Journal(t.ID, &t.Spec); isReplaced && !isSameCall(spec, t.Spec) {
+			spec.Journal = ""
+		}
 		if l.decision.Held, l.decision.At = spec.Held, spec.At; skipped || l.decision.Repeats {
 			return spec
 		}

@@ -52,7 +52,7 @@ func (c *Repairer) Retry(ctx context.Context, targets Targets, report func(Rerun
 	r := retrier{call: c.newCall(targets.Matched), matched: targets.Matched, changes: targets.Changes, retries: make(map[task.ID]task.ID), partial: make(map[task.ID]task.ID)}
 	r.steps, r.plans = newStepResolver(c), make(map[task.ID][]retries.Decision)
 	r.report = func(target task.ID, as *client.Handle, refusal error) error {
-		return report(Rerun{target, as, r.plans[target]}, refusal)
+		return report(Rerun{Of: target, As: as, Plan: r.plans[target]}, refusal)
 	}
 	merged, covers, err := r.mergeOverlaps(ctx, targets.IDs)
 	if err != nil {
@@ -61,7 +61,7 @@ func (c *Repairer) Retry(ctx context.Context, targets Targets, report func(Rerun
 	if targets.IDs = merged; !targets.Matched {
 		r.report = func(target task.ID, as *client.Handle, refusal error) (err error) {
 			for i := 0; i < len(covers[target]) && err == nil; i++ {
-				err = report(Rerun{covers[target][i], as, r.plans[target]}, refusal)
+				err = report(Rerun{Of: covers[target][i], As: as, Plan: r.plans[target]}, refusal)
 			}
 			return err
 		}

@@ -84,13 +84,13 @@ func (r *retrier) addStaleWorkflows(ctx context.Context, selected map[task.ID]wo
 		if _, checked := r.resumes[id]; checked || id == "" || targets[root] != "" {
 			continue
 		}
-		_, plan, err := r.rerunWorkflow(ctx, id, retries.PlanRequest{DryRun: true, From: r.from[id]})
+		preview, err := r.rerunWorkflow(ctx, id, retries.PlanRequest{DryRun: true, From: r.from[id]})
 		isMoot := errors.Is(err, ErrSucceeded) || errors.Is(err, taskstore.ErrNoTask) || errors.Is(err, retries.ErrNoStep)
 		if err != nil && !isRefusal(err) && !isMoot {
 			return err
 		}
 		// The resume of a superseded run reports the refusal.
-		r.resumes[id] = slices.ContainsFunc(plan, isStale) || errors.Is(err, errSuperseded)
+		r.resumes[id] = slices.ContainsFunc(preview.Plan, isStale) || errors.Is(err, errSuperseded)
 		if r.resumes[id] {
 			targets[root] = id
 		}
@@ -108,9 +108,10 @@ func (r *retrier) repeatWorkflow(ctx context.Context, t client.Task) (*client.Ha
 	if r.planned != nil {
 		how.Renewed = maps.Clone(r.retries)
 	}
-	h, plan, err := r.rerunWorkflow(ctx, t.ID, how)
+	rerun, err := r.rerunWorkflow(ctx, t.ID, how)
+	h := rerun.As
 	if r.plans != nil {
-		r.plans[t.ID] = plan
+		r.plans[t.ID] = rerun.Plan
 	}
 	if err == nil {
 		r.recordRetry(t.ID, h)

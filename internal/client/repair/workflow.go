@@ -27,22 +27,23 @@ var ErrSucceeded = errors.New("has succeeded, so there is nothing to resume")
 // The error wraps [client.ErrNotEnded] while any run is unfinished, [ErrSucceeded] if nothing is left to run,
 // and [client.ErrNotAgain] if a step's spec or values are not stored.
 func (c *Repairer) Workflow(ctx context.Context, id task.ID, how retries.PlanRequest) (*client.Handle, []retries.Decision, error) {
-	return c.newCall(false).rerunWorkflow(ctx, id, how)
+	rerun, err := c.newCall(false).rerunWorkflow(ctx, id, how)
+	return rerun.As, rerun.Plan, err
 }
 
 // rerunWorkflow implements [Repairer.Workflow].
-func (c *call) rerunWorkflow(ctx context.Context, id task.ID, how retries.PlanRequest) (*client.Handle, []retries.Decision, error) {
-	r := &workflowRepair{c: c.Repairer, PlanRequest: how}
+func (c *call) rerunWorkflow(ctx context.Context, id task.ID, how retries.PlanRequest) (Rerun, error) {
+	r, rerun := &workflowRepair{c: c.Repairer, PlanRequest: how}, Rerun{Of: id}
 	if r.Renewed == nil {
 		r.Renewed = make(map[task.ID]task.ID)
 	}
 	plan, err := r.decide(ctx, id)
 	if err != nil {
-		return nil, nil, err
+		return rerun, err
 	}
 	spec, err := r.build(ctx, plan)
 	if err != nil {
-		return nil, nil, err
+		return rerun, err
 	}
 	if len(r.steps) == 0 || spec.Held || !spec.At.IsZero() {
 		whole := retries.Decision{Name: "the workflow", Task: id, Action: retries.ActionRun, Reason: r.old.State, Held: spec.Held, At: spec.At}
@@ -52,15 +53,16 @@ func (c *call) rerunWorkflow(ctx context.Context, id task.ID, how retries.PlanRe
 	reusesData := false
 	if spec.Schedule != "" {
 		if reusesData, err = r.reusesData(ctx); err != nil {
-			return nil, nil, err
+			return rerun, err
 		}
 	}
+	rerun.Plan, rerun.ChangedSchedule, rerun.KeptParams = plan, r.changedSchedule, r.keptParams
 	guards, err := c.scheduleGuards(ctx, &spec, reusesData)
 	if err != nil || r.DryRun {
-		return nil, plan, err
+		return rerun, err
 	}
-	h, err := c.resubmitWorkflow(ctx, r.old.Spec, spec, r.reused, len(r.steps) > 0, client.Options{Guards: guards, StepKey: r.key})
-	return h, plan, err
+	rerun.As, err = c.resubmitWorkflow(ctx, r.old.Spec, spec, r.reused, len(r.steps) > 0, client.Options{Guards: guards, StepKey: r.key})
+	return rerun, err
 }
 
 // A workflowRepair reads a finished workflow, passes it to the planner, and submits the new run.
@@ -75,6 +77,11 @@ type workflowRepair struct {
 	key     seal.Key // set if a corrected workflow needs new seals
 
 	wasPaused bool // "mw hold" of the workflow was in effect when a step ended
+
+	// These fields apply to a run of a schedule; see [workflowRepair.compareWithSchedule].
+	definition      string // the digest of the schedule's definition on which the new run is based, if known
+	changedSchedule string
+	keptParams      []string
 }
 
 // decide returns one decision for each of r.steps, followed by the dropped steps.
@@ -86,10 +93,16 @@ func (r *workflowRepair) decide(ctx context.Context, id task.ID) (plan []retries
 	if err := r.readSteps(ctx, tasks); err != nil {
 		return nil, err
 	}
+	if err := r.compareWithSchedule(ctx); err != nil {
+		return nil, err
+	}
 	var dropped []retries.Decision
 	if r.File != nil {
 		if err := cmp.Or(r.File.Validate(), r.authorizeFile(ctx), r.checkSecrets()); err != nil {
 			return nil, err
+		}
+		if r.Current {
+			r.keepRunParams()
 		}
 		r.keepParams()
 		if dropped, err = r.applyFile(ctx); err != nil {
@@ -104,6 +117,7 @@ func (r *workflowRepair) decide(ctx context.Context, id task.ID) (plan []retries
 		return nil, err
 	}
 	plan = retries.Plan(r.nodes())
+	r.markRedefined(plan)
 	if r.old.State == string(task.StatusDone) && !slices.ContainsFunc(plan, retries.Decision.Runs) {
 		return nil, fmt.Errorf("%s %w", r.old.ID, ErrSucceeded)
 	}
@@ -168,7 +182,10 @@ func (r *workflowRepair) build(ctx context.Context, plan []retries.Decision) (sp
 	if err != nil {
 		return spec, fmt.Errorf("%s %w: %w", r.old.ID, client.ErrNotAgain, err)
 	}
-	if spec = r.old.Spec.Again(r.old.ID); !r.All {
+	if spec = r.old.Spec.Again(r.old.ID); r.Current {
+		spec = asRetryOf(*r.File, r.old)
+	}
+	if !r.All {
 		spec = retries.KeepGates(spec, r.old.Spec, r.old.Submitted, time.Now())
 	}
 	spec.Held = spec.Held || r.wasPaused
@@ -179,7 +196,7 @@ func (r *workflowRepair) build(ctx context.Context, plan []retries.Decision) (sp
 		spec.WorkflowTimeout = *limit
 	}
 	if len(r.steps) > 0 { // otherwise the master never created the steps, so the spec still has the plan
-		spec.Workflow = &task.Workflow{Params: spec.Workflow.Params, Plan: steps}
+		spec.Workflow = &task.Workflow{Params: spec.Workflow.Params, Plan: steps, Digest: r.definition}
 	}
 	if len(spec.After) > 0 {
 		spec.After, err = r.renew(ctx, r.old.ID, spec.After)

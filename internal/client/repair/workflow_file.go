@@ -33,7 +33,7 @@ func (r *workflowRepair) authorizeFile(ctx context.Context) (err error) {
 	}
 	switch isSealed := slices.ContainsFunc(proofs, func(s task.Spec) bool { return s.Seal != "" }); {
 	case who.Verified && who.Name != old.Owner, !who.Verified && isSealed:
-		return fmt.Errorf("%s %w with a file: only its owner %q can change its steps, with a token", r.old.ID, client.ErrNotAgain, old.Owner)
+		return fmt.Errorf("%s %w with %s: only its owner %q can change its steps, with a token", r.old.ID, client.ErrNotAgain, r.correction(), old.Owner)
 	case !isSealed:
 		return nil
 	}
@@ -42,15 +42,26 @@ func (r *workflowRepair) authorizeFile(ctx context.Context) (err error) {
 	}
 	isForeign := func(s task.Spec) bool { return s.Owner != old.Owner || r.key.Verify(s) != nil }
 	provesParams := func(s task.Spec) bool { return !isForeign(s.WithParams(old.Workflow.Params)) }
-	if slices.ContainsFunc(proofs, isForeign) || !slices.ContainsFunc(proofs, provesParams) {
+	if slices.ContainsFunc(proofs, isForeign) || !slices.ContainsFunc(proofs, provesParams) || r.Current && isForeign(*r.File) {
 		return fmt.Errorf("%s %w: %w", r.old.ID, client.ErrNotAgain, seal.ErrInvalid)
 	}
 	return nil
 }
 
+// correction names the source of the corrected workflow.
+func (r *workflowRepair) correction() string {
+	if r.Current {
+		return "its schedule's present definition"
+	}
+	return "a file"
+}
+
 // checkSecrets refuses a corrected workflow that would silently lose a secret that the run was given in addition to
 // its file. The command "mw resume" passes such secrets itself.
 func (r *workflowRepair) checkSecrets() error {
+	if r.Current { // A schedule stores the effects of its flags.
+		return nil
+	}
 	provided := make(map[string]bool)
 	for _, step := range r.File.Workflow.Plan {
 		for variable := range step.Spec.Secrets {
@@ -136,16 +147,32 @@ func (r *workflowRepair) applyFile(ctx context.Context) (dropped []retries.Decis
 			return nil, err
 		}
 	}
+	absence := "not in the file"
+	if r.Current {
+		absence = "not in the schedule"
+	}
 	for _, s := range old {
 		if s.file == nil {
 			r.dropped = append(r.dropped, s.old)
-			dropped = append(dropped, retries.Decision{Name: s.node.Name, Task: s.old.ID, Action: retries.ActionDrop, Reason: "not in the file"})
+			dropped = append(dropped, retries.Decision{Name: s.node.Name, Task: s.old.ID, Action: retries.ActionDrop, Reason: absence})
 		}
 	}
 	if len(dropped) == len(old) && len(old) > 0 {
+		if r.Current {
+			return nil, fmt.Errorf("%s %w with %s, which has none of its steps; %s", r.old.ID, client.ErrNotAgain, r.correction(), freshRunAdvice(r.old.Spec))
+		}
 		return nil, fmt.Errorf("%s %w with this file, which has none of its steps; submit the file instead", r.old.ID, client.ErrNotAgain)
 	}
 	return dropped, nil
+}
+
+// markRedefined sets [retries.Decision].Redefined. A step downstream of a requested step would run anyway.
+func (r *workflowRepair) markRedefined(plan []retries.Decision) {
+	isRequested := make(map[*repairStep]bool)
+	for i, s := range r.steps {
+		isRequested[s] = slices.Contains(r.From, s.node.Name) || slices.ContainsFunc(s.after, func(e repairEdge) bool { return isRequested[e.step] })
+		plan[i].Redefined = s.file != nil && s.node.Forced != "" && !isRequested[s]
+	}
 }
 
 // replaceEdges gives a step the dependencies from the file, and reports whether they are unchanged.

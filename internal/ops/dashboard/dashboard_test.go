@@ -273,7 +273,8 @@ func TestRepairedRunIsNoProblem(t *testing.T) {
 	run := func(n, at int, stderr string) submit.Task {
 		return ran(n, task.Spec{Schedule: "nightly", ScheduledAt: second(at)}, w1, 1, 2, stderr)
 	}
-	dependent := skipped(task.After{Task: id(1)})
+	dependent, resumed := skipped(task.After{Task: id(1)}), run(2, 1, "")
+	resumed.Spec.RetryOf, resumed.Spec.RetryRoot = id(1), id(1)
 	for name, tt := range map[string]struct {
 		tasks []submit.Task
 		want  []string
@@ -284,6 +285,7 @@ func TestRepairedRunIsNoProblem(t *testing.T) {
 		"skipped dependent":    {[]submit.Task{workflow, step, dependent, retry(3, 1, "")}, []string{"0"}},
 		"failed retry":         {[]submit.Task{workflow, step, retry(3, 1, "again")}, []string{"0", "3"}},
 		"backfill":             {[]submit.Task{run(0, 1, "failed"), run(1, 1, "")}, nil},
+		"resumed backfill":     {[]submit.Task{run(0, 1, "failed"), run(1, 1, "failed"), resumed}, nil},
 		"run for another time": {[]submit.Task{run(0, 1, "failed"), run(1, 2, "")}, []string{"0"}},
 		"failed repetition":    {[]submit.Task{run(0, 1, ""), run(1, 1, "failed")}, []string{"1"}},
 	} {

@@ -82,6 +82,7 @@ type entry struct {
 	array                     *arrayProgress
 	origin                    seal.Origin
 	removed                   bool
+	hasStarted                bool // see [workflow.HasStarted]
 }
 
 // relations holds the fields that most tasks lack.
@@ -91,7 +92,7 @@ type relations struct {
 	stepOf, retryOf, retryRoot, hookOf task.ID
 	after                              []task.ID
 	labels                             map[string]string
-	awaitsSchedule                     bool
+	awaitsSchedule, isPartial          bool
 }
 
 var noRelations = new(relations)
@@ -191,6 +192,9 @@ func (x *index) put(t submit.Task, attempts []submit.Attempt, now time.Time) {
 	}
 	e.submitted, e.ended, e.again = millisOf(t.Submitted), millisOf(t.Ended), millisOf(t.Again)
 	e.starts = millisOf(t.Spec.Starts(t.Submitted))
+	if e.schedule != "" {
+		e.hasStarted = e.hasStarted || workflow.HasStarted(t.Attempts, t.Last)
+	}
 	if t.Attempts > 0 && t.Last.Outcome != "" {
 		attempts = append(attempts, submit.Attempt{Number: t.Attempts, Attempt: t.Last})
 		if e.how, e.cause = "", shorten(ops.TaskCause(t.Last, !t.Ended.IsZero())); e.cause != "" {
@@ -227,7 +231,7 @@ func (e *entry) setSpec(t submit.Task) {
 	for _, a := range ops.Dependencies(s) {
 		r.after = append(r.after, a.Task)
 	}
-	r.awaitsSchedule = len(s.AfterSchedules) > 0
+	r.awaitsSchedule, r.isPartial = len(s.AfterSchedules) > 0, s.RetryPartial
 	if r.schedule != "" || r.awaitsSchedule || cmp.Or(r.stepOf, r.retryOf, r.retryRoot, r.hookOf) != "" || len(r.after)+len(r.labels) > 0 {
 		e.relations = new(r)
 	}

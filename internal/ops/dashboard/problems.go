@@ -288,14 +288,10 @@ func (x *index) failures(mayRead MayRead, now time.Time) []ClusterProblem {
 // failed elements.
 func (x *index) unrepaired(now time.Time) (all []*entry) {
 	since, repaired := millisOf(now.Add(-failurePeriod)), x.repairedWorkflows()
-	backfilled := make(map[scheduledTime]bool) // the times for which a later run has succeeded
+	repairedRuns := x.repairedRuns()
 	for _, e := range slices.Backward(x.entries()) {
-		at := scheduledTime{e.schedule, e.owner, e.scheduledAt}
-		if at.at != 0 && e.stepOf == "" && e.hookOf == "" && e.retryRoot == "" && e.state == string(task.StatusDone) {
-			backfilled[at] = true
-		}
 		failedElements := e.ended == 0 && e.array != nil && e.array.counts.Failures() > 0
-		isRepaired := x.retriedAs[e.id] != "" || repaired[e.id] || backfilled[at] && e.hookOf == ""
+		isRepaired := x.retriedAs[e.id] != "" || repaired[e.id] || repairedRuns[e.id] != ""
 		failed := e.ended >= since && task.Status(e.state).IsFailure() && !isRepaired
 		if workflow := x.byID[e.stepOf]; !failed && !failedElements || workflow != nil && workflow.ended != 0 {
 			continue
@@ -348,12 +344,6 @@ func (x *index) repairedWorkflows() map[task.ID]bool {
 func (x *index) isUnsuccessful(id task.ID) bool {
 	e := x.byID[id]
 	return e != nil && e.ended != 0 && e.state != string(task.StatusDone) && e.state != string(task.StatusSkipped)
-}
-
-// A scheduledTime identifies the runs that a schedule has for one time: the regular run, and its backfills.
-type scheduledTime struct {
-	schedule, owner string
-	at              millis
 }
 
 // failureGroup returns the key that repeated failures share, and a plural noun for them. The runs of a schedule

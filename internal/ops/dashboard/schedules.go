@@ -37,12 +37,15 @@ type RunGrid struct {
 	Next  string        `json:"next,omitempty" doc:"The cursor of the next page of runs."`
 	Steps []string      `json:"steps" doc:"One page of step names. If there are several pages, failed steps come first."`
 	Total int           `json:"total" doc:"The number of step names on all pages."`
+
+	Pending *PendingRun `json:"pending,omitempty" doc:"A blocked run, or else the oldest unfinished run, on any page."`
 }
 
 // A ScheduleRun is one column of a [RunGrid].
 type ScheduleRun struct {
 	TaskRow
 	ScheduledAt time.Time          `json:"scheduled_at,omitzero"` // The time for which the run was scheduled.
+	RepairedBy  task.ID            `json:"repaired_by,omitempty"` // The later run that has succeeded for the time of an unsuccessful run.
 	Steps       map[string]StepRow `json:"steps,omitempty" doc:"By name."`
 }
 
@@ -98,8 +101,7 @@ func (x *index) runs(schedule string, p RunPage) (runs []*entry, next string, er
 		return nil, "", err
 	}
 	for _, e := range slices.Backward(x.entries()) {
-		isRun := e.schedule == schedule && e.stepOf == "" && e.hookOf == ""
-		if isRun && (end.id == "" || p.positionOf(e).compare(end) < 0) {
+		if e.isRun() && e.schedule == schedule && (end.id == "" || p.positionOf(e).compare(end) < 0) {
 			runs = append(runs, e)
 		}
 	}
@@ -117,14 +119,19 @@ func (s *Service) Runs(ctx context.Context, schedule string, p RunPage, mayRead 
 		return RunGrid{}, err
 	}
 	grid := RunGrid{Runs: []ScheduleRun{}, Steps: []string{}}
+	var unfinished unfinishedRuns
 	f.with(func(x *index) {
-		grid.Coverage = x.coverage()
+		now, repaired := millisOf(time.Now()), x.repairedRuns()
+		grid.Coverage, unfinished = x.coverage(), x.unfinishedRuns(schedule, now)
 		var runs []*entry
 		runs, grid.Next, err = x.runs(schedule, p)
 		for _, e := range runs {
-			grid.Runs = append(grid.Runs, ScheduleRun{TaskRow: x.row(e, mayRead, millisOf(time.Now())), ScheduledAt: e.scheduledAt.time()})
+			grid.Runs = append(grid.Runs, ScheduleRun{TaskRow: x.row(e, mayRead, now), ScheduledAt: e.scheduledAt.time(), RepairedBy: repaired[e.id]})
 		}
 	})
+	if err == nil {
+		grid.Pending, err = s.pendingRun(ctx, unfinished)
+	}
 	if err != nil {
 		return grid, err
 	}

@@ -22,6 +22,7 @@ type PlanRequest struct {
 	From    []string   // steps that run again even if they have succeeded
 	All     bool       // every step runs again
 	File    *task.Spec // a corrected workflow, with a plan
+	Current bool       // the present definition of a run's schedule corrects the run
 	DryRun  bool       // nothing is submitted
 
 	// Renewed maps tasks outside the workflow to the retries that the same repair has submitted.
@@ -114,6 +115,9 @@ type Decision struct {
 
 	// Restores is true if the node runs only because it was undone, in this run or in an earlier run.
 	Restores bool `json:"-"`
+
+	// Redefined is true if the node runs only because a correction has added or changed it.
+	Redefined bool `json:"-"`
 
 	repeat setupRepeat
 }

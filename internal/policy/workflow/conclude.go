@@ -19,6 +19,7 @@ type FinishedStep struct {
 
 	// These fields are needed only if the step's own status is not "done".
 	Last      task.Attempt
+	Attempts  int
 	After     []task.After
 	Tolerated bool // the step has had an allowed failure
 	Finally   bool
@@ -101,6 +102,14 @@ func ConcludeStopped(steps []FinishedStep, succeeded func(task.ID) bool, stop ta
 func FailedAfterCancel(last task.Attempt) bool {
 	m, _ := ParseManifest(last.Steps) // Other tasks have no manifest.
 	return m.Cancelled
+}
+
+// HasStarted reports whether the record of a cancelled or expired task, array or workflow shows that it has begun its
+// work. The parameters are the number of its last attempt, and that attempt.
+func HasStarted(attempts int, last task.Attempt) bool {
+	m, _ := ParseManifest(last.Steps) // Other tasks have no manifest.
+	c := array.ParseCounts(last.Elements)
+	return m.Started || last.Worker != "" || attempts > 1 || c.Done+c.Failed+c.TimedOut+c.Dead+c.Lost > 0
 }
 
 func failedCleanups(steps []FinishedStep) []FinishedStep {

@@ -31,6 +31,10 @@ type Manifest struct {
 	// Cancelled is set only in the copy in the final record of a workflow that was cancelled, and whose finally step
 	// then failed.
 	Cancelled bool `json:"cancelled,omitempty"`
+
+	// Started is set only in the copy in the final record of a workflow that was cancelled or has expired, if one of
+	// its own steps had started.
+	Started bool `json:"started,omitempty"`
 }
 
 // NewManifest returns the manifest for the given tasks.

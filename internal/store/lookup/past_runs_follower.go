@@ -69,7 +69,7 @@ func (f *RunFollower) Refresh(ctx context.Context, s *coordinator.Session, searc
 	}
 	f.tasksZxid, f.examined, f.expired, f.unfinished = stat.Pzxid, examined, expired, nil
 	for _, t := range tasks {
-		f.add(NewPastRun(t.ID, &t.Spec, t.Status))
+		f.add(NewPastRun(t.ID, &t.Spec).Ended(t.Status, t.LastNumber, t.Last().Attempt))
 	}
 	return nil
 }
@@ -82,7 +82,7 @@ func (f *RunFollower) isOtherTask(t taskstore.Snapshot) bool {
 // loadRuns returns the schedule's runs among the given tasks.
 func (f *RunFollower) loadRuns(ctx context.Context, s *coordinator.Session, ids []task.ID) (runs []taskstore.Snapshot, _ error) {
 	for some := range slices.Chunk(ids, task.HistoryBlock) {
-		tasks, err := taskstore.LoadEach(ctx, s, some, taskstore.Parts{})
+		tasks, err := taskstore.LoadEach(ctx, s, some, taskstore.Parts{Attempts: 1})
 		if err != nil {
 			return nil, err
 		}

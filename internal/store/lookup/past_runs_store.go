@@ -77,7 +77,7 @@ func update(ctx context.Context, s *coordinator.Session, term *coordinator.Term,
 		spec, _ := f.Known()
 		isOwn := spec.Owner == owner && !removals.HasTask(f.Submitted, seal.OriginOf(f.ID, &spec))
 		if isOwn || spec.Owner == "" || owner == "" {
-			ledger = ledger.With(schedule, NewPastRun(f.ID, &spec, f.Status))
+			ledger = ledger.With(schedule, NewPastRun(f.ID, &spec).Ended(f.Status, f.Attempts, f.Last))
 		}
 	}
 	if slices.Equal(ledger, old) {

@@ -26,7 +26,7 @@ var importRules = []struct{ packages, mayImport, reason string }{
 
 	{"internal/autoscale", "internal/policy/placement coordinator task metrics", "the autoscaler needs only a session and the placement rules"},
 	{"internal/store/taskstore", "internal/policy/journal internal/policy/placement internal/policy/workflow coordinator task/...", "all roles share the task store"},
-	{"internal/store/lookup", "internal/store/taskstore internal/policy/retries internal/security/seal coordinator task/...", "all roles share the search for retries and past runs"},
+	{"internal/store/lookup", "internal/store/taskstore internal/policy/retries internal/policy/workflow internal/security/seal coordinator task/...", "all roles share the search for retries and past runs"},
 
 	{"internal/data/blobstore", "coordinator task/... direct metrics internal/store/attempts internal/store/taskstore internal/policy/journal", "every role uses the blob store"},
 

@@ -551,6 +551,8 @@ export interface OpsRef {
 
 export interface OpsRerun {
   "as": OpsRef;
+  "changed_schedule"?: string;
+  "kept_params"?: Array<string>;
   "of": string;
   "plan"?: Array<RerunDecision>;
   "reuses_uploads"?: boolean;

@@ -78,7 +78,7 @@ func adviceFor(c *cli.Context, err error) string {
 	case "cron run":
 		return repeatUnless("mw cron history "+name, "the new run")
 	case "cron backfill":
-		return either(c.Bool("all"), fmt.Sprintf(`repeat the command for the times that have no new run in "mw cron history %s"`, name), RepeatAdvice)
+		return either(c.Bool("all") || c.IsSet("step"), fmt.Sprintf(`repeat the command for the times that have no new run in "mw cron history %s"`, name), RepeatAdvice)
 	case "send":
 		return either(c.IsSet("key"), RepeatAdvice, repeatUnless("mw status "+name, "a new unread or received message"))
 	case "signal":

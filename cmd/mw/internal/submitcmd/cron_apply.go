@@ -32,7 +32,7 @@ DIR stands for its .yaml, .yml and .json files that have a schedule, without
 subdirectories. The schedules record DIR as their source: its path in the Git
 repository and the name of the remote "origin", or else only the directory's
 name. The command names your schedules from that source that no file defines,
-and --prune removes them.
+and --prune removes them, together with any pause.
 
 Example:
    mw cron apply --dry-run --prune pipelines`,
@@ -76,6 +76,7 @@ func applySchedules(c *cli.Context) error {
 		}
 		completeSources(files)
 		var wanted []ops.Schedule
+		var created []string
 		for _, f := range files {
 			if err := f.checkUpstreams(c, client, names...); err != nil {
 				return err
@@ -83,9 +84,11 @@ func applySchedules(c *cli.Context) error {
 			if err := f.compare(c, client); err != nil {
 				return err
 			}
-			wanted = append(wanted, f.wanted)
+			if wanted = append(wanted, f.wanted); f.isNew() {
+				created = append(created, f.scheduleName)
+			}
 		}
-		pruned, kept, err := planPrune(c, client, files)
+		plan, err := planPrune(c, client, files)
 		if err != nil {
 			return err
 		}
@@ -94,13 +97,14 @@ func applySchedules(c *cli.Context) error {
 				return err
 			}
 		}
-		if err := prune(c, client, pruned); err != nil {
+		if err := prune(c, client, plan.pruned); err != nil {
 			return err
 		}
-		for _, warning := range kept {
+		for _, warning := range plan.warnings {
 			console.Notef("warning: %s", console.Sanitize(warning))
 		}
-		warnAboutWaits(c, client, wanted, pruned)
+		warnAboutPauses(plan.orphans, plan.pruned, created)
+		warnAboutWaits(c, client, wanted, plan.pruned)
 		if c.Bool("dry-run") {
 			console.Notef("dry run: nothing was changed")
 		}

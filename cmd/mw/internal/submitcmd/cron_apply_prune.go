@@ -13,9 +13,14 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// planPrune finds the schedules from the listed directories that no file defines. It returns the names of those to
-// remove, and a warning about each other one.
-func planPrune(c *cli.Context, client ops.Queue, files []*scheduleFile) (pruned, kept []string, _ error) {
+// A prunePlan holds the schedules from the listed directories that no file defines.
+type prunePlan struct {
+	pruned   []string       // the names of the schedules to remove
+	warnings []string       // one for each schedule that is kept
+	orphans  []ops.Schedule // the caller's own schedules, whether they are removed or kept
+}
+
+func planPrune(c *cli.Context, client ops.Queue, files []*scheduleFile) (p prunePlan, _ error) {
 	var sources []directorySource
 	defined, formerOwners := make(map[string]bool), make(map[string]bool)
 	for _, f := range files {
@@ -28,11 +33,11 @@ func planPrune(c *cli.Context, client ops.Queue, files []*scheduleFile) (pruned,
 		}
 	}
 	if len(sources) == 0 {
-		return nil, nil, nil
+		return p, nil
 	}
 	all, err := client.Schedules(c.Context)
 	if err != nil {
-		return nil, nil, err
+		return p, err
 	}
 	mayHaveRenamed := slices.ContainsFunc(files, (*scheduleFile).isNew)
 	for _, s := range all {
@@ -45,23 +50,24 @@ func planPrune(c *cli.Context, client ops.Queue, files []*scheduleFile) (pruned,
 		switch {
 		case !slices.Contains(sources, source): // Only one of the two sources has an origin.
 			if isOwn && mayHaveRenamed {
-				kept = append(kept, problem+", which may come from another project; "+remedy)
+				p.warnings = append(p.warnings, problem+", which may come from another project; "+remedy)
 			}
 		case isOwn && c.Bool("prune"):
-			pruned = append(pruned, s.Name)
+			p.pruned, p.orphans = append(p.pruned, s.Name), append(p.orphans, s)
 		case isOwn:
-			kept = append(kept, problem+"; to remove it, pass --prune")
+			p.warnings = append(p.warnings, problem+"; to remove it, pass --prune")
+			p.orphans = append(p.orphans, s)
 		case formerOwners[s.Owner]: // The caller takes over that owner's directory.
-			kept = append(kept, problem+", which belongs to "+s.Owner+"; "+remedy)
+			p.warnings = append(p.warnings, problem+", which belongs to "+s.Owner+"; "+remedy)
 		}
 	}
 	// Another project with the same source defines none of its schedules. So does a directory whose only file was renamed.
-	if len(pruned) > 1 && len(formerOwners) == 0 {
+	if len(p.pruned) > 1 && len(formerOwners) == 0 {
 		const format = `--prune would remove all schedules from this source: %s; ` +
 			`if they come from another project, rename the directory, or else remove them with "mw cron rm"`
-		return nil, nil, cmdline.Usagef(c, format, strings.Join(pruned, ", "))
+		return p, cmdline.Usagef(c, format, strings.Join(p.pruned, ", "))
 	}
-	return pruned, kept, checkPruned(c, files, pruned)
+	return p, checkPruned(c, files, p.pruned)
 }
 
 // checkPruned refuses to remove a schedule that one of the files waits for.

@@ -170,7 +170,22 @@ func printImport(c *cli.Context, steps []importStep) error {
 			rows = append(rows, ops.Schedule{ScheduleStatus: status, Command: specOf(*s).Shell})
 		}
 	}
+	warnAboutImportedPauses(steps)
 	return scheduleListing(rows, time.Now()).Print(c)
+}
+
+func warnAboutImportedPauses(steps []importStep) {
+	var orphans []ops.Schedule
+	var removed, created []string
+	for _, step := range steps {
+		switch step.action() {
+		case "remove":
+			orphans, removed = append(orphans, *step.before), append(removed, step.name)
+		case "add":
+			created = append(created, step.name)
+		}
+	}
+	warnAboutPauses(orphans, removed, created)
 }
 
 // applyImport carries out the steps, and lists the crontab's schedules.
@@ -195,6 +210,7 @@ func applyImport(c *cli.Context, client ops.Queue, steps []importStep) error {
 	}
 	console.Notef("%d added, %d changed, %d removed, %d unchanged", counts["add"], counts["change"], counts["remove"], counts["keep"])
 	if len(removed) > 0 {
+		warnAboutImportedPauses(steps)
 		warnAboutWaits(c, client, nil, removed)
 	}
 	if len(rows) > 0 {

@@ -1,7 +1,12 @@
 package submitcmd
 
 import (
+	"slices"
+	"strings"
+	"time"
+
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/urfave/cli/v2"
 )
@@ -49,4 +54,29 @@ func updateSchedule(c *cli.Context, change func(client ops.Queue, name string) e
 		}
 		return printSchedule(c, client, name)
 	})
+}
+
+// warnAboutPauses reports the pauses that a deployment discards or bypasses. The orphans are the schedules that it no
+// longer defines. A new schedule may be an orphan under another name, but mw cannot know that.
+func warnAboutPauses(orphans []ops.Schedule, removed, created []string) {
+	var paused []string
+	for _, s := range orphans {
+		if s.State != ops.SchedulePaused {
+			continue
+		}
+		until := ""
+		if !s.PausedUntil.IsZero() {
+			until = " until " + s.PausedUntil.Local().Format(time.DateTime)
+		}
+		if paused = append(paused, s.Name); slices.Contains(removed, s.Name) {
+			console.Notef("warning: the schedule %s was paused%s, and that pause is lost with it", s.Name, until)
+		}
+	}
+	if len(paused) == 0 {
+		return
+	}
+	for _, name := range created {
+		const format = `warning: the new schedule %s is active; if it replaces the paused schedule %s, run "mw cron pause %[1]s"`
+		console.Notef(format, name, strings.Join(paused, " or "))
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -35,6 +36,7 @@ reused. Holds and start times stay in effect.
 A workflow gets a new run with one new ID. Resuming a step resumes its workflow.
 You can resume the same ID repeatedly; mw continues from the newest run.
 A scheduled run is refused if a backfill has repaired its time, or is doing so.
+It keeps its old definition, unless you pass --current.
 
 New values for resources apply to the tasks that failed or were cancelled, and
 to the steps that --from or --file selects. The exit code is 1 if the task has
@@ -49,6 +51,7 @@ Examples:
    mw resume --fetch out 42        also download the files of all runs
    mw resume --dry-run 42
    mw resume --file fixed.yaml 42
+   mw resume --current 42          after "mw cron apply" has corrected a step
    mw resume --wait --mem 16G --timeout 2h 42`,
 		Flags: slices.Concat([]cli.Flag{
 			&cli.BoolFlag{Name: "wait", Usage: "wait for the new run, print its output, and exit with its exit code"},
@@ -56,6 +59,7 @@ Examples:
 			&cli.BoolFlag{Name: "dry-run", Usage: "print the plan instead of submitting anything"},
 			&cli.StringSliceFlag{Name: "from", Usage: "also rerun `STEP` and everything that depends on it, or a durable function's failed step; repeatable"},
 			&cli.StringFlag{Name: "file", Usage: "use the corrected workflow in `FILE`, and also rerun its changed steps"},
+			&cli.BoolFlag{Name: "current", Usage: "use the present definition of the run's schedule, and also rerun its changed steps"},
 			&cli.StringSliceFlag{Name: "param", KeepSpace: true, Usage: "with --file, change the workflow parameter `K=V`; repeatable"},
 		}, submitcmd.ChangeFlags(), cmdline.GlobalFlags()),
 		Action: resume,
@@ -63,13 +67,15 @@ Examples:
 }
 
 func resume(c *cli.Context) (err error) {
-	how := retries.PlanRequest{From: c.StringSlice("from"), DryRun: c.Bool("dry-run")}
+	how := retries.PlanRequest{From: c.StringSlice("from"), Current: c.Bool("current"), DryRun: c.Bool("dry-run")}
 	waits := c.Bool("wait") || c.IsSet("fetch")
 	switch how.Changes, err = submitcmd.ReadChanges(c); {
 	case err != nil:
 		return err
 	case c.IsSet("param") && !c.IsSet("file"):
 		return cmdline.Usagef(c, "--param needs --file")
+	case c.IsSet("file") && how.Current:
+		return cmdline.Usagef(c, "--file cannot be used with --current")
 	case c.IsSet("file") && c.NArg() > 1:
 		return cmdline.Usagef(c, "--file takes one ID, because each run has its own parameters")
 	case waits && how.DryRun:
@@ -150,6 +156,7 @@ func submitResume(c *cli.Context, client ops.Queue, ids []task.ID, how retries.P
 			noteReuseAcrossTeardown(r)
 		}
 	}
+	noteScheduleChanges(planned)
 	err = cmp.Or(err, failed)
 	switch _, invalid := errors.AsType[ops.InvalidError](err); {
 	case invalid:
@@ -160,6 +167,23 @@ func submitResume(c *cli.Context, client ops.Queue, ids []task.ID, how retries.P
 		return cmdline.WithHint(err, "resume the dependency instead")
 	}
 	return err
+}
+
+// noteScheduleChanges reports the parts of a schedule's present definition that the new runs do not use.
+func noteScheduleChanges(reruns []ops.Rerun) {
+	outdated := make(map[string][]string) // the resumed IDs, by schedule
+	var keptParams []string
+	for _, r := range reruns {
+		if r.ChangedSchedule != "" {
+			outdated[r.ChangedSchedule] = append(outdated[r.ChangedSchedule], r.Of.Short())
+		}
+		keptParams = append(keptParams, r.KeptParams...)
+	}
+	for _, name := range slices.Sorted(maps.Keys(outdated)) {
+		const format = "warning: the schedule %s has changed, and this resume keeps the old definition; to use the present definition: mw resume --current %s"
+		console.Notef(format, name, strings.Join(outdated[name], " "))
+	}
+	submitcmd.NoteKeptParams(keptParams)
 }
 
 // noteLaterEffects warns if a durable function has continued after a failed step that --from runs again.

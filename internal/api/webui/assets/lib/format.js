@@ -79,3 +79,7 @@ export const pairs = map => Object.entries(map ?? {}).map(([key, value]) => `${k
  * @param {{state: string, disconnected?: boolean, stopped?: boolean}} worker
  */
 export const workerState = ({state, disconnected, stopped}) => disconnected ? 'disconnected' : stopped ? 'stopped' : state;
+
+// distinct lists each of the names once. It returns an empty text if there are none.
+/** @param {(string | string[])[]} names */
+export const distinct = names => [...new Set(names.flat())].join(', ');

@@ -3,7 +3,7 @@ import {html} from './html.js';
 import {call, canSubmit, collect, get, owns} from './api.js';
 import {Notice, taskHref} from './components.js';
 import {ask, Field, notify, perform} from './dialogs.js';
-import {capitalize, count, dateTime, excerpt, plural, short, sum, words} from './format.js';
+import {capitalize, count, dateTime, distinct, excerpt, plural, short, sum, words} from './format.js';
 import {isJSON} from './json.js';
 import {href, navigate} from './router.js';
 
@@ -83,19 +83,36 @@ function ResumePlan({reports}) {
   <//>`;
 }
 
+// DefinitionChoice offers the present definition of the schedules that have changed since the resumed runs.
+/** @param {{reports: wire.ResumeReport[], current: boolean, choose: (current: boolean) => void}} props */
+function DefinitionChoice({reports, current, choose}) {
+  const changed = distinct(reports.map(report => report.changed_schedule ?? []));
+  const kept = distinct(reports.map(report => report.kept_params ?? []));
+  if (!current && !changed) return null;
+  return html`<${Notice} tone=${current ? 'waiting' : 'warning'} title=${current ? 'Using the present definition' : `The schedule ${changed} has changed`}>
+    <p>${current ? 'Changed steps run again, even if they have succeeded.' : 'This plan keeps the old definition.'}${kept && ` These parameters keep the value of the resumed run: ${kept}.`}</p>
+    <p><button type="button" onClick=${() => choose(!current)}>${current ? 'Keep the old definition' : 'Use the present definition'}</button></p>
+  <//>`;
+}
+
 // confirmResumeAll shows the plan for resuming tasks, and asks. It passes the reports to the function "after".
-export async function confirmResumeAll(ids, what, after) {
+export async function confirmResumeAll(ids, what, after, current = false) {
+  const request = {ids, current: current || undefined};
   let plan;
   try {
-    plan = await collect('POST', 'tasks/resume', {body: {ids, dry_run: true}});
+    plan = await collect('POST', 'tasks/resume', {body: {...request, dry_run: true}});
     if (plan.every(report => report.error)) throw new Error(detailOf(plan[0]));
   } catch (error) {
     notify(error.message, 'failed');
     return;
   }
   const leftOut = new Set(plan.filter(report => report.error).map(report => report.of));
-  ask({title: `Resume ${what}?`, body: html`<${ResumePlan} reports=${plan} />`, verb: 'Resume', run: async () => {
-    const reports = await collect('POST', 'tasks/resume', {body: {ids}});
+  const body = html`<>
+    <${DefinitionChoice} reports=${plan} current=${current} choose=${choice => confirmResumeAll(ids, what, after, choice)} />
+    <${ResumePlan} reports=${plan} />
+  <//>`;
+  ask({title: `Resume ${what}?`, body, verb: 'Resume', run: async () => {
+    const reports = await collect('POST', 'tasks/resume', {body: request});
     const created = reports.filter(report => !report.error), failed = reports.find(report => report.error && !leftOut.has(report.of));
     if (failed) throw new Error(`Submitted ${plural(created.length, 'new run')}. First error: ${detailOf(failed)}`);
     if (created.length === 0) throw new Error('Nothing was submitted, because a retry is already running or has succeeded.');

@@ -2,7 +2,7 @@
 import {html, useLayoutEffect, useRef} from '../lib/html.js';
 import {owns} from '../lib/api.js';
 import {askBackfill} from '../lib/backfill.js';
-import {Card, Chips, Coverage, Empty, Facts, Header, Notice, Pager, Pending, State, Table, taskHref, toneOf} from '../lib/components.js';
+import {Card, Chips, Coverage, Empty, Facts, Header, Notice, Pager, Pending, State, Table, taskHref, TaskLink, toneOf} from '../lib/components.js';
 import {duration, elapsed, relative, short, excerpt, words} from '../lib/format.js';
 import {Icon} from '../lib/icons.js';
 import {useGet} from '../lib/poll.js';
@@ -15,8 +15,9 @@ import {ScheduleActions, ScheduleState} from './schedules.js';
 const stepsPerPage = 50, maxOpenSteps = 20;
 const timeOf = run => run.scheduled_at ?? run.submitted;
 
-function Cell({id, state, label, reused}) {
-  const tone = toneOf(state), text = `${label}: ${words(state)}${reused ? ' in an earlier run' : ''}`;
+function Cell({id, state, label, reused, repairedBy}) {
+  const isRepaired = repairedBy && toneOf(state) !== 'done', tone = isRepaired ? 'closed' : toneOf(state);
+  const text = `${label}: ${words(state)}${reused ? ' in an earlier run' : ''}${isRepaired ? `, repaired by run ${short(repairedBy)}` : ''}`;
   return html`<a class="cell ${tone} ${reused ? 'reused' : ''}" href=${taskHref(id)} title=${text} aria-label=${text}><${Icon} name=${tone} /></a>`;
 }
 
@@ -36,10 +37,10 @@ function Grid({runs, steps, zone}) {
   return html`<div ref=${box} class="scroll"><table class="run-grid">
     <thead><tr><th scope="col">Step</th><${Headings} times=${runs.map(run => zone.parts(timeOf(run)))} /><td></td></tr></thead>
     <tbody>
-      <tr><th scope="row"><strong>Whole run</strong></th>${runs.map(run => html`<td key=${run.id}><${Cell} id=${run.id} state=${run.display_state} label=${'Run ' + short(run.id)} /></td>`)}<td></td></tr>
+      <tr><th scope="row"><strong>Whole run</strong></th>${runs.map(run => html`<td key=${run.id}><${Cell} id=${run.id} state=${run.display_state} label=${'Run ' + short(run.id)} repairedBy=${run.repaired_by} /></td>`)}<td></td></tr>
       ${steps.map(name => html`<tr key=${name}><th scope="row">${name}</th>${runs.map(run => {
         const step = Object.hasOwn(run.steps ?? {}, name) && run.steps[name];
-        return html`<td key=${run.id}>${step && html`<${Cell} ...${step} state=${step.display_state} label=${`${name} of run ${short(run.id)}${step.seconds ? ', ' + duration(step.seconds) : ''}`} />`}</td>`;
+        return html`<td key=${run.id}>${step && html`<${Cell} ...${step} state=${step.display_state} repairedBy=${run.repaired_by} label=${`${name} of run ${short(run.id)}${step.seconds ? ', ' + duration(step.seconds) : ''}`} />`}</td>`;
       })}<td></td></tr>`)}
     </tbody>
   </table></div>`;
@@ -47,9 +48,32 @@ function Grid({runs, steps, zone}) {
 
 /** @param {{run: wire.DashboardScheduleRun}} props */
 function RunAction({run}) {
-  if (!owns(run.owner)) return null;
+  if (!owns(run.owner) || run.repaired_by) return null;
   if (!run.ended) return html`<button onClick=${() => confirmAction('cancel', [run.id], `${run.kind} ${short(run.id)}`)}>Cancel</button>`;
   return ['failed', 'closed'].includes(run.group) && html`<button onClick=${() => confirmResume(run.id, run.kind)}>Resume</button>`;
+}
+
+const hasFailed = run => run.group === 'failed' && !run.repaired_by;
+
+// RunError describes why a run did not succeed, or which run has repaired its time.
+/** @param {{run: wire.DashboardScheduleRun}} props */
+const RunError = ({run}) => html`<span class=${hasFailed(run) ? 'error' : 'muted'}>
+  ${run.repaired_by ? `Run ${short(run.repaired_by)} has succeeded for this time.` : excerpt(run.error ?? '')}
+</span>`;
+
+// PendingRun names what holds up the schedule. An unfinished run that is not blocked is named only if the page omits it.
+/** @param {{grid: wire.DashboardRunGrid, schedule: wire.OpsSchedule, zone: ReturnType<typeof zoneClock>}} props */
+function PendingRun({grid: {pending, runs}, schedule, zone}) {
+  if (!pending) return null;
+  const {id, blocked, scheduled_at: at} = pending, run = html`<>Run <${TaskLink} id=${id} />${at && ` for ${zone.text(at)}`}<//>`;
+  if (blocked) {
+    return html`<${Notice} tone="failed" title="The schedule is blocked">
+      <p>${run} cannot continue: ${blocked.text}.${blocked.task && blocked.task !== id && html`<> See task <${TaskLink} id=${blocked.task} />.<//>`}</p>
+      ${blocked.remedy && html`<p><code>${blocked.remedy}</code></p>`}
+    <//>`;
+  }
+  const isOffPage = !runs.some(shown => shown.id === id);
+  return schedule.overlap && isOffPage && html`<${Notice} tone="waiting">${run} has not finished, and the schedule allows no overlap.<//>`;
 }
 
 const hiddenSettings = ['shell', 'argv', 'handler', 'payload', 'name', 'owner', 'seal', 'requires', 'stdin', 'encrypted_env', 'dir_id', 'workflow'];
@@ -94,6 +118,7 @@ export function Schedule({name, params}) {
     <//>
     ${poll.error && html`<${Pending} poll=${poll} />`}
     ${(schedule?.broken || schedule?.error) && html`<${Notice} tone="failed" title="The schedule cannot create tasks">${schedule.broken || schedule.error}<//>`}
+    ${data && schedule && html`<${PendingRun} grid=${data} schedule=${schedule} zone=${zone} />`}
     <${Coverage} data=${data} />
     ${!data || !schedule && !poll.error ? html`<${Pending} poll=${grid} />` : data.runs.length === 0 ? html`<${Card}><${Empty}>${data.loading ? 'No runs so far.' : 'No runs yet.'}<//><//>` : html`<>
       <${Card} id="grid" title="Steps by run" tools=${html`<span class="muted">Scheduled times in ${zone.name}</span>`}>
@@ -105,10 +130,10 @@ export function Schedule({name, params}) {
           ['ID', run => short(run.id), 'number muted optional'],
           ['Scheduled for', run => html`<>
             <a class="row-link" href=${taskHref(run.id)}>${zone.text(timeOf(run))}</a>
-            ${run.group === 'failed' && html`<span class="error wrap phone-only">${excerpt(run.error ?? '')}</span>`}
+            ${hasFailed(run) && html`<span class="error wrap phone-only">${excerpt(run.error ?? '')}</span>`}
           <//>`],
-          ['State', run => html`<${State} state=${run.display_state} />`],
-          ['Error', run => html`<span class=${run.group === 'failed' ? 'error' : 'muted'}>${excerpt(run.error ?? '')}</span>`, 'grow optional'],
+          ['State', run => html`<${State} state=${run.repaired_by ? 'repaired' : run.display_state} />`],
+          ['Error', run => html`<${RunError} run=${run} />`, 'grow optional'],
           ['Duration', run => elapsed(run.started, run.ended), 'number optional'],
           ['', run => html`<${RunAction} run=${run} />`],
         ]} />
