@@ -35,9 +35,11 @@ function Preview({preview: {times, unmatched, outdated}, step, zone}) {
       ${kept && ` These parameters keep the value of the resumed run: ${kept}.`}
       ${omitted > 0 && ` The backfill omits ${count(omitted)} ${cause}.`}
     </p>
-    <ul class="backfill-plan" tabindex="0" aria-label="Scheduled times">${times.map(time => html`<li class=${isOmitted(time) ? 'muted' : ''}>
-      <time datetime=${time.at}>${recordedTime(time.at)}</time> <span>${planOf(time)}</span>
-    </li>`)}</ul>
+    <ul class="backfill-plan" tabindex="0" aria-label="Scheduled times">
+      ${times.map(time => html`<li class=${isOmitted(time) ? 'muted' : ''}>
+        <time datetime=${time.at}>${recordedTime(time.at)}</time> <span>${planOf(time)}</span>
+      </li>`)}
+    </ul>
     ${unmatched && html`<p class="error">
       Run ${short(unmatched.task)} has succeeded for ${recordedTime(unmatched.at)}, which is not one of these times.${' '}
       The backfill may repeat its work.
