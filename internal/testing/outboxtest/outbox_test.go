@@ -20,9 +20,8 @@ func TestInteropOutbox(t *testing.T) {
 	}
 	t.Setenv("OUTBOX_POSTGRES", testenv.Postgres(t))
 	t.Setenv("MW_BINARY", filepath.Join(root, "bin/mw"))
-	typescript := filepath.Join(root, "typescript")
-	run(t, in(typescript, "node", "prepare.js"))
-	run(t, in(typescript, "node_modules/.bin/tsc", "--project", "tsconfig.test.json"))
+	typescript := compileTypeScript(t, root)
+	t.Setenv("OUTBOX_TYPESCRIPT", filepath.Join(typescript, "build/test/programs/outbox.js"))
 	t.Run("Go", func(t *testing.T) {
 		run(t, exec.Command("go", "test", "-C", "databases", "-count=1", "-vet=off", "-gcflags=modernc.org/...=-N -l -dwarf=false"))
 	})
@@ -33,13 +32,23 @@ func TestInteropOutbox(t *testing.T) {
 	t.Run("TypeScript", func(t *testing.T) {
 		run(t, in(typescript, "node", "--test", "--test-timeout=900000", "build/test/postgres/outbox.test.js"))
 	})
-	t.Run("ORMs", func(t *testing.T) { runGuideSamples(t, root) })
+	t.Run("ORMs", func(t *testing.T) { runGuideSamples(t, root, typescript) })
+}
+
+// compileTypeScript returns a compiled copy of the Node.js package. Concurrent tests recompile the original.
+func compileTypeScript(t *testing.T, root string) string {
+	dir := t.TempDir()
+	const script = `tar -C "$1" --exclude=./node_modules --exclude=./dist --exclude=./build -cf - . | tar -xf -
+		node prepare.js
+		node_modules/.bin/tsc --project tsconfig.test.json`
+	run(t, in(dir, "sh", "-ec", script, "sh", filepath.Join(root, "typescript")))
+	return dir
 }
 
 var guideSample = regexp.MustCompile("(?s)```ts\n// (\\S+)\n(.*?)```")
 
 // runGuideSamples compiles the guide's TypeScript files into the project in testdata, and runs that project.
-func runGuideSamples(t *testing.T, root string) {
+func runGuideSamples(t *testing.T, root, typescript string) {
 	check := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -54,12 +63,12 @@ func runGuideSamples(t *testing.T, root string) {
 		check(os.WriteFile(filepath.Join(project, string(sample[1])), sample[2], 0o600))
 	}
 	run(t, in(project, "npm", "install", "--ignore-scripts", "--no-audit", "--no-fund"))
-	check(os.Symlink(filepath.Join(root, "typescript"), filepath.Join(project, "node_modules/mwqueue")))
+	check(os.Symlink(typescript, filepath.Join(project, "node_modules/mwqueue")))
 
 	t.Setenv("PRISMA_SCHEMA_ENGINE_BINARY", "/bin/false") // Prisma would download this engine, which only migrations need.
 	t.Setenv("CHECKPOINT_DISABLE", "1")
 	run(t, in(project, "node_modules/.bin/prisma", "generate"))
-	run(t, in(project, filepath.Join(root, "typescript/node_modules/.bin/tsc")))
+	run(t, in(project, filepath.Join(typescript, "node_modules/.bin/tsc")))
 	t.Setenv("PGHOST", testenv.Postgres(t))
 	t.Setenv("PGUSER", "mw")
 	t.Setenv("PGDATABASE", "postgres")

@@ -14,7 +14,7 @@ import (
 
 // typeScript returns a command of the program that TestInteropOutbox has compiled.
 func (f fixture) typeScript(args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(f.Context(), "node", append([]string{"../../../../typescript/build/test/programs/outbox.js"}, args...)...)
+	cmd := exec.CommandContext(f.Context(), "node", append([]string{os.Getenv("OUTBOX_TYPESCRIPT")}, args...)...)
 	cmd.Env = append(os.Environ(), "PGHOST="+os.Getenv("OUTBOX_POSTGRES"), "PGUSER=mw", "PGDATABASE=postgres",
 		"MW_URL="+f.URL, "MW_TOKEN="+f.Token)
 	cmd.Stderr = os.Stderr
