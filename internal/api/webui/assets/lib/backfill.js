@@ -24,7 +24,8 @@ function planOf({exists, task, stopped, resumes, refused}) {
 }
 
 /** @param {{preview: wire.OpsBackfillPreview, step?: string, zone: string}} props */
-function Preview({preview: {times, unmatched, outdated}, step, zone}) {
+function Preview({preview, step, zone}) {
+  const {unmatched, outdated} = preview, times = preview.times ?? [];
   const omitted = times.length - runsOf(times), cause = step ? 'without a run that it can resume' : 'with a successful or unfinished run';
   const changed = distinct(times.map(time => time.changed ?? [])), kept = distinct(times.map(time => time.kept_params ?? []));
   return html`<>
@@ -55,7 +56,7 @@ async function previewDialog(schedule, period) {
   const path = `schedules/${encodeURIComponent(schedule.name)}/backfill`, all = Boolean(period.all), step = period.step || undefined;
   /** @type {wire.OpsBackfillPreview} */
   const preview = await get(path, {from: period.from, to: period.to?.trim(), all: all || undefined, step});
-  const {times} = preview, runs = runsOf(times);
+  const times = preview.times ?? [], runs = runsOf(times);
   const submit = async () => {
     // An open period could have grown since the preview.
     const body = {from: times[0].at, to: times[times.length - 1].at, all, steps: step && [step]};
@@ -77,6 +78,7 @@ async function previewDialog(schedule, period) {
 
 /** @param {wire.OpsSchedule} schedule @param {Period} period @returns {import('./dialogs.js').DialogOptions} */
 function periodDialog(schedule, period) {
+  const steps = schedule.steps ?? [];
   return {
     title: `Backfill ${schedule.name}`,
     body: html`<>
@@ -86,11 +88,11 @@ function periodDialog(schedule, period) {
       <label>
         <input type="checkbox" name="all" defaultChecked=${Boolean(period.all)} /> <span>Also run successful times (--all)</span>
       </label>
-      ${schedule.steps?.length > 1 && html`<label class="field">
+      ${steps.length > 1 && html`<label class="field">
         <span>Steps</span>
         <select name="step">
           <option value="">All steps</option>
-          ${schedule.steps.map(({name}) => html`<option value=${name} selected=${name === period.step}>
+          ${steps.map(({name}) => html`<option value=${name} selected=${name === period.step}>
             ${name} and its dependents
           </option>`)}
         </select>
