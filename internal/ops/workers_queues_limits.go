@@ -30,7 +30,7 @@ type Worker struct {
 	Instance string `json:"instance"`         // Identifies one registration of the worker process.
 	Name     string `json:"name"`             // The worker's name, which stays the same across restarts.
 	State    string `json:"state"`            // The worker's health or drain state.
-	Reason   string `json:"reason,omitempty"` // Why the worker is drained, unhealthy, suspect or quarantined, or is gone but keeps its tasks.
+	Reason   string `json:"reason,omitempty"` // Why the worker is drained, blocked, unhealthy, suspect or quarantined, or is gone but keeps its tasks.
 
 	// Activity is "free" or "busy" for a worker that is alive, and "leaving" for a draining worker.
 	// For any other worker it equals the State field.
@@ -82,6 +82,8 @@ func NewWorker(w submit.Worker) Worker {
 		v.State, v.Activity = WorkerDrained, WorkerDrained
 	case w.Health != "":
 		v.State, v.Activity = w.Health, w.Health
+	case w.Blocked:
+		v.State, v.Activity, v.Reason = WorkerAlive, "busy", workerhealth.CleanReason(w.BlockReason)
 	case len(w.Assigned) >= w.Slots:
 		v.State, v.Activity = WorkerAlive, "busy"
 	default:

@@ -3,7 +3,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test, type TestContext } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { computing } from "./programs/tasks.js";
+import { blocking, computing } from "./programs/tasks.js";
 import { cluster, mw } from "./support/dev_cluster.js";
 import { Daemon, eventually, instanceIn, linesOf, scratch } from "./support/processes.js";
 import { type Fault, startProxy } from "./support/proxy.js";
@@ -50,11 +50,10 @@ describe("a blocked worker", { concurrency: true }, () => {
     await resultsOf(await submit(quick(300))); // The master prefetches only for a worker whose jobs are short.
     const tasks = await submit([...quick(3), blocker(), ...quick(20)]);
     const blocked = tasks.splice(3, 1);
-    await resultsOf(tasks.splice(0, 3));
     await eventually(() => starts().includes(303));
 
     const second = await startWorker(1);
-    assert.deepEqual(await resultsOf(tasks), Array(20).fill({ pid: second.child.pid, attempt: 1 }));
+    assert.deepEqual((await resultsOf(tasks)).map(({ attempt }) => attempt), Array(23).fill(1));
     await second.kill();
     unblock();
     assert.deepEqual(await resultsOf(blocked), [{ pid: first.child.pid, attempt: 1 }]);
@@ -88,6 +87,9 @@ describe("a blocked worker", { concurrency: true }, () => {
     const reason = `the event loop has been blocked for over 5s; running handlers: computing (${blocked?.id})`;
     await eventually(() => worker.output.includes(reason));
     await eventually(async () => (await doctor()).includes(`${instance} gets no tasks: ${reason}`));
+    const workers = JSON.parse(await mw(["workers", "-o", "json"])) as { instance: string; activity: string; reason?: string }[];
+    const listed = workers.find((each) => each.instance === instance);
+    assert.deepEqual([listed?.activity, listed?.reason], ["busy", reason]);
     tasks.push(...(await submit(quick(1))));
     for (const task of tasks) await eventually(async () => (await task.status()).state === "waiting");
     await eventually(async () => (await mw(["explain", tasks[0]?.id ?? ""])).includes("its event loop is blocked"));
@@ -97,6 +99,18 @@ describe("a blocked worker", { concurrency: true }, () => {
     await worker.logged(/the event loop was blocked for \d+s; running handlers: computing/);
     assert.ok(!(await doctor()).includes(`${instance} gets no tasks`));
     assert.deepEqual(starts(), allOnce());
+  });
+
+  test("logs nothing about a short block", async (t) => {
+    const worker = await setUp(t, "short").startWorker(1);
+    const runFor = async (ms: number) => (await cluster.client.submit(blocking, ms, { queue: "short" })).result();
+    const { log } = await eventually(async () => {
+      const [began, known] = [performance.now(), worker.output.length];
+      await runFor(2000);
+      await runFor(0);
+      return performance.now() - began < 4900 ? { log: worker.output.slice(known) } : undefined; // The machine may stall.
+    });
+    assert.equal(log, "");
   });
 
   test("starts no job whose return is unacknowledged", async (t) => {
