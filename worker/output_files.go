@@ -73,10 +73,33 @@ func findOutputs(root *os.Root, patterns []string) (matches map[string]bool, err
 		return nil
 	})
 	if i := slices.Index(isUsed, false); i >= 0 && err == nil {
-		err = fmt.Errorf("no file matches %.200q", patterns[i])
+		err = fmt.Errorf("no file matches %.200q%s", patterns[i], subdirectoryHint(root, globs[i]))
 	}
 	addLinkTargets(root, links, matches)
 	return matches, err
+}
+
+// maxHintEntries is the number of directory entries that subdirectoryHint examines.
+const maxHintEntries = 10_000
+
+// subdirectoryHint names a file that an unmatched pattern would match at a greater depth, and the pattern that does
+// match. It returns "" if it finds no such file.
+func subdirectoryHint(root *os.Root, g notation.Glob) (hint string) {
+	deeper := []notation.Glob{slices.Insert(slices.Clone(g), len(g)-1, "**"), append(notation.Glob{"**"}, g...)}
+	left := maxHintEntries
+	_ = filetree.Walk(root, func(name string, e fs.DirEntry, err error) error { // An error only omits the hint.
+		left--
+		if left < 0 {
+			return fs.SkipAll
+		}
+		i := slices.IndexFunc(deeper, func(d notation.Glob) bool { return d.Matches(name) })
+		if i < 0 || err != nil || name == "." || e.Type()&^fs.ModeDir != 0 {
+			return nil
+		}
+		hint = fmt.Sprintf(", but %.200q matches %.200q", name, strings.Join(deeper[i], "/"))
+		return fs.SkipAll
+	})
+	return hint
 }
 
 // addLinkTargets adds the paths to matches that its links need, also through further links. It consumes links.

@@ -44,3 +44,27 @@ func TestOutputsKeepTheTargetsOfTheirLinks(t *testing.T) {
 		}
 	}
 }
+
+func TestUnmatchedOutputPatternNamesAFileInASubdirectory(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	create := exec.Command("sh", "-ec", "mkdir -p logs/old out; touch logs/old/a.gz top.txt; ln -s nothing out/dangling")
+	create.Dir = dir
+	if err := create.Run(); err != nil {
+		t.Fatal(err)
+	}
+	for pattern, want := range map[string]string{
+		"*.gz":      `no file matches "*.gz", but "logs/old/a.gz" matches "**/*.gz"`,
+		"./a.gz":    `no file matches "./a.gz", but "logs/old/a.gz" matches "**/a.gz"`,
+		"logs/*.gz": `no file matches "logs/*.gz", but "logs/old/a.gz" matches "logs/**/*.gz"`,
+		"old/*.gz":  `no file matches "old/*.gz", but "logs/old/a.gz" matches "**/old/*.gz"`,
+		"old":       `no file matches "old", but "logs/old" matches "**/old"`,
+		"out/*.gz":  `no file matches "out/*.gz"`,
+		"**/*.csv":  `no file matches "**/*.csv"`,
+		"dangling":  `no file matches "dangling"`,
+	} {
+		if err := keepOutputs(dir, []string{"top.txt", pattern}); err == nil || err.Error() != want {
+			t.Errorf("the pattern %s gives %v, want %s", pattern, err, want)
+		}
+	}
+}
