@@ -167,7 +167,35 @@ func runServer(c *cli.Context) error {
 		defer cancel()
 		making.Go(func() { initQueue(ctx, file, s.TLSAddr().String(), log) })
 	}
-	return cmp.Or(interrupt.IgnoreCancellation(running, s.Run(running)), interrupt.Hangup(running))
+	serving := running
+	if len(cfg.Ensemble.Members) == 0 { // The clients of an ensemble can use another member.
+		var stop context.CancelFunc
+		serving, stop = outlastClients(running, func() int { return s.Report(0).Open })
+		defer stop()
+	}
+	return cmp.Or(interrupt.IgnoreCancellation(running, s.Run(serving)), interrupt.Hangup(running))
+}
+
+const (
+	// clientGrace is how long a standalone server keeps serving its clients after a signal. Workers and masters often
+	// receive the same signal, and need the server to record that they have stopped. Otherwise they count as dead
+	// after the next start.
+	clientGrace = 2 * time.Second
+
+	clientGracePollInterval = 10 * time.Millisecond
+)
+
+// outlastClients returns a context that ends after ctx, once no connection is open or clientGrace has passed.
+func outlastClients(ctx context.Context, connections func() int) (_ context.Context, stop context.CancelFunc) {
+	longer, end := context.WithCancelCause(context.WithoutCancel(ctx))
+	context.AfterFunc(ctx, func() {
+		deadline := time.Now().Add(clientGrace)
+		for longer.Err() == nil && connections() > 0 && time.Now().Before(deadline) {
+			time.Sleep(clientGracePollInterval)
+		}
+		end(context.Cause(ctx))
+	})
+	return longer, func() { end(nil) }
 }
 
 // portHint adds a remedy if a port is in use.
