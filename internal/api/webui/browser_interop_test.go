@@ -516,6 +516,9 @@ func TestInteropBrowserFailures(t *testing.T) {
 	timeline := "timeline?from=" + began.UTC().Format(time.RFC3339)
 	standby.visit(timeline, "first died", "task "+id+" ticker from first")
 	standby.until("an arrow leads from the lost attempt", `$('.move') && $('.attempt.warning rect').width.baseVal.value > 2`)
+	standby.visit("timeline")
+	standby.until("the timeline opens on the recent work", `textOf($('.tabs [aria-current]')) === 'Recent' &&
+		$('.attempt.warning rect')?.x.baseVal.value < $('.lanes svg').width.baseVal.value / 2`)
 	standby.visit("cluster", "standby")
 
 	must(0, c.masters[0].Kill())
