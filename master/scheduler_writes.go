@@ -397,6 +397,9 @@ func takeOps(m board.Move, now time.Time) []coordinator.Op {
 	if m.Outcome == "" {
 		return ops
 	}
+	if m.Outcome == task.OutcomeInterrupted {
+		m.Why = records.WorkerDied
+	}
 	return append(ops, attemptOp(m, m.Outcome, now))
 }
 

@@ -289,11 +289,13 @@ type Overview struct {
 	Failed  int         `json:"failed"`  // The number of failures in the last minute.
 	Unread  int         `json:"unread"`  // Finished tasks whose states were not read, and are missing from Failed.
 	Backlog Backlog     `json:"backlog"` // The unassigned tasks. It may be unset.
+
+	LastDeath *WorkerDeath `json:"last_death,omitempty"` // The latest recorded death of a worker. Masters before 1.6.0 omit it.
 }
 
 // NewOverview returns the view of o at the given time.
 func NewOverview(o submit.Overview, now time.Time) Overview {
-	return Overview{newTasks(o.Tasks, now), views(o.Workers, NewWorker), views(o.Queues, newQueueInfo), o.Leads, o.Counted, o.Ended, o.Failed, o.Unread, Backlog{}}
+	return Overview{newTasks(o.Tasks, now), views(o.Workers, NewWorker), views(o.Queues, newQueueInfo), o.Leads, o.Counted, o.Ended, o.Failed, o.Unread, Backlog{}, nil}
 }
 
 // A Monitor polls the cluster. It may cache tasks between calls, and is not safe for concurrent use.
@@ -301,7 +303,7 @@ type Monitor func(context.Context) (Overview, error)
 
 // Monitor returns a new monitor.
 func (d Direct) Monitor() Monitor {
-	m := d.client.Monitor()
+	m, deaths := d.client.Monitor(), new(lastDeathCache)
 	return func(ctx context.Context) (Overview, error) {
 		o, err := m.Look(ctx)
 		v := NewOverview(o, time.Now())
@@ -309,6 +311,9 @@ func (d Direct) Monitor() Monitor {
 			var s Summary
 			d.readBacklog(ctx, &s)
 			v.Backlog = s.Backlog
+		}
+		if err == nil {
+			v.LastDeath = deaths.read(ctx, d)
 		}
 		return v, err
 	}

@@ -31,6 +31,10 @@ const (
 	SessionExpired    = "session expired"    // the registration disappeared, but the assignment list did not
 )
 
+// WorkerDied is the error of an attempt whose worker died, if the death does not count against the task. The outcome of
+// such an attempt is "interrupted", as after a clean stop.
+const WorkerDied = "the worker died"
+
 // A Death describes the death of one worker instance.
 //
 //mw:record Worker death: The data of /deaths/death-<n>.

@@ -1532,6 +1532,7 @@ export interface OpsOverview {
   "counted": boolean;
   "ended": number;
   "failed": number;
+  "last_death"?: OpsWorkerDeath;
   "leads": boolean;
   "queues": Array<OpsQueueInfo> | null;
   "tasks": Array<OpsTask> | null;
@@ -1844,6 +1845,11 @@ export interface OpsWorker {
   "stopped"?: boolean;
   "tasks": Array<string> | null;
   "version"?: string;
+}
+
+export interface OpsWorkerDeath {
+  "at": string;
+  "worker": string;
 }
 
 export interface OpsWorkerFit {

@@ -30,7 +30,7 @@ import (
 // too. ctx must not be cancelled by signals, because Attach handles them itself.
 func Attach(ctx context.Context, signals chan os.Signal, stop *Canceller, follow bool) error {
 	return AttachWith(ctx, signals, stop, follow, func(ctx context.Context, stdout, stderr io.Writer) (submit.Result, error) {
-		return waitAndPrint(ctx, stop.Client, stop.Task, follow, stdout, stderr)
+		return waitAndPrint(ctx, stop, follow, stdout, stderr)
 	})
 }
 
@@ -49,6 +49,9 @@ func AttachWith(ctx context.Context, signals chan os.Signal, stop *Canceller, st
 	}
 	go HintPendingReason(ctx, stop.Client, stop.Task.ID)                         // Exits when ctx is cancelled.
 	go hintStoreOutage(ctx, stop.Client, func() task.ID { return stop.Task.ID }) // Exits when ctx is cancelled.
+	stop.losses = newLossReporter(stop.Client)
+	stop.losses.add(ctx, stop.Task.ID, stop.Joined || stop.Task.Joined)
+	go stop.losses.run(ctx) // Exits when ctx is cancelled.
 	stop.answered = make(chan struct{})
 	go stop.run(ctx, signals, leave) // Exits when ctx is cancelled.
 
@@ -57,6 +60,7 @@ func AttachWith(ctx context.Context, signals chan os.Signal, stop *Canceller, st
 		return console.WithLineWriters(stdout, stderr, func(stdout, stderr io.Writer) (err error) {
 			r, err = wait(ctx, stdout, stderr)
 			stop.Result.Store(&r)
+			stop.NoteDeaths(ctx, r)
 			if stop.FetchDir != "" && (err == nil || errors.Is(err, ErrIncomplete)) {
 				err = cmp.Or(stop.fetch(ctx, r), err)
 			}
@@ -90,6 +94,10 @@ func AttachWith(ctx context.Context, signals chan os.Signal, stop *Canceller, st
 	return cmp.Or(cmdline.Exit(r.ExitCode()), err)
 }
 
+// NoteDeaths reports the worker deaths that have affected the finished task, unless they have been reported.
+// The wait function of [AttachWith] can call it before it prints a summary.
+func (s *Canceller) NoteDeaths(ctx context.Context, r submit.Result) { s.losses.end(ctx, r) }
+
 // writeGrace is how long runUntilCancelled waits for pending writes after its context is cancelled.
 const writeGrace = 500 * time.Millisecond
 
@@ -113,12 +121,14 @@ func runUntilCancelled(ctx context.Context, write func() error) error {
 }
 
 // waitAndPrint waits for the task's result and writes all of the task's output before it returns.
-func waitAndPrint(ctx context.Context, client ops.Queue, ref ops.Ref, follow bool, stdout, stderr io.Writer) (submit.Result, error) {
+func waitAndPrint(ctx context.Context, stop *Canceller, follow bool, stdout, stderr io.Writer) (submit.Result, error) {
+	client, ref := stop.Client, stop.Task
 	hide := showProgress(ctx, client, ref)
 	defer hide()
 	if follow {
 		r, err := client.Follow(ctx, ref, submit.Follower{Stdout: stdout, Stderr: stderr, Unreachable: WarnUnreachable, Attempt: func(n int, worker string) {
 			if n > 1 {
+				stop.losses.check(ctx, ref.ID)
 				console.Notef("attempt %d of %s, on %s", n, ref.ID, worker)
 			}
 		}})
@@ -128,6 +138,7 @@ func waitAndPrint(ctx context.Context, client ops.Queue, ref ops.Ref, follow boo
 	if hide(); err != nil {
 		return r, err
 	}
+	stop.NoteDeaths(ctx, r) // A death comes before the output of the next attempt.
 	return r, ReportPartial(readOutputs(ctx, client, ref, r, stdout, stderr))
 }
 
@@ -184,7 +195,7 @@ func ReportPartial(err error) error {
 // the case for Go handlers, its result is printed as one line.
 func AttachHandler(ctx context.Context, signals chan os.Signal, stop *Canceller, follow bool) error {
 	return AttachWith(ctx, signals, stop, follow, func(ctx context.Context, stdout, stderr io.Writer) (submit.Result, error) {
-		r, err := waitAndPrint(ctx, stop.Client, stop.Task, follow, stdout, stderr)
+		r, err := waitAndPrint(ctx, stop, follow, stdout, stderr)
 		if err == nil && r.Last.Artifacts.Result != "" && r.Last.ResultBytes > 0 {
 			r.Last.Result, err = stop.Client.ResultValue(ctx, r.ID)
 			r.Last.ResultBytes = 0

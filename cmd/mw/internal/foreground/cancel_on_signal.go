@@ -43,6 +43,8 @@ type Canceller struct {
 
 	Result atomic.Pointer[submit.Result] // set by [Attach]; nil if the user has stopped waiting
 
+	losses *lossReporter // set by [AttachWith]
+
 	first    atomic.Pointer[syscall.Signal] // first signal received, or nil
 	request  atomic.Pointer[task.ID]        // ID of the cancel request; nil until it is stored
 	over     atomic.Bool                    // the task has finished or was cancelled

@@ -40,6 +40,7 @@ type Group struct {
 	group  errgroup.Group
 	hint   sync.Once
 
+	losses   *lossReporter
 	progress *WaitProgress
 	hide     func() // hides the progress bar; nil until the bar is shown
 
@@ -72,7 +73,7 @@ func NewGroup(client ops.Queue, end context.CancelCauseFunc) *Group {
 		client: client, end: end, fetching: make(chan struct{}, maxConcurrentFetches),
 		open: make(map[ops.Ref]bool), last: make(chan struct{}),
 		stdout: &console.PipeWriter{W: console.AboveStatusLine(os.Stdout)}, stderr: &console.PipeWriter{W: console.AboveStatusLine(os.Stderr)},
-		progress: NewWaitProgress(client, nil),
+		progress: NewWaitProgress(client, nil), losses: newLossReporter(client),
 	}
 	close(c.last)
 	c.group.SetLimit(maxAttached)
@@ -100,13 +101,16 @@ func (c *Group) Attach(ctx context.Context, ref ops.Ref, spec task.Spec, label s
 	c.hint.Do(func() {
 		go HintPendingReason(ctx, c.client, ref.ID) // Exits when ctx is cancelled.
 		go c.progress.HintStoreOutage(ctx)          // Exits when ctx is cancelled.
+		go c.losses.run(ctx)                        // Exits when ctx is cancelled.
 		c.hide = console.ShowProgress(ctx, c.progress.read)
 	})
 	hasTurn := make(chan struct{})
 	c.group.Go(func() error {
+		c.losses.add(ctx, ref.ID, ref.Joined)
 		r, err := c.client.Wait(ctx, ref)
 		if err == nil {
 			c.progress.End(r)
+			c.losses.end(ctx, r)
 		}
 		for _, one := range before {
 			<-one

@@ -175,6 +175,7 @@ func attachArray(c *cli.Context, client ops.Queue, signals chan os.Signal, a ops
 		hide := console.ShowProgress(ctx, func(ctx context.Context) (console.Progress, error) { return foreground.ArrayProgress(ctx, client, a) })
 		r, err := p.FollowWithRetries(ctx)
 		hide()
+		canceller.NoteDeaths(ctx, r)
 		if text := arraySummary(r, time.Since(began)); text != "" && (err == nil || errors.Is(err, foreground.ErrIncomplete)) {
 			console.Notef("%s", text)
 			if hint := notFoundHint(c, spec, p); hint != "" {

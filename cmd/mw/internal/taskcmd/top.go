@@ -40,7 +40,9 @@ array or workflow lists its elements or steps. Cancel, retry, drain and pause
 ask for confirmation.
 
 The dashboard shows the assigned tasks (up to 5,000), the next waiting tasks,
-the newest tasks and the latest failures. Use "mw ps" to find other tasks.
+the newest tasks and the latest failures. Use "mw ps" to find other tasks. The
+first line names the last worker that died within a day. In the counts of the
+last minute, each array element counts as one task.
 
 Set NO_COLOR to disable colors. No information is conveyed by color alone.
 
@@ -107,6 +109,7 @@ type dashboard struct {
 	monitor ops.Monitor
 	servers string
 	polled  bool
+	ends    ops.EndCounter
 
 	mu       sync.Mutex       // protects the fields below
 	opened   task.ID          // the array or workflow in the table "opened"
@@ -169,7 +172,11 @@ func (w *dashboard) poll(ctx context.Context) (top.Data, error) {
 	if err != nil {
 		return top.Data{}, fmt.Errorf("%s", cmdline.ErrorText(err))
 	}
-	d := topData(o, w.servers, time.Now())
+	now := time.Now()
+	d := topData(o, w.servers, now)
+	if ends := w.ends.Count(o, now); o.Counted {
+		d.Facts = topRates(ends)
+	}
 	d.Sheets[topOpened] = w.pollOpened(ctx, o.Tasks)
 	d.Soon = !w.polled // Poll again soon: the second poll finds older failures.
 	w.polled = true
@@ -177,10 +184,7 @@ func (w *dashboard) poll(ctx context.Context) (top.Data, error) {
 }
 
 func topData(o ops.Overview, servers string, now time.Time) top.Data {
-	d := top.Data{Title: "mw top   " + servers + "   " + now.Format("15:04:05"), Sheets: make([]top.Rows, topOpened+1)}
-	if !o.Leads {
-		d.Title += "   no active master: no tasks will start (mw master)"
-	}
+	d := top.Data{Title: topTitle(o, servers, now), Sheets: make([]top.Rows, topOpened+1)}
 	for _, t := range o.Tasks {
 		sheet, row := topTask(t, o.Tasks[0].ID, now)
 		d.Sheets[sheet].All = append(d.Sheets[sheet].All, row)
@@ -205,16 +209,29 @@ func topData(o ops.Overview, servers string, now time.Time) top.Data {
 			waiting.Note += fmt.Sprintf(", %d suspended", n[ops.StateSuspended])
 		}
 	}
-	if o.Counted {
-		d.Facts = topRates(o)
-	}
 	return d
 }
 
+// topDeathSpan is how long the title shows a worker's death.
+const topDeathSpan = 24 * time.Hour
+
+// topTitle returns the first line of the screen.
+func topTitle(o ops.Overview, servers string, now time.Time) string {
+	notes := ""
+	if !o.Leads {
+		notes = "   no active master: no tasks will start (mw master)"
+	}
+	if d := o.LastDeath; d != nil && now.Sub(d.At) < topDeathSpan {
+		notes += fmt.Sprintf("   worker %s died %s ago", console.TruncateMiddle(task.InstanceName(d.Worker), 24), console.FormatAge(d.At, now))
+		servers = console.TruncateMiddle(servers, 22) // The note must fit on a narrow terminal.
+	}
+	return "mw top   " + servers + "   " + now.Format("15:04:05") + notes
+}
+
 // topRates formats the completion rate and the number of recent failures.
-func topRates(o ops.Overview) []string {
+func topRates(o ops.RecentEnds) []string {
 	failed := fmt.Sprint(o.Failed)
-	if o.Unread > 0 {
+	if o.IsPartial {
 		failed = "at least " + failed
 	}
 	ended := "none ended"

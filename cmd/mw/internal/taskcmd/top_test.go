@@ -47,3 +47,15 @@ func TestTopOrdersIDsAcrossTheCounterWrap(t *testing.T) {
 		t.Errorf("rows = %+v, want 4294967295, 0 and 1 in ascending order", rows)
 	}
 }
+
+func TestTopTitleNamesTheLatestDeath(t *testing.T) {
+	now := time.Date(2027, 1, 5, 12, 0, 0, 0, time.Local)
+	const servers = "node-1.example.com:2181,node-2.example.com:2181,node-3.example.com:2181"
+	o := ops.Overview{Leads: true, LastDeath: &ops.WorkerDeath{Worker: "node-1-5be0a1c4", At: now.Add(-5 * time.Minute)}}
+	if got := topTitle(o, servers, now); !strings.HasSuffix(got, "worker node-1 died 5m ago") || len(got) > 80 {
+		t.Errorf("title = %q, want the death within 80 columns", got)
+	}
+	if got := topTitle(o, servers, now.Add(topDeathSpan)); strings.Contains(got, "died") {
+		t.Errorf("title after a day = %q, want no death", got)
+	}
+}
