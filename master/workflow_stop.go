@@ -59,7 +59,7 @@ func (j jobRunner) supervise(ctx context.Context, job board.Job, spec task.Spec,
 }
 
 // conclude stores the final state of a workflow whose steps have all finished in the result.
-func (j jobRunner) conclude(ctx context.Context, job board.Job, spec task.Spec, m workflow.Manifest, steps []workflow.FinishedStep, succeeded map[task.ID]bool, result *board.JobResult) (err error) {
+func (j jobRunner) conclude(ctx context.Context, job board.Job, spec task.Spec, m workflow.Manifest, steps []workflow.FinishedStep, succeeded map[task.ID]bool, result *board.JobResult) error {
 	if result.HasAlert && result.HasFailure {
 		alert, _, err := readAlert(ctx, j.s, job.Unit.ID())
 		if err != nil {
@@ -84,32 +84,13 @@ func (j jobRunner) conclude(ctx context.Context, job board.Job, spec task.Spec, 
 	}
 	m.Cancelled = job.Stop == task.StatusCancelled && status == task.StatusFailed
 	if status == task.StatusCancelled || status == task.StatusExpired {
-		if m.Started, err = j.hasStartedStep(ctx, m, steps); err != nil {
-			return err
-		}
+		m.Started = slices.ContainsFunc(steps, func(s workflow.FinishedStep) bool {
+			return m.Owns(s.ID) && (s.Status == task.StatusDone || workflow.HasStarted(s.Attempts, s.Last))
+		})
 	}
 	attempt.Steps = m.Encode()
 	result.Status, result.Attempt = status, &attempt
 	return nil
-}
-
-// hasStartedStep reports whether one of a finished workflow's own steps has started.
-func (j jobRunner) hasStartedStep(ctx context.Context, m workflow.Manifest, steps []workflow.FinishedStep) (bool, error) {
-	steps = slices.DeleteFunc(slices.Clone(steps), func(s workflow.FinishedStep) bool { return !m.Owns(s.ID) })
-	for _, s := range steps {
-		if s.Status == task.StatusDone || workflow.HasStarted(s.Attempts, s.Last) {
-			return true, nil
-		}
-	}
-	for _, s := range steps {
-		if len(s.Last.Elements) == 0 {
-			continue
-		}
-		if interrupted, err := j.wasInterrupted(ctx, s.ID); interrupted || err != nil {
-			return interrupted, err
-		}
-	}
-	return false, nil
 }
 
 // maxTeardownWarnings limits the size of a workflow's record.
