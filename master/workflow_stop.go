@@ -59,7 +59,7 @@ func (j jobRunner) supervise(ctx context.Context, job board.Job, spec task.Spec,
 }
 
 // conclude stores the final state of a workflow whose steps have all finished in the result.
-func (j jobRunner) conclude(ctx context.Context, job board.Job, spec task.Spec, m workflow.Manifest, steps []workflow.FinishedStep, succeeded map[task.ID]bool, result *board.JobResult) error {
+func (j jobRunner) conclude(ctx context.Context, job board.Job, spec task.Spec, m workflow.Manifest, steps []workflow.FinishedStep, succeeded map[task.ID]bool, result *board.JobResult) (err error) {
 	if result.HasAlert && result.HasFailure {
 		alert, _, err := readAlert(ctx, j.s, job.Unit.ID())
 		if err != nil {
@@ -84,13 +84,35 @@ func (j jobRunner) conclude(ctx context.Context, job board.Job, spec task.Spec, 
 	}
 	m.Cancelled = job.Stop == task.StatusCancelled && status == task.StatusFailed
 	if status == task.StatusCancelled || status == task.StatusExpired {
-		m.Started = slices.ContainsFunc(steps, func(s workflow.FinishedStep) bool {
-			return m.Owns(s.ID) && (s.Status == task.StatusDone || workflow.HasStarted(s.Attempts, s.Last))
-		})
+		if m.Started, err = j.hasStartedStep(ctx, m, steps); err != nil {
+			return err
+		}
 	}
 	attempt.Steps = m.Encode()
 	result.Status, result.Attempt = status, &attempt
 	return nil
+}
+
+// hasStartedStep reports whether one of a stopped workflow's own steps had started. A finally step does not count,
+// because it also starts after the stop.
+func (j jobRunner) hasStartedStep(ctx context.Context, m workflow.Manifest, steps []workflow.FinishedStep) (started bool, err error) {
+	for _, s := range steps {
+		switch {
+		case !m.Owns(s.ID) || s.Finally:
+		case s.Status == task.StatusDone: // A successful step has no details.
+			var t taskstore.Snapshot
+			t, err = j.loadTask(ctx, s.ID)
+			started = !t.Spec.Finally
+		case workflow.HasStarted(s.Attempts, s.Last):
+			started = true
+		case len(s.Last.Elements) > 0: // The counts do not show whether a cancelled element had started.
+			started, err = j.wasInterrupted(ctx, s.ID)
+		}
+		if started || err != nil {
+			break
+		}
+	}
+	return started, err
 }
 
 // maxTeardownWarnings limits the size of a workflow's record.

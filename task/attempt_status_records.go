@@ -107,8 +107,7 @@ type Attempt struct {
 	// for the record is only in the store; ResultBytes then holds its size.
 	Artifacts Artifacts `json:"artifacts,omitzero"`
 
-	// Elements holds an array's element counts, in the format of its progress znode. If elements were cancelled or have
-	// expired, its field "started" shows that any element had run.
+	// Elements holds an array's element counts, in the format of its progress znode.
 	Elements json.RawMessage `json:"elements,omitempty"`
 
 	// Steps holds a copy of a workflow's manifest, for the history.

@@ -35,18 +35,6 @@ func parseUsageTotals(data []byte) (t usageTotals) {
 	return t
 }
 
-// FinalCounts returns the [task.Attempt].Elements of an array whose elements have all finished. The counts alone do
-// not show whether a cancelled or expired element had started, so it adds the field "started" if any element has run.
-// FinalCounts is for mw's own packages.
-func FinalCounts(a *Array) []byte {
-	c := a.Counts()
-	data, _ := json.Marshal(struct { // cannot fail for these types
-		array.Counts
-		Started bool `json:"started,omitempty"`
-	}{c, c.Cancelled+c.Expired > 0 && len(a.totals.Usage) > 0})
-	return data
-}
-
 // ChargeAs makes later usage count with the queue and resources of an edited spec.
 func (a *Array) ChargeAs(edited *task.Spec) { a.spec.Queue, a.spec.Needs = edited.Queue, edited.Needs }
 

@@ -388,7 +388,7 @@ func (p *planner) advanceArray(u Unit, a *activeArray) {
 		return
 	}
 	counts := a.Counts()
-	m := Move{Kind: EndArray, Unit: u, Attempt: int(r.attempts) + 1, Status: counts.Status(), Counts: arrays.FinalCounts(a.Array)}
+	m := Move{Kind: EndArray, Unit: u, Attempt: int(r.attempts) + 1, Status: counts.Status(), Counts: counts.Encode()}
 	m.Outcome, m.Warnings, m.Warning = task.Outcome(m.Status), a.Warnings(), a.Warning()
 	if source, ok := b.deps.elementSource(u); ok && m.Status == task.StatusSkipped {
 		m.Because, m.Why = source, fmt.Sprintf("%d of %d elements did not run, because their counterparts in %s did not succeed", counts.Skipped, counts.All(), source.ID())

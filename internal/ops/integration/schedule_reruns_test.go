@@ -85,8 +85,12 @@ func TestBackfillNamesARerunThatHasDecidedNothing(t *testing.T) {
 		cancelled := c.backfill(1990, 1990, ops.Backfill{All: true})[0].Task
 		c.control(ops.Cancel, cancelled)
 		spec.Workflow.Plan[0].Spec.Handler, spec.Expire = "unserved", task.Duration(time.Minute)
+		notify := task.Step{Name: "notify", Spec: task.Spec{Handler: "step", Finally: true}, After: []task.StepAfter{{Step: 1, If: task.IfAny}}}
+		spec.Workflow.Plan = append(spec.Workflow.Plan, notify)
 		c.schedule("@yearly", "", spec)
 		unstarted := c.backfill(1991, 1991, ops.Backfill{All: true})[0].Task
+		time.Sleep(time.Minute)
+		c.expectEnd(unstarted, task.StatusExpired)
 		time.Sleep(10 * retention)
 
 		for i, got := range c.backfill(1990, 1992, ops.Backfill{}) {

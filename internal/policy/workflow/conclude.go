@@ -2,7 +2,6 @@ package workflow
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -109,12 +108,8 @@ func FailedAfterCancel(last task.Attempt) bool {
 // work. The parameters are the number of its last attempt, and that attempt.
 func HasStarted(attempts int, last task.Attempt) bool {
 	m, _ := ParseManifest(last.Steps) // Other tasks have no manifest.
-	var c struct {
-		array.Counts
-		Started bool `json:"started"`
-	}
-	_ = json.Unmarshal(last.Elements, &c) // Other tasks have no elements.
-	return m.Started || c.Started || last.Worker != "" || attempts > 1 || c.Done+c.Failed+c.TimedOut+c.Dead+c.Lost > 0
+	c := array.ParseCounts(last.Elements)
+	return m.Started || last.Worker != "" || attempts > 1 || c.Done+c.Failed+c.TimedOut+c.Dead+c.Lost > 0
 }
 
 func failedCleanups(steps []FinishedStep) []FinishedStep {

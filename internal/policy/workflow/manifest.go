@@ -33,7 +33,7 @@ type Manifest struct {
 	Cancelled bool `json:"cancelled,omitempty"`
 
 	// Started is set only in the copy in the final record of a workflow that was cancelled or has expired, if one of
-	// its own steps had started.
+	// its own steps had started. Finally steps do not count.
 	Started bool `json:"started,omitempty"`
 }
 
