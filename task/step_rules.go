@@ -24,7 +24,7 @@ type Teardown struct {
 // Overrides holds the settings that a workflow was given in addition to its file. They also apply to a
 // corrected file.
 type Overrides struct {
-	Fields  []string          `json:"fields,omitempty"`  // the file's top-level fields that a flag has replaced
+	Fields  []string          `json:"fields,omitempty"`  // the file's top-level fields that a flag has replaced; "param" marks a scheduled run with its own parameters
 	Labels  []string          `json:"labels,omitempty"`  // the names of the file's labels that a flag has replaced
 	Secrets map[string]string `json:"secrets,omitempty"` // the secrets from flags, by environment variable
 }

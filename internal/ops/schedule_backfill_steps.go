@@ -54,7 +54,7 @@ func (r stepRerun) run(ctx context.Context, b Backfill, search *runSearch, at ti
 	run := BackfillRun{At: at, Resumes: stored}
 	switch {
 	case err == nil:
-		run.Task, run.Changed = NewRef(rerun.As).ID, firstNames(changedSteps(rerun.Plan))
+		run.Task, run.Also = NewRef(rerun.As).ID, firstNames(unrequestedSteps(rerun.Plan))
 		run.KeptParams = firstNames(rerun.KeptParams)
 	case errors.Is(err, submit.ErrNoTask), errors.Is(err, submit.ErrNoWorkflow):
 		run.Resumes, run.Refused = "", noStoredRun
@@ -66,11 +66,11 @@ func (r stepRerun) run(ctx context.Context, b Backfill, search *runSearch, at ti
 	return run, nil
 }
 
-// changedSteps names the steps that a plan runs because their definition has changed.
-func changedSteps(plan []retries.Decision) (names []string) {
+// unrequestedSteps names the steps that a user may not expect to run, each with its reason.
+func unrequestedSteps(plan []retries.Decision) (names []string) {
 	for _, d := range plan {
-		if d.Redefined {
-			names = append(names, d.Name)
+		if d.Unrequested {
+			names = append(names, d.Name+" ("+d.Reason+")")
 		}
 	}
 	return names

@@ -68,8 +68,8 @@ type BackfillRun struct {
 	Resumes task.ID `json:"resumes,omitempty"`
 	// Refused explains why nothing was submitted. Resumes is empty if the reason is that the time has no stored run.
 	Refused string `json:"refused,omitempty"`
-	// Changed names up to 5 further steps that run because the schedule has changed them.
-	Changed []string `json:"changed,omitempty"`
+	// Also names up to 5 further steps that are new or changed, or repeat successful work, each with its reason.
+	Also []string `json:"also,omitempty"`
 	// KeptParams names up to 5 parameters that keep the stored run's value, although the schedule has another value.
 	KeptParams []string `json:"kept_params,omitempty"`
 }

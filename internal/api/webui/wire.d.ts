@@ -1262,8 +1262,8 @@ export interface OpsBackfillPreview {
 }
 
 export interface OpsBackfillRun {
+  "also"?: Array<string>;
   "at": string;
-  "changed"?: Array<string>;
   "exists"?: boolean;
   "kept_params"?: Array<string>;
   "refused"?: string;

@@ -11,126 +11,201 @@ import (
 
 	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/policy/retries"
+	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/security/seal"
+	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/task"
 )
 
 // This file compares the run of a schedule with that schedule's present definition. A resume either reports a
 // difference, or uses the present definition as a correction; see [retries.PlanRequest].Current.
 
-// presentDefinition returns the spec that the schedule of a run would submit for the run's time. The error wraps
-// [client.ErrNotAgain] if there is none.
-func (c *Repairer) presentDefinition(ctx context.Context, run client.Task) (task.Spec, error) {
+// A presentDefinition is the spec that the schedule of a run would submit for the run's time.
+type presentDefinition struct {
+	task.Spec
+	run      client.Task
+	isManual bool // the run's time is not on the schedule's timetable
+}
+
+// readDefinition returns an error that wraps [client.ErrNotAgain] if the run has no present definition.
+func (c *Repairer) readDefinition(ctx context.Context, run client.Task) (d presentDefinition, err error) {
 	name := run.Spec.Schedule
 	if name == "" {
-		return task.Spec{}, errNotScheduled(run.ID)
-	}
-	refuse := func(problem string) (task.Spec, error) {
-		return task.Spec{}, fmt.Errorf("%s %w with --current: the schedule %s %s", run.ID, client.ErrNotAgain, name, problem)
+		return d, errNotScheduled(run.ID)
 	}
 	s, err := c.client.Schedule(ctx, name)
+	d.run, d.isManual = run, !lookup.IsScheduled(s, run.Spec.ScheduledAt)
 	switch {
 	case errors.Is(err, client.ErrNoSchedule):
-		return refuse("has been removed; omit the flag, or pass a workflow with --file")
+		return d, d.refuse("has been removed; omit the flag, or pass a workflow with --file")
 	case err != nil:
-		return task.Spec{}, err
+		return d, err
 	case s.Validate() != nil:
-		return refuse("is broken; correct it first")
+		return d, d.refuse("is broken; correct it first")
 	case s.Owner() != run.Spec.Owner:
-		return refuse("has another owner than the run; " + freshRunAdvice(run.Spec))
+		return d, d.refuse("has another owner than the run; omit the flag")
 	}
 	s.Jitter = 0
-	spec, err := task.ParseSpec(s.RunAt(name, run.Spec.ScheduledAt))
-	if unknown := spec.Unknown(task.Words()); err == nil && len(unknown) > 0 {
-		return refuse("is too new: " + task.UnknownText("this mw", unknown))
+	d.Spec, err = task.ParseSpec(s.RunAt(name, run.Spec.ScheduledAt))
+	if unknown := d.Unknown(task.Words()); err == nil && len(unknown) > 0 {
+		return d, d.refuse("is too new: " + task.UnknownText("this mw", unknown))
 	}
-	return spec, err
+	return d, err
 }
 
 func errNotScheduled(id task.ID) error {
 	return fmt.Errorf("%s %w with --current: no schedule has submitted it; omit the flag, or correct a workflow with --file", id, client.ErrNotAgain)
 }
 
-// errOtherKind refuses a present definition that cannot continue a run.
-func errOtherKind(run client.Task) error {
-	const format = "%s %w with --current: the present definition of the schedule %s can reuse nothing of it; %s"
-	return fmt.Errorf(format, run.ID, client.ErrNotAgain, run.Spec.Schedule, freshRunAdvice(run.Spec))
+func (d presentDefinition) refuse(problem string) error {
+	return fmt.Errorf("%s %w with --current: the schedule %s %s", d.run.ID, client.ErrNotAgain, d.run.Spec.Schedule, problem)
 }
 
-// freshRunAdvice names the command that runs the time of a run from the start.
-func freshRunAdvice(run task.Spec) string {
-	return fmt.Sprintf(`run "mw cron backfill %s --all --from %s --to %[2]s" instead`, run.Schedule, run.ScheduledAt.Format(time.RFC3339))
+// refuseReuse returns the error for a definition that cannot continue the run.
+func (d presentDefinition) refuseReuse() error {
+	command := fmt.Sprintf("mw cron backfill %s --all --from %s --to %[2]s", d.Schedule, d.ScheduledAt.Format(time.RFC3339))
+	if d.isManual {
+		command = "mw cron run " + d.Schedule
+	}
+	return d.refuse(`has changed so that nothing can be reused; run "` + command + `" instead`)
 }
 
-// asRetryOf returns a schedule's present definition as the retry of one of its runs.
-func asRetryOf(present task.Spec, run client.Task) task.Spec {
-	present.RetryRoot = run.Spec.Again(run.ID).RetryRoot
-	return present.Again(run.ID)
+// asRetry returns the definition as the retry of the run.
+func (d presentDefinition) asRetry() task.Spec {
+	d.RetryRoot = d.run.Spec.Again(d.run.ID).RetryRoot
+	return d.Again(d.run.ID)
+}
+
+// changedParams returns the sorted names of the parameters for which the run of a workflow has another value.
+func (d presentDefinition) changedParams() (names []string) {
+	for _, name := range slices.Sorted(maps.Keys(d.Workflow.Params)) {
+		if value, isSet := d.run.Spec.Workflow.Params[name]; isSet && value != d.Workflow.Params[name] {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// hasOwnParams reports whether a flag may have chosen the run's parameters. Releases before 1.6.0 do not record that.
+func (d presentDefinition) hasOwnParams() bool {
+	return d.isManual || workflow.HasOwnParams(d.run.Spec)
 }
 
 // compareWithSchedule sets r.File if the request asks for the present definition. It sets r.changedSchedule if the
 // request ignores a change.
-func (r *workflowRepair) compareWithSchedule(ctx context.Context) error {
+func (r *workflowRepair) compareWithSchedule(ctx context.Context) (err error) {
 	if r.old.Spec.Schedule == "" && !r.Current {
 		return nil
 	}
-	r.definition = r.old.Spec.Workflow.Digest
-	if len(r.old.Spec.Workflow.Plan) > 0 {
-		r.definition = definitionDigest(r.old.Spec)
+	if r.digest, err = r.c.definitionOf(ctx, r.old.Spec); err != nil {
+		return err
 	}
-	present, err := r.c.presentDefinition(ctx, r.old)
-	switch {
+	r.present, err = r.c.readDefinition(ctx, r.old)
+	switch d := r.present; {
 	case isRefusal(err) && !r.Current:
 		return nil
 	case err != nil:
 		return err
-	case r.Current && present.Workflow == nil:
-		return errOtherKind(r.old)
+	case r.Current && d.Workflow == nil:
+		return d.refuseReuse()
 	case r.Current:
-		r.File, r.definition = &present, definitionDigest(present)
+		r.File, r.digest = &d.Spec, definitionDigest(d.Spec)
 	case r.File != nil: // The user has chosen between the file and the present definition.
-		r.definition = definitionDigest(present)
-	case r.definition != "" && r.definition != definitionDigest(present):
-		r.changedSchedule = present.Schedule
+		r.digest = definitionDigest(d.Spec)
+	case d.Workflow == nil, r.digest != "" && r.digest != definitionDigest(d.Spec), !d.hasOwnParams() && len(d.changedParams()) > 0:
+		r.changedSchedule = d.Schedule
 	}
 	return nil
 }
 
-// keepRunParams gives the present definition the parameter values of the old run, which may have come from a flag. A
-// value that the schedule has inserted into its steps is part of the definition.
-func (r *workflowRepair) keepRunParams() {
-	w, old := *r.File.Workflow, r.old.Spec.Workflow.Params
+// definitionOf returns the digest of the definition on which the run of a workflow is based, or "" if that is unknown.
+func (c *Repairer) definitionOf(ctx context.Context, run task.Spec) (string, error) {
+	if len(run.Workflow.Plan) == 0 && run.Workflow.Digest == "" && run.RetryRoot != "" { // An older release has resumed it.
+		found, err := c.client.SpecsByID(ctx, run.RetryRoot)
+		first := found[run.RetryRoot]
+		if err != nil || first.SpecGone || first.Spec.Workflow == nil {
+			return "", err
+		}
+		run = first.Spec
+	}
+	if len(run.Workflow.Plan) > 0 {
+		return definitionDigest(run), nil
+	}
+	return run.Workflow.Digest, nil
+}
+
+// keepOwnParams gives the present definition the values of a run that has its own parameters. A value that the schedule
+// has inserted into its steps is part of the definition.
+func (r *workflowRepair) keepOwnParams() {
+	if !r.present.hasOwnParams() {
+		return
+	}
+	w := *r.File.Workflow
 	w.Params = maps.Clone(w.Params)
-	for _, name := range slices.Sorted(maps.Keys(w.Params)) {
-		if value, wasSet := old[name]; wasSet && value != w.Params[name] && !slices.Contains(w.Inserted, name) {
-			w.Params[name], r.keptParams = value, append(r.keptParams, name)
+	for _, name := range r.present.changedParams() {
+		if !slices.Contains(w.Inserted, name) {
+			w.Params[name], r.keptParams = r.old.Spec.Workflow.Params[name], append(r.keptParams, name)
 		}
 	}
 	r.File.Workflow = &w
 }
 
+// hasOwnParams reports whether a correction of a scheduled run leaves it with parameters that a flag has chosen.
+func (r *workflowRepair) hasOwnParams() bool {
+	if r.old.Spec.Schedule == "" || r.File == nil {
+		return false
+	}
+	for name, old := range r.old.Spec.Workflow.Params {
+		if !r.Current && r.File.Workflow.Params[name] != old {
+			return true
+		}
+	}
+	return workflow.HasOwnParams(r.old.Spec)
+}
+
+// comparedParams returns the parameters with which a step's new definition is compared with its old task. Every step
+// receives every parameter. With the present definition, a new parameter changes no step, and neither does a new value
+// if the request names the steps to run.
+func (r *workflowRepair) comparedParams(s *repairStep) map[string]string {
+	if !r.Current {
+		return r.File.Workflow.Params
+	}
+	params := make(map[string]string)
+	for name, value := range r.File.Workflow.Params {
+		old, wasSet := s.old.Spec.Env[name]
+		if len(r.From) > 0 {
+			value = old
+		}
+		if wasSet {
+			params[name] = value
+		}
+	}
+	return params
+}
+
 // compareTask is like [workflowRepair.compareWithSchedule] for a task or array, whose node it updates.
 func (c *Repairer) compareTask(ctx context.Context, l *lineage, n *retries.Node, useCurrent bool) error {
-	first := l.member.FamilyRoot()
-	found, err := c.client.SpecsByID(ctx, first, n.Task)
-	newest := found[n.Task]
+	found, err := c.client.SpecsByID(ctx, l.member.FamilyRoot(), n.Task)
+	first, newest := found[l.member.FamilyRoot()], found[n.Task]
 	if err != nil || newest.ID == "" || newest.SpecGone { // The retry reports that the run is missing.
 		return err
 	}
-	present, err := c.presentDefinition(ctx, newest)
+	present, err := c.readDefinition(ctx, newest)
+	hasSameWork := func(t client.Task) bool { return workDigest(t.Spec) == workDigest(present.Spec) }
 	switch {
 	case isRefusal(err) && !useCurrent:
 		return nil
 	case err != nil:
 		return err
-	case isBasedOn(newest, present), isBasedOn(found[first], present) && !useCurrent: // A resume may have changed the resources.
-	case !useCurrent:
-		l.changedSchedule = l.schedule
+	case isBasedOn(newest, present.Spec):
+	case !useCurrent: // A resume may have changed the resources, so the first run shows whether the schedule has.
+		if !hasSameWork(newest) || hasSameWork(first) && !isBasedOn(first, present.Spec) {
+			l.changedSchedule = l.schedule
+		}
 	case present.Workflow != nil || present.Array != nil || newest.Spec.Array != nil:
-		return errOtherKind(newest)
+		return present.refuseReuse()
 	default:
-		l.replacement = new(asRetryOf(present, newest))
-		if workDigest(*l.replacement) != workDigest(newest.Spec) {
+		if l.replacement = new(present.asRetry()); !hasSameWork(newest) {
 			n.Forced = "changed"
 		}
 	}
@@ -142,7 +217,7 @@ func isBasedOn(run client.Task, definition task.Spec) bool {
 	if run.Spec.Edited != nil {
 		return workDigest(run.Spec) == workDigest(definition)
 	}
-	return run.ID != "" && definitionDigest(run.Spec) == definitionDigest(definition)
+	return definitionDigest(run.Spec) == definitionDigest(definition)
 }
 
 // isSameCall reports whether two specs call the same function with the same arguments, and can thus share a journal.

@@ -12,6 +12,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/policy/retries"
+	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/store/durable"
@@ -79,7 +80,8 @@ type workflowRepair struct {
 	wasPaused bool // "mw hold" of the workflow was in effect when a step ended
 
 	// These fields apply to a run of a schedule; see [workflowRepair.compareWithSchedule].
-	definition      string // the digest of the schedule's definition on which the new run is based, if known
+	present         presentDefinition
+	digest          string // the digest of the schedule's definition on which the new run is based, if known
 	changedSchedule string
 	keptParams      []string
 }
@@ -102,7 +104,7 @@ func (r *workflowRepair) decide(ctx context.Context, id task.ID) (plan []retries
 			return nil, err
 		}
 		if r.Current {
-			r.keepRunParams()
+			r.keepOwnParams()
 		}
 		r.keepParams()
 		if dropped, err = r.applyFile(ctx); err != nil {
@@ -117,7 +119,7 @@ func (r *workflowRepair) decide(ctx context.Context, id task.ID) (plan []retries
 		return nil, err
 	}
 	plan = retries.Plan(r.nodes())
-	r.markRedefined(plan)
+	r.markUnrequested(plan)
 	if r.old.State == string(task.StatusDone) && !slices.ContainsFunc(plan, retries.Decision.Runs) {
 		return nil, fmt.Errorf("%s %w", r.old.ID, ErrSucceeded)
 	}
@@ -183,7 +185,7 @@ func (r *workflowRepair) build(ctx context.Context, plan []retries.Decision) (sp
 		return spec, fmt.Errorf("%s %w: %w", r.old.ID, client.ErrNotAgain, err)
 	}
 	if spec = r.old.Spec.Again(r.old.ID); r.Current {
-		spec = asRetryOf(*r.File, r.old)
+		spec = r.present.asRetry()
 	}
 	if !r.All {
 		spec = retries.KeepGates(spec, r.old.Spec, r.old.Submitted, time.Now())
@@ -192,11 +194,14 @@ func (r *workflowRepair) build(ctx context.Context, plan []retries.Decision) (sp
 	if r.File != nil {
 		spec = r.correctWorkflow(ctx, spec)
 	}
+	if r.hasOwnParams() {
+		spec = workflow.WithOwnParams(spec)
+	}
 	if limit := r.Changes.Timeout; limit != nil && spec.WorkflowTimeout != 0 && (*limit == 0 || *limit > spec.WorkflowTimeout) {
 		spec.WorkflowTimeout = *limit
 	}
 	if len(r.steps) > 0 { // otherwise the master never created the steps, so the spec still has the plan
-		spec.Workflow = &task.Workflow{Params: spec.Workflow.Params, Plan: steps, Digest: r.definition}
+		spec.Workflow = &task.Workflow{Params: spec.Workflow.Params, Plan: steps, Digest: r.digest}
 	}
 	if len(spec.After) > 0 {
 		spec.After, err = r.renew(ctx, r.old.ID, spec.After)
@@ -251,7 +256,7 @@ func (r *workflowRepair) findRun(ctx context.Context, id task.ID) ([]client.Task
 		family = slices.Insert(family, 0, retries.Run{Link: retries.Link{ID: id}})
 	}
 	for _, run := range family {
-		if run.Status == task.StatusDone && !r.All && len(r.From) == 0 && r.File == nil {
+		if run.Status == task.StatusDone && !r.All && len(r.From) == 0 && r.File == nil && !r.Current {
 			return nil, fmt.Errorf("%s %w", run.ID, ErrSucceeded)
 		}
 		steps, err := r.c.client.Steps(ctx, run.ID)

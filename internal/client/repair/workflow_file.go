@@ -159,19 +159,19 @@ func (r *workflowRepair) applyFile(ctx context.Context) (dropped []retries.Decis
 	}
 	if len(dropped) == len(old) && len(old) > 0 {
 		if r.Current {
-			return nil, fmt.Errorf("%s %w with %s, which has none of its steps; %s", r.old.ID, client.ErrNotAgain, r.correction(), freshRunAdvice(r.old.Spec))
+			return nil, r.present.refuseReuse()
 		}
 		return nil, fmt.Errorf("%s %w with this file, which has none of its steps; submit the file instead", r.old.ID, client.ErrNotAgain)
 	}
 	return dropped, nil
 }
 
-// markRedefined sets [retries.Decision].Redefined. A step downstream of a requested step would run anyway.
-func (r *workflowRepair) markRedefined(plan []retries.Decision) {
+// markUnrequested sets [retries.Decision].Unrequested.
+func (r *workflowRepair) markUnrequested(plan []retries.Decision) {
 	isRequested := make(map[*repairStep]bool)
 	for i, s := range r.steps {
 		isRequested[s] = slices.Contains(r.From, s.node.Name) || slices.ContainsFunc(s.after, func(e repairEdge) bool { return isRequested[e.step] })
-		plan[i].Redefined = s.file != nil && s.node.Forced != "" && !isRequested[s]
+		plan[i].Unrequested = (plan[i].Repeats || s.node.Forced != "") && !isRequested[s]
 	}
 }
 
@@ -196,7 +196,7 @@ func (r *workflowRepair) replaceEdges(s *repairStep) (same bool) {
 // compare describes how the file changes the work of a step. It returns "" if the old results stay valid.
 func (r *workflowRepair) compare(ctx context.Context, s *repairStep) (change string, err error) {
 	const unknown = "the history has not kept its definition"
-	spec, err := r.c.client.Shrink(ctx, s.file.Spec.WithParams(r.File.Workflow.Params))
+	spec, err := r.c.client.Shrink(ctx, s.file.Spec.WithParams(r.comparedParams(s)))
 	switch {
 	case err != nil || s.old.SpecGone:
 		return unknown, err

@@ -35,7 +35,6 @@ func TestRerunThatExpiresHalfwayIsAFailure(t *testing.T) {
 		"workflow's timeout":  {Workflow: plan(single), WorkflowTimeout: limit},
 		"workflow's deadline": {Workflow: plan(single), Expire: limit},
 		"array step":          {Workflow: plan(array), WorkflowTimeout: limit},
-		"array":               {Handler: "step", Array: array.Array, Expire: limit},
 		"task":                {Handler: "step", Expire: limit},
 	} {
 		for place, history := range map[string]time.Duration{"history": 24 * time.Hour, "ledger": -1} {

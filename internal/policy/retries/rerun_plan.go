@@ -116,8 +116,9 @@ type Decision struct {
 	// Restores is true if the node runs only because it was undone, in this run or in an earlier run.
 	Restores bool `json:"-"`
 
-	// Redefined is true if the node runs only because a correction has added or changed it.
-	Redefined bool `json:"-"`
+	// Unrequested is true if a step is new or changed, or repeats successful work, although neither it nor a step upstream
+	// of it is in [PlanRequest].From.
+	Unrequested bool `json:"-"`
 
 	repeat setupRepeat
 }

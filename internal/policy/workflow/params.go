@@ -82,6 +82,27 @@ func OverrideParams(spec task.Spec, params map[string]string) (task.Spec, error)
 		w.Params[name] = params[name]
 	}
 	spec.Workflow = &w
-	spec = spec.WithParams(w.Params)
+	spec = WithOwnParams(spec.WithParams(w.Params))
 	return spec, spec.Validate()
+}
+
+// paramFlag is the entry of [task.Overrides].Fields for a scheduled run whose parameters a flag has chosen.
+const paramFlag = "param"
+
+// HasOwnParams reports whether [WithOwnParams] has marked a run.
+func HasOwnParams(run task.Spec) bool {
+	return run.Overrides != nil && slices.Contains(run.Overrides.Fields, paramFlag)
+}
+
+// WithOwnParams records that the parameters of a run do not follow its schedule.
+func WithOwnParams(run task.Spec) task.Spec {
+	if HasOwnParams(run) {
+		return run
+	}
+	var o task.Overrides
+	if run.Overrides != nil {
+		o = *run.Overrides
+	}
+	o.Fields, run.Overrides = append(slices.Clip(o.Fields), paramFlag), &o
+	return run
 }

@@ -15,12 +15,12 @@ import (
 // reportStepBackfill prints what "mw cron backfill --step" does beyond the requested steps, and what it leaves undone.
 // It returns an error if a time was refused.
 func reportStepBackfill(c *cli.Context, client ops.Queue, name string, reports []ops.BackfillRun) error {
-	var changed, keptParams []string
+	var also, keptParams []string
 	for _, run := range reports {
-		changed, keptParams = append(changed, run.Changed...), append(keptParams, run.KeptParams...)
+		also, keptParams = append(also, run.Also...), append(keptParams, run.KeptParams...)
 	}
-	if len(changed) > 0 {
-		console.Notef("these steps run too, because the schedule has changed them: %s", distinctNames(changed))
+	if len(also) > 0 {
+		console.Notef("these steps run too: %s", distinctNames(also))
 	}
 	NoteKeptParams(keptParams)
 	outdated, err := ops.FindOutdatedSchedules(c.Context, client, name, reports)

@@ -27,12 +27,12 @@ function planOf({exists, task, stopped, resumes, refused}) {
 function Preview({preview, step, zone}) {
   const {unmatched, outdated} = preview, times = preview.times ?? [];
   const omitted = times.length - runsOf(times), cause = step ? 'without a run that it can resume' : 'with a successful or unfinished run';
-  const changed = distinct(times.map(time => time.changed ?? [])), kept = distinct(times.map(time => time.kept_params ?? []));
+  const also = distinct(times.map(time => time.also ?? [])), kept = distinct(times.map(time => time.kept_params ?? []));
   return html`<>
     <p>
       ${`The period has ${plural(times.length, 'scheduled time')} in ${zone}.`}
       ${step && ` The step ${step} and its dependents run again, with the present definition.`}
-      ${changed && ` These steps run too, because the schedule has changed them: ${changed}.`}
+      ${also && ` These steps run too: ${also}.`}
       ${kept && ` These parameters keep the value of the resumed run: ${kept}.`}
       ${omitted > 0 && ` The backfill omits ${count(omitted)} ${cause}.`}
     </p>
