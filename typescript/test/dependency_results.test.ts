@@ -50,10 +50,22 @@ test("results from other languages lose their tags, and are never rounded", asyn
   assert.throws(() => job.after, /has an integer that a JavaScript number cannot hold/);
 });
 
-test("the results of a job array keep their positions", async (t) => {
-  const array = await mw(["submit", "--detach", "--array", "1-5", "[ $((MW_INDEX % 2)) = 0 ] && echo $MW_INDEX > $MW_RESULT"]);
-  const job = await jobWith(t, { afterAny: [array] });
-  assert.deepEqual(job.resultOf(array), [undefined, 2, undefined, 4, undefined]);
+test("a job array's results omit the elements without a result, with a warning", async (t) => {
+  const reader = defineTask("array-reader", {}, (_: void, job) => Object.values(job.after)[0]);
+  serve(t, [reader]);
+  const cases: [range: string, command: string, results: number[], isPartial: boolean][] = [
+    ["0-3", "true", [0, 1, 2, 3], false],
+    ["0-3", "[ $MW_INDEX != 1 ]", [0, 2, 3], true],
+    ["10-13", "[ $MW_INDEX != 12 ]", [10, 11, 13], true],
+    ["1-4", "{ [ $MW_INDEX != 1 ] || exit 0; }", [2, 3, 4], true],
+    ["1-4", "exit 0", [], false],
+  ];
+  await Promise.all(cases.map(async ([range, command, results, isPartial]) => {
+    const array = await mw(["submit", "--detach", "--array", range, `${command} && echo $MW_INDEX > $MW_RESULT`]);
+    const task = await cluster.client.submit(reader, undefined, { afterAny: [array] });
+    assert.deepEqual(await task.result(), results);
+    assert.equal((await mw(["status", "-o", "json", task.id])).includes("partial_input"), isPartial, command);
+  }));
 });
 
 test("every attempt of a durable function has the results, and a masked result adds a warning", async (t) => {

@@ -166,7 +166,7 @@ export class Attempt implements EnclosingJob {
       stack: typeof stderr === "string" ? stderr : undefined,
       elapsed: ended - received,
     });
-    if (this.#dependencies?.warning) ending.warnings = [this.#dependencies.warning];
+    if (this.#dependencies?.warnings.size) ending.warnings = [...this.#dependencies.warnings.values()];
     return { id: job.id, ...ending, stdout: this.output.close(), took: formatSeconds(ended - started) };
   }
 

@@ -1,13 +1,12 @@
 import type * as wire from "../generated/wire.js";
 import { decode } from "../values/json.js";
 
-const firstElement = 1;
 const pythonTag = "$mwqueue"; // See "Python payloads" in docs/reference/remote-workers.md.
 
 /** The results of a job's dependencies. Each result is decoded when the handler reads it. */
 export class DependencyResults {
-  /** The warning for the attempt's record, once the handler has read a masked result. */
-  warning: wire.TaskWarning | undefined;
+  /** The warnings for the attempt's record about the results that the handler has read, by code. */
+  readonly warnings = new Map<string, wire.TaskWarning>();
   readonly #byIdOrName = new Map<string, wire.DependencyResult>();
   #all: Record<string, unknown> | undefined;
 
@@ -29,23 +28,18 @@ export class DependencyResults {
   }
 
   #read(dependency: wire.DependencyResult): unknown {
-    const { task } = dependency;
+    const { task, elements = [], without_result: gaps } = dependency;
     if (dependency.result_masked) {
-      const message = `the result of its dependency ${task} has *** in place of the value of a secret`;
-      this.warning ??= { code: "masked_input", message };
+      this.#warn("masked_input", `the result of its dependency ${task} has *** in place of the value of a secret`);
     }
-    return dependency.array ? parseElements(dependency) : parse(dependency.result, task);
+    if (gaps) this.#warn("partial_input", `the results of ${task} omit the elements that failed or returned nothing: ${gaps}`);
+    if (!dependency.array) return parse(dependency.result, task);
+    return elements.map(({ index, result }) => parse(result, `${task}.${index}`));
   }
-}
 
-/** Returns the results of a job array, with `undefined` for each element that has none. */
-function parseElements({ task, elements = [], without_result: gaps = 0 }: wire.DependencyResult): unknown[] {
-  const results: unknown[] = [];
-  for (const { index, result } of elements) {
-    for (; gaps > 0 && firstElement + results.length < index; gaps--) results.push(undefined);
-    results.push(parse(result, `${task}.${index}`));
+  #warn(code: string, message: string): void {
+    if (!this.warnings.has(code)) this.warnings.set(code, { code, message });
   }
-  return results.concat(Array.from({ length: gaps }));
 }
 
 /** Returns a result's JSON value. Any other result, such as a command's, is returned as text or as bytes. */

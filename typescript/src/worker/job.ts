@@ -58,7 +58,8 @@ export class Job {
 
   /**
    * The results of the task's dependencies, by task ID. A dependency that has failed or has returned nothing has
-   * `undefined`. A job array has an array of results. A result that is not JSON is a string, or a Buffer if it is binary.
+   * `undefined`. A job array has an array of results, in order, which omits the elements without a result.
+   * A result that is not JSON is a string, or a Buffer if it is binary.
    */
   get after(): Readonly<Record<string, unknown>> {
     return this.#attempt.dependencies.all;
