@@ -46,7 +46,8 @@ type ClientConfig struct {
 
 	// Coordinator holds advanced connection settings, such as a custom dialer. The other fields of
 	// ClientConfig take precedence over it. If the Servers field above is empty and
-	// Coordinator.Servers is set, Coordinator.Servers is used.
+	// Coordinator.Servers is set, Coordinator.Servers is used. Coordinator.SessionTimeout defaults to
+	// [coordinator.LongTimeout], which is 40s. With a URL, it is the time to live of a worker's lease.
 	Coordinator coordinator.Config
 
 	// HTTP is used to fetch progress from workers that do not accept direct connections. Default: a
