@@ -1,10 +1,14 @@
 """Tasks that submit tasks: slot lending and child reuse."""
 
+import asyncio
+from unittest.mock import Mock
+
 import pytest
 import tasks
 from support import PATIENCE
 
 import mwqueue as mw
+from mwqueue._worker.pool import Pool
 
 
 @pytest.mark.parametrize("pool", ["process", "thread"])
@@ -20,6 +24,33 @@ def test_more_parents_than_a_worker_can_lend_to(mw_worker, queue):
     mw_worker("tasks", "-q", queue, "-c1", "--pool=thread")
     parent = tasks.wait_for_child.options(queue=queue)
     assert mw.gather(mw.submit_all([parent.prepare("result")] * 20), PATIENCE) == [2] * 20
+
+
+@pytest.mark.parametrize("kind", ["process", "thread"])
+def test_prefetched_parents_do_not_start_in_a_lent_slot(kind):
+    async def run():
+        listener, has_lent = Mock(), asyncio.Event()
+        listener.on_status_change = has_lent.set
+        processes = []
+
+        def start_process(on_message, on_exit):
+            processes.append(process := Mock())
+            process.emit = lambda message: on_message(process, message)
+            asyncio.get_running_loop().call_soon(process.emit, {"ready": ["parent"]})
+            return process
+
+        pool = Pool(Mock(pool=kind, concurrency=1), listener, start_process)
+        await pool.start()
+        pool.add([{"id": job_id, "handler": "parent"} for job_id in "abc"])
+        processes[0].emit({"wait": {"id": "a", "waiting": True}})
+        await asyncio.wait_for(has_lent.wait(), PATIENCE)
+        assert [call.args[0] for call in listener.on_report.call_args_list] == [
+            {"id": job_id, "outcome": "returned"} for job_id in "bc"
+        ]
+        pool.add([{"id": "child", "handler": "parent"}])
+        assert [call.args[0]["id"] for each in processes for call in each.send.call_args_list] == ["a", "child"]
+
+    asyncio.run(run())
 
 
 def test_retried_parent_reuses_its_children(cluster, tmp_path):

@@ -85,13 +85,17 @@ var prefetchRules = []struct {
 		return s.whetherStarted(j)
 	}},
 
-	{"A running job lends its slot", "started, done", func(s *stage) string {
+	{"A running job lends its slot", "started or returned", func(s *stage) string {
 		j := s.prefetch(api.Job{})
 		s.release(j)
 		s.change(func() { s.running.response = "wait" })
 		s.awaitReport(j)
 		s.stop(s.running, "cancelled")
-		return s.fate(j)
+		fate := s.fate(j)
+		if fate == "started, done" || fate == "returned" && !s.wasTooSlow() {
+			return "started or returned"
+		}
+		return fate + " after waiting"
 	}},
 
 	{"The deadline of `mw drain` passes", "returned", func(s *stage) string {

@@ -229,7 +229,6 @@ class Pool:
         if self._is_serial and len(self._active_children()) < self._settings.concurrency + len(self._waiting):
             self._spawn()
         self._lend_slots()
-        self._dispatch()
 
     def _lend_slots(self) -> None:
         """Lend the slots of waiting jobs. In the process pool, each loan needs an additional ready process."""
@@ -240,6 +239,7 @@ class Pool:
         if not lenders:
             return
         self._waiting.update(dict.fromkeys(lenders, True))
+        self.return_queued()  # Prefetched jobs must not overtake the children of the waiting jobs.
         before, limit = self.lent_slots, _MAX_LOANS_PER_SLOT * self._settings.concurrency
         self.lent_slots += sum(job.slots for job in lenders)
         if before < limit <= self.lent_slots:
