@@ -110,7 +110,7 @@ type Registration struct {
 	// Blocked is true while a remote worker's event loop is blocked. The worker is assigned no task.
 	Blocked bool `json:"blocked,omitempty"`
 
-	// BlockReason describes a block that has lasted for several seconds, and names the running handlers.
+	// BlockReason describes a block that has outlasted the lease, and names the running handlers.
 	BlockReason string `json:"block_reason,omitempty"`
 
 	// Reports is true once an attempt on this worker has reported [Progress]. Clients query a

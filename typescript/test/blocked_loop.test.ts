@@ -3,7 +3,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test, type TestContext } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { blocking, computing } from "./programs/tasks.js";
+import { blocking, chunking, computing } from "./programs/tasks.js";
 import { cluster, mw } from "./support/dev_cluster.js";
 import { Daemon, eventually, instanceIn, linesOf, scratch } from "./support/processes.js";
 import { type Fault, startProxy } from "./support/proxy.js";
@@ -23,9 +23,10 @@ function setUp(t: TestContext, queue: string) {
     submit: (args: ReturnType<typeof quick>, atMostOnce = false) => {
       return cluster.client.submitMany(computing, args, { queue, atMostOnce });
     },
-    startWorker: async (concurrency: number, faultOf: (path: string, body: string) => Fault = () => undefined) => {
+    submitChunks: (ms: number, ...gates: string[]) => cluster.client.submit(chunking, { ms, gates: [...gates, gate] }, { queue }),
+    startWorker: async (concurrency: number, faultOf: (path: string, body: string) => Fault = () => undefined, lease = "40s") => {
       const proxy = await startProxy(cluster.env.MW_URL, faultOf);
-      const flags = [`--queue=${queue}`, `--concurrency=${concurrency}`];
+      const flags = [`--queue=${queue}`, `--concurrency=${concurrency}`, `--lease=${lease}`];
       const worker = Daemon.worker("tasks.js", flags, { ...cluster.env, MW_URL: proxy.url });
       t.after(() => worker.kill().then(proxy.close));
       await worker.logged(/ready as/);
@@ -78,13 +79,13 @@ describe("a blocked worker", { concurrency: true }, () => {
 
   test("gets no tasks, is named in its log and by mw doctor, and recovers", async (t) => {
     const { quick, blocker, submit, startWorker, starts, allOnce, unblock } = setUp(t, "hung");
-    const worker = await startWorker(8);
+    const worker = await startWorker(8, undefined, "10s");
     const instance = instanceIn(worker.output);
     const [blocked] = await submit([blocker()]);
     await eventually(() => starts().length);
     const tasks = [...(await submit(quick(3))), ...(await submit(quick(3), true))]; // The main thread's fetch is waiting.
 
-    const reason = `the event loop has been blocked for over 5s; running handlers: computing (${blocked?.id})`;
+    const reason = `the event loop has been blocked for over 10s; running handlers: computing (${blocked?.id})`;
     await eventually(() => worker.output.includes(reason));
     await eventually(async () => (await doctor()).includes(`${instance} gets no tasks: ${reason}`));
     const workers = JSON.parse(await mw(["workers", "-o", "json"])) as { instance: string; activity: string; reason?: string }[];
@@ -101,16 +102,43 @@ describe("a blocked worker", { concurrency: true }, () => {
     assert.deepEqual(starts(), allOnce());
   });
 
-  test("logs nothing about a short block", async (t) => {
+  test("logs nothing about a block that is shorter than the lease", async (t) => {
     const worker = await setUp(t, "short").startWorker(1);
     const runFor = async (ms: number) => (await cluster.client.submit(blocking, ms, { queue: "short" })).result();
-    const { log } = await eventually(async () => {
-      const [began, known] = [performance.now(), worker.output.length];
-      await runFor(2000);
-      await runFor(0);
-      return performance.now() - began < 4900 ? { log: worker.output.slice(known) } : undefined; // The machine may stall.
+    const known = worker.output.length;
+    await runFor(5500);
+    await runFor(0);
+    assert.equal(worker.output.slice(known), "");
+  });
+
+  test("runs other jobs beside a handler that blocks in every turn", async (t) => {
+    const { quick, submit, submitChunks, startWorker, unblock } = setUp(t, "chunks");
+    let isAnnounced = false;
+    const worker = await startWorker(8, (_, body) => void (isAnnounced ||= body.includes('"blocked":')));
+    const chunks = await submitChunks(1400);
+    await eventually(() => isAnnounced);
+    const tasks = await submit(quick(1));
+    await eventually(async () => (await tasks[0]?.status())?.state === "done");
+    assert.deepEqual(await resultsOf(tasks), [{ pid: worker.child.pid, attempt: 1 }]);
+    unblock();
+    await chunks.result();
+  });
+
+  test("announces the hang of a handler that has blocked before", async (t) => {
+    const { submitChunks, startWorker, unblock } = setUp(t, "relapse");
+    const changes = [false];
+    await startWorker(8, (path, body) => {
+      const isBlocked = body.includes('"blocked":');
+      if (path.endsWith("/heartbeat") && isBlocked !== changes.at(-1)) changes.push(isBlocked);
+      return undefined;
     });
-    assert.equal(log, "");
+    const firstGate = join(scratch, "relapse.first");
+    const chunks = await submitChunks(600_000, firstGate);
+    await eventually(() => changes.length === 2);
+    writeFileSync(firstGate, "");
+    await eventually(() => changes.length === 4);
+    unblock();
+    await chunks.result();
   });
 
   test("starts no job whose return is unacknowledged", async (t) => {
@@ -136,18 +164,19 @@ describe("a blocked worker", { concurrency: true }, () => {
     assert.deepEqual(starts(), allOnce());
   });
 
-  test("returns its jobs to a master that rejects the announcement, as 1.5.0 does", async (t) => {
+  test("keeps the jobs that have slots if the master rejects the announcement, as 1.5.0 does", async (t) => {
     const { quick, blocker, submit, startWorker, starts, allOnce, unblock } = setUp(t, "older");
     const body = JSON.stringify({ type: "urn:mw:problem:invalid", code: "invalid", detail: 'unknown field "blocked"' });
-    const rejection = { status: 400, body, type: "application/problem+json" };
-    const first = await startWorker(8, (_, request) => (request.includes('"blocked":') ? rejection : undefined));
-    const blocked = await submit([blocker()]);
-    await eventually(() => starts().length);
-    const tasks = await submit(quick(6));
-    const second = await startWorker(1);
-    assert.deepEqual(await resultsOf(tasks), Array(6).fill({ pid: second.child.pid, attempt: 1 }));
+    const tasks = await submit([blocker(), ...quick(6)]);
+    const requests: string[] = [];
+    const worker = await startWorker(8, (_, request) => {
+      requests.push(request);
+      return request.includes('"blocked":') ? { status: 400, body, type: "application/problem+json" } : undefined;
+    });
+    await eventually(() => requests.filter((request) => request.includes('"blocked":')).length >= 2);
     unblock();
-    assert.deepEqual(await resultsOf(blocked), [{ pid: first.child.pid, attempt: 1 }]);
+    assert.deepEqual(await resultsOf(tasks), Array(7).fill({ pid: worker.child.pid, attempt: 1 }));
+    assert.deepEqual(requests.filter((request) => request.includes('"returned"')), []);
     assert.deepEqual(starts(), allOnce());
   });
 });

@@ -10,15 +10,14 @@ import { readStartedJobs, type StartedJob } from "./started_jobs.js";
 
 const tick = 0.25;
 const blockSeconds = 1; // as long as a job may wait for a slot
-const longBlockSeconds = 5;
 const pollInterval = 0.01; // during a block, because the worker cannot fetch until the monitor notices its end
 const fetchWait = 2; // The master hands back a job that it cannot deliver only if the fetch waits for over a second.
 const batchSize = 200;
 
 /** A block, as the heartbeats announce it. */
 export interface Block {
-  /** Set when the block has become long. */
-  reason?: string;
+  /** Set when the block has outlasted the lease. */
+  reason: string | undefined;
   /** Set when a master has accepted the announcement. */
   isKnownToMaster?: boolean;
 }
@@ -30,6 +29,8 @@ export interface MonitorHost {
   readonly transport: Transport;
   /** The path of the worker's instance in the API. */
   readonly path: string;
+  /** The lease's duration in seconds. Only a longer block is logged, because a handler may simply be computing. */
+  readonly ttl: number;
   post(message: FromThread): void;
   log(message: string): void;
   /** Sets the block for the heartbeats, and sends a heartbeat. */
@@ -37,6 +38,9 @@ export interface MonitorHost {
 }
 
 export class BlockMonitor {
+  /** The last announced block, with the IDs of the jobs that had started. */
+  #previous = { seconds: 0, ids: new Set<string>() };
+
   constructor(private readonly host: MonitorHost) {}
 
   /** Runs until the lease is lost. */
@@ -53,8 +57,7 @@ export class BlockMonitor {
   /** Counts ticks instead of reading the clock, so that a pause of the whole process is not a block. */
   async #staysSilent(activity: number): Promise<boolean> {
     const { shared } = this.host;
-    // Without a handler, the application causes the block. If it does so constantly, the worker must still get jobs.
-    for (let silence = 0; silence < (shared.running > 0 ? blockSeconds : longBlockSeconds); silence += tick) {
+    for (let silence = 0; silence < blockSeconds; silence += tick) {
       await sleep(tick, undefined);
       if (shared.activity !== activity) return false;
     }
@@ -62,30 +65,46 @@ export class BlockMonitor {
   }
 
   async #handleBlock(activity: number, since: number): Promise<void> {
-    const { shared, started } = this.host;
+    const { shared, started, ttl } = this.host;
     const jobs = readStartedJobs(started, shared, activity);
     if (!jobs) return;
     const resumed = new AbortController();
-    const block: Block = {};
+    const tolerance = this.#toleranceFor(jobs);
+    let block: Block | undefined;
+    let reason: string | undefined;
     let returning: Promise<void> | undefined;
-    this.host.announce(block);
     void this.#sendReports(jobs.flatMap(({ report }) => report ?? []), resumed.signal);
     while (shared.activity === activity && shared.isLeaseSafe) {
-      if (!block.reason && now() - since >= longBlockSeconds) {
-        block.reason = `the event loop has been blocked for over ${longBlockSeconds}s; ${describeRunning(jobs)}`;
-        this.host.announce(block);
-        this.host.log(block.reason);
+      if (!reason && now() - since >= ttl) {
+        reason = `the event loop has been blocked for over ${ttl}s; ${describeRunning(jobs)}`;
+        this.host.log(reason);
       }
-      // A master before 1.6.0 pauses a worker that returns jobs for up to 16 s, which a short block does not justify.
-      if (block.isKnownToMaster ?? block.reason) returning ??= this.#takeOver(jobs, activity, resumed.signal);
+      if (now() - since >= tolerance && (!block || block.reason !== reason)) {
+        block = { reason };
+        this.host.announce(block);
+      }
+      // A master before 1.6.0 would pause the worker for up to 16 s after the returns.
+      if (block?.isKnownToMaster) returning ??= this.#takeOver(jobs, activity, resumed.signal);
       await sleep(pollInterval, undefined);
     }
-    const seconds = Math.round(now() - since);
+    const seconds = now() - since;
     resumed.abort();
     await returning;
-    this.host.announce(undefined);
-    const warning = block.reason && `the event loop was blocked for ${seconds}s; ${describeRunning(jobs)}`;
+    if (block) {
+      this.#previous = { seconds, ids: new Set(jobs.map(({ id }) => id)) };
+      this.host.announce(undefined);
+    }
+    const warning = reason && `the event loop was blocked for ${Math.round(seconds)}s; ${describeRunning(jobs)}`;
     this.host.post({ type: "unblocked", warning });
+  }
+
+  /**
+   * Returns the seconds after which a block is announced. A fetch needs several turns of the event loop, so code that blocks
+   * in every turn would starve all other jobs if each block caused a takeover. Such code can still hang later.
+   */
+  #toleranceFor(jobs: StartedJob[]): number {
+    const hasNewCause = jobs.some(({ id, isRunning }) => isRunning && !this.#previous.ids.has(id));
+    return hasNewCause ? 0 : 2 * this.#previous.seconds;
   }
 
   /** Returns jobs until the signal aborts. Meanwhile, the main thread can neither fetch nor start a job. */

@@ -33,10 +33,12 @@ let block: Block | undefined;
 
 port.on("message", (message: ToThread) => {
   switch (message.type) {
-    case "registered":
-      void keepLease(message.path, message.ttl, message.sent);
-      void new BlockMonitor({ shared, started: data.started, transport, path: message.path, post, log, announce }).run();
+    case "registered": {
+      const { path, ttl, sent } = message;
+      void keepLease(path, ttl, sent);
+      void new BlockMonitor({ shared, started: data.started, transport, path, ttl, post, log, announce }).run();
       break;
+    }
     case "status":
       status = { draining: message.draining, lent: message.lent };
       changed.abort();

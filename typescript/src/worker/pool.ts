@@ -85,7 +85,7 @@ export class Pool {
   #startJobs(): void {
     const { settings, heartbeats } = this.host;
     for (const [id, queued] of this.#queued) {
-      const { job } = queued;
+      const { job, received } = queued;
       const busy = this.#used - this.lent;
       if ((busy > 0 && busy + slotsOf(job) > settings.slots) || !heartbeats.shared.isLeaseSafe) break;
       if (now() - this.#lastTurn > maxBusySeconds) {
@@ -93,6 +93,11 @@ export class Pool {
         break;
       }
       this.#queued.delete(id);
+      // A handler that blocks the event loop also blocks the return timer.
+      if (now() - received >= maxQueueSeconds) {
+        this.listener.onReport({ id, outcome: "returned" });
+        continue;
+      }
       this.#used += slotsOf(job);
       this.#starting.push(queued);
     }
@@ -119,9 +124,9 @@ export class Pool {
     if (!next) return;
     const { job, received, epoch } = next;
     const { shared, startedJobs } = this.host.heartbeats;
-    // A handler that blocks the event loop also blocks the return timer. The master records the expiry of a returned job.
-    const isInTime = now() - received < Math.min(maxQueueSeconds, job.expires_in ?? Infinity);
-    if (isInTime && shared.isLeaseSafe && startedJobs.add(job, epoch)) {
+    // NB: Age is no reason to return a job that has a slot, because the master would pause this worker.
+    const hasExpired = now() - received >= (job.expires_in ?? Infinity); // The master records the expiry of a returned job.
+    if (!hasExpired && shared.isLeaseSafe && startedJobs.add(job, epoch)) {
       this.#inNewContext(() => void this.#run(job, received));
     } else {
       this.#used -= slotsOf(job);

@@ -1,6 +1,6 @@
 // The tasks of the tests that need a worker process.
 import { appendFileSync, existsSync } from "node:fs";
-import { setTimeout as sleep } from "node:timers/promises";
+import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import { defineTask } from "mwqueue";
 
 /** Appends a line to a file. All processes share the monotonic clock. */
@@ -31,6 +31,17 @@ export const computing = defineTask("computing", {}, ({ n, file, gate }: { n: nu
   note(file, String(n));
   while (gate && !existsSync(gate)) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20);
   return { pid: process.pid, attempt: job.attempt };
+});
+
+/** Blocks the event loop in every turn, for `ms` or until the test creates the next gate. It ends after the last gate. */
+export const chunking = defineTask("chunking", {}, async ({ ms, gates }: { ms: number; gates: string[] }) => {
+  for (const gate of gates) {
+    while (!existsSync(gate)) {
+      await nextTurn();
+      const end = performance.now() + ms;
+      while (performance.now() < end && !existsSync(gate)) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20);
+    }
+  }
 });
 
 /** Waits at a gate, and ignores its signal. */
