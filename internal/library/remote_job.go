@@ -85,7 +85,7 @@ func (j *remoteJob) SetLending(lending bool) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	if lending {
-		i.slots.lent += i.slots.slotsOf(j)
+		i.returnLocked(i.slots.lend(j))
 		i.refetchIfFullLocked()
 	} else {
 		i.slots.lent -= i.slots.slotsOf(j)

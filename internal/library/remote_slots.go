@@ -8,6 +8,7 @@ import (
 const (
 	maxPrefetch      = 500
 	maxPrefetchBytes = 8 << 20
+	maxLoansPerSlot  = 16 // the master's limit
 
 	// The master assigns as many single tasks as a worker should prefetch, but about a second of array elements. A worker
 	// that has received an element within elementMemory takes only what it should finish within prefetchTime.
@@ -51,6 +52,15 @@ func (q *slotQueue) next() *remoteJob {
 	q.waiting[0], q.waiting = nil, q.waiting[1:]
 	q.busy, q.bytes = q.busy+q.slotsOf(j), q.bytes-j.inputBytes()
 	return j
+}
+
+// lend lends a running job's slots. At the limit of waiting parents, it takes the jobs that are not children out of the
+// queue, because the master has assigned them before it could apply that limit.
+func (q *slotQueue) lend(j *remoteJob) (removed []*remoteJob) {
+	if q.lent += q.slotsOf(j); q.lent < maxLoansPerSlot*q.size {
+		return nil
+	}
+	return q.remove(func(j *remoteJob) bool { return j.Depth == 0 })
 }
 
 // release frees a job's slots.

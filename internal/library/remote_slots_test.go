@@ -48,6 +48,21 @@ func TestSlotQueue(t *testing.T) {
 	}
 }
 
+func TestPrefetchedParentsStopAtTheLimitOfLoans(t *testing.T) {
+	q, child := slotQueue{size: 2}, &remoteJob{Job: api.Job{Depth: 1}}
+	for range 100 {
+		q.add(&remoteJob{})
+	}
+	q.add(child)
+	parents, returned, j := 0, 0, q.next()
+	for ; j != nil && j != child; j = q.next() {
+		parents, returned = parents+1, returned+len(q.lend(j))
+	}
+	if parents != 32 || returned != 68 || j != child {
+		t.Errorf("started %d parents and returned %d, want 32 and 68; started the child: %v", parents, returned, j == child)
+	}
+}
+
 func TestMasterLimitsThePrefetchingOfSingleTasks(t *testing.T) {
 	q, now := slotQueue{size: 1, average: time.Hour}, time.Unix(1000, 0)
 	q.add(&remoteJob{Job: api.Job{Index: new(1)}, received: now})
