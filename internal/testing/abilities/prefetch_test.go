@@ -164,6 +164,30 @@ func TestPrefetchRules(t *testing.T) {
 	}
 }
 
+// Python is omitted, because it needs a process for each loan, and returns its prefetched jobs at every loan.
+func TestPrefetchedParentIsReturnedAtTheLimitOfLoans(t *testing.T) {
+	const maxLoans = 16
+	c := startCluster(t)
+	for _, name := range []string{"Go", "TypeScript"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := &stage{scriptedMaster: startScriptedMaster(t, c)}
+			s.worker = start(t, []string{"MW_URL=" + s.url, "MW_TOKEN=" + c.adminToken}, libraries[name].gatedWorker(t)...)
+			s.occupySlot()
+			for range maxLoans - 1 {
+				s.change(func() { s.running.response = "wait" })
+				s.occupySlot()
+			}
+			j := s.prefetch(api.Job{})
+			s.release(j)
+			s.change(func() { s.running.response = "wait" })
+			if s.awaitReport(j); j.report.Outcome != "returned" {
+				t.Errorf("the job's outcome is %q, want returned", j.report.Outcome)
+			}
+		})
+	}
+}
+
 // A stage is one run of a scenario.
 type stage struct {
 	*scriptedMaster

@@ -6,6 +6,7 @@ import { now } from "../values/durations.js";
 import { Attempt, type AttemptHost } from "./attempt.js";
 
 const maxQueueSeconds = 1; // After this time, another worker may be faster.
+const maxLoansPerSlot = 16; // the master's limit
 const maxBusySeconds = 0.02; // Jobs start back to back for this long without a turn of the event loop.
 
 const nextTick = process.nextTick.bind(process); // A test's fake timers may replace it.
@@ -162,8 +163,18 @@ export class Pool {
 
   #countLent(): void {
     this.lent = [...this.#running.values()].reduce((sum, { isLending, job }) => sum + (isLending ? slotsOf(job) : 0), 0);
+    if (this.lent >= maxLoansPerSlot * this.host.settings.slots) this.#returnParents();
     this.listener.onLending();
     this.#startJobs();
+  }
+
+  /** Returns the queued jobs that are not children. The master has assigned them before it could apply the limit of loans. */
+  #returnParents(): void {
+    for (const [id, { job }] of this.#queued) {
+      if (job.depth) continue;
+      this.#queued.delete(id);
+      this.listener.onReport({ id, outcome: "returned" });
+    }
   }
 }
 
