@@ -371,7 +371,7 @@ func testScheduleActions(c *cluster, p *tab, s scene) {
 	p.fill("region", "asia")
 	p.confirm("Submitted " + s.schedule)
 	c.eventually(`"region": ?"asia"`, "cron", "show", s.schedule, "-o", "json")
-	p.until("the grid has a failed, a resumed and a new run", `$$('.run-grid tbody tr:first-child .cell').map(cell => cell.classList[1]).join() === 'retried,done,done'`)
+	p.until("the grid has a repaired, a resumed and a new run", `$$('.run-grid tbody tr:first-child .cell').map(cell => cell.classList[1]).join() === 'closed,done,done'`)
 	p.use("Pause")
 	p.confirm("Paused " + s.schedule)
 	c.eventually(`"paused": ?true`, "cron", "show", s.schedule, "-o", "json")
