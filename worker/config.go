@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/launch/passenv"
 	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/internal/sys/hostinfo"
 	"github.com/mwqueue/mw/task"
@@ -174,6 +175,12 @@ type Config struct {
 	// HOME, LANG, USER and TMPDIR.
 	Env []string
 
+	// PassEnv names further variables of the worker's environment that commands and handler programs
+	// inherit, whatever their account or container. In a name, * matches any text. Env and a task's own
+	// variables override them. MW_ variables and variables that hold an mw credential are never passed,
+	// and naming one is an error. Default: none.
+	PassEnv []string
+
 	// ContainerRuntime runs the tasks that have an image: "podman", "apptainer", "docker", or "auto"
 	// for the first of these that is installed. It requires Linux and a statically linked Guard.
 	// Docker cannot be combined with RunAs or RunAsOwner. Default: "none".
@@ -224,6 +231,7 @@ type Config struct {
 	LogEveryFailure bool
 
 	previous *savedWorker // set by New after a reload
+	passed   []string     // the entries that PassEnv selects
 }
 
 const defaultListen = "127.0.0.1:0"
@@ -277,8 +285,12 @@ func (c Config) withDefaults() (Config, error) {
 		}
 	}
 	if c.Env == nil {
-		c.Env = guard.Inherited("PATH", "HOME", "LANG", "USER", "TMPDIR")
+		c.Env = guard.Inherited(passenv.Defaults...)
 	}
+	if err := passenv.Check(c.PassEnv, os.Environ()); err != nil {
+		return c, fmt.Errorf("worker: PassEnv: %w", err)
+	}
+	c.passed = passenv.Select(c.PassEnv, os.Environ())
 	c.Env = append(c.clusterEnv(), c.Env...)
 	switch {
 	case strings.ContainsAny(c.Name, "/\x00") || c.Name == "." || c.Name == "..":

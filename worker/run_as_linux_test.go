@@ -36,6 +36,20 @@ func traversableDir(t *testing.T) string {
 	return dir
 }
 
+func TestAnotherUserInheritsPassEnv(t *testing.T) {
+	dir := traversableDir(t)
+	t.Setenv("DATABASE_URL", "db")
+	t.Setenv("LOGNAME", "root")
+	t.Setenv("TMPDIR", t.TempDir()) // only root can write to it
+	cfg, p := serverAndDriver(t)
+	startWorker(t, worker.Config{Coordinator: cfg, Dir: filepath.Join(dir, "data"), RunAs: asNobody, PassEnv: []string{"*"}})
+	id := p.submit("echo $DATABASE_URL $HOME $USER $LOGNAME $TMPDIR")
+	p.assign(p.instance("w1"), id, "")
+	if a, _ := p.attempt(id, 1); string(a.Stdout) != "db / 64123 64123\n" {
+		t.Errorf("stdout %q, want the worker's variable and the account's own; stderr %q", a.Stdout, a.Stderr)
+	}
+}
+
 func TestCommandsRunAsAnotherUser(t *testing.T) {
 	dir := traversableDir(t)
 	secret, data := filepath.Join(dir, "secret"), filepath.Join(dir, "data")

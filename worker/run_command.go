@@ -375,6 +375,9 @@ func (d *directory) writeStdin(a *attempt) (path string, err error) {
 // guardRequest builds the request that makes the guard run the attempt's command.
 func (w *Worker) guardRequest(a *attempt, dir string, deadline time.Time) (guard.Request, error) {
 	base := a.user.env
+	if len(w.cfg.passed) > 0 { // They are not part of a.user.env, which also configures the container runtime.
+		base = slices.Concat(w.cfg.passed, base)
+	}
 	if a.spec.HookOf != "" {
 		base = slices.Concat(base, w.cfg.HookEnv)
 	}

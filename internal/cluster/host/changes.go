@@ -14,8 +14,8 @@ const (
 
 // reloadableFlags are the worker's flags that do not affect running commands, so a reload can change them.
 var reloadableFlags = []string{
-	"slots", "queue", "label", "handler", "output-limit", "output-total", "output-age", "input-cache", "grace",
-	"drain-timeout", "health-check", "health-interval", "metrics", "traces", "log-level", "log-format",
+	"slots", "queue", "label", "handler", "pass-env", "output-limit", "output-total", "output-age", "input-cache",
+	"grace", "drain-timeout", "health-check", "health-interval", "metrics", "traces", "log-level", "log-format",
 }
 
 // An instance describes a running process, or the process that the host's settings call for.

@@ -66,6 +66,15 @@ func TestUnitsKeepEarlierVariables(t *testing.T) {
 	}
 }
 
+func TestUnitsReceiveTheVariablesOfPassEnv(t *testing.T) {
+	u := Units{Host: &Host{Dir: t.TempDir()}, PassEnv: []string{"DATABASE_URL", "APP_*", "HOME", "*"}}
+	check(t, u.saveEnvironment([]string{"DATABASE_URL=db", "APP_MODE=a", "APP_JOIN=mwjoin_worker_x", "HOME=/root", "SSH_TTY=/dev/pts/0"}))
+	got, _ := os.ReadFile(u.Host.Path(environmentFile))
+	if want := "DATABASE_URL=\"db\"\nAPP_MODE=\"a\"\n"; string(got) != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestOperatorsUnitIsKept(t *testing.T) {
 	u := Units{Host: &Host{}, Dir: t.TempDir()}
 	check(t, os.WriteFile(u.path("worker"), []byte("[Unit]\n"), 0o644))

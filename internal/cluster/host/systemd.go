@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/mwqueue/mw/internal/launch/passenv"
 )
 
 // Agent is the name of the process that runs [Host.RunAgent] under systemd.
@@ -30,6 +32,8 @@ type Units struct {
 	Host    *Host
 	Program string // the path of mw
 	Dir     string // normally /etc/systemd/system
+
+	PassEnv []string // the patterns of the worker's --pass-env
 
 	Progress func(message string) // reports the steps that take time
 }
@@ -62,8 +66,8 @@ func (u Units) Check(ctx context.Context) error {
 }
 
 // Install writes, enables and starts the units. It restarts or reloads a running process only if its
-// settings or program have changed. The units receive the settings and S3 credentials among the given variables.
-// If a process cannot start, the earlier variables and worker flags stay in effect.
+// settings or program have changed. Among the given variables, the units receive the settings, the S3 credentials
+// and those that PassEnv names. If a process cannot start, the earlier variables and worker flags stay in effect.
 func (u Units) Install(ctx context.Context, environ []string) error {
 	earlier, err := u.checkpoint()
 	if err != nil {
@@ -130,9 +134,14 @@ func (u Units) saveEnvironment(environ []string) error {
 	}
 	lines := strings.FieldsFunc(string(old), func(r rune) bool { return r == '\n' })
 	escaper := strings.NewReplacer(`\`, `\\`, `"`, `\"`, "`", "\\`", `$`, `\$`)
+	// "*" would store the caller's login session, and every later session would restart the host.
+	patterns := slices.DeleteFunc(slices.Clone(u.PassEnv), func(pattern string) bool { return strings.Trim(pattern, "*") == "" })
+	passed := passenv.Select(patterns, environ)
 	for _, variable := range environ {
 		name, value, _ := strings.Cut(variable, "=")
-		if prefix, _, _ := strings.Cut(name, "_"); !slices.Contains([]string{"MW", "AWS", "MINIO"}, prefix) || selectsCluster(name) {
+		prefix, _, _ := strings.Cut(name, "_")
+		isSetting := slices.Contains([]string{"MW", "AWS", "MINIO"}, prefix) && !selectsCluster(name)
+		if !isSetting && !slices.Contains(passed, variable) {
 			continue
 		}
 		if strings.Contains(value, "\n") {

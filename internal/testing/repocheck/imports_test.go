@@ -107,7 +107,7 @@ func TestImportRules(t *testing.T) {
 
 // libraryLinks lists the packages of this module that a program links if it imports only package mw.
 const libraryLinks = ". internal/library internal/api internal/api/client internal/ops internal/ops/outbox " +
-	"submit/... internal/client/... worker/... internal/launch/container internal/launch/parent internal/launch/step " +
+	"submit/... internal/client/... worker/... internal/launch/container internal/launch/parent internal/launch/passenv internal/launch/step " +
 	"internal/policy/condition internal/policy/journal internal/policy/placement " +
 	"internal/policy/retries internal/policy/stream internal/policy/warning internal/policy/workflow " +
 	"internal/data/blob internal/data/blobstore internal/data/dependency " +

@@ -18,6 +18,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/internal/cluster/host"
+	"github.com/mwqueue/mw/internal/launch/passenv"
 	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/task"
@@ -35,10 +36,11 @@ func WorkerCommand() *cli.Command {
 		Description: `Runs the tasks that the master assigns to it, up to --slots at a time, and
 records their outcomes.
 
-A command inherits PATH, HOME, LANG, USER and TMPDIR from the worker. It also
-gets the task's own variables, MW_TASK_ID, MW_ATTEMPT, MW_FENCE, MW_WORKER,
-MW_QUEUE, MW_RESULT and MW_REPORT. MW_NAME is set if the task has a name,
-MW_AFTER if it has dependencies, and MW_DEADLINE with --timeout or --expire.
+A command inherits PATH, HOME, LANG, USER, TMPDIR and the variables of
+--pass-env from the worker. The task's own variables override them. It also gets
+MW_TASK_ID, MW_ATTEMPT, MW_FENCE, MW_WORKER, MW_QUEUE, MW_RESULT and MW_REPORT.
+MW_NAME is set if the task has a name, MW_AFTER if it has dependencies, and
+MW_DEADLINE with --timeout or --expire.
 
 If the worker dies, even by kill -9, its commands are killed before their tasks
 restart on another worker.
@@ -54,6 +56,7 @@ Examples:
    mw worker
    mw worker --name build1 --slots 8 --label disk=ssd
    mw worker --queue gpu,default
+   mw worker --pass-env DATABASE_URL --pass-env 'AWS_*'
    mw worker --idle-timeout 5m --time-limit 4h
    mw worker --handler resize=./resize.py    for "mw submit --handler resize"
    sudo mw worker --run-as mw                hide the worker's key from tasks`,
@@ -67,6 +70,7 @@ Examples:
 			&cli.BoolFlag{Name: "kill-daemons", Usage: "when a command ends, kill every process in its cgroup, even a daemon that other tasks use"},
 			&cli.BoolFlag{Name: "hide-gpus", Usage: "hide all GPUs from tasks that do not request one with --gpus"},
 			&cli.StringSliceFlag{Name: "handler", Usage: "register a handler as `NAME=PROGRAM`; the program reads the task's arguments from stdin and prints the result; repeatable"},
+			&cli.StringSliceFlag{Name: "pass-env", Usage: "pass the worker's environment variable `NAME` to all commands, but never MW_ variables or mw's credentials; * matches any text; repeatable or comma-separated"},
 			&cli.StringFlag{Name: "run-as", Usage: "run commands as `USER` or USER:GROUP, without access to the worker's data and keys; requires root", DefaultText: "the worker's user"},
 			&cli.BoolFlag{Name: "run-as-owner", Usage: "run each command as the Unix account of its verified owner; other tasks need --run-as; requires root"},
 			containerRuntimeFlag(),
@@ -170,6 +174,9 @@ func WorkerConfig(c *cli.Context) (worker.Config, error) {
 	}
 	var err error
 	if cfg.Queues, err = readQueues(c); err != nil {
+		return cfg, err
+	}
+	if cfg.PassEnv, err = readPassEnv(c); err != nil {
 		return cfg, err
 	}
 	if cfg.Labels, err = cmdline.ReadPairs(c, "label"); err != nil {
@@ -299,6 +306,17 @@ func readQueues(c *cli.Context) (queues []string, err error) {
 		}
 	}
 	return queues, nil
+}
+
+// readPassEnv parses --pass-env.
+func readPassEnv(c *cli.Context) (patterns []string, err error) {
+	for _, list := range c.StringSlice("pass-env") {
+		patterns = append(patterns, strings.Split(list, ",")...)
+	}
+	if err := passenv.Check(patterns, os.Environ()); err != nil {
+		return nil, cmdline.Usagef(c, "--pass-env: %v", err)
+	}
+	return patterns, nil
 }
 
 // readOffers parses --offer. The gpus result lists the GPU IDs if the flag names them. That result

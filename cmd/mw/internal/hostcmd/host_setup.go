@@ -72,6 +72,7 @@ type machine struct {
 
 	workerMode      inventory.AccountMode // the account mode that the worker's flags imply, if any
 	inheritsReserve bool                  // the host runs a worker that has no --reserve-mem of its own
+	passEnv         []string              // the patterns of the worker's --pass-env
 }
 
 func isRoot() bool { return os.Geteuid() == 0 }
@@ -100,7 +101,7 @@ func openMachine(c *cli.Context) (m *machine, err error) {
 
 func (m *machine) units() host.Units {
 	progress := func(message string) { console.Notef("%s", message) }
-	return host.Units{Host: m.Host, Program: m.program, Dir: "/etc/systemd/system", Progress: progress}
+	return host.Units{Host: m.Host, Program: m.program, Dir: "/etc/systemd/system", PassEnv: m.passEnv, Progress: progress}
 }
 
 // reserve locks the directory, unless the command is going to restart the host's running units.
@@ -204,7 +205,7 @@ func (m *machine) configureWorker(c *cli.Context, parse WorkerParser) error {
 		}
 	}
 	cfg, err := parse(c, append([]string{"--access", access.None, "--data", m.Path("worker")}, m.WorkerFlags...))
-	m.inheritsReserve = cfg.ReserveMemory == 0
+	m.inheritsReserve, m.passEnv = cfg.ReserveMemory == 0, cfg.PassEnv
 	if cfg.RunAsOwner {
 		m.workerMode = inventory.AccountsExisting
 	} else if cfg.RunAs != "" {
