@@ -36,8 +36,9 @@ func TestInteropHelmChartKeepsReleasedObjects(t *testing.T) {
 	})
 }
 
-// changeableFields matches what an upgrade is meant to replace: scripts, alerting rules and the version of kubectl.
-var changeableFields = regexp.MustCompile(`\n|^PrometheusRule/\S+ \.spec|\.image = \S+/kubectl:v`)
+// changeableFields matches what an upgrade is meant to replace: scripts and their variables, alerting rules and
+// the version of kubectl.
+var changeableFields = regexp.MustCompile(`\n|^Deployment/mw-setup \S+\.env\[]|^PrometheusRule/\S+ \.spec|\.image = \S+/kubectl:v`)
 
 // renderChart returns the values in a chart's objects, in the form "Service/mw-api .spec.ports[].port = 7181".
 func renderChart(t *testing.T, helm, chart, values string) nameSet {

@@ -1,12 +1,29 @@
 # See docs/operations/kubernetes.md. Helm checks these values against values.schema.json.
+# As a dependency, the chart also accepts "enabled", for the dependency's condition.
+
+# All object names start with RELEASE-mw, or with a release name that contains "mw". Do not change them after the installation.
+nameOverride: "" # replaces "mw", also in the labels
+fullnameOverride: "" # replaces the whole prefix
 
 image: mw:1 # for the servers, and for the pools that name no image
+imageTag: "" # replaces the tag of that image
+imagePullPolicy: "" # for all containers; default: Kubernetes chooses by the tag
 kubectlImage: registry.k8s.io/kubectl:v1.34.1 # for the pod that issues the tokens
 imagePullSecrets: [] # such as [{name: registry}]
+
+podSecurity: baseline # With "restricted", no pod runs as root, so commands are not isolated from their worker or each other.
+containerSecurityContext: {} # overrides the chart's fields in all containers
+
+commonLabels: {} # for all objects, including pods
+commonAnnotations: {}
+podLabels: {} # for all pods
+podAnnotations: {}
+secrets: {labels: {}, annotations: {}} # for the chart's Secrets
 
 hosts: [] # further names for the API's certificate, such as a load balancer's
 service: # of the API and the web UI
   type: ClusterIP
+  labels: {}
   annotations: {}
 
 server:
@@ -16,7 +33,21 @@ server:
     size: 120Gi # The blob store's default budget is 100 GiB. With S3, use 10Gi.
     className: "" # default: the default storage class
   env: [] # such as [{name: MW_MASTER_RETENTION, value: 48h}]
-  pod: {} # further fields of the pod's spec, such as nodeSelector, tolerations or serviceAccountName
+  volumeMounts: [] # for pod.volumes
+  podLabels: {}
+  podAnnotations: {}
+  containerSecurityContext: {}
+  serviceAccount: {create: false, name: "", labels: {}, annotations: {}} # such as a cloud role for S3
+  pod: {} # further fields of the pod's spec, such as nodeSelector, tolerations or securityContext
+
+setup: # the pod that creates the cluster and issues the tokens
+  resources: {} # default: requests of 10m and 64Mi, and a limit of 256Mi
+  podLabels: {}
+  podAnnotations: {}
+  containerSecurityContext: {}
+  serviceAccount: {create: true, name: "", labels: {}, annotations: {}}
+  rbac: {create: true} # its Role and RoleBinding
+  pod: {} # default: the servers' nodeSelector, tolerations and priorityClassName
 
 # Without a URL, the blob store is a directory on the first server's volume, and is not replicated.
 # After the installation, change the store with "mw store set".
@@ -36,17 +67,45 @@ s3:
 #   args: []            further flags of "mw worker", or the command's arguments
 #   keda: {min: 0, max: 20}   replaces "replicas" with a ScaledObject
 #   resources: {requests: {cpu: 100m, memory: 128Mi}}
-#   env, envFrom, volumeMounts   as in a container
+#   env, envFrom        the container's environment; commands see only the variables in passEnv
+#   passEnv: []         names or patterns, such as [DATABASE_URL, "AWS_*"]; by default, commands see none of the pool's variables
+#   passServiceAccountToken: false   true mounts the token, and lets commands read it and all other projected tokens
+#   volumeMounts        as in a container
+#   imageTag, imagePullPolicy, podLabels, podAnnotations, containerSecurityContext, serviceAccount   as above
 #   pod: {}             further fields of the pod's spec, such as volumes or nodeSelector
 pools:
   default:
     replicas: 2
+
+# API tokens for applications. The token NAME gets the Secret PREFIX-token-NAME, with the keys token, url and ca.crt.
+# A token has these optional fields:
+#
+#   role: user          viewer, user, worker or admin
+#   owner: NAME         the owner of its tasks
+#   queues, handlers, for   its scope, as lists; see "mw help token create"
+#   labels, annotations     for its Secret
+tokens: {}
+
+sso: # single sign-on; see "mw help sso set"
+  issuer: ""
+  clientId: ""
+  clientSecret: {name: "", key: client-secret} # an existing Secret
+  redirectUrl: "" # default: the Ingress's host
+  rules: [] # such as ["group=platform role=admin"]
+
+# Restricts incoming connections to the servers and the command pools. The lists hold peers, as in a NetworkPolicy's "from".
+networkPolicy:
+  enabled: false
+  apiFrom: [] # clients of the API, besides the release's pods; default: everyone
+  metricsFrom: [] # Prometheus, if serviceMonitor is enabled; default: all pods
+  hostsFrom: [] # workers outside the release, direct clients, and users of --pty; default: nobody
 
 ingress:
   enabled: false
   host: ""
   className: ""
   tlsSecret: "" # default: the controller's own certificate
+  labels: {}
   annotations: {}
 
 serviceMonitor: # also creates a PrometheusRule with the alerts

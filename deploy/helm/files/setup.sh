@@ -1,14 +1,18 @@
 # Creates the cluster, admits servers that have no data, and keeps valid credentials in the release's Secrets.
-# Every step can be repeated. Each line of TOKENS has the name of an API token and its flags.
+# Every step can be repeated. Each line of TOKENS has a Secret's name and the flags of its API token.
+# The arguments are the flags of "mw sso set".
 PATH=$PATH:/tools
 dir=/var/lib/mw/cluster
+newline='
+'
 
 kube() { timeout 60 kubectl "$@"; }
 on_server() { kube exec "$server" --container server -- env MW_ACCESS=$dir/access "$@"; }
 has_line() { echo "$1" | grep -qxF -- "$2"; }
-read_secret() { kube get secret "$NAME-$1" --output "go-template={{with .data}}{{with index . \"$2\"}}{{base64decode .}}{{end}}{{end}}"; }
+read_key() { kube get secret "$1" --output "go-template={{with .data}}{{with index . \"$2\"}}{{base64decode .}}{{end}}{{end}}"; }
+read_secret() { read_key "$NAME-$1" "$2"; }
 
-write_secret() { # SECRET KEY VALUE [KEY VALUE]
+write_secret() { # SECRET KEY VALUE [KEY VALUE]...
 	secret=$1 data=''
 	while shift && [ $# != 0 ]; do
 		data="$data${data:+,}\"$1\": \"$(printf %s "$2" | base64 -w 0)\""
@@ -46,8 +50,7 @@ admit_server() {
 update_ca() {
 	ca=$(on_server cat $dir/ca.pem)
 	stored=$(read_secret ca ca.crt)
-	[ "$ca" = "$stored" ] || write_secret ca ca.crt "$ca
-"
+	[ "$ca" = "$stored" ] || write_secret ca ca.crt "$ca$newline"
 }
 
 # Every new pod of a pool joins, so the token does not expire. A rotation of the CA revokes it.
@@ -59,31 +62,19 @@ update_join_token() {
 	fi
 }
 
-update_api_token() { # NAME FLAG...
-	name=$1
-	shift
-	stored=$(read_secret "$name" token)
-	if has_line "$api_tokens" "helm-$name"; then
-		[ -z "$stored" ] || return 0
-		on_server mw token revoke "helm-$name" # Its Secret was deleted, so nobody can read it again.
-	elif [ -n "$stored" ]; then
-		write_secret "$name" token "" # Otherwise an interruption would leave a revoked token under a valid name.
+# update_sso applies the script's arguments. It turns single sign-on off only if the chart has turned it on.
+update_sso() {
+	is_managed=$(read_secret join sso)
+	if [ $# != 0 ]; then
+		[ -n "$is_managed" ] || write_secret join sso true
+		client_secret=$(read_key "$SSO_SECRET" "$SSO_KEY")
+		[ -n "$client_secret" ] || { echo "the Secret $SSO_SECRET has no key $SSO_KEY; check sso.clientSecret"; exit 1; }
+		echo "$client_secret" | kube exec --stdin "$server" --container server -- \
+			env MW_ACCESS=$dir/access mw sso set --client-secret-file - "$@"
+	elif [ -n "$is_managed" ]; then
+		on_server mw sso off
+		write_secret join sso ""
 	fi
-	token=$(on_server mw token create "helm-$name" "$@")
-	write_secret "$name" token "$token"
-}
-
-tokens_of_pods() {
-	kube get pods --selector "$SELECTOR,mw-token" --output 'jsonpath={range .items[*]}{.metadata.labels.mw-token}{"\n"}{end}'
-}
-
-# The pods of a removed pool need their token until they have finished their tasks.
-revoke_unused_tokens() {
-	wanted=$(echo "$TOKENS" | cut -d' ' -f1)
-	used=$(tokens_of_pods)
-	for name in $(echo "$api_tokens" | sed -n 's/^helm-//p'); do
-		has_line "$wanted" "$name" || has_line "$used" "$name" || on_server mw token revoke "helm-$name"
-	done
 }
 
 # reconcile fails until all servers are members.
@@ -108,11 +99,8 @@ reconcile() {
 	update_ca
 	for pod in $empty; do admit_server "$pod"; done
 	update_join_token
-	api_tokens=$(on_server mw token ls --output id)
-	echo "$TOKENS" | while read -r line; do
-		[ -z "$line" ] || update_api_token $line
-	done
-	revoke_unused_tokens
+	update_api_tokens
+	update_sso "$@"
 	touch /tools/ready
 	[ "$(echo "$members" | wc -w)" = 3 ]
 }
@@ -121,8 +109,8 @@ reconcile() {
 observe() {
 	secrets=$(echo "$TOKENS" | awk -v name="$NAME" 'NF { print "secret/" name "-" $1 }')
 	kube get "pod/$NAME-server-0" "pod/$NAME-server-1" "pod/$NAME-server-2" "secret/$NAME-ca" "secret/$NAME-join" $secrets \
-		--output 'jsonpath={.items[*].metadata.resourceVersion}'
-	tokens_of_pods | sort -u
+		${SSO_SECRET:+"secret/$SSO_SECRET"} --output 'jsonpath={.items[*].metadata.resourceVersion}'
+	observe_token_users
 	echo " $(($(date +%s) / 300))"
 }
 
@@ -131,7 +119,7 @@ reconciled=''
 while :; do
 	observed=$(observe)
 	if [ "$observed" != "$reconciled" ]; then
-		(set -e; reconcile) # NB: "set -e" has no effect inside a condition.
+		(set -e; reconcile "$@") # NB: "set -e" has no effect inside a condition.
 		[ $? != 0 ] || reconciled=$observed
 	fi
 	if [ -e /tools/ready ]; then sleep 10; else sleep 2; fi &

@@ -15,9 +15,7 @@ nginx.ingress.kubernetes.io/proxy-body-size: "0" # The master limits request bod
 apiVersion: networking.k8s.io/v1
 kind: Ingress
 metadata:
-  {{- include "mw.metadata" (list $ "api" "api") | nindent 2 }}
-  annotations:
-    {{- mergeOverwrite (include "mw.nginxAnnotations" $ | fromYaml) (default dict .annotations) | toYaml | nindent 4 }}
+  {{- include "mw.metadata" (list $ "api" "api" (dict "annotations" (include "mw.nginxAnnotations" $ | fromYaml)) .) | nindent 2 }}
 spec:
   {{- with .className }}
   ingressClassName: {{ quote . }}

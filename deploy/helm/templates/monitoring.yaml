@@ -15,13 +15,11 @@ spec: # The masters export the metrics of an application's workers.
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
-  {{- include "mw.metadata" (list . "metrics" "monitoring") | nindent 2 }}
-    {{- range $key, $value := .Values.serviceMonitor.labels }}
-    {{ $key }}: {{ quote $value }}
-    {{- end }}
+  {{- include "mw.metadata" (list . "metrics" "monitoring" .Values.serviceMonitor) | nindent 2 }}
 spec:
   selector:
-    matchLabels: {app.kubernetes.io/name: mw, app.kubernetes.io/instance: {{ quote .Release.Name }}}
+    matchLabels:
+      {{- include "mw.releaseLabels" . | nindent 6 }}
   endpoints: # The alerts need the same labels "job" and "instance" as outside Kubernetes.
     {{- range list "agent" "server" "master" }}
     - port: agent
@@ -48,10 +46,7 @@ spec:
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
-  {{- include "mw.metadata" (list . "alerts" "monitoring") | nindent 2 }}
-    {{- range $key, $value := .Values.serviceMonitor.labels }}
-    {{ $key }}: {{ quote $value }}
-    {{- end }}
+  {{- include "mw.metadata" (list . "alerts" "monitoring" .Values.serviceMonitor) | nindent 2 }}
 spec:
   {{- .Files.Get "files/alerts.yml" | nindent 2 }}
 {{- end }}

@@ -1,11 +1,23 @@
 {{- define "mw.poolPod" -}}
 {{- $root := first . }}{{ $pool := last . }}{{ $name := include "mw.name" $root -}}
-automountServiceAccountToken: false
+{{- $isRestricted := eq (toString $root.Values.podSecurity) "restricted" -}}
+{{- with include "mw.serviceAccountName" (list $root (printf "worker-%s" $pool.name) "worker" $pool) }}
+serviceAccountName: {{ quote . }}
+{{- end }}
+automountServiceAccountToken: {{ not (empty $pool.passServiceAccountToken) }}
 enableServiceLinks: false
 shareProcessNamespace: true # the pod's init process reaps orphans
 # A stopping worker gives its tasks 10 minutes. It then sends them SIGTERM; their grace period is at most an hour.
 terminationGracePeriodSeconds: 4260
-securityContext: {seccompProfile: {type: RuntimeDefault}}
+securityContext:
+  {{- if $isRestricted }}
+  {{- include "mw.restricted" $root | nindent 2 }}
+  {{- else }}
+  seccompProfile: {type: RuntimeDefault}
+  {{- if and $pool.passServiceAccountToken (not $pool.command) }}
+  fsGroup: 999 # Otherwise only root could read a projected token.
+  {{- end }}
+  {{- end }}
 containers:
   - name: worker
     image: {{ quote $pool.image }}
@@ -17,7 +29,6 @@ containers:
     {{- if $pool.command }}
     command: {{ toJson $pool.command }}
     args: {{ default list $pool.args | toJson }}
-    securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
     {{- else }}
     # The token is not mounted, because an fsGroup would make its file readable for the tasks.
     command:
@@ -29,6 +40,12 @@ containers:
       - --slots={{ int $pool.slots }}
       {{- range $pool.queues }}
       - --queue={{ . }}
+      {{- end }}
+      {{- range $pool.passEnv }}
+      - {{ printf "--pass-env=%s" . | toJson }}
+      {{- end }}
+      {{- if $pool.passServiceAccountToken }}
+      - --pass-env=KUBERNETES_SERVICE_* # the address of the Kubernetes API
       {{- end }}
       {{- if $root.Values.serviceMonitor.enabled }}
       - --metrics=0.0.0.0:9102
@@ -43,6 +60,10 @@ containers:
       periodSeconds: 5
       timeoutSeconds: 15
       failureThreshold: 720
+    {{- end }}
+    {{- if or $pool.command $isRestricted }}
+    securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
+    {{- else }}
     # Only root can run tasks as other users, which keeps them away from the worker's keys and from each other.
     securityContext:
       runAsUser: 0
@@ -54,6 +75,10 @@ containers:
       {{- range $pool.env }}{{ $given = append $given .name }}{{ end }}
       {{- $join := dict "secretKeyRef" (dict "name" (printf "%s-join" $name) "key" "token") }}
       {{- $defaults := list (dict "name" "MW_WORKER_DRAIN_TIMEOUT" "value" "10m") (dict "name" "JOIN_TOKEN" "valueFrom" $join) }}
+      {{- if $isRestricted }}
+      {{- /* The pool's image may have no user 999, and no directory that this user can write. */}}
+      {{- $defaults = concat $defaults (list (dict "name" "MW_DATA" "value" "/var/lib/mw") (dict "name" "HOME" "value" "/var/lib/mw")) }}
+      {{- end }}
       {{- if $pool.command }}
       {{- $token := dict "secretKeyRef" (dict "name" (printf "%s-%s" $name $pool.token) "key" "token") }}
       {{- $defaults = list
@@ -72,6 +97,8 @@ containers:
     volumeMounts:
       {{- if $pool.command }}
       - {name: mw-cluster, mountPath: /etc/mw-cluster, readOnly: true}
+      {{- else if $isRestricted }}
+      - {name: mw-data, mountPath: /var/lib/mw}
       {{- end }}
       {{- range $pool.volumeMounts }}
       - {{ toJson . }}
@@ -80,6 +107,8 @@ containers:
 volumes:
   # With "items", the container does not start until the Secret has the key.
   - {name: mw-cluster, secret: {secretName: {{ $name }}-ca, items: [{key: ca.crt, path: ca.crt}]}}
+{{- else if $isRestricted }}
+volumes: [{name: mw-data, emptyDir: {}}]
 {{- end }}
 {{- end -}}
 
@@ -102,14 +131,9 @@ spec:
       mw-pool: {{ quote .name }}
   template:
     metadata:
-      labels:
-        {{- include "mw.labels" (list $ "worker") | nindent 8 }}
-        mw-pool: {{ quote .name }}
-        {{- if .command }}
-        mw-token: {{ .token }}
-        {{- else }}
-        mw-runs: commands
-        {{- end }}
+      {{- $labels := ternary (dict "mw-runs" "commands") (dict "mw-token" .token) (empty .command) }}
+      {{- include "mw.podMetadata" (list $ "worker" $pool (dict "labels" (set $labels "mw-pool" .name))) | nindent 6 }}
     spec:
-      {{- include "mw.podSpec" (list $ (include "mw.poolPod" (list $ $pool)) .pod) | nindent 6 }}
+      {{- include "mw.podSpec" (list $ (include "mw.poolPod" (list $ $pool)) .pod $pool) | nindent 6 }}
+{{- include "mw.serviceAccount" (list $ (printf "worker-%s" .name) "worker" $pool) }}
 {{- end }}

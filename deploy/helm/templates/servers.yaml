@@ -1,6 +1,9 @@
 {{- define "mw.serverPod" -}}
 {{- $s3 := .Values.s3 -}}
 {{- if and (not $s3.url) (or $s3.endpoint $s3.region) }}{{ fail "s3.endpoint and s3.region need s3.url" }}{{ end -}}
+{{- with include "mw.serviceAccountName" (list . "server" "server" .Values.server) }}
+serviceAccountName: {{ quote . }}
+{{- end }}
 automountServiceAccountToken: false
 enableServiceLinks: false # their variables could start with MW_
 securityContext:
@@ -16,7 +19,7 @@ affinity:
               {{- include "mw.labels" (list . "server") | nindent 14 }}
 containers:
   - name: server
-    image: {{ quote .Values.image }}
+    image: {{ include "mw.image" . | quote }}
     command: [sh, -ec, {{ .Files.Get "files/server.sh" | toJson }}, server.sh]
     args:
       - --reserve-mem=auto
@@ -48,6 +51,9 @@ containers:
     volumeMounts:
       - {name: data, mountPath: /var/lib/mw} # keys, the server's data and the master's upload spool
       - {name: tmp, mountPath: /tmp}
+      {{- range .Values.server.volumeMounts }}
+      - {{ toJson . }}
+      {{- end }}
 volumes: [{name: tmp, emptyDir: {}}]
 {{- end -}}
 
@@ -65,10 +71,7 @@ spec: # DNS names for the servers, including servers that are not ready yet
 apiVersion: v1
 kind: Service
 metadata:
-  {{- include "mw.metadata" (list . "api" "api") | nindent 2 }}
-  {{- with .Values.service.annotations }}
-  annotations: {{ toJson . }}
-  {{- end }}
+  {{- include "mw.metadata" (list . "api" "api" .Values.service) | nindent 2 }}
 spec:
   type: {{ .Values.service.type }}
   selector:
@@ -99,10 +102,9 @@ spec:
       {{- include "mw.labels" (list . "server") | nindent 6 }}
   template:
     metadata:
-      labels:
-        {{- include "mw.labels" (list . "server") | nindent 8 }}
+      {{- include "mw.podMetadata" (list . "server" .Values.server) | nindent 6 }}
     spec:
-      {{- include "mw.podSpec" (list . (include "mw.serverPod" .) .Values.server.pod) | nindent 6 }}
+      {{- include "mw.podSpec" (list . (include "mw.serverPod" .) .Values.server.pod .Values.server) | nindent 6 }}
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim
@@ -113,3 +115,4 @@ spec:
         storageClassName: {{ quote . }}
         {{- end }}
         resources: {requests: {storage: {{ .Values.server.storage.size }}}}
+{{- include "mw.serviceAccount" (list . "server" "server" .Values.server) }}
