@@ -128,6 +128,9 @@ func postTo(ctx context.Context, cfg *tls.Config, server, route string, body bod
 		err = json.Unmarshal(data, &g)
 		return g, err
 	case http.StatusForbidden:
+		if reply.Header.Get(detailHeader) == detailNameBusy {
+			return g, NameBusy{Refusal(text)}
+		}
 		return g, Refusal(text)
 	case http.StatusPreconditionFailed:
 		return g, NameInUse{Refusal(text)}

@@ -367,3 +367,21 @@ func TestOnlyAWorkersAddressFollowsItsRenewals(t *testing.T) {
 		t.Errorf("repeated join from the earlier address: %v", err)
 	}
 }
+
+func TestWorkersNameIsBusyUntilItsRegistrationEnds(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	token, old, restarted, moved := f.token(Worker), request("t1", Worker), request("t1", Worker), request("t1", Worker)
+	old.Temporary, restarted.Temporary, moved.Address = true, true, "moved.test"
+	must(f.send(token, old))
+	expireSession := f.create(task.WorkerPath("t1-00000001"))
+	must(f.send(token, restarted)) // A restarted container has a new secret, but the same address.
+
+	_, err := f.send(token, moved)
+	_, isRefusal := errors.AsType[Refusal](err)
+	if _, isBusy := errors.AsType[NameBusy](err); !isBusy || !isRefusal || !strings.Contains(err.Error(), "t1 is running at t1.test") {
+		t.Errorf("joining while the worker is registered: %#v", err)
+	}
+	expireSession()
+	must(f.send(token, moved))
+}

@@ -16,6 +16,12 @@ const (
 	leaveRoute = "/v1/leave"
 )
 
+// detailHeader refines the status of an error. Releases before 1.6 neither send nor read it.
+const (
+	detailHeader   = "Mw-Detail"
+	detailNameBusy = "name-busy" // the [Refusal] is a [NameBusy]
+)
+
 const minSecretLength = 26
 
 // A JoinRequest asks to add a host, or to replace the host of the same name.
@@ -70,7 +76,7 @@ var (
 	ErrUnreachable = errors.New("no server of the cluster is available")
 )
 
-// A Refusal is an error that repeating the request does not fix.
+// A Refusal is an error that repeating the request does not fix, unless it is a [NameBusy].
 type Refusal string
 
 func (r Refusal) Error() string { return string(r) }
@@ -81,3 +87,9 @@ func refusef(format string, args ...any) error { return Refusal(fmt.Sprintf(form
 type NameInUse struct{ Refusal }
 
 func (n NameInUse) Unwrap() error { return n.Refusal }
+
+// A NameBusy means that another host's worker is registered under the requested name. The registration of a vanished
+// host lasts until its session expires, so a later request may succeed.
+type NameBusy struct{ Refusal }
+
+func (n NameBusy) Unwrap() error { return n.Refusal }

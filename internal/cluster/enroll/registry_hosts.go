@@ -211,10 +211,14 @@ func (r *Registry) checkReplacement(ctx context.Context, s *coordinator.Session,
 		return nil // The old worker's registration may outlast a reinstallation.
 	}
 	workers, _, err := s.Children(ctx, task.WorkersPath)
-	if err == nil && r.isUp(ctx, old, workers) {
-		return refusef("a host named %s is running at %s; %s", h.Name, old.Address, remedy)
+	if err != nil || !r.isUp(ctx, old, workers) {
+		return err
 	}
-	return err
+	refusal := Refusal(fmt.Sprintf("a host named %s is running at %s; %s", h.Name, old.Address, remedy))
+	if h.Role == Worker {
+		return NameBusy{refusal}
+	}
+	return refusal // The server has accepted a connection, so it has not vanished.
 }
 
 // isUp reports whether a server accepts connections, or whether a worker is among the given instances.

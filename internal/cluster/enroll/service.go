@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/access"
+	"github.com/rs/zerolog"
 )
 
 const (
@@ -53,6 +54,7 @@ func (r *Registry) Serve(ctx context.Context, l net.Listener, accessFile string)
 }
 
 func handler[Q any](r *Registry, answer func(context.Context, Q) (Grant, error)) http.HandlerFunc {
+	sampledLog := r.log.Sample(&zerolog.BurstSampler{Burst: 5, Period: time.Minute}) // A waiting host repeats its request.
 	return func(w http.ResponseWriter, request *http.Request) {
 		var q Q
 		if err := json.NewDecoder(http.MaxBytesReader(w, request.Body, maxRequestBytes)).Decode(&q); err != nil {
@@ -66,12 +68,17 @@ func handler[Q any](r *Registry, answer func(context.Context, Q) (Grant, error))
 		defer cancel()
 		g, err := answer(ctx, q)
 		_, isNameInUse := errors.AsType[NameInUse](err)
+		_, isNameBusy := errors.AsType[NameBusy](err)
 		switch _, isRefusal := errors.AsType[Refusal](err); {
 		case err == nil:
 			w.Header().Set("Content-Type", "application/json")
 			_, _ = w.Write(encode(g)) // The host repeats a request whose reply is lost.
 		case isNameInUse:
 			http.Error(w, err.Error(), http.StatusPreconditionFailed)
+		case isNameBusy:
+			sampledLog.Warn().Str("peer", request.RemoteAddr).Err(err).Msg("host refused")
+			w.Header().Set(detailHeader, detailNameBusy)
+			http.Error(w, err.Error(), http.StatusForbidden)
 		case isRefusal:
 			// Anyone can cause a refusal, so it must not displace entries of the bounded audit log.
 			r.log.Warn().Str("peer", request.RemoteAddr).Err(err).Msg("host refused")

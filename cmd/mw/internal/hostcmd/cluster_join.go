@@ -44,7 +44,7 @@ Exits with 77 if the host is refused, and with 69 if no server is available.
 
 Examples:
    sudo mw cluster join --systemd TOKEN
-   sudo mw cluster join --systemd --temporary TOKEN
+   sudo mw cluster join --systemd --temporary --wait 10m TOKEN -- --drain-timeout 10s
    sudo mw cluster join --token-file worker.token -- --queue gpu --slots 2`,
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "token-file", Usage: "read the join token from `FILE`"},
@@ -117,6 +117,9 @@ func readToken(c *cli.Context, isOptional bool) (token enroll.Token, rest []stri
 			data, err := os.ReadFile(path)
 			if text = string(data); isOptional {
 				return nil
+			}
+			if err == nil && text == "" { // A shell's redirection creates the file before the token exists.
+				return fmt.Errorf("%s is empty", path)
 			}
 			return err
 		})
@@ -214,6 +217,9 @@ func (m *machine) enroll(c *cli.Context, token enroll.Token) error {
 		}
 		q.KeepsOthers = false
 		err = await(c, join)
+	}
+	if _, isNameBusy := errors.AsType[enroll.NameBusy](err); isNameBusy && c.Duration("wait") == 0 {
+		return &cmdline.Failure{Err: err, Code: cmdline.ExitDenied, Hint: "if that host has vanished, add --wait 2m to wait until its session expires"}
 	}
 	if _, isRefusal := errors.AsType[enroll.Refusal](err); isRefusal {
 		return &cmdline.Failure{Err: err, Code: cmdline.ExitDenied}

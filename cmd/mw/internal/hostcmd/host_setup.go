@@ -41,22 +41,29 @@ func hostFlags() []cli.Flag {
 		&cli.StringFlag{Name: "address", Usage: "other hosts reach this server at `HOST`, a permanent name or IP address", DefaultText: "the detected IP address"},
 		&cli.StringSliceFlag{Name: "host", Usage: "add `NAME`, such as a load balancer, to the API's certificate; repeatable"},
 		&cli.BoolFlag{Name: "no-worker", Usage: "run no tasks on this server"},
-		&cli.DurationFlag{Name: "wait", Usage: "wait up to `D` for each of --address, the token file and the cluster", DefaultText: "fail immediately"},
+		&cli.DurationFlag{Name: "wait", Usage: "wait up to `D` for each of --address, the token file, the cluster and a name that is still in use", DefaultText: "fail immediately"},
 		dataFlag(),
 	}, cmdline.LogFlags()...)
 }
 
-// await calls try until it succeeds, the cluster refuses it, or the time of --wait has passed.
+// await calls try until it succeeds, the cluster refuses it permanently, or the time of --wait has passed.
 func await(c *cli.Context, try func() error) error {
 	deadline := time.Now().Add(c.Duration("wait"))
+	var wasNameBusy bool
 	for isFirst := true; ; isFirst = false {
 		err := try()
-		if _, isRefusal := errors.AsType[enroll.Refusal](err); err == nil || isRefusal || !time.Now().Before(deadline) {
+		_, isRefusal := errors.AsType[enroll.Refusal](err)
+		_, isNameBusy := errors.AsType[enroll.NameBusy](err)
+		if err == nil || isRefusal && !isNameBusy || !time.Now().Before(deadline) {
 			return err
 		}
-		if isFirst {
+		switch {
+		case isNameBusy && !wasNameBusy:
+			console.Notef("waiting: another host's worker has this name; if that host has vanished, its session expires soon")
+		case isFirst:
 			console.Notef("waiting: %v", err)
 		}
+		wasNameBusy = isNameBusy
 		if !interrupt.Sleep(c.Context, 500*time.Millisecond) {
 			return err
 		}
