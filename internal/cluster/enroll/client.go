@@ -135,6 +135,9 @@ func postTo(ctx context.Context, cfg *tls.Config, server, route string, body bod
 	case http.StatusPreconditionFailed:
 		return g, NameInUse{Refusal(text)}
 	case http.StatusConflict:
+		if reply.Header.Get(detailHeader) == detailRevoked {
+			return g, ErrRevoked
+		}
 		return g, ErrUnknown
 	case http.StatusGone:
 		return g, ErrRemoved

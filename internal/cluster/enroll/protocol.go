@@ -20,6 +20,7 @@ const (
 const (
 	detailHeader   = "Mw-Detail"
 	detailNameBusy = "name-busy" // the [Refusal] is a [NameBusy]
+	detailRevoked  = "revoked"   // [ErrUnknown] is [ErrRevoked]
 )
 
 const minSecretLength = 26
@@ -69,12 +70,24 @@ var (
 	ErrUnknown = errors.New(`the cluster has no record of this host, for example after a restore or a rotation; ` +
 		`to renew its certificate, repeat "mw cluster join" with a new token`)
 
+	// ErrRevoked is the case of [ErrUnknown] in which a rotation has revoked the host's certificate, or is going to.
+	ErrRevoked error = revokedError{}
+
 	// ErrRemoved means that the cluster has recorded the host's removal.
 	ErrRemoved = errors.New("this host was removed from the cluster, or replaced by a host of the same name")
 
 	// ErrUnreachable means that no server has answered. The request can be repeated.
 	ErrUnreachable = errors.New("no server of the cluster is available")
 )
+
+type revokedError struct{}
+
+func (revokedError) Error() string {
+	return `this host was absent during a rotation of the authority, and cannot renew its certificate; ` +
+		`repeat "mw cluster join" with a new token`
+}
+
+func (revokedError) Unwrap() error { return ErrUnknown }
 
 // A Refusal is an error that repeating the request does not fix, unless it is a [NameBusy].
 type Refusal string

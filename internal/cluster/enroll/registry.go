@@ -180,6 +180,9 @@ func (v snapshot) requireRenewed(ctx context.Context) error {
 		return err
 	}
 	hosts, err := readAll[hostRecord](ctx, v.s, hostsPath)
+	if err != nil {
+		return err
+	}
 	var late []string
 	for _, h := range hosts {
 		if h.CAHash != current && (!h.Temporary || hasInstance(workers, h.Name)) {
@@ -189,7 +192,7 @@ func (v snapshot) requireRenewed(ctx context.Context) error {
 	if len(late) > 0 {
 		return fmt.Errorf("these hosts still use the old authority: %s; wait for them, or remove them", strings.Join(late, ", "))
 	}
-	return err
+	return v.requireNoneReturned(ctx, current, workers, hosts)
 }
 
 func read[T any](ctx context.Context, s *coordinator.Session, path string) (record T, version int32, err error) {

@@ -36,6 +36,8 @@ type hostRecord struct {
 	Host
 	SHA256 string `json:"sha256"`       // of the host's secret
 	CAHash string `json:"ca,omitempty"` // of the CA that issued the certificate that the host uses
+
+	TokenID string `json:"token_id,omitempty"` // of the token with which the host has joined; empty before 1.6
 }
 
 func hostPath(name string) string { return hostsPath + "/" + name }
@@ -140,7 +142,7 @@ func (r *Registry) join(ctx context.Context, q JoinRequest) (g Grant, err error)
 		if err != nil {
 			return err
 		}
-		record := encode(hostRecord{Host: h, SHA256: hashOf(q.Secret), CAHash: issuer})
+		record := encode(hostRecord{Host: h, SHA256: hashOf(q.Secret), CAHash: issuer, TokenID: q.TokenID})
 		entry := audit.Entry{Action: "cluster join", Target: h.Name}
 		if h.Temporary {
 			entry.Action = audit.TemporaryJoin
@@ -257,8 +259,8 @@ func (r *Registry) renew(ctx context.Context, q Renewal) (Grant, error) {
 	}
 	if err == nil && v.hasRevoked(h.CAHash) && !v.hasIssued(q.certificate) {
 		// A rotation finishes only when every host uses the new CA. This record was therefore restored from before
-		// the rotation, and the host may have been removed in between.
-		return Grant{}, ErrUnknown
+		// the rotation, and the host may have been removed in between. Or the host is temporary, and was absent.
+		return Grant{}, ErrRevoked
 	}
 	stored := h
 	if !v.hasRevoked(q.CAHash) {

@@ -83,6 +83,9 @@ func handler[Q any](r *Registry, answer func(context.Context, Q) (Grant, error))
 			// Anyone can cause a refusal, so it must not displace entries of the bounded audit log.
 			r.log.Warn().Str("peer", request.RemoteAddr).Err(err).Msg("host refused")
 			http.Error(w, err.Error(), http.StatusForbidden)
+		case errors.Is(err, ErrRevoked):
+			w.Header().Set(detailHeader, detailRevoked)
+			http.Error(w, err.Error(), http.StatusConflict)
 		case errors.Is(err, ErrUnknown):
 			http.Error(w, err.Error(), http.StatusConflict)
 		case errors.Is(err, ErrRemoved):

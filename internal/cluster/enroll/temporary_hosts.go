@@ -3,6 +3,9 @@ package enroll
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
@@ -15,7 +18,10 @@ import (
 
 // A temporary host departs when it shuts down, or when it has been gone for a while. Unlike a removal, a departure
 // keeps the host's secret valid: its next renewal lists it again. It needs no join token for that, because the token
-// may have expired. The secret ends with a removal of the host's name, or with the start of a rotation.
+// may have expired. The secret ends with a removal of the host's name, or with the end of a rotation.
+//
+// During a rotation, a host with the old authority returns only if its join token still admits new hosts. Once that
+// token is revoked, no copy of the departed host's disk can obtain a new certificate.
 
 // departuresPath is the parent of the last records of departed hosts, which are named by the hash of the host's secret.
 const departuresPath = clusterPath + "/departed"
@@ -97,18 +103,61 @@ func (r *Registry) readmit(ctx context.Context, q Renewal) error {
 		if err != nil {
 			return err
 		}
-		switch current, err := v.CAHash(); {
-		case err != nil:
-			return err
-		case isNameTaken:
+		if isNameTaken {
 			return ErrRemoved
-		case h.CAHash != current:
-			return ErrUnknown
+		}
+		if err := v.checkReturn(ctx, h); err != nil {
+			return err
 		}
 		h.Joined = time.Now().UTC()
 		return v.commit(ctx, audit.Entry{Action: audit.TemporaryJoin, Target: h.Name, Detail: "returned"},
 			coordinator.CreateOp(hostPath(h.Name), encode(h), coordinator.Persistent), coordinator.DeleteOp(path, coordinator.AnyVersion))
 	})
+}
+
+// checkReturn returns [ErrRevoked] if a rotation keeps a departed host out.
+func (v snapshot) checkReturn(ctx context.Context, h hostRecord) error {
+	current, err := v.CAHash()
+	if err != nil || h.CAHash == current {
+		return err
+	}
+	if v.hasRevoked(h.CAHash) || h.TokenID == "" {
+		return ErrRevoked
+	}
+	t, _, err := read[tokenRecord](ctx, v.s, tokensPath+"/"+h.TokenID)
+	if errors.Is(err, coordinator.ErrNoNode) || err == nil && (t.Expired(time.Now()) || v.hasRevoked(t.CAHash)) {
+		return ErrRevoked
+	}
+	return err
+}
+
+// requireNoneReturned fails if the worker of a departed host is registered with the old authority. A worker that was
+// only suspended or disconnected registers again even if its host cannot return.
+func (v snapshot) requireNoneReturned(ctx context.Context, current string, workers []string, listed []hostRecord) error {
+	isUnlisted := make(map[string]bool)
+	for _, instance := range workers {
+		isUnlisted[task.InstanceName(instance)] = true
+	}
+	for _, h := range listed {
+		delete(isUnlisted, h.Name)
+	}
+	departed, err := readAll[hostRecord](ctx, v.s, departuresPath)
+	if errors.Is(err, coordinator.ErrNoNode) {
+		return nil
+	}
+	var names []string
+	for _, h := range departed {
+		if isUnlisted[h.Name] && h.CAHash != current && !v.hasRevoked(h.CAHash) {
+			names = append(names, h.Name)
+		}
+	}
+	if len(names) == 0 {
+		return err
+	}
+	slices.Sort(names)
+	const format = `these temporary hosts have returned with the old authority: %s; ` +
+		`repeat their "mw cluster join" with a new token, or remove them`
+	return fmt.Errorf(format, strings.Join(slices.Compact(names), ", "))
 }
 
 // removeDeparted records the removal of the departed hosts with the given name, and reports whether there were any.

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/task"
@@ -177,8 +178,120 @@ func TestRotationWaitsOnlyForRunningTemporaryHosts(t *testing.T) {
 		}
 		must(f.renew(ctx, running))
 		must(0, f.Rotate(ctx, true))
-		if _, err := f.renew(ctx, vanished); !errors.Is(err, ErrUnknown) {
+		if _, err := f.renew(ctx, vanished); !errors.Is(err, ErrRevoked) {
 			f.t.Errorf("renewal with a revoked certificate: %v", err)
 		}
 	})
+}
+
+// departWith adds the temporary host t1 with a token, and lets it depart. It returns the host's renewal.
+func (f fixture) departWith(token Token) Renewal {
+	q := request("t1", Worker)
+	q.TokenID, q.TokenSecret, q.Temporary = token.ID, token.Secret, true
+	must(f.join(f.t.Context(), q))
+	renewal := Renewal{Name: q.Name, Secret: q.Secret, CAHash: token.CAHash, Temporary: true}
+	must(f.leave(f.t.Context(), renewal))
+	return renewal
+}
+
+// startRotation starts a rotation and renews the server's certificate. It returns the hash of the new CA.
+func (f fixture) startRotation() string {
+	ctx := f.t.Context()
+	must(0, f.Rotate(ctx, false))
+	current := must(must(f.load(ctx)).CAHash())
+	must(f.renew(ctx, Renewal{Name: "h1", Secret: "first", CAHash: current}))
+	return current
+}
+
+func TestRotationWaitsForAHostThatReturnsWithAValidToken(t *testing.T) {
+	inVirtualTime(t, func(f fixture) {
+		ctx, q := f.t.Context(), f.departWith(f.token(Worker))
+		current := f.startRotation()
+		if g := must(f.renew(ctx, q)); g.Access == "" {
+			f.t.Error("the returning host has received no access file")
+		}
+		f.create(task.WorkerPath("t1-00000001"))
+		if err := f.Rotate(ctx, true); err == nil || !strings.Contains(err.Error(), "authority: t1; wait") {
+			f.t.Errorf("finishing before the host uses its new certificate: %v", err)
+		}
+		q.CAHash = current
+		must(f.renew(ctx, q))
+		must(0, f.Rotate(ctx, true))
+		must(f.renew(ctx, q))
+	})
+}
+
+func TestRotationKeepsOtherDepartedHostsOut(t *testing.T) {
+	for _, tt := range []struct {
+		name   string
+		change func(f fixture, token Token, q Renewal)
+		want   error
+	}{
+		{"revoked token", func(f fixture, token Token, _ Renewal) { must(0, f.RevokeToken(f.t.Context(), token.ID)) }, ErrRevoked},
+		{"expired token", func(fixture, Token, Renewal) { time.Sleep(time.Minute) }, ErrRevoked},
+		{"removed host", func(f fixture, _ Token, q Renewal) { must(0, f.Remove(f.t.Context(), q.Name)) }, ErrRemoved},
+		{"finished rotation", func(f fixture, _ Token, _ Renewal) { must(0, f.Rotate(f.t.Context(), true)) }, ErrRevoked},
+		{"next rotation", func(f fixture, _ Token, _ Renewal) {
+			must(0, f.Rotate(f.t.Context(), true))
+			f.startRotation()
+		}, ErrRevoked},
+		{"record of 1.5", func(f fixture, token Token, q Renewal) {
+			s, path := must(f.sessions.Session(f.t.Context())), departuresPath+"/"+hashOf(q.Secret)
+			record := hostRecord{Host: Host{Name: q.Name, Role: Worker, Temporary: true}, SHA256: hashOf(q.Secret), CAHash: token.CAHash}
+			must(s.Set(f.t.Context(), path, encode(record), coordinator.AnyVersion))
+		}, ErrRevoked},
+	} {
+		inVirtualTime(t, func(f fixture) {
+			token := must(f.CreateToken(f.t.Context(), Worker, time.Minute))
+			q := f.departWith(token)
+			q.CAHash = f.startRotation() // The host's own claim must not count.
+			tt.change(f, token, q)
+			if _, err := f.renew(f.t.Context(), q); !errors.Is(err, tt.want) {
+				f.t.Errorf("%s: got %v, want %v", tt.name, err, tt.want)
+			}
+			f.expectHosts(tt.name, "h1")
+		})
+	}
+}
+
+func TestRotationWaitsForTheWorkerOfARefusedHost(t *testing.T) {
+	for name, remedy := range map[string]func(fixture, Renewal){
+		"removal": func(f fixture, q Renewal) { must(0, f.Remove(f.t.Context(), q.Name)) },
+		"new token": func(f fixture, q Renewal) {
+			token, again := f.token(Worker), request(q.Name, Worker)
+			again.Secret, again.TokenID, again.TokenSecret, again.Temporary = q.Secret, token.ID, token.Secret, true
+			must(f.join(f.t.Context(), again))
+		},
+	} {
+		inVirtualTime(t, func(f fixture) {
+			ctx, resumed, absent := f.t.Context(), f.joinWorker("resumed", true), f.joinWorker("absent", true)
+			must(f.leave(ctx, resumed))
+			must(f.leave(ctx, absent))
+			f.startRotation()
+			f.create(task.WorkerPath("resumed-00000001"), task.WorkerPath("stranger-00000002"))
+			if err := f.Rotate(ctx, true); err == nil || !strings.Contains(err.Error(), "authority: resumed; repeat") {
+				f.t.Errorf("finishing while the worker runs: %v", err)
+			}
+			remedy(f, resumed)
+			if err := f.Rotate(ctx, true); err != nil {
+				f.t.Errorf("finishing after the %s: %v", name, err)
+			}
+		})
+	}
+}
+
+func TestHostCanTellARotationFromARestore(t *testing.T) {
+	t.Parallel()
+	f, ctx := newFixture(t), t.Context()
+	q := f.joinWorker("t1", true)
+	file := must(access.Parse("grant", []byte(must(f.renew(ctx, q)).Access)))
+	must(f.leave(ctx, q))
+	f.startRotation()
+	if _, err := Renew(ctx, file, f.servers, q); !errors.Is(err, ErrRevoked) || !errors.Is(err, ErrUnknown) {
+		t.Errorf("renewal of a departed host: %v", err)
+	}
+	q.Secret = "without a record"
+	if _, err := Renew(ctx, file, f.servers, q); errors.Is(err, ErrRevoked) || !errors.Is(err, ErrUnknown) {
+		t.Errorf("renewal of an unknown host: %v", err)
+	}
 }

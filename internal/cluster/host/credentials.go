@@ -156,6 +156,20 @@ func (h *Host) Refresh(ctx context.Context, preferred ...string) (renewed bool, 
 	return err == nil, err
 }
 
+// IsRevoked reports whether a server answers a renewal with [enroll.ErrRevoked]. It changes no file, so it may run
+// beside the agent.
+func (h *Host) IsRevoked(ctx context.Context) bool {
+	g, err := h.Grant()
+	if err != nil {
+		return false
+	}
+	file, err := access.Read(h.Path(AccessFile))
+	if err == nil {
+		_, err = enroll.Renew(ctx, file, h.renewalOrder(g), h.renewal(g))
+	}
+	return errors.Is(err, enroll.ErrRevoked)
+}
+
 func (h *Host) renewal(g enroll.Grant) enroll.Renewal {
 	return enroll.Renewal{Name: h.Name, Secret: h.Secret, Revision: g.Revision, RunsWorker: !h.NoWorker, Temporary: h.Temporary}
 }

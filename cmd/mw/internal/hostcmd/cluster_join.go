@@ -90,7 +90,7 @@ func joinCluster(c *cli.Context, parseWorker WorkerParser) error {
 	m.noteDroppedSettings()
 	if mustEnroll {
 		err = m.enroll(c, token)
-	} else {
+	} else if err = m.checkNotRevoked(c); err == nil {
 		err = m.Save()
 	}
 	if err != nil {
@@ -146,11 +146,9 @@ func readToken(c *cli.Context, isOptional bool) (token enroll.Token, rest []stri
 }
 
 // checkMembership handles a token on a host that has joined. It rejects another cluster's token, and
-// reports whether the host must join again, because it was removed or because a restore has lost its record.
+// reports whether the host must join again, because of a removal, a restore or a rotation.
 func (m *machine) checkMembership(c *cli.Context, token enroll.Token) (mustEnroll bool, err error) {
-	ctx, cancel := context.WithTimeout(c.Context, removalCheckTimeout)
-	defer cancel()
-	_, err = m.Refresh(ctx, joinAddresses(token)...)
+	err = m.refreshAtStart(c, token)
 	isUnknown := errors.Is(err, enroll.ErrUnknown)
 	switch {
 	case isUnknown && m.Role == enroll.Worker:
@@ -168,6 +166,21 @@ func (m *machine) checkMembership(c *cli.Context, token enroll.Token) (mustEnrol
 		return false, cmdline.Usagef(c, "this host has joined a cluster with another CA than the token's; to join again, move %s away", m.Dir)
 	}
 	return false, err
+}
+
+// refreshAtStart renews the host's credentials. A temporary host applies --wait, because it may need its token to
+// return, and its agent does not have the token.
+func (m *machine) refreshAtStart(c *cli.Context, token enroll.Token) (err error) {
+	_ = await(c, func() error { // The last try has set err.
+		ctx, cancel := context.WithTimeout(c.Context, removalCheckTimeout)
+		defer cancel()
+		_, err = m.Refresh(ctx, joinAddresses(token)...)
+		if m.Temporary && errors.Is(err, enroll.ErrUnreachable) {
+			return err
+		}
+		return nil
+	})
+	return err
 }
 
 const stopHint = `stop it with "systemctl stop 'mw-*'", or with Ctrl-C if it runs in the foreground, and repeat the command`

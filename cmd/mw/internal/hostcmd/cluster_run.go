@@ -49,6 +49,9 @@ func runHost(c *cli.Context) error {
 	case !m.Joined():
 		return cmdline.Usagef(c, `%s belongs to no cluster; run "mw cluster init" or "mw cluster join" first`, m.Dir)
 	case slices.Contains(m.Processes(), process):
+		if err := m.checkNotRevoked(c); err != nil {
+			return interrupt.IgnoreCancellation(c.Context, err)
+		}
 		argv, env, err := m.units().Command(process, m.log)
 		if err != nil {
 			return err
@@ -69,6 +72,9 @@ func runHost(c *cli.Context) error {
 		return err
 	}
 	if process == "" {
+		if err := m.checkNotRevoked(c); err != nil {
+			return interrupt.IgnoreCancellation(c.Context, err)
+		}
 		return m.runInForeground(c, nil)
 	}
 	host.NotifyStarted(m.log)
@@ -78,6 +84,17 @@ func runHost(c *cli.Context) error {
 		return interrupt.IgnoreCancellation(c.Context, m.units().Uninstall(c.Context))
 	}
 	return err
+}
+
+// checkNotRevoked keeps a temporary host from starting tasks that the end of a rotation would cut off. Without an
+// answer, the host starts, and the rotation waits for it.
+func (m *machine) checkNotRevoked(c *cli.Context) error {
+	ctx, cancel := context.WithTimeout(c.Context, removalCheckTimeout)
+	defer cancel()
+	if m.Temporary && m.IsRevoked(ctx) {
+		return &cmdline.Failure{Err: enroll.ErrRevoked, Code: cmdline.ExitDenied}
+	}
+	return context.Cause(c.Context) // The caller may replace this process, which would forget a signal.
 }
 
 // runInForeground runs the host until it receives a signal or is removed. It calls finish, which may be
