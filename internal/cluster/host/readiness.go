@@ -10,28 +10,31 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/cluster/enroll"
+	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/task"
 	"github.com/rs/zerolog"
 )
 
-// AwaitReady blocks until all of the host's processes take part in the cluster. If ctx is done first,
-// the error names what is missing.
-func (h *Host) AwaitReady(ctx context.Context, log zerolog.Logger) error {
-	return retry(ctx, log, "this host is not ready yet", func() error {
+// AwaitReady blocks until all of the host's processes take part in the cluster, and returns its worker's node record.
+// If ctx is done first, the error names what is missing.
+func (h *Host) AwaitReady(ctx context.Context, log zerolog.Logger) (node inventory.Node, err error) {
+	err = retry(ctx, log, "this host is not ready yet", func() (err error) {
 		ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 		defer cancel()
-		return h.checkReady(ctx)
+		node, err = h.checkReady(ctx)
+		return err
 	})
+	return node, err
 }
 
-func (h *Host) checkReady(ctx context.Context) error {
+func (h *Host) checkReady(ctx context.Context) (node inventory.Node, err error) {
 	g, err := h.Grant()
 	if err != nil {
-		return err
+		return node, err
 	}
 	cfg, err := h.Coordinator()
 	if err != nil {
-		return err
+		return node, err
 	}
 	self, isServer := g.Member(h.Name)
 	if isServer {
@@ -39,23 +42,29 @@ func (h *Host) checkReady(ctx context.Context) error {
 	}
 	s, err := coordinator.Connect(ctx, cfg)
 	if err != nil && isServer {
-		return explainAddress(ctx, err, g, self)
+		return node, explainAddress(ctx, err, g, self)
 	}
 	if err != nil {
-		return err
+		return node, err
 	}
 	defer s.Close()
 	if isServer {
 		if err := checkServer(ctx, s, self); err != nil {
-			return err
+			return node, err
 		}
 	}
-	workers, _, err := s.Children(ctx, task.WorkersPath)
-	isOwn := func(instance string) bool { return task.InstanceName(instance) == h.Name }
-	if err == nil && !h.NoWorker && !slices.ContainsFunc(workers, isOwn) {
-		return errors.New("the worker has not registered")
+	if h.NoWorker {
+		return node, nil
 	}
-	return err
+	workers, _, err := s.Children(ctx, task.WorkersPath)
+	if err != nil {
+		return node, err
+	}
+	isOwn := func(instance string) bool { return task.InstanceName(instance) == h.Name }
+	if !slices.ContainsFunc(workers, isOwn) {
+		return node, errors.New("the worker has not registered")
+	}
+	return inventory.GetNode(ctx, s, h.Name)
 }
 
 func checkServer(ctx context.Context, s *coordinator.Session, self enroll.Member) error {

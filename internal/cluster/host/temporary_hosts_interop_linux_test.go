@@ -35,6 +35,59 @@ func TestInteropBedTemporaryHostUploadsBeforeItLeaves(t *testing.T) {
 	h1.Await("mw cluster ls | grep 'w1 *worker,temporary'")
 }
 
+func TestInteropBedNewMachineTakesAName(t *testing.T) {
+	t.Parallel()
+	bed := testbed.New(t, testbed.Config{})
+	h1, old, next := bed.AddHost("h1"), bed.AddHost("old"), bed.AddHost("next")
+	args := "--temporary --name old " + tokenIn(start(h1, "init --no-worker").Output(), "worker")
+	if output := start(old, "join "+args).Output(); strings.Contains(output, "drained") {
+		t.Errorf("the first machine reports a drain:\n%s", output)
+	}
+	h1.Run("mw drain --reason 'bad disk' old")
+	mustFail(t, next, "mw cluster join "+args, 77, "add --wait")
+	mustFail(t, next, "mw cluster join --wait 1s "+args, 77, "is running at "+old.IP)
+
+	waiting := next.Start("mw cluster join --wait 5m " + args)
+	waiting.AwaitOutput("waiting: another host's worker")
+	old.PowerOff()
+	waiting.AwaitOutput("old is ready")
+	mustContain(t, waiting.Output(), `is drained \(bad disk\).*"mw undrain old"`)
+	h1.Run("mw undrain old; mw submit true")
+}
+
+func TestInteropBedHostReturnsDuringARotation(t *testing.T) {
+	t.Parallel()
+	bed := testbed.New(t, testbed.Config{})
+	h1, w1, w2 := bed.AddHost("h1"), bed.AddHost("w1"), bed.AddHost("w2")
+	valid := tokenIn(start(h1, "init --no-worker").Output(), "worker")
+	revoked := h1.Run("mw cluster token create")
+	start(w1, "join --temporary "+valid).Stop()
+	start(w2, "join --temporary "+revoked).Stop()
+	h1.Run("mw cluster token revoke " + revoked + "; mw cluster rotate")
+
+	start(w1, "run")
+	expectRefusal := func() {
+		t.Helper()
+		for _, command := range []string{"run", "run worker", "join --temporary"} {
+			mustFail(t, w2, "mw cluster "+command, 77, "absent during a rotation")
+		}
+	}
+	expectRefusal()
+	mustFail(t, w2, "mw cluster join --temporary "+revoked, 77, "was revoked")
+	h1.Await("mw cluster rotate --finish")
+	awaitRejected(w2)
+	expectRefusal()
+	awaitTaskOn(h1, "w1")
+
+	// The host needs its new token, so it waits for the cluster instead of starting without an answer.
+	fresh := h1.Run("mw cluster token create")
+	bed.Partition(w2, h1)
+	waiting := w2.Start("mw cluster join --temporary --wait 5m " + fresh)
+	waiting.AwaitOutput("waiting: no server")
+	bed.Heal()
+	awaitTaskOn(h1, "w2")
+}
+
 // Fifty temporary hosts join in five waves while an array runs. Half of them shut down, and the others lose power.
 func TestInteropTemporaryHostsComeAndGo(t *testing.T) {
 	t.Parallel()

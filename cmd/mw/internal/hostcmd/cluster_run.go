@@ -142,7 +142,8 @@ func (m *machine) startUnits(c *cli.Context, finish func(context.Context) error)
 
 // announce waits until the host is ready, calls finish unless it is nil, and prints the result.
 func (m *machine) announce(ctx context.Context, c *cli.Context, finish func(context.Context) error) error {
-	if err := m.AwaitReady(ctx, m.log); err != nil {
+	node, err := m.AwaitReady(ctx, m.log)
+	if err != nil {
 		return cmdline.WithHint(fmt.Errorf("%s is not ready: %w", m.Name, err), `its units keep trying; see journalctl -u 'mw-*'`)
 	}
 	if finish != nil {
@@ -160,6 +161,9 @@ func (m *machine) announce(ctx context.Context, c *cli.Context, finish func(cont
 	console.Notef("the HTTP API and the web UI are at %s", host.APIURL(g))
 	if len(g.Members) == 2 && m.Role == enroll.Server {
 		console.Notef("the cluster stops if either of its two servers fails; add a third server")
+	}
+	if node.Reason != "" { // The drain belongs to the name, so a new machine inherits it.
+		console.Notef(`the name %s is drained (%s), so this host gets no tasks until you run "mw undrain %[1]s"`, m.Name, node.Reason)
 	}
 	_, err = fmt.Fprintln(c.App.Writer, m.Name, "is ready")
 	return err
