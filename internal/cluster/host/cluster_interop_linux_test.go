@@ -70,7 +70,9 @@ func TestInteropBedManualPage(t *testing.T) {
 	w1.Run("touch /tmp/end")
 	h1.Run("mw wait " + running + "; mw submit --on disk=ssd --cpus 9 true")
 	for _, block := range blocks[1:] {
-		h1.Run(block[1])
+		if !strings.HasPrefix(block[1], "#!") { // runSpotHost runs the boot script.
+			h1.Run(block[1])
+		}
 	}
 	w1.Await("! pgrep -x mw && ! ls /etc/systemd/system/mw-* && test ! -e /etc/mw/access")
 }

@@ -19,6 +19,7 @@ func TestInteropSystemdProcedures(t *testing.T) {
 	m := readManual(t)
 	scenarios := map[string]func(*testing.T, *manual){
 		"Operation":      operateCluster,
+		"SpotHost":       runSpotHost,
 		"Restore":        restoreCluster,
 		"DamagedServer":  restoreDamagedServer,
 		"Upgrade":        upgradeCluster,
@@ -142,19 +143,6 @@ func operateCluster(t *testing.T, m *manual) {
 	w1.Run("mw cluster join --systemd -- --slots 9; touch /tmp/end")
 	h1.Run("mw wait " + running + "; mw submit --cpus 9 --constraint node=w1 true")
 
-	t.Log("a temporary host leaves at its shutdown, and returns at its boot")
-	cloud, cloudToken := bed.AddHost("cloud"), h1.Run("mw cluster token create")
-	joinTemporarily := cluster.step("Temporary hosts", "autoscaling group").command("mw cluster join", "TOKEN", cloudToken)
-	cloud.Run(joinTemporarily)
-	h1.Run("mw cluster token revoke " + cloudToken)
-	cloud.Run("systemctl restart mw-agent")
-	cloud.Run("systemctl stop 'mw-*'")
-	h1.Run("! mw cluster ls | grep cloud && test $(mw audit | grep -c 'cluster leave') = 1")
-	cloud.PowerOff()
-	cloud.PowerOn()
-	h1.Await("mw cluster ls | grep 'cloud.*temporary.* up '")
-	cloud.PowerOff()
-
 	t.Log("a machine that does not join works until its certificate is revoked")
 	issue := cluster.step("Certificates", "Machines that do not join").command("mw access issue")
 	temporary := bed.AddHost("temporary")
@@ -175,6 +163,56 @@ func operateCluster(t *testing.T, m *manual) {
 	awaitTaskOn(h1, "w1")
 	printed = h2.Run("mw cluster init --systemd --reserve-mem 2G 2>&1")
 	mustContain(t, printed, "new reserve", "the cluster exists")
+}
+
+// bootUnit runs a boot script as a cloud does: in a service, without a terminal or a home directory.
+const bootUnit = `[Service]
+Type=oneshot
+EnvironmentFile=/root/token
+ExecStart=/root/boot
+[Install]
+WantedBy=multi-user.target
+`
+
+// runSpotHost follows the section on temporary hosts.
+func runSpotHost(t *testing.T, m *manual) {
+	bed, cluster, _ := m.open(t, testbed.Config{})
+	h1, cloud := bed.AddHost("h1"), bed.AddHost("cloud")
+	h1.Run("mw cluster init --systemd --no-worker")
+	token := h1.Run("mw cluster token create --expires 0")
+	cloud.Run("cat > boot <<'END'\n" + cluster.file("Temporary hosts", "sh") + "END\nchmod +x boot; echo WORKER_TOKEN=" + token + " > token")
+	cloud.WriteFile("/etc/systemd/system/boot.service", bootUnit)
+	cloud.Run("systemctl daemon-reload; systemctl start boot")
+	h1.Run("mw cluster token revoke " + token)
+	cloud.Run("systemctl restart mw-agent")
+
+	t.Log("the host leaves within the shortest notice, even if a task ignores SIGTERM")
+	stubborn := h1.Run(`mw submit --detach 'trap "" TERM; touch /tmp/started; sleep 1000'`)
+	cloud.Await("test -e /tmp/started")
+	cloud.Run("timeout 30 " + cluster.step("Temporary hosts", "when one arrives").command("systemctl stop"))
+	h1.Run("mw status " + stubborn + " | grep interrupted; mw cancel " + stubborn)
+	h1.Run("! mw cluster ls | grep cloud && test $(mw audit | grep -c 'cluster leave') = 1")
+
+	t.Log("the host returns at its boot, and leaves at its shutdown")
+	cloud.PowerOff()
+	cloud.PowerOn()
+	h1.Await("mw cluster ls | grep 'cloud.*temporary.* up '")
+	h1.Run("mw drain --reason 'bad disk' cloud")
+	cloud.Run("systemctl start shutdown.target")
+	h1.Run("! mw cluster ls | grep cloud")
+
+	t.Log("during a rotation, the host needs a new token")
+	h1.Run("mw cluster rotate")
+	cloud.PowerOff()
+	cloud.PowerOn()
+	cloud.Await("grep 'mw: this host was absent during a rotation' " + testbed.Journal)
+	cloud.Run("echo WORKER_TOKEN=" + h1.Run("mw cluster token create") + " > token; systemctl enable boot; sync")
+	cloud.PowerOff()
+	cloud.PowerOn()
+	cloud.Await("grep 'is drained (bad disk)' " + testbed.Journal)
+	h1.Await("mw cluster rotate --finish")
+	h1.Run("mw undrain cloud")
+	awaitTaskOn(h1, "cloud")
 }
 
 // awaitRejected waits until the servers reject a host's access file.
