@@ -87,3 +87,21 @@ func checkNames(t *testing.T, cells column, glob string) {
 		}
 	}
 }
+
+func TestEveryEmptyCellHasAnAlternative(t *testing.T) {
+	manual := readTable(t)
+	var empty, covered []string
+	for library, cells := range manual.columns {
+		for _, ability := range manual.abilities {
+			if cells[ability] == "" {
+				empty = append(empty, ability+" in "+library)
+			}
+		}
+	}
+	for _, row := range readRows(t, "Missing ability")[2:] {
+		for library := range strings.SplitSeq(row[1], ", ") {
+			covered = append(covered, row[0]+" in "+library)
+		}
+	}
+	checkPaired(t, "empty cell", empty, "alternative", covered)
+}
