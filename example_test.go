@@ -709,8 +709,6 @@ func ExampleArray() {
 	// true
 }
 
-// docs/guides/go-library.md quotes the following declarations verbatim.
-
 type Mail struct{ To string }
 
 var Welcome = mw.Define[Mail, mw.None]("mail:welcome", mw.Queue("mail"), mw.Retry(5, mw.Backoff{}))
