@@ -135,7 +135,6 @@ func runServer(c *cli.Context) error {
 		return err
 	}
 	cfg.Log = log
-	calmMonitor()
 	running, stop := interrupt.ServiceContext(c.Context)
 	defer stop()
 	s, err := cmdline.RetryBind(zkserver.Open, cfg)
