@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"reflect"
 	"runtime/debug"
 	"strconv"
 	"strings"
@@ -388,10 +387,7 @@ func inspectError(err error) (f *handlerFailure) {
 	f = new(handlerFailure)
 	defer func() {
 		if v := recover(); v != nil {
-			f.text, f.stack = fmt.Sprintf("the handler returned an error of type %T whose methods panic: %v", err, v), debug.Stack()
-			if culprit := findNilPointer(err); culprit != nil {
-				f.text = fmt.Sprintf("the handler returned a non-nil error that holds a nil %T; to report success, return a literal nil", culprit)
-			}
+			f.text, f.stack = attempts.DescribeBrokenError(err, v), debug.Stack()
 		}
 	}()
 	f.retry, _ = errors.AsType[*retryError](err)
@@ -400,25 +396,6 @@ func inspectError(err error) (f *handlerFailure) {
 		f.stack = p.Stack
 	}
 	return f
-}
-
-// findNilPointer returns the first typed nil pointer in err's tree, or nil if it finds none.
-func findNilPointer(err error) (found error) {
-	defer func() { _ = recover() }() // Unwrap may panic, too
-	if v := reflect.ValueOf(err); v.Kind() == reflect.Pointer && v.IsNil() {
-		return err
-	}
-	switch err := err.(type) {
-	case interface{ Unwrap() error }:
-		return findNilPointer(err.Unwrap())
-	case interface{ Unwrap() []error }:
-		for _, inner := range err.Unwrap() {
-			if found = findNilPointer(inner); found != nil {
-				break
-			}
-		}
-	}
-	return found
 }
 
 // exit returns the exit code to record for the failure.

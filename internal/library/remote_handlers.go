@@ -124,10 +124,7 @@ func warnIfInputMasked(ctx context.Context, j *remoteJob) {
 func failureReport(err error) (r api.JobReport) {
 	defer func() {
 		if v := recover(); v != nil {
-			r.Error, r.Stderr = fmt.Sprintf("the handler returned an error of type %T whose methods panic: %v", err, v), debug.Stack()
-			if culprit := findNilPointer(err); culprit != nil {
-				r.Error = fmt.Sprintf("the handler returned a non-nil error that holds a nil %T; to report success, return a literal nil", culprit)
-			}
+			r.Error, r.Stderr = attempts.DescribeBrokenError(err, v), debug.Stack()
 		}
 	}()
 	r.Outcome = "failed"
@@ -141,23 +138,4 @@ func failureReport(err error) (r api.JobReport) {
 		r.Stderr = p.Stack
 	}
 	return r
-}
-
-// findNilPointer returns the first typed nil pointer in err's tree, or nil if there is none.
-func findNilPointer(err error) error {
-	defer func() { _ = recover() }() // Unwrap may also panic.
-	if v := reflect.ValueOf(err); v.Kind() == reflect.Pointer && v.IsNil() {
-		return err
-	}
-	switch err := err.(type) {
-	case interface{ Unwrap() error }:
-		return findNilPointer(err.Unwrap())
-	case interface{ Unwrap() []error }:
-		for _, inner := range err.Unwrap() {
-			if found := findNilPointer(inner); found != nil {
-				return found
-			}
-		}
-	}
-	return nil
 }

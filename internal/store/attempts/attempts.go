@@ -5,6 +5,7 @@ import (
 	"crypto/sha1"
 	"errors"
 	"fmt"
+	"reflect"
 
 	"github.com/google/uuid"
 
@@ -53,4 +54,32 @@ func IdempotencyKey(tree string, id task.ID, key string) string {
 	sum := sha1.Sum(append(name, key...))
 	sum[6], sum[8] = sum[6]&0x0f|5<<4, sum[8]&0x3f|0x80 // the version and the variant
 	return uuid.UUID(sum[:16]).String()
+}
+
+// DescribeBrokenError returns the error text of an attempt whose Go handler has returned an error with a method that
+// panics. The usual cause is a typed nil pointer.
+func DescribeBrokenError(err error, panicValue any) string {
+	if culprit := findNilPointer(err); culprit != nil {
+		return fmt.Sprintf("the handler returned a non-nil error that holds a nil %T; to report success, return a literal nil", culprit)
+	}
+	return fmt.Sprintf("the handler returned an error of type %T whose methods panic: %v", err, panicValue)
+}
+
+// findNilPointer returns the first typed nil pointer in err's tree, or nil if there is none.
+func findNilPointer(err error) error {
+	defer func() { _ = recover() }() // Unwrap may also panic.
+	if v := reflect.ValueOf(err); v.Kind() == reflect.Pointer && v.IsNil() {
+		return err
+	}
+	switch err := err.(type) {
+	case interface{ Unwrap() error }:
+		return findNilPointer(err.Unwrap())
+	case interface{ Unwrap() []error }:
+		for _, inner := range err.Unwrap() {
+			if found := findNilPointer(inner); found != nil {
+				return found
+			}
+		}
+	}
+	return nil
 }
