@@ -129,7 +129,7 @@ func (i *instance) receive(f *fetch, fetched api.Fetched) {
 		j := newJob(i, description, now)
 		i.jobs = append(i.jobs, j)
 		i.slots.add(j)
-		i.reportsOverdue = j.Durable // A master of 1.1.0 rejects reports_overdue, and does not set Durable.
+		i.reportsOverdue = j.masterAcceptsOverdue()
 	}
 	i.fresh = len(fetched.Jobs)
 	i.startJobsLocked()

@@ -21,7 +21,7 @@ const (
 	leaveTimeout = 10 * time.Second
 )
 
-// An instance is one registration of a worker.
+// An instance is one registration of a worker. [remoteWorker] has an overview of its goroutines.
 type instance struct {
 	remoteWorker
 	name string
@@ -52,10 +52,13 @@ type instance struct {
 	// The master uploads the records of array elements, so their reports must not share a request with other work.
 	taskReports, elementReports reportQueue
 
-	fetch          *fetch // nil between two fetches
-	fetches        int    // the number of responses
-	fresh          int    // the unfinished jobs of the last response
-	announcedLent  int    // a lower bound of the lent slots that the master has on record
+	fetch         *fetch // nil between two fetches
+	fetches       int    // the number of responses
+	fresh         int    // the unfinished jobs of the last response
+	announcedLent int    // a lower bound of the lent slots that the master has on record
+
+	// reportsOverdue is true if fetches announce that heartbeats list the jobs that exceed their timeout. Without
+	// that, the master counts a timeout from the delivery, so it delivers such jobs only for free slots.
 	reportsOverdue bool
 }
 
@@ -231,7 +234,7 @@ func (i *instance) heartbeat() api.Heartbeat {
 		if p := j.progress.Load(); p != nil {
 			h.Progress = append(h.Progress, api.JobProgress{ID: j.ID, Part: p.Part, Text: j.mask.Excerpt(p.Text)})
 		}
-		if took := time.Since(j.started); j.Durable && j.Timeout > 0 && took > seconds(j.Timeout) {
+		if took := time.Since(j.started); j.masterAcceptsOverdue() && j.Timeout > 0 && took > seconds(j.Timeout) {
 			h.Overdue = append(h.Overdue, api.OverdueJob{ID: j.ID, Took: api.Duration(took)})
 		}
 	}

@@ -47,6 +47,13 @@ func newJob(i *instance, description api.Job, now time.Time) *remoteJob {
 
 func (j *remoteJob) isRunning() bool { return !j.started.IsZero() && j.report.ID == "" }
 
+// masterAcceptsOverdue reports whether the job's master accepts overdue jobs in heartbeats, and the announcement of
+// them in fetches. A master of 1.1.0 rejects those fields. Masters set Durable on every job since 1.3.0.
+func (j *remoteJob) masterAcceptsOverdue() bool { return j.Durable }
+
+// masterAcceptsWarnings reports whether the job's master accepts a report with warnings, as masters do since 1.3.0.
+func (j *remoteJob) masterAcceptsWarnings() bool { return j.Durable }
+
 // inputBytes returns the size of the job's payload and of its dependencies' results.
 func (j *remoteJob) inputBytes() int {
 	n := len(j.Payload)
@@ -179,9 +186,9 @@ func (j *remoteJob) run(ctx context.Context) api.JobReport {
 		r.Outcome, r.Permanent, r.RetryAfter, r.Awaits = outcomes[cause], false, 0, ""
 	}
 	warnings := attempt.Warnings()
-	if j.Durable {
+	if j.masterAcceptsWarnings() {
 		r.Warnings = warnings
-	} else if len(warnings) > 0 { // A master before 1.3.0 has no field for warnings.
+	} else if len(warnings) > 0 {
 		r.Stderr = append(r.Stderr, "mw: warning: "+warning.Text(warnings)+"\n"...)
 	}
 	r.Progressed = state.Progressed

@@ -13,11 +13,43 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// A remoteWorker is the worker's side of the protocol for remote workers. It logs the same events as a worker with a
-// direct connection.
+// A remoteWorker runs jobs over the HTTP API, by the protocol in docs/reference/remote-workers.md. It logs the same
+// events as a worker with a direct connection.
 //
-// Each registration has one goroutine for heartbeats, one for fetches, two for reports, and one for each running job.
-// The report of a short job travels with the next fetch.
+// # Design
+//
+// The worker registers, and keeps the lease of that [instance] alive with heartbeats. One fetch is always waiting at
+// a master, even if all slots are busy, because its response also carries cancellations. Each fetch lists the jobs
+// that the worker holds, and the master delivers the other assignments. Any master can therefore serve any request,
+// and a lost response loses no job.
+//
+// A request costs more than a short job, so jobs share requests. The worker prefetches jobs into a [slotQueue], and
+// pauses briefly after a response, so that the next fetch carries the reports of the jobs that have just finished.
+// A report that misses the fetch cannot wait for it to end, and goes to a report goroutine instead.
+//
+// # Goroutines
+//
+// [instance.run] starts these loops, and waits for them:
+//
+//	goroutine        file                 owns                     woken by
+//	sendHeartbeats   remote_instance.go   the lease's end          urgent: a drain starts, or slots are lent
+//	fetchJobs        remote_fetch.go      the fetch in flight      gathered: the last response's jobs have ended
+//	sendReports (2)  remote_reports.go    the batch that it sends  due: its queue has reports that no fetch takes
+//	run itself       remote_instance.go   the shutdown             idle: all reports are acknowledged
+//
+// Each running job has a goroutine in [remoteJob.serve], and so has each report that needs its own request. Journal
+// calls and stream items have queues with their own locks, which start a goroutine only while they have work.
+//
+// No loop owns the jobs. They are shared under the instance's lock, together with the slots and the report queues, so
+// that a finishing job starts the next job without a handoff. The lock is never held during a request. The channels
+// carry no data: a woken goroutine reads the state again, so a spare signal is harmless.
+//
+// # Stopping
+//
+// A drain returns the jobs that have not started, and waits for the reports of the others. The end of Run's context
+// also cancels the handlers. If the lease ends, the handlers are cancelled with [ErrLost], and Run registers again
+// when they have returned. The worker counts the lease from the time at which it sent a heartbeat, so that it cancels
+// its jobs before the master reassigns them.
 type remoteWorker struct {
 	Client       *client.Client
 	Registration api.WorkerRequest // Slots must be positive.
