@@ -14,6 +14,18 @@ import (
 // A sizeTrim is one pass over the tasks of a full history, oldest first. It deletes the tasks that the [failureIndex]
 // does not keep. The kept tasks that it has passed do not count against the limits, so they displace no newer task.
 // If they exceed half of a limit, it deletes the oldest of them too.
+//
+// The rules balance three needs. A flood of successes must not evict the failures that an operator has yet to retry,
+// a flood of failures must not evict the recent results, and the servers' memory must stay bounded:
+//
+//   - Passing a kept task reduces the counted size as much as deleting it would, so the pass ends equally early.
+//   - That discount ends at half of a limit, and kept tasks are dropped only beyond the same half. The history thus
+//     stays within about 1.5 times its limits, apart from the blocks under [protection].
+//   - Deleting a whole block is cheapest. The task limit therefore has a slack of one block, so that a deletion never
+//     leaves fewer tasks than the limit. Bytes have no such slack, so a block with large definitions is deleted in
+//     steps; see maxBlockShare.
+//   - The kept size is known only after a pass. The next call starts from that size, because a history with kept
+//     failures would otherwise appear too large after every write.
 type sizeTrim struct {
 	*History
 	exempt task.HistoryTotal // the size of the protected blocks, which do not count

@@ -17,7 +17,18 @@ import (
 	"github.com/mwqueue/mw/internal/store/receipts"
 )
 
-// This file implements the retry policy of docs/guides/http-api.md.
+// This file implements the retry policy of docs/guides/http-api.md. A call is repeated after an outage until its
+// context is done. Once a request may have had an effect, the [api.Route] decides whether a repeat is still safe:
+//
+//	route                the call is repeated   because
+//	not Once             without a limit        a repeat has the same effect
+//	Once with Receipt    for repeatFor          the master returns the stored response, until that expires
+//	Once with Removed    for repeatFor          "not found" means success, but the name may be in use again later
+//	any other Once       never                  a repeat could have a second effect
+//
+// Noticing a silent master can take callSilence, and repeatFor starts only then. A request therefore asks the
+// master to keep its receipt for their sum, callLifetime. A streamed response can break off even later, so
+// [callState.record] also limits the repeats to callLifetime. Otherwise a repeat could miss the receipt, and run again.
 
 const (
 	// repeatFor is how long after a lost response a call of a route with [api.Route].Once is repeated.

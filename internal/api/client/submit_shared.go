@@ -12,8 +12,21 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
+// This file lets the concurrent submits of one client share HTTP requests, because a request costs more than a small
+// task. Sharing must not change a caller's result, or delay it much:
+//
+//   - Only quick tasks share a request, and only as many as fit into one transaction. A shared request therefore
+//     takes about as long as a lone request, and normally ends before maxShareDelay.
+//   - A queue normally has one request in flight, during which the next batch collects. After maxShareDelay, the next
+//     request starts anyway.
+//   - Callers that submit in a loop would form two groups that take turns, and each submit would last two requests.
+//     Within callerMemory of a response, the next request therefore waits up to maxLinger for all of them. A client
+//     with one caller never waits.
+//   - Only a submit's first attempt is shared. After a failure, each caller continues alone with its idempotency key.
+
 const (
-	// A request of this size normally takes one of the master's transactions.
+	// A request of this size normally takes one of the master's transactions, which hold 100 tasks and 256 KiB. The
+	// margin is for the last task, which can exceed maxSharedBytes, and for the fields that the master adds.
 	maxSharedTasks = 100
 	maxSharedBytes = 128 << 10
 
@@ -24,6 +37,7 @@ const (
 	maxShareDelay = 10 * time.Millisecond
 
 	// maxLinger is how long a request waits for the other callers of a shared request, which tend to arrive together.
+	// It also applies to their waits; see [waitSet.expect].
 	maxLinger = time.Millisecond
 
 	// callerMemory is how long after a shared request its callers are expected again.
