@@ -70,5 +70,5 @@
 //
 // # Recording a release
 //
-// The file releases.txt lists the releases. CONTRIBUTING.md describes how to add one.
+// The file releases.txt lists the releases. docs/internals/releasing.md describes how to add one.
 package compat
