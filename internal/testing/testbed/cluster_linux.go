@@ -71,7 +71,8 @@ func NewCluster(t testing.TB, cfg ClusterConfig) *Cluster {
 	}
 	if cfg.S3 {
 		cfg.Share = append(slices.Clip(cfg.Share), filepath.Dir(testenv.SeaweedFS(t)))
-		cfg.Env = append(slices.Clip(cfg.Env), "AWS_ACCESS_KEY_ID=test", "AWS_SECRET_ACCESS_KEY=password")
+		cfg.Env = append(slices.Clip(cfg.Env), "AWS_ACCESS_KEY_ID=test", "AWS_SECRET_ACCESS_KEY=password",
+			"MW_WORKER_PASS_ENV=AWS_EC2_METADATA_DISABLED") // for mw commands inside tasks
 	}
 	c := &Cluster{Bed: New(t, cfg.Config), cfg: cfg, URL: "https://h1:7181,https://h2:7181,https://h3:7181"}
 	for _, name := range []string{"h1", "h2", "h3"} {

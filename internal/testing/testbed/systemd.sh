@@ -32,6 +32,7 @@ for target in sysinit basic multi-user network-online shutdown; do
 done
 mkdir service.d
 printf '[Service]\nStandardOutput=append:%s\nStandardError=inherit\n' "$JOURNAL" > service.d/journal.conf
+printf '[Service]\nEnvironment=AWS_EC2_METADATA_DISABLED=true\n' > service.d/no-instance-role.conf
 cd /
 
 echo ready

@@ -14,6 +14,7 @@ for program in "$(command -v mw)" "$WEED"; do
 	mount --bind "$program" "/run/bin/${program##*/}"
 done
 export PATH=/run/bin:$PATH HOME=/mnt TMPDIR=/tmp MW_CONNECT_TIMEOUT=1m MW_SESSION_TIMEOUT=20s
+export AWS_EC2_METADATA_DISABLED=true MW_WORKER_PASS_ENV=AWS_EC2_METADATA_DISABLED
 unset XDG_CONFIG_HOME XDG_STATE_HOME XDG_DATA_HOME
 
 await() { until eval "$1"; do sleep 0.05; done; }

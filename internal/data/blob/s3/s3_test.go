@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -26,19 +28,33 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// Only the IAM provider contacts a metadata service. This test inspects the chain without using it.
+// Only the IAM provider contacts a metadata service. The library ignores AWS_EC2_METADATA_DISABLED, so mw must
+// leave that provider out.
 func TestMetadataServiceIsOffInTests(t *testing.T) {
-	hasIAM := func() bool {
-		return slices.ContainsFunc(credentialSources(), func(s credentialSource) bool {
-			_, is := s.Provider.(*credentials.IAM)
-			return is
-		})
+	var requests atomic.Int32
+	mock := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		requests.Add(1)
+		w.WriteHeader(http.StatusForbidden)
+	}))
+	defer mock.Close()
+	asksMock := func() bool {
+		chain := credentialChain{sources: credentialSources()}
+		for _, source := range chain.sources {
+			if iam, ok := source.Provider.(*credentials.IAM); ok {
+				iam.Endpoint = mock.URL
+			}
+		}
+		if _, err := chain.Retrieve(); err != nil {
+			t.Fatal(err)
+		}
+		return requests.Swap(0) > 0
 	}
-	if hasIAM() {
-		t.Error("the credential chain of tests includes the metadata service")
+	if asksMock() {
+		t.Error("the credential chain of tests asks for the instance role")
 	}
-	if t.Setenv("AWS_EC2_METADATA_DISABLED", ""); !hasIAM() {
-		t.Error("the default credential chain lacks the instance role")
+	t.Setenv("AWS_EC2_METADATA_DISABLED", "")
+	if !asksMock() {
+		t.Error("the default credential chain does not ask for the instance role")
 	}
 }
 
