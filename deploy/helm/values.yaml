@@ -8,7 +8,7 @@ fullnameOverride: "" # replaces the whole prefix
 image: mw:1 # for the servers, and for the pools that name no image
 imageTag: "" # replaces the tag of that image
 imagePullPolicy: "" # for all containers; default: Kubernetes chooses by the tag
-kubectlImage: registry.k8s.io/kubectl:v1.34.1 # for the pod that issues the tokens
+kubectlImage: registry.k8s.io/kubectl:v1.34.1 # for the pods that issue the tokens and take the backups
 imagePullSecrets: [] # such as [{name: registry}]
 
 podSecurity: baseline # With "restricted", no pod runs as root, so commands are not isolated from their worker or each other.
@@ -56,6 +56,21 @@ s3:
   endpoint: "" # default: Amazon S3
   region: ""
   secret: "" # a Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
+
+backup:
+  # An existing PersistentVolumeClaim enables the CronJob. Choose storage that outlives the servers' volumes, and that
+  # their zones can all mount, such as NFS. It needs room for keep + 1 full copies of the server's data and the blobs.
+  claim: ""
+  schedule: "0 3 * * *"
+  keep: 7 # Older backups are deleted only after a successful backup.
+  activeDeadlineSeconds: 21600 # A backup that takes longer fails.
+  # resources, podLabels, podAnnotations, containerSecurityContext, serviceAccount, rbac and pod are as for "setup".
+
+# These values render the recovery pod. Pass them only to "helm template", as the manual shows.
+recovery:
+  server: null # 0, 1 or 2: the server whose volume has survived; default: a new volume for server 0
+  backup: "" # "latest", or a name from the backup's log, such as 20270105-030000; default: the surviving volume's own data
+  args: [] # further flags of "mw cluster restore", such as --paused
 
 # Each pool is a Deployment. To remove the pool "default", set it to null. A pool has these optional fields:
 #
