@@ -101,7 +101,10 @@ namespace: {{ $root.Release.Namespace | quote }}
 {{- $extra := deepCopy (default dict (index . 2)) -}}
 {{- $_ := set $extra "volumes" (concat (default list $spec.volumes) (default list $extra.volumes)) -}}
 {{- with $values.imagePullSecrets }}{{ $_ := set $spec "imagePullSecrets" . }}{{ end -}}
-{{- mergeOverwrite $spec $extra | toYaml -}}
+{{- $spec = mergeOverwrite $spec $extra -}}
+{{- /* Kubernetes copies the name to this older field. Unless Helm owns both, a rollback would keep a deleted account. */ -}}
+{{- with $spec.serviceAccountName }}{{ $_ := set $spec "serviceAccount" . }}{{ end -}}
+{{- toYaml $spec -}}
 {{- end }}
 
 {{/* mw.serviceAccountName takes the root, the suffix of the default name, a component and its values. It is empty for the namespace's default. */}}
@@ -140,6 +143,9 @@ seccompProfile: {type: RuntimeDefault}
 {{- if kindIs "map" $given -}}
 {{- $pool := mergeOverwrite (dict "name" $name "replicas" 2 "slots" 4 "image" (include "mw.image" $) "queues" list) $given -}}
 {{- $_ := set $pool "image" (include "mw.image" (dict "Values" $pool)) -}}
+{{- range $pool.passEnv -}}
+{{- if hasPrefix "MW_" . }}{{ fail (printf "pools.%s.passEnv has %s, but a worker never passes its MW_ variables; remove it" $name .) }}{{ end -}}
+{{- end -}}
 {{- if $pool.command -}}
 {{- if $pool.passEnv }}{{ fail (printf "pools.%s has a command, which already gets the pool's environment; remove passEnv" $name) }}{{ end -}}
 {{- /* A token's scope is immutable, so other queues need another token. */ -}}

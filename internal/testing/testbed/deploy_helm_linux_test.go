@@ -148,8 +148,10 @@ func TestInteropKubernetesChartRecovery(t *testing.T) {
 		-master.telemetry=false -master.peers none -master.volumeSizeLimitMB 256 -volume.max 30 \
 		-volume.minFreeSpace 100MiB -s3 -s3.ip.bind 0.0.0.0 -s3.port 9000 -s3.port.iceberg 0`)
 	n.Await("curl -sS localhost:9000")
-	n.Run("kubectl create secret generic s3 --from-literal AWS_ACCESS_KEY_ID=test --from-literal AWS_SECRET_ACCESS_KEY=password")
-	render := "helm template mw chart.tgz --set s3.url=s3://bucket/mw,s3.secret=s3,s3.endpoint=http://" + n.host.IP + ":9000"
+	n.Run(`kubectl create secret generic s3 --from-literal AWS_ACCESS_KEY_ID=test --from-literal AWS_SECRET_ACCESS_KEY=password \
+		--from-literal AWS_EC2_METADATA_DISABLED=true`)
+	render := "helm template mw chart.tgz --set s3.url=s3://bucket/mw,s3.secret=s3,s3.endpoint=http://" + n.host.IP + ":9000" +
+		` --set-json 'pools.default={"env": [{"name": "AWS_EC2_METADATA_DISABLED", "value": "true"}], "passEnv": ["AWS_*"]}'`
 	n.Run(render + " > mw.yaml; " + render + " | cmp mw.yaml; kubectl apply -f mw.yaml")
 	n.awaitRollouts()
 	n.Run("kubectl apply -f mw.yaml")
@@ -280,7 +282,7 @@ func (n node) translateServiceMonitor(namespace string) string {
 		n.t.Fatal(err)
 	}
 	save := func(s secretKey) (file string) {
-		n.Run(fmt.Sprintf(`kubectl get secret %s --output 'go-template={{index .data %q | base64decode}}' > %[1]s`, s.Name, s.Key))
+		n.Run(secretKeyCommand(s.Name, s.Key) + " > " + s.Name)
 		return s.Name
 	}
 	var selector []string

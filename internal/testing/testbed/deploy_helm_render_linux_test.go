@@ -84,17 +84,26 @@ func TestInteropHelmRejectsWrongValues(t *testing.T) {
 	helm, chart := installHelm(t), packageChart(t)
 	t.Parallel()
 	for values, want := range map[string]string{
-		"replicas=3":                             "replicas",
-		"hosts={mw.example.com:443}":             "/hosts/0",
-		"s3.url=bucket":                          "/s3/url",
-		"s3.region=eu-west-1":                    "s3.url",
-		"ingress.enabled=true":                   "ingress.host",
-		"pools.GPU.slots=1":                      "GPU",
-		"pools.default.slots=0":                  "/pools/default/slots",
-		"pools.default.queue=mail":               "queue",
-		"pools.mail.command={python}":            "image",
-		"pools.default.keda.max=3":               "keda.prometheus",
-		"pools.default.pod.containers[0].name=a": "/pools/default/pod/containers",
+		"replicas=3":                                              "replicas",
+		"hosts={mw.example.com:443}":                              "/hosts/0",
+		"s3.url=bucket":                                           "/s3/url",
+		"s3.region=eu-west-1":                                     "s3.url",
+		"ingress.enabled=true":                                    "ingress.host",
+		"pools.GPU.slots=1":                                       "GPU",
+		"pools.default.slots=0":                                   "/pools/default/slots",
+		"pools.default.queue=mail":                                "queue",
+		"pools.mail.command={python}":                             "image",
+		"pools.default.keda.max=3":                                "keda.prometheus",
+		"pools.default.pod.containers[0].name=a":                  "/pools/default/pod/containers",
+		"pools.default.passEnv={MW_TOKEN}":                        "never passes its MW_ variables",
+		"podSecurity=privileged":                                  "/podSecurity",
+		"tokens.shop.role=root":                                   "/tokens/shop/role",
+		"tokens.shop.for={alice}":                                 "tokens.shop.for needs the role viewer or worker",
+		"tokens.shop.handlers={a b}":                              "/tokens/shop/handlers/0",
+		"tokens.a.role=admin,tokens.a.queues={b}":                 "need the role user or worker",
+		"sso.issuer=https://id.example.com":                       "single sign-on needs sso.clientId",
+		"setup.serviceAccount.create=false":                       "setup.serviceAccount needs create or name",
+		"pools.a.image=a,pools.a.command={a},pools.a.passEnv={A}": "remove passEnv",
 	} {
 		out, err := exec.Command(helm, "template", "mw", chart, "--set", values).CombinedOutput()
 		if _, message, _ := strings.Cut(string(out), "Error: "); err == nil || !strings.Contains(message, want) {
