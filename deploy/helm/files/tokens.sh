@@ -20,25 +20,31 @@ read_token_records() {
 		done' sh "$token_names"
 }
 
-# update_api_token adds the name of the Secret's token to current_tokens, unless it has to create that token.
+# name_of prints the name of a token, or nothing unless token_records has the token.
+name_of() { echo "$token_records" | grep -F "\"$(sha256 "$1")\"" | cut -d' ' -f1; }
+
+# update_api_token gives a Secret a valid token with these flags, and adds that token's name to current_tokens.
 update_api_token() { # SECRET FLAG...
 	secret=$1
 	shift
 	prefix=helm.$secret.$(sha256 "$*" | cut -c1-6)
 	stored=$(read_secret "$secret" token)
-	name=$(echo "$token_records" | grep -F "\"$(sha256 "$stored")\"" | cut -d' ' -f1)
+	name=$(name_of "$stored")
+	[ -z "$name" ] || rm -f "/tools/users/$name" # Any pod can have read this token.
 	case $name in
-	"helm-$secret" | "$prefix".*) current_tokens="$current_tokens $name" ;;
-	*) stored='' ;;
-	esac
-	if [ -z "$stored" ]; then
+	"helm-$secret" | "$prefix".*)
+		if is_application_secret && [ "$(read_secret "$secret" ca.crt)" != "$ca" ]; then write_api_token "$stored"; fi
+		;;
+	*)
 		pending=/tools/pending-$secret # If the Secret cannot be written, the next try uses the same token.
-		[ -s "$pending" ] || create_api_token "$@" > "$pending"
+		touch "$pending"
+		name=$(name_of "$(cat "$pending")")
+		[ -n "$name" ] || create_api_token "$@" > "$pending"
 		write_api_token "$(cat "$pending")"
-		rm "$pending"
-	elif is_application_secret && [ "$(read_secret "$secret" ca.crt)" != "$ca" ]; then
-		write_api_token "$stored"
-	fi
+		;;
+	esac
+	rm -f "/tools/pending-$secret"
+	current_tokens="$current_tokens$name$newline"
 }
 
 is_application_secret() { [ "$secret" != "${secret#token-}" ]; }
@@ -51,6 +57,7 @@ write_api_token() {
 	fi
 }
 
+# create_api_token prints a new token, and sets "name" to its name.
 create_api_token() { # FLAG...
 	earlier=$(echo "$token_records" | grep -E "^helm[-.]$secret[. ]" || true)
 	name=$prefix.$(head -c 16 /dev/urandom | sha256sum | cut -c1-6)
@@ -103,10 +110,7 @@ update_api_tokens() {
 	done
 	mkdir -p /tools/users
 	for token in $(echo "$token_records" | cut -d' ' -f1); do
-		case "$current_tokens " in
-		*" $token "*) rm -f "/tools/users/$token" ;;
-		*) revoke_unless_used "$token" ;;
-		esac
+		has_line "$current_tokens" "$token" || revoke_unless_used "$token"
 	done
 }
 
