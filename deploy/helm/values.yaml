@@ -2,6 +2,7 @@
 # As a dependency, the chart also accepts "enabled", for the dependency's condition.
 
 # All object names start with RELEASE-mw, or with a release name that contains "mw". Do not change them after the installation.
+# Two aliases of this chart in one release need different overrides.
 nameOverride: "" # replaces "mw", also in the labels
 fullnameOverride: "" # replaces the whole prefix
 
@@ -72,7 +73,8 @@ recovery:
   backup: "" # "latest", or a name from the backup's log, such as 20270105-030000; default: the surviving volume's own data
   args: [] # further flags of "mw cluster restore", such as --paused
 
-# Each pool is a Deployment. To remove the pool "default", set it to null. A pool has these optional fields:
+# Each pool is a Deployment. To remove the pool "default", set it to null. Helm 4.2 ignores null in a parent chart's
+# values.yaml, so set its replicas to 0 there. A pool has these optional fields:
 #
 #   replicas: 2
 #   slots: 4            concurrent tasks per pod; with a command, only KEDA uses this number
@@ -93,7 +95,7 @@ pools:
     replicas: 2
 
 # API tokens for applications. The token NAME gets the Secret PREFIX-token-NAME, with the keys token, url and ca.crt.
-# A token has these optional fields:
+# Write "NAME: {}" for the defaults, because null removes a token. A token has these optional fields:
 #
 #   role: user          viewer, user, worker or admin
 #   owner: NAME         the owner of its tasks
@@ -111,7 +113,7 @@ sso: # single sign-on; see "mw help sso set"
 # Restricts incoming connections to the servers and the command pools. The lists hold peers, as in a NetworkPolicy's "from".
 networkPolicy:
   enabled: false
-  apiFrom: [] # clients of the API, besides the release's pods; default: everyone
+  apiFrom: [] # clients of the API besides the release's pods, including an Ingress controller; default: everyone
   metricsFrom: [] # Prometheus, if serviceMonitor is enabled; default: all pods
   hostsFrom: [] # workers outside the release, direct clients, and users of --pty; default: nobody
 

@@ -1,6 +1,6 @@
-{{/* mw.chartName does not use .Chart.Name, because a dependency's alias must not change the selectors. */}}
+{{/* mw.chartName is in the selectors. A dependency's alias counts only with fullnameOverride, because 1.5 ignored the alias. */}}
 {{- define "mw.chartName" -}}
-{{ .Values.nameOverride | default "mw" }}
+{{ .Values.nameOverride | default (ternary "mw" .Chart.Name (empty .Values.fullnameOverride)) }}
 {{- end }}
 
 {{/* mw.name is the prefix of all object names. */}}

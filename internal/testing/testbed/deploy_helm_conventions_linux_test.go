@@ -57,17 +57,24 @@ func TestInteropHelmFollowsConventions(t *testing.T) {
 	if objects := renderObjects(t, helm, parent, "jobs: {enabled: false}"); len(objects) != 0 {
 		t.Errorf("a disabled dependency has %d objects", len(objects))
 	}
+	// An alias alone keeps the immutable selectors of 1.5.0.
+	renderObjects(t, helm, parent, "").check(t, "StatefulSet mw-server", "spec selector matchLabels app.kubernetes.io/name", "mw")
 	nested := "global: {a: b}\njobs:\n  enabled: true" + strings.ReplaceAll(conventionalValues, "\n", "\n  ")
 
 	const pod, container = "spec template spec ", "spec template spec containers 0 "
-	for _, objects := range []chartObjects{renderObjects(t, helm, chart, conventionalValues), renderObjects(t, helm, parent, nested)} {
+	// With fullnameOverride, the alias is in the selectors, so that two aliases do not select each other's pods.
+	for chartName, objects := range map[string]chartObjects{
+		"mw":   renderObjects(t, helm, chart, conventionalValues),
+		"jobs": renderObjects(t, helm, parent, nested),
+	} {
+		objects.check(t, "Service queue-api", "spec selector app.kubernetes.io/name", chartName)
 		for name := range objects {
 			objects.check(t, name, "metadata labels team", "data")
-			objects.check(t, name, "metadata labels app.kubernetes.io/name", "mw")
+			objects.check(t, name, "metadata labels app.kubernetes.io/name", chartName)
 			objects.check(t, name, "metadata labels app.kubernetes.io/version", "1.0.0_g0123")
 			objects.check(t, name, "metadata annotations contact", "data")
 			if strings.HasPrefix(name, "Deployment") || strings.HasPrefix(name, "StatefulSet") {
-				objects.check(t, name, "spec template metadata labels app.kubernetes.io/name", "mw")
+				objects.check(t, name, "spec template metadata labels app.kubernetes.io/name", chartName)
 				objects.check(t, name, "spec template metadata labels team", "data")
 				objects.check(t, name, "spec template metadata annotations mesh", "off")
 				objects.check(t, name, container+"securityContext runAsGroup", "5")

@@ -85,6 +85,11 @@ func TestInteropHelmRejectsWrongValues(t *testing.T) {
 	t.Parallel()
 	for values, want := range map[string]string{
 		"replicas=3":                                              "replicas",
+		"server=null":                                             "missing property 'server'",
+		"server.storage=null":                                     "missing property 'storage'",
+		"service=null":                                            "missing property 'service'",
+		"ingress=null":                                            "missing property 'ingress'",
+		"serviceMonitor=null":                                     "missing property 'serviceMonitor'",
 		"hosts={mw.example.com:443}":                              "/hosts/0",
 		"s3.url=bucket":                                           "/s3/url",
 		"s3.region=eu-west-1":                                     "s3.url",
