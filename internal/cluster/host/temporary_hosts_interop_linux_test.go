@@ -88,6 +88,17 @@ func TestInteropBedHostReturnsDuringARotation(t *testing.T) {
 	awaitTaskOn(h1, "w2")
 }
 
+// A launch template's token can name a server that has been replaced since.
+func TestInteropBedReturningHostSkipsASilentServer(t *testing.T) {
+	t.Parallel()
+	bed := testbed.New(t, testbed.Config{})
+	h1, w1, silent := bed.AddHost("h1"), bed.AddHost("w1"), bed.AddHost("silent")
+	token := tokenIn(start(h1, "init --no-worker").Output(), "worker")
+	start(w1, "join --temporary "+token).Stop()
+	bed.Partition(w1, silent)
+	start(w1, "join --temporary --wait 1h --server "+silent.IP+" "+token)
+}
+
 // Fifty temporary hosts join in five waves while an array runs. Half of them shut down, and the others lose power.
 func TestInteropTemporaryHostsComeAndGo(t *testing.T) {
 	t.Parallel()

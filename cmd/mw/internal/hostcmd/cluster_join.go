@@ -171,11 +171,15 @@ func (m *machine) checkMembership(c *cli.Context, token enroll.Token) (mustEnrol
 // refreshAtStart renews the host's credentials. A temporary host applies --wait, because it may need its token to
 // return, and its agent does not have the token.
 func (m *machine) refreshAtStart(c *cli.Context, token enroll.Token) (err error) {
-	_ = await(c, func() error { // The last try has set err.
+	if !m.Temporary || c.Duration("wait") <= 0 {
 		ctx, cancel := context.WithTimeout(c.Context, removalCheckTimeout)
 		defer cancel()
 		_, err = m.Refresh(ctx, joinAddresses(token)...)
-		if m.Temporary && errors.Is(err, enroll.ErrUnreachable) {
+		return err
+	}
+	_ = await(c, func() error { // The last try has set err.
+		_, err = m.Refresh(c.Context, joinAddresses(token)...) // One silent server would use up removalCheckTimeout.
+		if errors.Is(err, enroll.ErrUnreachable) {
 			return err
 		}
 		return nil
