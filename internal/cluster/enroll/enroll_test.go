@@ -385,3 +385,18 @@ func TestWorkersNameIsBusyUntilItsRegistrationEnds(t *testing.T) {
 	expireSession()
 	must(f.send(token, moved))
 }
+
+func TestNameOfARunningPermanentWorkerIsRefused(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	token, other := f.token(Worker), request("w1", Worker)
+	other.Address, other.Temporary = "other.test", true
+	must(f.send(token, request("w1", Worker)))
+	f.create(task.WorkerPath("w1-00000001"))
+
+	_, err := f.send(token, other)
+	_, isRefusal := errors.AsType[Refusal](err)
+	if _, isBusy := errors.AsType[NameBusy](err); isBusy || !isRefusal {
+		t.Errorf("joining while the worker is registered: %#v", err)
+	}
+}

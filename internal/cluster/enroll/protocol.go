@@ -101,8 +101,8 @@ type NameInUse struct{ Refusal }
 
 func (n NameInUse) Unwrap() error { return n.Refusal }
 
-// A NameBusy means that another host's worker is registered under the requested name. The registration of a vanished
-// host lasts until its session expires, so a later request may succeed.
+// A NameBusy means that a temporary host's worker is registered under the requested name. The registration of a
+// vanished host lasts until its session expires, so a later request may succeed.
 type NameBusy struct{ Refusal }
 
 func (n NameBusy) Unwrap() error { return n.Refusal }

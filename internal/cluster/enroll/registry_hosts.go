@@ -217,10 +217,10 @@ func (r *Registry) checkReplacement(ctx context.Context, s *coordinator.Session,
 		return err
 	}
 	refusal := Refusal(fmt.Sprintf("a host named %s is running at %s; %s", h.Name, old.Address, remedy))
-	if h.Role == Worker {
+	if old.Temporary {
 		return NameBusy{refusal}
 	}
-	return refusal // The server has accepted a connection, so it has not vanished.
+	return refusal // A host that waited would replace a permanent host at the next restart of its worker.
 }
 
 // isUp reports whether a server accepts connections, or whether a worker is among the given instances.

@@ -41,7 +41,7 @@ func hostFlags() []cli.Flag {
 		&cli.StringFlag{Name: "address", Usage: "other hosts reach this server at `HOST`, a permanent name or IP address", DefaultText: "the detected IP address"},
 		&cli.StringSliceFlag{Name: "host", Usage: "add `NAME`, such as a load balancer, to the API's certificate; repeatable"},
 		&cli.BoolFlag{Name: "no-worker", Usage: "run no tasks on this server"},
-		&cli.DurationFlag{Name: "wait", Usage: "wait up to `D` for each of --address, the token file, the cluster and a name that is still in use", DefaultText: "fail immediately"},
+		&cli.DurationFlag{Name: "wait", Usage: "wait up to `D` for each of --address, the token file, the cluster and a name that a temporary host still uses", DefaultText: "fail immediately"},
 		dataFlag(),
 	}, cmdline.LogFlags()...)
 }
