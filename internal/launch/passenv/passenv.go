@@ -17,9 +17,9 @@ var Defaults = []string{"PATH", "HOME", "LANG", "USER", "TMPDIR"}
 var (
 	validPattern = lazyregexp.New(`^[\w.*][\w.*-]*$`)
 
-	// credential matches an API token, an attempt token, a join token or the text of an access file. Scripts keep
-	// them in variables with any name.
-	credential = lazyregexp.New(`\bmw[ta]_[\w-]{32}|\bmwjoin_(server|worker)_|^mw access \d`)
+	// credential matches an API token, an attempt token, a join token or the text of an access file or authority.
+	// Scripts keep them in variables with any name.
+	credential = lazyregexp.New(`\bmw[ta]_[\w-]{32}|\bmwjoin_(server|worker)_|\bmw (access|authority) \d`)
 )
 
 // Check returns an error if a pattern is malformed, or names a variable that [Select] withholds. A pattern is a

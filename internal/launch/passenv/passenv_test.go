@@ -43,6 +43,8 @@ func TestCredentialsAreWithheld(t *testing.T) {
 		"ATTEMPT":                seal.Key("key").AttemptToken(seal.Attempt{}),
 		"HEADER":                 "Bearer mwt_" + strings.Repeat("a", 43),
 		"ACCESS":                 "mw access 1\nrole: worker\n",
+		"PASTED_ACCESS":          "\nmw access 1\nrole: worker\n",
+		"AUTHORITY":              "mw authority 1\n",
 	} {
 		environ := []string{name + "=" + value}
 		if got := passenv.Select([]string{"*", name}, environ); got != nil {
