@@ -146,16 +146,18 @@ func mentionedVariables(text string, environ []string) map[string]bool {
 }
 
 // warnUnsentVariables warns about variables that a command line or hook reads, and that are set in
-// this shell but not in the task.
+// this shell but not in the task. No record lists the variables that workers pass to commands.
 func warnUnsentVariables(c *cli.Context, spec task.Spec) {
 	if c.IsSet("handler") {
 		spec.Shell = ""
 	}
 	if names := unsentVariables(c, &spec); len(names) > 0 && !isEach(c) && c.String("export") == "" { // Otherwise, readExport names them.
-		noteOnce("warning: $%s is set in this shell, but the task does not inherit it; add --env %s to send it%s", names[0], names[0], likewise(names))
+		const format = "warning: $%s is set in this shell, but is not sent with the task; unless the workers have --pass-env %[1]s, add --env %[1]s%s"
+		noteOnce(format, names[0], likewise(names))
 	}
 	if names := append(unsentVariables(c, spec.OnSuccess), unsentVariables(c, spec.OnFailure)...); len(names) > 0 {
-		noteOnce("warning: $%s is set in this shell, but hooks do not inherit it; write its value into the hook%s", names[0], likewise(names))
+		const format = "warning: $%s is set in this shell, but is not sent with hooks; unless the workers have --pass-env %[1]s, write its value into the hook%s"
+		noteOnce(format, names[0], likewise(names))
 	}
 }
 
