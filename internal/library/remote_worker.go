@@ -37,8 +37,8 @@ import (
 //	sendReports (2)  remote_reports.go    the batch that it sends  due: its queue has reports that no fetch takes
 //	run itself       remote_instance.go   the shutdown             idle: all reports are acknowledged
 //
-// Each running job has a goroutine in [remoteJob.serve], and so has each report that needs its own request. Journal
-// calls and stream items have queues with their own locks, which start a goroutine only while they have work.
+// Each running job has a goroutine in [remoteJob.serve]. A report that needs its own request also has a goroutine.
+// Journal calls and stream items have queues with their own locks, which start a goroutine only while they have work.
 //
 // No loop owns the jobs. They are shared under the instance's lock, together with the slots and the report queues, so
 // that a finishing job starts the next job without a handoff. The lock is never held during a request. The channels
