@@ -36,8 +36,6 @@ type hostRecord struct {
 	Host
 	SHA256 string `json:"sha256"`       // of the host's secret
 	CAHash string `json:"ca,omitempty"` // of the CA that issued the certificate that the host uses
-
-	TokenID string `json:"token_id,omitempty"` // of the token with which the host has joined; empty before 1.6
 }
 
 func hostPath(name string) string { return hostsPath + "/" + name }
@@ -142,7 +140,7 @@ func (r *Registry) join(ctx context.Context, q JoinRequest) (g Grant, err error)
 		if err != nil {
 			return err
 		}
-		record := encode(hostRecord{Host: h, SHA256: hashOf(q.Secret), CAHash: issuer, TokenID: q.TokenID})
+		record := encode(hostRecord{Host: h, SHA256: hashOf(q.Secret), CAHash: issuer})
 		entry := audit.Entry{Action: "cluster join", Target: h.Name}
 		if h.Temporary {
 			entry.Action = audit.TemporaryJoin

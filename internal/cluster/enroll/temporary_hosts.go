@@ -18,10 +18,8 @@ import (
 
 // A temporary host departs when it shuts down, or when it has been gone for a while. Unlike a removal, a departure
 // keeps the host's secret valid: its next renewal lists it again. It needs no join token for that, because the token
-// may have expired. The secret ends with a removal of the host's name, or with the end of a rotation.
-//
-// During a rotation, a host with the old authority returns only if its join token still admits new hosts. Once that
-// token is revoked, no copy of the departed host's disk can obtain a new certificate.
+// may have expired. The secret ends with a removal of the host's name, or with the start of a rotation, so
+// that no copy of a departed host's disk outlasts a rotation.
 
 // departuresPath is the parent of the last records of departed hosts, which are named by the hash of the host's secret.
 const departuresPath = clusterPath + "/departed"
@@ -103,32 +101,18 @@ func (r *Registry) readmit(ctx context.Context, q Renewal) error {
 		if err != nil {
 			return err
 		}
-		if isNameTaken {
-			return ErrRemoved
-		}
-		if err := v.checkReturn(ctx, h); err != nil {
+		switch current, err := v.CAHash(); {
+		case err != nil:
 			return err
+		case isNameTaken:
+			return ErrRemoved
+		case h.CAHash != current:
+			return ErrRevoked
 		}
 		h.Joined = time.Now().UTC()
 		return v.commit(ctx, audit.Entry{Action: audit.TemporaryJoin, Target: h.Name, Detail: "returned"},
 			coordinator.CreateOp(hostPath(h.Name), encode(h), coordinator.Persistent), coordinator.DeleteOp(path, coordinator.AnyVersion))
 	})
-}
-
-// checkReturn returns [ErrRevoked] if a rotation keeps a departed host out.
-func (v snapshot) checkReturn(ctx context.Context, h hostRecord) error {
-	current, err := v.CAHash()
-	if err != nil || h.CAHash == current {
-		return err
-	}
-	if v.hasRevoked(h.CAHash) || h.TokenID == "" {
-		return ErrRevoked
-	}
-	t, _, err := read[tokenRecord](ctx, v.s, tokensPath+"/"+h.TokenID)
-	if errors.Is(err, coordinator.ErrNoNode) || err == nil && (t.Expired(time.Now()) || v.hasRevoked(t.CAHash)) {
-		return ErrRevoked
-	}
-	return err
 }
 
 // requireNoneReturned fails if the worker of a departed host is registered with the old authority. A worker that was

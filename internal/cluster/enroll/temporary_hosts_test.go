@@ -203,42 +203,19 @@ func (f fixture) startRotation() string {
 	return current
 }
 
-func TestRotationWaitsForAHostThatReturnsWithAValidToken(t *testing.T) {
-	inVirtualTime(t, func(f fixture) {
-		ctx, q := f.t.Context(), f.departWith(f.token(Worker))
-		current := f.startRotation()
-		if g := must(f.renew(ctx, q)); g.Access == "" {
-			f.t.Error("the returning host has received no access file")
-		}
-		f.create(task.WorkerPath("t1-00000001"))
-		if err := f.Rotate(ctx, true); err == nil || !strings.Contains(err.Error(), "authority: t1; wait") {
-			f.t.Errorf("finishing before the host uses its new certificate: %v", err)
-		}
-		q.CAHash = current
-		must(f.renew(ctx, q))
-		must(0, f.Rotate(ctx, true))
-		must(f.renew(ctx, q))
-	})
-}
-
-func TestRotationKeepsOtherDepartedHostsOut(t *testing.T) {
+func TestRotationKeepsDepartedHostsOut(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
 		change func(f fixture, token Token, q Renewal)
 		want   error
 	}{
 		{"revoked token", func(f fixture, token Token, _ Renewal) { must(0, f.RevokeToken(f.t.Context(), token.ID)) }, ErrRevoked},
-		{"expired token", func(fixture, Token, Renewal) { time.Sleep(time.Minute) }, ErrRevoked},
+		{"valid token that the host does not present", func(fixture, Token, Renewal) {}, ErrRevoked},
 		{"removed host", func(f fixture, _ Token, q Renewal) { must(0, f.Remove(f.t.Context(), q.Name)) }, ErrRemoved},
 		{"finished rotation", func(f fixture, _ Token, _ Renewal) { must(0, f.Rotate(f.t.Context(), true)) }, ErrRevoked},
 		{"next rotation", func(f fixture, _ Token, _ Renewal) {
 			must(0, f.Rotate(f.t.Context(), true))
 			f.startRotation()
-		}, ErrRevoked},
-		{"record of 1.5", func(f fixture, token Token, q Renewal) {
-			s, path := must(f.sessions.Session(f.t.Context())), departuresPath+"/"+hashOf(q.Secret)
-			record := hostRecord{Host: Host{Name: q.Name, Role: Worker, Temporary: true}, SHA256: hashOf(q.Secret), CAHash: token.CAHash}
-			must(s.Set(f.t.Context(), path, encode(record), coordinator.AnyVersion))
 		}, ErrRevoked},
 	} {
 		inVirtualTime(t, func(f fixture) {

@@ -65,7 +65,8 @@ func TestInteropBedHostReturnsDuringARotation(t *testing.T) {
 	start(w2, "join --temporary "+revoked).Stop()
 	h1.Run("mw cluster token revoke " + revoked + "; mw cluster rotate")
 
-	start(w1, "run")
+	mustFail(t, w1, "mw cluster run", 77, "absent during a rotation")
+	start(w1, "join --temporary "+valid)
 	expectRefusal := func() {
 		t.Helper()
 		for _, command := range []string{"run", "run worker", "join --temporary"} {
