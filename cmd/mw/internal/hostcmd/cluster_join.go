@@ -44,7 +44,7 @@ Exits with 77 if the host is refused, and with 69 if no server is available.
 
 Examples:
    sudo mw cluster join --systemd TOKEN
-   sudo mw cluster join --systemd --temporary --wait 10m TOKEN -- --drain-timeout 10s
+   sudo mw cluster join --systemd --temporary --wait 10m TOKEN
    sudo mw cluster join --token-file worker.token -- --queue gpu --slots 2`,
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "token-file", Usage: "read the join token from `FILE`"},
