@@ -128,6 +128,7 @@ func TestOlderMasterRefusesTreeCancellation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startSteppedCluster(t)
 		root := c.submit(unservedSpec)
+		c.stopMaster() // It would start a new term when its own is replaced.
 		s := must(c.queue.(ops.Direct).Session(t.Context()))
 		older := task.Term{Master: "older:1", Version: "1.5.0", Knows: []string{"requires", "bulk"}}
 		must(s.Multi(t.Context(), coordinator.SetOp(task.AssignPath, older.Encode(), coordinator.AnyVersion)))

@@ -36,13 +36,14 @@ const (
 // A steppedCluster is a server, a master and a worker in a synctest bubble. The test decides when
 // attempts finish, and can stop a client between two requests.
 type steppedCluster struct {
-	t         *testing.T
-	service   coordinator.Config
-	queue     ops.Queue
-	master    *master.Master
-	endpoints map[string]*zktest.Listener // the HTTP listeners, by address
-	outcomes  chan error                  // Each attempt of the handler "step" returns one value from it.
-	drain     chan struct{}               // Closing it makes the worker exit after its running attempts.
+	t          *testing.T
+	service    coordinator.Config
+	queue      ops.Queue
+	master     *master.Master
+	stopMaster func()
+	endpoints  map[string]*zktest.Listener // the HTTP listeners, by address
+	outcomes   chan error                  // Each attempt of the handler "step" returns one value from it.
+	drain      chan struct{}               // Closing it makes the worker exit after its running attempts.
 
 	clockError atomic.Int64 // how far the server's clock is ahead, as a time.Duration
 }
@@ -70,7 +71,7 @@ func startSteppedCluster(t *testing.T, changes ...func(*master.Config)) *stepped
 		change(&cfg)
 	}
 	c.master = must(master.New(cfg))
-	c.run(c.master.Run)
+	c.stopMaster = c.run(c.master.Run)
 	w := must(worker.New(worker.Config{
 		Coordinator: c.service, Listener: c.listen("worker:1"), Dir: t.TempDir(), Slots: 3, Leave: true,
 		Handlers: map[string]worker.Handler{"step": c.step},
@@ -85,16 +86,18 @@ func (c *steppedCluster) listen(addr string) net.Listener {
 	return namedListener{c.endpoints[addr], addr}
 }
 
-// run runs a component until the test ends.
-func (c *steppedCluster) run(run func(context.Context) error) {
-	ctx, stop := context.WithCancel(context.Background())
+// run runs a component until the test ends, or until stop is called.
+func (c *steppedCluster) run(run func(context.Context) error) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() {
 		if err := run(ctx); err != nil && ctx.Err() == nil {
 			c.t.Errorf("a component stopped: %v", err)
 		}
 	})
-	c.t.Cleanup(func() { stop(); running.Wait() })
+	stop = func() { cancel(); running.Wait() }
+	c.t.Cleanup(stop)
+	return stop
 }
 
 func (c *steppedCluster) step(ctx context.Context, _ worker.Task) ([]byte, error) {
