@@ -263,7 +263,7 @@ func wrapApacheCounter(t *testing.T, m *manual) {
 	running := user.Run("mw submit --detach 'echo started >> /tmp/starts; test $(wc -l < /tmp/starts) = 2 || sleep 600'")
 	user.Await("test -s /tmp/starts")
 	mustContain(t, user.Try("mw submit true").Stderr, "wrap-counter")
-	doctor := "(" + recovery.step(section, "Then move the counter past the limit").command("mw doctor") + " || true) > found; cat found; "
+	doctor := "(" + recovery.step(section, "you can move the counter past the limit").command("mw doctor") + " || true) > found; cat found; "
 	user.Run(doctor + "grep ^counter found")
 
 	recovery.step(section, "1. Stop ZooKeeper. In an ensemble, stop the followers first and the leader last")

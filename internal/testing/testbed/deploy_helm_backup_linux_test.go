@@ -173,7 +173,7 @@ func readBackupManual(t *testing.T) backupManual {
 func (n node) loseServerVolumes(pods ...string) {
 	n.t.Helper()
 	n.Run("kubectl delete --wait=false pvc data-" + strings.Join(pods, " data-"))
-	n.Run("kubectl delete pod " + strings.Join(pods, " "))
+	n.Run("kubectl delete --wait=false pod " + strings.Join(pods, " ")) // kubectl can wait forever for a pod that is created again.
 	for _, pod := range pods {
 		n.Await("kubectl exec " + pod + " -- test -e /tmp/waiting")
 	}
