@@ -115,7 +115,7 @@ networkPolicy:
   enabled: false
   apiFrom: [] # clients of the API besides the release's pods, including an Ingress controller; default: everyone
   metricsFrom: [] # Prometheus, if serviceMonitor is enabled; default: all pods
-  hostsFrom: [] # workers outside the release, direct clients, and users of --pty; default: nobody
+  hostsFrom: [] # workers outside the release, direct clients and users of --pty; by default, none of these can connect
 
 ingress:
   enabled: false
