@@ -345,13 +345,14 @@ func (g *clusterClient) exists(path string, watch bool) bool {
 // ping sends a heartbeat without waiting for the reply.
 func (g *clusterClient) ping() { g.send(wire.XidPing, wire.OpPing, &wire.Empty{}) }
 
-// keepAlive pings until the function it returns is called.
+// keepAlive pings on the current connection until the function it returns is called. The pings do not follow a move.
 func (g *clusterClient) keepAlive(every time.Duration) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	g.Cleanup(cancel)
+	current := &clusterClient{nc: g.nc}
 	go func() {
 		for sleep(ctx, every); ctx.Err() == nil; sleep(ctx, every) {
-			g.ping()
+			current.ping()
 		}
 	}()
 	return cancel
