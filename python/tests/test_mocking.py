@@ -3,6 +3,7 @@
 import datetime
 import sys
 import time
+import uuid
 from unittest import mock
 
 import pytest
@@ -29,6 +30,13 @@ class FakeDate(datetime.date, metaclass=Fake):
 
 class FakeDatetime(datetime.datetime, FakeDate):
     __module__ = "freezegun.api"
+
+
+def test_submits_stay_distinct_if_uuid4_is_constant(anywhere):
+    with mock.patch("uuid.uuid4", return_value=uuid.UUID(int=7)):
+        handles = [tasks.add.submit(n) for n in (1, 1, 2)]
+    assert len({handle.id for handle in handles}) == 3
+    assert mw.gather(handles) == [2, 2, 3]
 
 
 def test_autospec_needs_no_queue(monkeypatch):

@@ -7,6 +7,7 @@ import bisect
 import contextlib
 import functools
 import logging
+import os
 import time
 import uuid
 from collections import Counter
@@ -146,7 +147,7 @@ def _key_prefix(parent: Parent, request: Document) -> str:
 
 def _random_key() -> str:
     """Return a call key; see "Generated keys" in docs/internals/znodes.md."""
-    text = str(uuid.uuid4())
+    text = str(uuid.UUID(bytes=os.urandom(16), version=4))  # An application's test may replace `uuid.uuid4`.
     return f"api-{text[:14]}8{text[15:]}"
 
 
