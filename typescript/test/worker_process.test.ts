@@ -6,7 +6,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
 import { blocking, careless, patient, stubborn } from "./programs/tasks.js";
 import { cluster } from "./support/dev_cluster.js";
-import { Daemon, eventually, packageRoot, scratch } from "./support/processes.js";
+import { Daemon, eventually, packageRoot, run, scratch } from "./support/processes.js";
 import { startProxy } from "./support/proxy.js";
 
 /** Starts a worker for the test's own queue. */
@@ -27,6 +27,23 @@ describe("a worker process", { concurrency: true }, () => {
       isDone = await Promise.race([result.then(() => true), worker.exited.then(() => false)]);
     }
     assert.equal((await task.status()).state, "done");
+  });
+
+  test("runs its jobs if the package was loaded under fake timers", async () => {
+    // Jest does this with the option enableGlobally, in a test that calls useRealTimers.
+    const program = `
+      const { nextTick } = process;
+      process.nextTick = () => undefined;
+      const { Client, defineTask, Worker } = require(${JSON.stringify(packageRoot)});
+      process.nextTick = nextTick;
+      const double = defineTask("double", { queue: "faked" }, (n) => 2 * n);
+      const worker = new Worker([double], { queues: ["faked"], logger: { info() {}, warn() {} } });
+      worker.run();
+      new Client().submitMany(double, [1, 2, 3])
+        .then((tasks) => Promise.all(tasks.map((task) => task.result())))
+        .then((results) => console.log(results.join()))
+        .finally(() => worker.close());`;
+    assert.equal(await run(process.execPath, ["--eval", program], cluster.env), "2,4,6");
   });
 
   test("reports progress while a handler blocks the event loop", async (t) => {

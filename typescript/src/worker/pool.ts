@@ -1,5 +1,6 @@
 import { AsyncResource } from "node:async_hooks";
 import { setImmediate as nextTurn } from "node:timers/promises";
+import { callbackify } from "node:util";
 import type { AbortReason } from "../errors.js";
 import type * as wire from "../generated/wire.js";
 import { now } from "../values/durations.js";
@@ -9,7 +10,8 @@ const maxQueueSeconds = 1; // After this time, another worker may be faster.
 const maxLoansPerSlot = 16; // the master's limit
 const maxBusySeconds = 0.02; // Jobs start back to back for this long without a turn of the event loop.
 
-const nextTick = process.nextTick.bind(process); // A test's fake timers may replace it.
+/** Calls a function when all microtasks have run. It uses Node's own `process.nextTick`, whereas Jest can fake this module's. */
+const afterMicrotasks = callbackify(() => Promise.resolve());
 
 interface QueuedJob {
   job: wire.Job;
@@ -133,10 +135,10 @@ export class Pool {
       this.#used -= slotsOf(job);
       this.listener.onReport({ id: job.id, outcome: "returned" });
     }
-    void Promise.resolve().then(() => nextTick(() => {
+    afterMicrotasks(() => {
       this.#isStarting = false;
       this.#startJobs();
-    }));
+    });
   }
 
   /** Calls a function in a copy of the worker's async context, which `AsyncLocalStorage.enterWith` can then change. */
