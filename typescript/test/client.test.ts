@@ -25,6 +25,13 @@ test("values arrive unchanged", async (t) => {
   }
 });
 
+test("a subclass of Client can have a field named transport", async (t) => {
+  serve(t, [echo]);
+  class Mailer extends Client {}
+  const mailer = Object.assign(new Mailer({ url: cluster.env.MW_URL, token: cluster.env.MW_TOKEN }), { transport: "smtp" });
+  assert.equal(await (await mailer.submit(echo, mailer.transport)).result(), "smtp");
+});
+
 test("a declaration submits a task that another module implements, with a schema on both sides", async (t) => {
   const year = declareTask<{ date: string }, number, { date: Date }>("year", {
     retries: 5,

@@ -41,9 +41,9 @@ export class Client {
     return client;
   }
 
-  /** @internal */
-  get transport(): Transport {
-    return this.#connect().transport;
+  /** @internal It is static, so that its name cannot collide with a subclass's field. */
+  static transportOf(client: Client): Transport {
+    return client.#connect().transport;
   }
 
   /** Submits a task, and returns its handle once the task is stored. Concurrent submits share requests. */

@@ -122,5 +122,5 @@ function checkTransaction(transaction: unknown): void {
 
 function transportOf(client: unknown): Transport {
   if (!(client instanceof Client)) throw new TypeError("the client must come from new Client()");
-  return client.transport;
+  return Client.transportOf(client);
 }
