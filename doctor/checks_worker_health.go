@@ -6,7 +6,8 @@ import (
 	"github.com/mwqueue/mw/internal/records/workerhealth"
 )
 
-// findSickWorkers reports the workers that are unhealthy, suspect, quarantined, blocked or disconnected.
+// findSickWorkers reports the workers that are unhealthy, suspect, quarantined or disconnected. A blocked
+// event loop is no finding, because a long computation looks the same as a handler that hangs.
 func findSickWorkers(f *Facts) (found []Finding, known bool) {
 	for _, w := range f.liveWorkers() {
 		do := "repair the machine; the worker gets its share of tasks again as soon as a trial task succeeds there"
@@ -19,15 +20,6 @@ func findSickWorkers(f *Facts) (found []Finding, known bool) {
 			do = "inspect the failures with mw ps --state failed and mw logs --stderr ID; if the tasks are at fault, cancel them"
 		}
 		found = append(found, Finding{About: w.Instance, Text: fmt.Sprintf("%s is %s: %s", w.Instance, w.Health, w.HealthReason), Do: do})
-	}
-	for _, w := range f.liveWorkers() {
-		if w.BlockReason != "" {
-			found = append(found, Finding{
-				About: w.Instance, Text: fmt.Sprintf("%s gets no tasks: %s", w.Instance, workerhealth.CleanReason(w.BlockReason)),
-				Do: "if a handler hangs, kill the worker's process, and set a timeout and killAfter; " +
-					"move long computations to a worker thread or a child process",
-			})
-		}
 	}
 	for _, w := range f.Queue.Workers {
 		if w.LostAfter > 0 {

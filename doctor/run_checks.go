@@ -58,7 +58,7 @@ var checks = []check{
 	{Check{"store", "the blob store, if any, is readable and writable"}, findStoreProblems(blobstore.ProblemOutage)},
 	{Check{"uploads", "workers can upload their artifacts"}, findStoreProblems(blobstore.ProblemUploads)},
 	{Check{"pools", "autoscalers can start workers"}, ifQueueKnown(findBrokenPools)},
-	{Check{"health", "no worker is unhealthy, quarantined or blocked"}, ifQueueKnown(findSickWorkers)},
+	{Check{"health", "no worker is unhealthy or quarantined"}, ifQueueKnown(findSickWorkers)},
 	{Check{"failing", "no worker fails far more tasks than the others"}, ifQueueKnown(findFailingWorkers)},
 	{Check{"hooks", "hooks start and succeed"}, ifQueueKnown(findHookProblems)},
 	{Check{"order-keys", "no order key is blocked"}, findBlockedOrderKeys},

@@ -85,6 +85,16 @@ func TestHealthyClusterHasNoFindings(t *testing.T) {
 	}
 }
 
+func TestBlockedEventLoopIsNoFinding(t *testing.T) {
+	f := healthyFacts()
+	for i := range f.Queue.Workers {
+		f.Queue.Workers[i].Blocked, f.Queue.Workers[i].BlockReason = true, "the event loop has been blocked for over 40s"
+	}
+	if found := Examine(*f).Findings; len(found) > 0 {
+		t.Errorf("long computations cause the findings %+v, want none", found)
+	}
+}
+
 func TestTemporaryHostIsNeverAFinding(t *testing.T) {
 	f := healthyFacts()
 	f.addHost(true, true)
@@ -170,9 +180,6 @@ var problemCases = []problemCase{
 	{"health", func(f *Facts) {
 		f.Queue.Workers[1].Health, f.Queue.Workers[1].HealthReason = "quarantined", "failed: no license"
 	}, "e-01234567 is quarantined: failed: no license"},
-	{"health", func(f *Facts) {
-		f.Queue.Workers[1].Blocked, f.Queue.Workers[1].BlockReason = true, "the event loop is blocked"
-	}, "e-01234567 gets no tasks: the event loop is blocked"},
 	{"failing", func(f *Facts) {
 		for i := range 20 {
 			t := submit.Task{State: "done", Worker: "d-01234567", Ended: noon}

@@ -72,7 +72,7 @@ type Heartbeat struct {
 	Overdue  []OverdueJob  `json:"overdue,omitempty" doc:"The jobs that are still running after their timeouts."`
 
 	Blocked     bool   `json:"blocked,omitempty" doc:"The worker's event loop is blocked, so the master must assign it no task. Masters before 1.6.0 reject this field."`
-	BlockReason string `json:"block_reason,omitempty" doc:"Describes a long block for mw doctor, in up to 200 characters. Masters before 1.6.0 reject this field."`
+	BlockReason string `json:"block_reason,omitempty" doc:"Describes a long block for mw workers, in up to 200 characters. Masters before 1.6.0 reject this field."`
 }
 
 // An OverdueJob is a running job that has exceeded its timeout.

@@ -39,9 +39,11 @@ async function resultsOf<T>(tasks: { result(): Promise<T> }[]): Promise<T[]> {
   return Promise.all(tasks.map((task) => task.result()));
 }
 
-/** Returns the output of mw doctor, whose exit code depends on the other tests. */
-function doctor(): Promise<string> {
-  return mw(["doctor"]).catch((error: unknown) => (error as { stdout: string }).stdout);
+/** Returns the activity and the reason that mw workers lists for a worker. */
+async function listing(instance: string): Promise<(string | undefined)[]> {
+  const workers = JSON.parse(await mw(["workers", "-o", "json"])) as { instance: string; activity: string; reason?: string }[];
+  const listed = workers.find((each) => each.instance === instance);
+  return [listed?.activity, listed?.reason];
 }
 
 describe("a blocked worker", { concurrency: true }, () => {
@@ -77,7 +79,7 @@ describe("a blocked worker", { concurrency: true }, () => {
     assert.deepEqual(starts(), before);
   });
 
-  test("gets no tasks, is named in its log and by mw doctor, and recovers", async (t) => {
+  test("gets no tasks, is named in its log and by mw workers, and recovers", async (t) => {
     const { quick, blocker, submit, startWorker, starts, allOnce, unblock } = setUp(t, "hung");
     const worker = await startWorker(8, undefined, "10s");
     const instance = instanceIn(worker.output);
@@ -87,10 +89,8 @@ describe("a blocked worker", { concurrency: true }, () => {
 
     const reason = `the event loop has been blocked for over 10s; running handlers: computing (${blocked?.id})`;
     await eventually(() => worker.output.includes(reason));
-    await eventually(async () => (await doctor()).includes(`${instance} gets no tasks: ${reason}`));
-    const workers = JSON.parse(await mw(["workers", "-o", "json"])) as { instance: string; activity: string; reason?: string }[];
-    const listed = workers.find((each) => each.instance === instance);
-    assert.deepEqual([listed?.activity, listed?.reason], ["busy", reason]);
+    await eventually(async () => (await listing(instance))[1] === reason);
+    assert.deepEqual(await listing(instance), ["busy", reason]);
     tasks.push(...(await submit(quick(1))));
     for (const task of tasks) await eventually(async () => (await task.status()).state === "waiting");
     await eventually(async () => (await mw(["explain", tasks[0]?.id ?? ""])).includes("its event loop is blocked"));
@@ -98,7 +98,7 @@ describe("a blocked worker", { concurrency: true }, () => {
     unblock();
     assert.deepEqual(await resultsOf(tasks), Array(7).fill({ pid: worker.child.pid, attempt: 1 }));
     await worker.logged(/the event loop was blocked for \d+s; running handlers: computing/);
-    assert.ok(!(await doctor()).includes(`${instance} gets no tasks`));
+    assert.equal((await listing(instance))[1], undefined);
     assert.deepEqual(starts(), allOnce());
   });
 
