@@ -281,6 +281,29 @@ func TestChildrenOfOtherTenantsDoNotStarveALargeRequest(t *testing.T) {
 	}
 }
 
+func TestLargeRequestReservesAConcurrencyLimitOnlyAfterAMinute(t *testing.T) {
+	for _, tenant := range []string{"", "c"} {
+		r := newTenantRig(4, "4")
+		startsNow := func(c call) bool {
+			u := r.call(1, c)
+			for r.round() {
+			}
+			return slices.Contains(r.started, u.Task)
+		}
+		small := call{tenant: tenant, handler: "h0", tokens: 1}
+		if !startsNow(call{handler: "h0", tokens: 1}) || startsNow(call{tenant: "b", handler: "h1", tokens: 4}) {
+			t.Fatalf("%v start, want only the first task", r.started)
+		}
+		if !startsNow(small) {
+			t.Errorf("tenant %q: a small task waits behind a new large request, although the limit has room", tenant)
+		}
+		r.now = r.now.Add(reserveAfter + time.Second)
+		if startsNow(small) {
+			t.Errorf("tenant %q: a small task overtakes a starving request", tenant)
+		}
+	}
+}
+
 func TestReservationEndsWhenItsTaskCannotStart(t *testing.T) {
 	for name, change := range map[string]func(*tenantRig){
 		"lower limit":  func(r *tenantRig) { r.setLimit("tokens", "800/m") },

@@ -22,8 +22,9 @@ type limitReservation struct {
 // smaller units could starve. Classes that come before that unit are allowed to use the reserved
 // amount.
 //
-// A unit gets a reservation when it is starving. A unit with a key gets one as soon as it lacks a part of the limit,
-// because smaller units of other keys would otherwise take its turn.
+// A unit gets a reservation when it is starving. A unit with a key gets one as soon as it lacks a part of a rate
+// limit, because smaller units of other keys would otherwise take its turn. That does not apply to a concurrency limit,
+// whose reserved part would stay idle until its other users have finished.
 func (b *Board) updateLimitReservations() {
 	t, ready := &b.limits, &b.ready
 	var claimants []candidate
@@ -42,12 +43,12 @@ func (b *Board) updateLimitReservations() {
 	}
 	for _, c := range claimants {
 		isStarving := ready.units.isStarving(c.units.first())
-		mayLoseTurn := c.units.previews != nil && !c.blocked && slices.ContainsFunc(c.claims, claim.isPartlyLacking)
+		mayLoseTurn := c.units.previews != nil && !c.blocked && slices.ContainsFunc(c.claims, claim.lacksPartOfRate)
 		if !isStarving && !mayLoseTurn || !ready.needsLimitReservation(c) {
 			continue
 		}
 		for _, k := range c.claims {
-			if (isStarving || k.isPartlyLacking()) && (k.holder.class == nil || ready.claimsFirst(c, k.holder)) {
+			if (isStarving || k.lacksPartOfRate()) && (k.holder.class == nil || ready.claimsFirst(c, k.holder)) {
 				k.holder = c
 			}
 		}
@@ -79,8 +80,8 @@ func (b *Board) protectNextTurn(of *class) {
 	}
 }
 
-// isPartlyLacking reports whether the claim does not fit, although a smaller claim could fit earlier.
-func (k claim) isPartlyLacking() bool { return k.n > 1 && k.n > k.left }
+// lacksPartOfRate reports whether the claim does not fit into a rate limit, although a smaller claim could fit earlier.
+func (k claim) lacksPartOfRate() bool { return k.Starts > 0 && k.n > 1 && k.n > k.left }
 
 // needsLimitReservation reports whether smaller units could starve the class. That requires two
 // things. The class needs several resources, or more than one of a single resource. It could also
