@@ -59,7 +59,12 @@ const BindRetryTimeout = time.Second
 // directory is in use. This lets a restart right after "kill -9" succeed. When the open function
 // fails, it must release everything that it acquired.
 func RetryBind[C, T any](open func(C) (T, error), cfg C) (T, error) {
-	for end := time.Now().Add(BindRetryTimeout); ; time.Sleep(BindRetryTimeout / 20) {
+	return RetryBindFor(BindRetryTimeout, open, cfg)
+}
+
+// RetryBindFor is like [RetryBind], with another timeout.
+func RetryBindFor[C, T any](timeout time.Duration, open func(C) (T, error), cfg C) (T, error) {
+	for end := time.Now().Add(timeout); ; time.Sleep(BindRetryTimeout / 20) {
 		opened, err := open(cfg)
 		inUse := errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, wal.ErrLocked) || errors.Is(err, worker.ErrInUse)
 		if !inUse || !time.Now().Before(end) {

@@ -137,7 +137,7 @@ func runServer(c *cli.Context) error {
 	cfg.Log = log
 	running, stop := interrupt.ServiceContext(c.Context)
 	defer stop()
-	s, err := cmdline.RetryBind(zkserver.Open, cfg)
+	s, err := cmdline.RetryBindFor(clientGrace+cmdline.BindRetryTimeout, zkserver.Open, cfg)
 	if errors.Is(err, zkserver.ErrMemberDirectory) {
 		return cmdline.WithHint(err, "restore the member list; if the other members are permanently gone, \"mw server standalone --data %s\" converts this member to a standalone server", cfg.Dir)
 	}
@@ -179,7 +179,10 @@ const (
 	// clientGrace is how long a standalone server keeps serving its clients after a signal. Workers and masters often
 	// receive the same signal, and need the server to record that they have stopped. Otherwise they count as dead
 	// after the next start.
-	clientGrace = 2 * time.Second
+	//
+	// Scripts send the signal and restart the server without waiting for its exit, or use its data a second later. The
+	// grace is therefore short, and a starting server waits that much longer for its port and its directory.
+	clientGrace = 500 * time.Millisecond
 
 	clientGracePollInterval = 10 * time.Millisecond
 )
