@@ -24,7 +24,10 @@ groups:
               or max_over_time(mw_tasks_ended_total[15m]) and (
                 count_over_time(mw_tasks_ended_total[15m]) < ignoring (queue, name, status) group_left ()
                   (count_over_time(process_start_time_seconds[15m]) and changes(process_start_time_seconds[15m]) == 0)
-              ),
+              )
+              # The scrape drops the process's start time, so every new series must count.
+              or max_over_time(mw_tasks_ended_total[15m]) unless last_over_time(mw_tasks_ended_total[5m] offset 15m)
+                unless ignoring (queue, name, status) last_over_time(process_start_time_seconds[15m]),
               "estimate", "whole", "", ""
             )
           ))
@@ -193,7 +196,9 @@ groups:
             round(increase(mw_worker_deaths_total[15m]))
             or label_replace(
               mw_worker_deaths_total and time() - process_start_time_seconds < 900
-              or max_over_time(mw_worker_deaths_total[15m]) and time() - min_over_time(process_start_time_seconds[15m]) < 900,
+              or max_over_time(mw_worker_deaths_total[15m]) and time() - min_over_time(process_start_time_seconds[15m]) < 900
+              or max_over_time(mw_worker_deaths_total[15m]) unless last_over_time(mw_worker_deaths_total[5m] offset 15m)
+                unless last_over_time(process_start_time_seconds[15m]),
               "estimate", "whole", "", ""
             )
           )) > 2

@@ -39,6 +39,8 @@ func TestInteropAlertsFireForBursts(t *testing.T) {
 		}},
 		{"one failed scrape", "", []series{ended("failed", "0x2 40x13 stale 40x40")}},
 		{"deaths before the first scrape of a master", "MwWorkersDie", []series{young, {"mw_worker_deaths_total", appears + "3x30"}}},
+		{"failures in a scrape that drops the start time", "MwFailuresRise", []series{ended("failed", appears+"40x30")}},
+		{"deaths in a scrape that drops the start time", "MwWorkersDie", []series{{"mw_worker_deaths_total", appears + "3x30"}}},
 		{"a hook fails just after a takeover", "MwHookFailed", []series{{"mw_hooks_failed_timestamp_seconds", appears + "1830x30"}}},
 	} {
 		tests += fmt.Sprintf("- name: %s\n  interval: 1m\n  input_series:\n  - {series: mw_master_leading, values: 1x60}\n", c.what)
