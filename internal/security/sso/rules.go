@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
+	"unicode"
 
 	"github.com/mwqueue/mw/internal/security/auth"
 )
@@ -27,12 +27,12 @@ func ParseRule(text string) (r Rule, _ error) {
 	lists := map[string]*[]string{"queue": &r.Scope.Queues, "handler": &r.Scope.Handlers, "for": &r.Scope.Owners}
 	for text = strings.TrimSpace(text); text != ""; text = strings.TrimSpace(text) {
 		key, rest, _ := strings.Cut(text, "=")
-		value, rest, err := cutValue(rest)
+		value, rest, isClosed := cutValue(rest)
 		switch {
 		case single[key] == nil && lists[key] == nil:
 			return r, fmt.Errorf("unknown setting %.40q: want group=, domain=, role=, owner=, queue=, handler= or for=, "+
 				"and double quotes around a value with spaces", key)
-		case err != nil || value == "":
+		case !isClosed || value == "":
 			return r, fmt.Errorf("%s has no value, or no closing quote", key)
 		case lists[key] != nil:
 			*lists[key] = append(*lists[key], value)
@@ -46,16 +46,19 @@ func ParseRule(text string) (r Rule, _ error) {
 	return r, nil
 }
 
-func cutValue(text string) (value, rest string, err error) {
+// cutValue splits off a word, or a quoted text in which "" stands for a quote. A backslash is an ordinary character,
+// because it occurs in the group names of Active Directory.
+func cutValue(text string) (value, rest string, isClosed bool) {
 	if !strings.HasPrefix(text, `"`) {
 		value, rest, _ = strings.Cut(text, " ")
-		return value, rest, nil
+		return value, rest, true
 	}
-	quoted, err := strconv.QuotedPrefix(text)
-	if err == nil {
-		value, err = strconv.Unquote(quoted)
+	var parts []string
+	for rest = text; strings.HasPrefix(rest, `"`); {
+		value, rest, isClosed = strings.Cut(rest[1:], `"`)
+		parts = append(parts, value)
 	}
-	return value, text[len(quoted):], err
+	return strings.Join(parts, `"`), rest, isClosed
 }
 
 // String returns the rule in the form that [ParseRule] accepts.
@@ -63,8 +66,8 @@ func (r Rule) String() string {
 	var words []string
 	add := func(key string, values ...string) {
 		for _, value := range values {
-			if quoted := strconv.Quote(value); strings.Contains(value, " ") || quoted != `"`+value+`"` {
-				value = quoted
+			if strings.Contains(value, `"`) || strings.ContainsFunc(value, unicode.IsSpace) {
+				value = `"` + strings.ReplaceAll(value, `"`, `""`) + `"`
 			}
 			if value != "" {
 				words = append(words, key+"="+value)

@@ -1,14 +1,18 @@
 package sso
 
 import (
+	"reflect"
 	"strings"
 	"testing"
 )
 
 func TestRuleSyntax(t *testing.T) {
 	tests := []struct{ text, wantErr string }{
-		{`group="Shop \"A\" team" domain=example.com role=viewer for=a for=b`, ""},
+		{`group="Shop ""A"" team" domain=example.com role=viewer for=a for=b`, ""},
 		{`group=cn=ops,dc=example role=user owner=shop queue=a queue=b handler=f`, ""},
+		{`group="CORP\tech team" role=user`, ""},
+		{`group=CORP\Users role=user`, ""},
+		{`group="Shop"" role=user`, "no closing quote"},
 		{`group=Shop team role=user`, "double quotes"},
 		{`group="Shop role=user`, "no closing quote"},
 		{`group= role=user`, "group has no value"},
@@ -46,4 +50,17 @@ func TestDomainMatchesExactly(t *testing.T) {
 	if both.matches(Identity{Groups: []string{"ops"}}) || both.matches(Identity{Email: "a@kit.example", IsEmailVerified: true}) {
 		t.Error("the group or the domain alone matches a rule that has both")
 	}
+}
+
+func FuzzParseRule(f *testing.F) {
+	f.Add(`group="CORP\a ""b""" domain=example.com role=user owner=shop queue=a queue=b handler=f for=c`)
+	f.Fuzz(func(t *testing.T, text string) {
+		r, err := ParseRule(text)
+		if err != nil {
+			return
+		}
+		if again, err := ParseRule(r.String()); err != nil || !reflect.DeepEqual(again, r) {
+			t.Errorf("%q is printed as %q, which gives %+v and the error %v", text, r, again, err)
+		}
+	})
 }
