@@ -257,7 +257,40 @@ func TestChangedGroupAppliesAtTheNextSignIn(t *testing.T) {
 
 	f.signIn("shop", person("ann", "shop"))
 	f.wantAccess(200, `"name":"`+name+`","owner":"shop"`, "shop")
+}
+
+func TestWorkKeepsItsRightsWhenItsPersonChangesOwner(t *testing.T) {
+	f := newSSOFixture(t)
+	name := f.signIn("shop", person("ann", "shop")).Name
+	f.start("job", "shop", remoteCall, false)
+
+	f.signIn("admin 1", person("ann", "admins"))
+	f.wantAccess(401, "revoked", "shop")
+	f.wantAccess(200, `"owner":"shop"`, "job")
+	f.wantAccess(200, `"role":"user"`, "job")
+	f.expect(403, "", "job", "POST /v1/tasks", `{"handler":"remote","queue":"other"}`)
+
+	// A revocation also applies to the earlier owner's work, and a later sign-in does not undo it.
+	f.revoke(name)
 	f.wantAccess(401, "revoked", "job")
+	f.signIn("admin 2", person("ann", "admins"))
+	f.wantAccess(401, "--replaces "+name+" --owner shop", "job")
+
+	must(f.client("admin").CreateToken(t.Context(), auth.Token{Name: "new", Role: auth.User, Owner: "shop", Replaces: name}))
+	f.wantAccess(200, `"name":"new","owner":"shop"`, "job")
+	f.expect(403, "", "job", "POST /v1/tasks", `{"handler":"remote","queue":"other"}`)
+}
+
+func TestReplacingAPersonIncludesEarlierTokens(t *testing.T) {
+	f := newSSOFixture(t)
+	name := f.signIn("lost", person("ann", "users")).Name
+	f.start("job", "lost", remoteCall, false)
+	f.revoke(name)
+	f.signIn("again", person("ann", "users"))
+	f.wantAccess(401, "--replaces "+name, "job")
+
+	must(f.client("admin").CreateToken(t.Context(), auth.Token{Name: "new", Role: auth.User, Replaces: name}))
+	f.wantAccess(200, `"name":"new"`, "job")
 }
 
 // A scoped worker confines an attempt token, which must never add a right.

@@ -83,7 +83,7 @@ type SignInPlan struct {
 // PlanSignIn plans to give a new secret to wanted.Person, and the role, owner and scope of wanted to that person's
 // token. The owner defaults to the token's name. A new token is named after the email address, or else the nickname.
 //
-// Other rights end the earlier secrets. Another owner revokes the earlier token.
+// Other rights end the earlier secrets. Another owner also gives the token a new ID; see [revocation].
 func PlanSignIn(ctx context.Context, s *coordinator.Session, wanted Token, nickname string) (plan SignInPlan, _ error) {
 	old, exists, err := findPerson(ctx, s, wanted.Person)
 	if err != nil {
@@ -101,7 +101,7 @@ func PlanSignIn(ctx context.Context, s *coordinator.Session, wanted Token, nickn
 	if exists && old.Owner == wanted.Owner {
 		r.Series, r.Created = old.Series, old.Created
 	} else if exists {
-		if err := writeRevocation(ctx, s, revocation{Token: old.Token, ID: old.id().String()}); err != nil {
+		if err := writeRevocation(ctx, s, revocation{Token: old.Token, ID: old.id().String(), Moved: true}); err != nil {
 			return plan, err
 		}
 	}

@@ -26,6 +26,10 @@ type revocation struct {
 	ID       string   `json:"id"`                 // the token's ID, in hexadecimal
 	Inherits []string `json:"inherits,omitempty"` // the IDs of the token's predecessors
 	Stopped  bool     `json:"stopped,omitempty"`  // the token's tasks get no attempt token, even if it has been replaced
+
+	// Moved is true if a sign-in has given the token's person another owner. The token's tasks then keep their rights
+	// until the person's present token is revoked.
+	Moved bool `json:"moved,omitempty"`
 }
 
 // RevokeToken deletes a token. [Verifier.submitterOf] describes the effect on the token's tasks.
@@ -59,15 +63,15 @@ func (st Store) revoke(ctx context.Context, name string, stopsWork bool) (ids []
 		if err != nil {
 			return err
 		}
-		id, r.Stopped = r.ID, stopsWork
+		id, r.Stopped, r.Moved = r.ID, stopsWork, false
 		if r.Role.Includes(User) || r.Person != (Person{}) { // A person may have had another role.
 			if err = writeRevocation(ctx, s, r); zkretry.IsOutage(err) {
 				return err
 			}
 			recordErr = err
 		}
-		if stopsWork && recordErr == nil && r.Person != (Person{}) {
-			if ids, err = stopEarlierTokens(ctx, s, r); zkretry.IsOutage(err) {
+		if recordErr == nil {
+			if ids, err = revokeEarlierTokens(ctx, s, r); zkretry.IsOutage(err) {
 				return err
 			}
 			recordErr = err
@@ -96,23 +100,29 @@ func (st Store) revoke(ctx context.Context, name string, stopsWork bool) (ids []
 	return append(ids, id), nil
 }
 
-// stopEarlierTokens marks the work of a person's other revoked tokens as stopped, and returns their IDs.
-func stopEarlierTokens(ctx context.Context, s *coordinator.Session, last revocation) (ids []string, _ error) {
-	all, err := readRevocations(ctx, s)
+// revokeEarlierTokens applies the revocation of a person's last token to the earlier tokens, and returns their IDs.
+func revokeEarlierTokens(ctx context.Context, s *coordinator.Session, last revocation) (ids []string, _ error) {
+	earlier, err := earlierTokens(ctx, s, last)
 	if err != nil {
 		return nil, err
 	}
-	for _, r := range all {
-		if r.ID == last.ID || !r.Person.is(last.Person) {
-			continue
-		}
-		r.Stopped = true
+	for _, r := range earlier {
+		r.Stopped, r.Moved = r.Stopped || last.Stopped, false
 		if err := writeRevocation(ctx, s, r.revocation); err != nil {
 			return nil, err
 		}
 		ids = append(ids, r.ID)
 	}
 	return ids, nil
+}
+
+// earlierTokens returns the other tokens that the person of a token has had, oldest first.
+func earlierTokens(ctx context.Context, s *coordinator.Session, last revocation) ([]storedRevocation, error) {
+	if last.Person == (Person{}) {
+		return nil, nil
+	}
+	all, err := readRevocations(ctx, s)
+	return slices.DeleteFunc(all, func(r storedRevocation) bool { return r.ID == last.ID || !r.Person.is(last.Person) }), err
 }
 
 // findToken describes the token with a name, or else the last revoked token with that name.

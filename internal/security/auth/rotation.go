@@ -25,7 +25,8 @@ var (
 //  1. The token that submitted the task is valid.
 //  2. That token was revoked together with its work. The attempt has no rights.
 //  3. A valid token has replaced it, directly or through other tokens.
-//  4. The task belongs to a declared durable function; see [Verifier.mayContinue].
+//  4. The token's person has moved to another owner, and still has a token. The attempt keeps its former rights.
+//  5. The task belongs to a declared durable function; see [Verifier.mayContinue].
 func (v *Verifier) submitterOf(ctx context.Context, s *coordinator.Session, a seal.Attempt) (*Grant, error) {
 	own := func(g *Grant) bool { return g.ID == a.Submitter && g.Owner == a.Owner }
 	g, invalid := v.verify(ctx, errSubmitterGone, newest(own))
@@ -53,6 +54,10 @@ func (v *Verifier) submitterOf(ctx context.Context, s *coordinator.Session, a se
 	if former.Owner != a.Owner {
 		return nil, invalid
 	}
+	if present, _ := v.lookup(newest(func(g *Grant) bool { return former.Moved && g.Person.is(former.Person) })); present != nil {
+		removals, err := seal.ReadOwnerHistory(ctx, s, a.Owner, nil)
+		return &Grant{Token: former.Token, removals: removals, revoked: present.revoked}, err
+	}
 	peer := v.validToken(a.Owner, func(g *Grant) bool { return g.Role.Includes(former.Role) && g.Scope.Covers(former.Scope) == nil })
 	if peer != nil {
 		if isAllowed, err := v.mayContinue(ctx, s, a); err != nil {
@@ -62,7 +67,11 @@ func (v *Verifier) submitterOf(ctx context.Context, s *coordinator.Session, a se
 			return &Grant{Token: former.Token, removals: peer.removals, revoked: peer.revoked}, nil
 		}
 	}
-	return nil, fmt.Errorf(`%w; "mw token create NEW --replaces %s" lets its tasks continue`, invalid, former.Name)
+	flags := "--replaces " + former.Name
+	if former.Person != (Person{}) { // The person may have another owner by now.
+		flags += " --owner " + former.Owner
+	}
+	return nil, fmt.Errorf(`%w; "mw token create NEW %s" lets its tasks continue`, invalid, flags)
 }
 
 // mayContinue reports whether a task keeps the rights of an invalid token, given that another token of its owner has

@@ -139,12 +139,27 @@ func (st Store) newRecord(ctx context.Context, s *coordinator.Session, t Token, 
 
 // succeed completes a token that replaces another token, and returns the IDs of the tokens whose tasks it takes over.
 // The owner and the scope default to those of the replaced token, so that a rotation never widens rights by accident.
+//
+// A sign-in reuses a person's name, so that name stands for all tokens that the person has had with the owner.
 func succeed(ctx context.Context, s *coordinator.Session, t Token) (_ Token, inherits []string, _ error) {
 	old, _, err := findToken(ctx, s, t.Replaces)
 	if err != nil {
 		return t, nil, fmt.Errorf("replace %.70q: %w", t.Replaces, err)
 	}
 	t.Owner = cmp.Or(t.Owner, old.Owner)
+	earlier, err := earlierTokens(ctx, s, old)
+	if err != nil {
+		return t, nil, fmt.Errorf("replace %.70q: %w", t.Replaces, err)
+	}
+	for _, r := range slices.Backward(earlier) {
+		switch {
+		case r.Owner != t.Owner:
+		case old.Owner != t.Owner:
+			old = r.revocation
+		default:
+			inherits = append(inherits, r.ID)
+		}
+	}
 	switch {
 	case !old.Role.Includes(User):
 		return t, nil, fmt.Errorf("%w: %s has the role %s, so it has no tasks", ErrNotReplaceable, old.Name, old.Role)
@@ -154,7 +169,7 @@ func succeed(ctx context.Context, s *coordinator.Session, t Token) (_ Token, inh
 	if t.Role == User && t.Scope.IsZero() {
 		t.Scope = old.Scope
 	}
-	return t, append(old.Inherits, old.ID), nil
+	return t, slices.Concat(inherits, old.Inherits, []string{old.ID}), nil
 }
 
 // Tokens lists the tokens by name, including expired tokens.

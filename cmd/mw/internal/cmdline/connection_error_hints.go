@@ -53,7 +53,7 @@ func HintFor(err error) string {
 	case errors.Is(err, auth.ErrSignInExpired):
 		return `run "mw login URL" on a terminal`
 	case errors.Is(err, auth.ErrUnauthenticated):
-		return `ask an administrator for a token from "mw token create", then run "mw login" or set MW_TOKEN`
+		return `run "mw login" or set MW_TOKEN, with a token from single sign-on or from an administrator's "mw token create"`
 	case errors.Is(err, submit.ErrNoQueue):
 		return `check --servers for a typo; the chroot is created when the first "mw master" or "mw worker" starts`
 	case errors.Is(err, coordinator.ErrTooLarge):
