@@ -350,10 +350,12 @@ func (s *readySet) takeTurns(c, d candidate) bool {
 	return c.units.previews != nil && d.units.previews != nil && s.shareTurns(c.class, d.class)
 }
 
-// shareTurns reports whether two classes are keyed, and have the same queue, owner and priority. Depth orders only
-// the units of one key, because one key's children would otherwise take all turns.
+// shareTurns reports whether two classes are keyed, and have the same queue, owner and effective priority.
+//
+// Turns must not override the depth-first order. Otherwise each key would start a parent before any child, and the
+// waiting parents could use up a resource that their children need.
 func (s *readySet) shareTurns(c, d *class) bool {
-	return c.isKeyed() && d.isKeyed() && c.usage == d.usage && c.priority == d.priority
+	return c.isKeyed() && d.isKeyed() && c.usage == d.usage && c.priority == d.priority && (!s.depthFirst || c.depth == d.depth)
 }
 
 // startsBefore is like [candidate.before], but respects the keys' turns. Both candidates must be trimmed.

@@ -244,15 +244,17 @@ func TestKeyStaysInOrderWhileTokensAreScarce(t *testing.T) {
 	}
 }
 
-func TestTenantsTakeTurnsWhateverTheirDepth(t *testing.T) {
-	for name, tokens := range map[string]string{"slots are scarce": "1000000/s", "tokens are scarce": "1000/m"} {
+// Waiting parents keep their resources, so a parent of every tenant could leave none for the children.
+func TestChildrenStartBeforeOtherTenantsParentsWhileASlotIsLent(t *testing.T) {
+	for _, tokens := range []string{"400", "1000000/s"} {
 		r := newTenantRig(1, tokens)
 		r.register(1, 1)
-		r.call(100, call{tenant: "a", handler: "h0", tokens: 100, depth: 2})
-		r.call(100, call{tenant: "b", handler: "h0", tokens: 100, depth: 1})
-		r.call(100, call{tenant: "c", handler: "h1", tokens: 100})
-		if got, want := r.order(30, 5*time.Second), strings.Repeat("abc", 10); got != want {
-			t.Errorf("%s: the order is %s, want %s", name, got, want)
+		r.call(2, call{tenant: "p", handler: "h0", tokens: 100})
+		r.call(2, call{tenant: "q", handler: "h0", tokens: 100})
+		r.call(2, call{tenant: "a", handler: "h0", tokens: 100, depth: 1})
+		r.call(2, call{tenant: "b", handler: "h1", tokens: 100, depth: 1})
+		if got, want := r.order(8, 5*time.Second), "ababpqpq"; got != want {
+			t.Errorf("limit %s: the order is %s, want %s", tokens, got, want)
 		}
 	}
 }
@@ -268,16 +270,14 @@ func TestTenantStartsItsChildrenFirstWhileASlotIsLent(t *testing.T) {
 	}
 }
 
-func TestChildrenOfOtherTenantsDoNotStarveALargeRequest(t *testing.T) {
-	for depth := range 2 {
-		r := newTenantRig(1, "1000/m")
-		r.register(1, 1)
-		r.call(500, call{tenant: "a", handler: "h0", tokens: 100, depth: 1})
-		r.order(20, 5*time.Second)
-		large := r.call(1, call{tenant: "b", handler: "h1", tokens: 900, depth: depth})
-		if got := r.startsBefore(large, 5*time.Second); got > 2 {
-			t.Errorf("depth %d: the large request starts after %d other tasks, want at most 2", depth, got)
-		}
+func TestChildrenOfOtherTenantsDoNotStarveALargeChild(t *testing.T) {
+	r := newTenantRig(1, "1000/m")
+	r.register(1, 1)
+	r.call(500, call{tenant: "a", handler: "h0", tokens: 100, depth: 1})
+	r.order(20, 5*time.Second)
+	large := r.call(1, call{tenant: "b", handler: "h1", tokens: 900, depth: 1})
+	if got := r.startsBefore(large, 5*time.Second); got > 2 {
+		t.Errorf("the large request starts after %d other tasks, want at most 2", got)
 	}
 }
 

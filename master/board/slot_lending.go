@@ -11,7 +11,7 @@ import (
 // memory, so two rules keep the number of such tasks low:
 //
 //   - While any worker lends a slot, each level of [task.Spec].Depth counts as a priority level. Trees of
-//     tasks therefore run depth-first. Keys still take turns; see [readySet.shareTurns].
+//     tasks therefore run depth-first. Keys take turns only within one depth; see [readySet.shareTurns].
 //   - A worker with many loans accepts the children of other tasks, but only one other task per handler; see
 //     [placement.TakesOnlyChildren].
 
