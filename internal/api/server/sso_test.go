@@ -281,6 +281,16 @@ func TestWorkKeepsItsRightsWhenItsPersonChangesOwner(t *testing.T) {
 	f.expect(403, "", "job", "POST /v1/tasks", `{"handler":"remote","queue":"other"}`)
 }
 
+func TestWorkOfAFormerAdministratorIsAUser(t *testing.T) {
+	f := newSSOFixture(t)
+	owner := f.signIn("admin 1", person("ann", "admins")).Owner
+	f.start("job", "admin 1", remoteCall, false)
+	f.wantAccess(200, `"role":"admin"`, "job")
+	f.signIn("shop", person("ann", "shop"))
+	f.wantAccess(200, `"owner":"`+owner+`"`, "job")
+	f.wantAccess(200, `"role":"user"`, "job")
+}
+
 func TestReplacingAPersonIncludesEarlierTokens(t *testing.T) {
 	f := newSSOFixture(t)
 	name := f.signIn("lost", person("ann", "users")).Name

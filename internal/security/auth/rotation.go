@@ -25,7 +25,8 @@ var (
 //  1. The token that submitted the task is valid.
 //  2. That token was revoked together with its work. The attempt has no rights.
 //  3. A valid token has replaced it, directly or through other tokens.
-//  4. The token's person has moved to another owner, and still has a token. The attempt keeps its former rights.
+//  4. The token's person has moved to another owner, and still has a token. The attempt keeps its former rights,
+//     but is an administrator only while the person is one.
 //  5. The task belongs to a declared durable function; see [Verifier.mayContinue].
 func (v *Verifier) submitterOf(ctx context.Context, s *coordinator.Session, a seal.Attempt) (*Grant, error) {
 	own := func(g *Grant) bool { return g.ID == a.Submitter && g.Owner == a.Owner }
@@ -55,6 +56,9 @@ func (v *Verifier) submitterOf(ctx context.Context, s *coordinator.Session, a se
 		return nil, invalid
 	}
 	if present, _ := v.lookup(newest(func(g *Grant) bool { return former.Moved && g.Person.is(former.Person) })); present != nil {
+		if former.Role == Admin && present.Role != Admin {
+			former.Role = User
+		}
 		removals, err := seal.ReadOwnerHistory(ctx, s, a.Owner, nil)
 		return &Grant{Token: former.Token, removals: removals, revoked: present.revoked}, err
 	}
