@@ -31,8 +31,8 @@ const apacheVariable = "MW_TEST_APACHE"
 // they stop their server or need it exclusively, need a blob store or the token of "mw dev", or need a worker
 // without credentials.
 var notOnApache = []string{
-	"api_sso.txt", "chroot.txt", "cron_apply.txt", "cron_apply_directory.txt", "each_transfer.txt", "elements.txt", "file_conflicts.txt",
-	"inputs_artifacts.txt", "lock.txt", "outputs.txt", "resume_wait.txt", "submit_sigterm.txt",
+	"api_sso.txt", "cancel_tree.txt", "chroot.txt", "cron_apply.txt", "cron_apply_directory.txt", "cron_rerun.txt", "each_transfer.txt",
+	"elements.txt", "file_conflicts.txt", "inputs_artifacts.txt", "lock.txt", "outputs.txt", "resume_wait.txt", "submit_sigterm.txt",
 	"worker_without_credentials.txt", "workflow_version2.txt", "zk.txt",
 }
 
