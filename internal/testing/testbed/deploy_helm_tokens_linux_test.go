@@ -2,6 +2,7 @@ package testbed
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 )
 
@@ -105,8 +106,8 @@ func TestInteropKubernetesChartTokens(t *testing.T) {
 
 	// Earlier tokens end with their pods, although newer pods use the same Secrets.
 	n.Run("kubectl rollout restart deployment/mw-worker-python; kubectl delete pod shop; " + startShop)
-	n.Await("! " + n.whoami(poolToken))
-	n.Await("! " + n.whoami(shopToken))
+	n.awaitRejection(poolToken)
+	n.awaitRejection(shopToken)
 	n.Await("test $(" + onServer + "token ls --output id | grep -c '^helm') = 2")
 
 	// A task keeps its access to the API when its token gets another scope.
@@ -116,7 +117,7 @@ func TestInteropKubernetesChartTokens(t *testing.T) {
 		n.Run(upgrade + "--set-json 'tokens.shop.queues=" + scope + "'")
 		n.awaitToken("mw-token-shop", shopToken)
 		n.Run(n.whoami(shopToken) + "; kubectl delete pod shop; " + startShop)
-		n.Await("! " + n.whoami(shopToken))
+		n.awaitRejection(shopToken)
 		n.Run("kubectl exec deployment/mw-worker-default -- touch /tmp/go; " + inShop + "wait " + parent)
 	}
 	n.Run(inShop + "submit --detach --queue any true")
@@ -145,8 +146,20 @@ func (n node) awaitToken(secret, earlier string) string {
 
 // whoami returns a command that succeeds if the API accepts the token, and fails if the API rejects it.
 func (n node) whoami(token string) string {
+	return n.whoamiAt("mw-api", token)
+}
+
+func (n node) whoamiAt(host, token string) string {
 	namespace := n.Run("kubectl config view --minify --output 'jsonpath={..namespace}'")
-	return fmt.Sprintf(`curl -fsS --insecure -H "Authorization: Bearer %s" https://mw-api.%s:7181/v1/whoami`, token, namespace)
+	return fmt.Sprintf(`curl -fsS --insecure -H "Authorization: Bearer %s" https://%s.%s:7181/v1/whoami`, token, host, namespace)
+}
+
+// awaitRejection waits until every master rejects the token. The masters reread the tokens at different times.
+func (n node) awaitRejection(token string) {
+	n.t.Helper()
+	for _, pod := range strings.Fields(n.Run("kubectl get pods --output name | grep -o 'mw-server-[0-9]*$'")) {
+		n.Await(`test "$(` + n.whoamiAt(pod+".mw-server", token) + ` --output /dev/null --write-out '%{http_code}')" = 401`)
+	}
 }
 
 // awaitReconciliation waits until a new setup pod has checked all tokens, and until the masters have seen its changes.
@@ -157,5 +170,5 @@ func (n node) awaitReconciliation() {
 	probe := n.Run("kubectl exec mw-server-0 -- mw token create probe")
 	n.Await(n.whoami(probe))
 	n.Run("kubectl exec mw-server-0 -- mw token revoke probe")
-	n.Await("! " + n.whoami(probe))
+	n.awaitRejection(probe)
 }
