@@ -57,7 +57,7 @@ race: build-dev ## run the short tests of concurrent packages under the race det
 	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(TEST) -race -short -skip '^Test(Long|Script$$)' $(call matching,^\s+go [a-z]|\.Go\b|AfterFunc)
 
 # "make long" runs these tests for the workers and clients that need only Go.
-LEDGER = $(TEST) -count=1 -run '^TestLongMetricsEqualLedger$$' ./mwtest -ledger.workers
+LEDGER = $(TEST) -count=1 -run '^TestLongMetricsEqualLedger$$' ./internal/testing/clustertest -ledger.workers
 LIBRARY_FAULTS = $(TEST) -count=1 -run '^TestLongLibraryFaults$$' ./internal/testing/conformance -faults.library
 
 test-python: build-dev ## lint, type-check and test the Python package; installs its tools; e.g. FLAGS='-k chaos --calls 10000'
@@ -86,7 +86,7 @@ interop: build ## run TestInterop…, which install other programs and need root
 	MW_INTEROP=1 $(TEST) -timeout 90m -count=1 -run '^TestInterop.*($(AREA))' -skip '$(SKIP)' $(call matching,^func TestInterop\w*($(AREA)))
 
 # These modules have their own go.mod.
-MODULES := compat/program internal/testing/abilities internal/testing/oldotel internal/testing/outboxtest/databases bench/peers
+MODULES := internal/testing/upgrade/program internal/testing/abilities internal/testing/oldotel internal/testing/outboxtest/databases bench/peers
 
 modules: ## check go.mod, and download the Go modules that the linters need
 	go mod tidy -diff

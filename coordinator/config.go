@@ -25,7 +25,7 @@ const (
 
 // LongTimeout is the default session timeout of masters, workers and waiting clients. It is long
 // enough to survive a restart of the service. Dead processes are usually detected much sooner, by
-// the package github.com/mwqueue/mw/direct.
+// the package github.com/mwqueue/mw/internal/security/direct.
 const LongTimeout = 40 * time.Second
 
 // Config describes how to connect to the service. A field's zero value selects its default.

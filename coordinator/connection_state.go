@@ -10,7 +10,7 @@ import (
 	"github.com/go-zookeeper/zk"
 	"github.com/rs/zerolog"
 
-	"github.com/mwqueue/mw/coordinator/zkconn"
+	"github.com/mwqueue/mw/coordinator/internal/zkconn"
 	"github.com/mwqueue/mw/internal/sys/async"
 )
 

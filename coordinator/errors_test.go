@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/go-zookeeper/zk"
-	"github.com/mwqueue/mw/coordinator/zkconn"
+	"github.com/mwqueue/mw/coordinator/internal/zkconn"
 )
 
 func TestTranslate(t *testing.T) {

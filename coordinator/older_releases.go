@@ -3,7 +3,7 @@ package coordinator
 import (
 	"net/http"
 
-	"github.com/mwqueue/mw/httpguard"
+	"github.com/mwqueue/mw/internal/sys/httpguard"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/coordinator/zkconn"
+	"github.com/mwqueue/mw/coordinator/internal/zkconn"
 	"github.com/mwqueue/mw/internal/sys/async"
 )
 

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/mwqueue/mw/coordinator/zkconn"
+	"github.com/mwqueue/mw/coordinator/internal/zkconn"
 )
 
 // Children is a state that [Session.FollowChildren] sends.

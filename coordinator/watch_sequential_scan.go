@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/mwqueue/mw/coordinator/zkconn"
+	"github.com/mwqueue/mw/coordinator/internal/zkconn"
 	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 )

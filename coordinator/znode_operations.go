@@ -11,7 +11,7 @@ import (
 
 	"github.com/go-zookeeper/zk"
 
-	"github.com/mwqueue/mw/coordinator/zkconn"
+	"github.com/mwqueue/mw/coordinator/internal/zkconn"
 )
 
 // AnyVersion matches every version.

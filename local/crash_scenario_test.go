@@ -14,7 +14,7 @@ import (
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/internal/records/workerhealth"
-	"github.com/mwqueue/mw/mwtest"
+	"github.com/mwqueue/mw/internal/testing/clustertest"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -92,11 +92,11 @@ var scenarioSteps = []scenarioStep{
 	}},
 	{"a schedule makes a task each second", func(ctx context.Context, d *scenario, c *submit.Client) error {
 		name := fmt.Sprint("tick", time.Now().UnixNano()) // use a new name, in case the previous client crashed
-		if err := mwtest.StartTicks(ctx, c, name, task.Spec{Handler: "succeed"}); err != nil {
+		if err := clustertest.StartTicks(ctx, c, name, task.Spec{Handler: "succeed"}); err != nil {
 			return err
 		}
 		time.Sleep(2 * virtualTimeout) // allow time for a master failover
-		return mwtest.StopTicks(ctx, c, d.shell, name)
+		return clustertest.StopTicks(ctx, c, d.shell, name)
 	}},
 	{"a schedule is made, changed and deleted", func(ctx context.Context, _ *scenario, c *submit.Client) error {
 		for _, cron := range []string{"@yearly", "@monthly"} {

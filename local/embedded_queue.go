@@ -21,10 +21,10 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/api/web"
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/store/taskmetrics"
 	"github.com/mwqueue/mw/master"
-	"github.com/mwqueue/mw/web"
 	"github.com/mwqueue/mw/worker"
 	"github.com/mwqueue/mw/zkserver"
 	"github.com/rs/zerolog"

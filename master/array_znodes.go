@@ -8,8 +8,8 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/store/taskstore"
-	"github.com/mwqueue/mw/master/arrays"
 	"github.com/mwqueue/mw/master/board"
+	"github.com/mwqueue/mw/master/internal/arrays"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )

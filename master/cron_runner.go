@@ -13,7 +13,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/syntax/jsonfields"
-	"github.com/mwqueue/mw/master/schedule"
+	"github.com/mwqueue/mw/master/internal/schedule"
 	"github.com/mwqueue/mw/task"
 )
 

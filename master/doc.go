@@ -59,7 +59,7 @@
 // If a move ends a task that has a matching hook, the same multi creates the hook (task_hooks.go).
 //
 // Recurring schedules have their own loop (cron_runner.go), driven by package
-// [github.com/mwqueue/mw/master/schedule]. The board discovers their tasks like any others.
+// [github.com/mwqueue/mw/master/internal/schedule]. The board discovers their tasks like any others.
 //
 // An array is assigned in ranges of elements, such as /assign/W/T.100-199. The master watches the
 // workers' reports while the array is active (array_znodes.go).
@@ -79,7 +79,7 @@
 // (completion_watches.go) saves round trips, but makes the same reads, and leaves every decision to the board.
 //
 // A master detects a dead worker, and a standby detects a dead leader, before the dead process's
-// session expires; see package [github.com/mwqueue/mw/direct].
+// session expires; see package [github.com/mwqueue/mw/internal/security/direct].
 //
 // # Scheduling
 //
@@ -114,7 +114,7 @@
 // Every idempotency key has a znode. The master creates the znode if the client did not; clients of
 // release 0.1.0 never do. When a task moves to the history, its ID is recorded in the key's
 // znode. The znode is deleted when the task leaves the history. See package
-// [github.com/mwqueue/mw/master/keys].
+// [github.com/mwqueue/mw/master/internal/keys].
 //
 // # Retention
 //

@@ -12,8 +12,8 @@ import (
 	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/store/durable"
 	"github.com/mwqueue/mw/internal/sys/async"
+	"github.com/mwqueue/mw/internal/sys/metrics"
 	"github.com/mwqueue/mw/master/board"
-	"github.com/mwqueue/mw/metrics"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -11,12 +11,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/direct"
-	"github.com/mwqueue/mw/httpguard"
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/records"
-	"github.com/mwqueue/mw/machine"
+	"github.com/mwqueue/mw/internal/security/direct"
+	"github.com/mwqueue/mw/internal/sys/httpguard"
+	"github.com/mwqueue/mw/internal/sys/machine"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
 )

@@ -19,8 +19,8 @@ import (
 	"github.com/mwqueue/mw/internal/store/webhooks"
 	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/master/board"
-	"github.com/mwqueue/mw/master/history"
-	"github.com/mwqueue/mw/master/keys"
+	"github.com/mwqueue/mw/master/internal/history"
+	"github.com/mwqueue/mw/master/internal/keys"
 	"github.com/mwqueue/mw/task"
 )
 

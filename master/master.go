@@ -16,9 +16,9 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/records/limits"
-	"github.com/mwqueue/mw/internal/security/certexpiry"
+	"github.com/mwqueue/mw/internal/sys/certexpiry"
 	"github.com/mwqueue/mw/internal/sys/socket"
-	"github.com/mwqueue/mw/master/history"
+	"github.com/mwqueue/mw/master/internal/history"
 )
 
 // Master is one candidate in the leader election. Run several for high availability: one leads, and

@@ -12,11 +12,11 @@ import (
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/internal/records/workerhealth"
-	"github.com/mwqueue/mw/internal/security/certexpiry"
 	"github.com/mwqueue/mw/internal/store/taskmetrics"
+	"github.com/mwqueue/mw/internal/sys/certexpiry"
+	"github.com/mwqueue/mw/internal/sys/metrics"
 	"github.com/mwqueue/mw/internal/sys/procmetrics"
 	"github.com/mwqueue/mw/master/board"
-	"github.com/mwqueue/mw/metrics"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )

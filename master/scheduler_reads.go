@@ -17,7 +17,7 @@ import (
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/master/board"
-	"github.com/mwqueue/mw/master/keys"
+	"github.com/mwqueue/mw/master/internal/keys"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )

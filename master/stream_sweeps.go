@@ -7,7 +7,7 @@ import (
 	"github.com/mwqueue/mw/internal/policy/stream"
 	"github.com/mwqueue/mw/internal/store/streams"
 	"github.com/mwqueue/mw/internal/sys/async"
-	"github.com/mwqueue/mw/metrics"
+	"github.com/mwqueue/mw/internal/sys/metrics"
 )
 
 const (

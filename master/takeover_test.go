@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/direct"
+	"github.com/mwqueue/mw/internal/security/direct"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver/reference"

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/mwqueue/mw/direct"
+	"github.com/mwqueue/mw/internal/security/direct"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/master/board"
-	"github.com/mwqueue/mw/master/keys"
+	"github.com/mwqueue/mw/master/internal/keys"
 	"github.com/mwqueue/mw/task"
 )
 

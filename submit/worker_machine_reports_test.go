@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/direct"
-	"github.com/mwqueue/mw/machine"
+	"github.com/mwqueue/mw/internal/security/direct"
+	"github.com/mwqueue/mw/internal/sys/machine"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/output"
 )

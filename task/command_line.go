@@ -10,8 +10,8 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
+	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 )
 
 // wordShell is the capability to run a command line with another shell than sh.

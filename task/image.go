@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/mwqueue/mw/internal/records"
-	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
+	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 )
 
 // The values of [Demand].Image.

@@ -236,7 +236,7 @@ func sanitizeWords(list []string) []string {
 func (t Term) Encode() []byte { return encodeJSON(t) }
 
 // Direct holds the address and credentials for a direct connection to a worker or master; see
-// package github.com/mwqueue/mw/direct. It is part of [Registration] and [Term]. Only processes
+// package github.com/mwqueue/mw/internal/security/direct. It is part of [Registration] and [Term]. Only processes
 // that can read those znodes should be able to connect, so a Direct must not be displayed or
 // logged.
 //

@@ -10,9 +10,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/direct"
 	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/records/secret"
+	"github.com/mwqueue/mw/internal/security/direct"
 	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/internal/sys/handover"
 	"github.com/mwqueue/mw/internal/sys/proc"

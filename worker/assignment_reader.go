@@ -15,7 +15,7 @@ import (
 	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
-	"github.com/mwqueue/mw/worker/turns"
+	"github.com/mwqueue/mw/worker/internal/turns"
 )
 
 // reader reads assignment znodes in batches. Each round trip reads one znode for every pending

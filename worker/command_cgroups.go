@@ -14,11 +14,11 @@ import (
 	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/internal/sys/hostinfo"
+	"github.com/mwqueue/mw/internal/sys/machine"
 	"github.com/mwqueue/mw/internal/sys/proc"
-	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/task"
-	"github.com/mwqueue/mw/worker/cgroup"
 	"github.com/mwqueue/mw/worker/guard"
+	"github.com/mwqueue/mw/worker/internal/cgroup"
 	"github.com/mwqueue/mw/worker/output"
 )
 

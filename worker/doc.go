@@ -29,7 +29,7 @@
 //	                            for package attempts, which commits them
 //
 // Package [github.com/mwqueue/mw/worker/guard] supervises commands, so that they die with the
-// worker. Package [github.com/mwqueue/mw/worker/turns] sequences and reports array elements.
+// worker. Package [github.com/mwqueue/mw/worker/internal/turns] sequences and reports array elements.
 // Package [github.com/mwqueue/mw/worker/output] stores and serves the output and files of attempts.
 //
 // # Guarantees

@@ -10,8 +10,8 @@ import (
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/sys/async"
+	"github.com/mwqueue/mw/worker/internal/turns"
 	"github.com/mwqueue/mw/worker/output"
-	"github.com/mwqueue/mw/worker/turns"
 )
 
 // The records of array elements are uploaded or spooled before the elements are reported. The exception is

@@ -19,7 +19,7 @@ import (
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/guard"
-	"github.com/mwqueue/mw/worker/progress"
+	"github.com/mwqueue/mw/worker/internal/progress"
 )
 
 // ErrAgain requests a retry that does not count against the task's retries, like exit code 75 of a

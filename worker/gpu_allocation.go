@@ -6,7 +6,7 @@ import (
 	"os"
 
 	"github.com/mwqueue/mw/task"
-	"github.com/mwqueue/mw/worker/gpu"
+	"github.com/mwqueue/mw/worker/internal/gpu"
 )
 
 // ErrOffers is wrapped by the error that [New] returns for an invalid [Config].Offers or GPUs.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/task"
-	"github.com/mwqueue/mw/worker/gpu"
+	"github.com/mwqueue/mw/worker/internal/gpu"
 )
 
 // An attempt waits for GPUs that another attempt holds, even an attempt of an earlier instance. It

@@ -8,7 +8,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/sys/handover"
 	"github.com/mwqueue/mw/task"
-	"github.com/mwqueue/mw/worker/gpu"
+	"github.com/mwqueue/mw/worker/internal/gpu"
 )
 
 // A worker locks each GPU for the whole host while an attempt uses it. It does not offer the GPUs that other workers

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/direct"
+	"github.com/mwqueue/mw/internal/security/direct"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker"
 )

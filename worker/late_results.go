@@ -8,8 +8,8 @@ import (
 
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/worker/internal/turns"
 	"github.com/mwqueue/mw/worker/output"
-	"github.com/mwqueue/mw/worker/turns"
 )
 
 // A command with a tolerance may finish while its worker is disconnected, and the master may give up on the attempt

@@ -8,12 +8,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/internal/security/certexpiry"
 	"github.com/mwqueue/mw/internal/store/taskmetrics"
+	"github.com/mwqueue/mw/internal/sys/certexpiry"
+	"github.com/mwqueue/mw/internal/sys/metrics"
 	"github.com/mwqueue/mw/internal/sys/procmetrics"
-	"github.com/mwqueue/mw/metrics"
 	"github.com/mwqueue/mw/task"
-	"github.com/mwqueue/mw/worker/progress"
+	"github.com/mwqueue/mw/worker/internal/progress"
 )
 
 // stats collects the worker's Prometheus metrics. The zero value is ready to use, and its methods

@@ -7,7 +7,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/mwqueue/mw/machine"
+	"github.com/mwqueue/mw/internal/sys/machine"
 )
 
 func TestSlotsFitTheProcessLimits(t *testing.T) {

@@ -9,15 +9,15 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/boottime"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/sys/async"
+	"github.com/mwqueue/mw/internal/sys/boottime"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
-	"github.com/mwqueue/mw/worker/turns"
+	"github.com/mwqueue/mw/worker/internal/turns"
 )
 
 const (

@@ -14,8 +14,8 @@ import (
 	"github.com/mwqueue/mw/internal/sys/proc"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/account"
-	"github.com/mwqueue/mw/worker/cgroup"
 	"github.com/mwqueue/mw/worker/guard"
+	"github.com/mwqueue/mw/worker/internal/cgroup"
 )
 
 // A savedWorker is the state that a reload passes to the new program.

@@ -13,13 +13,13 @@ import (
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
+	"github.com/mwqueue/mw/worker/internal/turns"
 	"github.com/mwqueue/mw/worker/output"
-	"github.com/mwqueue/mw/worker/turns"
 )
 
 // A unit is a range of a job array's elements. It is assigned like a task, waits for a slot, and
 // holds the slot until its last element has finished. This file runs each element as an attempt.
-// Package worker/turns picks the next element and reports the outcomes.
+// Package worker/internal/turns picks the next element and reports the outcomes.
 
 // unit holds the extra state of an attempt that represents a range of array elements.
 type unit struct {

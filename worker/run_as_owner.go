@@ -15,7 +15,7 @@ import (
 	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/worker/account"
-	"github.com/mwqueue/mw/worker/progress"
+	"github.com/mwqueue/mw/worker/internal/progress"
 )
 
 // standIn is the account against which a worker with [Config].RunAsOwner but without RunAs checks

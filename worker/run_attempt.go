@@ -17,11 +17,11 @@ import (
 	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/task"
-	"github.com/mwqueue/mw/worker/gpu"
+	"github.com/mwqueue/mw/worker/internal/gpu"
+	"github.com/mwqueue/mw/worker/internal/progress"
+	"github.com/mwqueue/mw/worker/internal/turns"
 	"github.com/mwqueue/mw/worker/output"
-	"github.com/mwqueue/mw/worker/progress"
 	"github.com/mwqueue/mw/worker/trace"
-	"github.com/mwqueue/mw/worker/turns"
 )
 
 // These errors are the possible causes (see context.Cause) when an attempt's context is cancelled.

@@ -24,7 +24,7 @@ import (
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/account"
 	"github.com/mwqueue/mw/worker/guard"
-	"github.com/mwqueue/mw/worker/progress"
+	"github.com/mwqueue/mw/worker/internal/progress"
 )
 
 // Exit codes that follow the shell's conventions.

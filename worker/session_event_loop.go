@@ -16,7 +16,7 @@ import (
 	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/guard"
-	"github.com/mwqueue/mw/worker/turns"
+	"github.com/mwqueue/mw/worker/internal/turns"
 )
 
 var (

@@ -9,7 +9,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/task"
-	"github.com/mwqueue/mw/worker/gpu"
+	"github.com/mwqueue/mw/worker/internal/gpu"
 )
 
 // maxSlotWait is how long an assignment waits for a slot before it is handed back, so that another

@@ -12,9 +12,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/zkserver/backup"
-	"github.com/mwqueue/mw/zkserver/command"
 	"github.com/mwqueue/mw/zkserver/ensemble"
+	"github.com/mwqueue/mw/zkserver/internal/backup"
+	"github.com/mwqueue/mw/zkserver/internal/command"
 	"github.com/mwqueue/mw/zkserver/operators"
 	"github.com/mwqueue/mw/zkserver/wal"
 )

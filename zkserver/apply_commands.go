@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/mwqueue/mw/zkserver/command"
 	"github.com/mwqueue/mw/zkserver/ensemble"
-	"github.com/mwqueue/mw/zkserver/session"
+	"github.com/mwqueue/mw/zkserver/internal/command"
+	"github.com/mwqueue/mw/zkserver/internal/session"
+	"github.com/mwqueue/mw/zkserver/internal/txn"
 	"github.com/mwqueue/mw/zkserver/tree"
-	"github.com/mwqueue/mw/zkserver/txn"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 

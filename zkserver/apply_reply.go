@@ -4,9 +4,9 @@ import (
 	"encoding/binary"
 	"time"
 
+	"github.com/mwqueue/mw/zkserver/internal/txn"
+	"github.com/mwqueue/mw/zkserver/internal/watch"
 	"github.com/mwqueue/mw/zkserver/tree"
-	"github.com/mwqueue/mw/zkserver/txn"
-	"github.com/mwqueue/mw/zkserver/watch"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/zkserver/command"
+	"github.com/mwqueue/mw/zkserver/internal/command"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 

@@ -10,11 +10,11 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/mwqueue/mw/zkserver/backup"
-	"github.com/mwqueue/mw/zkserver/command"
+	"github.com/mwqueue/mw/zkserver/internal/backup"
+	"github.com/mwqueue/mw/zkserver/internal/command"
+	"github.com/mwqueue/mw/zkserver/internal/peers"
+	"github.com/mwqueue/mw/zkserver/internal/serverlist"
 	"github.com/mwqueue/mw/zkserver/operators"
-	"github.com/mwqueue/mw/zkserver/peers"
-	"github.com/mwqueue/mw/zkserver/serverlist"
 	"github.com/mwqueue/mw/zkserver/tree"
 	"github.com/mwqueue/mw/zkserver/wal"
 	"github.com/mwqueue/mw/zkserver/wire"

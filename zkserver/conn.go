@@ -20,11 +20,11 @@ import (
 
 	"github.com/mwqueue/mw/internal/security/sasl"
 	"github.com/mwqueue/mw/internal/sys/socket"
-	"github.com/mwqueue/mw/zkserver/command"
+	"github.com/mwqueue/mw/zkserver/internal/command"
+	"github.com/mwqueue/mw/zkserver/internal/session"
+	"github.com/mwqueue/mw/zkserver/internal/watch"
 	"github.com/mwqueue/mw/zkserver/operators"
-	"github.com/mwqueue/mw/zkserver/session"
 	"github.com/mwqueue/mw/zkserver/tree"
-	"github.com/mwqueue/mw/zkserver/watch"
 )
 
 // These errors close a connection. Closing a connection does not end its session.

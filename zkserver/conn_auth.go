@@ -17,7 +17,7 @@ import (
 	"strings"
 
 	"github.com/mwqueue/mw/zkserver/certs"
-	"github.com/mwqueue/mw/zkserver/command"
+	"github.com/mwqueue/mw/zkserver/internal/command"
 	"github.com/mwqueue/mw/zkserver/tree"
 	"github.com/mwqueue/mw/zkserver/wire"
 )

@@ -10,10 +10,10 @@ import (
 	"os"
 	"time"
 
-	"github.com/mwqueue/mw/zkserver/command"
 	"github.com/mwqueue/mw/zkserver/ensemble"
+	"github.com/mwqueue/mw/zkserver/internal/command"
+	"github.com/mwqueue/mw/zkserver/internal/session"
 	"github.com/mwqueue/mw/zkserver/operators"
-	"github.com/mwqueue/mw/zkserver/session"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 

@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/mwqueue/mw/zkserver/session"
+	"github.com/mwqueue/mw/zkserver/internal/session"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 

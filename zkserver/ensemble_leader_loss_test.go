@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/zkserver/ensemble"
-	"github.com/mwqueue/mw/zkserver/session"
+	"github.com/mwqueue/mw/zkserver/internal/session"
 	"github.com/mwqueue/mw/zkserver/wal/waltest"
 	"github.com/mwqueue/mw/zkserver/wire"
 )

@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"github.com/mwqueue/mw/zkserver/ensemble"
-	"github.com/mwqueue/mw/zkserver/ensemble/membership"
-	"github.com/mwqueue/mw/zkserver/ensemble/tcp"
-	"github.com/mwqueue/mw/zkserver/peers"
-	"github.com/mwqueue/mw/zkserver/serverlist"
+	"github.com/mwqueue/mw/zkserver/internal/membership"
+	"github.com/mwqueue/mw/zkserver/internal/peers"
+	"github.com/mwqueue/mw/zkserver/internal/serverlist"
+	"github.com/mwqueue/mw/zkserver/internal/tcp"
 )
 
 // Ensemble configures replication. The zero value means a standalone server.

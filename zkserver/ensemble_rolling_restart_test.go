@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/zkserver/certs/certstest"
-	"github.com/mwqueue/mw/zkserver/command"
 	"github.com/mwqueue/mw/zkserver/ensemble"
+	"github.com/mwqueue/mw/zkserver/internal/command"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 

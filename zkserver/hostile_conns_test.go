@@ -15,7 +15,7 @@ import (
 
 	"github.com/mwqueue/mw/zkserver"
 	goodclient "github.com/mwqueue/mw/zkserver/client"
-	"github.com/mwqueue/mw/zkserver/watch"
+	"github.com/mwqueue/mw/zkserver/internal/watch"
 	"github.com/mwqueue/mw/zkserver/wire"
 	"github.com/mwqueue/mw/zkserver/zktest"
 )

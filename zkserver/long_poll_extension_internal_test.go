@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/mwqueue/mw/zkserver/command"
+	"github.com/mwqueue/mw/zkserver/internal/command"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 

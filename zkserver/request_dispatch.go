@@ -3,7 +3,7 @@ package zkserver
 import (
 	"context"
 
-	"github.com/mwqueue/mw/zkserver/command"
+	"github.com/mwqueue/mw/zkserver/internal/command"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 

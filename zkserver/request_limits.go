@@ -5,8 +5,8 @@ import (
 	"errors"
 	"time"
 
-	"github.com/mwqueue/mw/zkserver/command"
-	"github.com/mwqueue/mw/zkserver/txn"
+	"github.com/mwqueue/mw/zkserver/internal/command"
+	"github.com/mwqueue/mw/zkserver/internal/txn"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 

@@ -10,9 +10,9 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/mwqueue/mw/zkserver/command"
-	"github.com/mwqueue/mw/zkserver/txn"
-	"github.com/mwqueue/mw/zkserver/watch"
+	"github.com/mwqueue/mw/zkserver/internal/command"
+	"github.com/mwqueue/mw/zkserver/internal/txn"
+	"github.com/mwqueue/mw/zkserver/internal/watch"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/zkserver/ensemble"
-	"github.com/mwqueue/mw/zkserver/session"
+	"github.com/mwqueue/mw/zkserver/internal/session"
 )
 
 // A syncBatcher batches the leader confirmations for syncs and linearizable reads. All requests

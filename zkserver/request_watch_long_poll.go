@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/zkserver/await"
+	"github.com/mwqueue/mw/zkserver/internal/await"
+	"github.com/mwqueue/mw/zkserver/internal/watch"
 	"github.com/mwqueue/mw/zkserver/tree"
-	"github.com/mwqueue/mw/zkserver/watch"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 

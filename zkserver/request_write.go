@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/mwqueue/mw/zkserver/command"
 	"github.com/mwqueue/mw/zkserver/ensemble"
+	"github.com/mwqueue/mw/zkserver/internal/command"
+	"github.com/mwqueue/mw/zkserver/internal/txn"
 	"github.com/mwqueue/mw/zkserver/tree"
-	"github.com/mwqueue/mw/zkserver/txn"
 )
 
 // diskFull is the op that rejects a write for which the log has no space.

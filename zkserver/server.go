@@ -13,9 +13,9 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/zkserver/certs"
-	"github.com/mwqueue/mw/zkserver/command"
 	"github.com/mwqueue/mw/zkserver/ensemble"
-	"github.com/mwqueue/mw/zkserver/gctune"
+	"github.com/mwqueue/mw/zkserver/internal/command"
+	"github.com/mwqueue/mw/zkserver/internal/gctune"
 	"github.com/mwqueue/mw/zkserver/operators"
 	"github.com/mwqueue/mw/zkserver/tree"
 	"github.com/mwqueue/mw/zkserver/wal"

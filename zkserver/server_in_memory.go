@@ -8,10 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/zkserver/command"
 	"github.com/mwqueue/mw/zkserver/ensemble"
+	"github.com/mwqueue/mw/zkserver/internal/command"
+	"github.com/mwqueue/mw/zkserver/internal/session"
 	"github.com/mwqueue/mw/zkserver/operators"
-	"github.com/mwqueue/mw/zkserver/session"
 )
 
 // A Memory is an in-memory server for tests in virtual time. It runs no timers, so idle time costs

@@ -9,9 +9,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/mwqueue/mw/internal/security/certexpiry"
-	"github.com/mwqueue/mw/zkserver/command"
+	"github.com/mwqueue/mw/internal/sys/certexpiry"
 	"github.com/mwqueue/mw/zkserver/ensemble"
+	"github.com/mwqueue/mw/zkserver/internal/command"
 )
 
 // Run serves clients until ctx ends, and then returns nil. It returns an error if the disk fails,

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/sys/async"
-	"github.com/mwqueue/mw/zkserver/command"
 	"github.com/mwqueue/mw/zkserver/ensemble"
-	"github.com/mwqueue/mw/zkserver/session"
+	"github.com/mwqueue/mw/zkserver/internal/command"
+	"github.com/mwqueue/mw/zkserver/internal/session"
 )
 
 const (

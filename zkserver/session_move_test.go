@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/zkserver/session"
+	"github.com/mwqueue/mw/zkserver/internal/session"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 

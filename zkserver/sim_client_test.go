@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/zkserver/storm/history"
+	"github.com/mwqueue/mw/zkserver/internal/storm/history"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 

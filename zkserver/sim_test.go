@@ -17,7 +17,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/mwqueue/mw/zkserver/storm/history"
+	"github.com/mwqueue/mw/zkserver/internal/storm/history"
 	"github.com/mwqueue/mw/zkserver/wal"
 	"github.com/mwqueue/mw/zkserver/wal/waltest"
 )

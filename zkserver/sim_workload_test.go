@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/zkserver/session"
-	"github.com/mwqueue/mw/zkserver/storm/history"
+	"github.com/mwqueue/mw/zkserver/internal/session"
+	"github.com/mwqueue/mw/zkserver/internal/storm/history"
 	"github.com/mwqueue/mw/zkserver/tree"
 	"github.com/mwqueue/mw/zkserver/wire"
 )

@@ -11,14 +11,14 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/mwqueue/mw/zkserver/await"
-	"github.com/mwqueue/mw/zkserver/command"
 	"github.com/mwqueue/mw/zkserver/ensemble"
-	"github.com/mwqueue/mw/zkserver/session"
-	"github.com/mwqueue/mw/zkserver/snapshot"
+	"github.com/mwqueue/mw/zkserver/internal/await"
+	"github.com/mwqueue/mw/zkserver/internal/command"
+	"github.com/mwqueue/mw/zkserver/internal/session"
+	"github.com/mwqueue/mw/zkserver/internal/snapshot"
+	"github.com/mwqueue/mw/zkserver/internal/txn"
+	"github.com/mwqueue/mw/zkserver/internal/watch"
 	"github.com/mwqueue/mw/zkserver/tree"
-	"github.com/mwqueue/mw/zkserver/txn"
-	"github.com/mwqueue/mw/zkserver/watch"
 )
 
 // A replica is this member's copy of the replicated state: the tree, the sessions and the last

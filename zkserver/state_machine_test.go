@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/zkserver/ensemble"
+	"github.com/mwqueue/mw/zkserver/internal/session"
+	"github.com/mwqueue/mw/zkserver/internal/snapshot"
 	"github.com/mwqueue/mw/zkserver/operators"
-	"github.com/mwqueue/mw/zkserver/session"
-	"github.com/mwqueue/mw/zkserver/snapshot"
 	"github.com/mwqueue/mw/zkserver/tree"
 )
 

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/mwqueue/mw/zkserver/command"
 	"github.com/mwqueue/mw/zkserver/ensemble"
+	"github.com/mwqueue/mw/zkserver/internal/command"
 	"github.com/mwqueue/mw/zkserver/tree"
 )
 

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/bench"
 	"github.com/mwqueue/mw/internal/sys/hostinfo"
+	"github.com/mwqueue/mw/internal/tools/bench"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw"
-	"github.com/mwqueue/mw/access"
+	"github.com/mwqueue/mw/internal/security/access"
 	"github.com/mwqueue/mw/worker"
 )
 

@@ -16,11 +16,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/records/secret"
-	"github.com/mwqueue/mw/mwtest"
+	"github.com/mwqueue/mw/internal/security/access"
+	"github.com/mwqueue/mw/internal/testing/clustertest"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver/reference"
 )
@@ -271,7 +271,7 @@ func tryRolesHere(t *testing.T, all bool) {
 	r := &roleTest{TB: t, dir: t.TempDir()}
 	r.issue(access.X509)
 	file := filepath.Join(r.dir, "server.access")
-	held, err := mwtest.HoldAddress()
+	held, err := clustertest.HoldAddress()
 	if err != nil {
 		t.Fatal(err)
 	}

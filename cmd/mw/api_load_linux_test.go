@@ -23,7 +23,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/api"
-	"github.com/mwqueue/mw/mwtest"
+	"github.com/mwqueue/mw/internal/testing/clustertest"
 	"github.com/mwqueue/mw/zkserver/certs/certstest"
 	"golang.org/x/sync/errgroup"
 )
@@ -46,7 +46,7 @@ type apiMaster struct {
 // startAPIMaster starts the processes. The limit is the master's RLIMIT_DATA in KiB, or "unlimited".
 func startAPIMaster(t *testing.T, limit string, useTLS bool) *apiMaster {
 	address := func() string {
-		a, err := mwtest.HoldAddress()
+		a, err := clustertest.HoldAddress()
 		if err != nil {
 			t.Fatal(err)
 		}

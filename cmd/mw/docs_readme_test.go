@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/mwtest"
+	"github.com/mwqueue/mw/internal/testing/clustertest"
 	"github.com/mwqueue/mw/zkserver/reference"
 )
 
@@ -127,7 +127,7 @@ func cloneWithBinary(t *testing.T) string {
 func privateQueueVariables(t *testing.T) []string {
 	t.Helper()
 	hold := func() string {
-		address, err := mwtest.HoldAddress()
+		address, err := clustertest.HoldAddress()
 		if err != nil {
 			t.Fatal(err)
 		}

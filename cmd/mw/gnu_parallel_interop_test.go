@@ -12,7 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/rogpeppe/go-internal/txtar"
 
-	"github.com/mwqueue/mw/mwtest"
+	"github.com/mwqueue/mw/internal/testing/clustertest"
 	"github.com/mwqueue/mw/zkserver/reference"
 )
 
@@ -29,7 +29,7 @@ func TestInteropManualMatchesGNUParallel(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	addr, err := mwtest.HoldAddress()
+	addr, err := clustertest.HoldAddress()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -26,7 +26,7 @@ func TestLongReleasedCommandLinesAreAccepted(t *testing.T) {
 		}
 		return
 	}
-	lists, err := filepath.Glob("../../compat/testdata/*/commandlines.txt")
+	lists, err := filepath.Glob("../../internal/testing/upgrade/testdata/*/commandlines.txt")
 	if err != nil || len(lists) == 0 {
 		t.Fatalf("no lists of command lines: %v", err)
 	}

@@ -11,9 +11,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mwqueue/mw/compat"
-	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
+	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 	"github.com/mwqueue/mw/internal/testing/released"
+	"github.com/mwqueue/mw/internal/testing/upgrade"
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
@@ -44,7 +44,7 @@ func TestLongReleasedScripts(t *testing.T) {
 // runReleasedScripts runs the scripts of one release whose texts are not covered, and adds their texts to that set.
 func runReleasedScripts(t *testing.T, suite released.Suite, later []released.Suite, covered map[string]bool) {
 	source := t.TempDir()
-	if err := compat.Extract(suite.Commit, source); err != nil {
+	if err := upgrade.Extract(suite.Commit, source); err != nil {
 		t.Fatal(err)
 	}
 	texts := readScripts(t, source)

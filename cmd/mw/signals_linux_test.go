@@ -18,7 +18,7 @@ import (
 
 	"github.com/creack/pty"
 	"github.com/mwqueue/mw/internal/sys/proc"
-	"github.com/mwqueue/mw/mwtest"
+	"github.com/mwqueue/mw/internal/testing/clustertest"
 	"github.com/urfave/cli/v2"
 	"golang.org/x/sys/unix"
 )
@@ -262,7 +262,7 @@ func TestLongInterruptOfBackgroundJob(t *testing.T) {
 type signalQueue struct{ env []string }
 
 func startSignalQueue(t *testing.T) *signalQueue {
-	addr, err := mwtest.HoldAddress()
+	addr, err := clustertest.HoldAddress()
 	if err != nil {
 		t.Fatal(err)
 	}

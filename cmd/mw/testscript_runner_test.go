@@ -19,8 +19,8 @@ import (
 
 	"github.com/creack/pty"
 	"github.com/mwqueue/mw/cmd/mw/internal/slurmcmd"
+	"github.com/mwqueue/mw/internal/testing/clustertest"
 	"github.com/mwqueue/mw/internal/testing/testenv"
-	"github.com/mwqueue/mw/mwtest"
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
@@ -172,7 +172,7 @@ func free(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
 		ts.Fatalf("usage: free VARIABLE")
 	}
-	a, err := mwtest.HoldAddress()
+	a, err := clustertest.HoldAddress()
 	ts.Check(err)
 	ts.Defer(a.Release)
 	ts.Setenv(args[0], a.String())

@@ -7,7 +7,7 @@ import (
 	"runtime/debug"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
-	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
+	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 	"github.com/urfave/cli/v2"
 )
 

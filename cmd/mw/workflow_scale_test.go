@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/mwtest"
+	"github.com/mwqueue/mw/internal/testing/clustertest"
 )
 
 // BenchmarkWorkflowScale runs workflows of 1,000 and 10,000 commands through "mw submit --file", each on a
@@ -69,7 +69,7 @@ func workflowOfShape(shape string, steps int) string {
 }
 
 func runWorkflowOnce(b *testing.B, file string) workflowCost {
-	address, err := mwtest.HoldAddress()
+	address, err := clustertest.HoldAddress()
 	if err != nil {
 		b.Fatal(err)
 	}

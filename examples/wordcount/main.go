@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/mwtest"
+	"github.com/mwqueue/mw/internal/testing/clustertest"
 )
 
 func main() { os.Exit(run()) }
@@ -54,7 +54,7 @@ func demo(ctx context.Context, binary string, tasks int, keep bool) (err error) 
 	if err != nil {
 		return fmt.Errorf("read the corpus: %w", err)
 	}
-	c, err := mwtest.Start(mwtest.Config{Binary: binary, Dir: dir, SessionTimeout: 2 * time.Second})
+	c, err := clustertest.Start(clustertest.Config{Binary: binary, Dir: dir, SessionTimeout: 2 * time.Second})
 	if err != nil {
 		return err
 	}

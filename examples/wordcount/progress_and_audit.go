@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/mwtest"
+	"github.com/mwqueue/mw/internal/testing/clustertest"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -41,7 +41,7 @@ func (s *scenario) loads(ctx context.Context) (map[string]int, error) {
 	if err != nil {
 		return nil, err
 	}
-	return mwtest.Loads(ctx, session)
+	return clustertest.Loads(ctx, session)
 }
 
 // report audits the task records and prints a summary. It returns an error if a task was lost, was
@@ -51,11 +51,11 @@ func (s *scenario) report(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	records, err := mwtest.ReadRecords(ctx, session, s.ids)
+	records, err := clustertest.ReadRecords(ctx, session, s.ids)
 	if err != nil {
 		return err
 	}
-	audit := mwtest.NewAudit(records)
+	audit := clustertest.NewAudit(records)
 	s.logf("all tasks finished\n")
 	fmt.Printf("  %-16s %6d\n", "tasks", audit.Tasks)
 	fmt.Printf("  %-16s %6d\n", "attempts", audit.Attempts)

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/mwtest"
+	"github.com/mwqueue/mw/internal/testing/clustertest"
 )
 
 const pollInterval = 20 * time.Millisecond
@@ -67,7 +67,7 @@ func (s *scenario) killWorker(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	victim := slices.MaxFunc(s.running(), func(a, b *mwtest.Process) int { return loads[a.Name] - loads[b.Name] })
+	victim := slices.MaxFunc(s.running(), func(a, b *clustertest.Process) int { return loads[a.Name] - loads[b.Name] })
 	assigned, err := s.pauseWithTasks(ctx, victim)
 	if err != nil {
 		return err
@@ -82,7 +82,7 @@ func (s *scenario) killWorker(ctx context.Context) error {
 // pauseWithTasks pauses a worker, waits until it has tasks, and returns their number. A worker that is not paused
 // could finish all of its tasks before it is killed, and the demo would show no reassignment. The wait also
 // ends if the worker's session has expired or all tasks have finished, because the worker cannot get a task then.
-func (s *scenario) pauseWithTasks(ctx context.Context, w *mwtest.Process) (int, error) {
+func (s *scenario) pauseWithTasks(ctx context.Context, w *clustertest.Process) (int, error) {
 	if err := w.Pause(); err != nil {
 		return 0, err
 	}
@@ -110,7 +110,7 @@ func (s *scenario) killMaster(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	addr, term, err := mwtest.ActiveMaster(ctx, session)
+	addr, term, err := clustertest.ActiveMaster(ctx, session)
 	if err != nil {
 		return err
 	}
@@ -123,7 +123,7 @@ func (s *scenario) killMaster(ctx context.Context) error {
 		return err
 	}
 	s.logf("kill -9 %s, the active master of term %d", m.Name, term)
-	assigned, err := mwtest.AwaitAssignmentAfter(ctx, session, term)
+	assigned, err := clustertest.AwaitAssignmentAfter(ctx, session, term)
 	if err != nil {
 		return err
 	}
@@ -145,8 +145,8 @@ func (s *scenario) drainTo(n int) error {
 }
 
 // running returns the live workers, oldest first.
-func (s *scenario) running() []*mwtest.Process {
-	var alive []*mwtest.Process
+func (s *scenario) running() []*clustertest.Process {
+	var alive []*clustertest.Process
 	for _, w := range s.workers {
 		if w.Running() {
 			alive = append(alive, w)

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/mwtest"
+	"github.com/mwqueue/mw/internal/testing/clustertest"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"golang.org/x/sync/errgroup"
@@ -24,14 +24,14 @@ const (
 
 // A scenario is one run of the demo: the cluster, the tasks and the results.
 type scenario struct {
-	cluster *mwtest.Cluster
+	cluster *clustertest.Cluster
 	client  *submit.Client
 	view    *coordinator.Client
 	files   []file
 	began   time.Time
 
-	masters map[string]*mwtest.Process // keyed by listen address
-	workers []*mwtest.Process          // all started workers, oldest first
+	masters map[string]*clustertest.Process // keyed by listen address
+	workers []*clustertest.Process          // all started workers, oldest first
 
 	finished atomic.Int64 // tasks whose result has been read
 	takeover time.Duration
@@ -41,7 +41,7 @@ type scenario struct {
 	wrong []string
 }
 
-func newScenario(ctx context.Context, c *mwtest.Cluster, files []file) (*scenario, error) {
+func newScenario(ctx context.Context, c *clustertest.Cluster, files []file) (*scenario, error) {
 	cfg := coordinator.Config{Servers: []string{c.Servers()}, SessionTimeout: c.SessionTimeout()}
 	client, err := submit.Open(submit.Config{Coordinator: cfg})
 	if err != nil {
@@ -49,7 +49,7 @@ func newScenario(ctx context.Context, c *mwtest.Cluster, files []file) (*scenari
 	}
 	s := &scenario{
 		cluster: c, client: client, view: coordinator.NewClient(cfg), files: files,
-		began: time.Now(), masters: make(map[string]*mwtest.Process),
+		began: time.Now(), masters: make(map[string]*clustertest.Process),
 	}
 	s.logf("server on %s, %d files to count", c.Servers(), len(files))
 	for _, name := range []string{"m1", "m2"} {

@@ -14,8 +14,8 @@ import (
 	"unicode/utf16"
 
 	"github.com/mwqueue/mw/internal/syntax/jsonfields"
-	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 	"github.com/mwqueue/mw/internal/syntax/rawjson"
+	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -29,7 +29,7 @@ import (
 	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/sys/async"
-	"github.com/mwqueue/mw/metrics"
+	"github.com/mwqueue/mw/internal/sys/metrics"
 	"github.com/mwqueue/mw/task"
 	"github.com/rs/zerolog"
 )

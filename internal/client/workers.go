@@ -20,7 +20,7 @@ import (
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/records/workerhealth"
 	"github.com/mwqueue/mw/internal/store/taskstore"
-	"github.com/mwqueue/mw/machine"
+	"github.com/mwqueue/mw/internal/sys/machine"
 	"github.com/mwqueue/mw/submit/output"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"

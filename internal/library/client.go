@@ -11,12 +11,12 @@ import (
 	"reflect"
 	"strings"
 
-	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/coordinator"
 	apiclient "github.com/mwqueue/mw/internal/api/client"
 	"github.com/mwqueue/mw/internal/launch/parent"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/warning"
+	"github.com/mwqueue/mw/internal/security/access"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/store/attempts"

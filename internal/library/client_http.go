@@ -13,9 +13,9 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/mwqueue/mw/access"
 	apiclient "github.com/mwqueue/mw/internal/api/client"
 	"github.com/mwqueue/mw/internal/launch/parent"
+	"github.com/mwqueue/mw/internal/security/access"
 )
 
 // apiURL returns the URL of the HTTP API, or "" if the client connects directly to the servers.

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw"
-	"github.com/mwqueue/mw/access"
+	"github.com/mwqueue/mw/internal/security/access"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver/certs/certstest"

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw"
-	"github.com/mwqueue/mw/mwtest"
+	"github.com/mwqueue/mw/internal/testing/clustertest"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
@@ -111,7 +111,7 @@ func (p *prefetchTest) prefetchBehind(first nap, rest []nap) (napTask, []napTask
 
 // assigned returns the number of running and prefetched tasks.
 func (p *prefetchTest) assigned() (n int) {
-	for _, load := range orPanic(mwtest.Loads(p.ctx, p.session)) {
+	for _, load := range orPanic(clustertest.Loads(p.ctx, p.session)) {
 		n += load
 	}
 	return n
@@ -123,8 +123,8 @@ func (p *prefetchTest) startsOf(name string) int {
 	return p.starts[name]
 }
 
-func (p *prefetchTest) record(t napTask) mwtest.Record {
-	return orPanic(mwtest.ReadRecords(p.ctx, p.session, []task.ID{task.ID(t.ID())}))[0]
+func (p *prefetchTest) record(t napTask) clustertest.Record {
+	return orPanic(clustertest.ReadRecords(p.ctx, p.session, []task.ID{task.ID(t.ID())}))[0]
 }
 
 // expectOneRun waits for tasks, and checks that each has one start and one attempt.

@@ -11,13 +11,13 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/jobscript"
 	"github.com/mwqueue/mw/internal/policy/option"
-	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
+	"github.com/mwqueue/mw/internal/policy/values"
 	"github.com/mwqueue/mw/internal/syntax/notation"
-	"github.com/mwqueue/mw/jobscript"
+	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
-	"github.com/mwqueue/mw/values"
 )
 
 // These variables record in the spec what "scontrol show job" prints. Slurm gives variables with these

@@ -10,7 +10,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/launch/srun"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/jobscript"
+	"github.com/mwqueue/mw/internal/policy/jobscript"
 	"github.com/mwqueue/mw/task"
 )
 

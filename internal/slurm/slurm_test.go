@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/jobscript"
+	"github.com/mwqueue/mw/internal/policy/jobscript"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
+	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 )
 
 // nodeVariable matches the variables that only processes on a job's nodes have. Programs use them to detect

@@ -8,7 +8,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/records/limits"
-	"github.com/mwqueue/mw/master/arrays"
+	"github.com/mwqueue/mw/master/internal/arrays"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )

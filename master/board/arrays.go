@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/sys/async"
-	"github.com/mwqueue/mw/master/arrays"
+	"github.com/mwqueue/mw/master/internal/arrays"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )

@@ -1,6 +1,6 @@
 // Package board is the scheduler: it decides which worker runs which task. It is pure: it does no
 // I/O, starts no goroutine and reads no clock, so the same calls always produce the same moves.
-// This package is part of mw's implementation and is not meant for users. Its exported names are kept for compatibility.
+// This package is part of mw's implementation, and may change in any release.
 //
 //	b := board.New(board.Limits{Retention: time.Hour, Retain: 10_000, MaxLost: 5}, time.Now())
 //	b.TasksListed(names, zxid) // … and all other listings

@@ -10,7 +10,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/records/limits"
-	"github.com/mwqueue/mw/master/arrays"
+	"github.com/mwqueue/mw/master/internal/arrays"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/master/arrays"
+	"github.com/mwqueue/mw/master/internal/arrays"
 	"github.com/mwqueue/mw/task/array"
 )
 

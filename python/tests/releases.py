@@ -8,15 +8,15 @@ from pathlib import Path
 
 from support import REPOSITORY, run
 
-_RELEASES = re.findall(r"^(\w+) # (\S+)", (REPOSITORY / "compat/releases.txt").read_text(), re.MULTILINE)
+_RELEASES = re.findall(r"^(\w+) # (\S+)", (REPOSITORY / "internal/testing/upgrade/releases.txt").read_text(), re.MULTILINE)
 COMMIT_OF: dict[str, str] = {version: commit for commit, version in _RELEASES}
 COMMITS: list[str] = list(COMMIT_OF.values())
-CHANGES_FILE = "compat/changed_expectations.txt"
+CHANGES_FILE = "internal/testing/upgrade/changed_expectations.txt"
 
 
 def with_recording(name: str, commits: list[str]) -> list[str]:
-    """Return the given releases, except those for which compat/unchanged_formats.txt lists the named recording."""
-    unchanged = (REPOSITORY / "compat/unchanged_formats.txt").read_text().splitlines()
+    """Return the given releases, except those for which internal/testing/upgrade/unchanged_formats.txt lists the named recording."""
+    unchanged = (REPOSITORY / "internal/testing/upgrade/unchanged_formats.txt").read_text().splitlines()
     return [commit for commit in commits if f"{commit} {name}" not in unchanged]
 
 

@@ -18,7 +18,7 @@ from support import PATIENCE, REPOSITORY, daemon, eventually, free_address, run
 import mwqueue as mw
 from mwqueue.testing import Worker, find_mw, skip_sleep
 
-# These releases have a recording from compat/durable_data_upgrade_test.go.
+# These releases have a recording from internal/testing/upgrade/durable_data_upgrade_test.go.
 RECORDED = releases.with_recording("durable", releases.COMMITS[3:])
 RESULT = "receipt 5000 a b declined packed sent no-veto alice slept fragile shipped"
 FOREVER = "876000h"
@@ -39,7 +39,7 @@ def queue_env(request, module, tmp_path_factory):
 @contextlib.contextmanager
 def resumed_queue(commit: str, name: str, directory: Path) -> Iterator[tuple[dict[str, str], dict[str, str]]]:
     """Resume a recorded queue, and yield the variables of its user and of its workers."""
-    recording = REPOSITORY / "compat/testdata" / commit
+    recording = REPOSITORY / "internal/testing/upgrade/testdata" / commit
     shutil.copytree(recording / name, directory / "server")
     for segment in directory.glob("server/*.log"):
         os.truncate(segment, SEGMENT_SIZE)
@@ -90,7 +90,7 @@ def test_suspended_and_failed_functions_finish_without_repeating_a_step(client, 
 
 @pytest.mark.parametrize("commit", releases.with_recording("declared", releases.COMMITS[4:]))
 def test_declared_functions_finish_without_repeating_a_call(commit, tmp_path):
-    """compat/declared_data_upgrade_test.go describes the recording."""
+    """internal/testing/upgrade/declared_data_upgrade_test.go describes the recording."""
     with (
         resumed_queue(commit, "declared", tmp_path) as (user, worker),
         Worker(["released_booking"], {**worker, "STEP_LOG": str(tmp_path / "steps")}),

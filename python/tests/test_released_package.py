@@ -33,7 +33,7 @@ def old(old_env):
 
 
 def test_public_names_and_signatures_are_kept():
-    current, recordings = public_api.interface(), REPOSITORY.glob("compat/testdata/*/python-api.txt")
+    current, recordings = public_api.interface(), REPOSITORY.glob("internal/testing/upgrade/testdata/*/python-api.txt")
     recorded = [line.split(" ", 1) for path in recordings for line in path.read_text().splitlines()]
     assert recorded
     for name, text in recorded:

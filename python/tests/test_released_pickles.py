@@ -43,7 +43,7 @@ def paths(tmp_path_factory):
 
 @pytest.mark.parametrize(("client", "worker"), [("old", "new"), ("new", "old")])
 def test_executor_between_versions(paths, mw_dev, queue, client, worker):
-    recorded = (REPOSITORY / "compat/testdata" / RELEASE / "python-api.txt").read_text()
+    recorded = (REPOSITORY / "internal/testing/upgrade/testdata" / RELEASE / "python-api.txt").read_text()
     names = {line.split()[0] for line in recorded.splitlines()} & set(mw.__all__)
     with Worker(["released_program", "--allow-pickle", "-q", queue], mw_dev.env | paths[worker]):
         run(sys.executable, "-c", PROGRAM, queue, *names, env=os.environ | mw_dev.env | paths[client])

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/direct"
+	"github.com/mwqueue/mw/internal/security/direct"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -1,6 +1,5 @@
 // Package output fetches the output and the files of attempts from workers. Package submit
-// determines which worker to query. This package is part of mw's implementation and is not meant
-// for users. Its exported names are kept for compatibility.
+// determines which worker to query. This package is part of mw's implementation, and may change in any release.
 //
 //	out := &output.Copy{To: os.Stdout}
 //	err := fetcher.Insist(ctx, id, out, true, func() error {
@@ -26,7 +25,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/direct"
+	"github.com/mwqueue/mw/internal/security/direct"
 	"github.com/mwqueue/mw/internal/sys/filetree"
 	"github.com/mwqueue/mw/task"
 )

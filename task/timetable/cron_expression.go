@@ -1,6 +1,5 @@
 // Package timetable parses cron expressions and computes their due times. It never reads the clock.
-// This package is part of mw's implementation and is not meant for users. Its exported names are
-// kept for compatibility.
+// This package is part of mw's implementation, and may change in any release.
 //
 //	t, err := timetable.Parse("0 3 * * *", "Europe/Berlin")
 //	…

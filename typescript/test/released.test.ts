@@ -6,7 +6,7 @@ import { test, type TestContext } from "node:test";
 import { Client } from "mwqueue";
 import { Daemon, eventually, linesOf, mwBinary, packageRoot, reservedAddress, run, scratch } from "./support/processes.js";
 
-const testdata = join(packageRoot, "../compat/testdata");
+const testdata = join(packageRoot, "../internal/testing/upgrade/testdata");
 const releasesWith = (name: string) => readdirSync(testdata).filter((commit) => existsSync(join(testdata, commit, name)));
 const segmentSize = 16 << 20; // A recording omits the zeros at the end of a log segment.
 const forever = "876000h";

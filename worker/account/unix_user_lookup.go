@@ -1,6 +1,5 @@
 // Package account lets a worker that runs as root prepare and check files on behalf of the
-// unprivileged user that runs its commands. This package is part of mw's implementation and is not
-// meant for users. Its exported names are kept for compatibility.
+// unprivileged user that runs its commands. This package is part of mw's implementation, and may change in any release.
 //
 //	a, err := account.Find("mw")                // the value of --run-as
 //	err = a.MakeWay("/var/lib/mw-worker")       // the user can traverse it, but not modify it

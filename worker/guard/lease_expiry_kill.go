@@ -3,7 +3,7 @@ package guard
 import (
 	"syscall"
 
-	"github.com/mwqueue/mw/boottime"
+	"github.com/mwqueue/mw/internal/sys/boottime"
 )
 
 // extend sets the deadline of a lease, unless the lease has already ended. It always acknowledges

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/boottime"
+	"github.com/mwqueue/mw/internal/sys/boottime"
 	"github.com/mwqueue/mw/internal/sys/proc"
 )
 

@@ -10,9 +10,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/boottime"
 	"github.com/mwqueue/mw/internal/records/secret"
 	"github.com/mwqueue/mw/internal/sys/async"
+	"github.com/mwqueue/mw/internal/sys/boottime"
 	"github.com/mwqueue/mw/internal/sys/proc"
 )
 

@@ -14,8 +14,8 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/mwqueue/mw/boottime"
 	"github.com/mwqueue/mw/internal/sys/async"
+	"github.com/mwqueue/mw/internal/sys/boottime"
 	"github.com/mwqueue/mw/internal/sys/proc"
 )
 

@@ -13,8 +13,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/boottime"
 	"github.com/mwqueue/mw/internal/sys/async"
+	"github.com/mwqueue/mw/internal/sys/boottime"
 )
 
 // drainGrace is how long the guard waits for EOF on a command's output after killing the command's

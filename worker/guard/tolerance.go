@@ -6,7 +6,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/boottime"
+	"github.com/mwqueue/mw/internal/sys/boottime"
 )
 
 // A Tolerance lets a running command outlive its lease. Any later lease renews the command.

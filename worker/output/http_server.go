@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/httpguard"
+	"github.com/mwqueue/mw/internal/sys/httpguard"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/guard"
 )

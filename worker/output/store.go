@@ -1,6 +1,5 @@
 // Package output stores the stdout, stderr and files of attempts, serves them over HTTP, and prunes
-// them by age and total size. This package is part of mw's implementation and is not meant for
-// users. Its exported names are kept for compatibility.
+// them by age and total size. This package is part of mw's implementation, and may change in any release.
 //
 //	s, err := output.Open(output.Config{Dir: dir, Limit: 10 << 20, Total: 1 << 30, Age: 24 * time.Hour})
 //	…

@@ -18,7 +18,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
+	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 )
 
 // defaultTimeout is the default time limit for one request, as in the OTLP exporter specification.

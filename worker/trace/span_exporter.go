@@ -30,8 +30,8 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 	"github.com/mwqueue/mw/internal/sys/async"
+	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 )
 
 const (

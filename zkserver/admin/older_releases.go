@@ -1,6 +1,5 @@
 // Package admin forwards to package operators, and keeps the import path of release 0.1.0
-// working. This package is part of mw's implementation and is not meant for users. Its exported
-// names are kept for compatibility.
+// working. This package is part of mw's implementation, and may change in any release.
 //
 // Deprecated: use [github.com/mwqueue/mw/zkserver/operators].
 package admin

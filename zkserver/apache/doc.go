@@ -1,6 +1,5 @@
 // Package apache reads and writes the data directory of Apache ZooKeeper 3.x, to migrate a tree to
-// mw and back. This package is part of mw's implementation and is not meant for users. Its exported
-// names are kept for compatibility.
+// mw and back. This package is part of mw's implementation, and may change in any release.
 //
 //	state, err := apache.Read("/var/lib/zookeeper", "")   // newest snapshot, then the log
 //	for _, z := range state.Znodes { … }

@@ -7,8 +7,8 @@ import (
 	"io"
 	"io/fs"
 
-	"github.com/mwqueue/mw/zkserver/ensemble/membership"
-	"github.com/mwqueue/mw/zkserver/ensemble/snapshot"
+	"github.com/mwqueue/mw/zkserver/ensemble/internal/snapshot"
+	"github.com/mwqueue/mw/zkserver/internal/membership"
 	"github.com/mwqueue/mw/zkserver/wal"
 )
 

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/mwqueue/mw/zkserver/ensemble/membership"
+	"github.com/mwqueue/mw/zkserver/internal/membership"
 )
 
 // helloInterval is the time between the hello frames with which a member that has no ensemble yet

@@ -6,7 +6,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/mwqueue/mw/zkserver/ensemble/membership"
+	"github.com/mwqueue/mw/zkserver/internal/membership"
 )
 
 // The reply to a hello depends on the applied membership state.

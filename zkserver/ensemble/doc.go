@@ -1,7 +1,6 @@
 // Package ensemble replicates commands to the members of an ensemble with etcd's Raft library.
 // Every member applies the commands to a state machine in the same order. A standalone server
-// writes and applies the same log without Raft. This package is part of mw's implementation and is
-// not meant for users. Its exported names are kept for compatibility.
+// writes and applies the same log without Raft. This package is part of mw's implementation, and may change in any release.
 //
 //	n, err := ensemble.Open(ensemble.Config{Dir: dir, Machine: m})
 //	go n.Run(ctx)

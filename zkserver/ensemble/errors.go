@@ -3,8 +3,8 @@ package ensemble
 import (
 	"errors"
 
-	"github.com/mwqueue/mw/zkserver/ensemble/diskhang"
-	"github.com/mwqueue/mw/zkserver/ensemble/membership"
+	"github.com/mwqueue/mw/zkserver/ensemble/internal/diskhang"
+	"github.com/mwqueue/mw/zkserver/internal/membership"
 )
 
 // These errors stop a Node.

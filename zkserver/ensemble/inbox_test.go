@@ -3,7 +3,7 @@ package ensemble
 import (
 	"testing"
 
-	"github.com/mwqueue/mw/zkserver/ensemble/commands"
+	"github.com/mwqueue/mw/zkserver/ensemble/internal/commands"
 )
 
 // A full inbox keeps one-time transport events, and keeps the header of a dropped frame so that the

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/zkserver/ensemble/membership"
+	"github.com/mwqueue/mw/zkserver/internal/membership"
 )
 
 // startHandOver simulates a HandOver call and returns the channel for its result.

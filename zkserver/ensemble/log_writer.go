@@ -11,8 +11,8 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/mwqueue/mw/internal/sys/async"
-	"github.com/mwqueue/mw/zkserver/ensemble/diskhang"
-	"github.com/mwqueue/mw/zkserver/ensemble/raftlog"
+	"github.com/mwqueue/mw/zkserver/ensemble/internal/diskhang"
+	"github.com/mwqueue/mw/zkserver/ensemble/internal/raftlog"
 	"github.com/mwqueue/mw/zkserver/wal"
 )
 

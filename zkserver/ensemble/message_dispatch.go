@@ -3,8 +3,8 @@ package ensemble
 import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/mwqueue/mw/zkserver/ensemble/commands"
-	"github.com/mwqueue/mw/zkserver/ensemble/membership"
+	"github.com/mwqueue/mw/zkserver/ensemble/internal/commands"
+	"github.com/mwqueue/mw/zkserver/internal/membership"
 )
 
 // receive handles all items in the inbox.

@@ -8,8 +8,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/mwqueue/mw/zkserver/ensemble/commands"
-	"github.com/mwqueue/mw/zkserver/ensemble/membership"
+	"github.com/mwqueue/mw/zkserver/ensemble/internal/commands"
+	"github.com/mwqueue/mw/zkserver/internal/membership"
 )
 
 // The leader empties the data of a command that it cannot decode, but does not drop or reorder any

@@ -9,10 +9,10 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/mwqueue/mw/zkserver/ensemble/diskhang"
-	"github.com/mwqueue/mw/zkserver/ensemble/membership"
-	"github.com/mwqueue/mw/zkserver/ensemble/raftlog"
-	"github.com/mwqueue/mw/zkserver/ensemble/snapshot"
+	"github.com/mwqueue/mw/zkserver/ensemble/internal/diskhang"
+	"github.com/mwqueue/mw/zkserver/ensemble/internal/raftlog"
+	"github.com/mwqueue/mw/zkserver/ensemble/internal/snapshot"
+	"github.com/mwqueue/mw/zkserver/internal/membership"
 	"github.com/mwqueue/mw/zkserver/wal"
 )
 

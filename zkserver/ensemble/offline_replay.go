@@ -5,9 +5,9 @@ import (
 	"errors"
 	"math"
 
-	"github.com/mwqueue/mw/zkserver/ensemble/membership"
-	"github.com/mwqueue/mw/zkserver/ensemble/raftlog"
-	"github.com/mwqueue/mw/zkserver/ensemble/snapshot"
+	"github.com/mwqueue/mw/zkserver/ensemble/internal/raftlog"
+	"github.com/mwqueue/mw/zkserver/ensemble/internal/snapshot"
+	"github.com/mwqueue/mw/zkserver/internal/membership"
 	"github.com/mwqueue/mw/zkserver/wal"
 )
 

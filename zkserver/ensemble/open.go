@@ -7,11 +7,11 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/mwqueue/mw/zkserver/ensemble/commands"
-	"github.com/mwqueue/mw/zkserver/ensemble/diskhang"
-	"github.com/mwqueue/mw/zkserver/ensemble/membership"
-	"github.com/mwqueue/mw/zkserver/ensemble/raftlog"
-	"github.com/mwqueue/mw/zkserver/ensemble/snapshot"
+	"github.com/mwqueue/mw/zkserver/ensemble/internal/commands"
+	"github.com/mwqueue/mw/zkserver/ensemble/internal/diskhang"
+	"github.com/mwqueue/mw/zkserver/ensemble/internal/raftlog"
+	"github.com/mwqueue/mw/zkserver/ensemble/internal/snapshot"
+	"github.com/mwqueue/mw/zkserver/internal/membership"
 	"github.com/mwqueue/mw/zkserver/wal"
 )
 

@@ -7,8 +7,8 @@ import (
 	"sync"
 
 	"github.com/mwqueue/mw/internal/sys/async"
-	"github.com/mwqueue/mw/zkserver/ensemble/commands"
-	"github.com/mwqueue/mw/zkserver/ensemble/membership"
+	"github.com/mwqueue/mw/zkserver/ensemble/internal/commands"
+	"github.com/mwqueue/mw/zkserver/internal/membership"
 )
 
 // A backlog queues this member's unapplied commands. The front of the queue holds the sent

@@ -6,7 +6,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/mwqueue/mw/zkserver/ensemble/commands"
+	"github.com/mwqueue/mw/zkserver/ensemble/internal/commands"
 )
 
 // propose combines the leader's own commands and forwarded commands into batches, and proposes the

@@ -10,10 +10,10 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/mwqueue/mw/zkserver/ensemble/commands"
-	"github.com/mwqueue/mw/zkserver/ensemble/membership"
-	"github.com/mwqueue/mw/zkserver/ensemble/raftlog"
-	"github.com/mwqueue/mw/zkserver/ensemble/snapshot"
+	"github.com/mwqueue/mw/zkserver/ensemble/internal/commands"
+	"github.com/mwqueue/mw/zkserver/ensemble/internal/raftlog"
+	"github.com/mwqueue/mw/zkserver/ensemble/internal/snapshot"
+	"github.com/mwqueue/mw/zkserver/internal/membership"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 
 	"go.etcd.io/raft/v3"
 
-	"github.com/mwqueue/mw/zkserver/ensemble/membership"
+	"github.com/mwqueue/mw/zkserver/internal/membership"
 )
 
 // readIndexQueue batches ReadIndex calls. All callers that arrive before a request is sent to Raft

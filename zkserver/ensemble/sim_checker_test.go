@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/zkserver/ensemble/membership"
+	"github.com/mwqueue/mw/zkserver/internal/membership"
 )
 
 var ecma = crc64.MakeTable(crc64.ECMA)

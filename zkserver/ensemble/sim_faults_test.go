@@ -8,8 +8,8 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/mwqueue/mw/zkserver/ensemble/commands"
-	"github.com/mwqueue/mw/zkserver/ensemble/membership"
+	"github.com/mwqueue/mw/zkserver/ensemble/internal/commands"
+	"github.com/mwqueue/mw/zkserver/internal/membership"
 	"github.com/mwqueue/mw/zkserver/wal/waltest"
 )
 

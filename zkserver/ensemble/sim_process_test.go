@@ -5,7 +5,7 @@ import (
 	"runtime/debug"
 	"time"
 
-	"github.com/mwqueue/mw/zkserver/ensemble/membership"
+	"github.com/mwqueue/mw/zkserver/internal/membership"
 	"github.com/mwqueue/mw/zkserver/wal"
 	"github.com/mwqueue/mw/zkserver/wal/waltest"
 )

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/zkserver/ensemble/membership"
+	"github.com/mwqueue/mw/zkserver/internal/membership"
 	"github.com/mwqueue/mw/zkserver/wal/waltest"
 )
 

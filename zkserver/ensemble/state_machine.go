@@ -3,7 +3,7 @@ package ensemble
 import (
 	"io"
 
-	"github.com/mwqueue/mw/zkserver/ensemble/commands"
+	"github.com/mwqueue/mw/zkserver/ensemble/internal/commands"
 )
 
 // A Machine is the replicated state machine. Apply and Capture are called serially, in log order.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/mwqueue/mw/zkserver/ensemble/membership"
+	"github.com/mwqueue/mw/zkserver/internal/membership"
 )
 
 // An earlyTransport runs the transport while Open is still loading a large snapshot. The node can

@@ -6,7 +6,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/mwqueue/mw/zkserver/ensemble/snapshot"
+	"github.com/mwqueue/mw/zkserver/ensemble/internal/snapshot"
 )
 
 // A Transport connects the members, which it addresses by member number. It keeps three independent

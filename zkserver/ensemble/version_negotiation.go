@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/sys/async"
-	"github.com/mwqueue/mw/zkserver/ensemble/membership"
+	"github.com/mwqueue/mw/zkserver/internal/membership"
 )
 
 // A peerVersion is the latest format version that another member supports. A member reports its

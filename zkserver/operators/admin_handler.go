@@ -8,7 +8,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/mwqueue/mw/httpguard"
+	"github.com/mwqueue/mw/internal/sys/httpguard"
 )
 
 // maxRequests limits concurrent HTTP requests. Excess requests get status 503.

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/mwqueue/mw/httpguard"
+	"github.com/mwqueue/mw/internal/sys/httpguard"
 )
 
 // A fakeSource returns a fixed report and counts resets.

@@ -6,10 +6,10 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/mwqueue/mw/httpguard"
-	"github.com/mwqueue/mw/internal/security/certexpiry"
+	"github.com/mwqueue/mw/internal/sys/certexpiry"
+	"github.com/mwqueue/mw/internal/sys/httpguard"
+	"github.com/mwqueue/mw/internal/sys/metrics"
 	"github.com/mwqueue/mw/internal/sys/procmetrics"
-	"github.com/mwqueue/mw/metrics"
 )
 
 // MetricsHandler serves the metrics of the "mntr" command at /metrics, in the Prometheus text

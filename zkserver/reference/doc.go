@@ -1,6 +1,5 @@
 // Package reference runs Apache ZooKeeper from its Debian package, as the reference implementation
-// for compatibility tests. This package is part of mw's implementation and is not meant for users.
-// Its exported names are kept for compatibility.
+// for compatibility tests. This package is part of mw's implementation, and may change in any release.
 //
 //	reference.Need(t) // installs ZooKeeper with apt-get if it is missing
 //	ref := reference.Start(t)

@@ -1,6 +1,5 @@
 // Package tree implements ZooKeeper's data model: a tree of znodes that changes by applying one
-// transaction after another. This package is part of mw's implementation and is not meant for
-// users. Its exported names are kept for compatibility.
+// transaction after another. This package is part of mw's implementation, and may change in any release.
 //
 //	t := tree.New()
 //	r := t.Apply(tree.Txn{

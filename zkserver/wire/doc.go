@@ -1,7 +1,6 @@
 // Package wire encodes and decodes the records of ZooKeeper's client protocol. It covers the whole
 // protocol of ZooKeeper 3.8 in both directions, for servers and for clients. It does no I/O except
-// in [ReadFrame]. This package is part of mw's implementation and is not meant for users. Its
-// exported names are kept for compatibility.
+// in [ReadFrame]. This package is part of mw's implementation, and may change in any release.
 //
 //	frame, err := wire.ReadFrame(conn, buf, wire.MaxFrame)
 //	d := wire.NewDecoder(frame)

@@ -3,8 +3,8 @@ package client
 import (
 	"os"
 
-	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/internal/launch/parent"
+	"github.com/mwqueue/mw/internal/security/access"
 	"github.com/mwqueue/mw/task"
 )
 

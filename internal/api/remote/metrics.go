@@ -5,7 +5,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/internal/store/taskmetrics"
-	"github.com/mwqueue/mw/metrics"
+	"github.com/mwqueue/mw/internal/sys/metrics"
 )
 
 // countTask counts a task's report, if it has recorded anything. The write has the status that was committed, which a

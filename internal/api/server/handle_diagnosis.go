@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/doctor"
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops/dashboard"
+	"github.com/mwqueue/mw/internal/ops/doctor"
 	"github.com/mwqueue/mw/internal/security/auth"
 )
 

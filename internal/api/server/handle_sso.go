@@ -9,7 +9,7 @@ import (
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/security/openid"
 	"github.com/mwqueue/mw/internal/security/sso"
-	"github.com/mwqueue/mw/metrics"
+	"github.com/mwqueue/mw/internal/sys/metrics"
 )
 
 // maxSignIns limits the concurrent requests to the identity provider, which anybody can cause.

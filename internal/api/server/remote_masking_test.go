@@ -9,7 +9,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/store/attempts"
-	"github.com/mwqueue/mw/metrics"
+	"github.com/mwqueue/mw/internal/sys/metrics"
 )
 
 func TestLongRemoteMaskingIsRecordedWithoutStore(t *testing.T) {

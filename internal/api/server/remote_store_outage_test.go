@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/api"
-	"github.com/mwqueue/mw/metrics"
+	"github.com/mwqueue/mw/internal/sys/metrics"
 )
 
 // Neither a job that waits for its input nor a report that waits for its upload blocks a worker's only slot.

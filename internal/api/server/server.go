@@ -33,7 +33,7 @@ import (
 	"github.com/mwqueue/mw/internal/store/receipts"
 	"github.com/mwqueue/mw/internal/store/taskmetrics"
 	"github.com/mwqueue/mw/internal/sys/async"
-	"github.com/mwqueue/mw/metrics"
+	"github.com/mwqueue/mw/internal/sys/metrics"
 	"github.com/mwqueue/mw/submit"
 	"github.com/rs/zerolog"
 	"golang.org/x/sync/singleflight"

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mwqueue/mw/internal/testing/clustertest"
 	"github.com/mwqueue/mw/internal/testing/testenv"
-	"github.com/mwqueue/mw/mwtest"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver/reference"
 )
@@ -35,12 +35,12 @@ func must[T any](v T, err error) T {
 
 // A cluster consists of real processes: a server, the masters and the workers that a test starts.
 type cluster struct {
-	*mwtest.Cluster
+	*clustertest.Cluster
 	t       *testing.T
 	dir     string
-	masters []*mwtest.Process // The first master is active.
-	urls    []string          // of each master's API
-	tokens  map[string]string // by name
+	masters []*clustertest.Process // The first master is active.
+	urls    []string               // of each master's API
+	tokens  map[string]string      // by name
 }
 
 // newCluster starts a cluster with the tokens admin, alice, bob and viewer. The extra flags are
@@ -59,7 +59,7 @@ func newClusterOf(t *testing.T, flags map[string]string, masters ...string) *clu
 	for _, name := range masters {
 		addrs[name] = reference.FreeAddr(t)
 	}
-	c.Cluster = must(mwtest.Start(mwtest.Config{Dir: c.dir, SessionTimeout: 20 * time.Second, Via: func(name string) []string {
+	c.Cluster = must(clustertest.Start(clustertest.Config{Dir: c.dir, SessionTimeout: 20 * time.Second, Via: func(name string) []string {
 		// A killed worker leaves its sockets in TMPDIR.
 		return []string{"env", "TMPDIR=" + tmp, "MW_MASTER_API_LISTEN=" + addrs[name], "sh", "-c", `exec "$@" ` + flags[name], "sh"}
 	}}))
@@ -143,7 +143,7 @@ func (c *cluster) awaitFile(path, pattern string) string {
 	})
 }
 
-func (c *cluster) awaitLog(p *mwtest.Process, pattern string) string {
+func (c *cluster) awaitLog(p *clustertest.Process, pattern string) string {
 	c.t.Helper()
 	return c.awaitFile(p.Log, pattern)
 }

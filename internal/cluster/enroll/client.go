@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/access"
+	"github.com/mwqueue/mw/internal/security/access"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/access"
+	"github.com/mwqueue/mw/internal/security/access"
 	"github.com/mwqueue/mw/task"
 )
 

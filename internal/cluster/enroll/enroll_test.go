@@ -18,8 +18,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/security/access"
 	"github.com/mwqueue/mw/internal/security/audit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver"

@@ -11,7 +11,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/mwqueue/mw/access"
+	"github.com/mwqueue/mw/internal/security/access"
 	"github.com/rs/zerolog"
 )
 

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mwqueue/mw/access"
+	"github.com/mwqueue/mw/internal/security/access"
 )
 
 // A Role determines which processes a host may run.

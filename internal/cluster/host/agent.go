@@ -6,9 +6,9 @@ import (
 	"net"
 	"time"
 
-	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/cluster/enroll"
+	"github.com/mwqueue/mw/internal/security/access"
 	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/rs/zerolog"
 	"golang.org/x/sync/errgroup"

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/cluster/enroll"
+	"github.com/mwqueue/mw/internal/security/access"
 	"github.com/mwqueue/mw/task"
 	"github.com/rs/zerolog"
 )

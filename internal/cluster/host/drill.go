@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/security/access"
 	"github.com/mwqueue/mw/task"
 	"github.com/rs/zerolog"
 	"golang.org/x/sync/errgroup"

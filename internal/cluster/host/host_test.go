@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/internal/cluster/enroll"
+	"github.com/mwqueue/mw/internal/security/access"
 	"github.com/rs/zerolog"
 )
 

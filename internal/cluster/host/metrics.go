@@ -8,9 +8,9 @@ import (
 	"os"
 	"strings"
 
-	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/cluster/enroll"
+	"github.com/mwqueue/mw/internal/security/access"
 	"github.com/rs/zerolog"
 )
 

@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/mwqueue/mw/compat"
 	"github.com/mwqueue/mw/internal/testing/released"
 	"github.com/mwqueue/mw/internal/testing/testbed"
+	"github.com/mwqueue/mw/internal/testing/upgrade"
 	"github.com/mwqueue/mw/zkserver/reference"
 )
 
@@ -364,7 +364,7 @@ func upgradeCluster(t *testing.T, m *manual) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	old, err := compat.Program(releases[len(releases)-1])
+	old, err := upgrade.Program(releases[len(releases)-1])
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -417,7 +417,7 @@ func upgradeCluster(t *testing.T, m *manual) {
 
 // upgradeToANewUnit upgrades a host from 1.3.0, whose worker has another unit, while a task runs.
 func upgradeToANewUnit(t *testing.T, m *manual) {
-	old, err := compat.Program("3a14e556")
+	old, err := upgrade.Program("3a14e556")
 	if err != nil {
 		t.Fatal(err)
 	}

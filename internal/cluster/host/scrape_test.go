@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/direct"
 	"github.com/mwqueue/mw/internal/security/auth"
+	"github.com/mwqueue/mw/internal/security/direct"
 	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver/zktest"

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/mwqueue/mw/metrics"
+	"github.com/mwqueue/mw/internal/sys/metrics"
 )
 
 // WriteMetrics writes the health of the cluster's store. It writes nothing if there is no store, or

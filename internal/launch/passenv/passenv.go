@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
+	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 )
 
 // Defaults lists the variables that commands inherit without a pattern. Patterns do not select them, because

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/launch/step"
-	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
+	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 )
 
 // MPITypes is the output of --mpi=list. As in Slurm, the type that serves PMI-1 is called pmi2.

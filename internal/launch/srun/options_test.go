@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/mwqueue/mw/internal/launch/step"
-	"github.com/mwqueue/mw/jobscript"
+	"github.com/mwqueue/mw/internal/policy/jobscript"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -1,7 +1,7 @@
 package dashboard
 
 import (
-	"github.com/mwqueue/mw/doctor"
+	"github.com/mwqueue/mw/internal/ops/doctor"
 )
 
 // A Diagnosis is the JSON form of a [doctor.Report], which "mw doctor -o json" also prints.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
+	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 )
 
 // The comparisons of version 1.

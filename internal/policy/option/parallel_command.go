@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
+	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 )
 
 // ReplaceGNUPlaceholders rewrites a command that uses the replacement string of -I, so that it uses {}.

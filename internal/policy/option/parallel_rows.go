@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mwqueue/mw/values"
+	"github.com/mwqueue/mw/internal/policy/values"
 )
 
 // A RowShape holds the options that turn input values into the rows of an array.

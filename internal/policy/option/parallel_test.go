@@ -8,7 +8,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/mwqueue/mw/values"
+	"github.com/mwqueue/mw/internal/policy/values"
 )
 
 func TestParseJobs(t *testing.T) {

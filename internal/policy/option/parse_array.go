@@ -8,11 +8,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mwqueue/mw/internal/policy/values"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
-	"github.com/mwqueue/mw/values"
 )
 
 // Elements holds the data that an array stores beside its spec. It has the fields of submit.Elements.

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/mwqueue/mw/internal/policy/jobscript"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
-	"github.com/mwqueue/mw/jobscript"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )

@@ -1,7 +1,7 @@
 package workflow
 
 import (
-	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
+	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 	"github.com/mwqueue/mw/task"
 )
 

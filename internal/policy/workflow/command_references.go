@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
+	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 	"github.com/mwqueue/mw/task"
 )
 

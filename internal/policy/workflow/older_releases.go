@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/mwqueue/mw/internal/records"
-	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
+	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
+	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 	"github.com/mwqueue/mw/task"
 )
 

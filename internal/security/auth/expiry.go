@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/metrics"
+	"github.com/mwqueue/mw/internal/sys/metrics"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/metrics"
+	"github.com/mwqueue/mw/internal/sys/metrics"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )

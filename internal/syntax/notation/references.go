@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
+	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 )
 
 // A Piece is a literal text, followed by a reference of a version 2 workflow.

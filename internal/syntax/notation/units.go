@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
+	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 )
 
 // This file parses durations and sizes as users write them in flags, workflow files and API

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
+	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 	"mvdan.cc/sh/v3/syntax"
 )
 

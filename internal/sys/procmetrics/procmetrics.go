@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/metrics"
+	"github.com/mwqueue/mw/internal/sys/metrics"
 )
 
 // Write adds the metrics of this process to a page.

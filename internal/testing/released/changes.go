@@ -10,7 +10,7 @@ import (
 
 // ChangesFile lists the expectations of the releases' own tests that differ on purpose. Its header
 // describes the format.
-const ChangesFile = "compat/changed_expectations.txt"
+const ChangesFile = "internal/testing/upgrade/changed_expectations.txt"
 
 // A Change replaces an expectation in one of the release's tests.
 type Change struct {

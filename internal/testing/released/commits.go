@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// A release is a line of compat/releases.txt.
+// A release is a line of internal/testing/upgrade/releases.txt.
 type release struct{ commit, version string }
 
 // Commits returns the commits of all releases, oldest first.
@@ -23,7 +23,7 @@ func Commits() ([]string, error) {
 }
 
 func readReleases() ([]release, error) {
-	text, err := readFile("compat/releases.txt")
+	text, err := readFile("internal/testing/upgrade/releases.txt")
 	var releases []release
 	for line := range strings.Lines(text) {
 		commit, version, _ := strings.Cut(line, "#")

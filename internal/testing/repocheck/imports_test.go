@@ -7,7 +7,7 @@ import (
 )
 
 // sharedByRoles lists the packages that the master, the worker and the client may all import.
-const sharedByRoles = "internal/policy/journal internal/store/durable internal/store/streams internal/store/inventory internal/launch/parent internal/data/blobstore internal/store/attempts internal/data/dependency internal/policy/retries internal/store/lookup internal/store/taskstore internal/policy/workflow coordinator task/... direct httpguard boottime machine metrics internal/security/certexpiry internal/sys/procmetrics internal/security/seal internal/store/webhooks internal/store/taskmetrics"
+const sharedByRoles = "internal/policy/journal internal/store/durable internal/store/streams internal/store/inventory internal/launch/parent internal/data/blobstore internal/store/attempts internal/data/dependency internal/policy/retries internal/store/lookup internal/store/taskstore internal/policy/workflow coordinator task/... direct httpguard boottime machine metrics internal/sys/certexpiry internal/sys/procmetrics internal/security/seal internal/store/webhooks internal/store/taskmetrics"
 
 // importRules limits which packages of this module a package may import. Every rule that matches
 // a package applies to it. Test files are exempt.
@@ -33,8 +33,8 @@ var importRules = []struct{ packages, mayImport, reason string }{
 	// Pure packages, which do no I/O.
 	{"internal/policy/workflow", "task/...", "the rules of workflows are pure"},
 	{"internal/policy/retries", "task/...", "the definition of success and the planner of repairs are pure"},
-	{"master/board", "task task/array master/arrays internal/policy/placement", "the scheduler is pure"},
-	{"internal/policy/placement master/arrays master/schedule values", "task/...", "a pure package needs only the task types"},
+	{"master/board", "task task/array master/internal/arrays internal/policy/placement", "the scheduler is pure"},
+	{"internal/policy/placement master/internal/arrays master/internal/schedule values", "task/...", "a pure package needs only the task types"},
 	{"internal/security/seal", "task coordinator", "seals need only the task types and a session"},
 	{"internal/policy/journal", "task", "the rules of a journal do no I/O"},
 	{"internal/launch/parent", "task internal/policy/journal", "workers and clients share the state of a parent"},
@@ -47,15 +47,15 @@ var importRules = []struct{ packages, mayImport, reason string }{
 	{"jobscript", "task internal/policy/workflow", "the parser of job scripts is pure"},
 
 	// The coordination server and its clients.
-	{"zkserver/...", "zkserver/... metrics httpguard internal/security/certexpiry internal/sys/procmetrics", "the server does not depend on the queue"},
+	{"zkserver/...", "zkserver/... metrics httpguard internal/sys/certexpiry internal/sys/procmetrics", "the server does not depend on the queue"},
 	{"zkserver/client", "zkserver/wire", "the client needs only the wire format"},
 	{"zkshell", "zkserver/wire zkserver/client", "the shell is an ordinary client"},
 
 	// Leaf packages.
-	{"task task/timetable httpguard boottime machine metrics", "metrics internal/security/certexpiry", "a leaf package may only export metrics"},
-	{"zkserver/wire zkserver/tree zkserver/watch zkserver/await zkserver/session zkserver/wal", "metrics", "a leaf package may only export metrics"},
-	{"zkserver/operators", "metrics httpguard internal/security/certexpiry internal/sys/procmetrics", "the admin endpoints need only metrics and HTTP middleware"},
-	{"internal/security/certexpiry internal/sys/procmetrics zkserver/gctune zkserver/zoocfg zkserver/certs/...", "metrics", "a leaf package may only export metrics"},
+	{"task task/timetable httpguard boottime machine metrics", "metrics internal/sys/certexpiry", "a leaf package may only export metrics"},
+	{"zkserver/wire zkserver/tree zkserver/internal/watch zkserver/internal/await zkserver/internal/session zkserver/wal", "metrics", "a leaf package may only export metrics"},
+	{"zkserver/operators", "metrics httpguard internal/sys/certexpiry internal/sys/procmetrics", "the admin endpoints need only metrics and HTTP middleware"},
+	{"internal/sys/certexpiry internal/sys/procmetrics zkserver/internal/gctune zkserver/zoocfg zkserver/certs/...", "metrics", "a leaf package may only export metrics"},
 }
 
 // restrictedImports lists the packages that only certain packages may import. Test files are exempt.

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mwqueue/mw/metrics"
+	"github.com/mwqueue/mw/internal/sys/metrics"
 )
 
 // An exporter is a section of the metrics page.

@@ -19,12 +19,12 @@ var privateKey = regexp.MustCompile(`PRIVATE KEY-----(\s|\\n)+[A-Za-z0-9+/]{40}`
 // "go get" delivers every file of the module to every user, and their secret scanners report private keys.
 func TestModuleHasNoRecordingsOrPrivateKeys(t *testing.T) {
 	files := moduleFiles(t)
-	if !slices.Contains(files, "compat/released.go") {
-		t.Fatalf("the module's %d files do not include compat/released.go", len(files))
+	if !slices.Contains(files, "internal/testing/upgrade/released.go") {
+		t.Fatalf("the module's %d files do not include internal/testing/upgrade/released.go", len(files))
 	}
 	for _, name := range files {
-		if strings.HasPrefix(name, "compat/testdata/") {
-			t.Fatalf("the module includes the recording %s; restore compat/testdata/go.mod", name)
+		if strings.HasPrefix(name, "internal/testing/upgrade/testdata/") {
+			t.Fatalf("the module includes the recording %s; restore internal/testing/upgrade/testdata/go.mod", name)
 		}
 		data, err := os.ReadFile(filepath.Join(root, name))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) { // Git lists a deleted file until the deletion is staged.

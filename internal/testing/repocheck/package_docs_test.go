@@ -10,7 +10,7 @@ import (
 // implementation, and its documentation must include implementationNotice.
 const userPackages = ". access coordinator local master mwotel mwtest submit task task/array worker zkserver zkserver/client zkserver/zktest"
 
-const implementationNotice = "This package is part of mw's implementation and is not meant for users. Its exported names are kept for compatibility."
+const implementationNotice = "This package is part of mw's implementation, and may change in any release."
 
 func TestImplementationPackagesAreMarked(t *testing.T) {
 	for dir, p := range packages(t) {

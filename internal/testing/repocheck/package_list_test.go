@@ -32,8 +32,8 @@ var packageGroups = []struct{ title, patterns string }{
 	{"Data, processes and shared storage", "internal/data/... internal/launch/... internal/store/..."},
 	{"Security and connections", "internal/security/... access/... httpguard coordinator/... internal/zkretry direct"},
 	{"Rules, records and parsers", "internal/policy/... task/... internal/records/... internal/syntax/..."},
-	{"Tests and benchmarks", "internal/testing/... compat/... bench/... zkserver/difftest zkserver/suites/... " +
-		"zkserver/programs zkserver/reference zkserver/storm/... zkserver/zkbench"},
+	{"Tests and benchmarks", "internal/testing/... compat/... bench/... zkserver/difftest zkserver/internal/suites/... " +
+		"zkserver/internal/programs zkserver/reference zkserver/internal/storm/... zkserver/zkbench"},
 	{"Coordination server", "zkserver/..."},
 	{"Utilities", "internal/sys/... metrics machine boottime"},
 }

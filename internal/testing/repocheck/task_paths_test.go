@@ -21,7 +21,7 @@ var taskPathNames = map[string]string{
 // taskPathUsers lists the packages that may use those names outside tests. Do not add a package: read tasks through
 // internal/store/taskstore, which returns consistent snapshots.
 var taskPathUsers = []string{
-	"access/acl",
+	"internal/security/access/acl",
 	"bench",
 	"bench/peers",
 	"cmd/mw/internal/daemoncmd",
@@ -46,13 +46,13 @@ var taskPathUsers = []string{
 	"internal/store/taskstore",
 	"master",
 	"master/board",
-	"master/history",
-	"master/keys",
+	"master/internal/history",
+	"master/internal/keys",
 	"mwtest",
 	"submit",
 	"task/array",
 	"worker",
-	"worker/turns",
+	"worker/internal/turns",
 }
 
 func TestOnlyListedPackagesBuildTaskPaths(t *testing.T) {

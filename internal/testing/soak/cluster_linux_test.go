@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/mwtest"
+	"github.com/mwqueue/mw/internal/testing/clustertest"
 )
 
 const (
@@ -38,9 +38,9 @@ var settings = map[string][]string{
 
 // A cluster holds the processes under test. The first process of each role is never restarted.
 type cluster struct {
-	*mwtest.Cluster
+	*clustertest.Cluster
 	dir              string
-	masters, workers []*mwtest.Process
+	masters, workers []*clustertest.Process
 	metrics          map[string]string // the URL of the metrics, by process name
 	apis             []string          // the URL of each master's HTTP API
 }
@@ -64,7 +64,7 @@ func startCluster(ctx context.Context, t *testing.T) *cluster {
 	must(t, os.Symlink(mw, c.path("bin/mw")))
 	c.issueAccessFiles(t)
 
-	c.Cluster, err = mwtest.Start(mwtest.Config{
+	c.Cluster, err = clustertest.Start(clustertest.Config{
 		Binary: mw, Dir: dir, Members: 3, SessionTimeout: sessionTimeout,
 		ServerFlags: []string{"--set", "snapCount=1000", "--set", "preAllocSize=1024"},
 		Via:         func(name string) []string { return c.prefix(t, name) },
@@ -100,7 +100,7 @@ func (c *cluster) issueAccessFiles(t *testing.T) {
 // prefix reserves the addresses of a process, and returns the env command that configures it.
 func (c *cluster) prefix(t *testing.T, name string) []string {
 	hold := func() string {
-		a, err := mwtest.HoldAddress()
+		a, err := clustertest.HoldAddress()
 		must(t, err)
 		t.Cleanup(a.Release)
 		return a.String()
@@ -126,7 +126,7 @@ func (c *cluster) path(name string) string { return filepath.Join(c.dir, name) }
 
 func (c *cluster) searchPath() string { return "PATH=" + c.path("bin") + ":" + os.Getenv("PATH") }
 
-func (c *cluster) processes() []*mwtest.Process {
+func (c *cluster) processes() []*clustertest.Process {
 	return slices.Concat(c.Members(), c.masters, c.workers)
 }
 
@@ -159,7 +159,7 @@ func (c *cluster) cliUntilSuccess(ctx context.Context, stdin string, args ...str
 }
 
 // leads returns an error unless p is the active master.
-func (c *cluster) leads(ctx context.Context, p *mwtest.Process) error {
+func (c *cluster) leads(ctx context.Context, p *clustertest.Process) error {
 	values, err := scrape(ctx, c.metrics[p.Name])
 	if err == nil && values["mw_master_leading"] != 1 {
 		err = fmt.Errorf("%s is a standby", p.Name)

@@ -9,13 +9,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/mwtest"
+	"github.com/mwqueue/mw/internal/testing/clustertest"
 )
 
 // A fault sends a signal to a process, and resumes or restarts the process after a while.
 // SIGUSR2 reloads a worker, which needs neither.
 type fault struct {
-	victim *mwtest.Process
+	victim *clustertest.Process
 	signal syscall.Signal
 	length time.Duration
 }
@@ -25,7 +25,7 @@ func injectFaults(ctx, period context.Context, t *testing.T, c *cluster, r *rand
 	count := 0
 	for ; sleep(period, between(r, 2*time.Second, 15*time.Second)); count++ {
 		checkRunning(t, c)
-		group := [][]*mwtest.Process{c.Members(), c.masters, c.workers}[r.IntN(3)]
+		group := [][]*clustertest.Process{c.Members(), c.masters, c.workers}[r.IntN(3)]
 		f := fault{group[r.IntN(len(group))], randomSignal(r), between(r, time.Second, 2*sessionTimeout)}
 		if f.victim == group[0] {
 			f.signal = syscall.SIGSTOP

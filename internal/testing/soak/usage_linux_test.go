@@ -19,7 +19,7 @@ import (
 	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/security/audit"
-	"github.com/mwqueue/mw/mwtest"
+	"github.com/mwqueue/mw/internal/testing/clustertest"
 )
 
 // tolerances has one entry per kind of series. A series is named "KIND of SUBJECT".
@@ -60,7 +60,7 @@ func (u *usage) record(ctx context.Context, t *testing.T, every time.Duration) {
 			return
 		case <-tick.C:
 		}
-		for _, p := range []*mwtest.Process{u.c.Members()[0], u.c.masters[0], u.c.workers[0]} {
+		for _, p := range []*clustertest.Process{u.c.Members()[0], u.c.masters[0], u.c.workers[0]} {
 			u.sampleProcess(ctx, p)
 		}
 		for _, p := range slices.Concat(u.c.Members(), u.c.workers) {
@@ -81,7 +81,7 @@ func (u *usage) add(kind, subject string, v float64) {
 	u.series[name] = append(u.series[name], v)
 }
 
-func (u *usage) sampleProcess(ctx context.Context, p *mwtest.Process) {
+func (u *usage) sampleProcess(ctx context.Context, p *clustertest.Process) {
 	values, err := scrape(ctx, u.c.metrics[p.Name])
 	if err != nil {
 		return
@@ -107,7 +107,7 @@ func (u *usage) sampleProcess(ctx context.Context, p *mwtest.Process) {
 }
 
 // sampleChildren measures a worker's guard process, which has no metrics.
-func (u *usage) sampleChildren(p *mwtest.Process) {
+func (u *usage) sampleChildren(p *clustertest.Process) {
 	var pages, descriptors int
 	stats, _ := filepath.Glob("/proc/[0-9]*/stat")
 	for _, path := range stats {

@@ -4,7 +4,7 @@ import (
 	"path"
 	"testing"
 
-	"github.com/mwqueue/mw/compat"
+	"github.com/mwqueue/mw/internal/testing/upgrade"
 )
 
 // firstReleaseWithChart is the commit of 1.5.0.
@@ -29,12 +29,12 @@ pools:
 // An upgrade from the chart and the image of 1.5.0 keeps all tasks and tokens. The new values work afterwards.
 func TestInteropKubernetesChartUpgrade(t *testing.T) {
 	Need(t)
-	program, err := compat.Program(firstReleaseWithChart)
+	program, err := upgrade.Program(firstReleaseWithChart)
 	if err != nil {
 		t.Fatal(err)
 	}
 	released := t.TempDir()
-	if err := compat.Extract(firstReleaseWithChart+":deploy", released); err != nil {
+	if err := upgrade.Extract(firstReleaseWithChart+":deploy", released); err != nil {
 		t.Fatal(err)
 	}
 	n := startChartNode(t, path.Dir(program), released)

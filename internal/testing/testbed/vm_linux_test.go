@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mwqueue/mw/compat"
+	"github.com/mwqueue/mw/internal/testing/upgrade"
 	"github.com/mwqueue/mw/zkserver/reference"
 )
 
@@ -23,7 +23,7 @@ func TestInteropVM(t *testing.T) {
 	if runtime.GOARCH != "amd64" {
 		t.Skip("the machine is an amd64; not tested: a host with its own kernel")
 	}
-	release, err := compat.Program(lastReleaseWithoutCgroups)
+	release, err := upgrade.Program(lastReleaseWithoutCgroups)
 	if err != nil {
 		t.Fatal(err)
 	}

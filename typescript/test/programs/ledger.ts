@@ -1,4 +1,4 @@
-// The handlers of TestLongMetricsEqualLedger, in mwtest/metrics_ledger_test.go.
+// The handlers of TestLongMetricsEqualLedger, in internal/testing/clustertest/metrics_ledger_test.go.
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { defineTask } from "mwqueue";

@@ -1,5 +1,5 @@
-// A durable function that was written for mwqueue 1.4.0. Do not adapt it: compat/testdata holds its journals.
-// compat/typescript_data_upgrade_test.go records it.
+// A durable function that was written for mwqueue 1.4.0. Do not adapt it: internal/testing/upgrade/testdata holds its journals.
+// internal/testing/upgrade/typescript_data_upgrade_test.go records it.
 import { appendFileSync } from "node:fs";
 import { CancelledError, defineTask, ReceiveTimeoutError, StepError, TaskError } from "mwqueue";
 

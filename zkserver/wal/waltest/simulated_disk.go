@@ -1,7 +1,6 @@
 // Package waltest provides an in-memory file system that simulates power failures for tests. A
 // power failure loses unsynced data and directory changes, and tears writes at 512-byte sector
-// boundaries. This package is part of mw's implementation and is not meant for users. Its exported
-// names are kept for compatibility.
+// boundaries. This package is part of mw's implementation, and may change in any release.
 //
 //	d := waltest.New(seed)
 //	log, err := wal.Open(wal.Options{Dir: "/data", FS: d})

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/internal/security/access"
 	"github.com/urfave/cli/v2"
 )
 

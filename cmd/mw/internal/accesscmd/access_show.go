@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/internal/security/access"
 	"github.com/urfave/cli/v2"
 )
 

@@ -10,10 +10,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/bench"
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
+	"github.com/mwqueue/mw/internal/tools/bench"
 	"github.com/rs/zerolog"
 	"github.com/urfave/cli/v2"
 )

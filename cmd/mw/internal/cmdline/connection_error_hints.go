@@ -10,8 +10,8 @@ import (
 	"os"
 	"syscall"
 
-	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/security/access"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/mwqueue/mw/submit"

@@ -6,8 +6,8 @@ import (
 	"os"
 	"time"
 
-	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 	"github.com/mwqueue/mw/internal/syntax/notation"
+	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 	"github.com/urfave/cli/v2"
 )
 

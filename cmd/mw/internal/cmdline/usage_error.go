@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/policy/option"
-	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
+	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 	"github.com/urfave/cli/v2"
 )
 

@@ -13,10 +13,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api/client"
+	"github.com/mwqueue/mw/internal/security/access"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/sys/filetree"

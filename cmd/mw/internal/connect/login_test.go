@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/internal/launch/parent"
+	"github.com/mwqueue/mw/internal/security/access"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )

@@ -12,10 +12,10 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/doctor"
+	"github.com/mwqueue/mw/internal/ops/doctor"
+	"github.com/mwqueue/mw/internal/security/access"
 	"github.com/mwqueue/mw/zkserver/certs"
 	"github.com/urfave/cli/v2"
 )

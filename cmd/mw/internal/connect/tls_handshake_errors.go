@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/access"
+	"github.com/mwqueue/mw/internal/security/access"
 	"github.com/urfave/cli/v2"
 )
 

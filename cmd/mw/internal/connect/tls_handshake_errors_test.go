@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/mwqueue/mw/access"
+	"github.com/mwqueue/mw/internal/security/access"
 	"github.com/urfave/cli/v2"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
-	"github.com/mwqueue/mw/httpguard"
+	"github.com/mwqueue/mw/internal/sys/httpguard"
 	"github.com/urfave/cli/v2"
 )
 

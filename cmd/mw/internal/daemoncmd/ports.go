@@ -3,8 +3,8 @@ package daemoncmd
 import (
 	"net"
 
-	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/internal/security/access"
 	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/urfave/cli/v2"
 )

@@ -20,7 +20,7 @@ import (
 	"github.com/mwqueue/mw/internal/cluster/host"
 	"github.com/mwqueue/mw/internal/launch/passenv"
 	"github.com/mwqueue/mw/internal/policy/option"
-	"github.com/mwqueue/mw/machine"
+	"github.com/mwqueue/mw/internal/sys/machine"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker"
 	"github.com/mwqueue/mw/worker/trace"

@@ -12,11 +12,11 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/internal/cluster/enroll"
 	"github.com/mwqueue/mw/internal/cluster/host"
+	"github.com/mwqueue/mw/internal/security/access"
 	"github.com/urfave/cli/v2"
 )
 

@@ -12,12 +12,12 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/servercmd"
 	"github.com/mwqueue/mw/internal/cluster/enroll"
 	"github.com/mwqueue/mw/internal/cluster/host"
+	"github.com/mwqueue/mw/internal/security/access"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver"
 	"github.com/mwqueue/mw/zkserver/wal"

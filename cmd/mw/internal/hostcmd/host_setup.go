@@ -12,12 +12,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/internal/cluster/enroll"
 	"github.com/mwqueue/mw/internal/cluster/host"
+	"github.com/mwqueue/mw/internal/security/access"
 	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/worker/account"
 	"github.com/rs/zerolog"

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/doctor"
+	"github.com/mwqueue/mw/internal/ops/doctor"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/submit"

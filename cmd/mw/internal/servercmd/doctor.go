@@ -14,14 +14,14 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/doctor"
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops/dashboard"
+	"github.com/mwqueue/mw/internal/ops/doctor"
+	"github.com/mwqueue/mw/internal/security/access"
 	"github.com/rs/zerolog"
 	"github.com/urfave/cli/v2"
 )

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mwqueue/mw/doctor"
+	"github.com/mwqueue/mw/internal/ops/doctor"
 )
 
 func TestRepeatedFindingsAreCollapsed(t *testing.T) {

@@ -16,12 +16,12 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/cluster/host"
+	"github.com/mwqueue/mw/internal/security/access"
 	"github.com/mwqueue/mw/zkserver"
 	"github.com/rs/zerolog"
 	"github.com/urfave/cli/v2"

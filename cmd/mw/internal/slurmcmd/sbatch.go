@@ -19,10 +19,10 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/internal/launch/step"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/jobscript"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/slurm"
 	"github.com/mwqueue/mw/internal/sys/proc"
-	"github.com/mwqueue/mw/jobscript"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -17,8 +17,8 @@ import (
 	"github.com/mwqueue/mw/internal/launch/srun"
 	"github.com/mwqueue/mw/internal/launch/step"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/jobscript"
 	"github.com/mwqueue/mw/internal/slurm"
-	"github.com/mwqueue/mw/jobscript"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )

@@ -9,9 +9,9 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/taskfile"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
-	"github.com/mwqueue/mw/taskfile"
 	"github.com/urfave/cli/v2"
 )
 

@@ -16,9 +16,9 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/internal/policy/option"
+	"github.com/mwqueue/mw/internal/policy/values"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
-	"github.com/mwqueue/mw/values"
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
 )

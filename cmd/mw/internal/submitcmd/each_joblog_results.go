@@ -19,9 +19,9 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/option"
+	"github.com/mwqueue/mw/internal/policy/values"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
-	"github.com/mwqueue/mw/values"
 	"github.com/urfave/cli/v2"
 )
 

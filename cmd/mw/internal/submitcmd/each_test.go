@@ -9,8 +9,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/internal/policy/values"
 	"github.com/mwqueue/mw/task/array"
-	"github.com/mwqueue/mw/values"
 	"github.com/urfave/cli/v2"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
-	"github.com/mwqueue/mw/values"
+	"github.com/mwqueue/mw/internal/policy/values"
 	"github.com/urfave/cli/v2"
 )
 

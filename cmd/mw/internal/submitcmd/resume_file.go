@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/taskfile"
 	"github.com/mwqueue/mw/task"
-	"github.com/mwqueue/mw/taskfile"
 	"github.com/urfave/cli/v2"
 )
 

@@ -14,13 +14,13 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
-	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
+	"github.com/mwqueue/mw/internal/policy/jobscript"
+	"github.com/mwqueue/mw/internal/policy/taskfile"
 	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
-	"github.com/mwqueue/mw/jobscript"
+	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
-	"github.com/mwqueue/mw/taskfile"
 	"github.com/urfave/cli/v2"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
-	"github.com/mwqueue/mw/jobscript"
+	"github.com/mwqueue/mw/internal/policy/jobscript"
 	"github.com/urfave/cli/v2"
 )
 
@@ -76,7 +76,7 @@ func TestScriptDirectivesAreValidated(t *testing.T) {
 
 // "mw submit" accepts all flags that #SBATCH directives are translated to.
 func TestTranslatedSlurmFlagsAreAccepted(t *testing.T) {
-	files, err := filepath.Glob("../../../../jobscript/testdata/*.sh")
+	files, err := filepath.Glob("../../../../internal/policy/jobscript/testdata/*.sh")
 	if err != nil || len(files) < 8 {
 		t.Fatalf("%d scripts, %v", len(files), err)
 	}

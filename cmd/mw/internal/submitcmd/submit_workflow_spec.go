@@ -14,9 +14,9 @@ import (
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/condition"
 	"github.com/mwqueue/mw/internal/policy/option"
+	"github.com/mwqueue/mw/internal/policy/taskfile"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/task"
-	"github.com/mwqueue/mw/taskfile"
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
 )

@@ -16,11 +16,11 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/api/web"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/tools/top"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
-	"github.com/mwqueue/mw/top"
-	"github.com/mwqueue/mw/web"
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 

@@ -10,10 +10,10 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/tools/top"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
-	"github.com/mwqueue/mw/top"
 )
 
 // taskActions returns the actions of the tables of running, waiting and finished tasks.

@@ -13,11 +13,11 @@ import (
 	"github.com/mwqueue/mw/internal/ops"
 	webdashboard "github.com/mwqueue/mw/internal/ops/dashboard"
 	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/tools/top"
 	"github.com/mwqueue/mw/local"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
-	"github.com/mwqueue/mw/top"
 	"github.com/mwqueue/mw/worker"
 )
 

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/tools/top"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
-	"github.com/mwqueue/mw/top"
 )
 
 // Pressing Enter on a queue or worker shows its tasks. This must work even though the task rows

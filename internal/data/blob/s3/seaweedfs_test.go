@@ -21,8 +21,8 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"github.com/mwqueue/mw/internal/data/blob"
+	"github.com/mwqueue/mw/internal/testing/clustertest"
 	"github.com/mwqueue/mw/internal/testing/testenv"
-	"github.com/mwqueue/mw/mwtest"
 )
 
 const identities = `{"identities": [
@@ -37,7 +37,7 @@ func startSeaweedFS(t *testing.T) (endpoint string) {
 		-master.peers none -master.volumeSizeLimitMB 256 -volume.max 30 -volume.minFreeSpace 100MiB
 		-filer.localSocket filer.sock -s3 -s3.config s3.json -s3.port.iceberg 0 -s3.localSocket s3.sock`)...)
 	freePort := func() string {
-		addr, err := mwtest.HoldAddress()
+		addr, err := clustertest.HoldAddress()
 		if err != nil {
 			t.Fatal(err)
 		}

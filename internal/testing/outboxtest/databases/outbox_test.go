@@ -26,7 +26,7 @@ import (
 	_ "modernc.org/sqlite"
 
 	"github.com/mwqueue/mw"
-	"github.com/mwqueue/mw/mwtest"
+	"github.com/mwqueue/mw/internal/testing/clustertest"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -59,7 +59,7 @@ func await(t *testing.T, what string, condition func() bool) {
 type login struct{ URL, Token, servers string }
 
 func startCluster(t *testing.T) (l login) {
-	dir, address := t.TempDir(), must(mwtest.HoldAddress())
+	dir, address := t.TempDir(), must(clustertest.HoldAddress())
 	defer address.Release()
 	l.servers = address.String()
 	dev := exec.Command(os.Getenv("MW_BINARY"), "dev", "--workers=1", "--listen="+l.servers, "--api-listen=127.0.0.1:0")

@@ -23,9 +23,9 @@ func TestReleasedTableIsRelayed(t *testing.T) {
 		writeTable(t, *recordTable)
 		return
 	}
-	recordings := must(filepath.Glob("../../../../compat/testdata/*/outbox.sqlite"))
+	recordings := must(filepath.Glob("../../../../internal/testing/upgrade/testdata/*/outbox.sqlite"))
 	if len(recordings) == 0 {
-		t.Fatal("compat/testdata has no outbox.sqlite")
+		t.Fatal("internal/testing/upgrade/testdata has no outbox.sqlite")
 	}
 	for _, recording := range recordings {
 		t.Run(filepath.Base(filepath.Dir(recording)), func(t *testing.T) { relayRecording(t, recording) })

@@ -1,0 +1,282 @@
+package upgrade_test
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	library "github.com/mwqueue/mw"
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/policy/journal"
+	"github.com/mwqueue/mw/internal/testing/clustertest"
+	"github.com/mwqueue/mw/internal/testing/upgrade"
+	"github.com/mwqueue/mw/task"
+)
+
+// A stepWorker runs program/steps with one library.
+type stepWorker struct {
+	name    string
+	command []string // $WORKER stands for the name of the process
+	env     []string
+	batches bool // the library uses the route journal-calls
+}
+
+// buildStepWorkers returns the workers of a release's libraries, or of the working tree if the release is empty.
+func buildStepWorkers(t *testing.T, release string) []stepWorker {
+	root, workspace := must(upgrade.Root())(t), must(filepath.Abs("program/go.work"))(t)
+	programs, dir := filepath.Join(root, "internal/testing/upgrade/program/steps"), t.TempDir()
+	// Inside the working tree's package, the program would never import a release.
+	install(t, filepath.Join(root, "typescript/test/programs/steps.js"), filepath.Join(dir, "steps.js"))
+	if release != "" {
+		root, workspace = t.TempDir(), releaseWorkspace(t, release, "program")
+		check(t, upgrade.Extract(release, root))
+	}
+	compile := exec.Command("node", filepath.Join(root, "typescript/prepare.js"))
+	compile.Stderr = t.Output()
+	check(t, compile.Run())
+	check(t, os.Symlink(filepath.Join(root, "typescript"), filepath.Join(dir, "mwqueue")))
+
+	flags := []string{"--lease=10s", "--name=$WORKER"}
+	python := slices.Concat([]string{"python3", "-m", "mwqueue", "worker", "steps"}, flags)
+	threads := slices.Concat(python, []string{"--pool=thread", "--concurrency=25"})
+	pythonEnv := []string{"PYTHONPATH=" + filepath.Join(root, "python/src") + ":" + programs, "PYTHONPYCACHEPREFIX=" + t.TempDir()}
+	node := []string{"node", filepath.Join(dir, "mwqueue/bin/mwqueue.js"), "worker", filepath.Join(dir, "steps.js")}
+	batches := release == ""
+	return []stepWorker{
+		{"Go", []string{buildProgram(t, workspace, "steps")}, nil, batches},
+		{"PythonProcesses", slices.Concat(python, []string{"--concurrency=8"}), pythonEnv, batches},
+		{"PythonThreads", threads, pythonEnv, batches},
+		{"PythonAsyncio", threads, slices.Concat(pythonEnv, []string{"STEPS_ASYNC=1"}), batches},
+		{"TypeScript", slices.Concat(node, flags, []string{"--concurrency=25"}), []string{"NODE_PATH=" + dir}, batches},
+	}
+}
+
+var stepFunction = library.Define[int, []string]("steps", library.Durable())
+
+// A stepCluster has three servers, three masters, and three workers with tokens behind a balancer.
+type stepCluster struct {
+	*keyCluster
+	*balancer
+	worker  stepWorker
+	batches bool // the library and at least one master have the route journal-calls
+
+	stepLog, workerToken string
+	client               *library.Client
+	tasks                []*library.Task[int, []string] // by the function's number
+
+	kills  map[string]func() // by the name of each worker that has been started
+	killed []string
+}
+
+// startStepCluster starts one master of each binary.
+func startStepCluster(t *testing.T, worker stepWorker, rewrite proxyRule, binaries ...string) *stepCluster {
+	c := &stepCluster{
+		keyCluster: newKeyCluster(t, start(t, clustertest.Config{Binary: current, Members: 3})),
+		worker:     worker, batches: worker.batches && slices.Contains(binaries, current),
+		stepLog: filepath.Join(t.TempDir(), "steps"), kills: make(map[string]func()),
+	}
+	var versions []build
+	for _, binary := range binaries {
+		versions = append(versions, build{name: filepath.Base(filepath.Dir(binary)), binary: binary})
+	}
+	c.startMasters(time.Hour, versions...)
+	c.balancer = startBalancer(t, c.apis, rewrite)
+	check(t, os.WriteFile(c.stepLog, nil, 0o600))
+	c.workerToken = strings.TrimSpace(mw(t, c.Cluster, "token", "create", "--role", "worker", "workers"))
+	c.client = must(library.Open(library.ClientConfig{
+		URL: "http://" + strings.Join(c.apis, ",http://"), Token: strings.TrimSpace(mw(t, c.Cluster, "token", "create", "alice")),
+	}))(t)
+	t.Cleanup(func() { c.client.Close() })
+	c.startWorkers(3)
+	return c
+}
+
+// startWorkers starts workers with new names, and waits until they have registered.
+func (c *stepCluster) startWorkers(n int) {
+	var names []string
+	for range n {
+		name := fmt.Sprintf("w%02d", len(c.kills))
+		cmd := exec.Command(c.worker.command[0])
+		for _, arg := range c.worker.command[1:] {
+			cmd.Args = append(cmd.Args, strings.ReplaceAll(arg, "$WORKER", name))
+		}
+		cmd.Env = append([]string{
+			"MW_URL=" + c.url, "MW_TOKEN=" + c.workerToken, "STEP_LOG=" + c.stepLog, "WORKER=" + name,
+			"HOME=" + c.t.TempDir(), "PATH=" + os.Getenv("PATH"),
+		}, c.worker.env...)
+		var output strings.Builder
+		cmd.Stderr, cmd.WaitDelay = &output, 10*time.Second
+		check(c.t, cmd.Start())
+		c.kills[name], names = func() { _ = cmd.Process.Kill() }, append(names, name)
+		c.t.Cleanup(func() {
+			_, _ = cmd.Process.Kill(), cmd.Wait()
+			if text := output.String(); c.t.Failed() {
+				c.t.Logf("%s:\n%s", name, text[max(0, len(text)-3000):])
+			}
+		})
+	}
+	for _, name := range names {
+		await(c.t, name, func() bool { return strings.Contains(mw(c.t, c.Cluster, "workers", "-o", "id"), name) })
+	}
+}
+
+// submit submits n further functions.
+func (c *stepCluster) submit(n int) {
+	numbers := make([]int, n)
+	for i := range numbers {
+		numbers[i] = len(c.tasks) + i
+	}
+	c.tasks = append(c.tasks, must(stepFunction.SubmitMany(c.t.Context(), c.client, numbers))(c.t)...)
+}
+
+// interruptWith submits 50 functions, and calls the kill function while a request with steps is in flight. If the
+// cluster uses batches, that request has the steps of several functions.
+func (c *stepCluster) interruptWith(kill func(caughtRequest)) {
+	steps := 1
+	if c.batches {
+		steps = 2
+	}
+	c.interrupt(c.t, steps, func() { c.submit(50) }, kill)
+}
+
+// killWorker kills and replaces the worker that has sent a request.
+func (c *stepCluster) killWorker() {
+	c.interruptWith(func(r caughtRequest) {
+		name := task.InstanceName(r.instance)
+		c.kills[name]()
+		c.killed = append(c.killed, name)
+	})
+	c.startWorkers(1)
+}
+
+// restart injects a fault during a request. It restarts the killed processes once one of the successors is active.
+func (c *stepCluster) restart(kill func(caughtRequest) (restart func()), successors ...*clustertest.Process) {
+	var restart func()
+	c.interruptWith(func(r caughtRequest) { restart = kill(r) })
+	if len(successors) > 0 {
+		c.awaitActive(successors...)
+	}
+	restart()
+	for _, addr := range c.apis {
+		awaitAPI(c.t, addr)
+	}
+	c.awaitActive(c.masters...)
+}
+
+// killServingMaster kills the master that has received a request.
+func (c *stepCluster) killServingMaster() {
+	c.restart(func(r caughtRequest) func() { return c.killMasters(c.masters[r.master]) })
+}
+
+func (c *stepCluster) killActiveMaster() {
+	i := slices.Index(c.masters, c.awaitActive(c.masters...))
+	c.failOver(c.masters[i:i+1], slices.Concat(c.masters[:i], c.masters[i+1:]))
+}
+
+// failOver kills the group that has the active master, so that the other group takes over.
+func (c *stepCluster) failOver(group, other []*clustertest.Process) {
+	if slices.Contains(other, c.awaitActive(c.masters...)) {
+		group, other = other, group
+	}
+	c.restart(func(caughtRequest) func() { return c.killMasters(group...) }, other...)
+}
+
+func (c *stepCluster) killLeader() {
+	c.restart(func(caughtRequest) func() { return killRaftLeader(c.t, c.Cluster)() })
+}
+
+// A stepEvent is a line of the step log.
+type stepEvent struct{ value, worker string }
+
+// readStepLog returns the events in their order, by keys such as "ran 7 a".
+func (c *stepCluster) readStepLog() map[string][]stepEvent {
+	events := make(map[string][]stepEvent)
+	for line := range strings.Lines(string(must(os.ReadFile(c.stepLog))(c.t))) {
+		f := strings.Fields(line)
+		key := strings.Join(f[:3], " ")
+		events[key] = append(events[key], stepEvent{f[3], f[4]})
+	}
+	return events
+}
+
+// audit waits for all functions, and compares their results, their journals and the step log.
+//
+// Each entry was written once, and has the value of the step's last execution. The step has therefore run, and no
+// execution has begun after the write. Only the death of a worker may cause an earlier execution.
+func (c *stepCluster) audit() {
+	t := c.t
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	defer cancel()
+	var results [][]string
+	for _, submitted := range c.tasks {
+		results = append(results, must(submitted.Wait(ctx))(t))
+	}
+	sessions := coordinator.NewClient(coordinator.Config{Servers: strings.Split(c.Servers(), ",")})
+	defer sessions.Close()
+	session, events := must(sessions.Session(ctx))(t), c.readStepLog()
+
+	repeated, replayed := 0, 0
+	interrupted := make(map[string]bool) // the workers whose functions another worker has continued
+	for number, submitted := range c.tasks {
+		for i, step := range []string{"a", "b", "c", "d", "e"} {
+			name := fmt.Sprint(number, " ", step)
+			ran, got := events["ran "+name], events["got "+name]
+			recorded := readStep(t, session, task.ID(submitted.ID()), step)
+			if len(ran) == 0 || ran[len(ran)-1].value != recorded {
+				t.Fatalf("step %s: the journal has %s, which is not the last of the executions %v", name, recorded, ran)
+			}
+			if results[number][i] != recorded || slices.ContainsFunc(got, func(e stepEvent) bool { return e.value != recorded }) {
+				t.Fatalf("step %s: the journal has %s, but the function got %v and returned %v", name, recorded, got, results[number])
+			}
+			last, earlier := ran[len(ran)-1], ran[:len(ran)-1]
+			if slices.ContainsFunc(earlier, func(e stepEvent) bool { return !slices.Contains(c.killed, e.worker) }) {
+				t.Fatalf("step %s has the executions %v, but only %v were killed", name, ran, c.killed)
+			}
+			repeated += len(earlier)
+			for _, e := range earlier {
+				interrupted[e.worker] = true
+			}
+			if got[len(got)-1].worker != last.worker {
+				replayed, interrupted[last.worker] = replayed+1, true
+			}
+		}
+	}
+	for _, name := range c.killed {
+		if !interrupted[name] {
+			t.Errorf("the kill of %s interrupted no function", name)
+		}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	t.Logf("%d functions; %d unrecorded steps ran again; %d recorded steps were replayed; %v",
+		len(c.tasks), repeated, replayed, c.counts)
+}
+
+// readStep returns the value in a step's entry. It ends the test if the entry was written more than once.
+func readStep(t *testing.T, s *coordinator.Session, id task.ID, step string) (value string) {
+	path := journal.EntryPath(id, journal.Key{Kind: journal.Step, Name: step, N: 1})
+	got := s.ReadEach(t.Context(), []coordinator.Read{coordinator.ReadSync(path), coordinator.ReadData(path)})[1]
+	check(t, got.Err)
+	var entry journal.Entry
+	check(t, json.Unmarshal(got.Bytes, &entry))
+	if !entry.Done || got.Stat.Version != 0 {
+		t.Fatalf("the step %s of %s has the version %d: %s", step, id, got.Stat.Version, got.Bytes)
+	}
+	check(t, json.Unmarshal(entry.Value, &value))
+	return value
+}
+
+// expect checks that the balancer has counted an event at least that often.
+func (c *stepCluster) expect(event string, least int) {
+	c.t.Helper()
+	if got := c.count(event); got < least {
+		c.t.Errorf("%s: got %d, want at least %d", event, got, least)
+	}
+}

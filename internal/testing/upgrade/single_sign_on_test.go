@@ -1,0 +1,55 @@
+package upgrade_test
+
+import (
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/security/auth"
+	"github.com/mwqueue/mw/internal/security/sso"
+	"github.com/mwqueue/mw/internal/testing/clustertest"
+	"github.com/mwqueue/mw/zkserver/reference"
+)
+
+// A 1.5.0 master does not check the expiry of a sign-in, so it must reject every sign-in. It still serves the person's tasks.
+func TestInteropSignInWithOlderMaster(t *testing.T) {
+	requireInterop(t)
+	newAPI, oldAPI := reference.FreeAddr(t), reference.FreeAddr(t)
+	c := start(t, clustertest.Config{Binary: current, Via: withEnv(map[string][]string{"new": {"MW_MASTER_API_LISTEN=" + newAPI}})})
+	must(c.StartMaster("new"))(t)
+	awaitAPI(t, newAPI)
+	startWorker(t, c, "w1", 1)
+	old := start(t, clustertest.Config{
+		Binary: binaryOf(t, release150), Servers: c.Servers(), Via: withEnv(map[string][]string{"old": {"MW_MASTER_API_LISTEN=" + oldAPI}}),
+	})
+	must(old.StartMaster("old"))(t)
+	awaitAPI(t, oldAPI)
+
+	store := sso.Store{Sessions: coordinator.NewClient(coordinator.Config{Servers: strings.Split(c.Servers(), ",")})}
+	defer store.Sessions.Close()
+	const unused = "http://127.0.0.1:1/"
+	check(t, store.SetSSO(t.Context(), sso.Settings{
+		Issuer: unused, ClientID: "mw", ClientSecret: "secret", RedirectURL: unused, Rules: []sso.Rule{{Group: "users", Role: auth.User}},
+	}))
+	secret := must(store.SignIn(t.Context(), sso.Identity{Issuer: unused, Subject: "ann", Groups: []string{"users"}}))(t)
+
+	file := filepath.Join(t.TempDir(), "token")
+	must(tryWithEnv(t, c, []string{"MW_URL=http://" + newAPI, "MW_TOKEN=" + secret}, "submit", "-d", "echo $MW_ATTEMPT_TOKEN >"+file+"; sleep 600"))(t)
+	var attempt []byte
+	await(t, "the task", func() bool {
+		attempt, _ = os.ReadFile(file)
+		return strings.HasSuffix(string(attempt), "\n")
+	})
+	for token, want := range map[string]int{secret: http.StatusUnauthorized, strings.TrimSpace(string(attempt)): http.StatusOK} {
+		request := must(http.NewRequestWithContext(t.Context(), "GET", "http://"+oldAPI+"/v1/whoami", nil))(t)
+		request.Header.Set("Authorization", "Bearer "+token)
+		response := must(http.DefaultClient.Do(request))(t)
+		response.Body.Close()
+		if response.StatusCode != want {
+			t.Errorf("the token %.4s… gets status %d from 1.5.0, want %d", token, response.StatusCode, want)
+		}
+	}
+}
