@@ -1,6 +1,7 @@
 // Package array defines the records and algorithms for job arrays. An array is one task that runs
 // once per element, and can have millions of elements, so each record covers many elements. Like
 // package task, this package does no I/O.
+// This package is part of mw's implementation, and may change in any release.
 //
 //	client   Values              stores the elements' values in a few znodes
 //	master   Progress            tracks each element's state, in blocks of 100,000

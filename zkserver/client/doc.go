@@ -1,6 +1,7 @@
 // Package client is a small, complete ZooKeeper client. A [Client] holds one session and uses one
 // connection at a time. It supports every operation of ZooKeeper 3.8 and restores its watches after
 // a reconnect. `mw zk` and the benchmarks are built on it.
+// This package is part of mw's implementation, and may change in any release.
 //
 //	c, err := client.Dial(ctx, client.Config{Servers: []string{"127.0.0.1:2181"}})
 //	if err != nil { … }

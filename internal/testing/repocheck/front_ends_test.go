@@ -8,7 +8,7 @@ import (
 )
 
 // frontEnds lists the packages that must perform every operation through package ops.
-const frontEnds = ". cmd/... top web internal/api/... internal/slurm/... internal/cluster/..."
+const frontEnds = ". cmd/... internal/tools/top internal/api/... internal/slurm/... internal/cluster/..."
 
 // lowLevelNames lists the names through which code can obtain or hold the low-level client.
 var lowLevelNames = []string{"submit.Open", "submit.Client", "submit.Handle", "submit.Array", "ops.Unwrap"}

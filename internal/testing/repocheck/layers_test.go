@@ -15,15 +15,14 @@ var layers = [][]string{
 	{"internal/records"},
 	{"task"},
 	{"internal/policy"},
-	{"coordinator", "direct"},
+	{"coordinator"},
 	{"internal/zkretry"},
 	{"internal/security"},
 	{"internal/store"},
-	{"internal/data", "internal/launch", "submit/output"},
-	{"internal/client"},
+	{"internal/data", "internal/launch"},
 	{"master", "worker", "submit", "internal/autoscale"},
 	{"internal/ops"},
-	{"internal/api", "internal/slurm", "internal/cluster"},
+	{"internal/api", "internal/slurm", "internal/cluster", "internal/tools"},
 	{"internal/library"},
 	{"internal/testing"},
 }
@@ -53,6 +52,23 @@ func TestImportsPointDownward(t *testing.T) {
 			if other, otherLayer := layerOf(imp); other != "" && other != folder && otherLayer >= layer {
 				t.Errorf("%s must not import %s: %s is not below %s", dir, imp, other, folder)
 			}
+		}
+	}
+}
+
+// rootFolders lists the folders of the repository's root, apart from hidden ones.
+const rootFolders = "coordinator master worker submit zkserver examples deploy " +
+	"cmd internal docs python typescript task mwtest mwotel local bench"
+
+func TestRootHasOnlyTheListedFolders(t *testing.T) {
+	out, err := exec.Command("git", "-C", root, "ls-files").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name := range strings.Lines(string(out)) {
+		folder, _, nested := strings.Cut(name, "/")
+		if nested && !strings.HasPrefix(folder, ".") && !matches(folder, rootFolders) {
+			t.Fatalf("the root has the folder %s: move it under internal/", folder)
 		}
 	}
 }

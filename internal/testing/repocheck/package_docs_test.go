@@ -8,13 +8,13 @@ import (
 
 // userPackages lists the packages that are meant for users. Every other importable package is
 // implementation, and its documentation must include implementationNotice.
-const userPackages = ". access coordinator local master mwotel mwtest submit task task/array worker zkserver zkserver/client zkserver/zktest"
+const userPackages = ". coordinator local master mwotel mwtest submit task worker zkserver zkserver/zktest"
 
 const implementationNotice = "This package is part of mw's implementation, and may change in any release."
 
 func TestImplementationPackagesAreMarked(t *testing.T) {
 	for dir, p := range packages(t) {
-		if len(p.GoFiles) == 0 || p.IsCommand() || owner(dir) != dir || matches(dir, "internal/... cmd/... examples/... bench/peers/...") {
+		if len(p.GoFiles) == 0 || p.IsCommand() || strings.Contains(dir, "/internal/") || matches(dir, "internal/... cmd/... examples/... bench/peers/...") {
 			continue
 		}
 		var doc string

@@ -27,15 +27,15 @@ var packageGroups = []struct{ title, patterns string }{
 	{"Packages for users", userPackages},
 	{"Command-line program", "cmd/..."},
 	{"Operations and front ends", "internal/ops/... internal/api/... internal/library internal/slurm/... internal/cluster/... " +
-		"web top zkshell doctor taskfile jobscript values"},
-	{"Master, worker and client", "master/... worker/... submit/... internal/autoscale/... internal/client/..."},
+		"internal/tools/..."},
+	{"Master, worker and client", "master/... worker/... submit/... internal/autoscale/..."},
 	{"Data, processes and shared storage", "internal/data/... internal/launch/... internal/store/..."},
-	{"Security and connections", "internal/security/... access/... httpguard coordinator/... internal/zkretry direct"},
+	{"Security and connections", "internal/security/... coordinator/... internal/zkretry"},
 	{"Rules, records and parsers", "internal/policy/... task/... internal/records/... internal/syntax/..."},
-	{"Tests and benchmarks", "internal/testing/... compat/... bench/... zkserver/difftest zkserver/internal/suites/... " +
+	{"Tests and benchmarks", "internal/testing/... bench/... zkserver/difftest zkserver/internal/suites/... " +
 		"zkserver/internal/programs zkserver/reference zkserver/internal/storm/... zkserver/zkbench"},
 	{"Coordination server", "zkserver/..."},
-	{"Utilities", "internal/sys/... metrics machine boottime"},
+	{"Utilities", "internal/sys/..."},
 }
 
 // The code map lists every package with the first sentence of its package comment.
