@@ -103,7 +103,8 @@ func resumeWorkflow(ctx context.Context, _ *scenario, c *submit.Client) error {
 		err = expectStatus(ctx, w, task.StatusFailed)
 	}
 	for err == nil || errors.Is(err, submit.ErrNotEnded) {
-		if _, err = c.ResumeWorkflow(ctx, w.ID(), retries.Changes{Timeout: new(task.Duration(time.Hour))}); errors.Is(err, submit.ErrSucceeded) {
+		how := retries.PlanRequest{Changes: retries.Changes{Timeout: new(task.Duration(time.Hour))}}
+		if _, _, err = c.Repairer().Workflow(ctx, w.ID(), how); errors.Is(err, submit.ErrSucceeded) {
 			return expectTasks(ctx, c, "once", 1, task.StatusDone)
 		}
 		time.Sleep(5 * time.Second)

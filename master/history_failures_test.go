@@ -290,7 +290,7 @@ func TestLongFailuresSurviveManySuccessesWithDefaultLimits(t *testing.T) {
 			q.must(err)
 			retry, err := failure.Repeat()
 			q.must(err)
-			_, err = c.Resubmit(ctx, failure.Spec, retry, submit.Elements{})
+			_, err = c.Repairer().Resubmit(ctx, failure.Spec, retry, submit.Elements{})
 			q.must(err)
 		}
 		if l, err := c.Tasks(ctx, failed); err != nil || len(l.Tasks) != 0 {

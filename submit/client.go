@@ -1,16 +1,23 @@
 package submit
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"net/http"
+	"sync/atomic"
 
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/data/blobstore"
+	"github.com/mwqueue/mw/internal/data/output"
 	"github.com/mwqueue/mw/internal/security/audit"
-	"github.com/mwqueue/mw/internal/security/caller"
+	"github.com/mwqueue/mw/internal/security/seal"
+	"github.com/mwqueue/mw/internal/store/lookup"
+	"github.com/mwqueue/mw/internal/store/taskstore"
+	"github.com/mwqueue/mw/task"
 )
 
 // Config configures a [Client]. A zero field selects its default.
@@ -40,53 +47,105 @@ type Config struct {
 	Log zerolog.Logger
 }
 
-// A Client submits and monitors tasks. It owns no ephemeral znodes, so it transparently replaces a
-// lost session.
-type Client client.Client
+func (c Config) withDefaults() (Config, error) {
+	if len(c.Coordinator.Servers) == 0 {
+		return c, errors.New("submit: Config.Coordinator.Servers is empty")
+	}
+	if c.MaxWatches < 0 {
+		return c, fmt.Errorf("submit: Config.MaxWatches is %d, must not be negative", c.MaxWatches)
+	}
+	c.Coordinator.SessionTimeout = cmp.Or(c.Coordinator.SessionTimeout, coordinator.LongTimeout)
+	if c.HTTP == nil {
+		c.HTTP = output.NewHTTPClient()
+	}
+	return c, nil
+}
 
-// core returns the same client with the methods that are internal to mw.
-func (c *Client) core() *client.Client { return (*client.Client)(c) }
+// A Client submits and monitors tasks. It owns no ephemeral znodes, so it transparently replaces a
+// lost session. It is safe for concurrent use.
+type Client struct {
+	cfg Config
+
+	sessions     *coordinator.Client
+	chrootSeen   atomic.Bool // the chroot is known to exist
+	outageLogged atomic.Bool // the current outage has been logged
+
+	master  *Master
+	outputs output.Fetcher
+	blobs   *blobstore.Client
+
+	creator  *creator
+	finder   lookup.Finder
+	sealKeys seal.KeyCache
+
+	watchSlots  *watchSlots
+	activeWaits atomic.Int64                             // number of handles that are watching their tasks
+	completions coalescer[task.ID, taskstore.Completion] // batches reads of task results
+}
 
 // Open creates a client. The client connects on its first call; see [Client.Connect].
 func Open(cfg Config) (*Client, error) {
-	c, err := client.Open(client.Config(cfg))
-	return (*Client)(c), err
+	cfg, err := cfg.withDefaults()
+	if err != nil {
+		return nil, err
+	}
+	sessions := coordinator.NewClient(cfg.Coordinator)
+	c := &Client{
+		cfg:        cfg,
+		sessions:   sessions,
+		master:     newMaster(cfg.Coordinator.Servers, cfg.Log),
+		outputs:    output.Fetcher{HTTP: cfg.HTTP, Sessions: sessions, Servers: cfg.Coordinator.Servers, Log: cfg.Log},
+		blobs:      blobstore.NewClient(sessions.Session, cfg.Coordinator.Servers),
+		watchSlots: newWatchSlots(cfg.MaxWatches),
+	}
+	c.creator = newCreator(c)
+	c.finder.AskMaster, c.completions.Send = c.master.retryCoverage, taskstore.Completions
+	return c, nil
 }
-
-// ErrNoQueue reports that the client's chroot does not exist, which means that no master or worker
-// has ever run in it. Clients do not create the chroot, because a typo would create a queue that no
-// worker serves.
-var ErrNoQueue = client.ErrNoQueue
 
 // Connect waits for a session and checks that the chroot exists. The error wraps
 // [coordinator.ErrNoServer] if ctx is done first, and [ErrNoQueue] if the chroot is missing.
 func (c *Client) Connect(ctx context.Context) error {
-	return c.core().WithSession(ctx, func(*coordinator.Session) error { return nil })
+	return c.WithSession(ctx, func(*coordinator.Session) error { return nil })
 }
 
-// Session returns the client's current session. It is for mw's own packages.
-func (c *Client) Session(ctx context.Context) (*coordinator.Session, error) {
-	return c.core().Session(ctx)
-}
-
-// Close closes the client's session. Calls in progress return an error that wraps
+// Close closes the client's session and its idle connections. Calls in progress return an error that wraps
 // [coordinator.ErrClosed].
-func (c *Client) Close() error { return c.core().Close() }
+func (c *Client) Close() error {
+	c.outputs.Close()
+	c.blobs.Close()
+	return c.sessions.Close()
+}
+
+// Session returns the current session, without checking the chroot.
+func (c *Client) Session(ctx context.Context) (*coordinator.Session, error) {
+	return c.sessions.Session(ctx)
+}
+
+// UsesACLs reports whether the znodes that the client creates must be protected from the start.
+func (c *Client) UsesACLs() bool { return c.cfg.Coordinator.Identities != nil }
+
+// Master returns the client of the active master's queries.
+func (c *Client) Master() *Master { return c.master }
 
 // Blobs returns the client of the cluster's blob store. It is for mw's own packages.
-func (c *Client) Blobs() *blobstore.Client { return c.core().Blobs() }
+func (c *Client) Blobs() *blobstore.Client { return c.blobs }
 
 // RequireBlobSupport returns an error that wraps [ErrNotUnderstood] if the master is too old for a
 // blob store. It is for mw's own packages.
 func (c *Client) RequireBlobSupport(ctx context.Context) error {
-	return c.core().WithSession(ctx, func(s *coordinator.Session) error {
-		_, err := c.core().CheckMasterSupports(ctx, s, []string{blobstore.Capability})
+	return c.WithSession(ctx, func(s *coordinator.Session) error {
+		_, err := c.CheckMasterSupports(ctx, s, []string{blobstore.Capability})
 		return err
 	})
 }
 
-// AuditLog returns the cluster's audit log. It is for mw's own packages.
-func (c *Client) AuditLog() audit.Log { return c.core().AuditLog() }
+// Retries returns the reader of the runs that have retried a task.
+func (c *Client) Retries() lookup.Client {
+	return lookup.Client{Finder: &c.finder, WithSession: c.WithSession}
+}
 
-// Caller returns the user on whose behalf the client acts in ctx. It is for mw's own packages.
-func (c *Client) Caller(ctx context.Context) caller.Identity { return c.core().Caller(ctx) }
+// AuditLog returns the cluster's audit log. It is for mw's own packages.
+func (c *Client) AuditLog() audit.Log {
+	return audit.Log{Sessions: c.sessions, Log: c.cfg.Log, User: c.cfg.Owner}
+}

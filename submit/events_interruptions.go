@@ -3,7 +3,6 @@ package submit
 import (
 	"time"
 
-	"github.com/mwqueue/mw/internal/client/repair"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -15,7 +14,7 @@ func (v *eventPoll) addInterruptions(t taskstore.Snapshot) {
 		return
 	}
 	for _, i := range t.Interruptions.List {
-		e := Event{Task: t.ID, Name: t.Spec.Name, Queue: t.Spec.Queue, Elements: repair.RangeName(t.ID, *t.Spec.Array, array.Range{First: i.First, Last: i.Last})}
+		e := Event{Task: t.ID, Name: t.Spec.Name, Queue: t.Spec.Queue, Elements: RangeName(t.ID, *t.Spec.Array, array.Range{First: i.First, Last: i.Last})}
 		for _, r := range i.Repeats {
 			e.Event, e.Worker = EventRepeated, r.Worker
 			v.addOnce(e, r.Zxid, r.Ended)

@@ -15,7 +15,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/records/workerhealth"
 	"github.com/mwqueue/mw/internal/store/taskstore"
@@ -51,11 +50,11 @@ const (
 // new master loads its state.
 func (c *Client) Events(ctx context.Context, since Cursor, follow bool) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
-		l := newEventLog(c.core().Master(), since)
+		l := newEventLog(c.Master(), since)
 		began, until := time.Now(), int64(0) // if follow is false, the stream ends at the zxid in the "until" variable
 		for {
 			var events []Event
-			err := c.core().WithSession(ctx, func(s *coordinator.Session) (err error) {
+			err := c.WithSession(ctx, func(s *coordinator.Session) (err error) {
 				events, err = l.poll(ctx, s)
 				return err
 			})
@@ -100,7 +99,7 @@ const endsOverlap = 10 * time.Second
 // also see some later changes. Events are therefore returned only up to the last zxid that earlier
 // polls saw, and newer events stay pending until the next poll.
 type eventLog struct {
-	master     *client.Master
+	master     *Master
 	since      Cursor    // events up to and including this cursor are skipped
 	last       Cursor    // cursor of the last event returned
 	seen       int64     // highest zxid that any poll has seen
@@ -130,7 +129,7 @@ func keyOf(e Event, zxid int64) eventKey {
 	return eventKey{e.Event, string(e.Task) + e.Worker + e.Elements, zxid}
 }
 
-func newEventLog(master *client.Master, since Cursor) *eventLog {
+func newEventLog(master *Master, since Cursor) *eventLog {
 	return &eventLog{
 		master: master, since: since, last: since, workers: make(map[string]bool), ended: make(map[task.ID]int64),
 		pending: make(map[eventKey]Event), interruptions: make(map[task.ID]map[eventKey]bool),
@@ -149,7 +148,7 @@ func (l *eventLog) poll(ctx context.Context, s *coordinator.Session) (events []E
 		return nil, err
 	}
 	if l.tasksCzxid != 0 && l.tasksCzxid != tasks.Czxid {
-		return nil, client.ErrGone // /tasks was recreated, so task numbers are being reused
+		return nil, ErrGone // /tasks was recreated, so task numbers are being reused
 	}
 	l.tasksCzxid = tasks.Czxid
 	ends, err := endedSince(ctx, s, l.master, time.UnixMilli(l.last.at).Add(-endsOverlap), tasks)
@@ -220,12 +219,12 @@ func (l *eventLog) take() (events []Event) {
 
 // endedSince asks the master which tasks have finished since the given time. If the master is
 // unreachable and the queue is small, it returns all tasks as candidates.
-func endedSince(ctx context.Context, s *coordinator.Session, m *client.Master, since time.Time, tasks coordinator.Stat) (ends task.Ends, err error) {
+func endedSince(ctx context.Context, s *coordinator.Session, m *Master, since time.Time, tasks coordinator.Stat) (ends task.Ends, err error) {
 	term, _, err := s.Exists(ctx, task.AssignPath)
 	if err != nil {
 		return ends, err
 	}
-	queryErr := m.QueryWithin(ctx, s, client.ShortQueryTimeout, fmt.Sprintf("/ends?since=%d", since.UnixMilli()), &ends)
+	queryErr := m.QueryWithin(ctx, s, ShortQueryTimeout, fmt.Sprintf("/ends?since=%d", since.UnixMilli()), &ends)
 	if queryErr == nil {
 		now, _, err := s.Exists(ctx, task.AssignPath)
 		if err == nil && (!ends.Settled || ends.Tree != tasks.Czxid || now.Version != term.Version) {
@@ -233,10 +232,10 @@ func endedSince(ctx context.Context, s *coordinator.Session, m *client.Master, s
 		}
 		return ends, err
 	}
-	if tasks.NumChildren > 2*client.NewestTasks {
+	if tasks.NumChildren > 2*NewestTasks {
 		return task.Ends{}, fmt.Errorf("%w: %w", errEndsUnavailable, queryErr)
 	}
-	names, err := client.Children(ctx, s, task.TasksPath)
+	names, err := Children(ctx, s, task.TasksPath)
 	ends = task.Ends{}
 	for _, name := range names {
 		if n, ok := task.ParseSeq(name); ok {
@@ -282,7 +281,7 @@ func (v *eventPoll) add(e Event, zxid int64, at time.Time) {
 // findSubmitted reads the newly submitted tasks. If there are too many for one poll, upTo is the
 // zxid of the last task read.
 func (v *eventPoll) findSubmitted(ctx context.Context, next task.Seq) (upTo int64, err error) {
-	l, scan := v.l, client.NewNumberScan(v.s, next)
+	l, scan := v.l, NewNumberScan(v.s, next)
 	if !l.known || l.next.Compare(next) > 0 { // the counter goes back if an old copy of the data is restored
 		if l.next, err = scan.FirstSince(ctx, next-math.MaxInt32, time.UnixMilli(l.since.at)); err != nil {
 			return 0, err
@@ -293,9 +292,9 @@ func (v *eventPoll) findSubmitted(ctx context.Context, next task.Seq) (upTo int6
 	n := int(next - l.next)
 	some := min(n, newPerPoll)
 	var last int64
-	ids := client.IDsFrom(l.next, some)
+	ids := IDsFrom(l.next, some)
 	for i, got := range taskstore.Specs(ctx, v.s, ids...) {
-		if err := client.IgnoreUnreadable(got.Err); err != nil {
+		if err := IgnoreUnreadable(got.Err); err != nil {
 			return 0, err
 		}
 		last = max(last, got.Stat.Czxid)
@@ -320,7 +319,7 @@ func (v *eventPoll) findSubmitted(ctx context.Context, next task.Seq) (upTo int6
 func (v *eventPoll) findWorkers(ctx context.Context) error {
 	names, stat, err := v.s.Children(ctx, task.WorkersPath)
 	if err != nil {
-		return client.IgnoreUnreadable(err)
+		return IgnoreUnreadable(err)
 	}
 	now := make(map[string]bool, len(names))
 	for _, name := range names {
@@ -330,7 +329,7 @@ func (v *eventPoll) findWorkers(ctx context.Context) error {
 		}
 		data, of, err := v.s.Get(ctx, task.WorkerPath(name))
 		if err != nil {
-			if err = client.IgnoreUnreadable(err); err != nil {
+			if err = IgnoreUnreadable(err); err != nil {
 				return err
 			}
 			continue
@@ -341,7 +340,7 @@ func (v *eventPoll) findWorkers(ctx context.Context) error {
 	// A death is recorded when the worker's assignment list is deleted. A worker has therefore stopped
 	// cleanly only if its list is gone and a later read finds no record.
 	lists, assign, err := v.s.Children(ctx, task.AssignPath)
-	if client.IgnoreUnreadable(err) != nil {
+	if IgnoreUnreadable(err) != nil {
 		return err
 	}
 	if err := v.findDeaths(ctx); err != nil {
@@ -360,7 +359,7 @@ func (v *eventPoll) findWorkers(ctx context.Context) error {
 func (v *eventPoll) findDeaths(ctx context.Context) error {
 	names, _, err := v.s.Children(ctx, records.DeathsPath)
 	if err != nil {
-		return client.IgnoreUnreadable(err)
+		return IgnoreUnreadable(err)
 	}
 	slices.Sort(names)
 	var numbers []uint32
@@ -372,7 +371,7 @@ func (v *eventPoll) findDeaths(ctx context.Context) error {
 		}
 	}
 	for i, got := range v.s.ReadEach(ctx, reads) {
-		if err := client.IgnoreUnreadable(got.Err); err != nil {
+		if err := IgnoreUnreadable(got.Err); err != nil {
 			return err
 		}
 		if r := records.ParseDeath(got.Bytes); r.Worker != "" {
@@ -423,7 +422,7 @@ func (v *eventPoll) findEnded(ctx context.Context, ends task.Ends, assignments t
 
 // readEnds reads tasks, and passes them to addEnds.
 func (v *eventPoll) readEnds(ctx context.Context, ids []task.ID) error {
-	for some := range slices.Chunk(ids, 4*client.ReadsInFlight) {
+	for some := range slices.Chunk(ids, 4*ReadsInFlight) {
 		tasks, err := taskstore.LoadEach(ctx, v.s, some, taskstore.Parts{Attempts: maxAttemptEvents})
 		if err != nil {
 			return err
@@ -496,7 +495,7 @@ func (v *eventPoll) findInHistory(ctx context.Context) error {
 
 // blocksWrittenSince returns the history blocks that have changed since the given time.
 func blocksWrittenSince(ctx context.Context, s *coordinator.Session, since time.Time) (written []task.Seq, err error) {
-	names, err := client.Children(ctx, s, task.HistoryPath)
+	names, err := Children(ctx, s, task.HistoryPath)
 	if err != nil {
 		return nil, err
 	}
@@ -522,11 +521,11 @@ func blocksWrittenSince(ctx context.Context, s *coordinator.Session, since time.
 func (v *eventPoll) findHealthChanges(ctx context.Context) error {
 	names, dir, err := v.s.Children(ctx, workerhealth.Path)
 	if err != nil {
-		return client.IgnoreUnreadable(err)
+		return IgnoreUnreadable(err)
 	}
 	now := make(map[string]int64, len(names))
-	for i, got := range client.GetChildren(ctx, v.s, workerhealth.Path, names) {
-		if err := client.IgnoreUnreadable(got.Err); err != nil {
+	for i, got := range GetChildren(ctx, v.s, workerhealth.Path, names) {
+		if err := IgnoreUnreadable(got.Err); err != nil {
 			return err
 		}
 		name, r := names[i], workerhealth.Parse(got.Bytes)

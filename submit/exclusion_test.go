@@ -108,9 +108,10 @@ func (x contest) retries(h *submit.Handle) func(*submit.Client) error {
 	original := must(x.setUp.Specs(x.ctx, []task.ID{h.ID()}))[0]
 	return func(c *submit.Client) error {
 		if original.Spec.Workflow != nil {
-			return errorOf(c.RepeatWorkflow(x.ctx, h.ID(), retries.Changes{}))
+			_, _, err := c.Repairer().Workflow(x.ctx, h.ID(), retries.PlanRequest{All: true})
+			return err
 		}
-		return errorOf(c.Resubmit(x.ctx, original.Spec, must(original.Repeat()), submit.Elements{}))
+		return errorOf(c.Repairer().Resubmit(x.ctx, original.Spec, must(original.Repeat()), submit.Elements{}))
 	}
 }
 
@@ -304,7 +305,7 @@ func TestBacklogOfSingletonsIsLinearAndSurvivesCancellations(t *testing.T) {
 			}
 		}
 		cancelled := must(c.Specs(ctx, ids[n/2:][:1]))[0]
-		retried := must(c.Resubmit(ctx, cancelled.Spec, must(cancelled.Repeat()), submit.Elements{}))
+		retried := must(c.Repairer().Resubmit(ctx, cancelled.Spec, must(cancelled.Repeat()), submit.Elements{}))
 		time.Sleep(5 * workTime)
 		if l := cluster.takeLoad("solo"); l.total > 0 {
 			t.Fatalf("%d singletons have overtaken the held singleton", l.total)

@@ -105,14 +105,14 @@ func TestListingsIncludeHistory(t *testing.T) {
 			t.Errorf("%+v: %v of %d, more %v (%v), want %v", test.query, got, l.Total, l.More, err, test.want)
 		}
 	}
-	if as, err := c.Retry(t.Context(), "task-0000000000"); as != "task-0000000599" || err != nil {
+	if as, err := c.Repairer().Successor(t.Context(), "task-0000000000"); as != "task-0000000599" || err != nil {
 		t.Errorf("retried as %q, %v", as, err)
 	}
 	again, err := open(t, addr).Submit(t.Context(), task.Spec{Shell: "true", RetryOf: "task-0000000000"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if as, err := c.Retry(t.Context(), "task-0000000000"); as != again.ID() || err != nil {
+	if as, err := c.Repairer().Successor(t.Context(), "task-0000000000"); as != again.ID() || err != nil {
 		t.Errorf("retried by another client as %q, %v, want %s", as, err, again.ID())
 	}
 }

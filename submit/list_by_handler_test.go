@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/security/direct"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/master"
@@ -116,7 +115,7 @@ func TestHandlerFilterReadsFewTasksOfLongQueue(t *testing.T) {
 		await("the term", func() bool { return active.View(ctx).Role == "leading" })
 		await("the index gave a complete page", func() bool {
 			page := must(queue.Tasks(ctx, q))
-			return !page.More && page.Read < 2*client.NewestTasks && slices.Equal(listedIDs(page.Tasks), want)
+			return !page.More && page.Read < 2*submit.NewestTasks && slices.Equal(listedIDs(page.Tasks), want)
 		})
 		reads.Store(0)
 		if got := must(queue.Matching(ctx, q)); !slices.Equal(got, want) {
@@ -137,7 +136,7 @@ func TestHandlerFilterIsCompleteWithOlderMaster(t *testing.T) {
 	ctx, addr := t.Context(), server(t)
 	s, queue := connect(t, addr), open(t, addr)
 	want := must(queue.Submit(ctx, task.Spec{Handler: "few", Name: "named"})).ID()
-	must(queue.SubmitMany(ctx, slices.Repeat([]task.Spec{{Handler: "many", Name: "named"}}, 2*client.NewestTasks)))
+	must(queue.SubmitMany(ctx, slices.Repeat([]task.Spec{{Handler: "many", Name: "named"}}, 2*submit.NewestTasks)))
 	next, stat, err := taskstore.Counter(ctx, s)
 	if err != nil {
 		t.Fatal(err)

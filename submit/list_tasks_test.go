@@ -184,7 +184,7 @@ func TestAllTasksThatMatchAreFound(t *testing.T) {
 		t.Errorf("retried are %+v, want %s as %s", got, failed, again.ID())
 	}
 	for of, want := range map[task.ID]task.ID{failed: again.ID(), handles[1].ID(): "", again.ID(): ""} {
-		if got, err := c.Retry(t.Context(), of); got != want || err != nil {
+		if got, err := c.Repairer().Successor(t.Context(), of); got != want || err != nil {
 			t.Errorf("%s was retried as %q (%v), want %q", of, got, err, want)
 		}
 	}
@@ -227,14 +227,14 @@ func TestDistantRetryIsFound(t *testing.T) {
 	if err := finish(s, failed, task.StatusFailed); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := c.Retry(t.Context(), failed); got != "" || err != nil { // fills the cache
+	if got, err := c.Repairer().Successor(t.Context(), failed); got != "" || err != nil { // fills the cache
 		t.Fatalf("before the retry: got %q, %v", got, err)
 	}
 	retry, err := c.Submit(t.Context(), specs[0].Again(failed))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := c.Retry(t.Context(), failed); got != retry.ID() || err != nil {
+	if got, err := c.Repairer().Successor(t.Context(), failed); got != retry.ID() || err != nil {
 		t.Errorf("got %q, %v, want %s", got, err, retry.ID())
 	}
 	page, err := c.Tasks(t.Context(), submit.Query{Before: "task-0000000001"})

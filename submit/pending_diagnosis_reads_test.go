@@ -31,8 +31,8 @@ func TestObstacleFollowsClusterState(t *testing.T) {
 	}
 	check := func(when string, want submit.Obstacle) {
 		t.Helper()
-		if got, err := c.Obstacle(t.Context(), "task-0000004711", h.ID()); err != nil || got != want {
-			t.Errorf("%s: obstacle = %d (%v), want %d", when, got, err, want)
+		if got, err := c.WaitsFor(t.Context(), "task-0000004711", h.ID()); err != nil || got.Obstacle != want {
+			t.Errorf("%s: obstacle = %d (%v), want %d", when, got.Obstacle, err, want)
 		}
 	}
 	const w1, w2, w3, w4 = "w1-0a0a0a0a", "w2-0b0b0b0b", "w3-0c0c0c0c", "w4-0d0d0d0d"
@@ -80,8 +80,8 @@ func TestObstacleForQueueAndHandler(t *testing.T) {
 		}
 	}
 	for i, want := range []submit.Obstacle{submit.QueuePaused, submit.NotServed, submit.NotMet} {
-		if got, err := c.Obstacle(t.Context(), ids[i]); err != nil || got != want {
-			t.Errorf("obstacle of %s = %d (%v), want %d", ids[i], got, err, want)
+		if got, err := c.WaitsFor(t.Context(), ids[i]); err != nil || got.Obstacle != want {
+			t.Errorf("obstacle of %s = %d (%v), want %d", ids[i], got.Obstacle, err, want)
 		}
 	}
 }
@@ -110,8 +110,8 @@ func TestWaitsForBoundsItsReads(t *testing.T) {
 		if _, err := s.Multi(t.Context(), ops...); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := c.Obstacle(t.Context(), handles[1].ID()); err != nil || got != want {
-			t.Errorf("%s: obstacle = %d (%v), want %d", when, got, err, want)
+		if got, err := c.WaitsFor(t.Context(), handles[1].ID()); err != nil || got.Obstacle != want {
+			t.Errorf("%s: obstacle = %d (%v), want %d", when, got.Obstacle, err, want)
 		}
 	}
 	check("another task has the license", []coordinator.Op{

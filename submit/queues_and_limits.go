@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/records/limits"
@@ -21,13 +20,13 @@ import (
 // name. The task counts come from the master. If the master does not respond within a second, the
 // "counted" result is false, and queues without settings may be missing.
 func (c *Client) Queues(ctx context.Context) (queues []task.QueueState, counted bool, err error) {
-	err = c.core().WithSession(ctx, func(s *coordinator.Session) error {
-		settings, err := client.ReadQueues(ctx, s)
+	err = c.WithSession(ctx, func(s *coordinator.Session) error {
+		settings, err := ReadQueues(ctx, s)
 		if err != nil {
 			return err
 		}
-		states := c.core().Master().CountQueues(ctx, s)
-		queues, counted = client.MergeQueues(settings, states), states != nil
+		states := c.Master().CountQueues(ctx, s)
+		queues, counted = MergeQueues(settings, states), states != nil
 		return nil
 	})
 	if err != nil {
@@ -65,8 +64,8 @@ func (c *Client) SetQueue(ctx context.Context, name string, change func(*task.Qu
 		change(q)
 		limitChanged = limitChanged || q.MaxWaiting != old.MaxWaiting || q.MaxWaitingBytes != old.MaxWaitingBytes
 	}
-	err = c.core().Update(ctx, zkretry.WriteConflicts, func(s *coordinator.Session) (err error) {
-		if _, err = c.core().CheckMasterSupports(ctx, s, capabilities); err == nil {
+	err = c.Update(ctx, zkretry.WriteConflicts, func(s *coordinator.Session) (err error) {
+		if _, err = c.CheckMasterSupports(ctx, s, capabilities); err == nil {
 			q, err = setQueue(ctx, s, name, noting)
 		}
 		return err
@@ -114,13 +113,13 @@ func setQueue(ctx context.Context, s *coordinator.Session, name string, change f
 // Limits returns the cluster-wide concurrency and rate limits, sorted by name. Their usage comes
 // from the master. If the master does not respond within a second, the "counted" result is false.
 func (c *Client) Limits(ctx context.Context) (limits []task.LimitState, counted bool, err error) {
-	err = c.core().WithSession(ctx, func(s *coordinator.Session) error {
-		names, err := client.Children(ctx, s, task.LimitsPath)
+	err = c.WithSession(ctx, func(s *coordinator.Session) error {
+		names, err := Children(ctx, s, task.LimitsPath)
 		if err != nil {
 			return err
 		}
 		slices.Sort(names)
-		limits, counted, err = c.core().Master().ReadLimits(ctx, s, names)
+		limits, counted, err = c.Master().ReadLimits(ctx, s, names)
 		return err
 	})
 	if err != nil {
@@ -136,7 +135,7 @@ func (c *Client) SetLimit(ctx context.Context, name string, l task.Limit) error 
 	return c.changeLimit(ctx, "set", name, func(s *coordinator.Session, _ bool) error {
 		path := task.LimitPath(name)
 		capabilities := task.Spec{Needs: task.Amounts{name: 1}}.WithRequires().Requires
-		if _, err := c.core().CheckMasterSupports(ctx, s, capabilities); err != nil {
+		if _, err := c.CheckMasterSupports(ctx, s, capabilities); err != nil {
 			return err
 		}
 		old, stat, err := s.Get(ctx, path)
@@ -172,7 +171,7 @@ func (c *Client) changeLimit(ctx context.Context, verb, name string, change zkre
 	if err := task.CheckLimit(name); err != nil {
 		return fmt.Errorf("submit: %w", err)
 	}
-	if err := c.core().Loop(zkretry.WriteConflicts...).Run(ctx, change); err != nil {
+	if err := c.Loop(zkretry.WriteConflicts...).Run(ctx, change); err != nil {
 		return fmt.Errorf("submit: %s limit %s: %w", verb, name, err)
 	}
 	return nil
@@ -184,11 +183,11 @@ func (c *Client) changeLimit(ctx context.Context, verb, name string, change zkre
 func (c *Client) Owners(ctx context.Context) (all []limits.OwnerState, counted bool, err error) {
 	var bounds map[string]limits.Owner
 	var states []limits.OwnerState
-	err = c.core().WithSession(ctx, func(s *coordinator.Session) (err error) {
-		if bounds, err = client.ReadRecords(ctx, s, limits.OwnersPath, limits.ParseOwner); err != nil {
+	err = c.WithSession(ctx, func(s *coordinator.Session) (err error) {
+		if bounds, err = ReadRecords(ctx, s, limits.OwnersPath, limits.ParseOwner); err != nil {
 			return err
 		}
-		counted = c.core().Master().QueryWithin(ctx, s, client.ShortQueryTimeout, "/owners", &states) == nil
+		counted = c.Master().QueryWithin(ctx, s, ShortQueryTimeout, "/owners", &states) == nil
 		return nil
 	})
 	if err != nil {
@@ -215,7 +214,7 @@ func (c *Client) Owners(ctx context.Context) (all []limits.OwnerState, counted b
 // set, it removes the stored limits. It retries until ctx is done. The error wraps [ErrNotUnderstood]
 // if the master does not support limits for owners.
 func (c *Client) SetOwnerLimits(ctx context.Context, name string, l limits.Owner) error {
-	err := c.core().Update(ctx, zkretry.WriteConflicts, func(s *coordinator.Session) error { return c.writeOwnerLimits(ctx, s, name, l) })
+	err := c.Update(ctx, zkretry.WriteConflicts, func(s *coordinator.Session) error { return c.writeOwnerLimits(ctx, s, name, l) })
 	if err != nil {
 		return fmt.Errorf("submit: set the limits of owner %s: %w", name, err)
 	}
@@ -238,7 +237,7 @@ func (c *Client) writeOwnerLimits(ctx context.Context, s *coordinator.Session, n
 	if l.Quota != nil {
 		capabilities = append(capabilities, limits.PolicyCapability)
 	}
-	if _, err := c.core().CheckMasterSupports(ctx, s, capabilities); err != nil {
+	if _, err := c.CheckMasterSupports(ctx, s, capabilities); err != nil {
 		return err
 	}
 	old, stat, err := s.Get(ctx, path)
@@ -263,9 +262,9 @@ func (c *Client) writeOwnerLimits(ctx context.Context, s *coordinator.Session, n
 // awaitWaitingLimit gives the active master a moment to publish a scope's new limit, so that the limit
 // applies to the caller's next submit.
 func (c *Client) awaitWaitingLimit(ctx context.Context, scope limits.Scope, limit limits.BacklogUsage) {
-	ctx, cancel := context.WithTimeout(ctx, client.BacklogCatchUp)
+	ctx, cancel := context.WithTimeout(ctx, BacklogCatchUp)
 	defer cancel()
-	_ = c.core().WithSession(ctx, func(s *coordinator.Session) error {
+	_ = c.WithSession(ctx, func(s *coordinator.Session) error {
 		if _, leads, err := s.Exists(ctx, task.MasterPath); err != nil || !leads {
 			return err
 		}

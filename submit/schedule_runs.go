@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/store/lookup"
@@ -36,10 +35,10 @@ func (c *Client) SubmitExtraRun(ctx context.Context, s Schedule, run ExtraRun) (
 // is atomic with the submit, with respect to other calls of this method and to resumes. It may be called several
 // times. SubmitExtraRunIf is for mw's own packages.
 func (c *Client) SubmitExtraRunIf(ctx context.Context, s Schedule, run ExtraRun, holds func(context.Context) error) (*Handle, error) {
-	return c.submitExtraRun(ctx, s, run, client.Condition(holds))
+	return c.submitExtraRun(ctx, s, run, Condition(holds))
 }
 
-func (c *Client) submitExtraRun(ctx context.Context, s Schedule, run ExtraRun, guards ...client.Guard) (*Handle, error) {
+func (c *Client) submitExtraRun(ctx context.Context, s Schedule, run ExtraRun, guards ...Guard) (*Handle, error) {
 	if run.At.IsZero() {
 		run.At = time.Now().Truncate(time.Second)
 	}
@@ -66,10 +65,10 @@ func (c *Client) submitExtraRun(ctx context.Context, s Schedule, run ExtraRun, g
 
 // submitClaimedRun submits a run under the schedule's overlap policy. A queued run lists the unfinished runs in its
 // sealed spec, so the error is errScheduleChanged if another run is submitted in the meantime.
-func (c *Client) submitClaimedRun(ctx context.Context, schedule string, spec task.Spec, queue bool, guards []client.Guard) (*Handle, error) {
+func (c *Client) submitClaimedRun(ctx context.Context, schedule string, spec task.Spec, queue bool, guards []Guard) (*Handle, error) {
 	var awaited []task.ID
 	isSealed := false
-	claim, err := c.core().ClaimRun(ctx, schedule, func(_ context.Context, pending []task.ID) error {
+	claim, err := c.ClaimRun(ctx, schedule, func(_ context.Context, pending []task.ID) error {
 		if len(pending) > 0 && !queue || len(pending) >= task.MaxAfter {
 			return &RunningError{schedule, pending[0]}
 		}
@@ -82,7 +81,7 @@ func (c *Client) submitClaimedRun(ctx context.Context, schedule string, spec tas
 		return nil, err
 	}
 	awaited, isSealed = claim.Pending(), true
-	ahead, err := c.repairer().WithoutBlockedRuns(ctx, spec, awaited)
+	ahead, err := c.Repairer().WithoutBlockedRuns(ctx, spec, awaited)
 	if err == nil {
 		spec, err = c.extendExpiry(ctx, spec, ahead)
 	}
@@ -99,18 +98,18 @@ func (c *Client) extendExpiry(ctx context.Context, spec task.Spec, ahead []task.
 		return spec, nil
 	}
 	last := ahead[len(ahead)-1]
-	found, err := c.core().SpecsByID(ctx, last)
+	found, err := c.SpecsByID(ctx, last)
 	spec.Expire += found[last].Spec.Delay + found[last].Spec.Expire
 	return spec, err
 }
 
-// replaceBlockers applies [repair.Repairer.ReplaceBlockers] to a run, and keeps its valid seals valid.
+// replaceBlockers applies [Repairer.ReplaceBlockers] to a run, and keeps its valid seals valid.
 func (c *Client) replaceBlockers(ctx context.Context, spec task.Spec, earlier []task.ID) (task.Spec, error) {
-	changed, changedStep, err := c.repairer().ReplaceBlockers(ctx, spec, earlier)
+	changed, changedStep, err := c.Repairer().ReplaceBlockers(ctx, spec, earlier)
 	if err != nil || !changedStep || spec.Seal == "" {
 		return changed, err
 	}
-	key, err := c.core().SealKey(ctx)
+	key, err := c.SealKey(ctx)
 	if errors.Is(err, coordinator.ErrNoAuth) {
 		return spec, errors.New("the schedule has a verified owner, so repairing its blocked order key requires a token")
 	}
@@ -151,7 +150,7 @@ func (c *Client) overrideParams(ctx context.Context, spec task.Spec, params map[
 	if err != nil || spec.Seal == "" {
 		return changed, err
 	}
-	key, err := c.core().SealKey(ctx)
+	key, err := c.SealKey(ctx)
 	if errors.Is(err, coordinator.ErrNoAuth) {
 		return spec, errors.New("the schedule has a verified owner, so changing its parameters requires a token")
 	}
@@ -160,20 +159,20 @@ func (c *Client) overrideParams(ctx context.Context, spec task.Spec, params map[
 
 // submitBehind submits a run that waits for the given runs, which must be sorted oldest first.
 // Waiting for the newest run is not enough, because cancelling that run ends it immediately.
-func (c *Client) submitBehind(ctx context.Context, spec task.Spec, runs []task.ID, guards ...client.Guard) (h *Handle, err error) {
+func (c *Client) submitBehind(ctx context.Context, spec task.Spec, runs []task.ID, guards ...Guard) (h *Handle, err error) {
 	if last := len(runs) - 1; last >= 0 {
 		chained := spec
 		chained.After = append(slices.Clip(spec.After), task.After{Task: runs[last], If: task.IfAny})
 		chained.Behind = task.NewIDList(runs[:last]...)
-		if spec, err = c.core().RenewSeal(ctx, chained, spec); err != nil {
+		if spec, err = c.RenewSeal(ctx, chained, spec); err != nil {
 			return nil, fmt.Errorf("submit: run schedule %s: %w", spec.Schedule, err)
 		}
 	}
-	return c.core().SubmitOne(caller.Inheriting(ctx), spec, client.Options{Guards: guards})
+	return c.SubmitOne(caller.Inheriting(ctx), spec, Options{Guards: guards})
 }
 
 // submitAndRecord is like submitBehind for a run that no overlap policy restricts. It also records the run.
-func (c *Client) submitAndRecord(ctx context.Context, spec task.Spec, runs []task.ID, guards ...client.Guard) (*Handle, error) {
+func (c *Client) submitAndRecord(ctx context.Context, spec task.Spec, runs []task.ID, guards ...Guard) (*Handle, error) {
 	h, err := c.submitBehind(ctx, spec, runs, guards...)
 	if err != nil {
 		return nil, err
@@ -193,7 +192,7 @@ func (c *Client) recordRun(ctx context.Context, schedule string, id task.ID) err
 		case record.Overlap == "":
 			runs = nil
 		}
-		return c.core().WithSession(ctx, func(s *coordinator.Session) error {
+		return c.WithSession(ctx, func(s *coordinator.Session) error {
 			pending, err := lookup.TrimFinished(ctx, s, runs)
 			pending = append(slices.Clone(pending), id)
 			slices.SortFunc(pending, task.CompareIDs) // another client may have recorded a newer run

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/security/seal"
@@ -22,7 +21,7 @@ import (
 )
 
 // ErrNoSchedule reports that no schedule has the given name.
-var ErrNoSchedule = client.ErrNoSchedule
+var ErrNoSchedule = errors.New("submit: no such schedule")
 
 // A Schedule is the current state of a recurring task.
 type Schedule struct {
@@ -71,8 +70,8 @@ func newSchedule(name string, data []byte, stat coordinator.Stat, times int) Sch
 
 // Schedules returns all schedules, sorted by name, each with its next run time.
 func (c *Client) Schedules(ctx context.Context) (all []Schedule, err error) {
-	return client.Fetch(ctx, c.core(), "list schedules", func(s *coordinator.Session) ([]Schedule, error) {
-		names, err := client.Children(ctx, s, task.SchedulesPath)
+	return Fetch(ctx, c, "list schedules", func(s *coordinator.Session) ([]Schedule, error) {
+		names, err := Children(ctx, s, task.SchedulesPath)
 		if err != nil {
 			return nil, err
 		}
@@ -84,12 +83,25 @@ func (c *Client) Schedules(ctx context.Context) (all []Schedule, err error) {
 // Schedule returns one schedule with its next five run times. The error wraps [ErrNoSchedule] if
 // the schedule does not exist.
 func (c *Client) Schedule(ctx context.Context, name string) (Schedule, error) {
-	return client.Fetch(ctx, c.core(), fmt.Sprintf("%.100q", name), func(s *coordinator.Session) (Schedule, error) {
+	return Fetch(ctx, c, fmt.Sprintf("%.100q", name), func(s *coordinator.Session) (Schedule, error) {
 		all, err := readSchedules(ctx, s, []string{name}, nextTimes)
 		if len(all) == 0 {
 			return Schedule{}, cmp.Or(err, ErrNoSchedule)
 		}
 		return all[0], nil
+	})
+}
+
+// scheduleRecord reads a schedule's record. A record that is invalid or unreadable is returned as far as it can be
+// parsed. The error wraps [ErrNoSchedule] if the schedule does not exist.
+func (c *Client) scheduleRecord(ctx context.Context, name string) (task.Schedule, error) {
+	return Fetch(ctx, c, fmt.Sprintf("%.100q", name), func(s *coordinator.Session) (task.Schedule, error) {
+		data, _, err := s.Get(ctx, task.SchedulePath(name))
+		if errors.Is(err, coordinator.ErrNoNode) {
+			return task.Schedule{}, ErrNoSchedule
+		}
+		record, _ := task.ParseSchedule(data)
+		return record, IgnoreUnreadable(err)
 	})
 }
 
@@ -101,7 +113,7 @@ func readSchedules(ctx context.Context, s *coordinator.Session, names []string, 
 		return nil, err
 	}
 	all := make([]Schedule, 0, len(names))
-	for i, got := range client.GetChildren(ctx, s, task.SchedulesPath, names) {
+	for i, got := range GetChildren(ctx, s, task.SchedulesPath, names) {
 		switch {
 		case got.Err == nil:
 			all = append(all, newSchedule(names[i], got.Bytes, got.Stat, times))
@@ -117,7 +129,7 @@ func readSchedules(ctx context.Context, s *coordinator.Session, names []string, 
 			ids = append(ids, s.Task)
 		}
 	}
-	tasks, err := client.LoadTasks(ctx, s, ids, assignments, client.WithLast)
+	tasks, err := LoadTasks(ctx, s, ids, assignments, WithLast)
 	if err != nil {
 		return nil, err
 	}
@@ -143,8 +155,8 @@ func (c *Client) SetSchedule(ctx context.Context, name string, change func(s *ta
 		return before, false, fmt.Errorf("submit: %w", err)
 	}
 	first := true
-	err = c.core().Update(ctx, []error{errScheduleChanged}, func(s *coordinator.Session) error {
-		if _, err := c.core().CheckMasterSupports(ctx, s, []string{task.WordSchedule}); err != nil {
+	err = c.Update(ctx, []error{errScheduleChanged}, func(s *coordinator.Session) error {
+		if _, err := c.CheckMasterSupports(ctx, s, []string{task.WordSchedule}); err != nil {
 			return err
 		}
 		data, stat, err := s.Get(ctx, task.SchedulePath(name))
@@ -169,23 +181,23 @@ func (c *Client) SetSchedule(ctx context.Context, name string, change func(s *ta
 			return err
 		}
 		if !now.Paused && notation.CronNeedsCapability(now.Cron) {
-			if _, err := c.core().CheckMasterSupports(ctx, s, []string{notation.CronCapability}); err != nil {
+			if _, err := c.CheckMasterSupports(ctx, s, []string{notation.CronCapability}); err != nil {
 				return err
 			}
 		}
 		if !now.Paused && now.Missed == task.MissedAll {
-			if _, err := c.core().CheckMasterSupports(ctx, s, []string{records.MissedAllCapability}); err != nil {
+			if _, err := c.CheckMasterSupports(ctx, s, []string{records.MissedAllCapability}); err != nil {
 				return err
 			}
 		}
 		spec, _ := task.ParseSpec([]byte(now.Spec))
 		if !now.Paused && now.Spec != before.Spec { // An older master would fail every run.
-			if _, err := c.core().CheckMasterSupports(ctx, s, spec.Requires); err != nil {
+			if _, err := c.CheckMasterSupports(ctx, s, spec.Requires); err != nil {
 				return err
 			}
 		}
 		if !now.Paused && (now.Jitter > 0 || slices.Contains(spec.Requires, task.WordWorkflow)) {
-			if _, err := c.core().CheckMasterSupports(ctx, s, []string{task.WordWorkflow}); err != nil {
+			if _, err := c.CheckMasterSupports(ctx, s, []string{task.WordWorkflow}); err != nil {
 				return err
 			}
 		}
@@ -211,7 +223,7 @@ var errScheduleChanged = errors.New("submit: the schedule was changed concurrent
 func writeSchedule(ctx context.Context, s *coordinator.Session, name string, data []byte, version int32, exists bool) error {
 	write := coordinator.SetOp(task.SchedulePath(name), data, version)
 	if !exists {
-		names, err := client.Children(ctx, s, task.SchedulesPath)
+		names, err := Children(ctx, s, task.SchedulesPath)
 		if err != nil {
 			return err
 		}
@@ -236,7 +248,7 @@ func writeSchedule(ctx context.Context, s *coordinator.Session, name string, dat
 // DeleteSchedule deletes a schedule. Tasks that the schedule has created are not affected. The
 // error wraps [ErrNoSchedule] if the schedule does not exist.
 func (c *Client) DeleteSchedule(ctx context.Context, name string) error {
-	err := c.core().Delete(ctx, task.SchedulePath(name), ErrNoSchedule)
+	err := c.Delete(ctx, task.SchedulePath(name), ErrNoSchedule)
 	if err != nil {
 		return fmt.Errorf("submit: delete schedule %.100q: %w", name, err)
 	}
@@ -274,7 +286,7 @@ func (c *Client) SealSchedule(ctx context.Context, name string, s task.Schedule)
 	if err := s.Validate(); err != nil {
 		return s, fmt.Errorf("submit: schedule %s: %w", name, err)
 	}
-	key, err := c.core().SealKey(ctx)
+	key, err := c.SealKey(ctx)
 	if err != nil {
 		return s, err
 	}
@@ -283,17 +295,17 @@ func (c *Client) SealSchedule(ctx context.Context, name string, s task.Schedule)
 
 // WebhookStore returns the cluster's allowed hosts and webhook deliveries. It is for mw's own packages.
 func (c *Client) WebhookStore() webhooks.Store {
-	return webhooks.Store{WithSession: c.core().WithSession}
+	return webhooks.Store{WithSession: c.WithSession}
 }
 
 // checkWebhooks returns an error unless the cluster can deliver the webhooks of a schedule's spec.
 func (c *Client) checkWebhooks(ctx context.Context, s *coordinator.Session, data task.Inline) error {
 	spec, _ := task.ParseSpec([]byte(data)) // the schedule has been validated
-	hosts := client.AppendWebhookHosts(nil, &spec)
+	hosts := AppendWebhookHosts(nil, &spec)
 	if len(hosts) == 0 {
 		return nil
 	}
-	if _, err := c.core().CheckMasterSupports(ctx, s, []string{records.WebhookCapability}); err != nil {
+	if _, err := c.CheckMasterSupports(ctx, s, []string{records.WebhookCapability}); err != nil {
 		return err
 	}
 	return webhooks.CheckAllowed(ctx, s, hosts)

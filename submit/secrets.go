@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/records/secret"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/security/seal"
@@ -43,7 +42,7 @@ func (c *Client) SetSecret(ctx context.Context, name, value string) error {
 	if err := cmp.Or(checkSecretPath(owner, name), secret.CheckValue(value)); err != nil {
 		return fmt.Errorf("submit: %w", err)
 	}
-	err := c.core().Update(ctx, []error{coordinator.ErrNodeExists}, func(s *coordinator.Session) error {
+	err := c.Update(ctx, []error{coordinator.ErrNodeExists}, func(s *coordinator.Session) error {
 		_, err := s.Set(ctx, secret.Path(owner, name), []byte(value), coordinator.AnyVersion)
 		if errors.Is(err, coordinator.ErrNoNode) {
 			err = c.createSecret(ctx, s, owner, name, value)
@@ -99,7 +98,7 @@ func (c *Client) ensureACLs(ctx context.Context, s *coordinator.Session) error {
 		return err
 	case exists:
 		return s.EnsureTree(ctx)
-	case c.core().UsesACLs():
+	case c.UsesACLs():
 		return fmt.Errorf("%w: access control is not set up yet; start a master first", ErrNoQueue)
 	}
 	return nil
@@ -111,7 +110,7 @@ func (c *Client) RemoveSecret(ctx context.Context, name string) error {
 	if err := checkSecretPath(owner, name); err != nil {
 		return fmt.Errorf("submit: %w", err)
 	}
-	err := c.core().Delete(ctx, secret.Path(owner, name), ErrNoSecret)
+	err := c.Delete(ctx, secret.Path(owner, name), ErrNoSecret)
 	switch {
 	case err == nil:
 		return nil
@@ -123,10 +122,10 @@ func (c *Client) RemoveSecret(ctx context.Context, name string) error {
 
 // Secrets lists the secrets that the caller's tasks can use, sorted by name.
 func (c *Client) Secrets(ctx context.Context) (all []Secret, err error) {
-	return client.Fetch(ctx, c.core(), "list secrets", func(s *coordinator.Session) ([]Secret, error) {
+	return Fetch(ctx, c, "list secrets", func(s *coordinator.Session) ([]Secret, error) {
 		all := []Secret{}
 		for _, owner := range slices.Compact([]string{secretOwner(ctx), ""}) {
-			names, err := client.Children(ctx, s, secret.Dir(owner))
+			names, err := Children(ctx, s, secret.Dir(owner))
 			if err != nil {
 				return nil, err
 			}
@@ -150,7 +149,7 @@ func (c *Client) Secrets(ctx context.Context) (all []Secret, err error) {
 // EnvironmentKey returns the public key that encrypts [task.Spec].EncryptedEnv. It is for mw's own
 // packages.
 func (c *Client) EnvironmentKey(ctx context.Context) (key []byte, err error) {
-	err = c.core().WithSession(ctx, func(s *coordinator.Session) error {
+	err = c.WithSession(ctx, func(s *coordinator.Session) error {
 		if err := c.ensureACLs(ctx, s); err != nil {
 			return err
 		}

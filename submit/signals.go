@@ -13,7 +13,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/security/caller"
@@ -49,7 +48,7 @@ func (c *Client) SignalCommands(ctx context.Context, id task.ID, positions []arr
 func (c *Client) requestFromWorkers(ctx context.Context, id task.ID, positions []array.Range, r records.SignalRequest) (total records.SignalAnswer, err error) {
 	for try := 1; err == nil; try++ {
 		var requests map[string]records.SignalRequest
-		if err = c.core().WithSession(ctx, func(s *coordinator.Session) (err error) {
+		if err = c.WithSession(ctx, func(s *coordinator.Session) (err error) {
 			requests, err = c.signalRequests(ctx, s, id, positions, r)
 			return err
 		}); err != nil {
@@ -67,7 +66,7 @@ func (c *Client) requestFromWorkers(ctx context.Context, id task.ID, positions [
 
 // signalRequests returns one request for each worker instance that holds a selected part of the task.
 func (c *Client) signalRequests(ctx context.Context, s *coordinator.Session, id task.ID, positions []array.Range, r records.SignalRequest) (map[string]records.SignalRequest, error) {
-	workers, err := taskstore.BusyWorkers(ctx, s, c.core().Master().Holders, id)
+	workers, err := taskstore.BusyWorkers(ctx, s, c.Master().Holders, id)
 	holders := make(map[task.ID]string)
 	for _, w := range workers {
 		for _, name := range w.Units {
@@ -100,7 +99,7 @@ func (c *Client) signalRequests(ctx context.Context, s *coordinator.Session, id 
 func (c *Client) sendSignalRequests(ctx context.Context, requests map[string]records.SignalRequest) (total records.SignalAnswer, err error) {
 	var mu sync.Mutex // protects total
 	var g errgroup.Group
-	g.SetLimit(client.ReadsInFlight)
+	g.SetLimit(ReadsInFlight)
 	for instance, r := range requests {
 		g.Go(func() error {
 			answer, err := c.askWorkerToSignal(ctx, instance, r)
@@ -124,7 +123,7 @@ func (c *Client) askWorkerToSignal(ctx context.Context, instance string, r recor
 		fmt.Errorf("the worker %s did not answer within %s: %w", instance, signalTimeout, coordinator.ErrUnknownOutcome))
 	defer cancel()
 	stored, isDropped := false, false
-	err = c.core().Update(waiting, nil, func(s *coordinator.Session) error {
+	err = c.Update(waiting, nil, func(s *coordinator.Session) error {
 		if err := checkWorkerSignals(waiting, s, instance, r); err != nil {
 			return err
 		}
@@ -159,7 +158,7 @@ func (c *Client) askWorkerToSignal(ctx context.Context, instance string, r recor
 		err = zkretry.Unfinished(err)
 		cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
 		defer cancel()
-		_ = c.core().WithSession(cleanup, func(s *coordinator.Session) error {
+		_ = c.WithSession(cleanup, func(s *coordinator.Session) error {
 			return updateSignalRequests(cleanup, s, instance, func(all []records.SignalRequest) []records.SignalRequest { return slices.DeleteFunc(all, isOwn) })
 		})
 	}
@@ -172,7 +171,7 @@ func (c *Client) askWorkerToSignal(ctx context.Context, instance string, r recor
 func checkWorkerSignals(ctx context.Context, s *coordinator.Session, instance string, r records.SignalRequest) error {
 	data, _, err := s.Get(ctx, task.WorkerPath(instance))
 	if errors.Is(err, coordinator.ErrNoNode) {
-		if w, _ := client.LoadWorker(ctx, s, instance); w.LostAfter > 0 {
+		if w, _ := LoadWorker(ctx, s, instance); w.LostAfter > 0 {
 			return fmt.Errorf("%w: the worker %s is disconnected; try again when it has returned", records.ErrSignalRefused, instance)
 		}
 	}
@@ -201,14 +200,14 @@ func updateSignalRequests(ctx context.Context, s *coordinator.Session, instance 
 // attempts. The error wraps [ErrStarted] if the running task cannot get the limit. A token without the admin role
 // cannot get a limit that would delay a reservation.
 func (c *Client) ExtendTimeout(ctx context.Context, id task.ID, timeout task.Duration) error {
-	tasks, err := c.core().SpecsByID(ctx, id)
+	tasks, err := c.SpecsByID(ctx, id)
 	if err != nil {
 		return err
 	}
 	var queues map[string]task.Queue
-	if err := c.core().WithSession(ctx, func(s *coordinator.Session) (err error) {
-		if _, err = c.core().CheckMasterSupports(ctx, s, []string{placement.ToleranceCapability}); err == nil {
-			queues, err = client.ReadQueues(ctx, s)
+	if err := c.WithSession(ctx, func(s *coordinator.Session) (err error) {
+		if _, err = c.CheckMasterSupports(ctx, s, []string{placement.ToleranceCapability}); err == nil {
+			queues, err = ReadQueues(ctx, s)
 		}
 		return err
 	}); errors.Is(err, ErrNotUnderstood) {
@@ -249,9 +248,9 @@ func (c *Client) checkReservations(ctx context.Context, id task.ID, limit task.D
 		return err
 	}
 	var e *placement.Extension
-	err = c.core().Master().QueryWithin(ctx, s, queryTimeout, fmt.Sprintf("/extension?task=%s&timeout=%d", id, int64(limit)), &e)
+	err = c.Master().QueryWithin(ctx, s, queryTimeout, fmt.Sprintf("/extension?task=%s&timeout=%d", id, int64(limit)), &e)
 	switch {
-	case errors.Is(err, client.ErrUnsupportedQuery): // Masters before 1.3.0 allow every extension.
+	case errors.Is(err, ErrUnsupportedQuery): // Masters before 1.3.0 allow every extension.
 	case err != nil:
 		return fmt.Errorf("cannot check the reservations with the active master; try again, or ask an administrator: %w", err)
 	case e == nil:
@@ -269,7 +268,7 @@ func (c *Client) JoinJob(ctx context.Context, id task.ID, positions []array.Rang
 	who := caller.From(ctx)
 	join := &records.StepJoin{Key: launcherKey, Owner: who.Name}
 	if who.Verified {
-		key, err := c.core().SealKey(ctx)
+		key, err := c.SealKey(ctx)
 		if err != nil {
 			return records.StepAgent{}, err
 		}

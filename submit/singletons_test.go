@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/security/direct"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/submit"
@@ -29,7 +28,7 @@ func singletonWorkflow(name, stepName string) task.Spec {
 
 func TestStepsDoNotWaitForTheirOwnSingletonWorkflow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const n = client.ListedSingletons + 2 // The master would order a longer backlog by age.
+		const n = submit.ListedSingletons + 2 // The master would order a longer backlog by age.
 		cluster := startCluster(t)
 		c := cluster.open()
 		for range n {
@@ -140,7 +139,7 @@ func TestSingletonsListWholeBacklogForOlderStandby(t *testing.T) {
 		}
 	}
 
-	const backlog = client.ListedSingletons + 3
+	const backlog = submit.ListedSingletons + 3
 	listedByLast := func(name string) int {
 		client := must(submit.Open(submit.Config{Coordinator: c.service}))
 		defer client.Close()
@@ -154,8 +153,8 @@ func TestSingletonsListWholeBacklogForOlderStandby(t *testing.T) {
 	for n, deadline := 0, time.Now().Add(time.Minute); got == backlog && time.Now().Before(deadline); n++ {
 		got = listedByLast(fmt.Sprint("before-", n))
 	}
-	if got != client.ListedSingletons {
-		t.Errorf("without a standby, the singleton lists %d tasks, want %d", got, client.ListedSingletons)
+	if got != submit.ListedSingletons {
+		t.Errorf("without a standby, the singleton lists %d tasks, want %d", got, submit.ListedSingletons)
 	}
 
 	sessions := coordinator.NewClient(c.service)

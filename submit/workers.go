@@ -1,187 +1,309 @@
 package submit
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
-	"net/url"
+	"io"
+	"net/http"
 	"slices"
+	"strings"
+	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/client"
+	"github.com/mwqueue/mw/internal/data/output"
 	"github.com/mwqueue/mw/internal/policy/placement"
-	"github.com/mwqueue/mw/internal/security/caller"
-	"github.com/mwqueue/mw/internal/store/inventory"
-	"github.com/mwqueue/mw/internal/zkretry"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/records/workerhealth"
+	"github.com/mwqueue/mw/internal/store/taskstore"
+	"github.com/mwqueue/mw/internal/sys/machine"
 	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
 )
 
 // A Worker describes a registered worker instance, or a dead instance that still has assignments.
-type Worker = client.Worker
+type Worker struct {
+	Instance string
+	task.Registration
+	Alive bool      // the worker is registered; if false, only its assignments remain
+	Since time.Time // registration time, by the service's clock
+
+	// Assigned lists the worker's tasks. A range of array elements is listed as a selector, such as
+	// "task-0000000042.7" or "task-0000000042.8-11".
+	Assigned []task.ID
+
+	// Drained is true if an operator has stopped new assignments with a drain. The worker
+	// process keeps running. In contrast, the registration's Draining field means that the worker
+	// is shutting down.
+	Drained bool
+
+	// Health is "unhealthy", "suspect" or "quarantined" if the worker does not get its normal share
+	// of tasks, and "" otherwise. HealthReason gives the cause.
+	Health, HealthReason string
+
+	// LostAfter is set if the worker is disconnected. It is the longest tolerance of its tasks.
+	LostAfter time.Duration
+}
 
 // Workers lists the workers and their assignments, sorted by instance. It includes dead workers
 // whose tasks the master has not reassigned yet.
 func (c *Client) Workers(ctx context.Context) ([]Worker, error) {
-	return client.Fetch(ctx, c.core(), "list workers", func(s *coordinator.Session) ([]Worker, error) {
-		return client.ReadWorkers(ctx, s)
+	return Fetch(ctx, c, "list workers", func(s *coordinator.Session) ([]Worker, error) {
+		return ReadWorkers(ctx, s)
 	})
 }
 
-// Leads reports whether there is an active master.
-func (c *Client) Leads(ctx context.Context) (bool, error) {
-	return client.Fetch(ctx, c.core(), "check for an active master", func(s *coordinator.Session) (bool, error) {
-		_, leads, err := s.Exists(ctx, task.MasterPath)
-		return leads, err
-	})
-}
-
-// ErrNoWorker reports that no registered worker has the given name.
-var ErrNoWorker = errors.New("submit: no such worker")
-
-// Drain stops or resumes new assignments to a worker, and returns the affected workers. The name is
-// either an instance name, or a worker name that selects all instances of that worker. Running
-// tasks continue, at most until d.HandBack has elapsed. The master applies the change within
-// moments. The error wraps [ErrNoWorker] if no worker matches, and [ErrNotUnderstood] if the master
-// does not support draining. A drain with a reason also applies to later instances with the same name.
-func (c *Client) Drain(ctx context.Context, name string, d task.Drain) ([]Worker, error) {
-	verb := "drain"
-	if !d.Draining {
-		verb = "undrain"
-	}
-	var drained []Worker
-	isRecorded := false // stays true if an earlier try has deleted the record
-	err := c.core().Update(ctx, nil, func(s *coordinator.Session) error {
-		if _, err := c.core().CheckMasterSupports(ctx, s, []string{task.WordDrain}); err != nil {
-			return err
-		}
-		// The record is written first, so that an instance that registers concurrently either reads it or is listed.
-		hasRecord, err := drainNode(ctx, s, name, &d)
-		if isRecorded = isRecorded || hasRecord; err != nil {
-			return err
-		}
-		drained, err = drainInstances(ctx, s, name, d, isRecorded)
-		return zkretry.Unfinished(err)
-	})
-	if err == nil && len(drained) == 0 && !isRecorded {
-		err = ErrNoWorker
-	}
-	if err != nil {
-		return nil, fmt.Errorf("submit: %s %.100q: %w", verb, name, err)
-	}
-	return drained, nil
-}
-
-// drainInstances stores a drain request for the instances that match a name. It includes dead instances if the node's
-// record has the request.
-func drainInstances(ctx context.Context, s *coordinator.Session, name string, d task.Drain, isRecorded bool) (drained []Worker, _ error) {
-	workers, err := client.ReadWorkers(ctx, s)
+// ReadWorkers reads all workers with their assignments, sorted by instance.
+func ReadWorkers(ctx context.Context, s *coordinator.Session) ([]Worker, error) {
+	alive, err := Children(ctx, s, task.WorkersPath)
 	if err != nil {
 		return nil, err
 	}
-	for _, w := range workers {
-		if !w.Alive && !isRecorded || w.Instance != name && w.Name != name && task.InstanceName(w.Instance) != name {
+	withAssignments, err := Children(ctx, s, task.AssignPath)
+	if err != nil {
+		return nil, err
+	}
+	instances := slices.Concat(alive, withAssignments)
+	slices.Sort(instances)
+	instances = slices.Compact(instances)
+
+	workers := make([]Worker, len(instances))
+	g, reading := errgroup.WithContext(ctx)
+	g.SetLimit(ReadsInFlight)
+	for i, instance := range instances {
+		g.Go(func() (err error) {
+			workers[i], err = LoadWorker(reading, s, instance)
+			return err
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return nil, err
+	}
+	workers = slices.DeleteFunc(workers, HasLeft)
+	return workers, nameElements(ctx, s, workers)
+}
+
+// HasLeft reports whether nothing remains of a worker.
+func HasLeft(w Worker) bool { return !w.Alive && len(w.Assigned) == 0 }
+
+// LoadWorker reads one worker instance.
+func LoadWorker(ctx context.Context, s *coordinator.Session, instance string) (Worker, error) {
+	state, since, err := taskstore.ReadWorker(ctx, s, instance)
+	w := NewWorker(state)
+	w.Since = since
+	return w, err
+}
+
+// NewWorker returns the view of a worker's znodes.
+func NewWorker(state placement.Worker) Worker {
+	w := Worker{Instance: state.Instance, Alive: state.Alive, Drained: state.Drained}
+	if w.Alive {
+		w.Registration = task.ParseRegistration([]byte(state.Registration))
+		w.Direct = task.Direct{} // clear Direct, because it contains a secret and callers print Worker values
+	}
+	w.Name = cmp.Or(w.Name, w.Instance)
+	setHealth(&w, state.Health)
+	for _, a := range state.Disconnected {
+		w.LostAfter = max(w.LostAfter, time.Duration(a.LostAfter))
+	}
+	for _, name := range state.Units {
+		if _, cancelled, _ := array.ParseUnit(name); cancelled { // a marker, not an assignment
 			continue
 		}
-		update := func(old []byte) []byte {
-			if !w.Alive && inventory.IsDeclaredDead(w.Instance, old) { // An undrain must not withdraw the declaration.
-				return old
+		id, _ := task.CutCancel(name)
+		id, _ = records.CutGangShare(id)
+		w.Assigned = append(w.Assigned, task.ID(id))
+	}
+	for i, name := range w.Parked { // named like the entries of w.Assigned
+		id, _ := records.CutGangShare(string(name))
+		w.Parked[i] = task.ID(id)
+	}
+	slices.SortFunc(w.Assigned, task.CompareIDs)
+	return w
+}
+
+// setHealth sets the Health and HealthReason fields of a worker whose registration has been read.
+// The master's record counts only while the worker itself reports that it is failing, because an
+// older master does not delete the records.
+func setHealth(w *Worker, r workerhealth.Record) {
+	if problem := cmp.Or(w.Unhealthy, w.Fault); problem != "" {
+		w.Health, w.HealthReason = string(workerhealth.Unhealthy), workerhealth.CleanReason(problem)
+	} else if w.Failing != "" && r.State != workerhealth.Unhealthy {
+		w.Health, w.HealthReason = string(r.State), r.Reason
+	}
+}
+
+// nameElements replaces the names of array assignments, which contain positions, with element
+// selectors such as "task-0000000042.7" and "task-0000000042.8-11". If an array cannot be read,
+// its task ID replaces the name.
+func nameElements(ctx context.Context, s *coordinator.Session, workers []Worker) error {
+	var ids []task.ID
+	for _, w := range workers {
+		for _, name := range w.Assigned {
+			if u, _, ok := array.ParseUnit(string(name)); ok {
+				ids = append(ids, u.Task.TaskID())
 			}
-			return d.Update(old)
 		}
-		if err := updateWorkerRecord(ctx, s, w.Instance, update); errors.Is(err, coordinator.ErrNoNode) {
-			continue // the worker left after it was listed
-		} else if err != nil {
-			return nil, err
-		}
-		w.Drained = d.Draining
-		drained = append(drained, w)
 	}
-	return drained, nil
+	slices.Sort(ids)
+	ids = slices.Compact(ids)
+	shapes := make(map[task.ID]*task.Array, len(ids))
+	for i, got := range taskstore.Specs(ctx, s, ids...) {
+		spec, _ := task.ParseSpec(got.Bytes)
+		shapes[ids[i]] = spec.Array
+	}
+	NameElementsOf(workers, shapes)
+	return ctx.Err()
 }
 
-// updateWorkerRecord rewrites the record that holds a worker's drain setting and signal requests. It retries
-// after a version conflict or a lost reply.
-func updateWorkerRecord(ctx context.Context, s *coordinator.Session, instance string, update func([]byte) []byte) error {
-	path := task.AssignmentsPath(instance)
-	return zkretry.InSession(s, coordinator.ErrBadVersion).Do(ctx, func(s *coordinator.Session) error {
-		old, stat, err := s.Get(ctx, path)
-		if err == nil {
-			_, err = s.Set(ctx, path, update(old), stat.Version)
+// NameElementsOf is like nameElements, for arrays that have been read.
+func NameElementsOf(workers []Worker, shapes map[task.ID]*task.Array) {
+	for _, w := range workers {
+		for _, names := range [][]task.ID{w.Assigned, w.Parked} {
+			for i, name := range names {
+				if u, _, ok := array.ParseUnit(string(name)); ok {
+					names[i] = placement.DisplayID(name, shapes[u.Task.TaskID()])
+				}
+			}
 		}
-		return err
+	}
+}
+
+// TaskOf returns the task that an entry of [Worker.Assigned] belongs to.
+func TaskOf(assigned task.ID) task.ID {
+	id, _, _ := strings.Cut(string(assigned), ".")
+	return task.ID(id)
+}
+
+func (c *Client) disconnectedWorkers(ctx context.Context, id task.ID) ([]placement.Worker, error) {
+	return Fetch(ctx, c, string(id), func(s *coordinator.Session) ([]placement.Worker, error) {
+		return taskstore.DisconnectedWorkers(ctx, s)
 	})
-}
-
-// drainNode stores a drain that has a reason in the node record of a worker or instance, or removes the stored drain.
-// It reports whether the request applies to a record. A drain without a reason gets the stored reason, if any.
-func drainNode(ctx context.Context, s *coordinator.Session, name string, d *task.Drain) (isRecorded bool, err error) {
-	instances, err := client.Children(ctx, s, task.AssignPath)
-	if err != nil {
-		return false, err
-	}
-	if slices.Contains(instances, name) {
-		name = task.InstanceName(name)
-	}
-	hasInstance := slices.ContainsFunc(instances, func(instance string) bool { return task.InstanceName(instance) == name })
-	reason, now := d.Reason, time.Now().UTC()
-	isDown := false
-	err = inventory.UpdateNode(ctx, s, name, func(r *inventory.Node) {
-		isDown = !hasInstance && r.Exists()
-		switch {
-		case !d.Draining:
-			r.Reason, r.DrainedBy, r.DrainedAt = "", "", time.Time{}
-			isRecorded = isRecorded || r.Exists()
-		case reason != "" && (hasInstance || r.Exists()):
-			r.Reason, r.DrainedBy, r.DrainedAt = reason, caller.From(ctx).Name, now
-			isRecorded = true
-		}
-		d.Reason = r.Reason
-	})
-	if err == nil && isDown && !isRecorded {
-		err = nodeDownError{}
-	}
-	return isRecorded, err
-}
-
-// A nodeDownError reports a drain without a reason, which needs a running worker.
-type nodeDownError struct{}
-
-func (nodeDownError) Error() string {
-	return "the node is down; give a reason (--reason) to keep it drained when its worker starts"
-}
-
-func (nodeDownError) Unwrap() error { return ErrNoWorker }
-
-// Startable asks the active master which waiting tasks would start if enough workers like w joined.
-// It needs a direct connection to the master.
-func (c *Client) Startable(ctx context.Context, w task.Registration) (s placement.Startable, err error) {
-	err = c.core().WithSession(ctx, func(session *coordinator.Session) error {
-		return c.core().Master().QueryWithin(ctx, session, client.LongQueryTimeout, "/startable?worker="+url.QueryEscape(string(w.Encode())), &s)
-	})
-	if errors.Is(err, client.ErrUnsupportedQuery) {
-		err = errors.New("the master is too old for autoscaling: upgrade it")
-	}
-	if err != nil {
-		return placement.Startable{}, fmt.Errorf("submit: ask the master for waiting tasks: %w", err)
-	}
-	return s, nil
 }
 
 // An Answer is a master's or worker's report about its process and machine.
-type Answer = client.Answer
+type Answer struct {
+	machine.Report
+
+	// Err is the reason why there is no report, or nil. Err is nil for older versions of mw,
+	// although an older worker reports only its time and an older master reports nothing.
+	Err error
+
+	// Asked is the local time halfway between request and response, and Took is the round-trip
+	// time. The remote clock is ahead by Time.Sub(Asked), plus or minus Took/2.
+	Asked time.Time
+	Took  time.Duration
+}
+
+// machineTimeout is the timeout for one machine report, including the TLS handshake.
+const machineTimeout = 3 * time.Second
+
+// The total timeout and the concurrency limit of AskWorkers.
+const (
+	allWorkersTimeout      = 2 * machineTimeout
+	machineQueriesInFlight = 256
+)
+
+// ErrNotAsked reports that AskWorkers timed out before it could query a worker, because too many
+// other workers did not respond.
+var ErrNotAsked = errors.New("submit: timed out before the worker could be queried")
 
 // AskMaster fetches the machine report of the active or most recent master.
 func (c *Client) AskMaster(ctx context.Context) Answer {
-	return c.core().AskMaster(ctx)
+	ctx, cancel := context.WithTimeout(ctx, machineTimeout)
+	defer cancel()
+	var r machine.Report
+	began := time.Now()
+	err := c.WithSession(ctx, func(s *coordinator.Session) error {
+		began = time.Now()
+		return c.master.Query(ctx, s, machine.Path, &r)
+	})
+	if errors.Is(err, ErrUnsupportedQuery) {
+		err = nil
+	}
+	return newAnswer(r, began, err)
+}
+
+func newAnswer(r machine.Report, began time.Time, err error) Answer {
+	took := time.Since(began)
+	return Answer{Report: r, Err: err, Asked: began.Add(took / 2).Round(0), Took: took}
 }
 
 // AskWorkers fetches the machine reports of all registered workers, keyed by instance. It waits at
 // most six seconds for the workers, and omits workers that exit before they respond.
 func (c *Client) AskWorkers(ctx context.Context) (map[string]Answer, error) {
-	return c.core().AskWorkers(ctx)
+	workers, err := c.locateWorkers(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("submit: query the workers: %w", err)
+	}
+	queryCtx, cancel := context.WithTimeout(ctx, allWorkersTimeout)
+	defer cancel()
+	answers := make(map[string]Answer, len(workers))
+	var mu sync.Mutex // protects answers
+	var g errgroup.Group
+	g.SetLimit(machineQueriesInFlight)
+	for _, at := range workers {
+		g.Go(func() error {
+			a := Answer{Err: at.err}
+			err := c.ask(queryCtx, c.anyOf(at), func(at location) error {
+				a = c.askWorker(queryCtx, at.Place)
+				return a.Err
+			})
+			if a.Err != nil && queryCtx.Err() != nil {
+				a.Err = ErrNotAsked
+			} else if errors.Is(err, errNowhere) {
+				return nil
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			answers[at.instance] = a
+			return nil
+		})
+	}
+	_ = g.Wait() // the goroutines always return nil
+	return answers, nil
 }
 
-// ErrNotAsked reports that AskWorkers timed out before it could query a worker, because too many
-// other workers did not respond.
-var ErrNotAsked = client.ErrNotAsked
+// askWorker fetches one worker's machine report. If the report has no time, it uses the response's
+// Date header.
+func (c *Client) askWorker(ctx context.Context, at output.Place) Answer {
+	ctx, cancel := context.WithTimeout(ctx, machineTimeout)
+	defer cancel()
+	var r machine.Report
+	began := time.Now()
+	if !at.Serves() {
+		return newAnswer(r, began, errors.New("its registration has no address"))
+	}
+	resp, err := c.outputs.Ask(ctx, at, http.MethodGet, machine.Path, 0)
+	if err != nil {
+		return newAnswer(r, began, err)
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode == http.StatusOK {
+		err = json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&r)
+	}
+	if second, dateErr := http.ParseTime(resp.Header.Get("Date")); r.Time.IsZero() && dateErr == nil {
+		r.Time = second.Add(time.Second / 2)
+	}
+	return newAnswer(r, began, err)
+}
+
+// Disconnected returns the worker instances that hold a part of the task but have lost their sessions. It maps
+// each to the time for which the master waits for it.
+func (c *Client) Disconnected(ctx context.Context, id task.ID) (map[string]time.Duration, error) {
+	workers, err := c.disconnectedWorkers(ctx, id)
+	found := make(map[string]time.Duration)
+	for _, w := range workers {
+		for name, a := range w.Disconnected {
+			if taskstore.TaskOfUnit(name) == id {
+				found[w.Instance] = max(found[w.Instance], time.Duration(a.LostAfter))
+			}
+		}
+	}
+	return found, err
+}

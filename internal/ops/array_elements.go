@@ -13,7 +13,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/client/repair"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/security/audit"
@@ -23,7 +22,7 @@ import (
 )
 
 // ErrNoElements is returned when a selection matches no element.
-var ErrNoElements = repair.ErrNoElements
+var ErrNoElements = submit.ErrNoElements
 
 // A Selection is a set of elements of one array.
 type Selection struct {
@@ -45,7 +44,7 @@ func NewSelection(a *submit.Array) Selection {
 }
 
 // Name formats a range of elements as users write it: "42.7" or "42.10-20".
-func (s Selection) Name(r array.Range) string { return repair.RangeName(s.ID, s.Shape, r) }
+func (s Selection) Name(r array.Range) string { return submit.RangeName(s.ID, s.Shape, r) }
 
 // ElementName formats one element as users write it.
 func (s Selection) ElementName(position int) string {

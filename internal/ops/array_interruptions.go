@@ -6,8 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/client"
-	"github.com/mwqueue/mw/internal/client/repair"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -33,7 +31,7 @@ type Interruption struct {
 // NewInterruption returns the view of a stored interruption. The running elements are optional.
 func NewInterruption(id task.ID, shape task.Array, i records.Interruption, running map[int]submit.RunningElement) Interruption {
 	v := Interruption{
-		Elements: repair.RangeName(id, shape, array.Range{First: i.First, Last: i.Last}), Worker: i.Worker, Outcome: task.OutcomeInterrupted,
+		Elements: submit.RangeName(id, shape, array.Range{First: i.First, Last: i.Last}), Worker: i.Worker, Outcome: task.OutcomeInterrupted,
 		Ended: time.UnixMilli(i.Ended).UTC(), MayHaveStarted: i.MayHaveStarted,
 		RepeatedOn: views(i.Repeats, func(r records.Repeat) string { return r.Worker }),
 	}
@@ -78,7 +76,7 @@ func (i Interruption) Repeats() string {
 // addInterruptions adds an array's interruptions to its details. If askWorkers is true, it also finds the workers that
 // are running the elements again.
 func (d Direct) addInterruptions(ctx context.Context, v *Details, t submit.Task, askWorkers bool) {
-	stored := client.InterruptionsOf(t)
+	stored := submit.InterruptionsOf(t)
 	if len(stored.List) == 0 || t.Spec.Array == nil {
 		return
 	}
@@ -93,7 +91,7 @@ func (d Direct) addInterruptions(ctx context.Context, v *Details, t submit.Task,
 
 // addElementInterruptions adds their interruptions to listed elements. The index maps positions to the list.
 func (s Selection) addElementInterruptions(ctx context.Context, elements []Element, index map[int]int) error {
-	stored, err := client.ReadInterruptions(ctx, s.array)
+	stored, err := submit.ReadInterruptions(ctx, s.array)
 	for _, i := range stored.List {
 		v := NewInterruption(s.ID, s.Shape, i, nil)
 		for position, k := range index {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/security/audit"
 	"github.com/mwqueue/mw/internal/security/auth"
@@ -46,7 +45,7 @@ func (d Direct) CancelTrees(ctx context.Context, trees Trees) error {
 	entry.Detail = "with descendants"
 	var forbidden []task.ID
 	err = d.auditRequest(ctx, entry, func() (err error) {
-		forbidden, err = (*client.Client)(d.client).CancelTrees(ctx, payloads)
+		forbidden, err = d.client.CancelTrees(ctx, payloads)
 		return err
 	})
 	const mostNamed = 5
@@ -71,7 +70,7 @@ func (d Direct) treeRoots(ctx context.Context, trees Trees) (records.TaskSet, er
 		}
 	}
 	for batch := range slices.Chunk(trees.Roots, specBatch) {
-		found, err := (*client.Client)(d.client).SpecsByID(ctx, batch...)
+		found, err := d.client.SpecsByID(ctx, batch...)
 		if err != nil {
 			return nil, err
 		}

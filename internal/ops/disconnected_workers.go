@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/internal/zkretry"
 	"github.com/mwqueue/mw/submit"
@@ -35,7 +34,7 @@ func DisconnectedHolders(ctx context.Context, q Queue, ids []task.ID) ([]Worker,
 	workers = slices.DeleteFunc(workers, func(w Worker) bool { return !w.Disconnected })
 	var holders []Worker
 	for _, w := range workers {
-		held, err := q.Lookup(ctx, views(w.Tasks, client.TaskOf))
+		held, err := q.Lookup(ctx, views(w.Tasks, submit.TaskOf))
 		if err != nil {
 			return nil, err
 		}

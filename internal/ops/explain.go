@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/client/explain"
 	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/submit"
@@ -151,7 +150,7 @@ func (d Direct) Explain(ctx context.Context, id task.ID) (Explanation, error) {
 func NewExplanation(o submit.Outlook, now time.Time) Explanation {
 	t := newTaskAfter(o.Task, o.After, now)
 	e := Explanation{ID: t.ID, Phase: t.Phase, DisplayState: t.DisplayState}
-	for _, cause := range explain.SchedulerCauses(&o) {
+	for _, cause := range submit.SchedulerCauses(&o) {
 		e.Causes = append(e.Causes, string(cause))
 	}
 	if t.Group != GroupWaiting {

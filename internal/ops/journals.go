@@ -10,7 +10,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/policy/retries"
@@ -245,5 +244,5 @@ func (d Direct) withSnapshot(ctx context.Context, id task.ID, use func(*coordina
 
 // withSession calls a function with the current session. It repeats the call after temporary errors.
 func (d Direct) withSession(ctx context.Context, use func(*coordinator.Session) error) error {
-	return (*client.Client)(d.client).Update(ctx, nil, use)
+	return d.client.Update(ctx, nil, use)
 }

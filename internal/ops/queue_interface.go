@@ -18,7 +18,6 @@ import (
 	"iter"
 	"time"
 
-	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/records/limits"
@@ -165,11 +164,11 @@ type Schedules interface {
 }
 
 // An InvalidError reports an invalid argument. Repeating the request cannot succeed.
-type InvalidError = client.InvalidError
+type InvalidError = submit.InvalidError
 
 // A NotEndedError reports that an operation requires a finished task or array element, and names
 // the one that is unfinished. It wraps [submit.ErrNotEnded].
-type NotEndedError = client.NotEndedError
+type NotEndedError = submit.NotEndedError
 
 // specBatch is the number of specs that an operation on many tasks reads at a time. Specs can be large.
 const specBatch = 100

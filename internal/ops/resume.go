@@ -5,9 +5,9 @@ import (
 	"context"
 	"slices"
 
-	"github.com/mwqueue/mw/internal/client/repair"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/zkretry"
+	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -31,7 +31,7 @@ type Rerun struct {
 	KeptParams []string `json:"kept_params,omitempty"`
 }
 
-func newRerun(r repair.Rerun) Rerun {
+func newRerun(r submit.Rerun) Rerun {
 	plan := r.Plan
 	if r.As != nil {
 		plan = notableDecisions(plan)
@@ -72,11 +72,11 @@ func (d Direct) Resume(ctx context.Context, id task.ID, changes retries.Changes)
 }
 
 // ResumeMany repairs finished tasks, arrays and workflows. The report function receives each new task and each
-// refusal. See [repair.Repairer.Resume].
+// refusal. See [submit.Repairer.Resume].
 func (d Direct) ResumeMany(ctx context.Context, ids []task.ID, how retries.PlanRequest, report func(Rerun, error)) error {
 	var resumed []task.ID
 	hasBegun := false
-	err := d.repairer().Resume(ctx, ids, how, func(r repair.Rerun, err error) {
+	err := d.client.Repairer().Resume(ctx, ids, how, func(r submit.Rerun, err error) {
 		if r.As != nil {
 			resumed = append(resumed, r.Of)
 		}

@@ -3,29 +3,28 @@ package ops
 import (
 	"context"
 
-	"github.com/mwqueue/mw/internal/client"
-	"github.com/mwqueue/mw/internal/client/repair"
 	"github.com/mwqueue/mw/internal/policy/retries"
+	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
 
 // ErrWouldSkip is returned if the new task of a retry would be skipped immediately, because one of
 // its dependencies ended in the wrong state and has not been retried. It wraps
 // [submit.ErrNotAgain].
-var ErrWouldSkip = repair.ErrWouldSkip
+var ErrWouldSkip = submit.ErrWouldSkip
 
 // A RetriedError reports that the failed elements of an array have already been retried.
-type RetriedError = repair.RetriedError
+type RetriedError = submit.RetriedError
 
 // Retry submits finished tasks again as new tasks. It calls the report function with each new task or error, and
-// stops if that function returns an error. See [repair.Repairer.Retry].
+// stops if that function returns an error. See [submit.Repairer.Retry].
 func (d Direct) Retry(ctx context.Context, targets Targets, report func(Rerun, error) error) error {
 	if err := targets.Changes.Validate(); err != nil {
 		return InvalidError(err.Error())
 	}
 	var retried []task.ID
-	selected := repair.Targets{IDs: targets.IDs, Matched: targets.Matched, Changes: targets.Changes}
-	err := d.repairer().Retry(ctx, selected, func(r repair.Rerun, err error) error {
+	selected := submit.RetryTargets{IDs: targets.IDs, Matched: targets.Matched, Changes: targets.Changes}
+	err := d.client.Repairer().Retry(ctx, selected, func(r submit.Rerun, err error) error {
 		if r.As != nil {
 			retried = append(retried, r.Of)
 		}
@@ -44,15 +43,13 @@ func RetryOne(ctx context.Context, c Controller, id task.ID) (ref Ref, err error
 	return ref, err
 }
 
-// RetryElements submits the selected elements as a new array. See [repair.Repairer.RetryElements].
+// RetryElements submits the selected elements as a new array. See [submit.Repairer.RetryElements].
 func (d Direct) RetryElements(ctx context.Context, s Selection, changes ...retries.Changes) (Ref, error) {
 	if err := d.open(ctx, &s); err != nil {
 		return Ref{}, err
 	}
-	selected := repair.Selection{ID: s.ID, Ranges: s.Ranges, ByState: s.ByState}
-	h, err := d.repairer().RetryElements(ctx, &selected, changes...)
+	selected := submit.ElementSelection{ID: s.ID, Ranges: s.Ranges, ByState: s.ByState}
+	h, err := d.client.Repairer().RetryElements(ctx, &selected, changes...)
 	s.Ranges = selected.Ranges
 	return NewRef(h), d.auditTasks(ctx, err, "retry", elementsText(s), s.ID)
 }
-
-func (d Direct) repairer() *repair.Repairer { return repair.New((*client.Client)(d.client)) }

@@ -15,7 +15,7 @@ import (
 
 // Outcome returns the state of a task, counting its retries.
 func (d Direct) Outcome(ctx context.Context, id task.ID) (retries.Outcome, error) {
-	return d.repairer().Outcome(ctx, id)
+	return d.client.Repairer().Outcome(ctx, id)
 }
 
 // IsRepaired reports whether later runs have made a task succeed, or are still running, so that a resume would submit
@@ -81,14 +81,14 @@ func (d Direct) TaskWithKey(ctx context.Context, key string) (task.ID, error) {
 	if err != nil {
 		return "", err
 	}
-	return d.repairer().Representative(ctx, id)
+	return d.client.Repairer().Representative(ctx, id)
 }
 
 // Distinct returns the tasks that match q, newest first, such that each piece of work appears once.
 // See [repair.Repairer.Distinct].
 func (d Direct) Distinct(ctx context.Context, q submit.Query) (ids []task.ID, err error) {
 	q.NoControl, q.Brief = true, true
-	return d.repairer().Distinct(ctx, d.client.All(ctx, q))
+	return d.client.Repairer().Distinct(ctx, d.client.All(ctx, q))
 }
 
 // MergedResults is like [Direct.ElementResults], but takes each row from the run that determines the

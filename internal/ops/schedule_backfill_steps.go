@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/client/repair"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -35,7 +34,7 @@ func (b Backfill) checkSteps(s submit.Schedule) error {
 }
 
 // A stepRerun is a backfill that has [Backfill].Steps.
-type stepRerun struct{ series repair.Series }
+type stepRerun struct{ series submit.Series }
 
 // run resumes the newest run of one time. It reports a refusal in the result, so that the other times can run.
 func (r stepRerun) run(ctx context.Context, b Backfill, search *runSearch, at time.Time) (BackfillRun, error) {

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/client/repair"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/store/lookup"
@@ -96,7 +95,7 @@ func (d Direct) Backfill(ctx context.Context, name string, b Backfill, report fu
 	runTime := d.runWhole
 	if len(b.Steps) > 0 {
 		err = b.checkSteps(s)
-		runTime = stepRerun{repair.NewSeries(d.repairer())}.run
+		runTime = stepRerun{d.client.Repairer().NewSeries()}.run
 	} else {
 		err = b.checkOutcomesKnown(&search.runs, times)
 	}

@@ -94,7 +94,7 @@ func (d Direct) Schedules(ctx context.Context) ([]Schedule, error) {
 
 // scheduleViews shows each schedule with the run that has resumed or retried its most recent task, if there is one.
 func (d Direct) scheduleViews(ctx context.Context, all []submit.Schedule) ([]Schedule, error) {
-	newest, err := d.repairer().Newest(ctx, views(all, func(s submit.Schedule) submit.Task { return s.Last }))
+	newest, err := d.client.Repairer().Newest(ctx, views(all, func(s submit.Schedule) submit.Task { return s.Last }))
 	for i, t := range newest {
 		all[i].Last = t
 	}

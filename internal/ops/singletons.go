@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -25,7 +24,7 @@ func SingletonDependencies(ctx context.Context, q Queue, name, owner string) ([]
 	if owner == "" {
 		owner = caller.From(ctx).Name
 	}
-	return client.AfterNamesakes(owner, namesakes, func() bool { return allMastersOrderSingletons(ctx, q) }), nil
+	return submit.AfterNamesakes(owner, namesakes, func() bool { return allMastersOrderSingletons(ctx, q) }), nil
 }
 
 // allMastersOrderSingletons reports whether the active master and its standbys obey [task.Spec].BehindOlder.
@@ -33,6 +32,6 @@ func SingletonDependencies(ctx context.Context, q Queue, name, owner string) ([]
 func allMastersOrderSingletons(ctx context.Context, q Queue) bool {
 	list, err := q.Masters(ctx)
 	return err == nil && len(list.Masters) > 0 && !slices.ContainsFunc(list.Masters, func(m MasterInfo) bool {
-		return !slices.Contains(strings.Split(m.Knows, ","), client.WordBehindOlder)
+		return !slices.Contains(strings.Split(m.Knows, ","), submit.WordBehindOlder)
 	})
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/submit"
@@ -86,7 +85,7 @@ func (d Direct) SubmitArray(ctx context.Context, spec task.Spec, values submit.E
 	if a == nil {
 		return Selection{}, err
 	}
-	return NewSelection(a), client.RollBackArray(ctx, a, err)
+	return NewSelection(a), submit.RollBackArray(ctx, a, err)
 }
 
 // SubmitTogether creates a workflow atomically. See [submit.Client.SubmitTogether].

@@ -5,8 +5,6 @@ import (
 	"iter"
 	"time"
 
-	"github.com/mwqueue/mw/internal/client"
-	"github.com/mwqueue/mw/internal/client/repair"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/store/webhooks"
@@ -87,7 +85,7 @@ const (
 )
 
 // HandlerOf returns the handler by which a query selects a task.
-func HandlerOf(t Task) string { return client.HandlerOf(t.Spec, t.SpecGone) }
+func HandlerOf(t Task) string { return submit.HandlerOf(t.Spec, t.SpecGone) }
 
 // NewTask returns the view of t at the given time.
 func NewTask(t submit.Task, now time.Time) Task {
@@ -257,13 +255,13 @@ func (d Direct) Describe(ctx context.Context, id task.ID, with Lookups) (Details
 	t := o.Task
 	mayBeReplaced := t.State != string(task.StatusDone) || t.Spec.Workflow != nil // A resume can repeat successful steps.
 	if err == nil && with.Retry && !t.Ended.IsZero() && mayBeReplaced {
-		t.RetriedAs, err = d.repairer().Successor(ctx, id)
+		t.RetriedAs, err = d.client.Repairer().Successor(ctx, id)
 	}
 	if err != nil {
 		return Details{}, err
 	}
 	now := time.Now()
-	_, notRetryable := repair.RetrySpec(t)
+	_, notRetryable := submit.RetrySpec(t)
 	v := Details{Task: newTaskAfter(t, o.After, now), Runs: views(attempts, NewRun), CanRetry: notRetryable == nil}
 	if v.Delivery, err = d.deliveryOf(ctx, t); err != nil {
 		return Details{}, err

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/client/repair"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -97,7 +96,7 @@ func TestRetrySpec(t *testing.T) {
 		{name: "unreadable", task: submit.Task{State: submit.StateUnreadable}},
 	} {
 		tt.task.ID, tt.task.Ended = testID, time.Now()
-		spec, err := repair.RetrySpec(tt.task)
+		spec, err := submit.RetrySpec(tt.task)
 		if tt.retryable != (err == nil) || err != nil && !errors.Is(err, submit.ErrNotAgain) {
 			t.Errorf("%s: got error %v, want retryable = %t", tt.name, err, tt.retryable)
 		}

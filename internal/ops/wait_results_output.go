@@ -8,7 +8,6 @@ import (
 	"io"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/submit"
@@ -16,7 +15,7 @@ import (
 )
 
 // ErrElementsGone is returned for an array that is in the history with only its counts.
-var ErrElementsGone = client.ErrElementsGone
+var ErrElementsGone = submit.ErrElementsGone
 
 // Wait blocks until the task has finished.
 func (d Direct) Wait(ctx context.Context, ref Ref) (submit.Result, error) {
@@ -28,9 +27,9 @@ func (d Direct) Result(ctx context.Context, ref Ref) (submit.Result, error) {
 	return d.handleOf(ref).Result(ctx)
 }
 
-// ResultEach is like [Direct.Result] for many tasks. See [client.Client.ResultEach].
-func (d Direct) ResultEach(ctx context.Context, refs []Ref, onSpec client.SpecFunc) ([]client.ResultOrError, error) {
-	return (*client.Client)(d.client).ResultEach(ctx, views(refs, d.handleOf), onSpec)
+// ResultEach is like [Direct.Result] for many tasks. See [submit.Client.ResultEach].
+func (d Direct) ResultEach(ctx context.Context, refs []Ref, onSpec submit.SpecFunc) ([]submit.ResultOrError, error) {
+	return d.client.ResultEach(ctx, views(refs, d.handleOf), onSpec)
 }
 
 // ResultValue returns the data that the task wrote to $MW_RESULT. Missing data is an error.
@@ -103,7 +102,7 @@ func (d Direct) OutputGaps(ctx context.Context, id task.ID) (gaps []submit.Outpu
 		for _, a := range t.Attempts {
 			stored = append(stored, a.Number)
 		}
-		gaps = client.OutputGaps(append(stored, t.LastNumber))
+		gaps = submit.OutputGaps(append(stored, t.LastNumber))
 		return err
 	})
 	return gaps, err

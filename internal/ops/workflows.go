@@ -51,7 +51,7 @@ const maxTimedSteps = 100
 func (d Direct) Steps(ctx context.Context, id task.ID) ([]Step, error) {
 	tasks, err := d.client.Steps(ctx, id)
 	if err == nil {
-		err = d.repairer().MarkRetried(ctx, tasks)
+		err = d.client.Repairer().MarkRetried(ctx, tasks)
 	}
 	if err != nil {
 		return nil, err

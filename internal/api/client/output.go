@@ -7,9 +7,9 @@ import (
 	"io"
 
 	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/data/output"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
-	"github.com/mwqueue/mw/submit/output"
 	"github.com/mwqueue/mw/task"
 )
 

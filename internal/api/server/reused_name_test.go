@@ -182,7 +182,7 @@ func TestDirectRetryStaysWithRemovedOwner(t *testing.T) {
 	}
 	expect(must(retry(direct, old, false)), removed)
 
-	resumed := must(direct.ResumeWorkflow(ctx, workflow, retries.Changes{})).ID()
+	resumed := must(ops.Wrap(direct).Resume(ctx, workflow, retries.Changes{}))[0].As.ID
 	expect(must(direct.Steps(ctx, resumed))[0].ID, removed)
 	var hook task.ID
 	f.await("the hook", func() bool {

@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/data/output"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/internal/sys/metrics"
-	"github.com/mwqueue/mw/submit/output"
 	"github.com/mwqueue/mw/task"
 )
 

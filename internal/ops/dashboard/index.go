@@ -8,8 +8,6 @@ import (
 	"unicode/utf8"
 	"unique"
 
-	"github.com/mwqueue/mw/internal/client"
-	"github.com/mwqueue/mw/internal/client/repair"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/jobscript"
 	"github.com/mwqueue/mw/internal/policy/workflow"
@@ -210,7 +208,7 @@ func (x *index) put(t submit.Task, attempts []submit.Attempt, now time.Time) {
 	if e.kind == KindArray {
 		e.setElements(t.Spec.Array, t.Elements, now)
 		e.array.hasRetries = t.Spec.Retries > 0
-		if list := client.InterruptionsOf(t).List; len(list) > 0 || t.Ended.IsZero() { // A listing of the history omits them.
+		if list := submit.InterruptionsOf(t).List; len(list) > 0 || t.Ended.IsZero() { // A listing of the history omits them.
 			e.array.interruptions = list
 		}
 	}
@@ -222,12 +220,12 @@ func (x *index) put(t submit.Task, attempts []submit.Attempt, now time.Time) {
 func (e *entry) setSpec(t submit.Task) {
 	s := t.Spec
 	e.name, e.command, e.kind = shorten(s.Name), commandOf(s), kindOf(s, t.Elements)
-	e.handler, e.origin = intern(client.HandlerOf(s, t.SpecGone)), seal.OriginOf(t.ID, &s)
+	e.handler, e.origin = intern(submit.HandlerOf(s, t.SpecGone)), seal.OriginOf(t.ID, &s)
 	if e.handler != "" {
 		e.arguments = argumentsOf(t)
 	}
 	e.owner, e.queue, e.relations = intern(s.Owner), intern(s.QueueName()), noRelations
-	r := relations{schedule: s.Schedule, scheduledAt: millisOf(s.ScheduledAt), stepOf: s.StepOf, retryOf: repair.Replaced(s), retryRoot: s.RetryRoot, hookOf: s.HookOf, labels: s.Labels}
+	r := relations{schedule: s.Schedule, scheduledAt: millisOf(s.ScheduledAt), stepOf: s.StepOf, retryOf: submit.Replaced(s), retryRoot: s.RetryRoot, hookOf: s.HookOf, labels: s.Labels}
 	for _, a := range ops.Dependencies(s) {
 		r.after = append(r.after, a.Task)
 	}

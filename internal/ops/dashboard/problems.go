@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/client/explain"
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/workflow"
@@ -154,7 +153,7 @@ func (s *Service) blockedWaits(ctx context.Context, waiters []task.ID, now time.
 	if err != nil {
 		return nil, err
 	}
-	waits, err := explain.ReadWaits(ctx, session, waiters)
+	waits, err := submit.ReadWaits(ctx, session, waiters)
 	return workflow.BlockedWaits(waits, now), err
 }
 

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/client/explain"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -34,7 +33,7 @@ func (q *Queue) collectUpstreamWaits(ctx context.Context, s *coordinator.Session
 		}
 	}
 	slices.SortFunc(ids, task.CompareIDs)
-	q.upstreamWaits, err = explain.ReadWaits(ctx, s, slices.Compact(ids))
+	q.upstreamWaits, err = submit.ReadWaits(ctx, s, slices.Compact(ids))
 	return err
 }
 

@@ -47,7 +47,7 @@ func TestRegularRunsExcludeManualRunsAndRetries(t *testing.T) {
 		retry, past := task.Spec{Handler: "work", Held: true, Name: name, Schedule: name}, time.Now().AddDate(-1, 0, -1)
 		var clients sync.WaitGroup
 		clients.Go(func() { _, _ = c.RunSchedule(ctx, name) })
-		clients.Go(func() { _, _ = c.Resubmit(ctx, retry, retry, submit.Elements{}) })
+		clients.Go(func() { _, _ = c.Repairer().Resubmit(ctx, retry, retry, submit.Elements{}) })
 		_, _, err := c.SetSchedule(ctx, name, func(s *task.Schedule, _ bool) error { s.Last = past; return nil })
 		must(0, err)
 		clients.Wait()

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/mwqueue/mw/internal/client"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -67,7 +66,7 @@ func TestHandlerFilterHoldsInLongQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startSteppedCluster(t)
 		wanted := c.submit(task.Spec{Handler: "wanted"})
-		others := slices.Repeat([]task.Spec{{Handler: "other"}}, 2*client.NewestTasks+1)
+		others := slices.Repeat([]task.Spec{{Handler: "other"}}, 2*submit.NewestTasks+1)
 		must(ops.Unwrap(c.queue.(ops.Direct)).SubmitMany(t.Context(), others))
 		c.settle()
 		wantSelected(t, c.queue, submit.Query{Handler: "wanted", States: []string{submit.StateWaiting}}, wanted)

@@ -181,7 +181,7 @@ var coveredStates = map[string]state{
 
 func TestEveryStateIsInTheTable(t *testing.T) {
 	all := constants(t, "task", func(_, typ string) bool { return typ == "Status" })
-	maps.Copy(all, constants(t, "internal/client", func(name, _ string) bool { return strings.HasPrefix(name, "State") }))
+	maps.Copy(all, constants(t, "submit", func(name, _ string) bool { return strings.HasPrefix(name, "State") }))
 	delete(all, "StateRunning") // These two are filters of a listing.
 	delete(all, "StateRetried")
 	for name, value := range all {

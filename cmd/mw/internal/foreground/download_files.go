@@ -10,9 +10,9 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
 	"github.com/mwqueue/mw/internal/data/blob"
+	"github.com/mwqueue/mw/internal/data/output"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
-	"github.com/mwqueue/mw/submit/output"
 )
 
 // A FileSource passes files to the read function. It transfers their contents only if contents is true.

@@ -1,0 +1,134 @@
+package submit
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/task"
+)
+
+// HoldWorkflow pauses a workflow. It holds the workflow and its unfinished steps, and records which of those holds
+// belong to the pause. It does not hold finally steps, because they would block a later cancellation.
+func (c *Client) HoldWorkflow(ctx context.Context, id task.ID) error {
+	isPaused := func(s task.Spec) bool { return !s.Finally }
+	steps, err := c.unfinishedSteps(ctx, id, isPaused)
+	if err != nil {
+		return err
+	}
+	if err := c.pause(ctx, id, steps); err != nil || len(steps) > 0 {
+		return err
+	}
+	// The master may have created the steps before it has held the workflow.
+	if steps, err = c.unfinishedSteps(ctx, id, isPaused); err != nil || len(steps) == 0 {
+		return err
+	}
+	return c.pause(ctx, id, steps)
+}
+
+// pause holds a workflow and the given steps.
+func (c *Client) pause(ctx context.Context, id task.ID, steps []task.ID) error {
+	targets := append(steps, id)
+	err := c.changePause(ctx, task.ControlHold, id, targets)
+	if errors.Is(err, ErrNotUnderstood) {
+		return c.controlWorkflow(ctx, task.ControlHold, id, targets)
+	}
+	return err
+}
+
+// ReleaseWorkflow ends the hold of a workflow, and the holds that [Client.HoldWorkflow] has put on its steps. Other
+// holds of steps stay in effect. If the workflow itself is not held, ReleaseWorkflow releases all its steps.
+func (c *Client) ReleaseWorkflow(ctx context.Context, id task.ID) error {
+	isHeld, isRecorded, err := c.readPause(ctx, id)
+	if err != nil {
+		return err
+	}
+	// Without a record, any hold may belong to the pause, except the hold in a step's spec.
+	steps, err := c.unfinishedSteps(ctx, id, func(s task.Spec) bool { return !isHeld || !isRecorded && !s.Held })
+	if err != nil {
+		return err
+	}
+	releasesSteps := len(steps) > 0
+	if isHeld {
+		all, err := c.unfinishedSteps(ctx, id, func(task.Spec) bool { return true })
+		releasesSteps = len(all) > 0
+		if err == nil {
+			err = c.changePause(ctx, task.ControlRelease, id, all)
+		}
+		if errors.Is(err, ErrNotUnderstood) {
+			steps, err = c.unfinishedSteps(ctx, id, func(s task.Spec) bool { return !s.Held })
+		}
+		if err != nil {
+			return err
+		}
+	}
+	err = c.controlWorkflow(ctx, task.ControlRelease, id, append(steps, id))
+	if releasesSteps && errors.Is(err, ErrFinal) { // The released steps can finish before the workflow's own request arrives.
+		return nil
+	}
+	return err
+}
+
+// readPause reports whether a workflow is held. The second result is false if a plain hold request has held it. Clients and
+// masters before version 1.3.0 use such requests for the steps too.
+func (c *Client) readPause(ctx context.Context, id task.ID) (isHeld, isRecorded bool, err error) {
+	err = c.WithSession(ctx, func(s *coordinator.Session) error {
+		got := s.GetEach(ctx, []string{task.Path(id), task.HeldPath(id)})
+		if errors.Is(got[1].Err, coordinator.ErrNoNode) {
+			spec, _ := task.ParseSpec(got[0].Bytes) // an invalid spec is not held
+			isHeld, isRecorded = spec.Held, true
+			return got[0].Err
+		}
+		isHeld, isRecorded = task.ParseHeld(got[1].Bytes), string(got[1].Bytes) == records.BulkPaused
+		return got[1].Err
+	})
+	if errors.Is(err, coordinator.ErrNoNode) { // The workflow has just moved to the history.
+		err = ErrFinal
+	}
+	if err != nil {
+		return false, false, fmt.Errorf("submit: release %s: %w", id, err)
+	}
+	return isHeld, isRecorded, nil
+}
+
+// unfinishedSteps returns the selected unfinished steps that were created for a workflow.
+func (c *Client) unfinishedSteps(ctx context.Context, id task.ID, selects func(task.Spec) bool) (ids []task.ID, err error) {
+	steps, err := c.Steps(ctx, id)
+	for _, s := range steps {
+		if s.Spec.StepOf == id && s.Ended.IsZero() && selects(s.Spec) {
+			ids = append(ids, s.ID)
+		}
+	}
+	return ids, err
+}
+
+// changePause sends bulk requests with [records.PauseCapability], and waits for them. The error wraps
+// [ErrNotUnderstood] if the master lacks that capability.
+func (c *Client) changePause(ctx context.Context, control string, workflow task.ID, targets []task.ID) error {
+	b := bulkCall{c: c, control: control, isPause: true}
+	return firstRefusal(workflow, func(answered func(task.ID, error)) error {
+		b.answered = answered
+		return b.run(ctx, targets)
+	})
+}
+
+// controlWorkflow applies an ordinary hold or release to a workflow and some of its steps.
+func (c *Client) controlWorkflow(ctx context.Context, control string, workflow task.ID, targets []task.ID) error {
+	return firstRefusal(workflow, func(answered func(task.ID, error)) error {
+		return c.controlMany(ctx, control, targets, answered)
+	})
+}
+
+// firstRefusal returns the first error of a request. It ignores steps that have finished in the meantime.
+func firstRefusal(workflow task.ID, send func(answered func(task.ID, error)) error) error {
+	var first error
+	err := send(func(id task.ID, err error) {
+		if id == workflow || !errors.Is(err, ErrFinal) {
+			first = cmp.Or(first, err)
+		}
+	})
+	return cmp.Or(err, first)
+}

@@ -1,0 +1,47 @@
+package submit
+
+import (
+	"context"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/task"
+)
+
+// The clients of the HTTP API give every task a random idempotency key, so a lookup almost never finds one. A busy
+// master therefore sends such a transaction without the lookup. The transaction fails if a key's znode exists, and
+// the submit then starts again with the lookup. This saves one of a submit's two round trips.
+
+const (
+	// maxSnapshotAge is how long after a transaction its task's number is a useful start for a later lookup; see [task.Key].From.
+	maxSnapshotAge = time.Second
+
+	// probePeriod is how long all submits look up their keys after a repeated key or a failure. A rejected
+	// transaction costs much more than a lookup.
+	probePeriod = 5 * time.Second
+)
+
+// maySkipProbe reports whether the transaction alone can prove that the batch's keys are unused, and is likely to.
+func (sub *submission) maySkipProbe() bool {
+	b, c := sub.b, sub.c
+	hasOnlyPlainKeys := b.isIndependent && len(b.guards) == 1 && !b.keysExpire && b.debounced == nil && b.hasKeyNodes()
+	isLikely := isWithin(&c.lastCommit, maxSnapshotAge) && !isWithin(&c.lastRepeat, probePeriod)
+	isFirstTry := b.nodes == nil && !b.sent
+	return hasOnlyPlainKeys && isLikely && isFirstTry
+}
+
+// tryUnprobed sends the batch on the cached snapshot. If it returns no IDs and no error, it has created nothing.
+func (sub *submission) tryUnprobed(ctx context.Context, s *coordinator.Session) ([]task.ID, error) {
+	at, err := sub.c.currentSnapshot(ctx, s)
+	if err != nil || at.fence.path != task.KeysPath {
+		return nil, nil // The lookup reports a lasting error.
+	}
+	sub.at, sub.b.isUnprobed, sub.b.reusesTerm = at, true, true
+	ids, err := sub.createAt(ctx, s)
+	if err == nil || sub.lost.known {
+		return ids, err
+	}
+	// No other rule may refuse a repeated submit, so every error needs the lookup.
+	sub.c.lastRepeat.Store(new(time.Now()))
+	return nil, nil
+}

@@ -1,0 +1,98 @@
+package submit
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/policy/retries"
+	"github.com/mwqueue/mw/internal/store/lookup"
+	"github.com/mwqueue/mw/task"
+)
+
+// A RetryIndex sets RetriedAs in a listing. A retry is newer than its original, so a scan from newest
+// to oldest sees the retry first.
+type RetryIndex struct {
+	later map[task.ID][]retries.Link // the retries seen so far, by root and by original
+}
+
+func (x *RetryIndex) add(l retries.Link) {
+	if x.later == nil {
+		x.later = make(map[task.ID][]retries.Link)
+	}
+	x.later[l.FamilyRoot()] = append(x.later[l.FamilyRoot()], l)
+	if l.Of != "" && l.Of != l.FamilyRoot() {
+		x.later[l.Of] = append(x.later[l.Of], l)
+	}
+}
+
+// AddUnindexed adds the unindexed retries from the given task on, which a later page of a listing omits.
+func (x *RetryIndex) AddUnindexed(ctx context.Context, s *coordinator.Session, f *lookup.Finder, first task.ID) error {
+	from, ok := first.Seq()
+	if !ok {
+		return nil
+	}
+	links, err := f.Unindexed(ctx, s, from)
+	for _, l := range links {
+		x.add(l)
+	}
+	return err
+}
+
+// AddIndexed adds the indexed retries of the selected tasks, for a view that does not read all newer tasks.
+func (x *RetryIndex) AddIndexed(ctx context.Context, s *coordinator.Session, tasks []Task, selects func(Task) bool) error {
+	var ids []task.ID
+	for _, t := range tasks {
+		if selects(t) {
+			ids = append(ids, t.ID, retries.LinkOf(t.ID, t.Spec).FamilyRoot())
+		}
+	}
+	links, err := lookup.Indexed(ctx, s, ids...)
+	for _, l := range links {
+		x.add(l)
+	}
+	return err
+}
+
+// Annotate sets RetriedAs on each task. The tasks must be sorted newest first, and must be older
+// than the tasks of earlier successful calls. After an error, the call may be repeated.
+func (x *RetryIndex) Annotate(ctx context.Context, s *coordinator.Session, tasks []Task) error {
+	for i := range tasks {
+		t := &tasks[i]
+		link := retries.LinkOf(t.ID, t.Spec)
+		later := x.LaterRuns(*t)
+		if link.IsRetry() {
+			x.add(link)
+		}
+		t.RetriedAs = retries.Successor(t.ID, later)
+		mayBeArray := t.Spec.Array != nil || t.SpecGone
+		if len(later) == 0 || !mayBeArray && IsUnsuccessful(*t) {
+			continue
+		}
+		if !IsUnsuccessful(*t) { // only a direct retry is shown
+			t.RetriedAs = retries.Successor(t.ID, slices.DeleteFunc(later, func(l retries.Link) bool { return l.Of != t.ID }))
+			continue
+		}
+		family, err := lookup.Read(ctx, s, append([]retries.Link{link}, later...))
+		if err != nil {
+			return err
+		}
+		// A retry that may never start must not hide the failure from the next "mw retry --state failed".
+		family = slices.DeleteFunc(family, func(run retries.Run) bool { return run.Unstored && run.ID != t.ID })
+		t.RetriedAs = ""
+		if len(family) > 0 && family[0].ID == t.ID {
+			t.RetriedAs = family.Outcome().ReplacedBy
+		}
+	}
+	return nil
+}
+
+// Clone returns a copy of the index.
+func (x *RetryIndex) Clone() RetryIndex { return RetryIndex{maps.Clone(x.later)} }
+
+// LaterRuns returns the known runs of t's family that are newer than t.
+func (x *RetryIndex) LaterRuns(t Task) []retries.Link {
+	link := retries.LinkOf(t.ID, t.Spec)
+	return link.Later(lookup.Sorted(slices.Concat(x.later[t.ID], x.later[link.FamilyRoot()])))
+}

@@ -1,0 +1,310 @@
+package submit
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/policy/placement"
+	"github.com/mwqueue/mw/internal/security/direct"
+	"github.com/mwqueue/mw/internal/store/lookup"
+	"github.com/mwqueue/mw/internal/store/taskstore"
+	"github.com/mwqueue/mw/task"
+)
+
+// A Master queries the master's HTTP endpoints for data that only the master has, or that
+// would take many reads to compute from the znodes.
+type Master struct {
+	servers []string // the coordination servers; used to guess the master's address
+	log     zerolog.Logger
+
+	timedOut atomic.Pointer[time.Time] // when a shortcut last timed out
+	coverage atomic.Pointer[cachedCoverage]
+	members  atomic.Pointer[cachedMembers]
+}
+
+// newMaster returns a Master for the queue on the given coordination servers.
+func newMaster(servers []string, log zerolog.Logger) *Master {
+	return &Master{servers: servers, log: log}
+}
+
+// Query sends a GET request to the active or most recent master, and decodes the JSON response.
+func (m *Master) Query(ctx context.Context, s *coordinator.Session, path string, response any) error {
+	data, _, err := s.Get(ctx, task.AssignPath)
+	if err != nil {
+		return err
+	}
+	at := task.ParseTerm(data).Direct
+	if at == (task.Direct{}) {
+		return errors.New("the master does not accept direct connections")
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+at.Addr+path, nil)
+	if err != nil {
+		return err
+	}
+	client := &http.Client{Transport: direct.Transport(at, direct.Addrs(at, s.LocalAddr(), m.servers)...)}
+	resp, err := client.Do(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode == http.StatusNotFound {
+		return ErrUnsupportedQuery
+	}
+	if resp.StatusCode != http.StatusOK {
+		return errors.New(resp.Status)
+	}
+	return json.NewDecoder(resp.Body).Decode(response)
+}
+
+// QueryWithin is like Query, with a timeout.
+func (m *Master) QueryWithin(ctx context.Context, s *coordinator.Session, timeout time.Duration, path string, response any) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return m.Query(ctx, s, path, response)
+}
+
+// Shortcut sends a query whose response only saves reads, and reports whether it succeeded. After a timeout, it
+// sends no query for a while, because a firewall may block the master's port.
+func (m *Master) Shortcut(ctx context.Context, s *coordinator.Session, path string, response any) bool {
+	const pause = 10 * time.Second
+	if at := m.timedOut.Load(); at != nil && time.Since(*at) < pause {
+		return false
+	}
+	asking, cancel := context.WithTimeout(ctx, ShortQueryTimeout)
+	defer cancel()
+	err := m.Query(asking, s, path, response)
+	if asking.Err() != nil && ctx.Err() == nil {
+		m.timedOut.Store(new(time.Now()))
+	}
+	return err == nil
+}
+
+// Holders is the [taskstore.Locator] of a client. Without IDs, or with too many for a URL, it returns all workers.
+func (m *Master) Holders(ctx context.Context, s *coordinator.Session, ids []task.ID) (workers []placement.Worker, ok bool) {
+	const maxIDs = 2000
+	query := make(url.Values)
+	if len(ids) <= maxIDs {
+		for _, id := range ids {
+			query.Add("task", string(id))
+		}
+	}
+	ok = m.Shortcut(ctx, s, "/holders?"+query.Encode(), &workers)
+	return workers, ok && workers != nil
+}
+
+type cachedCoverage struct {
+	lookup.Coverage
+	session *coordinator.Session
+	at      time.Time
+}
+
+// retryCoverage implements [lookup.Finder].AskMaster. A bulk operation reuses the response for a moment.
+func (m *Master) retryCoverage(ctx context.Context, s *coordinator.Session) lookup.Coverage {
+	const maxAge = 200 * time.Millisecond
+	c := m.coverage.Load()
+	if c == nil || c.session != s || time.Since(c.at) > maxAge {
+		c = &cachedCoverage{session: s, at: time.Now()}
+		m.Shortcut(ctx, s, "/retries", &c.Coverage)
+		m.coverage.Store(c)
+	}
+	return c.Coverage
+}
+
+// A cachedMembers value is a subset of master.View, with the time of its query.
+type cachedMembers struct {
+	Role    string
+	Members []struct{ Knows string }
+	at      time.Time
+}
+
+// allKnow reports whether the active master and its standbys have a capability. It returns false if the master
+// does not respond. A bulk operation reuses the response for a moment.
+func (m *Master) allKnow(ctx context.Context, s *coordinator.Session, capability string) bool {
+	const maxAge = time.Second
+	view := m.members.Load()
+	if view == nil || time.Since(view.at) > maxAge {
+		view = new(cachedMembers)
+		if !m.Shortcut(ctx, s, "/board", view) {
+			view.Members = nil
+		}
+		view.at = time.Now()
+		m.members.Store(view)
+	}
+	for _, member := range view.Members {
+		if !slices.Contains(strings.Split(member.Knows, ","), capability) {
+			return false
+		}
+	}
+	return view.Role == "leading" && len(view.Members) > 0
+}
+
+// ErrUnsupportedQuery reports that the master is too old to have the requested endpoint.
+var ErrUnsupportedQuery = errors.New("the master does not support this query")
+
+const (
+	// NewestTasks is the number of recent tasks that a search by name or handler always reads, because the
+	// master's index may not contain them yet.
+	NewestTasks = 1000
+
+	// Timeouts for queries to the master, which may be unreachable from this machine.
+	// LongQueryTimeout applies if the fallback is to read all tasks, and ShortQueryTimeout if the
+	// fallback is cheap.
+	LongQueryTimeout  = 5 * time.Second
+	ShortQueryTimeout = time.Second
+)
+
+// findIndexed returns the tasks that may have the query's name or, without a name, its handler, newest first. It uses
+// the master's index, because reading a million specs takes minutes. ok is false if the query has neither filter, if
+// the queue is too small to need the index, or if the master gives no usable response.
+func (m *Master) findIndexed(ctx context.Context, s *coordinator.Session, q Query, within time.Duration) (ids []task.ID, ok bool) {
+	if !q.isIndexed() {
+		return nil, false
+	}
+	next, stat, err := taskstore.Counter(ctx, s)
+	if err != nil || stat.NumChildren <= 2*NewestTasks {
+		return nil, false
+	}
+	// Even a former master's response is usable; it is merely missing more of the newest tasks.
+	var answer task.Named
+	path, query := "/tasks", url.Values{"name": {q.Name}}
+	if q.Name == "" {
+		path, query = "/tasks/by-handler", url.Values{"handler": {q.Handler}}
+	}
+	query.Set("below", fmt.Sprint(uint32(next)))
+	err = m.QueryWithin(ctx, s, within, path+"?"+query.Encode(), &answer)
+	if err == nil {
+		ids, ok = nameCandidates(answer, stat.Czxid, next)
+	}
+	if !ok {
+		m.log.Debug().Err(err).Msg("cannot look up tasks by name or handler on the master")
+	}
+	return ids, ok
+}
+
+// nameCandidates combines the tasks in the master's response with the newest tasks, and returns the
+// IDs newest first. The tasksCzxid and next parameters are the creation zxid and the next sequence
+// number of /tasks at the time of the query. ok is false if the response is too stale, or refers to
+// a /tasks with another creation zxid.
+func nameCandidates(n task.Named, tasksCzxid int64, next task.Seq) (ids []task.ID, ok bool) {
+	from := n.Next - NewestTasks
+	if n.Tree != tasksCzxid || n.Next.Compare(next) > 0 || next-from > maxScan {
+		return nil, false
+	}
+	numbers := slices.DeleteFunc(n.Tasks, func(number task.Seq) bool { return number-from < next-from })
+	for number := from; number != next; number++ {
+		numbers = append(numbers, number)
+	}
+	slices.SortFunc(numbers, task.Seq.Compare)
+	for _, number := range slices.Backward(numbers) {
+		ids = append(ids, number.TaskID())
+	}
+	return ids, true
+}
+
+// CountQueues returns the master's per-queue counts, or nil if the master does not respond.
+func (m *Master) CountQueues(ctx context.Context, s *coordinator.Session) (states []task.QueueState) {
+	if err := m.QueryWithin(ctx, s, ShortQueryTimeout, "/queues", &states); err != nil {
+		m.log.Debug().Err(err).Msg("cannot read queue counts from the master")
+		return nil
+	}
+	return states
+}
+
+// ReadLimits returns the named limits, and omits names that have no limit. The "counted" result
+// reports whether the master supplied the usage of the limits.
+func (m *Master) ReadLimits(ctx context.Context, s *coordinator.Session, names []string) (limits []task.LimitState, counted bool, err error) {
+	for _, name := range names {
+		if task.CheckLimit(name) != nil {
+			continue
+		}
+		data, _, err := s.Get(ctx, task.LimitPath(name))
+		if err == nil {
+			limits = append(limits, task.LimitState{Name: name, Limit: task.ParseLimit(data)})
+		} else if !errors.Is(err, coordinator.ErrNoNode) {
+			return nil, false, err
+		}
+	}
+	if len(limits) == 0 {
+		return nil, true, nil
+	}
+	var states []task.LimitState
+	if err := m.QueryWithin(ctx, s, ShortQueryTimeout, "/limits", &states); err != nil {
+		m.log.Debug().Err(err).Msg("cannot read limit usage from the master")
+		return limits, false, nil
+	}
+	for i, l := range limits {
+		if at := slices.IndexFunc(states, func(s task.LimitState) bool { return s.Name == l.Name }); at >= 0 {
+			limits[i] = states[at]
+			limits[i].Limit = l.Limit // the master's copy may be stale
+		}
+	}
+	return limits, true, nil
+}
+
+// ReadQueues returns the stored settings of all queues.
+func ReadQueues(ctx context.Context, s *coordinator.Session) (map[string]task.Queue, error) {
+	return ReadRecords(ctx, s, task.QueuesPath, task.ParseQueue)
+}
+
+// MergeQueues combines the stored settings with the master's task counts, and sorts the queues by
+// name. The result always includes the default queue.
+func MergeQueues(settings map[string]task.Queue, states []task.QueueState) (queues []task.QueueState) {
+	all := map[string]task.QueueState{task.DefaultQueue: {}}
+	for name := range settings {
+		all[name] = task.QueueState{}
+	}
+	for _, q := range states {
+		all[q.Name] = q
+	}
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		q := all[name]
+		q.Name, q.Queue = name, settings[name] // the master's copy of the settings may be stale
+		queues = append(queues, q)
+	}
+	return queues
+}
+
+// Leads reports whether there is an active master.
+func (c *Client) Leads(ctx context.Context) (bool, error) {
+	return Fetch(ctx, c, "check for an active master", func(s *coordinator.Session) (bool, error) {
+		_, leads, err := s.Exists(ctx, task.MasterPath)
+		return leads, err
+	})
+}
+
+// Startable asks the active master which waiting tasks would start if enough workers like w joined.
+// It needs a direct connection to the master.
+func (c *Client) Startable(ctx context.Context, w task.Registration) (s placement.Startable, err error) {
+	err = c.WithSession(ctx, func(session *coordinator.Session) error {
+		return c.Master().QueryWithin(ctx, session, LongQueryTimeout, "/startable?worker="+url.QueryEscape(string(w.Encode())), &s)
+	})
+	if errors.Is(err, ErrUnsupportedQuery) {
+		err = errors.New("the master is too old for autoscaling: upgrade it")
+	}
+	if err != nil {
+		return placement.Startable{}, fmt.Errorf("submit: ask the master for waiting tasks: %w", err)
+	}
+	return s, nil
+}
+
+// ReadBoard decodes the active master's /api/board view into view. It returns an error if the
+// master is unreachable or does not serve the view.
+func (c *Client) ReadBoard(ctx context.Context, view any) error {
+	err := c.WithSession(ctx, func(s *coordinator.Session) error { return c.Master().Query(ctx, s, "/board", view) })
+	if err != nil {
+		return fmt.Errorf("submit: read the master's scheduler state: %w", err)
+	}
+	return nil
+}

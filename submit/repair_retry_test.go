@@ -1,0 +1,149 @@
+package submit_test
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+)
+
+// submitArray submits an array with the given values.
+func (q *queue) submitArray(spec task.Spec, values ...string) task.ID {
+	q.t.Helper()
+	var packed array.Values
+	for _, v := range values {
+		check(q.t, packed.Add(json.RawMessage(`"`+v+`"`)))
+	}
+	blocks, firsts := packed.Blocks()
+	spec.Array = &task.Array{Count: len(values), First: 1, Values: firsts}
+	return must(q.client.SubmitArray(q.t.Context(), spec, submit.Elements{Values: blocks})).ID()
+}
+
+func after(id task.ID, spec task.Spec) task.Spec {
+	spec.After = []task.After{{Task: id}}
+	return spec
+}
+
+func TestRetrySubmitsDependenciesFirst(t *testing.T) {
+	withCluster(t, func(t *testing.T, q *queue) {
+		q.fail("build")
+		build := q.submit(job("build"))
+		deploy := q.submit(after(build, job("deploy")))
+		q.wantRuns("build")
+		q.fail()
+		if as, err := q.retry(submit.RetryTargets{IDs: []task.ID{deploy}}); !errors.Is(err, submit.ErrWouldSkip) {
+			t.Errorf("retry of the dependent alone = %v, %v, want %v", as, err, submit.ErrWouldSkip)
+		}
+
+		as := must(q.retry(submit.RetryTargets{IDs: []task.ID{deploy, build}}))
+
+		q.wantRuns("build", "deploy")
+		if spec := q.task(as[0]).Spec; spec.RetryOf != deploy || spec.After[0].Task != as[1] {
+			t.Errorf("the first result retries %s after %v, want %s after %s", spec.RetryOf, spec.After, deploy, as[1])
+		}
+		if got := must(q.Representative(t.Context(), build)); got != as[1] {
+			t.Errorf("%s stands for the failed task, want its retry %s", got, as[1])
+		}
+	})
+}
+
+func TestRetryIncludesDependentsOfARetryThatFailsImmediately(t *testing.T) {
+	withCluster(t, func(t *testing.T, q *queue) {
+		q.fail("build")
+		build := q.submit(job("build"))
+		deploy := q.submit(after(build, job("deploy")))
+		q.wantRuns("build")
+
+		var as []task.ID
+		targets := submit.RetryTargets{IDs: []task.ID{build, deploy}, Matched: true}
+		check(t, q.Retry(t.Context(), targets, func(r submit.Rerun, err error) error {
+			settle() // The first retry fails before the second is submitted.
+			if err == nil {
+				as = append(as, r.As.ID())
+			}
+			return err
+		}))
+
+		if len(as) != 2 || q.task(as[1]).Spec.After[0].Task != as[0] {
+			t.Errorf("the retries are %v, want two, of which the second depends on the first", as)
+		}
+	})
+}
+
+func TestRetryOfArrayByFilterRunsOnlyFailedElements(t *testing.T) {
+	withCluster(t, func(t *testing.T, q *queue) {
+		q.fail("b")
+		ids := []task.ID{q.submitArray(task.Spec{Handler: "job"}, "a", "b", "c")}
+		q.wantRuns("a", "b", "c")
+		q.fail()
+
+		must(q.retry(submit.RetryTargets{IDs: ids, Matched: true}))
+		q.wantRuns("b")
+		if o := must(q.Outcome(t.Context(), ids[0])); !o.Succeeded() {
+			t.Errorf("with its retry, the array is %s, want done", o.Status)
+		}
+
+		must(q.retry(submit.RetryTargets{IDs: ids}))
+		q.wantRuns("a", "b", "c")
+	})
+}
+
+func TestFailedElementsAreRetriedOnce(t *testing.T) {
+	withCluster(t, func(t *testing.T, q *queue) {
+		q.fail("b")
+		id := q.submitArray(task.Spec{Handler: "job"}, "a", "b")
+		q.wantRuns("a", "b")
+		failed := func() *submit.ElementSelection {
+			return &submit.ElementSelection{ID: id, Ranges: []array.Range{{First: 1, Last: 1}}, ByState: true}
+		}
+
+		retry := must(q.RetryElements(t.Context(), failed()))
+		_, err := q.RetryElements(t.Context(), failed())
+
+		if retried, ok := errors.AsType[*submit.RetriedError](err); !ok || retried.As != retry.ID() {
+			t.Errorf("the second retry fails with %v, want a RetriedError that names %s", err, retry.ID())
+		}
+		q.wantRuns("b")
+	})
+}
+
+// An older master would merge new items with the old elements, so the retry must keep the old items.
+func TestFanOutRetryAwaitsItemsOnlyIfMasterComparesThem(t *testing.T) {
+	for _, compares := range []bool{true, false} {
+		t.Run(fmt.Sprint("compares=", compares), func(t *testing.T) {
+			withoutMaster(t, func(t *testing.T, q *queue) {
+				isUnknown := func(word string) bool { return !compares && word == submit.WordBehindOlder }
+				must(q.session.CampaignAs(t.Context(), task.Term{Master: "m1:1", Knows: slices.DeleteFunc(slices.Clone(task.Words()), isUnknown)}))
+				source := q.submit(task.Spec{Shell: "list"})
+				q.finish(source, task.StatusDone, task.Attempt{Outcome: task.OutcomeDone})
+				fanOut := q.submitArray(task.Spec{Shell: "use {}", After: []task.After{{Task: source, Each: task.EachItem}}}, "a", "b")
+				q.failElements(fanOut, 2)
+
+				as := must(q.retry(submit.RetryTargets{IDs: []task.ID{source, fanOut}}))
+
+				if got := q.task(as[1]).Spec.AwaitsItems(); got != compares {
+					t.Errorf("the retry awaits items = %v, want %v", got, compares)
+				}
+			})
+		})
+	}
+}
+
+// failElements records that all n elements of an array have failed, as a master would.
+func (q *queue) failElements(id task.ID, n int) {
+	progress := array.NewProgress(n)
+	failed, _ := array.LetterOf(task.StatusFailed)
+	progress.End(array.Range{Last: n - 1}, failed)
+	counts := progress.Counts().Encode()
+	must(q.session.Multi(q.t.Context(),
+		coordinator.CreateOp(array.BlockPath(id, 0), progress.Block(0), coordinator.Persistent),
+		coordinator.CreateOp(array.CountsPath(id), counts, coordinator.Persistent),
+	))
+	q.finish(id, task.StatusFailed, task.Attempt{Outcome: task.OutcomeFailed, Elements: counts})
+}

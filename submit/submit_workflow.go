@@ -1,0 +1,260 @@
+package submit
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/policy/workflow"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/security/caller"
+	"github.com/mwqueue/mw/task"
+)
+
+// SubmitWorkflow submits a spec that has a [task.Workflow] with a plan. It creates the workflow and
+// its steps atomically, like [Client.SubmitTogether], and returns the steps in the order of the plan.
+// The "reused" parameter lists existing tasks that count as further steps.
+//
+// If the spec's key matches a workflow, SubmitWorkflow returns that workflow. If the key is unique,
+// it then returns no steps, because the existing workflow may have other steps.
+//
+// An older master has no workflow objects. If the spec needs no more than an atomic submit,
+// SubmitWorkflow then creates only the steps, and the workflow's handle is nil.
+func (c *Client) SubmitWorkflow(ctx context.Context, spec task.Spec, reused ...task.ID) (w *Handle, steps []*Handle, err error) {
+	return c.SubmitWorkflowWith(ctx, spec, reused, Options{})
+}
+
+// SubmitWorkflowWith is like [Client.SubmitWorkflow], with options.
+func (c *Client) SubmitWorkflowWith(ctx context.Context, spec task.Spec, reused []task.ID, o Options) (w *Handle, steps []*Handle, err error) {
+	if spec.Workflow == nil || len(spec.Workflow.Plan)+len(reused) == 0 {
+		return nil, nil, errors.New("submit: the workflow has no steps")
+	}
+	if err := spec.Validate(); err != nil {
+		return nil, nil, fmt.Errorf("submit: %w", err)
+	}
+	if spec.Version >= 2 && spec.ScheduledAt.IsZero() {
+		inherited, err := c.timeOf(ctx, spec.Parent)
+		if err != nil {
+			return nil, nil, err
+		}
+		spec.ScheduledAt = cmp.Or(inherited, time.Now().UTC().Truncate(time.Second))
+	}
+	t := &groupSubmit{
+		c: c, members: membersOf(spec.Workflow, spec.Labels), handles: make([]*Handle, len(spec.Workflow.Plan)),
+		workflow: &spec, options: o, stepOptions: Options{StepKey: o.StepKey},
+	}
+	if !spec.Unique {
+		t.key = spec.Key
+	}
+	if err := t.findExisting(ctx); err != nil {
+		return nil, nil, err
+	}
+	untraced, _ := withoutStepTraces(spec)
+	stored, err := withoutPlan(untraced)
+	if err == nil {
+		stored, err = c.sealHooks(ctx, stored)
+	}
+	if err == nil {
+		stored, err = c.keepWorkflowOwner(ctx, stored)
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	if spec.Unique && spec.Debounce == nil {
+		t.start, err = t.submitOrJoin(ctx, stored)
+	} else {
+		t.start, err = t.submitStart(ctx, stored)
+	}
+	var holder task.ID // a task with the unique key that may never start
+	switch {
+	case c.fallsBackToGroup(ctx, spec, err):
+		steps, err = c.SubmitTogether(ctx, t.key, t.members)
+		return nil, steps, err
+	case err != nil:
+	case t.start.joined && spec.Unique:
+		holder, t.handles = t.start.id, nil
+	default:
+		if err = t.completeWorkflow(ctx, reused); mayStartOver(spec, err) {
+			holder = t.start.id
+		} else if err != nil { // A conflict over a step's key discards nothing.
+			return nil, nil, err
+		}
+	}
+	if spec.Unique {
+		var isFreed bool
+		if isFreed, err = c.discardHolder(ctx, &o, holder, err); isFreed {
+			return c.SubmitWorkflowWith(ctx, spec, reused, o)
+		}
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	return t.start, t.handles, nil
+}
+
+// submitOrJoin is like submitStart for a workflow with a unique key. If an unfinished task holds the
+// key, submitOrJoin returns that task, even if its spec differs.
+func (t *groupSubmit) submitOrJoin(ctx context.Context, spec task.Spec) (*Handle, error) {
+	var finished task.ID
+	for {
+		h, err := t.submitStart(ctx, spec)
+		used, isUsed := errors.AsType[*KeyUsedError](err)
+		if !isUsed || used.Task == finished { // a finished task keeps a key that is not unique
+			return h, err
+		}
+		holder := t.c.JoinedHandle(used.Task)
+		switch _, err := holder.Result(ctx); {
+		case errors.Is(err, ErrNotEnded):
+			return holder, nil
+		case err != nil && !errors.Is(err, ErrNoTask):
+			return nil, err
+		}
+		finished = used.Task // the holder may have finished after the lookup, and freed the key
+	}
+}
+
+// membersOf converts a plan to the members of an atomic group.
+func membersOf(w *task.Workflow, labels map[string]string) []Member {
+	members := make([]Member, len(w.Plan))
+	for i, step := range w.Plan {
+		members[i] = Member{Name: step.Name, Spec: step.Spec.WithParams(w.Params).WithLabels(labels), Elements: Elements{step.Values, workflow.Ranges(step.Chosen)}}
+		for _, a := range step.After {
+			members[i].After = append(members[i].After, MemberAfter{a.Step, a.If})
+		}
+	}
+	return members
+}
+
+// withoutPlan returns the spec that a client stores for a workflow whose steps it creates.
+func withoutPlan(spec task.Spec) (task.Spec, error) {
+	w := *spec.Workflow
+	if spec.Key != "" && (!spec.Unique || spec.Debounce != nil) {
+		sum := sha256.New()
+		for _, step := range w.Plan {
+			elements, err := DigestElements(Elements{Values: step.Values, Chosen: workflow.Ranges(step.Chosen)})
+			if err != nil {
+				return spec, fmt.Errorf("submit: %s: %w", step.Name, err)
+			}
+			fmt.Fprintf(sum, "%q %s %v %s\n", step.Name, task.DigestSpec(step.Spec.Encode()), digestedEdges(step.After), elements)
+		}
+		w.Digest = hex.EncodeToString(sum.Sum(nil)[:16])
+	}
+	w.Plan, spec.Workflow = nil, &w
+	return spec.WithParams(w.Params), nil
+}
+
+// withoutStepTraces returns a workflow whose steps have no trace labels of their own, and whether it has removed any.
+func withoutStepTraces(spec task.Spec) (_ task.Spec, differs bool) {
+	w := *spec.Workflow
+	w.Plan = slices.Clone(w.Plan)
+	for i, step := range w.Plan {
+		w.Plan[i].Spec.Labels = records.WithoutTrace(step.Spec.Labels)
+		differs = differs || len(w.Plan[i].Spec.Labels) < len(step.Spec.Labels)
+	}
+	spec.Workflow = &w
+	return spec, differs
+}
+
+// digestedForms is like [workflow.KeyForms]. Up to version 1.4.0, a workflow's digest covers the traces of its steps.
+func digestedForms(spec task.Spec) []task.Spec {
+	untraced, differs := withoutStepTraces(spec)
+	forms := workflow.KeyForms(untraced)
+	if differs {
+		forms = slices.Concat(forms, []task.Spec{untraced, spec}, workflow.KeyForms(spec))
+	}
+	return forms
+}
+
+// digestedEdges returns the fields of each dependency on which stored digests depend.
+func digestedEdges(after []task.StepAfter) (edges []any) {
+	for _, a := range after {
+		edges = append(edges, fmt.Sprintf("{%d %s %s}", a.Step, a.If, a.Each))
+	}
+	return edges
+}
+
+// timeOf returns the [task.Spec].ScheduledAt of a task or of an element's array, or the zero time if it has none.
+func (c *Client) timeOf(ctx context.Context, id task.ID) (time.Time, error) {
+	whole, _, _ := strings.Cut(string(id), ".")
+	if _, isValid := task.ID(whole).Seq(); !isValid {
+		return time.Time{}, nil
+	}
+	found, err := c.SpecsByID(ctx, task.ID(whole))
+	return found[task.ID(whole)].Spec.ScheduledAt, err
+}
+
+// completeWorkflow creates the missing steps of the workflow t.start, and then its manifest.
+func (t *groupSubmit) completeWorkflow(ctx context.Context, reused []task.ID) error {
+	if t.start.joined {
+		if found, err := t.findSteps(ctx); found || err != nil {
+			return err
+		}
+	}
+	if t.start.joined && t.workflow.Version >= 2 { // The missing steps get the time of the interrupted submit.
+		first, err := t.c.timeOf(ctx, t.start.id)
+		if err != nil {
+			return err
+		}
+		t.workflow.ScheduledAt = first
+	}
+	var own []task.ID
+	existed := slices.Clone(t.handles)
+	levels, _ := t.workflow.Workflow.Levels() // the spec has been validated
+	for _, level := range levels {
+		if err := t.submit(ctx, level); err != nil {
+			return t.rollBack(ctx, t.start.orAbandoned(ctx, err))
+		}
+	}
+	for i, h := range t.handles {
+		if existed[i] == nil || task.CompareIDs(h.id, t.start.id) > 0 {
+			own = append(own, h.id)
+		} else {
+			reused = append(slices.Clip(reused), h.id)
+		}
+	}
+	manifest := coordinator.CreateOp(workflow.ManifestPath(t.start.id), workflow.NewManifest(own, reused).Encode(), coordinator.Persistent)
+	if err := t.start.createChildrenWithGrace(ctx, lastWrite(t.start.id, *t.workflow, manifest)); err != nil {
+		return t.rollBack(ctx, fmt.Errorf("submit: start %s: %w", t.start.id, err))
+	}
+	return nil
+}
+
+// findSteps fills in the handles of a workflow that an earlier submit has completed. It returns false
+// if the steps must be found or created through their idempotency keys.
+func (t *groupSubmit) findSteps(ctx context.Context) (found bool, err error) {
+	r, err := t.start.Result(ctx)
+	if err != nil && !errors.Is(err, ErrNotEnded) {
+		return false, err
+	}
+	steps, err := t.c.Steps(ctx, t.start.id)
+	switch {
+	case err != nil:
+		return false, err
+	case len(steps) == 0 && r.Status != "":
+		return false, fmt.Errorf("%w: the workflow %s ended in the state %q", ErrNotStarted, t.start.id, r.Status)
+	case len(steps) == 0:
+		return false, nil
+	}
+	byName, byKey := make(map[string]task.ID), make(map[string]task.ID)
+	for _, s := range steps {
+		byName[s.Spec.Step], byKey[caller.UnscopedKey(s.Spec.Key)] = s.ID, s.ID
+	}
+	for i, m := range t.members {
+		id := byName[m.Name]
+		if m.Spec.Key != "" {
+			id = byKey[m.Spec.Key]
+		}
+		if id == "" {
+			return false, fmt.Errorf("submit: step %s of the workflow %s: %w", m.Name, t.start.id, ErrNoTask)
+		}
+		t.handles[i] = t.c.JoinedHandle(id)
+	}
+	return true, nil
+}
