@@ -1,7 +1,7 @@
 // Package guard is a process supervisor. It runs commands that must not outlive their owner, the
 // process that requested them, however the owner exits. A worker uses one guard process for all its
-// commands, and "mw lock" uses one for the command that holds the lock. This package is part of
-// mw's implementation and is not meant for users. Its exported names are kept for compatibility.
+// commands, and "mw lock" uses one for the command that holds the lock.
+// This package is part of mw's implementation, and may change in any release.
 //
 //	l := guard.NewLauncher([]string{"/usr/bin/mw", "guard"}, log)
 //	defer l.Close()

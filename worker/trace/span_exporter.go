@@ -1,6 +1,6 @@
 // Package trace exports attempts as spans to an OpenTelemetry collector. A task is traced if its
-// environment has a W3C Trace Context TRACEPARENT with the sampled flag. This package is part of
-// mw's implementation and is not meant for users. Its exported names are kept for compatibility.
+// environment has a W3C Trace Context TRACEPARENT with the sampled flag.
+// This package is part of mw's implementation, and may change in any release.
 //
 //	traces, err := trace.New("http://127.0.0.1:4318", log)
 //	go traces.Run(ctx)

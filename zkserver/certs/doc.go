@@ -1,6 +1,6 @@
 // Package certs loads TLS certificates from PEM files, reloads them when the files change, and
-// converts certificate subjects to the names used in x509 ACLs. This package is part of mw's
-// implementation and is not meant for users. Its exported names are kept for compatibility.
+// converts certificate subjects to the names used in x509 ACLs.
+// This package is part of mw's implementation, and may change in any release.
 //
 //	r, err := certs.Open(certs.Files{Cert: "s.pem", Key: "s.pem", CA: "ca.pem"}, &tls.Config{}, log)
 //	if err != nil {

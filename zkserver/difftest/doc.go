@@ -1,6 +1,6 @@
 // Package difftest implements differential testing against Apache ZooKeeper 3.9. It sends the same
-// random requests to both servers and compares all their responses. This package is part of mw's
-// implementation and is not meant for users. Its exported names are kept for compatibility.
+// random requests to both servers and compares all their responses.
+// This package is part of mw's implementation, and may change in any release.
 //
 //	s := difftest.Generate(difftest.Plain, seed, 100)
 //	theirs, err := difftest.Run(apache.Addr(), root, s)

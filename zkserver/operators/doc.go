@@ -1,6 +1,6 @@
 // Package operators implements the server's admin and monitoring interfaces. They match Apache
-// ZooKeeper 3.8, so that existing monitoring works unchanged. This package is part of mw's
-// implementation and is not meant for users. Its exported names are kept for compatibility.
+// ZooKeeper 3.8, so that existing monitoring works unchanged.
+// This package is part of mw's implementation, and may change in any release.
 //
 //	four-letter words    text on the client port
 //	AdminServer          JSON at /commands

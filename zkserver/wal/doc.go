@@ -1,5 +1,5 @@
-// Package wal stores a member's write-ahead log and snapshots on disk. This package is part of mw's
-// implementation and is not meant for users. Its exported names are kept for compatibility.
+// Package wal stores a member's write-ahead log and snapshots on disk.
+// This package is part of mw's implementation, and may change in any release.
 //
 //	log, err := wal.Open(wal.Options{Dir: dir})
 //	…

@@ -1,6 +1,6 @@
 // Package zkbench benchmarks mw's server against Apache ZooKeeper. The same client sends the same
-// requests to both servers alternately, in one run on one machine. This package is part of mw's
-// implementation and is not meant for users. Its exported names are kept for compatibility.
+// requests to both servers alternately, in one run on one machine.
+// This package is part of mw's implementation, and may change in any release.
 //
 //	report, err := zkbench.Run(ctx, zkbench.Config{Program: "bin/mw"}, progress)
 //

@@ -1,5 +1,5 @@
-// Package zoocfg parses zoo.cfg, the configuration file of Apache ZooKeeper. This package is part
-// of mw's implementation and is not meant for users. Its exported names are kept for compatibility.
+// Package zoocfg parses zoo.cfg, the configuration file of Apache ZooKeeper.
+// This package is part of mw's implementation, and may change in any release.
 //
 //	cfg, err := zoocfg.Parse("zoo.cfg", text)
 //	if err != nil {

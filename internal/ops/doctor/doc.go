@@ -1,6 +1,5 @@
 // Package doctor diagnoses current and upcoming problems in a cluster: in its servers, masters and
-// workers, their machines, and its queues and schedules. This package is part of mw's
-// implementation and is not meant for users. Its exported names are kept for compatibility.
+// workers, their machines, and its queues and schedules.
 //
 //	facts := doctor.Look(ctx, doctor.Config{…})    // collects facts; read-only
 //	report := doctor.Examine(facts)                // runs the checks; no I/O

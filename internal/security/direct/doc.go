@@ -1,6 +1,5 @@
 // Package direct provides encrypted connections between mw's own processes. They detect a dead
-// process within milliseconds, long before its ZooKeeper session expires. This package is part of
-// mw's implementation and is not meant for users. Its exported names are kept for compatibility.
+// process within milliseconds, long before its ZooKeeper session expires.
 //
 //	// In the monitored process:
 //	l, err := direct.Listen(session.LocalAddr(), session.ServerAddr())

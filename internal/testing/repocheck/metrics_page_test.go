@@ -66,7 +66,7 @@ func metricTables(t *testing.T) (text string) {
 	rows := make([][]string, len(exporters))
 	all := packages(t)
 	for _, dir := range slices.Sorted(maps.Keys(all)) {
-		if !slices.Contains(all[dir].Imports, module+"/metrics") {
+		if !slices.Contains(all[dir].Imports, module+"/internal/sys/metrics") {
 			continue
 		}
 		for _, file := range parse(t, all[dir], all[dir].GoFiles, 0) {

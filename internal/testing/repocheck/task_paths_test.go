@@ -48,7 +48,6 @@ var taskPathUsers = []string{
 	"master/internal/history",
 	"master/internal/keys",
 	"internal/testing/clustertest",
-	"mwtest",
 	"submit",
 	"task/array",
 	"worker",

@@ -1,7 +1,6 @@
 // Package arrays tracks the elements of an active job array for the leading master: the state of
 // each element, which elements are waiting, and which changes are not saved yet. It is pure: the
-// scheduler queries it and reports reads and writes to it. This package is part of mw's
-// implementation and is not meant for users. Its exported names are kept for compatibility.
+// scheduler queries it and reports reads and writes to it.
 //
 //	a, err := arrays.New(spec, found, now)    load the state from ZooKeeper
 //	next, ok := a.Next(most, slots)           take a range for a worker

@@ -1,6 +1,5 @@
 // Package keys maintains the znodes of idempotency keys. A key's znode resolves the key to its task
-// for as long as the task is in /tasks or in the history. This package is part of mw's
-// implementation and is not meant for users. Its exported names are kept for compatibility.
+// for as long as the task is in /tasks or in the history.
 //
 // A client normally creates the key's znode together with the task. Clients of release 0.1.0 and
 // zkCli users do not, so a [Keeper] creates the znode for them. When a task moves to the history,

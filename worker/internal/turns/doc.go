@@ -1,7 +1,6 @@
 // Package turns is the worker's array runner. A worker is assigned units, which are ranges of array
 // elements that run sequentially in one slot. The package picks each unit's next element, and
-// reports the outcomes of all units in batches, about 25 times per second. This package is part of
-// mw's implementation and is not meant for users. Its exported names are kept for compatibility.
+// reports the outcomes of all units in batches, about 25 times per second.
 //
 //	turns := turns.New(log, keep)      // once per worker
 //	go turns.Write(ctx, session, gone) // once per session

@@ -1,5 +1,5 @@
-// Package certstest creates CAs and certificates for tests. This package is part of mw's
-// implementation and is not meant for users. Its exported names are kept for compatibility.
+// Package certstest creates CAs and certificates for tests.
+// This package is part of mw's implementation, and may change in any release.
 //
 //	ca := certstest.NewIssuer(t, "ca")
 //	server := ca.Issue(t, certstest.Server("server"))

@@ -1,6 +1,5 @@
 // Package peers sets up the connections between ensemble members. It provides a listener for host
-// names that may not resolve yet, and adds TLS to the transport. This package is part of mw's
-// implementation and is not meant for users. Its exported names are kept for compatibility.
+// names that may not resolve yet, and adds TLS to the transport.
 //
 //	l, err := peers.Listen("zk1:2888", log)
 //	cfg := tcp.Config{Listener: l, …}

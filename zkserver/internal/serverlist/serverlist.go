@@ -1,6 +1,5 @@
 // Package serverlist parses and formats an ensemble's member list as Apache ZooKeeper stores it in
-// /zookeeper/config, and applies reconfig requests to it. This package is part of mw's
-// implementation and is not meant for users. Its exported names are kept for compatibility.
+// /zookeeper/config, and applies reconfig requests to it.
 //
 //	server.1=zk1:2888:3888:participant;0.0.0.0:2181
 //	server.2=zk2:2888:3888:observer;0.0.0.0:2181

@@ -1,5 +1,4 @@
-// Package session tracks client sessions and, separately, their liveness. This package is part of
-// mw's implementation and is not meant for users. Its exported names are kept for compatibility.
+// Package session tracks client sessions and, separately, their liveness.
 //
 // A [Table] is replicated state: which sessions exist, their timeouts, and how often each has
 // reconnected. It changes only when replicated commands are applied, and it is part of every

@@ -1,5 +1,4 @@
-// Package watch tracks the watches that connections have set on znodes. This package is part of
-// mw's implementation and is not meant for users. Its exported names are kept for compatibility.
+// Package watch tracks the watches that connections have set on znodes.
 //
 //	t := watch.NewTable()
 //	t.Add(watch.Data, "/workers/w1", conn)
