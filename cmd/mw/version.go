@@ -13,7 +13,7 @@ import (
 
 // release is the semantic version of this source tree. The Makefile reads it. Between releases, it is
 // the next version with the suffix "-dev". It must match CHANGELOG.md.
-const release = "1.6.0"
+const release = "1.7.0-dev"
 
 // version is set by the linker; see the Makefile.
 var version string

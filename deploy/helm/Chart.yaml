@@ -5,5 +5,5 @@ type: application
 keywords: [task-queue, jobs, workflows, cron]
 sources: [https://github.com/mwqueue/mw]
 home: https://github.com/mwqueue/mw
-version: 1.6.0
-appVersion: 1.6.0
+version: 1.7.0-dev
+appVersion: 1.7.0-dev

@@ -70,7 +70,7 @@ from ._values.classes import register_type
 
 _released_names.install_aliases()
 
-__version__ = "1.6.0"
+__version__ = "1.7.0.dev0"
 
 __all__ = [
     "APIError",
