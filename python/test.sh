@@ -44,7 +44,7 @@ if [ "${1:-}" = --oldest ]; then
 	shift
 	# Slow tests that mostly exercise other programs run only on the newest Python.
 	PATH=$oldest/bin:$PATH exec pytest --numprocesses 4 --dist loadgroup \
-		--ignore=tests/test_{chaos,docs,library_values,packaging,released_package,released_tests,typing,web_servers}.py "$@"
+		--ignore=tests/test_{chaos,docs,library_values,packaging,released_calls,typing,web_servers}.py "$@"
 fi
 "$newest/bin/ruff" check ..
 "$newest/bin/ruff" format --check . ../bench/python

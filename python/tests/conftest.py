@@ -11,19 +11,16 @@ if sys.version_info < (3, 14):  # test.sh installs Sentry, OpenTelemetry and pyt
 
 def pytest_addoption(parser):
     parser.addoption("--calls", type=int, default=1000, help="the number of calls in the chaos test")
-    parser.addoption("--released-all", action="store_true", help="also run the release's unchanged test files")
-    parser.addoption("--released-earlier", action="store_true", help="also run the tests of releases before the latest")
     parser.addoption("--update", action="store_true", help="regenerate the manual's page of the Python API")
 
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config, items):
-    """Run each file in one process, except the releases' tests, which are independent and take the longest."""
+    """Run each file in one process."""
     if not config.pluginmanager.hasplugin("xdist"):
         return
     for item in items:
-        if item.path.name != "test_released_tests.py":
-            item.add_marker(pytest.mark.xdist_group(item.path.stem))
+        item.add_marker(pytest.mark.xdist_group(item.path.stem))
 
 
 def pytest_collection_finish():

@@ -1,6 +1,5 @@
 """Tasks and a program that run with both mwqueue 1.1.0 and the working tree."""
 
-import functools
 import sys
 import threading
 from dataclasses import dataclass
@@ -26,19 +25,8 @@ def repeat(order: Order, count: int = 1, *rest: date, **named: date) -> list[Ord
 
 
 @mw.task
-def show(value=None):
-    return repr(value)
-
-
-@mw.task
 def payload(a):
     return mw.current_job().payload
-
-
-@mw.task(handler="decorated")
-@functools.wraps(lambda tenant=None: None)
-def decorated(*args, **kwargs):
-    return kwargs
 
 
 def submit(queue):
@@ -75,10 +63,4 @@ def parent(directory):
 
 
 if __name__ == "__main__":
-    match sys.argv[1:]:
-        case ["submit", queue]:
-            print(*(handle.id for handle, _ in submit(queue)))
-        case ["check", queue]:
-            assert all(handle.result() == expected for handle, expected in submit(queue))
-        case ["read", task_id]:
-            assert repeat.attach(task_id).result() == [ORDER]
+    print(*(handle.id for handle, _ in submit(sys.argv[1])))

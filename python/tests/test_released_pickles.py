@@ -1,4 +1,4 @@
-"""Pickles and type tags name this package's modules. They must work between the working tree and mwqueue 1.2.0."""
+"""Pickles and type tags name this package's modules. They must work together with the previous release."""
 
 import os
 import sys
@@ -11,7 +11,6 @@ import mwqueue as mw
 from mwqueue._values.classes import qualified_name
 from mwqueue.testing import Worker
 
-RELEASE = "8f45d6d1"
 PROGRAM = """
 import sys
 import mwqueue as mw
@@ -23,7 +22,7 @@ public = {name: getattr(mw, name) for name in sys.argv[2:]}
 with mw.Executor(queue=queue) as pool:
     assert pool.submit(lambda: Progress(current_job().attempt)).result() == Progress(1)
     copies = pool.submit(lambda: {name for name in public if public[name] is not getattr(mw, name)}).result()
-    assert copies <= {"asend"}  # Version 1.2.0 pickles the code of that function.
+    assert not copies
     task = repeat.options(queue=queue)
     assert task.submit(ORDER).result() == [ORDER]  # It fills the task's caches.
     assert pool.submit(lambda: task.submit(ORDER).result()).result() == [ORDER]
@@ -34,7 +33,7 @@ with mw.Executor(queue=queue) as pool:
 
 @pytest.fixture(scope="module")
 def paths(tmp_path_factory):
-    release = releases.extract(RELEASE, tmp_path_factory.mktemp("release"), "python/src")
+    release = releases.extract(releases.COMMITS[-1], tmp_path_factory.mktemp("release"), "python/src")
     return {
         version: {"PYTHONPATH": f"{root}/python/src:{REPOSITORY}/python/tests"}
         for version, root in (("old", release), ("new", REPOSITORY))
@@ -43,8 +42,8 @@ def paths(tmp_path_factory):
 
 @pytest.mark.parametrize(("client", "worker"), [("old", "new"), ("new", "old")])
 def test_executor_between_versions(paths, mw_dev, queue, client, worker):
-    recorded = (REPOSITORY / "internal/testing/upgrade/testdata" / RELEASE / "python-api.txt").read_text()
-    names = {line.split()[0] for line in recorded.splitlines()} & set(mw.__all__)
+    exported = run(sys.executable, "-c", "import mwqueue; print(*mwqueue.__all__)", env=os.environ | paths["old"])
+    names = set(exported.split()) & set(mw.__all__)
     with Worker(["released_program", "--allow-pickle", "-q", queue], mw_dev.env | paths[worker]):
         run(sys.executable, "-c", PROGRAM, queue, *names, env=os.environ | mw_dev.env | paths[client])
 

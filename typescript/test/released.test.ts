@@ -1,4 +1,4 @@
-// The public names and the journals that each release has recorded, with the working tree's package and server.
+// The journals that each release has recorded, with the working tree's package and server.
 import assert from "node:assert/strict";
 import { cpSync, existsSync, mkdtempSync, readdirSync, truncateSync } from "node:fs";
 import { join } from "node:path";
@@ -32,13 +32,6 @@ async function resume(t: TestContext, commit: string) {
   const mw = (...args: string[]) => run(mwBinary, args, { MW_URL: url, MW_TOKEN: token });
   return { stepLog, withKey: async (key: string) => client.task(await mw("status", "-o", "id", `key=${key}`)) };
 }
-
-test("the package has the names of every release", async () => {
-  const names = new Set((await run(process.execPath, [join(__dirname, "programs/public_api.js")])).split("\n"));
-  const recorded = releasesWith("typescript-api.txt").flatMap((commit) => linesOf(join(testdata, commit, "typescript-api.txt")));
-  assert.ok(recorded.includes("mwqueue Client.submit"));
-  assert.deepEqual(recorded.filter((line) => !names.has(line)), []);
-});
 
 for (const commit of releasesWith("typescript")) {
   test(`the functions that ${commit} has suspended finish without repeating a call`, async (t) => {

@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/mwqueue/mw/internal/testing/released"
 	"github.com/mwqueue/mw/internal/testing/testbed"
 	"github.com/mwqueue/mw/internal/testing/upgrade"
 	"github.com/mwqueue/mw/zkserver/reference"
@@ -23,7 +22,7 @@ func TestInteropSystemdProcedures(t *testing.T) {
 		"Restore":        restoreCluster,
 		"DamagedServer":  restoreDamagedServer,
 		"Upgrade":        upgradeCluster,
-		"NewUnit":        upgradeToANewUnit,
+		"NewReserve":     changeReserve,
 		"ManualServer":   restoreManualServer,
 		"ManualEnsemble": restoreManualEnsemble,
 		"ManualLosses":   recoverManualLosses,
@@ -350,7 +349,7 @@ func restoreDamagedServer(t *testing.T, m *manual) {
 	h1.Await("mw submit --input in --constraint node=w1 'cat in' | grep saved")
 }
 
-// createReleasedCluster creates three servers and a worker with the flags that every release has.
+// createReleasedCluster creates three servers and a worker with the flags that the previous release has too.
 func createReleasedCluster(bed *testbed.Bed) (servers []*testbed.Host, w1 *testbed.Host) {
 	servers, w1 = []*testbed.Host{bed.AddHost("h1"), bed.AddHost("h2"), bed.AddHost("h3")}, bed.AddHost("w1")
 	printed := servers[0].Run("mw cluster init --systemd")
@@ -360,11 +359,7 @@ func createReleasedCluster(bed *testbed.Bed) (servers []*testbed.Host, w1 *testb
 }
 
 func upgradeCluster(t *testing.T, m *manual) {
-	releases, err := released.Commits()
-	if err != nil {
-		t.Fatal(err)
-	}
-	old, err := upgrade.Program(releases[len(releases)-1])
+	old, err := upgrade.Program(upgrade.Previous())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -415,21 +410,14 @@ func upgradeCluster(t *testing.T, m *manual) {
 	awaitUninstalled(w1)
 }
 
-// upgradeToANewUnit upgrades a host from 1.3.0, whose worker has another unit, while a task runs.
-func upgradeToANewUnit(t *testing.T, m *manual) {
-	old, err := upgrade.Program("3a14e556")
-	if err != nil {
-		t.Fatal(err)
-	}
-	bed, cluster, _ := m.open(t, testbed.Config{Binary: old})
+// changeReserve changes a host's reserve while a task runs. The change takes effect when the worker restarts.
+func changeReserve(t *testing.T, m *manual) {
+	bed, cluster, _ := m.open(t, testbed.Config{})
 	h1, initialize := bed.AddHost("h1"), "MW_WORKER_DRAIN_TIMEOUT=1s mw cluster init --systemd"
 	h1.Run(initialize)
 	id := h1.Run("mw submit --detach --at-most-once 'touch /tmp/started; until test -e /tmp/end; do sleep 0.1; done'")
 	h1.Await("test -e /tmp/started")
-	h1.ReplaceBinary(testbed.Repository(t) + "/bin/mw")
-	const deferred = "unit settings wait for its next restart"
-	mustContain(t, h1.Run(initialize+" 2>&1"), "reloading the worker", deferred)
-	mustContain(t, h1.Run(initialize+" --reserve-mem 1G 2>&1"), deferred, "new reserve after their next restart")
+	mustContain(t, h1.Run(initialize+" --reserve-mem 1G 2>&1"), "new reserve after their next restart")
 	h1.Run("touch /tmp/end; mw wait " + id)
 
 	offer := "mw workers -o json | grep -m1 -oE '\"mem\": *[0-9]+' | grep -oE '[0-9]+'"

@@ -211,7 +211,7 @@ func (tm *haCluster) registrations(ctx context.Context, t *testing.T) map[string
 	return written
 }
 
-// An oldRelease is a worker and a master from the most recent published release, running in a
+// An oldRelease is a worker and a master from the previous release, running in a
 // cluster of the version under test. The worker runs one long command, which no fault in the test
 // may interrupt. The master is a standby and may win an election.
 type oldRelease struct {
@@ -223,7 +223,7 @@ const oldWorkerName = "released"
 // startOldRelease adds the old release's processes to a cluster that has no workers yet.
 func startOldRelease(ctx context.Context, t *testing.T, tm *haCluster, cfg clustertest.Config) *oldRelease {
 	t.Helper()
-	cfg.Binary, cfg.Servers, cfg.Dir = must(upgrade.Program(upgrade.Released))(t), tm.Servers(), ""
+	cfg.Binary, cfg.Servers, cfg.Dir = must(upgrade.Program(upgrade.Previous()))(t), tm.Servers(), ""
 	c := startCluster(t, cfg)
 	must(c.StartWorker(oldWorkerName, 1))(t)
 	client := openClient(t, tm.Cluster)

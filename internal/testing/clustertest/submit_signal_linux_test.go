@@ -39,7 +39,7 @@ func interruptSubmits(t *testing.T, cfg clustertest.Config) {
 	defer cancel()
 	await(t, ctx, "the cluster to start", func() bool { return logged(master, "elected") && logged(worker, "worker joined") })
 	if *deathReleased {
-		old := startCluster(t, clustertest.Config{Binary: must(upgrade.Program(upgrade.Released))(t), Servers: c.Servers()})
+		old := startCluster(t, clustertest.Config{Binary: must(upgrade.Program(upgrade.Previous()))(t), Servers: c.Servers()})
 		must(old.StartMaster("m2"))(t)
 		must(old.StartWorker("w2", 4))(t)
 	}

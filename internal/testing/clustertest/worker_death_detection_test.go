@@ -20,7 +20,7 @@ var (
 	deathPause  = flag.Duration("death.pause", 6*time.Second, "length of the server outage while commands run")
 	deathNetns  = flag.Bool("death.netns", false, "run each process in its own network namespace; requires root and ip")
 
-	deathReleased = flag.Bool("death.released", false, "add a worker and a master of the latest release to the cluster")
+	deathReleased = flag.Bool("death.released", false, "add a worker and a master of the previous release to the cluster")
 )
 
 // longSession is the default session timeout of masters and workers. It is so long that a takeover

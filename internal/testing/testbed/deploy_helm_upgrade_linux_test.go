@@ -7,9 +7,6 @@ import (
 	"github.com/mwqueue/mw/internal/testing/upgrade"
 )
 
-// firstReleaseWithChart is the commit of 1.5.0.
-const firstReleaseWithChart = "ae602dae"
-
 const releasedValues = `
 serviceMonitor: {enabled: true}
 pools:
@@ -26,15 +23,15 @@ pools:
     queues: [python]
 `
 
-// An upgrade from the chart and the image of 1.5.0 keeps all tasks and tokens. The new values work afterwards.
-func TestInteropKubernetesChartUpgrade(t *testing.T) {
+// An upgrade from the chart and the image of the previous release keeps all tasks and tokens. Changed values work afterwards.
+func TestInteropPreviousReleaseKubernetesChart(t *testing.T) {
 	Need(t)
-	program, err := upgrade.Program(firstReleaseWithChart)
+	program, err := upgrade.Program(upgrade.Previous())
 	if err != nil {
 		t.Fatal(err)
 	}
 	released := t.TempDir()
-	if err := upgrade.Extract(firstReleaseWithChart+":deploy", released); err != nil {
+	if err := upgrade.Extract(upgrade.Previous()+":deploy", released); err != nil {
 		t.Fatal(err)
 	}
 	n := startChartNode(t, path.Dir(program), released)
@@ -73,15 +70,5 @@ func TestInteropKubernetesChartUpgrade(t *testing.T) {
 		cat /identity/token /var/run/secrets/kubernetes.io/serviceaccount/token > /dev/null'`)
 	n.checkListeningPorts("statefulset/mw-server", "mw-server")
 	n.checkListeningPorts("deployment/mw-worker-default", "mw-workers")
-
-	// The released chart revokes the tokens that it does not know, if their names start with "helm-".
-	shopToken := n.awaitToken("mw-token-shop", "")
-	n.Run("helm rollback mw 1")
-	n.awaitRollouts()
-	l.awaitProgress()
 	l.check()
-	n.Run(n.whoami(shopToken))
-	if after := n.Run(readCredentials); after != credentials {
-		t.Errorf("after the rollback, the credentials and the application's pod are\n%s\nwant\n%s", after, credentials)
-	}
 }

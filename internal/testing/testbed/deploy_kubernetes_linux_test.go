@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/mwqueue/mw/internal/testing/upgrade"
 	"go.yaml.in/yaml/v3"
 )
 
@@ -38,10 +39,10 @@ func TestInteropKubernetesSample(t *testing.T) {
 	n.awaitHosts(1)
 }
 
-// kubernetes.yaml can be applied over the file of mw 1.4, whose workers then become temporary.
-func TestInteropKubernetesSampleUpgrade(t *testing.T) {
+// kubernetes.yaml can be applied over the previous release's file.
+func TestInteropPreviousReleaseKubernetesSample(t *testing.T) {
 	n := startNode(t)
-	released, err := exec.Command("git", "show", "d3461a0a:deploy/kubernetes.yaml").Output()
+	released, err := exec.Command("git", "show", upgrade.Previous()+":deploy/kubernetes.yaml").Output()
 	if err != nil {
 		t.Fatalf("read the released file, which needs a full clone: %v", err)
 	}

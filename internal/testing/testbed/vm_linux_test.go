@@ -12,9 +12,6 @@ import (
 	"github.com/mwqueue/mw/zkserver/reference"
 )
 
-// lastReleaseWithoutCgroups is 1.3.0, in which only commands with --mem have a cgroup.
-const lastReleaseWithoutCgroups = "3a14e556"
-
 const initVM = "mw cluster init --systemd --address 127.0.0.1 -- --slots 4"
 
 // A boot takes long, so the subtests share one machine.
@@ -23,7 +20,7 @@ func TestInteropVM(t *testing.T) {
 	if runtime.GOARCH != "amd64" {
 		t.Skip("the machine is an amd64; not tested: a host with its own kernel")
 	}
-	release, err := upgrade.Program(lastReleaseWithoutCgroups)
+	release, err := upgrade.Program(upgrade.Previous())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,13 +12,14 @@ import (
 	"testing"
 
 	"github.com/mwqueue/mw/internal/testing/testenv"
+	"github.com/mwqueue/mw/zkserver/reference"
 	"go.yaml.in/yaml/v3"
 )
 
 // The templates have defaults of their own, such as a pool's slots, and can ignore a key that the schema accepts.
 // With a release's values files, the working tree's chart must render every field that the release's chart renders.
 func TestInteropHelmChartKeepsReleasedObjects(t *testing.T) {
-	requireInterop(t)
+	reference.Interop(t)
 	helm := testenv.Conda(t, "helm", "helm", "kubernetes-helm=4")
 	forEachRecording(t, withRecording("chart", releases[6:]), func(t *testing.T, r recorded) {
 		released := r.extractChart(t)

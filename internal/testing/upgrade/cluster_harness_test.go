@@ -16,13 +16,12 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/testing/clustertest"
-	"github.com/mwqueue/mw/internal/testing/released"
 	"github.com/mwqueue/mw/internal/testing/testenv"
 	"github.com/mwqueue/mw/internal/testing/upgrade"
 )
 
 // releases lists the commits of all releases, oldest first.
-var releases []string
+var releases = upgrade.Releases()
 
 // unchangedFormats holds the lines of unchanged_formats.txt.
 var unchangedFormats []string
@@ -41,11 +40,6 @@ func TestMain(m *testing.M) {
 }
 
 func run(m *testing.M) int {
-	var err error
-	if releases, err = released.Commits(); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
 	unchanged, err := os.ReadFile("unchanged_formats.txt")
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)

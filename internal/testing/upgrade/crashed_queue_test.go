@@ -15,7 +15,6 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/testing/clustertest"
-	"github.com/mwqueue/mw/internal/testing/upgrade"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/worker"
 )
@@ -29,7 +28,7 @@ const (
 )
 
 func TestLongCrashedQueueResumes(t *testing.T) {
-	forEachRecording(t, []string{upgrade.Released}, testCrashedQueue)
+	forEachRecording(t, releases[:1], testCrashedQueue)
 }
 
 // testCrashedQueue resumes a queue whose processes were all killed, with tasks in every state.

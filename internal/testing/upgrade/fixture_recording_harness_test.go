@@ -17,7 +17,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/mwqueue/mw/internal/testing/clustertest"
-	"github.com/mwqueue/mw/internal/testing/upgrade"
 	"github.com/mwqueue/mw/zkserver/client"
 )
 
@@ -70,24 +69,6 @@ func (r recorded) write(t *testing.T, name, text string) {
 	t.Helper()
 	check(t, os.MkdirAll(filepath.Dir(r.path(name)), 0o755))
 	check(t, os.WriteFile(r.path(name), []byte(text), 0o644))
-}
-
-// TestRecordCommandLines records the release's commands, flags and environment variables. It does
-// so by running TestLongReleasedCommandLinesAreAccepted in cmd/mw, which is also the test that checks
-// the working tree against the recording.
-func TestRecordCommandLines(t *testing.T) {
-	if !recording() {
-		t.Skip("runs only with -record")
-	}
-	r, source := recorded(*record), t.TempDir()
-	check(t, upgrade.Extract(*record, source))
-	r.write(t, "commandlines.txt", "")
-	list := exec.Command("go", "test", "-vet=off", "-run", "^Test(Long)?ReleasedCommandLines", "./cmd/mw",
-		"-offered", must(filepath.Abs(r.path("commandlines.txt")))(t))
-	list.Dir = source
-	if out, err := list.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
 }
 
 // TestRecordOutboxTable records an outbox table. TestReleasedTableIsRelayed writes and checks that table
@@ -228,20 +209,10 @@ func firstDifference(want, got any) string {
 	return ""
 }
 
-// A nameSet holds the names that scripts and dashboards can depend on, such as metrics and JSON fields.
+// A nameSet holds the keys of a chart's values, or the fields of its objects.
 type nameSet map[string]bool
 
 func (s nameSet) add(words ...any) { s[strings.TrimSpace(fmt.Sprintln(words...))] = true }
-
-// missingNames returns the lines of a recording that are missing from the given set. With -record,
-// it writes the recording instead.
-func (r recorded) missingNames(t *testing.T, name string, got nameSet) []string {
-	t.Helper()
-	if recording() {
-		r.write(t, name, strings.Join(slices.Sorted(maps.Keys(got)), "\n")+"\n")
-	}
-	return slices.DeleteFunc(r.lines(t, name), func(line string) bool { return line == "" || got[strings.TrimSpace(line)] })
-}
 
 // dumpTree returns a server's whole tree, with one line per znode.
 func dumpTree(t *testing.T, addr string) string {

@@ -29,7 +29,7 @@ var (
 // Clients race for the same keys on three masters, and submit tasks without keys, while masters and the servers' leader
 // are killed. Every key has one task at a time, every call without a key creates one task, and no task is lost.
 func TestInteropIdempotencyUnderKills(t *testing.T) {
-	requireInterop(t)
+	reference.Interop(t)
 	released, working := buildVersions(t)
 	same := []build{working, working, working}
 	t.Run("current", func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	library "github.com/mwqueue/mw"
+	"github.com/mwqueue/mw/zkserver/reference"
 )
 
 func forEachWorker(t *testing.T, workers []stepWorker, test func(*testing.T, stepWorker)) {
@@ -21,7 +22,7 @@ func forEachWorker(t *testing.T, workers []stepWorker, test func(*testing.T, ste
 
 // In each library, 500 functions with five steps run while workers, masters and the servers' leader are killed.
 func TestInteropJournalCallsUnderKills(t *testing.T) {
-	requireInterop(t)
+	reference.Interop(t)
 	forEachWorker(t, buildStepWorkers(t, ""), func(t *testing.T, w stepWorker) {
 		c := startStepCluster(t, w, (*balancer).forward, current, current, current)
 		for _, kill := range []func(){
@@ -37,7 +38,7 @@ func TestInteropJournalCallsUnderKills(t *testing.T) {
 
 // Behind a faulty proxy, every step runs once, and a refused call fails only its own function.
 func TestInteropJournalCallsBehindProxies(t *testing.T) {
-	requireInterop(t)
+	reference.Interop(t)
 	workers := buildStepWorkers(t, "")
 	for _, proxy := range []struct {
 		name   string
@@ -130,7 +131,7 @@ func repeatRequests() proxyRule {
 // The libraries of 1.5.0 and of the working tree run with the other version's masters, and with masters of both versions
 // behind one balancer. A worker is killed, so that journals are also loaded again.
 func TestInteropJournalCallsInMixedVersions(t *testing.T) {
-	requireInterop(t)
+	reference.Interop(t)
 	released := binaryOf(t, release150)
 	oldWorkers, newWorkers := buildStepWorkers(t, release150), buildStepWorkers(t, "")
 	for _, mix := range []struct {

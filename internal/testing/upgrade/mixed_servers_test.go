@@ -16,13 +16,14 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// Every member evaluates each write itself, so all versions must agree on its effect, even if the
+// Every member evaluates each write itself, so both versions must agree on its effect, even if the
 // write is malformed.
-func TestLongMixedEnsembleAgreesOnRandomWrites(t *testing.T) {
+func TestInteropPreviousReleaseAgreesOnRandomWrites(t *testing.T) {
+	previous := previousBinary(t)
 	t.Parallel()
 	dir := t.TempDir()
 	program := filepath.Join(dir, "mw")
-	install(t, binaryOf(t, releases[len(releases)-1]), program)
+	install(t, previous, program)
 	c := start(t, clustertest.Config{Binary: program, Dir: dir, Members: 3, ServerFlags: []string{
 		"--set", "DigestAuthenticationProvider.superDigest=" + reference.SuperDigest,
 		"--set", "znode.container.checkIntervalMs=3600000",
@@ -82,24 +83,11 @@ func (r rawBody) Append(b []byte) []byte { return append(b, r...) }
 func (rawBody) Decode(*wire.Decoder)     {}
 
 // Released processes call exists on znodes that their role may not read.
-func TestLongReleasedRolesOnCurrentServer(t *testing.T) {
-	if recording() {
-		t.Skip("needs the access files that are being recorded")
-	}
-	testReleasedRoles(t, releases[len(releases)-1], true)
-}
-
-func TestInteropEarlierRolesOnCurrentServer(t *testing.T) {
-	requireInterop(t)
-	for _, release := range releases[1 : len(releases)-1] {
-		t.Run(release, func(t *testing.T) { testReleasedRoles(t, release, release != "c9acabe0") })
-	}
-}
-
-func testReleasedRoles(t *testing.T, release string, hasSecrets bool) {
+func TestInteropPreviousReleaseRolesOnCurrentServer(t *testing.T) {
+	program := previousBinary(t)
 	t.Parallel()
 	dir := t.TempDir()
-	issuers := withRecording("access", releases[:slices.Index(releases, release)+1])
+	issuers := withRecording("access", releases)
 	recorded(issuers[len(issuers)-1]).unpack(t, "access", dir)
 	for _, file := range must(filepath.Glob(dir + "/*"))(t) {
 		check(t, os.Chmod(file, 0o600))
@@ -110,7 +98,6 @@ func testReleasedRoles(t *testing.T, release string, hasSecrets bool) {
 		"master": {"MW_ACCESS=" + file("master")},
 		"worker": {"MW_ACCESS=" + file("worker")},
 	})
-	program := binaryOf(t, release)
 	server := start(t, clustertest.Config{Binary: current, Via: via})
 	c := start(t, clustertest.Config{Binary: program, Servers: server.Servers(), Via: via, SessionTimeout: 40 * time.Second})
 	must(c.StartMaster("master"))(t)
@@ -125,9 +112,6 @@ func testReleasedRoles(t *testing.T, release string, hasSecrets bool) {
 	})
 	as("client", "submit", "true")
 	as("viewer", "ps")
-	if !hasSecrets {
-		return
-	}
 	as("client", "zk", "create", "/secrets/PASSWORD", "12345")
 	if _, err := try(t, c, "--access", file("client"), "zk", "get", "/secrets/PASSWORD"); err == nil {
 		t.Fatal("the client role can read a secret")

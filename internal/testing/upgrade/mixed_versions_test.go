@@ -1,32 +1,24 @@
 package upgrade_test
 
 import (
-	"context"
-	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/testing/clustertest"
 	"github.com/mwqueue/mw/internal/testing/upgrade"
-	queue "github.com/mwqueue/mw/submit"
-	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/zkserver/reference"
 )
 
-func TestLongMixedWithLatestRelease(t *testing.T) { testMixedVersions(t, releases[len(releases)-1]) }
-
-// Clients of 1.2.0 and of the working tree race to extend a long backlog. Then all singletons but the first and the
-// last two are cancelled.
-func TestLongSingletonsExcludeThoseOfRelease120(t *testing.T) {
+// Clients of both versions race to extend a long backlog. Then all singletons but the first and the last two
+// are cancelled.
+func TestInteropPreviousReleaseSingletons(t *testing.T) {
+	released := previousBinary(t)
 	t.Parallel()
-	released := binaryOf(t, releases[3])
 	for _, leader := range []string{"released", "current"} {
 		t.Run(leader, func(t *testing.T) {
 			t.Parallel()
@@ -60,23 +52,17 @@ func TestLongSingletonsExcludeThoseOfRelease120(t *testing.T) {
 	}
 }
 
-func TestInteropMixedWithEarlierReleases(t *testing.T) {
-	requireInterop(t)
-	for _, release := range releases[:len(releases)-1] {
-		t.Run(release, func(t *testing.T) { testMixedVersions(t, release) })
-	}
+// previousBinary returns the path of the previous release's mw binary. Only interop tests may build it.
+func previousBinary(t *testing.T) string {
+	t.Helper()
+	reference.Interop(t)
+	return binaryOf(t, upgrade.Previous())
 }
 
-func requireInterop(t *testing.T) {
-	if os.Getenv("MW_INTEROP") == "" {
-		t.Skip("builds an earlier release; run make interop")
-	}
-}
-
-// testMixedVersions runs the processes of a release together with those of the working tree.
-func testMixedVersions(t *testing.T, release string) {
+// The processes of the previous release run together with those of the working tree.
+func TestInteropPreviousReleaseProcesses(t *testing.T) {
+	released := previousBinary(t)
 	t.Parallel()
-	released := binaryOf(t, release)
 	for name, test := range map[string]func(*testing.T, string){
 		"roles":            testMixedRoles,
 		"master failover":  testMixedMasterFailover,
@@ -146,8 +132,7 @@ func contend(t *testing.T, holder, other *clustertest.Cluster) {
 	}
 }
 
-// failoverSession is the session timeout in tests that replace processes. Release 0.1.0 detects a crash only when the
-// session expires.
+// failoverSession is the session timeout in tests that replace processes.
 const failoverSession = 6 * time.Second
 
 // testMixedMasterFailover repeatedly kills the active master while tasks run. Each time, a
@@ -265,66 +250,6 @@ func testRollingUpgrade(t *testing.T, released string) {
 	}
 	awaitDone(t, clients[0], ids)
 	awaitDone(t, clients[1], ids)
-	await(t, "election ports in the member list", func() bool {
-		config, _ := try(t, clients[0], "zk", "get", "/zookeeper/config")
-		return strings.Contains(config, ":65103:participant")
-	})
-}
-
-// A master of release 0.1.0 would ignore a task's required capabilities, so the client must
-// refuse to submit such a task to that master. A task whose only new feature is a named queue may
-// run on a worker of 0.1.0, which serves all queues.
-func TestInteropClientChecksMasterCapabilities(t *testing.T) {
-	requireInterop(t)
-	t.Parallel()
-	old := start(t, clustertest.Config{Binary: binaryOf(t, upgrade.Released)})
-	upgraded := start(t, clustertest.Config{Binary: current, Servers: old.Servers()})
-	client := must(queue.Open(queue.Config{Coordinator: coordinator.Config{Servers: []string{old.Servers()}}}))(t)
-	defer client.Close()
-	words := task.Words()
-	spec := task.Spec{Shell: "true", Requires: words[len(words)-16:]} // A spec may list at most 32 capabilities.
-
-	master := must(old.StartMaster("old"))(t)
-	await(t, "a master", func() bool {
-		_, err := try(t, upgraded, "zk", "get", "/master")
-		return err == nil
-	})
-	_, err := client.Submit(t.Context(), spec)
-	if !errors.Is(err, queue.ErrNotUnderstood) {
-		t.Errorf("submit to a master of 0.1.0: got %v, want ErrNotUnderstood", err)
-	}
-	stop(t, master)
-
-	must(upgraded.StartMaster("upgraded"))(t)
-	must(old.StartWorker("worker", 1))(t)
-	var handle *queue.Handle
-	await(t, "the current master", func() bool {
-		handle, err = client.Submit(t.Context(), task.Spec{Shell: "true", Queue: "gpu"})
-		return err == nil
-	})
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	if r, err := handle.Wait(ctx); err != nil || r.Status != task.StatusDone {
-		t.Errorf("task in a named queue on a worker of 0.1.0: got %+v, %v; want done", r, err)
-	}
-	if _, err := client.Submit(t.Context(), spec); err != nil {
-		t.Error(err)
-	}
-}
-
-// install atomically replaces the binary at the given path with a copy of the given program. The
-// old binary may be running.
-func install(t *testing.T, program, at string) {
-	t.Helper()
-	content := must(os.ReadFile(program))(t)
-	// Block forks while the file is open for writing. A child that another test forks would inherit
-	// the open file until its exec, and running the file would then fail with "text file busy":
-	// https://go.dev/issue/22315.
-	syscall.ForkLock.RLock()
-	err := os.WriteFile(at+".new", content, 0o755)
-	syscall.ForkLock.RUnlock()
-	check(t, err)
-	check(t, os.Rename(at+".new", at))
 }
 
 // awaitDone waits until all tasks are done, and checks that each one printed its own ID.

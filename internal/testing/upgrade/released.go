@@ -3,6 +3,7 @@ package upgrade
 import (
 	"bytes"
 	"cmp"
+	_ "embed"
 	"fmt"
 	"os"
 	"os/exec"
@@ -10,8 +11,26 @@ import (
 	"strings"
 )
 
-// Released is the commit of the oldest release that mw stays compatible with.
-const Released = "a6edfd5"
+//go:embed releases.txt
+var releaseList string
+
+// Releases returns the commits of all releases, oldest first.
+func Releases() []string {
+	var commits []string
+	for line := range strings.Lines(releaseList) {
+		commit, _, _ := strings.Cut(line, "#")
+		if commit = strings.TrimSpace(commit); commit != "" {
+			commits = append(commits, commit)
+		}
+	}
+	return commits
+}
+
+// Previous returns the commit of the newest release.
+func Previous() string {
+	commits := Releases()
+	return commits[len(commits)-1]
+}
 
 // Extract writes the files of a commit of this repository into dir. It fails in a shallow
 // clone that lacks the commit.

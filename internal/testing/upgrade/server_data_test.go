@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/testing/clustertest"
-	"github.com/mwqueue/mw/internal/testing/upgrade"
 	"github.com/mwqueue/mw/zkserver"
 	"github.com/mwqueue/mw/zkserver/client"
 	"github.com/mwqueue/mw/zkserver/wire"
@@ -98,7 +97,7 @@ func testMemberData(t *testing.T, r recorded) {
 		root, rest, _ := strings.Cut(got, "\n")
 		got = regexp.MustCompile(`Pzxid:\d{15,}`).ReplaceAllString(root, fmt.Sprint("Pzxid:", 0x1_0001_0000_0001)) + "\n" + rest
 	}
-	if r == upgrade.Released && !recording() {
+	if string(r) == releases[0] && !recording() {
 		// A backup made by release 0.1.0 lacks the last write, which created the ephemeral znode
 		// /guest. A backup made by the working tree includes /guest, and the restore deletes it.
 		// The root's Stat therefore counts two more child changes.

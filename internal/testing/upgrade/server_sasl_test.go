@@ -14,15 +14,14 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// Release 1.1.0 logs a write with a sasl ACL, and rejects it when it is applied. Upgraded members
-// must reach the same outcome, both in a mixed ensemble and when they replay the log.
-func TestInteropSASLDuringRollingUpgrade(t *testing.T) {
-	requireInterop(t)
+// SASL users can log in and write on every member during a rolling upgrade, and their ACLs remain in force.
+func TestInteropPreviousReleaseSASL(t *testing.T) {
+	previous := previousBinary(t)
 	t.Parallel()
 	dir := t.TempDir()
 	program, jaas := filepath.Join(dir, "mw"), filepath.Join(dir, "jaas.conf")
 	check(t, os.WriteFile(jaas, []byte(`Server { DigestLoginModule required user_ann="secret"; };`), 0o600))
-	install(t, binaryOf(t, "df19775e"), program)
+	install(t, previous, program)
 	flags := []string{"--set", "java.security.auth.login.config=" + jaas}
 	c := start(t, clustertest.Config{Binary: program, Dir: dir, Members: 3, ServerFlags: flags})
 	install(t, current, program)
@@ -43,26 +42,24 @@ func TestInteropSASLDuringRollingUpgrade(t *testing.T) {
 		}
 	}
 	acl := []wire.ACL{{Perms: wire.PermAll, Scheme: "sasl", ID: "ann"}}
-	for _, m := range c.Members() {
-		onEveryMember("a rejected sasl ACL", func(ctx context.Context, zk *client.Client) bool {
-			_, err := zk.Create(ctx, "/early", nil, 0, acl)
-			return client.CodeOf(err) == wire.InvalidACL
-		})
-		stop(t, m)
-		check(t, m.Start())
-		onEveryMember("a tree without the rejected znode", func(ctx context.Context, zk *client.Client) bool {
-			_, err := zk.Exists(ctx, "/early", false)
-			return client.CodeOf(err) == wire.NoNode
-		})
-	}
-	onEveryMember("a write by a SASL user", func(ctx context.Context, zk *client.Client) bool {
+	writeAsSASLUser := func(ctx context.Context, zk *client.Client) bool {
 		// The last write fails unless the login and one member's create have succeeded.
 		sasltest.Login(func(op wire.Op, request, reply wire.Record) wire.Code {
 			h, _ := zk.Do(ctx, op, request, reply)
 			return h.Err
 		}, "ann", "secret")
-		zk.Create(ctx, "/late", nil, 0, acl)
-		_, err := zk.Set(ctx, "/late", nil, -1)
+		zk.Create(ctx, "/ann", nil, 0, acl)
+		_, err := zk.Set(ctx, "/ann", nil, -1)
 		return err == nil
-	})
+	}
+	onEveryMember("a write by a SASL user", writeAsSASLUser)
+	for _, m := range c.Members() {
+		stop(t, m)
+		check(t, m.Start())
+		onEveryMember("a rejected anonymous write", func(ctx context.Context, zk *client.Client) bool {
+			_, err := zk.Set(ctx, "/ann", nil, -1)
+			return client.CodeOf(err) == wire.NoAuth
+		})
+		onEveryMember("a write by a SASL user", writeAsSASLUser)
+	}
 }

@@ -14,16 +14,16 @@ import (
 	"github.com/mwqueue/mw/zkserver/reference"
 )
 
-// A 1.5.0 master does not check the expiry of a sign-in, so it must reject every sign-in. It still serves the person's tasks.
-func TestInteropSignInWithOlderMaster(t *testing.T) {
-	requireInterop(t)
+// A master of the previous release accepts a sign-in that the working tree has stored, and serves the person's tasks.
+func TestInteropPreviousReleaseSignIn(t *testing.T) {
+	previous := previousBinary(t)
 	newAPI, oldAPI := reference.FreeAddr(t), reference.FreeAddr(t)
 	c := start(t, clustertest.Config{Binary: current, Via: withEnv(map[string][]string{"new": {"MW_MASTER_API_LISTEN=" + newAPI}})})
 	must(c.StartMaster("new"))(t)
 	awaitAPI(t, newAPI)
 	startWorker(t, c, "w1", 1)
 	old := start(t, clustertest.Config{
-		Binary: binaryOf(t, release150), Servers: c.Servers(), Via: withEnv(map[string][]string{"old": {"MW_MASTER_API_LISTEN=" + oldAPI}}),
+		Binary: previous, Servers: c.Servers(), Via: withEnv(map[string][]string{"old": {"MW_MASTER_API_LISTEN=" + oldAPI}}),
 	})
 	must(old.StartMaster("old"))(t)
 	awaitAPI(t, oldAPI)
@@ -43,13 +43,13 @@ func TestInteropSignInWithOlderMaster(t *testing.T) {
 		attempt, _ = os.ReadFile(file)
 		return strings.HasSuffix(string(attempt), "\n")
 	})
-	for token, want := range map[string]int{secret: http.StatusUnauthorized, strings.TrimSpace(string(attempt)): http.StatusOK} {
+	for _, token := range []string{secret, strings.TrimSpace(string(attempt))} {
 		request := must(http.NewRequestWithContext(t.Context(), "GET", "http://"+oldAPI+"/v1/whoami", nil))(t)
 		request.Header.Set("Authorization", "Bearer "+token)
 		response := must(http.DefaultClient.Do(request))(t)
 		response.Body.Close()
-		if response.StatusCode != want {
-			t.Errorf("the token %.4s… gets status %d from 1.5.0, want %d", token, response.StatusCode, want)
+		if response.StatusCode != http.StatusOK {
+			t.Errorf("the token %.4s… gets status %d from the previous release, want 200", token, response.StatusCode)
 		}
 	}
 }

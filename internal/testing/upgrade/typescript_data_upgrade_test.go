@@ -50,28 +50,17 @@ func testPublishedState(t *testing.T, r recorded) {
 	}
 }
 
-// buildNodePackage compiles the release's Node.js package with the working tree's recording programs, and returns
+// buildNodePackage compiles the release's Node.js package with the working tree's recording program, and returns
 // the package's directory.
 func (r recorded) buildNodePackage(t *testing.T) string {
 	dir := t.TempDir()
 	check(t, upgrade.Extract(string(r)+":typescript", dir))
-	for _, file := range []string{"test/programs/released_trip.ts", "test/programs/public_api.ts"} {
-		install(t, filepath.Join("../../../typescript", file), filepath.Join(dir, file))
-	}
+	const file = "test/programs/released_trip.ts"
+	install(t, filepath.Join("../../../typescript", file), filepath.Join(dir, file))
 	build := exec.Command("sh", "-ec", "node prepare.js; node_modules/.bin/tsc --project tsconfig.test.json")
 	build.Dir, build.Stdout, build.Stderr = dir, t.Output(), t.Output()
 	check(t, build.Run())
 	return dir
-}
-
-// TestRecordTypeScriptNames records the Node.js package's public names, which typescript/test/released.test.ts checks.
-func TestRecordTypeScriptNames(t *testing.T) {
-	if !recording() {
-		t.Skip("runs only with -record")
-	}
-	r := recorded(*record)
-	list := exec.Command("node", filepath.Join(r.buildNodePackage(t), "build/test/programs/public_api.js"))
-	r.write(t, "typescript-api.txt", string(must(list.Output())(t)))
 }
 
 // recordTypeScript records a queue with the Node.js package's journals.

@@ -15,12 +15,11 @@ import (
 	"github.com/mwqueue/mw/internal/testing/clustertest"
 )
 
-// Clients of both versions keep the workers busy while a cluster of the latest release is upgraded as the manual
+// Clients of both versions keep the workers busy while a cluster of the previous release is upgraded as the manual
 // describes. No client fails, and every command runs exactly once.
-func TestInteropUpgradeOfReleasesUnderLoad(t *testing.T) {
-	requireInterop(t)
+func TestInteropPreviousReleaseUpgradesUnderLoad(t *testing.T) {
+	released := previousBinary(t)
 	t.Parallel()
-	released := binaryOf(t, releases[len(releases)-1])
 	dir := t.TempDir()
 	program := filepath.Join(dir, "mw")
 	install(t, released, program)
@@ -125,7 +124,7 @@ func (l *ledgerLoad) retriedTask(label string) []string {
 }
 
 func (l *ledgerLoad) workflow(label string) []string {
-	const format = "tasks:\n  a: %q\n  b:\n    run: %q\n    after: a\n"
+	const format = "version: 2\ntasks:\n  a: %q\n  b:\n    run: %q\n    after: a\n"
 	first := l.command(label+"-a") + "; echo passed > $MW_RESULT"
 	second := "grep passed $MW_STEPS/a && " + l.command(label+"-b")
 	file := filepath.Join(l.dir, label+".yaml")

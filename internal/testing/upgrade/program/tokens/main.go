@@ -1,5 +1,5 @@
 // Command tokens is an application that connects to MW_URL. It submits tasks with MW_TOKEN, runs them with
-// MW_WORKER_TOKEN, and exits with an error if an outcome is wrong. It must compile with the library of 1.4.0.
+// MW_WORKER_TOKEN, and exits with an error if an outcome is wrong. It must compile with the previous release's library.
 package main
 
 import (

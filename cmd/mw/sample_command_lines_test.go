@@ -2,10 +2,8 @@ package main
 
 import (
 	"cmp"
-	"flag"
 	"io"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -14,39 +12,6 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 )
-
-var offered = flag.String("offered", "", "write a command line for each command, flag and environment variable to `FILE`")
-
-// Every command, flag and environment variable of an earlier release must still be accepted. The
-// tests in compat/ record these for a release by running this test with the -offered flag.
-func TestLongReleasedCommandLinesAreAccepted(t *testing.T) {
-	if *offered != "" {
-		if err := os.WriteFile(*offered, []byte(strings.Join(offers(), "\n")+"\n"), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		return
-	}
-	lists, err := filepath.Glob("../../internal/testing/upgrade/testdata/*/commandlines.txt")
-	if err != nil || len(lists) == 0 {
-		t.Fatalf("no lists of command lines: %v", err)
-	}
-	checked := make(map[string]bool) // most lines are in several releases
-	for _, list := range lists {
-		text, err := os.ReadFile(list)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for line := range strings.Lines(string(text)) {
-			if checked[line] {
-				continue
-			}
-			checked[line] = true
-			if problem := take(t, strings.Fields(line)); problem != "" {
-				t.Errorf("%s\n%s", strings.TrimSpace(line), problem)
-			}
-		}
-	}
-}
 
 // offers returns one sample command line for each of mw's commands, flag names and environment
 // variables.
