@@ -83,7 +83,8 @@ func TestHandlerFilterReadsFewTasksOfLongQueue(t *testing.T) {
 		}
 		return nil, ctx.Err()
 	}
-	w := must(worker.New(worker.Config{Coordinator: c.service, Dir: t.TempDir(), Slots: 2, Handlers: map[string]worker.Handler{"few": few}}))
+	w := must(worker.New(worker.Config{Coordinator: c.service, Dir: t.TempDir(), Slots: 2,
+		Queues: []string{task.DefaultQueue}, Handlers: map[string]worker.Handler{"few": few}}))
 	c.run(func(ctx context.Context) error { return w.Run(ctx, nil) })
 
 	var reads atomic.Int64
