@@ -9,6 +9,7 @@ PKG     ?= ./...
 GO_LDFLAGS := -ldflags "-s -w -X main.version=$(VERSION)"
 
 # These targets need static binaries. All others use Go's default flags, and so share a build cache with plain "go test".
+# STATIC=% gives every target these flags, so that a run of many targets compiles each package once.
 # The tag removes urfave/cli's man page generator, which mw does not use and which slows down every start.
 STATIC := build interop bench-queue bench-profile
 $(STATIC): export GOFLAGS     := $(strip -tags=urfave_cli_no_docs -gcflags=all=-dwarf=false $(shell go env GOFLAGS 2>/dev/null) -trimpath)
@@ -50,10 +51,15 @@ demo: build-dev ## run commands while workers are scaled and killed and the mast
 test: build-dev ## run every test except TestLong… and TestInterop…; needs only Go; PKG=./master/... selects packages
 	$(TEST) -skip '^Test(Long|Interop)' $(call matching,^func (Test|Example|Fuzz),^func Test(Long|Interop|Main\b))
 
-long: build ## run the slow tests, TestLong…
-	$(TEST) -run '^TestLong' $(call matching,^func TestLong)
+long: build ## run the slow tests, TestLong…, except the whole fault axis, which "make test" samples
+	$(TEST) -run '^TestLong' -skip '^TestLongFaults$$' $(call matching,^func TestLong)
 
-race: build-dev ## run the short tests of concurrent packages under the race detector
+# The subject of these packages is concurrency: sessions, connections, event loops, batching and process supervision.
+CONCURRENT := ./coordinator/... ./master ./worker/... ./submit ./zkserver ./zkserver/ensemble/... ./zkserver/client \
+  ./zkserver/internal/tcp ./internal/api/client ./internal/api/remote ./internal/security/direct ./internal/sys/async
+
+race: PKG := $(CONCURRENT)
+race: build-dev ## run the short tests of the concurrent packages under the race detector; PKG=./... selects all packages
 	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(TEST) -race -short -skip '^Test(Long|Script$$)' $(call matching,^\s+go [a-z]|\.Go\b|AfterFunc)
 
 # "make long" runs these tests for the workers and clients that need only Go.
@@ -77,10 +83,11 @@ test-abilities: build-dev ## test docs/reference/libraries.md, and traces with t
 	cd internal/testing/abilities && $(TEST) -count=1 -gcflags='modernc.org/...=-N -l -dwarf=false' $(FLAGS) .
 	cd internal/testing/oldotel && $(TEST) -count=1 $(FLAGS) .
 
-nightly: build-dev ## repeat tests that CI runs once: on the oldest Python, and in the versions of earlier releases
-	$(TEST) -run '^TestLongReleasedScripts' ./cmd/mw -released.earlier
-	python/test.sh --released-earlier -k released_tests
+nightly: build-dev ## run the whole fault axis, the oldest Python, the race detector on all packages, and the previous release
+	$(TEST) -run '^TestLongFaults$$' ./internal/testing/conformance
 	python/test.sh --oldest
+	$(MAKE) race PKG=./...
+	$(MAKE) interop AREA=PreviousRelease
 
 interop: build ## run TestInterop…, which install other programs and need root; e.g. AREA='Browser|Bed' or SKIP=Solr
 	MW_INTEROP=1 $(TEST) -timeout 90m -count=1 -run '^TestInterop.*($(AREA))' -skip '$(SKIP)' $(call matching,^func TestInterop\w*($(AREA)))

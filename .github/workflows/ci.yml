@@ -32,7 +32,6 @@ jobs:
     steps:
       - uses: actions/checkout@v7
         with:
-          fetch-depth: 0 # the compatibility tests build earlier releases
           persist-credentials: false
       - uses: ./.github/actions/setup
       - uses: ./.github/actions/cache

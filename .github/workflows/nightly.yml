@@ -18,13 +18,13 @@ jobs:
       matrix:
         target:
           - nightly
-          - interop
+          - interop SKIP=PreviousRelease
           - soak
           - vulncheck
     steps:
       - uses: actions/checkout@v7
         with:
-          fetch-depth: 0 # the compatibility tests build earlier releases
+          fetch-depth: 0 # the tests of mixed versions build the previous release
           persist-credentials: false
       - uses: ./.github/actions/setup
       - uses: ./.github/actions/cache

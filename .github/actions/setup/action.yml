@@ -3,7 +3,7 @@ description: Installs the package managers that the make targets use. The job mu
 runs:
   using: composite
   steps:
-    # The checkout belongs to the runner's user, and the Makefile and the compatibility tests read its history.
+    # The checkout belongs to the runner's user, and the Makefile and the tests read its history.
     - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
       shell: bash
     - run: apt-get update && apt-get install -y --no-install-recommends bzip2 iproute2 python3 python3-venv
