@@ -89,9 +89,8 @@ func testCharts(p *tab) {
 
 	// The page is not drawn between these events, as on a slow machine.
 	p.visit("timeline?from=24h")
-	p.until("a bar is drawn", `$('.attempt rect')`)
-	p.eval(`(bar => [['mousedown', 0], ['mouseup', -20], ['click', -20]].forEach(([type, dx]) =>
-		bar.dispatchEvent(new MouseEvent(type, {bubbles: true, clientX: bar.getBoundingClientRect().x + dx}))))($('.attempt rect'))`)
+	p.until("a bar is drawn and dragged", `(bar => bar !== null && [['mousedown', 0], ['mouseup', -20], ['click', -20]].map(([type, dx]) =>
+		bar.dispatchEvent(new MouseEvent(type, {bubbles: true, clientX: bar.getBoundingClientRect().x + dx}))).length > 0)($('.attempt rect'))`)
 	p.until("a drag within a bar zooms in", `location.hash.startsWith('#/timeline') && location.hash.includes('to=')`)
 }
 
