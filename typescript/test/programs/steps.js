@@ -1,4 +1,4 @@
-// The function of internal/testing/upgrade/program/steps/main.go.
+// The function of internal/testing/clustertest/programs/steps/main.go.
 const { randomUUID } = require("node:crypto");
 const { appendFileSync } = require("node:fs");
 const { setTimeout } = require("node:timers/promises");

@@ -1,4 +1,4 @@
-package upgrade_test
+package clustertest_test
 
 import (
 	"context"
@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	library "github.com/mwqueue/mw"
+	"github.com/mwqueue/mw"
 	"github.com/mwqueue/mw/zkserver/reference"
 )
 
@@ -23,7 +23,8 @@ func forEachWorker(t *testing.T, workers []stepWorker, test func(*testing.T, ste
 // In each library, 500 functions with five steps run while workers, masters and the servers' leader are killed.
 func TestInteropJournalCallsUnderKills(t *testing.T) {
 	reference.Interop(t)
-	forEachWorker(t, buildStepWorkers(t, ""), func(t *testing.T, w stepWorker) {
+	current := workingTree(t)
+	forEachWorker(t, buildStepWorkers(t, current), func(t *testing.T, w stepWorker) {
 		c := startStepCluster(t, w, (*balancer).forward, current, current, current)
 		for _, kill := range []func(){
 			c.killWorker, c.killServingMaster, c.killWorker, c.killActiveMaster, c.killWorker,
@@ -39,7 +40,8 @@ func TestInteropJournalCallsUnderKills(t *testing.T) {
 // Behind a faulty proxy, every step runs once, and a refused call fails only its own function.
 func TestInteropJournalCallsBehindProxies(t *testing.T) {
 	reference.Interop(t)
-	workers := buildStepWorkers(t, "")
+	current := workingTree(t)
+	workers := buildStepWorkers(t, current)
 	for _, proxy := range []struct {
 		name   string
 		rule   proxyRule
@@ -56,7 +58,7 @@ func TestInteropJournalCallsBehindProxies(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 				defer cancel()
 				c.submit(75)
-				refused := must(stepFunction.SubmitMany(ctx, c.client, slices.Repeat([]int{-1}, 5), library.AtMostOnce()))(t)
+				refused := must(stepFunction.SubmitMany(ctx, c.client, slices.Repeat([]int{-1}, 5), mw.AtMostOnce()))(t)
 				c.submit(75)
 				for _, submitted := range refused {
 					if _, err := submitted.Wait(ctx); err == nil || !strings.Contains(err.Error(), "at-most-once task cannot sleep") {
@@ -101,7 +103,7 @@ func replaceResults(b *balancer, r proxiedRequest) proxiedResponse {
 	return foreignPages[b.add(replacedReply, 1)%len(foreignPages)]
 }
 
-// blockBatches acts like a firewall that allows only the routes of 1.5.0.
+// blockBatches acts like a firewall that blocks the route for batches.
 func blockBatches(b *balancer, r proxiedRequest) proxiedResponse {
 	if !r.isBatch() {
 		return b.forward(r)
@@ -128,21 +130,21 @@ func repeatRequests() proxyRule {
 	}
 }
 
-// The libraries of 1.5.0 and of the working tree run with the other version's masters, and with masters of both versions
-// behind one balancer. A worker is killed, so that journals are also loaded again.
-func TestInteropJournalCallsInMixedVersions(t *testing.T) {
+// The libraries of the previous release and of the working tree run with the other version's masters, and with masters of
+// both versions behind one balancer. A worker is killed, so that journals are also loaded again.
+func TestInteropPreviousReleaseJournalCalls(t *testing.T) {
 	reference.Interop(t)
-	released := binaryOf(t, release150)
-	oldWorkers, newWorkers := buildStepWorkers(t, release150), buildStepWorkers(t, "")
+	previous, current := previousRelease(t), workingTree(t)
+	oldWorkers, newWorkers := buildStepWorkers(t, previous), buildStepWorkers(t, current)
 	for _, mix := range []struct {
 		name    string
 		workers []stepWorker
-		masters []string // if their versions differ, only the first has its version
+		masters []version // if their versions differ, only the first has its version
 	}{
-		{"old library, new masters", oldWorkers, []string{current, current, current}},
-		{"old library, both masters", oldWorkers, []string{current, released, released}},
-		{"new library, old masters", newWorkers, []string{released, released, released}},
-		{"new library, both masters", newWorkers, []string{released, current, current}},
+		{"old library, new masters", oldWorkers, []version{current, current, current}},
+		{"old library, both masters", oldWorkers, []version{current, previous, previous}},
+		{"new library, old masters", newWorkers, []version{previous, previous, previous}},
+		{"new library, both masters", newWorkers, []version{previous, current, current}},
 	} {
 		t.Run(mix.name, func(t *testing.T) {
 			forEachWorker(t, mix.workers, func(t *testing.T, w stepWorker) {
@@ -154,12 +156,7 @@ func TestInteropJournalCallsInMixedVersions(t *testing.T) {
 					c.submit(100)
 				}
 				c.audit()
-				if c.batches {
-					c.expect(sharedEntry, 1)
-					c.expect(unknownRoute, 1)
-				} else if n := c.count(batchRequest); n > 0 {
-					t.Errorf("the workers sent %d batches, want none", n)
-				}
+				c.expect(sharedEntry, 1)
 			})
 		})
 	}

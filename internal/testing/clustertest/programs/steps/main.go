@@ -1,4 +1,4 @@
-// Command steps is a worker for a durable function with five steps. It also builds with mw 1.5.0.
+// Command steps is a worker for a durable function with five steps. It also builds with the previous release.
 // The files steps.py and typescript/test/programs/steps.js have the same function.
 //
 // Each execution of a step returns a random value. The function appends these lines to the file in STEP_LOG:

@@ -1,4 +1,4 @@
-package upgrade_test
+package clustertest_test
 
 import (
 	"context"
@@ -12,32 +12,26 @@ import (
 	"testing"
 	"time"
 
-	library "github.com/mwqueue/mw"
+	"github.com/mwqueue/mw"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/testing/clustertest"
-	"github.com/mwqueue/mw/internal/testing/upgrade"
 	"github.com/mwqueue/mw/task"
 )
 
-// A stepWorker runs program/steps with one library.
+// A stepWorker runs programs/steps with one library.
 type stepWorker struct {
 	name    string
 	command []string // $WORKER stands for the name of the process
 	env     []string
-	batches bool // the library uses the route journal-calls
 }
 
-// buildStepWorkers returns the workers of a release's libraries, or of the working tree if the release is empty.
-func buildStepWorkers(t *testing.T, release string) []stepWorker {
-	root, workspace := must(upgrade.Root())(t), must(filepath.Abs("program/go.work"))(t)
-	programs, dir := filepath.Join(root, "internal/testing/upgrade/program/steps"), t.TempDir()
+// buildStepWorkers returns a worker for each of a version's libraries.
+func buildStepWorkers(t *testing.T, v version) []stepWorker {
+	root, programs, dir := v.source, filepath.Join(v.source, programsPath, "steps"), t.TempDir()
 	// Inside the working tree's package, the program would never import a release.
-	install(t, filepath.Join(root, "typescript/test/programs/steps.js"), filepath.Join(dir, "steps.js"))
-	if release != "" {
-		root, workspace = t.TempDir(), releaseWorkspace(t, release, "program")
-		check(t, upgrade.Extract(release, root))
-	}
+	program := must(os.ReadFile("../../../typescript/test/programs/steps.js"))(t)
+	check(t, os.WriteFile(filepath.Join(dir, "steps.js"), program, 0o600))
 	compile := exec.Command("node", filepath.Join(root, "typescript/prepare.js"))
 	compile.Stderr = t.Output()
 	check(t, compile.Run())
@@ -48,50 +42,44 @@ func buildStepWorkers(t *testing.T, release string) []stepWorker {
 	threads := slices.Concat(python, []string{"--pool=thread", "--concurrency=25"})
 	pythonEnv := []string{"PYTHONPATH=" + filepath.Join(root, "python/src") + ":" + programs, "PYTHONPYCACHEPREFIX=" + t.TempDir()}
 	node := []string{"node", filepath.Join(dir, "mwqueue/bin/mwqueue.js"), "worker", filepath.Join(dir, "steps.js")}
-	batches := release == ""
 	return []stepWorker{
-		{"Go", []string{buildProgram(t, workspace, "steps")}, nil, batches},
-		{"PythonProcesses", slices.Concat(python, []string{"--concurrency=8"}), pythonEnv, batches},
-		{"PythonThreads", threads, pythonEnv, batches},
-		{"PythonAsyncio", threads, slices.Concat(pythonEnv, []string{"STEPS_ASYNC=1"}), batches},
-		{"TypeScript", slices.Concat(node, flags, []string{"--concurrency=25"}), []string{"NODE_PATH=" + dir}, batches},
+		{"Go", []string{v.buildProgram(t, "steps")}, nil},
+		{"PythonProcesses", slices.Concat(python, []string{"--concurrency=8"}), pythonEnv},
+		{"PythonThreads", threads, pythonEnv},
+		{"PythonAsyncio", threads, slices.Concat(pythonEnv, []string{"STEPS_ASYNC=1"})},
+		{"TypeScript", slices.Concat(node, flags, []string{"--concurrency=25"}), []string{"NODE_PATH=" + dir}},
 	}
 }
 
-var stepFunction = library.Define[int, []string]("steps", library.Durable())
+var stepFunction = mw.Define[int, []string]("steps", mw.Durable())
 
 // A stepCluster has three servers, three masters, and three workers with tokens behind a balancer.
 type stepCluster struct {
 	*keyCluster
 	*balancer
-	worker  stepWorker
-	batches bool // the library and at least one master have the route journal-calls
+	worker stepWorker
 
 	stepLog, workerToken string
-	client               *library.Client
-	tasks                []*library.Task[int, []string] // by the function's number
+	client               *mw.Client
+	tasks                []*mw.Task[int, []string] // by the function's number
 
 	kills  map[string]func() // by the name of each worker that has been started
 	killed []string
 }
 
-// startStepCluster starts one master of each binary.
-func startStepCluster(t *testing.T, worker stepWorker, rewrite proxyRule, binaries ...string) *stepCluster {
+// startStepCluster starts one master of each version.
+func startStepCluster(t *testing.T, worker stepWorker, rewrite proxyRule, versions ...version) *stepCluster {
 	c := &stepCluster{
-		keyCluster: newKeyCluster(t, start(t, clustertest.Config{Binary: current, Members: 3})),
-		worker:     worker, batches: worker.batches && slices.Contains(binaries, current),
-		stepLog: filepath.Join(t.TempDir(), "steps"), kills: make(map[string]func()),
-	}
-	var versions []build
-	for _, binary := range binaries {
-		versions = append(versions, build{name: filepath.Base(filepath.Dir(binary)), binary: binary})
+		keyCluster: newKeyCluster(t, startCluster(t, clustertest.Config{SessionTimeout: longSession, Members: 3})),
+		worker:     worker,
+		stepLog:    filepath.Join(t.TempDir(), "steps"), kills: make(map[string]func()),
 	}
 	c.startMasters(time.Hour, versions...)
 	c.balancer = startBalancer(t, c.apis, rewrite)
 	check(t, os.WriteFile(c.stepLog, nil, 0o600))
-	c.workerToken = strings.TrimSpace(mw(t, c.Cluster, "token", "create", "--role", "worker", "workers"))
-	c.client = must(library.Open(library.ClientConfig{
-		URL: "http://" + strings.Join(c.apis, ",http://"), Token: strings.TrimSpace(mw(t, c.Cluster, "token", "create", "alice")),
+	c.workerToken = strings.TrimSpace(runMW(t, c.Cluster, "token", "create", "--role", "worker", "workers"))
+	c.client = must(mw.Open(mw.ClientConfig{
+		URL: "http://" + strings.Join(c.apis, ",http://"), Token: strings.TrimSpace(runMW(t, c.Cluster, "token", "create", "alice")),
 	}))(t)
 	t.Cleanup(func() { c.client.Close() })
 	c.startWorkers(3)
@@ -123,7 +111,7 @@ func (c *stepCluster) startWorkers(n int) {
 		})
 	}
 	for _, name := range names {
-		await(c.t, name, func() bool { return strings.Contains(mw(c.t, c.Cluster, "workers", "-o", "id"), name) })
+		eventually(c.t, name, func() bool { return strings.Contains(runMW(c.t, c.Cluster, "workers", "-o", "id"), name) })
 	}
 }
 
@@ -136,14 +124,10 @@ func (c *stepCluster) submit(n int) {
 	c.tasks = append(c.tasks, must(stepFunction.SubmitMany(c.t.Context(), c.client, numbers))(c.t)...)
 }
 
-// interruptWith submits 50 functions, and calls the kill function while a request with steps is in flight. If the
-// cluster uses batches, that request has the steps of several functions.
+// interruptWith submits 50 functions, and calls the kill function while a request with the steps of several functions
+// is in flight.
 func (c *stepCluster) interruptWith(kill func(caughtRequest)) {
-	steps := 1
-	if c.batches {
-		steps = 2
-	}
-	c.interrupt(c.t, steps, func() { c.submit(50) }, kill)
+	c.interrupt(c.t, 2, func() { c.submit(50) }, kill)
 }
 
 // killWorker kills and replaces the worker that has sent a request.

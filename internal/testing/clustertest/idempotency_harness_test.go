@@ -1,4 +1,4 @@
-package upgrade_test
+package clustertest_test
 
 import (
 	"cmp"
@@ -7,7 +7,6 @@ import (
 	"net/rpc"
 	"net/rpc/jsonrpc"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -17,17 +16,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// release150 is the last release whose submits with idempotency keys all set /tasks.
-const release150 = "ae602dae"
-
-// A build is the mw binary and program/keys, built from the same source.
-type build struct{ name, binary, library string }
-
-func buildVersions(t *testing.T) (released, working build) {
-	released = build{"1.5.0", binaryOf(t, release150), buildProgram(t, releaseWorkspace(t, release150, "program"), "keys")}
-	working = build{"current", current, buildProgram(t, must(filepath.Abs("program/go.work"))(t), "keys")}
-	return released, working
-}
+// masterSession is the session timeout of masters that a test kills.
+const masterSession = 6 * time.Second
 
 // A keyCluster has three masters, a worker, and clients whose tokens all belong to one owner.
 type keyCluster struct {
@@ -44,26 +34,26 @@ type keyCluster struct {
 func newKeyCluster(t *testing.T, servers *clustertest.Cluster) *keyCluster {
 	c := &keyCluster{Cluster: servers, t: t}
 	for range 3 {
-		addr := holdAddress(t)
+		held := must(clustertest.HoldAddress())(t)
+		t.Cleanup(held.Release)
+		addr := held.String()
 		c.apis, c.proxies = append(c.apis, addr), append(c.proxies, zktest.NewProxy(t, addr))
 	}
 	return c
 }
 
-// startMasters kills the running masters, and starts one master of each version.
-func (c *keyCluster) startMasters(retention time.Duration, versions ...build) {
-	for _, m := range c.masters {
-		check(c.t, m.Kill())
-	}
-	c.masters = nil
+// startMasters starts one master of each version.
+func (c *keyCluster) startMasters(retention time.Duration, versions ...version) {
 	for i, v := range versions {
 		name := fmt.Sprintf("master%d-%s", i, v.name)
-		env := map[string][]string{name: {
-			"MW_MASTER_API_LISTEN=" + c.apis[i], "MW_MASTER_RETENTION=" + retention.String(),
-			"MW_MASTER_HISTORY_TASKS=1000000", // A full history would release keys.
-			"MW_MASTER_MAX_LOST=100",          // No task is a poison task.
-		}}
-		host := start(c.t, clustertest.Config{Binary: v.binary, Servers: c.Servers(), SessionTimeout: failoverSession, Via: withEnv(env)})
+		withSettings := func(string) []string {
+			return []string{
+				"env", "MW_MASTER_API_LISTEN=" + c.apis[i], "MW_MASTER_RETENTION=" + retention.String(),
+				"MW_MASTER_HISTORY_TASKS=1000000", // A full history would release keys.
+				"MW_MASTER_MAX_LOST=100",          // No task is a poison task.
+			}
+		}
+		host := startCluster(c.t, clustertest.Config{Binary: v.binary, Servers: c.Servers(), SessionTimeout: masterSession, Via: withSettings})
 		c.masters = append(c.masters, must(host.StartMaster(name))(c.t))
 		awaitAPI(c.t, c.apis[i])
 	}
@@ -73,8 +63,8 @@ func (c *keyCluster) startMasters(retention time.Duration, versions ...build) {
 // awaitActive waits until one of the given masters is active, and returns that master.
 func (c *keyCluster) awaitActive(candidates ...*clustertest.Process) *clustertest.Process {
 	i := -1
-	await(c.t, "an active master", func() bool {
-		addr, _ := try(c.t, c.Cluster, "zk", "get", "/master")
+	eventually(c.t, "an active master", func() bool {
+		addr, _ := tryMW(c.t, c.Cluster, "zk", "get", "/master")
 		i = slices.IndexFunc(candidates, func(m *clustertest.Process) bool { return m.Addr == strings.TrimSpace(addr) })
 		return i >= 0
 	})
@@ -82,20 +72,25 @@ func (c *keyCluster) awaitActive(candidates ...*clustertest.Process) *clustertes
 }
 
 // startClients starts the worker. For each version, it starts a direct client, and one token client per master.
-func (c *keyCluster) startClients(versions ...build) {
-	c.worker = c.startClient("worker", "", versions[0], c.Environ())
+func (c *keyCluster) startClients(versions ...version) {
+	var programs []string
+	for _, v := range versions {
+		programs = append(programs, v.buildProgram(c.t, "keys"))
+	}
+	c.worker = c.startClient("worker", "", programs[0], c.Environ())
 	check(c.t, c.worker.Call("Library.Work", 20*time.Millisecond, nil))
-	token := strings.TrimSpace(mw(c.t, c.Cluster, "token", "create", "alice"))
+	token := strings.TrimSpace(runMW(c.t, c.Cluster, "token", "create", "alice"))
 	var addrs []string
 	for _, proxy := range c.proxies {
 		addrs = append(addrs, proxy.Addr())
 	}
 	for n, v := range versions {
-		c.clients = append(c.clients, c.startClient(fmt.Sprintf("direct%d-%s", n, v.name), directScope, v, c.Environ()))
+		c.clients = append(c.clients, c.startClient(fmt.Sprintf("direct%d-%s", n, v.name), directScope, programs[n], c.Environ()))
 		for i := range addrs {
 			urls := strings.Join(slices.Concat(addrs[i:], addrs[:i]), ",http://")
 			name := fmt.Sprintf("token%d.%d-%s", n, i, v.name)
-			c.clients = append(c.clients, c.startClient(name, tokenScope, v, tokenEnv(urls, token)))
+			env := []string{"MW_URL=http://" + urls, "MW_TOKEN=" + token}
+			c.clients = append(c.clients, c.startClient(name, tokenScope, programs[n], env))
 		}
 	}
 }
@@ -106,8 +101,8 @@ func (c *keyCluster) clientsOf(scope string) []*keyClient {
 
 // awaitArchived waits until none of the tasks is in /tasks.
 func (c *keyCluster) awaitArchived(ids []string) {
-	await(c.t, fmt.Sprintf("%d tasks to move to the history", len(ids)), func() bool {
-		out, err := try(c.t, c.Cluster, "zk", "ls", "/tasks")
+	eventually(c.t, fmt.Sprintf("%d tasks to move to the history", len(ids)), func() bool {
+		out, err := tryMW(c.t, c.Cluster, "zk", "ls", "/tasks")
 		return err == nil && !slices.ContainsFunc(ids, func(id string) bool { return strings.Contains(out, id) })
 	})
 }
@@ -118,14 +113,14 @@ const (
 	directScope = "direct"
 )
 
-// A keyClient is a process of program/keys. It is safe for concurrent use.
+// A keyClient is a process of programs/keys. It is safe for concurrent use.
 type keyClient struct {
 	*rpc.Client
 	name, scope string
 }
 
-func (c *keyCluster) startClient(name, scope string, v build, env []string) *keyClient {
-	cmd := exec.Command(v.library)
+func (c *keyCluster) startClient(name, scope, program string, env []string) *keyClient {
+	cmd := exec.Command(program)
 	cmd.Env, cmd.Stderr = append(env, "HOME="+c.t.TempDir()), c.t.Output()
 	client := jsonrpc.NewClient(struct {
 		io.Reader
@@ -137,11 +132,11 @@ func (c *keyCluster) startClient(name, scope string, v build, env []string) *key
 	return &keyClient{client, name, scope}
 }
 
-// A submitCall mirrors Submit in program/keys.
+// A submitCall mirrors Submit in programs/keys.
 type submitCall struct {
-	Payloads           []string
-	Queue, Key, Unique string
-	KeyFor, Debounce   time.Duration
+	Payloads    []string
+	Key, Unique string
+	KeyFor      time.Duration
 }
 
 func (s submitCall) key() string { return cmp.Or(s.Key, s.Unique) }
@@ -158,12 +153,4 @@ func (c *keyClient) submit(s submitCall) (ids []string, err error) {
 		return nil, fmt.Errorf("%s: submit %q: %w", c.name, s.Payloads, err)
 	}
 	return ids, nil
-}
-
-// status returns the state of a task. It also returns the ID, if ref is "key=K".
-func (c *keyClient) status(ref string) (status struct{ ID, State string }, err error) {
-	if err := c.Call("Library.Status", ref, &status); err != nil {
-		return status, fmt.Errorf("%s: status of %s: %w", c.name, ref, err)
-	}
-	return status, nil
 }

@@ -1,4 +1,4 @@
-package upgrade_test
+package clustertest_test
 
 import (
 	"cmp"
@@ -6,9 +6,7 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
-	"io"
 	"math/rand/v2"
-	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -30,15 +28,10 @@ var (
 // are killed. Every key has one task at a time, every call without a key creates one task, and no task is lost.
 func TestInteropIdempotencyUnderKills(t *testing.T) {
 	reference.Interop(t)
-	released, working := buildVersions(t)
-	same := []build{working, working, working}
+	same := slices.Repeat([]version{workingTree(t)}, 3)
 	t.Run("current", func(t *testing.T) {
-		c := start(t, clustertest.Config{Binary: current, Members: 3})
+		c := startCluster(t, clustertest.Config{SessionTimeout: longSession, Members: 3})
 		raceUnderKills(t, c, killRaftLeader(t, c), same)
-	})
-	t.Run("mixed", func(t *testing.T) {
-		c := start(t, clustertest.Config{Binary: current, Members: 3})
-		raceUnderKills(t, c, killRaftLeader(t, c), []build{released, working, working})
 	})
 	t.Run("Apache", func(t *testing.T) {
 		reference.Need(t)
@@ -48,15 +41,23 @@ func TestInteropIdempotencyUnderKills(t *testing.T) {
 			leader.Kill()
 			return leader.Restart
 		}
-		raceUnderKills(t, start(t, clustertest.Config{Binary: current, Servers: ensemble.Connect()}), killLeader, same)
+		raceUnderKills(t, startCluster(t, clustertest.Config{SessionTimeout: longSession, Servers: ensemble.Connect()}), killLeader, same)
 	})
+}
+
+// One master and half of the clients have the previous release.
+func TestInteropPreviousReleaseIdempotencyUnderKills(t *testing.T) {
+	reference.Interop(t)
+	previous, current := previousRelease(t), workingTree(t)
+	c := startCluster(t, clustertest.Config{SessionTimeout: longSession, Members: 3})
+	raceUnderKills(t, c, killRaftLeader(t, c), []version{previous, current, current})
 }
 
 // A fault kills processes, and returns a function that restarts them.
 type fault func() (restart func())
 
 // raceUnderKills runs one master of each version. The clients have the first two versions.
-func raceUnderKills(t *testing.T, servers *clustertest.Cluster, killLeader fault, versions []build) {
+func raceUnderKills(t *testing.T, servers *clustertest.Cluster, killLeader fault, versions []version) {
 	seed := cmp.Or(*killsSeed, rand.Uint64())
 	t.Logf("-kills.seed %d", seed)
 	c := newKeyCluster(t, servers)
@@ -120,7 +121,7 @@ func (r *keyRace) killAfterLostReplies(master int) (restart func()) {
 			payloads = append(payloads, call...)
 		}
 	}
-	await(r.t, "the tasks of unanswered calls to run", func() bool {
+	eventually(r.t, "the tasks of unanswered calls to run", func() bool {
 		check(r.t, r.worker.Call("Library.Ran", payloads, &ids))
 		return len(ids) >= len(payloads)
 	})
@@ -152,7 +153,7 @@ func (c *keyCluster) spreadClients() {
 func killRaftLeader(t *testing.T, c *clustertest.Cluster) fault {
 	return func() func() {
 		i := -1
-		await(t, "a leader", func() bool {
+		eventually(t, "a leader", func() bool {
 			i = slices.IndexFunc(c.Members(), isRaftLeader)
 			return i >= 0
 		})
@@ -163,19 +164,10 @@ func killRaftLeader(t *testing.T, c *clustertest.Cluster) fault {
 }
 
 func isRaftLeader(member *clustertest.Process) bool {
-	conn, err := net.Dial("tcp", member.Addr)
-	if err != nil {
-		return false
-	}
-	defer conn.Close()
-	_ = conn.SetDeadline(time.Now().Add(10 * time.Second))
-	_, _ = io.WriteString(conn, "srvr")
-	reply, _ := io.ReadAll(conn)
-	return strings.Contains(string(reply), "Mode: leader")
+	return strings.Contains(fourLetterWord(member.Addr, "srvr"), "Mode: leader")
 }
 
-// reusedKeys are submitted in every round. Each is released KeyFor after its task has finished. That is well
-// before the task is archived, because a master of 1.5.0 can lose a key that is reused at that moment.
+// reusedKeys are submitted in every round. Each is released KeyFor after its task has finished.
 var reusedKeys = []submitCall{{Unique: "unique-a"}, {Unique: "unique-b"}, {Key: "expiring", KeyFor: 200 * time.Millisecond}}
 
 // A keyRace submits tasks in rounds. The payload of a task names its key or its call.
@@ -214,7 +206,7 @@ func (r *keyRace) runRound() {
 	r.rounds.Add(1)
 }
 
-// submitWithoutKeys makes a few calls of the given size. An endless stream would starve the reuse of keys in 1.5.0.
+// submitWithoutKeys makes a few calls of the given size.
 func (r *keyRace) submitWithoutKeys(client *keyClient, prefix string, size int) {
 	for call := range 4 {
 		payloads := make([]string, size)
@@ -256,7 +248,7 @@ func (r *keyRace) archivableIDs() (ids []string) {
 // awaitProgress waits until a new round has begun and finished. It ends a failed test.
 func (r *keyRace) awaitProgress() {
 	goal := r.rounds.Load() + 2
-	await(r.t, "the clients' progress", func() bool { return r.t.Failed() || r.rounds.Load() >= goal })
+	eventually(r.t, "the clients' progress", func() bool { return r.t.Failed() || r.rounds.Load() >= goal })
 	if r.t.Failed() {
 		r.t.FailNow()
 	}
@@ -272,9 +264,9 @@ type listedTask struct {
 func (r *keyRace) audit() {
 	t := r.t
 	var listed []listedTask
-	await(t, "all tasks to finish", func() bool {
+	eventually(t, "all tasks to finish", func() bool {
 		listed = nil
-		check(t, json.Unmarshal([]byte(mw(t, r.Cluster, "ps", "-o", "json")), &listed))
+		check(t, json.Unmarshal([]byte(runMW(t, r.Cluster, "ps", "-o", "json")), &listed))
 		return !slices.ContainsFunc(listed, func(l listedTask) bool { return l.Ended.IsZero() })
 	})
 	var runs map[string]string

@@ -1,4 +1,4 @@
-package upgrade_test
+package clustertest_test
 
 import (
 	"bytes"
@@ -41,7 +41,6 @@ const (
 	batchRequest  = "batch requests"
 	sharedEntry   = "entries stored together" // in a response that has results for several calls
 	emptyResult   = "empty results"
-	unknownRoute  = "unknown routes"
 	wrappedError  = "wrapped errors" // A master sends these with status 207, so that no proxy replaces them.
 	replacedReply = "replaced responses"
 	repeatedCall  = "repeated requests"
@@ -147,14 +146,8 @@ func (b *balancer) countCall(r proxiedRequest, response proxiedResponse) {
 		return
 	}
 	b.add(batchRequest, 1)
-	var out struct {
-		api.JournalResults
-		Status int // of an error
-	}
-	_ = json.Unmarshal(response.body, &out) // A proxy's page has neither field.
-	if out.Status == http.StatusNotFound {
-		b.add(unknownRoute, 1)
-	}
+	var out api.JournalResults
+	_ = json.Unmarshal(response.body, &out) // An error has no results.
 	calls := len(out.Results)
 	results := slices.DeleteFunc(out.Results, func(r api.JournalResult) bool { return r == api.JournalResult{} })
 	b.add(emptyResult, calls-len(results))

@@ -1,5 +1,5 @@
-// Command keys lets a test call the Go library of any release since 1.5.0. It serves JSON-RPC on its standard input and
-// output until the input ends. The environment selects a token or a direct connection.
+// Command keys lets a test call the Go library of the working tree or of the previous release. It serves JSON-RPC on its
+// standard input and output until the input ends. The environment selects a token or a direct connection.
 package main
 
 import (
@@ -51,16 +51,12 @@ func (l *Library) Open(_ struct{}, _ *struct{}) error {
 // A Submit describes one call. Several payloads make it a batch.
 type Submit struct {
 	Payloads    []string
-	Queue       string
 	Key, Unique string
 	KeyFor      time.Duration
-	Debounce    time.Duration // the delay of a Unique task
 }
 
 func (s Submit) options() (options []mw.Option) {
 	switch {
-	case s.Debounce > 0:
-		options = append(options, mw.Debounce(s.Unique, s.Debounce, 2*s.Debounce))
 	case s.Unique != "":
 		options = append(options, mw.Unique(s.Unique))
 	case s.Key != "":
@@ -68,9 +64,6 @@ func (s Submit) options() (options []mw.Option) {
 	}
 	if s.KeyFor > 0 {
 		options = append(options, mw.KeyFor(s.KeyFor))
-	}
-	if s.Queue != "" {
-		options = append(options, mw.Queue(s.Queue))
 	}
 	return options
 }
@@ -94,17 +87,6 @@ func (l *Library) Submit(s Submit, ids *[]string) error {
 		*ids = append(*ids, t.ID())
 	}
 	return nil
-}
-
-// Status returns the status of a task, which an ID or "key=K" selects.
-func (l *Library) Status(ref string, status *mw.Status) error {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	defer cancel()
-	t, err := record.Task(l.client.Load(), ref)
-	if err == nil {
-		*status, err = t.Status(ctx)
-	}
-	return err
 }
 
 // Work starts a worker of the default queue, whose tasks take the given time.
