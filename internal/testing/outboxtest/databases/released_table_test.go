@@ -13,7 +13,7 @@ import (
 	"github.com/mwqueue/mw"
 )
 
-var recordTable = flag.String("record", "", "write an SQLite database with an outbox to `FILE`; see TestRecordOutboxTable in compat")
+var recordTable = flag.String("record", "", "write an SQLite database with an outbox to `FILE`; see TestRecordOutboxTable in package upgrade")
 
 var releasedKind = mw.Define[int, int]("released-row")
 
