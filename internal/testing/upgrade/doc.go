@@ -21,6 +21,13 @@
 //	typescript          a queue with published state and TypeScript journals
 //	busy                a queue with kept failures, receipts, schedules with a source, an interrupted array,
 //	                    and the journal of a lookup by key
+//	keys                a queue with idempotency keys, and with plain tasks that wait for their children
+//	version1            a queue with runs and schedules of version 1 workflows
+//	streams             a queue with the streams of finished and suspended tasks
+//	sign-in             a queue with the settings of single sign-on, and people's tokens
+//	python-calls        a queue with Python calls, their results, keys and children
+//	python-workflows    a queue with schedules from Python's workflow builder
+//	django-outbox.sql   the outbox table of a Django project
 //	chart               the Helm chart's defaults and schema, and values files that it accepts
 //	outbox.sqlite       an outbox table; checked by a test in internal/testing/outboxtest
 //	hosts               the directories of hosts of "mw cluster"; since 1.5.0, one host is temporary
