@@ -2,6 +2,7 @@ package master_test
 
 import (
 	"errors"
+	"fmt"
 	"net/http/httptest"
 	"slices"
 	"strings"
@@ -148,15 +149,23 @@ func TestWaitIfFull(t *testing.T) {
 		q.children(task.TasksPath, 30)
 
 		// A workflow that can never fit fails instead of waiting, and leaves no tasks.
-		members := slices.Repeat([]submit.Member{{Spec: task.Spec{Shell: "true"}}}, 6)
-		if _, err := c.SubmitTogether(q.t.Context(), "", members); !errors.Is(err, submit.ErrFull) {
+		if _, _, err := c.SubmitWorkflow(q.t.Context(), parallelSteps(6)); !errors.Is(err, submit.ErrFull) {
 			t.Errorf("a workflow above the limit: got %v, want ErrFull", err)
 		}
 		q.children(task.TasksPath, 30)
-		handles, err := c.SubmitTogether(q.t.Context(), "", members[:5])
+		_, handles, err := c.SubmitWorkflow(q.t.Context(), parallelSteps(5))
 		q.must(err)
 		q.ends(handles[4].ID(), task.StatusDone)
 	})
+}
+
+// parallelSteps returns a workflow with n independent steps.
+func parallelSteps(n int) task.Spec {
+	w := new(task.Workflow)
+	for i := range n {
+		w.Plan = append(w.Plan, task.Step{Name: fmt.Sprint("step", i), Spec: task.Spec{Shell: "true"}})
+	}
+	return task.Spec{Workflow: w}
 }
 
 func TestFinishedTasksDoNotCountAgainstLimit(t *testing.T) {

@@ -126,9 +126,9 @@ func (c *creator) createBatch(
 	}
 }
 
-// createStart creates the task that holds an atomic group, provided that the missing members fit within the limits on
-// waiting tasks. The members are not checked again, because a partly submitted group is held and would never make
-// room for its remainder. The keyForms, if any, are the forms of the spec that match its idempotency key.
+// createStart creates a workflow's own task, provided that the missing steps fit within the limits on waiting tasks.
+// The steps are not checked again, because a partly submitted workflow is held and would never make room for its
+// remainder. The keyForms, if any, are the forms of the spec that match its idempotency key.
 func (c *creator) createStart(ctx context.Context, spec task.Spec, keyForms, missing []task.Spec, o Options) (*Handle, error) {
 	batches, err := newBatches([]task.Spec{spec})
 	if err != nil {
@@ -136,9 +136,9 @@ func (c *creator) createStart(ctx context.Context, spec task.Spec, keyForms, mis
 	}
 	b := batches[0]
 	b.setForms(keyForms)
-	for _, member := range missing {
-		b.webhookHosts = AppendWebhookHosts(b.webhookHosts, &member)
-		b.admission = append(b.admission, backlogTask(&member, len(member.Encode())))
+	for _, step := range missing {
+		b.webhookHosts = AppendWebhookHosts(b.webhookHosts, &step)
+		b.admission = append(b.admission, backlogTask(&step, len(step.Encode())))
 	}
 	sub := c.newSubmission(b, o, c.newSingletonSearch(b))
 	handles, err := sub.retry(ctx, sub.try)

@@ -122,7 +122,7 @@ func newBatches(specs []task.Spec) ([]*batch, error) {
 		b.ops = append(b.ops, op)
 		b.bytes += op.Size()
 		b.webhookHosts = AppendWebhookHosts(b.webhookHosts, &spec)
-		if spec.Control == "" && spec.HeldWith == "" { // a group is admitted as a whole, with its start request
+		if spec.Control == "" && spec.HeldWith == "" { // a workflow is admitted as a whole, with its own task
 			b.admission = append(b.admission, backlogTask(&spec, len(data)))
 		}
 		if keyed && !b.keyed {

@@ -75,11 +75,6 @@ func wholeArray(x contest) func(*submit.Client) error {
 	return func(c *submit.Client) error { return errorOf(c.SubmitArray(x.ctx, x.array(), submit.Elements{})) }
 }
 
-func group(x contest) func(*submit.Client) error {
-	members := []submit.Member{{Name: "other", Spec: workSpec("other")}, {Name: "member", Spec: x.task()}}
-	return func(c *submit.Client) error { return errorOf(c.SubmitTogether(x.ctx, "", members)) }
-}
-
 func submitsWorkflow(ctx context.Context, spec task.Spec) func(*submit.Client) error {
 	return func(c *submit.Client) error {
 		_, _, err := c.SubmitWorkflow(ctx, spec)
@@ -153,7 +148,7 @@ func runRetry(spec func(contest) task.Spec) way {
 }
 
 var ways = map[string]way{
-	"single": single, "dependent": dependent, "batch": batch, "array": wholeArray, "group": group, "workflow": workflow, "step": step,
+	"single": single, "dependent": dependent, "batch": batch, "array": wholeArray, "workflow": workflow, "step": step,
 	"workflow and step": workflowAndStep(""), "workflow and other step": workflowAndStep("-step"),
 	"retry": retry, "array retry": arrayRetry, "workflow retry": workflowRetry,
 	"run": extraRun(false), "queued run": extraRun(true), "run retry": runRetry(contest.task), "array run retry": runRetry(contest.array),
@@ -161,7 +156,7 @@ var ways = map[string]way{
 }
 
 var (
-	firstRuns = []string{"single", "dependent", "batch", "array", "group", "workflow", "step"}
+	firstRuns = []string{"single", "dependent", "batch", "array", "workflow", "step"}
 	allRuns   = slices.Concat(firstRuns, []string{"retry", "array retry", "workflow retry"})
 
 	singletonRuns = slices.Concat(allRuns, []string{"workflow and step", "workflow and other step"})

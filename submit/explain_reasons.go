@@ -304,8 +304,7 @@ func (o *Outlook) dependencyReason() Reason {
 	return r
 }
 
-// incompleteGroupText explains why a task waits for the start request of its group:
-// SubmitTogether in package submit has not released that request.
+// incompleteGroupText explains why a task waits for a workflow or a stored start request whose submit is incomplete.
 func incompleteGroupText(start task.ID) string {
 	return fmt.Sprintf("the workflow is only partly submitted: if the submit was interrupted, discard the workflow with \"mw cancel %s\", or repeat a submit with --key to complete it", start.Short())
 }

@@ -18,15 +18,24 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// SubmitWorkflow submits a spec that has a [task.Workflow] with a plan. It creates the workflow and
-// its steps atomically, like [Client.SubmitTogether], and returns the steps in the order of the plan.
-// The "reused" parameter lists existing tasks that count as further steps.
+// ErrNotStarted reports that an earlier submit of a workflow with the same key was cancelled, or remained
+// incomplete for too long. None of its tasks has run or will run.
+var ErrNotStarted = errors.New("submit: an earlier submit with this idempotency key was cancelled or left incomplete, so none of its tasks ran")
+
+// SubmitWorkflow submits a spec that has a [task.Workflow] with a plan, and returns the steps in the order of the
+// plan. All steps are held until the last one is stored, so an incomplete workflow never starts. The "reused"
+// parameter lists existing tasks that count as further steps.
 //
-// If the spec's key matches a workflow, SubmitWorkflow returns that workflow. If the key is unique,
-// it then returns no steps, because the existing workflow may have other steps.
+// If the spec's key matches a workflow, SubmitWorkflow returns that workflow, and adds its missing steps. If the key
+// is unique, it returns no steps, because the existing workflow may have other steps. The error is a [KeyUsedError] if
+// the key belongs to different tasks. If the key matches a workflow that release 1.0.0 has stored, the workflow's
+// handle is nil, because that release stores only the steps.
 //
-// An older master has no workflow objects. If the spec needs no more than an atomic submit,
-// SubmitWorkflow then creates only the steps, and the workflow's handle is nil.
+// A step without its own key gets the key "KEY/NAME". A step with its own key may already exist, for example from an
+// earlier call. Its dependents then depend on the existing task.
+//
+// After an error, no task runs unless the error wraps [coordinator.ErrUnknownOutcome]. Without a key, the tasks
+// already submitted are cancelled.
 func (c *Client) SubmitWorkflow(ctx context.Context, spec task.Spec, reused ...task.ID) (w *Handle, steps []*Handle, err error) {
 	return c.SubmitWorkflowWith(ctx, spec, reused, Options{})
 }
@@ -46,8 +55,8 @@ func (c *Client) SubmitWorkflowWith(ctx context.Context, spec task.Spec, reused 
 		}
 		spec.ScheduledAt = cmp.Or(inherited, time.Now().UTC().Truncate(time.Second))
 	}
-	t := &groupSubmit{
-		c: c, members: membersOf(spec.Workflow, spec.Labels), handles: make([]*Handle, len(spec.Workflow.Plan)),
+	t := &workflowSubmit{
+		c: c, steps: plannedSteps(spec.Workflow, spec.Labels), handles: make([]*Handle, len(spec.Workflow.Plan)),
 		workflow: &spec, options: o, stepOptions: Options{StepKey: o.StepKey},
 	}
 	if !spec.Unique {
@@ -74,8 +83,8 @@ func (c *Client) SubmitWorkflowWith(ctx context.Context, spec task.Spec, reused 
 	}
 	var holder task.ID // a task with the unique key that may never start
 	switch {
-	case c.fallsBackToGroup(ctx, spec, err):
-		steps, err = c.SubmitTogether(ctx, t.key, t.members)
+	case t.mayBeStoredGroup(ctx, err):
+		steps, err = t.findStoredGroup(ctx, err)
 		return nil, steps, err
 	case err != nil:
 	case t.start.joined && spec.Unique:
@@ -99,9 +108,60 @@ func (c *Client) SubmitWorkflowWith(ctx context.Context, spec task.Spec, reused 
 	return t.start, t.handles, nil
 }
 
+// A workflowSubmit holds the state of the submit of one workflow.
+type workflowSubmit struct {
+	c        *Client
+	workflow *task.Spec
+	key      string // the workflow's idempotency key; empty if that key is unique
+	steps    []plannedStep
+
+	start   *Handle   // the workflow's own task, which holds the steps until it has a manifest
+	handles []*Handle // one per step; nil until the step's task exists
+
+	options     Options // apply to the workflow, but not to its steps
+	stepOptions Options
+}
+
+// submitStart creates the workflow's own task.
+func (t *workflowSubmit) submitStart(ctx context.Context, request task.Spec) (*Handle, error) {
+	var keyForms, missing []task.Spec
+	if request.Key != "" {
+		for _, form := range digestedForms(*t.workflow) {
+			stored, err := withoutPlan(form)
+			if err != nil {
+				return nil, err
+			}
+			keyForms = append(keyForms, t.c.owned(ctx, stored))
+		}
+	}
+	for i, step := range t.steps {
+		if t.handles[i] == nil {
+			missing = append(missing, t.c.owned(ctx, step.spec))
+		}
+	}
+	request = t.c.owned(ctx, request)
+	if err := validate(request); err != nil {
+		return nil, fmt.Errorf("submit: %w", err)
+	}
+	h, err := t.c.creator.createStart(ctx, request, keyForms, missing, t.options)
+	return resolveUnknown(ctx, h, err)
+}
+
+// rollBack handles a failed submit by cancelling the workflow, which discards all submitted steps. A workflow with
+// an idempotency key is left in place, because a repeated call can complete it.
+func (t *workflowSubmit) rollBack(ctx context.Context, err error) error {
+	if ctx.Err() != nil {
+		err = fmt.Errorf("submit: %w", context.Cause(ctx))
+	}
+	if t.key != "" || errors.Is(err, errAbandoned) {
+		return err
+	}
+	return t.start.rollBack(ctx, err)
+}
+
 // submitOrJoin is like submitStart for a workflow with a unique key. If an unfinished task holds the
 // key, submitOrJoin returns that task, even if its spec differs.
-func (t *groupSubmit) submitOrJoin(ctx context.Context, spec task.Spec) (*Handle, error) {
+func (t *workflowSubmit) submitOrJoin(ctx context.Context, spec task.Spec) (*Handle, error) {
 	var finished task.ID
 	for {
 		h, err := t.submitStart(ctx, spec)
@@ -118,18 +178,6 @@ func (t *groupSubmit) submitOrJoin(ctx context.Context, spec task.Spec) (*Handle
 		}
 		finished = used.Task // the holder may have finished after the lookup, and freed the key
 	}
-}
-
-// membersOf converts a plan to the members of an atomic group.
-func membersOf(w *task.Workflow, labels map[string]string) []Member {
-	members := make([]Member, len(w.Plan))
-	for i, step := range w.Plan {
-		members[i] = Member{Name: step.Name, Spec: step.Spec.WithParams(w.Params).WithLabels(labels), Elements: Elements{step.Values, workflow.Ranges(step.Chosen)}}
-		for _, a := range step.After {
-			members[i].After = append(members[i].After, MemberAfter{a.Step, a.If})
-		}
-	}
-	return members
 }
 
 // withoutPlan returns the spec that a client stores for a workflow whose steps it creates.
@@ -162,7 +210,7 @@ func withoutStepTraces(spec task.Spec) (_ task.Spec, differs bool) {
 	return spec, differs
 }
 
-// digestedForms is like [workflow.KeyForms]. Up to version 1.4.0, a workflow's digest covers the traces of its steps.
+// digestedForms is like [workflow.KeyForms]. A digest stored by release 1.4.0 or earlier covers the traces of the steps.
 func digestedForms(spec task.Spec) []task.Spec {
 	untraced, differs := withoutStepTraces(spec)
 	forms := workflow.KeyForms(untraced)
@@ -191,7 +239,7 @@ func (c *Client) timeOf(ctx context.Context, id task.ID) (time.Time, error) {
 }
 
 // completeWorkflow creates the missing steps of the workflow t.start, and then its manifest.
-func (t *groupSubmit) completeWorkflow(ctx context.Context, reused []task.ID) error {
+func (t *workflowSubmit) completeWorkflow(ctx context.Context, reused []task.ID) error {
 	if t.start.joined {
 		if found, err := t.findSteps(ctx); found || err != nil {
 			return err
@@ -228,7 +276,7 @@ func (t *groupSubmit) completeWorkflow(ctx context.Context, reused []task.ID) er
 
 // findSteps fills in the handles of a workflow that an earlier submit has completed. It returns false
 // if the steps must be found or created through their idempotency keys.
-func (t *groupSubmit) findSteps(ctx context.Context) (found bool, err error) {
+func (t *workflowSubmit) findSteps(ctx context.Context) (found bool, err error) {
 	r, err := t.start.Result(ctx)
 	if err != nil && !errors.Is(err, ErrNotEnded) {
 		return false, err
@@ -246,13 +294,13 @@ func (t *groupSubmit) findSteps(ctx context.Context) (found bool, err error) {
 	for _, s := range steps {
 		byName[s.Spec.Step], byKey[caller.UnscopedKey(s.Spec.Key)] = s.ID, s.ID
 	}
-	for i, m := range t.members {
-		id := byName[m.Name]
-		if m.Spec.Key != "" {
-			id = byKey[m.Spec.Key]
+	for i, step := range t.steps {
+		id := byName[step.name]
+		if step.spec.Key != "" {
+			id = byKey[step.spec.Key]
 		}
 		if id == "" {
-			return false, fmt.Errorf("submit: step %s of the workflow %s: %w", m.Name, t.start.id, ErrNoTask)
+			return false, fmt.Errorf("submit: step %s of the workflow %s: %w", step.name, t.start.id, ErrNoTask)
 		}
 		t.handles[i] = t.c.JoinedHandle(id)
 	}

@@ -101,13 +101,12 @@ func (s *Spec) validateAfter() error {
 	return nil
 }
 
-// ControlStart is the control request that starts a group of tasks atomically, when the group is
-// too large for one transaction.
+// ControlStart is the control request by which release 1.0.0 starts a workflow. Clients create no such requests, but
+// masters execute those that are stored.
 //
-// The client submits the request with [Spec].Held set, and then submits the tasks with
-// [Spec].HeldWith set to the request's ID. Finally, it releases the request. The request then ends
-// as [StatusDone], and the tasks can start. If the request is cancelled or expires, all the tasks
-// end as [StatusSkipped].
+// The request has [Spec].Held set, and the workflow's tasks have its ID in [Spec].HeldWith. When it is released, it ends
+// as [StatusDone], and the tasks can start. If the request is cancelled or expires, all the tasks end as
+// [StatusSkipped].
 const ControlStart = "start"
 
 func (s *Spec) validateHeldWith() error {

@@ -213,7 +213,6 @@ var validRequests = [][2]string{
 	{"POST /v1/tasks", `{"handler":"h","array":"1-5,9","after-each":0,"max-fails":1}`},
 	{"POST /v1/workflows", `{"params":{"P":1},"tasks":{"a":{"run":"true"},"b":{"run":"true","each-from":"a"}}}`},
 	{"POST /v1/specs", `{"specs":[{"shell":"true","on_failure":{"shell":"true"},"needs":{"cpus":2}}]}`},
-	{"POST /v1/specs/group", `{"members":[{"name":"a","spec":{"shell":"true"}},{"name":"b","spec":{"shell":"true"},"after":[{"member":0}]}]}`},
 	{"POST /v1/tasks/lookup", `{"ids":[0,"1","task-0000000002"]}`},
 	{"POST /v1/tasks/0/elements/results", `{"positions":[[0,2]]}`},
 	{"PUT /v1/schedules/s", `{"cron":"0 0 1 1 *","zone":"UTC","task":{"run":"true"}}`},

@@ -1,10 +1,7 @@
 package api
 
 import (
-	"errors"
-	"fmt"
 	"net/http"
-	"slices"
 
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/security/auth"
@@ -26,10 +23,6 @@ var (
 	SubmitArraySpec = Call[Submission[ArraySpec], Selection]{
 		Name: "submitArraySpec", Method: "POST", Path: "/v1/specs/array", Role: auth.User, Status: http.StatusCreated, MaxBody: MaxArrayBody, Audience: ForCLI,
 		Summary: "Submit a job array in its stored form",
-	}
-	SubmitGroup = Call[Submission[Group], Submitted]{
-		Name: "submitGroup", Method: "POST", Path: "/v1/specs/group", Role: auth.User, Status: http.StatusCreated, MaxBody: MaxArrayBody, Audience: ForCLI,
-		Summary: "Submit an atomic group of tasks in their stored form",
 	}
 	ResolveDependencies = Call[Body[Dependencies], ResolvedDependencies]{
 		Name: "resolveDependencies", Method: "POST", Path: "/v1/specs/dependencies", Role: auth.User, MaxBody: MaxBatchBody, Audience: ForCLI,
@@ -77,41 +70,6 @@ func (a ArraySpec) Elements() (submit.Elements, error) {
 		count = a.Spec.Array.Count
 	}
 	return submit.Elements{Values: a.Values, Chosen: a.Chosen.Ranges()}, a.Chosen.Check(count)
-}
-
-// A Group is a workflow in its stored form.
-type Group struct {
-	Key     string   `json:"key,omitempty" doc:"The workflow's idempotency key. It overrides the header."`
-	Members []Member `json:"members"` // The tasks to create atomically.
-}
-
-// Tasks converts the members of the group.
-func (g Group) Tasks() ([]submit.Member, error) {
-	members := make([]submit.Member, len(g.Members))
-	for i, m := range g.Members {
-		elements, err := m.Elements()
-		if slices.ContainsFunc(m.After, func(a MemberAfter) bool { return a.Member < 0 || a.Member >= len(members) }) {
-			err = errors.New("a dependency is not a member of the group")
-		}
-		if err != nil {
-			return nil, fmt.Errorf("%.80s: %w", m.Name, err)
-		}
-		members[i] = submit.Member{Name: m.Name, Spec: m.Spec, Elements: elements, After: convert(m.After, func(a MemberAfter) submit.MemberAfter { return submit.MemberAfter(a) })}
-	}
-	return members, nil
-}
-
-// A Member is one task of a [Group].
-type Member struct {
-	Name string `json:"name"` // The task's name within the group.
-	ArraySpec
-	After []MemberAfter `json:"after,omitempty"` // Dependencies on other members.
-}
-
-// A MemberAfter is a dependency on another member of the group.
-type MemberAfter struct {
-	Member int         `json:"member" doc:"An index into the group's members."`
-	If     task.Ending `json:"if,omitempty"` // The required outcome. Default: done.
 }
 
 // Dependencies lists the tasks that a new task must wait for.

@@ -88,12 +88,6 @@ func (d Direct) SubmitArray(ctx context.Context, spec task.Spec, values submit.E
 	return NewSelection(a), submit.RollBackArray(ctx, a, err)
 }
 
-// SubmitTogether creates a workflow atomically. See [submit.Client.SubmitTogether].
-func (d Direct) SubmitTogether(ctx context.Context, key string, members []submit.Member) ([]Ref, error) {
-	handles, err := d.client.SubmitTogether(ctx, key, members)
-	return d.refsOf(ctx, handles, err)
-}
-
 // ResolveSubmit determines the outcome of an interrupted submit. It returns the tasks that were
 // created, if any.
 func (d Direct) ResolveSubmit(ctx context.Context, unknown *submit.UnknownError) ([]Ref, error) {

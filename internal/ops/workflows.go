@@ -15,7 +15,7 @@ import (
 
 // A WorkflowRef refers to a submitted workflow and its steps.
 type WorkflowRef struct {
-	Ref         // The ID is empty if the master is too old to have workflow objects.
+	Ref         // The ID is empty if the key matched a workflow of release 1.0.0, which has only steps.
 	Steps []Ref `json:"steps"` // In the order of the plan. It is empty if a unique key matched a workflow.
 }
 

@@ -37,7 +37,6 @@ var successes = map[string]success{
 	"submitSpecs":           {requiredFields, []string{"tasks"}},
 	"submitArraySpec":       {requiredFields, []string{"id", "positions", "shape"}},
 	"resolveDependencies":   {requiredFields, []string{"after"}},
-	"submitGroup":           {requiredFields, []string{"tasks"}},
 	"submitWorkflowSpec":    {requiredFields, []string{"id", "steps"}},
 	"disableSSO":            {noContent, []string{}},
 	"getSSO":                {optionalFields, []string{"client_id", "client_secret", "issuer", "redirect_url", "rules"}},

@@ -68,7 +68,6 @@ var companions = map[reflect.Type][]string{
 	reflect.TypeFor[api.TaskRequest]():    {`"run":"true",`, `"handler":"none",`},
 	reflect.TypeFor[task.Spec]():          {`"shell":"true",`, `"handler":"none",`},
 	reflect.TypeFor[task.Step]():          {`"name":"a",`},
-	reflect.TypeFor[api.Member]():         {`"name":"a",`},
 	reflect.TypeFor[api.ControlRequest](): {`"action":"hold",`},
 	reflect.TypeFor[api.JobReport]():      {`"outcome":"done",`},
 }

@@ -27,13 +27,6 @@ func (s *Server) routeSubmit() {
 		}
 		return c.submitArray(ctx, in.Key, in.Body.Spec, elements, false)
 	})
-	handle(s, api.SubmitGroup, func(c *call, ctx context.Context, in api.Submission[api.Group]) (api.Submitted, error) {
-		members, err := in.Body.Tasks()
-		if err != nil {
-			return api.Submitted{}, invalid(err)
-		}
-		return c.submitGroup(ctx, cmp.Or(in.Body.Key, in.Key), members)
-	})
 	handle(s, api.ResolveDependencies, func(c *call, ctx context.Context, in api.Body[api.Dependencies]) (api.ResolvedDependencies, error) {
 		after, err := c.resolveDependencies(ctx, in.Body.Dependencies)
 		return api.ResolvedDependencies{After: after}, err
@@ -68,14 +61,20 @@ func (c *call) submitTasks(ctx context.Context, in api.Submission[api.TaskOrBatc
 	return c.submitSpecs(ctx, in.Key, specs, joins)
 }
 
+// A parsedTask is a task in its stored form, with its elements if it is a job array.
+type parsedTask struct {
+	Spec     task.Spec
+	Elements submit.Elements
+}
+
 // parseTask converts a request to a task, and resolves its dependencies.
-func (c *call) parseTask(ctx context.Context, request api.TaskRequest) (submit.Member, error) {
+func (c *call) parseTask(ctx context.Context, request api.TaskRequest) (parsedTask, error) {
 	m, _, err := c.parseStep(ctx, request, task.Spec{}, nil)
 	return m, err
 }
 
 // parseStep is like parseTask for a step of a workflow; see [parseRequest] and [ParseDependencies].
-func (c *call) parseStep(ctx context.Context, request api.TaskRequest, base task.Spec, steps map[string]int) (m submit.Member, within []task.StepAfter, err error) {
+func (c *call) parseStep(ctx context.Context, request api.TaskRequest, base task.Spec, steps map[string]int) (m parsedTask, within []task.StepAfter, err error) {
 	if m.Spec, m.Elements, err = parseRequest(request, base); err != nil {
 		return m, nil, invalid(err)
 	}
@@ -212,20 +211,4 @@ func (c *call) submitArray(ctx context.Context, key string, spec task.Spec, elem
 	created.Joined = created.Joined || c.replayed
 	_, err = c.submitted([]ops.Ref{created.Ref}, err)
 	return created, err
-}
-
-func (c *call) submitGroup(ctx context.Context, key string, members []submit.Member) (api.Submitted, error) {
-	if err := cmp.Or(checkBatch(len(members)), c.reserveKeys(key, len(members))); err != nil {
-		return api.Submitted{}, err
-	}
-	for i, m := range members {
-		if err := c.admitSpec(ctx, &members[i].Spec); err != nil {
-			return api.Submitted{}, fmt.Errorf("%.80s: %w", m.Name, err)
-		}
-	}
-	needsReceipt := slices.ContainsFunc(members, func(m submit.Member) bool { return c.keyExpires(m.Spec) })
-	return c.submitted(submitOnce(ctx, c, needsReceipt, func(ctx context.Context, refs *[]ops.Ref) (_ effect, err error) {
-		*refs, err = c.queue.SubmitTogether(ctx, key, members)
-		return effectIf(slices.ContainsFunc(*refs, isCreated), finalEffect), err
-	}))
 }

@@ -35,7 +35,6 @@ func TestRepeatedRequestCreatesNothing(t *testing.T) {
 		`tasks [{"handler":"echo","unique":"e"},{"handler":"echo"}]`,
 		`workflows {"unique":"f","tasks":{"a":{"handler":"echo"}}}`,
 		`workflows {"tasks":{"a":{"handler":"echo","unique":"g"}}}`,
-		`specs/group {"members":[{"name":"a","spec":{"handler":"echo","key":"h","unique":true}}]}`,
 		"tasks/" + failed() + "/retry",
 		"tasks/" + failed() + "/resume",
 		"tasks/" + failed() + `/elements/retry {"select":["1"]}`,

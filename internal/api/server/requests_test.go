@@ -109,7 +109,6 @@ func TestInvalidRequests(t *testing.T) {
 		{"POST /v1/tasks", `{"run":"true","finally":true}`, 400, "steps of a workflow"},
 		{"POST /v1/specs", `{"specs":[{"control":"cancel","task":"task-0000000000"}]}`, 400, "cannot be set"},
 		{"POST /v1/specs", `{"specs":[{"shell":"true","on_failure":{"shell":"true","hook_of":"task-0000000000"}}]}`, 400, ""},
-		{"POST /v1/specs/group", `{"members":[{"name":"a","spec":{"shell":"true"},"after":[{"member":7}]}]}`, 400, "not a member"},
 		{"GET /v1/tasks?state=faild", ``, 400, "unknown state"},
 		{"GET /v1/tasks?stat=failed", ``, 400, "unknown query parameter"},
 		{"GET /v1/tasks/..%2Ftokens", ``, 400, "parameter id"},

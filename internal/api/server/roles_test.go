@@ -71,7 +71,6 @@ var samples = map[string]sample{
 	"resumeTask":           {target: "new failed", body: `{}`},
 	"submitSpecs":          {body: `{"specs":[{"shell":"true","after":[{"task":"ID"}]}]}`},
 	"submitArraySpec":      {body: `{"spec":{"shell":"true","array":{"count":1},"after":[{"task":"ID"}]}}`},
-	"submitGroup":          {body: `{"members":[{"name":"a","spec":{"shell":"true","after":[{"task":"ID"}]}}]}`},
 	"resolveDependencies":  {body: `{"dependencies":[{"task":"ID"}]}`},
 	"findKey":              {query: "key=" + ownerCanary},
 	"lookupTasks":          {body: `{"ids":["ID"]}`},

@@ -225,11 +225,6 @@ export interface FormattedSource {
   "step": string | number | boolean;
 }
 
-export interface Group {
-  "key"?: string;
-  "members": Array<Member> | null;
-}
-
 export interface Heartbeat {
   "block_reason"?: string;
   "blocked"?: boolean;
@@ -361,7 +356,7 @@ export interface LivePiece {
 }
 
 export interface LogEnd {
-  "gaps"?: Array<ClientOutputGap>;
+  "gaps"?: Array<SubmitOutputGap>;
   "lost"?: Problem;
   "outcome"?: Outcome;
   "started": boolean;
@@ -370,7 +365,7 @@ export interface LogEnd {
 export interface LogEntry {
   "attempt"?: number;
   "data"?: string;
-  "gap"?: ClientOutputGap;
+  "gap"?: SubmitOutputGap;
   "stream"?: "stdout" | "stderr";
   "unreachable"?: Unreachable;
   "worker"?: string;
@@ -378,19 +373,6 @@ export interface LogEntry {
 
 export interface Master {
   "active": boolean;
-}
-
-export interface Member {
-  "after"?: Array<MemberAfter>;
-  "chosen"?: Array<Array<number>>;
-  "name": string;
-  "spec": TaskSpec;
-  "values"?: Array<string>;
-}
-
-export interface MemberAfter {
-  "if"?: "done" | "any" | "failed";
-  "member": number;
 }
 
 export interface Message {
@@ -933,14 +915,6 @@ export interface BlobstoreStoreUploads {
 export interface BlobstoreVerified {
   "blobs": number;
   "bytes": number;
-}
-
-export interface ClientOutputGap {
-  "first": number;
-  "last": number;
-  "partial"?: boolean;
-  "reason": string;
-  "stream"?: "stdout" | "stderr";
 }
 
 export interface DashboardBar {
@@ -2051,6 +2025,14 @@ export interface SubmitFullError {
   "scope": "cluster" | "queue" | "owner" | "keys" | "children";
   "waiting": number;
   "wanted": number;
+}
+
+export interface SubmitOutputGap {
+  "first": number;
+  "last": number;
+  "partial"?: boolean;
+  "reason": string;
+  "stream"?: "stdout" | "stderr";
 }
 
 export interface SubmitSecret {

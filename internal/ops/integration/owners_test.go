@@ -19,7 +19,6 @@ import (
 func TestOwnership(t *testing.T) {
 	t.Parallel()
 	ctx, q, broken := startQueue(t)
-	groups := q.(ops.Direct)
 	verified := func(name string) context.Context {
 		return caller.With(ctx, caller.Identity{Name: name, Verified: true})
 	}
@@ -38,7 +37,10 @@ func TestOwnership(t *testing.T) {
 	wantOwner("submit", must(q.Submit(alice, forged)).ID, "alice")
 	wantOwner("batch", must(q.SubmitMany(alice, []task.Spec{forged, forged}))[1].ID, "alice")
 	wantOwner("array", must(q.SubmitArray(alice, forgedArray, submit.Elements{})).ID, "alice")
-	wantOwner("group", must(groups.SubmitTogether(alice, "", []submit.Member{{Name: "a", Spec: forged}, {Name: "b", Spec: forged}}))[1].ID, "alice")
+	twoSteps := func(key string, second task.Spec) task.Spec {
+		return task.Spec{Key: key, Workflow: &task.Workflow{Plan: []task.Step{{Name: "a", Spec: forged}, {Name: "b", Spec: second}}}}
+	}
+	wantOwner("step", must(q.SubmitWorkflow(alice, twoSteps("", forged))).Steps[1].ID, "alice")
 	wantOwner("claim", must(q.Submit(claimed("carol"), task.Spec{Handler: "work", Held: true})).ID, "carol")
 	wantOwner("control request", must(q.RequestCancel(bob, must(q.Submit(alice, forged)))).ID, "bob")
 
@@ -62,9 +64,10 @@ func TestOwnership(t *testing.T) {
 		if again := must(q.Submit(user, keyed)); ref.Joined || again.ID != ref.ID || must(q.TaskWithKey(user, "k")) != ref.ID || specOf(ref.ID).Key != "k" {
 			t.Errorf("%v: got %+v and %+v with the key %q, want one new task with the key k", caller.From(user), ref, again, specOf(ref.ID).Key)
 		}
-		members := []submit.Member{{Name: "a", Spec: forged}, {Name: "b", Spec: task.Spec{Handler: "work", Key: "own", Held: true}}}
-		if group, again := must(groups.SubmitTogether(user, "g", members)), must(groups.SubmitTogether(user, "g", members)); group[1].Joined || again[0].ID != group[0].ID || again[1].ID != group[1].ID {
-			t.Errorf("%v: got the groups %v and %v, want one new group", caller.From(user), group, again)
+		flow := twoSteps("g", task.Spec{Handler: "work", Key: "own", Held: true})
+		steps, again := must(q.SubmitWorkflow(user, flow)).Steps, must(q.SubmitWorkflow(user, flow)).Steps
+		if steps[1].Joined || again[0].ID != steps[0].ID || again[1].ID != steps[1].ID {
+			t.Errorf("%v: got the steps %v and %v, want one new workflow", caller.From(user), steps, again)
 		}
 		ids = append(ids, ref.ID)
 	}

@@ -145,8 +145,9 @@ func TestDerivedTasksStayVerified(t *testing.T) {
 	q.expect("a direct retry", must(ops.RetryOne(q.direct, q, ref.ID)), private)
 	q.expect("an administrator's retry with a new dependency", must(ops.RetryOne(q.admin, q, skipped.ID)), private)
 
-	members := []submit.Member{{Name: "a", Spec: useSecret}, {Name: "b", Spec: useSecret, After: []submit.MemberAfter{{Member: 0}}}}
-	q.expect("a workflow", must(q.SubmitTogether(q.ann, "flow", members))[1], private, private)
+	plan := []task.Step{{Name: "a", Spec: useSecret}, {Name: "b", Spec: useSecret, After: []task.StepAfter{{Step: 0}}}}
+	flow := task.Spec{Key: "flow", Workflow: &task.Workflow{Plan: plan}}
+	q.expect("a workflow", must(q.SubmitWorkflow(q.ann, flow)).Steps[1], private, private)
 
 	spec := useSecret
 	spec.Array = &task.Array{Count: 3, Values: []int{0}}

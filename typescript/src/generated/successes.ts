@@ -37,7 +37,6 @@ export const successes: [RegExp, Kind, string[]][] = [
   [new RegExp("^POST /specs$"), "requiredFields", ["tasks"]],
   [new RegExp("^POST /specs/array$"), "requiredFields", ["id", "positions", "shape"]],
   [new RegExp("^POST /specs/dependencies$"), "requiredFields", ["after"]],
-  [new RegExp("^POST /specs/group$"), "requiredFields", ["tasks"]],
   [new RegExp("^POST /specs/workflow$"), "requiredFields", ["id", "steps"]],
   [new RegExp("^DELETE /sso$"), "noContent", []],
   [new RegExp("^GET /sso$"), "optionalFields", ["client_id", "client_secret", "issuer", "redirect_url", "rules"]],

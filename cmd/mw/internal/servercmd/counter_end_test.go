@@ -13,7 +13,6 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/master"
-	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker"
 	"github.com/mwqueue/mw/zkserver/reference"
@@ -72,7 +71,6 @@ func TestInteropNoTaskAtTheEndOfTheCounter(t *testing.T) {
 		"single": func() (any, error) { return c.Submit(ctx, plain) },
 		"keyed":  func() (any, error) { return c.Submit(ctx, task.Spec{Shell: "true", Key: "k"}) },
 		"batch":  func() (any, error) { return c.SubmitMany(ctx, []task.Spec{plain, plain}) },
-		"group":  func() (any, error) { return c.SubmitTogether(ctx, "", []submit.Member{{Spec: plain}, {Spec: plain}}) },
 		"retry": func() (any, error) {
 			return c.Submit(ctx, task.Spec{Handler: "nothing", RetryOf: ids[0], RetryRoot: ids[0]})
 		},

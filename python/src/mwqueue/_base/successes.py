@@ -37,7 +37,6 @@ SUCCESSES: list[tuple[str, str, list[str]]] = [
     ("POST /specs", "requiredFields", ["tasks"]),
     ("POST /specs/array", "requiredFields", ["id", "positions", "shape"]),
     ("POST /specs/dependencies", "requiredFields", ["after"]),
-    ("POST /specs/group", "requiredFields", ["tasks"]),
     ("POST /specs/workflow", "requiredFields", ["id", "steps"]),
     ("DELETE /sso", "noContent", []),
     ("GET /sso", "optionalFields", ["client_id", "client_secret", "issuer", "redirect_url", "rules"]),

@@ -110,7 +110,7 @@ JobStop = TypedDict("JobStop", {
 LogEntry = TypedDict("LogEntry", {
     "attempt": NotRequired['int'],
     "data": NotRequired['str'],
-    "gap": NotRequired['ClientOutputGap'],
+    "gap": NotRequired['SubmitOutputGap'],
     "stream": NotRequired['Literal["stdout", "stderr"]'],
     "unreachable": NotRequired['Unreachable'],
     "worker": NotRequired['str'],
@@ -184,14 +184,6 @@ ArrayCounts = TypedDict("ArrayCounts", {
     "results_stored": NotRequired['int'],
     "skipped": NotRequired['int'],
     "timed_out": NotRequired['int'],
-})
-
-ClientOutputGap = TypedDict("ClientOutputGap", {
-    "first": 'int',
-    "last": 'int',
-    "partial": NotRequired['bool'],
-    "reason": 'str',
-    "stream": NotRequired['Literal["stdout", "stderr"]'],
 })
 
 OpsCurrentRun = TypedDict("OpsCurrentRun", {
@@ -396,6 +388,14 @@ SubmitFullError = TypedDict("SubmitFullError", {
     "scope": 'Literal["cluster", "queue", "owner", "keys", "children"]',
     "waiting": 'int',
     "wanted": 'int',
+})
+
+SubmitOutputGap = TypedDict("SubmitOutputGap", {
+    "first": 'int',
+    "last": 'int',
+    "partial": NotRequired['bool'],
+    "reason": 'str',
+    "stream": NotRequired['Literal["stdout", "stderr"]'],
 })
 
 TaskAfter = TypedDict("TaskAfter", {

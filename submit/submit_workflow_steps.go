@@ -1,0 +1,148 @@
+package submit
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/mwqueue/mw/internal/policy/workflow"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/security/caller"
+	"github.com/mwqueue/mw/internal/security/seal"
+	"github.com/mwqueue/mw/task"
+)
+
+// A plannedStep is a step of a workflow whose task may not exist yet.
+type plannedStep struct {
+	name     string    // unique within the workflow; used to derive the idempotency key
+	spec     task.Spec // without the dependencies on other steps
+	elements Elements  // set if the step is an array
+}
+
+// plannedSteps returns the steps of a workflow's plan, with the workflow's parameters and labels.
+func plannedSteps(w *task.Workflow, labels map[string]string) []plannedStep {
+	steps := make([]plannedStep, len(w.Plan))
+	for i, step := range w.Plan {
+		steps[i] = plannedStep{
+			name:     step.Name,
+			spec:     step.Spec.WithParams(w.Params).WithLabels(labels),
+			elements: Elements{step.Values, workflow.Ranges(step.Chosen)},
+		}
+	}
+	return steps
+}
+
+// findExisting finds the steps that already exist under their own idempotency keys.
+func (t *workflowSubmit) findExisting(ctx context.Context) error {
+	for i, step := range t.steps {
+		if step.spec.Key == "" {
+			continue
+		}
+		old, err := t.c.stepKeyHolder(ctx, step.spec.Key)
+		if err != nil {
+			return err
+		}
+		freeAt, isFreed := old.Spec.KeyFree(old.Ended)
+		switch {
+		case old.ID == "" || isFreed && !old.Ended.IsZero() && !time.Now().Before(freeAt): // the key is unused or expired
+		case old.SpecGone || step.spec.Unique && old.Ended.IsZero() || step.matches(old.Spec):
+			t.handles[i] = t.c.JoinedHandle(old.ID)
+		default:
+			return &KeyUsedError{Key: step.spec.Key, Task: old.ID}
+		}
+	}
+	return nil
+}
+
+// matches reports whether an existing task with the step's idempotency key does the same work.
+func (step plannedStep) matches(old task.Spec) bool {
+	step.spec.Step = step.name
+	return slices.ContainsFunc(append(workflow.KeyForms(step.spec), step.spec), func(s task.Spec) bool {
+		return equalExceptDependencies(old, s) ||
+			old.Source(task.EachItem) != "" && workflow.TrimItem(&s) && equalExceptDependencies(old, s)
+	})
+}
+
+// equalExceptDependencies reports whether two specs are equal apart from their dependencies and
+// derived fields.
+func equalExceptDependencies(a, b task.Spec) bool {
+	for _, s := range []*task.Spec{&a, &b} {
+		if s.StepOf, s.Step = "", ""; s.Source(task.EachItem) != "" {
+			s.Array = nil
+		}
+		s.After, s.HeldWith, s.Requires, s.Owner, s.Key = nil, "", nil, "", caller.UnscopedKey(s.Key)
+		*s = seal.Remove(*s).WithoutFileMetadata()
+		s.Parent, s.Depth, s.DirID, s.Behind, s.BehindOlder = "", 0, "", "", false
+		s.Labels = records.WithoutTrace(s.Labels)
+		s.Teardown = nil // A step from version 1.2.0 has none.
+		if s.Version >= 2 {
+			s.ScheduledAt, s.IfMet = time.Time{}, false
+		}
+		if s.DelayAfter > 0 {
+			s.At = time.Time{}
+		}
+		if s.Array != nil {
+			shape := *s.Array
+			shape.Digest, shape.Chosen = "", false
+			s.Array = &shape
+		}
+	}
+	return string(a.Encode()) == string(b.Encode())
+}
+
+// submit submits the steps of one level from [task.Workflow.Levels]. Their dependencies must already
+// exist.
+func (t *workflowSubmit) submit(ctx context.Context, level []int) error {
+	var many []int
+	var specs []task.Spec
+	var g errgroup.Group
+	// Serialized transactions would invalidate each other if they ran concurrently.
+	g.SetLimit(batchesInFlight)
+	if t.key != "" {
+		g.SetLimit(1)
+	}
+	for _, i := range level {
+		if t.handles[i] != nil {
+			continue
+		}
+		step, spec := t.steps[i], t.spec(i)
+		switch {
+		case spec.Array != nil:
+			g.Go(func() error {
+				a, err := t.c.SubmitArrayWith(ctx, spec, step.elements, t.stepOptions)
+				if err == nil {
+					t.handles[i] = a.Handle
+				}
+				return err
+			})
+		// A step with its own key is submitted separately, because it may exist while the other
+		// steps do not.
+		case step.spec.Key != "":
+			g.Go(func() (err error) {
+				t.handles[i], err = t.c.SubmitOne(ctx, spec, t.stepOptions)
+				return err
+			})
+		default:
+			many, specs = append(many, i), append(specs, spec)
+		}
+	}
+	if err := g.Wait(); err != nil || len(specs) == 0 {
+		return err
+	}
+	handles, err := t.c.submit(ctx, specs, t.stepOptions)
+	for k, h := range handles {
+		t.handles[many[k]] = h
+	}
+	return err
+}
+
+// spec returns the spec of step i, with its dependencies resolved to task IDs.
+func (t *workflowSubmit) spec(i int) task.Spec {
+	spec := workflow.StepSpec(t.start.id, *t.workflow, t.workflow.Workflow.Plan[i], func(step int) task.ID { return t.handles[step].id })
+	if spec.Key == "" && t.key != "" {
+		spec.Key = t.key + "/" + t.steps[i].name
+	}
+	return spec
+}
