@@ -132,22 +132,6 @@ func TestInvalidBulkRequestFails(t *testing.T) {
 	})
 }
 
-func TestBulkCancelFallsBackForOlderMaster(t *testing.T) {
-	inBubble(t, func(q *cluster, _ *faultyLink) {
-		_, err := q.s.Set(q.t.Context(), task.AssignPath, task.Term{Master: "old", Knows: []string{"requires"}}.Encode(), coordinator.AnyVersion)
-		q.must(err)
-		c, ids := q.openClient(), q.submit(3, "true")
-		if err := c.RemoveMany(q.t.Context(), ids, nil); !errors.Is(err, submit.ErrNotUnderstood) {
-			t.Errorf("RemoveMany: got %v, want ErrNotUnderstood", err)
-		}
-		go q.control(c.CancelMany, ids, nil)
-		q.children(task.TasksPath, 6)
-		q.master(inMemory)
-		q.ends(ids[2], task.StatusCancelled)
-		time.Sleep(time.Second)
-	})
-}
-
 func TestRemove(t *testing.T) {
 	for name, retention := range map[string]time.Duration{"in tasks": time.Hour, "in the history": time.Second} {
 		t.Run(name, func(t *testing.T) {

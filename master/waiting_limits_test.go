@@ -12,7 +12,6 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/master"
@@ -176,22 +175,6 @@ func TestFinishedTasksDoNotCountAgainstLimit(t *testing.T) {
 		q.limitQueue(c, task.DefaultQueue, 2, 0)
 		for range 20 {
 			q.ends(q.submitSpec(c, task.Spec{Shell: "true"}), task.StatusDone)
-		}
-	})
-}
-
-func TestLimitsOfDowngradedMasterAreIgnored(t *testing.T) {
-	inBubble(t, func(q *cluster, _ *faultyLink) {
-		m, c := q.master(inMemory), q.openClient()
-		q.leads(m)
-		q.limitQueue(c, task.DefaultQueue, 1, 0)
-		q.wantAccepted(c, task.Spec{Shell: "true"}, 2, 1)
-		m.stop()
-		_, err := q.s.Set(q.t.Context(), task.AssignPath, task.Term{Master: "old", Knows: []string{"queue"}}.Encode(), coordinator.AnyVersion)
-		q.must(err)
-		q.wantAccepted(c, task.Spec{Shell: "true"}, 2, 2)
-		if _, err := c.SetQueue(q.t.Context(), "q", func(s *task.Queue) { s.MaxWaiting = 1 }); !errors.Is(err, submit.ErrNotUnderstood) {
-			t.Errorf("setting a limit for an older master: got %v, want ErrNotUnderstood", err)
 		}
 	})
 }

@@ -257,18 +257,6 @@ func TestElementsAreCancelled(t *testing.T) {
 	})
 }
 
-func TestSubmitArrayRejectedByOldMaster(t *testing.T) {
-	t.Parallel()
-	addr := server(t)
-	if _, err := connect(t, addr).CampaignAs(t.Context(), task.Term{Master: "m1:1", Knows: []string{"requires"}}); err != nil {
-		t.Fatal(err)
-	}
-	_, err := open(t, addr).SubmitArray(t.Context(), task.Spec{Shell: "true", Array: &task.Array{Count: 3}}, submit.Elements{})
-	if !errors.Is(err, submit.ErrNotUnderstood) || !strings.Contains(err.Error(), `"array"`) {
-		t.Errorf("err = %v", err)
-	}
-}
-
 // Each element is delivered completely, once and in order, from whichever worker has it.
 func TestOutputsOfElements(t *testing.T) {
 	t.Parallel()

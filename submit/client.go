@@ -131,15 +131,6 @@ func (c *Client) Master() *Master { return c.master }
 // Blobs returns the client of the cluster's blob store. It is for mw's own packages.
 func (c *Client) Blobs() *blobstore.Client { return c.blobs }
 
-// RequireBlobSupport returns an error that wraps [ErrNotUnderstood] if the master is too old for a
-// blob store. It is for mw's own packages.
-func (c *Client) RequireBlobSupport(ctx context.Context) error {
-	return c.WithSession(ctx, func(s *coordinator.Session) error {
-		_, err := c.CheckMasterSupports(ctx, s, []string{blobstore.Capability})
-		return err
-	})
-}
-
 // Retries returns the reader of the runs that have retried a task.
 func (c *Client) Retries() lookup.Client {
 	return lookup.Client{Finder: &c.finder, WithSession: c.WithSession}

@@ -15,9 +15,9 @@ import (
 )
 
 // Cancel asks the master to cancel the task, and returns once the task's status is
-// [task.StatusCancelled]. A running command has been killed by then, except on a worker of release
-// 0.1.0. If there is no master, Cancel waits for one. A workflow whose finally step fails
-// during the cancellation ends as [task.StatusFailed], and Cancel still succeeds.
+// [task.StatusCancelled]. A running command has been killed by then. If there is no master,
+// Cancel waits for one. A workflow whose finally step fails during the cancellation ends as
+// [task.StatusFailed], and Cancel still succeeds.
 //
 // The cancel request is stored as a task of its own, so a master executes it even if ctx is done
 // first. The error wraps [ErrFinal] if the task had already finished, and [ErrNoTask] if it does
@@ -115,7 +115,7 @@ func (c *confirmation) wait(ctx context.Context, request *Handle) (Result, error
 // HoldMany asks the master not to assign the tasks until they are released. An assigned task keeps
 // running, and is held only if it has to run again. Like [Client.CancelMany], HoldMany waits for a
 // master and calls the "answered" callback for each task. The callback receives a nil error once
-// the task is held. The error wraps [ErrNotUnderstood] if the master does not support holds.
+// the task is held.
 func (c *Client) HoldMany(ctx context.Context, ids []task.ID, answered func(task.ID, error)) error {
 	return c.controlMany(ctx, task.ControlHold, ids, answered)
 }

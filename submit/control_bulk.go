@@ -23,14 +23,13 @@ var ErrHasDependents = errors.New("submit: an unfinished task depends on it")
 // for a master and calls the "answered" callback for each task.
 //
 // The callback receives a nil error once the task is gone, even if it never existed. Otherwise the
-// error wraps [ErrNotEnded] or [ErrHasDependents], unless a write failed. RemoveMany returns an
-// error that wraps [ErrNotUnderstood] if the master is too old.
+// error wraps [ErrNotEnded] or [ErrHasDependents], unless a write failed.
 func (c *Client) RemoveMany(ctx context.Context, ids []task.ID, answered func(task.ID, error)) error {
 	return c.controlMany(ctx, records.BulkRemove, ids, answered)
 }
 
 // controlMany applies a control verb to the tasks, and reports each outcome to the "answered"
-// callback. It uses bulk requests if the master supports them.
+// callback. It uses bulk requests for more than one task.
 func (c *Client) controlMany(ctx context.Context, control string, ids []task.ID, answered func(task.ID, error)) error {
 	return c.controlWithin(ctx, control, ids, 0, answered)
 }
@@ -72,9 +71,6 @@ func (b *bulkCall) run(ctx context.Context, ids []task.ID) error {
 		}
 	}
 	requests, err := c.submit(ctx, specs, Options{generation: b.gen})
-	if errors.Is(err, ErrNotUnderstood) && !needsBulk {
-		return b.controlEach(ctx, ids)
-	}
 	for i, request := range requests {
 		if request != nil {
 			b.await(ctx, request, parts[i])

@@ -23,8 +23,7 @@ var ErrStarted = errors.New("the task has already started")
 // The callback receives a nil error only if the task's next attempt uses the new settings. Otherwise
 // the error wraps [ErrStarted], [ErrFinal] or [ErrNoTask], or explains why the edit does not fit the
 // task. An array with running elements accepts only a new priority. A workflow accepts only a new start
-// time. EditMany returns an error that wraps [ErrNotUnderstood] if the master is too old, and
-// [ErrFull] if the new queue has no room for the tasks.
+// time. EditMany returns an error that wraps [ErrFull] if the new queue has no room for the tasks.
 func (c *Client) EditMany(ctx context.Context, ids []task.ID, e task.Edit, answered func(task.ID, error)) error {
 	if err := e.Validate(); err != nil {
 		return fmt.Errorf("submit: %w", err)

@@ -31,12 +31,7 @@ func (c *Client) HoldWorkflow(ctx context.Context, id task.ID) error {
 
 // pause holds a workflow and the given steps.
 func (c *Client) pause(ctx context.Context, id task.ID, steps []task.ID) error {
-	targets := append(steps, id)
-	err := c.changePause(ctx, task.ControlHold, id, targets)
-	if errors.Is(err, ErrNotUnderstood) {
-		return c.controlWorkflow(ctx, task.ControlHold, id, targets)
-	}
-	return err
+	return c.changePause(ctx, task.ControlHold, id, append(steps, id))
 }
 
 // ReleaseWorkflow ends the hold of a workflow, and the holds that [Client.HoldWorkflow] has put on its steps. Other
@@ -58,22 +53,21 @@ func (c *Client) ReleaseWorkflow(ctx context.Context, id task.ID) error {
 		if err == nil {
 			err = c.changePause(ctx, task.ControlRelease, id, all)
 		}
-		if errors.Is(err, ErrNotUnderstood) {
-			steps, err = c.unfinishedSteps(ctx, id, func(s task.Spec) bool { return !s.Held })
-		}
 		if err != nil {
 			return err
 		}
 	}
-	err = c.controlWorkflow(ctx, task.ControlRelease, id, append(steps, id))
+	err = firstRefusal(id, func(answered func(task.ID, error)) error {
+		return c.ReleaseMany(ctx, append(steps, id), answered)
+	})
 	if releasesSteps && errors.Is(err, ErrFinal) { // The released steps can finish before the workflow's own request arrives.
 		return nil
 	}
 	return err
 }
 
-// readPause reports whether a workflow is held. The second result is false if a plain hold request has held it. Clients and
-// masters before version 1.3.0 use such requests for the steps too.
+// readPause reports whether a workflow is held. The second result is false if a plain hold request has held it. In a pause
+// stored before release 1.3.0, the steps have such holds too.
 func (c *Client) readPause(ctx context.Context, id task.ID) (isHeld, isRecorded bool, err error) {
 	err = c.WithSession(ctx, func(s *coordinator.Session) error {
 		got := s.GetEach(ctx, []string{task.Path(id), task.HeldPath(id)})
@@ -105,20 +99,12 @@ func (c *Client) unfinishedSteps(ctx context.Context, id task.ID, selects func(t
 	return ids, err
 }
 
-// changePause sends bulk requests with [records.PauseCapability], and waits for them. The error wraps
-// [ErrNotUnderstood] if the master lacks that capability.
+// changePause sends bulk requests with [records.PauseCapability], and waits for them.
 func (c *Client) changePause(ctx context.Context, control string, workflow task.ID, targets []task.ID) error {
 	b := bulkCall{c: c, control: control, isPause: true}
 	return firstRefusal(workflow, func(answered func(task.ID, error)) error {
 		b.answered = answered
 		return b.run(ctx, targets)
-	})
-}
-
-// controlWorkflow applies an ordinary hold or release to a workflow and some of its steps.
-func (c *Client) controlWorkflow(ctx context.Context, control string, workflow task.ID, targets []task.ID) error {
-	return firstRefusal(workflow, func(answered func(task.ID, error)) error {
-		return c.controlMany(ctx, control, targets, answered)
 	})
 }
 

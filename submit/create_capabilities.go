@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -69,8 +70,11 @@ func (now *leaderInfo) supports(capabilities []string) (version int32, err error
 	if leads && now.assign.Stat.Mzxid < now.master.Stat.Czxid {
 		term = task.Term{Master: task.ParseRegistration(now.master.Bytes).Addr}
 	}
+	// A stopped master predicts its successor only if its release is still supported. Otherwise, as in a new
+	// cluster, any task is accepted.
+	isBinding := leads || slices.Contains(term.Knows, records.CancelTree)
 	unknown := task.Spec{Requires: capabilities}.Unknown(term.Knows)
-	if len(unknown) > 0 && (leads || term.Master != "") { // if no master has ever run, any task is accepted
+	if len(unknown) > 0 && isBinding {
 		return 0, fmt.Errorf("%w: %s", ErrNotUnderstood, task.UnknownText(describeMaster(term), unknown))
 	}
 	return version, nil
@@ -103,11 +107,8 @@ func newLeaderInfo(got []coordinator.Got) leaderInfo {
 // describeMaster formats a master's address and version for an error message.
 func describeMaster(term task.Term) string {
 	name := fmt.Sprintf("the master at %.100q", term.Master)
-	switch {
-	case term.Version != "":
-		return name + fmt.Sprintf(" (mw %.40s)", term.Version)
-	case len(term.Knows) == 0:
-		return name + " (an earlier version of mw)"
+	if term.Version != "" {
+		name += fmt.Sprintf(" (mw %.40s)", term.Version)
 	}
 	return name
 }

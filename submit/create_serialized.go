@@ -24,7 +24,7 @@ type serialWriter struct {
 }
 
 // Each transaction invalidates the in-flight serialized transactions of other clients, and all in-flight create
-// requests from clients of release 0.1.0. Pauses give those clients time to succeed.
+// requests from hand-written clients. Pauses give those clients time to succeed.
 const (
 	// serialGap is the length of a pause. A client pauses only while several tasks are waiting to be submitted.
 	serialGap = 10 * time.Millisecond

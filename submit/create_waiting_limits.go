@@ -111,17 +111,13 @@ func (b *batch) truncate(n int) {
 	b.singletons = slices.DeleteFunc(b.singletons, func(one batchSingleton) bool { return one.index >= n })
 }
 
-// readBacklog returns the current limits. It returns none if the master does not maintain the
-// record, which is then left over from a downgrade.
+// readBacklog returns the current limits. It returns none if the record is missing or unreadable.
 func (c *creator) readBacklog(ctx context.Context, s *coordinator.Session) (limits.Backlog, error) {
 	if err := s.Sync(ctx, task.TasksPath); err != nil {
 		return limits.Backlog{}, err
 	}
 	data, _, err := s.Get(ctx, limits.BacklogPath)
-	if err == nil {
-		_, err = c.client.CheckMasterSupports(ctx, s, []string{limits.BacklogCapability})
-	}
-	if err != nil && !errors.Is(err, ErrNotUnderstood) && IgnoreUnreadable(err) != nil {
+	if IgnoreUnreadable(err) != nil {
 		return limits.Backlog{}, fmt.Errorf("submit: read the limits on waiting tasks: %w", err)
 	}
 	if err != nil {

@@ -39,7 +39,7 @@
 //	read /tasks at version v, and /keys/<hash>    if the key exists, return its task
 //	set /tasks if at version v; create /keys/<hash>; create /tasks/task-
 //
-// Clients of release 0.1.0 increment the version of /tasks but create no key znode. Submit
+// A hand-written client may increment the version of /tasks but create no key znode. Submit
 // detects such a write from the [task.Keyed] record in /tasks. It then scans the tasks for the key,
 // until a master has created the missing znode.
 //

@@ -27,7 +27,7 @@ import (
 //	the resume of an array                 [Condition]     the version of /schedules
 //
 // The first two guards follow from the spec, so every way of submitting has them. Callers pass the other guards
-// in [Options]. Masters and older clients use the same znodes; see docs/internals/znodes.md.
+// in [Options]. Masters use the same znodes; see docs/internals/znodes.md.
 type Guard interface {
 	// check reads what the rule depends on. It can refuse the submit with an error, return the existing tasks
 	// that stand for the new tasks, or add dependencies to the batch's specs.
@@ -61,7 +61,7 @@ func (g *condition) check(ctx context.Context, s *coordinator.Session, _ *submis
 
 // A searchVersion makes a search for conflicting tasks atomic with a submit. A guard reads it before the search.
 //
-// It is the data version of /schedules. Every release lets clients write that znode, no program reads its
+// It is the data version of /schedules. Clients may write that znode, no program reads its
 // data, and plain submits do not depend on it. A change of a schedule also increments the version, which costs
 // only another search.
 type searchVersion struct{ version int32 }

@@ -89,9 +89,8 @@ func (b *batch) createdByCall(holders map[string]foundTask) []task.ID {
 // tasksWithKeys returns all tasks that hold the caller's idempotency keys, and the snapshot at
 // which the result is valid.
 //
-// It looks up the key znodes first. It falls back to scanning tasks, like a client of release
-// 0.1.0, in two cases: for keys that never get a znode, and for tasks whose key znodes no master
-// has created yet.
+// It looks up the key znodes first. It falls back to scanning tasks in two cases: for keys that never
+// get a znode, and for tasks whose key znodes no master has created yet.
 func (sub *submission) tasksWithKeys(ctx context.Context, s *coordinator.Session) (map[string]foundTask, snapshot, error) {
 	b := sub.b
 	probe, err := sub.probe(ctx, s)

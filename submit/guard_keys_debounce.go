@@ -58,7 +58,7 @@ func readSeries(ctx context.Context, s *coordinator.Session, holder foundTask) (
 	}
 	series, err := ReadSpecs(ctx, s, []task.ID{holder.id}, nil)
 	follows := holder.follows.IDs()
-	if len(series) == 1 && series[0].Spec.Debounce != nil { // older clients do not copy the list to the key
+	if len(series) == 1 && series[0].Spec.Debounce != nil { // a key's stored record may lack the list
 		follows = series[0].Spec.Debounce.Follows
 	}
 	if err == nil && len(follows) > 0 {

@@ -3,7 +3,6 @@ package submit
 import (
 	"context"
 	"fmt"
-	"net"
 	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
@@ -12,11 +11,8 @@ import (
 )
 
 // ListedSingletons is how many predecessors a singleton lists if the master orders the others; see
-// [task.Spec].BehindOlder. Views display the listed tasks, and an older master that takes over obeys them.
+// [task.Spec].BehindOlder. Views display the listed tasks.
 const ListedSingletons = 16
-
-// WordBehindOlder is the master's capability to obey [task.Spec].BehindOlder.
-const WordBehindOlder = "behind_older"
 
 // A singletonName identifies the singletons that exclude each other.
 type singletonName struct{ owner, name string }
@@ -30,42 +26,20 @@ func ShareOrderKey(a, b task.Spec) bool {
 }
 
 // AfterNamesakes returns the dependencies of a new singleton on the given unfinished tasks, which must be sorted
-// newest first. If the owner has a long backlog of singletons, it calls isOrdered, and if that returns true, it
-// omits the older singletons. The guard of the submit covers them.
-func AfterNamesakes(owner string, namesakes []Task, isOrdered func() bool) []task.After {
-	var all, short []task.After
+// newest first. If the owner has a long backlog of singletons, it omits the older singletons. The guard of the submit
+// covers them.
+func AfterNamesakes(owner string, namesakes []Task) (after []task.After) {
 	singletons := 0
 	for _, t := range namesakes {
-		a := task.After{Task: t.ID, If: task.IfAny}
-		all = append(all, a)
 		isGuarded := t.Spec.Singleton && t.Spec.Owner == owner
 		if isGuarded {
 			singletons++
 		}
 		if !isGuarded || singletons <= ListedSingletons {
-			short = append(short, a)
+			after = append(after, task.After{Task: t.ID, If: task.IfAny})
 		}
 	}
-	if len(short) < len(all) && isOrdered() {
-		return short
-	}
-	return all
-}
-
-// OrdersSingletons reports whether the active master and its standbys obey [task.Spec].BehindOlder. The answer "no"
-// is always safe, so it is also the answer after an error.
-func (c *Client) OrdersSingletons(ctx context.Context, s *coordinator.Session) bool {
-	now, err := c.creator.leader.Do(ctx, s, struct{}{})
-	if err == nil {
-		_, err = now.supports([]string{WordBehindOlder})
-	}
-	if err != nil || !slices.Contains(now.term.Knows, WordBehindOlder) {
-		return false
-	}
-	// A cluster with in-memory connections has no port to ask, and its masters are part of this program.
-	_, isNetworked := s.LocalAddr().(*net.TCPAddr)
-	isInProcess := !isNetworked && now.term.Direct == (task.Direct{})
-	return isInProcess || c.master.allKnow(ctx, s, WordBehindOlder)
+	return after
 }
 
 // A singletonGuard makes the singletons of a batch wait for all earlier singletons with their names. It sets the
@@ -105,7 +79,7 @@ func (g *singletonGuard) check(ctx context.Context, s *coordinator.Session, sub 
 		}
 		// The master orders neither workflows, nor tasks whose order keys or workflows could contradict it.
 		mayShorten := len(earlier) > ListedSingletons && len(earlier) == len(all) && spec.Workflow == nil && spec.OrderKey == ""
-		spec.Behind, spec.BehindOlder = one.behind, mayShorten && sub.c.client.OrdersSingletons(ctx, s)
+		spec.Behind, spec.BehindOlder = one.behind, mayShorten
 		if spec.BehindOlder {
 			earlier = earlier[len(earlier)-ListedSingletons:]
 		}

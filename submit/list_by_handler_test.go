@@ -3,9 +3,7 @@ package submit_test
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"net"
-	"net/http"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -13,8 +11,6 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/security/direct"
-	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -129,41 +125,4 @@ func TestHandlerFilterReadsFewTasksOfLongQueue(t *testing.T) {
 	check(first)
 	stopFirst()
 	check(second)
-}
-
-// A master of 1.5.0 ignores unknown parameters of GET /tasks, and then finds the tasks without a name.
-func TestHandlerFilterIsCompleteWithOlderMaster(t *testing.T) {
-	t.Parallel()
-	ctx, addr := t.Context(), server(t)
-	s, queue := connect(t, addr), open(t, addr)
-	want := must(queue.Submit(ctx, task.Spec{Handler: "few", Name: "named"})).ID()
-	must(queue.SubmitMany(ctx, slices.Repeat([]task.Spec{{Handler: "many", Name: "named"}}, 2*submit.NewestTasks)))
-	next, stat, err := taskstore.Counter(ctx, s)
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	var queries atomic.Int64
-	routes := http.NewServeMux()
-	routes.HandleFunc("GET /tasks", func(w http.ResponseWriter, _ *http.Request) {
-		_ = json.NewEncoder(w).Encode(task.Named{Tree: stat.Czxid, Next: next})
-	})
-	older := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.FormValue("handler") != "" {
-			queries.Add(1)
-		}
-		routes.ServeHTTP(w, r)
-	})}
-	l := must(direct.ListenAs("127.0.0.1", s.LocalAddr(), s.ServerAddr(), ""))
-	defer l.Close()
-	l.SetInstance("older")
-	defer older.Close()
-	go older.Serve(l.HTTP())
-	must(s.Set(ctx, task.AssignPath, task.Term{Direct: l.Record()}.Encode(), coordinator.AnyVersion))
-
-	q := submit.Query{Handler: "few"}
-	page, all := listedIDs(must(queue.Tasks(ctx, q)).Tasks), must(queue.Matching(ctx, q))
-	if !slices.Equal(page, []task.ID{want}) || !slices.Equal(all, page) || queries.Load() != 2 {
-		t.Errorf("after %d queries, the page is %v and the matches are %v, want %s", queries.Load(), page, all, want)
-	}
 }

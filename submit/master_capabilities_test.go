@@ -2,6 +2,7 @@ package submit_test
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 
@@ -10,13 +11,15 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// A client does not submit a task that an older master would run incorrectly. The error names the
+// A client does not submit a task that its master would run incorrectly. The error names the
 // component to upgrade.
 func TestMasterMustSupportRequiredCapabilities(t *testing.T) {
 	t.Parallel()
-	released := []byte(`{"master":"m1:1","session":"0x1"}`) // the term record written by a master of release 0.1.0
-	today := task.Term{Master: "m1:1", Version: "v2", Knows: []string{"requires"}, Knew: []string{"requires", "queue"}}.Encode()
-	later := task.Term{Master: "m1:1", Knows: []string{"queue", "requires"}}.Encode()
+	withoutQueue := slices.DeleteFunc(task.Words(), func(word string) bool { return word == "queue" })
+	lacking := task.Term{Master: "m1:1", Version: "v2", Knows: withoutQueue, Knew: task.Words()}.Encode()
+	later := task.Term{Master: "m1:1", Knows: task.Words()}.Encode()
+	of010 := []byte(`{"master":"m1:1","session":"0x1"}`)
+	of100 := task.Term{Master: "m1:1", Version: "1.0.0", Knows: []string{"requires", task.WordSchedule}}.Encode()
 	for _, test := range []struct {
 		name   string
 		term   []byte // the data of /assign; nil if no master has written it
@@ -27,9 +30,10 @@ func TestMasterMustSupportRequiredCapabilities(t *testing.T) {
 		{name: "no master has ever run"},
 		{name: "active master supports it", term: later, leads: true},
 		{name: "last master supported it", term: later},
-		{name: "active master is 0.1.0", term: released, leads: true, want: `"m1:1" (an earlier version of mw)`},
-		{name: "last master was 0.1.0", term: released, want: `an earlier version`},
-		{name: "active master lacks the capability", term: today, leads: true, want: `requires "queue", which the master at "m1:1" (mw v2) does not support: upgrade masters first`},
+		{name: "stopped cluster of 0.1.0", term: of010},
+		{name: "stopped cluster of 1.0.0", term: of100},
+		{name: "last master lacked the capability", term: lacking, want: `requires "queue"`},
+		{name: "active master lacks the capability", term: lacking, leads: true, want: `requires "queue", which the master at "m1:1" (mw v2) does not support: upgrade masters first`},
 		{name: "manual master after a master that supported it", term: later, leads: true, byHand: true, want: `the master at "m2:1"`},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -114,7 +118,7 @@ func TestPlainTaskNeedsNoCapabilities(t *testing.T) {
 func TestMasterMustSupportAScheduledTask(t *testing.T) {
 	t.Parallel()
 	addr := server(t)
-	term := task.Term{Master: "m1:1", Knows: []string{task.WordSchedule}}
+	term := task.Term{Master: "m1:1", Knows: slices.DeleteFunc(task.Words(), func(word string) bool { return word == "queue" })}
 	if _, err := connect(t, addr).Set(t.Context(), task.AssignPath, term.Encode(), coordinator.AnyVersion); err != nil {
 		t.Fatal(err)
 	}

@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -31,7 +30,6 @@ type Master struct {
 
 	timedOut atomic.Pointer[time.Time] // when a shortcut last timed out
 	coverage atomic.Pointer[cachedCoverage]
-	members  atomic.Pointer[cachedMembers]
 }
 
 // newMaster returns a Master for the queue on the given coordination servers.
@@ -59,9 +57,6 @@ func (m *Master) Query(ctx context.Context, s *coordinator.Session, path string,
 		return err
 	}
 	defer resp.Body.Close()
-	if resp.StatusCode == http.StatusNotFound {
-		return ErrUnsupportedQuery
-	}
 	if resp.StatusCode != http.StatusOK {
 		return errors.New(resp.Status)
 	}
@@ -121,37 +116,6 @@ func (m *Master) retryCoverage(ctx context.Context, s *coordinator.Session) look
 	}
 	return c.Coverage
 }
-
-// A cachedMembers value is a subset of master.View, with the time of its query.
-type cachedMembers struct {
-	Role    string
-	Members []struct{ Knows string }
-	at      time.Time
-}
-
-// allKnow reports whether the active master and its standbys have a capability. It returns false if the master
-// does not respond. A bulk operation reuses the response for a moment.
-func (m *Master) allKnow(ctx context.Context, s *coordinator.Session, capability string) bool {
-	const maxAge = time.Second
-	view := m.members.Load()
-	if view == nil || time.Since(view.at) > maxAge {
-		view = new(cachedMembers)
-		if !m.Shortcut(ctx, s, "/board", view) {
-			view.Members = nil
-		}
-		view.at = time.Now()
-		m.members.Store(view)
-	}
-	for _, member := range view.Members {
-		if !slices.Contains(strings.Split(member.Knows, ","), capability) {
-			return false
-		}
-	}
-	return view.Role == "leading" && len(view.Members) > 0
-}
-
-// ErrUnsupportedQuery reports that the master is too old to have the requested endpoint.
-var ErrUnsupportedQuery = errors.New("the master does not support this query")
 
 const (
 	// NewestTasks is the number of recent tasks that a search by name or handler always reads, because the
@@ -290,9 +254,6 @@ func (c *Client) Startable(ctx context.Context, w task.Registration) (s placemen
 	err = c.WithSession(ctx, func(session *coordinator.Session) error {
 		return c.Master().QueryWithin(ctx, session, LongQueryTimeout, "/startable?worker="+url.QueryEscape(string(w.Encode())), &s)
 	})
-	if errors.Is(err, ErrUnsupportedQuery) {
-		err = errors.New("the master is too old for autoscaling: upgrade it")
-	}
 	if err != nil {
 		return placement.Startable{}, fmt.Errorf("submit: ask the master for waiting tasks: %w", err)
 	}

@@ -9,8 +9,6 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/policy/placement"
-	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/internal/zkretry"
 	"github.com/mwqueue/mw/task"
@@ -38,36 +36,21 @@ func (c *Client) Queues(ctx context.Context) (queues []task.QueueState, counted 
 // SetQueue calls the "change" function on a queue's settings, stores them, and returns the new
 // settings. It creates the settings if necessary. It retries until ctx is done, so the function may
 // be called several times. The master applies the settings within moments, and running tasks are
-// not affected. The error wraps [ErrNotUnderstood] if the master does not support queues.
+// not affected.
 func (c *Client) SetQueue(ctx context.Context, name string, change func(*task.Queue)) (task.Queue, error) {
 	err := task.CheckQueue(name)
 	if err != nil {
 		return task.Queue{}, fmt.Errorf("submit: %w", err)
 	}
 	var q task.Queue
-	capabilities, limitChanged := queueCapabilities, false
-	var probe task.Queue
-	if change(&probe); probe.MaxWaiting+probe.MaxWaitingBytes > 0 {
-		capabilities = append(slices.Clip(capabilities), limits.BacklogCapability)
-	}
-	if probe.DefaultTimeout > 0 || probe.MaxTimeout > 0 || probe.HalfLife > 0 || probe.Preemptible {
-		capabilities = append(slices.Clip(capabilities), limits.PolicyCapability)
-	}
-	if probe.PreemptNotice > 0 || probe.PreemptCancel {
-		capabilities = append(slices.Clip(capabilities), records.PreemptionCapability)
-	}
-	if probe.LostAfter > 0 {
-		capabilities = append(slices.Clip(capabilities), placement.ToleranceCapability)
-	}
+	limitChanged := false
 	noting := func(q *task.Queue) {
 		old := *q
 		change(q)
 		limitChanged = limitChanged || q.MaxWaiting != old.MaxWaiting || q.MaxWaitingBytes != old.MaxWaitingBytes
 	}
 	err = c.Update(ctx, zkretry.WriteConflicts, func(s *coordinator.Session) (err error) {
-		if _, err = c.CheckMasterSupports(ctx, s, capabilities); err == nil {
-			q, err = setQueue(ctx, s, name, noting)
-		}
+		q, err = setQueue(ctx, s, name, noting)
 		return err
 	})
 	if err != nil {
@@ -78,9 +61,6 @@ func (c *Client) SetQueue(ctx context.Context, name string, change func(*task.Qu
 	}
 	return q, nil
 }
-
-// queueCapabilities lists the capabilities that a master needs to apply queue settings.
-var queueCapabilities = task.Spec{Queue: "any"}.WithRequires().Requires
 
 // setQueue makes one read-modify-write attempt for SetQueue.
 func setQueue(ctx context.Context, s *coordinator.Session, name string, change func(*task.Queue)) (task.Queue, error) {
@@ -129,15 +109,10 @@ func (c *Client) Limits(ctx context.Context) (limits []task.LimitState, counted 
 }
 
 // SetLimit creates or updates a cluster-wide limit, and retries until ctx is done. The master
-// applies the change within moments, and running tasks are not affected. The error wraps
-// [ErrNotUnderstood] if the master does not support limits.
+// applies the change within moments, and running tasks are not affected.
 func (c *Client) SetLimit(ctx context.Context, name string, l task.Limit) error {
 	return c.changeLimit(ctx, "set", name, func(s *coordinator.Session, _ bool) error {
 		path := task.LimitPath(name)
-		capabilities := task.Spec{Needs: task.Amounts{name: 1}}.WithRequires().Requires
-		if _, err := c.CheckMasterSupports(ctx, s, capabilities); err != nil {
-			return err
-		}
 		old, stat, err := s.Get(ctx, path)
 		switch {
 		case err == nil:
@@ -211,8 +186,7 @@ func (c *Client) Owners(ctx context.Context) (all []limits.OwnerState, counted b
 }
 
 // SetOwnerLimits stores the limits that are set in l, for an owner or for [limits.DefaultOwner]. If none is
-// set, it removes the stored limits. It retries until ctx is done. The error wraps [ErrNotUnderstood]
-// if the master does not support limits for owners.
+// set, it removes the stored limits. It retries until ctx is done.
 func (c *Client) SetOwnerLimits(ctx context.Context, name string, l limits.Owner) error {
 	err := c.Update(ctx, zkretry.WriteConflicts, func(s *coordinator.Session) error { return c.writeOwnerLimits(ctx, s, name, l) })
 	if err != nil {
@@ -232,13 +206,6 @@ func (c *Client) writeOwnerLimits(ctx context.Context, s *coordinator.Session, n
 			return err
 		}
 		return nil
-	}
-	capabilities := []string{limits.OwnerCapability}
-	if l.Quota != nil {
-		capabilities = append(capabilities, limits.PolicyCapability)
-	}
-	if _, err := c.CheckMasterSupports(ctx, s, capabilities); err != nil {
-		return err
 	}
 	old, stat, err := s.Get(ctx, path)
 	if err == nil {

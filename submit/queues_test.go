@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -46,23 +45,5 @@ func TestConcurrentSetQueueKeepsAllSettings(t *testing.T) {
 	want := []task.QueueState{{Name: "default"}, {Name: "gpu", Queue: task.Queue{Weight: 3, Most: 7, Paused: true}}}
 	if err != nil || counted || !slices.Equal(queues, want) {
 		t.Errorf("queues = %+v, counted %v (%v), want %+v, not counted", queues, counted, err, want)
-	}
-}
-
-func TestSetQueueRejectedByOldMaster(t *testing.T) {
-	t.Parallel()
-	addr := server(t)
-	s := connect(t, addr)
-	c := open(t, addr)
-	for _, path := range []string{task.AssignPath, task.MasterPath} {
-		if _, err := s.Create(t.Context(), path, []byte("old:2345"), coordinator.Persistent); err != nil && !errors.Is(err, coordinator.ErrNodeExists) {
-			t.Fatal(err)
-		}
-	}
-	for _, name := range []string{"gpu", task.DefaultQueue} {
-		_, err := c.SetQueue(t.Context(), name, func(q *task.Queue) { q.Paused = true })
-		if !errors.Is(err, submit.ErrNotUnderstood) {
-			t.Errorf("pause %s = %v, want %v", name, err, submit.ErrNotUnderstood)
-		}
 	}
 }

@@ -330,10 +330,7 @@ func (c *Repairer) afterNamesakes(ctx context.Context, retry task.Spec) ([]task.
 			namesakes = append(namesakes, t)
 		}
 	}
-	after = append(after, AfterNamesakes(retry.Owner, namesakes, func() bool {
-		s, err := c.client.Session(ctx)
-		return err == nil && c.client.OrdersSingletons(ctx, s)
-	})...)
+	after = append(after, AfterNamesakes(retry.Owner, namesakes)...)
 	return after, c.checkNoCycle(ctx, retry, namesakes)
 }
 

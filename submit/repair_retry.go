@@ -274,13 +274,7 @@ func (r *retrier) resubmitArray(ctx context.Context, id task.ID, spec task.Spec)
 	}
 	var h *Handle
 	hasNewSource := spec.Source(task.EachItem) != a.Spec.Source(task.EachItem)
-	awaitsItems := hasNewSource && retries.Count(ranges) == spec.Array.Count
-	if awaitsItems {
-		if awaitsItems, err = r.masterComparesItems(ctx); err != nil {
-			return nil, fmt.Errorf("retry %s: %w", id, err)
-		}
-	}
-	if awaitsItems {
+	if hasNewSource && retries.Count(ranges) == spec.Array.Count {
 		h, err = r.resubmitFanOut(ctx, a, spec)
 	} else {
 		h, err = r.resubmitElements(ctx, a, ranges, spec, family[0])

@@ -3,8 +3,6 @@ package submit_test
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
-	"slices"
 	"testing"
 
 	"github.com/mwqueue/mw/coordinator"
@@ -113,26 +111,19 @@ func TestFailedElementsAreRetriedOnce(t *testing.T) {
 	})
 }
 
-// An older master would merge new items with the old elements, so the retry must keep the old items.
-func TestFanOutRetryAwaitsItemsOnlyIfMasterComparesThem(t *testing.T) {
-	for _, compares := range []bool{true, false} {
-		t.Run(fmt.Sprint("compares=", compares), func(t *testing.T) {
-			withoutMaster(t, func(t *testing.T, q *queue) {
-				isUnknown := func(word string) bool { return !compares && word == submit.WordBehindOlder }
-				must(q.session.CampaignAs(t.Context(), task.Term{Master: "m1:1", Knows: slices.DeleteFunc(slices.Clone(task.Words()), isUnknown)}))
-				source := q.submit(task.Spec{Shell: "list"})
-				q.finish(source, task.StatusDone, task.Attempt{Outcome: task.OutcomeDone})
-				fanOut := q.submitArray(task.Spec{Shell: "use {}", After: []task.After{{Task: source, Each: task.EachItem}}}, "a", "b")
-				q.failElements(fanOut, 2)
+func TestFanOutRetryAwaitsTheItemsOfItsRetriedSource(t *testing.T) {
+	withoutMaster(t, func(t *testing.T, q *queue) {
+		source := q.submit(task.Spec{Shell: "list"})
+		q.finish(source, task.StatusDone, task.Attempt{Outcome: task.OutcomeDone})
+		fanOut := q.submitArray(task.Spec{Shell: "use {}", After: []task.After{{Task: source, Each: task.EachItem}}}, "a", "b")
+		q.failElements(fanOut, 2)
 
-				as := must(q.retry(submit.RetryTargets{IDs: []task.ID{source, fanOut}}))
+		as := must(q.retry(submit.RetryTargets{IDs: []task.ID{source, fanOut}}))
 
-				if got := q.task(as[1]).Spec.AwaitsItems(); got != compares {
-					t.Errorf("the retry awaits items = %v, want %v", got, compares)
-				}
-			})
-		})
-	}
+		if !q.task(as[1]).Spec.AwaitsItems() {
+			t.Error("the retry has kept the old items")
+		}
+	})
 }
 
 // failElements records that all n elements of an array have failed, as a master would.

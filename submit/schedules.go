@@ -9,13 +9,11 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/internal/store/webhooks"
-	"github.com/mwqueue/mw/internal/syntax/notation"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/timetable"
 )
@@ -149,16 +147,13 @@ func readSchedules(ctx context.Context, s *coordinator.Session, names []string, 
 // several times. It stops if the function returns an error or produces an invalid schedule.
 //
 // The master applies the change within moments. The error wraps [ErrNotUnderstood] if the master
-// does not support schedules.
+// lacks a capability that the schedule's spec requires.
 func (c *Client) SetSchedule(ctx context.Context, name string, change func(s *task.Schedule, exists bool) error) (before task.Schedule, exists bool, err error) {
 	if err := task.CheckSchedule(name); err != nil {
 		return before, false, fmt.Errorf("submit: %w", err)
 	}
 	first := true
 	err = c.Update(ctx, []error{errScheduleChanged}, func(s *coordinator.Session) error {
-		if _, err := c.CheckMasterSupports(ctx, s, []string{task.WordSchedule}); err != nil {
-			return err
-		}
 		data, stat, err := s.Get(ctx, task.SchedulePath(name))
 		existing := err == nil
 		if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
@@ -180,24 +175,9 @@ func (c *Client) SetSchedule(ctx context.Context, name string, change func(s *ta
 		if err := cmp.Or(now.Validate(), parseErr); err != nil {
 			return err
 		}
-		if !now.Paused && notation.CronNeedsCapability(now.Cron) {
-			if _, err := c.CheckMasterSupports(ctx, s, []string{notation.CronCapability}); err != nil {
-				return err
-			}
-		}
-		if !now.Paused && now.Missed == task.MissedAll {
-			if _, err := c.CheckMasterSupports(ctx, s, []string{records.MissedAllCapability}); err != nil {
-				return err
-			}
-		}
 		spec, _ := task.ParseSpec([]byte(now.Spec))
-		if !now.Paused && now.Spec != before.Spec { // An older master would fail every run.
+		if !now.Paused && now.Spec != before.Spec { // A master that lacks a capability would fail every run.
 			if _, err := c.CheckMasterSupports(ctx, s, spec.Requires); err != nil {
-				return err
-			}
-		}
-		if !now.Paused && (now.Jitter > 0 || slices.Contains(spec.Requires, task.WordWorkflow)) {
-			if _, err := c.CheckMasterSupports(ctx, s, []string{task.WordWorkflow}); err != nil {
 				return err
 			}
 		}
@@ -304,9 +284,6 @@ func (c *Client) checkWebhooks(ctx context.Context, s *coordinator.Session, data
 	hosts := AppendWebhookHosts(nil, &spec)
 	if len(hosts) == 0 {
 		return nil
-	}
-	if _, err := c.CheckMasterSupports(ctx, s, []string{records.WebhookCapability}); err != nil {
-		return err
 	}
 	return webhooks.CheckAllowed(ctx, s, hosts)
 }

@@ -2,11 +2,9 @@ package submit_test
 
 import (
 	"errors"
-	"slices"
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -50,44 +48,3 @@ func TestScheduleCreateUpdateDelete(t *testing.T) {
 }
 
 func second[T any](_ T, err error) error { return err }
-
-func TestNewScheduleRulesNeedANewMaster(t *testing.T) {
-	t.Parallel()
-	addr := server(t)
-	s := connect(t, addr)
-	knows := slices.DeleteFunc(task.Words(), func(word string) bool { return word == "missed_all" || word == "after_schedules" })
-	term := task.Term{Master: "old:2345", Knows: knows}
-	if _, err := s.Set(t.Context(), task.AssignPath, term.Encode(), coordinator.AnyVersion); err != nil {
-		t.Fatal(err)
-	}
-	plan := []task.Step{{Name: "a", Spec: task.Spec{Shell: "true"}}}
-	waiting := task.Spec{AfterSchedules: []string{"other"}, Workflow: &task.Workflow{Plan: plan}}.WithRequires()
-	for schedule, want := range map[task.Schedule]error{
-		{Cron: "@daily", Spec: "true", Missed: task.MissedSkip}: nil,
-		{Cron: "@daily", Spec: "true", Missed: task.MissedAll}:  submit.ErrNotUnderstood,
-		{Cron: "@daily", Spec: task.Inline(waiting.Encode())}:   submit.ErrNotUnderstood,
-	} {
-		_, _, err := open(t, addr).SetSchedule(t.Context(), "s", func(s *task.Schedule, _ bool) error {
-			*s = schedule
-			return nil
-		})
-		if !errors.Is(err, want) {
-			t.Errorf("set %+v = %v, want %v", schedule, err, want)
-		}
-	}
-}
-
-func TestSetScheduleRejectedByOldMaster(t *testing.T) {
-	t.Parallel()
-	addr := server(t)
-	s := connect(t, addr)
-	for _, path := range []string{task.AssignPath, task.MasterPath} {
-		if _, err := s.Create(t.Context(), path, []byte("old:2345"), coordinator.Persistent); err != nil && !errors.Is(err, coordinator.ErrNodeExists) {
-			t.Fatal(err)
-		}
-	}
-	_, _, err := open(t, addr).SetSchedule(t.Context(), "s", func(*task.Schedule, bool) error { return nil })
-	if !errors.Is(err, submit.ErrNotUnderstood) {
-		t.Errorf("set a schedule = %v, want %v", err, submit.ErrNotUnderstood)
-	}
-}

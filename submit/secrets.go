@@ -76,7 +76,7 @@ func (c *Client) createSecret(ctx context.Context, s *coordinator.Session, owner
 		switch {
 		case err == nil && !exists:
 			if _, err = s.Create(ctx, path, nil, coordinator.Persistent); errors.Is(err, coordinator.ErrNoAuth) {
-				err = fmt.Errorf("only a master can create %s; upgrade the masters first: %w", path, err)
+				err = fmt.Errorf("only a master can create %s; start a master first: %w", path, err)
 			}
 		case path == secret.Dir(owner) && stat.NumChildren >= secret.MaxPerScope:
 			err = fmt.Errorf("the maximum of %d secrets has been reached; remove unused secrets", secret.MaxPerScope)
@@ -157,7 +157,7 @@ func (c *Client) EnvironmentKey(ctx context.Context) (key []byte, err error) {
 		return err
 	})
 	if errors.Is(err, coordinator.ErrNoAuth) {
-		err = fmt.Errorf("a master creates the environment key when it starts, so upgrade or restart a master: %w", err)
+		err = fmt.Errorf("a master creates the environment key when it starts, so start or restart a master: %w", err)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("submit: %w", err)

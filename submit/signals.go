@@ -175,15 +175,15 @@ func checkWorkerSignals(ctx context.Context, s *coordinator.Session, instance st
 			return fmt.Errorf("%w: the worker %s is disconnected; try again when it has returned", records.ErrSignalRefused, instance)
 		}
 	}
-	if err == nil && r.Timeout != nil && !slices.Contains(task.ParseRegistration(data).Knows, placement.ToleranceCapability) {
-		return fmt.Errorf("%w: the worker %s cannot extend time limits; it is an older version or a remote worker", records.ErrSignalRefused, instance)
-	}
-	// Joins and tolerances have the same minimum version.
-	if err == nil && r.Join != nil && !slices.Contains(task.ParseRegistration(data).Knows, placement.ToleranceCapability) {
-		return fmt.Errorf("%w: the worker %s accepts no steps from outside a job; it is an older version or a remote worker", records.ErrSignalRefused, instance)
-	}
 	if err == nil && !slices.Contains(task.ParseRegistration(data).Knows, records.SignalCapability) {
-		return fmt.Errorf("%w: the worker %s does not support signals; it is an older version or a remote worker", records.ErrSignalRefused, instance)
+		lack := "does not support signals"
+		switch {
+		case r.Timeout != nil:
+			lack = "cannot extend time limits"
+		case r.Join != nil:
+			lack = "accepts no steps from outside a job"
+		}
+		return fmt.Errorf("%w: the worker %s %s; it is a remote or hand-written worker", records.ErrSignalRefused, instance, lack)
 	}
 	return err
 }
@@ -206,13 +206,9 @@ func (c *Client) ExtendTimeout(ctx context.Context, id task.ID, timeout task.Dur
 	}
 	var queues map[string]task.Queue
 	if err := c.WithSession(ctx, func(s *coordinator.Session) (err error) {
-		if _, err = c.CheckMasterSupports(ctx, s, []string{placement.ToleranceCapability}); err == nil {
-			queues, err = ReadQueues(ctx, s)
-		}
+		queues, err = ReadQueues(ctx, s)
 		return err
-	}); errors.Is(err, ErrNotUnderstood) {
-		return fmt.Errorf("submit: edit %s: %w, and the master is too old to extend its time limit", id, ErrStarted)
-	} else if err != nil {
+	}); err != nil {
 		return fmt.Errorf("submit: edit %s: %w", id, err)
 	}
 	name := tasks[id].Spec.QueueName()
@@ -250,7 +246,6 @@ func (c *Client) checkReservations(ctx context.Context, id task.ID, limit task.D
 	var e *placement.Extension
 	err = c.Master().QueryWithin(ctx, s, queryTimeout, fmt.Sprintf("/extension?task=%s&timeout=%d", id, int64(limit)), &e)
 	switch {
-	case errors.Is(err, ErrUnsupportedQuery): // Masters before 1.3.0 allow every extension.
 	case err != nil:
 		return fmt.Errorf("cannot check the reservations with the active master; try again, or ask an administrator: %w", err)
 	case e == nil:
@@ -278,7 +273,7 @@ func (c *Client) JoinJob(ctx context.Context, id task.ID, positions []array.Rang
 	if err != nil {
 		return records.StepAgent{}, err
 	}
-	if answer.Agent == nil { // An older client has rewritten the worker's record.
+	if answer.Agent == nil { // Another program has rewritten the worker's record.
 		return records.StepAgent{}, errors.New("submit: the worker's answer was lost; try again")
 	}
 	return *answer.Agent, nil

@@ -1,21 +1,14 @@
 package submit_test
 
 import (
-	"context"
-	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/security/direct"
-	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
-	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
 func singletonWorkflow(name, stepName string) task.Spec {
@@ -123,47 +116,14 @@ func TestScheduledSingletonsRunOneAtATime(t *testing.T) {
 	})
 }
 
-// A standby of mw 1.2 announces no capabilities. After a takeover, it would obey only the listed predecessors.
-func TestSingletonsListWholeBacklogForOlderStandby(t *testing.T) {
+func TestSingletonListsOnlyItsNewestPredecessors(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
-	defer cancel()
-	c := &cluster{t: t, service: coordinator.Config{Servers: []string{zktest.NewServer(t).Addr()}, SessionTimeout: coordinator.LongTimeout}}
-	m := must(master.New(master.Config{Coordinator: c.service}))
-	c.run(m.Run)
-	for m.View(ctx).Role != "leading" {
-		select {
-		case <-ctx.Done():
-			t.Fatal("the master does not lead")
-		case <-time.After(10 * time.Millisecond):
-		}
-	}
-
 	const backlog = submit.ListedSingletons + 3
-	listedByLast := func(name string) int {
-		client := must(submit.Open(submit.Config{Coordinator: c.service}))
-		defer client.Close()
-		spec := workSpec(name)
-		makeSingleton(&spec, name)
-		last := must(client.SubmitMany(ctx, slices.Repeat([]task.Spec{spec}, backlog+1)))[backlog]
-		return len(must(client.Specs(ctx, []task.ID{last.ID()}))[0].Spec.Before())
-	}
-	// A racingClient also lists the whole backlog if the master does not respond within a second.
-	got := backlog
-	for n, deadline := 0, time.Now().Add(time.Minute); got == backlog && time.Now().Before(deadline); n++ {
-		got = listedByLast(fmt.Sprint("before-", n))
-	}
-	if got != submit.ListedSingletons {
-		t.Errorf("without a standby, the singleton lists %d tasks, want %d", got, submit.ListedSingletons)
-	}
-
-	sessions := coordinator.NewClient(c.service)
-	defer sessions.Close()
-	term, _, err := must(sessions.Session(ctx)).Get(ctx, task.AssignPath)
-	active := task.ParseTerm(must(term, err)).Direct
-	announcement := must(http.NewRequestWithContext(ctx, http.MethodGet, "http://localhost/standby?addr=old:1&version=1.2.0-dev", nil))
-	defer must(direct.Transport(active, active.Addr).RoundTrip(announcement)).Body.Close()
-	if got := listedByLast("after"); got != backlog {
-		t.Errorf("with an older standby, the singleton lists %d tasks, want %d", got, backlog)
+	c, spec := open(t, server(t)), workSpec("a")
+	makeSingleton(&spec, "a")
+	last := must(c.SubmitMany(t.Context(), slices.Repeat([]task.Spec{spec}, backlog+1)))[backlog]
+	stored := must(c.Specs(t.Context(), []task.ID{last.ID()}))[0].Spec
+	if n := len(stored.Before()); n != submit.ListedSingletons || !stored.BehindOlder {
+		t.Errorf("the singleton lists %d tasks, BehindOlder = %v; want %d and true", n, stored.BehindOlder, submit.ListedSingletons)
 	}
 }

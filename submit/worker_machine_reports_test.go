@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/security/direct"
@@ -28,16 +27,15 @@ func TestAskWorkersReturnsMachineReports(t *testing.T) {
 	dir := t.TempDir()
 	mux := http.NewServeMux()
 	mux.Handle("GET "+machine.Path, output.JSON(func() any { return machine.Report{Machine: machine.Here(dir), RunAs: "ann"} }))
-	earlier := http.NewServeMux() // an older worker responds with 404
 	go func() { _ = http.Serve(l.HTTP(), mux) }()
-	old, err := direct.Listen(here, here)
+	other, err := direct.Listen(here, here)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer old.Close()
-	old.SetInstance("w2")
-	go func() { _ = http.Serve(old.HTTP(), earlier) }()
-	for instance, r := range map[string]task.Registration{"w1": {Direct: l.Record()}, "w2": {Direct: old.Record()}, "w3": {}} {
+	defer other.Close()
+	other.SetInstance("w2")
+	go func() { _ = http.Serve(other.HTTP(), http.NotFoundHandler()) }()
+	for instance, r := range map[string]task.Registration{"w1": {Direct: l.Record()}, "w2": {Direct: other.Record()}, "w3": {}} {
 		if _, err := s.Create(t.Context(), task.WorkerPath(instance), r.Encode(), coordinator.Ephemeral); err != nil {
 			t.Fatal(err)
 		}
@@ -49,8 +47,8 @@ func TestAskWorkersReturnsMachineReports(t *testing.T) {
 	if a := answers["w1"]; a.Err != nil || a.RunAs != "ann" || a.Disk == nil || a.Time.Sub(a.Asked).Abs() > a.Took {
 		t.Errorf("w1: %+v", a)
 	}
-	if a := answers["w2"]; a.Err != nil || a.Time.Sub(a.Asked).Abs() > a.Took+time.Second {
-		t.Errorf("w2: %+v", a)
+	if a := answers["w2"]; a.Err == nil {
+		t.Errorf("w2 serves no report: got %+v, want an error", a)
 	}
 	if a := answers["w3"]; a.Err == nil {
 		t.Errorf("w3 has no address: got %+v, want an error", a)

@@ -128,8 +128,8 @@ func NewWorker(state placement.Worker) Worker {
 }
 
 // setHealth sets the Health and HealthReason fields of a worker whose registration has been read.
-// The master's record counts only while the worker itself reports that it is failing, because an
-// older master does not delete the records.
+// The master's record counts only while the worker itself reports that it is failing, because a stored
+// record can be outdated.
 func setHealth(w *Worker, r workerhealth.Record) {
 	if problem := cmp.Or(w.Unhealthy, w.Fault); problem != "" {
 		w.Health, w.HealthReason = string(workerhealth.Unhealthy), workerhealth.CleanReason(problem)
@@ -190,8 +190,7 @@ func (c *Client) disconnectedWorkers(ctx context.Context, id task.ID) ([]placeme
 type Answer struct {
 	machine.Report
 
-	// Err is the reason why there is no report, or nil. Err is nil for older versions of mw,
-	// although an older worker reports only its time and an older master reports nothing.
+	// Err is the reason why there is no report, or nil.
 	Err error
 
 	// Asked is the local time halfway between request and response, and Took is the round-trip
@@ -223,9 +222,6 @@ func (c *Client) AskMaster(ctx context.Context) Answer {
 		began = time.Now()
 		return c.master.Query(ctx, s, machine.Path, &r)
 	})
-	if errors.Is(err, ErrUnsupportedQuery) {
-		err = nil
-	}
 	return newAnswer(r, began, err)
 }
 
@@ -269,8 +265,7 @@ func (c *Client) AskWorkers(ctx context.Context) (map[string]Answer, error) {
 	return answers, nil
 }
 
-// askWorker fetches one worker's machine report. If the report has no time, it uses the response's
-// Date header.
+// askWorker fetches one worker's machine report.
 func (c *Client) askWorker(ctx context.Context, at output.Place) Answer {
 	ctx, cancel := context.WithTimeout(ctx, machineTimeout)
 	defer cancel()
@@ -284,12 +279,10 @@ func (c *Client) askWorker(ctx context.Context, at output.Place) Answer {
 		return newAnswer(r, began, err)
 	}
 	defer resp.Body.Close()
-	if resp.StatusCode == http.StatusOK {
-		err = json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&r)
+	if resp.StatusCode != http.StatusOK {
+		return newAnswer(r, began, errors.New(resp.Status))
 	}
-	if second, dateErr := http.ParseTime(resp.Header.Get("Date")); r.Time.IsZero() && dateErr == nil {
-		r.Time = second.Add(time.Second / 2)
-	}
+	err = json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&r)
 	return newAnswer(r, began, err)
 }
 

@@ -20,8 +20,8 @@ var ErrNoWorker = errors.New("submit: no such worker")
 // Drain stops or resumes new assignments to a worker, and returns the affected workers. The name is
 // either an instance name, or a worker name that selects all instances of that worker. Running
 // tasks continue, at most until d.HandBack has elapsed. The master applies the change within
-// moments. The error wraps [ErrNoWorker] if no worker matches, and [ErrNotUnderstood] if the master
-// does not support draining. A drain with a reason also applies to later instances with the same name.
+// moments. The error wraps [ErrNoWorker] if no worker matches. A drain with a reason also
+// applies to later instances with the same name.
 func (c *Client) Drain(ctx context.Context, name string, d task.Drain) ([]Worker, error) {
 	verb := "drain"
 	if !d.Draining {
@@ -30,9 +30,6 @@ func (c *Client) Drain(ctx context.Context, name string, d task.Drain) ([]Worker
 	var drained []Worker
 	isRecorded := false // stays true if an earlier try has deleted the record
 	err := c.Update(ctx, nil, func(s *coordinator.Session) error {
-		if _, err := c.CheckMasterSupports(ctx, s, []string{task.WordDrain}); err != nil {
-			return err
-		}
 		// The record is written first, so that an instance that registers concurrently either reads it or is listed.
 		hasRecord, err := drainNode(ctx, s, name, &d)
 		if isRecorded = isRecorded || hasRecord; err != nil {

@@ -62,9 +62,6 @@ func (d Direct) ConfigureStore(ctx context.Context, change blobstore.Change) (St
 		if err := l.Check(); err != nil {
 			return StoreInfo{}, InvalidError(err.Error())
 		}
-		if err := d.client.RequireBlobSupport(ctx); err != nil {
-			return StoreInfo{}, err
-		}
 	} else if change.New {
 		return StoreInfo{}, InvalidError("a new store needs a location")
 	} else if _, err := d.client.Blobs().Require(ctx); err != nil {

@@ -130,7 +130,6 @@ type Cluster interface {
 	Summary(ctx context.Context) (Summary, error)
 	Servers(ctx context.Context) ([]Server, error)
 	Leads(ctx context.Context) (bool, error)
-	Masters(ctx context.Context) (Masters, error)
 	Monitor() Monitor
 	Workers(ctx context.Context) ([]Worker, error)
 	Nodes(ctx context.Context) ([]Worker, error)

@@ -2,8 +2,6 @@ package ops
 
 import (
 	"context"
-	"slices"
-	"strings"
 
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/submit"
@@ -24,14 +22,5 @@ func SingletonDependencies(ctx context.Context, q Queue, name, owner string) ([]
 	if owner == "" {
 		owner = caller.From(ctx).Name
 	}
-	return submit.AfterNamesakes(owner, namesakes, func() bool { return allMastersOrderSingletons(ctx, q) }), nil
-}
-
-// allMastersOrderSingletons reports whether the active master and its standbys obey [task.Spec].BehindOlder.
-// If the list is unavailable, the result is false, which is always safe.
-func allMastersOrderSingletons(ctx context.Context, q Queue) bool {
-	list, err := q.Masters(ctx)
-	return err == nil && len(list.Masters) > 0 && !slices.ContainsFunc(list.Masters, func(m MasterInfo) bool {
-		return !slices.Contains(strings.Split(m.Knows, ","), submit.WordBehindOlder)
-	})
+	return submit.AfterNamesakes(owner, namesakes), nil
 }

@@ -64,7 +64,7 @@ func submitFile(c *cli.Context) error {
 	if len(w.file.Schedule) > 0 {
 		console.Notef(`running the workflow once; to schedule it, use "mw cron apply"`)
 	}
-	if c.Bool("id-only") { // The key must not match a workflow of release 1.0.0, which has no ID.
+	if c.Bool("id-only") { // An older master cannot provide an ID.
 		w.spec = w.spec.WithRequires()
 	}
 	ref, err := ops.SubmitExpanded(c.Context, client, w.spec, w.keys)
