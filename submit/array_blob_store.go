@@ -188,8 +188,7 @@ func (a *Array) ElementFiles(ctx context.Context, progress *array.Progress, some
 	return a.readFileTree(ctx, all, incomplete, perElement, contents, read)
 }
 
-// MergedFiles is like [Array.ElementFiles], but takes each element from the run that the outcome names. It is
-// for mw's own packages.
+// MergedFiles is like [Array.ElementFiles], but takes each element from the run that the outcome names.
 func (a *Array) MergedFiles(ctx context.Context, o retries.Outcome, some []array.Range, perElement, contents bool, read func(File, io.Reader) error) error {
 	var all []elementFiles
 	var incomplete error

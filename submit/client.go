@@ -122,13 +122,10 @@ func (c *Client) Session(ctx context.Context) (*coordinator.Session, error) {
 	return c.sessions.Session(ctx)
 }
 
-// UsesACLs reports whether the znodes that the client creates must be protected from the start.
-func (c *Client) UsesACLs() bool { return c.cfg.Coordinator.Identities != nil }
+// usesACLs reports whether the znodes that the client creates must be protected from the start.
+func (c *Client) usesACLs() bool { return c.cfg.Coordinator.Identities != nil }
 
-// Master returns the client of the active master's queries.
-func (c *Client) Master() *Master { return c.master }
-
-// Blobs returns the client of the cluster's blob store. It is for mw's own packages.
+// Blobs returns the client of the cluster's blob store.
 func (c *Client) Blobs() *blobstore.Client { return c.blobs }
 
 // Retries returns the reader of the runs that have retried a task.
@@ -136,7 +133,7 @@ func (c *Client) Retries() lookup.Client {
 	return lookup.Client{Finder: &c.finder, WithSession: c.WithSession}
 }
 
-// AuditLog returns the cluster's audit log. It is for mw's own packages.
+// AuditLog returns the cluster's audit log.
 func (c *Client) AuditLog() audit.Log {
 	return audit.Log{Sessions: c.sessions, Log: c.cfg.Log, User: c.cfg.Owner}
 }

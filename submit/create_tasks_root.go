@@ -176,7 +176,7 @@ func (c *creator) readSnapshot(ctx context.Context, s *coordinator.Session, afte
 // queue from the start.
 func (c *creator) createTasksRoot(ctx context.Context, s *coordinator.Session) error {
 	var err error
-	if c.client.UsesACLs() {
+	if c.client.usesACLs() {
 		err = s.EnsureTree(ctx)
 	} else {
 		_, err = s.Create(ctx, task.TasksPath, nil, coordinator.Persistent)

@@ -11,6 +11,20 @@
 // A [Client] is safe for concurrent use. It starts goroutines only for its session and for calls in
 // progress. In this package, "the service" is the ZooKeeper-compatible coordination service.
 //
+// Only [Open], [Config], [ErrFull] and the parts of [Client] and [Handle] that the manual and the examples show are
+// promised to stay. The other names serve mw's own packages, and may change in any release.
+//
+// # Files
+//
+//	to submit             submit.go validates, uploads, seals and creates; the files submit_* have the details
+//	to create once        create.go; the files guard* keep tasks from overlapping
+//	to wait and read      handle.go, array.go, output.go, progress.go
+//	to find tasks         task.go, list.go, monitor.go, events.go
+//	to change tasks       control.go, signals.go
+//	to retry and resume   repair.go
+//	to explain a wait     explain.go
+//	to administer         queues_and_limits.go, schedules.go, secrets.go, workers.go
+//
 // # Exactly one task per call
 //
 // If the reply to a create request is lost, the request may have been applied, or may be applied

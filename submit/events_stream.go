@@ -50,7 +50,7 @@ const (
 // new master loads its state.
 func (c *Client) Events(ctx context.Context, since Cursor, follow bool) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
-		l := newEventLog(c.Master(), since)
+		l := newEventLog(c.master, since)
 		began, until := time.Now(), int64(0) // if follow is false, the stream ends at the zxid in the "until" variable
 		for {
 			var events []Event

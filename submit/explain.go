@@ -64,7 +64,7 @@ func (c *Client) Outlook(ctx context.Context, id task.ID) (Outlook, error) {
 }
 
 // Inspect returns a task, its finished attempts and its current attempt, all from one snapshot. If "diagnose" is true
-// and the task is waiting, the Outlook also has what [Outlook.Reasons] needs. Inspect is for mw's own packages.
+// and the task is waiting, the Outlook also has what [Outlook.Reasons] needs.
 func (c *Client) Inspect(ctx context.Context, id task.ID, diagnose bool) (Outlook, []Attempt, Current, error) {
 	depth := NoDiagnosis
 	if diagnose {
@@ -156,7 +156,7 @@ func (c diagnoser) Diagnose(ctx context.Context, s *coordinator.Session, id task
 
 // loadInto loads a task with its assignment and attempts, and makes it the subject of o.
 func (c diagnoser) loadInto(ctx context.Context, s *coordinator.Session, id task.ID, o *Outlook) (taskstore.Snapshot, error) {
-	t, err := taskstore.LoadAssigned(ctx, s, c.client.Master().Holders, id, taskstore.Parts{Attempts: taskstore.AllAttempts})
+	t, err := taskstore.LoadAssigned(ctx, s, c.client.master.Holders, id, taskstore.Parts{Attempts: taskstore.AllAttempts})
 	o.setTask(t)
 	return t, err
 }
@@ -195,7 +195,7 @@ func (c diagnoser) readPosition(ctx context.Context, s *coordinator.Session, dep
 		path += "&workers=1"
 	}
 	var place placement.Report
-	if err := c.client.Master().QueryWithin(ctx, s, ShortQueryTimeout, path, &place); err == nil {
+	if err := c.client.master.QueryWithin(ctx, s, ShortQueryTimeout, path, &place); err == nil {
 		o.Before, o.Next, o.Reserved, o.ReservedFor = place.Before, place.Next, place.Reserved, place.ReservedFor
 		o.place, o.Start, o.hasPlace = place, place.Start, true
 	}
@@ -220,7 +220,7 @@ func (c diagnoser) readCluster(ctx context.Context, s *coordinator.Session, dept
 // askWorkers sets o.Workers and o.occupants from the master's copy, which may be a moment old. It returns false if
 // the master does not respond, or if the copy is visibly behind and the workers are few enough to read.
 func (c diagnoser) askWorkers(ctx context.Context, s *coordinator.Session, o *Outlook) (ok bool, _ error) {
-	states, ok := c.client.Master().Holders(ctx, s, nil)
+	states, ok := c.client.master.Holders(ctx, s, nil)
 	if !ok {
 		return false, nil
 	}
@@ -280,7 +280,7 @@ func (c diagnoser) readQueue(ctx context.Context, s *coordinator.Session, o *Out
 	}
 	o.Queue, o.Running = task.ParseQueue(data), -1
 	if o.Queue.Most > 0 {
-		for _, q := range c.client.Master().CountQueues(ctx, s) {
+		for _, q := range c.client.master.CountQueues(ctx, s) {
 			if q.Name == name {
 				o.Running = q.Assigned
 			}
@@ -352,7 +352,7 @@ const (
 // to be assigned.
 func (c diagnoser) FirstReason(ctx context.Context, s *coordinator.Session, ids []task.ID) (Reason, error) {
 	ids = ids[:min(len(ids), maxExplained)]
-	assignments, err := taskstore.Locate(ctx, s, c.client.Master().Holders, ids)
+	assignments, err := taskstore.Locate(ctx, s, c.client.master.Holders, ids)
 	if err != nil {
 		return Reason{}, err
 	}
@@ -432,7 +432,7 @@ func (c diagnoser) readUnfinished(ctx context.Context, s *coordinator.Session, o
 		}
 		unfinished, err := o.awaited(ctx, s, c.client.Retries().Finder, tasks)
 		if err == nil {
-			tasks, err = LocateTasks(ctx, s, c.client.Master(), unfinished)
+			tasks, err = LocateTasks(ctx, s, c.client.master, unfinished)
 		}
 		o.After = slices.DeleteFunc(tasks, func(t Task) bool { return !t.Ended.IsZero() })
 		if err != nil || len(o.After) > 0 {
@@ -446,7 +446,7 @@ func (c diagnoser) readUnfinished(ctx context.Context, s *coordinator.Session, o
 func (c diagnoser) readLimitsOf(ctx context.Context, s *coordinator.Session, o *Outlook) (err error) {
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(o.Task.Spec.Needs)), limits.IsKeyed)
 	var counted bool
-	o.Limits, counted, err = c.client.Master().ReadLimits(ctx, s, names)
+	o.Limits, counted, err = c.client.master.ReadLimits(ctx, s, names)
 	for i := range o.Limits {
 		if !counted {
 			o.Limits[i].Used = -1

@@ -252,7 +252,7 @@ func (c *Client) Leads(ctx context.Context) (bool, error) {
 // It needs a direct connection to the master.
 func (c *Client) Startable(ctx context.Context, w task.Registration) (s placement.Startable, err error) {
 	err = c.WithSession(ctx, func(session *coordinator.Session) error {
-		return c.Master().QueryWithin(ctx, session, LongQueryTimeout, "/startable?worker="+url.QueryEscape(string(w.Encode())), &s)
+		return c.master.QueryWithin(ctx, session, LongQueryTimeout, "/startable?worker="+url.QueryEscape(string(w.Encode())), &s)
 	})
 	if err != nil {
 		return placement.Startable{}, fmt.Errorf("submit: ask the master for waiting tasks: %w", err)
@@ -263,7 +263,7 @@ func (c *Client) Startable(ctx context.Context, w task.Registration) (s placemen
 // ReadBoard decodes the active master's /api/board view into view. It returns an error if the
 // master is unreachable or does not serve the view.
 func (c *Client) ReadBoard(ctx context.Context, view any) error {
-	err := c.WithSession(ctx, func(s *coordinator.Session) error { return c.Master().Query(ctx, s, "/board", view) })
+	err := c.WithSession(ctx, func(s *coordinator.Session) error { return c.master.Query(ctx, s, "/board", view) })
 	if err != nil {
 		return fmt.Errorf("submit: read the master's scheduler state: %w", err)
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// Caller returns the user on whose behalf the client acts in ctx. It is for mw's own packages.
+// Caller returns the user on whose behalf the client acts in ctx.
 func (c *Client) Caller(ctx context.Context) caller.Identity {
 	if id := caller.From(ctx); id.Name != "" {
 		return id

@@ -23,7 +23,7 @@ func (c *Client) Queues(ctx context.Context) (queues []task.QueueState, counted 
 		if err != nil {
 			return err
 		}
-		states := c.Master().CountQueues(ctx, s)
+		states := c.master.CountQueues(ctx, s)
 		queues, counted = MergeQueues(settings, states), states != nil
 		return nil
 	})
@@ -99,7 +99,7 @@ func (c *Client) Limits(ctx context.Context) (limits []task.LimitState, counted 
 			return err
 		}
 		slices.Sort(names)
-		limits, counted, err = c.Master().ReadLimits(ctx, s, names)
+		limits, counted, err = c.master.ReadLimits(ctx, s, names)
 		return err
 	})
 	if err != nil {
@@ -162,7 +162,7 @@ func (c *Client) Owners(ctx context.Context) (all []limits.OwnerState, counted b
 		if bounds, err = ReadRecords(ctx, s, limits.OwnersPath, limits.ParseOwner); err != nil {
 			return err
 		}
-		counted = c.Master().QueryWithin(ctx, s, ShortQueryTimeout, "/owners", &states) == nil
+		counted = c.master.QueryWithin(ctx, s, ShortQueryTimeout, "/owners", &states) == nil
 		return nil
 	})
 	if err != nil {

@@ -33,7 +33,7 @@ func (c *Client) SubmitExtraRun(ctx context.Context, s Schedule, run ExtraRun) (
 
 // SubmitExtraRunIf is like [Client.SubmitExtraRun], but fails with the error of the "holds" function. That function
 // is atomic with the submit, with respect to other calls of this method and to resumes. It may be called several
-// times. SubmitExtraRunIf is for mw's own packages.
+// times.
 func (c *Client) SubmitExtraRunIf(ctx context.Context, s Schedule, run ExtraRun, holds func(context.Context) error) (*Handle, error) {
 	return c.submitExtraRun(ctx, s, run, Condition(holds))
 }
@@ -53,7 +53,11 @@ func (c *Client) submitExtraRun(ctx context.Context, s Schedule, run ExtraRun, g
 	case err != nil:
 		return nil, fmt.Errorf("submit: run schedule %s: %w", s.Name, err)
 	case s.Overlap == "":
-		return c.submitAndRecord(ctx, spec, nil, guards...)
+		h, err := c.submitBehind(ctx, spec, nil, guards...)
+		if err != nil {
+			return nil, err
+		}
+		return h, c.recordRun(ctx, spec.Schedule, h.ID())
 	}
 	for {
 		h, err := c.submitClaimedRun(ctx, s.Name, spec, run.Queue, guards)
@@ -116,20 +120,6 @@ func (c *Client) replaceBlockers(ctx context.Context, spec task.Spec, earlier []
 	return key.Amend(changed, spec), err
 }
 
-// SubmitRun submits a schedule's task for the given scheduled time, without jitter. The task becomes
-// the schedule's most recent task. If the "after" parameter is set, the task waits until that task has
-// finished. Unlike [Client.SubmitExtraRun], SubmitRun does not check the overlap policy.
-func (c *Client) SubmitRun(ctx context.Context, s Schedule, at time.Time, after task.ID) (*Handle, error) {
-	spec, err := s.specAt(at)
-	switch {
-	case err != nil:
-		return nil, fmt.Errorf("submit: run schedule %s: %w", s.Name, err)
-	case after == "":
-		return c.submitAndRecord(ctx, spec, nil)
-	}
-	return c.submitAndRecord(ctx, spec, []task.ID{after})
-}
-
 // specAt returns the spec of the run for a scheduled time, without jitter.
 func (s Schedule) specAt(at time.Time) (task.Spec, error) {
 	if table, err := timetable.Parse(s.Cron, s.Zone); err == nil {
@@ -169,15 +159,6 @@ func (c *Client) submitBehind(ctx context.Context, spec task.Spec, runs []task.I
 		}
 	}
 	return c.SubmitOne(caller.Inheriting(ctx), spec, Options{Guards: guards})
-}
-
-// submitAndRecord is like submitBehind for a run that no overlap policy restricts. It also records the run.
-func (c *Client) submitAndRecord(ctx context.Context, spec task.Spec, runs []task.ID, guards ...Guard) (*Handle, error) {
-	h, err := c.submitBehind(ctx, spec, runs, guards...)
-	if err != nil {
-		return nil, err
-	}
-	return h, c.recordRun(ctx, spec.Schedule, h.ID())
 }
 
 // recordRun adds a task to the runs of a schedule, so that the overlap policy applies to it.

@@ -273,7 +273,7 @@ func (c *Client) SealSchedule(ctx context.Context, name string, s task.Schedule)
 	return key.SealSchedule(name, s, who.Name, seal.SubmitterFrom(ctx).Token), nil
 }
 
-// WebhookStore returns the cluster's allowed hosts and webhook deliveries. It is for mw's own packages.
+// WebhookStore returns the cluster's allowed hosts and webhook deliveries.
 func (c *Client) WebhookStore() webhooks.Store {
 	return webhooks.Store{WithSession: c.WithSession}
 }

@@ -98,7 +98,7 @@ func (c *Client) ensureACLs(ctx context.Context, s *coordinator.Session) error {
 		return err
 	case exists:
 		return s.EnsureTree(ctx)
-	case c.UsesACLs():
+	case c.usesACLs():
 		return fmt.Errorf("%w: access control is not set up yet; start a master first", ErrNoQueue)
 	}
 	return nil
@@ -146,8 +146,7 @@ func (c *Client) Secrets(ctx context.Context) (all []Secret, err error) {
 	})
 }
 
-// EnvironmentKey returns the public key that encrypts [task.Spec].EncryptedEnv. It is for mw's own
-// packages.
+// EnvironmentKey returns the public key that encrypts [task.Spec].EncryptedEnv.
 func (c *Client) EnvironmentKey(ctx context.Context) (key []byte, err error) {
 	err = c.WithSession(ctx, func(s *coordinator.Session) error {
 		if err := c.ensureACLs(ctx, s); err != nil {

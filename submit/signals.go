@@ -35,7 +35,6 @@ const (
 
 // SignalCommands sends a signal to the running commands of a task, or requeues them. It returns the
 // number of commands that it reached. If positions is not empty, it selects elements of an array.
-// The method is for mw's own packages.
 func (c *Client) SignalCommands(ctx context.Context, id task.ID, positions []array.Range, action records.Action) (reached int, err error) {
 	total, err := c.requestFromWorkers(ctx, id, positions, records.SignalRequest{Action: action})
 	if err != nil {
@@ -66,7 +65,7 @@ func (c *Client) requestFromWorkers(ctx context.Context, id task.ID, positions [
 
 // signalRequests returns one request for each worker instance that holds a selected part of the task.
 func (c *Client) signalRequests(ctx context.Context, s *coordinator.Session, id task.ID, positions []array.Range, r records.SignalRequest) (map[string]records.SignalRequest, error) {
-	workers, err := taskstore.BusyWorkers(ctx, s, c.Master().Holders, id)
+	workers, err := taskstore.BusyWorkers(ctx, s, c.master.Holders, id)
 	holders := make(map[task.ID]string)
 	for _, w := range workers {
 		for _, name := range w.Units {
@@ -244,7 +243,7 @@ func (c *Client) checkReservations(ctx context.Context, id task.ID, limit task.D
 		return err
 	}
 	var e *placement.Extension
-	err = c.Master().QueryWithin(ctx, s, queryTimeout, fmt.Sprintf("/extension?task=%s&timeout=%d", id, int64(limit)), &e)
+	err = c.master.QueryWithin(ctx, s, queryTimeout, fmt.Sprintf("/extension?task=%s&timeout=%d", id, int64(limit)), &e)
 	switch {
 	case err != nil:
 		return fmt.Errorf("cannot check the reservations with the active master; try again, or ask an administrator: %w", err)
@@ -258,7 +257,7 @@ func (c *Client) checkReservations(ctx context.Context, id task.ID, limit task.D
 }
 
 // JoinJob makes the first worker of the caller's running job start an agent, which runs one step for the holder of
-// the launcher's key. For an array, positions must select one element. The method is for mw's own packages.
+// the launcher's key. For an array, positions must select one element.
 func (c *Client) JoinJob(ctx context.Context, id task.ID, positions []array.Range, launcherKey string) (records.StepAgent, error) {
 	who := caller.From(ctx)
 	join := &records.StepJoin{Key: launcherKey, Owner: who.Name}
