@@ -36,7 +36,7 @@ type Array struct {
 // array, and [ErrNoTask] if the task does not exist.
 func (c *Client) Array(ctx context.Context, id task.ID) (*Array, error) {
 	a := &Array{Handle: c.Handle(id)}
-	return fetch(ctx, a.withSession, string(id), func(s *coordinator.Session) (*Array, error) {
+	return fetchWith(ctx, a.withSession, string(id), func(s *coordinator.Session) (*Array, error) {
 		got := taskstore.Specs(ctx, s, id)[0]
 		spec, invalid := task.ParseSpec(got.Bytes)
 		switch {
@@ -113,7 +113,7 @@ func (a *Array) requestCancels(ctx context.Context, ranges []array.Range) (map[a
 	for i, r := range ranges {
 		specs[i] = task.Spec{Control: task.ControlCancel, Task: a.unitName(r)}
 	}
-	handles, err := a.c.submit(ctx, specs, Options{generation: a.gen.Load()})
+	handles, err := a.c.submit(ctx, specs, submitOptions{generation: a.gen.Load()})
 	requests := make(map[array.Range]*Handle)
 	for i, h := range handles {
 		requests[ranges[i]] = h
@@ -154,7 +154,7 @@ func (a *Array) Again(ctx context.Context, some []array.Range) (task.Array, Elem
 		return shape, Elements{}, err
 	}
 	if shape.Digest = ""; a.Spec.Seal != "" { // the seal covers the stored blocks
-		blocks, err := StoredValues(ctx, a)
+		blocks, err := storedValues(ctx, a)
 		return shape, Elements{Values: blocks, Chosen: some}, err
 	}
 	var packed array.Values
@@ -188,7 +188,7 @@ func (a *Array) checkSelectionStored(ctx context.Context) error {
 	if !a.Spec.Array.Chosen {
 		return nil
 	}
-	_, err := fetch(ctx, a.withSession, "progress of "+string(a.id), func(s *coordinator.Session) ([]byte, error) {
+	_, err := fetchWith(ctx, a.withSession, "progress of "+string(a.id), func(s *coordinator.Session) ([]byte, error) {
 		return taskstore.States.Read(ctx, s, a.id, array.Blocks(a.Spec.Array.Count)-1) // A submit writes this block last.
 	})
 	if errors.Is(err, coordinator.ErrNoNode) {
@@ -199,7 +199,7 @@ func (a *Array) checkSelectionStored(ctx context.Context) error {
 
 // readValues reads block k of the array's values.
 func (a *Array) readValues(ctx context.Context, k int) (values []json.RawMessage, err error) {
-	return fetch(ctx, a.withSession, "values of "+string(a.id), func(s *coordinator.Session) ([]json.RawMessage, error) {
+	return fetchWith(ctx, a.withSession, "values of "+string(a.id), func(s *coordinator.Session) ([]json.RawMessage, error) {
 		data, err := taskstore.Values.Read(ctx, s, a.id, k)
 		if err != nil {
 			return nil, err
@@ -249,10 +249,10 @@ func (a *Array) Value(ctx context.Context, position int) (json.RawMessage, error
 	return nil, nil
 }
 
-// StoredValues returns all blocks of the array's values, without decoding them.
-func StoredValues(ctx context.Context, a *Array) ([][]byte, error) {
+// storedValues returns all blocks of the array's values, without decoding them.
+func storedValues(ctx context.Context, a *Array) ([][]byte, error) {
 	blocks := make([][]byte, len(a.Spec.Array.Values))
-	return fetch(ctx, a.withSession, "values of "+string(a.id), func(s *coordinator.Session) (_ [][]byte, err error) {
+	return fetchWith(ctx, a.withSession, "values of "+string(a.id), func(s *coordinator.Session) (_ [][]byte, err error) {
 		for k := 0; k < len(blocks) && err == nil; k++ {
 			blocks[k], err = taskstore.Values.Read(ctx, s, a.id, k)
 		}

@@ -179,7 +179,7 @@ func (a *Array) isUnreachable(instance string) bool {
 func (a *Array) openStreams(ctx context.Context, directories []locator, path string) ([]*elementStream, error) {
 	streams, errs := make([]*elementStream, len(directories)), make([]error, len(directories))
 	var queries errgroup.Group
-	queries.SetLimit(ReadsInFlight)
+	queries.SetLimit(readsInFlight)
 	for i, directory := range directories {
 		queries.Go(func() error {
 			err := a.c.ask(ctx, directory, func(at location) (err error) {

@@ -27,7 +27,7 @@ func (a *Array) Progress(ctx context.Context) (*array.Progress, error) {
 		_, err := r.read(ctx, s)
 		return r.progress, err
 	}
-	progress, err := fetch(ctx, a.withSession, "progress of "+string(a.id), read)
+	progress, err := fetchWith(ctx, a.withSession, "progress of "+string(a.id), read)
 	if err != nil || progress.Counts().Left == 0 {
 		return progress, err
 	}
@@ -36,7 +36,7 @@ func (a *Array) Progress(ctx context.Context) (*array.Progress, error) {
 		return progress, nil
 	}
 	if err == nil { // Elements may have finished between the two reads.
-		progress, err = fetch(ctx, a.withSession, "progress of "+string(a.id), read)
+		progress, err = fetchWith(ctx, a.withSession, "progress of "+string(a.id), read)
 	}
 	if err == nil {
 		r.endRest(result.Status)
@@ -224,7 +224,7 @@ func (a *Array) Counts(ctx context.Context) (c array.Counts, err error) {
 
 // ReadInterruptions returns the interruptions of an array's elements.
 func ReadInterruptions(ctx context.Context, a *Array) (records.Interruptions, error) {
-	return fetch(ctx, a.withSession, "interruptions of "+string(a.id), func(s *coordinator.Session) (records.Interruptions, error) {
+	return fetchWith(ctx, a.withSession, "interruptions of "+string(a.id), func(s *coordinator.Session) (records.Interruptions, error) {
 		return taskstore.Interruptions(ctx, s, a.id)
 	})
 }

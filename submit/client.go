@@ -70,7 +70,7 @@ type Client struct {
 	chrootSeen   atomic.Bool // the chroot is known to exist
 	outageLogged atomic.Bool // the current outage has been logged
 
-	master  *Master
+	master  *masterClient
 	outputs output.Fetcher
 	blobs   *blobstore.Client
 
@@ -93,7 +93,7 @@ func Open(cfg Config) (*Client, error) {
 	c := &Client{
 		cfg:        cfg,
 		sessions:   sessions,
-		master:     newMaster(cfg.Coordinator.Servers, cfg.Log),
+		master:     newMasterClient(cfg.Coordinator.Servers, cfg.Log),
 		outputs:    output.Fetcher{HTTP: cfg.HTTP, Sessions: sessions, Servers: cfg.Coordinator.Servers, Log: cfg.Log},
 		blobs:      blobstore.NewClient(sessions.Session, cfg.Coordinator.Servers),
 		watchSlots: newWatchSlots(cfg.MaxWatches),
@@ -106,7 +106,7 @@ func Open(cfg Config) (*Client, error) {
 // Connect waits for a session and checks that the chroot exists. The error wraps
 // [coordinator.ErrNoServer] if ctx is done first, and [ErrNoQueue] if the chroot is missing.
 func (c *Client) Connect(ctx context.Context) error {
-	return c.WithSession(ctx, func(*coordinator.Session) error { return nil })
+	return c.withSession(ctx, func(*coordinator.Session) error { return nil })
 }
 
 // Close closes the client's session and its idle connections. Calls in progress return an error that wraps
@@ -130,7 +130,7 @@ func (c *Client) Blobs() *blobstore.Client { return c.blobs }
 
 // Retries returns the reader of the runs that have retried a task.
 func (c *Client) Retries() lookup.Client {
-	return lookup.Client{Finder: &c.finder, WithSession: c.WithSession}
+	return lookup.Client{Finder: &c.finder, WithSession: c.withSession}
 }
 
 // AuditLog returns the cluster's audit log.

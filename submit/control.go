@@ -40,7 +40,7 @@ func (h *Handle) RequestCancel(ctx context.Context) (*Handle, error) {
 	case !errors.Is(err, ErrNotEnded):
 		return nil, err
 	}
-	request, err := h.c.SubmitOne(ctx, task.Spec{Control: task.ControlCancel, Task: h.id}, Options{generation: h.gen.Load()})
+	request, err := h.c.submitOne(ctx, task.Spec{Control: task.ControlCancel, Task: h.id}, submitOptions{generation: h.gen.Load()})
 	if err != nil {
 		return nil, fmt.Errorf("submit: cancel %s: %w", h.id, err)
 	}
@@ -144,7 +144,7 @@ func (b *bulkCall) controlEach(ctx context.Context, ids []task.ID) error {
 				specs[i] = task.Spec{Control: control, Task: id}
 			}
 			var requests []*Handle
-			requests, err = c.submit(ctx, specs, Options{generation: b.gen})
+			requests, err = c.submit(ctx, specs, submitOptions{generation: b.gen})
 			for i, request := range requests {
 				if request == nil {
 					continue

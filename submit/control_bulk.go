@@ -43,7 +43,7 @@ func (c *Client) controlWithin(ctx context.Context, control string, ids []task.I
 // run sends the requests for the given tasks, and waits for them.
 func (b *bulkCall) run(ctx context.Context, ids []task.ID) error {
 	c, control := b.c, b.control
-	err := c.WithSession(ctx, func(s *coordinator.Session) (err error) {
+	err := c.withSession(ctx, func(s *coordinator.Session) (err error) {
 		b.gen, err = c.creator.currentGeneration(ctx, s)
 		return err
 	})
@@ -70,7 +70,7 @@ func (b *bulkCall) run(ctx context.Context, ids []task.ID) error {
 			specs[i].Requires = append(specs[i].Requires, records.PauseCapability)
 		}
 	}
-	requests, err := c.submit(ctx, specs, Options{generation: b.gen})
+	requests, err := c.submit(ctx, specs, submitOptions{generation: b.gen})
 	for i, request := range requests {
 		if request != nil {
 			b.await(ctx, request, parts[i])
@@ -168,7 +168,7 @@ func (b *bulkCall) failedAfterCancel(ctx context.Context, t Task) bool {
 func (c *Client) Matching(ctx context.Context, q Query) (ids []task.ID, err error) {
 	q.NoControl, q.Brief = true, true
 	found := false
-	err = c.WithSession(ctx, func(s *coordinator.Session) (err error) {
+	err = c.withSession(ctx, func(s *coordinator.Session) (err error) {
 		ids, found, err = c.matchOnMaster(ctx, s, q)
 		return err
 	})
@@ -203,13 +203,13 @@ func (c *Client) matchOnMaster(ctx context.Context, s *coordinator.Session, q Qu
 	}
 	query := url.Values{"below": {fmt.Sprint(uint32(next))}, "queue": {q.Queue}, "owner": {q.Owner}, "state": q.States}
 	var m records.BulkMatch
-	err = c.master.QueryWithin(ctx, s, LongQueryTimeout, "/match?"+query.Encode(), &m)
+	err = c.master.queryWithin(ctx, s, longQueryTimeout, "/match?"+query.Encode(), &m)
 	unseen := int(uint32(next) - m.Next)
 	if err != nil || m.Tree != stat.Czxid || m.Owner != q.Owner || unseen > stat.NumChildren {
 		c.cfg.Log.Debug().Err(err).Msg("cannot match tasks on the master")
 		return nil, false, nil
 	}
-	unsure := IDsFrom(task.Seq(m.Next), unseen)
+	unsure := idsFrom(task.Seq(m.Next), unseen)
 	for n := range m.Unsure.All() {
 		unsure = append(unsure, task.Seq(n).TaskID())
 	}
@@ -219,7 +219,7 @@ func (c *Client) matchOnMaster(ctx context.Context, s *coordinator.Session, q Qu
 	}
 	var more []uint32
 	for some := range slices.Chunk(unsure, maxScan) {
-		tasks, err := ReadSpecs(ctx, s, some, assignments)
+		tasks, err := readSpecs(ctx, s, some, assignments)
 		if err != nil {
 			return nil, false, err
 		}

@@ -29,7 +29,7 @@ func (c *Client) EditMany(ctx context.Context, ids []task.ID, e task.Edit, answe
 		return fmt.Errorf("submit: %w", err)
 	}
 	b := bulkCall{c: c, control: task.ControlEdit, answered: answered}
-	err := c.WithSession(ctx, func(s *coordinator.Session) (err error) {
+	err := c.withSession(ctx, func(s *coordinator.Session) (err error) {
 		if b.gen, err = c.creator.currentGeneration(ctx, s); err != nil || e.Queue == "" {
 			return err
 		}
@@ -56,7 +56,7 @@ func (c *Client) EditMany(ctx context.Context, ids []task.ID, e task.Edit, answe
 	for i, part := range parts {
 		specs[i] = task.Spec{Control: task.ControlEdit, Payload: records.BulkEditPayload(part, e), Requires: requires}
 	}
-	requests, err := c.submit(ctx, specs, Options{generation: b.gen})
+	requests, err := c.submit(ctx, specs, submitOptions{generation: b.gen})
 	for i, request := range requests {
 		if request != nil {
 			b.awaitEdit(ctx, request, parts[i], e)

@@ -69,7 +69,7 @@ func (c *Client) ReleaseWorkflow(ctx context.Context, id task.ID) error {
 // readPause reports whether a workflow is held. The second result is false if a plain hold request has held it. In a pause
 // stored before release 1.3.0, the steps have such holds too.
 func (c *Client) readPause(ctx context.Context, id task.ID) (isHeld, isRecorded bool, err error) {
-	err = c.WithSession(ctx, func(s *coordinator.Session) error {
+	err = c.withSession(ctx, func(s *coordinator.Session) error {
 		got := s.GetEach(ctx, []string{task.Path(id), task.HeldPath(id)})
 		if errors.Is(got[1].Err, coordinator.ErrNoNode) {
 			spec, _ := task.ParseSpec(got[0].Bytes) // an invalid spec is not held

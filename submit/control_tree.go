@@ -16,7 +16,7 @@ func (c *Client) CancelTrees(ctx context.Context, payloads []json.RawMessage) (f
 	for i, payload := range payloads {
 		specs[i] = task.Spec{Control: records.CancelTree, Payload: payload, Requires: []string{records.BulkCapability, records.CancelTree}}
 	}
-	requests, err := c.submit(ctx, specs, Options{})
+	requests, err := c.submit(ctx, specs, submitOptions{})
 	if err != nil {
 		return nil, err
 	}

@@ -65,7 +65,7 @@ const tasksInFlight = batchesInFlight * batchTasks
 // create creates tasks, or finds the tasks that hold their idempotency keys, and returns one handle per spec. After a
 // transaction fails, create completes the transactions in flight and starts no others. The handle of a task that may
 // not exist is nil. If ctx is done while the outcome is unknown, the error is an [UnknownError].
-func (c *creator) create(ctx context.Context, specs []task.Spec, inputs *blobstore.Retention, o Options) ([]*Handle, error) {
+func (c *creator) create(ctx context.Context, specs []task.Spec, inputs *blobstore.Retention, o submitOptions) ([]*Handle, error) {
 	batches, err := newBatches(specs)
 	if err != nil {
 		return nil, err
@@ -107,7 +107,7 @@ func (c *creator) create(ctx context.Context, specs []task.Spec, inputs *blobsto
 // more than one transaction only if a limit on waiting tasks splits the batch.
 func (c *creator) createBatch(
 	ctx context.Context, b *batch, specs []task.Spec, handles []*Handle,
-	inputs *blobstore.Retention, o Options, search *singletonSearch,
+	inputs *blobstore.Retention, o submitOptions, search *singletonSearch,
 ) error {
 	for {
 		sub := c.newSubmission(b, o, search)
@@ -129,7 +129,7 @@ func (c *creator) createBatch(
 // createStart creates a workflow's own task, provided that the missing steps fit within the limits on waiting tasks.
 // The steps are not checked again, because a partly submitted workflow is held and would never make room for its
 // remainder. The keyForms, if any, are the forms of the spec that match its idempotency key.
-func (c *creator) createStart(ctx context.Context, spec task.Spec, keyForms, missing []task.Spec, o Options) (*Handle, error) {
+func (c *creator) createStart(ctx context.Context, spec task.Spec, keyForms, missing []task.Spec, o submitOptions) (*Handle, error) {
 	batches, err := newBatches([]task.Spec{spec})
 	if err != nil {
 		return nil, err
@@ -137,7 +137,7 @@ func (c *creator) createStart(ctx context.Context, spec task.Spec, keyForms, mis
 	b := batches[0]
 	b.setForms(keyForms)
 	for _, step := range missing {
-		b.webhookHosts = AppendWebhookHosts(b.webhookHosts, &step)
+		b.webhookHosts = appendWebhookHosts(b.webhookHosts, &step)
 		b.admission = append(b.admission, backlogTask(&step, len(step.Encode())))
 	}
 	sub := c.newSubmission(b, o, c.newSingletonSearch(b))
@@ -158,7 +158,7 @@ type submission struct {
 	at     snapshot    // the snapshot on which the current try is conditional
 	leader *leaderInfo // was read together with the idempotency keys; nil once it has been used
 
-	discarded task.ID // see [Options]
+	discarded task.ID // see [submitOptions]
 
 	partial bool // a limit on waiting tasks may shorten the batch
 
@@ -174,7 +174,7 @@ type submission struct {
 
 // newSubmission returns the submission of a batch, and gives the batch its guards. The guard of the keys comes
 // first, so that no other rule refuses a repeated submit.
-func (c *creator) newSubmission(b *batch, o Options, search *singletonSearch) *submission {
+func (c *creator) newSubmission(b *batch, o submitOptions, search *singletonSearch) *submission {
 	if b.keyed {
 		b.guards = onlyKeyGuard
 	}

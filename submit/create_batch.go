@@ -53,7 +53,7 @@ type batch struct {
 	debounced *task.Spec // the spec of the batch's only task, if that task is debounced
 
 	singletons []batchSingleton
-	guards     []Guard // their operations end the transaction
+	guards     []guard // their operations end the transaction
 
 	skips      []int // sequence numbers to skip before each task; empty if there are none
 	collisions int   // number of sequence number collisions so far
@@ -121,7 +121,7 @@ func newBatches(specs []task.Spec) ([]*batch, error) {
 		b.specs = append(b.specs, data)
 		b.ops = append(b.ops, op)
 		b.bytes += op.Size()
-		b.webhookHosts = AppendWebhookHosts(b.webhookHosts, &spec)
+		b.webhookHosts = appendWebhookHosts(b.webhookHosts, &spec)
 		if spec.Control == "" && spec.HeldWith == "" { // a workflow is admitted as a whole, with its own task
 			b.admission = append(b.admission, backlogTask(&spec, len(data)))
 		}
@@ -303,8 +303,8 @@ func (b *batch) created(results []coordinator.OpResult) ([]task.ID, error) {
 	return ids, nil
 }
 
-// AppendWebhookHosts adds the hosts to which a valid task, its hooks and its steps post.
-func AppendWebhookHosts(hosts []string, s *task.Spec) []string {
+// appendWebhookHosts adds the hosts to which a valid task, its hooks and its steps post.
+func appendWebhookHosts(hosts []string, s *task.Spec) []string {
 	if s == nil {
 		return hosts
 	}
@@ -315,8 +315,8 @@ func AppendWebhookHosts(hosts []string, s *task.Spec) []string {
 	}
 	if s.Workflow != nil {
 		for i := range s.Workflow.Plan {
-			hosts = AppendWebhookHosts(hosts, &s.Workflow.Plan[i].Spec)
+			hosts = appendWebhookHosts(hosts, &s.Workflow.Plan[i].Spec)
 		}
 	}
-	return AppendWebhookHosts(AppendWebhookHosts(hosts, s.OnSuccess), s.OnFailure)
+	return appendWebhookHosts(appendWebhookHosts(hosts, s.OnSuccess), s.OnFailure)
 }

@@ -35,15 +35,15 @@ func (sub *submission) checkCapabilities(ctx context.Context, s *coordinator.Ses
 		sub.leader = nil
 		sub.b.term, err = leader.supports(sub.b.requires)
 	} else {
-		sub.b.term, err = sub.c.client.CheckMasterSupports(ctx, s, sub.b.requires)
+		sub.b.term, err = sub.c.client.checkMasterSupports(ctx, s, sub.b.requires)
 	}
 	return err
 }
 
-// CheckMasterSupports returns an error that wraps [ErrNotUnderstood] if the active or most recent
+// checkMasterSupports returns an error that wraps [ErrNotUnderstood] if the active or most recent
 // master lacks one of the capabilities. Otherwise it returns the version of /assign, which
 // identifies that master's term, or AnyVersion if /assign does not exist.
-func (c *Client) CheckMasterSupports(ctx context.Context, s *coordinator.Session, capabilities []string) (version int32, err error) {
+func (c *Client) checkMasterSupports(ctx context.Context, s *coordinator.Session, capabilities []string) (version int32, err error) {
 	now, err := c.creator.leader.Do(ctx, s, struct{}{})
 	if err != nil {
 		return 0, fmt.Errorf("submit: read the master's term: %w", err)
@@ -52,7 +52,7 @@ func (c *Client) CheckMasterSupports(ctx context.Context, s *coordinator.Session
 	return now.supports(capabilities)
 }
 
-// supports implements [Client.CheckMasterSupports].
+// supports implements [Client.checkMasterSupports].
 func (now *leaderInfo) supports(capabilities []string) (version int32, err error) {
 	leads := now.master.Err == nil
 	if !leads && !errors.Is(now.master.Err, coordinator.ErrNoNode) {

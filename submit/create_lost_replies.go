@@ -99,7 +99,7 @@ func (sub *submission) findLostFinished(ctx context.Context, s *coordinator.Sess
 	if n > maxScan {
 		return nil, errDeleted
 	}
-	tasks, err := ReadSpecs(ctx, s, lastCreated(f.now.next, int(n)), nil)
+	tasks, err := readSpecs(ctx, s, lastCreated(f.now.next, int(n)), nil)
 	if err != nil {
 		return nil, err
 	}
@@ -145,8 +145,8 @@ func (sub *submission) findLostDebounced(ctx context.Context, s *coordinator.Ses
 	}
 	n, missing := int(now.next-sub.lost.next), false
 	for from := 0; from < n; from += maxScan {
-		ids := IDsFrom(sub.lost.next+task.Seq(from), min(maxScan, n-from))
-		tasks, err := ReadSpecs(ctx, s, ids, nil)
+		ids := idsFrom(sub.lost.next+task.Seq(from), min(maxScan, n-from))
+		tasks, err := readSpecs(ctx, s, ids, nil)
 		if err != nil {
 			return nil, err
 		}

@@ -166,7 +166,7 @@ func TestLostCreateIgnoresPreviousKeyHolder(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sub := c.newSubmission(batches[0], Options{}, c.newSingletonSearch(batches...))
+	sub := c.newSubmission(batches[0], submitOptions{}, c.newSingletonSearch(batches...))
 	if _, sub.lost, err = sub.findKeys(t.Context(), s); err != nil {
 		t.Fatal(err)
 	}
@@ -238,7 +238,7 @@ func lostCreate(t *testing.T, c *creator, s *coordinator.Session, spec task.Spec
 	if err != nil {
 		t.Fatal(err)
 	}
-	sub := c.newSubmission(batches[0], Options{}, c.newSingletonSearch(batches...))
+	sub := c.newSubmission(batches[0], submitOptions{}, c.newSingletonSearch(batches...))
 	if sub.lost, err = c.currentSnapshot(t.Context(), s); err != nil {
 		t.Fatal(err)
 	}
@@ -396,7 +396,7 @@ func TestLostCreateOfSingletonIsFound(t *testing.T) {
 		if found, err := sub.try(t.Context(), s); err != nil || !slices.Equal(found, ids) {
 			t.Errorf("with the key %q, the next try returned %v, %v, want %v", key, found, err, ids)
 		}
-		if stored, err := ReadSpecs(t.Context(), s, ids, nil); err != nil || stored[0].Spec.Behind != task.NewIDList(first.ID()) {
+		if stored, err := readSpecs(t.Context(), s, ids, nil); err != nil || stored[0].Spec.Behind != task.NewIDList(first.ID()) {
 			t.Errorf("with the key %q, the stored tasks are %+v, %v, want a task behind %s", key, stored, err, first.ID())
 		}
 	}

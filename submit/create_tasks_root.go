@@ -162,7 +162,7 @@ func (c *creator) readSnapshot(ctx context.Context, s *coordinator.Session, afte
 		return snapshot{}, nil, fmt.Errorf("submit: %w", tasks.Err)
 	}
 	bounds := got[len(got)-1]
-	if err := IgnoreUnreadable(bounds.Err); err != nil {
+	if err := ignoreUnreadable(bounds.Err); err != nil {
 		return snapshot{}, nil, fmt.Errorf("submit: %w", err)
 	}
 	c.backlog.Update(limits.ParseBacklog(bounds.Bytes))
@@ -331,7 +331,7 @@ func (sub *submission) passTakenNumbers(ctx context.Context, s *coordinator.Sess
 			return err
 		}
 		n := 0
-		for i, got := range taskstore.Stats(ctx, s, IDsFrom(next, maxSkips)...) {
+		for i, got := range taskstore.Stats(ctx, s, idsFrom(next, maxSkips)...) {
 			if got.Err == nil || errors.Is(got.Err, coordinator.ErrNoAuth) {
 				n = i + 1
 			}

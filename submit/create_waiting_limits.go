@@ -53,9 +53,9 @@ func (e *FullError) Error() string {
 func (e *FullError) Unwrap() error { return ErrFull }
 
 const (
-	// BacklogCatchUp is how long a client waits for the master to update /backlog, and backlogPoll
+	// backlogCatchUp is how long a client waits for the master to update /backlog, and backlogPoll
 	// is the interval between its reads.
-	BacklogCatchUp = 2 * time.Second
+	backlogCatchUp = 2 * time.Second
 	backlogPoll    = 25 * time.Millisecond
 )
 
@@ -89,7 +89,7 @@ func (sub *submission) admit(ctx context.Context, s *coordinator.Session) (limit
 			}
 			return r, nil
 		case !isFresh:
-		case !refusal.Tentative || time.Since(began) > BacklogCatchUp:
+		case !refusal.Tentative || time.Since(began) > backlogCatchUp:
 			return r, newFullError(refusal)
 		default:
 			if err := async.Sleep(ctx, backlogPoll); err != nil {
@@ -117,7 +117,7 @@ func (c *creator) readBacklog(ctx context.Context, s *coordinator.Session) (limi
 		return limits.Backlog{}, err
 	}
 	data, _, err := s.Get(ctx, limits.BacklogPath)
-	if IgnoreUnreadable(err) != nil {
+	if ignoreUnreadable(err) != nil {
 		return limits.Backlog{}, fmt.Errorf("submit: read the limits on waiting tasks: %w", err)
 	}
 	if err != nil {
@@ -148,7 +148,7 @@ func (c *creator) checkRoomIn(ctx context.Context, s *coordinator.Session, queue
 	}
 	var moved limits.BacklogUsage
 	for some := range slices.Chunk(ids, maxScan) {
-		tasks, err := ReadSpecs(ctx, s, some, nil)
+		tasks, err := readSpecs(ctx, s, some, nil)
 		if err != nil {
 			return err
 		}

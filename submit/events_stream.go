@@ -54,7 +54,7 @@ func (c *Client) Events(ctx context.Context, since Cursor, follow bool) iter.Seq
 		began, until := time.Now(), int64(0) // if follow is false, the stream ends at the zxid in the "until" variable
 		for {
 			var events []Event
-			err := c.WithSession(ctx, func(s *coordinator.Session) (err error) {
+			err := c.withSession(ctx, func(s *coordinator.Session) (err error) {
 				events, err = l.poll(ctx, s)
 				return err
 			})
@@ -99,7 +99,7 @@ const endsOverlap = 10 * time.Second
 // also see some later changes. Events are therefore returned only up to the last zxid that earlier
 // polls saw, and newer events stay pending until the next poll.
 type eventLog struct {
-	master     *Master
+	master     *masterClient
 	since      Cursor    // events up to and including this cursor are skipped
 	last       Cursor    // cursor of the last event returned
 	seen       int64     // highest zxid that any poll has seen
@@ -129,7 +129,7 @@ func keyOf(e Event, zxid int64) eventKey {
 	return eventKey{e.Event, string(e.Task) + e.Worker + e.Elements, zxid}
 }
 
-func newEventLog(master *Master, since Cursor) *eventLog {
+func newEventLog(master *masterClient, since Cursor) *eventLog {
 	return &eventLog{
 		master: master, since: since, last: since, workers: make(map[string]bool), ended: make(map[task.ID]int64),
 		pending: make(map[eventKey]Event), interruptions: make(map[task.ID]map[eventKey]bool),
@@ -219,12 +219,12 @@ func (l *eventLog) take() (events []Event) {
 
 // endedSince asks the master which tasks have finished since the given time. If the master is
 // unreachable and the queue is small, it returns all tasks as candidates.
-func endedSince(ctx context.Context, s *coordinator.Session, m *Master, since time.Time, tasks coordinator.Stat) (ends task.Ends, err error) {
+func endedSince(ctx context.Context, s *coordinator.Session, m *masterClient, since time.Time, tasks coordinator.Stat) (ends task.Ends, err error) {
 	term, _, err := s.Exists(ctx, task.AssignPath)
 	if err != nil {
 		return ends, err
 	}
-	queryErr := m.QueryWithin(ctx, s, ShortQueryTimeout, fmt.Sprintf("/ends?since=%d", since.UnixMilli()), &ends)
+	queryErr := m.queryWithin(ctx, s, shortQueryTimeout, fmt.Sprintf("/ends?since=%d", since.UnixMilli()), &ends)
 	if queryErr == nil {
 		now, _, err := s.Exists(ctx, task.AssignPath)
 		if err == nil && (!ends.Settled || ends.Tree != tasks.Czxid || now.Version != term.Version) {
@@ -235,7 +235,7 @@ func endedSince(ctx context.Context, s *coordinator.Session, m *Master, since ti
 	if tasks.NumChildren > 2*NewestTasks {
 		return task.Ends{}, fmt.Errorf("%w: %w", errEndsUnavailable, queryErr)
 	}
-	names, err := Children(ctx, s, task.TasksPath)
+	names, err := listChildren(ctx, s, task.TasksPath)
 	ends = task.Ends{}
 	for _, name := range names {
 		if n, ok := task.ParseSeq(name); ok {
@@ -281,9 +281,9 @@ func (v *eventPoll) add(e Event, zxid int64, at time.Time) {
 // findSubmitted reads the newly submitted tasks. If there are too many for one poll, upTo is the
 // zxid of the last task read.
 func (v *eventPoll) findSubmitted(ctx context.Context, next task.Seq) (upTo int64, err error) {
-	l, scan := v.l, NewNumberScan(v.s, next)
+	l, scan := v.l, newNumberScan(v.s, next)
 	if !l.known || l.next.Compare(next) > 0 { // the counter goes back if an old copy of the data is restored
-		if l.next, err = scan.FirstSince(ctx, next-math.MaxInt32, time.UnixMilli(l.since.at)); err != nil {
+		if l.next, err = scan.firstSince(ctx, next-math.MaxInt32, time.UnixMilli(l.since.at)); err != nil {
 			return 0, err
 		}
 		l.known = true
@@ -292,9 +292,9 @@ func (v *eventPoll) findSubmitted(ctx context.Context, next task.Seq) (upTo int6
 	n := int(next - l.next)
 	some := min(n, newPerPoll)
 	var last int64
-	ids := IDsFrom(l.next, some)
+	ids := idsFrom(l.next, some)
 	for i, got := range taskstore.Specs(ctx, v.s, ids...) {
-		if err := IgnoreUnreadable(got.Err); err != nil {
+		if err := ignoreUnreadable(got.Err); err != nil {
 			return 0, err
 		}
 		last = max(last, got.Stat.Czxid)
@@ -307,7 +307,7 @@ func (v *eventPoll) findSubmitted(ctx context.Context, next task.Seq) (upTo int6
 		upTo = last
 	}
 	if some < n && last == 0 {
-		if after, err = scan.FirstLive(ctx, after); err != nil {
+		if after, err = scan.firstLive(ctx, after); err != nil {
 			return 0, err
 		}
 	}
@@ -319,7 +319,7 @@ func (v *eventPoll) findSubmitted(ctx context.Context, next task.Seq) (upTo int6
 func (v *eventPoll) findWorkers(ctx context.Context) error {
 	names, stat, err := v.s.Children(ctx, task.WorkersPath)
 	if err != nil {
-		return IgnoreUnreadable(err)
+		return ignoreUnreadable(err)
 	}
 	now := make(map[string]bool, len(names))
 	for _, name := range names {
@@ -329,7 +329,7 @@ func (v *eventPoll) findWorkers(ctx context.Context) error {
 		}
 		data, of, err := v.s.Get(ctx, task.WorkerPath(name))
 		if err != nil {
-			if err = IgnoreUnreadable(err); err != nil {
+			if err = ignoreUnreadable(err); err != nil {
 				return err
 			}
 			continue
@@ -340,7 +340,7 @@ func (v *eventPoll) findWorkers(ctx context.Context) error {
 	// A death is recorded when the worker's assignment list is deleted. A worker has therefore stopped
 	// cleanly only if its list is gone and a later read finds no record.
 	lists, assign, err := v.s.Children(ctx, task.AssignPath)
-	if IgnoreUnreadable(err) != nil {
+	if ignoreUnreadable(err) != nil {
 		return err
 	}
 	if err := v.findDeaths(ctx); err != nil {
@@ -359,7 +359,7 @@ func (v *eventPoll) findWorkers(ctx context.Context) error {
 func (v *eventPoll) findDeaths(ctx context.Context) error {
 	names, _, err := v.s.Children(ctx, records.DeathsPath)
 	if err != nil {
-		return IgnoreUnreadable(err)
+		return ignoreUnreadable(err)
 	}
 	slices.Sort(names)
 	var numbers []uint32
@@ -371,7 +371,7 @@ func (v *eventPoll) findDeaths(ctx context.Context) error {
 		}
 	}
 	for i, got := range v.s.ReadEach(ctx, reads) {
-		if err := IgnoreUnreadable(got.Err); err != nil {
+		if err := ignoreUnreadable(got.Err); err != nil {
 			return err
 		}
 		if r := records.ParseDeath(got.Bytes); r.Worker != "" {
@@ -422,7 +422,7 @@ func (v *eventPoll) findEnded(ctx context.Context, ends task.Ends, assignments t
 
 // readEnds reads tasks, and passes them to addEnds.
 func (v *eventPoll) readEnds(ctx context.Context, ids []task.ID) error {
-	for some := range slices.Chunk(ids, 4*ReadsInFlight) {
+	for some := range slices.Chunk(ids, 4*readsInFlight) {
 		tasks, err := taskstore.LoadEach(ctx, v.s, some, taskstore.Parts{Attempts: maxAttemptEvents})
 		if err != nil {
 			return err
@@ -495,7 +495,7 @@ func (v *eventPoll) findInHistory(ctx context.Context) error {
 
 // blocksWrittenSince returns the history blocks that have changed since the given time.
 func blocksWrittenSince(ctx context.Context, s *coordinator.Session, since time.Time) (written []task.Seq, err error) {
-	names, err := Children(ctx, s, task.HistoryPath)
+	names, err := listChildren(ctx, s, task.HistoryPath)
 	if err != nil {
 		return nil, err
 	}
@@ -521,11 +521,11 @@ func blocksWrittenSince(ctx context.Context, s *coordinator.Session, since time.
 func (v *eventPoll) findHealthChanges(ctx context.Context) error {
 	names, dir, err := v.s.Children(ctx, workerhealth.Path)
 	if err != nil {
-		return IgnoreUnreadable(err)
+		return ignoreUnreadable(err)
 	}
 	now := make(map[string]int64, len(names))
-	for i, got := range GetChildren(ctx, v.s, workerhealth.Path, names) {
-		if err := IgnoreUnreadable(got.Err); err != nil {
+	for i, got := range getChildren(ctx, v.s, workerhealth.Path, names) {
+		if err := ignoreUnreadable(got.Err); err != nil {
 			return err
 		}
 		name, r := names[i], workerhealth.Parse(got.Bytes)

@@ -59,16 +59,16 @@ type Outlook struct {
 // Outlook returns the scheduling diagnosis for a task. The error wraps [ErrNoTask] if the task does
 // not exist.
 func (c *Client) Outlook(ctx context.Context, id task.ID) (Outlook, error) {
-	o, _, err := c.inspect(ctx, id, FullDiagnosis)
+	o, _, err := c.inspect(ctx, id, fullDiagnosis)
 	return o, err
 }
 
 // Inspect returns a task, its finished attempts and its current attempt, all from one snapshot. If "diagnose" is true
 // and the task is waiting, the Outlook also has what [Outlook.Reasons] needs.
 func (c *Client) Inspect(ctx context.Context, id task.ID, diagnose bool) (Outlook, []Attempt, Current, error) {
-	depth := NoDiagnosis
+	depth := noDiagnosis
 	if diagnose {
-		depth = BriefDiagnosis
+		depth = briefDiagnosis
 	}
 	o, t, err := c.inspect(ctx, id, depth)
 	var attempts []Attempt
@@ -79,13 +79,13 @@ func (c *Client) Inspect(ctx context.Context, id task.ID, diagnose bool) (Outloo
 }
 
 // inspect implements [Client.Inspect] and [Client.Outlook].
-func (c *Client) inspect(ctx context.Context, id task.ID, depth Depth) (o Outlook, t taskstore.Snapshot, err error) {
-	err = c.WithSession(ctx, func(s *coordinator.Session) (err error) {
+func (c *Client) inspect(ctx context.Context, id task.ID, depth diagnosisDepth) (o Outlook, t taskstore.Snapshot, err error) {
+	err = c.withSession(ctx, func(s *coordinator.Session) (err error) {
 		o = Outlook{}
-		if t, err = (diagnoser{c}).Diagnose(ctx, s, id, depth, &o); err != nil {
+		if t, err = (diagnoser{c}).diagnose(ctx, s, id, depth, &o); err != nil {
 			return err
 		}
-		o.Task, err = c.WithDetails(ctx, s, t)
+		o.Task, err = c.withDetails(ctx, s, t)
 		return err
 	})
 	if err != nil {
@@ -98,28 +98,28 @@ func (c *Client) inspect(ctx context.Context, id task.ID, depth Depth) (o Outloo
 // the first blocked task. It returns the zero Reason if every task is assigned, finished, or about
 // to be assigned.
 func (c *Client) WaitsFor(ctx context.Context, ids ...task.ID) (Reason, error) {
-	return Fetch(ctx, c, "find out why tasks are waiting", func(s *coordinator.Session) (Reason, error) {
-		return diagnoser{c}.FirstReason(ctx, s, ids)
+	return fetch(ctx, c, "find out why tasks are waiting", func(s *coordinator.Session) (Reason, error) {
+		return diagnoser{c}.firstReason(ctx, s, ids)
 	})
 }
 
 // A diagnoser reads the cluster state that explains why tasks are waiting. It is safe for concurrent use.
 type diagnoser struct{ client *Client }
 
-// A Depth selects how much of the cluster's state is read for a task.
-type Depth uint8
+// A diagnosisDepth selects how much of the cluster's state is read for a task.
+type diagnosisDepth uint8
 
 // These are the depths of a diagnosis.
 const (
-	NoDiagnosis    Depth = iota
-	BriefDiagnosis       // only for a waiting task, with the same number of requests on any cluster whose master responds
-	FullDiagnosis        // reads every worker, and all assigned tasks that matter
+	noDiagnosis    diagnosisDepth = iota
+	briefDiagnosis                // only for a waiting task, with the same number of requests on any cluster whose master responds
+	fullDiagnosis                 // reads every worker, and all assigned tasks that matter
 )
 
-// Diagnose loads a task into o, together with the cluster state that the depth selects.
-func (c diagnoser) Diagnose(ctx context.Context, s *coordinator.Session, id task.ID, depth Depth, o *Outlook) (taskstore.Snapshot, error) {
+// diagnose loads a task into o, together with the cluster state that the depth selects.
+func (c diagnoser) diagnose(ctx context.Context, s *coordinator.Session, id task.ID, depth diagnosisDepth, o *Outlook) (taskstore.Snapshot, error) {
 	t, err := c.loadInto(ctx, s, id, o)
-	if err != nil || depth == NoDiagnosis || depth == BriefDiagnosis && !o.waits() {
+	if err != nil || depth == noDiagnosis || depth == briefDiagnosis && !o.waits() {
 		return t, err
 	}
 	if err := c.readCluster(ctx, s, depth, o); err != nil {
@@ -134,8 +134,8 @@ func (c diagnoser) Diagnose(ctx context.Context, s *coordinator.Session, id task
 			err = c.readObstacles(ctx, s, t, o)
 		}
 	}
-	if err == nil && depth == FullDiagnosis && o.Task.Spec.Array != nil && o.Task.State == StateAssigned {
-		c.readPosition(ctx, s, BriefDiagnosis, o) // Other elements may still be waiting.
+	if err == nil && depth == fullDiagnosis && o.Task.Spec.Array != nil && o.Task.State == StateAssigned {
+		c.readPosition(ctx, s, briefDiagnosis, o) // Other elements may still be waiting.
 	}
 	if err != nil || !o.waits() {
 		return t, err
@@ -147,7 +147,7 @@ func (c diagnoser) Diagnose(ctx context.Context, s *coordinator.Session, id task
 			others = append(others, w.Assigned...)
 		}
 	}
-	if depth == BriefDiagnosis && len(o.Workers) > taskstore.FewWorkers && len(others) > maxOthers {
+	if depth == briefDiagnosis && len(o.Workers) > taskstore.FewWorkers && len(others) > maxOthers {
 		_, err = o.readUntilFit(ctx, s, maxOthers)
 		return t, err
 	}
@@ -156,16 +156,16 @@ func (c diagnoser) Diagnose(ctx context.Context, s *coordinator.Session, id task
 
 // loadInto loads a task with its assignment and attempts, and makes it the subject of o.
 func (c diagnoser) loadInto(ctx context.Context, s *coordinator.Session, id task.ID, o *Outlook) (taskstore.Snapshot, error) {
-	t, err := taskstore.LoadAssigned(ctx, s, c.client.master.Holders, id, taskstore.Parts{Attempts: taskstore.AllAttempts})
+	t, err := taskstore.LoadAssigned(ctx, s, c.client.master.holders, id, taskstore.Parts{Attempts: taskstore.AllAttempts})
 	o.setTask(t)
 	return t, err
 }
 
 // setTask makes a task the subject of o. It keeps only the cluster state.
 func (o *Outlook) setTask(t taskstore.Snapshot) {
-	*o = Outlook{Task: FromSnapshot(t), Leads: o.Leads, Workers: o.Workers, Others: o.Others, occupants: o.occupants, Running: -1, Before: -1}
+	*o = Outlook{Task: fromSnapshot(t), Leads: o.Leads, Workers: o.Workers, Others: o.Others, occupants: o.occupants, Running: -1, Before: -1}
 	o.declined = declinesOf(t.Attempts)
-	o.lacksElements = t.Spec.Array != nil && IsPartlySubmitted(t)
+	o.lacksElements = t.Spec.Array != nil && isPartlySubmitted(t)
 }
 
 // readObstacles reads the queue, the limits, the dependencies and the workflow of a waiting task.
@@ -185,53 +185,53 @@ func (o *Outlook) isOnWorker() bool {
 // readPosition asks the master for a waiting task's queue position and the scheduler's reasons for not
 // assigning it. A full diagnosis includes the reason for each worker. It leaves o
 // unchanged if the master does not respond.
-func (c diagnoser) readPosition(ctx context.Context, s *coordinator.Session, depth Depth, o *Outlook) {
+func (c diagnoser) readPosition(ctx context.Context, s *coordinator.Session, depth diagnosisDepth, o *Outlook) {
 	n, ok := o.Task.ID.Seq()
 	if !ok || !o.Leads {
 		return
 	}
 	path := fmt.Sprintf("/place?task=%d", n)
-	if depth == FullDiagnosis {
+	if depth == fullDiagnosis {
 		path += "&workers=1"
 	}
 	var place placement.Report
-	if err := c.client.master.QueryWithin(ctx, s, ShortQueryTimeout, path, &place); err == nil {
+	if err := c.client.master.queryWithin(ctx, s, shortQueryTimeout, path, &place); err == nil {
 		o.Before, o.Next, o.Reserved, o.ReservedFor = place.Before, place.Next, place.Reserved, place.ReservedFor
 		o.place, o.Start, o.hasPlace = place, place.Start, true
 	}
 }
 
 // readCluster reads the master and the workers. A brief diagnosis gets the workers from the master.
-func (c diagnoser) readCluster(ctx context.Context, s *coordinator.Session, depth Depth, o *Outlook) (err error) {
+func (c diagnoser) readCluster(ctx context.Context, s *coordinator.Session, depth diagnosisDepth, o *Outlook) (err error) {
 	o.Others = make(map[task.ID]Task)
 	if _, o.Leads, err = s.Exists(ctx, task.MasterPath); err != nil {
 		return err
 	}
-	if depth == BriefDiagnosis && o.Leads {
+	if depth == briefDiagnosis && o.Leads {
 		if ok, err := c.askWorkers(ctx, s, o); ok || err != nil {
 			return err
 		}
 	}
 	o.occupants = nil
-	o.Workers, err = ReadWorkers(ctx, s)
+	o.Workers, err = readWorkers(ctx, s)
 	return err
 }
 
 // askWorkers sets o.Workers and o.occupants from the master's copy, which may be a moment old. It returns false if
 // the master does not respond, or if the copy is visibly behind and the workers are few enough to read.
 func (c diagnoser) askWorkers(ctx context.Context, s *coordinator.Session, o *Outlook) (ok bool, _ error) {
-	states, ok := c.client.master.Holders(ctx, s, nil)
+	states, ok := c.client.master.holders(ctx, s, nil)
 	if !ok {
 		return false, nil
 	}
-	registered, err := Children(ctx, s, task.WorkersPath)
+	registered, err := listChildren(ctx, s, task.WorkersPath)
 	if err != nil {
 		return false, err
 	}
 	var alive []string
 	workers, occupants := make([]Worker, len(states)), make(map[task.ID]placement.Occupant)
 	for i, state := range states {
-		workers[i] = NewWorker(state)
+		workers[i] = newWorker(state)
 		maps.Copy(occupants, state.Tasks)
 		if state.Alive {
 			alive = append(alive, state.Instance)
@@ -240,11 +240,11 @@ func (c diagnoser) askWorkers(ctx context.Context, s *coordinator.Session, o *Ou
 	// Reasons name the first suitable worker, so a change to that worker, such as a drain, must show immediately.
 	isSuitable := func(w Worker) bool { return w.Alive && o.canRun(w) }
 	if i := max(0, slices.IndexFunc(workers, isSuitable)); i < len(workers) {
-		if workers[i], err = LoadWorker(ctx, s, workers[i].Instance); err != nil {
+		if workers[i], err = loadWorker(ctx, s, workers[i].Instance); err != nil {
 			return false, err
 		}
 	}
-	o.setWorkers(slices.DeleteFunc(workers, HasLeft), occupants)
+	o.setWorkers(slices.DeleteFunc(workers, hasLeft), occupants)
 	slices.Sort(registered)
 	isBehind := !slices.Equal(alive, registered) || o.isOnWorker()
 	return !isBehind || len(registered) > taskstore.FewWorkers, nil
@@ -256,7 +256,7 @@ func (o *Outlook) setWorkers(workers []Worker, occupants map[task.ID]placement.O
 	for id, t := range occupants {
 		shapes[id] = t.Array
 	}
-	NameElementsOf(workers, shapes)
+	nameElementsOf(workers, shapes)
 	o.Workers, o.occupants = workers, occupants
 }
 
@@ -280,7 +280,7 @@ func (c diagnoser) readQueue(ctx context.Context, s *coordinator.Session, o *Out
 	}
 	o.Queue, o.Running = task.ParseQueue(data), -1
 	if o.Queue.Most > 0 {
-		for _, q := range c.client.master.CountQueues(ctx, s) {
+		for _, q := range c.client.master.countQueues(ctx, s) {
 			if q.Name == name {
 				o.Running = q.Assigned
 			}
@@ -308,7 +308,7 @@ func (o *Outlook) readOthers(ctx context.Context, s *coordinator.Session, ids []
 	for _, id := range ids {
 		entries[TaskOf(id)] = append(entries[TaskOf(id)], id)
 	}
-	tasks, err := LoadTasks(ctx, s, slices.SortedFunc(maps.Keys(entries), task.CompareIDs), nil, WithLast)
+	tasks, err := loadTasks(ctx, s, slices.SortedFunc(maps.Keys(entries), task.CompareIDs), nil, withLast)
 	for _, t := range tasks {
 		for _, id := range entries[t.ID] {
 			o.Others[id] = t
@@ -340,19 +340,19 @@ func (o *Outlook) readUntilFit(ctx context.Context, s *coordinator.Session, budg
 	return budget, nil
 }
 
-// [diagnoser.FirstReason] examines at most maxExplained tasks and reads at most maxOthers assigned tasks,
+// [diagnoser.firstReason] examines at most maxExplained tasks and reads at most maxOthers assigned tasks,
 // because hundreds of clients may call it concurrently.
 const (
 	maxExplained = 100
 	maxOthers    = 100
 )
 
-// FirstReason examines up to 100 of the given tasks in order, and returns the main pending reason of
+// firstReason examines up to 100 of the given tasks in order, and returns the main pending reason of
 // the first blocked task. It returns the zero Reason if every task is assigned, finished, or about
 // to be assigned.
-func (c diagnoser) FirstReason(ctx context.Context, s *coordinator.Session, ids []task.ID) (Reason, error) {
+func (c diagnoser) firstReason(ctx context.Context, s *coordinator.Session, ids []task.ID) (Reason, error) {
 	ids = ids[:min(len(ids), maxExplained)]
-	assignments, err := taskstore.Locate(ctx, s, c.client.master.Holders, ids)
+	assignments, err := taskstore.Locate(ctx, s, c.client.master.holders, ids)
 	if err != nil {
 		return Reason{}, err
 	}
@@ -364,7 +364,7 @@ func (c diagnoser) FirstReason(ctx context.Context, s *coordinator.Session, ids 
 		t, err := taskstore.Load(ctx, s, id, taskstore.Parts{Attempts: maxDeclines})
 		o.setTask(t)
 		if o.waits() && o.Workers == nil {
-			err = c.readCluster(ctx, s, BriefDiagnosis, &o)
+			err = c.readCluster(ctx, s, briefDiagnosis, &o)
 		}
 		if err == nil && o.waits() && o.isOnWorker() {
 			t, err = c.loadInto(ctx, s, id, &o)
@@ -382,7 +382,7 @@ func (c diagnoser) FirstReason(ctx context.Context, s *coordinator.Session, ids 
 			return Reason{}, err
 		}
 		if hasOrderKey(o.Task.Spec) || len(o.Reasons(time.Now())) == 0 {
-			c.readPosition(ctx, s, BriefDiagnosis, &o)
+			c.readPosition(ctx, s, briefDiagnosis, &o)
 		}
 		if reasons := o.Reasons(time.Now()); len(reasons) > 0 {
 			return reasons[0], nil
@@ -411,7 +411,7 @@ func (c diagnoser) readDependencies(ctx context.Context, s *coordinator.Session,
 		return err
 	}
 	spec := &o.Task.Spec
-	for t, err := range c.client.Unfinished(ctx, spec.Name) { // The listed singletons have been cancelled, or it is the task's turn.
+	for t, err := range c.client.unfinishedTasks(ctx, spec.Name) { // The listed singletons have been cancelled, or it is the task's turn.
 		if err != nil {
 			return err
 		}
@@ -425,14 +425,14 @@ func (c diagnoser) readDependencies(ctx context.Context, s *coordinator.Session,
 
 // readUnfinished stores the unfinished tasks among ids in o.After, as described for readDependencies.
 func (c diagnoser) readUnfinished(ctx context.Context, s *coordinator.Session, o *Outlook, ids []task.ID) error {
-	for some := range slices.Chunk(ids, 4*ReadsInFlight) {
-		tasks, err := ReadSpecs(ctx, s, some, nil)
+	for some := range slices.Chunk(ids, 4*readsInFlight) {
+		tasks, err := readSpecs(ctx, s, some, nil)
 		if err != nil {
 			return err
 		}
 		unfinished, err := o.awaited(ctx, s, c.client.Retries().Finder, tasks)
 		if err == nil {
-			tasks, err = LocateTasks(ctx, s, c.client.master, unfinished)
+			tasks, err = locateTasks(ctx, s, c.client.master, unfinished)
 		}
 		o.After = slices.DeleteFunc(tasks, func(t Task) bool { return !t.Ended.IsZero() })
 		if err != nil || len(o.After) > 0 {
@@ -446,7 +446,7 @@ func (c diagnoser) readUnfinished(ctx context.Context, s *coordinator.Session, o
 func (c diagnoser) readLimitsOf(ctx context.Context, s *coordinator.Session, o *Outlook) (err error) {
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(o.Task.Spec.Needs)), limits.IsKeyed)
 	var counted bool
-	o.Limits, counted, err = c.client.master.ReadLimits(ctx, s, names)
+	o.Limits, counted, err = c.client.master.readLimits(ctx, s, names)
 	for i := range o.Limits {
 		if !counted {
 			o.Limits[i].Used = -1
@@ -467,7 +467,7 @@ func (o *Outlook) demand() task.Demand {
 // first of them that is unfinished.
 func (c diagnoser) readWorkflow(ctx context.Context, s *coordinator.Session, t taskstore.Snapshot, o *Outlook) error {
 	if len(o.After) > 0 && o.After[0].Spec.Workflow != nil && o.After[0].ID == o.Task.Spec.HeldWith {
-		m, err := ReadManifest(ctx, s, o.After[0].ID)
+		m, err := readManifest(ctx, s, o.After[0].ID)
 		if err == nil {
 			o.upstream, err = readUpstream(ctx, s, o.After[0])
 		}
@@ -484,7 +484,7 @@ func (c diagnoser) readWorkflow(ctx context.Context, s *coordinator.Session, t t
 	if o.Task.Spec.Workflow == nil || len(o.After) > 0 {
 		return nil
 	}
-	m, err := ManifestOf(t)
+	m, err := manifestOf(t)
 	if len(m.IDs()) == 0 && len(o.Task.Spec.Workflow.Plan) == 0 {
 		o.incomplete = o.Task.ID
 	}
@@ -504,7 +504,7 @@ func (o *Outlook) awaited(ctx context.Context, s *coordinator.Session, f *lookup
 			ids = append(ids, t.ID)
 		}
 		mustSucceed := func(a task.After) bool { return a.Task == t.ID && cmp.Or(a.If, task.IfDone) == task.IfDone }
-		if !IsUnsuccessful(t) || !slices.ContainsFunc(o.Task.Spec.After, mustSucceed) {
+		if !isUnsuccessful(t) || !slices.ContainsFunc(o.Task.Spec.After, mustSucceed) {
 			continue
 		}
 		outcome, err := f.Outcome(ctx, s, t.ID, lookup.Nearby)

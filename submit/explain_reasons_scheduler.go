@@ -113,7 +113,7 @@ func (c diagnoser) readKeyLimit(ctx context.Context, s *coordinator.Session, o *
 			return got.Err
 		}
 		state, asked := task.LimitState{Used: -1}, Outlook{Task: o.Task, Leads: o.Leads}
-		if c.readPosition(ctx, s, BriefDiagnosis, &asked); asked.place.Key != nil {
+		if c.readPosition(ctx, s, briefDiagnosis, &asked); asked.place.Key != nil {
 			state = *asked.place.Key
 		}
 		state.Name, state.Limit = name, task.ParseLimit(got.Bytes) // the master's copy may be stale

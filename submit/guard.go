@@ -12,7 +12,7 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// A Guard keeps a new task from overlapping the tasks that a rule excludes, even if other clients or the master
+// A guard keeps a new task from overlapping the tasks that a rule excludes, even if other clients or the master
 // create those tasks concurrently.
 //
 // Each try of a submit calls check on all guards, and then sends their operations in the transaction that creates
@@ -22,13 +22,13 @@ import (
 //	rule                                   guard           the transaction is conditional on
 //	key, key-for, unique, debounce         keyGuard        the key's znode, and /tasks if serialized
 //	singleton                              singletonGuard  the version of /schedules
-//	a schedule's overlap policy            [RunClaim]      the version of the schedule
-//	a retry's array limit or key-for       [Condition]     the version of /schedules
-//	the resume of an array                 [Condition]     the version of /schedules
+//	a schedule's overlap policy            [runClaim]      the version of the schedule
+//	a retry's array limit or key-for       [condition]     the version of /schedules
+//	the resume of an array                 [condition]     the version of /schedules
 //
 // The first two guards follow from the spec, so every way of submitting has them. Callers pass the other guards
-// in [Options]. Masters use the same znodes; see docs/internals/znodes.md.
-type Guard interface {
+// in [submitOptions]. Masters use the same znodes; see docs/internals/znodes.md.
+type guard interface {
 	// check reads what the rule depends on. It can refuse the submit with an error, return the existing tasks
 	// that stand for the new tasks, or add dependencies to the batch's specs.
 	check(ctx context.Context, s *coordinator.Session, sub *submission) (existing []task.ID, err error)
@@ -37,15 +37,15 @@ type Guard interface {
 	appendOps(ops []coordinator.Op, b *batch, at snapshot) []coordinator.Op
 }
 
-// A recorder is a [Guard] that must receive the ID of the new task.
+// A recorder is a [guard] that must receive the ID of the new task.
 type recorder interface {
 	record(ctx context.Context, id task.ID)
 }
 
-// Condition returns a guard for a rule that depends on which tasks exist. The function returns an error if a task
+// newCondition returns a guard for a rule that depends on which tasks exist. The function returns an error if a task
 // conflicts with the submit, and must have no side effects. The task is created only if no other task with a
-// Condition, and no singleton, has been created since the function was called.
-func Condition(holds func(context.Context) error) Guard { return &condition{holds: holds} }
+// condition, and no singleton, has been created since the function was called.
+func newCondition(holds func(context.Context) error) guard { return &condition{holds: holds} }
 
 type condition struct {
 	searchVersion
@@ -90,11 +90,11 @@ func (v *searchVersion) appendOps(ops []coordinator.Op, _ *batch, _ snapshot) []
 	return append(ops, coordinator.SetOp(task.SchedulesPath, nil, v.version))
 }
 
-// A RunClaim is the [Guard] of a schedule's overlap policy. It also records the new task as the schedule's last run.
+// A runClaim is the [guard] of a schedule's overlap policy. It also records the new task as the schedule's last run.
 //
 // Clients create a run as the master does: one transaction creates the task and clears the schedule's Task field
 // at a known version. Until the field is filled in, the run is the task with the zxid of that write.
-type RunClaim struct {
+type runClaim struct {
 	client  *Client
 	name    string
 	admit   func(ctx context.Context, pending []task.ID) error
@@ -106,21 +106,21 @@ type RunClaim struct {
 	pending  []task.ID // the runs from the first to the last unfinished run
 }
 
-// ClaimRun returns the guard for a new run of a schedule. The admit function receives the runs from the first to
-// the last unfinished run, and returns an error if they exclude the new run. ClaimRun calls it once, and the guard
+// claimRun returns the guard for a new run of a schedule. The admit function receives the runs from the first to
+// the last unfinished run, and returns an error if they exclude the new run. claimRun calls it once, and the guard
 // calls it again whenever the schedule may have changed.
-func (c *Client) ClaimRun(ctx context.Context, schedule string, admit func(context.Context, []task.ID) error) (*RunClaim, error) {
-	r := &RunClaim{client: c, name: schedule, admit: admit, isFresh: true}
-	if err := c.WithSession(ctx, func(s *coordinator.Session) error { return r.read(ctx, s) }); err != nil {
+func (c *Client) claimRun(ctx context.Context, schedule string, admit func(context.Context, []task.ID) error) (*runClaim, error) {
+	r := &runClaim{client: c, name: schedule, admit: admit, isFresh: true}
+	if err := c.withSession(ctx, func(s *coordinator.Session) error { return r.read(ctx, s) }); err != nil {
 		return nil, err
 	}
 	return r, nil
 }
 
-// Pending returns the runs that the admit function has received last.
-func (r *RunClaim) Pending() []task.ID { return r.pending }
+// pendingRuns returns the runs that the admit function has received last.
+func (r *runClaim) pendingRuns() []task.ID { return r.pending }
 
-func (r *RunClaim) check(ctx context.Context, s *coordinator.Session, _ *submission) ([]task.ID, error) {
+func (r *runClaim) check(ctx context.Context, s *coordinator.Session, _ *submission) ([]task.ID, error) {
 	if r.isFresh {
 		r.isFresh = false
 		return nil, nil
@@ -128,7 +128,7 @@ func (r *RunClaim) check(ctx context.Context, s *coordinator.Session, _ *submiss
 	return nil, r.read(ctx, s)
 }
 
-func (r *RunClaim) read(ctx context.Context, s *coordinator.Session) error {
+func (r *runClaim) read(ctx context.Context, s *coordinator.Session) error {
 	data, stat, err := s.Get(ctx, task.SchedulePath(r.name))
 	if errors.Is(err, coordinator.ErrNoNode) {
 		return ErrNoSchedule
@@ -147,7 +147,7 @@ func (r *RunClaim) read(ctx context.Context, s *coordinator.Session) error {
 	return r.admit(ctx, r.pending)
 }
 
-func (r *RunClaim) appendOps(ops []coordinator.Op, _ *batch, _ snapshot) []coordinator.Op {
+func (r *runClaim) appendOps(ops []coordinator.Op, _ *batch, _ snapshot) []coordinator.Op {
 	schedule, earlier := r.schedule, r.pending
 	if len(earlier) == 0 && schedule.Task != "" { // The master must not mistake its own last run for the new run.
 		earlier = []task.ID{schedule.Task}
@@ -161,10 +161,10 @@ func (r *RunClaim) appendOps(ops []coordinator.Op, _ *batch, _ snapshot) []coord
 }
 
 // record fills in the schedule's Task field. If that fails, the master or the next client fills in the field.
-func (r *RunClaim) record(ctx context.Context, id task.ID) {
+func (r *runClaim) record(ctx context.Context, id task.ID) {
 	schedule := r.schedule
 	schedule.Task, schedule.Earlier = id, task.NewIDList(r.pending...)
-	_ = r.client.WithSession(ctx, func(s *coordinator.Session) error {
+	_ = r.client.withSession(ctx, func(s *coordinator.Session) error {
 		_, err := s.Multi(ctx,
 			coordinator.SetOp(task.SchedulePath(r.name), schedule.Update(r.data), r.version+1),
 			coordinator.SetOp(task.SchedulesPath, []byte(r.name), coordinator.AnyVersion)) // notifies the master

@@ -41,7 +41,7 @@ func (e *KeyUsedError) Unwrap() error { return ErrKeyUsed }
 type keyGuard struct{}
 
 // onlyKeyGuard saves an allocation per submit. It has no spare capacity, so an append copies it.
-var onlyKeyGuard = []Guard{keyGuard{}}
+var onlyKeyGuard = []guard{keyGuard{}}
 
 func (keyGuard) check(ctx context.Context, s *coordinator.Session, sub *submission) (holders []task.ID, err error) {
 	holders, sub.at, err = sub.findKeys(ctx, s)
@@ -260,7 +260,7 @@ func (sub *submission) lookUp(ctx context.Context, s *coordinator.Session, in ge
 	tasks := make(map[string]foundTask)
 	b.nodes = make(map[string]keyNode)
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(ReadsInFlight)
+	g.SetLimit(readsInFlight)
 	for i, key := range b.keys {
 		if !b.isCallerKey[i] || !task.HasKeyNode(key) || unused[key] {
 			continue

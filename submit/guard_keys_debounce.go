@@ -56,14 +56,14 @@ func readSeries(ctx context.Context, s *coordinator.Session, holder foundTask) (
 	if holder.id == "" {
 		return nil, nil
 	}
-	series, err := ReadSpecs(ctx, s, []task.ID{holder.id}, nil)
+	series, err := readSpecs(ctx, s, []task.ID{holder.id}, nil)
 	follows := holder.follows.IDs()
 	if len(series) == 1 && series[0].Spec.Debounce != nil { // a key's stored record may lack the list
 		follows = series[0].Spec.Debounce.Follows
 	}
 	if err == nil && len(follows) > 0 {
 		var earlier []Task
-		earlier, err = ReadSpecs(ctx, s, follows, nil)
+		earlier, err = readSpecs(ctx, s, follows, nil)
 		series = append(earlier, series...)
 	}
 	return slices.DeleteFunc(series, func(t Task) bool { return !t.Ended.IsZero() }), err
@@ -99,13 +99,13 @@ func hasStarted(ctx context.Context, s *coordinator.Session, t Task, replacing b
 	}
 	ids := []task.ID{t.ID}
 	if t.Spec.Workflow != nil {
-		m, err := ReadManifest(ctx, s, t.ID)
+		m, err := readManifest(ctx, s, t.ID)
 		if err != nil && !errors.Is(err, taskstore.ErrNoTask) {
 			return false, err
 		}
 		ids = append(ids, m.IDs()...)
 	}
-	parts, err := LoadTasks(ctx, s, ids, assignments, WithLast)
+	parts, err := loadTasks(ctx, s, ids, assignments, withLast)
 	return len(parts) < len(ids) || slices.ContainsFunc(parts, func(p Task) bool {
 		return p.State != StateWaiting && p.State != StateHeld || p.Elements != nil || p.Attempts > 0 && !replacing || p.Last.Awaits != ""
 	}), err

@@ -67,8 +67,8 @@ func (x *taskIndex) taskOf(ctx context.Context, s *coordinator.Session, key stri
 	// The submitter has read k.From shortly before it created the task. The znode of a call
 	// key does not get the ID of an archived task, so that search includes the history.
 	keys, from, mayBeArchived := []string{key}, k.From, caller.IsCallKey(key)
-	for _, n := range []int{1, ReadsInFlight, 4 * ReadsInFlight, 16 * ReadsInFlight} {
-		err := f.readTasks(ctx, s, IDsFrom(from, n), keys)
+	for _, n := range []int{1, readsInFlight, 4 * readsInFlight, 16 * readsInFlight} {
+		err := f.readTasks(ctx, s, idsFrom(from, n), keys)
 		if err == nil && len(f.tasks) == 0 && mayBeArchived {
 			err = f.searchBlocks(ctx, s, keys, blocksOf(from, n))
 		}
@@ -181,7 +181,7 @@ func (x *taskIndex) search(ctx context.Context, s *coordinator.Session, since sn
 	if since.sameGeneration(f.now) {
 		f.from = since.next.Near(f.now.next)
 	}
-	for window := range slices.Chunk(newestFirst(names, f.from), 4*ReadsInFlight) {
+	for window := range slices.Chunk(newestFirst(names, f.from), 4*readsInFlight) {
 		if err := f.readTasks(ctx, s, window, keys); err != nil {
 			return nil, fmt.Errorf("submit: read tasks: %w", err)
 		}
@@ -259,7 +259,7 @@ func (f *searchResult) keepNewest(key string, t foundTask) {
 // given keys.
 func (f *searchResult) readTasks(ctx context.Context, s *coordinator.Session, ids []task.ID, keys []string) error {
 	for i, got := range taskstore.Specs(ctx, s, ids...) {
-		if err := IgnoreUnreadable(got.Err); err != nil {
+		if err := ignoreUnreadable(got.Err); err != nil {
 			return err
 		}
 		if got.Err != nil {
@@ -318,13 +318,13 @@ func keyExpiry(spec task.Spec, ended time.Time) time.Time {
 // TaskWithKey returns the task that holds an idempotency key. The error wraps [ErrNoTask] if no
 // task holds the key.
 func (c *Client) TaskWithKey(ctx context.Context, key string) (task.ID, error) {
-	return Fetch(ctx, c, fmt.Sprintf("key %.100q", key), func(s *coordinator.Session) (task.ID, error) {
+	return fetch(ctx, c, fmt.Sprintf("key %.100q", key), func(s *coordinator.Session) (task.ID, error) {
 		return c.creator.holderOf(ctx, s, caller.ScopedKey(ctx, key))
 	})
 }
 
-// KeyHolder reads the task that holds an idempotency key. It returns the zero Task if the key is unused.
-func (c *Client) KeyHolder(ctx context.Context, key string) (Task, error) {
+// keyHolder reads the task that holds an idempotency key. It returns the zero Task if the key is unused.
+func (c *Client) keyHolder(ctx context.Context, key string) (Task, error) {
 	id, err := c.TaskWithKey(ctx, key)
 	if errors.Is(err, ErrNoTask) {
 		return Task{}, nil

@@ -36,7 +36,7 @@ func (c *busyClient) lookedUp(spec task.Spec) *singleCreate {
 	c.t.Helper()
 	batches, err := newBatches([]task.Spec{c.owned(c.ctx, spec)})
 	c.check(err)
-	sub := c.creator.newSubmission(batches[0], Options{}, nil)
+	sub := c.creator.newSubmission(batches[0], submitOptions{}, nil)
 	sub.chooseKeyProtocol(c.ctx, c.s)
 	if holders, err := sub.checkGuards(c.ctx, c.s); err != nil || holders != nil {
 		c.t.Fatalf("the lookup returned %v, %v, want a free key", holders, err)
@@ -217,7 +217,7 @@ func TestCallKeyIsFoundWithoutADigestOrAnID(t *testing.T) {
 
 		c.requests.Counts()
 		c.submitKey(spec.Key)
-		if counts := c.requests.Counts(); counts[wire.OpGetChildren2]+counts[wire.OpGetChildren] > 0 || counts[wire.OpGetData] > 2*ReadsInFlight {
+		if counts := c.requests.Counts(); counts[wire.OpGetChildren2]+counts[wire.OpGetChildren] > 0 || counts[wire.OpGetData] > 2*readsInFlight {
 			c.t.Errorf("a repeat of an archived task made the requests %v, want no listing and few reads", counts)
 		}
 	})

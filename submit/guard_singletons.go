@@ -19,9 +19,9 @@ type singletonName struct{ owner, name string }
 
 func singletonNameOf(s *task.Spec) singletonName { return singletonName{s.Owner, s.Name} }
 
-// ShareOrderKey reports whether an order key keeps two tasks from running concurrently. Neither task may also
+// shareOrderKey reports whether an order key keeps two tasks from running concurrently. Neither task may also
 // depend on the other, because a retry takes its original's place in the order.
-func ShareOrderKey(a, b task.Spec) bool {
+func shareOrderKey(a, b task.Spec) bool {
 	return a.OrderKey != "" && a.OrderKey == b.OrderKey && a.Owner == b.Owner
 }
 
@@ -156,7 +156,7 @@ func (x *singletonSearch) searchAll(ctx context.Context, s *coordinator.Session)
 			filter = wanted.name
 		}
 	}
-	for t, err := range x.c.client.Unfinished(ctx, filter) {
+	for t, err := range x.c.client.unfinishedTasks(ctx, filter) {
 		if err != nil {
 			return err
 		}
@@ -173,9 +173,9 @@ func (x *singletonSearch) searchNew(ctx context.Context, s *coordinator.Session)
 		return err
 	}
 	for end = end.Near(x.next); x.next.Compare(end) < 0; {
-		ids := IDsFrom(x.next, min(int(end-x.next), 4*ReadsInFlight))
+		ids := idsFrom(x.next, min(int(end-x.next), 4*readsInFlight))
 		for i, got := range taskstore.Specs(ctx, s, ids...) {
-			if err := IgnoreUnreadable(got.Err); err != nil {
+			if err := ignoreUnreadable(got.Err); err != nil {
 				return err
 			}
 			spec, _ := task.ParseSpec(got.Bytes) // A missing or invalid spec is no singleton.
@@ -193,7 +193,7 @@ func (x *singletonSearch) consider(id task.ID, spec *task.Spec) {
 	}
 }
 
-// earlierThan returns the singletons that a new singleton must wait for, oldest first; see [ShareOrderKey].
+// earlierThan returns the singletons that a new singleton must wait for, oldest first; see [shareOrderKey].
 func (x *singletonSearch) earlierThan(spec task.Spec) (ids []task.ID) {
 	for _, other := range x.found[singletonNameOf(&spec)] {
 		if spec.OrderKey == "" || other.orderKey != spec.OrderKey {

@@ -102,8 +102,8 @@ func (r *taskRange) extend(ctx context.Context, s *coordinator.Session, from, en
 
 func readWaitNodes(ctx context.Context, s *coordinator.Session, from, end task.Seq) (nodes []waitNode, err error) {
 	for from.Compare(end) < 0 {
-		ids := IDsFrom(from, min(int(end-from), 4*ReadsInFlight))
-		tasks, err := ReadSpecs(ctx, s, ids, nil)
+		ids := idsFrom(from, min(int(end-from), 4*readsInFlight))
+		tasks, err := readSpecs(ctx, s, ids, nil)
 		if err != nil {
 			return nil, err
 		}

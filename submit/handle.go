@@ -49,8 +49,8 @@ type Handle struct {
 // Handle returns a handle for a task ID. It does not check that the task exists.
 func (c *Client) Handle(id task.ID) *Handle { return &Handle{c: c, id: id} }
 
-// JoinedHandle is like [Client.Handle], for an existing task that a submit returns in place of a new task.
-func (c *Client) JoinedHandle(id task.ID) *Handle { return &Handle{c: c, id: id, joined: true} }
+// joinedHandle is like [Client.Handle], for an existing task that a submit returns in place of a new task.
+func (c *Client) joinedHandle(id task.ID) *Handle { return &Handle{c: c, id: id, joined: true} }
 
 // ID returns the task's ID.
 func (h *Handle) ID() task.ID { return h.id }
@@ -186,7 +186,7 @@ func pollInterval(n int64) time.Duration {
 }
 
 // Result returns the task's result without waiting. The error wraps [ErrNotEnded] if the task is
-// Unfinished, and [ErrNoTask] if it does not exist.
+// unfinished, and [ErrNoTask] if it does not exist.
 func (h *Handle) Result(ctx context.Context) (Result, error) { return h.result(ctx, nil) }
 
 // result implements [Handle.Result]. If the completion e is not nil, result uses it instead of
@@ -236,10 +236,10 @@ func (h *Handle) load(ctx context.Context, parts taskstore.Parts) (t taskstore.S
 	return t, err
 }
 
-// withSession is like [Client.WithSession], but returns [ErrGone] if /tasks has been recreated
+// withSession is like [Client.withSession], but returns [ErrGone] if /tasks has been recreated
 // since the handle was created or first used, or if the ID has lost its task.
 func (h *Handle) withSession(ctx context.Context, read func(*coordinator.Session) error) error {
-	return h.c.WithSession(ctx, func(s *coordinator.Session) error {
+	return h.c.withSession(ctx, func(s *coordinator.Session) error {
 		now, err := h.c.creator.currentGeneration(ctx, s)
 		if err != nil {
 			return err

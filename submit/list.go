@@ -147,7 +147,7 @@ type Listing struct {
 // one list of task names, one list of assignments per worker, and the tasks that it examines.
 func (c *Client) Tasks(ctx context.Context, q Query) (Listing, error) {
 	q.Limit = cmp.Or(q.Limit, 50)
-	return Fetch(ctx, c, "list tasks", func(s *coordinator.Session) (Listing, error) {
+	return fetch(ctx, c, "list tasks", func(s *coordinator.Session) (Listing, error) {
 		return c.list(ctx, s, q)
 	})
 }
@@ -166,7 +166,7 @@ func (c *Client) iteratorFor(ctx context.Context, s *coordinator.Session, q Quer
 	if assignments, err = taskstore.AllAssignments(ctx, s); err != nil {
 		return nil, 0, nil, err
 	}
-	if found, ok := c.master.findIndexed(ctx, s, q, ShortQueryTimeout); ok {
+	if found, ok := c.master.findIndexed(ctx, s, q, shortQueryTimeout); ok {
 		ids = slices.DeleteFunc(found, q.onEarlierPage)
 	} else if len(ids) < own && q.Before == "" {
 		ids = withAssigned(ids, assignments)
@@ -187,7 +187,7 @@ func (c *Client) list(ctx context.Context, s *coordinator.Session, q Query) (Lis
 	if l.omitted, err = omittedFrom(ctx, s, q); err != nil {
 		return Listing{}, err
 	}
-	if err := l.retried.AddUnindexed(ctx, s, &c.finder, q.Before); err != nil {
+	if err := l.retried.addUnindexed(ctx, s, &c.finder, q.Before); err != nil {
 		return Listing{}, err
 	}
 	if err := l.readNewest(ctx, s, left); err != nil {
@@ -209,7 +209,7 @@ type lister struct {
 	q           Query
 	omitted     predecessors
 	assignments taskstore.Assignments
-	retried     RetryIndex
+	retried     retryIndex
 	bytes       int     // the approximate size of the listed tasks
 	last        task.ID // the last task examined before the page was full
 }
@@ -218,12 +218,12 @@ type lister struct {
 // query has no filter, assigned tasks are added even beyond that size.
 func (l *lister) take(ctx context.Context, s *coordinator.Session, tasks []Task, most int) error {
 	mayHaveRetryOnEarlierPage := func(t Task) bool {
-		return l.q.Before != "" && (IsUnsuccessful(t) || !t.Ended.IsZero() && l.q.matches(t))
+		return l.q.Before != "" && (isUnsuccessful(t) || !t.Ended.IsZero() && l.q.matches(t))
 	}
-	if err := l.retried.AddIndexed(ctx, s, tasks, mayHaveRetryOnEarlierPage); err != nil {
+	if err := l.retried.addIndexed(ctx, s, tasks, mayHaveRetryOnEarlierPage); err != nil {
 		return err
 	}
-	if err := l.retried.Annotate(ctx, s, tasks); err != nil {
+	if err := l.retried.annotate(ctx, s, tasks); err != nil {
 		return err
 	}
 	l.Read += len(tasks)
@@ -258,9 +258,9 @@ func (l *lister) readNewest(ctx context.Context, s *coordinator.Session, left *t
 		reach = maxScan
 	}
 	for reach > 0 && len(l.Tasks) < l.q.Limit && !l.isTooLarge() && !left.done() {
-		window := min(reach, 4*ReadsInFlight)
+		window := min(reach, 4*readsInFlight)
 		if !l.q.hasFilter() {
-			window = min(window, max(l.q.Limit-len(l.Tasks), ReadsInFlight))
+			window = min(window, max(l.q.Limit-len(l.Tasks), readsInFlight))
 		}
 		tasks, err := left.next(ctx, s, window, l.assignments)
 		if err != nil {
@@ -288,11 +288,11 @@ func (l *lister) readAssigned(ctx context.Context, s *coordinator.Session, older
 	if !l.q.hasFilter() {
 		most, reach = 2*l.q.Limit, l.q.Limit
 	}
-	for window := range slices.Chunk(assignedOf(older, l.assignments, reach), 4*ReadsInFlight) {
+	for window := range slices.Chunk(assignedOf(older, l.assignments, reach), 4*readsInFlight) {
 		if len(l.Tasks) >= most || l.isTooLarge() {
 			break
 		}
-		tasks, err := ReadSpecs(ctx, s, window, l.assignments)
+		tasks, err := readSpecs(ctx, s, window, l.assignments)
 		if err != nil {
 			return err
 		}
@@ -347,7 +347,7 @@ func newest(ctx context.Context, s *coordinator.Session, n int, before task.ID) 
 			return lastCreated(next, n), stat.NumChildren, err
 		}
 	}
-	names, err := Children(ctx, s, task.TasksPath)
+	names, err := listChildren(ctx, s, task.TasksPath)
 	ids = newestFirst(names, 0)
 	total = len(ids)
 	return slices.DeleteFunc(ids, Query{Before: before}.onEarlierPage), total, err
@@ -382,7 +382,7 @@ func (c *Client) All(ctx context.Context, q Query) iter.Seq2[Task, error] {
 			assignments taskstore.Assignments
 			listed      time.Time // when the assignments were read
 		)
-		err := c.WithSession(ctx, func(s *coordinator.Session) (err error) {
+		err := c.withSession(ctx, func(s *coordinator.Session) (err error) {
 			if in, err = c.creator.currentGeneration(ctx, s); err != nil {
 				return err
 			}
@@ -397,11 +397,11 @@ func (c *Client) All(ctx context.Context, q Query) iter.Seq2[Task, error] {
 			left, _, err = newTaskIterator(ctx, s, ids, q)
 			return err
 		})
-		retried, progress := new(RetryIndex), c.newProgressCache()
+		retried, progress := new(retryIndex), c.newProgressCache()
 		for err == nil && !left.done() {
 			var tasks []Task
 			filtered := false
-			err = c.WithSession(ctx, func(s *coordinator.Session) error {
+			err = c.withSession(ctx, func(s *coordinator.Session) error {
 				now, err := c.creator.currentGeneration(ctx, s)
 				if err != nil {
 					return err
@@ -417,12 +417,12 @@ func (c *Client) All(ctx context.Context, q Query) iter.Seq2[Task, error] {
 					progress.reset()
 				}
 				if tasks == nil { // a retry after a lost session reuses the tasks that were read
-					if tasks, err = left.next(ctx, s, 4*ReadsInFlight, assignments); err != nil {
+					if tasks, err = left.next(ctx, s, 4*readsInFlight, assignments); err != nil {
 						return err
 					}
 				}
 				if !filtered {
-					if err := retried.Annotate(ctx, s, tasks); err != nil {
+					if err := retried.annotate(ctx, s, tasks); err != nil {
 						return err
 					}
 					tasks, filtered = slices.DeleteFunc(tasks, func(t Task) bool { return !q.matches(t) || omitted.own(t) }), true
@@ -446,8 +446,8 @@ func (c *Client) All(ctx context.Context, q Query) iter.Seq2[Task, error] {
 	}
 }
 
-// Unfinished yields the unfinished tasks with a name, or all unfinished tasks if the name is empty.
-func (c *Client) Unfinished(ctx context.Context, name string) iter.Seq2[Task, error] {
+// unfinishedTasks yields the unfinished tasks with a name, or all unfinished tasks if the name is empty.
+func (c *Client) unfinishedTasks(ctx context.Context, name string) iter.Seq2[Task, error] {
 	states := []string{StateWaiting, StateHeld, StateAssigned, StateCancelling}
 	return c.All(ctx, Query{Name: name, States: states, NoControl: true, Workflows: true, Brief: true})
 }
@@ -461,13 +461,13 @@ func (c *Client) candidates(ctx context.Context, s *coordinator.Session, q Query
 	})
 	var names []string
 	if !ofWorkers {
-		ids, ok := c.master.findIndexed(ctx, s, q, LongQueryTimeout)
+		ids, ok := c.master.findIndexed(ctx, s, q, longQueryTimeout)
 		if ok {
 			assignments, err := taskstore.AllAssignments(ctx, s)
 			return ids, assignments, err
 		}
 		var err error
-		if names, err = Children(ctx, s, task.TasksPath); err != nil {
+		if names, err = listChildren(ctx, s, task.TasksPath); err != nil {
 			return nil, nil, err
 		}
 	}

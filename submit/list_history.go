@@ -44,7 +44,7 @@ func newTaskIterator(ctx context.Context, s *coordinator.Session, ids []task.ID,
 	case q.Name == "" && q.Handler != "":
 		w.candidates = func(h *task.History) []task.Finished { return mayCallHandler(h, q.Handler) }
 	}
-	names, err := Children(ctx, s, task.HistoryPath)
+	names, err := listChildren(ctx, s, task.HistoryPath)
 	if err != nil || len(names) == 0 {
 		return w, len(ids), err
 	}
@@ -126,7 +126,7 @@ func (w *taskIterator) next(ctx context.Context, s *coordinator.Session, n int, 
 			live, v.ids = append(live, v.ids[0]), v.ids[1:]
 		}
 	}
-	tasks, err := ReadSpecs(ctx, s, live, assignments)
+	tasks, err := readSpecs(ctx, s, live, assignments)
 	if err == nil {
 		err = taskstore.RestoreSpecs(ctx, s, records)
 	}
@@ -135,7 +135,7 @@ func (w *taskIterator) next(ctx context.Context, s *coordinator.Session, n int, 
 	}
 	*w = v
 	for _, f := range records {
-		tasks = append(tasks, FromSnapshot(taskstore.FromHistory(f)))
+		tasks = append(tasks, fromSnapshot(taskstore.FromHistory(f)))
 	}
 	slices.SortFunc(tasks, func(a, b Task) int { return task.CompareIDs(b.ID, a.ID) })
 	return tasks, nil

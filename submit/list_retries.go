@@ -11,13 +11,13 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// A RetryIndex sets RetriedAs in a listing. A retry is newer than its original, so a scan from newest
+// A retryIndex sets RetriedAs in a listing. A retry is newer than its original, so a scan from newest
 // to oldest sees the retry first.
-type RetryIndex struct {
+type retryIndex struct {
 	later map[task.ID][]retries.Link // the retries seen so far, by root and by original
 }
 
-func (x *RetryIndex) add(l retries.Link) {
+func (x *retryIndex) add(l retries.Link) {
 	if x.later == nil {
 		x.later = make(map[task.ID][]retries.Link)
 	}
@@ -27,8 +27,8 @@ func (x *RetryIndex) add(l retries.Link) {
 	}
 }
 
-// AddUnindexed adds the unindexed retries from the given task on, which a later page of a listing omits.
-func (x *RetryIndex) AddUnindexed(ctx context.Context, s *coordinator.Session, f *lookup.Finder, first task.ID) error {
+// addUnindexed adds the unindexed retries from the given task on, which a later page of a listing omits.
+func (x *retryIndex) addUnindexed(ctx context.Context, s *coordinator.Session, f *lookup.Finder, first task.ID) error {
 	from, ok := first.Seq()
 	if !ok {
 		return nil
@@ -40,8 +40,8 @@ func (x *RetryIndex) AddUnindexed(ctx context.Context, s *coordinator.Session, f
 	return err
 }
 
-// AddIndexed adds the indexed retries of the selected tasks, for a view that does not read all newer tasks.
-func (x *RetryIndex) AddIndexed(ctx context.Context, s *coordinator.Session, tasks []Task, selects func(Task) bool) error {
+// addIndexed adds the indexed retries of the selected tasks, for a view that does not read all newer tasks.
+func (x *retryIndex) addIndexed(ctx context.Context, s *coordinator.Session, tasks []Task, selects func(Task) bool) error {
 	var ids []task.ID
 	for _, t := range tasks {
 		if selects(t) {
@@ -55,22 +55,22 @@ func (x *RetryIndex) AddIndexed(ctx context.Context, s *coordinator.Session, tas
 	return err
 }
 
-// Annotate sets RetriedAs on each task. The tasks must be sorted newest first, and must be older
+// annotate sets RetriedAs on each task. The tasks must be sorted newest first, and must be older
 // than the tasks of earlier successful calls. After an error, the call may be repeated.
-func (x *RetryIndex) Annotate(ctx context.Context, s *coordinator.Session, tasks []Task) error {
+func (x *retryIndex) annotate(ctx context.Context, s *coordinator.Session, tasks []Task) error {
 	for i := range tasks {
 		t := &tasks[i]
 		link := retries.LinkOf(t.ID, t.Spec)
-		later := x.LaterRuns(*t)
+		later := x.laterRuns(*t)
 		if link.IsRetry() {
 			x.add(link)
 		}
 		t.RetriedAs = retries.Successor(t.ID, later)
 		mayBeArray := t.Spec.Array != nil || t.SpecGone
-		if len(later) == 0 || !mayBeArray && IsUnsuccessful(*t) {
+		if len(later) == 0 || !mayBeArray && isUnsuccessful(*t) {
 			continue
 		}
-		if !IsUnsuccessful(*t) { // only a direct retry is shown
+		if !isUnsuccessful(*t) { // only a direct retry is shown
 			t.RetriedAs = retries.Successor(t.ID, slices.DeleteFunc(later, func(l retries.Link) bool { return l.Of != t.ID }))
 			continue
 		}
@@ -89,10 +89,10 @@ func (x *RetryIndex) Annotate(ctx context.Context, s *coordinator.Session, tasks
 }
 
 // Clone returns a copy of the index.
-func (x *RetryIndex) Clone() RetryIndex { return RetryIndex{maps.Clone(x.later)} }
+func (x *retryIndex) Clone() retryIndex { return retryIndex{maps.Clone(x.later)} }
 
-// LaterRuns returns the known runs of t's family that are newer than t.
-func (x *RetryIndex) LaterRuns(t Task) []retries.Link {
+// laterRuns returns the known runs of t's family that are newer than t.
+func (x *retryIndex) laterRuns(t Task) []retries.Link {
 	link := retries.LinkOf(t.ID, t.Spec)
 	return link.Later(lookup.Sorted(slices.Concat(x.later[t.ID], x.later[link.FamilyRoot()])))
 }

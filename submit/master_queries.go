@@ -22,9 +22,9 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// A Master queries the master's HTTP endpoints for data that only the master has, or that
+// A masterClient queries the master's HTTP endpoints for data that only the master has, or that
 // would take many reads to compute from the znodes.
-type Master struct {
+type masterClient struct {
 	servers []string // the coordination servers; used to guess the master's address
 	log     zerolog.Logger
 
@@ -32,13 +32,13 @@ type Master struct {
 	coverage atomic.Pointer[cachedCoverage]
 }
 
-// newMaster returns a Master for the queue on the given coordination servers.
-func newMaster(servers []string, log zerolog.Logger) *Master {
-	return &Master{servers: servers, log: log}
+// newMasterClient returns a masterClient for the queue on the given coordination servers.
+func newMasterClient(servers []string, log zerolog.Logger) *masterClient {
+	return &masterClient{servers: servers, log: log}
 }
 
-// Query sends a GET request to the active or most recent master, and decodes the JSON response.
-func (m *Master) Query(ctx context.Context, s *coordinator.Session, path string, response any) error {
+// query sends a GET request to the active or most recent master, and decodes the JSON response.
+func (m *masterClient) query(ctx context.Context, s *coordinator.Session, path string, response any) error {
 	data, _, err := s.Get(ctx, task.AssignPath)
 	if err != nil {
 		return err
@@ -63,31 +63,31 @@ func (m *Master) Query(ctx context.Context, s *coordinator.Session, path string,
 	return json.NewDecoder(resp.Body).Decode(response)
 }
 
-// QueryWithin is like Query, with a timeout.
-func (m *Master) QueryWithin(ctx context.Context, s *coordinator.Session, timeout time.Duration, path string, response any) error {
+// queryWithin is like Query, with a timeout.
+func (m *masterClient) queryWithin(ctx context.Context, s *coordinator.Session, timeout time.Duration, path string, response any) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return m.Query(ctx, s, path, response)
+	return m.query(ctx, s, path, response)
 }
 
-// Shortcut sends a query whose response only saves reads, and reports whether it succeeded. After a timeout, it
+// shortcut sends a query whose response only saves reads, and reports whether it succeeded. After a timeout, it
 // sends no query for a while, because a firewall may block the master's port.
-func (m *Master) Shortcut(ctx context.Context, s *coordinator.Session, path string, response any) bool {
+func (m *masterClient) shortcut(ctx context.Context, s *coordinator.Session, path string, response any) bool {
 	const pause = 10 * time.Second
 	if at := m.timedOut.Load(); at != nil && time.Since(*at) < pause {
 		return false
 	}
-	asking, cancel := context.WithTimeout(ctx, ShortQueryTimeout)
+	asking, cancel := context.WithTimeout(ctx, shortQueryTimeout)
 	defer cancel()
-	err := m.Query(asking, s, path, response)
+	err := m.query(asking, s, path, response)
 	if asking.Err() != nil && ctx.Err() == nil {
 		m.timedOut.Store(new(time.Now()))
 	}
 	return err == nil
 }
 
-// Holders is the [taskstore.Locator] of a client. Without IDs, or with too many for a URL, it returns all workers.
-func (m *Master) Holders(ctx context.Context, s *coordinator.Session, ids []task.ID) (workers []placement.Worker, ok bool) {
+// holders is the [taskstore.Locator] of a client. Without IDs, or with too many for a URL, it returns all workers.
+func (m *masterClient) holders(ctx context.Context, s *coordinator.Session, ids []task.ID) (workers []placement.Worker, ok bool) {
 	const maxIDs = 2000
 	query := make(url.Values)
 	if len(ids) <= maxIDs {
@@ -95,7 +95,7 @@ func (m *Master) Holders(ctx context.Context, s *coordinator.Session, ids []task
 			query.Add("task", string(id))
 		}
 	}
-	ok = m.Shortcut(ctx, s, "/holders?"+query.Encode(), &workers)
+	ok = m.shortcut(ctx, s, "/holders?"+query.Encode(), &workers)
 	return workers, ok && workers != nil
 }
 
@@ -106,12 +106,12 @@ type cachedCoverage struct {
 }
 
 // retryCoverage implements [lookup.Finder].AskMaster. A bulk operation reuses the response for a moment.
-func (m *Master) retryCoverage(ctx context.Context, s *coordinator.Session) lookup.Coverage {
+func (m *masterClient) retryCoverage(ctx context.Context, s *coordinator.Session) lookup.Coverage {
 	const maxAge = 200 * time.Millisecond
 	c := m.coverage.Load()
 	if c == nil || c.session != s || time.Since(c.at) > maxAge {
 		c = &cachedCoverage{session: s, at: time.Now()}
-		m.Shortcut(ctx, s, "/retries", &c.Coverage)
+		m.shortcut(ctx, s, "/retries", &c.Coverage)
 		m.coverage.Store(c)
 	}
 	return c.Coverage
@@ -123,16 +123,16 @@ const (
 	NewestTasks = 1000
 
 	// Timeouts for queries to the master, which may be unreachable from this machine.
-	// LongQueryTimeout applies if the fallback is to read all tasks, and ShortQueryTimeout if the
+	// longQueryTimeout applies if the fallback is to read all tasks, and shortQueryTimeout if the
 	// fallback is cheap.
-	LongQueryTimeout  = 5 * time.Second
-	ShortQueryTimeout = time.Second
+	longQueryTimeout  = 5 * time.Second
+	shortQueryTimeout = time.Second
 )
 
 // findIndexed returns the tasks that may have the query's name or, without a name, its handler, newest first. It uses
 // the master's index, because reading a million specs takes minutes. ok is false if the query has neither filter, if
 // the queue is too small to need the index, or if the master gives no usable response.
-func (m *Master) findIndexed(ctx context.Context, s *coordinator.Session, q Query, within time.Duration) (ids []task.ID, ok bool) {
+func (m *masterClient) findIndexed(ctx context.Context, s *coordinator.Session, q Query, within time.Duration) (ids []task.ID, ok bool) {
 	if !q.isIndexed() {
 		return nil, false
 	}
@@ -147,7 +147,7 @@ func (m *Master) findIndexed(ctx context.Context, s *coordinator.Session, q Quer
 		path, query = "/tasks/by-handler", url.Values{"handler": {q.Handler}}
 	}
 	query.Set("below", fmt.Sprint(uint32(next)))
-	err = m.QueryWithin(ctx, s, within, path+"?"+query.Encode(), &answer)
+	err = m.queryWithin(ctx, s, within, path+"?"+query.Encode(), &answer)
 	if err == nil {
 		ids, ok = nameCandidates(answer, stat.Czxid, next)
 	}
@@ -177,18 +177,18 @@ func nameCandidates(n task.Named, tasksCzxid int64, next task.Seq) (ids []task.I
 	return ids, true
 }
 
-// CountQueues returns the master's per-queue counts, or nil if the master does not respond.
-func (m *Master) CountQueues(ctx context.Context, s *coordinator.Session) (states []task.QueueState) {
-	if err := m.QueryWithin(ctx, s, ShortQueryTimeout, "/queues", &states); err != nil {
+// countQueues returns the master's per-queue counts, or nil if the master does not respond.
+func (m *masterClient) countQueues(ctx context.Context, s *coordinator.Session) (states []task.QueueState) {
+	if err := m.queryWithin(ctx, s, shortQueryTimeout, "/queues", &states); err != nil {
 		m.log.Debug().Err(err).Msg("cannot read queue counts from the master")
 		return nil
 	}
 	return states
 }
 
-// ReadLimits returns the named limits, and omits names that have no limit. The "counted" result
+// readLimits returns the named limits, and omits names that have no limit. The "counted" result
 // reports whether the master supplied the usage of the limits.
-func (m *Master) ReadLimits(ctx context.Context, s *coordinator.Session, names []string) (limits []task.LimitState, counted bool, err error) {
+func (m *masterClient) readLimits(ctx context.Context, s *coordinator.Session, names []string) (limits []task.LimitState, counted bool, err error) {
 	for _, name := range names {
 		if task.CheckLimit(name) != nil {
 			continue
@@ -204,7 +204,7 @@ func (m *Master) ReadLimits(ctx context.Context, s *coordinator.Session, names [
 		return nil, true, nil
 	}
 	var states []task.LimitState
-	if err := m.QueryWithin(ctx, s, ShortQueryTimeout, "/limits", &states); err != nil {
+	if err := m.queryWithin(ctx, s, shortQueryTimeout, "/limits", &states); err != nil {
 		m.log.Debug().Err(err).Msg("cannot read limit usage from the master")
 		return limits, false, nil
 	}
@@ -217,14 +217,14 @@ func (m *Master) ReadLimits(ctx context.Context, s *coordinator.Session, names [
 	return limits, true, nil
 }
 
-// ReadQueues returns the stored settings of all queues.
-func ReadQueues(ctx context.Context, s *coordinator.Session) (map[string]task.Queue, error) {
-	return ReadRecords(ctx, s, task.QueuesPath, task.ParseQueue)
+// readQueues returns the stored settings of all queues.
+func readQueues(ctx context.Context, s *coordinator.Session) (map[string]task.Queue, error) {
+	return readRecords(ctx, s, task.QueuesPath, task.ParseQueue)
 }
 
-// MergeQueues combines the stored settings with the master's task counts, and sorts the queues by
+// mergeQueues combines the stored settings with the master's task counts, and sorts the queues by
 // name. The result always includes the default queue.
-func MergeQueues(settings map[string]task.Queue, states []task.QueueState) (queues []task.QueueState) {
+func mergeQueues(settings map[string]task.Queue, states []task.QueueState) (queues []task.QueueState) {
 	all := map[string]task.QueueState{task.DefaultQueue: {}}
 	for name := range settings {
 		all[name] = task.QueueState{}
@@ -242,7 +242,7 @@ func MergeQueues(settings map[string]task.Queue, states []task.QueueState) (queu
 
 // Leads reports whether there is an active master.
 func (c *Client) Leads(ctx context.Context) (bool, error) {
-	return Fetch(ctx, c, "check for an active master", func(s *coordinator.Session) (bool, error) {
+	return fetch(ctx, c, "check for an active master", func(s *coordinator.Session) (bool, error) {
 		_, leads, err := s.Exists(ctx, task.MasterPath)
 		return leads, err
 	})
@@ -251,8 +251,8 @@ func (c *Client) Leads(ctx context.Context) (bool, error) {
 // Startable asks the active master which waiting tasks would start if enough workers like w joined.
 // It needs a direct connection to the master.
 func (c *Client) Startable(ctx context.Context, w task.Registration) (s placement.Startable, err error) {
-	err = c.WithSession(ctx, func(session *coordinator.Session) error {
-		return c.master.QueryWithin(ctx, session, LongQueryTimeout, "/startable?worker="+url.QueryEscape(string(w.Encode())), &s)
+	err = c.withSession(ctx, func(session *coordinator.Session) error {
+		return c.master.queryWithin(ctx, session, longQueryTimeout, "/startable?worker="+url.QueryEscape(string(w.Encode())), &s)
 	})
 	if err != nil {
 		return placement.Startable{}, fmt.Errorf("submit: ask the master for waiting tasks: %w", err)
@@ -263,7 +263,7 @@ func (c *Client) Startable(ctx context.Context, w task.Registration) (s placemen
 // ReadBoard decodes the active master's /api/board view into view. It returns an error if the
 // master is unreachable or does not serve the view.
 func (c *Client) ReadBoard(ctx context.Context, view any) error {
-	err := c.WithSession(ctx, func(s *coordinator.Session) error { return c.master.Query(ctx, s, "/board", view) })
+	err := c.withSession(ctx, func(s *coordinator.Session) error { return c.master.query(ctx, s, "/board", view) })
 	if err != nil {
 		return fmt.Errorf("submit: read the master's scheduler state: %w", err)
 	}

@@ -58,7 +58,7 @@ type Monitor struct {
 	tasksCzxid  int64 // zxid that created /tasks
 	known       map[task.ID]Task
 	assignments taskstore.Assignments // as of the previous poll
-	indexed     RetryIndex
+	indexed     retryIndex
 	progress    *progressCache
 	newest      newestWindow
 }
@@ -68,7 +68,7 @@ func (c *Client) Monitor() *Monitor { return &Monitor{c: c} }
 
 // Look polls the queue and returns its current state.
 func (m *Monitor) Look(ctx context.Context) (Overview, error) {
-	return Fetch(ctx, m.c, "read the queue's state", func(s *coordinator.Session) (Overview, error) {
+	return fetch(ctx, m.c, "read the queue's state", func(s *coordinator.Session) (Overview, error) {
 		return m.poll(ctx, s)
 	})
 }
@@ -80,13 +80,13 @@ func (m *Monitor) poll(ctx context.Context, s *coordinator.Session) (o Overview,
 	}
 	if m.tasksCzxid != stat.Czxid || m.known == nil { // a recreated /tasks reuses task numbers, so reset the cache
 		m.tasksCzxid, m.known, m.assignments, m.progress = stat.Czxid, make(map[task.ID]Task), nil, m.c.newProgressCache()
-		m.newest, m.indexed = newestWindow{}, RetryIndex{}
+		m.newest, m.indexed = newestWindow{}, retryIndex{}
 	}
 	m.polls++
 	if _, o.Leads, err = s.Exists(ctx, task.MasterPath); err != nil {
 		return o, err
 	}
-	if o.Workers, err = ReadWorkers(ctx, s); err != nil {
+	if o.Workers, err = readWorkers(ctx, s); err != nil {
 		return o, err
 	}
 	assignments, err := taskstore.AllAssignments(ctx, s)
@@ -112,13 +112,13 @@ func (m *Monitor) poll(ctx context.Context, s *coordinator.Session) (o Overview,
 	}
 	o.Tasks = m.tasks(ctx, assignments)
 	if m.polls%monitorRetryPolls == 0 { // the retry of an old failure may have left the overview
-		m.indexed = RetryIndex{}
-		if err = m.indexed.AddIndexed(ctx, s, o.Tasks, IsUnsuccessful); err != nil {
+		m.indexed = retryIndex{}
+		if err = m.indexed.addIndexed(ctx, s, o.Tasks, isUnsuccessful); err != nil {
 			return o, err
 		}
 	}
 	retried := m.indexed.Clone()
-	if err = retried.Annotate(ctx, s, o.Tasks); err != nil {
+	if err = retried.annotate(ctx, s, o.Tasks); err != nil {
 		return o, err
 	}
 	m.countEnds(ended, &o)
@@ -126,15 +126,15 @@ func (m *Monitor) poll(ctx context.Context, s *coordinator.Session) (o Overview,
 }
 
 func (m *Monitor) countQueues(ctx context.Context, s *coordinator.Session, o *Overview) error {
-	settings, err := ReadQueues(ctx, s)
+	settings, err := readQueues(ctx, s)
 	if err != nil {
 		return err
 	}
 	var states []task.QueueState
 	if o.Leads {
-		states = m.c.master.CountQueues(ctx, s)
+		states = m.c.master.countQueues(ctx, s)
 	}
-	o.Queues, o.Counted = MergeQueues(settings, states), states != nil
+	o.Queues, o.Counted = mergeQueues(settings, states), states != nil
 	return nil
 }
 
@@ -145,7 +145,7 @@ func (m *Monitor) findEnded(ctx context.Context, s *coordinator.Session, o *Over
 	}
 	var ends task.Ends
 	path := fmt.Sprintf("/ends?since=%d", time.Now().Add(-OverviewSpan).UnixMilli())
-	err := m.c.master.QueryWithin(ctx, s, ShortQueryTimeout, path, &ends)
+	err := m.c.master.queryWithin(ctx, s, shortQueryTimeout, path, &ends)
 	if err != nil || ends.Tree != m.tasksCzxid {
 		o.Counted = false
 		return nil
@@ -170,7 +170,7 @@ func (m *Monitor) wanted(next task.Seq, assignments taskstore.Assignments, ended
 	}
 	if len(assigned) > 0 {
 		if last, ok := assigned[len(assigned)-1].Seq(); ok && next.Compare(last+1) > 0 {
-			for _, id := range IDsFrom(last+1, min(int(next-last-1), monitorNext)) {
+			for _, id := range idsFrom(last+1, min(int(next-last-1), monitorNext)) {
 				wanted[id] = true
 			}
 		}
@@ -221,7 +221,7 @@ func (m *Monitor) read(ctx context.Context, s *coordinator.Session, wanted map[t
 		}
 	}
 	slices.SortFunc(ids, task.CompareIDs)
-	tasks, err := LoadTasks(ctx, s, ids, assignments, WithLast)
+	tasks, err := loadTasks(ctx, s, ids, assignments, withLast)
 	if err != nil {
 		return err
 	}

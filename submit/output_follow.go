@@ -34,7 +34,7 @@ type Current struct {
 // Current returns the attempt that is assigned to a worker. It returns the zero value if the task
 // is waiting, has finished, or is an array.
 func (h *Handle) Current(ctx context.Context) (Current, error) {
-	return fetch(ctx, h.withSession, string(h.id), func(s *coordinator.Session) (Current, error) {
+	return fetchWith(ctx, h.withSession, string(h.id), func(s *coordinator.Session) (Current, error) {
 		return h.c.findCurrent(ctx, s, h.id)
 	})
 }
@@ -42,7 +42,7 @@ func (h *Handle) Current(ctx context.Context) (Current, error) {
 // findCurrent implements [Handle.Current].
 func (c *Client) findCurrent(ctx context.Context, s *coordinator.Session, id task.ID) (Current, error) {
 	for {
-		workers, err := taskstore.BusyWorkers(ctx, s, c.master.Holders, id)
+		workers, err := taskstore.BusyWorkers(ctx, s, c.master.holders, id)
 		if err != nil {
 			return Current{}, err
 		}

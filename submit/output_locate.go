@@ -70,7 +70,7 @@ func (c *Client) ask(ctx context.Context, locate locator, query func(location) e
 			return cmp.Or(failure, errNowhere)
 		}
 		// A lagging server may still have the old state.
-		if c.WithSession(ctx, func(s *coordinator.Session) error { return s.Sync(ctx, task.WorkersPath) }) != nil {
+		if c.withSession(ctx, func(s *coordinator.Session) error { return s.Sync(ctx, task.WorkersPath) }) != nil {
 			return failure
 		}
 	}
@@ -78,15 +78,15 @@ func (c *Client) ask(ctx context.Context, locate locator, query func(location) e
 
 // locateWorkers returns those of the instances that are registered. Without instances, it returns all workers.
 func (c *Client) locateWorkers(ctx context.Context, instances ...string) (all []location, err error) {
-	err = c.WithSession(ctx, func(s *coordinator.Session) (err error) {
+	err = c.withSession(ctx, func(s *coordinator.Session) (err error) {
 		names := instances
 		if len(names) == 0 {
-			if names, err = Children(ctx, s, task.WorkersPath); err != nil {
+			if names, err = listChildren(ctx, s, task.WorkersPath); err != nil {
 				return err
 			}
 		}
 		all = nil
-		for i, got := range GetChildren(ctx, s, task.WorkersPath, names) {
+		for i, got := range getChildren(ctx, s, task.WorkersPath, names) {
 			if errors.Is(got.Err, coordinator.ErrNoNode) {
 				continue
 			}

@@ -82,7 +82,7 @@ func (c *Client) keepRemovedOwner(ctx context.Context, copied task.Spec, cache r
 	if token, isRemoved = removals.TokenForCopy(submitted, seal.Origin{Token: token}); !isRemoved {
 		return copied, false, nil
 	}
-	key, err := c.SealKey(ctx)
+	key, err := c.sealKey(ctx)
 	if errors.Is(err, coordinator.ErrNoAuth) {
 		const format = "%s %w: its owner %s was removed, so retry it with an administrator's token or a master's access file"
 		err = fmt.Errorf(format, original, ErrNotAgain, copied.Owner)
@@ -116,7 +116,7 @@ func (c *Client) keepWorkflowOwner(ctx context.Context, spec task.Spec) (task.Sp
 }
 
 func (c *Client) removalsOf(ctx context.Context, owner string) (seal.OwnerHistory, error) {
-	return Fetch(ctx, c, "check the owner", func(s *coordinator.Session) (seal.OwnerHistory, error) {
+	return fetch(ctx, c, "check the owner", func(s *coordinator.Session) (seal.OwnerHistory, error) {
 		return seal.ReadOwnerHistory(ctx, s, owner, nil)
 	})
 }
@@ -128,7 +128,7 @@ func (c *Client) originalSubmitTime(ctx context.Context, retry task.Spec, token 
 	root := cmp.Or(retry.RetryRoot, retry.RetryOf)
 	runs, err := c.Specs(ctx, slices.Compact([]task.ID{root, cmp.Or(retry.RetryOf, root)}))
 	if err == nil && !slices.ContainsFunc(runs, hasToken) { // A partial retry does not name the run that it copies.
-		runs, err = Fetch(ctx, c, "read the retries of "+string(root), func(s *coordinator.Session) ([]Task, error) {
+		runs, err = fetch(ctx, c, "read the retries of "+string(root), func(s *coordinator.Session) ([]Task, error) {
 			family, err := c.finder.Runs(ctx, s, root)
 			if err != nil {
 				return nil, err
@@ -137,7 +137,7 @@ func (c *Client) originalSubmitTime(ctx context.Context, retry task.Spec, token 
 			for i, run := range family {
 				ids[i] = run.ID
 			}
-			return ReadSpecs(ctx, s, ids, nil)
+			return readSpecs(ctx, s, ids, nil)
 		})
 	}
 	if err != nil {

@@ -81,7 +81,7 @@ func (a *progressCache) fill(ctx context.Context, assignments taskstore.Assignme
 	defer cancel()
 	var mu sync.Mutex // protects the cache's maps
 	var queries errgroup.Group
-	queries.SetLimit(ReadsInFlight)
+	queries.SetLimit(readsInFlight)
 	var remote map[progressKey]task.Progress
 	for instance, at := range ask {
 		if at.Serves() {
@@ -181,8 +181,8 @@ func (h *Handle) progressAt(ctx context.Context, at location) (task.Progress, er
 // Running returns how many of the given tasks are running, and counts each running element of an
 // array. It may read znodes of every worker, so call it at most once per second.
 func (c *Client) Running(ctx context.Context, ids []task.ID) (n int, err error) {
-	return Fetch(ctx, c, "count running tasks", func(s *coordinator.Session) (int, error) {
-		assignments, err := taskstore.Locate(ctx, s, c.master.Holders, ids)
+	return fetch(ctx, c, "count running tasks", func(s *coordinator.Session) (int, error) {
+		assignments, err := taskstore.Locate(ctx, s, c.master.holders, ids)
 		n := 0
 		for _, id := range ids {
 			if o := assignments[id]; o.Elements > 0 {
@@ -226,7 +226,7 @@ func (a *Array) RunningElements(ctx context.Context) (map[int]RunningElement, er
 	}
 	var mu sync.Mutex // protects running
 	var queries errgroup.Group
-	queries.SetLimit(ReadsInFlight)
+	queries.SetLimit(readsInFlight)
 	for _, at := range sources {
 		queries.Go(func() error {
 			all, _ := a.c.askProgress(ctx, at.Place)

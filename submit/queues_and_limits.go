@@ -18,13 +18,13 @@ import (
 // name. The task counts come from the master. If the master does not respond within a second, the
 // "counted" result is false, and queues without settings may be missing.
 func (c *Client) Queues(ctx context.Context) (queues []task.QueueState, counted bool, err error) {
-	err = c.WithSession(ctx, func(s *coordinator.Session) error {
-		settings, err := ReadQueues(ctx, s)
+	err = c.withSession(ctx, func(s *coordinator.Session) error {
+		settings, err := readQueues(ctx, s)
 		if err != nil {
 			return err
 		}
-		states := c.master.CountQueues(ctx, s)
-		queues, counted = MergeQueues(settings, states), states != nil
+		states := c.master.countQueues(ctx, s)
+		queues, counted = mergeQueues(settings, states), states != nil
 		return nil
 	})
 	if err != nil {
@@ -93,13 +93,13 @@ func setQueue(ctx context.Context, s *coordinator.Session, name string, change f
 // Limits returns the cluster-wide concurrency and rate limits, sorted by name. Their usage comes
 // from the master. If the master does not respond within a second, the "counted" result is false.
 func (c *Client) Limits(ctx context.Context) (limits []task.LimitState, counted bool, err error) {
-	err = c.WithSession(ctx, func(s *coordinator.Session) error {
-		names, err := Children(ctx, s, task.LimitsPath)
+	err = c.withSession(ctx, func(s *coordinator.Session) error {
+		names, err := listChildren(ctx, s, task.LimitsPath)
 		if err != nil {
 			return err
 		}
 		slices.Sort(names)
-		limits, counted, err = c.master.ReadLimits(ctx, s, names)
+		limits, counted, err = c.master.readLimits(ctx, s, names)
 		return err
 	})
 	if err != nil {
@@ -146,7 +146,7 @@ func (c *Client) changeLimit(ctx context.Context, verb, name string, change zkre
 	if err := task.CheckLimit(name); err != nil {
 		return fmt.Errorf("submit: %w", err)
 	}
-	if err := c.Loop(zkretry.WriteConflicts...).Run(ctx, change); err != nil {
+	if err := c.writeLoop(zkretry.WriteConflicts...).Run(ctx, change); err != nil {
 		return fmt.Errorf("submit: %s limit %s: %w", verb, name, err)
 	}
 	return nil
@@ -158,11 +158,11 @@ func (c *Client) changeLimit(ctx context.Context, verb, name string, change zkre
 func (c *Client) Owners(ctx context.Context) (all []limits.OwnerState, counted bool, err error) {
 	var bounds map[string]limits.Owner
 	var states []limits.OwnerState
-	err = c.WithSession(ctx, func(s *coordinator.Session) (err error) {
-		if bounds, err = ReadRecords(ctx, s, limits.OwnersPath, limits.ParseOwner); err != nil {
+	err = c.withSession(ctx, func(s *coordinator.Session) (err error) {
+		if bounds, err = readRecords(ctx, s, limits.OwnersPath, limits.ParseOwner); err != nil {
 			return err
 		}
-		counted = c.master.QueryWithin(ctx, s, ShortQueryTimeout, "/owners", &states) == nil
+		counted = c.master.queryWithin(ctx, s, shortQueryTimeout, "/owners", &states) == nil
 		return nil
 	})
 	if err != nil {
@@ -229,9 +229,9 @@ func (c *Client) writeOwnerLimits(ctx context.Context, s *coordinator.Session, n
 // awaitWaitingLimit gives the active master a moment to publish a scope's new limit, so that the limit
 // applies to the caller's next submit.
 func (c *Client) awaitWaitingLimit(ctx context.Context, scope limits.Scope, limit limits.BacklogUsage) {
-	ctx, cancel := context.WithTimeout(ctx, BacklogCatchUp)
+	ctx, cancel := context.WithTimeout(ctx, backlogCatchUp)
 	defer cancel()
-	_ = c.WithSession(ctx, func(s *coordinator.Session) error {
+	_ = c.withSession(ctx, func(s *coordinator.Session) error {
 		if _, leads, err := s.Exists(ctx, task.MasterPath); err != nil || !leads {
 			return err
 		}

@@ -23,10 +23,10 @@ import (
 
 // remoteProgress returns the progress reports in the leases of remote workers.
 func (c *Client) remoteProgress(ctx context.Context) (all map[progressKey]task.Progress, err error) {
-	err = c.WithSession(ctx, func(s *coordinator.Session) error {
-		instances, err := Children(ctx, s, records.LeaseDir)
+	err = c.withSession(ctx, func(s *coordinator.Session) error {
+		instances, err := listChildren(ctx, s, records.LeaseDir)
 		all = make(map[progressKey]task.Progress)
-		for i, got := range GetChildren(ctx, s, records.LeaseDir, instances) {
+		for i, got := range getChildren(ctx, s, records.LeaseDir, instances) {
 			var reports []task.Progress
 			_ = json.Unmarshal(records.ParseLease(got.Bytes).Progress, &reports) // Progress is optional.
 			for _, p := range reports {

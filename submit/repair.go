@@ -30,8 +30,8 @@ type Repairer struct {
 // Repairer returns a Repairer for the client's queue.
 func (c *Client) Repairer() *Repairer { return &Repairer{c, c.Retries()} }
 
-// A call holds what all new tasks of one retry or resume share. It submits them one at a time.
-type call struct {
+// A repairCall holds what all new tasks of one retry or resume share. It submits them one at a time.
+type repairCall struct {
 	*Repairer
 
 	// onlyMissing is true if the call is meant to run only work that has not succeeded.
@@ -50,19 +50,19 @@ type call struct {
 	// ordered caches the result of [Repairer.orderedTasks].
 	ordered map[task.ID][]Task
 
-	// isNewest is set only in a [Series]. It replaces the search for other runs of the scheduled time.
+	// isNewest is set only in a [ResumeSeries]. It replaces the search for other runs of the scheduled time.
 	isNewest func(context.Context) error
 }
 
-func (c *Repairer) newCall(onlyMissing bool) *call {
-	return &call{
+func (c *Repairer) newCall(onlyMissing bool) *repairCall {
+	return &repairCall{
 		Repairer: c, onlyMissing: onlyMissing, ordered: make(map[task.ID][]Task),
 		scheduleRuns: make(map[string][]task.ID), submitted: make(map[task.ID]bool), lastPlanned: make(map[task.ID]task.ID),
 	}
 }
 
 // recordRun notes a new task that may belong to a schedule.
-func (c *call) recordRun(schedule string, h *Handle) {
+func (c *repairCall) recordRun(schedule string, h *Handle) {
 	if schedule != "" && h != nil {
 		c.scheduleRuns[schedule] = append(c.scheduleRuns[schedule], h.ID())
 	}
@@ -91,7 +91,7 @@ func (c *Repairer) Renew(ctx context.Context, after []task.After, renewed map[ta
 	return c.newCall(false).renew(ctx, after, renewed)
 }
 
-func (c *call) renew(ctx context.Context, after []task.After, renewed map[task.ID]task.ID) (now []task.After, why string, err error) {
+func (c *repairCall) renew(ctx context.Context, after []task.After, renewed map[task.ID]task.ID) (now []task.After, why string, err error) {
 	now = slices.Clone(after)
 	ids := make([]task.ID, len(now))
 	for i := range now {

@@ -32,7 +32,7 @@ func (c *Repairer) settled(ctx context.Context, read func() (lookup.Family, erro
 		if run.Status != "" || !run.IsRetry() || run.Elements != nil {
 			continue
 		}
-		if _, err := c.client.DiscardIfAbandoned(ctx, run.ID); err != nil {
+		if _, err := c.client.discardIfAbandoned(ctx, run.ID); err != nil {
 			return nil, err
 		}
 		isOutdated = true // The submit may also have been completed during the wait.

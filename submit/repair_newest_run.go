@@ -85,7 +85,7 @@ func (c *Client) FollowRetries(ctx context.Context, handles []*Handle) error {
 		return err
 	}
 	for i, h := range handles {
-		if h == nil || !IsUnsuccessful(tasks[h.ID()]) {
+		if h == nil || !isUnsuccessful(tasks[h.ID()]) {
 			continue
 		}
 		o, err := c.Repairer().Outcome(ctx, h.ID())
@@ -93,7 +93,7 @@ func (c *Client) FollowRetries(ctx context.Context, handles []*Handle) error {
 			return err
 		}
 		if !o.IsArray && !o.Failed() {
-			handles[i] = c.JoinedHandle(o.Decider)
+			handles[i] = c.joinedHandle(o.Decider)
 		}
 	}
 	return nil
@@ -108,7 +108,7 @@ func (c *Repairer) Newest(ctx context.Context, tasks []Task) ([]Task, error) {
 		return nil, err
 	}
 	for i, t := range tasks {
-		if t.Ended.IsZero() || len(index.LaterRuns(t)) == 0 {
+		if t.Ended.IsZero() || len(index.laterRuns(t)) == 0 {
 			continue
 		}
 		id, err := c.counterpart(ctx, t.ID)
@@ -267,8 +267,8 @@ func (c *Repairer) fullRunOf(ctx context.Context, t Task) (task.ID, error) {
 }
 
 // indexOf returns an index that has the retries of the selected tasks.
-func (c *Repairer) indexOf(ctx context.Context, tasks []Task, selects func(Task) bool) (*RetryIndex, error) {
-	x := new(RetryIndex)
+func (c *Repairer) indexOf(ctx context.Context, tasks []Task, selects func(Task) bool) (*retryIndex, error) {
+	x := new(retryIndex)
 	var oldest task.ID
 	for _, t := range tasks {
 		if selects(t) && (oldest == "" || task.CompareIDs(t.ID, oldest) < 0) {
@@ -278,25 +278,25 @@ func (c *Repairer) indexOf(ctx context.Context, tasks []Task, selects func(Task)
 	if oldest == "" {
 		return x, nil
 	}
-	return Fetch(ctx, c.client, "look for retries", func(s *coordinator.Session) (*RetryIndex, error) {
-		if err := x.AddUnindexed(ctx, s, c.families.Finder, oldest); err != nil {
+	return fetch(ctx, c.client, "look for retries", func(s *coordinator.Session) (*retryIndex, error) {
+		if err := x.addUnindexed(ctx, s, c.families.Finder, oldest); err != nil {
 			return nil, err
 		}
-		return x, x.AddIndexed(ctx, s, tasks, selects)
+		return x, x.addIndexed(ctx, s, tasks, selects)
 	})
 }
 
 // MarkRetried sets RetriedAs on the unsuccessful steps of a workflow that were retried on their own, because the workflow
 // counts those retries. A step that a later run of the workflow has repeated still explains the state of this run.
 func (c *Repairer) MarkRetried(ctx context.Context, steps []Task) error {
-	x, err := c.indexOf(ctx, steps, IsUnsuccessful)
+	x, err := c.indexOf(ctx, steps, isUnsuccessful)
 	if err != nil {
 		return err
 	}
 	var ids []task.ID
 	successors := make([]task.ID, len(steps))
 	for i, t := range steps {
-		if !IsUnsuccessful(t) || len(x.LaterRuns(t)) == 0 {
+		if !isUnsuccessful(t) || len(x.laterRuns(t)) == 0 {
 			continue
 		}
 		if successors[i], err = c.Successor(ctx, t.ID); err != nil {

@@ -28,10 +28,10 @@ func orderedSpecs(run *task.Spec) (specs []*task.Spec) {
 	return specs
 }
 
-// ReplaceBlockers prepares a new run for a scheduled time whose earlier runs were unsuccessful. If such a run, or one
+// replaceBlockers prepares a new run for a scheduled time whose earlier runs were unsuccessful. If such a run, or one
 // of its steps, blocks an order key, its counterpart in the new run becomes its retry, and so takes its place in the
-// order. ReplaceBlockers reports whether it has changed a step.
-func (c *Repairer) ReplaceBlockers(ctx context.Context, run task.Spec, earlier []task.ID) (_ task.Spec, changedStep bool, _ error) {
+// order. replaceBlockers reports whether it has changed a step.
+func (c *Repairer) replaceBlockers(ctx context.Context, run task.Spec, earlier []task.ID) (_ task.Spec, changedStep bool, _ error) {
 	if len(earlier) == 0 || len(orderedSpecs(&run)) == 0 {
 		return run, false, nil
 	}
@@ -81,10 +81,10 @@ func (c *Repairer) placesOf(ctx context.Context, old []Task) (places []retries.P
 	return places, nil
 }
 
-// WithoutBlockedRuns removes the runs that cannot finish before a repair from a schedule's pending runs, which are
+// withoutBlockedRuns removes the runs that cannot finish before a repair from a schedule's pending runs, which are
 // sorted oldest first. They wait for an order key that the repair unblocks, or for a run that does. The overlap
 // policy cannot apply to them, because the repair and those runs would wait for each other.
-func (c *Repairer) WithoutBlockedRuns(ctx context.Context, repair task.Spec, pending []task.ID) (rest []task.ID, _ error) {
+func (c *Repairer) withoutBlockedRuns(ctx context.Context, repair task.Spec, pending []task.ID) (rest []task.ID, _ error) {
 	if len(pending) == 0 {
 		return nil, nil
 	}
@@ -97,7 +97,7 @@ func (c *Repairer) WithoutBlockedRuns(ctx context.Context, repair task.Spec, pen
 
 // withoutRunsBehind removes the runs that wait for a repair with the given places in the order of each key, and the runs
 // that wait for such a run.
-func (c *call) withoutRunsBehind(ctx context.Context, owner string, places map[string]task.ID, pending []task.ID) (rest []task.ID, err error) {
+func (c *repairCall) withoutRunsBehind(ctx context.Context, owner string, places map[string]task.ID, pending []task.ID) (rest []task.ID, err error) {
 	if len(places) == 0 {
 		return pending, nil
 	}
@@ -170,7 +170,7 @@ func orderPosition(spec *task.Spec) task.ID { return cmp.Or(spec.RetryRoot, spec
 // blockerOf returns the task or its newest retry if that run blocks its order key, and otherwise "".
 func (c *Repairer) blockerOf(ctx context.Context, id task.ID) (blocker task.ID, err error) {
 	blocks := false
-	err = c.client.WithSession(ctx, func(s *coordinator.Session) (err error) {
+	err = c.client.withSession(ctx, func(s *coordinator.Session) (err error) {
 		if blocker, err = c.newestFinished(ctx, s, id); err == nil {
 			blocks, err = blocksOrderKey(ctx, s, blocker)
 		}

@@ -77,7 +77,7 @@ func (r *workflowRepair) readRepetitions(ctx context.Context) error {
 		return err
 	}
 	for _, s := range r.steps {
-		if isReusable(s) && len(index.LaterRuns(s.old)) > 0 {
+		if isReusable(s) && len(index.laterRuns(s.old)) > 0 {
 			if err := r.readRepetition(ctx, s); err != nil {
 				return err
 			}
@@ -185,7 +185,7 @@ func (c *Repairer) dataDiffers(ctx context.Context, earlier task.ID, retry Task,
 // mayHaveResults reports whether an element of the given arrays may have a result.
 func (c *Repairer) mayHaveResults(ctx context.Context, ids ...task.ID) (found bool, _ error) {
 	parts := taskstore.Parts{Children: func(name string) bool { return name == taskstore.Results.Name(0) }}
-	err := c.client.WithSession(ctx, func(s *coordinator.Session) error {
+	err := c.client.withSession(ctx, func(s *coordinator.Session) error {
 		arrays, err := taskstore.LoadEach(ctx, s, ids, parts)
 		found = slices.ContainsFunc(arrays, func(t taskstore.Snapshot) bool {
 			isKnown := t.Place == taskstore.Live && t.Counts != nil && t.Counts.HasAllResults()
@@ -199,7 +199,7 @@ func (c *Repairer) mayHaveResults(ctx context.Context, ids ...task.ID) (found bo
 // withNewestInputs makes the retry of a step depend on the retries that have repeated its successful dependencies.
 // An array keeps the source of its items. If the list has changed, the retry is therefore refused, unless it is
 // limited to selected elements, such as the unsuccessful ones. If the source's retry is unfinished, or the client
-// cannot read both lists, the array depends on that retry, and the master compares them; see [call.resubmitFanOut].
+// cannot read both lists, the array depends on that retry, and the master compares them; see [repairCall.resubmitFanOut].
 func (c *Repairer) withNewestInputs(ctx context.Context, spec task.Spec, selectsElements bool) (task.Spec, error) {
 	if spec.StepOf == "" || len(spec.After) == 0 {
 		return spec, nil
@@ -219,7 +219,7 @@ func (c *Repairer) withNewestInputs(ctx context.Context, spec task.Spec, selects
 	}
 	spec.After = slices.Clone(spec.After)
 	for _, input := range inputs {
-		if len(index.LaterRuns(input)) == 0 {
+		if len(index.laterRuns(input)) == 0 {
 			continue
 		}
 		rep, err := c.repetitionOf(ctx, input)

@@ -28,7 +28,7 @@ func (c *Repairer) Resubmit(ctx context.Context, original, spec task.Spec, e Ele
 }
 
 // resubmitSpec implements [Repairer.Resubmit].
-func (c *call) resubmitSpec(ctx context.Context, original, spec task.Spec, e Elements) (*Handle, error) {
+func (c *repairCall) resubmitSpec(ctx context.Context, original, spec task.Spec, e Elements) (*Handle, error) {
 	ctx = caller.Inheriting(ctx) // a retry keeps the owner of the original
 	guards, err := c.scheduleGuards(ctx, &spec, false)
 	if err != nil {
@@ -40,19 +40,19 @@ func (c *call) resubmitSpec(ctx context.Context, original, spec task.Spec, e Ele
 		original.Unique, original.KeyFor = false, 0
 	}
 	if key := original.Key; original.KeyFor != 0 {
-		guards = append(guards, Condition(func(ctx context.Context) error { return c.checkKeyHolder(ctx, key) }))
+		guards = append(guards, newCondition(func(ctx context.Context) error { return c.checkKeyHolder(ctx, key) }))
 	}
 	if spec.Array != nil && concurrencyLimit(spec) > 0 && spec.RetryRoot != "" {
-		guards = append(guards, Condition(func(ctx context.Context) error { return c.checkNoOtherRun(ctx, spec) }))
+		guards = append(guards, newCondition(func(ctx context.Context) error { return c.checkNoOtherRun(ctx, spec) }))
 	}
 	if spec.Array != nil && c.lastPlanned[spec.RetryRoot] != "" {
-		guards = append(guards, Condition(func(ctx context.Context) error { return c.checkPlanIsCurrent(ctx, spec.RetryRoot) }))
+		guards = append(guards, newCondition(func(ctx context.Context) error { return c.checkPlanIsCurrent(ctx, spec.RetryRoot) }))
 	}
 	if spec.Singleton {
 		spec.After, err = c.afterNamesakes(ctx, spec)
 	}
 	if err == nil { // a submit cannot find the original of a partial retry
-		spec, err = c.client.RenewSeal(ctx, spec, original)
+		spec, err = c.client.renewSeal(ctx, spec, original)
 	}
 	if err != nil {
 		return nil, err
@@ -60,7 +60,7 @@ func (c *call) resubmitSpec(ctx context.Context, original, spec task.Spec, e Ele
 	if original.Unique && original.KeyFor == 0 && task.HasKeyNode(original.Key) {
 		spec.Key, spec.Unique = original.Key, true
 	}
-	h, err := c.submit(ctx, spec, e, Options{Guards: guards})
+	h, err := c.submit(ctx, spec, e, submitOptions{Guards: guards})
 	for finished := task.ID(""); ; {
 		used, ok := errors.AsType[*KeyUsedError](err)
 		if !ok {
@@ -74,7 +74,7 @@ func (c *call) resubmitSpec(ctx context.Context, original, spec task.Spec, e Ele
 			spec.Key, spec.Unique = "", false
 		}
 		finished = used.Task
-		h, err = c.submit(ctx, spec, e, Options{Guards: guards})
+		h, err = c.submit(ctx, spec, e, submitOptions{Guards: guards})
 	}
 	if err == nil && h.Joined() && spec.Unique {
 		return nil, keyConflict(h.ID(), spec.Key)
@@ -84,11 +84,11 @@ func (c *call) resubmitSpec(ctx context.Context, original, spec task.Spec, e Ele
 }
 
 // submit submits a task, or an array with the given elements.
-func (c *Repairer) submit(ctx context.Context, spec task.Spec, e Elements, o Options) (*Handle, error) {
+func (c *Repairer) submit(ctx context.Context, spec task.Spec, e Elements, o submitOptions) (*Handle, error) {
 	if spec.Array == nil {
-		return c.client.SubmitOne(ctx, spec, o)
+		return c.client.submitOne(ctx, spec, o)
 	}
-	a, err := c.client.SubmitArrayWith(ctx, spec, e, o)
+	a, err := c.client.submitArrayWith(ctx, spec, e, o)
 	if a == nil {
 		return nil, err
 	}
@@ -97,16 +97,16 @@ func (c *Repairer) submit(ctx context.Context, spec task.Spec, e Elements, o Opt
 
 // resubmitWorkflow submits a new run of the workflow "original". The plan of the spec holds the steps that run
 // again, unless the master is to create the steps.
-func (c *call) resubmitWorkflow(ctx context.Context, original, spec task.Spec, reused []task.ID, hasSteps bool, o Options) (h *Handle, err error) {
+func (c *repairCall) resubmitWorkflow(ctx context.Context, original, spec task.Spec, reused []task.ID, hasSteps bool, o submitOptions) (h *Handle, err error) {
 	// A unique key prevents two concurrent reruns.
 	spec.Key, spec.Unique = "mw:rerun:"+string(spec.RetryRoot), true
 	if original.Unique {
 		spec.Key = original.Key
 	}
 	if hasSteps {
-		h, _, err = c.client.SubmitWorkflowWith(ctx, spec, reused, o)
+		h, _, err = c.client.submitWorkflowWith(ctx, spec, reused, o)
 	} else {
-		h, err = c.client.SubmitOne(ctx, spec, o)
+		h, err = c.client.submitOne(ctx, spec, o)
 	}
 	switch {
 	case err != nil:
@@ -119,7 +119,7 @@ func (c *call) resubmitWorkflow(ctx context.Context, original, spec task.Spec, r
 }
 
 // scheduleGuards returns the guards of a retry's schedule, or an error if one of them already refuses the retry.
-func (c *call) scheduleGuards(ctx context.Context, retry *task.Spec, reusesData bool) ([]Guard, error) {
+func (c *repairCall) scheduleGuards(ctx context.Context, retry *task.Spec, reusesData bool) ([]guard, error) {
 	if retry.Schedule == "" {
 		return nil, nil
 	}
@@ -130,15 +130,15 @@ func (c *call) scheduleGuards(ctx context.Context, retry *task.Spec, reusesData 
 	case err != nil, who.Verified && s.Owner() != retry.Owner && s.Owner() != who.Name: // the name may have passed to another owner
 		return nil, nil
 	}
-	var guards []Guard
+	var guards []guard
 	if c.isNewest != nil {
-		guards = append(guards, Condition(c.isNewest))
+		guards = append(guards, newCondition(c.isNewest))
 	} else if (reusesData || c.onlyMissing) && !retry.ScheduledAt.IsZero() && lookup.IsScheduled(s, retry.ScheduledAt) {
 		isMissing := func(ctx context.Context) error { return c.checkTimeIsMissing(ctx, s, retry, reusesData) }
 		if err := isMissing(ctx); err != nil {
 			return nil, err
 		}
-		guards = append(guards, Condition(isMissing))
+		guards = append(guards, newCondition(isMissing))
 	}
 	if s.Overlap == "" {
 		return guards, nil
@@ -151,8 +151,8 @@ func (c *call) scheduleGuards(ctx context.Context, retry *task.Spec, reusesData 
 }
 
 // claimRun returns the guard of a schedule that forbids overlapping runs. It returns an error while a run of that
-// schedule is unfinished, unless [call.admittedRuns] has that run. It makes the retry wait for such runs.
-func (c *call) claimRun(ctx context.Context, retry *task.Spec) (*RunClaim, error) {
+// schedule is unfinished, unless [repairCall.admittedRuns] has that run. It makes the retry wait for such runs.
+func (c *repairCall) claimRun(ctx context.Context, retry *task.Spec) (*runClaim, error) {
 	own, err := c.admittedRuns(ctx, retry.Schedule)
 	if err != nil {
 		return nil, err
@@ -165,11 +165,11 @@ func (c *call) claimRun(ctx context.Context, retry *task.Spec) (*RunClaim, error
 		retry.Behind = task.NewIDList(ahead...)
 		retry.Expire *= task.Duration(len(own) + 1) // Each earlier run may use its whole time.
 	}
-	return c.client.ClaimRun(ctx, retry.Schedule, func(ctx context.Context, pending []task.ID) error {
+	return c.client.claimRun(ctx, retry.Schedule, func(ctx context.Context, pending []task.ID) error {
 		pending = slices.DeleteFunc(slices.Clone(pending), func(id task.ID) bool { return slices.Contains(own, id) })
 		pending, err := c.outsideOrder(ctx, *retry, pending...)
 		if err == nil {
-			pending, err = c.WithoutBlockedRuns(ctx, *retry, pending)
+			pending, err = c.withoutBlockedRuns(ctx, *retry, pending)
 		}
 		if err == nil && len(pending) > 0 {
 			err = conflictError(fmt.Sprintf("%s has not ended, and the schedule %s allows no overlap", pending[0], retry.Schedule))
@@ -178,17 +178,17 @@ func (c *call) claimRun(ctx context.Context, retry *task.Spec) (*RunClaim, error
 	})
 }
 
-// admittedRuns returns the runs of a schedule that do not prevent a retry: the call's own runs, or in a [Series], all
+// admittedRuns returns the runs of a schedule that do not prevent a retry: the call's own runs, or in a [ResumeSeries], all
 // unfinished runs.
-func (c *call) admittedRuns(ctx context.Context, schedule string) ([]task.ID, error) {
+func (c *repairCall) admittedRuns(ctx context.Context, schedule string) ([]task.ID, error) {
 	if c.isNewest == nil {
 		return c.scheduleRuns[schedule], nil
 	}
-	claim, err := c.client.ClaimRun(ctx, schedule, func(context.Context, []task.ID) error { return nil })
+	claim, err := c.client.claimRun(ctx, schedule, func(context.Context, []task.ID) error { return nil })
 	if err != nil {
 		return nil, err
 	}
-	return claim.Pending(), nil
+	return claim.pendingRuns(), nil
 }
 
 // concurrencyLimit returns how many elements of an array may run concurrently, in total or per worker, or 0.
@@ -209,7 +209,7 @@ func (c *Repairer) checkNoOtherRun(ctx context.Context, retry task.Spec) error {
 }
 
 // checkPlanIsCurrent refuses the resume of an array if another client has added a run since the plan was made.
-func (c *call) checkPlanIsCurrent(ctx context.Context, root task.ID) error {
+func (c *repairCall) checkPlanIsCurrent(ctx context.Context, root task.ID) error {
 	runs, err := c.families.Runs(ctx, root)
 	for _, run := range runs {
 		if task.CompareIDs(run.ID, c.lastPlanned[root]) > 0 {
@@ -221,7 +221,7 @@ func (c *call) checkPlanIsCurrent(ctx context.Context, root task.ID) error {
 
 // checkKeyHolder returns an error if an unfinished task holds the idempotency key.
 func (c *Repairer) checkKeyHolder(ctx context.Context, key string) error {
-	holder, err := c.client.KeyHolder(ctx, key)
+	holder, err := c.client.keyHolder(ctx, key)
 	if holder.ID != "" && holder.Ended.IsZero() {
 		return keyConflict(holder.ID, key)
 	}
@@ -239,7 +239,7 @@ func (c *Repairer) outsideOrder(ctx context.Context, retry task.Spec, ids ...tas
 		return ids, nil
 	}
 	found, err := c.client.SpecsByID(ctx, ids...)
-	return slices.DeleteFunc(slices.Clone(ids), func(id task.ID) bool { return ShareOrderKey(retry, found[id].Spec) }), err
+	return slices.DeleteFunc(slices.Clone(ids), func(id task.ID) bool { return shareOrderKey(retry, found[id].Spec) }), err
 }
 
 // isKeyHeldInOrder reports whether an unfinished task with the same order key holds the spec's idempotency key.
@@ -247,8 +247,8 @@ func (c *Repairer) isKeyHeldInOrder(ctx context.Context, spec task.Spec) (bool, 
 	if spec.OrderKey == "" || !spec.Unique && spec.KeyFor == 0 {
 		return false, nil
 	}
-	holder, err := c.client.KeyHolder(ctx, spec.Key)
-	return holder.Ended.IsZero() && ShareOrderKey(spec, holder.Spec), err
+	holder, err := c.client.keyHolder(ctx, spec.Key)
+	return holder.Ended.IsZero() && shareOrderKey(spec, holder.Spec), err
 }
 
 // A conflictError reports that a retry would run concurrently with a task that excludes it.
@@ -289,7 +289,7 @@ func (c *Repairer) checkTimeIsMissing(ctx context.Context, s task.Schedule, retr
 		}
 		runs.Add(run)
 	}
-	err := c.client.WithSession(ctx, func(s *coordinator.Session) (err error) {
+	err := c.client.withSession(ctx, func(s *coordinator.Session) (err error) {
 		runs.Expired, err = lookup.ReadPastRuns(ctx, s, retry.Schedule)
 		return err
 	})
@@ -326,7 +326,7 @@ func (c *Repairer) afterNamesakes(ctx context.Context, retry task.Spec) ([]task.
 			return nil, err
 		}
 		isListed := slices.Contains(after, task.After{Task: t.ID, If: task.IfAny})
-		if t.Ended.IsZero() && !isListed && !ShareOrderKey(retry, t.Spec) {
+		if t.Ended.IsZero() && !isListed && !shareOrderKey(retry, t.Spec) {
 			namesakes = append(namesakes, t)
 		}
 	}

@@ -130,7 +130,7 @@ func (c *Repairer) readWork(ctx context.Context, ids []task.ID) (map[task.ID]wor
 
 // resumeFunctions is like resumeTasks, but first marks the failed steps in how.From, so that they run again. It removes
 // the marks of the tasks that it does not resume.
-func (c *call) resumeFunctions(ctx context.Context, selected []work, how retries.PlanRequest, report func(Rerun, error)) (map[task.ID]bool, error) {
+func (c *repairCall) resumeFunctions(ctx context.Context, selected []work, how retries.PlanRequest, report func(Rerun, error)) (map[task.ID]bool, error) {
 	if len(how.From) == 0 {
 		return c.resumeTasks(ctx, selected, how, report)
 	}
@@ -204,17 +204,17 @@ func (c *Repairer) withSnapshot(ctx context.Context, id task.ID, use func(*coord
 	return nil
 }
 
-// A Series resumes the runs of one schedule for a backfill. If the schedule forbids overlapping runs, each new run
-// waits for the unfinished runs, like any run of a backfill. A Series is not safe for concurrent use.
-type Series struct{ call *call }
+// A ResumeSeries resumes the runs of one schedule for a backfill. If the schedule forbids overlapping runs, each new run
+// waits for the unfinished runs, like any run of a backfill. It is not safe for concurrent use.
+type ResumeSeries struct{ call *repairCall }
 
-// NewSeries returns a Series that has resumed nothing.
-func (c *Repairer) NewSeries() Series { return Series{c.newCall(true)} }
+// NewSeries returns a ResumeSeries that has resumed nothing.
+func (c *Repairer) NewSeries() ResumeSeries { return ResumeSeries{c.newCall(true)} }
 
 // Resume resumes a workflow that the caller has found to be the newest run of its time. It fails with the error of the
 // isNewest function, which is atomic with the submit and may be called several times. See [Repairer.Workflow] for
 // the other errors.
-func (s Series) Resume(ctx context.Context, id task.ID, how retries.PlanRequest, isNewest func(context.Context) error) (Rerun, error) {
+func (s ResumeSeries) Resume(ctx context.Context, id task.ID, how retries.PlanRequest, isNewest func(context.Context) error) (Rerun, error) {
 	s.call.isNewest = isNewest
 	return s.call.rerunWorkflow(ctx, id, how)
 }

@@ -37,7 +37,7 @@ type lineage struct {
 }
 
 // resumeTasks resumes tasks that are not steps. It returns the first runs of the families that run again.
-func (c *call) resumeTasks(ctx context.Context, selected []work, how retries.PlanRequest, report func(Rerun, error)) (map[task.ID]bool, error) {
+func (c *repairCall) resumeTasks(ctx context.Context, selected []work, how retries.PlanRequest, report func(Rerun, error)) (map[task.ID]bool, error) {
 	covered := make(map[task.ID]bool)
 	if len(selected) == 0 {
 		return covered, nil
@@ -171,8 +171,8 @@ func (c *Repairer) readNode(ctx context.Context, l *lineage, byRun map[task.ID]*
 }
 
 // submitPlanned retries the given runs in order.
-func (c *call) submitPlanned(ctx context.Context, ids []task.ID, planned map[task.ID]*lineage, how retries.PlanRequest, report func(Rerun, error)) error {
-	r := retrier{call: c, matched: true, changes: how.Changes, planned: planned, retries: make(map[task.ID]task.ID), partial: make(map[task.ID]task.ID)}
+func (c *repairCall) submitPlanned(ctx context.Context, ids []task.ID, planned map[task.ID]*lineage, how retries.PlanRequest, report func(Rerun, error)) error {
+	r := retrier{repairCall: c, matched: true, changes: how.Changes, planned: planned, retries: make(map[task.ID]task.ID), partial: make(map[task.ID]task.ID)}
 	r.steps = newStepResolver(c.Repairer)
 	submitted := false
 	r.report = func(of task.ID, as *Handle, err error) error {

@@ -48,7 +48,7 @@ type RetryTargets struct {
 // reported if another retry of the same call includes those elements.
 func (c *Repairer) Retry(ctx context.Context, targets RetryTargets, report func(Rerun, error) error) error {
 	ctx = caller.Inheriting(ctx) // A retry keeps the owner of the original.
-	r := retrier{call: c.newCall(targets.Matched), matched: targets.Matched, changes: targets.Changes, retries: make(map[task.ID]task.ID), partial: make(map[task.ID]task.ID)}
+	r := retrier{repairCall: c.newCall(targets.Matched), matched: targets.Matched, changes: targets.Changes, retries: make(map[task.ID]task.ID), partial: make(map[task.ID]task.ID)}
 	r.steps, r.plans = newStepResolver(c), make(map[task.ID][]retries.Decision)
 	r.report = func(target task.ID, as *Handle, refusal error) error {
 		return report(Rerun{Of: target, As: as, Plan: r.plans[target]}, refusal)
@@ -122,7 +122,7 @@ func RetrySpec(t Task) (task.Spec, error) {
 
 // A retrier holds the state of one call of [Repairer.Retry].
 type retrier struct {
-	*call
+	*repairCall
 	report  func(of task.ID, as *Handle, err error) error
 	matched bool
 	steps   *stepResolver
@@ -290,7 +290,7 @@ func (r *retrier) resubmitArray(ctx context.Context, id task.ID, spec task.Spec)
 
 // resubmitFanOut submits the retry of a whole fan-out whose source has been retried. The retry has no items.
 // When the source has finished, the master compares the new list with the old list.
-func (c *call) resubmitFanOut(ctx context.Context, a *Array, spec task.Spec) (h *Handle, err error) {
+func (c *repairCall) resubmitFanOut(ctx context.Context, a *Array, spec task.Spec) (h *Handle, err error) {
 	if concurrencyLimit(spec) > 0 {
 		err = c.checkNoOtherRun(ctx, spec)
 	}
@@ -331,7 +331,7 @@ func (r *retrier) prepare(ctx context.Context, t Task) (task.Spec, error) {
 }
 
 // renewDependencies replaces each dependency of a retry that was itself retried.
-func (c *call) renewDependencies(ctx context.Context, spec task.Spec, renewed map[task.ID]task.ID) (_ task.Spec, err error) {
+func (c *repairCall) renewDependencies(ctx context.Context, spec task.Spec, renewed map[task.ID]task.ID) (_ task.Spec, err error) {
 	if len(spec.After) == 0 {
 		return spec, nil
 	}

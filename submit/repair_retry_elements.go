@@ -90,7 +90,7 @@ func (c *Repairer) RetryElements(ctx context.Context, s *ElementSelection, chang
 }
 
 // resubmitElements submits a retry of the selected elements of the run "old".
-func (c *call) resubmitElements(ctx context.Context, a *Array, ranges []array.Range, spec task.Spec, old retries.Run) (*Handle, error) {
+func (c *repairCall) resubmitElements(ctx context.Context, a *Array, ranges []array.Range, spec task.Spec, old retries.Run) (*Handle, error) {
 	whole, err := c.wholeFamily(ctx, old)
 	if err != nil {
 		return nil, fmt.Errorf("retry %s: %w", a.ID(), err)

@@ -32,7 +32,7 @@ func (c *Repairer) Workflow(ctx context.Context, id task.ID, how retries.PlanReq
 }
 
 // rerunWorkflow implements [Repairer.Workflow].
-func (c *call) rerunWorkflow(ctx context.Context, id task.ID, how retries.PlanRequest) (Rerun, error) {
+func (c *repairCall) rerunWorkflow(ctx context.Context, id task.ID, how retries.PlanRequest) (Rerun, error) {
 	r, rerun := &workflowRepair{c: c.Repairer, PlanRequest: how}, Rerun{Of: id}
 	if r.Renewed == nil {
 		r.Renewed = make(map[task.ID]task.ID)
@@ -61,7 +61,7 @@ func (c *call) rerunWorkflow(ctx context.Context, id task.ID, how retries.PlanRe
 	if err != nil || r.DryRun {
 		return rerun, err
 	}
-	rerun.As, err = c.resubmitWorkflow(ctx, r.old.Spec, spec, r.reused, len(r.steps) > 0, Options{Guards: guards, StepKey: r.key})
+	rerun.As, err = c.resubmitWorkflow(ctx, r.old.Spec, spec, r.reused, len(r.steps) > 0, submitOptions{Guards: guards, StepKey: r.key})
 	return rerun, err
 }
 
@@ -290,7 +290,7 @@ func (c *Repairer) unfinishedRunError(ctx context.Context, id task.ID) error {
 
 // mayHaveJournal reports whether a retry of an unsuccessful step could repeat the steps of a durable function.
 func (c *Repairer) mayHaveJournal(ctx context.Context, steps []Task) (found bool) {
-	err := c.client.WithSession(ctx, func(s *coordinator.Session) (err error) {
+	err := c.client.withSession(ctx, func(s *coordinator.Session) (err error) {
 		for _, t := range steps {
 			if !found && err == nil && t.State != string(task.StatusDone) && t.Attempts > 0 {
 				found, err = durable.HasJournal(ctx, s, t.ID, &t.Spec)

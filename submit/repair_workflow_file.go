@@ -36,7 +36,7 @@ func (r *workflowRepair) authorizeFile(ctx context.Context) (err error) {
 	case !isSealed:
 		return nil
 	}
-	if r.key, err = r.c.client.SealKey(ctx); err != nil {
+	if r.key, err = r.c.client.sealKey(ctx); err != nil {
 		return err
 	}
 	isForeign := func(s task.Spec) bool { return s.Owner != old.Owner || r.key.Verify(s) != nil }
@@ -195,7 +195,7 @@ func (r *workflowRepair) replaceEdges(s *repairStep) (same bool) {
 // compare describes how the file changes the work of a step. It returns "" if the old results stay valid.
 func (r *workflowRepair) compare(ctx context.Context, s *repairStep) (change string, err error) {
 	const unknown = "the history has not kept its definition"
-	spec, err := r.c.client.Shrink(ctx, s.file.Spec.WithParams(r.comparedParams(s)))
+	spec, err := r.c.client.shrink(ctx, s.file.Spec.WithParams(r.comparedParams(s)))
 	switch {
 	case err != nil || s.old.SpecGone:
 		return unknown, err
@@ -212,14 +212,14 @@ func (r *workflowRepair) compare(ctx context.Context, s *repairStep) (change str
 		return "", err
 	}
 	stored, given := Elements{Chosen: ranges}, Elements{Values: s.file.Values, Chosen: workflow.Ranges(s.file.Chosen)}
-	if stored.Values, err = StoredValues(ctx, a); err != nil {
+	if stored.Values, err = storedValues(ctx, a); err != nil {
 		return "", err
 	}
 	if len(given.Chosen) == 0 {
 		given.Chosen = workflow.Ranges([][2]int{{0, spec.Array.Count - 1}})
 	}
-	before, storedErr := DigestElements(stored)
-	after, err := DigestElements(given)
+	before, storedErr := digestElements(stored)
+	after, err := digestElements(given)
 	if before != after {
 		change = "elements changed"
 	}

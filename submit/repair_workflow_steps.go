@@ -144,12 +144,12 @@ func (r *workflowRepair) readEdges(ctx context.Context) error {
 }
 
 func (r *workflowRepair) readHolds(ctx context.Context) error {
-	steps := slices.DeleteFunc(slices.Clone(r.steps), func(s *repairStep) bool { return !IsUnsuccessful(s.old) })
+	steps := slices.DeleteFunc(slices.Clone(r.steps), func(s *repairStep) bool { return !isUnsuccessful(s.old) })
 	ids := make([]task.ID, len(steps))
 	for i, s := range steps {
 		ids[i] = s.old.ID
 	}
-	return r.c.client.WithSession(ctx, func(s *coordinator.Session) error {
+	return r.c.client.withSession(ctx, func(s *coordinator.Session) error {
 		found, err := taskstore.LoadEach(ctx, s, ids, taskstore.Parts{Children: func(name string) bool { return name == task.HeldName }})
 		for i, t := range found {
 			data, exists := t.Children[task.HeldName]

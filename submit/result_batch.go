@@ -24,7 +24,7 @@ type SpecFunc func(index int, spec *task.Spec, submitted time.Time)
 // usually includes its spec, which ResultEach passes to onSpec.
 func (c *Client) ResultEach(ctx context.Context, handles []*Handle, onSpec SpecFunc) ([]ResultOrError, error) {
 	b := resultBatch{handles: handles, results: make([]ResultOrError, len(handles)), onSpec: onSpec}
-	err := c.WithSession(ctx, func(s *coordinator.Session) error {
+	err := c.withSession(ctx, func(s *coordinator.Session) error {
 		gen, err := c.creator.currentGeneration(ctx, s)
 		if err != nil {
 			return err
@@ -34,7 +34,7 @@ func (c *Client) ResultEach(ctx context.Context, handles []*Handle, onSpec SpecF
 	if err != nil {
 		return nil, err
 	}
-	return b.results, async.Each(ctx, ReadsInFlight, b.unusual, func(ctx context.Context, i int) error {
+	return b.results, async.Each(ctx, readsInFlight, b.unusual, func(ctx context.Context, i int) error {
 		b.results[i].Result, b.results[i].Err = handles[i].Result(ctx)
 		return nil
 	})

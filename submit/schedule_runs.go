@@ -35,10 +35,10 @@ func (c *Client) SubmitExtraRun(ctx context.Context, s Schedule, run ExtraRun) (
 // is atomic with the submit, with respect to other calls of this method and to resumes. It may be called several
 // times.
 func (c *Client) SubmitExtraRunIf(ctx context.Context, s Schedule, run ExtraRun, holds func(context.Context) error) (*Handle, error) {
-	return c.submitExtraRun(ctx, s, run, Condition(holds))
+	return c.submitExtraRun(ctx, s, run, newCondition(holds))
 }
 
-func (c *Client) submitExtraRun(ctx context.Context, s Schedule, run ExtraRun, guards ...Guard) (*Handle, error) {
+func (c *Client) submitExtraRun(ctx context.Context, s Schedule, run ExtraRun, guards ...guard) (*Handle, error) {
 	if run.At.IsZero() {
 		run.At = time.Now().Truncate(time.Second)
 	}
@@ -69,10 +69,10 @@ func (c *Client) submitExtraRun(ctx context.Context, s Schedule, run ExtraRun, g
 
 // submitClaimedRun submits a run under the schedule's overlap policy. A queued run lists the unfinished runs in its
 // sealed spec, so the error is errScheduleChanged if another run is submitted in the meantime.
-func (c *Client) submitClaimedRun(ctx context.Context, schedule string, spec task.Spec, queue bool, guards []Guard) (*Handle, error) {
+func (c *Client) submitClaimedRun(ctx context.Context, schedule string, spec task.Spec, queue bool, guards []guard) (*Handle, error) {
 	var awaited []task.ID
 	isSealed := false
-	claim, err := c.ClaimRun(ctx, schedule, func(_ context.Context, pending []task.ID) error {
+	claim, err := c.claimRun(ctx, schedule, func(_ context.Context, pending []task.ID) error {
 		if len(pending) > 0 && !queue || len(pending) >= task.MaxAfter {
 			return &RunningError{schedule, pending[0]}
 		}
@@ -84,8 +84,8 @@ func (c *Client) submitClaimedRun(ctx context.Context, schedule string, spec tas
 	if err != nil {
 		return nil, err
 	}
-	awaited, isSealed = claim.Pending(), true
-	ahead, err := c.Repairer().WithoutBlockedRuns(ctx, spec, awaited)
+	awaited, isSealed = claim.pendingRuns(), true
+	ahead, err := c.Repairer().withoutBlockedRuns(ctx, spec, awaited)
 	if err == nil {
 		spec, err = c.extendExpiry(ctx, spec, ahead)
 	}
@@ -107,13 +107,13 @@ func (c *Client) extendExpiry(ctx context.Context, spec task.Spec, ahead []task.
 	return spec, err
 }
 
-// replaceBlockers applies [Repairer.ReplaceBlockers] to a run, and keeps its valid seals valid.
+// replaceBlockers applies [Repairer.replaceBlockers] to a run, and keeps its valid seals valid.
 func (c *Client) replaceBlockers(ctx context.Context, spec task.Spec, earlier []task.ID) (task.Spec, error) {
-	changed, changedStep, err := c.Repairer().ReplaceBlockers(ctx, spec, earlier)
+	changed, changedStep, err := c.Repairer().replaceBlockers(ctx, spec, earlier)
 	if err != nil || !changedStep || spec.Seal == "" {
 		return changed, err
 	}
-	key, err := c.SealKey(ctx)
+	key, err := c.sealKey(ctx)
 	if errors.Is(err, coordinator.ErrNoAuth) {
 		return spec, errors.New("the schedule has a verified owner, so repairing its blocked order key requires a token")
 	}
@@ -140,7 +140,7 @@ func (c *Client) overrideParams(ctx context.Context, spec task.Spec, params map[
 	if err != nil || spec.Seal == "" {
 		return changed, err
 	}
-	key, err := c.SealKey(ctx)
+	key, err := c.sealKey(ctx)
 	if errors.Is(err, coordinator.ErrNoAuth) {
 		return spec, errors.New("the schedule has a verified owner, so changing its parameters requires a token")
 	}
@@ -149,16 +149,16 @@ func (c *Client) overrideParams(ctx context.Context, spec task.Spec, params map[
 
 // submitBehind submits a run that waits for the given runs, which must be sorted oldest first.
 // Waiting for the newest run is not enough, because cancelling that run ends it immediately.
-func (c *Client) submitBehind(ctx context.Context, spec task.Spec, runs []task.ID, guards ...Guard) (h *Handle, err error) {
+func (c *Client) submitBehind(ctx context.Context, spec task.Spec, runs []task.ID, guards ...guard) (h *Handle, err error) {
 	if last := len(runs) - 1; last >= 0 {
 		chained := spec
 		chained.After = append(slices.Clip(spec.After), task.After{Task: runs[last], If: task.IfAny})
 		chained.Behind = task.NewIDList(runs[:last]...)
-		if spec, err = c.RenewSeal(ctx, chained, spec); err != nil {
+		if spec, err = c.renewSeal(ctx, chained, spec); err != nil {
 			return nil, fmt.Errorf("submit: run schedule %s: %w", spec.Schedule, err)
 		}
 	}
-	return c.SubmitOne(caller.Inheriting(ctx), spec, Options{Guards: guards})
+	return c.submitOne(caller.Inheriting(ctx), spec, submitOptions{Guards: guards})
 }
 
 // recordRun adds a task to the runs of a schedule, so that the overlap policy applies to it.
@@ -173,7 +173,7 @@ func (c *Client) recordRun(ctx context.Context, schedule string, id task.ID) err
 		case record.Overlap == "":
 			runs = nil
 		}
-		return c.WithSession(ctx, func(s *coordinator.Session) error {
+		return c.withSession(ctx, func(s *coordinator.Session) error {
 			pending, err := lookup.TrimFinished(ctx, s, runs)
 			pending = append(slices.Clone(pending), id)
 			slices.SortFunc(pending, task.CompareIDs) // another client may have recorded a newer run

@@ -68,8 +68,8 @@ func newSchedule(name string, data []byte, stat coordinator.Stat, times int) Sch
 
 // Schedules returns all schedules, sorted by name, each with its next run time.
 func (c *Client) Schedules(ctx context.Context) (all []Schedule, err error) {
-	return Fetch(ctx, c, "list schedules", func(s *coordinator.Session) ([]Schedule, error) {
-		names, err := Children(ctx, s, task.SchedulesPath)
+	return fetch(ctx, c, "list schedules", func(s *coordinator.Session) ([]Schedule, error) {
+		names, err := listChildren(ctx, s, task.SchedulesPath)
 		if err != nil {
 			return nil, err
 		}
@@ -81,7 +81,7 @@ func (c *Client) Schedules(ctx context.Context) (all []Schedule, err error) {
 // Schedule returns one schedule with its next five run times. The error wraps [ErrNoSchedule] if
 // the schedule does not exist.
 func (c *Client) Schedule(ctx context.Context, name string) (Schedule, error) {
-	return Fetch(ctx, c, fmt.Sprintf("%.100q", name), func(s *coordinator.Session) (Schedule, error) {
+	return fetch(ctx, c, fmt.Sprintf("%.100q", name), func(s *coordinator.Session) (Schedule, error) {
 		all, err := readSchedules(ctx, s, []string{name}, nextTimes)
 		if len(all) == 0 {
 			return Schedule{}, cmp.Or(err, ErrNoSchedule)
@@ -93,13 +93,13 @@ func (c *Client) Schedule(ctx context.Context, name string) (Schedule, error) {
 // scheduleRecord reads a schedule's record. A record that is invalid or unreadable is returned as far as it can be
 // parsed. The error wraps [ErrNoSchedule] if the schedule does not exist.
 func (c *Client) scheduleRecord(ctx context.Context, name string) (task.Schedule, error) {
-	return Fetch(ctx, c, fmt.Sprintf("%.100q", name), func(s *coordinator.Session) (task.Schedule, error) {
+	return fetch(ctx, c, fmt.Sprintf("%.100q", name), func(s *coordinator.Session) (task.Schedule, error) {
 		data, _, err := s.Get(ctx, task.SchedulePath(name))
 		if errors.Is(err, coordinator.ErrNoNode) {
 			return task.Schedule{}, ErrNoSchedule
 		}
 		record, _ := task.ParseSchedule(data)
-		return record, IgnoreUnreadable(err)
+		return record, ignoreUnreadable(err)
 	})
 }
 
@@ -111,7 +111,7 @@ func readSchedules(ctx context.Context, s *coordinator.Session, names []string, 
 		return nil, err
 	}
 	all := make([]Schedule, 0, len(names))
-	for i, got := range GetChildren(ctx, s, task.SchedulesPath, names) {
+	for i, got := range getChildren(ctx, s, task.SchedulesPath, names) {
 		switch {
 		case got.Err == nil:
 			all = append(all, newSchedule(names[i], got.Bytes, got.Stat, times))
@@ -127,7 +127,7 @@ func readSchedules(ctx context.Context, s *coordinator.Session, names []string, 
 			ids = append(ids, s.Task)
 		}
 	}
-	tasks, err := LoadTasks(ctx, s, ids, assignments, WithLast)
+	tasks, err := loadTasks(ctx, s, ids, assignments, withLast)
 	if err != nil {
 		return nil, err
 	}
@@ -177,7 +177,7 @@ func (c *Client) SetSchedule(ctx context.Context, name string, change func(s *ta
 		}
 		spec, _ := task.ParseSpec([]byte(now.Spec))
 		if !now.Paused && now.Spec != before.Spec { // A master that lacks a capability would fail every run.
-			if _, err := c.CheckMasterSupports(ctx, s, spec.Requires); err != nil {
+			if _, err := c.checkMasterSupports(ctx, s, spec.Requires); err != nil {
 				return err
 			}
 		}
@@ -203,7 +203,7 @@ var errScheduleChanged = errors.New("submit: the schedule was changed concurrent
 func writeSchedule(ctx context.Context, s *coordinator.Session, name string, data []byte, version int32, exists bool) error {
 	write := coordinator.SetOp(task.SchedulePath(name), data, version)
 	if !exists {
-		names, err := Children(ctx, s, task.SchedulesPath)
+		names, err := listChildren(ctx, s, task.SchedulesPath)
 		if err != nil {
 			return err
 		}
@@ -228,7 +228,7 @@ func writeSchedule(ctx context.Context, s *coordinator.Session, name string, dat
 // DeleteSchedule deletes a schedule. Tasks that the schedule has created are not affected. The
 // error wraps [ErrNoSchedule] if the schedule does not exist.
 func (c *Client) DeleteSchedule(ctx context.Context, name string) error {
-	err := c.Delete(ctx, task.SchedulePath(name), ErrNoSchedule)
+	err := c.deleteZnode(ctx, task.SchedulePath(name), ErrNoSchedule)
 	if err != nil {
 		return fmt.Errorf("submit: delete schedule %.100q: %w", name, err)
 	}
@@ -266,7 +266,7 @@ func (c *Client) SealSchedule(ctx context.Context, name string, s task.Schedule)
 	if err := s.Validate(); err != nil {
 		return s, fmt.Errorf("submit: schedule %s: %w", name, err)
 	}
-	key, err := c.SealKey(ctx)
+	key, err := c.sealKey(ctx)
 	if err != nil {
 		return s, err
 	}
@@ -275,13 +275,13 @@ func (c *Client) SealSchedule(ctx context.Context, name string, s task.Schedule)
 
 // WebhookStore returns the cluster's allowed hosts and webhook deliveries.
 func (c *Client) WebhookStore() webhooks.Store {
-	return webhooks.Store{WithSession: c.WithSession}
+	return webhooks.Store{WithSession: c.withSession}
 }
 
 // checkWebhooks returns an error unless the cluster can deliver the webhooks of a schedule's spec.
 func (c *Client) checkWebhooks(ctx context.Context, s *coordinator.Session, data task.Inline) error {
 	spec, _ := task.ParseSpec([]byte(data)) // the schedule has been validated
-	hosts := AppendWebhookHosts(nil, &spec)
+	hosts := appendWebhookHosts(nil, &spec)
 	if len(hosts) == 0 {
 		return nil
 	}

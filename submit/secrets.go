@@ -110,7 +110,7 @@ func (c *Client) RemoveSecret(ctx context.Context, name string) error {
 	if err := checkSecretPath(owner, name); err != nil {
 		return fmt.Errorf("submit: %w", err)
 	}
-	err := c.Delete(ctx, secret.Path(owner, name), ErrNoSecret)
+	err := c.deleteZnode(ctx, secret.Path(owner, name), ErrNoSecret)
 	switch {
 	case err == nil:
 		return nil
@@ -122,10 +122,10 @@ func (c *Client) RemoveSecret(ctx context.Context, name string) error {
 
 // Secrets lists the secrets that the caller's tasks can use, sorted by name.
 func (c *Client) Secrets(ctx context.Context) (all []Secret, err error) {
-	return Fetch(ctx, c, "list secrets", func(s *coordinator.Session) ([]Secret, error) {
+	return fetch(ctx, c, "list secrets", func(s *coordinator.Session) ([]Secret, error) {
 		all := []Secret{}
 		for _, owner := range slices.Compact([]string{secretOwner(ctx), ""}) {
-			names, err := Children(ctx, s, secret.Dir(owner))
+			names, err := listChildren(ctx, s, secret.Dir(owner))
 			if err != nil {
 				return nil, err
 			}
@@ -148,7 +148,7 @@ func (c *Client) Secrets(ctx context.Context) (all []Secret, err error) {
 
 // EnvironmentKey returns the public key that encrypts [task.Spec].EncryptedEnv.
 func (c *Client) EnvironmentKey(ctx context.Context) (key []byte, err error) {
-	err = c.WithSession(ctx, func(s *coordinator.Session) error {
+	err = c.withSession(ctx, func(s *coordinator.Session) error {
 		if err := c.ensureACLs(ctx, s); err != nil {
 			return err
 		}

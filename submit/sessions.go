@@ -15,10 +15,10 @@ import (
 // worker serves.
 var ErrNoQueue = errors.New("submit: no queue")
 
-// WithSession calls the "read" function with a live session. If the session is lost or the service
+// withSession calls the "read" function with a live session. If the session is lost or the service
 // is temporarily unavailable, it retries until ctx is done. The function must therefore be
 // idempotent.
-func (c *Client) WithSession(ctx context.Context, read func(*coordinator.Session) error) error {
+func (c *Client) withSession(ctx context.Context, read func(*coordinator.Session) error) error {
 	pause := newBackoff()
 	for {
 		s, err := c.sessions.Session(ctx)
@@ -38,13 +38,13 @@ func (c *Client) WithSession(ctx context.Context, read func(*coordinator.Session
 	}
 }
 
-// Fetch is like [Client.WithSession] for a function with a result. An error gets the "what" parameter as its prefix.
-func Fetch[T any](ctx context.Context, c *Client, what string, read func(*coordinator.Session) (T, error)) (T, error) {
-	return fetch(ctx, c.WithSession, what, read)
+// fetch is like [Client.withSession] for a function with a result. An error gets the "what" parameter as its prefix.
+func fetch[T any](ctx context.Context, c *Client, what string, read func(*coordinator.Session) (T, error)) (T, error) {
+	return fetchWith(ctx, c.withSession, what, read)
 }
 
-// fetch implements [Fetch] for a client or a handle.
-func fetch[T any](
+// fetchWith implements [fetch] for a client or a handle.
+func fetchWith[T any](
 	ctx context.Context, withSession func(context.Context, func(*coordinator.Session) error) error,
 	what string, read func(*coordinator.Session) (T, error),
 ) (T, error) {
@@ -59,20 +59,20 @@ func fetch[T any](
 	return value, nil
 }
 
-// Update is like WithSession, but also repeats the idempotent write after a lost reply or one of the given conflicts.
+// Update is like withSession, but also repeats the idempotent write after a lost reply or one of the given conflicts.
 // After a lost reply, every error wraps [coordinator.ErrUnknownOutcome].
 func (c *Client) Update(ctx context.Context, conflicts []error, write func(*coordinator.Session) error) error {
-	return c.Loop(conflicts...).Do(ctx, write)
+	return c.writeLoop(conflicts...).Do(ctx, write)
 }
 
-// Delete deletes a znode as [Client.Update] would, or returns the "missing" error.
-func (c *Client) Delete(ctx context.Context, path string, missing error) error {
-	return c.Loop().Run(ctx, zkretry.Deletion(ctx, path, missing))
+// deleteZnode deletes a znode as [Client.Update] would, or returns the "missing" error.
+func (c *Client) deleteZnode(ctx context.Context, path string, missing error) error {
+	return c.writeLoop().Run(ctx, zkretry.Deletion(ctx, path, missing))
 }
 
-// Loop returns the loop of [Client.Update].
-func (c *Client) Loop(conflicts ...error) zkretry.Loop {
-	return zkretry.Loop{WithSession: c.WithSession, RetryOn: conflicts, Persistent: true}
+// writeLoop returns the loop of [Client.Update].
+func (c *Client) writeLoop(conflicts ...error) zkretry.Loop {
+	return zkretry.Loop{WithSession: c.withSession, RetryOn: conflicts, Persistent: true}
 }
 
 // checkChroot returns [ErrNoQueue] if the chroot does not exist. A positive result is cached.
@@ -125,8 +125,8 @@ func newBackoff() coordinator.Backoff {
 	return coordinator.Backoff{First: 10 * time.Millisecond, Most: time.Second}
 }
 
-// Children lists a znode's children. A missing znode has no children.
-func Children(ctx context.Context, s *coordinator.Session, path string) ([]string, error) {
+// listChildren lists a znode's children. A missing znode has no children.
+func listChildren(ctx context.Context, s *coordinator.Session, path string) ([]string, error) {
 	names, _, err := s.Children(ctx, path)
 	if errors.Is(err, coordinator.ErrNoNode) {
 		return nil, nil
@@ -134,8 +134,8 @@ func Children(ctx context.Context, s *coordinator.Session, path string) ([]strin
 	return names, err
 }
 
-// GetChildren reads the data of the named children of a znode.
-func GetChildren(ctx context.Context, s *coordinator.Session, parent string, names []string) []coordinator.Got {
+// getChildren reads the data of the named children of a znode.
+func getChildren(ctx context.Context, s *coordinator.Session, parent string, names []string) []coordinator.Got {
 	paths := make([]string, len(names))
 	for i, name := range names {
 		paths[i] = parent + "/" + name
@@ -143,20 +143,20 @@ func GetChildren(ctx context.Context, s *coordinator.Session, parent string, nam
 	return s.GetEach(ctx, paths)
 }
 
-// IgnoreUnreadable returns nil if err means that a znode is missing or access is denied. Otherwise
+// ignoreUnreadable returns nil if err means that a znode is missing or access is denied. Otherwise
 // it returns err.
-func IgnoreUnreadable(err error) error {
+func ignoreUnreadable(err error) error {
 	if errors.Is(err, coordinator.ErrNoNode) || errors.Is(err, coordinator.ErrNoAuth) {
 		return nil
 	}
 	return err
 }
 
-// ReadRecords parses the data of all children of a znode, by name.
-func ReadRecords[T any](ctx context.Context, s *coordinator.Session, parent string, parse func([]byte) T) (map[string]T, error) {
-	names, err := Children(ctx, s, parent)
+// readRecords parses the data of all children of a znode, by name.
+func readRecords[T any](ctx context.Context, s *coordinator.Session, parent string, parse func([]byte) T) (map[string]T, error) {
+	names, err := listChildren(ctx, s, parent)
 	records := make(map[string]T)
-	for i, got := range GetChildren(ctx, s, parent, names) {
+	for i, got := range getChildren(ctx, s, parent, names) {
 		if got.Err == nil {
 			records[names[i]] = parse(got.Bytes)
 		} else if !errors.Is(got.Err, coordinator.ErrNoNode) {

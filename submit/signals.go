@@ -47,7 +47,7 @@ func (c *Client) SignalCommands(ctx context.Context, id task.ID, positions []arr
 func (c *Client) requestFromWorkers(ctx context.Context, id task.ID, positions []array.Range, r records.SignalRequest) (total records.SignalAnswer, err error) {
 	for try := 1; err == nil; try++ {
 		var requests map[string]records.SignalRequest
-		if err = c.WithSession(ctx, func(s *coordinator.Session) (err error) {
+		if err = c.withSession(ctx, func(s *coordinator.Session) (err error) {
 			requests, err = c.signalRequests(ctx, s, id, positions, r)
 			return err
 		}); err != nil {
@@ -65,7 +65,7 @@ func (c *Client) requestFromWorkers(ctx context.Context, id task.ID, positions [
 
 // signalRequests returns one request for each worker instance that holds a selected part of the task.
 func (c *Client) signalRequests(ctx context.Context, s *coordinator.Session, id task.ID, positions []array.Range, r records.SignalRequest) (map[string]records.SignalRequest, error) {
-	workers, err := taskstore.BusyWorkers(ctx, s, c.master.Holders, id)
+	workers, err := taskstore.BusyWorkers(ctx, s, c.master.holders, id)
 	holders := make(map[task.ID]string)
 	for _, w := range workers {
 		for _, name := range w.Units {
@@ -98,7 +98,7 @@ func (c *Client) signalRequests(ctx context.Context, s *coordinator.Session, id 
 func (c *Client) sendSignalRequests(ctx context.Context, requests map[string]records.SignalRequest) (total records.SignalAnswer, err error) {
 	var mu sync.Mutex // protects total
 	var g errgroup.Group
-	g.SetLimit(ReadsInFlight)
+	g.SetLimit(readsInFlight)
 	for instance, r := range requests {
 		g.Go(func() error {
 			answer, err := c.askWorkerToSignal(ctx, instance, r)
@@ -157,7 +157,7 @@ func (c *Client) askWorkerToSignal(ctx context.Context, instance string, r recor
 		err = zkretry.Unfinished(err)
 		cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
 		defer cancel()
-		_ = c.WithSession(cleanup, func(s *coordinator.Session) error {
+		_ = c.withSession(cleanup, func(s *coordinator.Session) error {
 			return updateSignalRequests(cleanup, s, instance, func(all []records.SignalRequest) []records.SignalRequest { return slices.DeleteFunc(all, isOwn) })
 		})
 	}
@@ -170,7 +170,7 @@ func (c *Client) askWorkerToSignal(ctx context.Context, instance string, r recor
 func checkWorkerSignals(ctx context.Context, s *coordinator.Session, instance string, r records.SignalRequest) error {
 	data, _, err := s.Get(ctx, task.WorkerPath(instance))
 	if errors.Is(err, coordinator.ErrNoNode) {
-		if w, _ := LoadWorker(ctx, s, instance); w.LostAfter > 0 {
+		if w, _ := loadWorker(ctx, s, instance); w.LostAfter > 0 {
 			return fmt.Errorf("%w: the worker %s is disconnected; try again when it has returned", records.ErrSignalRefused, instance)
 		}
 	}
@@ -204,8 +204,8 @@ func (c *Client) ExtendTimeout(ctx context.Context, id task.ID, timeout task.Dur
 		return err
 	}
 	var queues map[string]task.Queue
-	if err := c.WithSession(ctx, func(s *coordinator.Session) (err error) {
-		queues, err = ReadQueues(ctx, s)
+	if err := c.withSession(ctx, func(s *coordinator.Session) (err error) {
+		queues, err = readQueues(ctx, s)
 		return err
 	}); err != nil {
 		return fmt.Errorf("submit: edit %s: %w", id, err)
@@ -243,7 +243,7 @@ func (c *Client) checkReservations(ctx context.Context, id task.ID, limit task.D
 		return err
 	}
 	var e *placement.Extension
-	err = c.master.QueryWithin(ctx, s, queryTimeout, fmt.Sprintf("/extension?task=%s&timeout=%d", id, int64(limit)), &e)
+	err = c.master.queryWithin(ctx, s, queryTimeout, fmt.Sprintf("/extension?task=%s&timeout=%d", id, int64(limit)), &e)
 	switch {
 	case err != nil:
 		return fmt.Errorf("cannot check the reservations with the active master; try again, or ask an administrator: %w", err)
@@ -262,7 +262,7 @@ func (c *Client) JoinJob(ctx context.Context, id task.ID, positions []array.Rang
 	who := caller.From(ctx)
 	join := &records.StepJoin{Key: launcherKey, Owner: who.Name}
 	if who.Verified {
-		key, err := c.SealKey(ctx)
+		key, err := c.sealKey(ctx)
 		if err != nil {
 			return records.StepAgent{}, err
 		}

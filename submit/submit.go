@@ -9,10 +9,10 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// Options apply to all tasks of one submit.
-type Options struct {
+// submitOptions apply to all tasks of one submit.
+type submitOptions struct {
 	// Guards apply in addition to the guards that follow from the spec. They require a submit of one task or workflow.
-	Guards []Guard
+	Guards []guard
 
 	// StepKey, if set, seals new steps although they are retries. A caller sets it after it has checked that the user
 	// may replace the commands of a sealed workflow.
@@ -31,7 +31,7 @@ type Options struct {
 
 // submit is the path of every task into the queue. It modifies specs, and returns one handle per spec. The handle
 // of a task that may not exist is nil. If an error occurs before the first write, there are no handles.
-func (c *Client) submit(ctx context.Context, specs []task.Spec, o Options) ([]*Handle, error) {
+func (c *Client) submit(ctx context.Context, specs []task.Spec, o submitOptions) ([]*Handle, error) {
 	// Validate.
 	for i := range specs {
 		specs[i] = c.owned(ctx, specs[i])
@@ -86,7 +86,7 @@ func validate(spec task.Spec) error {
 // [ErrNotUnderstood] if the active master lacks a capability that the spec requires, and [ErrFull]
 // if too many tasks are waiting.
 func (c *Client) Submit(ctx context.Context, spec task.Spec) (*Handle, error) {
-	return c.SubmitOne(ctx, spec, Options{})
+	return c.submitOne(ctx, spec, submitOptions{})
 }
 
 // SubmitMany adds many tasks to the queue, in concurrent transactions of up to 100 tasks. Each
@@ -103,11 +103,11 @@ func (c *Client) Submit(ctx context.Context, spec task.Spec) (*Handle, error) {
 // A limit on waiting tasks can split a transaction that has no idempotency keys.
 // A handle is nil if its task was not created or its outcome is unknown.
 func (c *Client) SubmitMany(ctx context.Context, specs []task.Spec) ([]*Handle, error) {
-	return c.submit(ctx, slices.Clone(specs), Options{})
+	return c.submit(ctx, slices.Clone(specs), submitOptions{})
 }
 
-// SubmitOne is like [Client.Submit], with options.
-func (c *Client) SubmitOne(ctx context.Context, spec task.Spec, o Options) (*Handle, error) {
+// submitOne is like [Client.Submit], with options.
+func (c *Client) submitOne(ctx context.Context, spec task.Spec, o submitOptions) (*Handle, error) {
 	handles, err := c.submit(ctx, []task.Spec{spec}, o)
 	if err != nil {
 		return nil, err

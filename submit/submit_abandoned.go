@@ -56,8 +56,8 @@ func lastWrite(id task.ID, spec task.Spec, ops ...coordinator.Op) []coordinator.
 	return append(slices.Clip(ops), verdictOp(id, ""))
 }
 
-// IsPartlySubmitted reports whether an array or a workflow lacks the last znode that its client must create.
-func IsPartlySubmitted(t taskstore.Snapshot) bool {
+// isPartlySubmitted reports whether an array or a workflow lacks the last znode that its client must create.
+func isPartlySubmitted(t taskstore.Snapshot) bool {
 	switch shape := t.Spec.Array; {
 	case t.Spec.Workflow != nil:
 		// The history can drop a large manifest.
@@ -74,10 +74,10 @@ func IsPartlySubmitted(t taskstore.Snapshot) bool {
 	}
 }
 
-// DiscardIfAbandoned waits while another client is submitting a unique task or a retry, and cancels the task if that
+// discardIfAbandoned waits while another client is submitting a unique task or a retry, and cancels the task if that
 // submit has stopped. It returns true if the task has ended without having been submitted completely.
-func (c *Client) DiscardIfAbandoned(ctx context.Context, id task.ID) (bool, error) {
-	t, err := Fetch(ctx, c, "wait for the submit of "+string(id), func(s *coordinator.Session) (taskstore.Snapshot, error) {
+func (c *Client) discardIfAbandoned(ctx context.Context, id task.ID) (bool, error) {
+	t, err := fetch(ctx, c, "wait for the submit of "+string(id), func(s *coordinator.Session) (taskstore.Snapshot, error) {
 		return awaitSubmit(ctx, s, id)
 	})
 	if err == nil && awaitsVerdict(t) {
@@ -86,7 +86,7 @@ func (c *Client) DiscardIfAbandoned(ctx context.Context, id task.ID) (bool, erro
 	switch {
 	case errors.Is(err, ErrNoTask), errors.Is(err, coordinator.ErrNoAuth):
 		return false, nil
-	case err != nil || !isDiscardable(t.Spec) || !IsPartlySubmitted(t):
+	case err != nil || !isDiscardable(t.Spec) || !isPartlySubmitted(t):
 		return false, err
 	}
 	if err := c.Handle(id).Cancel(ctx); err != nil && !errors.Is(err, ErrFinal) {
@@ -105,7 +105,7 @@ func aboutOtherTask(err error) error {
 }
 
 func awaitsVerdict(t taskstore.Snapshot) bool {
-	return isDiscardable(t.Spec) && IsPartlySubmitted(t) && !t.IsFinished() && !isAbandoned(t)
+	return isDiscardable(t.Spec) && isPartlySubmitted(t) && !t.IsFinished() && !isAbandoned(t)
 }
 
 // awaitSubmit returns a task when it needs no verdict, or has received no znode and no step for [abandonAfter].
@@ -145,8 +145,8 @@ func hasStepSince(ctx context.Context, s *coordinator.Session, workflow task.ID,
 	if err != nil {
 		return false, err
 	}
-	for ids := range slices.Chunk(IDsFrom(first, int(next-first)), maxScan) {
-		tasks, err := ReadSpecs(ctx, s, ids, nil)
+	for ids := range slices.Chunk(idsFrom(first, int(next-first)), maxScan) {
+		tasks, err := readSpecs(ctx, s, ids, nil)
 		if err != nil {
 			return false, err
 		}
@@ -169,17 +169,17 @@ func (c *Client) declareAbandoned(ctx context.Context, id task.ID) (t taskstore.
 	return t, err
 }
 
-// stepKeyHolder is like [Client.KeyHolder], but first removes a holder whose workflow has ended partly submitted. The
+// stepKeyHolder is like [Client.keyHolder], but first removes a holder whose workflow has ended partly submitted. The
 // next workflow would otherwise reuse a step that can never run.
 func (c *Client) stepKeyHolder(ctx context.Context, key string) (Task, error) {
-	step, err := c.KeyHolder(ctx, key)
+	step, err := c.keyHolder(ctx, key)
 	if err != nil || step.Spec.StepOf == "" || !step.Ended.IsZero() && step.State != string(task.StatusSkipped) {
 		return step, err
 	}
 	switch w, err := c.Handle(step.Spec.StepOf).load(ctx, taskstore.Parts{}); {
 	case errors.Is(err, ErrNoTask), errors.Is(err, coordinator.ErrNoAuth):
 		return step, nil
-	case err != nil || !w.IsFinished() || !IsPartlySubmitted(w):
+	case err != nil || !w.IsFinished() || !isPartlySubmitted(w):
 		return step, err
 	}
 	var refusal error
@@ -190,7 +190,7 @@ func (c *Client) stepKeyHolder(ctx context.Context, key string) (Task, error) {
 	if err = cmp.Or(err, refusal); err != nil && !errors.Is(err, ErrNoTask) { // Another client may have removed it.
 		return step, aboutOtherTask(err)
 	}
-	return c.KeyHolder(ctx, key)
+	return c.keyHolder(ctx, key)
 }
 
 // orAbandoned takes the error of a step's submit. It returns [errAbandoned] if the workflow was discarded, and its
@@ -206,7 +206,7 @@ func (h *Handle) orAbandoned(ctx context.Context, err error) error {
 
 // discardHolder takes the results of a submit with a unique key. If an abandoned task holds the key, discardHolder
 // discards that task and returns true, and the caller submits again with o. Otherwise it returns the submit's error.
-func (c *Client) discardHolder(ctx context.Context, o *Options, holder task.ID, err error) (bool, error) {
+func (c *Client) discardHolder(ctx context.Context, o *submitOptions, holder task.ID, err error) (bool, error) {
 	if used, ok := errors.AsType[*KeyUsedError](err); ok {
 		holder = used.Task
 	}
@@ -216,7 +216,7 @@ func (c *Client) discardHolder(ctx context.Context, o *Options, holder task.ID, 
 	case o.discarded: // The task keeps its key after its end.
 		return false, cmp.Or(err, fmt.Errorf("%w: %s still holds the key", ErrNotStarted, holder))
 	}
-	isDiscarded, failed := c.DiscardIfAbandoned(ctx, holder)
+	isDiscarded, failed := c.discardIfAbandoned(ctx, holder)
 	if failed != nil || !isDiscarded {
 		return false, cmp.Or(failed, err)
 	}

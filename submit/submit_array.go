@@ -35,11 +35,11 @@ type Elements struct {
 // Two arrays with the same Key are duplicates only if their values and chosen elements are equal
 // too.
 func (c *Client) SubmitArray(ctx context.Context, spec task.Spec, e Elements) (*Array, error) {
-	return c.SubmitArrayWith(ctx, spec, e, Options{})
+	return c.submitArrayWith(ctx, spec, e, submitOptions{})
 }
 
-// SubmitArrayWith is like [Client.SubmitArray], with options.
-func (c *Client) SubmitArrayWith(ctx context.Context, spec task.Spec, e Elements, o Options) (*Array, error) {
+// submitArrayWith is like [Client.SubmitArray], with options.
+func (c *Client) submitArrayWith(ctx context.Context, spec task.Spec, e Elements, o submitOptions) (*Array, error) {
 	if spec.Array == nil {
 		return nil, ErrNoArray
 	}
@@ -50,7 +50,7 @@ func (c *Client) SubmitArrayWith(ctx context.Context, spec task.Spec, e Elements
 	}
 	if spec.Key != "" {
 		var err error
-		if shape.Digest, err = DigestElements(e); err != nil {
+		if shape.Digest, err = digestElements(e); err != nil {
 			return nil, fmt.Errorf("submit: %w", err)
 		}
 	}
@@ -74,7 +74,7 @@ func (c *Client) SubmitArrayWith(ctx context.Context, spec task.Spec, e Elements
 	if mayStartOver(spec, err) {
 		var isFreed bool
 		if isFreed, err = c.discardHolder(ctx, &o, h.id, err); isFreed {
-			return c.SubmitArrayWith(ctx, spec, e, o)
+			return c.submitArrayWith(ctx, spec, e, o)
 		}
 	}
 	return a, err
@@ -154,7 +154,7 @@ func (h *Handle) missing(ctx context.Context, s *coordinator.Session, ops []coor
 	switch {
 	case err != nil && !errors.Is(err, ErrNoTask):
 		return ops, err
-	case isAbandoned(t) && IsPartlySubmitted(t):
+	case isAbandoned(t) && isPartlySubmitted(t):
 		return ops, errAbandoned
 	}
 	return slices.DeleteFunc(slices.Clone(ops), func(op coordinator.Op) bool {
@@ -162,9 +162,9 @@ func (h *Handle) missing(ctx context.Context, s *coordinator.Session, ops []coor
 	}), nil
 }
 
-// DigestElements returns a hash of the elements. It does not depend on how the values are split into
+// digestElements returns a hash of the elements. It does not depend on how the values are split into
 // blocks.
-func DigestElements(e Elements) (string, error) {
+func digestElements(e Elements) (string, error) {
 	if len(e.Values)+len(e.Chosen) == 0 {
 		return "", nil
 	}

@@ -18,7 +18,7 @@ func (c *Client) upload(ctx context.Context, specs []task.Spec) (_ *blobstore.Re
 		if !isOversized(specs[i]) {
 			continue
 		}
-		if specs[i], err = c.Shrink(ctx, specs[i]); err != nil {
+		if specs[i], err = c.shrink(ctx, specs[i]); err != nil {
 			return nil, err
 		}
 		if err := specs[i].Validate(); err != nil { // without a store, stdin is still too large
@@ -42,9 +42,9 @@ func hasOversizedArguments(s task.Spec) bool {
 	return size > 32*maxSpecBytes || size > 32<<10 && len(s.Encode()) > maxSpecBytes
 }
 
-// Shrink moves an oversized stdin, and then oversized arguments, to the blob store. Without a store,
+// shrink moves an oversized stdin, and then oversized arguments, to the blob store. Without a store,
 // it returns the spec unchanged, so that the usual limits apply.
-func (c *Client) Shrink(ctx context.Context, s task.Spec) (task.Spec, error) {
+func (c *Client) shrink(ctx context.Context, s task.Spec) (task.Spec, error) {
 	if !isOversized(s) {
 		return s, nil
 	}

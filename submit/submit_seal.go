@@ -17,7 +17,7 @@ import (
 //
 // A copy of an existing task, such as a retry, keeps its owner and its seal. It never gains a seal:
 // otherwise a user who retries all of their failed tasks would vouch for forged tasks too.
-func (c *Client) seal(ctx context.Context, spec task.Spec, o Options, removals removalCache) (task.Spec, error) {
+func (c *Client) seal(ctx context.Context, spec task.Spec, o submitOptions, removals removalCache) (task.Spec, error) {
 	who, submitter := caller.From(ctx), seal.SubmitterFrom(ctx)
 	if submitter.Permits != nil && spec.Control == "" {
 		if err := submitter.Permits(spec); err != nil {
@@ -32,7 +32,7 @@ func (c *Client) seal(ctx context.Context, spec task.Spec, o Options, removals r
 	case !who.Verified, caller.Inherits(ctx), spec.Control != "", spec.RetryOf != "", spec.RetryRoot != "", spec.HookOf != "", spec.Schedule != "":
 		return spec, nil
 	}
-	key, err := c.SealKey(ctx)
+	key, err := c.sealKey(ctx)
 	if err != nil {
 		return spec, err
 	}
@@ -53,7 +53,7 @@ func (c *Client) sealHooks(ctx context.Context, spec task.Spec) (task.Spec, erro
 		kept, _, err := c.keepRemovedOwner(ctx, spec, make(removalCache))
 		return kept, err
 	}
-	sealed, err := c.seal(ctx, spec, Options{}, make(removalCache))
+	sealed, err := c.seal(ctx, spec, submitOptions{}, make(removalCache))
 	spec.OnSuccess, spec.OnFailure = sealed.OnSuccess, sealed.OnFailure
 	return spec, err
 }
@@ -64,7 +64,7 @@ func (c *Client) sealCopy(ctx context.Context, spec task.Spec, removals removalC
 	if mayNeedRenewal(spec) {
 		found, err := c.SpecsByID(ctx, spec.RetryOf)
 		if err == nil {
-			spec, err = c.RenewSeal(ctx, spec, found[spec.RetryOf].Spec)
+			spec, err = c.renewSeal(ctx, spec, found[spec.RetryOf].Spec)
 		}
 		if err != nil {
 			return spec, err
@@ -79,7 +79,7 @@ func (c *Client) sealCopy(ctx context.Context, spec task.Spec, removals removalC
 	if err != nil || isRemoved || !hasToken || caller.From(ctx).Name != spec.Owner {
 		return spec, err
 	}
-	key, err := c.SealKey(ctx)
+	key, err := c.sealKey(ctx)
 	return key.Transfer(spec, token), err
 }
 
@@ -98,13 +98,13 @@ func mayNeedRenewal(spec task.Spec) bool {
 	return spec.Seal != "" && spec.RetryOf != "" && len(spec.After) > 0
 }
 
-// RenewSeal extends the seal of a retry to its dependencies, if they differ from the original's.
-func (c *Client) RenewSeal(ctx context.Context, retry, original task.Spec) (_ task.Spec, err error) {
+// renewSeal extends the seal of a retry to its dependencies, if they differ from the original's.
+func (c *Client) renewSeal(ctx context.Context, retry, original task.Spec) (_ task.Spec, err error) {
 	if retry.Seal == "" || retry.Seal != original.Seal || len(retry.After) == 0 || slices.Equal(original.After, retry.After) {
 		return retry, nil
 	}
 	var key seal.Key
-	err = c.WithSession(ctx, func(s *coordinator.Session) (err error) {
+	err = c.withSession(ctx, func(s *coordinator.Session) (err error) {
 		key, err = c.sealKeys.Get(ctx, s)
 		return err
 	})
@@ -114,9 +114,9 @@ func (c *Client) RenewSeal(ctx context.Context, retry, original task.Spec) (_ ta
 	return key.Renew(retry, original), err
 }
 
-// SealKey returns the key that seals tasks, and creates it if necessary.
-func (c *Client) SealKey(ctx context.Context) (key seal.Key, err error) {
-	err = c.WithSession(ctx, func(s *coordinator.Session) (err error) {
+// sealKey returns the key that seals tasks, and creates it if necessary.
+func (c *Client) sealKey(ctx context.Context) (key seal.Key, err error) {
+	err = c.withSession(ctx, func(s *coordinator.Session) (err error) {
 		key, err = c.sealKeys.Ensure(ctx, s)
 		return err
 	})

@@ -51,8 +51,8 @@ func (t *workflowSubmit) findStoredGroup(ctx context.Context, conflict error) ([
 	}
 	// A submit checks the key before any other guard, so this submit either finds the request or fails.
 	request := task.Spec{Control: task.ControlStart, Held: true, Expire: task.Duration(groupExpiry), Key: t.key, Payload: digest}
-	refuse := Condition(func(context.Context) error { return conflict })
-	start, err := t.c.SubmitOne(ctx, request, Options{Guards: []Guard{refuse}})
+	refuse := newCondition(func(context.Context) error { return conflict })
+	start, err := t.c.submitOne(ctx, request, submitOptions{Guards: []guard{refuse}})
 	if err != nil {
 		return nil, err
 	}
@@ -73,7 +73,7 @@ func (t *workflowSubmit) findStoredGroup(ctx context.Context, conflict error) ([
 		if err != nil {
 			return nil, fmt.Errorf("step %s: %w", step.name, err)
 		}
-		t.handles[i] = t.c.JoinedHandle(id)
+		t.handles[i] = t.c.joinedHandle(id)
 	}
 	return t.handles, nil
 }
@@ -82,7 +82,7 @@ func (t *workflowSubmit) findStoredGroup(ctx context.Context, conflict error) ([
 func (t *workflowSubmit) groupDigest() (json.RawMessage, error) {
 	sum := sha256.New()
 	for i, step := range t.steps {
-		elements, err := DigestElements(step.elements)
+		elements, err := digestElements(step.elements)
 		if err != nil {
 			return nil, fmt.Errorf("submit: %s: %w", step.name, err)
 		}

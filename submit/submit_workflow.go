@@ -37,11 +37,11 @@ var ErrNotStarted = errors.New("submit: an earlier submit with this idempotency 
 // After an error, no task runs unless the error wraps [coordinator.ErrUnknownOutcome]. Without a key, the tasks
 // already submitted are cancelled.
 func (c *Client) SubmitWorkflow(ctx context.Context, spec task.Spec, reused ...task.ID) (w *Handle, steps []*Handle, err error) {
-	return c.SubmitWorkflowWith(ctx, spec, reused, Options{})
+	return c.submitWorkflowWith(ctx, spec, reused, submitOptions{})
 }
 
-// SubmitWorkflowWith is like [Client.SubmitWorkflow], with options.
-func (c *Client) SubmitWorkflowWith(ctx context.Context, spec task.Spec, reused []task.ID, o Options) (w *Handle, steps []*Handle, err error) {
+// submitWorkflowWith is like [Client.SubmitWorkflow], with options.
+func (c *Client) submitWorkflowWith(ctx context.Context, spec task.Spec, reused []task.ID, o submitOptions) (w *Handle, steps []*Handle, err error) {
 	if spec.Workflow == nil || len(spec.Workflow.Plan)+len(reused) == 0 {
 		return nil, nil, errors.New("submit: the workflow has no steps")
 	}
@@ -57,7 +57,7 @@ func (c *Client) SubmitWorkflowWith(ctx context.Context, spec task.Spec, reused 
 	}
 	t := &workflowSubmit{
 		c: c, steps: plannedSteps(spec.Workflow, spec.Labels), handles: make([]*Handle, len(spec.Workflow.Plan)),
-		workflow: &spec, options: o, stepOptions: Options{StepKey: o.StepKey},
+		workflow: &spec, options: o, stepOptions: submitOptions{StepKey: o.StepKey},
 	}
 	if !spec.Unique {
 		t.key = spec.Key
@@ -99,7 +99,7 @@ func (c *Client) SubmitWorkflowWith(ctx context.Context, spec task.Spec, reused 
 	if spec.Unique {
 		var isFreed bool
 		if isFreed, err = c.discardHolder(ctx, &o, holder, err); isFreed {
-			return c.SubmitWorkflowWith(ctx, spec, reused, o)
+			return c.submitWorkflowWith(ctx, spec, reused, o)
 		}
 	}
 	if err != nil {
@@ -118,8 +118,8 @@ type workflowSubmit struct {
 	start   *Handle   // the workflow's own task, which holds the steps until it has a manifest
 	handles []*Handle // one per step; nil until the step's task exists
 
-	options     Options // apply to the workflow, but not to its steps
-	stepOptions Options
+	options     submitOptions // apply to the workflow, but not to its steps
+	stepOptions submitOptions
 }
 
 // submitStart creates the workflow's own task.
@@ -169,7 +169,7 @@ func (t *workflowSubmit) submitOrJoin(ctx context.Context, spec task.Spec) (*Han
 		if !isUsed || used.Task == finished { // a finished task keeps a key that is not unique
 			return h, err
 		}
-		holder := t.c.JoinedHandle(used.Task)
+		holder := t.c.joinedHandle(used.Task)
 		switch _, err := holder.Result(ctx); {
 		case errors.Is(err, ErrNotEnded):
 			return holder, nil
@@ -186,7 +186,7 @@ func withoutPlan(spec task.Spec) (task.Spec, error) {
 	if spec.Key != "" && (!spec.Unique || spec.Debounce != nil) {
 		sum := sha256.New()
 		for _, step := range w.Plan {
-			elements, err := DigestElements(Elements{Values: step.Values, Chosen: workflow.Ranges(step.Chosen)})
+			elements, err := digestElements(Elements{Values: step.Values, Chosen: workflow.Ranges(step.Chosen)})
 			if err != nil {
 				return spec, fmt.Errorf("submit: %s: %w", step.Name, err)
 			}
@@ -302,7 +302,7 @@ func (t *workflowSubmit) findSteps(ctx context.Context) (found bool, err error) 
 		if id == "" {
 			return false, fmt.Errorf("submit: step %s of the workflow %s: %w", step.name, t.start.id, ErrNoTask)
 		}
-		t.handles[i] = t.c.JoinedHandle(id)
+		t.handles[i] = t.c.joinedHandle(id)
 	}
 	return true, nil
 }

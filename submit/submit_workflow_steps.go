@@ -48,7 +48,7 @@ func (t *workflowSubmit) findExisting(ctx context.Context) error {
 		switch {
 		case old.ID == "" || isFreed && !old.Ended.IsZero() && !time.Now().Before(freeAt): // the key is unused or expired
 		case old.SpecGone || step.spec.Unique && old.Ended.IsZero() || step.matches(old.Spec):
-			t.handles[i] = t.c.JoinedHandle(old.ID)
+			t.handles[i] = t.c.joinedHandle(old.ID)
 		default:
 			return &KeyUsedError{Key: step.spec.Key, Task: old.ID}
 		}
@@ -111,7 +111,7 @@ func (t *workflowSubmit) submit(ctx context.Context, level []int) error {
 		switch {
 		case spec.Array != nil:
 			g.Go(func() error {
-				a, err := t.c.SubmitArrayWith(ctx, spec, step.elements, t.stepOptions)
+				a, err := t.c.submitArrayWith(ctx, spec, step.elements, t.stepOptions)
 				if err == nil {
 					t.handles[i] = a.Handle
 				}
@@ -121,7 +121,7 @@ func (t *workflowSubmit) submit(ctx context.Context, level []int) error {
 		// steps do not.
 		case step.spec.Key != "":
 			g.Go(func() (err error) {
-				t.handles[i], err = t.c.SubmitOne(ctx, spec, t.stepOptions)
+				t.handles[i], err = t.c.submitOne(ctx, spec, t.stepOptions)
 				return err
 			})
 		default:

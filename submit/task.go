@@ -133,8 +133,8 @@ func isGone(t Task) bool { return t.source == taskstore.Gone }
 // isLive reports whether the task is in /tasks.
 func isLive(t Task) bool { return t.source == taskstore.Live }
 
-// IsUnsuccessful reports whether the task has finished in a state other than done.
-func IsUnsuccessful(t Task) bool { return !t.Ended.IsZero() && t.State != string(task.StatusDone) }
+// isUnsuccessful reports whether the task has finished in a state other than done.
+func isUnsuccessful(t Task) bool { return !t.Ended.IsZero() && t.State != string(task.StatusDone) }
 
 // ErrNotEnded reports that the task has no final status yet.
 var ErrNotEnded = errors.New("submit: task has not ended")
@@ -157,8 +157,8 @@ type InvalidError string
 
 func (e InvalidError) Error() string { return string(e) }
 
-// FromSnapshot returns the view of a snapshot. The view of a task that is gone has only an ID.
-func FromSnapshot(from taskstore.Snapshot) Task {
+// fromSnapshot returns the view of a snapshot. The view of a task that is gone has only an ID.
+func fromSnapshot(from taskstore.Snapshot) Task {
 	t := Task{
 		ID: from.ID, Spec: from.Spec, SpecGone: from.SpecGone, Earlier: from.Earlier, Submitted: from.Submitted, Ended: from.Ended,
 		Attempts: from.LastNumber, Elements: from.Counts, UnreadMessages: from.UnreadMessages, source: from.Place,
@@ -187,11 +187,11 @@ func FromSnapshot(from taskstore.Snapshot) Task {
 	return t
 }
 
-// WithLast selects a snapshot with the last attempt.
-var WithLast = taskstore.Parts{Attempts: 1}
+// withLast selects a snapshot with the last attempt.
+var withLast = taskstore.Parts{Attempts: 1}
 
-// LoadTasks returns the views of the given tasks, in order. It omits tasks that are gone.
-func LoadTasks(ctx context.Context, s *coordinator.Session, ids []task.ID, assignments taskstore.Assignments, parts taskstore.Parts) ([]Task, error) {
+// loadTasks returns the views of the given tasks, in order. It omits tasks that are gone.
+func loadTasks(ctx context.Context, s *coordinator.Session, ids []task.ID, assignments taskstore.Assignments, parts taskstore.Parts) ([]Task, error) {
 	snapshots, err := taskstore.LoadEach(ctx, s, ids, parts)
 	if err != nil {
 		return nil, err
@@ -201,14 +201,14 @@ func LoadTasks(ctx context.Context, s *coordinator.Session, ids []task.ID, assig
 		if err := assignments.Attach(ctx, s, &snapshots[i], parts); err != nil {
 			return nil, err
 		}
-		tasks[i] = FromSnapshot(snapshots[i])
+		tasks[i] = fromSnapshot(snapshots[i])
 	}
 	return slices.DeleteFunc(tasks, isGone), nil
 }
 
-// ReadSpecs is like [LoadTasks], but reads no attempts.
-func ReadSpecs(ctx context.Context, s *coordinator.Session, ids []task.ID, assignments taskstore.Assignments) ([]Task, error) {
-	return LoadTasks(ctx, s, ids, assignments, taskstore.Parts{})
+// readSpecs is like [loadTasks], but reads no attempts.
+func readSpecs(ctx context.Context, s *coordinator.Session, ids []task.ID, assignments taskstore.Assignments) ([]Task, error) {
+	return loadTasks(ctx, s, ids, assignments, taskstore.Parts{})
 }
 
 // setLast stores the last attempt, and derives the retry time from the time at which the attempt
@@ -232,7 +232,7 @@ func addLast(ctx context.Context, s *coordinator.Session, tasks []Task) ([]Task,
 	attempts, err := taskstore.Attempts(ctx, s, ids)
 	for i, a := range attempts {
 		if a.Number == 0 { // the task has left /tasks, or the attempt is unreadable
-			now, err := taskstore.LoadEach(ctx, s, []task.ID{ids[i].Task}, WithLast)
+			now, err := taskstore.LoadEach(ctx, s, []task.ID{ids[i].Task}, withLast)
 			if err != nil {
 				return tasks, err
 			}
@@ -243,20 +243,20 @@ func addLast(ctx context.Context, s *coordinator.Session, tasks []Task) ([]Task,
 	return slices.DeleteFunc(tasks, isGone), err
 }
 
-// LocateTasks returns the views of the given tasks with their workers and last attempts. It omits tasks that are gone.
-func LocateTasks(ctx context.Context, s *coordinator.Session, master *Master, ids []task.ID) ([]Task, error) {
-	assignments, err := taskstore.Locate(ctx, s, master.Holders, ids)
+// locateTasks returns the views of the given tasks with their workers and last attempts. It omits tasks that are gone.
+func locateTasks(ctx context.Context, s *coordinator.Session, master *masterClient, ids []task.ID) ([]Task, error) {
+	assignments, err := taskstore.Locate(ctx, s, master.holders, ids)
 	if err != nil {
 		return nil, err
 	}
-	tasks, err := LoadTasks(ctx, s, ids, assignments, WithLast)
+	tasks, err := loadTasks(ctx, s, ids, assignments, withLast)
 	for i, t := range tasks {
 		if t.Spec.Workflow != nil && t.Ended.IsZero() { // its state depends on the assignments of its steps
-			whole, err := taskstore.LoadAssigned(ctx, s, master.Holders, t.ID, WithLast)
+			whole, err := taskstore.LoadAssigned(ctx, s, master.holders, t.ID, withLast)
 			if err != nil && !errors.Is(err, taskstore.ErrNoTask) {
 				return nil, err
 			}
-			tasks[i] = FromSnapshot(whole)
+			tasks[i] = fromSnapshot(whole)
 		}
 	}
 	return slices.DeleteFunc(tasks, isGone), err
@@ -265,18 +265,18 @@ func LocateTasks(ctx context.Context, s *coordinator.Session, master *Master, id
 // ErrNoWorkflow reports that the task is not a workflow.
 var ErrNoWorkflow = errors.New("submit: the task is not a workflow")
 
-// ReadManifest reads a workflow's manifest from /tasks or the history. It returns the zero Manifest if
+// readManifest reads a workflow's manifest from /tasks or the history. It returns the zero Manifest if
 // the workflow has none.
-func ReadManifest(ctx context.Context, s *coordinator.Session, id task.ID) (workflow.Manifest, error) {
+func readManifest(ctx context.Context, s *coordinator.Session, id task.ID) (workflow.Manifest, error) {
 	t, err := taskstore.Load(ctx, s, id, taskstore.Parts{})
 	if err != nil {
 		return workflow.Manifest{}, err
 	}
-	return ManifestOf(t)
+	return manifestOf(t)
 }
 
-// ManifestOf returns the manifest in a workflow's snapshot.
-func ManifestOf(t taskstore.Snapshot) (workflow.Manifest, error) {
+// manifestOf returns the manifest in a workflow's snapshot.
+func manifestOf(t taskstore.Snapshot) (workflow.Manifest, error) {
 	switch {
 	case t.Spec.Workflow == nil:
 		return workflow.Manifest{}, ErrNoWorkflow
@@ -290,13 +290,13 @@ func ManifestOf(t taskstore.Snapshot) (workflow.Manifest, error) {
 // deleted has only an ID. The list is empty if the steps have not all been created. The error wraps
 // [ErrNoWorkflow] if the task is not a workflow.
 func (c *Client) Steps(ctx context.Context, id task.ID) (steps []Task, err error) {
-	return Fetch(ctx, c, string(id), func(s *coordinator.Session) ([]Task, error) {
-		m, err := ReadManifest(ctx, s, id)
+	return fetch(ctx, c, string(id), func(s *coordinator.Session) ([]Task, error) {
+		m, err := readManifest(ctx, s, id)
 		if err != nil {
 			return nil, err
 		}
 		ids := m.IDs()
-		found, err := LocateTasks(ctx, s, c.master, ids)
+		found, err := locateTasks(ctx, s, c.master, ids)
 		steps := make([]Task, len(ids))
 		for i, id := range ids {
 			if steps[i].ID = id; len(found) > 0 && found[0].ID == id {
@@ -310,8 +310,8 @@ func (c *Client) Steps(ctx context.Context, id task.ID) (steps []Task, err error
 // Specs returns the given tasks with their specs, in the order of ids, without reading their
 // attempts. It omits tasks that do not exist.
 func (c *Client) Specs(ctx context.Context, ids []task.ID) ([]Task, error) {
-	return Fetch(ctx, c, "read tasks", func(s *coordinator.Session) ([]Task, error) {
-		return ReadSpecs(ctx, s, ids, nil)
+	return fetch(ctx, c, "read tasks", func(s *coordinator.Session) ([]Task, error) {
+		return readSpecs(ctx, s, ids, nil)
 	})
 }
 
@@ -342,18 +342,18 @@ func (c *Client) Task(ctx context.Context, id task.ID) (Task, []Attempt, error) 
 // loadTask returns a task with its last attempt, its progress and its hook. The error wraps [ErrNoTask] if the task
 // does not exist.
 func (c *Client) loadTask(ctx context.Context, id task.ID) (Task, error) {
-	return Fetch(ctx, c, string(id), func(s *coordinator.Session) (Task, error) {
-		t, err := taskstore.LoadAssigned(ctx, s, c.master.Holders, id, taskstore.Parts{Attempts: taskstore.AllAttempts})
+	return fetch(ctx, c, string(id), func(s *coordinator.Session) (Task, error) {
+		t, err := taskstore.LoadAssigned(ctx, s, c.master.holders, id, taskstore.Parts{Attempts: taskstore.AllAttempts})
 		if err != nil {
 			return Task{}, err
 		}
-		return c.WithDetails(ctx, s, t)
+		return c.withDetails(ctx, s, t)
 	})
 }
 
-// WithDetails is like [FromSnapshot], but adds the task's progress and its hook.
-func (c *Client) WithDetails(ctx context.Context, s *coordinator.Session, t taskstore.Snapshot) (Task, error) {
-	one := []Task{FromSnapshot(t)}
+// withDetails is like [fromSnapshot], but adds the task's progress and its hook.
+func (c *Client) withDetails(ctx context.Context, s *coordinator.Session, t taskstore.Snapshot) (Task, error) {
+	one := []Task{fromSnapshot(t)}
 	c.newProgressCache().fill(ctx, taskstore.Assignments{t.ID: t.Assignment}, one)
 	err := readHook(ctx, s, &one[0])
 	return one[0], err
@@ -379,14 +379,14 @@ func findHook(ctx context.Context, s *coordinator.Session, of task.Seq, ended ti
 	if err != nil || of.Compare(next) >= 0 {
 		return "", err
 	}
-	scan := NewNumberScan(s, next)
-	from, err := scan.FirstSince(ctx, of+1, ended)
+	scan := newNumberScan(s, next)
+	from, err := scan.firstSince(ctx, of+1, ended)
 	if err != nil {
 		return "", err
 	}
-	for read := 0; read < maxScan; read += ReadsInFlight {
+	for read := 0; read < maxScan; read += readsInFlight {
 		var tasks []Task
-		if tasks, from, err = scan.Read(ctx, from, next, ReadsInFlight); err != nil {
+		if tasks, from, err = scan.read(ctx, from, next, readsInFlight); err != nil {
 			return "", err
 		}
 		for _, t := range tasks {

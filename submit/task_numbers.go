@@ -10,16 +10,16 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// ReadsInFlight is the number of concurrent reads per call. This many reads saturate the
+// readsInFlight is the number of concurrent reads per call. This many reads saturate the
 // connection; more would only add latency.
-const ReadsInFlight = 64
+const readsInFlight = 64
 
 // maxScan is the maximum number of tasks that one query reads. Reading that many takes about a
 // second.
 const maxScan = 5000
 
-// IDsFrom returns n consecutive task IDs, starting at the given sequence number.
-func IDsFrom(from task.Seq, n int) []task.ID {
+// idsFrom returns n consecutive task IDs, starting at the given sequence number.
+func idsFrom(from task.Seq, n int) []task.ID {
 	ids := make([]task.ID, n)
 	for i := range ids {
 		ids[i] = (from + task.Seq(i)).TaskID()
@@ -29,7 +29,7 @@ func IDsFrom(from task.Seq, n int) []task.ID {
 
 // lastCreated returns the n task IDs that precede the given sequence number, newest first.
 func lastCreated(next task.Seq, n int) []task.ID {
-	ids := IDsFrom(next-task.Seq(n), n)
+	ids := idsFrom(next-task.Seq(n), n)
 	slices.Reverse(ids)
 	return ids
 }
@@ -58,14 +58,14 @@ func newestFirst(names []string, from task.Seq) []task.ID {
 
 // isKnown reports whether the task with number n is in /tasks or in the history.
 func isKnown(ctx context.Context, s *coordinator.Session, n task.Seq) (bool, error) {
-	tasks, err := ReadSpecs(ctx, s, IDsFrom(n, 1), nil)
+	tasks, err := readSpecs(ctx, s, idsFrom(n, 1), nil)
 	return len(tasks) > 0, err
 }
 
-// A NumberScan finds tasks by their numbers, which are usually consecutive. It lists /tasks and
+// A numberScan finds tasks by their numbers, which are usually consecutive. It lists /tasks and
 // /history only if it meets unused numbers, because a listing can take seconds. A restore leaves
 // millions of numbers unused, and so does the deletion of old tasks.
-type NumberScan struct {
+type numberScan struct {
 	s    *coordinator.Session
 	next task.Seq // the number of the next task; the scan covers only older numbers
 
@@ -76,27 +76,27 @@ type NumberScan struct {
 // A numberRange holds consecutive task numbers, including both ends.
 type numberRange struct{ first, last task.Seq }
 
-// NewNumberScan returns a scan of the numbers that are older than next.
-func NewNumberScan(s *coordinator.Session, next task.Seq) *NumberScan {
-	return &NumberScan{s: s, next: next}
+// newNumberScan returns a scan of the numbers that are older than next.
+func newNumberScan(s *coordinator.Session, next task.Seq) *numberScan {
+	return &numberScan{s: s, next: next}
 }
 
 // compare orders numbers by their distance from x.next, oldest first.
-func (x *NumberScan) compare(a, b task.Seq) int {
+func (x *numberScan) compare(a, b task.Seq) int {
 	return cmp.Compare(a-x.next, b-x.next)
 }
 
 // list fills x.used, unless that has been done.
-func (x *NumberScan) list(ctx context.Context) error {
+func (x *numberScan) list(ctx context.Context) error {
 	if x.listed {
 		return nil
 	}
-	names, err := Children(ctx, x.s, task.TasksPath)
+	names, err := listChildren(ctx, x.s, task.TasksPath)
 	if err != nil {
 		return err
 	}
-	blocks, err := Children(ctx, x.s, task.HistoryPath) // listed second, so that a task that moves is not missed
-	if IgnoreUnreadable(err) != nil {
+	blocks, err := listChildren(ctx, x.s, task.HistoryPath) // listed second, so that a task that moves is not missed
+	if ignoreUnreadable(err) != nil {
 		return err
 	}
 	var ranges []numberRange
@@ -115,7 +115,7 @@ func (x *NumberScan) list(ctx context.Context) error {
 }
 
 // setUsed stores the union of the ranges, without the numbers from x.next on.
-func (x *NumberScan) setUsed(ranges []numberRange) {
+func (x *numberScan) setUsed(ranges []numberRange) {
 	ranges = slices.DeleteFunc(ranges, func(r numberRange) bool { return r.first.Compare(x.next) >= 0 })
 	slices.SortFunc(ranges, func(a, b numberRange) int { return x.compare(a.first, b.first) })
 	for _, r := range ranges {
@@ -133,7 +133,7 @@ func (x *NumberScan) setUsed(ranges []numberRange) {
 }
 
 // usedIn returns the oldest and the newest number in [from, to) that may belong to a task. The range must not be empty.
-func (x *NumberScan) usedIn(from, to task.Seq) (_ numberRange, found bool) {
+func (x *numberScan) usedIn(from, to task.Seq) (_ numberRange, found bool) {
 	i, _ := slices.BinarySearchFunc(x.used, from, func(r numberRange, n task.Seq) int { return x.compare(r.last, n) })
 	j, isFirst := slices.BinarySearchFunc(x.used, to-1, func(r numberRange, n task.Seq) int { return x.compare(r.first, n) })
 	if !isFirst {
@@ -149,7 +149,7 @@ func (x *NumberScan) usedIn(from, to task.Seq) (_ numberRange, found bool) {
 
 // skipUnused returns the first number from the given number on that may belong to a task, or x.next
 // if there is none. The given number must be older than x.next.
-func (x *NumberScan) skipUnused(ctx context.Context, from task.Seq) (task.Seq, error) {
+func (x *numberScan) skipUnused(ctx context.Context, from task.Seq) (task.Seq, error) {
 	if err := x.list(ctx); err != nil {
 		return 0, err
 	}
@@ -159,9 +159,9 @@ func (x *NumberScan) skipUnused(ctx context.Context, from task.Seq) (task.Seq, e
 	return x.next, nil
 }
 
-// FirstLive returns the number of the first task in /tasks from the given number on, or x.next if there is none.
-func (x *NumberScan) FirstLive(ctx context.Context, from task.Seq) (task.Seq, error) {
-	names, err := Children(ctx, x.s, task.TasksPath)
+// firstLive returns the number of the first task in /tasks from the given number on, or x.next if there is none.
+func (x *numberScan) firstLive(ctx context.Context, from task.Seq) (task.Seq, error) {
+	names, err := listChildren(ctx, x.s, task.TasksPath)
 	first := x.next
 	for _, name := range names {
 		if n, ok := task.ParseSeq(name); ok && n-from < first-from {
@@ -171,12 +171,12 @@ func (x *NumberScan) FirstLive(ctx context.Context, from task.Seq) (task.Seq, er
 	return first, err
 }
 
-// Read returns the tasks among the first n consecutive numbers in [from, to) that include a task.
+// read returns the tasks among the first n consecutive numbers in [from, to) that include a task.
 // It also returns the number at which to continue. The result is empty only if the range has no task.
-func (x *NumberScan) Read(ctx context.Context, from, to task.Seq, n int) ([]Task, task.Seq, error) {
+func (x *numberScan) read(ctx context.Context, from, to task.Seq, n int) ([]Task, task.Seq, error) {
 	for from != to {
 		some := min(task.Seq(n), to-from)
-		tasks, err := ReadSpecs(ctx, x.s, IDsFrom(from, int(some)), nil)
+		tasks, err := readSpecs(ctx, x.s, idsFrom(from, int(some)), nil)
 		if from += some; err != nil || len(tasks) > 0 || from == to {
 			return tasks, from, err
 		}
@@ -189,25 +189,25 @@ func (x *NumberScan) Read(ctx context.Context, from, to task.Seq, n int) ([]Task
 	return nil, to, nil
 }
 
-// FirstSince returns the number of the first task that was submitted at or after the given time, and
+// firstSince returns the number of the first task that was submitted at or after the given time, and
 // is not older than from. The result may be a few numbers too low. The search relies on submit times
 // increasing with task numbers. It goes back from the newest task in growing steps and then bisects,
 // so a recent time takes few reads.
-func (x *NumberScan) FirstSince(ctx context.Context, from task.Seq, at time.Time) (task.Seq, error) {
+func (x *numberScan) firstSince(ctx context.Context, from task.Seq, at time.Time) (task.Seq, error) {
 	at = at.Truncate(time.Millisecond)
-	for to, step := x.next, uint64(ReadsInFlight); to-from > ReadsInFlight; step = min(2*step, 1<<31) {
+	for to, step := x.next, uint64(readsInFlight); to-from > readsInFlight; step = min(2*step, 1<<31) {
 		if x.listed { // search only between the oldest and the newest task of the range
 			used, found := x.usedIn(from, to)
 			if !found {
 				return to, nil
 			}
 			from, to = used.first, used.last+1
-			if to-from <= ReadsInFlight {
+			if to-from <= readsInFlight {
 				break
 			}
 		}
 		probe := to - min(task.Seq(step), (to-from)/2)
-		tasks, _, err := x.Read(ctx, probe, to, ReadsInFlight)
+		tasks, _, err := x.read(ctx, probe, to, readsInFlight)
 		switch {
 		case err != nil:
 			return 0, err
@@ -245,7 +245,7 @@ func (w *newestWindow) Advance(ctx context.Context, s *coordinator.Session, next
 	}
 	ids := lastCreated(next, n)
 	if !dense {
-		scan := &NumberScan{s: s, next: next}
+		scan := &numberScan{s: s, next: next}
 		if err := scan.list(ctx); err != nil {
 			return err
 		}

@@ -21,7 +21,7 @@ func TestNumberScanFindsUsedNumbers(t *testing.T) {
 				isUsed[first+i] = true
 			}
 		}
-		x := &NumberScan{next: next}
+		x := &numberScan{next: next}
 		x.setUsed(ranges)
 		for from := oldest; from != next; from++ {
 			var want numberRange

@@ -53,18 +53,18 @@ type Worker struct {
 // Workers lists the workers and their assignments, sorted by instance. It includes dead workers
 // whose tasks the master has not reassigned yet.
 func (c *Client) Workers(ctx context.Context) ([]Worker, error) {
-	return Fetch(ctx, c, "list workers", func(s *coordinator.Session) ([]Worker, error) {
-		return ReadWorkers(ctx, s)
+	return fetch(ctx, c, "list workers", func(s *coordinator.Session) ([]Worker, error) {
+		return readWorkers(ctx, s)
 	})
 }
 
-// ReadWorkers reads all workers with their assignments, sorted by instance.
-func ReadWorkers(ctx context.Context, s *coordinator.Session) ([]Worker, error) {
-	alive, err := Children(ctx, s, task.WorkersPath)
+// readWorkers reads all workers with their assignments, sorted by instance.
+func readWorkers(ctx context.Context, s *coordinator.Session) ([]Worker, error) {
+	alive, err := listChildren(ctx, s, task.WorkersPath)
 	if err != nil {
 		return nil, err
 	}
-	withAssignments, err := Children(ctx, s, task.AssignPath)
+	withAssignments, err := listChildren(ctx, s, task.AssignPath)
 	if err != nil {
 		return nil, err
 	}
@@ -74,33 +74,33 @@ func ReadWorkers(ctx context.Context, s *coordinator.Session) ([]Worker, error) 
 
 	workers := make([]Worker, len(instances))
 	g, reading := errgroup.WithContext(ctx)
-	g.SetLimit(ReadsInFlight)
+	g.SetLimit(readsInFlight)
 	for i, instance := range instances {
 		g.Go(func() (err error) {
-			workers[i], err = LoadWorker(reading, s, instance)
+			workers[i], err = loadWorker(reading, s, instance)
 			return err
 		})
 	}
 	if err := g.Wait(); err != nil {
 		return nil, err
 	}
-	workers = slices.DeleteFunc(workers, HasLeft)
+	workers = slices.DeleteFunc(workers, hasLeft)
 	return workers, nameElements(ctx, s, workers)
 }
 
-// HasLeft reports whether nothing remains of a worker.
-func HasLeft(w Worker) bool { return !w.Alive && len(w.Assigned) == 0 }
+// hasLeft reports whether nothing remains of a worker.
+func hasLeft(w Worker) bool { return !w.Alive && len(w.Assigned) == 0 }
 
-// LoadWorker reads one worker instance.
-func LoadWorker(ctx context.Context, s *coordinator.Session, instance string) (Worker, error) {
+// loadWorker reads one worker instance.
+func loadWorker(ctx context.Context, s *coordinator.Session, instance string) (Worker, error) {
 	state, since, err := taskstore.ReadWorker(ctx, s, instance)
-	w := NewWorker(state)
+	w := newWorker(state)
 	w.Since = since
 	return w, err
 }
 
-// NewWorker returns the view of a worker's znodes.
-func NewWorker(state placement.Worker) Worker {
+// newWorker returns the view of a worker's znodes.
+func newWorker(state placement.Worker) Worker {
 	w := Worker{Instance: state.Instance, Alive: state.Alive, Drained: state.Drained}
 	if w.Alive {
 		w.Registration = task.ParseRegistration([]byte(state.Registration))
@@ -157,12 +157,12 @@ func nameElements(ctx context.Context, s *coordinator.Session, workers []Worker)
 		spec, _ := task.ParseSpec(got.Bytes)
 		shapes[ids[i]] = spec.Array
 	}
-	NameElementsOf(workers, shapes)
+	nameElementsOf(workers, shapes)
 	return ctx.Err()
 }
 
-// NameElementsOf is like nameElements, for arrays that have been read.
-func NameElementsOf(workers []Worker, shapes map[task.ID]*task.Array) {
+// nameElementsOf is like nameElements, for arrays that have been read.
+func nameElementsOf(workers []Worker, shapes map[task.ID]*task.Array) {
 	for _, w := range workers {
 		for _, names := range [][]task.ID{w.Assigned, w.Parked} {
 			for i, name := range names {
@@ -181,7 +181,7 @@ func TaskOf(assigned task.ID) task.ID {
 }
 
 func (c *Client) disconnectedWorkers(ctx context.Context, id task.ID) ([]placement.Worker, error) {
-	return Fetch(ctx, c, string(id), func(s *coordinator.Session) ([]placement.Worker, error) {
+	return fetch(ctx, c, string(id), func(s *coordinator.Session) ([]placement.Worker, error) {
 		return taskstore.DisconnectedWorkers(ctx, s)
 	})
 }
@@ -218,9 +218,9 @@ func (c *Client) AskMaster(ctx context.Context) Answer {
 	defer cancel()
 	var r machine.Report
 	began := time.Now()
-	err := c.WithSession(ctx, func(s *coordinator.Session) error {
+	err := c.withSession(ctx, func(s *coordinator.Session) error {
 		began = time.Now()
-		return c.master.Query(ctx, s, machine.Path, &r)
+		return c.master.query(ctx, s, machine.Path, &r)
 	})
 	return newAnswer(r, began, err)
 }

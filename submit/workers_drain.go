@@ -50,7 +50,7 @@ func (c *Client) Drain(ctx context.Context, name string, d task.Drain) ([]Worker
 // drainInstances stores a drain request for the instances that match a name. It includes dead instances if the node's
 // record has the request.
 func drainInstances(ctx context.Context, s *coordinator.Session, name string, d task.Drain, isRecorded bool) (drained []Worker, _ error) {
-	workers, err := ReadWorkers(ctx, s)
+	workers, err := readWorkers(ctx, s)
 	if err != nil {
 		return nil, err
 	}
@@ -91,7 +91,7 @@ func updateWorkerRecord(ctx context.Context, s *coordinator.Session, instance st
 // drainNode stores a drain that has a reason in the node record of a worker or instance, or removes the stored drain.
 // It reports whether the request applies to a record. A drain without a reason gets the stored reason, if any.
 func drainNode(ctx context.Context, s *coordinator.Session, name string, d *task.Drain) (isRecorded bool, err error) {
-	instances, err := Children(ctx, s, task.AssignPath)
+	instances, err := listChildren(ctx, s, task.AssignPath)
 	if err != nil {
 		return false, err
 	}

@@ -34,7 +34,7 @@ func (b Backfill) checkSteps(s submit.Schedule) error {
 }
 
 // A stepRerun is a backfill that has [Backfill].Steps.
-type stepRerun struct{ series submit.Series }
+type stepRerun struct{ series submit.ResumeSeries }
 
 // run resumes the newest run of one time. It reports a refusal in the result, so that the other times can run.
 func (r stepRerun) run(ctx context.Context, b Backfill, search *runSearch, at time.Time) (BackfillRun, error) {
