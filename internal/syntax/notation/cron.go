@@ -2,33 +2,21 @@ package notation
 
 import (
 	"strconv"
-	"strings"
+
+	"github.com/netresearch/go-cron"
 
 	"github.com/mwqueue/mw/internal/sys/lazyregexp"
-	"github.com/netresearch/go-cron"
 )
 
-// This file defines the cron syntax that every master accepts, and the additional forms
-// that need a capability. Package task/timetable parses the expressions.
+// This file defines the cron syntax. Package task/timetable parses the expressions.
 
-// CronOptions selects the syntax that every master accepts.
+// CronOptions selects the syntax of the cron parser.
 const CronOptions = cron.SecondOptional | cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor |
 	cron.DowOrDom | cron.StepWildcard | cron.StrictDays | cron.Extended
 
 // CronCapability is the capability of masters to parse steps as large as their range (*/60), full names
 // (monday) and intervals in days (@every 1d).
 const CronCapability = "cron_syntax"
-
-// CronNeedsCapability reports whether a valid expression needs [CronCapability]. A master without it would
-// never run the schedule.
-func CronNeedsCapability(expression string) bool {
-	expression = strings.Join(strings.Fields(expression), " ")
-	if interval, ok := strings.CutPrefix(expression, "@every "); ok {
-		return DaysAsHours(interval) != interval
-	}
-	_, err := cron.MustNewParser(CronOptions).Parse(expression)
-	return err != nil
-}
 
 var days = lazyregexp.New(`[0-9.]+d`)
 
