@@ -26,7 +26,7 @@ async function readTail(id, params, signal) {
   }
 }
 
-/** @param {wire.ClientOutputGap} gap */
+/** @param {wire.SubmitOutputGap} gap */
 function gapText({first, last, partial, stream, reason}) {
   const attempts = first === last ? `attempt ${first}` : `attempts ${first} to ${last}`;
   return `the ${stream ?? 'output'} of ${attempts} ${partial ? 'may be incomplete' : 'is missing'}: ${reason}`;
