@@ -66,7 +66,7 @@ func TestOwnerLimitsOnWaitingTasks(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		alice := q.openClient(func(c *submit.Config) { c.Owner = "alice" })
-		_, _, err := alice.SubmitWorkflow(ctx, parallelSteps(2))
+		_, _, err := alice.SubmitWorkflow(ctx, parallelSteps(1)) // The workflow itself counts too.
 		if full, ok := errors.AsType[*submit.FullError](err); !ok || *full != (submit.FullError{Scope: "owner", Name: "alice", Limit: 3, Waiting: 3, Wanted: 2}) {
 			t.Errorf("got %v, want a FullError for alice", err)
 		}

@@ -148,13 +148,13 @@ func TestWaitIfFull(t *testing.T) {
 		q.children(task.TasksPath, 30)
 
 		// A workflow that can never fit fails instead of waiting, and leaves no tasks.
-		if _, _, err := c.SubmitWorkflow(q.t.Context(), parallelSteps(6)); !errors.Is(err, submit.ErrFull) {
+		if _, _, err := c.SubmitWorkflow(q.t.Context(), parallelSteps(5)); !errors.Is(err, submit.ErrFull) {
 			t.Errorf("a workflow above the limit: got %v, want ErrFull", err)
 		}
 		q.children(task.TasksPath, 30)
-		_, handles, err := c.SubmitWorkflow(q.t.Context(), parallelSteps(5))
+		_, handles, err := c.SubmitWorkflow(q.t.Context(), parallelSteps(4))
 		q.must(err)
-		q.ends(handles[4].ID(), task.StatusDone)
+		q.ends(handles[3].ID(), task.StatusDone)
 	})
 }
 
