@@ -21,7 +21,7 @@ var importRules = []struct{ packages, mayImport, reason string }{
 	{"worker/...", "worker/... internal/policy/placement internal/launch/container internal/launch/step " + sharedByRoles, "roles import neither each other nor the server"},
 	{"worker/guard", "worker/account", "the task supervisor needs only the clock and Unix accounts"},
 	{"coordinator/...", "coordinator/... task zkserver/wire", "the coordinator shares only the wire format with the server"},
-	{"internal/ops/...", "internal/ops/... internal/data/output internal/security/audit internal/security/auth internal/policy/placement submit/... internal/policy/jobscript internal/policy/taskfile internal/policy/values " + sharedByRoles, "operations are built on the client"},
+	{"internal/ops/...", "internal/ops/... internal/autoscale internal/security/openid internal/security/sso internal/data/output internal/security/audit internal/security/auth internal/policy/placement submit/... internal/policy/jobscript internal/policy/taskfile internal/policy/values " + sharedByRoles, "operations are built on the client"},
 
 	{"internal/autoscale", "internal/policy/placement coordinator task", "the autoscaler needs only a session and the placement rules"},
 	{"internal/store/taskstore", "internal/policy/journal internal/policy/placement internal/policy/workflow coordinator task/...", "all roles share the task store"},
