@@ -195,9 +195,6 @@ type Proposal struct {
 	// Version is the format version that introduced the command. Enqueue returns ErrVersion until
 	// all members support that version. Default: 1.
 	Version uint8
-
-	// Lone is ignored. It is kept for compatibility.
-	Lone bool
 }
 
 // Enqueue is like Propose, but accepts all Proposal options.

@@ -18,9 +18,6 @@ import (
 // go-zookeeper can parse.
 const reportedVersion = "3.9.4-mw, built on 01/01/2026 00:00 UTC"
 
-// Version is the ZooKeeper version that mw 1.1.0 reports. [Report.AddProcess] sets the current version.
-const Version = "3.8.0-mw, built on 01/01/2026 00:00 UTC"
-
 // AddProcess fills in the report's fields about the process and the Go runtime. The need mask
 // selects the expensive fields. r.Settings must already be set.
 func (r *Report) AddProcess(need Need) {

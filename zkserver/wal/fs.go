@@ -55,9 +55,6 @@ type Dir interface {
 }
 
 // A File is an open file of an [FS].
-//
-// The method WriteSync was added after release 0.1.0. An implementation written for that release
-// must add it; calling WriteAt and then Datasync is sufficient.
 type File interface {
 	io.ReaderAt
 	io.WriterAt

@@ -18,6 +18,3 @@ func ShareProcessors() {
 }
 
 func share(processors int) int { return max(processors/4, 1) }
-
-// CalmRuntime does nothing. It is kept for compatibility.
-func CalmRuntime(standalone bool) {}
