@@ -61,7 +61,6 @@
 //	ensemble_leader_loss.go     disconnecting clients while there is no leader
 //	admin_monitoring.go         data for four-letter words, the AdminServer and metrics
 //	admin_backup.go             backups; converting a member to a standalone server
-//	older_releases.go           the exists requests of mw 1.1.0
 //	swap_dirs_linux.go swap_dirs_other.go
 //	                            swapping two directories
 //

@@ -19,19 +19,10 @@ func TestExistsRequiresReadPermission(t *testing.T) {
 		acl              []wire.ACL
 		member, stranger wire.Code
 	}{
-		{"/access", unreadable, wire.NoAuth, wire.NoAuth}, // the root is not a task queue
-		{"/secrets", openACL, wire.OK, wire.OK},
-		{"/secrets/a", unreadable, wire.NoAuth, wire.NoAuth},
-
-		{"/queue", openACL, wire.OK, wire.OK},
-		{"/queue/tasks", members, wire.OK, wire.NoAuth},
-		{"/queue/assign", members, wire.OK, wire.NoAuth},
-		{"/queue/tasks/task-0000000001", unreadable, wire.OK, wire.NoAuth},
-		{"/queue/tasks/task-0000000001/status", unreadable, wire.OK, wire.NoAuth},
-		{"/queue/access", members, wire.OK, wire.OK},
-		{"/queue/secrets", members, wire.OK, wire.NoAuth},
-		{"/queue/secrets/access", unreadable, wire.OK, wire.NoAuth},
-		{"/queue/seal-key", unreadable, wire.NoAuth, wire.NoAuth},
+		{"/open", openACL, wire.OK, wire.OK},
+		{"/open/unreadable", unreadable, wire.NoAuth, wire.NoAuth},
+		{"/members", members, wire.OK, wire.NoAuth},
+		{"/members/open", openACL, wire.OK, wire.OK},
 	} {
 		if r := member.do(wire.OpCreate, &wire.CreateRequest{Path: test.path, ACL: test.acl}, nil); r.Err != wire.OK {
 			t.Fatalf("create %s: %v", test.path, r.Err)

@@ -424,8 +424,5 @@ func rejectWrite(_ *view, _ *wire.Decoder, b []byte) ([]byte, wire.Code) {
 // stat returns the result of an exists request, which requires read permission (ZOOKEEPER-2590).
 func (v *view) stat(at string) (tree.Stat, error) {
 	_, stat, err := v.tree.Get(at, v.conn.ids)
-	if err == tree.ErrNoAuth && v.isQueueProbe(at) {
-		return v.tree.Exists(at)
-	}
 	return stat, err
 }
