@@ -135,7 +135,7 @@ func TestDeadlockOnAnOrderKeyIsReported(t *testing.T) {
 					path := task.AssignmentPath(w.name, ids[i])
 					stat, _, err := q.s.Exists(ctx, path)
 					q.must(err)
-					writer := durable.NewWriter(durable.Attempt{Task: ids[i], Spec: new(task.Spec), Instance: w.name, Fence: stat.Czxid, Masters: new(durable.MasterCheck)}, true)
+					writer := durable.NewWriter(durable.Attempt{Task: ids[i], Spec: new(task.Spec), Instance: w.name, Fence: stat.Czxid}, true)
 					_, err = writer.Open(ctx, q.s)
 					q.must(err)
 					wait := journal.Request{Key: journal.Key{Kind: tt.awaits, Name: string(ids[i+1]), N: 1}, Durable: true, Task: ids[i+1]}

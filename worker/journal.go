@@ -15,7 +15,7 @@ func (h parentHost) NewJournal() *journal.Run {
 	a := h.attempt
 	isReplay := durable.IsReplay(&a.spec, a.number)
 	of := durable.Attempt{Task: a.task, Spec: &a.spec, Instance: a.instance, Fence: a.fence, Mask: a.mask, Blobs: h.w.blobs}
-	of.IdempotencyKey, of.Term, of.Masters = a.idempotencyKey(), a.assigned.Term, &h.w.masters
+	of.IdempotencyKey = a.idempotencyKey()
 	run := journal.NewRun(journalStore{durable.NewWriter(of, !isReplay), &h.w.current}, isReplay)
 	run.Mask = a.mask.Bytes
 	return run

@@ -21,7 +21,6 @@ import (
 	"github.com/mwqueue/mw/internal/security/direct"
 	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/store/attempts"
-	"github.com/mwqueue/mw/internal/store/durable"
 	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/sys/async"
@@ -69,7 +68,6 @@ type Worker struct {
 	progress *progress.Board
 	users    *userTable
 	sealKey  seal.KeyCache
-	masters  durable.MasterCheck
 	streams  *stream.Sender[streamSource]
 
 	endpoints inventory.EndpointCache

@@ -31,7 +31,7 @@ const (
 	maxRequest = 64 << 10 // bytes
 	maxConns   = 4096     // per attempt
 
-	// greetingTimeout limits the wait for a worker that is stopped. An older worker closes the connection.
+	// greetingTimeout limits the wait for a worker that is stopped.
 	greetingTimeout = time.Minute
 )
 

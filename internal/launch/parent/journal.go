@@ -227,12 +227,6 @@ func (c *Conn) CallJournal(call JournalCall) (a JournalAnswer, err error) {
 	if err = json.NewEncoder(c.conn).Encode(request{Journal: &call}); err == nil {
 		err = c.responses.Decode(&a)
 	}
-	if err == nil && a.Entry == nil {
-		err = errors.New("the worker does not support durable functions: upgrade it to mw 1.2")
-	}
-	if err == nil && call.Durable && a.Origin == "" && a.Halt == nil {
-		err = errors.New("the worker does not support " + DeclareVariable + ": upgrade it to mw 1.3")
-	}
 	return a, err
 }
 

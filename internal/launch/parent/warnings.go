@@ -53,8 +53,7 @@ func (a *Attempt) Warnings() []task.Warning {
 	return all
 }
 
-// Warn implements [Parent]. It ignores errors, because a connection breaks only when the attempt has ended. A worker
-// older than 1.3 discards the warning.
+// Warn implements [Parent]. It ignores errors, because a connection breaks only when the attempt has ended.
 func (c *Conn) Warn(code, text string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

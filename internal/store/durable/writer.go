@@ -26,10 +26,6 @@ type Attempt struct {
 	Blobs    Blobs
 
 	IdempotencyKey string // see [journal.Progress].Origin
-
-	// Only a declared function needs these fields.
-	Term    int32 // of the assignment
-	Masters *MasterCheck
 }
 
 // IsReplay reports whether an attempt must load its journal. An array element must do so too, in order to be refused
@@ -103,9 +99,6 @@ func (w *Writer) startAttempt(ctx context.Context, s *coordinator.Session, isDec
 	}
 	var reads []coordinator.Read
 	if isDeclared {
-		if err := w.Masters.check(ctx, s, w.Term); err != nil {
-			return h, false, err
-		}
 		reads = append(reads, coordinator.ReadExists(journal.CancellingPath(w.Task)),
 			coordinator.ReadExists(journal.DeclaredPath(w.Task)), coordinator.ReadExists(task.Path(w.Task)))
 	}

@@ -58,7 +58,6 @@ func (f *fixture) create(paths ...string) {
 func attemptOf(id task.ID, spec *task.Spec, fence int64) Attempt {
 	return Attempt{
 		Task: id, Spec: spec, Instance: "w", Fence: fence, Mask: secret.NewMasker(nil), Blobs: noBlobs{}, IdempotencyKey: "key",
-		Masters: new(MasterCheck),
 	}
 }
 
@@ -117,19 +116,12 @@ func TestStepCostsOneRequest(t *testing.T) {
 	})
 }
 
-// lead starts the term of a master with the given capabilities, and returns its number.
-func (f *fixture) lead(knows ...string) int32 {
-	data := task.Term{Master: "master:1", Knows: knows}.Encode()
-	return must(f.s.Set(f.Context(), task.AssignPath, data, coordinator.AnyVersion)).Version
-}
-
 func TestFirstAttemptOpensItsJournalWithoutARead(t *testing.T) {
 	withTask(t, func(f *fixture) {
 		earlier := f.resume("task-0000000001")
-		earlier.Spec, earlier.id, earlier.Term = new(task.Spec), earlier.Task, f.lead(journal.DeclaredCapability)
+		earlier.Spec, earlier.id = new(task.Spec), earlier.Task
 		must(earlier.Open(f.Context(), f.s))
 		w := f.assign()
-		w.Term, w.Masters = earlier.Term, earlier.Masters
 		f.tally.Counts() // resets the counts
 		l := must(w.Open(f.Context(), f.s))
 		got := f.tally.Counts()
@@ -149,22 +141,6 @@ func TestFirstAttemptFindsAJournalThatExists(t *testing.T) {
 		f.create(journal.CancellingPath(testTask))
 		if l := must(NewWriter(w.Attempt, true).Open(f.Context(), f.s)); len(l.Entries) != 1 || !l.Cancelling {
 			f.Errorf("journal: %+v, want one entry and the cancellation", l)
-		}
-	})
-}
-
-func TestEveryTermIsCheckedForAnOldMaster(t *testing.T) {
-	withTask(t, func(f *fixture) {
-		masters := new(MasterCheck)
-		for _, want := range []error{journal.ErrOldMaster, nil, journal.ErrOldMaster} {
-			w := f.assign()
-			w.Masters, w.Term = masters, f.lead()
-			if want == nil {
-				w.Term = f.lead(journal.DeclaredCapability)
-			}
-			if _, err := w.Open(f.Context(), f.s); !errors.Is(err, want) {
-				f.Errorf("term %d: %v, want %v", w.Term, err, want)
-			}
 		}
 	})
 }
