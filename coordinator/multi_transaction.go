@@ -127,9 +127,8 @@ func PassNumbers(dir string, n int) (ops []Op) {
 // clients may call it concurrently. If Config.Identities is set, a new queue is restricted to those
 // identities from the start.
 //
-// Masters of release 0.1.0 do not create /keys, /queues, /limits and /schedules. If the session
-// may not create them either, as is the case for workers, EnsureTree leaves them for a newer master
-// and succeeds.
+// Stored data may lack every root except /workers, /tasks and /assign. If the session may not create
+// such a root, as is the case for workers, EnsureTree leaves it for a master and succeeds.
 func (s *Session) EnsureTree(ctx context.Context) error {
 	if err := s.access.ensure(ctx); err != nil {
 		return err

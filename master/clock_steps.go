@@ -55,7 +55,7 @@ func (r *clockReading) at(local time.Time) time.Time { return r.service.Add(loca
 // isStepTo reports whether the clock must have been set between r and a later reading.
 func (r *clockReading) isStepTo(next *clockReading) bool {
 	if next.service.Equal(r.service) {
-		// Servers before 1.4.0 hold their time until a clock that was set back has caught up. A new term would not help.
+		// Until its data format is upgraded, an ensemble holds its time after a clock was set back. A new term would not help.
 		return false
 	}
 	ahead := next.service.Sub(r.at(next.local))

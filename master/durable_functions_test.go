@@ -78,8 +78,8 @@ func TestViewsReadOnlyTheMailboxesOfRecipients(t *testing.T) {
 	})
 }
 
-// An older worker would run the first run's arguments again.
-func TestNextRunAvoidsOlderWorkers(t *testing.T) {
+// A worker without the capability would run the first run's arguments again.
+func TestNextRunNeedsTheDurableCapability(t *testing.T) {
 	inBubble(t, func(q *cluster, _ *faultyLink) {
 		q.leads(q.master(inMemory))
 		id := q.submit(1, "true")[0]
@@ -98,8 +98,8 @@ func TestNextRunAvoidsOlderWorkers(t *testing.T) {
 	})
 }
 
-// An older worker would ignore the cancellation, and run the remaining steps.
-func TestCompensationAvoidsOlderWorkers(t *testing.T) {
+// A worker without the capability would ignore the cancellation, and run the remaining steps.
+func TestCompensationNeedsTheDurableCapability(t *testing.T) {
 	inBubble(t, func(q *cluster, _ *faultyLink) {
 		id := q.submit(1, "true")[0]
 		_, err := q.s.Create(q.t.Context(), journal.CancellingPath(id), nil, coordinator.Persistent)

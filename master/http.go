@@ -113,7 +113,6 @@ func (m *Master) View(ctx context.Context) View {
 func (c *candidate) serveQueries(l *direct.Listener) (stop func()) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /tasks", c.findTasks("name", (*board.Board).Named))
-	// Masters up to 1.5.0 ignore unknown parameters, so this search needs a path that they reject.
 	mux.HandleFunc("GET /tasks/by-handler", c.findTasks("handler", (*board.Board).Calling))
 	mux.HandleFunc("GET /queues", boardQuery(c, (*board.Board).Queues))
 	mux.HandleFunc("GET /limits", boardQuery(c, (*board.Board).Limits))

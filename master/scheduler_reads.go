@@ -341,7 +341,7 @@ func (r reader) children(ctx context.Context, id task.ID, a board.Answer) board.
 	a.Compensates = slices.Contains(names, journal.DeclaredName)
 	var cancelZxid int64
 	if slices.Contains(names, journal.CancellingName) {
-		requireCapability(&a.Spec, journal.DeclaredCapability) // An older worker would ignore the cancellation.
+		requireCapability(&a.Spec, journal.DeclaredCapability) // A worker without it would ignore the cancellation.
 		if a.CancelAt, cancelZxid, err = r.compensationDeadline(ctx, id, &a.Spec); err != nil {
 			return board.Answer{Err: err}
 		}

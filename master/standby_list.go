@@ -19,10 +19,10 @@ import (
 // A Member describes a master process.
 type Member struct {
 	Addr    string    `json:"addr"`
-	Host    string    `json:"host,omitempty"` // the host name of its machine; empty before version 1.5.0
+	Host    string    `json:"host,omitempty"` // the host name of its machine
 	API     string    `json:"api,omitempty"`  // the URL of its HTTP API, if it serves the API
 	Version string    `json:"version,omitempty"`
-	Knows   string    `json:"knows,omitempty"` // its capabilities, separated by commas; empty before version 1.3.0
+	Knows   string    `json:"knows,omitempty"` // its capabilities, separated by commas
 	Since   time.Time `json:"since"`           // when the process started
 }
 
@@ -96,9 +96,6 @@ func (c *candidate) announceStandby(ctx context.Context, active task.Direct) {
 		if resp, err := c.transportTo(active).RoundTrip(req); err == nil {
 			_, _ = io.Copy(io.Discard, resp.Body) // returns when the connection closes
 			resp.Body.Close()
-			if resp.StatusCode == http.StatusNotFound { // the active master is older
-				return
-			}
 		}
 		if async.Sleep(ctx, announceInterval) != nil {
 			return

@@ -28,7 +28,7 @@ var otherCapabilities = [...]string{
 	records.PauseCapability, records.CancelTree,
 	records.MissedAllCapability,
 	"messages", "durable", // see package journal
-	"behind_older", // see Spec.BehindOlder; no spec lists it, so that older workers run such tasks
+	"behind_older", // see Spec.BehindOlder; only masters need it, so no spec lists it
 	"mark_start",   // see Assignment.MarkStart
 }
 
@@ -70,7 +70,7 @@ func (s *Spec) require(word string) {
 }
 
 // Understands returns the worker's effective capabilities. A task can be assigned to the worker
-// only if it requires no others. A worker of release 0.1.0 publishes no capabilities, but is
+// only if it requires no others. A hand-written worker may publish no capabilities. It is then
 // credited with those that concern only the master: queues, resources, holds and start times.
 func (r Registration) Understands() []string {
 	if len(r.Knows) == 0 {

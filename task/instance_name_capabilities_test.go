@@ -17,7 +17,7 @@ func TestInstanceName(t *testing.T) {
 	}
 }
 
-// Capabilities that concern only the master must not prevent a worker of release 0.1.0 from
+// Capabilities that concern only the master must not prevent a hand-written worker from
 // running a task.
 func TestWorkerWithoutCapabilitiesRunsMasterOnlyFeatures(t *testing.T) {
 	tests := []struct {

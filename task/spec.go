@@ -47,7 +47,7 @@ type Spec struct {
 
 	// Owner names the user whom the task belongs to: 1 to 64 letters, digits and "_.@-", not starting with "." or
 	// "-". Hooks inherit it. Owners share a queue's slots fairly. Any client that can write to ZooKeeper can claim
-	// any name, so Owner alone is no proof of identity. Older masters ignore it.
+	// any name, so Owner alone is no proof of identity.
 	Owner string `json:"owner,omitempty"`
 
 	// Labels holds free metadata, which filters and handlers can read: at most 32 entries, with 1 KiB of names and
@@ -92,18 +92,17 @@ type Spec struct {
 	Image string `json:"image,omitempty"`
 
 	// PathPrefix is a colon-separated list of directories that the worker puts before the
-	// command's PATH. Older workers ignore it. If it is set, an idempotency key ignores it and the "BASH_FUNC_"
+	// command's PATH. If it is set, an idempotency key ignores it and the "BASH_FUNC_"
 	// variables in Env.
 	PathPrefix string `json:"path_prefix,omitempty"`
 
 	// DirID identifies the submitter's own directory at the path Dir. A worker that has another
-	// directory at this path adds a warning to the attempt. Older workers ignore it. Seals and idempotency keys
-	// ignore it too.
+	// directory at this path adds a warning to the attempt. Seals and idempotency keys
+	// ignore it.
 	DirID string `json:"dir_id,omitempty"`
 
 	// Priority ranges from -100 to 100, and tasks with higher values start first. To prevent
-	// starvation, each day of waiting counts as one priority level. Older masters ignore Priority
-	// and start tasks in order of age.
+	// starvation, each day of waiting counts as one priority level.
 	Priority int `json:"priority,omitempty"`
 
 	// Queue names the task's queue. The task counts toward that queue's fair share, and runs only on workers that
@@ -159,7 +158,7 @@ type Spec struct {
 
 	// Behind lists further tasks that must finish first, in any state. They pass no results or files.
 	// A queued run of a schedule lists the runs before its predecessor, and a singleton lists the
-	// earlier singletons that After lacks. Older masters ignore it. The list holds numbers and ranges, as in
+	// earlier singletons that After lacks. The list holds numbers and ranges, as in
 	// "41,45-48".
 	Behind IDList `json:"behind,omitempty"`
 
@@ -296,10 +295,10 @@ type Spec struct {
 	// its dependencies on the other steps.
 	Finally bool `json:"finally,omitempty"`
 
-	// Teardown records what a finally step was given explicitly. Older versions ignore it.
+	// Teardown records what a finally step was given explicitly.
 	Teardown *Teardown `json:"teardown,omitempty"`
 
-	// Overrides records the settings of a workflow that did not come from its file. Older versions ignore it.
+	// Overrides records the settings of a workflow that did not come from its file.
 	Overrides *Overrides `json:"overrides,omitempty"`
 
 	// EachJobs becomes [Array].Together in a fan-out.

@@ -28,7 +28,7 @@ type Registration struct {
 	Version string            `json:"version,omitempty"` // the worker's mw version
 	Role    string            `json:"role,omitempty"`    // role in the worker's access file; empty if there is no access file
 
-	// Knows lists the worker's capabilities. It is empty for workers of release 0.1.0.
+	// Knows lists the worker's capabilities. A hand-written worker may omit it.
 	Knows []string `json:"knows,omitempty"`
 
 	// Offers lists the worker's resources. It omits [CPUs], whose quantity is in the Slots field. The worker itself
@@ -43,10 +43,10 @@ type Registration struct {
 	// image require it.
 	Runtime string `json:"runtime,omitempty"`
 
-	// Handlers lists the worker's handlers. If it is absent, as in release 0.1.0, any handler's tasks are assigned.
+	// Handlers lists the worker's handlers. If it is absent, any handler's tasks are assigned.
 	Handlers []string `json:"handlers,omitzero"`
 
-	// Commands reports whether the worker runs commands. If it is absent, as in release 0.1.0, commands are assigned.
+	// Commands reports whether the worker runs commands. If it is absent, commands are assigned.
 	Commands *bool `json:"commands,omitempty"`
 
 	// Marks is true if the worker writes [Assignment].Started when an assignment requires it.
@@ -202,7 +202,7 @@ type Term struct {
 	Session string   `json:"session,omitempty"` // the master's session ID, for display
 	Version string   `json:"version,omitempty"` // the master's mw version
 	Role    string   `json:"role,omitempty"`    // role in the master's access file; empty if there is no access file
-	Knows   []string `json:"knows,omitempty"`   // capabilities; empty for a master of release 0.1.0
+	Knows   []string `json:"knows,omitempty"`   // the master's capabilities
 
 	// Knew is the union of the capabilities of all masters that have led this queue. If a task
 	// requires one of them and the active master lacks it, the task is not rejected. It waits until

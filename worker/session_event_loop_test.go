@@ -266,7 +266,7 @@ func TestMovedTaskIsNotReported(t *testing.T) {
 	})
 }
 
-// Programs written for release 0.1.0 compare the cancellation cause with ErrMoved.
+// Handlers compare the cancellation cause with ErrMoved.
 func TestCancelCauseIsErrMoved(t *testing.T) {
 	inBubble(t, Config{Slots: 1}, func(b bubble) {
 		inst := b.instance("")

@@ -109,8 +109,7 @@ func (w *completionWaiter) await(ctx context.Context, s stage) error {
 
 // runWorker is the main function of a worker process. It returns when the client exits.
 func runWorker(ctx context.Context, name, address string) error {
-	// Use the same GOMAXPROCS as "mw worker". The formula is repeated here because older commits do
-	// not export it.
+	// Use the same GOMAXPROCS as "mw worker".
 	runtime.GOMAXPROCS(max(runtime.GOMAXPROCS(0)/4, 1))
 	found, err := kindsOf(name)
 	if err != nil {

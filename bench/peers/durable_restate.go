@@ -1,5 +1,3 @@
-//go:build !oldcommit
-
 package main
 
 import (

@@ -126,9 +126,7 @@ func (t *trial) startMaster(ctx context.Context, i int, flags ...string) error {
 			return err
 		}
 	}
-	if t.cfg.history != historyTasks { // older commits lack the flag
-		flags = append(flags, "--history-tasks", fmt.Sprint(t.cfg.history))
-	}
+	flags = append(flags, "--history-tasks", fmt.Sprint(t.cfg.history))
 	cmd := t.command(t.found["mw"], append([]string{"master", "--listen", "127.0.0.1:0"}, flags...)...)
 	cmd.Env = append(cmd.Env, "MW_SERVERS="+t.nodes()[i])
 	return t.start(processName("master", i, len(t.nodes())), cmd)

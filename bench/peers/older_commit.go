@@ -45,8 +45,7 @@ func runBenchmark(cmd *exec.Cmd, result any) error {
 
 // buildCommit builds mw and this program against a commit and returns the directory of the
 // binaries. The mw binary is cached. This program is copied into the commit's source and built there,
-// because its measurement method may have changed. The packages hostinfo, async and slurmcluster are copied
-// too, because an old commit may lack them. If the commit also lacks the API for tokens, those kinds are left out.
+// because its measurement method may have changed. The commit must be 1.6.0 or later.
 func buildCommit(ctx context.Context, programs, commit string) (string, error) {
 	dir := filepath.Join(programs, "mw@"+commit)
 	bin := filepath.Join(dir, "bin")
@@ -63,9 +62,11 @@ func buildCommit(ctx context.Context, programs, commit string) (string, error) {
 			go build -C "$0" -ldflags '-s -w' -o bin/mw ./cmd/mw
 		fi
 		rm -rf "$0/bench/peers"
-		cp -R --parents bench/peers internal/sys/hostinfo internal/sys/async internal/testing/slurmcluster "$0"
-		go build -C "$0/bench/peers" -ldflags '-s -w' -o "$0/bin/peers" . ||
-			go build -C "$0/bench/peers" -ldflags '-s -w' -tags oldcommit -o "$0/bin/peers" .`
+		cp -R --parents bench/peers "$0"
+		if [ -d "$0/access" ]; then # 1.6.0 has these packages in its root
+			sed -i -E 's,internal/(security/(access)|tools/(bench))",\2\3",' "$0"/bench/peers/*.go
+		fi
+		go build -C "$0/bench/peers" -ldflags '-s -w' -o "$0/bin/peers" .`
 	if out, err := exec.CommandContext(ctx, "bash", "-eo", "pipefail", "-c", build, dir, commit).CombinedOutput(); err != nil {
 		return "", errors.Join(fmt.Errorf("build mw at %s: %w\n%s", commit, err, out), os.RemoveAll(dir))
 	}

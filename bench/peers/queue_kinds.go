@@ -55,7 +55,7 @@ func names() []string {
 }
 
 // kindsOf parses a comma-separated list of queue names. The name of an mw variant may be followed
-// by a commit, as in mw@51893a46.
+// by a commit, as in mw@6bb70428.
 func kindsOf(list string) ([]kind, error) {
 	var found []kind
 	for name := range strings.SplitSeq(list, ",") {
@@ -66,7 +66,7 @@ func kindsOf(list string) ([]kind, error) {
 		}
 		k := kinds[i]
 		if earlier && (commit == "" || k.service == nil) {
-			return nil, fmt.Errorf("%q: only mw can be measured at a commit, for example mw@51893a46", name)
+			return nil, fmt.Errorf("%q: only mw can be measured at a commit, for example mw@6bb70428", name)
 		}
 		k.name, k.commit = name, commit
 		found = append(found, k)

@@ -16,7 +16,7 @@ import (
 )
 
 // A Status is the data of a pool's znode, which "mw doctor" reads. An autoscaler clears the data when
-// it stops in an orderly way. Autoscalers of version 1.1.0 write no data.
+// it stops in an orderly way.
 //
 //mw:record Autoscaler pool: The data of /groups/.autoscale/<pool>, for `mw doctor`. An autoscaler clears it when it stops.
 type Status struct {

@@ -21,7 +21,7 @@ type DroppedFailures struct {
 //
 //mw:record History totals: The data of /history.
 type DroppedFailuresFields struct {
-	// DroppedFailures describes the failed tasks that the size limits have deleted. Masters before 1.5 drop it.
+	// DroppedFailures describes the failed tasks that the size limits have deleted.
 	DroppedFailures DroppedFailures `json:"dropped_failures,omitzero"`
 }
 

@@ -24,7 +24,7 @@ type EarlyKeyRelease struct {
 //mw:record History totals: The data of /history.
 type EarlyKeyFields struct {
 	// EarlyKey describes the latest task whose plain idempotency key the size limits have released within a day of
-	// its end. Masters before 1.3 drop it.
+	// its end.
 	EarlyKey EarlyKeyRelease `json:"early_key,omitzero"`
 }
 

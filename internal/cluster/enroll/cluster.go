@@ -119,7 +119,7 @@ func (c Cluster) CAHash() (string, error) {
 
 // revision returns a text that changes whenever hosts need a new grant.
 func (c Cluster) revision() string {
-	c.Removed = nil // It changes together with Members, and servers of 1.4 must compute the same revision.
+	c.Removed = nil // It changes together with Members. NB: servers of all releases must compute the same revision.
 	return hashOf(encode(c))
 }
 

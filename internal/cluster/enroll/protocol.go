@@ -16,7 +16,7 @@ const (
 	leaveRoute = "/v1/leave"
 )
 
-// detailHeader refines the status of an error. Releases before 1.6 neither send nor read it.
+// detailHeader refines the status of an error.
 const (
 	detailHeader   = "Mw-Detail"
 	detailNameBusy = "name-busy" // the [Refusal] is a [NameBusy]
@@ -37,7 +37,7 @@ type JoinRequest struct {
 	TokenID     string `json:"token_id"`
 	TokenSecret string `json:"token_secret"`
 
-	// KeepsOthers asks for a [NameInUse] instead of replacing another host. Version 1.2.0 ignores it.
+	// KeepsOthers asks for a [NameInUse] instead of replacing another host.
 	KeepsOthers bool `json:"keeps_others,omitempty"`
 }
 
@@ -59,7 +59,7 @@ type Renewal struct {
 	RunsWorker bool   `json:"runs_worker,omitempty"`
 	Address    string `json:"address,omitempty"` // the local address of the connection; [Renew] sets it
 
-	// Temporary is repeated in every renewal, because the operator can change it, and because a server of 1.4 drops it.
+	// Temporary is repeated in every renewal, because the operator can change it.
 	Temporary bool `json:"temporary,omitempty"`
 
 	certificate *x509.Certificate // the certificate that the host has presented, or nil

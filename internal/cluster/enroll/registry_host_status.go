@@ -28,7 +28,7 @@ func (r *Registry) recordCall(ctx context.Context, s *coordinator.Session, h Hos
 }
 
 // PublishHosts keeps one public record for each host of the registry, until ctx is done. It also covers the hosts
-// that never call, and the changes that older servers make.
+// that never call.
 func (r *Registry) PublishHosts(ctx context.Context) error {
 	for {
 		if err := r.publishHosts(ctx); err != nil {

@@ -179,7 +179,7 @@ func (r *Remote) Get(ctx context.Context, key string, offset int64) (io.ReadClos
 	return r.GetRange(ctx, key, offset, 0)
 }
 
-// GetRange implements [RangeBackend]. A master of version 1.1.0 ignores the length.
+// GetRange implements [RangeBackend].
 func (r *Remote) GetRange(ctx context.Context, key string, offset, length int64) (io.ReadCloser, error) {
 	resp, err := r.do(ctx, http.MethodGet, fmt.Sprintf("%s?offset=%d&length=%d", key, offset, length), 0, nil)
 	if err != nil {

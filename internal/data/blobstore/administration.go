@@ -121,8 +121,6 @@ func (r *locationRequest) send(ctx context.Context, s *coordinator.Session) erro
 		return fmt.Errorf("%w: %s", ErrRefused, settings.Refused)
 	case settings.Location != l:
 		return fmt.Errorf("%w: another client has changed the store concurrently", ErrRefused)
-	case r.isNew && settings.ID == r.oldID:
-		return fmt.Errorf("%w: the active master is too old to create a new store; upgrade it", ErrRefused)
 	}
 	return nil
 }
@@ -210,7 +208,7 @@ func (c *Client) Adopt(ctx context.Context) (Settings, error) {
 	}
 	_, pending, err := s.Exists(ctx, adoptPath)
 	if err == nil && (pending || settings.Suspended != "") {
-		err = fmt.Errorf("%w: %s", ErrRefused, cmp.Or(settings.Error, settings.Suspended, "a master is too old to adopt a store; upgrade all masters"))
+		err = fmt.Errorf("%w: %s", ErrRefused, cmp.Or(settings.Error, settings.Suspended, "no master has adopted the store"))
 	}
 	return settings, zkretry.Unfinished(err)
 }

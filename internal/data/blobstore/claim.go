@@ -21,8 +21,6 @@ import (
 // token is among the claim's tokens. Each renewal replaces the token, so it invalidates all copies
 // of the cluster's data.
 //
-// A claim has its own znode, because masters of 1.1.0 drop unknown fields from the settings.
-//
 //mw:record Store claim: The data of /blobstore/stores/<id>.
 type claim struct {
 	incarnation

@@ -75,7 +75,6 @@ type serverRecord struct {
 	Root   string      `json:"root"`   // the URL of the store that the master serves, or ""
 	Direct task.Direct `json:"direct"` // the master's endpoint
 
-	// Masters of version 1.1.0 omit these fields.
 	Probed string      `json:"probed,omitempty"` // the URL of the store that Access describes
 	Access StoreAccess `json:"access,omitzero"`  // the result of the master's probes
 

@@ -54,7 +54,7 @@ const (
 type Report struct {
 	task.Place
 
-	// Causes is empty if the scheduler has not rejected the task, or if the master is older than 1.2.
+	// Causes is empty if the scheduler has not rejected the task.
 	Causes []Cause `json:"causes,omitempty"`
 
 	// Workers has the cause for each worker instance that would not take the task. It is set only on request,

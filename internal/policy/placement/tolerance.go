@@ -19,7 +19,7 @@ const slurmTolerance = task.Duration(5 * time.Minute)
 
 // A Tolerance holds the parts of a spec that determine its disconnection tolerance.
 //
-// Defaults are not stored in the spec. They need no capability, so their tasks also run on older workers.
+// Defaults are not stored in the spec. They need no capability, so their tasks also run on workers that lack it.
 type Tolerance struct {
 	own        task.Duration
 	isHandler  bool

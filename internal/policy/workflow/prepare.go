@@ -162,7 +162,7 @@ func applyStepRules(spec task.Spec) (task.Spec, error) {
 			case !before.Spec.AllowFailure:
 			case a.Each == task.EachElement:
 				return spec, fmt.Errorf("step %.60s: after-each needs successful elements, but %.60s has allow-failure: use after", step.Name, before.Name)
-			default: // An older worker refuses a failed dependency.
+			default: // A worker without the capability refuses a failed dependency.
 				requireRules(&plan[i].Spec)
 			}
 		}

@@ -15,7 +15,7 @@ import (
 
 // A master's file has a second certificate for the same key, with which it serves the HTTP API. The
 // main certificate cannot be used: if it permitted server authentication too, the members of an
-// ensemble would accept the master as a member. Older versions ignore the second certificate's block.
+// ensemble would accept the master as a member.
 const (
 	apiBlockType  = "MW API CERTIFICATE"
 	apiCommonName = "mw-api"
@@ -23,7 +23,7 @@ const (
 
 // Apple's clients reject a server certificate that is valid for more than 825 days, even from a private CA. A file
 // that can serve the API therefore has a series of overlapping certificates, which together last as long as the
-// file. Version 1.2.0 ignores the series, and uses the certificate in apiBlockType.
+// file.
 //
 // The block type omits the word CERTIFICATE. Apache ZooKeeper can use a server's file as its key store, and it
 // presents every block that has this word in its type.

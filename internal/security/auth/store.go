@@ -47,8 +47,7 @@ type record struct {
 	SHA256 string `json:"sha256"`           // the hash of the secret, in hexadecimal
 	Series string `json:"series,omitempty"` // replaces the hash as the source of the ID, so that the ID outlasts a sign-in, or a restart of "mw dev"
 
-	// ScopedSHA256 replaces SHA256 for a user token with a scope. A 1.1.0 master would ignore that scope, so it
-	// must not recognize the token.
+	// ScopedSHA256 replaces SHA256 for a user token with a scope.
 	ScopedSHA256 string `json:"scoped_sha256,omitempty"`
 
 	// Inherits has the IDs of the token that this token replaces, and of that token's predecessors.
