@@ -14,6 +14,7 @@ import (
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/security/direct"
 	"github.com/mwqueue/mw/internal/security/seal"
+	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
@@ -59,6 +60,9 @@ type readResult struct {
 
 // campaign alternates between standby and leader until the session ends or ctx is done.
 func (m *Master) campaign(ctx context.Context, s *coordinator.Session) error {
+	if err := inventory.CheckMasterRelease(ctx, s, m.cfg.Coordinator.Servers, m.log); err != nil {
+		return err
+	}
 	following, cancel := context.WithCancel(s.Context())
 	c := &candidate{
 		m: m, s: s, blobs: blobstore.NewService(s, m.log),
@@ -72,6 +76,7 @@ func (m *Master) campaign(ctx context.Context, s *coordinator.Session) error {
 		alarm:   time.NewTimer(0),
 		pool:    async.NewPool(),
 
+		standbys:   standbyList{log: m.log},
 		debouncer:  newDebouncer(),
 		heartbeats: heartbeatSender{s: s},
 	}

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 )
@@ -41,6 +43,8 @@ func (m *Master) member() Member {
 // A standbyList holds the standbys that are connected to the active master. Standbys have no znodes.
 // Instead, each standby keeps one request open for as long as it stands by.
 type standbyList struct {
+	log zerolog.Logger
+
 	mu      sync.Mutex // protects members
 	members map[*http.Request]Member
 }
@@ -50,14 +54,19 @@ func (l *standbyList) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	prefix := func(name string, most int) string { return r.FormValue(name)[:min(len(r.FormValue(name)), most)] }
 	field := func(name string) string { return prefix(name, 300) }
 	since, _ := time.Parse(time.RFC3339, field("since")) // the time is only for display
+	m := Member{
+		Addr: field("addr"), Host: field("host"), API: field("api"),
+		Version: field("version"), Knows: prefix("knows", 4096), Since: since,
+	}
+	if (task.Term{Knows: strings.Split(m.Knows, ",")}).CheckRelease() != nil {
+		l.log.Error().Str("peer", m.Addr).Str("version", m.Version).Err(task.ErrOldRelease).
+			Msg("a standby master is too old; stop it or upgrade it")
+	}
 	l.mu.Lock()
 	if l.members == nil {
 		l.members = make(map[*http.Request]Member)
 	}
-	l.members[r] = Member{
-		Addr: field("addr"), Host: field("host"), API: field("api"),
-		Version: field("version"), Knows: prefix("knows", 4096), Since: since,
-	}
+	l.members[r] = m
 	l.mu.Unlock()
 	_ = http.NewResponseController(w).Flush() // an error also ends the request's context
 	<-r.Context().Done()

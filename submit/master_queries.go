@@ -17,6 +17,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/security/direct"
+	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
@@ -30,11 +31,25 @@ type masterClient struct {
 
 	timedOut atomic.Pointer[time.Time] // when a shortcut last timed out
 	coverage atomic.Pointer[cachedCoverage]
+
+	isReleaseChecked atomic.Bool
 }
 
 // newMasterClient returns a masterClient for the queue on the given coordination servers.
 func newMasterClient(servers []string, log zerolog.Logger) *masterClient {
 	return &masterClient{servers: servers, log: log}
+}
+
+// checkRelease fails if a master is running that is too old for this client. A positive result is cached.
+func (m *masterClient) checkRelease(ctx context.Context, s *coordinator.Session) error {
+	if m.isReleaseChecked.Load() {
+		return nil
+	}
+	if err := inventory.CheckMasterRelease(ctx, s, m.servers, m.log); err != nil {
+		return err
+	}
+	m.isReleaseChecked.Store(true)
+	return nil
 }
 
 // query sends a GET request to the active or most recent master, and decodes the JSON response.

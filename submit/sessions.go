@@ -26,6 +26,9 @@ func (c *Client) withSession(ctx context.Context, read func(*coordinator.Session
 			return err
 		}
 		if err = c.checkChroot(ctx, s); err == nil {
+			err = c.master.checkRelease(ctx, s)
+		}
+		if err == nil {
 			err = read(s)
 		}
 		if !isTransient(err) {

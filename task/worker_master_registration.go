@@ -129,7 +129,8 @@ type Registration struct {
 }
 
 // ParseRegistration parses the data of a worker's znode. Data that is not a JSON object is treated
-// as the "host:port" address of a worker with one slot.
+// as the "host:port" address of a worker with one slot. A worker that fails [Registration.CheckRelease]
+// is marked as unhealthy, so that it receives no task and listings show the remedy.
 func ParseRegistration(data []byte) Registration {
 	var r Registration
 	if isJSONObject(data) {
@@ -139,6 +140,9 @@ func ParseRegistration(data []byte) Registration {
 	}
 	r.Slots = min(max(r.Slots, 1), maxSlots)
 	r.Stopping = min(max(r.Stopping, 0), maxSlots)
+	if err := r.CheckRelease(); err != nil {
+		r.Unhealthy = err.Error()
+	}
 	return r
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/store/attempts"
+	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/internal/sys/boottime"
@@ -92,6 +93,9 @@ func (i *instance) tryRegister(ctx context.Context) error {
 	if err := i.s.EnsureTree(ctx); err != nil {
 		return err
 	}
+	if err := i.checkMasterRelease(ctx); err != nil {
+		return err
+	}
 	tasks, exists, err := i.s.Exists(ctx, task.TasksPath)
 	if err != nil {
 		return err
@@ -130,6 +134,18 @@ func (i *instance) tryRegister(ctx context.Context) error {
 	stat, exists, err := i.s.Exists(ctx, task.WorkerPath(i.name))
 	if err == nil && !(exists && stat.EphemeralOwner == i.s.ID()) {
 		err = coordinator.ErrNodeExists
+	}
+	return err
+}
+
+// checkMasterRelease fails if the master is too old. A worker that has running commands, as after a reload,
+// drains instead, so that the commands can finish.
+func (i *instance) checkMasterRelease(ctx context.Context) error {
+	err := inventory.CheckMasterRelease(ctx, i.s, i.w.cfg.Coordinator.Servers, i.log)
+	if errors.Is(err, task.ErrOldRelease) && i.w.suspended != nil {
+		i.log.Error().Err(err).Msg("worker exits after its running tasks")
+		i.hasOldMaster = true
+		return nil
 	}
 	return err
 }

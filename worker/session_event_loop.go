@@ -100,6 +100,8 @@ type instance struct {
 	hasOpenSignals bool          // some signal request is unanswered
 	hadSignals     bool          // /assign/<instance> held signal requests when it was last read
 
+	hasOldMaster bool // the instance must drain; see checkMasterRelease
+
 	stopped bool      // the worker was stopped, so it does not wait for clients to read output
 	idle    time.Time // when a draining instance finished its work; zero until then
 
@@ -193,6 +195,11 @@ func (w *Worker) serve(ctx context.Context, drain <-chan struct{}, s *coordinato
 	})
 	i.reader = reader{s: s, instance: i.name, tree: i.tree, lease: i.number, log: i.log, todo: i.toRead, found: i.found}
 	wg.Go(func() { i.reader.run(live) })
+	if i.hasOldMaster {
+		requested := make(chan struct{})
+		close(requested)
+		drain = requested
+	}
 	err := i.loop(live, ctx, drain)
 	if !errors.Is(err, coordinator.ErrSessionLost) { // the worker is shutting down
 		i.deregister()

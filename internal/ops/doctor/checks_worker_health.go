@@ -14,6 +14,8 @@ func findSickWorkers(f *Facts) (found []Finding, known bool) {
 		switch {
 		case w.Health == string(workerhealth.Healthy):
 			continue
+		case w.CheckRelease() != nil:
+			do = "replace mw on that machine, and restart the worker; it receives no tasks until then"
 		case w.Unhealthy != "":
 			do = "repair the machine; the worker accepts tasks again when its health check passes"
 		case w.Health == string(workerhealth.Suspect):

@@ -57,8 +57,7 @@ type Report struct {
 	// Causes is empty if the scheduler has not rejected the task.
 	Causes []Cause `json:"causes,omitempty"`
 
-	// Workers has the cause for each worker instance that would not take the task. It is set only on request,
-	// and only if the master is 1.3 or later.
+	// Workers has the cause for each worker instance that would not take the task. It is set only on request.
 	Workers map[string]Cause `json:"workers,omitempty"`
 
 	Start time.Time `json:"start,omitzero"`  // the predicted start, if the time limits allow a prediction
