@@ -153,32 +153,22 @@ func TestOverwrittenKeyBelongsToTheNewTask(t *testing.T) {
 	})
 }
 
-// The move to the history does not touch a call key, unless an older master needs the task's ID there.
+// The move to the history does not touch a call key.
 func TestCallKeysLastAsLongAsTheHistory(t *testing.T) {
 	if testing.Short() {
 		t.Skip("an hour of virtual time takes long under the race detector")
 	}
-	for _, hasOlderMaster := range []bool{false, true} {
-		inBubble(t, func(q *cluster, _ *faultyLink) {
-			key := "mw:owner:ann:" + caller.NewCallKey()
-			id, recorded := q.withKey(key), task.ID("")
-			q.end(task.StatusDone, id)
-			if hasOlderMaster {
-				_, err := q.s.Multi(q.t.Context(),
-					coordinator.CreateOp("/endpoints", nil, coordinator.Persistent),
-					coordinator.CreateOp("/endpoints/old", []byte(`{"url":"http://old.invalid"}`), coordinator.Ephemeral))
-				q.must(err)
-				recorded = id
-			}
-			q.master(inMemory, retainOneMinute, func(c *master.Config) { c.History = 5 * time.Minute })
-			time.Sleep(3 * time.Minute)
-			q.children(task.TasksPath, 0)
-			q.children(task.KeysPath, 1)
-			q.hasKey(key, recorded)
-			time.Sleep(time.Hour)
-			q.children(task.KeysPath, 0)
-		})
-	}
+	inBubble(t, func(q *cluster, _ *faultyLink) {
+		key := "mw:owner:ann:" + caller.NewCallKey()
+		q.end(task.StatusDone, q.withKey(key))
+		q.master(inMemory, retainOneMinute, func(c *master.Config) { c.History = 5 * time.Minute })
+		time.Sleep(3 * time.Minute)
+		q.children(task.TasksPath, 0)
+		q.children(task.KeysPath, 1)
+		q.hasKey(key, "")
+		time.Sleep(time.Hour)
+		q.children(task.KeysPath, 0)
+	})
 }
 
 func TestKeysAreDeletedWithTasksWithoutHistory(t *testing.T) {

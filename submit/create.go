@@ -15,7 +15,6 @@ import (
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/internal/security/caller"
-	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/internal/store/webhooks"
 	"github.com/mwqueue/mw/task"
 )
@@ -36,9 +35,8 @@ type creator struct {
 	backlog limits.Ledger
 	serial  *serialWriter
 
-	olderMasters inventory.OlderMasterWatch
-	lastCommit   atomic.Pointer[time.Time] // when a transaction with independent keys last succeeded
-	lastRepeat   atomic.Pointer[time.Time] // when a lookup last found a key, or a try without a lookup failed
+	lastCommit atomic.Pointer[time.Time] // when a transaction with independent keys last succeeded
+	lastRepeat atomic.Pointer[time.Time] // when a lookup last found a key, or a try without a lookup failed
 
 	singles    coalescer[*singleCreate, createResult] // batches small submits that are not serialized
 	keyProbes  coalescer[*batch, keyProbe]            // batches the first reads of submits with idempotency keys
@@ -284,7 +282,7 @@ func (sub *submission) try(ctx context.Context, s *coordinator.Session) ([]task.
 		}
 		sub.lost = snapshot{}
 	}
-	sub.chooseKeyProtocol(ctx, s)
+	sub.chooseKeyProtocol(ctx)
 	if b := sub.b; b.isSerialized() && b.canShareTransaction() && !b.needsScan {
 		sub.c.serial.active.Add(1)
 		defer sub.c.serial.active.Add(-1)

@@ -16,14 +16,13 @@ import (
 // znode that is deleted and created again could have that version a second time.
 //
 // Other keys are serialized: each transaction increments the version of /tasks, and so invalidates all concurrent
-// lookups. Direct clients need that, because they share their keys with programs that create no key znodes. Masters
-// need it beside a master of 1.5.0 or earlier.
+// lookups. Direct clients need that, because they share their keys with programs that create no key znodes.
 
 // chooseKeyProtocol decides whether the keys of the next try are independent.
-func (sub *submission) chooseKeyProtocol(ctx context.Context, s *coordinator.Session) {
+func (sub *submission) chooseKeyProtocol(ctx context.Context) {
 	b := sub.b
 	isMaster := caller.From(ctx).Verified // Only masters may overwrite a key's znode.
-	b.isIndependent = b.keyed && isMaster && b.hasOnlyScopedKeys() && !sub.c.olderMasters.Found(ctx, s)
+	b.isIndependent = b.keyed && isMaster && b.hasOnlyScopedKeys()
 }
 
 func (b *batch) hasOnlyScopedKeys() bool {

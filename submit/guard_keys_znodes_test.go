@@ -2,16 +2,13 @@ package submit
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/security/caller"
-	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
@@ -37,7 +34,7 @@ func (c *busyClient) lookedUp(spec task.Spec) *singleCreate {
 	batches, err := newBatches([]task.Spec{c.owned(c.ctx, spec)})
 	c.check(err)
 	sub := c.creator.newSubmission(batches[0], submitOptions{}, nil)
-	sub.chooseKeyProtocol(c.ctx, c.s)
+	sub.chooseKeyProtocol(c.ctx)
 	if holders, err := sub.checkGuards(c.ctx, c.s); err != nil || holders != nil {
 		c.t.Fatalf("the lookup returned %v, %v, want a free key", holders, err)
 	}
@@ -130,37 +127,18 @@ func TestKeyThatIsOlderThanTasksIsRenewed(t *testing.T) {
 	})
 }
 
-func TestKeysAreSerializedOnlyBesideAnOlderMaster(t *testing.T) {
+func TestKeysOfTokensDoNotWriteToTasks(t *testing.T) {
 	withBusyClient(t, func(c *busyClient) {
-		round := 0
-		writesTasks := func() bool {
-			synctest.Wait()
-			round++
-			before := c.tasksVersion()
-			c.submitKey(fmt.Sprint(round))
-			expiring := task.Spec{Shell: "true", Key: fmt.Sprint("expiring", round), KeyFor: task.Duration(time.Second)}
-			for range 2 {
-				c.finished(c.ctx, c.Client, expiring)
-				time.Sleep(2 * time.Second)
-			}
-			return c.tasksVersion() != before
+		synctest.Wait()
+		before := c.tasksVersion()
+		c.submitKey("lasting")
+		expiring := task.Spec{Shell: "true", Key: "expiring", KeyFor: task.Duration(time.Second)}
+		for range 2 {
+			c.finished(c.ctx, c.Client, expiring)
+			time.Sleep(2 * time.Second)
 		}
-		publish := func(name string, r inventory.Endpoint) {
-			data, _ := json.Marshal(r)
-			_, err := c.s.Create(c.ctx, "/endpoints"+name, data, coordinator.Persistent)
-			c.check(err)
-			time.Sleep(time.Second)
-		}
-		publish("", inventory.Endpoint{})
-		if publish("/new", inventory.Endpoint{URL: "http://new.invalid", IndependentKeys: true}); writesTasks() {
-			c.t.Error("the submits wrote to /tasks, although all masters are current")
-		}
-		if publish("/old", inventory.Endpoint{URL: "http://old.invalid"}); !writesTasks() {
-			c.t.Error("the submits did not write to /tasks beside an older master")
-		}
-		c.check(c.s.Delete(c.ctx, "/endpoints/old", coordinator.AnyVersion))
-		if time.Sleep(time.Second); writesTasks() {
-			c.t.Error("the submits wrote to /tasks after the older master had left")
+		if c.tasksVersion() != before {
+			c.t.Error("the submits wrote to /tasks")
 		}
 	})
 }

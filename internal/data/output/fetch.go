@@ -64,7 +64,7 @@ var ErrNotKept = fmt.Errorf("%w on this worker: it was deleted (see --output-tot
 // A Fetcher sends HTTP requests to workers. It is safe for concurrent use. Call Close to release
 // its connections.
 type Fetcher struct {
-	HTTP     *http.Client        // for workers of release 0.1.0, which serve plain HTTP; see [NewHTTPClient]
+	HTTP     *http.Client        // for workers without a direct endpoint; see [NewHTTPClient]
 	Sessions *coordinator.Client // the session's local address determines how workers are reached
 	Servers  []string            // addresses of the coordination servers
 	Log      zerolog.Logger
@@ -184,7 +184,7 @@ func rootCause(err error) error {
 	return err
 }
 
-// NewHTTPClient returns a client for workers of release 0.1.0, which serve plain HTTP.
+// NewHTTPClient returns a client for the plain HTTP endpoints of workers.
 func NewHTTPClient() *http.Client {
 	dial := net.Dialer{Timeout: 2 * time.Second}
 	return &http.Client{Transport: &http.Transport{

@@ -10,7 +10,7 @@ import (
 
 // A Place is the endpoint at which a worker serves outputs.
 type Place struct {
-	Direct task.Direct // TLS endpoint; zero for workers of release 0.1.0
+	Direct task.Direct // TLS endpoint; zero if the worker accepts no direct connections
 	Addr   string      // plain HTTP endpoint as "host:port"; usually loopback only
 }
 

@@ -37,8 +37,7 @@ type Endpoint struct {
 	CA      string `json:"ca,omitempty"`      // PEM certificates that verify the master
 	Network string `json:"network,omitempty"` // for a loopback address, identifies the machine and network namespace
 
-	// IndependentKeys is true if the master submits the idempotency keys of tokens without writing to /tasks, once all
-	// masters have this field.
+	// IndependentKeys is always true. Without it, masters of 1.6.0 serialize the idempotency keys of tokens.
 	IndependentKeys bool `json:"independent_keys,omitempty"`
 }
 

@@ -12,7 +12,6 @@ import (
 	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/security/caller"
-	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/master/internal/keys"
@@ -69,7 +68,7 @@ func (h *History) readFinished(ctx context.Context, moves []board.Move) (tasks [
 	}
 	wg.Wait()
 	h.countUnread(ctx, all, errs)
-	h.markUntouchedKeys(ctx, all)
+	markUntouchedKeys(all)
 	tasks = make([]*finished, 0, len(all))
 	for i := range all {
 		switch err := errs[i]; {
@@ -117,15 +116,10 @@ func (h *History) countUnread(ctx context.Context, tasks []finished, errs []erro
 	}
 }
 
-// markUntouchedKeys spares the tasks with call keys a read and a write. A repeated call searches the history instead,
-// unless an older master serves it.
-func (h *History) markUntouchedKeys(ctx context.Context, tasks []finished) {
-	hasOlderMaster := sync.OnceValue(func() bool {
-		isFound, err := inventory.HasOlderMaster(ctx, h.s)
-		return isFound || err != nil
-	})
+// markUntouchedKeys spares the tasks with call keys a read and a write. A repeated call searches the history instead.
+func markUntouchedKeys(tasks []finished) {
 	for i := range tasks {
-		tasks[i].keepsKey = caller.IsCallKey(tasks[i].key.Key) && !tasks[i].keyExpires && !hasOlderMaster()
+		tasks[i].keepsKey = caller.IsCallKey(tasks[i].key.Key) && !tasks[i].keyExpires
 	}
 }
 
