@@ -192,7 +192,7 @@ func TestSkippedSequenceNumberLeaksNoWatch(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		entries := s.FollowTasks(t.Context())
+		entries := s.FollowSequence(t.Context(), task.TasksPath, task.IDPrefix)
 		go func() {
 			for range entries {
 			}

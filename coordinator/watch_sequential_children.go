@@ -68,12 +68,7 @@ func followSequence(ctx context.Context, aw *awaiter, path, prefix string, reads
 	return out
 }
 
-// FollowTasks is [Session.FollowSequence] for /tasks.
-func (s *Session) FollowTasks(ctx context.Context) <-chan Entries {
-	return s.FollowSequence(ctx, task.TasksPath, task.IDPrefix)
-}
-
-// FollowTasksAndRead is like [Session.FollowTasks], but prefetches task data into Entries.Read.
+// FollowTasksAndRead is like [Session.FollowSequence] for /tasks, but prefetches task data into Entries.Read.
 // Prefetching is enabled while the "reads" callback returns true. The request that discovers a new
 // task then usually reads the task's data too.
 func (s *Session) FollowTasksAndRead(ctx context.Context, reads func() bool) <-chan Entries {

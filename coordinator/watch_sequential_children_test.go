@@ -26,7 +26,7 @@ type childSet struct {
 }
 
 func followTasks(ctx context.Context, t *testing.T, s *coordinator.Session) *childSet {
-	return &childSet{t: t, states: s.FollowTasks(ctx), names: make(map[string]bool)}
+	return &childSet{t: t, states: s.FollowSequence(ctx, "/tasks", "task-"), names: make(map[string]bool)}
 }
 
 // drain applies all available updates without waiting.

@@ -111,8 +111,8 @@
 //
 // # Idempotency keys
 //
-// Every idempotency key has a znode. The master creates the znode if the client did not; clients of
-// release 0.1.0 never do. When a task moves to the history, its ID is recorded in the key's
+// Every idempotency key has a znode. The master creates the znode if the client did not.
+// When a task moves to the history, its ID is recorded in the key's
 // znode. The znode is deleted when the task leaves the history. See package
 // [github.com/mwqueue/mw/master/internal/keys].
 //

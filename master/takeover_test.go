@@ -36,7 +36,7 @@ func testSilentMaster(t *testing.T, server string) (took time.Duration) {
 	q.leads(q.master(func(c *master.Config) { c.Coordinator.Servers = []string{link.Addr()} }))
 	standby := q.master()
 
-	port, err := direct.Listen(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}, nil)
+	port, err := direct.Listen(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}, nil, "")
 	q.must(err)
 	defer port.Close()
 	onHost := q.registered("on-host", string(task.Registration{Name: "on-host", Slots: 8, Direct: port.Record()}.Encode()))

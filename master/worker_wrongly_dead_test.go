@@ -49,7 +49,7 @@ func TestWorkerWronglyDeclaredDead(t *testing.T) {
 	}
 
 	first := q.instanceOtherThan("")
-	decoy, err := direct.Listen(q.s.LocalAddr(), nil)
+	decoy, err := direct.Listen(q.s.LocalAddr(), nil, "")
 	q.must(err)
 	closeDecoy := sync.OnceFunc(decoy.Close)
 	defer closeDecoy()

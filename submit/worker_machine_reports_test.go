@@ -18,7 +18,7 @@ func TestAskWorkersReturnsMachineReports(t *testing.T) {
 	addr := server(t)
 	s := connect(t, addr)
 	here := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}
-	l, err := direct.Listen(here, here)
+	l, err := direct.Listen(here, here, "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,7 +28,7 @@ func TestAskWorkersReturnsMachineReports(t *testing.T) {
 	mux := http.NewServeMux()
 	mux.Handle("GET "+machine.Path, output.JSON(func() any { return machine.Report{Machine: machine.Here(dir), RunAs: "ann"} }))
 	go func() { _ = http.Serve(l.HTTP(), mux) }()
-	other, err := direct.Listen(here, here)
+	other, err := direct.Listen(here, here, "")
 	if err != nil {
 		t.Fatal(err)
 	}

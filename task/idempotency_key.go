@@ -98,7 +98,7 @@ func MakeKey() string {
 }
 
 // HasKeyNode reports whether an idempotency key gets a znode under /keys. Keys from [MakeKey] do
-// not. Clients of release 0.1.0 never create these znodes, whatever the key.
+// not. Hand-written clients need not create these znodes, whatever the key.
 func HasKeyNode(key string) bool { return key != "" && uuidVersion(key) != 8 }
 
 // IsPlainUUID reports whether key is a version 4 UUID. Clients of release 0.1.0 generate such
@@ -162,7 +162,7 @@ func digest(data []byte) string {
 // avoid scanning all tasks. It is the data of /tasks.
 //
 // Every direct client that submits a task with a caller-supplied key increments the data version of
-// /tasks. A client of release 0.1.0 does so too, but it creates no key znode and writes this
+// /tasks. A hand-written client may do so too, but create no key znode and write this
 // record back unchanged. The Version field then falls behind the znode's data version, which marks
 // the index as incomplete.
 //

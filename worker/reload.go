@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"os"
 	"time"
 
 	"github.com/mwqueue/mw/internal/sys/async"
@@ -25,14 +24,12 @@ const (
 // errUnsettled means that some attempt is starting or finishing, so the reload must be tried again.
 var errUnsettled = errors.New("worker: an attempt is starting or finishing")
 
-// Reload asks the worker to execute [Config].ReloadProgram in place of this process's program, with the same
+// Reload asks the worker to execute [Config].ReloadProgram in place of this process's program, with the given
 // arguments. The new program must call [New] and [Worker.Run], which adopt the running commands. Reload does not
 // block. If the program cannot be executed, the worker logs the error and continues.
-func (w *Worker) Reload() { w.ReloadWith(os.Args[1:]) }
-
-// ReloadWith is like [Worker.Reload], but gives the new program other arguments. They must not change the worker's
-// name, directory, accounts or devices, which the running commands depend on.
-func (w *Worker) ReloadWith(args []string) {
+//
+// The arguments must not change the worker's name, directory, accounts or devices, which the running commands depend on.
+func (w *Worker) Reload(args []string) {
 	w.reloadArgs.Store(&args)
 	async.Wake(w.reloads)
 }
@@ -88,5 +85,5 @@ func (i *instance) reload(live context.Context) error {
 	w.dir.removeSpare()
 	w.dir.removeSpareAfterDirs(func(*spareAfterDir) bool { return true })
 	i.log.Info().Int("tasks", len(state.Attempts)).Msg("reloading")
-	return handover.ExecWith(&h, cmp.Or(w.cfg.ReloadProgram, w.cfg.Guard[0]), *w.reloadArgs.Load(), state)
+	return h.Exec(cmp.Or(w.cfg.ReloadProgram, w.cfg.Guard[0]), *w.reloadArgs.Load(), state)
 }

@@ -186,13 +186,9 @@ var ErrOtherMember = ensemble.ErrOtherMember
 // converted directory contains every write in the member's log: see [BackupDir]. The original
 // directory is preserved, and its new path is returned. If the other members keep running, the
 // standalone server and the ensemble diverge.
-func MakeStandalone(ctx context.Context, dir string) (b *Backup, kept string, err error) {
-	return MakeStandaloneWith(ctx, dir, func(*Backup) error { return nil })
-}
-
-// MakeStandaloneWith is like [MakeStandalone], but calls edit before it writes the converted
-// directory. The function may replace the backup's Tree.
-func MakeStandaloneWith(ctx context.Context, dir string, edit func(*Backup) error) (b *Backup, kept string, err error) {
+//
+// The edit function runs before the converted directory is written, and may replace the backup's Tree.
+func MakeStandalone(ctx context.Context, dir string, edit func(*Backup) error) (b *Backup, kept string, err error) {
 	dir = filepath.Clean(dir)
 	kept = dir + ".member"
 	if _, err := os.Lstat(kept); err == nil {

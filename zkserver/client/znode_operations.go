@@ -197,12 +197,6 @@ func (c *Client) RemoveWatches(ctx context.Context, path string, kind int32) err
 	return c.doPath(ctx, wire.OpRemoveWatches, path, &wire.RemoveWatchesRequest{Path: c.serverPath(path), Type: kind}, nil)
 }
 
-// CheckWatches fails with code [wire.NoWatcher] if the server has no watch of the given kind on
-// path.
-func (c *Client) CheckWatches(ctx context.Context, path string, kind int32) error {
-	return c.doPath(ctx, wire.OpCheckWatches, path, &wire.RemoveWatchesRequest{Path: c.serverPath(path), Type: kind}, nil)
-}
-
 // Watching reports whether the client has registered a watch of the given kind on path. It sends no
 // request.
 func (c *Client) Watching(path string, kind int32) bool {

@@ -328,7 +328,7 @@ func TestOtherPathsAndMethodsAreRefused(t *testing.T) {
 
 func TestPrometheusNamesMatchApache(t *testing.T) {
 	w := httptest.NewRecorder()
-	MetricsHandler(sample(), true).ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
+	metricsHandler(sample(), true).ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
 	for _, want := range []string{
 		"# TYPE znode_count gauge\nznode_count 10\n", "# TYPE bytes_received_count counter\nbytes_received_count 625\n",
 		"# TYPE readlatency summary\nreadlatency{quantile=\"0.5\"} 0\nreadlatency{quantile=\"0.9\"} 2\nreadlatency{quantile=\"0.99\"} 3\nreadlatency_sum 10\nreadlatency_count 11\n",
@@ -339,7 +339,7 @@ func TestPrometheusNamesMatchApache(t *testing.T) {
 		}
 	}
 	w = httptest.NewRecorder()
-	MetricsHandler(sample(), false).ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
+	metricsHandler(sample(), false).ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
 	if strings.Contains(w.Body.String(), "go_goroutines") {
 		t.Error("got process metrics although they are disabled")
 	}
@@ -348,7 +348,7 @@ func TestPrometheusNamesMatchApache(t *testing.T) {
 // Dashboards for Go programs rely on the metric names of the Prometheus client library.
 func TestPrometheusHasStandardGoMetrics(t *testing.T) {
 	w := httptest.NewRecorder()
-	MetricsHandler(&fakeSource{}, true).ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
+	metricsHandler(&fakeSource{}, true).ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
 	want := strings.Fields(`
 		go_gc_duration_seconds:summary go_gc_gogc_percent:gauge go_gc_gomemlimit_bytes:gauge go_goroutines:gauge go_info:gauge
 		go_memstats_alloc_bytes:gauge go_memstats_alloc_bytes_total:counter go_memstats_buck_hash_sys_bytes:gauge

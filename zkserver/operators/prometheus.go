@@ -12,10 +12,8 @@ import (
 	"github.com/mwqueue/mw/internal/sys/procmetrics"
 )
 
-// MetricsHandler serves the metrics of the "mntr" command at /metrics, in the Prometheus text
+// metricsHandler serves the metrics of the "mntr" command at /metrics, in the Prometheus text
 // format. If the process parameter is true, it adds process and Go runtime metrics.
-func MetricsHandler(src Source, process bool) http.Handler { return metricsHandler(src, process) }
-
 func metricsHandler(src Source, process bool, certFiles ...string) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", httpguard.LimitRequests(maxRequests, metrics.Handler(func(_ context.Context, p *metrics.Page) {

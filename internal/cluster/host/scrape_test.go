@@ -235,7 +235,7 @@ func TestOnlyTheWorkersOfAFailedAgentMove(t *testing.T) {
 func TestWorkerIsScrapedOverItsDirectConnection(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, coordinator.Config{Servers: []string{zktest.NewServer(t).Addr()}}, MetricsConfig{})
-	port, err := direct.Listen(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}, nil)
+	port, err := direct.Listen(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}, nil, "")
 	f.check(err)
 	defer port.Close()
 	port.SetInstance("w1-00000001")

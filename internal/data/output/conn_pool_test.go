@@ -15,7 +15,7 @@ import (
 // Sequential fetches share one connection, and therefore one TLS handshake.
 func TestConnectionsAreReused(t *testing.T) {
 	here := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}
-	l, err := direct.Listen(here, here)
+	l, err := direct.Listen(here, here, "")
 	if err != nil {
 		t.Fatal(err)
 	}

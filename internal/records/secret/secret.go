@@ -11,9 +11,6 @@ import (
 	"unicode/utf8"
 )
 
-// Capability is the capability that a task with secrets requires.
-const Capability = "secrets"
-
 // The top-level znodes of secrets.
 const (
 	SharedPath  = "/secrets"

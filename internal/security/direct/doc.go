@@ -2,7 +2,7 @@
 // process within milliseconds, long before its ZooKeeper session expires.
 //
 //	// In the monitored process:
-//	l, err := direct.Listen(session.LocalAddr(), session.ServerAddr())
+//	l, err := direct.Listen(session.LocalAddr(), session.ServerAddr(), "")
 //	…
 //	defer l.Close()
 //	l.SetInstance("w1-0a1b2c3d")

@@ -14,7 +14,7 @@ import (
 func dialPair(t *testing.T, protocol string) (client net.Conn, server *tls.Conn) {
 	t.Helper()
 	loopback := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}
-	l, err := Listen(loopback, nil)
+	l, err := Listen(loopback, nil, "")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,7 +17,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func listen(t *testing.T, instance string) *direct.Listener {
 	t.Helper()
-	l, err := direct.Listen(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}, nil)
+	l, err := direct.Listen(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}, nil, "")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -69,11 +69,9 @@ type Listener struct {
 // The service parameter is ZooKeeper's address. If local is a loopback address and ZooKeeper also
 // listens on this machine's other addresses, Listen binds to all interfaces; see [Addrs]. Pass a
 // nil service to skip this check.
-func Listen(local, service net.Addr) (*Listener, error) { return ListenInRange(local, service, "") }
-
-// ListenInRange is like [Listen], but uses a port from a range such as "7200-7299". An empty range
-// permits any port.
-func ListenInRange(local, service net.Addr, ports string) (*Listener, error) {
+//
+// The ports are a range such as "7200-7299". An empty range permits any port.
+func Listen(local, service net.Addr, ports string) (*Listener, error) {
 	addr, ok := local.(*net.TCPAddr)
 	if !ok {
 		return nil, fmt.Errorf("direct: %v is not a TCP address", local)
@@ -90,12 +88,12 @@ func ListenInRange(local, service net.Addr, ports string) (*Listener, error) {
 	return NewListener(ln.(*net.TCPListener), own.String())
 }
 
-// ListenAs is like [ListenInRange], but the record has the given host name or IP address, unless that is empty.
+// ListenAs is like [Listen], but the record has the given host name or IP address, unless that is empty.
 // The listener then binds to all interfaces, because a machine can resolve its own name to another address than
 // its peers do. A loopback host confines the listener to loopback.
 func ListenAs(host string, local, service net.Addr, ports string) (*Listener, error) {
 	if host == "" {
-		return ListenInRange(local, service, ports)
+		return Listen(local, service, ports)
 	}
 	if host == "localhost" {
 		host = "127.0.0.1"

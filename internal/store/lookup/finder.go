@@ -160,13 +160,6 @@ func Read(ctx context.Context, s *coordinator.Session, links []retries.Link) (ru
 	return runs, nil
 }
 
-// Links returns the retries whose numbers are at least "from", oldest first, without using the index. It may omit
-// retries that were submitted before the time "since". Released programs can reach it through package submit.
-func (f *Finder) Links(ctx context.Context, s *coordinator.Session, from task.Seq, since time.Time, reach Reach) (links []retries.Link, err error) {
-	err = f.visitBlocks(ctx, s, Coverage{}, from, since, reach, func(b *block) { links = append(links, b.links...) })
-	return slices.DeleteFunc(links, func(l retries.Link) bool { return task.CompareIDs(l.ID, from.TaskID()) < 0 }), err
-}
-
 // Unindexed returns the retries from the given number on that a later call of [Indexed] may omit.
 func (f *Finder) Unindexed(ctx context.Context, s *coordinator.Session, from task.Seq) (links []retries.Link, _ error) {
 	covered, err := f.coverage(ctx, s)

@@ -4,7 +4,7 @@
 //	var h handover.Handover                     // in the old program
 //	defer h.Abort()
 //	state.Socket = h.Add(socket)
-//	err := h.Exec(path, state)                  // returns only if it fails
+//	err := h.Exec(path, args, state)            // returns only if it fails
 //
 //	ok, err := handover.Receive(&state)         // in the new program
 //	socket := state.Socket.File("socket")
@@ -92,13 +92,8 @@ func (h *Handover) Abort() {
 	*h = Handover{}
 }
 
-// Exec executes the program with this process's arguments and environment. The state is encoded as JSON.
-func (h *Handover) Exec(program string, state any) error {
-	return ExecWith(h, program, os.Args[1:], state)
-}
-
-// ExecWith is like [Handover.Exec], but gives the program other arguments.
-func ExecWith(h *Handover, program string, args []string, state any) error {
+// Exec executes the program with the arguments and this process's environment. The state is encoded as JSON.
+func (h *Handover) Exec(program string, args []string, state any) error {
 	f, err := anonymousFile()
 	if err != nil {
 		return err

@@ -17,8 +17,8 @@ import (
 )
 
 // A Keeper creates missing idempotency key znodes, so that clients can find every task by its key.
-// The znodes are missing for tasks from clients of release 0.1.0, third-party programs and zkCli
-// users. A Keeper's writes succeed only during the master's term for which it was created.
+// The znodes are missing for tasks that release 0.1.0, a hand-written client or a zkCli user has
+// submitted. A Keeper's writes succeed only during the master's term for which it was created.
 type Keeper struct {
 	s    *coordinator.Session
 	term *coordinator.Term
@@ -41,13 +41,13 @@ const (
 	readBatch       = 32
 
 	// maxKeyedLag is how many tasks may be submitted before the Keeper advances the [task.Keyed]
-	// record in /tasks. It limits how many tasks must be scanned after a client of release 0.1.0
+	// record in /tasks. It limits how many tasks must be scanned after a hand-written client
 	// submits a task with a key.
 	maxKeyedLag = 10_000
 )
 
 // Run keeps the [task.Keyed] record in /tasks up to date until ctx is done. The record states which
-// idempotency keys have znodes. Clients newer than release 0.1.0 also update it when they submit
+// idempotency keys have znodes. mw's clients also update it when they submit
 // a task with a key.
 func (k *Keeper) Run(ctx context.Context) {
 	for tasks := range k.s.FollowData(ctx, task.TasksPath) {
@@ -155,7 +155,7 @@ func (k *Keeper) TaskRead(ctx context.Context, t Task) {
 // create writes the znode for a task's idempotency key if the znode is missing or refers to a task
 // that no longer exists. It skips keys that get no znode, such as generated UUIDs.
 func (k *Keeper) create(ctx context.Context, t Task) error {
-	op, err := bindKey(ctx, k.s, t, false)
+	op, err := bindKey(ctx, k.s, t)
 	if err != nil || len(op) == 0 {
 		return err
 	}
@@ -179,7 +179,7 @@ const (
 )
 
 // maybeSweep deletes orphaned keys if there appear to be many. A key is orphaned when its task is
-// deleted by hand or by a master of release 0.1.0.
+// deleted by hand.
 func (k *Keeper) maybeSweep(ctx context.Context) error {
 	if time.Now().Before(k.nextSweep) {
 		return nil

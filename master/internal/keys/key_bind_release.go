@@ -1,10 +1,10 @@
 // Package keys maintains the znodes of idempotency keys. A key's znode resolves the key to its task
 // for as long as the task is in /tasks or in the history.
 //
-// A client normally creates the key's znode together with the task. Clients of release 0.1.0 and
-// zkCli users do not, so a [Keeper] creates the znode for them. When a task moves to the history,
-// [Leaving] records the task's ID in the key's znode; package history omits that for call keys. When the task is deleted from the history,
-// [Free] deletes the key's znode.
+// A client normally creates the key's znode together with the task. Hand-written clients and
+// zkCli users need not, so a [Keeper] creates the znode for them. When a task moves to the history,
+// [RetireEach] records the task's ID in the key's znode; package history omits that for call keys. When the task is
+// deleted permanently, RetireEach deletes the key's znode.
 package keys
 
 import (
@@ -29,14 +29,9 @@ type Task struct {
 	Stat coordinator.Stat // the znode's metadata
 }
 
-// Leaving returns the operation that records a task's ID in its key znode before the task moves to
-// the history. It returns no operation if none is needed.
-func Leaving(ctx context.Context, s *coordinator.Session, t Task) ([]coordinator.Op, error) {
-	return bindKey(ctx, s, t, true)
-}
-
-// RetireEach is like [Leaving] for each task that is archived, and like [Free] for each other task. It reads the keys
-// in batches.
+// RetireEach returns the operations for the keys of tasks that leave /tasks or the history. It reads the keys in
+// batches. The key of an archived task records the task's ID. The key of any other task is deleted if the task owns it,
+// and a cancelled successor returns the key to the unfinished task that it followed.
 func RetireEach(ctx context.Context, s *coordinator.Session, tasks []Task, isArchived func(index int) bool) ([][]coordinator.Op, error) {
 	var keyed []int
 	var paths []string
@@ -73,16 +68,16 @@ func readKeyNode(ctx context.Context, s *coordinator.Session, key string) keyNod
 	return n
 }
 
-// bindKey returns the operation that records the task's ID in its key znode, or nil if no write is
-// needed. The "leaving" parameter is true if the task is moving to the history. A key znode that
-// was created together with its task does not need the ID before that move.
-func bindKey(ctx context.Context, s *coordinator.Session, t Task, leaving bool) ([]coordinator.Op, error) {
-	if !task.HasKeyNode(t.Key) || !leaving && !Concerns(t.Key) {
+// bindKey returns the operation that records the task's ID in its key znode, or nil if no write is needed.
+func bindKey(ctx context.Context, s *coordinator.Session, t Task) ([]coordinator.Op, error) {
+	if !task.HasKeyNode(t.Key) || !Concerns(t.Key) {
 		return nil, nil
 	}
-	return readKeyNode(ctx, s, t.Key).bind(ctx, s, t, leaving)
+	return readKeyNode(ctx, s, t.Key).bind(ctx, s, t, false)
 }
 
+// bind implements bindKey. The "leaving" parameter is true if the task is moving to the history. A key znode that
+// was created together with its task does not need the ID before that move.
 func (n keyNode) bind(ctx context.Context, s *coordinator.Session, t Task, leaving bool) ([]coordinator.Op, error) {
 	path, data, stat, err := n.path, n.Bytes, n.Stat, n.Err
 	switch {
@@ -182,16 +177,6 @@ func probeTask(ctx context.Context, s *coordinator.Session, numbers []task.Seq, 
 		}
 	}
 	return false, nil
-}
-
-// Free returns the operation that deletes the key of a task that is being deleted permanently. It
-// returns no operation if the task does not own a key. czxid is the creation zxid of the task's
-// znode, or 0 if that znode is gone. A cancelled successor returns the key to the unfinished task that it followed.
-func Free(ctx context.Context, s *coordinator.Session, id task.ID, key string, czxid int64) ([]coordinator.Op, error) {
-	if !task.HasKeyNode(key) {
-		return nil, nil
-	}
-	return readKeyNode(ctx, s, key).free(ctx, s, id, key, czxid)
 }
 
 func (n keyNode) free(ctx context.Context, s *coordinator.Session, id task.ID, key string, czxid int64) ([]coordinator.Op, error) {

@@ -75,9 +75,6 @@ const ClockStepVersion = 5
 // isRequest reports whether a command of this kind has the fields of a Request.
 func (k Kind) isRequest() bool { return k == Request || k == LargeMulti }
 
-// Version is the newest version that releases 1.0.0 and 1.1.0 support.
-const Version = 2
-
 // Latest returns the newest version of commands, rules and snapshots that this program supports; see
 // [ensemble.Config].
 //

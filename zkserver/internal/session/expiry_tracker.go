@@ -127,11 +127,6 @@ func (t *Tracker) Next() (time.Time, bool) {
 	return s.deadline, true
 }
 
-// RegrantAll restarts the timeout of every session, counted from the given time.
-func (t *Tracker) RegrantAll(now time.Time) {
-	t.setDeadlines(func(s *tracked) time.Time { return now.Add(s.timeout) })
-}
-
 // stallGrace is the least time that a session has left after a stall. The server needs it to read
 // the heartbeats that arrived during the stall.
 const stallGrace = 500 * time.Millisecond

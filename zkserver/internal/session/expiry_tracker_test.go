@@ -60,25 +60,6 @@ func TestASilentSessionExpires(t *testing.T) {
 	}
 }
 
-// TestRegrant checks that RegrantAll gives every session, even an overdue session, its full
-// timeout.
-func TestRegrant(t *testing.T) {
-	k := NewTracker()
-	k.Add(1, 5*time.Second, at(0))
-	k.Add(2, 10*time.Second, at(0))
-	k.Touch(2, at(5))
-	if got := expired(k, at(6)); !slices.Equal(got, []ID{1}) {
-		t.Errorf("expired = %v", got)
-	}
-	k.RegrantAll(at(100))
-	if got := expired(k, at(104)); got != nil {
-		t.Errorf("expired after the regrant = %v", got)
-	}
-	if got := expired(k, at(110)); !slices.Equal(got, []ID{1, 2}) {
-		t.Errorf("expired = %v, want both", got)
-	}
-}
-
 // TestChangeWhileRanging removes and touches sessions while iterating over Expired.
 func TestChangeWhileRanging(t *testing.T) {
 	k := NewTracker()
@@ -119,11 +100,6 @@ func TestTrackerMatchesModel(t *testing.T) {
 			case 2:
 				k.Remove(id)
 				delete(m, id)
-			case 3:
-				k.RegrantAll(now)
-				for id, l := range m {
-					m[id] = life{l.timeout, now.Add(l.timeout)}
-				}
 			default:
 				heard := now.Add(-time.Duration(rapid.IntRange(0, 1500).Draw(t, "ago")) * time.Millisecond)
 				l, ok := m[id]
@@ -173,15 +149,5 @@ func BenchmarkTouch(b *testing.B) {
 				b.Fatal("expired", id)
 			}
 		}
-	}
-}
-
-func BenchmarkRegrantAll(b *testing.B) {
-	k := NewTracker()
-	for id := range ID(100_000) {
-		k.Add(id, 10*time.Second, epoch)
-	}
-	for b.Loop() {
-		k.RegrantAll(epoch)
 	}
 }

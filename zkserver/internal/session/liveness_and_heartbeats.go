@@ -240,13 +240,6 @@ func (l *Liveness) Next() (time.Time, bool) {
 	return l.tracker.Next()
 }
 
-// RegrantAll restarts the timeout of every session, counted from the given time.
-func (l *Liveness) RegrantAll(now time.Time) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.tracker.RegrantAll(now)
-}
-
 // CreditStall extends every session by the length of a stall that has just ended, during which this
 // member may have been unable to receive heartbeats. The callback is as for [Liveness.Overdue].
 func (l *Liveness) CreditStall(stall time.Duration, now time.Time, lastHeard func(ID) (at time.Time, ok bool)) {

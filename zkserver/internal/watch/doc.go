@@ -3,12 +3,12 @@
 //	t := watch.NewTable()
 //	t.Add(watch.Data, "/workers/w1", conn)
 //	…
-//	for conn := range t.Trigger(watch.Event{Type: watch.Deleted, Path: "/workers/w1"}) {
+//	for _, conn := range t.Fire(watch.Event{Type: watch.Deleted, Path: "/workers/w1"}) {
 //		send(conn, …)
 //	}
 //
 // A watch belongs to a connection, not to its session. A client that reconnects sets its watches
-// again. A one-shot watch reports one change, and [Table.Trigger] then removes it.
+// again. A one-shot watch reports one change, and [Table.Fire] then removes it.
 //
 // # Which change fires which watch
 //

@@ -12,7 +12,7 @@ func Example() {
 	t.Add(watch.Data, "/master", 7)
 	t.Add(watch.Data, "/master", 9)
 	for range 2 {
-		for conn := range t.Trigger(watch.Event{Type: watch.Deleted, Path: "/master"}) {
+		for _, conn := range t.Fire(watch.Event{Type: watch.Deleted, Path: "/master"}) {
 			fmt.Println("notify", conn)
 		}
 	}

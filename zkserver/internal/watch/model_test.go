@@ -109,7 +109,7 @@ func TestTableMatchesModel(t *testing.T) {
 				}
 			case 2, 3, 4:
 				ev := Event{EventType(rapid.IntRange(1, 4).Draw(t, "event")), path}
-				if got, want := slices.Collect(w.Trigger(ev)), m.trigger(ev); !slices.Equal(got, want) {
+				if got, want := w.Fire(ev), m.trigger(ev); !slices.Equal(got, want) {
 					t.Fatalf("%v fires for %v, want %v", ev, got, want)
 				}
 			default:

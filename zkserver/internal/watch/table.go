@@ -61,9 +61,6 @@ func (t *Table) Add(kind Kind, path string, conn Conn) {
 	}
 }
 
-// Trigger is like [Table.Fire], but returns an iterator.
-func (t *Table) Trigger(ev Event) iter.Seq[Conn] { return slices.Values(t.Fire(ev)) }
-
 // Fire returns the connections to notify of the event, without duplicates. It removes the one-shot
 // watches that the event fires.
 func (t *Table) Fire(ev Event) []Conn {

@@ -34,7 +34,7 @@ func TestWhichChangeFiresWhichWatch(t *testing.T) {
 				want = append(want, Conn(i+1))
 			}
 		}
-		if got := slices.Collect(w.Trigger(Event{tt.event, "/a"})); !slices.Equal(got, want) {
+		if got := w.Fire(Event{tt.event, "/a"}); !slices.Equal(got, want) {
 			t.Errorf("event %d fires for %v, want %v", tt.event, got, want)
 		}
 		if w.Has(Data, "/a", 1) == tt.data || w.Has(Child, "/a", 2) == tt.child {
@@ -55,11 +55,11 @@ func TestOneEventPerConnection(t *testing.T) {
 	w.Add(PersistentRecursive, "/a/b", 2)
 	w.Add(PersistentRecursive, "/a", 2)
 	w.Add(PersistentRecursive, "/", 2)
-	got := slices.Collect(w.Trigger(Event{Deleted, "/a/b"}))
+	got := w.Fire(Event{Deleted, "/a/b"})
 	if want := []Conn{1, 2}; !slices.Equal(got, want) {
 		t.Errorf("deleted fires for %v, want %v", got, want)
 	}
-	got = slices.Collect(w.Trigger(Event{ChildrenChanged, "/a"}))
+	got = w.Fire(Event{ChildrenChanged, "/a"})
 	if want := []Conn{1}; !slices.Equal(got, want) {
 		t.Errorf("children changed fires for %v, want %v", got, want)
 	}
@@ -135,11 +135,11 @@ func TestTriggerWhileRanging(t *testing.T) {
 		w.Add(Child, "/", conn)
 	}
 	notified := 0
-	for conn := range w.Trigger(Event{Created, "/a"}) {
+	for _, conn := range w.Fire(Event{Created, "/a"}) {
 		notified++
 		w.RemoveConn(conn)
 		w.Add(Data, "/a", conn)
-		for range w.Trigger(Event{ChildrenChanged, "/nosuch"}) {
+		for range w.Fire(Event{ChildrenChanged, "/nosuch"}) {
 			t.Error("a watch fired for an unwatched path")
 		}
 	}
@@ -164,7 +164,7 @@ func BenchmarkTriggerOneOf100000(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		w.Add(Data, "/tasks/task-0000000007", 7)
-		for range w.Trigger(Event{DataChanged, "/tasks/task-0000000007"}) {
+		for range w.Fire(Event{DataChanged, "/tasks/task-0000000007"}) {
 		}
 	}
 }
@@ -174,7 +174,7 @@ func BenchmarkTriggerNobody(b *testing.B) {
 	w.Add(Data, "/a", 1)
 	b.ReportAllocs()
 	for b.Loop() {
-		for range w.Trigger(Event{DataChanged, "/tasks/task-0000000007"}) {
+		for range w.Fire(Event{DataChanged, "/tasks/task-0000000007"}) {
 		}
 	}
 }

@@ -50,7 +50,7 @@ func serveReloads(ctx context.Context, signals <-chan os.Signal, w *worker.Worke
 		if err != nil {
 			cfg.Log.Error().Err(err).Msg("cannot reload; the worker continues with its old program")
 		} else {
-			w.ReloadWith(args)
+			w.Reload(args)
 		}
 	}
 }

@@ -33,7 +33,7 @@ Example:
 				return err
 			}
 			var report string
-			b, kept, err := zkserver.MakeStandaloneWith(c.Context, dir, func(b *zkserver.Backup) (err error) {
+			b, kept, err := zkserver.MakeStandalone(c.Context, dir, func(b *zkserver.Backup) (err error) {
 				b.Tree, report, err = editQueues(b.Tree, b.Zxid, defaultSkip(time.Since(b.Time)), false)
 				return err
 			})
