@@ -14,6 +14,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
 )
 
 // These errors explain why a running server is unavailable to this client. Each text continues a
@@ -117,6 +118,8 @@ func findNoQueue(f *Facts) (found []Finding, known bool) {
 		found = append(found, Finding{Text: "the servers do not let this machine read the queue", Do: "use an access file from this cluster's authority; mw access issue creates one"})
 	case errors.Is(err, coordinator.ErrNoServer):
 		found = append(found, Finding{Text: "the servers are running, but do not give this machine a session: " + rootCause(err).Error(), Do: "check their logs, and whether they require SASL or have reached the connection limit maxClientCnxns"})
+	case errors.Is(err, task.ErrOldRelease):
+		found = append(found, Finding{Text: err.Error(), Do: "use the cluster's own release of mw until then"})
 	case err != nil:
 		found = append(found, Finding{Text: "the queue could not be read: " + rootCause(err).Error(), Do: "run mw doctor again"})
 	}
