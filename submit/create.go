@@ -191,7 +191,7 @@ func (sub *submission) retry(ctx context.Context, try func(context.Context, *coo
 	for {
 		s, err := c.client.Session(ctx)
 		if err == nil {
-			err = c.client.checkChroot(ctx, s)
+			err = c.client.checkQueue(ctx, s)
 		}
 		if err == nil {
 			err = sub.inputs.Renew(ctx)

@@ -25,10 +25,7 @@ func (c *Client) withSession(ctx context.Context, read func(*coordinator.Session
 		if err != nil {
 			return err
 		}
-		if err = c.checkChroot(ctx, s); err == nil {
-			err = c.master.checkRelease(ctx, s)
-		}
-		if err == nil {
+		if err = c.checkQueue(ctx, s); err == nil {
 			err = read(s)
 		}
 		if !isTransient(err) {
@@ -76,6 +73,14 @@ func (c *Client) deleteZnode(ctx context.Context, path string, missing error) er
 // writeLoop returns the loop of [Client.Update].
 func (c *Client) writeLoop(conflicts ...error) zkretry.Loop {
 	return zkretry.Loop{WithSession: c.withSession, RetryOn: conflicts, Persistent: true}
+}
+
+// checkQueue fails if the queue does not exist, or if its master is too old.
+func (c *Client) checkQueue(ctx context.Context, s *coordinator.Session) error {
+	if err := c.checkChroot(ctx, s); err != nil {
+		return err
+	}
+	return c.master.checkRelease(ctx, s)
 }
 
 // checkChroot returns [ErrNoQueue] if the chroot does not exist. A positive result is cached.
