@@ -149,6 +149,8 @@ func (c *Client) endedAttempt(a task.Attempt) locator {
 		switch all := selectHolders(a, workers); {
 		case err != nil || len(all) > 0:
 			return all, err
+		case a.Store == "" && a.Addr != "": // A hand-written worker may serve at the recorded address.
+			return []location{{Place: output.Place{Addr: a.Addr}}}, nil
 		case a.Worker != "":
 			return nil, fmt.Errorf("worker %s is gone", a.Worker)
 		}
