@@ -1,6 +1,7 @@
-"""A declared function that was written for mwqueue 1.3.0. Do not adapt it: internal/testing/upgrade/testdata holds its journals.
+"""A declared function that was written for mwqueue 1.3.0. Do not adapt it: the recordings hold its journals.
 
-internal/testing/upgrade/declared_data_upgrade_test.go records it. The same function in Go is in internal/testing/upgrade/program/durable/declared.go.
+internal/testing/upgrade/declared_data_upgrade_test.go records it.
+The same function in Go is in internal/testing/upgrade/program/durable/declared.go.
 """
 
 import sys

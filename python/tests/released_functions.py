@@ -1,4 +1,4 @@
-"""Tasks that were written for mwqueue 1.2.0. Do not adapt them: internal/testing/upgrade/testdata holds their calls and journals.
+"""Tasks that were written for mwqueue 1.2.0. Do not adapt them: the recordings hold their calls and journals.
 
 internal/testing/upgrade/durable_data_upgrade_test.go records them, and has the same durable function for the shell.
 """

@@ -1,10 +1,15 @@
-"""Tasks and a program that run with both mwqueue 1.1.0 and the working tree."""
+"""Tasks that were written for mwqueue 1.1.0, without MW_PYTHON_CALLS. Do not adapt them: recordings hold their calls.
 
-import sys
+internal/testing/upgrade/python_data_recording_test.go records them.
+"""
+
+import os
 import threading
+import time
 from dataclasses import dataclass
 from datetime import date
 from pathlib import Path
+from typing import Any
 
 import mwqueue as mw
 
@@ -15,7 +20,13 @@ class Order:
     items: dict[int, bytes]
 
 
+@dataclass
+class Unannotated:
+    count: int
+
+
 ORDER = Order(date(2026, 1, 2), {1: b"a"})
+CHILDREN = Path(__file__).with_name("children")  # exists only during a recording
 
 
 @mw.task
@@ -29,7 +40,22 @@ def payload(a):
     return mw.current_job().payload
 
 
-def submit(queue):
+@mw.task
+def first(orders: list[list[Order]]) -> Order:
+    return orders[0][0]
+
+
+@mw.task
+def describe(day: date, anything) -> str:
+    return repr((day, anything))
+
+
+@mw.task
+def make_unannotated():
+    return Unannotated(1)
+
+
+def submit(queue: str) -> list[tuple[mw.Handle, Any]]:
     """Submit with idempotency keys, and return the handles with their expected results."""
     task, flow = repeat.options(queue=queue), mw.Workflow(key=queue + "-flow")
     fanned = flow.map(task, flow.add(task, ORDER, 2).output)
@@ -42,25 +68,36 @@ def submit(queue):
     ]
 
 
-@mw.task
-def first(orders: list[list[Order]]) -> Order:
-    return orders[0][0]
-
-
 @mw.task(retries=1, backoff="1ms")
-def parent(directory):
-    """Return the IDs of all kinds of children. The first attempt writes them to a file, and never finishes."""
-    job, flow = mw.current_job(), mw.Workflow()
-    task = repeat.options(queue=job.queue + "-unserved")
+def parent() -> list[str]:
+    """Return the IDs of all kinds of children. During a recording, write them to a file, and never finish."""
+    flow, task = mw.Workflow(), repeat.options(queue="unserved")
     flow.add(first, flow.map(task, flow.add(task, ORDER).output).output)
-    calls = [each.submit(ORDER) for each in (task, task, task.options(at_most_once=True), task.options(key=job.queue))]
+    calls = [each.submit(ORDER) for each in (task, task, task.options(at_most_once=True), task.options(key="child"))]
     ids = [handle.id for handle in (*calls, task.map([ORDER]), flow.submit())]
-    if job.attempt == 1:
-        Path(directory, "new").write_text(" ".join(ids))
-        Path(directory, "new").rename(Path(directory, "ids"))
+    if "STEP_LOG" not in os.environ:
+        CHILDREN.write_text(" ".join(ids))
         threading.Event().wait()
     return ids
 
 
+def record() -> None:
+    """Print three lines of IDs: the parent with its children, the calls with keys, and the converted calls.
+
+    The recording's worker serves only the default queue.
+    """
+    waiting = parent.submit()
+    finished, queued = submit("default"), submit("queued")
+    assert all(handle.result() == expected for handle, expected in finished)
+    converted = [describe.options(queue="queued").submit("2026-01-02", Unannotated(1)), make_unannotated.submit()]
+    assert converted[1].result() == {"count": 1}
+    while not (children := CHILDREN.exists() and CHILDREN.read_text()):
+        assert not waiting.done()
+        time.sleep(0.01)
+    print(waiting.id, children)
+    print(*(handle.id for handle, _ in finished + queued))
+    print(*(handle.id for handle in converted))
+
+
 if __name__ == "__main__":
-    print(*(handle.id for handle, _ in submit(sys.argv[1])))
+    record()

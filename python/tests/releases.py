@@ -9,7 +9,7 @@ COMMITS: list[str] = re.findall(r"(?m)^(\w+) #", (REPOSITORY / "internal/testing
 
 
 def with_recording(name: str, commits: list[str]) -> list[str]:
-    """Return the given releases, except those for which internal/testing/upgrade/unchanged_formats.txt lists the named recording."""
+    """Return the given releases, except those for which unchanged_formats.txt lists the named recording."""
     unchanged = (REPOSITORY / "internal/testing/upgrade/unchanged_formats.txt").read_text().splitlines()
     return [commit for commit in commits if f"{commit} {name}" not in unchanged]
 

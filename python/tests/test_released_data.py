@@ -2,18 +2,19 @@
 
 import contextlib
 import os
-import re
-import shutil
-import subprocess
+import sqlite3
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable
+from datetime import date
 from pathlib import Path
-from urllib.parse import quote
 
 import pytest
 import released_functions as functions
+import released_program as program
+import released_workflows as workflows
 import releases
-from support import PATIENCE, REPOSITORY, daemon, eventually, free_address, run
+from recorded_queue import RECORDINGS, resumed_queue, with_key
+from support import PATIENCE, REPOSITORY, daemon, eventually, run
 
 import mwqueue as mw
 from mwqueue.testing import Worker, find_mw, skip_sleep
@@ -21,138 +22,144 @@ from mwqueue.testing import Worker, find_mw, skip_sleep
 # These releases have a recording from internal/testing/upgrade/durable_data_upgrade_test.go.
 RECORDED = releases.with_recording("durable", releases.COMMITS[3:])
 RESULT = "receipt 5000 a b declined packed sent no-veto alice slept fragile shipped"
-FOREVER = "876000h"
-SEGMENT_SIZE = 16 << 20
+IMPORT_PATH = {"PYTHONPATH": f"{REPOSITORY}/python/src:{REPOSITORY}/python/tests"}
 
 
-@pytest.fixture(scope="module", params=["released_functions", "released_functions_declared"])
-def module(request):
-    return request.param
+@pytest.mark.parametrize(
+    ("commit", "module"),
+    [*((commit, "released_functions_declared") for commit in RECORDED), (RECORDED[-1], "released_functions")],
+)
+def test_undeclared_functions_finish_without_repeating_a_step(commit: str, module: str, tmp_path: Path) -> None:
+    with resumed_queue(commit, "durable", tmp_path) as queue, queue.worker(module, "--concurrency=4"):
+        receiving, sleeping = with_key("python-receive"), with_key("python-sleep")
+        for topic, value in ("veto", "too late"), ("note", "fragile"), ("approval", "alice"):
+            receiving.send(topic, value)
+        skip_sleep(sleeping)
+        resumed = with_key("python-failure").resume()
+        assert [each.result(PATIENCE) for each in (receiving, sleeping, resumed)] == [RESULT] * 3
 
-
-@pytest.fixture(scope="module", params=RECORDED)
-def queue_env(request, module, tmp_path_factory):
-    with resumed_queue(request.param, "durable", tmp_path_factory.mktemp("queue")) as variables:
-        yield variables
-
-
-@contextlib.contextmanager
-def resumed_queue(commit: str, name: str, directory: Path) -> Iterator[tuple[dict[str, str], dict[str, str]]]:
-    """Resume a recorded queue, and yield the variables of its user and of its workers."""
-    recording = REPOSITORY / "internal/testing/upgrade/testdata" / commit
-    shutil.copytree(recording / name, directory / "server")
-    for segment in directory.glob("server/*.log"):
-        os.truncate(segment, SEGMENT_SIZE)
-    env = {"MW_ACCESS": "none", "MW_DATA": str(directory), "MW_SESSION_TIMEOUT": "40s"}
-    with daemon("server", "--listen=127.0.0.1:0", f"--data={directory}/server", env=env) as server:
-        env["MW_SERVERS"] = server.stdout.readline().split()[-1]
-        if (recording / f"{name}-blobs").exists():
-            blobs = shutil.copytree(recording / f"{name}-blobs", directory / "blobs")
-            store = run(find_mw(), "zk", "get", "/blobstore", env=env)
-            old_path = re.search(r'"url":"([^"]+)"', store)[1]
-            run(find_mw(), "zk", "set", "/blobstore", store.strip().replace(old_path, str(blobs)), env=env)
-        api = free_address()
-        flags = f"--api-listen={api}", "--listen=127.0.0.1:0", f"--retention={FOREVER}", f"--history={FOREVER}"
-        with daemon("master", *flags, env=env):
-            tokens = (recording / f"{name}-tokens.txt").read_text().split()
-            user, worker = ({"MW_URL": f"http://{api}", "MW_TOKEN": token} for token in tokens)
-            eventually(lambda: subprocess.run([find_mw(), "ps"], env=user, capture_output=True).returncode == 0)
-            yield user, worker
-
-
-@pytest.fixture
-def client(queue_env, module, tmp_path):
-    """The user's client. A worker logs the steps that it runs to tmp_path/steps."""
-    user, worker = queue_env
-    flags = [module, "--concurrency=4"]
-    with Worker(flags, {**worker, "STEP_LOG": str(tmp_path / "steps")}), mw.Client(*user.values()) as client:
-        yield client
-
-
-def with_key(client, key):
-    return client.attach(client.request("GET", "/v1/keys?key=" + quote(key))["id"])
-
-
-def test_suspended_and_failed_functions_finish_without_repeating_a_step(client, queue_env, tmp_path):
-    receiving, sleeping = with_key(client, "python-receive"), with_key(client, "python-sleep")
-    for topic, value in ("veto", "too late"), ("note", "fragile"), ("approval", "alice"):
-        receiving.send(topic, value)
-    skip_sleep(sleeping)
-    resumed = client.attach(run(find_mw(), "resume", "key=python-failure", env=queue_env[0]).strip())
-    assert [each.result(PATIENCE) for each in (receiving, sleeping, resumed)] == [RESULT] * 3
-
-    names = ["python-failure", "python-receive", "python-sleep"]
-    assert sorted((tmp_path / "steps").read_text().splitlines()) == [f"{name} ship" for name in names]
-    mailbox = with_key(client, "python-mailbox")
-    mailbox.release()
-    assert mailbox.result(PATIENCE) == names
+        names = ["python-failure", "python-receive", "python-sleep"]
+        assert queue.steps() == [f"{name} ship" for name in names]
+        mailbox = with_key("python-mailbox")
+        mailbox.release()
+        assert mailbox.result(PATIENCE) == names
 
 
 @pytest.mark.parametrize("commit", releases.with_recording("declared", releases.COMMITS[4:]))
-def test_declared_functions_finish_without_repeating_a_call(commit, tmp_path):
+def test_declared_functions_finish_without_repeating_a_call(commit: str, tmp_path: Path) -> None:
     """internal/testing/upgrade/declared_data_upgrade_test.go describes the recording."""
-    with (
-        resumed_queue(commit, "declared", tmp_path) as (user, worker),
-        Worker(["released_booking"], {**worker, "STEP_LOG": str(tmp_path / "steps")}),
-        mw.Client(*user.values()) as client,
-    ):
-        selecting, parent, cancelled = (with_key(client, f"python-{stop}") for stop in ("select", "child", "cancel"))
+    with resumed_queue(commit, "declared", tmp_path) as queue, queue.worker("released_booking"):
+        selecting, parent, cancelled = (with_key(f"python-{stop}") for stop in ("select", "child", "cancel"))
         selecting.send("veto", "too late")
         selecting.send("approval", "alice")
-        with_key(client, "python-child-gate").release()
-        resumed = client.attach(run(find_mw(), "resume", "key=python-failure", env=user).strip())
+        with_key("python-child-gate").release()
+        resumed = with_key("python-failure").resume()
         expected = "2026-01-02 declined retried packed lost ab vetoed-False alice shipped"
         assert [each.result(PATIENCE) for each in (selecting, parent, resumed)] == [expected] * 3
         cancelled.cancel()
         eventually(lambda: cancelled.status().state == "cancelled")
 
         steps = ["cancel refund", "child gate", "child ship", "failure ship", "select ship"]
-        assert sorted((tmp_path / "steps").read_text().splitlines()) == [f"python-{step}" for step in steps]
-        mailbox = with_key(client, "python-mailbox")
+        assert queue.steps() == [f"python-{step}" for step in steps]
+        mailbox = with_key("python-mailbox")
         mailbox.release()
         assert mailbox.result(PATIENCE) == ["python-cancel", "python-child", "python-failure", "python-select"]
 
 
-def test_envelopes_keep_their_types_and_match_their_keys(client, queue_env):
-    with_key(client, "python-queued").release()
-    for key in "python-queued", "python-finished":
-        assert with_key(client, key).result(PATIENCE) == (functions.FIRST, functions.REST, functions.NAMED)
-    env = {**queue_env[0], "PYTHONPATH": f"{REPOSITORY}/python/src:{REPOSITORY}/python/tests"}
-    repeat = "import released_functions as f; print(f.submit_echo('python-finished', hold=False).id)"
-    assert run(sys.executable, "-c", repeat, env=env).strip() == with_key(client, "python-finished").id
+@pytest.mark.parametrize("commit", RECORDED)
+def test_envelopes_keep_their_types_and_match_their_keys(commit: str, tmp_path: Path) -> None:
+    with resumed_queue(commit, "durable", tmp_path) as queue, queue.worker("released_functions"):
+        with_key("python-queued").release()
+        for key in "python-queued", "python-finished":
+            assert with_key(key).result(PATIENCE) == (functions.FIRST, functions.REST, functions.NAMED)
+        assert functions.submit_echo("python-finished", hold=False).id == with_key("python-finished").id
 
 
-OUTBOX_SITE = """
-import sys, django, django.conf, django.core.management
-database = {"ENGINE": "django.db.backends.sqlite3", "NAME": sys.argv[1]}
-django.conf.settings.configure(INSTALLED_APPS=["mwqueue.outbox"], DATABASES={"default": database})
-django.setup()
-django.core.management.call_command("migrate", verbosity=0)
-from django.db import transaction
-from mwqueue import outbox
-import released_functions as f
-"""
+@pytest.fixture(params=["", "tagged"], ids=["default", "tagged"])
+def call_mode(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> str:
+    """The mode of the client and its workers. The recordings were written in the default mode."""
+    monkeypatch.setenv("MW_PYTHON_CALLS", request.param)
+    return request.param
 
-ENQUEUE = """
-with transaction.atomic():
-    for options in {}, {"order_key": "o"}, {"order_key": "o"}, {"key": sys.argv[2], "key_for": "1h"}:
-        outbox.enqueue(f.echo.options(queue=sys.argv[2], **options).prepare(f.FIRST, *f.REST, **f.NAMED))
-"""
+
+@pytest.mark.parametrize(
+    "commit", releases.with_recording("python-calls", [releases.COMMITS[2], *releases.COMMITS[7:]])
+)
+@pytest.mark.filterwarnings("ignore:mwqueue. a value arrives in its JSON form")
+def test_calls_run_and_keep_their_keys_and_children(commit: str, call_mode: str, tmp_path: Path) -> None:
+    lines = (RECORDINGS / commit / "python-calls.txt").read_text().splitlines()
+    (parent, *children), keyed, (described, unannotated) = (line.split() for line in lines)
+    with resumed_queue(commit, "python-calls", tmp_path) as queue:
+        tasks = queue.mw("ps", "-o", "id")
+        repeated = program.submit("default") + program.submit("queued")
+        assert [handle.id for handle, _ in repeated] == keyed
+        if call_mode != "tagged":  # That mode rejects a result whose class is not declared.
+            assert program.make_unannotated.attach(unannotated).result(PATIENCE) == {"count": 1}
+
+        # A task of 1.1.0 has no attempt token, so its worker needs the user's token to submit children.
+        queue.worker_env = {**queue.user_env, "MW_WORKER_TOKEN": queue.worker_env["MW_TOKEN"]}
+        with queue.worker("released_program", "--queue=default", "--queue=queued"):
+            assert [handle.result(PATIENCE) for handle, _ in repeated] == [expected for _, expected in repeated]
+            assert program.describe.attach(described).result(PATIENCE) == repr((date(2026, 1, 2), {"count": 1}))
+            assert program.parent.attach(parent).result(PATIENCE) == children
+        assert queue.mw("ps", "-o", "id") == tasks
+
+
+@pytest.mark.parametrize("commit", releases.with_recording("python-workflows", releases.COMMITS[7:]))
+def test_schedules_of_the_builder_fire(commit: str, call_mode: str, tmp_path: Path) -> None:
+    with (
+        resumed_queue(commit, "python-workflows", tmp_path) as queue,
+        queue.worker("released_workflows"),
+        daemon("worker", "--listen=127.0.0.1:0", env={**queue.direct_env, "PATH": os.environ["PATH"]}),
+    ):
+        report, audit, call = (
+            eventually(lambda name=name: queue.mw("ps", "--name", name, "-o", "id"))
+            for name in ("report", "audit", "call")
+        )
+        queue.mw("wait", report, audit)
+        assert workflows.copy.attach(call).result(PATIENCE) == workflows.Table("single", date(2026, 1, 4))
+        assert workflows.join.attach(queue.mw("status", "-o", "id", f"{report}/join")).result(PATIENCE) == "True 0"
+        assert queue.mw("results", f"{report}/publish") == "published"
+
+        steps = ["copy orders 3", "copy single 4", "copy users 2", "report large", "report setup", "report teardown"]
+        # A tagged dataclass has its fields under "value", so the stored condition is false.
+        assert queue.steps() == (steps if call_mode == "tagged" else ["audit check", *steps])
+
+
+@pytest.mark.parametrize("commit", releases.with_recording("streams", releases.COMMITS[7:]))
+def test_stream_continues_without_repeating_an_item(commit: str, tmp_path: Path) -> None:
+    with resumed_queue(commit, "streams", tmp_path) as queue, queue.worker("released_story"):
+        story = with_key("python-story")
+        story.send("approval", "alice")
+        assert story.result(PATIENCE) == "told"
+        assert [(item.value, item.attempt, item.step) for item in story.stream()] == [
+            ("title", 1, None),
+            ("first", 1, "chapter"),
+            ("pause", 1, None),
+            ("alice", 2, None),
+            ("second", 2, "chapter#2"),
+        ]
+
 
 RELAY = """
-outbox.flush()
+import sys, released_outbox
+released_outbox.migrate(sys.argv[1])
 from django.apps import apps
+from mwqueue import outbox
+outbox.flush()
 assert not apps.get_model("mwqueue_outbox.Row").objects.exists()
 """
 
 
-@pytest.mark.parametrize("commit", RECORDED)
-def test_outbox_rows_are_submitted_after_the_migration(commit, mw_client, mw_worker, queue, tmp_path):
-    old = releases.extract(commit, tmp_path, "python/src")
-    for root, program in (old, ENQUEUE), (REPOSITORY, RELAY):
-        env = {**os.environ, "PYTHONPATH": f"{root}/python/src:{REPOSITORY}/python/tests"}
-        run(sys.executable, "-c", OUTBOX_SITE + program, tmp_path / "db", queue, env=env)
-    mw_worker("released_functions", "-q", queue)
-    ids = run(find_mw(), "ps", "--queue", queue, "-o", "id").split()
+@pytest.mark.parametrize("commit", releases.with_recording("django-outbox.sql", releases.COMMITS[3:]))
+def test_outbox_rows_are_submitted_after_the_migration(
+    commit: str, mw_client: mw.Client, mw_worker: Callable[..., Worker], tmp_path: Path
+) -> None:
+    """The rows' queue is named after the commit."""
+    with contextlib.closing(sqlite3.connect(tmp_path / "db")) as database:
+        database.executescript((RECORDINGS / commit / "django-outbox.sql").read_text())
+    run(sys.executable, "-c", RELAY, tmp_path / "db", env=os.environ | IMPORT_PATH)
+    mw_worker("released_functions", "-q", commit)
+    ids = run(find_mw(), "ps", "--queue", commit, "-o", "id").split()
     results = [mw_client.attach(each).result(PATIENCE) for each in ids]
     assert results == [(functions.FIRST, functions.REST, functions.NAMED)] * 4

@@ -1,6 +1,7 @@
-"""Pickles and type tags name this package's modules. They must work together with the previous release."""
+"""Pickles and type tags name this package's modules. Stored names must load, also in the previous release."""
 
 import os
+import pickle
 import sys
 
 import pytest
@@ -50,3 +51,32 @@ def test_executor_between_versions(paths, mw_dev, queue, client, worker):
 
 def test_type_tags_have_the_released_names():
     assert qualified_name(mw.Progress) == "mwqueue._handle.Progress"
+
+
+# The names in the pickles of mwqueue 1.2.0, by module. Later releases write these names too, or public names.
+STORED_NAMES = {
+    "mwqueue._array": "ArrayHandle",
+    "mwqueue._classes": "register_type",
+    "mwqueue._client": "Client default_client set_default_client",
+    "mwqueue._durable": "areceive asleep astep receive send sleep step",
+    "mwqueue._executor": "Executor",
+    "mwqueue._failure_hook": "Failure failure_hook",
+    "mwqueue._handle": "Handle Progress Status as_completed gather",
+    "mwqueue._inline": "inline",
+    "mwqueue._job": "Job current_job middleware progress",
+    "mwqueue._options": "CommandOptions FailureHook Options",
+    "mwqueue._outcome": "decode_result",
+    "mwqueue._parent": "without_reuse",
+    "mwqueue._schedules": "Schedule Schedules",
+    "mwqueue._signature": "Signature",
+    "mwqueue._submit_hooks": "PendingSubmit before_submit",
+    "mwqueue._task": "AsyncTask Call Task submit_all task",
+    "mwqueue._workflow": "ArrayStep Step Workflow WorkflowHandle",
+}
+
+
+@pytest.mark.parametrize("module", STORED_NAMES)
+def test_stored_names_load(module: str) -> None:
+    for name in STORED_NAMES[module].split():
+        loaded = pickle.loads(f"c{module}\n{name}\n.".encode())  # a pickle of one global name
+        assert loaded is getattr(mw, name) if name in mw.__all__ else loaded.__name__ == name

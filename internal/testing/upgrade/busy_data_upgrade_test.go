@@ -43,7 +43,7 @@ func busyEnv(t *testing.T, r recorded, addr, stepLog string) func(name string) [
 // testBusyQueue resumes a queue with kept failures, receipts, schedules with a source, an interrupted array, and a
 // durable function that has looked up a key.
 func testBusyQueue(t *testing.T, r recorded) {
-	program := r.buildDurableProgram(t)
+	program := r.program(t, "durable")
 	if recording() {
 		recordBusyQueue(t, r, program)
 	}

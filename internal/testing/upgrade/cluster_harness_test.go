@@ -53,6 +53,11 @@ func run(m *testing.M) int {
 		fmt.Fprintf(os.Stderr, "%v; run make build first\n", err)
 		return 1
 	}
+	if programDir, err = os.MkdirTemp("", "mw-programs-"); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 1
+	}
+	defer os.RemoveAll(programDir)
 	return m.Run()
 }
 

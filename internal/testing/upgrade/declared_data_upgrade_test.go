@@ -22,7 +22,7 @@ func TestLongDeclaredFunctionsResume(t *testing.T) {
 }
 
 func testDeclaredFunctions(t *testing.T, r recorded) {
-	program := r.buildDurableProgram(t)
+	program := r.program(t, "durable")
 	if recording() {
 		recordDeclaredFunctions(t, r, program)
 	}

@@ -44,16 +44,39 @@ echo $receipt ${#scan} $a $b $reserved $packed sent $veto $approver slept $note 
 
 const functionResult = "receipt 5000 a b declined packed sent no-veto alice slept fragile shipped"
 
+// rerunScript was written for 1.6.0. During a recording, both of its first steps fail, and it continues to its sleep.
+const rerunScript = `set -e
+kept=$(mw step kept -- sh -c 'step-log rerun kept && echo repaired') || kept=failed
+rerun=$(mw step --rerun-failed rerun -- sh -c 'step-log rerun rerun && echo repaired') || rerun=failed
+charged=$(mw step charge -- sh -c 'step-log rerun charge; echo charged')
+mw sleep cool-off 876000h
+echo $kept $rerun $charged > $MW_RESULT`
+
 func TestLongDurableDataResumes(t *testing.T) {
-	forEachRecording(t, withRecording("durable", releases[3:]), testDurableData)
+	forEachRecording(t, withRecording("durable", releases[4:]), func(t *testing.T, r recorded) {
+		if recording() {
+			recordDurableData(t, r, r.program(t, "durable"))
+		}
+		testDurableData(t, r, "DECLARE=1")
+	})
 }
 
-// testDurableData resumes a queue with journals, order keys and usage records.
-func testDurableData(t *testing.T, r recorded) {
-	program := r.buildDurableProgram(t)
+// The Go function also finishes without the declaration. The recording of 1.2.0 finishes only in this way: it has only
+// the text of a step's error, which errors.Is does not match in a declared function.
+func TestLongUndeclaredFunctionResumes(t *testing.T) {
 	if recording() {
-		recordDurableData(t, r, program)
+		t.Skip("another test writes the recording")
 	}
+	commits := withRecording("durable", releases[3:])
+	forEachRecording(t, []string{commits[0], commits[len(commits)-1]}, func(t *testing.T, r recorded) {
+		testDurableData(t, r, "DECLARE=0")
+	})
+}
+
+// testDurableData resumes a queue with the journals of undeclared functions, order keys and usage records.
+// The Go worker receives the variable in deploy.
+func testDurableData(t *testing.T, r recorded, deploy string) {
+	program := r.program(t, "durable")
 	dir, addr := t.TempDir(), holdAddress(t)
 	stepLog := filepath.Join(dir, "steps")
 	r.unpack(t, "durable-blobs", filepath.Join(dir, "blobs"))
@@ -68,7 +91,7 @@ func testDurableData(t *testing.T, r recorded) {
 	awaitAPI(t, addr)
 	mw(t, c, "store", "gc")
 	tokens := r.lines(t, "durable-tokens.txt")
-	startProgram(t, append(tokenEnv(addr, tokens[1]), "STEP_LOG="+stepLog), program)
+	startProgram(t, append(tokenEnv(addr, tokens[1]), "STEP_LOG="+stepLog, deploy), program)
 	alice := asUser(t, c, addr, tokens[0])
 
 	usage := alice("usage", "--month", today.Format("2006-01"), "-o", "jsonl")
@@ -105,6 +128,14 @@ func testDurableData(t *testing.T, r recorded) {
 		wantSteps = append(wantSteps, name+" ship")
 	}
 	alice("wait", "--timeout", "50s", "key=blocked", "key=behind-sleeper")
+	if slices.Contains(releases[7:], string(r)) {
+		wake(t, addr, tokens[0], taskID(alice, "rerun"))
+		alice("wait", "--timeout", "50s", "key=rerun")
+		if got, want := alice("results", "key=rerun"), "failed repaired charged\n"; got != want {
+			t.Errorf("result of the script with --rerun-failed: got %q, want %q", got, want)
+		}
+		wantSteps = append(wantSteps, "rerun rerun")
+	}
 
 	steps := strings.Split(strings.TrimSpace(string(must(os.ReadFile(stepLog))(t))), "\n")
 	if diff := cmp.Diff(slices.Sorted(slices.Values(wantSteps)), slices.Sorted(slices.Values(steps))); diff != "" {
@@ -174,6 +205,8 @@ func recordDurableData(t *testing.T, r recorded, program string) {
 			t.Fatalf("%s-failure has succeeded", language)
 		}
 	}
+	detach("rerun", rerunScript)
+	awaitStatus(t, alice, "rerun", "suspended.*cool-off")
 	detach("behind-sleeper", "--order-key", "shell-sleep", "step-log behind-sleeper run")
 	detach("blocker", "--order-key", "account", "step-log blocker run")
 	detach("blocked", "--order-key", "account", "step-log blocked run")
@@ -215,20 +248,6 @@ func (m pythonModule) run(env []string, args ...string) string {
 
 func (m pythonModule) startWorker(env []string, concurrency int) (stop func()) {
 	return startProgram(m.t, append(env, "PYTHONPATH="+m.dir), "python3", "-m", "mwqueue", "worker", m.name, fmt.Sprint("--concurrency=", concurrency))
-}
-
-// buildDurableProgram builds internal/testing/upgrade/program/durable against the code under test.
-func (r recorded) buildDurableProgram(t *testing.T) string {
-	program := filepath.Join(t.TempDir(), "durable")
-	build := exec.Command("go", "build", "-ldflags", "-s -w", "-o", program, "./durable")
-	build.Dir = "program"
-	if recording() {
-		build.Env = append(os.Environ(), "GOWORK="+releaseWorkspace(t, *record, "program"))
-	}
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	return program
 }
 
 // startProgram starts a process with additional variables. The returned function sends SIGTERM and waits

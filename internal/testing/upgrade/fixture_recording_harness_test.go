@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -58,11 +59,38 @@ func (r recorded) binary(t *testing.T) string {
 	return current
 }
 
+// program returns the binary of a command in the directory program, with the library under test. All tests share it.
+func (r recorded) program(t *testing.T, name string) string {
+	t.Helper()
+	linking.Lock()
+	defer linking.Unlock()
+	shared := filepath.Join(programDir, name)
+	if _, err := os.Stat(shared); err == nil {
+		return shared
+	}
+	workspace := must(filepath.Abs("program/go.work"))(t)
+	if recording() {
+		workspace = releaseWorkspace(t, string(r), "program")
+	}
+	install(t, buildProgram(t, workspace, name), shared)
+	return shared
+}
+
+var (
+	linking    sync.Mutex // protects the files in programDir
+	programDir string     // exists while the tests run
+)
+
 func (r recorded) path(name string) string { return filepath.Join("testdata", string(r), name) }
+
+func (r recorded) text(t *testing.T, name string) string {
+	t.Helper()
+	return string(must(os.ReadFile(r.path(name)))(t))
+}
 
 func (r recorded) lines(t *testing.T, name string) []string {
 	t.Helper()
-	return strings.Split(string(must(os.ReadFile(r.path(name)))(t)), "\n")
+	return strings.Split(r.text(t, name), "\n")
 }
 
 func (r recorded) write(t *testing.T, name, text string) {

@@ -50,13 +50,14 @@ func testPublishedState(t *testing.T, r recorded) {
 	}
 }
 
-// buildNodePackage compiles the release's Node.js package with the working tree's recording program, and returns
+// buildNodePackage compiles the release's Node.js package with the working tree's recording programs, and returns
 // the package's directory.
 func (r recorded) buildNodePackage(t *testing.T) string {
 	dir := t.TempDir()
 	check(t, upgrade.Extract(string(r)+":typescript", dir))
-	const file = "test/programs/released_trip.ts"
-	install(t, filepath.Join("../../../typescript", file), filepath.Join(dir, file))
+	for _, file := range must(filepath.Glob("../../../typescript/test/programs/released_*.ts"))(t) {
+		install(t, file, filepath.Join(dir, "test/programs", filepath.Base(file)))
+	}
 	build := exec.Command("sh", "-ec", "node prepare.js; node_modules/.bin/tsc --project tsconfig.test.json")
 	build.Dir, build.Stdout, build.Stderr = dir, t.Output(), t.Output()
 	check(t, build.Run())

@@ -41,7 +41,7 @@ func main() {
 	}
 	defer client.Close()
 	mux := mw.NewMux()
-	mw.Define[order, string]("go-fulfil").Handle(mux, fulfil)
+	mw.Define[order, string]("go-fulfil", deployedOptions()...).Handle(mux, fulfil)
 	pack.Handle(mux, func(_ context.Context, name string) (string, error) { return "packed", logStep(name, "pack") })
 	handleDeclared(mux)
 	follow.Handle(mux, followKey)

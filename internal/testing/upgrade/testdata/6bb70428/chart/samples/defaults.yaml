@@ -1,0 +1,5 @@
+podSecurity: restricted
+service: {type: NodePort}
+pools:
+  plain: {}
+  application: {image: application:1, command: [worker]}
