@@ -37,9 +37,10 @@ func TestInteropHelmChartKeepsReleasedObjects(t *testing.T) {
 	})
 }
 
-// changeableFields matches what an upgrade is meant to replace: scripts and their variables, alerting rules and
-// the version of kubectl.
-var changeableFields = regexp.MustCompile(`\n|^Deployment/mw-setup \S+\.env\[]|^PrometheusRule/\S+ \.spec|\.image = \S+/kubectl:v`)
+// changeableFields matches what an upgrade is meant to replace: scripts and their variables, alerting rules, and
+// the versions of kubectl and of the chart.
+var changeableFields = regexp.MustCompile(`\n|^Deployment/mw-setup \S+\.env\[]|^PrometheusRule/\S+ \.spec|\.image = \S+/kubectl:v` +
+	`|\.labels\.(app\.kubernetes\.io/version|helm\.sh/chart) = `)
 
 // renderChart returns the values in a chart's objects, in the form "Service/mw-api .spec.ports[].port = 7181".
 func renderChart(t *testing.T, helm, chart, values string) nameSet {
