@@ -201,7 +201,7 @@ func (q *Queue) openPage() (err error) {
 		return nil
 	}
 	m, log := q.masters[0], q.cfg.Log.With().Str("role", "master").Str("member", "m1").Logger()
-	q.page, err = web.New(web.Config{Board: m.View, Coordinator: q.coordinator(log), Addr: m.Addr().String(), Tell: q.cfg.Page, Log: log})
+	q.page, err = web.New(web.Config{Coordinator: q.coordinator(log), Addr: m.Addr().String(), Tell: q.cfg.Page, Log: log})
 	if err == nil {
 		m.ServePage(q.page)
 	}

@@ -79,9 +79,6 @@ func (d Direct) Events(ctx context.Context, since submit.Cursor, follow bool) it
 	return d.client.Events(ctx, since, follow)
 }
 
-// ReadBoard decodes the active master's view of the scheduler. See [submit.Client.ReadBoard].
-func (d Direct) ReadBoard(ctx context.Context, view any) error { return d.client.ReadBoard(ctx, view) }
-
 // Leads reports whether a master is active.
 func (d Direct) Leads(ctx context.Context) (bool, error) { return d.client.Leads(ctx) }
 

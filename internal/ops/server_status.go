@@ -14,7 +14,7 @@ import (
 // serverTimeout limits the duration of one four-letter command.
 const serverTimeout = 2 * time.Second
 
-// A Server is the view of a coordination server. Its JSON form is the released output of /page/service.
+// A Server is the view of a coordination server.
 type Server struct {
 	Server string `json:"server"` // The server's address.
 	// The server's mode, such as "leader". It is "down" if the server is unavailable, and "up" if

@@ -1,7 +1,6 @@
 package web_test
 
 import (
-	"context"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -10,14 +9,12 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api/web"
-	"github.com/mwqueue/mw/master"
 )
 
 func newPage(t *testing.T) (page *web.Page, keys *[]string) {
 	t.Helper()
 	keys = new([]string)
 	page, err := web.New(web.Config{
-		Board:       func(context.Context) master.View { return master.View{Role: "leading"} },
 		Coordinator: coordinator.Config{Servers: []string{"127.0.0.1:1"}}, // These tests never connect to this address.
 		Addr:        "127.0.0.1:80",
 		Tell:        func(address string) { *keys = append(*keys, strings.TrimPrefix(address, "http://127.0.0.1:80")) },
@@ -73,21 +70,20 @@ func TestKeyAdmitsOneBrowser(t *testing.T) {
 func TestUnauthorizedRequestsAreRejected(t *testing.T) {
 	page, keys := newPage(t)
 	cookies := serve(page, httptest.NewRequest(http.MethodGet, (*keys)[0], nil), nil).Cookies()
-	const action = `{"do":"cancel","name":"task-0000000001"}`
+	const action = `{"action":"cancel","ids":[1]}`
 	for _, tt := range []struct {
 		name, method, path, kind string
 		header                   [2]string
 		cookies                  []*http.Cookie
 		want                     int
 	}{
-		{name: "nobody", method: "GET", path: "/page/tasks", want: 401},
-		{name: "action without a session", method: "POST", path: "/page/do", kind: "application/json", want: 401},
-		{name: "cross-site read", method: "GET", path: "/page/tasks", header: [2]string{"Sec-Fetch-Site", "cross-site"}, cookies: cookies, want: 403},
-		{name: "read from another port", method: "GET", path: "/page/live", header: [2]string{"Sec-Fetch-Site", "same-site"}, cookies: cookies, want: 403},
-		{name: "action from another port", method: "POST", path: "/page/do", kind: "application/json", header: [2]string{"Sec-Fetch-Site", "same-site"}, cookies: cookies, want: 403},
-		{name: "action from another origin", method: "POST", path: "/page/do", kind: "application/json", header: [2]string{"Origin", "http://127.0.0.1:81"}, cookies: cookies, want: 403},
-		{name: "a form", method: "POST", path: "/page/do", kind: "text/plain", cookies: cookies, want: 400},
-		{name: "action via GET", method: "GET", path: "/page/do", cookies: cookies, want: 405},
+		{name: "nobody", method: "GET", path: "/page/tree", want: 401},
+		{name: "action without a session", method: "POST", path: "/v1/tasks/control", kind: "application/json", want: 401},
+		{name: "cross-site read", method: "GET", path: "/page/tree", header: [2]string{"Sec-Fetch-Site", "cross-site"}, cookies: cookies, want: 403},
+		{name: "read from another port", method: "GET", path: "/v1/tasks/search", header: [2]string{"Sec-Fetch-Site", "same-site"}, cookies: cookies, want: 403},
+		{name: "action from another port", method: "POST", path: "/v1/tasks/control", kind: "application/json", header: [2]string{"Sec-Fetch-Site", "same-site"}, cookies: cookies, want: 403},
+		{name: "action from another origin", method: "POST", path: "/v1/tasks/control", kind: "application/json", header: [2]string{"Origin", "http://127.0.0.1:81"}, cookies: cookies, want: 403},
+		{name: "submit", method: "POST", path: "/v1/tasks", kind: "application/json", cookies: cookies, want: 403},
 	} {
 		r := httptest.NewRequest(tt.method, tt.path, strings.NewReader(action))
 		r.Header.Set("Content-Type", tt.kind)

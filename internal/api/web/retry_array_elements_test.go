@@ -5,11 +5,11 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/api/web"
 	"github.com/mwqueue/mw/internal/security/audit"
 	"github.com/mwqueue/mw/local"
@@ -52,20 +52,16 @@ func TestRetryRunsOnlySelectedElements(t *testing.T) {
 	}
 	defer page.Close()
 	cookies := serve(page, httptest.NewRequest(http.MethodGet, key, nil), nil).Cookies()
-	r := httptest.NewRequest(http.MethodPost, "/page/do", strings.NewReader(`{"do": "retry", "name": "`+string(a.ID())+`"}`))
+	r := httptest.NewRequest(http.MethodPost, "/v1/tasks/retry", strings.NewReader(`{"ids": ["`+string(a.ID())+`"]}`))
 	r.Header.Set("Content-Type", "application/json")
-	var reply struct{ Said, Error string }
-	if err := json.NewDecoder(serve(page, r, cookies).Body).Decode(&reply); err != nil {
-		t.Fatal(err)
-	}
-	id, err := task.ParseID(regexp.MustCompile(`\d*$`).FindString(reply.Said))
-	if err != nil {
-		t.Fatalf("%+v: %v", reply, err)
+	var reply api.Frame[api.TaskReport, api.None]
+	if err := json.NewDecoder(serve(page, r, cookies).Body).Decode(&reply); err != nil || reply.Item == nil || reply.Item.Retry == nil {
+		t.Fatalf("the retry got %+v, %v", reply, err)
 	}
 	if entries, err := c.AuditLog().Read(ctx, audit.Query{User: "web-ui"}); err != nil || len(entries) != 1 || entries[0].Action != "retry" {
 		t.Errorf("the audit log has %+v (%v), want one retry by web-ui", entries, err)
 	}
-	again, err := c.Array(ctx, id)
+	again, err := c.Array(ctx, reply.Item.Retry.ID)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -2,6 +2,8 @@ package web
 
 import (
 	"cmp"
+	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -14,11 +16,6 @@ import (
 	"github.com/mwqueue/mw/internal/ops"
 )
 
-// service serves the status of each configured coordination server.
-func (p *Page) service(r *http.Request) (any, error) {
-	return p.queue.Servers(r.Context())
-}
-
 const (
 	// maxListable limits the znodes whose children the UI lists. A znode with more children is not
 	// listed, because ZooKeeper cannot paginate them.
@@ -27,6 +24,9 @@ const (
 	// maxChildNames and maxDataBytes limit how much of a znode is shown.
 	maxChildNames = 500
 	maxDataBytes  = 64 << 10
+
+	// treeTimeout limits how long a request waits for ZooKeeper.
+	treeTimeout = 8 * time.Second
 )
 
 // A znode is the response of /page/tree.
@@ -42,21 +42,44 @@ type znode struct {
 	Total     int       `json:"total"`
 }
 
-// tree serves one znode for the znode browser. The requested path is relative to the chroot.
-func (p *Page) tree(r *http.Request) (any, error) {
-	path := "/" + strings.Trim(r.URL.Query().Get("path"), "/")
-	s, err := p.sessions.Session(r.Context())
+// serveTree responds with one znode, or with {"error": message}. The requested path is relative to the chroot.
+func (p *Page) serveTree(w http.ResponseWriter, r *http.Request) {
+	ctx, cancel := context.WithTimeoutCause(r.Context(), treeTimeout, errors.New("the coordination service is not responding"))
+	defer cancel()
+	z, err := p.readZnode(ctx, "/"+strings.Trim(r.URL.Query().Get("path"), "/"))
+	var body any = z
+	w.Header().Set("Content-Type", "application/json")
+	if err != nil {
+		w.WriteHeader(statusOf(err))
+		body = map[string]string{"error": err.Error()}
+	}
+	_ = json.NewEncoder(w).Encode(body) // An error means that the client has disconnected.
+}
+
+func statusOf(err error) int {
+	_, isInvalid := errors.AsType[ops.InvalidError](err)
+	switch {
+	case isInvalid:
+		return http.StatusBadRequest
+	case errors.Is(err, coordinator.ErrNoAuth):
+		return http.StatusForbidden
+	}
+	return http.StatusServiceUnavailable
+}
+
+func (p *Page) readZnode(ctx context.Context, path string) (*znode, error) {
+	s, err := p.sessions.Session(ctx)
 	if err != nil {
 		return nil, err
 	}
-	data, stat, err := s.Get(r.Context(), path)
+	data, stat, err := s.Get(ctx, path)
 	if errors.Is(err, coordinator.ErrNoNode) {
 		return nil, ops.InvalidError(fmt.Sprintf("znode %.200s does not exist", path))
 	}
 	if err != nil {
 		return nil, err
 	}
-	z := znode{Path: path, Bytes: len(data), Created: stat.Ctime, Changed: stat.Mtime, Version: stat.Version, Children: []string{}, Total: stat.NumChildren}
+	z := &znode{Path: path, Bytes: len(data), Created: stat.Ctime, Changed: stat.Mtime, Version: stat.Version, Children: []string{}, Total: stat.NumChildren}
 	if stat.EphemeralOwner != 0 {
 		z.Ephemeral = fmt.Sprintf("0x%x", uint64(stat.EphemeralOwner))
 	}
@@ -66,7 +89,7 @@ func (p *Page) tree(r *http.Request) (any, error) {
 	if stat.NumChildren == 0 || stat.NumChildren > maxListable {
 		return z, nil
 	}
-	names, _, err := s.Children(r.Context(), path)
+	names, _, err := s.Children(ctx, path)
 	if err != nil {
 		return nil, err
 	}

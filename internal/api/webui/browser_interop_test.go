@@ -598,7 +598,7 @@ func TestInteropBrowserSignIn(t *testing.T) {
 	defer other.Close()
 	p.navigate(other.URL)
 	p.until("the other site is open", `document.title === 'other'`)
-	for _, path := range []string{"page/tasks", "page/live", "v1/tasks/search"} {
+	for _, path := range []string{"page/tree", "v1/tasks/search"} {
 		if got := p.eval(`fetch('` + base + path + `', {credentials: 'include'}).then(() => 'read', () => 'refused')`); got != "refused" {
 			t.Errorf("cross-origin fetch of %s: got %s, want refused", path, got)
 		}

@@ -164,7 +164,6 @@ func MasterConfig(c *cli.Context) (master.Config, error) {
 // servePage enables the master's web UI and announces its one-time sign-in link.
 func servePage(m *master.Master, cfg master.Config) (*web.Page, error) {
 	page, err := web.New(web.Config{
-		Board:       m.View,
 		Coordinator: cfg.Coordinator,
 		Addr:        coordinator.Advertise(m.Addr()),
 		Tell:        func(link string) { announceSignIn(cfg.Log, link) },

@@ -130,30 +130,21 @@ func (f *frontEnds) top() map[string]map[string]string {
 	return rows
 }
 
-// A webTask has the fields of a task that the browser displays.
-type webTask struct {
-	ID, State, Label, Command string
-	Exit                      *int
-	Next                      time.Time
-	Reasons                   []struct{ Text string }
-}
-
 func TestFrontEndsAgreeOnTasks(t *testing.T) {
 	const worker = "w1-0a0a0a0a"
 	tests := []struct {
 		spec, attempt, status string
 		assignment            string // The assignment's name, with %s for the task ID.
 		state, exit           string // What every front end must display.
-		label                 string // The label in /page/tasks, if it differs.
 	}{
 		{assignment: "%s", state: "running"},
 		{assignment: "%s.cancel", state: "cancelling"},
 		{assignment: "%s", state: "assigned"},
 		{state: "waiting"},
 		{spec: `"held":true`, state: "held"},
-		{spec: `"after":[{"task":"task-0000000003"}]`, state: "blocked by 3", label: "after 3"},
-		{spec: `"delay":7200`, state: "scheduled in 2h", label: "starts in 2h"},
-		{attempt: `"outcome":"failed","exit":1,"again":7200`, state: "scheduled in 2h", label: "again in 2h"},
+		{spec: `"after":[{"task":"task-0000000003"}]`, state: "blocked by 3"},
+		{spec: `"delay":7200`, state: "scheduled in 2h"},
+		{attempt: `"outcome":"failed","exit":1,"again":7200`, state: "scheduled in 2h"},
 		{attempt: `"outcome":"failed","exit":4`, status: "failed", state: "retried as 9", exit: "4"},
 		{spec: `"retry_of":"task-0000000008"`, attempt: `"outcome":"done"`, status: "done", state: "done", exit: "0"},
 		{attempt: `"outcome":"failed","exit":3`, status: "failed", state: "failed", exit: "3"},
@@ -191,41 +182,28 @@ func TestFrontEndsAgreeOnTasks(t *testing.T) {
 		t.Errorf("no test case for the states %v", untested)
 	}
 
-	var list struct{ Tasks []webTask }
-	f.web("/page/tasks", &list)
-	if len(list.Tasks) != len(tests) {
-		t.Fatalf("the web UI lists %d tasks, want %d", len(list.Tasks), len(tests))
-	}
 	ps, dashboard := f.table("ps"), f.top()
 	for i, tt := range tests {
-		row := list.Tasks[len(tests)-1-i]
-		if !row.Next.IsZero() { // The web UI appends the countdown in the browser, so imitate that here.
-			row.Label += fmt.Sprintf(" in %.0fh", time.Until(row.Next).Hours())
-		}
-		if row.Label == tt.label {
-			row.Label = tt.state
-		}
-		want := [3]string{tt.state, tt.exit, row.Command}
+		id := string(task.Seq(i).TaskID())
+		var page ops.Details
+		f.web("/v1/tasks/"+id+"?retries=true&pending=true", &page)
+		want := [3]string{tt.state, tt.exit, page.Command}
 		for name, got := range map[string][3]string{
-			"web UI": {row.Label, view.ExitText(row.Exit), row.Command},
-			"mw ps":  {ps[row.ID]["STATE"], ps[row.ID]["EXIT"], ps[row.ID]["COMMAND"]},
-			"mw top": {dashboard[row.ID]["STATE"], dashboard[row.ID]["EXIT"], dashboard[row.ID]["COMMAND"]},
+			"web UI": {view.StateText(page.Task, time.Now()), view.ExitText(page.Exit), page.Command},
+			"mw ps":  {ps[id]["STATE"], ps[id]["EXIT"], ps[id]["COMMAND"]},
+			"mw top": {dashboard[id]["STATE"], dashboard[id]["EXIT"], dashboard[id]["COMMAND"]},
 		} {
 			if got != want {
-				t.Errorf("%s shows %s as %q, want %q", name, row.ID, got, want)
+				t.Errorf("%s shows %s as %q, want %q", name, id, got, want)
 			}
 		}
-		compareDetails(t, f, row.ID, tt.state, tt.exit)
+		compareDetails(t, f, page, tt.state, tt.exit)
 	}
 }
 
 // compareDetails compares "mw status" with the web UI's page for the same task.
-func compareDetails(t *testing.T, f *frontEnds, id, listed, wantExit string) {
-	var page struct {
-		webTask
-		RetriedAs task.ID
-	}
-	f.web("/page/task?id="+id, &page)
+func compareDetails(t *testing.T, f *frontEnds, page ops.Details, listed, wantExit string) {
+	id := string(page.ID)
 	var status struct {
 		ops.TaskStatus
 		Why string
@@ -253,15 +231,13 @@ func TestFrontEndsAgreeOnWorkers(t *testing.T) {
 		registration, drain string
 		assigned            bool
 		state               string // What every front end must display.
-		// webState is the value of "state" in /page/workers, which must stay compatible with
-		// earlier releases.
-		webState string
+		activity            string
 	}{
-		{registration: `{"slots":1}`, state: "alive", webState: "free"},
-		{registration: `{"slots":1}`, assigned: true, state: "alive", webState: "busy"},
-		{registration: `{"slots":1}`, drain: `{"draining":true}`, state: "drained", webState: "drained"},
-		{registration: `{"slots":1,"draining":true}`, assigned: true, state: "draining", webState: "leaving"},
-		{assigned: true, state: "gone", webState: "gone"},
+		{registration: `{"slots":1}`, state: "alive", activity: "free"},
+		{registration: `{"slots":1}`, assigned: true, state: "alive", activity: "busy"},
+		{registration: `{"slots":1}`, drain: `{"draining":true}`, state: "drained", activity: "drained"},
+		{registration: `{"slots":1,"draining":true}`, assigned: true, state: "draining", activity: "leaving"},
+		{assigned: true, state: "gone", activity: "gone"},
 	}
 	f := newFrontEnds(t)
 	for i, tt := range tests {
@@ -274,11 +250,11 @@ func TestFrontEndsAgreeOnWorkers(t *testing.T) {
 			f.create(task.AssignmentPath(instance, task.Seq(i).TaskID()), "")
 		}
 	}
-	var rows, cliRows []struct {
-		Instance, State, Label, Activity string
-		Load                             int
-	}
-	f.web("/page/workers", &rows)
+	var page struct{ Workers []ops.Worker }
+	var cliRows []struct{ State, Activity string }
+	f.web("/v1/cluster/workers", &page)
+	rows := page.Workers
+	slices.SortFunc(rows, func(a, b ops.Worker) int { return cmp.Compare(a.Instance, b.Instance) })
 	f.check(json.Unmarshal([]byte(f.cli("workers", "-o", "json")), &cliRows))
 	if len(rows) != len(tests) || len(cliRows) != len(tests) {
 		t.Fatalf("the web UI lists %d workers and the CLI %d, want %d", len(rows), len(cliRows), len(tests))
@@ -288,7 +264,7 @@ func TestFrontEndsAgreeOnWorkers(t *testing.T) {
 		w := rows[i]
 		want := [2]string{tt.state, fmt.Sprint(w.Load)}
 		for name, got := range map[string][2]string{
-			"web UI":     {w.Label, fmt.Sprint(w.Load)},
+			"web UI":     {w.DisplayState(), fmt.Sprint(w.Load)},
 			"mw workers": {table[w.Instance]["STATE"], table[w.Instance]["TASKS"]},
 			"mw top":     {dashboard[w.Instance]["STATE"], dashboard[w.Instance]["TASKS"]},
 		} {
@@ -296,8 +272,8 @@ func TestFrontEndsAgreeOnWorkers(t *testing.T) {
 				t.Errorf("%s shows %s as %q, want %q", name, w.Instance, got, want)
 			}
 		}
-		if w.State != tt.webState || cliRows[i].State != tt.state || cliRows[i].Activity != tt.webState {
-			t.Errorf("JSON of the web UI is %+v and of the CLI %+v, want %s and %s", w, cliRows[i], tt.webState, tt.state)
+		if w.Activity != tt.activity || cliRows[i].State != tt.state || cliRows[i].Activity != tt.activity {
+			t.Errorf("JSON of the web UI is %+v and of the CLI %+v, want %s and %s", w, cliRows[i], tt.activity, tt.state)
 		}
 	}
 }
