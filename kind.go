@@ -213,7 +213,7 @@ func (k *Kind[A, R]) list(ctx context.Context, c *Client, parent task.ID, states
 			yield(nil, fmt.Errorf("mw: tasks of %s: %w", k.name, err))
 			return
 		}
-		for t, err := range library.HandlerTasks(ctx, via, q) {
+		for t, err := range via.All(ctx, q) {
 			if err != nil {
 				yield(nil, fmt.Errorf("mw: tasks of %s: %w", k.name, err))
 				return

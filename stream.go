@@ -64,6 +64,6 @@ func yieldStream(ctx context.Context, c *Client, ref ops.Ref, after string, yiel
 		return nil
 	})
 	if err != nil && !errors.Is(err, errStopIteration) {
-		yield(StreamItem{}, fmt.Errorf("mw: stream of %s: %w", ref.ID, library.ExplainMissingStreams(err)))
+		yield(StreamItem{}, fmt.Errorf("mw: stream of %s: %w", ref.ID, err))
 	}
 }

@@ -187,7 +187,7 @@ func (w *Workflow) Submit(ctx context.Context, c *Client, options ...Option) (*W
 	if err != nil {
 		return nil, fmt.Errorf("mw: submit %s: %w", w.name, err)
 	}
-	// The handle is the only way to reach the steps, so this rules out the fallback for older masters.
+	// The digests of stored idempotency keys cover this word and its position.
 	spec.Requires = append(spec.Requires, task.WordWorkflow)
 	ref, err := c.conn.SubmitOne(ctx, spec, submit.Elements{}, w.types, func(ctx context.Context, via ops.Queue, s task.Spec) (ops.Ref, error) {
 		created, err := via.SubmitWorkflow(ctx, s)

@@ -32,7 +32,7 @@ const DefaultPort = "7181"
 const KeyHeader = "Idempotency-Key"
 
 // CallHeader holds an idempotency key that a client has generated for one call. RetryForHeader holds the number of
-// seconds for which the client may repeat the call. Masters up to 1.4.0 ignore both headers.
+// seconds for which the client may repeat the call.
 const (
 	CallHeader     = "Mw-Call"
 	RetryForHeader = "Mw-Retry-For"
@@ -42,8 +42,7 @@ const (
 // its own page. The problem document has the real status. Status 503 is not wrapped, because load balancers act on it.
 const WrapErrorsHeader = "Mw-Wrap-Errors"
 
-// RepeatParameter ends the query of a repeated request that is only safe with [CallHeader]. It has no value and no
-// effect, but masters up to 1.4.0 reject it.
+// RepeatParameter ends the query of the requests that Go clients of 1.6.0 repeat. It has no value and no effect.
 const RepeatParameter = "repeated-call"
 
 // KeepAliveInterval is the longest silence in a stream.

@@ -87,7 +87,7 @@ type EntryRequest struct {
 	Seconds *float64 `json:"seconds,omitempty" doc:"The duration of a sleep, the optional timeout of a receive, or the backoff of a step."`
 	Sent    []string `json:"sent,omitempty" doc:"Up to 500 digests of accepted messages, which a new entry stores. Send it only if the job has the field durable."`
 
-	Took task.Duration `json:"took,omitzero" doc:"The run time of the step's try. Send it only if the job has the field step_times."`
+	Took task.Duration `json:"took,omitzero" doc:"The run time of the step's try."`
 
 	Durable bool           `json:"durable,omitempty" doc:"The job's function is declared durable. The fields begin, cancel, task and cases require it."`
 	Begin   bool           `json:"begin,omitempty" doc:"The step, child or send is about to run, so earlier failures become final."`

@@ -71,8 +71,8 @@ type Heartbeat struct {
 	Output   []JobOutput   `json:"output,omitempty" doc:"Replaces the output of all running jobs. The server keeps 64 KiB in total."`
 	Overdue  []OverdueJob  `json:"overdue,omitempty" doc:"The jobs that are still running after their timeouts."`
 
-	Blocked     bool   `json:"blocked,omitempty" doc:"The worker's event loop is blocked, so the master must assign it no task. Masters before 1.6.0 reject this field."`
-	BlockReason string `json:"block_reason,omitempty" doc:"Describes a long block for mw workers, in up to 200 characters. Masters before 1.6.0 reject this field."`
+	Blocked     bool   `json:"blocked,omitempty" doc:"The worker's event loop is blocked, so the master must assign it no task."`
+	BlockReason string `json:"block_reason,omitempty" doc:"Describes a long block for mw workers, in up to 200 characters."`
 }
 
 // An OverdueJob is a running job that has exceeded its timeout.
@@ -165,7 +165,7 @@ type Job struct {
 	Retries int        `json:"retries,omitempty" doc:"The task's total number of retries."`
 	Ended   *EndedTask `json:"ended,omitempty" doc:"The finished task, if the job is its hook."`
 
-	RetriesUsed *int `json:"retries_used,omitempty" doc:"The retries that earlier attempts have used. The job is the last attempt if that is all of them. Masters before 1.4.0 omit it."`
+	RetriesUsed *int `json:"retries_used,omitempty" doc:"The retries that earlier attempts have used. The job is the last attempt if that is all of them."`
 
 	Backoff      float64 `json:"backoff,omitempty" doc:"The seconds between this job's failure and its retry, unless the report has retry_after. Set if the task has retries and expires."`
 	FirstBackoff float64 `json:"first_backoff,omitempty" doc:"Replaces backoff if the job has progressed."`
@@ -173,10 +173,10 @@ type Job struct {
 	FinalOutcomes []string `json:"final_outcomes,omitempty" doc:"The outcomes that end the task even if it has retries left. The options at-most-once, retry-on and fail-on determine them. Possible values are failed, timed_out, interrupted and snoozed. A report with awaits never ends the task."`
 
 	Replay  bool `json:"replay,omitempty" doc:"The job must load its journal before its first step, sleep or receive."`
-	Durable bool `json:"durable,omitempty" doc:"The master supports functions that are declared durable."`
+	Durable bool `json:"durable,omitempty" doc:"Always true. Workers of 1.6.0 require it for functions that are declared durable."`
 
 	JournalCalls bool `json:"journal_calls,omitempty" doc:"The job can use the route journal-calls."`
-	StepTimes    bool `json:"step_times,omitempty" doc:"The master accepts the field took in a step's entry."`
+	StepTimes    bool `json:"step_times,omitempty" doc:"Always true. Workers of 1.6.0 omit a step's field took without it."`
 
 	Index *int               `json:"index,omitempty" doc:"The element's number, if the task is a job array."`
 	After []DependencyResult `json:"after,omitempty" doc:"The results of the task's dependencies."`
@@ -239,9 +239,9 @@ type JobReport struct {
 	RetryAfter Duration  `json:"retry_after,omitzero" doc:"The delay before a failed or snoozed task runs again."`
 	Awaits     string    `json:"awaits,omitempty" doc:"The journal entry that a snoozed job waits for."`
 	Progressed bool      `json:"progressed,omitempty" doc:"A declared function has completed a new journal entry, so the task's retries count from zero."`
-	Warning    string    `json:"warning,omitempty" doc:"A warning without a code, which applies if the field warnings is absent. Send it only if the job has the field durable."`
+	Warning    string    `json:"warning,omitempty" doc:"A warning without a code, which applies if the field warnings is absent."`
 
-	Warnings []task.Warning `json:"warnings,omitempty" doc:"Up to 8 warnings for the attempt's record. A code has up to 32 lower-case letters, digits and underscores, and a message up to 1,000 characters. Masters before 1.4.0 reject this field."`
+	Warnings []task.Warning `json:"warnings,omitempty" doc:"Up to 8 warnings for the attempt's record. A code has up to 32 lower-case letters, digits and underscores, and a message up to 1,000 characters."`
 }
 
 // Reported acknowledges reports.

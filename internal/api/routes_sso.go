@@ -23,6 +23,7 @@ var (
 
 // These routes sign a person in.
 var (
+	// Clients also use GetSignIn to recognize a master of 1.6.0 or later.
 	GetSignIn = Call[None, SignInPage]{
 		Name: "getSignIn", Method: "GET", Path: "/v1/sign-in", Public: true, Audience: ForUI,
 		Summary: "Get the address at which people sign in",

@@ -6,10 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -94,7 +90,7 @@ func (c *apiCluster) expect(want string) func(...any) {
 	}
 }
 
-func TestKindListsItsTasksOnEveryMaster(t *testing.T) {
+func TestKindListsItsOwnTasksOverHTTP(t *testing.T) {
 	c, listed := newAPICluster(t), mw.Define[int, int]("listed")
 	token := c.token("alice", auth.User)
 	alice := c.open(mw.ClientConfig{URL: c.url, Token: token})
@@ -105,23 +101,11 @@ func TestKindListsItsTasksOnEveryMaster(t *testing.T) {
 	orPanic(queue.Submit(ctx, task.Spec{Handler: "other", Name: "listed", Owner: "alice"}))
 	unnamed := orPanic(queue.Submit(ctx, task.Spec{Handler: "listed", Owner: "alice"}))
 
-	master, _, _ := strings.Cut(c.url, ",")
-	proxy := httputil.NewSingleHostReverseProxy(orPanic(url.Parse(master)))
-	older := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Query().Has("handler") {
-			http.Error(w, "a proxy has replaced the error of mw 1.5.0", http.StatusBadRequest)
-			return
-		}
-		proxy.ServeHTTP(w, r)
-	}))
-	defer older.Close()
-	for _, client := range []*mw.Client{alice, c.open(mw.ClientConfig{URL: older.URL, Token: token})} {
-		var ids []string
-		for found, err := range listed.Tasks(ctx, client, mw.Waiting) {
-			ids = append(ids, orPanic(found, err).ID())
-		}
-		c.expect(fmt.Sprintf("[%s %s]", unnamed.ID(), first.ID()))(ids)
+	var ids []string
+	for found, err := range listed.Tasks(ctx, alice, mw.Waiting) {
+		ids = append(ids, orPanic(found, err).ID())
 	}
+	c.expect(fmt.Sprintf("[%s %s]", unnamed.ID(), first.ID()))(ids)
 }
 
 func TestLongLibraryWorksOverHTTP(t *testing.T) {

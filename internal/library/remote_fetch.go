@@ -43,7 +43,6 @@ func (i *instance) fetchJobs() {
 		}
 		i.mu.Lock()
 		i.fetch = nil
-		i.reportsOverdue = i.reportsOverdue && isAborted // An older master may have rejected that field.
 		i.mu.Unlock()
 		if !isAborted {
 			i.noteFailure(err)
@@ -82,7 +81,7 @@ func (i *instance) gather() {
 func (i *instance) beginFetch(f *fetch) api.Fetch {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	request := api.Fetch{Wait: api.Duration(fetchWait), ReportsOverdue: i.reportsOverdue}
+	request := api.Fetch{Wait: api.Duration(fetchWait), ReportsOverdue: true}
 	if !i.draining { // A fetch that waits would acknowledge the reports too late for a shutdown.
 		f.reported = i.taskReports.take()
 		request.Max, request.Reports = i.slots.room(time.Now()), reportsOf(f.reported)
@@ -129,7 +128,6 @@ func (i *instance) receive(f *fetch, fetched api.Fetched) {
 		j := newJob(i, description, now)
 		i.jobs = append(i.jobs, j)
 		i.slots.add(j)
-		i.reportsOverdue = j.masterAcceptsOverdue()
 	}
 	i.fresh = len(fetched.Jobs)
 	i.startJobsLocked()

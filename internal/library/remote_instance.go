@@ -56,10 +56,6 @@ type instance struct {
 	fetches       int    // the number of responses
 	fresh         int    // the unfinished jobs of the last response
 	announcedLent int    // a lower bound of the lent slots that the master has on record
-
-	// reportsOverdue is true if fetches announce that heartbeats list the jobs that exceed their timeout. Without
-	// that, the master counts a timeout from the delivery, so it delivers such jobs only for free slots.
-	reportsOverdue bool
 }
 
 func newInstance(w remoteWorker, lease api.WorkerLease) *instance {
@@ -234,7 +230,7 @@ func (i *instance) heartbeat() api.Heartbeat {
 		if p := j.progress.Load(); p != nil {
 			h.Progress = append(h.Progress, api.JobProgress{ID: j.ID, Part: p.Part, Text: j.mask.Excerpt(p.Text)})
 		}
-		if took := time.Since(j.started); j.masterAcceptsOverdue() && j.Timeout > 0 && took > seconds(j.Timeout) {
+		if took := time.Since(j.started); j.Timeout > 0 && took > seconds(j.Timeout) {
 			h.Overdue = append(h.Overdue, api.OverdueJob{ID: j.ID, Took: api.Duration(took)})
 		}
 	}

@@ -13,7 +13,6 @@ import (
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/launch/parent"
 	"github.com/mwqueue/mw/internal/policy/journal"
-	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/records/secret"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/task"
@@ -46,13 +45,6 @@ func newJob(i *instance, description api.Job, now time.Time) *remoteJob {
 }
 
 func (j *remoteJob) isRunning() bool { return !j.started.IsZero() && j.report.ID == "" }
-
-// masterAcceptsOverdue reports whether the job's master accepts overdue jobs in heartbeats, and the announcement of
-// them in fetches. A master of 1.1.0 rejects those fields. Masters set Durable on every job since 1.3.0.
-func (j *remoteJob) masterAcceptsOverdue() bool { return j.Durable }
-
-// masterAcceptsWarnings reports whether the job's master accepts a report with warnings, as masters do since 1.3.0.
-func (j *remoteJob) masterAcceptsWarnings() bool { return j.Durable }
 
 // inputBytes returns the size of the job's payload and of its dependencies' results.
 func (j *remoteJob) inputBytes() int {
@@ -185,13 +177,7 @@ func (j *remoteJob) run(ctx context.Context) api.JobReport {
 		outcomes := map[error]string{ErrTimedOut: overdue, ErrCancelled: "cancelled", ErrStopping: "interrupted", ErrLost: "interrupted"}
 		r.Outcome, r.Permanent, r.RetryAfter, r.Awaits = outcomes[cause], false, 0, ""
 	}
-	warnings := attempt.Warnings()
-	if j.masterAcceptsWarnings() {
-		r.Warnings = warnings
-	} else if len(warnings) > 0 {
-		r.Stderr = append(r.Stderr, "mw: warning: "+warning.Text(warnings)+"\n"...)
-	}
-	r.Progressed = state.Progressed
+	r.Warnings, r.Progressed = attempt.Warnings(), state.Progressed
 	r.Took = api.Duration(time.Since(started))
 	r.Result, r.Stderr, r.Error = j.mask.Bytes(r.Result), j.mask.Bytes(r.Stderr), string(j.mask.Bytes([]byte(r.Error)))
 	return r

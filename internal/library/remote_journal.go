@@ -11,9 +11,9 @@ import (
 	"github.com/mwqueue/mw/internal/policy/journal"
 )
 
-// NewJournal implements [parent.JournalHost]. An older master does not set Replay.
+// NewJournal implements [parent.JournalHost].
 func (j *remoteJob) NewJournal() *journal.Run {
-	return journal.NewRun(journalStore{j, new(atomic.Bool)}, j.Replay || j.Attempt > 1)
+	return journal.NewRun(journalStore{j, new(atomic.Bool)}, j.Replay)
 }
 
 // A journalStore implements [journal.Store] over the API.
@@ -28,9 +28,6 @@ func (s journalStore) Load(ctx context.Context) ([]journal.Entry, error) {
 }
 
 func (s journalStore) Open(ctx context.Context) (journal.Listing, error) {
-	if !s.job.Durable {
-		return journal.Listing{}, journal.ErrOldMaster
-	}
 	return s.load(ctx, api.JournalRequest{Job: s.job.ID, Durable: true})
 }
 
@@ -57,12 +54,6 @@ func (s journalStore) Peek(ctx context.Context) (p journal.Progress, err error) 
 }
 
 func (s journalStore) Apply(ctx context.Context, r journal.Request) (reply journal.Reply, err error) {
-	if !s.job.Durable { // An older master rejects these fields.
-		r.Detail, r.Sent = "", nil
-	}
-	if !s.job.StepTimes {
-		r.Took = 0
-	}
 	request := api.NewEntryRequest(s.job.ID, r)
 	shared, end := s.share(ctx, api.JournalCall{Entry: &request})
 	defer end()
@@ -71,11 +62,6 @@ func (s journalStore) Apply(ctx context.Context, r journal.Request) (reply journ
 	}
 	err = s.insist(ctx, func() error {
 		reply, err = s.job.worker.Client.WriteEntry(ctx, s.job.Instance, request)
-		problem, isProblem := errors.AsType[*api.Problem](err)
-		if isProblem && problem.Status == http.StatusBadRequest && request.Took != 0 { // Another master may run 1.5.
-			request.Took = 0
-			reply, err = s.job.worker.Client.WriteEntry(ctx, s.job.Instance, request)
-		}
 		return err
 	})
 	return reply, err
@@ -110,8 +96,6 @@ func (s journalStore) insist(ctx context.Context, request func() error) (err err
 		problem, isProblem := errors.AsType[*api.Problem](err)
 		switch {
 		case errors.Is(err, journal.ErrRefused), errors.Is(err, journal.ErrStale):
-		case errors.Is(err, api.ErrNoRoute):
-			err = journal.Refusef("durable functions need mw 1.2: upgrade the masters")
 		case errors.Is(err, client.ErrProxyLimit), isProblem && isRejection(problem.Status):
 			err = journal.Refusef("%v", err)
 		default:

@@ -36,8 +36,8 @@ func (q *reportQueue) take() []*remoteJob {
 	return batch
 }
 
-// finishLocked arranges for a job's report to be sent. A report that may have to wait for the blob store, or that an
-// older master may reject, gets its own request, so that it delays no other job.
+// finishLocked arranges for a job's report to be sent. A report that may have to wait for the blob store, or that has
+// output or warnings, gets its own request, so that it delays no other job.
 func (i *instance) finishLocked(j *remoteJob, r api.JobReport) {
 	j.report, j.report.ID = r, j.ID
 	if j.fetchNumber == i.fetches {

@@ -3,7 +3,6 @@ package library
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"strconv"
 
@@ -66,13 +65,5 @@ func (i *instance) sendStreamItems(sequence int64, batches []stream.Batch[*remot
 	for n, b := range batches {
 		request.Jobs[n] = api.JobItems{Job: b.Job.ID, Secrets: len(b.Job.Secrets) > 0, Items: b.Items}
 	}
-	return ExplainMissingStreams(i.Client.AppendStreamItems(i.live, i.name, request))
-}
-
-// ExplainMissingStreams replaces the error of a master that has no routes for streams.
-func ExplainMissingStreams(err error) error {
-	if errors.Is(err, api.ErrNoRoute) {
-		return errors.New("streams need mw 1.6: upgrade the masters")
-	}
-	return err
+	return i.Client.AppendStreamItems(i.live, i.name, request)
 }

@@ -160,7 +160,7 @@ func (d Direct) ReadFiles(ctx context.Context, r submit.Result, read func(submit
 // IsPartial reports whether an error of [Blobs] came after all files that could be read. Those files are correct,
 // so the caller should use them and then report the error.
 func IsPartial(err error) bool {
-	return errors.Is(err, submit.ErrFilesIncomplete) || errors.Is(err, submit.ErrFilesConflict) && !stoppedAtConflict(err)
+	return errors.Is(err, submit.ErrFilesIncomplete) || errors.Is(err, submit.ErrFilesConflict)
 }
 
 // FileOptions selects how the files of array elements are read.

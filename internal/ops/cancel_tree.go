@@ -26,9 +26,6 @@ type Trees struct {
 // ErrDescendantsRemain reports that a tree cancellation has left descendants that the caller may not cancel.
 var ErrDescendantsRemain = errors.New("the other tasks are cancelled, but these descendants have another owner or are outside the token's scope")
 
-// NoTreeCancellation is the text of the error for a master before 1.6.0.
-const NoTreeCancellation = "the master is too old to cancel a task with its descendants, so nothing was cancelled: upgrade the masters to 1.6.0"
-
 // CancelTrees cancels tasks with their descendants, and waits until all of them have finished. That includes the tasks
 // that they submit in the meantime. A root that has already finished is no error, so the call is safe to repeat.
 //
@@ -50,8 +47,6 @@ func (d Direct) CancelTrees(ctx context.Context, trees Trees) error {
 	})
 	const mostNamed = 5
 	switch {
-	case errors.Is(err, submit.ErrNotUnderstood):
-		return fmt.Errorf("%w: %s", submit.ErrNotUnderstood, NoTreeCancellation)
 	case len(forbidden) > mostNamed:
 		return fmt.Errorf("%w: %v and more", ErrDescendantsRemain, forbidden[:mostNamed])
 	case len(forbidden) > 0:

@@ -89,13 +89,6 @@ func (d Direct) declareDead(ctx context.Context, workers []Worker, reason string
 	if err != nil {
 		return err
 	}
-	data, _, err := s.Get(ctx, task.AssignPath)
-	if err != nil {
-		return err
-	}
-	if !slices.Contains(task.ParseTerm(data).Knows, inventory.DeclarationCapability) {
-		return fmt.Errorf("declare a node dead: %w: upgrade the masters to 1.3.0", submit.ErrNotUnderstood)
-	}
 	for _, w := range workers {
 		if err := inventory.DeclareDead(ctx, s, w.Instance, reason); err != nil {
 			return fmt.Errorf("declare %s dead: %w", w.Instance, zkretry.Unfinished(err))

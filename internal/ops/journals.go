@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"slices"
 	"unicode/utf8"
 
 	"github.com/mwqueue/mw/coordinator"
@@ -162,9 +161,6 @@ func (d Direct) sendTo(ctx context.Context, id task.ID, m durable.Message) error
 		if t.Spec.Array != nil || t.Spec.AwaitsItems() || t.Spec.Workflow != nil || t.Spec.Control != "" {
 			return journal.Refusef("only a single task or a step of a workflow can receive messages")
 		}
-		if err := requireWakeups(ctx, s); err != nil {
-			return err
-		}
 		if t.IsFinished() {
 			if t, err = d.continuation(ctx, s, t); err != nil {
 				return err
@@ -210,18 +206,6 @@ func (d Direct) Wake(ctx context.Context, id task.ID) error {
 		return err
 	})
 	return d.auditTasks(ctx, err, "wake", "", id)
-}
-
-// requireWakeups returns an error if the latest master would not wake a task for its message.
-func requireWakeups(ctx context.Context, s *coordinator.Session) error {
-	data, _, err := s.Get(ctx, task.AssignPath)
-	if errors.Is(err, coordinator.ErrNoNode) { // No master has run yet.
-		return nil
-	}
-	if err == nil && len(data) > 0 && !slices.Contains(task.ParseTerm(data).Knows, journal.Capability) {
-		return fmt.Errorf("%w: messages need mw 1.2; upgrade the masters", submit.ErrNotUnderstood)
-	}
-	return err
 }
 
 // withSnapshot calls a function with a task and its last attempt. It repeats the call after temporary errors.

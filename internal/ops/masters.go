@@ -8,11 +8,11 @@ import (
 // A MasterInfo describes a master process.
 type MasterInfo struct {
 	Addr    string    `json:"addr"`              // The master's address.
-	Host    string    `json:"host,omitempty"`    // The host name of the master's machine. Masters before 1.5.0 report none.
+	Host    string    `json:"host,omitempty"`    // The host name of the master's machine.
 	Role    string    `json:"role"`              // One of active and standby.
 	API     string    `json:"api,omitempty"`     // The URL of its HTTP API and web UI.
 	Version string    `json:"version,omitempty"` // The master's version of mw.
-	Knows   string    `json:"knows,omitempty"`   // The master's capabilities, separated by commas. Masters before 1.3.0 report none.
+	Knows   string    `json:"knows,omitempty"`   // The master's capabilities, separated by commas.
 	Since   time.Time `json:"since,omitzero"`    // When the master started.
 }
 
@@ -31,15 +31,12 @@ func (d Direct) Masters(ctx context.Context) (Masters, error) {
 	ctx, cancel := context.WithTimeout(ctx, masterTimeout)
 	defer cancel()
 	var view struct { // A subset of master.View.
-		Role, Addr string
-		Term       int
-		Members    []MasterInfo
+		Role    string
+		Term    int
+		Members []MasterInfo
 	}
-	if err := d.client.ReadBoard(ctx, &view); err != nil || view.Role != "leading" {
+	if err := d.client.ReadBoard(ctx, &view); err != nil || view.Role != "leading" || len(view.Members) == 0 {
 		return Masters{Masters: []MasterInfo{}, Error: "the active master does not respond"}, nil
-	}
-	if len(view.Members) == 0 { // An older master lists no members.
-		view.Members = []MasterInfo{{Addr: view.Addr}}
 	}
 	for i := range view.Members {
 		view.Members[i].Role = "standby"

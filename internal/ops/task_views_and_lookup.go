@@ -53,7 +53,7 @@ type Task struct {
 	Phase string `json:"phase"`
 
 	// DisplayState is the word that front ends display. It equals the Phase field, except that a waiting
-	// task can be "suspended", "scheduled" or "blocked", and a running task can be "disconnected". Masters before 1.3.0 omit it.
+	// task can be "suspended", "scheduled" or "blocked", and a running task can be "disconnected".
 	DisplayState string  `json:"display_state,omitempty"`
 	BlockedBy    task.ID `json:"blocked_by,omitempty"` // An unfinished dependency. A list considers only its own tasks.
 
@@ -83,9 +83,6 @@ const (
 	GroupClosed  Group = "closed"  // The task was cancelled or skipped, or has an unknown final state.
 	GroupRetried Group = "retried" // The task did not succeed and was submitted again.
 )
-
-// HandlerOf returns the handler by which a query selects a task.
-func HandlerOf(t Task) string { return submit.HandlerOf(t.Spec, t.SpecGone) }
 
 // NewTask returns the view of t at the given time.
 func NewTask(t submit.Task, now time.Time) Task {

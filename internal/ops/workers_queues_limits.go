@@ -100,9 +100,8 @@ func (d Direct) Workers(ctx context.Context) ([]Worker, error) {
 
 // A DrainResult describes a worker instance that was drained or undrained.
 type DrainResult struct {
-	Instance        string `json:"instance"`                   // The worker instance.
-	Tasks           int    `json:"tasks"`                      // The number of tasks still assigned.
-	IgnoresDeadline bool   `json:"ignores_deadline,omitempty"` // The worker is too old for the requested deadline.
+	Instance string `json:"instance"` // The worker instance.
+	Tasks    int    `json:"tasks"`    // The number of tasks still assigned.
 }
 
 // Drain drains or undrains one worker instance, or all instances with the given name.
@@ -120,7 +119,7 @@ func (d Direct) Drain(ctx context.Context, worker string, drain task.Drain) ([]D
 	}
 	err = d.audit(ctx, err, action, worker, strings.TrimSpace(detail+" "+drain.Reason))
 	return views(workers, func(w submit.Worker) DrainResult {
-		return DrainResult{w.Instance, len(w.Assigned), drain.HandBack > 0 && !slices.Contains(w.Knows, task.WordDrain)}
+		return DrainResult{w.Instance, len(w.Assigned)}
 	}), err
 }
 
@@ -290,7 +289,7 @@ type Overview struct {
 	Unread  int         `json:"unread"`  // Finished tasks whose states were not read, and are missing from Failed.
 	Backlog Backlog     `json:"backlog"` // The unassigned tasks. It may be unset.
 
-	LastDeath *WorkerDeath `json:"last_death,omitempty"` // The latest recorded death of a worker. Masters before 1.6.0 omit it.
+	LastDeath *WorkerDeath `json:"last_death,omitempty"` // The latest recorded death of a worker.
 }
 
 // NewOverview returns the view of o at the given time.

@@ -14,7 +14,6 @@ import mwqueue as mw
 from mwqueue._base.http import Interrupted
 from mwqueue._context.journal import Journal
 from mwqueue._replay.step_arguments import identify_step
-from mwqueue._running.attempt import Attempt
 from mwqueue.testing import find_mw, skip_sleep
 
 on_workers = pytest.mark.parametrize("worker", ["process", "thread"], indirect=True)
@@ -351,13 +350,6 @@ def test_misuse_fails_even_if_it_is_caught(task, case, message):
 def test_an_array_is_refused():
     with pytest.raises(mw.TaskFailed, match="submit_all"):
         tasks.listen.map(["inbox"]).result(PATIENCE)
-
-
-@pytest.mark.parametrize("worker", ["inline"], indirect=True)
-def test_an_old_master_is_refused_before_the_function_runs():
-    job = mw.Job({"task": "t", "handler": tasks.listen.handler, "attempt": 1, "idempotency_key": "", "fence": 1}, print)
-    report = Attempt(job, None, None).run()
-    assert report["permanent"] and "upgrade the masters" in report["error"]
 
 
 @on_workers

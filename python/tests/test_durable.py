@@ -11,7 +11,6 @@ import pytest
 from support import PATIENCE, eventually, run
 
 import mwqueue as mw
-from mwqueue._context.journal import Journal, new_future
 from mwqueue.testing import Worker, find_mw, skip_sleep
 
 POOLS = "process", "thread"
@@ -221,11 +220,6 @@ def test_a_caught_refusal_fails_the_task_and_repeats_no_effect(client, path):
     for case, message in {"nested": "inside the step", "object": "cannot store", "sleep": "at-most-once"}.items():
         assert message in str(task.submit(path, case).exception(PATIENCE))
     assert effects(path) == ["nested", "object"]
-
-
-def test_a_retry_from_an_older_master_loads_its_journal():
-    assert Journal({"attempt": 1}, lambda *_: new_future()).load() is None
-    assert Journal({"attempt": 2}, lambda *_: new_future()).load() is not None
 
 
 def test_inline_waits_skip_time_but_not_a_missing_message(mw_inline, path):

@@ -30,10 +30,13 @@ def scripted_master(*responses):
 
         def respond(self):
             self.close_connection = True
-            if response := remaining.pop(0):
+            is_version_check = self.path == "/v1/sign-in"
+            if response := (200, {}) if is_version_check else remaining.pop(0):
                 body = json.dumps(response[1]).encode()
                 self.send_response(response[0])
                 self.send_header("Content-Length", str(len(body)))
+                if is_version_check:
+                    self.send_header("Connection", "close")
                 self.end_headers()
                 self.wfile.write(body)
 

@@ -36,20 +36,3 @@ def test_a_user_lists_own_tasks_and_arrays(alice, cluster):
     assert {foreign.id, held.id} <= set(ids(tasks.add.tasks()))
     with pytest.raises(mw.APIError, match='unknown state "completed"'):
         add.tasks("completed")
-
-
-def test_a_listing_works_if_the_master_rejects_the_filter(alice, monkeypatch):
-    add = tasks.add.using(alice).options(hold=True)
-    held = add.submit(1)
-    tasks.add_async.using(alice).options(name=add.handler, hold=True).submit(2)
-    stream, rejected = alice._backend.http.stream, []
-
-    def older_stream(method, path):
-        if "handler=" in path:
-            rejected.append(path)
-            raise mw.APIError('unknown query parameter "handler"', "invalid", 400)
-        return stream(method, path)
-
-    monkeypatch.setattr(alice._backend.http, "stream", older_stream)
-    assert ids(add.tasks()) == [held.id]
-    assert len(rejected) == 1

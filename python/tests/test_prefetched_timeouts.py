@@ -6,7 +6,7 @@ import tasks
 from support import PATIENCE
 
 import mwqueue as mw
-from mwqueue._worker.lease import Lease, LeaseExpired
+from mwqueue._worker.lease import Lease
 
 
 def test_master_ends_a_job_that_the_worker_cannot_stop(mw_client, mw_worker, queue, tmp_path):
@@ -19,22 +19,6 @@ def test_master_ends_a_job_that_the_worker_cannot_stop(mw_client, mw_worker, que
 
 def test_elements_with_a_timeout(cluster):
     assert list(tasks.add.options(timeout=PATIENCE).map(range(50))) == list(range(1, 51))
-
-
-@pytest.mark.parametrize(("loop", "field"), [("_fetches", "reports_overdue"), ("_heartbeats", "overdue")])
-def test_fields_are_omitted_for_an_older_master(loop, field):
-    sent = []
-
-    async def call(method, path, body, *timeouts, **callbacks):
-        sent.append(field in body())
-        raise mw.APIError("unknown field", "invalid", 400) if sent == [True] else LeaseExpired
-
-    pool = SimpleNamespace(lent_slots=0, progress={}, live_output=list, overdue=lambda: [{"id": "1", "took": 9}])
-    lease = Lease(SimpleNamespace(masters=["m"]), pool, 1, {"instance": "w", "ttl": 40}, 0)
-    lease.send_heartbeat_soon()
-    with pytest.raises(LeaseExpired):
-        asyncio.run(getattr(lease, loop)(SimpleNamespace(call=call)))
-    assert sent == [True, False]
 
 
 @pytest.mark.parametrize(("stopping", "wait"), [(set(), 20), ({"job"}, 1)])

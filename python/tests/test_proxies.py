@@ -345,12 +345,12 @@ def test_journal_calls_fall_back_to_their_own_routes(proxy, start, queue, page):
 
 
 def test_only_jobs_with_the_field_share_journal_requests(proxy, start, queue, monkeypatch):
-    def forward_as_older_master(handler, body, forward=Handler.forward):
+    def forward_without_field(handler, body, forward=Handler.forward):
         status, media_type, data = forward(handler, body)
         return status, media_type, data.replace(b'"journal_calls":true', b'"journal_calls":false')
 
     routes = []
-    monkeypatch.setattr(Handler, "forward", forward_as_older_master)
+    monkeypatch.setattr(Handler, "forward", forward_without_field)
     proxy.intercept = lambda route, body: routes.append(route)
     with start(slots=4):
         run_functions(queue, 8)

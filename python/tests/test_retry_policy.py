@@ -1,15 +1,12 @@
-"""The conformance tests inject faults into real calls. These tests cover slow requests and older masters."""
+"""The conformance tests inject faults into real calls. These tests cover slow requests."""
 
 import json
-import math
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from support import PATIENCE
 
-import mwqueue as mw
-from mwqueue._base.calls import Call
 from mwqueue._remote import submitter
 
 
@@ -78,16 +75,6 @@ def test_a_signal_handler_can_submit_during_a_submit(monkeypatch):
     monkeypatch.setattr(submitter, "_PATIENCE", 0.01)
     sender = submitter.Submitter(Interrupted())
     assert sender.send(submission(0)) == {"run": 0}
-
-
-def test_the_key_limit_of_an_older_master_refuses_no_call():
-    assert "Idempotency-Key" not in Call("POST", "/tasks", math.inf).headers()
-    resume = Call("POST", "/tasks/1/resume", 60)
-    assert "Idempotency-Key" in resume.headers()
-    resume.record(Exception("too many requests had idempotency keys in the last 24 hours"), may_have_effect=False)
-    assert "Idempotency-Key" not in resume.headers()
-    with pytest.raises(mw.Unavailable, match="is unknown"):
-        resume.record(ConnectionResetError(), may_have_effect=True)
 
 
 def test_submits_continue_if_no_further_thread_can_start(monkeypatch):

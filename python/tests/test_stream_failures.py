@@ -199,17 +199,6 @@ def test_refused_items_become_a_gap(proxy, tmp_path, response, remedy):
     assert remedy in warnings(handle)["stream_item"]
 
 
-def test_a_master_without_streams(proxy, mw_dev):
-    no_route = 404, PROBLEM, problem(404, "no_route")
-    proxy.intercept = lambda route, body: no_route if route in (ROUTE, "stream") else None
-    handle = submit(tasks.retry_step)
-    handle.result(PATIENCE)
-    assert "upgrade the masters" in warnings(handle)["stream_item"]
-    with pytest.raises(mw.APIError, match="upgrade the masters") as raised:
-        values(mw.Client(proxy.url, mw_dev.token).attach(handle.id))
-    assert not isinstance(raised.value, mw.NotFound)
-
-
 def test_items_precede_entries_and_reports(proxy):
     requests, failures = [], itertools.count()
 

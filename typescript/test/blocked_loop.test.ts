@@ -163,20 +163,4 @@ describe("a blocked worker", { concurrency: true }, () => {
     assert.deepEqual(await resultsOf(tasks), Array(4).fill({ pid: worker.child.pid, attempt: 1 }));
     assert.deepEqual(starts(), allOnce());
   });
-
-  test("keeps the jobs that have slots if the master rejects the announcement, as 1.5.0 does", async (t) => {
-    const { quick, blocker, submit, startWorker, starts, allOnce, unblock } = setUp(t, "older");
-    const body = JSON.stringify({ type: "urn:mw:problem:invalid", code: "invalid", detail: 'unknown field "blocked"' });
-    const tasks = await submit([blocker(), ...quick(6)]);
-    const requests: string[] = [];
-    const worker = await startWorker(8, (_, request) => {
-      requests.push(request);
-      return request.includes('"blocked":') ? { status: 400, body, type: "application/problem+json" } : undefined;
-    });
-    await eventually(() => requests.filter((request) => request.includes('"blocked":')).length >= 2);
-    unblock();
-    assert.deepEqual(await resultsOf(tasks), Array(7).fill({ pid: worker.child.pid, attempt: 1 }));
-    assert.deepEqual(requests.filter((request) => request.includes('"returned"')), []);
-    assert.deepEqual(starts(), allOnce());
-  });
 });

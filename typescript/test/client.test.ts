@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { once } from "node:events";
+import { EventEmitter, once } from "node:events";
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
-import { createServer, type ServerResponse } from "node:http";
+import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { json } from "node:stream/consumers";
@@ -86,7 +86,9 @@ test("an invalid task fails alone in its batch", async () => {
 
 test("a lost response creates no duplicate, and a dead master is skipped", async (t) => {
   let submits = 0;
-  const proxy = await startProxy(cluster.env.MW_URL, () => (++submits % 2 === 1 ? "lose the response" : undefined));
+  const proxy = await startProxy(cluster.env.MW_URL, (path) => {
+    return path === "/v1/tasks" && ++submits % 2 === 1 ? "lose the response" : undefined;
+  });
   t.after(proxy.close);
   const url = `http://${await reservedAddress()}, ${proxy.url}/`;
   const client = new Client({ url, token: cluster.env.MW_TOKEN, retryFor: "2m" });
@@ -182,10 +184,14 @@ test("retryFor also applies before the first response", async (t) => {
 
 /** Returns a server whose responses the test writes, and its client. */
 async function startFakeMaster(t: TestContext) {
-  const server = createServer().listen(0, "127.0.0.1");
-  t.after(() => server.close().closeAllConnections());
-  await once(server, "listening");
-  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const server = new EventEmitter<{ request: [IncomingMessage, ServerResponse] }>();
+  const listener = createServer((request, response) => {
+    if (request.url === "/v1/sign-in") response.end("{}"); // the version check
+    else server.emit("request", request, response);
+  });
+  t.after(() => listener.close().closeAllConnections());
+  await once(listener.listen(0, "127.0.0.1"), "listening");
+  const url = `http://127.0.0.1:${(listener.address() as AddressInfo).port}`;
   return { server, url, client: new Client({ url, token: "t" }) };
 }
 
@@ -252,13 +258,6 @@ test("a submit with keyFor needs no receipt, which a master's crash would leave 
     else response.end('{"tasks":[{"id":"task-0000000007"}]}');
   });
   assert.equal((await client.submit(unserved, 1, { key: "k", keyFor: "1h" })).id, "task-0000000007");
-});
-
-test("a worker refuses a master that would revoke its overdue jobs", async (t) => {
-  const { server, url } = await startFakeMaster(t);
-  const problem = JSON.stringify({ detail: 'unknown field "enforces_timeouts"' });
-  server.on("request", (_, response) => response.writeHead(400).end(problem));
-  await assert.rejects(new Worker([echo], { url, token: "t" }).run(), /needs mw 1\.4: upgrade the masters/);
 });
 
 test("an integer in a published state is not rounded", async (t) => {

@@ -121,6 +121,6 @@ test("calls fall back to their own routes", async (t) => {
 });
 
 test("a job without journal_calls shares no request", async (t) => {
-  const asOlderMaster = (response: string): string => response.replaceAll('"journal_calls"', '"unknown_field"');
-  assert.deepEqual(await runFunctions(t, undefined, asOlderMaster), { shared: 0, own: 20 * 4 });
+  const withoutField = (response: string): string => response.replaceAll('"journal_calls"', '"unknown_field"');
+  assert.deepEqual(await runFunctions(t, undefined, withoutField), { shared: 0, own: 20 * 4 });
 });

@@ -102,21 +102,6 @@ test("a client lists its owner's tasks of a definition", async (t) => {
   }, { message: done.id });
 });
 
-test("a listing uses the master's filter, and also works if the master rejects it", async (t) => {
-  const task = declareTask<number>("filtered", { hold: true });
-  const { id } = await cluster.client.submit(task, 1);
-  await cluster.client.submit(declareTask("unfiltered", { name: "filtered", hold: true }));
-  let rejections = 0;
-  const older = await startProxy(cluster.env.MW_URL, (path) => {
-    if (!path.includes("handler=filtered")) return undefined;
-    rejections++;
-    return { status: 400, body: "a proxy has replaced the error of mw 1.5.0" };
-  });
-  t.after(older.close);
-  assert.deepEqual(await idsOf(new Client({ url: older.url, token: cluster.env.MW_TOKEN }).tasks(task)), [id]);
-  assert.equal(rejections, 1);
-});
-
 test("a listing that is cut off continues after its last task", async (t) => {
   const task = declareTask<number>("interrupted", { hold: true });
   const ids = (await cluster.client.submitMany(task, [1, 2, 3])).map(({ id }) => id);

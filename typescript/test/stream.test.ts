@@ -300,18 +300,6 @@ test("a durable function can forward a child's stream outside its steps", async 
   assert.deepEqual(await valuesOf(await cluster.client.submit(parent)), ["a", "b", "end"]);
 });
 
-test("with a 1.5.0 master, the task succeeds with a warning, and a reader gets an error", async (t) => {
-  const problem = { type: "urn:mw:problem:no_route", status: 404, code: "no_route", detail: "no such route" };
-  const noRoute = { status: 404, type: "application/problem+json", body: JSON.stringify(problem) };
-  const proxy = await startProxy(cluster.env.MW_URL, (path) => (path.includes("/stream") ? noRoute : undefined));
-  const handle = await start(t, plain((job) => job.emit("lost")), proxy.url);
-  t.after(proxy.close);
-  await handle.result();
-  assert.match((await warningsOf(handle)).join(), /^stream_item: .*upgrade the masters$/);
-  const client = new Client({ url: proxy.url, token: cluster.env.MW_TOKEN });
-  await assert.rejects(read(client.task(handle.id).stream()), { name: "ApiError", message: /upgrade the masters/ });
-});
-
 test("the sender and the reader continue on another master, and only the owner can read", async (t) => {
   const { masters, user, worker: login, mw: admin, stop } = await startCluster(2);
   let isKilled = false;

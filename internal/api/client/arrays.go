@@ -204,12 +204,10 @@ func (c *Client) WaitElements(ctx context.Context, s ops.Selection, finished fun
 
 // CancelElements implements [ops.Arrays].
 func (c *Client) CancelElements(ctx context.Context, s ops.Selection, report func(name string, err error) error) error {
-	return withConfirmLimit(s.ConfirmWithin, func(within api.Duration) error {
-		in := elementQuery(s)
-		in.Body.ConfirmWithin = within
-		_, err := stream(ctx, c, api.CancelElements, fixed(in), func(r api.ElementReport) error { return report(r.ID, r.Error.Err()) })
-		return err
-	})
+	in := elementQuery(s)
+	in.Body.ConfirmWithin = api.Duration(s.ConfirmWithin)
+	_, err := stream(ctx, c, api.CancelElements, fixed(in), func(r api.ElementReport) error { return report(r.ID, r.Error.Err()) })
+	return err
 }
 
 // RetryElements implements [ops.Arrays].

@@ -105,7 +105,7 @@ func (c *Client) PutInput(ctx context.Context, ref blob.Ref, source blob.Source)
 		r.timer = time.AfterFunc(callSilence, func() { r.cancel(errSilent) })
 		defer r.Close()
 		defer c.watch(r, base, api.Route(route))()
-		err = c.roundTrip(r, route, base+target, header, &uploadBody{blob.Verify(content, ref), ref.Size(), r})
+		err = c.roundTrip(r, route, base, target, header, &uploadBody{blob.Verify(content, ref), ref.Size(), r})
 		if failed, ok := errors.AsType[*blob.SourceError](context.Cause(r.ctx)); ok {
 			return callbackError{failed}
 		}
@@ -135,7 +135,7 @@ func (c *Client) ReadFiles(ctx context.Context, r submit.Result, read func(submi
 	in := api.ArchiveRequest{AttemptQuery: attemptQuery(r)}
 	extract := func(body io.Reader) error { return output.ReadFiles(body, read) }
 	err := download(ctx, c, api.GetArchive, in, extract)
-	if errors.Is(err, submit.ErrFilesIncomplete) { // A 1.1.0 master has neither this error nor the parameter.
+	if errors.Is(err, submit.ErrFilesIncomplete) { // A partial archive would not report this error.
 		in.Partial = true
 		return cmp.Or(download(ctx, c, api.GetArchive, in, extract), err)
 	}

@@ -63,6 +63,7 @@ type Client struct {
 	isVerified bool // see WithVerifiedURL
 
 	current      *atomic.Int64 // selects the URL of the next request; shared by WithToken
+	accepted     *sync.Map     // the URLs that have passed checkVersion; shared by WithToken
 	outageLogged atomic.Bool
 	lastResponse atomic.Pointer[time.Time]
 	checks       singleflight.Group // readiness checks, by URL
@@ -80,7 +81,7 @@ var (
 
 // New returns a client. It does not connect.
 func New(cfg Config) (*Client, error) {
-	c := &Client{cfg: cfg, current: new(atomic.Int64)}
+	c := &Client{cfg: cfg, current: new(atomic.Int64), accepted: new(sync.Map)}
 	c.life, c.abort = context.WithCancel(context.Background())
 	for text := range strings.SplitSeq(cfg.URL, ",") {
 		u, err := url.Parse(strings.TrimSpace(text))
@@ -115,7 +116,7 @@ func (c *Client) CurrentURL() string { return c.bases[c.current.Load()%int64(len
 
 // WithToken returns a client that shares the connections and the lifetime of c, but sends another token.
 func (c *Client) WithToken(token string) *Client {
-	other := &Client{cfg: c.cfg, bases: c.bases, http: c.http, life: c.life, abort: c.abort, current: c.current}
+	other := &Client{cfg: c.cfg, bases: c.bases, http: c.http, life: c.life, abort: c.abort, current: c.current, accepted: c.accepted}
 	other.cfg.Token = token
 	return other
 }

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
@@ -80,9 +79,6 @@ func (c *Client) RemoveLimit(ctx context.Context, name string) error {
 // Nodes implements [ops.Cluster].
 func (c *Client) Nodes(ctx context.Context) ([]ops.Worker, error) {
 	out, err := call(ctx, c, api.ListNodes, api.None{})
-	if errors.Is(err, api.ErrNoRoute) { // a 1.1.0 master
-		return c.Workers(ctx)
-	}
 	return out.Workers, err
 }
 

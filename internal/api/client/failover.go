@@ -107,6 +107,5 @@ func (c *Client) isReady(ctx context.Context, base string) bool {
 		return false
 	}
 	reply.Body.Close()
-	lacksRoute := reply.StatusCode == http.StatusNotFound && reply.Header.Get("Content-Type") == api.MediaProblem // 1.1.0
-	return reply.StatusCode == http.StatusOK || lacksRoute
+	return reply.StatusCode == http.StatusOK
 }

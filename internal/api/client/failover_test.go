@@ -29,11 +29,8 @@ func (m *fakeMasters) RoundTrip(r *http.Request) (*http.Response, error) {
 		delay = time.Hour
 	case host == "isolated":
 		w.WriteHeader(http.StatusServiceUnavailable)
-	case host == "slow" && !isCheck:
+	case host == "slow" && !isCheck && r.URL.Path != api.GetSignIn.Path:
 		delay = 8 * time.Second
-	case host == "old" && isCheck:
-		w.Header().Set("Content-Type", api.MediaProblem)
-		w.WriteHeader(http.StatusNotFound)
 	}
 	if err := async.Sleep(r.Context(), delay); err != nil {
 		return nil, err
@@ -45,7 +42,7 @@ func (m *fakeMasters) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func TestClientLeavesOnlySilentMasters(t *testing.T) {
-	for hosts, want := range map[string]string{"silent,silent,good": "good", "isolated,good": "good", "silent,old": "old", "slow,good": "slow"} {
+	for hosts, want := range map[string]string{"silent,silent,good": "good", "isolated,good": "good", "slow,good": "slow"} {
 		for _, route := range []api.Call[api.None, api.None]{{Method: "GET"}, {Method: "POST"}, {Method: "POST", Once: true}} {
 			synctest.Test(t, func(t *testing.T) {
 				masters := new(fakeMasters)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"io"
 	"time"
 
@@ -27,9 +26,6 @@ func (c *Client) JournalValue(ctx context.Context, id task.ID, key journal.Key) 
 		value, err = io.ReadAll(body)
 		return err
 	})
-	if errors.Is(err, api.ErrNoRoute) {
-		err = fmt.Errorf("%w: reading a step's value needs mw 1.6; upgrade the masters", err)
-	}
 	return value, err
 }
 

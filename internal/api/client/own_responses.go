@@ -31,7 +31,7 @@ const (
 	noContent      successKind = iota + 1 // status 204
 	mediaType                             // a download with one of the media types
 	frames                                // a stream whose lines pass [isOwnFrame]
-	requiredFields                        // a JSON object with one of the fields; an older master may lack the others
+	requiredFields                        // a JSON object with one of the fields; a master of another release may lack the others
 	optionalFields                        // a JSON object that is empty, or has one of the fields
 )
 

@@ -37,9 +37,9 @@ func (c *Client) ReportJobs(ctx context.Context, instance string, reports []api.
 	return c.sendReports(sharedIf(ctx, len(reports) > 0), instance, reports...)
 }
 
-// ReportJob records the outcome of one job, whose report may have warnings. It outlasts a proxy's refusal.
+// ReportJob records the outcome of one job. It outlasts a proxy's refusal.
 func (c *Client) ReportJob(ctx context.Context, instance string, r api.JobReport) error {
-	return withWarningCodes(r, func(r api.JobReport) error { return c.sendReports(ctx, instance, r) })
+	return c.sendReports(ctx, instance, r)
 }
 
 func (c *Client) sendReports(ctx context.Context, instance string, reports ...api.JobReport) error {

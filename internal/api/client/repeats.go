@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
@@ -43,9 +42,8 @@ type callState struct {
 	route api.Route
 	id    string // empty unless the route has receipts
 
-	lost       error     // the failure of the first request that may have had an effect
-	repeatEnd  time.Time // valid if "lost" is set
-	withoutKey bool      // a master up to 1.4.0 has no room for the call's receipt
+	lost      error     // the failure of the first request that may have had an effect
+	repeatEnd time.Time // valid if "lost" is set
 }
 
 type callStateKey struct{}
@@ -108,7 +106,6 @@ func (s *callState) record(o *outage, began time.Time) {
 	if s.lost != nil {
 		return
 	}
-	s.withoutKey = s.withoutKey || lacksRoomForReceipt(o)
 	if o.unknown && s.route.HasEffect() {
 		s.lost, s.repeatEnd = o.err, began.Add(min(time.Since(began)+repeatFor, callLifetime))
 	}
@@ -134,7 +131,7 @@ func (s *callState) conclude(err error) error {
 	case !isProblem:
 	case p.Has(s.route.Removed):
 		return nil
-	case p.Has("unresolved"), rejectsRepeat(p):
+	case p.Has("unresolved"):
 		return s.giveUp(s.lost)
 	case !s.route.Once && p.Status != http.StatusUnauthorized:
 		return err
@@ -151,22 +148,12 @@ func (s *callState) giveUp(err error) error {
 	return fmt.Errorf("%w: %w", coordinator.ErrUnknownOutcome, err)
 }
 
-// identifyCall adds the ID of the call in ctx, if any, to a request. It returns the request's new target.
-func identifyCall(ctx context.Context, route api.Route, target string, header http.Header) string {
+// identifyCall adds the ID of the call in ctx, if any, to a request.
+func identifyCall(ctx context.Context, header http.Header) {
 	s, ok := ctx.Value(callStateKey{}).(*callState)
 	if !ok {
-		return target
+		return
 	}
 	header.Set(api.CallHeader, cmp.Or(header.Get(api.KeyHeader), s.id)) // This client generates all keys in that header.
 	header.Set(api.RetryForHeader, strconv.Itoa(int(callLifetime.Seconds())))
-	if route.Receipt && !route.Bulk && !s.withoutKey {
-		header.Set(api.KeyHeader, s.id) // A master up to 1.4.0 then stores a receipt for the master of the next request.
-	}
-	switch {
-	case s.lost == nil:
-		return target
-	case strings.Contains(target, "?"):
-		return target + "&" + api.RepeatParameter
-	}
-	return target + "?" + api.RepeatParameter
 }

@@ -27,6 +27,9 @@ const (
 	fetchGrace    = 15 * time.Second  // in addition to the fetch's own wait
 )
 
+// maxErrorBytes limits how much of an error's body is read.
+const maxErrorBytes = 4 << 20
+
 var errSilent = errors.New("the master stopped responding")
 
 // ErrProxyLimit means that a proxy has rejected a request as too large.
@@ -51,7 +54,6 @@ type callbackError struct{ error }
 
 // classify converts a problem that is only temporary to an outage.
 func classify(p *api.Problem) error {
-	explainOlderMaster(p)
 	if p.Status == http.StatusServiceUnavailable && !p.Has("no_queue") && !p.Has("unconfirmed") {
 		return &outage{p, !errors.Is(p, api.ErrOverloaded) && !errors.Is(p, api.ErrNotReady)}
 	}
@@ -112,7 +114,7 @@ func (r *response) Close() {
 func (c *Client) send(ctx context.Context, base string, route api.Route, in any, silence time.Duration) (*response, error) {
 	var body []byte
 	target, header := api.WriteParameters(route.Path, in)
-	target = identifyCall(ctx, route, target, header)
+	identifyCall(ctx, header)
 	if v := api.BodyOf(in); v != nil {
 		var err error
 		if body, err = encodeBody(v); err != nil {
@@ -125,7 +127,7 @@ func (c *Client) send(ctx context.Context, base string, route api.Route, in any,
 	r.ctx, r.cancel = context.WithCancelCause(ctx)
 	r.timer = time.AfterFunc(callSilence, func() { r.cancel(errSilent) })
 	defer c.watch(r, base, route)()
-	err := c.roundTrip(r, route, base+target, header, bytes.NewReader(body))
+	err := c.roundTrip(r, route, base, target, header, bytes.NewReader(body))
 	if err != nil {
 		r.Close()
 		return nil, err
@@ -145,12 +147,12 @@ type sizedBody interface {
 	Len() int
 }
 
-func (c *Client) roundTrip(r *response, route api.Route, target string, header http.Header, body sizedBody) error {
+func (c *Client) roundTrip(r *response, route api.Route, base, target string, header http.Header, body sizedBody) error {
 	if c.life.Err() != nil {
 		return coordinator.ErrClosed
 	}
 	r.release = context.AfterFunc(c.life, func() { r.cancel(coordinator.ErrClosed) })
-	request, err := http.NewRequestWithContext(r.ctx, route.Method, target, body)
+	request, err := http.NewRequestWithContext(r.ctx, route.Method, base+target, body)
 	if err != nil {
 		return err
 	}
@@ -164,6 +166,9 @@ func (c *Client) roundTrip(r *response, route api.Route, target string, header h
 	if request.Header = header; body.Len() < api.DefaultMaxBody { // An upload can take longer.
 		r.timer.Reset(r.silence)
 	}
+	if err := c.checkVersion(r.ctx, base); err != nil {
+		return err
+	}
 	reply, err := c.exchange(request)
 	if err != nil {
 		return err
@@ -173,18 +178,17 @@ func (c *Client) roundTrip(r *response, route api.Route, target string, header h
 	isSuccess := reply.StatusCode/100 == 2 && reply.StatusCode != http.StatusMultiStatus && !strings.HasPrefix(media, "text/html")
 	if isSuccess && (!requiresOwn || successes[route.Name].matchesHead(reply.StatusCode, media)) {
 		c.lastResponse.Store(new(time.Now()))
+		c.accepted.LoadOrStore(base, true)
 		return nil
 	}
-	data, _ := io.ReadAll(io.LimitReader(r, 4<<20))
+	data, _ := io.ReadAll(io.LimitReader(r, maxErrorBytes))
 	if p := ownProblem(data); p != nil {
 		return classify(p)
 	}
-	answered := fmt.Sprintf("%s://%s responded with %q", request.URL.Scheme, request.URL.Host, reply.Status)
-	switch reply.StatusCode {
-	case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout, http.StatusTooManyRequests:
-		return &outage{errors.New(answered + ", which is not a response of mw's API"), true} // not [errForeign]: sending less cannot help
+	if isOutageStatus(reply.StatusCode) {
+		return &outage{foreignOutage(request, reply), true}
 	}
-	err = fmt.Errorf("%s, which is %w", answered, errForeign)
+	err = fmt.Errorf("%s, which is %w", describeReply(request, reply), errForeign)
 	switch {
 	case reply.StatusCode == http.StatusRequestEntityTooLarge:
 		return fmt.Errorf("%w: %w", err, ErrProxyLimit)
@@ -195,6 +199,24 @@ func (c *Client) roundTrip(r *response, route api.Route, target string, header h
 		return fmt.Errorf("%w: use https:// in the URL", err)
 	}
 	return fmt.Errorf("%w: check the URL", err)
+}
+
+// isOutageStatus reports whether a proxy's status means that no master is available.
+func isOutageStatus(status int) bool {
+	switch status {
+	case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout, http.StatusTooManyRequests:
+		return true
+	}
+	return false
+}
+
+// foreignOutage describes a proxy's response with such a status. It does not wrap [errForeign], because sending less cannot help.
+func foreignOutage(request *http.Request, reply *http.Response) error {
+	return fmt.Errorf("%s, which is %v", describeReply(request, reply), errForeign)
+}
+
+func describeReply(request *http.Request, reply *http.Response) string {
+	return fmt.Sprintf("%s://%s responded with %q", request.URL.Scheme, request.URL.Host, reply.Status)
 }
 
 // exchange sends a request, and classifies its failure. Package http repeats a request with an idempotency key by itself,

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/mwqueue/mw/internal/api"
@@ -51,15 +50,6 @@ func (c *Client) RunSchedule(ctx context.Context, name string, params map[string
 	run := api.ExtraRun{Params: make(map[string]api.Text)}
 	for param, value := range params {
 		run.Params[param] = api.Text(value)
-	}
-	if len(params) > 0 { // A master that does not list steps would ignore the parameters.
-		s, err := c.Schedule(ctx, name)
-		if err != nil {
-			return ops.Ref{}, err
-		}
-		if w := s.Spec.Workflow; w != nil && len(w.Params) > 0 && len(s.Steps) == 0 && s.Broken == "" {
-			return ops.Ref{}, errors.New("the master cannot set the parameters of a run; upgrade it to 1.2.0")
-		}
 	}
 	return call(ctx, c, api.RunSchedule, named(name, run))
 }

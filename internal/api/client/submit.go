@@ -17,8 +17,8 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// requestKey returns a call key, or "" if the spec has an expiring key. A master up to 1.4.0 would keep
-// the receipt of such a request for a day, and run out of room.
+// requestKey returns a call key, or "" if the spec has an expiring key. A master then stores no receipt
+// for a submit that only joins a task.
 func requestKey(spec task.Spec) string {
 	if spec.Key != "" && keyExpires(spec) {
 		return ""
@@ -183,9 +183,6 @@ func (c *Client) SubmitMany(ctx context.Context, specs []task.Spec) ([]ops.Ref, 
 		}
 		batch := specs[first:end]
 		refs, err := c.submitBatch(ctx, batch)
-		if plain, retry := withoutDirIDs(err, batch...); retry {
-			refs, err = c.submitBatch(ctx, plain)
-		}
 		for i, ref := range refs[:min(len(refs), len(batch))] {
 			all[first+i] = claim(ref, batch[i].Key)
 		}
@@ -300,9 +297,6 @@ func (c *Client) SubmitArray(ctx context.Context, spec task.Spec, values submit.
 		}
 		return []ops.Ref{out.Ref}, nil
 	})
-	if plain, retry := withoutDirIDs(err, spec); retry {
-		return c.SubmitArray(ctx, plain[0], values)
-	}
 	if refs, err = c.awaitOutcome(refs, err); len(refs) == 0 {
 		return ops.Selection{}, err
 	}

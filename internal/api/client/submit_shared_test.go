@@ -26,9 +26,9 @@ const roundTrip = 2 * time.Millisecond
 // A fakeQueue is a transport that creates and finishes tasks. A task's ID is its handler's name and a number. That name
 // also selects a fault.
 type fakeQueue struct {
-	proxyPage     cannedResponse // replaces errors, and answers the requests with a "blocked" task or over maxTasks
-	maxTasks      int
-	isOlderMaster bool // ignores [api.WrapErrorsHeader]
+	proxyPage   cannedResponse // replaces errors, and answers the requests with a "blocked" task or over maxTasks
+	maxTasks    int
+	dropsHeader bool // the proxy removes [api.WrapErrorsHeader]
 
 	mu       sync.Mutex
 	byKey    map[string]task.ID
@@ -37,6 +37,9 @@ type fakeQueue struct {
 }
 
 func (q *fakeQueue) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.URL.Path == api.GetSignIn.Path {
+		return signInPage.response(), nil
+	}
 	var in struct {
 		Specs []task.Spec
 		Refs  []ops.Ref
@@ -66,7 +69,7 @@ func (q *fakeQueue) RoundTrip(r *http.Request) (*http.Response, error) {
 		return q.proxyPage.response(), nil
 	case has("invalid"):
 		status := http.StatusBadRequest
-		if r.Header.Get(api.WrapErrorsHeader) != "" && !q.isOlderMaster {
+		if r.Header.Get(api.WrapErrorsHeader) != "" && !q.dropsHeader {
 			status = http.StatusMultiStatus
 		} else if q.proxyPage.Status != 0 {
 			return q.proxyPage.response(), nil
@@ -290,7 +293,7 @@ func TestSharedCallGetsTheResultThatItWouldGetAlone(t *testing.T) {
 	checkSharing(t, func(q *fakeQueue) { q.proxyPage.Status = http.StatusBadGateway }, "good1", "invalid", "good2")
 	for _, page := range proxyPages {
 		checkSharing(t, func(q *fakeQueue) { q.proxyPage = page }, "good1", "invalid", "good2")
-		checkSharing(t, func(q *fakeQueue) { q.proxyPage, q.isOlderMaster = page, true }, "good1", "invalid", "good2")
+		checkSharing(t, func(q *fakeQueue) { q.proxyPage, q.dropsHeader = page, true }, "good1", "invalid", "good2")
 		checkSharing(t, func(q *fakeQueue) { q.proxyPage = page }, "good1", "good2", "blocked", "good3")
 		checkSharing(t, func(q *fakeQueue) { q.proxyPage, q.maxTasks = page, 2 }, "good1", "good2", "good3", "good4", "good5")
 	}

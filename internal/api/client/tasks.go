@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"errors"
-	"fmt"
 	"iter"
 	"slices"
 	"time"
@@ -118,10 +117,11 @@ const reportGrace = 2 * time.Second
 // Control implements [ops.Controller]. The master applies the deadline of ctx, because only the master
 // can report which requests were queued but not confirmed.
 func (c *Client) Control(ctx context.Context, action ops.Action, targets ops.Targets, report func(task.ID, error)) error {
-	return withConfirmLimit(targets.ConfirmWithin, func(within api.Duration) error {
-		return streamReports(ctx, c, api.ControlTasks, report, func(wait api.Duration) api.ControlRequest {
-			return api.ControlRequest{Action: action, Targets: api.Targets{IDs: targets.IDs, Matched: targets.Matched}, Wait: wait, ConfirmWithin: within}
-		})
+	return streamReports(ctx, c, api.ControlTasks, report, func(wait api.Duration) api.ControlRequest {
+		return api.ControlRequest{
+			Action: action, Targets: api.Targets{IDs: targets.IDs, Matched: targets.Matched},
+			Wait: wait, ConfirmWithin: api.Duration(targets.ConfirmWithin),
+		}
 	})
 }
 
@@ -181,9 +181,6 @@ func (c *Client) AwaitCancel(ctx context.Context, ref, request ops.Ref) error {
 func (c *Client) CancelTrees(ctx context.Context, trees ops.Trees) error {
 	in := api.Body[api.TreeRequest]{Body: api.TreeRequest{IDs: trees.Roots, Matched: trees.Matched}}
 	_, err := stream(ctx, c, api.CancelTrees, fixed(in), func(api.None) error { return nil })
-	if errors.Is(err, api.ErrMethod) || errors.Is(err, api.ErrNoRoute) {
-		return fmt.Errorf("%w: %s", submit.ErrNotUnderstood, ops.NoTreeCancellation)
-	}
 	return err
 }
 

@@ -29,9 +29,6 @@ func (c *Client) SubmitWorkflow(ctx context.Context, spec task.Spec) (ops.Workfl
 		}
 		return append([]ops.Ref{out.Ref}, out.Steps...), err
 	}))
-	if plain, retry := withoutDirIDs(err, spec); retry {
-		return c.SubmitWorkflow(ctx, plain[0])
-	}
 	if err != nil {
 		return ops.WorkflowRef{}, err
 	}
@@ -63,6 +60,17 @@ func (c *Client) ResumeMany(ctx context.Context, ids []task.ID, how retries.Plan
 		return nil
 	})
 	return err
+}
+
+// resumeOne uses the route for a single task. Unlike a bulk request, it completes even if the connection breaks.
+func (c *Client) resumeOne(ctx context.Context, id task.ID, changes retries.Changes, report func(ops.Rerun, error)) {
+	reruns, err := c.Resume(ctx, id, changes)
+	for _, r := range reruns {
+		report(r, nil)
+	}
+	if err != nil {
+		report(ops.Rerun{Of: id}, err)
+	}
 }
 
 // Steps implements [ops.Workflows].

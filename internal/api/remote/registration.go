@@ -29,7 +29,6 @@ import (
 	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/store/taskmetrics"
-	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -193,13 +192,11 @@ func (v *Service) Register(ctx context.Context, c Caller, in api.WorkerRequest) 
 		return out, err
 	}
 	data, _, err := s.Get(ctx, task.AssignPath)
-	switch term := task.ParseTerm(data); {
+	switch {
 	case errors.Is(err, coordinator.ErrNoNode) || err == nil && len(data) == 0:
 		return out, api.ErrNotReady
 	case err != nil:
 		return out, err
-	case !slices.Contains(term.Knows, records.LeaseCapability):
-		return out, fmt.Errorf("%w: the active master does not support remote workers; upgrade all masters", submit.ErrNotUnderstood)
 	}
 	if _, err := s.Create(ctx, records.LeaseDir, nil, coordinator.Persistent); err != nil && !errors.Is(err, coordinator.ErrNodeExists) {
 		return out, err

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/api/client"
 	"github.com/mwqueue/mw/internal/data/blobstore"
@@ -108,16 +107,11 @@ func TestOnlyGeneratedKeysExpireEarly(t *testing.T) {
 type lossOnce struct {
 	next    http.RoundTripper
 	isArmed bool
-	isOlder bool // the master behaves like 1.4.0
 }
 
 func (l *lossOnce) RoundTrip(r *http.Request) (*http.Response, error) {
-	if l.isOlder {
-		r.Header.Del(api.CallHeader)
-		r.URL.RawQuery = strings.Replace(r.URL.RawQuery, api.RepeatParameter, api.RepeatParameter+"=", 1)
-	}
 	response, err := l.next.RoundTrip(r)
-	if err != nil || !l.isArmed {
+	if err != nil || !l.isArmed || r.URL.Path == api.GetSignIn.Path {
 		return response, err
 	}
 	l.isArmed = false
@@ -169,11 +163,6 @@ func TestClientRepeatsAfterLostResponse(t *testing.T) {
 	if err != nil || !slices.Equal(retried, failed) {
 		t.Errorf("Retry reported %v instead of %v: %v", retried, failed, err)
 	}
-
-	loss.isArmed, loss.isOlder = true, true
-	if err := submitUnique(); !errors.Is(err, coordinator.ErrUnknownOutcome) || strings.Contains(err.Error(), api.RepeatParameter) {
-		t.Errorf("with an older master, Submit = %v", err)
-	}
 }
 
 func TestRepeatedReleaseSucceedsAfterItsTaskHasFinished(t *testing.T) {
@@ -185,6 +174,7 @@ func TestRepeatedReleaseSucceedsAfterItsTaskHasFinished(t *testing.T) {
 	f.expect(200, `"done"`, "alice", "GET /v1/tasks/"+held.Short()+"?wait=1m", "")
 
 	f.expect(204, "", "alice", release(held), "", inCall("first")...)
+	f.expect(204, "", "alice", release(held)+"?"+api.RepeatParameter, "", inCall("first")...)
 	f.expect(409, `"finished"`, "alice", release(held), "")
 	for range 2 {
 		f.expect(409, `"finished"`, "alice", release(held), "", inCall("second")...)

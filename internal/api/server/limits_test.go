@@ -47,7 +47,7 @@ func TestWorkerTokenScope(t *testing.T) {
 	f.expect(200, `"jobs":[]`, "worker", w.route("fetch"), `{"max":10}`)
 }
 
-// A revokingTransport loses the first response, and calls a function before the request is repeated.
+// A revokingTransport loses the response to the first change, and calls a function before the request is repeated.
 type revokingTransport struct {
 	next http.RoundTripper
 	lost func()
@@ -55,7 +55,7 @@ type revokingTransport struct {
 
 func (l *revokingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	response, err := l.next.RoundTrip(r)
-	if lost := l.lost; err == nil && lost != nil {
+	if lost := l.lost; err == nil && lost != nil && r.Method != http.MethodGet {
 		l.lost = nil
 		lost()
 		return nil, errors.Join(errors.New("connection reset"), response.Body.Close())

@@ -66,7 +66,7 @@ func (p RunPage) positionOf(e *entry) runPosition {
 	if !p.ByTime {
 		return runPosition{id: e.id}
 	}
-	return runPosition{cmp.Or(e.scheduledAt, e.submitted), e.id} // Older masters do not record the scheduled time.
+	return runPosition{cmp.Or(e.scheduledAt, e.submitted), e.id} // The records of older releases lack the scheduled time.
 }
 
 func (p runPosition) compare(other runPosition) int {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/records/limits"
@@ -21,7 +20,7 @@ func (q *Queue) collectBacklog(ctx context.Context, s *coordinator.Session, _ *s
 }
 
 func findFullBacklogs(f *Facts) (found []Finding, known bool) {
-	if f.Queue == nil || len(f.Queue.Term.Knows) > 0 && !slices.Contains(f.Queue.Term.Knows, limits.BacklogCapability) {
+	if f.Queue == nil {
 		return nil, false
 	}
 	for _, e := range f.Queue.Backlog {

@@ -26,7 +26,7 @@ func findSharedAccounts(f *Facts) (found []Finding, known bool) {
 	if q.accountMode == inventory.AccountsShared || q.accountMode == inventory.AccountsUnset && !hasOwners {
 		return nil, q.accountMode == inventory.AccountsShared || !q.tokensHidden
 	}
-	var shared, old, reloaded, unpickling []string
+	var shared, reloaded, unpickling []string
 	for _, w := range f.liveWorkers() {
 		switch {
 		case w.isRemote():
@@ -36,8 +36,6 @@ func findSharedAccounts(f *Facts) (found []Finding, known bool) {
 		case w.Answer.RunAs == "" || w.Answer.RunAs == ownersAccount:
 		case q.accountMode == inventory.AccountsUnset:
 			shared = append(shared, w.Instance)
-		case !w.Answer.FollowsAccountMode:
-			old = append(old, w.Instance)
 		case q.accountMode == inventory.AccountsIsolated && w.Answer.LacksPrivateUmask:
 			reloaded = append(reloaded, w.Instance)
 		}
@@ -50,7 +48,6 @@ func findSharedAccounts(f *Facts) (found []Finding, known bool) {
 	}
 	const oneAccount = "all owners share one Unix account, so a task can read other owners' secrets and output: "
 	note(shared, oneAccount, "run mw cluster accounts isolated on a server; if the owners trust each other, run mw cluster accounts shared")
-	note(old, oneAccount, "upgrade these workers, which do not support the cluster's account mode")
 	note(reloaded, "workers that were reloaded from 1.2.0 lack the private umask, so a task can read other owners' files in /tmp: ",
 		"restart these workers, or reload each of them while it runs no task")
 	note(unpickling, oneAccount, "start one worker with --allow-pickle per owner, each with a token from mw token create NAME --role worker --for OWNER")

@@ -134,11 +134,7 @@ var problemCases = []problemCase{
 		f.Queue.accountMode, f.Queue.tokens = inventory.AccountsUnset, []auth.Token{{Name: "ann"}}
 	}, "all owners share one Unix account.*: d-01234567, e-01234567$"},
 	{"isolation", func(f *Facts) {
-		f.Queue.accountMode, f.Queue.Workers[0].Answer.FollowsAccountMode = inventory.AccountsIsolated, true
-	}, "all owners share one Unix account.*: e-01234567$"},
-	{"isolation", func(f *Facts) {
 		f.Queue.accountMode, f.Queue.Workers[1].Answer.LacksPrivateUmask = inventory.AccountsIsolated, true
-		f.Queue.Workers[0].Answer.FollowsAccountMode, f.Queue.Workers[1].Answer.FollowsAccountMode = true, true
 	}, "lack the private umask.*: e-01234567$"},
 	{"hosts", func(f *Facts) { f.addHost(true, true) }, `the host w1 \(10.0.0.9\) is down: it has been silent for 5 minutes`},
 	{"hosts", func(f *Facts) { f.addHost(false, true) }, "w1 .* is down, or its worker is not running"},

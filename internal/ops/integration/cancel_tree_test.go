@@ -8,7 +8,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/security/audit"
@@ -121,20 +120,5 @@ func TestParentFilterSearchesTheHistory(t *testing.T) {
 		c.submit(childOf(small, echo(largeText("b"))))
 		c.archive()
 		wantSelected(t, c.queue, submit.Query{Parent: root}, large, small)
-	})
-}
-
-func TestOlderMasterRefusesTreeCancellation(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := startSteppedCluster(t)
-		root := c.submit(unservedSpec)
-		c.stopMaster() // It would start a new term when its own is replaced.
-		s := must(c.queue.(ops.Direct).Session(t.Context()))
-		older := task.Term{Master: "older:1", Version: "1.5.0", Knows: []string{"requires", "bulk"}}
-		must(s.Multi(t.Context(), coordinator.SetOp(task.AssignPath, older.Encode(), coordinator.AnyVersion)))
-		if err := ops.CancelTree(t.Context(), c.queue, ops.Ref{ID: root}); !errors.Is(err, submit.ErrNotUnderstood) {
-			t.Errorf("got %v, want ErrNotUnderstood", err)
-		}
-		c.wantStates("waiting", root)
 	})
 }

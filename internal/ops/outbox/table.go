@@ -143,7 +143,7 @@ type Task struct {
 	Join bool `json:"join,omitempty"` // an unfinished task with the unique key stands for this task, even if it differs
 }
 
-// encode extends the spec's own encoding, which older relays can read, and which starts with [specPrefix].
+// encode extends the spec's own encoding, which starts with [specPrefix].
 func (t Task) encode() string {
 	text := string(t.Spec.Encode())
 	if t.Join {

@@ -1,4 +1,3 @@
-import { ApiError, hasCode } from "../errors.js";
 import type * as wire from "../generated/wire.js";
 import { onAbort } from "../http/abort.js";
 import { Interrupted, toFailure } from "../http/masters.js";
@@ -73,9 +72,7 @@ export class StreamReader {
       while (!this.#hasEnded) await this.transport.retry(() => this.#request(signal), signal);
     } catch (error) {
       if (signal.aborted) return;
-      this.#failure = hasCode(error, "no_route")
-        ? new ApiError("streams need mw 1.6: upgrade the masters", error.code, error.status)
-        : toError(error);
+      this.#failure = toError(error);
       this.#wake();
     }
   }

@@ -120,9 +120,8 @@ export class SubmitBatcher {
     const subscriptions = batch.map(({ signal }) => onAbort(signal, () => leave()));
     try {
       const body = `[${batch.map((submission) => submission.body).join()}]`;
-      const keys = { idempotencyKey: batch[0]?.replayKey, isKeyedForOlderMasters: batch[0]?.isAlone };
       const request = { method: "POST", path: "/tasks", body, isShared: batch.length > 1 } as const;
-      return await this.transport.json({ ...request, ...keys, signal: abandoned?.signal });
+      return await this.transport.json({ ...request, idempotencyKey: batch[0]?.replayKey, signal: abandoned?.signal });
     } finally {
       for (const forget of subscriptions) forget();
     }

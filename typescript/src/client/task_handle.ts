@@ -1,5 +1,5 @@
 import { randomUUID } from "node:crypto";
-import { ApiError, hasCode } from "../errors.js";
+import { hasCode } from "../errors.js";
 import type * as wire from "../generated/wire.js";
 import type { WaitOptions } from "../http/abort.js";
 import type { Request } from "../http/masters.js";
@@ -133,7 +133,8 @@ export class TaskHandle<Result = unknown> {
     const { transport } = this.#connect();
     const ref = await this.#resolve(signal);
     if (tree) {
-      const cancelled = cancelTree(transport, ref.id, signal);
+      const body = JSON.stringify({ ids: [ref.id] });
+      const cancelled = transport.stream({ method: "POST", path: "/tasks/cancel-tree", body, signal }, () => undefined);
       await (enclosingJob()?.lendSlot(cancelled) ?? cancelled);
       return true;
     }
@@ -175,7 +176,7 @@ export class TaskHandle<Result = unknown> {
     const connection = this.#connect();
     const { id } = await this.#resolve(signal);
     const path = `${taskPath(id)}/resume`;
-    const request = { method: "POST", path, body: "{}", isKeyedForOlderMasters: true, signal } as const;
+    const request = { method: "POST", path, body: "{}", signal } as const;
     const reruns: wire.OpsRerun[] = [];
     await connection.transport.stream(request, (item) => reruns.push(item as wire.OpsRerun));
     const ref = reruns.find(({ of }) => of === id)?.as ?? { id: await connection.latestRun(id, signal) };
@@ -189,16 +190,5 @@ export class TaskHandle<Result = unknown> {
   async #get(suffix: string, signal: AbortSignal | undefined): Promise<Request> {
     const { id, stamp = "" } = await this.#resolve(signal);
     return { method: "GET", path: `${taskPath(id)}${suffix}?stamp=${stamp}`, signal };
-  }
-}
-
-async function cancelTree(transport: Transport, id: string, signal: AbortSignal | undefined): Promise<void> {
-  const body = JSON.stringify({ ids: [id] });
-  try {
-    await transport.stream({ method: "POST", path: "/tasks/cancel-tree", body, signal }, () => undefined);
-  } catch (error) {
-    if (!(error instanceof ApiError) || (error.status !== 405 && error.code !== "no_route")) throw error;
-    const detail = "the master is too old to cancel a task with its descendants, so nothing was cancelled";
-    throw new ApiError(`${detail}: upgrade the masters to 1.6.0`, "unsupported", error.status);
   }
 }

@@ -1,5 +1,4 @@
 import { Readable } from "node:stream";
-import { ApiError } from "../errors.js";
 import type * as wire from "../generated/wire.js";
 import { onAbort } from "../http/abort.js";
 import type { Transport } from "../http/transport.js";
@@ -49,20 +48,8 @@ async function streamIds(
   const onTask = (item: unknown): void => {
     const task = item as wire.OpsTask;
     query.set("cursor", task.id); // A repeated request continues after this task.
-    // This repeats the master's filter. Without a definition, only the name is left.
-    const handler = task.spec_gone ? task.spec.name : task.spec.handler;
-    if (handler === filter.handler) add(task.id);
+    add(task.id);
   };
   const request = () => transport.streamOnce({ method: "GET", path: `/tasks/all?${query.toString()}`, signal }, onTask);
-  try {
-    await transport.retry(request, signal);
-  } catch (error) {
-    if (!(error instanceof ApiError) || error.status !== 400) throw error;
-    if (filter.parent !== undefined && error.message.includes("unknown query parameter")) {
-      const detail = "the master is too old to filter tasks by parent: upgrade the masters to 1.6.0";
-      throw new ApiError(detail, "unsupported", error.status);
-    }
-    query.delete("handler"); // Masters up to 1.5.0 reject the filter, with a text that a proxy can replace.
-    await transport.retry(request, signal);
-  }
+  await transport.retry(request, signal);
 }

@@ -81,7 +81,7 @@ export function prepareStep(execution: Execution, key: Key, run: (step: Step) =>
       execution.checkLive();
       const started = performance.now();
       const fields = await tryOnce(previous);
-      if (attempt.job.step_times) fields.took = Math.max(1, Math.round((performance.now() - started) * 1000)) / 1e6;
+      fields.took = Math.max(1, Math.round((performance.now() - started) * 1000)) / 1e6;
       if (fields.failed) await execution.beforeFailure(key);
       reply = await journal.write(key, fields);
       previous = reply;

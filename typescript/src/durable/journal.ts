@@ -1,5 +1,4 @@
 import { createHash } from "node:crypto";
-import { ApiError } from "../errors.js";
 import type * as wire from "../generated/wire.js";
 import type { Attempt } from "../worker/attempt.js";
 import type { JournalRoute } from "../worker/journal_queue.js";
@@ -85,7 +84,7 @@ export class Journal {
     const request: wire.EntryRequest = { job: this.attempt.job.id, n: 1, ...key, durable: true, ...fields };
     const send = async (): Promise<wire.JournalReply> => {
       if (this.attempt.stream) await this.attempt.stream.flush(); // No replay repeats the items before a stored entry.
-      return postEntry(this.attempt, request);
+      return post(this.attempt, "entries", request);
     };
     const written = this.#lastWrite.then(send, send);
     this.#lastWrite = written;
@@ -122,17 +121,6 @@ export class Journal {
 
 function textOfKey({ kind, name, n = 1 }: Key): string {
   return `${kind}:${name}#${n}`;
-}
-
-/** Repeats a rejected request without its run time, because another master than the job's may run mw 1.5. */
-async function postEntry(attempt: Attempt, request: wire.EntryRequest): Promise<wire.JournalReply> {
-  try {
-    return await post(attempt, "entries", request);
-  } catch (error) {
-    if (!(error instanceof ApiError && error.status === 400 && request.took)) throw error;
-    delete request.took;
-    return post(attempt, "entries", request);
-  }
 }
 
 /** The job's signal does not end the request, because the result of a finished step must be stored. */

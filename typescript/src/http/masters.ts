@@ -7,7 +7,7 @@ import type * as wire from "../generated/wire.js";
 import { toError } from "../values/thrown.js";
 import { onAbort } from "./abort.js";
 import { type Login, splitUrls } from "./login.js";
-import { isOwnFrame, isOwnResponse, parseObject, type Response, wrappedError } from "./own_responses.js";
+import { isOwnFrame, isOwnResponse, isProblem, parseObject, type Response, wrappedError } from "./own_responses.js";
 import { trustOptions, trustRemedy } from "./trust.js";
 
 const connectTimeout = 3000;
@@ -35,8 +35,6 @@ export interface Request {
   body?: string | undefined;
   /** A key that protects the request for 24 hours, instead of only during the retries of one call. */
   idempotencyKey?: string | undefined;
-  /** Also sends the call's ID as the idempotency key. Masters up to 1.4.0 ignore the ID otherwise. */
-  isKeyedForOlderMasters?: boolean | undefined;
   /** Identifies the requests of one call, which are all sent within `lifetime` seconds. */
   call?: { id: string; lifetime: number };
   /**
@@ -56,7 +54,10 @@ export interface Request {
 interface Master {
   send: typeof http.request;
   options: http.RequestOptions;
+  url: string;
   prefix: string;
+  /** It has passed the version check. */
+  isAccepted: boolean;
   /** Its certificate was rejected, and no master has responded since. */
   isUntrusted: boolean;
 }
@@ -83,19 +84,37 @@ export class Masters {
   async send(request: Request, token: string, timeout: number): Promise<string> {
     request.signal?.throwIfAborted();
     const index = this.#current;
+    const master = this.#all[index] as Master;
     try {
-      const response = await this.#exchange(this.#all[index] as Master, request, token, timeout);
+      if (!master.isAccepted) await this.#checkVersion(master, request.signal, token, timeout);
+      const response = await this.#exchange(master, request, token, timeout);
       const { status, text } = response;
       if (this.#requiresOwnResponse(request) && !isOwnResponse(request.method, request.path, response)) {
         throw proxyFailure(request, status);
       }
       if (status >= 300) throw toFailure({ ...parseObject(text), status });
+      master.isAccepted = true;
       return text;
     } catch (error) {
       request.signal?.throwIfAborted();
       if (error instanceof Interrupted && this.#current === index) this.#current = (index + 1) % this.count;
       throw error;
     }
+  }
+
+  /** Throws `ConfigError` if a master is too old. The Go client describes the rule in master_version.go. */
+  async #checkVersion(master: Master, signal: AbortSignal | undefined, token: string, timeout: number): Promise<void> {
+    const request = { method: "GET", path: "/sign-in", isShared: true, signal } as const; // Its error is then wrapped.
+    const { status, mediaType, text } = await this.#exchange(master, request, token, timeout);
+    signal?.throwIfAborted();
+    const problem: Partial<wire.Problem> = parseObject(text) ?? {};
+    if (outageStatuses.includes(status) && !isProblem(problem)) throw new Interrupted(`HTTP status ${status}`);
+    const lacksRoute = isProblem(problem) && problem.code === "no_route";
+    if (lacksRoute && !master.prefix.endsWith("/v1")) { // With that mistake in the URL, no master has the route.
+      const cause = `the master at ${master.url} is older than mw 1.6.0, which this client needs`;
+      throw new ConfigError(`${cause}: upgrade the masters first`);
+    }
+    if (status === 200 && mediaType === "application/json") master.isAccepted = true;
   }
 
   #requiresOwnResponse({ isShared = false }: Request): boolean {
@@ -131,14 +150,13 @@ export class Masters {
   }
 }
 
-function headersOf({ body, call, idempotencyKey, isKeyedForOlderMasters }: Request, token: string): http.OutgoingHttpHeaders {
+function headersOf({ body, call, idempotencyKey }: Request, token: string): http.OutgoingHttpHeaders {
   const headers: http.OutgoingHttpHeaders = { authorization: `Bearer ${token}` };
   if (body !== undefined) headers["content-type"] = "application/json";
   if (idempotencyKey) headers["idempotency-key"] = idempotencyKey;
   if (call) {
     headers["mw-call"] = call.id;
     headers["mw-retry-for"] = String(call.lifetime);
-    if (isKeyedForOlderMasters) headers["idempotency-key"] = call.id;
   }
   return headers;
 }
@@ -152,7 +170,8 @@ function newMaster(text: string, ca: string[] | undefined): Master {
   const agent = isSecure ? new https.Agent({ keepAlive: true, ...trustOptions(ca) }) : new http.Agent({ keepAlive: true });
   const { hostname, port } = urlToHttpOptions(url);
   const prefix = url.pathname.replace(/\/$/, "");
-  return { send: isSecure ? https.request : http.request, options: { hostname, port, agent }, prefix, isUntrusted: false };
+  const send = isSecure ? https.request : http.request;
+  return { send, options: { hostname, port, agent }, url: text, prefix, isAccepted: false, isUntrusted: false };
 }
 
 function readResponse(response: http.IncomingMessage, onLine: Request["onLine"]): Promise<Response> {

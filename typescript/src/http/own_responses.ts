@@ -23,7 +23,7 @@ export function isOwnResponse(method: string, path: string, { status, mediaType 
   const document = parseObject(text);
   if (!document || Array.isArray(document)) return false;
   if (Object.keys(document).length === 0) return kind === "optionalFields";
-  return names.some((name) => name in document); // An older master may lack the other fields.
+  return names.some((name) => name in document); // A master of another release may lack the other fields.
 }
 
 /** Reports whether a line is a frame of one of mw's streams. */
@@ -42,7 +42,8 @@ export function parseObject(text: string): object | undefined {
   }
 }
 
-function isProblem(value: unknown): boolean {
+/** Reports whether a master has written an error's document. */
+export function isProblem(value: unknown): boolean {
   const { type } = Object(value) as { type?: unknown };
   return typeof type === "string" && type.startsWith("urn:mw:problem:");
 }

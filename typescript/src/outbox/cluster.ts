@@ -22,7 +22,7 @@ export async function holderOf(transport: Transport, key: string, signal: AbortS
 /** Submits a row's task. The route for specs has no field "join", so this function applies the rule of `ops.JoinUnique`. */
 export async function submit(transport: Transport, task: StoredTask, signal: AbortSignal): Promise<void> {
   const body = `{"specs":[${task.text}]}`;
-  const request = { method: "POST", path: "/specs", body, isKeyedForOlderMasters: task.spec.unique, signal } as const;
+  const request = { method: "POST", path: "/specs", body, signal } as const;
   for (let finished: string | undefined; ; ) {
     try {
       await send(transport, request);

@@ -83,7 +83,7 @@ export class BlockMonitor {
         block = { reason };
         this.host.announce(block);
       }
-      // A master before 1.6.0 would pause the worker for up to 16 s after the returns.
+      // Without the announcement, the master would pause the worker for up to 16 s after the returns.
       if (block?.isKnownToMaster) returning ??= this.#takeOver(jobs, activity, resumed.signal);
       await sleep(pollInterval, undefined);
     }

@@ -108,21 +108,11 @@ async function sendHeartbeat(path: string, ttl: number, failures: number, signal
   };
   const hasUntriedMaster = failures + 1 < transport.masters.count;
   const timeout = hasUntriedMaster ? Math.min(ttl / 4, 3) : ttl / 3;
-  const send = async (fields: wire.Heartbeat): Promise<wire.DrainState> => {
-    const body = JSON.stringify({ ...heartbeat, ...fields });
-    const text = await transport.once({ method: "POST", path: `${path}/heartbeat`, body, timeout, signal });
-    return JSON.parse(text) as wire.DrainState;
-  };
   const announced = block;
-  if (!announced) return send({});
-  try {
-    const state = await send({ blocked: true, block_reason: announced.reason });
-    announced.isKnownToMaster = true;
-    return state;
-  } catch (error) {
-    if (error instanceof ApiError && error.status === 400) return send({}); // Masters before 1.6.0 reject these fields.
-    throw error;
-  }
+  const body = JSON.stringify(announced ? { ...heartbeat, blocked: true, block_reason: announced.reason } : heartbeat);
+  const text = await transport.once({ method: "POST", path: `${path}/heartbeat`, body, timeout, signal });
+  if (announced) announced.isKnownToMaster = true;
+  return JSON.parse(text) as wire.DrainState;
 }
 
 /** Writes to stderr, because the logger and the console of a thread need the main thread. */

@@ -1,4 +1,3 @@
-import { hasCode } from "../errors.js";
 import type * as wire from "../generated/wire.js";
 import { ProxyLimitError } from "../http/masters.js";
 import { after } from "../values/durations.js";
@@ -160,6 +159,5 @@ function gapAt({ number }: Item): Item {
 
 function describeRefusal(refusal: Error): string {
   if (refusal instanceof ProxyLimitError) return "a proxy has refused its items with HTTP status 413; allow requests of 1 MiB";
-  if (hasCode(refusal, "no_route")) return "streams need mw 1.6; upgrade the masters";
   return `its items were refused: ${refusal.message}`;
 }

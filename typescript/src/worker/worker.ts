@@ -1,5 +1,4 @@
 import { version } from "../embedded.js";
-import { ApiError, ConfigError } from "../errors.js";
 import type * as wire from "../generated/wire.js";
 import { flush } from "../hooks/flush.js";
 import { onAbort } from "../http/abort.js";
@@ -100,7 +99,7 @@ export class Worker {
     const heartbeats = new Heartbeats(login, settings.killAfter);
     try {
       await heartbeats.started();
-      const { instance, ttl, sent } = await this.#register(transport).catch(explainOldMaster);
+      const { instance, ttl, sent } = await this.#register(transport);
       transport.masters.isConfirmed = typeof instance === "string"; // A wrong URL can respond with any JSON.
       const names = [...settings.tasks.keys()].join(", ");
       settings.logger.info(`mwqueue: ready as ${instance} with concurrency ${settings.slots}: ${names}`);
@@ -128,9 +127,4 @@ export class Worker {
       return { ...(JSON.parse(await response.finally(forget)) as wire.WorkerLease), sent };
     });
   }
-}
-
-function explainOldMaster(error: unknown): never {
-  const isOld = error instanceof ApiError && error.message.includes('unknown field "enforces_timeouts"');
-  throw isOld ? new ConfigError("a Node.js worker needs mw 1.4: upgrade the masters") : error;
 }

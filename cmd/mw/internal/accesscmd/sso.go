@@ -12,7 +12,6 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/api/client"
 	"github.com/mwqueue/mw/internal/security/sso"
 	"github.com/rs/zerolog"
@@ -79,11 +78,8 @@ func withSSO(c *cli.Context, do func(sso.Manager) error) error {
 		func(sessions *coordinator.Client, log zerolog.Logger) error {
 			return do(sso.Store{Sessions: sessions, Log: log})
 		})
-	switch {
-	case errors.Is(err, coordinator.ErrNoAuth):
+	if errors.Is(err, coordinator.ErrNoAuth) {
 		return cmdline.WithHint(err, "managing single sign-on requires an access file with the role master or server, or an admin token")
-	case errors.Is(err, api.ErrNoRoute):
-		return cmdline.WithHint(err, "single sign-on needs mw 1.6 on all masters")
 	}
 	return err
 }

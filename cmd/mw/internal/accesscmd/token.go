@@ -11,7 +11,6 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/api/client"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/security/auth"
@@ -204,8 +203,6 @@ func revokeWithWork(c *cli.Context, name string) error {
 		switch {
 		case errors.Is(err, auth.ErrNoToken):
 			return cmdline.WithHint(err, `"mw token" lists the tokens`)
-		case errors.Is(err, api.ErrNoRoute):
-			return cmdline.WithHint(err, "the token is still valid, because --stop-work needs mw 1.3 on the masters; revoke it without that flag")
 		case errors.Is(err, coordinator.ErrNoAuth):
 			return cmdline.WithHint(err, accessHint)
 		case err != nil:

@@ -47,9 +47,6 @@ Examples:
 				if w.Tasks > 0 {
 					console.Notef("%s is finishing its current tasks; tasks left: %d", w.Instance, w.Tasks)
 				}
-				if w.IgnoresDeadline {
-					console.Notef("%s runs an older version that ignores --deadline; its tasks will run to completion", w.Instance)
-				}
 			}
 			return err
 		},

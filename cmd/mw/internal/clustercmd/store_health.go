@@ -27,7 +27,7 @@ func reportHealth(c *cli.Context, client ops.Queue, info ops.StoreInfo) blobstor
 			h, err = client.StoreHealth(c.Context)
 		}
 	}
-	if err != nil { // for example, the API of version 1.1.0 lacks the route
+	if err != nil {
 		console.Notef("cannot read the state of the store: %v", err)
 		if info.Error != "" {
 			console.Notef("the last garbage collection failed: %s", info.Error)

@@ -22,7 +22,7 @@ type parentQueue struct {
 }
 
 // withinTask returns a queue that acts on behalf of the enclosing task. It returns q if there is no such
-// task, or if the task's worker is too old.
+// task, or if the task's worker is unreachable.
 func withinTask(q ops.Queue) ops.Queue {
 	socket := os.Getenv("MW_REPORT")
 	if socket == "" || os.Getenv("MW_NO_PARENT") != "" {

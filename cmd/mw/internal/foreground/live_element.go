@@ -3,7 +3,6 @@ package foreground
 import (
 	"cmp"
 	"context"
-	"errors"
 	"hash/crc32"
 	"io"
 	"sync"
@@ -12,7 +11,6 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
-	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 )
@@ -48,7 +46,7 @@ func (p *ElementPrinter) Peek(ctx context.Context) error {
 	if isRunning {
 		for _, s := range l.streams {
 			served, err := l.copy(ctx, e, s, false)
-			if err != nil && !errors.Is(err, api.ErrNoRoute) {
+			if err != nil {
 				return err
 			}
 			found = found || served
@@ -150,10 +148,6 @@ func (l *liveElement) streamAttempts(polling, streaming context.Context) {
 			l.started, pause = e.Progress.Started, minLivePoll
 		}
 		err := l.streamAttempt(streaming, e)
-		if errors.Is(err, api.ErrNoRoute) {
-			console.Notef("the master is too old to stream elements, so the output will be printed when %s finishes", e.ID)
-			return
-		}
 		if err != nil && polling.Err() == nil && !warned {
 			warned = true
 			console.Notef("the output of %s may be delayed until it finishes: %s", e.ID, cmdline.ErrorText(err))

@@ -19,9 +19,9 @@ import (
 // A runningElement is a queue with one element, whose first attempt runs for a minute.
 type runningElement struct {
 	ops.Queue
-	live, final       string // stdout while the first attempt runs, and in the record
-	lastAttempt       int
-	liveErr, finalErr error
+	live, final string // stdout while the first attempt runs, and in the record
+	lastAttempt int
+	finalErr    error
 }
 
 func (q runningElement) Elements(context.Context, ops.Selection) (ops.ElementList, error) {
@@ -33,8 +33,8 @@ func (q runningElement) ElementValue(context.Context, ops.Selection, int) (strin
 }
 
 func (q runningElement) LiveOutput(_ context.Context, _ ops.Selection, in submit.LiveQuery, read func(int64, []byte) error) (bool, error) {
-	if q.liveErr != nil || in.Stream == submit.Stderr {
-		return q.liveErr == nil, q.liveErr
+	if in.Stream == submit.Stderr {
+		return true, nil
 	}
 	return true, read(in.From, []byte(q.live[in.From:]))
 }
@@ -69,8 +69,7 @@ func TestStreamEndsWithTheWholeLastAttempt(t *testing.T) {
 		{name: "retried", q: runningElement{live: "ab", final: "abc", lastAttempt: 2}, want: "ababc"},
 		{name: "restarted", q: runningElement{live: "xy", final: "abc", lastAttempt: 1}, want: "xyabc"},
 		{name: "restarted and shorter", q: runningElement{live: "abc", final: "a", lastAttempt: 1}, want: "abca"},
-		{name: "older worker", q: runningElement{final: "abc", lastAttempt: 1}, want: "abc"},
-		{name: "older master", q: runningElement{liveErr: api.ErrNoRoute, final: "abc", lastAttempt: 1}, want: "abc"},
+		{name: "no live output", q: runningElement{final: "abc", lastAttempt: 1}, want: "abc"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var out strings.Builder

@@ -18,7 +18,6 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops/dashboard"
 	"github.com/mwqueue/mw/internal/ops/doctor"
 	"github.com/mwqueue/mw/internal/security/access"
@@ -112,9 +111,6 @@ func diagnose(c *cli.Context) (report doctor.Report, at string, err error) {
 	response, err := client.Diagnose(c.Context)
 	if err == nil {
 		err = json.Unmarshal(response, &diagnosis)
-	}
-	if errors.Is(err, api.ErrNoRoute) {
-		err = errors.New("the master is too old to run the checks; upgrade it, or run mw doctor with an access file")
 	}
 	return doctor.Report(diagnosis), login.URL, err
 }

@@ -169,9 +169,9 @@ func (r *jobReader) search(add func(ops.Task)) error {
 
 func (r *jobReader) rowsOf(t *target) ([]slurm.Job, error) {
 	if t.Spec.Array != nil {
-		// The history keeps no elements, and masters before 1.4.0 hide the elements of other owners.
+		// The history keeps no elements.
 		rows, err := r.elementRows(t)
-		if !errors.Is(err, submit.ErrNoTask) && !errors.Is(err, api.ErrForbidden) {
+		if !errors.Is(err, submit.ErrNoTask) {
 			return rows, err
 		}
 	} else if t.elements != nil && !t.SpecGone {

@@ -86,7 +86,7 @@ func runListing(runs []ops.Task, repairedBy map[task.ID]task.ID, now time.Time) 
 		Rows:   runs,
 		Header: []string{"ID", "SCHEDULED", "STATE", "EXIT", "TOOK"},
 		Cells: func(t ops.Task) []string {
-			scheduled := cmp.Or(t.Spec.ScheduledAt, t.Submitted) // Older masters do not record the scheduled time.
+			scheduled := cmp.Or(t.Spec.ScheduledAt, t.Submitted) // The records of older releases lack the scheduled time.
 			if t.ID == "" {
 				return []string{"-", scheduled.Format(time.RFC3339), "missed", "", ""}
 			}

@@ -17,7 +17,7 @@ import (
 )
 
 // applyTransfer makes the command of an array with --transfer refer to the uploaded copies of its values.
-// If every copy has the path of its original, the spec stays as it is, so that older workers can run it.
+// If every copy has the path of its original, the spec stays as it is, and keeps the digest of its idempotency key.
 func applyTransfer(c *cli.Context, spec *task.Spec, blocks [][]byte) error {
 	if !c.Bool("transfer") {
 		return nil

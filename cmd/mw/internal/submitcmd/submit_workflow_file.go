@@ -64,7 +64,7 @@ func submitFile(c *cli.Context) error {
 	if len(w.file.Schedule) > 0 {
 		console.Notef(`running the workflow once; to schedule it, use "mw cron apply"`)
 	}
-	if c.Bool("id-only") { // An older master cannot provide an ID.
+	if c.Bool("id-only") { // The digests of stored idempotency keys cover these capabilities.
 		w.spec = w.spec.WithRequires()
 	}
 	ref, err := ops.SubmitExpanded(c.Context, client, w.spec, w.keys)

@@ -262,9 +262,9 @@ func TestFrontEndsAgreeOnWorkers(t *testing.T) {
 	table, dashboard := f.table("workers"), f.top()
 	for i, tt := range tests {
 		w := rows[i]
-		want := [2]string{tt.state, fmt.Sprint(w.Load)}
+		want := [2]string{tt.state, fmt.Sprint(len(w.Tasks))}
 		for name, got := range map[string][2]string{
-			"web UI":     {w.DisplayState(), fmt.Sprint(w.Load)},
+			"web UI":     {w.DisplayState(), fmt.Sprint(len(w.Tasks))},
 			"mw workers": {table[w.Instance]["STATE"], table[w.Instance]["TASKS"]},
 			"mw top":     {dashboard[w.Instance]["STATE"], dashboard[w.Instance]["TASKS"]},
 		} {

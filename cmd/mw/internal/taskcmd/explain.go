@@ -73,7 +73,7 @@ type explanation struct {
 // explain formats the reasons of e.
 func explain(e ops.Explanation, now time.Time) explanation {
 	out := explanation{ID: string(e.ID), State: e.Phase, Before: e.Before, Next: e.Ahead, Workers: e.Workers, Blocked: e.Blocked, ExpectedStart: e.ExpectedStart}
-	out.displayState = cmp.Or(e.DisplayState, e.Phase)
+	out.displayState = e.DisplayState
 	for _, r := range e.Reasons {
 		out.Reasons = append(out.Reasons, view.ReasonText(r, now))
 	}

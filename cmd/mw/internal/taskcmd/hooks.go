@@ -21,7 +21,7 @@ func hookStateText(t ops.Details) string {
 	case hook.Group == ops.GroupFailed:
 		return fmt.Sprintf("%s; see \"mw status %s\"", hook.Label, hook.ID.Short())
 	case mainReason(*hook) != "":
-		return view.StateWord(hook.Task) + ": " + mainReason(*hook)
+		return hook.DisplayState + ": " + mainReason(*hook)
 	default:
 		return view.StateText(hook.Task, time.Now())
 	}

@@ -249,7 +249,7 @@ func printStatus(ctx context.Context, w io.Writer, t ops.Details, published publ
 	tw := console.NewTable(w)
 	field := tw.Field
 	field("id", string(t.ID))
-	field("state", console.Abbreviate(view.StateWord(t.Task), 60))
+	field("state", console.Abbreviate(t.DisplayState, 60))
 	field("why", mainReason(t))
 	field("published", published.text(time.Now()))
 	if n := t.UnreadMessages; n > 0 {

@@ -59,9 +59,9 @@ func (s publishedState) text(now time.Time) string {
 	return fmt.Sprintf("%s, %s ago", console.Abbreviate(string(s.Value), 400), console.FormatAge(s.At, now))
 }
 
-// isHidden reports whether the API does not show a journal, because of the token, the master's version or a deletion.
+// isHidden reports whether the API does not show a journal, because of the token or a deletion.
 func isHidden(err error) bool {
-	return errors.Is(err, api.ErrForbidden) || errors.Is(err, api.ErrNoRoute) || errors.Is(err, submit.ErrNoTask)
+	return errors.Is(err, api.ErrForbidden) || errors.Is(err, submit.ErrNoTask)
 }
 
 const maxEntriesShown = 50

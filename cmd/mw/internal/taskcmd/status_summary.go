@@ -86,7 +86,7 @@ func (d *statusSummary) add(t ops.Task) {
 	if t.Group == ops.GroupRetried {
 		d.states[submit.StateRetried]++
 	} else {
-		d.states[view.StateWord(t)]++
+		d.states[t.DisplayState]++
 	}
 	if t.Group == ops.GroupDone && t.Last.Warning != "" {
 		d.warned++

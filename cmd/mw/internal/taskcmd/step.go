@@ -261,7 +261,7 @@ func (j taskJournal) call(call parent.JournalCall) (stepEntry, error) {
 	return stepEntry{*answer.Entry, answer.Origin}, nil
 }
 
-// killScript kills this process group if the worker cannot do so, for example because it is too old.
+// killScript kills this process group if the worker cannot do so, for example because it is unreachable.
 func killScript(cause error) error {
 	err := fmt.Errorf("cannot use the task's journal: %w", cause)
 	if os.Getenv("MW_TASK_ID") != "" {

@@ -25,18 +25,15 @@ var States = []string{
 	submit.StateRetried, submit.StateUnreadable,
 }
 
-// StateWord returns the word for the task's state.
-func StateWord(t ops.Task) string { return cmp.Or(t.DisplayState, t.Phase) }
-
 // StateText returns the state for a list: its word, followed by a countdown or a related task.
 func StateText(t ops.Task, now time.Time) string {
 	switch {
 	case t.DisplayState == ops.StateBlocked:
 		return t.DisplayState + " by " + t.BlockedBy.Short()
-	case t.DisplayState == ops.StateScheduled || t.DisplayState == "" && !t.Next.IsZero():
-		return cmp.Or(t.DisplayState, t.Label) + " in " + console.FormatUntil(t.Next, now)
-	case t.DisplayState == "" || t.DisplayState == submit.StateWaiting || t.Group == ops.GroupRetried:
-		return t.Label // It comes from an older master, or it can be "misnamed" or "retried as ID".
+	case t.DisplayState == ops.StateScheduled:
+		return t.DisplayState + " in " + console.FormatUntil(t.Next, now)
+	case t.DisplayState == submit.StateWaiting || t.Group == ops.GroupRetried:
+		return t.Label // It can be "misnamed" or "retried as ID".
 	}
 	return t.DisplayState
 }

@@ -63,20 +63,13 @@ class _Download:
     digest: str
 
     def __reduce__(self) -> tuple[Callable[[str, str], Any], tuple[str, str]]:
-        # cloudpickle copies the code of a local function, so workers with mwqueue 1.2 can run it too.
+        # cloudpickle copies the code of a local function, so the pickle depends only on the name `download`.
         def load(task_id: str, digest: str) -> Any:
-            import base64
-            import importlib
             import pickle
 
-            try:
-                from mwqueue._api.shared_function import download
-            except ImportError:
-                client = importlib.import_module("mwqueue").Client()
-                function = base64.b64decode(client.request("GET", f"/v1/tasks/{task_id}/payload")["shared"])
-            else:
-                function = download(task_id, digest)
-            return pickle.loads(function)
+            from mwqueue._api.shared_function import download
+
+            return pickle.loads(download(task_id, digest))
 
         return load, (self.task_id, self.digest)
 

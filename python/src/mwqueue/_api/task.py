@@ -78,7 +78,7 @@ class Task(Generic[P, R]):
         return other
 
     def __getstate__(self) -> dict[str, Any]:
-        """Return the attributes in the form of mwqueue 1.2, because an `Executor` sends them to other versions."""
+        """Return the attributes in the form that stored pickles have, and that workers of other versions read."""
         state = {name: value for name, value in vars(self).items() if name not in ("_definition", "_decoder")}
         del state["_own_fields"]
         client = self._client or installed_client()
@@ -291,7 +291,6 @@ def task(
             result._signature.from_payload,
             durable,
             result._signature.next_payload,
-            retry_timeouts,
             reuse_children,
         )
         result._definition = register(result.handler, function, entry, is_checked=True)

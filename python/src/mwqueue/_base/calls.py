@@ -5,7 +5,6 @@ from __future__ import annotations
 import math
 import os
 
-from . import older_masters
 from .errors import APIError, Unavailable
 
 _MAX_LIFETIME = 24 * 3600
@@ -17,23 +16,17 @@ class Call:
     def __init__(self, method: str, path: str, lifetime: float) -> None:
         self._method, self._path, self._lifetime = method, path, lifetime
         self._id = os.urandom(16).hex() if method == "POST" else ""
-        self._needs_key = self._sends_key = older_masters.needs_key(path)
         self._is_in_doubt = False
 
     def headers(self) -> str:
         """Return the header lines of the next request."""
         if not self._id:
             return ""
-        key = f"Idempotency-Key: {self._id}\r\n" if self._sends_key else ""
-        return f"Mw-Call: {self._id}\r\nMw-Retry-For: {math.ceil(min(self._lifetime, _MAX_LIFETIME))}\r\n{key}"
+        return f"Mw-Call: {self._id}\r\nMw-Retry-For: {math.ceil(min(self._lifetime, _MAX_LIFETIME))}\r\n"
 
-    def record(self, cause: Exception, may_have_effect: bool) -> None:
-        """Note an interrupted request. Raises `Unavailable` if the call must not be repeated."""
+    def record(self, may_have_effect: bool) -> None:
+        """Note an interrupted request."""
         self._is_in_doubt |= may_have_effect
-        if not self._is_in_doubt and older_masters.lacks_room_for_receipt(cause):
-            self._sends_key = False
-        if self._is_in_doubt and self._needs_key and not self._sends_key:
-            raise self._unknown(cause) from None
 
     def check_refusal(self, error: APIError) -> None:
         """Raise the call's error, unless the refusal shows that an earlier request has succeeded."""
@@ -41,8 +34,6 @@ class Call:
         if self._is_in_doubt and self._method == "DELETE" and is_gone:
             return
         if error.code == "unresolved":
-            raise self._unknown("a master failed during the call; check the task before you repeat it") from None
+            cause = "a master failed during the call; check the task before you repeat it"
+            raise Unavailable(f"the outcome of {self._method} /v1{self._path} is unknown: {cause}") from None
         raise error
-
-    def _unknown(self, cause: object) -> Unavailable:
-        return Unavailable(f"the outcome of {self._method} /v1{self._path} is unknown: {cause}")

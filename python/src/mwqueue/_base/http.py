@@ -43,6 +43,10 @@ _NETWORK_ERRORS = (OSError, http.client.HTTPException)
 _WRAPPED_ERROR = 207
 _OUTAGE_STATUSES = (502, 503, 504)
 _NO_EFFECT_CODES = ("overloaded", "not_ready", "no_queue")
+_WRAP_ERRORS = "Mw-Wrap-Errors: true\r\n"
+
+# The URLs that have passed the version check. All transports share them, because each attempt of a task has its own.
+_accepted: set[SplitResult] = set()
 
 
 class Interrupted(Exception):
@@ -51,6 +55,7 @@ class Interrupted(Exception):
     def __init__(self, cause: object, *, unknown: bool = True, is_response: bool = False) -> None:
         super().__init__(cause)
         self.unknown, self.timed_out = unknown, isinstance(cause, TimeoutError)
+        self.was_connected = unknown  # Otherwise a timeout was that of the connection.
         self.is_response = is_response  # A master or a proxy has responded, so the request itself may be the cause.
 
 
@@ -116,7 +121,7 @@ class Backoff:
         """Sleep before the next attempt, or raise `Unavailable` if the outage has lasted too long."""
         transport, now = self._transport, time.monotonic()
         if not self._failures:
-            waited = self._granted if cause.unknown else min(self._granted, _CONNECT_TIMEOUT)
+            waited = self._granted if cause.was_connected else min(self._granted, _CONNECT_TIMEOUT)
             self._since = now - (waited if cause.timed_out else 0)
         self._failures += 1
         limit, extra_attempts = self._limit, self._failures - len(transport.masters)
@@ -370,8 +375,30 @@ class Transport:
         master, size = self._current, len(data or b"")
         timeout = timeout.timeout(size) if isinstance(timeout, Backoff) else timeout + size / _MIN_BYTES_PER_SECOND
         if self.outlasts_proxy or is_shared:  # An error that a proxy has replaced would look like an outage.
-            headers += "Mw-Wrap-Errors: true\r\n"
-        head = request_head(method, self.masters[master], path, self.login.token, size, headers)
+            headers += _WRAP_ERRORS
+        request = functools.partial(self._request, master, timeout=timeout, abort=abort, is_hedged=is_hedged)
+        if self.masters[master] not in _accepted:
+            _check_version(self.masters[master], request)
+        response = request(method, path, data or b"", headers, is_shared=is_shared)
+        response.check_head()
+        _accepted.add(self.masters[master])
+        return response
+
+    def _request(
+        self,
+        master: int,
+        method: str,
+        path: str,
+        data: bytes,
+        headers: str,
+        *,
+        timeout: float,
+        abort: Abort | None,
+        is_hedged: bool,
+        is_shared: bool = False,
+    ) -> Response:
+        """Send a request to one master, and return its response, whatever the status."""
+        head = request_head(method, self.masters[master], path, self.login.token, len(data), headers)
         connection, connected = self.pool.get().take(master, min(timeout, _CONNECT_TIMEOUT)), False
         try:
             if connection.sock is None:
@@ -382,10 +409,10 @@ class Transport:
             connection.sock.settimeout(timeout)
             # A master that rejects a large body closes the connection, but its response is readable.
             with contextlib.suppress(BrokenPipeError, ConnectionResetError):
-                _send(connection.sock, head, data or b"")
+                _send(connection.sock, head, data)
             stream = None
-            if is_hedged and size <= _SEND_BYTES:
-                resend = functools.partial(self._resend, master, head + (data or b""))
+            if is_hedged and len(data) <= _SEND_BYTES:
+                resend = functools.partial(self._resend, master, head + data)
                 connection, stream = hedging.first_response(connection, resend, timeout)
             response = Response(self, master, connection, method, path, abort, is_shared, stream)
         except BaseException as error:
@@ -400,7 +427,6 @@ class Transport:
             raise Interrupted(error, unknown=connected) from None
         self.has_responded = True
         self._untrusted.clear()
-        response.check_head()
         return response
 
     def _resend(self, master: int, request: bytes, timeout: float) -> http.client.HTTPConnection:
@@ -453,7 +479,7 @@ class Transport:
                 call.check_refusal(error)
                 return empty
             except Interrupted as error:
-                call.record(error, error.unknown)
+                call.record(error.unknown)
                 if error.unknown and on_unknown:
                     on_unknown(error)
                 backoff.pause(error)
@@ -487,9 +513,27 @@ class Transport:
                 call.check_refusal(error)
                 return
             except Interrupted as error:
-                call.record(error, error.unknown)
+                call.record(error.unknown)
                 backoff.pause(error)
             yield {"restart": True}
+
+
+def _check_version(master: SplitResult, request: Callable[[str, str, bytes, str], Response]) -> None:
+    """Raise `ConfigError` if a master is too old. The Go client describes the rule in master_version.go."""
+    try:
+        with request("GET", "/sign-in", b"", _WRAP_ERRORS) as response:
+            problem = _read_problem(response.raw)
+            if response.raw.status in _OUTAGE_STATUSES and not proxies.is_own_problem(problem):
+                raise Interrupted(api_error(problem), is_response=True)
+    except Interrupted as error:
+        error.unknown = False  # The caller's own request was not sent.
+        raise
+    lacks_route = proxies.is_own_problem(problem) and problem.get("code") == "no_route"
+    if lacks_route and not master.path.endswith("/v1"):  # With that mistake in the URL, no master has the route.
+        cause = f"the master at {master.geturl()} is older than mw 1.6.0, which this client needs"
+        raise ConfigError(f"{cause}: upgrade the masters first")
+    if response.raw.status == 200 and response.raw.media_type == b"application/json":
+        _accepted.add(master)
 
 
 def _send(connection: socket.socket, head: bytes, body: bytes) -> None:

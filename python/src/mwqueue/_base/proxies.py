@@ -33,7 +33,7 @@ def has_known_fields(route: str) -> bool:
 
 
 def is_own_document(route: str, document: object) -> bool:
-    """Like `is_own_head`, for a JSON body. One field is enough, because an older master may lack the others."""
+    """Like `is_own_head`, for a JSON body. One field is enough, because other releases may lack the others."""
     kind, names = _success_of(route)
     if document == {}:
         return kind == "optionalFields"

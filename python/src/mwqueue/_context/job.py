@@ -116,7 +116,7 @@ class Job:
 
 def has_retries_left(job: Document, has_progressed: bool) -> bool:
     """Report whether a job can be retried. The progress of a declared function restores its retries."""
-    used: int = job.get("retries_used", job["attempt"] - 1)  # A master before 1.4.0 omits the field.
+    used: int = job.get("retries_used", 0)
     return (0 if has_progressed else used) < int(job.get("retries", 0))
 
 
@@ -185,7 +185,6 @@ class Handler:
     arguments: Callable[[Job], tuple[Sequence[Any], Mapping[str, Any]]] | None = None  # decodes a job's payload
     is_durable: bool = False
     next_payload: Callable[[Job, Sequence[Any], Mapping[str, Any]], Any] = _plain_payload  # for continue_as_new
-    retries_timeouts: bool = True
     reuses_children: bool | None = None  # None selects the application's default.
 
 

@@ -76,7 +76,7 @@ class Journal:
         self._lock = threading.RLock()
         self._calls = Counter[object]()
         self._loading: Future[Document] | None = None
-        self._is_loaded = not job.get("replay") and job["attempt"] == 1  # A 1.1.0 master does not set replay.
+        self._is_loaded = not job.get("replay")
         self._refusal: Permanent | None = None
         self._running_steps: set[Future[Document]] = set()
         self._unfinished_steps: set[Key] = set()
@@ -179,7 +179,7 @@ class Journal:
 
     def took(self, key: Key, started: float) -> Document:
         """Return the field with the run time of a step's try, which began at the given `time.perf_counter`."""
-        if key.kind != "step" or not self._job.get("step_times"):  # A 1.5 master rejects the field.
+        if key.kind != "step":
             return {}
         return {"took": max(round(time.perf_counter() - started, 6), 1e-6)}
 

@@ -51,11 +51,8 @@ class Parent:
     def adopt(self, request: Document) -> Document:
         """Return a task or workflow request that names this job as its parent."""
         job = self._job
-        if "depth" in job:
-            parent = f"{job['task']}.{job['index']}" if "index" in job else job["task"]
-            return {**request, "parent": parent, "depth": job["depth"] + 1}
-        # A 1.1.0 master rejects these fields. Without a priority, its lent slots would fill up with parents.
-        return request if "key" in request or "unique" in request else with_child_priority(request)
+        parent = f"{job['task']}.{job['index']}" if "index" in job else job["task"]
+        return {**request, "parent": parent, "depth": job["depth"] + 1}
 
     def is_woken(self) -> bool:
         """Report whether the caller is being replayed after a suspension."""

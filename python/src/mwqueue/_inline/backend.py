@@ -469,7 +469,7 @@ class _Run:
         on_error: Callable[[BaseException], None],
     ) -> None:
         self._stream, self._on_error = stream, on_error
-        self._ref, self._job = ref, {**job, "idempotency_key": str(uuid.uuid4()), "durable": True}
+        self._ref, self._job = ref, {**job, "idempotency_key": str(uuid.uuid4())}
         self._retries: int = request.get("retries", 0)
         self._failures = 0  # since the last progress
         self._numbers = iter(range(1, self._retries + _MAX_SNOOZES))

@@ -305,7 +305,7 @@ class HTTPBackend:
         try:
             repaired: Document = self.http.call("GET", f"/tasks/{ref['id']}/retries/elements?spans=true")
         except APIError as error:
-            # A 1.1.0 master lacks the route, a fan-out may have no elements yet, and the history keeps none.
+            # A fan-out may have no elements yet, and the history keeps none.
             if error.status != 404 and error.code not in ("not_an_array", "elements_gone"):
                 raise
             return None

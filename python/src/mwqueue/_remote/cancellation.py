@@ -5,16 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from .._base.errors import APIError, Error
+from .._base.errors import Error
 from .._base.http import Document, Transport, api_error
 
 if TYPE_CHECKING:
     from .._base import wire
-
-_NO_TREE_CANCELLATION = (
-    "the master is too old to cancel a task with its descendants, so nothing was cancelled: "
-    "upgrade the masters to 1.6.0"
-)
 
 
 def is_unstarted(task: wire.OpsDetails) -> bool:
@@ -34,12 +29,7 @@ def control(http: Transport, action: str, ids: Iterable[str]) -> None:
 
 def cancel_tree(http: Transport, ref: Document) -> None:
     """Cancel a task and its descendants, and wait until all of them have finished."""
-    try:
-        list(http.stream("POST", "/tasks/cancel-tree", {"ids": [ref["id"]]}))
-    except APIError as error:
-        if error.status != 405 and error.code != "no_route":
-            raise
-        raise APIError(_NO_TREE_CANCELLATION, "unsupported", error.status) from None
+    list(http.stream("POST", "/tasks/cancel-tree", {"ids": [ref["id"]]}))
 
 
 def cancel_unstarted(http: Transport, ref: Document) -> bool:

@@ -20,7 +20,7 @@ def resubmit(
     """Send the equivalent forms of a rejected request, and raise `error` if none matches the key's task.
 
     The first submit can have other labels from hooks, such as a request ID, or come from mwqueue 1.1 or 1.2.
-    Masters up to 1.4.0 also compare the trace labels.
+    The digests that releases up to 1.4.0 have stored also cover the trace labels.
     """
     request = json.loads(body)
     rejected = {encode(request)}

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Generator
 from urllib.parse import quote
 
-from .._base.errors import APIError
 from .._base.http import Abort, Backoff, Document, Interrupted, Transport
 
 
@@ -23,11 +22,6 @@ def read_stream(http: Transport, task_id: str, cursor: str, abort: Abort) -> Gen
                         cursor = item["cursor"]
                         yield item
             return
-        except APIError as error:
-            if error.code == "no_route":
-                message = "this master does not support streams; upgrade the masters to 1.6"
-                raise APIError(message, error.code, error.status) from None
-            raise
         except Interrupted as error:
             if not abort.is_set:
                 # The time that it takes to notice a silent connection must not use up the time for retries.

@@ -40,7 +40,7 @@ def before_submit(function: H) -> H:
 
 def run_hooks(request: Document) -> Document:
     """Return a request with the labels that the hooks have set, and those of the current trace."""
-    origin = {} if "unique" in request else origin_headers()  # Masters up to 1.4.0 compare the trace labels too.
+    origin = origin_headers()
     if not hooks and not trace_sources and not origin:
         return request
     pending = PendingSubmit(

@@ -67,7 +67,7 @@ class UndeclaredJournal(Journal):
         return self.accept(reply)
 
     def _result_fields(self, value: str, identity: str) -> Document:
-        if identity and self._job.get("durable"):  # A 1.2 master rejects the field.
+        if identity:
             return {"value": value, "detail": identity}
         return {"value": value}
 
@@ -166,7 +166,7 @@ class UndeclaredJournal(Journal):
             return future
         with self._lock:
             sent = sorted(self._accepted - self._recorded)[:_MAX_SENT_PER_ENTRY]
-        if sent and self._job.get("durable"):  # A 1.2 master rejects the field.
+        if sent:
             fields = fields | {"sent": sent}
         return self._exchange("entries", key._asdict() | fields)
 
@@ -194,7 +194,7 @@ class UndeclaredJournal(Journal):
         """Surround a step, and yield the time of its start."""
         if entry := self._failures.get(key):
             replayed = stored_error(entry)
-            names = ("error", "detail", "took") if self._job.get("step_times") else ("error", "detail")
+            names = ("error", "detail", "took")
             self._note_failure(key, replayed, {name: entry[name] for name in names if name in entry})
             raise replayed
         if key in self._reopened:
@@ -207,8 +207,7 @@ class UndeclaredJournal(Journal):
                 # A task that continues after a cancelled step has used asyncio.timeout or asyncio.wait_for.
                 seen = error if isinstance(error, Exception) else TimeoutError()
                 fields = self.took(key, started) | {"error": encode_error(seen, self.mask)}
-                if self._job.get("durable"):  # A 1.2 master rejects the field.
-                    fields["detail"] = detail_of(seen, self.mask)
+                fields["detail"] = detail_of(seen, self.mask)
                 self._note_failure(key, error, fields)
                 raise
 

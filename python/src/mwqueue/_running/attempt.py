@@ -260,7 +260,7 @@ class Attempt:
     def _report(self, **fields: Any) -> Document:
         self._journal.is_closed = self._job._emitter.is_closed = True
         warnings = self._journal.warnings.listed()
-        if warnings and self._job._job.get("durable"):  # A 1.2 master has no field for warnings.
+        if warnings:
             fields["warnings"] = [{"code": code, "message": self.output.sanitize(text)} for code, text in warnings]
         took = max(0.0, time.perf_counter() - self._started)  # A test can move the clock back.
         return {**self.output.close(), **fields, "took": format_duration(took)}

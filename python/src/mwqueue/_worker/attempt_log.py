@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from .._base.durations import seconds
 from .._base.errors import Stopped
 from .._base.http import Document
-from .._context.job import handlers, has_retries_left, running_job
+from .._context.job import has_retries_left, running_job
 from .._context.log_records import record_fields
 from .._context.monitoring import FailedAttempt, failure_observers, was_submitted_by_log_handler
 from .._context.output import captured
@@ -100,11 +100,10 @@ def _logger() -> logging.Logger:
 
 
 def _is_retried(job: Document, report: Document) -> bool:
-    outcome, handler = report["outcome"], handlers.get(job["handler"])
+    outcome = report["outcome"]
     if outcome in job.get("final_outcomes", ()):
         return False
-    # A master before 1.5.0 omits that field, so the handler's own setting applies too.
-    if outcome == "failed" or (outcome == "timed_out" and (not handler or handler.retries_timeouts)):
+    if outcome in ("failed", "timed_out"):
         return not report.get("permanent") and has_retries_left(job, report.get("progressed", False))
     return bool(outcome == "interrupted")
 

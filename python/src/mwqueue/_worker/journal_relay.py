@@ -62,10 +62,6 @@ class JournalRelay:
             reply: Document = await caller.call("POST", path, body, _TIMEOUT, first_timeout, handles_size_limit=True)
             return reply
         except APIError as error:
-            if error.status == 400 and "took" in fields:  # Another master than the job's may run 1.5.
-                return await self._call(lease, route, {name: fields[name] for name in fields if name != "took"})
-            if error.code == "no_route":
-                return {"refused": "this master does not support durable functions; upgrade all masters to 1.2"}
             return _STALE if error.code == "stale_attempt" or error.status == 401 else {"refused": str(error)}
         except LeaseExpired:
             return _STALE

@@ -156,7 +156,6 @@ class Lease:
         self._in_fetch: list[Document] = []  # the reports in the current fetch
         self._all_finished = asyncio.Event()
         self._draining = self._lingering = False
-        self._reports_overdue = True  # until a 1.1.0 master rejects the fields
         self._deadline: asyncio.TimerHandle | None = None
 
     async def run(self) -> None:
@@ -191,7 +190,7 @@ class Lease:
         return job_id in self._held
 
     async def share_journal_call(self, route: str, body: Document) -> Document | None:
-        """Like `JournalQueue.share`, if the job's master supports batches."""
+        """Like `JournalQueue.share`, if the job may share requests."""
         job = self._held.get(body["job"])
         return await self._journal_queue.share(route, body) if job and job.get("journal_calls") else None
 
@@ -222,8 +221,7 @@ class Lease:
 
     def _queue_report(self, report: Document) -> None:
         if report["id"] in self._held:
-            warning = self._stream_sender.release(report["id"])
-            if warning and self._held[report["id"]].get("durable"):  # A 1.2 master has no field for warnings.
+            if warning := self._stream_sender.release(report["id"]):
                 report = _with_stream_warning(report, warning)
             self._reports.append(report)
             if not self._lingering:
@@ -274,18 +272,16 @@ class Lease:
 
     async def _heartbeats(self, caller: Caller, *others: Caller) -> None:
         sent, lent, with_output, has_substitute = 0.0, 0, True, False
-        with_overdue, overdue = True, list[Document]()
         timeout = self._ttl / 3
         first_timeout = min(timeout, _FAILOVER_TIMEOUT) if len(self._transport.masters) > 1 else timeout
 
         def body() -> Document:
-            nonlocal sent, lent, overdue
+            nonlocal sent, lent
             sent, lent = time.monotonic(), self._pool.lent_slots
             self._has_news.clear()
             progress = list(self._pool.progress.values())[:400]
             fields = {"draining": self._draining, "lent": lent, "progress": progress}
-            overdue = self._pool.overdue() if with_overdue else []
-            if overdue:
+            if overdue := self._pool.overdue():
                 fields["overdue"] = overdue
             return {**fields, "output": output} if with_output and (output := self._pool.live_output()) else fields
 
@@ -299,11 +295,7 @@ class Lease:
                     "POST", self._path + "/heartbeat", body, timeout, first_timeout, handles_size_limit=with_output
                 )
             except APIError as error:
-                if error.status == 400 and overdue:
-                    self._reports_overdue = with_overdue = False
-                    self._has_news.set()
-                    continue
-                if error.status not in (400, 413) or not with_output:
+                if error.status != 413 or not with_output:
                     raise
                 log.info("output appears only when a task ends, because the master has rejected it: %s", error)
                 with_output = False
@@ -328,10 +320,9 @@ class Lease:
             held = self._held.keys() - {report["id"] for report in self._in_fetch}
             room = 0 if self._draining else max(0, self._slots + self._pool.lent_slots + _PREFETCH - len(held))
             fields = {"held": list(held), "stopping": list(self._stopping), "reports": self._in_fetch}
-            prefetch = {"reports_overdue": True} if reports_overdue else {}
             # The report of a stopping job does not end this fetch, which would keep counting its slot as busy.
             wait = 1 if self._stopping & held else _FETCH_WAIT
-            return {**fields, **prefetch, "max": room, "wait": 0 if is_busy else wait}
+            return {**fields, "reports_overdue": True, "max": room, "wait": 0 if is_busy else wait}
 
         def fetch() -> Awaitable[wire.Fetched]:
             path = self._path + "/fetch"
@@ -346,23 +337,19 @@ class Lease:
 
         with_reports = True  # until a fetch is rejected; only `_deliver` can find the report that is the cause
         while True:
-            has_warnings = any("warnings" in report for report in self._reports)  # `_deliver` handles their rejection.
-            takes_reports = with_reports and not self._draining and not has_warnings
+            takes_reports = with_reports and not self._draining
             self._in_fetch = self._take_reports(_MAX_FETCH_BYTES) if takes_reports else []
             # A worker with a backlog of short jobs polls, so that its reports can travel in the fetches.
             self._lingering = is_busy = bool(self._in_fetch) and not self._reports and self._pool.has_backlog
             if self._reports:
                 self._has_reports.set()
-            reports_overdue = self._reports_overdue
             try:
                 fetched = await fetch()
             except APIError as error:
-                if error.status == 400 and reports_overdue:
-                    self._reports_overdue = False
-                elif _is_proxy_limit(error) or (self._in_fetch and error.status in (400, 413, 422)):
-                    with_reports = False
-                else:
+                may_be_a_report = self._in_fetch and error.status in (400, 413, 422)
+                if not (may_be_a_report or _is_proxy_limit(error)):
                     raise
+                with_reports = False
                 self._reports[:0] = self._in_fetch
                 continue
             for report in self._in_fetch:
@@ -440,8 +427,6 @@ class Lease:
                 handles_size_limit=can_shrink,
             )
         except APIError as error:
-            if 'unknown field "warnings"' in str(error):  # The master is older than 1.4.0.
-                return await self._deliver(caller, [_without_warning_codes(report) for report in batch])
             has_results = any("result" in report for report in batch)
             if error.status in (401, 403) or not (has_results or _is_proxy_limit(error)):
                 raise
@@ -501,14 +486,6 @@ def _with_stream_warning(report: Document, message: str) -> Document:
         warnings.add(each["code"], each["message"])
     warnings.add(WARNING_CODE, message)
     return {**report, "warnings": [{"code": code, "message": text} for code, text in warnings.listed()]}
-
-
-def _without_warning_codes(report: Document) -> Document:
-    """Return a report that has its warnings as one string."""
-    plain = {name: value for name, value in report.items() if name != "warnings"}
-    if warnings := report.get("warnings"):
-        plain["warning"] = "; ".join(each["message"] for each in warnings)
-    return plain
 
 
 def _size(report: Document) -> int:

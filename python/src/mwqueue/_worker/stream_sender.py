@@ -188,7 +188,5 @@ def _resolve(future: asyncio.Future[None]) -> None:
 
 
 def _describe(refusal: APIError) -> str:
-    if refusal.code == "no_route":
-        return "emitted values were dropped, because the master does not support streams; upgrade the masters to 1.6"
     remedy = "; raise its limit for request bodies to 1 MiB" if refusal.status == 413 and not refusal.code else ""
     return f"the stream has a gap, because emitted values were rejected: {refusal}{remedy}"

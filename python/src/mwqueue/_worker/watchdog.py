@@ -84,7 +84,7 @@ def _expire(transport: Transport, instance: str) -> None:
                 return
         except Interrupted:
             time.sleep(0.05)
-        except Error:  # The lease has ended, or the master lacks the route and lets the lease time out.
+        except Error:  # The lease has ended, or it will time out.
             return
 
 

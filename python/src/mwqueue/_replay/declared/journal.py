@@ -60,8 +60,6 @@ class DeclaredJournal(Journal):
 
     def load(self) -> Future[Document]:
         """Request the stored entries. Pass the reply to `index`."""
-        if not self._job.get("durable"):
-            raise self.refuse("a function with durable=True needs mw 1.3: upgrade the masters")
         if "index" in self._job:
             raise self.refuse("a function with durable=True cannot run in a job array; use submit_all instead of map")
         return self._exchange("journal", {"durable": True})

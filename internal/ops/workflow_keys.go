@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/mwqueue/mw/internal/policy/workflow"
@@ -14,7 +13,7 @@ import (
 )
 
 // SubmitExpanded submits a workflow after [workflow.ExpandKeys]. The "written" parameter is the result of
-// [workflow.Keys] before the expansion. Version 1.1.0 stores keys as written, so such a key stays in effect
+// [workflow.Keys] before the expansion. Release 1.1.0 has stored keys as written, so such a key stays in effect
 // while a task with the same values of its parameters holds it.
 func SubmitExpanded(ctx context.Context, q Queue, spec task.Spec, written []string) (WorkflowRef, error) {
 	keys := workflow.Keys(spec)
@@ -69,10 +68,4 @@ func paramsOfHolder(ctx context.Context, q Queue, key string) (params map[string
 		return t.Spec.Workflow.Params, true, nil
 	}
 	return t.Spec.Env, true, nil
-}
-
-// stoppedAtConflict reports whether a conflict comes from a master before 1.5.0. Such a master sends the first of the
-// conflicting files, and stops at the second.
-func stoppedAtConflict(err error) bool {
-	return strings.HasSuffix(err.Error(), ": each element needs its own directory")
 }

@@ -1,0 +1,88 @@
+"""Clients and workers refuse a master that is older than 1.6.0."""
+
+import contextlib
+import http.server
+import json
+import os
+import subprocess
+import sys
+import threading
+import uuid
+from pathlib import Path
+
+import pytest
+from support import PATIENCE
+
+import mwqueue as mw
+
+SUPPORTED = 200, "application/json", "{}"
+PROXY_PAGE = 404, "text/html", "<html>not found</html>"
+BAD_GATEWAY = 502, "text/html", "<html>bad gateway</html>"
+REMEDY = "older than mw 1.6.0, which this client needs: upgrade the masters first"
+
+
+def problem(status, code):
+    document = {"type": f"urn:mw:problem:{code}", "status": status, "code": code, "detail": code}
+    return 207, "application/problem+json", json.dumps(document)
+
+
+OLD = problem(404, "no_route")
+
+
+@contextlib.contextmanager
+def master(*checks):
+    """Yield a URL that answers the version checks with the given responses, and its requests. The last one repeats."""
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            is_check = self.path.endswith("/v1/sign-in")
+            status, media_type, body = checks[min(requests.count("check"), len(checks) - 1)] if is_check else SUPPORTED
+            requests.append("check" if is_check else "call")
+            self.send_response_only(status)
+            self.send_header("Content-Type", media_type)
+            self.end_headers()
+            self.wfile.write(body.encode())
+
+    requests = []
+    with http.server.HTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, args=(0.01,)).start()
+        try:
+            # The process remembers each accepted URL, and another test may have had the same port.
+            yield f"http://127.0.0.1:{server.server_port}/{uuid.uuid4().hex}", requests
+        finally:
+            server.shutdown()
+
+
+def call(url):
+    with mw.Client(url, "token") as client:
+        return client.request("GET", "/v1/whoami")
+
+
+@pytest.mark.parametrize("check", [SUPPORTED, PROXY_PAGE, problem(500, "internal")])
+def test_a_process_checks_each_url_once(check):
+    with master(check) as (url, requests):
+        assert call(url) == call(url) == {}
+    assert requests == ["check", "call", "call"]
+
+
+def test_an_old_master_gets_no_call_until_it_is_upgraded():
+    with master(BAD_GATEWAY, OLD, SUPPORTED) as (url, requests):
+        with pytest.raises(mw.ConfigError, match=REMEDY):
+            call(url)
+        assert requests == ["check", "check"]
+        assert call(url) == {}
+
+
+def test_a_url_that_ends_with_v1_is_not_taken_for_an_old_master():
+    with master(OLD) as (url, requests):
+        call(url + "/v1")
+    assert requests == ["check", "call"]
+
+
+def test_a_worker_exits_with_the_remedy():
+    with master(OLD) as (url, _):
+        env = os.environ | {"MW_URL": url, "MW_TOKEN": "token", "PYTHONPATH": str(Path(mw.__file__).parents[1])}
+        command = [sys.executable, "-m", "mwqueue", "worker", "tasks", "-c1"]
+        done = subprocess.run(command, env=env, cwd=Path(__file__).parent, capture_output=True, timeout=PATIENCE)
+    assert done.returncode == 1
+    assert REMEDY in done.stderr.decode()
