@@ -124,7 +124,7 @@ func (c *candidate) serveQueries(l *direct.Listener) (stop func()) {
 	mux.HandleFunc("GET /retries", c.retryCoverage)
 	mux.HandleFunc("GET /ends", c.findEnds)
 	mux.HandleFunc("GET /match", c.matchTasks)
-	mux.HandleFunc("GET /board", c.m.apiBoard) // the web UI of a standby master reads this route
+	mux.HandleFunc("GET /board", c.m.apiBoard)
 	mux.HandleFunc("GET "+machine.Path, func(w http.ResponseWriter, _ *http.Request) {
 		_ = json.NewEncoder(w).Encode(machine.Report{
 			Machine: machine.Here(""), Version: c.m.cfg.Version, Watchers: new(l.Watchers()),

@@ -18,7 +18,7 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// apacheRecordFile is the name of the [apacheRecord] in mw's data directory. Older releases ignore it.
+// apacheRecordFile is the name of the [apacheRecord] in mw's data directory.
 const apacheRecordFile = "APACHE"
 
 // An apacheRecord states how much of Apache ZooKeeper's history a data directory has taken over. It lets

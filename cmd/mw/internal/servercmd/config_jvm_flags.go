@@ -24,8 +24,7 @@ import (
 var jvmVariables = []string{"JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "JAVA_OPTS", "KAFKA_OPTS", "SERVER_JVMFLAGS", "JVMFLAGS"}
 
 // configWithUsableJVMFlags is like [settings.load], but ignores each optional JVM flag that would
-// prevent the start, with a warning. Release 1.2.0 ignores these flags, and a server that starts with
-// that release must start with this release too, unless [settings.checkRestrictions] objects.
+// prevent the start, with a warning. The server then starts, unless [settings.checkRestrictions] objects.
 func configWithUsableJVMFlags(c *cli.Context) (*settings, zkserver.Config, error) {
 	s := new(settings)
 	cfg, err := s.load(c)
@@ -110,8 +109,8 @@ func (s *settings) jvmNotices() (lines []string) {
 	return lines
 }
 
-// limitMaxBufferFlag lowers an ensemble member's jute.maxbuffer if a JVM flag sets it. A member with
-// release 1.2.0 ignores the flag, and fails on a request that does not fit into its log segments.
+// limitMaxBufferFlag lowers an ensemble member's jute.maxbuffer if a JVM flag sets it. A member that
+// does not apply the flag fails on a request that does not fit into its log segments.
 func (s *settings) limitMaxBufferFlag() {
 	const key = "jute.maxbuffer"
 	segment := min(max(cmp.Or(s.PreAllocBytes, defaultSegment), minSegment), defaultSegment)

@@ -149,8 +149,8 @@ func eventSubject(e submit.Event) string {
 	return cmp.Or(string(e.Task), e.Worker)
 }
 
-// takenNames returns the first tasks and elements that were taken from a dead worker. If a master of 1.4.0 or older has
-// recorded only the positions of a range, it returns the range's array.
+// takenNames returns the first tasks and elements that were taken from a dead worker. An event of 1.4.0 or older has
+// only the positions of a range, so the result is then the range's array.
 func takenNames(e submit.Event) string {
 	names := strings.Split(e.FirstTasks, ",")
 	for i, name := range names {
