@@ -1398,7 +1398,6 @@ export interface OpsDetails {
 }
 
 export interface OpsDrainResult {
-  "ignores_deadline"?: boolean;
   "instance": string;
   "tasks": number;
 }
@@ -2022,7 +2021,7 @@ export interface SubmitFullError {
   "bytes"?: boolean;
   "limit": number;
   "name"?: string;
-  "scope": "cluster" | "queue" | "owner" | "keys" | "children";
+  "scope": string;
   "waiting": number;
   "wanted": number;
 }

@@ -716,7 +716,7 @@ export interface SubmitFullError {
   "bytes"?: boolean;
   "limit": number;
   "name"?: string;
-  "scope": "cluster" | "queue" | "owner" | "keys" | "children";
+  "scope": string;
   "waiting": number;
   "wanted": number;
 }

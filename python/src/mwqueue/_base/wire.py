@@ -385,7 +385,7 @@ SubmitFullError = TypedDict("SubmitFullError", {
     "bytes": NotRequired['bool'],
     "limit": 'int',
     "name": NotRequired['str'],
-    "scope": 'Literal["cluster", "queue", "owner", "keys", "children"]',
+    "scope": 'str',
     "waiting": 'int',
     "wanted": 'int',
 })
