@@ -6,7 +6,7 @@ import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { json } from "node:stream/consumers";
 import { test, type TestContext } from "node:test";
-import { Client, declareTask, defineTask, PermanentError, UnavailableError, Worker } from "mwqueue";
+import { Client, declareTask, defineTask, PermanentError, UnavailableError } from "mwqueue";
 import { z } from "zod";
 import { cluster, mw, serve } from "./support/dev_cluster.js";
 import { eventually, packageRoot, reservedAddress, run, scratch } from "./support/processes.js";

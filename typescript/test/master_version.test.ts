@@ -8,7 +8,8 @@ import { Client, defineTask, Worker } from "mwqueue";
 import type { Page } from "./support/proxy.js";
 
 function problem(status: number, code: string): Page {
-  return { status: 207, type: "application/problem+json", body: JSON.stringify({ type: `urn:mw:problem:${code}`, status, code }) };
+  const body = JSON.stringify({ type: `urn:mw:problem:${code}`, status, code });
+  return { status: 207, type: "application/problem+json", body };
 }
 
 const supported = { status: 200, type: "application/json", body: "{}" };

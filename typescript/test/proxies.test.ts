@@ -169,7 +169,8 @@ test("a refused report blocks no other report", async (t) => {
 
 test("an outage of the proxy fails the submits of a batch together", async (t) => {
   let loneRequests = 0;
-  const proxy = await startProxy(cluster.env.MW_URL, (_, body) => {
+  const proxy = await startProxy(cluster.env.MW_URL, (path, body) => {
+    if (path !== "/v1/tasks") return undefined;
     const tasks = JSON.parse(body) as { run: number }[];
     if (tasks.length > 1) return { status: 404, body: "" };
     if (tasks[0]?.run !== 0) loneRequests++;

@@ -3,7 +3,6 @@ import { hasCode } from "../errors.js";
 import type * as wire from "../generated/wire.js";
 import type { WaitOptions } from "../http/abort.js";
 import type { Request } from "../http/masters.js";
-import type { Transport } from "../http/transport.js";
 import { decode, encode, type JsonOnly } from "../values/json.js";
 import { checkNames } from "../values/options.js";
 import { type Connection, taskPath } from "./connection.js";
