@@ -138,6 +138,8 @@ def delay_first_request(proxy, second):
     routes = []
 
     def hold(route, body):
+        if route == "sign-in":  # the version check
+            return None
         routes.append(route)
         return second if len(routes) > 1 else time.sleep(1.3)
 
@@ -177,7 +179,7 @@ def test_a_success_of_the_second_request_overrides_an_error_of_the_first(proxy, 
     positions, both_sent = itertools.count(), threading.Barrier(2)
 
     def hold(route, body):
-        position = next(positions)
+        position = next(positions) if route == "tasks" else None
         if route == "tasks":
             both_sent.wait(PATIENCE)
         return (429, "application/problem+json", b'{"status": 429, "code": "full"}') if position == 0 else None

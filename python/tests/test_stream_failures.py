@@ -46,6 +46,10 @@ def scripted_stream(*responses, retry_for=PATIENCE):
 
     class Handler(http.server.BaseHTTPRequestHandler):
         def do_GET(self):
+            if self.path == "/v1/sign-in":  # the version check
+                self.send_response_only(200)
+                self.end_headers()
+                return
             queries.append(self.path.partition("?")[2])
             self.send_response_only(200)
             self.send_header("Content-Type", "text/event-stream")
