@@ -10,6 +10,9 @@ import (
 	"github.com/mwqueue/mw/internal/api"
 )
 
+// ErrOldMaster means that the master's release is too old for this client. The request was not sent.
+var ErrOldMaster = errors.New("older than mw 1.6.0, which this client needs: upgrade the masters first")
+
 // checkVersion returns an error if the master at a URL is too old. It requests a route that needs no token, and that
 // masters have since 1.6.0. A version string would not do, because an embedded master can lack it.
 //
@@ -38,7 +41,7 @@ func (c *Client) checkVersion(ctx context.Context, base string) error {
 	case err != nil:
 		return &outage{err, false}
 	case p != nil && errors.Is(p, api.ErrNoRoute):
-		return fmt.Errorf("the master at %s is older than mw 1.6.0, which this client needs: upgrade the masters first", base)
+		return fmt.Errorf("the master at %s is %w", base, ErrOldMaster)
 	case p == nil && isOutageStatus(reply.StatusCode):
 		return &outage{foreignOutage(request, reply), false}
 	case reply.StatusCode == http.StatusOK && reply.Header.Get("Content-Type") == api.MediaJSON:

@@ -77,7 +77,7 @@ func TestClientRefusesOnlyOldMasters(t *testing.T) {
 					continue
 				}
 				refusals++
-				if !strings.Contains(err.Error(), "upgrade the masters first") || errors.Is(err, coordinator.ErrUnknownOutcome) {
+				if !errors.Is(err, ErrOldMaster) || errors.Is(err, coordinator.ErrUnknownOutcome) {
 					t.Errorf("%s: %v", tt.name, err)
 				}
 			}

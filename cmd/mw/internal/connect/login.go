@@ -205,7 +205,7 @@ func whoAmI(c *cli.Context, api *client.Client, l Login) (auth.Token, error) {
 		return token, &cmdline.Failure{Err: err, Code: cmdline.ExitNoServer, Hint: "pass the CA's certificate with --tls-ca, and use a host name that is in the master's certificate"}
 	}
 	switch {
-	case err == nil || c.Context.Err() != nil || errors.Is(err, auth.ErrUnauthenticated):
+	case err == nil || c.Context.Err() != nil || errors.Is(err, auth.ErrUnauthenticated) || errors.Is(err, client.ErrOldMaster):
 		return token, err
 	case errors.Is(err, coordinator.ErrNoServer):
 		return token, &cmdline.Failure{Err: err, Code: cmdline.ExitNoServer, Hint: "the master is running, but cannot reach its servers"}
