@@ -2021,7 +2021,7 @@ export interface SubmitFullError {
   "bytes"?: boolean;
   "limit": number;
   "name"?: string;
-  "scope": string;
+  "scope": "cluster" | "queue" | "owner" | "keys" | "children";
   "waiting": number;
   "wanted": number;
 }

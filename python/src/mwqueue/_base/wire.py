@@ -385,7 +385,7 @@ SubmitFullError = TypedDict("SubmitFullError", {
     "bytes": NotRequired['bool'],
     "limit": 'int',
     "name": NotRequired['str'],
-    "scope": 'str',
+    "scope": 'Literal["cluster", "queue", "owner", "keys", "children"]',
     "waiting": 'int',
     "wanted": 'int',
 })
