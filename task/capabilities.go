@@ -24,7 +24,7 @@ var otherCapabilities = [...]string{
 	WordDrain, WordSchedule, WordAfterRetries, ControlEdit, records.BulkCapability, limits.BacklogCapability,
 	records.PayloadListCapability, notation.CronCapability, limits.OwnerCapability, limits.PolicyCapability, records.LeaseCapability,
 	records.PreemptionCapability,
-	"declare_dead", // see package inventory
+	"declare_dead", // clients of 1.6.0 require it of the master
 	records.PauseCapability, records.CancelTree,
 	records.MissedAllCapability,
 	"messages", "durable", // see package journal

@@ -13,9 +13,6 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// DeclarationCapability is the capability of masters to release the tasks of an instance that was declared dead.
-const DeclarationCapability = "declare_dead"
-
 // immediately is the drain deadline of a declaration. A deadline of 0 would mean none.
 const immediately = task.Duration(time.Millisecond)
 
