@@ -58,9 +58,6 @@ var (
 	// ErrNoValue means that a journal lacks an entry, or that the entry has no outcome with a value.
 	ErrNoValue = errors.New("no stored value")
 
-	// ErrOldMaster rejects a declared function in a cluster whose master would not wake it.
-	ErrOldMaster = Refusef("a function that is declared durable needs mw 1.3: upgrade the masters")
-
 	// ErrUndeclared rejects an undeclared function whose journal began with the declaration.
 	ErrUndeclared = Refusef(`the journal belongs to a function that is declared durable, but this worker's code lacks ` +
 		`the declaration: deploy it, and continue with "mw resume"`)
