@@ -51,8 +51,12 @@ demo: build-dev ## run commands while workers are scaled and killed and the mast
 test: build-dev ## run every test except TestLong… and TestInterop…; needs only Go; PKG=./master/... selects packages
 	$(TEST) -skip '^Test(Long|Interop)' $(call matching,^func (Test|Example|Fuzz),^func Test(Long|Interop|Main\b))
 
+# The SQLite driver compiles much faster without optimization.
+QUICK_SQLITE := -gcflags='modernc.org/...=-N -l -dwarf=false'
+
 long: build ## run the slow tests, TestLong…, except the whole fault axis, which "make test" samples
 	$(TEST) -run '^TestLong' -skip '^TestLongFaults$$' $(call matching,^func TestLong)
+	cd internal/testing/outboxtest/databases && MW_BINARY=$(CURDIR)/bin/mw $(TEST) -count=1 $(QUICK_SQLITE) -run '^TestReleasedTable' .
 
 # The subject of these packages is concurrency: sessions, connections, event loops, batching and process supervision.
 CONCURRENT := ./coordinator/... ./master ./worker/... ./submit ./zkserver ./zkserver/ensemble/... ./zkserver/client \
@@ -76,11 +80,10 @@ test-typescript: build-dev ## lint, type-check and test the Node.js package; nee
 	$(if $(FLAGS),,$(LEDGER)=typescript)
 	$(if $(FLAGS),,$(LIBRARY_FAULTS)=typescript)
 
-# The SQLite driver compiles much faster without optimization.
 test-abilities: build-dev ## test docs/reference/libraries.md, and traces with the oldest and newest SDK; needs npm and micromamba; e.g. FLAGS='-run /Python'
 	cd typescript && { [ node_modules/.package-lock.json -nt package-lock.json ] || npm ci --ignore-scripts --no-audit --no-fund; }
 	cd typescript && node prepare.js && node_modules/.bin/tsc --project tsconfig.test.json
-	cd internal/testing/abilities && $(TEST) -count=1 -gcflags='modernc.org/...=-N -l -dwarf=false' $(FLAGS) .
+	cd internal/testing/abilities && $(TEST) -count=1 $(QUICK_SQLITE) $(FLAGS) .
 	cd internal/testing/oldotel && $(TEST) -count=1 $(FLAGS) .
 
 nightly: build-dev ## run the whole fault axis, the oldest Python, the race detector on all packages, and the previous release
