@@ -10,7 +10,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/records/secret"
 	"github.com/mwqueue/mw/internal/security/direct"
 	"github.com/mwqueue/mw/internal/store/inventory"
@@ -138,8 +137,7 @@ func (w *Worker) restoreLaunch(a *attempt, s *savedAttempt, cmd *guard.Command) 
 	}
 	if len(s.Inputs)+len(s.InputRemovals) > 0 && l.scratch != nil && l.scratch.isInPlace() {
 		if root, err := os.OpenRoot(s.Dir); err == nil { // The command may have removed its directory.
-			warnings := warning.ListOrText(s.InputWarnings, s.InputWarning)
-			l.inputs = &placedInputs{root, s.Inputs, s.InputStats, warnings, s.InputOrigins, s.InputRemovals}
+			l.inputs = &placedInputs{root, s.Inputs, s.InputStats, s.InputWarnings, s.InputOrigins, s.InputRemovals}
 		}
 	}
 	if s.Socket != 0 {

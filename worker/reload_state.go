@@ -9,7 +9,6 @@ import (
 	"github.com/mwqueue/mw/internal/launch/container"
 	"github.com/mwqueue/mw/internal/launch/parent"
 	"github.com/mwqueue/mw/internal/launch/step"
-	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/sys/handover"
 	"github.com/mwqueue/mw/internal/sys/proc"
 	"github.com/mwqueue/mw/task"
@@ -76,7 +75,6 @@ type savedAttempt struct {
 	InputOrigins               []fileOrigin
 	InputRemovals              []removal
 	InputWarnings              []task.Warning
-	InputWarning               string // the same warnings, for releases up to 1.3.0
 	Socket                     handover.FD
 	SocketPath                 string
 	Cgroup                     *cgroup.Group
@@ -162,7 +160,7 @@ func (c *runningCommand) save(h *handover.Handover) (s savedAttempt, ok bool) {
 	}
 	if l.inputs != nil {
 		s.Inputs, s.InputStats = l.inputs.entries, l.inputs.stats
-		s.InputWarnings, s.InputWarning = l.inputs.warnings, warning.Text(l.inputs.warnings)
+		s.InputWarnings = l.inputs.warnings
 		s.InputOrigins = l.inputs.origins
 		s.InputRemovals = l.inputs.removed
 	}
