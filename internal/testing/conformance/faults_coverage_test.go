@@ -23,7 +23,7 @@ var faultedTypes = []struct {
 		Select Elements ElementCounts ElementFailures ElementValue ElementResults ElementRows MergedResults
 		ElementOutputs LiveOutput FollowElements WaitElements Steps Journal JournalValue PublishedState Stream
 		StoreHealth BlobStore VerifyStore MissingInputs ReadFiles ElementFiles
-		Summary Servers Leads Masters Monitor Workers Nodes Usage Queues Limits Owners Audit
+		Summary Servers Leads Monitor Workers Nodes Usage Queues Limits Owners Audit
 		Schedules Schedule Secrets AllSecrets WebhookHosts WebhookDeliveries`},
 	{"Tokens", reflect.TypeFor[auth.Tokens](), "Tokens"},
 	{"Registry", reflect.TypeFor[*enroll.Registry](), "Connect Sessions Close Hosts Tokens Assigned UnlistedWorkers AccountMode IsUnused"},
