@@ -86,9 +86,9 @@ test-abilities: build-dev ## test docs/reference/libraries.md, and traces with t
 	cd internal/testing/abilities && $(TEST) -count=1 $(QUICK_SQLITE) $(FLAGS) .
 	cd internal/testing/oldotel && $(TEST) -count=1 $(FLAGS) .
 
-nightly: build-dev ## run the whole fault axis, the oldest Python, the race detector on all packages, and the previous release
-	$(TEST) -run '^TestLongFaults$$' ./internal/testing/conformance
+nightly: build-dev ## run the oldest Python, the whole fault axis, the race detector on all packages, and the previous release
 	python/test.sh --oldest
+	$(TEST) -run '^TestLongFaults$$' ./internal/testing/conformance
 	$(MAKE) race PKG=./...
 	$(MAKE) interop AREA=PreviousRelease
 

@@ -13,7 +13,7 @@ import (
 
 // ErrNotUnderstood reports that the master lacks a capability that a task requires. Nothing was
 // submitted, because that master would run the task incorrectly. If no master is active, the check
-// applies to the most recent master.
+// applies to the most recent master, unless its release is too old to return.
 var ErrNotUnderstood = errors.New("submit: not supported by the master")
 
 // checkCapabilities verifies that the master supports the batch's requirements. It records the

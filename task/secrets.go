@@ -8,8 +8,8 @@ import (
 	"github.com/mwqueue/mw/internal/records/secret"
 )
 
-// usesSecrets reports whether the task or one of its hooks has secrets. Hooks count, because an
-// older worker would drop the secrets of a hook that it submits.
+// usesSecrets reports whether the task or one of its hooks has secrets. Hooks count, because the
+// task's worker submits them.
 func (s *Spec) usesSecrets() bool {
 	return s != nil && (len(s.Secrets) > 0 || s.OnSuccess.usesSecrets() || s.OnFailure.usesSecrets())
 }

@@ -92,8 +92,8 @@ func (s Spec) AwaitsItems() bool { return s.Array == nil && s.Source(EachItem) !
 // workflowVariables lists the environment variables that only workers with WordWorkflow set.
 var workflowVariables = []string{"MW_STEPS", "MW_WORKFLOW_ID", "MW_SCHEDULED_TIME"}
 
-// needsWorkflows reports whether the spec requires WordWorkflow. An ordinary step does not, so that
-// older workers can run it.
+// needsWorkflows reports whether the spec requires WordWorkflow. An ordinary step does not.
+// Stored key digests cover the requirements, so this rule must not change.
 func (s *Spec) needsWorkflows() bool {
 	if s.Version >= 2 {
 		return true

@@ -1,6 +1,7 @@
 // Command wordcount uses mw to count the words in Go's standard library, with one task per source
 // file. While the tasks run, it adds and removes workers, and kills a worker and the active master.
-// It exits with 0 only if every count is correct and was recorded once.
+// It exits with 0 only if every count is correct and was recorded once. It starts the processes with mw's
+// internal test support, so it builds only inside this repository.
 //
 //	go run ./examples/wordcount -mw bin/mw
 package main

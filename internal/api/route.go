@@ -107,7 +107,7 @@ type Route struct {
 	MaxBody int64  // the maximum size of the request's body; default: [DefaultMaxBody]
 }
 
-// An Audience is a front end that has routes of its own. Those routes stay compatible like all others.
+// An Audience is a front end that has routes of its own. The previous release's front ends must keep working with them.
 type Audience string
 
 // These are the audiences.

@@ -85,7 +85,7 @@ type EntryRequest struct {
 	journal.Failure
 	Value   Result   `json:"value,omitempty" doc:"A step's result: text, bytes in base64, or any other JSON value. At most 16 MiB. For a state, JSON text of at most 64 KiB."`
 	Seconds *float64 `json:"seconds,omitempty" doc:"The duration of a sleep, the optional timeout of a receive, or the backoff of a step."`
-	Sent    []string `json:"sent,omitempty" doc:"Up to 500 digests of accepted messages, which a new entry stores. Send it only if the job has the field durable."`
+	Sent    []string `json:"sent,omitempty" doc:"Up to 500 digests of accepted messages, which a new entry stores."`
 
 	Took task.Duration `json:"took,omitzero" doc:"The run time of the step's try."`
 

@@ -75,7 +75,7 @@ func (d Direct) checkFirstRuns(ctx context.Context, ids ...task.ID) error {
 	return nil
 }
 
-// TaskWithKey returns the task that stands for an idempotency key. See [repair.Repairer.Representative].
+// TaskWithKey returns the task that stands for an idempotency key. See [submit.Repairer.Representative].
 func (d Direct) TaskWithKey(ctx context.Context, key string) (task.ID, error) {
 	id, err := d.client.TaskWithKey(ctx, key)
 	if err != nil {
@@ -85,7 +85,7 @@ func (d Direct) TaskWithKey(ctx context.Context, key string) (task.ID, error) {
 }
 
 // Distinct returns the tasks that match q, newest first, such that each piece of work appears once.
-// See [repair.Repairer.Distinct].
+// See [submit.Repairer.Distinct].
 func (d Direct) Distinct(ctx context.Context, q submit.Query) (ids []task.ID, err error) {
 	q.NoControl, q.Brief = true, true
 	return d.client.Repairer().Distinct(ctx, d.client.All(ctx, q))

@@ -6,8 +6,7 @@ import (
 )
 
 // CancelTree is the control verb of a bulk request that cancels its targets with their descendants. It is also the
-// capability of masters to execute such a request. It has its own verb so that an older master, which takes over
-// a stored request, refuses it instead of cancelling only the targets.
+// capability of masters to execute such a request.
 const CancelTree = "cancel_tree"
 
 // A treeRequest is the payload of a [CancelTree] request. P is the type of the sender's permission.

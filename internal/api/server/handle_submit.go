@@ -84,7 +84,7 @@ func (c *call) parseStep(ctx context.Context, request api.TaskRequest, base task
 	if steps != nil && request.Join {
 		return m, nil, invalidf(`"join" is not allowed for the steps of a workflow`)
 	}
-	if hasUnusedShell(request) { // Version 1.1.0 accepts such a request.
+	if hasUnusedShell(request) {
 		c.w.Header().Set("Warning", `299 mw "shell has no effect on a task without a command line; send run as a string"`)
 	}
 	existing, within, err := ParseDependencies(request, steps)

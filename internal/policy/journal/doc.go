@@ -75,7 +75,7 @@
 // "idempotency_key". If "waiting" is true, the job is continuing after a suspension: outside of steps, reuse failed
 // children instead of replacing them. If the response has "declared" but not "legacy", fail permanently.
 //
-// If the job has "durable", add "sent" to a step's result or a wait: up to 500 digests of accepted messages that no
+// Add "sent" to a step's result or a wait: up to 500 digests of accepted messages that no
 // entry lists yet. A digest has 32 characters, and covers the recipient, the topic, the key and the value. If a send
 // fails with "no_task" and an entry lists its digest, treat the send as accepted.
 package journal

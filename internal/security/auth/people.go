@@ -18,8 +18,7 @@ import (
 // This file keeps the tokens of people who use single sign-on.
 //
 // A person has one token, which never expires, so the person's tasks keep their rights. Each sign-in adds a secret that
-// does expire. The record's own hash belongs to no secret. A master up to 1.5.0 therefore rejects all of the person's
-// secrets, but accepts the attempt tokens of the person's tasks.
+// does expire. The record's own hash belongs to no secret.
 
 const (
 	// SignInLifetime is how long the secret of a sign-in is valid.

@@ -205,7 +205,7 @@ func Covered(s task.Spec) task.Spec {
 	if s.HookOf != "" {
 		s = withoutEnding(s)
 	}
-	if s.Workflow != nil { // A master of version 1.2.0 drops this field before it verifies a plan.
+	if s.Workflow != nil { // The seals of stored plans do not cover this field.
 		w := *s.Workflow
 		w.Plan, s.Workflow = slices.Clone(w.Plan), &w
 		for i := range w.Plan {

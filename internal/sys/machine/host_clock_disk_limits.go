@@ -89,6 +89,7 @@ type Report struct {
 	RunAs string `json:"run_as,omitempty"`
 
 	// FollowsAccountMode is true if the cluster's account mode overrides RunAs for verified owners.
+	// Only the doctor of 1.6.0 reads it.
 	FollowsAccountMode bool `json:"follows_account_mode,omitempty"`
 
 	// LacksPrivateUmask is true if a worker was reloaded from a version that cannot set a command's umask.
