@@ -86,6 +86,7 @@ func TestInteropBrowserBackfill(t *testing.T) {
 	preview("2025-10-01", "2025-10-17")
 	p.use("Submit 17 runs")
 	p.reports("Submitted 17 runs")
+	p.until("the first page has all new runs", `textOf($('#runs tr:last-child .row-link')) === '2025-10-03 04:00:00 +02:00'`)
 	p.use("#runs: Next")
 	lists("#runs .row-link", "2025-10-02 04:00:00 +02:00", "2025-10-01 04:00:00 +02:00")
 	p.checkFaults()
