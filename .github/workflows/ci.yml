@@ -32,6 +32,7 @@ jobs:
     steps:
       - uses: actions/checkout@v7
         with:
+          fetch-depth: 0 # some tests read earlier releases
           persist-credentials: false
       - uses: ./.github/actions/setup
       - uses: ./.github/actions/cache
