@@ -23,6 +23,14 @@ func TestExistsRequiresReadPermission(t *testing.T) {
 		{"/open/unreadable", unreadable, wire.NoAuth, wire.NoAuth},
 		{"/members", members, wire.OK, wire.NoAuth},
 		{"/members/open", openACL, wire.OK, wire.OK},
+
+		{"/secrets", openACL, wire.OK, wire.OK}, // the root is not a task queue
+		{"/secrets/a", unreadable, wire.NoAuth, wire.NoAuth},
+		{"/queue", openACL, wire.OK, wire.OK},
+		{"/queue/access", members, wire.OK, wire.NoAuth},
+		{"/queue/secrets", members, wire.OK, wire.NoAuth},
+		{"/queue/secrets/a", unreadable, wire.OK, wire.NoAuth},
+		{"/queue/seal-key", unreadable, wire.NoAuth, wire.NoAuth},
 	} {
 		if r := member.do(wire.OpCreate, &wire.CreateRequest{Path: test.path, ACL: test.acl}, nil); r.Err != wire.OK {
 			t.Fatalf("create %s: %v", test.path, r.Err)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/sha1"
 	"encoding/base64"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -424,5 +425,21 @@ func rejectWrite(_ *view, _ *wire.Decoder, b []byte) ([]byte, wire.Code) {
 // stat returns the result of an exists request, which requires read permission (ZOOKEEPER-2590).
 func (v *view) stat(at string) (tree.Stat, error) {
 	_, stat, err := v.tree.Get(at, v.conn.ids)
+	if err == tree.ErrNoAuth && v.isListedSecret(at) {
+		return v.tree.Exists(at)
+	}
 	return stat, err
+}
+
+// isListedSecret reports whether the path is a shared secret of a task queue, in any chroot, in which the client has
+// a role. "mw secret ls" shows the modification times to roles that may not read the values.
+func (v *view) isListedSecret(at string) bool {
+	dir := path.Dir(at)
+	chroot := path.Dir(dir)
+	return path.Base(dir) == "secrets" && v.canRead(dir) && v.canRead(chroot) && v.canRead(path.Join(chroot, "access"))
+}
+
+func (v *view) canRead(at string) bool {
+	_, _, err := v.tree.Get(at, v.conn.ids)
+	return err == nil
 }
