@@ -35,13 +35,13 @@ var (
 
 // A Workflow is a set of named tasks. Their dependency fields can contain those names.
 type Workflow struct {
-	Version  int       `json:"version,omitempty" doc:"The version of the workflow's rules, as in a workflow file: 1 or 2. Default: 1."`
-	Defaults *Defaults `json:"defaults,omitempty" doc:"In version 2, the settings of all hooks, and of the steps that lack their own."`
+	Version  int       `json:"version,omitempty" doc:"Optional, as in a workflow file. 2 confirms the present meaning of the few forms that version 1 read differently."`
+	Defaults *Defaults `json:"defaults,omitempty" doc:"The settings of all hooks, and of the steps that lack their own."`
 
 	Name   string                 `json:"name,omitempty"` // The workflow's display name.
 	Key    string                 `json:"key,omitempty" doc:"The workflow's idempotency key. It overrides the header."`
 	Unique string                 `json:"unique,omitempty" doc:"An idempotency key that is in use only while the workflow is unfinished."`
-	Params map[string]Text        `json:"params,omitempty" doc:"Environment variables for all tasks and hooks. In any string of the workflow, $(mw.params.NAME) stands for a parameter."`
+	Params map[string]Text        `json:"params,omitempty" doc:"Environment variables for all tasks and hooks. Outside command lines and conditions, $(mw.params.NAME) stands for a parameter."`
 	Tasks  map[string]TaskRequest `json:"tasks"` // The steps, by name.
 
 	Description string `json:"description,omitempty" doc:"A comment for readers. It is not stored."`
@@ -51,7 +51,7 @@ type Workflow struct {
 
 	WaitTimeout Duration `json:"wait-timeout,omitempty" doc:"The time limit of the wait for the schedules in after. At the limit, the workflow expires."`
 
-	OptionalSecret map[string]Text `json:"optional-secret,omitempty" doc:"In version 2, like secret, but a variable stays unset if its secret does not exist."`
+	OptionalSecret map[string]Text `json:"optional-secret,omitempty" doc:"Like secret, but a variable stays unset if its secret does not exist."`
 
 	Debouncing
 	Lineage

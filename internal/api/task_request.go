@@ -14,7 +14,7 @@ import (
 // row of the option table that does not refer to the client's machine.
 type TaskRequest struct {
 	Run     json.RawMessage `json:"run,omitempty" doc:"A shell command line, or a list with a program and its arguments. With handler, the handler's argument, which can be any JSON value."`
-	Script  string          `json:"script,omitempty" doc:"A script, instead of run. It is not allowed in a workflow of version 2. A #! line selects the interpreter. A shell script stops at the first failing command."`
+	Script  string          `json:"script,omitempty" doc:"A script, instead of run. It is not allowed in a workflow. A #! line selects the interpreter. A shell script stops at the first failing command."`
 	Handler string          `json:"handler,omitempty" doc:"The name of a handler that workers have registered."`
 	Name    string          `json:"name,omitempty" doc:"A name for listings and filters."`
 	Label   map[string]Text `json:"label,omitempty" doc:"Free labels, which filters and handlers can read. They do not select workers."`
@@ -24,7 +24,7 @@ type TaskRequest struct {
 	Image   string          `json:"image,omitempty" doc:"The container image in which the command runs, such as python:3.13."`
 	Stdin   task.Stdin      `json:"stdin,omitempty" doc:"The command's standard input."`
 
-	OptionalSecret map[string]Text `json:"optional-secret,omitempty" doc:"In a workflow of version 2, like secret, but a variable stays unset if its secret does not exist."`
+	OptionalSecret map[string]Text `json:"optional-secret,omitempty" doc:"In a workflow, like secret, but a variable stays unset if its secret does not exist."`
 	Outputs        List            `json:"outputs,omitempty" doc:"The patterns of the files that the command keeps and passes on after a success. Each must match."`
 
 	Description string `json:"description,omitempty" doc:"A comment for readers. It is not stored."`
@@ -53,7 +53,7 @@ type TaskRequest struct {
 	SkipOn       List   `json:"skip-on,omitempty" doc:"In a workflow, skip the step if its command exits with one of these codes."`
 	AllowFailure bool   `json:"allow-failure,omitempty" doc:"In a workflow, a failure of this step neither skips its dependents nor fails the workflow."`
 	Finally      bool   `json:"finally,omitempty" doc:"In a workflow, run the step after all other steps, even after a failure, a cancellation or a timeout."`
-	Undoes       List   `json:"undoes,omitempty" doc:"In a workflow of version 2, the steps whose work this finally step reverses. It runs only if one of them has succeeded."`
+	Undoes       List   `json:"undoes,omitempty" doc:"In a workflow, the steps whose work this finally step reverses. It runs only if one of them has succeeded."`
 
 	Nodes  int             `json:"nodes,omitempty" doc:"The number of workers, each of which provides the requested resources."`
 	CPUs   Text            `json:"cpus,omitempty" doc:"The number of worker slots."`
@@ -91,7 +91,7 @@ type TaskRequest struct {
 
 	Array    List              `json:"array,omitempty" doc:"The element numbers of a job array, such as 1-1000 or 1,5,9-12."`
 	Values   []json.RawMessage `json:"values,omitempty" doc:"The values of a job array, one per element. Elements are numbered from 1. A value replaces {} in a command, or is a handler's argument. For a command, a value cannot be null, and a null field of a value is an empty argument."`
-	EachFrom ItemSource        `json:"each-from,omitzero" doc:"After this task has succeeded, run once for each item in its result: each line, or each entry of a JSON array. In a workflow of version 2, an object names the step and the format, which is lines by default."`
+	EachFrom ItemSource        `json:"each-from,omitzero" doc:"After this task has succeeded, run once for each item in its result: each line, or each entry of a JSON array. In a workflow, an object names the step and the format, which is lines by default."`
 	Jobs     int               `json:"jobs,omitempty" doc:"The maximum number of elements that run concurrently."`
 	MaxFails int               `json:"max-fails,omitempty" doc:"Cancel the remaining elements after this many have failed."`
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/condition"
 	"github.com/mwqueue/mw/internal/policy/retries"
+	"github.com/mwqueue/mw/internal/policy/unversioned"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/task"
 )
@@ -22,9 +23,7 @@ func (s *Server) routeWorkflows() {
 		if err != nil {
 			return api.SubmittedWorkflow{}, err
 		}
-		written := workflow.Keys(spec)
-		workflow.ExpandKeys(&spec)
-		created, err := c.submitExpanded(ctx, spec, in.Key, written)
+		created, err := c.submitWorkflow(ctx, api.Submission[task.Spec]{Key: in.Key, Body: spec})
 		out := api.SubmittedWorkflow{ID: created.ID, Tasks: make(map[string]ops.Ref)}
 		for i, ref := range created.Steps {
 			out.Tasks[spec.Workflow.Plan[i].Name] = ref
@@ -55,12 +54,13 @@ func (c *call) parseWorkflow(ctx context.Context, w api.Workflow, isScheduled bo
 	if err := checkBatch(len(w.Tasks)); err != nil {
 		return task.Spec{}, err
 	}
-	x, err := expandWorkflow(&w)
+	var x expansion
+	version, err := specVersion(c.r, w)
+	if version >= 2 {
+		x, err = expandWorkflow(&w)
+	}
 	if err != nil {
 		return task.Spec{}, invalid(err)
-	}
-	for _, text := range x.warnings {
-		c.warn(text)
 	}
 	names := slices.Sorted(maps.Keys(w.Tasks))
 	indexes := make(map[string]int, len(names))
@@ -69,7 +69,7 @@ func (c *call) parseWorkflow(ctx context.Context, w api.Workflow, isScheduled bo
 	}
 	plan := make([]task.Step, len(names))
 	for i, name := range names {
-		m, after, err := c.parseStep(ctx, w.Tasks[name], task.Spec{Version: x.version, ItemIn: x.itemIn[name]}, indexes)
+		m, after, err := c.parseStep(ctx, w.Tasks[name], task.Spec{Version: version, ItemIn: x.itemIn[name]}, indexes)
 		if err != nil {
 			return task.Spec{}, fmt.Errorf("%.80s: %w", name, err)
 		}
@@ -84,7 +84,7 @@ func (c *call) parseWorkflow(ctx context.Context, w api.Workflow, isScheduled bo
 		}
 		return isSchedule
 	})
-	m, _, err := c.parseStep(ctx, w.Options(), task.Spec{Version: x.version}, nil)
+	m, _, err := c.parseStep(ctx, w.Options(), task.Spec{Version: version}, nil)
 	if err != nil {
 		return task.Spec{}, err
 	}
@@ -94,12 +94,16 @@ func (c *call) parseWorkflow(ctx context.Context, w api.Workflow, isScheduled bo
 	if isScheduled {
 		spec.Workflow.Inserted = x.inserted
 	}
-	if x.version >= 2 {
+	var unconfirmed error
+	if version >= 2 && w.Version == 0 {
+		unconfirmed = unversioned.Check(spec, x.defaults, "")
+	}
+	if version >= 2 {
 		spec, err = workflow.PrepareVersion2(spec, x.defaults)
 	} else {
 		spec, err = workflow.Prepare(spec)
 	}
-	if err != nil {
+	if err := cmp.Or(err, unconfirmed); err != nil {
 		return spec, invalid(err)
 	}
 	return spec, nil
@@ -110,21 +114,16 @@ func (c *call) submitWorkflow(ctx context.Context, in api.Submission[task.Spec])
 	if spec.Workflow == nil {
 		return ops.WorkflowRef{}, invalidf(`the spec has no field "workflow"`)
 	}
-	return c.submitExpanded(ctx, spec, in.Key, workflow.Keys(spec))
-}
-
-// submitExpanded admits a workflow, and passes it to [ops.SubmitExpanded].
-func (c *call) submitExpanded(ctx context.Context, spec task.Spec, requestKey string, written []string) (ops.WorkflowRef, error) {
 	if err := c.admitSpec(ctx, &spec); err != nil {
 		return ops.WorkflowRef{}, err
 	}
-	spec.Key = cmp.Or(spec.Key, requestKey)
+	spec.Key = cmp.Or(spec.Key, in.Key)
 	if err := c.reserveKeys(spec.Key, len(spec.Workflow.Plan)); err != nil {
 		return ops.WorkflowRef{}, err
 	}
 	needsReceipt := c.keyExpires(spec) || slices.ContainsFunc(spec.Workflow.Plan, func(s task.Step) bool { return c.keyExpires(s.Spec) })
 	created, err := submitOnce(ctx, c, needsReceipt, func(ctx context.Context, out *ops.WorkflowRef) (_ effect, err error) {
-		*out, err = ops.SubmitExpanded(ctx, c.queue, spec, written)
+		*out, err = c.queue.SubmitWorkflow(ctx, spec)
 		return effectIf(isCreated(out.Ref), finalEffect), err
 	})
 	created.Joined = created.Joined || c.replayed
@@ -178,7 +177,6 @@ func (c *call) admitCorrection(ctx context.Context, b api.Repair) (*task.Spec, e
 		if err != nil {
 			return nil, err
 		}
-		workflow.ExpandKeys(&spec)
 		b.Spec = &spec
 	}
 	return b.Spec, c.admitSpec(ctx, b.Spec)

@@ -21,27 +21,13 @@ func TestKeyDigestsOfReleasedRequests(t *testing.T) {
 			`"on-failure":"echo $S","tasks":{"a":{"run":"#!/bin/bash\ntrue","dir":"/","secret":{"S":"S"},"on-failure":"echo $S"}}`},
 	} {
 		route, body := "POST /v1/"+tt.route, `{"key":"`+tt.key+`",`+tt.fields+`}`
-		f.expect(201, "task-", "alice", route, body)
-		f.expect(200, `"joined":true`, "alice", route, body)
+		f.expect(201, "task-", "alice", route, body, pythonHeaders(tt.key+"-1")...)
+		f.expect(200, `"joined":true`, "alice", route, body, pythonHeaders(tt.key+"-2")...)
 		data, _, err := s.Get(t.Context(), task.KeyPath("mw:owner:alice:"+tt.key))
 		if got := task.ParseKey(data).Spec; got != tt.digest {
 			t.Errorf("%s: the digest is %q (%v), want %s", tt.key, got, err, tt.digest)
 		}
 	}
-}
-
-// Version 1.1.0 stores keys without expanding their parameters, as a submitted spec does.
-func TestUnexpandedKeysStillMatch(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t)
-	plan := []task.Step{{Name: "a", Spec: task.Spec{Name: "a", Key: "step-$day", Handler: "echo"}}}
-	spec := task.Spec{Key: "load-$day", Workflow: &task.Workflow{Params: map[string]string{"day": "1"}, Plan: plan}}
-	old := must(f.client("alice").SubmitWorkflow(t.Context(), spec))
-	const route, tasks = "POST /v1/workflows", `"tasks":{"a":{"handler":"echo","key":"step-$day"}}}`
-	f.expect(200, string(old.ID), "alice", route, `{"key":"load-$day","params":{"day":"1"},`+tasks)
-	f.expect(201, string(old.Steps[0].ID), "alice", route, `{"params":{"day":"1"},`+tasks)
-	f.expect(201, "task-", "alice", route, `{"key":"load-$day","params":{"day":"2"},`+tasks)
-	must(f.client("alice").TaskWithKey(t.Context(), "step-2"))
 }
 
 // Version 1.1.0 appends no item to the command of a step with "each-from".

@@ -232,7 +232,7 @@ func TestLongRemoteDependenciesAndLargeValues(t *testing.T) {
 		t.Errorf("after a manual retry, the dependent received %q", got)
 	}
 
-	r := f.expect(201, "", "alice", "POST /v1/workflows", `{"tasks":{"list":{"handler":"list"},"pad":{"handler":"pad","each-from":"list"},"sum":{"handler":"lengths","after":"pad"}}}`)
+	r := f.expect(201, "", "alice", "POST /v1/workflows", `{"tasks":{"list":{"handler":"list"},"pad":{"handler":"pad","each-from":{"step":"list","format":"json"}},"sum":{"handler":"lengths","after":"pad"}}}`)
 	var workflow api.SubmittedWorkflow
 	must(0, json.Unmarshal([]byte(r.text), &workflow))
 	w.ended(api.Job{Task: workflow.ID}, "done")
@@ -241,7 +241,7 @@ func TestLongRemoteDependenciesAndLargeValues(t *testing.T) {
 	}
 
 	r = f.expect(201, "", "alice", "POST /v1/workflows", `{"timeout":"1h","tasks":{
-		"lint":{"script":"false\ntrue","allow-failure":true},
+		"lint":{"run":"false\ntrue","allow-failure":true},
 		"next":{"handler":"list","after":"lint"},
 		"clean":{"handler":"list","finally":true,"if":"steps.lint.state == 'failed'"}}}`)
 	must(0, json.Unmarshal([]byte(r.text), &workflow))
@@ -254,7 +254,7 @@ func TestRemoteStepKeepsTheWarningOfItsCondition(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	w := f.register(`{"name":"r","handlers":["remote"],"ttl":"1h"}`)
-	f.expect(201, "", "alice", "POST /v1/workflows", `{"tasks":{"migrate":{"handler":"remote","if":"'1.2' < '1.2-1'"}}}`)
+	f.expect(201, "", "alice", "POST /v1/workflows", `{"tasks":{"migrate":{"handler":"remote","if":"'1.2' < '1.2-1'"}}}`, pythonHeaders("call")...)
 	j := w.next()
 	w.report(j, `"outcome":"done"`)
 	w.ended(j, "done", "is true in text order")

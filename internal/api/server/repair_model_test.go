@@ -299,7 +299,7 @@ func TestCorrectionExpandsKeys(t *testing.T) {
 	plan := []task.Step{{Name: "a", Spec: task.Spec{Handler: "fail"}}}
 	run := must(alice.SubmitWorkflow(t.Context(), task.Spec{Workflow: &task.Workflow{Plan: plan}}))
 	must(alice.Wait(t.Context(), run.Ref))
-	const corrected = `{"params":{"day":"7"},"tasks":{"a":{"run":"true","unique":"load-$day"}}}`
+	const corrected = `{"params":{"day":"7"},"tasks":{"a":{"run":"true","unique":"load-$(mw.params.day)"}}}`
 	f.expect(200, `"as":{"id":"task-`, "alice", "POST /v1/tasks/resume", `{"ids":["`+string(run.ID)+`"],"workflow":`+corrected+`}`)
 	r := must(alice.WaitWithRetries(t.Context(), run.Ref))
 	if key := must(ops.Unwrap(f.server.queue).Steps(t.Context(), r.ID))[0].Spec.Key; !strings.HasSuffix(key, "load-7") {

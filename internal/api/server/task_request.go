@@ -29,12 +29,8 @@ func ParseSpec(r api.TaskRequest) (task.Spec, submit.Elements, error) {
 
 // parseRequest is like [ParseSpec]. The base has the fields that a workflow adds, such as its version.
 func parseRequest(r api.TaskRequest, base task.Spec) (spec task.Spec, _ submit.Elements, err error) {
-	switch {
-	case base.Version >= 2 && r.Script != "":
-		return spec, submit.Elements{}, errors.New(`version 2 has no "script": send the text as "run", and read an item from $MW_ITEM instead of $1; ` +
-			`with a #! line or "shell", the script needs its own "set -e"`)
-	case base.Version < 2 && r.EachFrom.Format != "":
-		return spec, submit.Elements{}, errors.New(`the format of "each-from" is only for workflows of version 2`)
+	if base.Version < 2 && r.EachFrom.Format != "" {
+		return spec, submit.Elements{}, errors.New(`the format of "each-from" is only for workflows`)
 	}
 	in := requestOptions(&r)
 	base.ItemFormat = r.EachFrom.Format

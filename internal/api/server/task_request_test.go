@@ -101,9 +101,8 @@ func TestParamsAreExpandedInEveryString(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	inserted, warnings, err := expandParams(&got)
-	if report := fmt.Sprint(inserted, len(warnings), err, warnings); !strings.HasPrefix(report, "[day] 1 <nil> [a: env: $day") {
-		t.Errorf("expandParams = %s", report)
+	if e, err := expandWorkflow(&got); err != nil || fmt.Sprint(e.inserted) != "[day]" {
+		t.Errorf("expandWorkflow inserts %v, %v", e.inserted, err)
 	}
 	gotJSON, _ := json.Marshal(got)
 	if wantJSON, _ := json.Marshal(want); string(gotJSON) != string(wantJSON) {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"reflect"
@@ -18,28 +17,17 @@ import (
 
 // An expansion holds what [expandWorkflow] has found in a request.
 type expansion struct {
-	version  int      // as in a spec
-	inserted []string // see task.Workflow.Inserted
-	warnings []string
+	inserted []string            // see task.Workflow.Inserted
 	itemIn   map[string][]string // by step; see task.Spec.ItemIn
 	defaults workflow.HookDefaults
 }
 
 // expandWorkflow inserts the parameters into a workflow's fields and steps, and applies its defaults.
 func expandWorkflow(w *api.Workflow) (e expansion, err error) {
-	switch {
-	case w.Version < 0 || w.Version > 2:
-		return e, fmt.Errorf(`"version" is %d, but this master supports only 1 and 2`, w.Version)
-	case w.Version < 2 && w.Defaults != nil:
-		return e, errors.New(`"defaults" is only for workflows of version 2`)
-	case w.Version < 2:
-		e.inserted, e.warnings, err = expandParams(w)
-		return e, err
-	}
 	x, defaults := &option.ParamExpander{Params: texts(w.Params)}, *cmp.Or(w.Defaults, new(api.Defaults))
 	in := x.Inserter(false)
 	insertIntoFields(in, reflect.ValueOf(w).Elem())
-	e = expansion{version: w.Version, itemIn: make(map[string][]string)}
+	e = expansion{itemIn: make(map[string][]string)}
 	e.defaults = workflow.HookDefaults{Dir: in.Text("dir", defaults.Dir), Queue: in.Text("queue", defaults.Queue)}
 	if x.Err != nil {
 		return e, x.Err
@@ -81,7 +69,7 @@ func insertIntoFields(in *option.Inserter, request reflect.Value) {
 	for _, f := range reflect.VisibleFields(request.Type()) {
 		field := request.FieldByIndex(f.Index)
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-		if field.IsZero() || slices.Contains([]string{"script", "params", "description"}, name) {
+		if field.IsZero() || slices.Contains([]string{"params", "description"}, name) {
 			continue
 		}
 		switch value := field.Interface().(type) {

@@ -14,15 +14,14 @@ func TestVersion2Refusals(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	for body, part := range map[string]string{
-		`{"version":3,"tasks":{"a":{"run":"true"}}}`:                                                 "only 1 and 2",
-		`{"version":2,"tasks":{"a":{"script":"true"}}}`:                                              "send the text as",
-		`{"version":2,"tasks":{"a":{"run":["echo","$(mw.item)"]}}}`:                                  "needs each",
-		`{"version":2,"tasks":{"a":{"handler":"h"},"b":{"each-from":"a","run":"true"}}}`:             "format: json",
-		`{"version":2,"tasks":{"a":{"each-from":{"step":"a","as":"json"},"run":"true"}}}`:            "unknown field",
-		`{"version":2,"tasks":{"a":{"run":"true","if":"\"1.10\" >= \"1.9\""}}}`:                      "convert strings",
-		`{"tasks":{"a":{"run":"true","optional-secret":{"A":"a"}}}}`:                                 "version 2",
-		`{"tasks":{"a":{"run":"true"},"b":{"each-from":{"step":"a","format":"json"},"run":"true"}}}`: "version 2",
-		`{"defaults":{"queue":"q"},"tasks":{"a":{"run":"true"}}}`:                                    "version 2",
+		`{"version":3,"tasks":{"a":{"run":"true"}}}`:                                      "only 2",
+		`{"version":2,"tasks":{"a":{"script":"true"}}}`:                                   "write its text in",
+		`{"version":2,"tasks":{"a":{"run":["echo","$(mw.item)"]}}}`:                       "needs each",
+		`{"version":2,"tasks":{"a":{"handler":"h"},"b":{"each-from":"a","run":"true"}}}`:  "format: json",
+		`{"version":2,"tasks":{"a":{"each-from":{"step":"a","as":"json"},"run":"true"}}}`: "unknown field",
+		`{"version":2,"tasks":{"a":{"run":"true","if":"\"1.10\" >= \"1.9\""}}}`:           "convert strings",
+		`{"version":1,"tasks":{"a":{"run":"true"}}}`:                                      "upgrades/1.7.md",
+		`{"tasks":{"a":{"script":"true"}}}`:                                               "upgrades/1.7.md",
 	} {
 		if r := f.send("alice", "POST /v1/workflows", body); r.StatusCode/100 != 4 || !strings.Contains(r.text, part) {
 			t.Errorf("%s: got %d %s, want %q", body, r.StatusCode, r.text, part)

@@ -251,7 +251,7 @@ func clearUnsealed(s *task.Spec) {
 func copiedOptions(string) string {
 	code := header + "// copiedOptions maps each option that a copy of a task keeps to its field in a spec.\nexport const copiedOptions = {\n"
 	for _, o := range Table {
-		if o.Field.Name != "" && !o.Field.Is(FirstRun) && !o.Is(Local|Version2) && o.Group != Dependencies { // A copy is not a step.
+		if o.Field.Name != "" && !o.Field.Is(FirstRun) && !o.Is(Local|WorkflowOnly) && o.Group != Dependencies { // A copy is not a step.
 			field, _, _ := strings.Cut(structField(o.Field).Tag.Get("json"), ",")
 			code += fmt.Sprintf("  '%s': '%s',\n", o.Name, field)
 		}
@@ -406,7 +406,7 @@ func referenceTables(old string) string {
 			}
 		}
 		note(len(o.Requires) > 0, "Needs `"+strings.Join(o.Requires, "` or `")+"`.")
-		note(o.Is(Version2), "Only in workflows with `version: 2`.")
+		note(o.Is(WorkflowOnly), "Only in workflows.")
 		note(o.Is(Local), "Not in the HTTP API.")
 		note(o.Is(NoFlag), "Not a flag of `mw submit`.")
 		note(o.Is(TopLevel|WholeWorkflow), "Also for a whole workflow.")

@@ -79,7 +79,7 @@ const (
 	NoCron                        // "mw cron add" has no such flag.
 	Editable                      // "mw edit" can change it.
 	Resizes                       // Like Editable, and "mw retry" and "mw resume" can change it too.
-	Version2                      // Only workflows of version 2 have it.
+	WorkflowOnly                  // Only workflows and their steps have it.
 )
 
 // Is reports whether any of the rules applies to the option.

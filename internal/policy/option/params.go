@@ -8,17 +8,16 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/syntax/notation"
+	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 )
 
-// A ParamExpander replaces $(mw.params.NAME) in the fields of a workflow, before they are parsed. Its methods return
-// the expanded field of version 1, and [ParamExpander.Inserter] serves version 2. The caller checks Err after each step.
+// A ParamExpander replaces $(mw.params.NAME) in the fields of a workflow, before they are parsed. Each step has its
+// own [ParamExpander.Inserter]. The caller checks Err after each step.
 type ParamExpander struct {
 	Params map[string]string
 
-	Err      error    // the first invalid reference
-	Warnings []string // the references that stay literal
+	Err error // the first invalid reference
 
 	inserted      map[string]bool
 	insertedBytes int
@@ -47,7 +46,7 @@ func (x *ParamExpander) fail(format string, args ...any) {
 // itemFields lists the fields in which each element of an array can have its own value.
 var itemFields = []string{"run", "env", "dir", "stdin", "input", "outputs"}
 
-// An Inserter inserts the parameters into the fields of one step or workflow of version 2. It leaves the references
+// An Inserter inserts the parameters into the fields of one step or workflow. It leaves the references
 // to the item for the workers. An inserted value is never read again.
 type Inserter struct {
 	ItemIn []string // see task.Spec.ItemIn
@@ -58,6 +57,9 @@ type Inserter struct {
 
 // Inserter returns an Inserter that reports its errors in x.Err.
 func (x *ParamExpander) Inserter(isArray bool) *Inserter { return &Inserter{x: x, isArray: isArray} }
+
+// variableReference matches $NAME and ${NAME}, which only a shell expands.
+var variableReference = lazyregexp.New(`\$([A-Za-z_]\w*)|\$\{([A-Za-z_]\w*)\}`)
 
 // Text expands a field that has one text.
 func (in *Inserter) Text(field, text string) string {
@@ -70,8 +72,10 @@ func (in *Inserter) Text(field, text string) string {
 		}
 		return text
 	case "key", "unique":
-		if expanded, _ := workflow.ExpandKey(text, in.x.Params); expanded != text {
-			in.x.fail("%s: version 2 does not expand $NAME: write $(mw.params.NAME)", field)
+		for _, found := range variableReference().FindAllStringSubmatch(text, -1) {
+			if _, isParam := in.x.Params[found[1]+found[2]]; isParam {
+				in.x.fail("%s: mw does not expand $NAME: write $(mw.params.NAME)", field)
+			}
 		}
 	}
 	return in.expand(field, field, text)

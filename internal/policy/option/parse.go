@@ -76,8 +76,8 @@ func (p *parser) checkConflicts() error {
 // apply parses the value of the current option.
 func (p *parser) apply(value any) error {
 	o := p.option
-	if o.Is(Version2) && p.spec.Version < 2 {
-		return p.errorf("--%s is only for workflows of version 2", o.Name)
+	if o.Is(WorkflowOnly) && p.spec.Version < 2 {
+		return p.errorf("--%s is only for workflows", o.Name)
 	}
 	if p.spec.Version >= 2 && slices.Contains(o.Requires, "retries") && p.turnsRetriesOff() {
 		return nil // A step cannot remove a backoff that it has from the defaults.

@@ -18,7 +18,7 @@ var Table = []Option{{
 }, {
 	Name: "optional-secret", Type: Pairs, Example: "PAGER=pager-url",
 	Help: "like secret, but leave the variable unset if the secret `NAME` does not exist",
-	Use:  TopLevel | NoFlag | NoPython | Version2, parse: parseOptionalSecrets,
+	Use:  TopLevel | NoFlag | NoPython | WorkflowOnly, parse: parseOptionalSecrets,
 }, {
 	Name: "label", Type: Pairs, Example: "tenant=acme",
 	Help:  "attach the label `K=V`, for filters such as \"mw ps --label\"; repeatable; to select workers by their labels, use --on",
@@ -138,7 +138,7 @@ var Table = []Option{{
 }, {
 	Name: "undoes", Type: List, Group: Dependencies, Example: "lock",
 	Help:  "run the finally step only if one of these `STEPS` has succeeded; a resume that needs them runs them again",
-	Field: Field{"Undoes", Public | Unsealed}, Use: NoFlag | NoPython | Version2, Requires: []string{"finally"},
+	Field: Field{"Undoes", Public | Unsealed}, Use: NoFlag | NoPython | WorkflowOnly, Requires: []string{"finally"},
 }, {
 	Name: "cpus", Type: Number, Group: Resources, Example: "10", Default: "1",
 	Help: "reserve `N` of the worker's slots",

@@ -1,6 +1,5 @@
 // Package taskfile reads and writes workflow files, the input of "mw submit --file".
 //
-//	version: 2
 //	defaults: {retries: 2}
 //	tasks:
 //	  fetch: ./fetch.sh               # a string is a shell command

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/base64"
 	"fmt"
-	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -25,8 +24,8 @@ func (f Format) Encode(file *File) ([]byte, error) {
 		tasks.Content = append(tasks.Content, textNode(t.Name), node)
 	}
 	root := &yaml.Node{Kind: yaml.MappingNode}
-	if file.Version != 0 || file.StatesVersion1 {
-		root.Content = append(root.Content, textNode(versionField), plainNode(strconv.Itoa(max(file.Version, 1))))
+	if file.StatesVersion {
+		root.Content = append(root.Content, textNode(versionField), plainNode("2"))
 	}
 	root.Content = append(root.Content, scheduleNodes(file)...)
 	if file.Key != "" {
@@ -69,12 +68,10 @@ func (f Format) taskNode(file *File, t Task) (*yaml.Node, error) {
 		node.Content = []*yaml.Node{textNode(runField), arguments}
 	case len(t.Argv) > 0:
 		node.Content = []*yaml.Node{textNode(runField), listNode(t.Argv)}
-	case t.IsScript:
-		node.Content = []*yaml.Node{textNode(scriptField), textNode(t.Shell)}
 	case t.Shell != "":
 		node.Content = []*yaml.Node{textNode(runField), textNode(t.Shell)}
 	}
-	if len(t.Values)+len(t.After) == 0 && !t.IsScript {
+	if len(t.Values)+len(t.After) == 0 {
 		return node.Content[1], nil
 	}
 	for _, field := range f.Fields {

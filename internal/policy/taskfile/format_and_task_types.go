@@ -37,9 +37,6 @@ type Field struct {
 
 	// Items is true if the entries of a [List] can also be maps and lists; see [Value].IsJSON.
 	Items bool
-
-	// Version is the first [File].Version that has the field.
-	Version int
 }
 
 // Kind is the type of a field's value.
@@ -64,10 +61,8 @@ type File struct {
 	Params []string // the parameters, as NAME=DEFAULT, or as NAME if there is no default
 	Values []Value  // the fields that [Format].TopLevel names
 
-	Version      int     // 2, or 0 for version 1
-	HookDefaults []Value // in version 2, the defaults that also apply to hooks
-
-	StatesVersion1 bool // the file has "version: 1", as opposed to no version
+	StatesVersion bool    // the file has "version: 2"
+	HookDefaults  []Value // the defaults that also apply to hooks
 
 	Schedule       []Value  // the fields of the top-level field "schedule"; only their names have been checked
 	AfterSchedules []string // the names of the schedules in the top-level field "after"
@@ -82,9 +77,10 @@ type Task struct {
 	Argv    []string        // a program and its arguments
 	Payload json.RawMessage // the handler's input
 
-	IsScript bool // Shell comes from the field "script" instead of "run"
-
 	ItemFormat string // the format in the field "each-from", if any
+
+	// DropsInheritance is true if the task lacks the default "inherit-files", because no file can arrive.
+	DropsInheritance bool
 
 	Values []Value // field values, including defaults, in the order of [Format].Fields
 	After  []Link  // dependencies within this file
@@ -97,8 +93,7 @@ type Value struct {
 	Texts []string // one entry per list item; a [Pairs] entry is NAME=VALUE or just NAME
 	At    Place
 
-	IsJSON       bool // a list of items has a map or a list, so each of the Texts is JSON
-	FromDefaults int  // how many of the first entries of a [Pairs] field come from the file's defaults
+	IsJSON bool // a list of items has a map or a list, so each of the Texts is JSON
 }
 
 // A Link is a dependency on another task in the same file.
@@ -149,7 +144,7 @@ func (f Format) field(name string) (Field, bool) {
 }
 
 func (f Format) names() []string {
-	names := []string{runField, scriptField, descriptionField}
+	names := []string{runField, descriptionField}
 	for _, field := range f.Fields {
 		names = append(names, field.Name)
 	}
@@ -164,7 +159,7 @@ var foreignFieldNames = map[string]string{
 	"environment": "env", "variables": "env", "vars": "env", "memory": "mem", "runs-on": "on", "labels": "on", "tags": "on",
 	"timeout-minutes": "timeout", "time_limit": "timeout", "time": "timeout", "matrix": "array", "strategy": "array", "retry": "retries",
 	"when": "if", "preconditions": "if", "continue-on-error": "allow-failure", "continueOn": "allow-failure", "always": "finally",
-	"source": scriptField, "secrets": "secret", "parallelism": "jobs", "after-timeout": waitTimeoutField,
+	"source": runField, "secrets": "secret", "parallelism": "jobs", "after-timeout": waitTimeoutField,
 }
 
 // suggestion returns a "did you mean" suffix for an error about an unknown word, or "" if none of

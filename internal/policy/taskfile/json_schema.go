@@ -13,9 +13,8 @@ func (f Format) Schema() []byte {
 	texts := object{"type": []string{"string", "number", "boolean"}}
 	command := object{"oneOf": []any{object{"type": "string", "minLength": 1}, object{"type": "array", "minItems": 1, "items": texts}}}
 	run := object{"description": "The command: a string is run by a shell, and a list is a program with its arguments. For a handler, this is its payload and can have any type"}
-	script := object{"type": "string", "description": "Version 1 only: a script, instead of run. A #! line selects the interpreter. A shell script stops at the first failing command"}
 	description := object{"type": []string{"string", "null"}, "description": "A comment for readers, which has no effect"}
-	fields := object{runField: run, scriptField: script, descriptionField: description}
+	fields := object{runField: run, descriptionField: description}
 	for _, field := range f.Fields {
 		fields[field.Name] = field.schema(texts)
 	}
@@ -42,8 +41,8 @@ func (f Format) Schema() []byte {
 	for _, name := range f.TopLevel {
 		top[name] = fields[name]
 	}
-	f.addVersions(schema, fields)
-	addScheduleFields(schema)
+	top[versionField] = object{"const": 2, "description": "Optional. It confirms the present meaning of the few forms that version 1 read differently"}
+	addScheduleFields(top)
 	data, err := json.MarshalIndent(schema, "", "  ")
 	if err != nil {
 		panic(fmt.Sprintf("taskfile: schema: %v", err)) // the schema contains only plain JSON types
@@ -69,6 +68,9 @@ func (f Field) schema(texts object) object {
 		s["anyOf"] = []any{texts, list, object{"type": "object", "additionalProperties": object{"type": []string{"string", "number", "boolean", "null"}}}}
 	default:
 		s["type"] = texts["type"]
+	}
+	if f.Name == sourceField {
+		s["anyOf"] = []any{texts, list, sourceSchema()}
 	}
 	return s
 }

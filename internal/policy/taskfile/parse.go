@@ -11,6 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/mwqueue/mw/internal/policy/unversioned"
 	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 )
 
@@ -24,11 +25,11 @@ const (
 	maxMerges = 10        // nesting depth of merged maps
 )
 
-// The fields that hold a task's command.
-const (
-	runField    = "run"
-	scriptField = "script"
-)
+// runField holds a task's command.
+const runField = "run"
+
+// hookDefaults lists the fields of a file's defaults that also apply to its hooks.
+var hookDefaults = []string{"dir", "here", "queue"}
 
 // descriptionField holds a comment on a workflow or a task.
 const descriptionField = "description"
@@ -116,10 +117,10 @@ func (r *parser) file(root *yaml.Node) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := r.readVersion(top); err != nil {
+	file, tasks, defaults := new(File), (*yaml.Node)(nil), &rawTask{}
+	if file.StatesVersion, err = r.readVersion(top); err != nil {
 		return nil, err
 	}
-	file, tasks, defaults := &File{Version: r.version, StatesVersion1: r.statesVersion1}, (*yaml.Node)(nil), &rawTask{}
 	for _, p := range top {
 		switch p.name {
 		case versionField:
@@ -150,7 +151,7 @@ func (r *parser) file(root *yaml.Node) (*File, error) {
 		return nil, placeOf(root).errorf("the file has no tasks")
 	}
 	for _, name := range hookDefaults {
-		if v, ok := defaults.values[name]; ok && r.version >= 2 {
+		if v, ok := defaults.values[name]; ok {
 			file.HookDefaults = append(file.HookDefaults, v)
 		}
 	}
@@ -177,7 +178,7 @@ func (r *parser) file(root *yaml.Node) (*File, error) {
 		}
 		file.Tasks = append(file.Tasks, t)
 	}
-	if err := r.resolveDependencies(file); err != nil || r.version < 2 {
+	if err := r.resolveDependencies(file); err != nil {
 		return file, err
 	}
 	return file, r.resolveInheritance(file.Tasks, defaults.values[inheritField])
@@ -199,9 +200,6 @@ func (r *parser) topLevelValue(file *File, p pair) error {
 		names := append([]string{versionField, "tasks", "defaults", "params", "key", descriptionField, scheduleField, afterField, waitTimeoutField}, r.TopLevel...)
 		return p.at.errorf("there is no field %.60q here%s; a file has %s", p.name, r.suggestion(p.name, names), strings.Join(names, ", "))
 	}
-	if err := r.checkVersion(p); err != nil {
-		return err
-	}
 	texts, err := r.value(f, p.value)
 	file.Values = append(file.Values, Value{Field: f.Name, Texts: texts, At: placeOf(p.value)})
 	return err
@@ -210,9 +208,8 @@ func (r *parser) topLevelValue(file *File, p pair) error {
 // A rawTask holds the fields of one task before defaults are applied. The file's "defaults" section
 // is also parsed into a rawTask.
 type rawTask struct {
-	run      *yaml.Node       // nil if not set
-	isScript bool             // run is the value of the field "script"
-	values   map[string]Value // Texts is nil in a value that clears its default
+	run    *yaml.Node       // nil if not set
+	values map[string]Value // Texts is nil in a value that clears its default
 
 	itemFormat string
 }
@@ -228,15 +225,12 @@ func (r *parser) rawTask(n *yaml.Node, what string) (*rawTask, error) {
 		return nil, err
 	}
 	for _, p := range pairs {
-		if err := r.checkVersion(p); err != nil {
-			return nil, err
+		if p.name == scriptField {
+			return nil, p.at.errorf("%v", unversioned.ErrScript)
 		}
 		f, ok := r.field(p.name)
-		if p.name == runField || p.name == scriptField && !ok {
-			if d.run != nil {
-				return nil, p.at.errorf("%s has both run and script: remove one", what)
-			}
-			d.run, d.isScript = p.value, p.name == scriptField
+		if p.name == runField {
+			d.run = p.value
 			continue
 		}
 		if p.name == descriptionField && !ok {
@@ -250,7 +244,7 @@ func (r *parser) rawTask(n *yaml.Node, what string) (*rawTask, error) {
 		}
 		v := Value{Field: f.Name, At: placeOf(p.value), IsJSON: f.Items && hasStructuredItems(p.value)}
 		switch {
-		case r.clearsDefault(f, p.value):
+		case clearsDefault(f, p.value):
 		case v.IsJSON:
 			v.Texts, err = r.items(p.value)
 		case p.name == sourceField && resolveAlias(p.value).Kind == yaml.MappingNode:
@@ -264,6 +258,14 @@ func (r *parser) rawTask(n *yaml.Node, what string) (*rawTask, error) {
 		d.values[f.Name] = v
 	}
 	return d, nil
+}
+
+// clearsDefault reports whether a value is an empty list, which stands for no value instead of the default.
+// An empty list of items stays an error, because the step would run once without an item.
+func clearsDefault(f Field, n *yaml.Node) bool {
+	list := resolveAlias(n)
+	isList := f.Kind == List || f.Kind == Tasks || f.Kind == Pairs
+	return isList && !f.Items && list.Kind == yaml.SequenceNode && len(list.Content) == 0
 }
 
 // command parses a task's "run" field into t.Shell or t.Argv.
@@ -339,18 +341,14 @@ func (r *parser) task(named pair, d, defaults *rawTask) (Task, error) {
 	run, calls := d.run, slices.ContainsFunc(r.Fields, func(f Field) bool {
 		return f.Calls && (d.values[f.Name].Texts != nil || defaults.values[f.Name].Texts != nil)
 	})
-	if t.IsScript = d.isScript; run == nil {
-		run, t.IsScript = defaults.run, defaults.isScript
+	if run == nil {
+		run = defaults.run
 	}
 	var err error
 	switch {
 	case run == nil && !calls:
 		err = t.At.errorf("%s has no command: add a %s field", t.Name, runField)
 	case run == nil:
-	case t.IsScript && calls:
-		err = placeOf(run).errorf("%s has a handler, so it cannot have a script", t.Name)
-	case t.IsScript && resolveAlias(run).Kind != yaml.ScalarNode:
-		err = placeOf(run).errorf(`the script of %s must be text: write "script: |", and indent its lines`, t.Name)
 	case calls:
 		t.Payload, err = r.payload(run)
 	default:
@@ -372,11 +370,7 @@ func (r *parser) task(named pair, d, defaults *rawTask) (Task, error) {
 		}
 		switch {
 		case has(f.Name) && ok && f.Kind == Pairs:
-			inherited := without(def.Texts, v.Texts)
-			v.Texts, v.FromDefaults = slices.Concat(inherited, v.Texts), len(inherited)
-		case !own && ok && f.Kind == Pairs:
-			v = def
-			v.FromDefaults = len(v.Texts)
+			v.Texts = slices.Concat(without(def.Texts, v.Texts), v.Texts)
 		case !own && ok:
 			v = def
 		}

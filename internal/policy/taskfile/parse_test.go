@@ -49,12 +49,12 @@ func TestParseTasksAndDependencies(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	retries, env := Value{Field: "retries", Texts: []string{"2"}}, Value{Field: "env", Texts: []string{"MODE=fast", "LANG=C"}, FromDefaults: 2}
+	retries, env := Value{Field: "retries", Texts: []string{"2"}}, Value{Field: "env", Texts: []string{"MODE=fast", "LANG=C"}}
 	want := &File{Tasks: []Task{
 		{Name: "fetch", Shell: `./fetch.sh "a b"`, Values: []Value{retries, env}},
 		{
 			Name: "convert", Argv: []string{"./convert.sh", "{}"},
-			Values: []Value{retries, {Field: "timeout", Texts: []string{"1.50"}}, {Field: "env", Texts: []string{"LANG=C", "MODE=NO", "HOME"}, FromDefaults: 1}},
+			Values: []Value{retries, {Field: "timeout", Texts: []string{"1.50"}}, {Field: "env", Texts: []string{"LANG=C", "MODE=NO", "HOME"}}},
 			After:  []Link{{Field: "after", Task: 0}},
 		},
 		{
@@ -156,7 +156,7 @@ func TestEmptyListRemovesADefault(t *testing.T) {
 tasks:
   a: {run: x, retry-on: [], env: []}
 `
-	got, err := format.Parse([]byte("version: 2\n" + text))
+	got, err := format.Parse([]byte(text))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -166,12 +166,8 @@ tasks:
 	}
 
 	withItems := Format{Fields: []Field{{Name: "each", Kind: List, Items: true}}}
-	_, inVersion1 := format.Parse([]byte(text))
-	_, withoutItems := withItems.Parse([]byte("version: 2\ntasks: {a: {run: x, each: []}}"))
-	for _, err := range []error{inVersion1, withoutItems} {
-		if err == nil || !strings.Contains(err.Error(), "is empty") {
-			t.Errorf("got %v, want an error for the empty list", err)
-		}
+	if _, err := withItems.Parse([]byte("tasks: {a: {run: x, each: []}}")); err == nil || !strings.Contains(err.Error(), "is empty") {
+		t.Errorf("got %v, want an error for the empty list", err)
 	}
 }
 
@@ -204,7 +200,6 @@ func TestErrorsIncludePosition(t *testing.T) {
 		{"tasks: {a: {run: x, here: 1}}", `1:27: here is "1", want true or false`},
 		{"tasks: {a: {run: x, name: }}", "1:27: name has no value"},
 		{"tasks: {a: {run: x, name: [a]}}", "1:27: name must be a string"},
-		{"tasks: {a: {run: x, after: []}}", "1:28: after is empty"},
 		{"tasks: {42: x}", `1:9: invalid task name "42": as a dependency, it would refer to a task that was submitted earlier`},
 		{"tasks: {'a,b': x}", `1:9: invalid task name "a,b"`},
 		{"tasks:\n\ta: x", "2:1: the line is indented with a tab: YAML requires spaces"},
@@ -218,16 +213,18 @@ func TestErrorsIncludePosition(t *testing.T) {
 		{"tasks:\n  M\xfcller: x", "2: the line is not UTF-8"},
 		{"PK\x03\x04", "the file is compressed"},
 		{"tasks: &t\n  <<: *t", "merged maps are nested too deeply"},
-		{"schedule: '@daily'\ntasks: {a: x}", `1:1: schedule at the top level needs "version: 2"`},
-		{"version: 2\nschedule: {zone: UTC}\ntasks: {a: x}", "2:11: schedule has no cron"},
-		{"version: 2\nschedule: {cron: '@daily', zon: UTC}\ntasks: {a: x}", "did you mean zone?"},
-		{"version: 2\nschedule: {cron: 0 2,14 * * *}\ntasks: {a: x}", "write the expression in quotes"},
-		{"version: 2\nschedule: {cron: */5 * * * *}\ntasks: {a: x}", "2: YAML cannot read a value that starts with * or @"},
-		{"version: 2\ntasks: {a: {run: x, after: schedule=b}}", "only the whole workflow can wait for a schedule"},
-		{"version: 2\nafter: {schedule: a, timeout: 1h}\ntasks: {a: x}", "add the field wait-timeout"},
-		{"wait-timeout: 1h\ntasks: {a: x}", `needs "version: 2"`},
-		{"version: 2\nafter: ingest\ntasks: {a: x}", "want schedule=NAME"},
-		{"version: 2\nafter: schedule=a/b\ntasks: {a: x}", "invalid schedule name"},
+		{"version: 1\ntasks: {a: x}", "1:10: version 1 was removed: convert the workflow with the table in docs/operations/upgrades/1.7.md"},
+		{"version: 3\ntasks: {a: x}", "reads only version 2"},
+		{"tasks: {a: {script: x}}", `1:13: a step has no field "script"`},
+		{"version: 2\ndefaults: {script: x}\ntasks: {a: x}", "upgrades/1.7.md"},
+		{"schedule: {zone: UTC}\ntasks: {a: x}", "1:11: schedule has no cron"},
+		{"schedule: {cron: '@daily', zon: UTC}\ntasks: {a: x}", "did you mean zone?"},
+		{"schedule: {cron: 0 2,14 * * *}\ntasks: {a: x}", "write the expression in quotes"},
+		{"schedule: {cron: */5 * * * *}\ntasks: {a: x}", "1: YAML cannot read a value that starts with * or @"},
+		{"tasks: {a: {run: x, after: schedule=b}}", "only the whole workflow can wait for a schedule"},
+		{"after: {schedule: a, timeout: 1h}\ntasks: {a: x}", "add the field wait-timeout"},
+		{"after: ingest\ntasks: {a: x}", "want schedule=NAME"},
+		{"after: schedule=a/b\ntasks: {a: x}", "invalid schedule name"},
 		{bomb, "the file is too large once its aliases are expanded"},
 	} {
 		_, err := format.Parse([]byte(tt.file))
@@ -281,7 +278,7 @@ func FuzzParse(f *testing.F) {
 			}
 		}
 		sortLinks := cmpopts.SortSlices(func(a, b Link) bool { return a.Field+fmt.Sprint(a.Task) < b.Field+fmt.Sprint(b.Task) })
-		if diff := cmp.Diff(file, again, cmpopts.IgnoreTypes(Place{}), cmpopts.IgnoreFields(Value{}, "FromDefaults"), sortLinks, cmpopts.EquateEmpty()); diff != "" {
+		if diff := cmp.Diff(file, again, cmpopts.IgnoreTypes(Place{}), sortLinks, cmpopts.EquateEmpty()); diff != "" {
 			t.Fatalf("%s%s", text, diff)
 		}
 	})

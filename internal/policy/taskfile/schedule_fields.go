@@ -10,7 +10,7 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// These top-level fields of version 2 connect a workflow with schedules.
+// These top-level fields connect a workflow with schedules.
 const (
 	scheduleField    = "schedule"
 	afterField       = "after"
@@ -28,12 +28,10 @@ var timingFields = []string{"cron", "zone", "overlap", "missed", "jitter"}
 
 // scheduleValue parses one of these fields into the file.
 func (r *parser) scheduleValue(file *File, p pair) (err error) {
-	switch {
-	case r.version < 2:
-		return p.at.errorf(`%s at the top level needs "version: 2" in the file`, p.name)
-	case p.name == afterField:
+	switch p.name {
+	case afterField:
 		file.AfterSchedules, err = r.upstreams(p.value)
-	case p.name == waitTimeoutField:
+	case waitTimeoutField:
 		file.WaitTimeout = Value{Field: p.name, At: placeOf(p.value)}
 		file.WaitTimeout.Texts, err = r.value(Field{Name: p.name, Kind: Duration}, p.value)
 	default:
@@ -111,8 +109,8 @@ func scheduleNodes(file *File) (content []*yaml.Node) {
 	return content
 }
 
-// addScheduleFields adds the fields about schedules to a schema that distinguishes the versions.
-func addScheduleFields(schema object) {
+// addScheduleFields adds the fields about schedules to the top-level properties of a schema.
+func addScheduleFields(top object) {
 	text := func(description string) object { return object{"type": "string", "description": description} }
 	rule := func(description string, names ...string) object {
 		return object{"description": description, "anyOf": []any{object{"enum": names}, object{"type": "string", "pattern": `\$\(mw\.params\.`}}}
@@ -125,7 +123,6 @@ func addScheduleFields(schema object) {
 		"missed":  rule("What happens to the times that an outage has missed; default: run-once", "run-once", "all", "skip"),
 		"jitter":  object{"type": []string{"string", "number"}, "description": "Delay each run by a random time of up to this duration"},
 	}}
-	top, version1 := schema["properties"].(object), schema["else"].(object)["properties"].(object)
 	top[scheduleField] = object{"description": "When the workflow runs; see mw cron apply", "anyOf": []any{cron, timing}}
 	top[afterField] = object{
 		"description": "schedule=NAME waits for the success of that schedule's latest time at or before this run's time",
@@ -135,5 +132,4 @@ func addScheduleFields(schema object) {
 		"description": "End the run as expired if it has waited this long for the schedules in after; default: no limit",
 		"type":        []string{"string", "number"},
 	}
-	version1[scheduleField], version1[afterField], version1[waitTimeoutField] = false, false, false
 }

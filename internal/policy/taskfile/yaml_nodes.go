@@ -18,9 +18,6 @@ type parser struct {
 	Format
 	values, texts int  // nodes and string bytes read so far
 	isJSON        bool // the file is JSON, in which null is never meant as text
-	version       int  // see [File].Version
-
-	statesVersion1 bool
 }
 
 // A pair is one entry of a YAML map.

@@ -1,64 +1,14 @@
 package workflow
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 	"github.com/mwqueue/mw/task"
 )
-
-var variable = lazyregexp.New(`\$(?:[A-Za-z_]\w*|\{[A-Za-z_]\w*\})`)
-
-// ExpandKeys replaces $NAME and ${NAME} with the parameter's value in the idempotency keys of a workflow and its
-// steps. It returns the variables that are not parameters, which stay in the keys. Version 2 has no such form.
-func ExpandKeys(spec *task.Spec) (unknown []string) {
-	if spec.Version >= 2 {
-		return nil
-	}
-	keys := Keys(*spec)
-	for i, key := range keys {
-		expanded, others := ExpandKey(key, spec.Workflow.Params)
-		keys[i], unknown = expanded, append(unknown, others...)
-	}
-	*spec = WithKeys(*spec, keys)
-	return unknown
-}
-
-// ExpandKey is like [ExpandKeys] for one idempotency key.
-func ExpandKey(key string, params map[string]string) (expanded string, unknown []string) {
-	expanded = variable().ReplaceAllStringFunc(key, func(reference string) string {
-		if value, ok := params[strings.Trim(reference, "${}")]; ok {
-			return value
-		}
-		unknown = append(unknown, reference)
-		return reference
-	})
-	return cmp.Or(expanded, key), unknown // An empty key would disable deduplication.
-}
-
-// Keys returns the idempotency key of a workflow, followed by the key of each step.
-func Keys(spec task.Spec) []string {
-	keys := []string{spec.Key}
-	for i := range spec.Workflow.Plan {
-		keys = append(keys, spec.Workflow.Plan[i].Spec.Key)
-	}
-	return keys
-}
-
-// WithKeys returns a copy of a workflow with the given [Keys].
-func WithKeys(spec task.Spec, keys []string) task.Spec {
-	w := *spec.Workflow
-	spec.Key, spec.Workflow, w.Plan = keys[0], &w, slices.Clone(w.Plan)
-	for i := range w.Plan {
-		w.Plan[i].Spec.Key = keys[1+i]
-	}
-	return spec
-}
 
 // OverrideParams returns a copy of a workflow with new values for some of its parameters.
 func OverrideParams(spec task.Spec, params map[string]string) (task.Spec, error) {

@@ -12,6 +12,7 @@ import (
 )
 
 // Prepare is like [PrepareVersion2] for version 1, in which the text of a command decides which secrets it needs.
+// Masters need it for the requests of Python clients of 1.6.0.
 func Prepare(spec task.Spec) (task.Spec, error) {
 	spec, err := applyStepRules(spec)
 	if err != nil {
@@ -52,9 +53,9 @@ func mentions(spec *task.Spec, variable string) bool {
 	return slices.Contains(shellsyntax.Identifiers(command), variable)
 }
 
-// InheritSecrets records that a finally step has only inherited the secrets of some variables. Those
+// inheritSecrets records that a finally step has only inherited the secrets of some variables. Those
 // secrets become optional, unless the step's command mentions them.
-func InheritSecrets(step *task.Spec, variables []string) {
+func inheritSecrets(step *task.Spec, variables []string) {
 	for _, variable := range variables {
 		if step.Finally && !mentions(step, variable) {
 			t := editTeardown(step)
@@ -63,13 +64,13 @@ func InheritSecrets(step *task.Spec, variables []string) {
 	}
 }
 
-// markOptionalSecrets applies [InheritSecrets] to the secrets that the steps are about to get from their workflow.
+// markOptionalSecrets applies [inheritSecrets] to the secrets that the steps are about to get from their workflow.
 func markOptionalSecrets(spec task.Spec) {
 	shared := slices.Sorted(maps.Keys(spec.Secrets))
 	for i := range spec.Workflow.Plan {
 		step := &spec.Workflow.Plan[i].Spec
 		isOwn := func(variable string) bool { return step.Secrets[variable] != "" }
-		InheritSecrets(step, slices.DeleteFunc(slices.Clone(shared), isOwn))
+		inheritSecrets(step, slices.DeleteFunc(slices.Clone(shared), isOwn))
 	}
 }
 

@@ -23,10 +23,9 @@ func cronApplyCommand() *cli.Command {
 	return &cli.Command{
 		Name: "apply", Usage: "create or update schedules from workflow files", UsageText: "mw cron apply [flags] FILE|DIR…",
 		Description: `Makes each schedule equal to its workflow file, and prints what has changed. A
-file needs "version: 2" and the field "schedule". The schedule gets the
-workflow's name, or else the file's name without its extension. All files are
-checked before any schedule changes. A schedule keeps its history and its
-paused state.
+file needs the field "schedule". The schedule gets the workflow's name, or else
+the file's name without its extension. All files are checked before any schedule
+changes. A schedule keeps its history and its paused state.
 
 DIR stands for its .yaml, .yml and .json files that have a schedule, without
 subdirectories. The schedules record DIR as their source: its path in the Git

@@ -118,7 +118,7 @@ func (w *workflowFile) timing(c *cli.Context, zone string) (s task.Schedule, err
 // definedSchedule returns the name of the file's schedule, and the schedule without a spec.
 func (w *workflowFile) definedSchedule(c *cli.Context) (name string, s task.Schedule, err error) {
 	if len(w.file.Schedule) == 0 {
-		return "", s, cmdline.Usagef(c, `%s has no schedule: add a line such as "schedule: {cron: '0 3 * * *'}", and "version: 2"`, w.name)
+		return "", s, cmdline.Usagef(c, `%s has no schedule: add a line such as "schedule: {cron: '0 3 * * *'}"`, w.name)
 	}
 	name = w.spec.Name
 	if _, isNamed := (taskfile.Task{Values: w.file.Values}).Value("name"); !isNamed {

@@ -49,8 +49,11 @@ func (s settings) flags() (flags []string) {
 	return flags
 }
 
+// someCommand reads its item, so that no front end appends the item.
+const someCommand = "echo $MW_ITEM"
+
 // document returns the settings as a JSON object that is valid both as a request and as a step.
-func (s settings) document() string { return s.addedTo(map[string]any{"run": "echo"}) }
+func (s settings) document() string { return s.addedTo(map[string]any{"run": someCommand}) }
 
 // workflow returns a request or file for a workflow that has the settings at its top level.
 func (s settings) workflow() string {
@@ -80,9 +83,9 @@ func runAction(command *cli.Command, args []string, action cli.ActionFunc) error
 }
 
 func fromFlags(_ *testing.T, s settings) (p parsedTask, err error) {
-	args := append(s.flags(), "echo")
+	args := append(s.flags(), someCommand)
 	if s["handler"] != "" {
-		args = append(s.flags(), `"echo"`)
+		args = append(s.flags(), `"`+someCommand+`"`)
 	}
 	err = runAction(SubmitCommand(), args, func(c *cli.Context) (err error) {
 		if p.Spec, err = ParseSpec(c, append([]string{"mw", "submit"}, args...)); err != nil {
@@ -116,7 +119,7 @@ func workflowOf(t *testing.T, text string, flags ...string) (w *workflowFile, er
 }
 
 func fromFile(t *testing.T, s settings) (parsedTask, error) {
-	w, err := workflowOf(t, "tasks: {step: "+s.document()+"}")
+	w, err := workflowOf(t, "version: 2\ntasks: {step: "+s.document()+"}")
 	if err != nil {
 		return parsedTask{}, err
 	}
@@ -124,6 +127,17 @@ func fromFile(t *testing.T, s settings) (parsedTask, error) {
 	step.spec.Name = strings.TrimPrefix(step.spec.Name, "step")
 	after, err := parseDependencies(step.flags)
 	return parsedTask{step.spec, step.elements, after, step.flags.StringSlice("input")}, err
+}
+
+// withoutVersion removes the fields in which a step differs from the same single task.
+func (p parsedTask) withoutVersion() parsedTask {
+	p.Spec.Version = 0
+	for _, hook := range []**task.Spec{&p.Spec.OnSuccess, &p.Spec.OnFailure} {
+		if *hook != nil { // A step's hook gets its other settings from the workflow.
+			*hook = &task.Spec{Shell: (*hook).Shell}
+		}
+	}
+	return p
 }
 
 func fromJSON(_ *testing.T, s settings) (p parsedTask, err error) {
@@ -181,7 +195,7 @@ func scheduleFromFlags(_ *testing.T, s settings) (parsedTask, error) {
 }
 
 func scheduleFromFile(t *testing.T, s settings) (parsedTask, error) {
-	return fromCron(scheduledWorkflow, "--file", writeWorkflow(t, "tasks: {step: "+s.document()+"}"))
+	return fromCron(scheduledWorkflow, "--file", writeWorkflow(t, "version: 2\ntasks: {step: "+s.document()+"}"))
 }
 
 func scheduledWorkflowFromFlags(t *testing.T, s settings) (parsedTask, error) {

@@ -90,8 +90,8 @@ func TestLongEveryOptionOnEveryKind(t *testing.T) {
 	kinds := map[string]settings{"single": nil, "element": {"array": "1-3"}, "fan-out": {"each-from": "7"}, "handler": {"handler": "call"}}
 	for _, o := range option.Table {
 		t.Run(o.Name, func(t *testing.T) {
-			if o.Is(option.Version2) {
-				checkVersion2(t, o, kinds)
+			if o.Is(option.WorkflowOnly) {
+				checkStepOption(t, o, kinds)
 				return
 			}
 			for name, kind := range kinds {
@@ -105,9 +105,9 @@ func TestLongEveryOptionOnEveryKind(t *testing.T) {
 	}
 }
 
-// checkVersion2 checks an option that only the steps of version 2 have.
-func checkVersion2(t *testing.T, o option.Option, kinds map[string]settings) {
-	fromVersion2 := func(t *testing.T, s settings) (parsedTask, error) {
+// checkStepOption checks an option that only steps have.
+func checkStepOption(t *testing.T, o option.Option, kinds map[string]settings) {
+	fromStep := func(t *testing.T, s settings) (parsedTask, error) {
 		w, err := workflowOf(t, "version: 2\ntasks: {step: "+s.document()+", lock: ls}")
 		if err != nil {
 			return parsedTask{}, err
@@ -115,10 +115,10 @@ func checkVersion2(t *testing.T, o option.Option, kinds map[string]settings) {
 		return parsedTask{Spec: w.spec.Workflow.Plan[0].Spec}, nil
 	}
 	for name, kind := range kinds {
-		newCell(t, o, kind, fromVersion2).after(asRetry).check(t, name+", version 2", true)
-		for front, parse := range frontEnds {
+		newCell(t, o, kind, fromStep).after(asRetry).check(t, name+", step", true)
+		for front, parse := range singleTaskFrontEnds {
 			if newCell(t, o, kind, parse).err == nil {
-				t.Errorf("%s, %s: the option is accepted outside version 2", name, front)
+				t.Errorf("%s, %s: the option is accepted outside workflows", name, front)
 			}
 		}
 	}
@@ -126,11 +126,16 @@ func checkVersion2(t *testing.T, o option.Option, kinds map[string]settings) {
 
 var frontEnds = map[string]frontEnd{"flags": fromFlags, "file": fromFile, "JSON": fromJSON}
 
+var singleTaskFrontEnds = map[string]frontEnd{"flags": fromFlags, "JSON": fromJSON}
+
 // checkKind checks a kind of task alone, and as a step, a hook, a retry and a scheduled run.
 func checkKind(t *testing.T, o option.Option, name string, kind settings) {
 	isFirstRunOnly := o.Field.Is(option.FirstRun) || slices.Contains([]string{"debounce", "max-delay", "successor"}, o.Name)
 	var results []string
 	for front, parse := range frontEnds {
+		if front == "file" && o.Name == "shell" && name == "handler" { // The hooks of a step always run in bash.
+			continue
+		}
 		c, where := newCell(t, o, kind, parse), name+", "+front
 		c.check(t, where, true)
 		c.after(asStep).check(t, "step, "+where, true)
@@ -138,7 +143,7 @@ func checkKind(t *testing.T, o option.Option, name string, kind settings) {
 		c.after(asRetry).check(t, "retried, "+where, !isFirstRunOnly)
 		switch {
 		case c.err == nil:
-			results = append(results, c.with.String())
+			results = append(results, c.with.withoutVersion().String())
 		case front == "flags" && (o.Is(option.NoFlag) || o.Name == "stdin"): // The flag --stdin takes no text.
 		case front == "JSON" && o.Is(option.Local):
 		case front == "file" && strings.Contains(c.err.Error(), "whole workflow"):
@@ -152,7 +157,8 @@ func checkKind(t *testing.T, o option.Option, name string, kind settings) {
 		t.Errorf("%s: the front ends disagree:\n%s", name, strings.Join(results, "\n"))
 	}
 	for front, parse := range map[string]frontEnd{"flags": scheduleFromFlags, "file": scheduleFromFile, "JSON": fromJSON} {
-		newCell(t, o, kind, parse).after(asScheduledRun).check(t, "scheduled, "+name+", "+front, true)
+		hasEffect := front != "file" || o.Name != "shell" || name != "handler"
+		newCell(t, o, kind, parse).after(asScheduledRun).check(t, "scheduled, "+name+", "+front, hasEffect)
 	}
 }
 
@@ -173,7 +179,7 @@ func checkWorkflows(t *testing.T, o option.Option) {
 // checkHooks checks that a hook inherits exactly the documented options, and cannot be given others.
 func checkHooks(t *testing.T, o option.Option) {
 	isInherited := slices.Contains([]string{"name", "queue", "label", "secret", "shell", "on-failure"}, o.Name)
-	for front, parse := range frontEnds {
+	for front, parse := range singleTaskFrontEnds {
 		newCell(t, o, settings{"on-failure": "echo $DB"}, parse).after(hookOf).check(t, "the task's hook, "+front, isInherited)
 	}
 	nested := `{"run": "false", "on-failure": ` + settings{o.Name: o.Example}.document() + "}"
@@ -224,21 +230,6 @@ func TestLeadingZerosAreDecimal(t *testing.T) {
 func TestFileKeepsSignalWithoutTimeLimit(t *testing.T) {
 	if p, err := fromFile(t, settings{"signal": "USR1"}); err != nil || p.Spec.Signal == nil {
 		t.Errorf("got %v, %v", p, err)
-	}
-}
-
-func TestStepReceivesItemsOfAnotherStep(t *testing.T) {
-	for run, appended := range map[string]string{
-		"echo load": " {}", "./load ${HOME}": " {}",
-		"echo {name}\n": "", "echo {}\n": "", "name={name}; echo ${name}": "", "./load $MW_INDEX": "", "for i in 1; do ./load; done": "",
-	} {
-		w, err := workflowOf(t, fmt.Sprintf("tasks: {list: ls, load: {each-from: list, run: %q}}", run))
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got, want := w.tasks[1].spec.Shell, run+appended; got != want {
-			t.Errorf("got %q, want %q", got, want)
-		}
 	}
 }
 

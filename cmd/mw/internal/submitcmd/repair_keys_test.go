@@ -21,24 +21,18 @@ var stepValues = map[string]any{
 	"exclusive": true, "in": "1ms", "timeout": "1h", "signal": "USR1@90", "expire": "1h", "retries": 1, "backoff": "1ms",
 	"retry-on": "1", "fail-on": "3", "at-most-once": true, "grace": "1s", "lost-after": "1m", "on-failure": "true", "on-success": "true",
 	"array": "1-3", "each": []string{"x", "y", "z"}, "jobs": 2, "max-fails": 2, "handler": "call",
-	"image": "box", "description": "a step",
+	"image": "box", "description": "a step", "outputs": "*.out", "undoes": "list", "optional-secret": "UNSET=missing",
 	"after": "lock", "after-any": "mid", "after-failed": "optional", "after-each": "parts", "each-from": "list",
-	"at": nil, "webhook": nil, "script": nil, // The generator computes these values.
+	"at": nil, "webhook": nil, // The generator computes these values.
 }
 
 // topLevelValues has a value for each optional key of a file. The generator replaces @ with the run's directory.
 var topLevelValues = map[string]any{
 	"name": "etl", "description": "a workflow", "label": []string{"team=data"}, "secret": []string{"GIVEN=other", "SHARED=other"},
-	"params": fields{"mode": "off"}, "defaults": fields{"priority": 1}, "timeout": "1h", "key": "@", "unique": "@",
+	"optional-secret": "UNSET=missing", "defaults": fields{"priority": 1}, "timeout": "1h", "key": "@", "unique": "@",
 	"debounce": "1ms", "max-delay": "1s", "successor": true, "on-failure": "echo >> @/alerts", "on-success": "true",
 	"webhook": nil, // The generator computes this value.
 }
-
-// version2Values has a value for each key that only version 2 has, in a step or at the top level.
-var version2Values = map[string]any{"version": 2, "outputs": "*.out", "undoes": "list", "optional-secret": "UNSET=missing"}
-
-// version2StepKeys lists the keys of a step that are new in version 2, or that have other rules there.
-var version2StepKeys = []string{"outputs", "undoes", "optional-secret", "finally", "in", "each-from", "inherit-files", "shell"}
 
 // uniqueKeys lists the keys that require "unique". A step cannot have them.
 var uniqueKeys = []string{"debounce", "max-delay", "successor"}
@@ -63,8 +57,8 @@ func prerequisites(key string) []string {
 func excludes(a, b string) bool {
 	refused := map[string][]string{
 		"array": {"each", "each-from"}, "each": {"each-from"}, "skip-on": fanOutKeys, "nodes": fanOutKeys,
-		"after-each": {"finally", "inherit-files"}, "input": {"dir", "here"}, "inherit-files": {"dir", "here"},
-		"handler": {"script", "here", "input", "export"}, "max-mem": fanOutKeys, "order-key": fanOutKeys,
+		"after-each": {"finally", "inherit-files", "in"}, "input": {"dir", "here"}, "inherit-files": {"dir", "here"},
+		"handler": {"here", "input", "export"}, "max-mem": fanOutKeys, "order-key": fanOutKeys,
 		"outputs": {"dir", "here"},
 	}
 	isCommandOption := option.Find(b).Use&option.Command != 0
@@ -116,7 +110,7 @@ const fileCount = 6
 // key shares a file with each other top-level key, and with each of the stepKeys.
 func coverKeyPairs(r *rand.Rand, stepKeys []string) []fileKeys {
 	files := make([]fileKeys, fileCount)
-	for i, step := range coverStepPairs(r, stepKeys, stepKeys) {
+	for i, step := range coverStepPairs(r, stepKeys) {
 		files[i%fileCount].steps = append(files[i%fileCount].steps, step)
 	}
 	var pairs []fileKeys
@@ -160,34 +154,12 @@ func placePair(r *rand.Rand, files []fileKeys, pair fileKeys) []fileKeys {
 	return files
 }
 
-// coverVersion2 returns files of version 2 in which each of version2StepKeys shares a step with each other key.
-func coverVersion2(r *rand.Rand, stepKeys []string) []fileKeys {
-	files := make([]fileKeys, 2)
-	for i, omitted := range [][]string{{"key"}, append([]string{"unique"}, uniqueKeys...)} {
-		keys := slices.DeleteFunc(slices.Sorted(maps.Keys(topLevelValues)), func(key string) bool { return slices.Contains(omitted, key) })
-		files[i].topLevel = append(keys, "version", "optional-secret")
-	}
-	stepKeys = slices.DeleteFunc(withNew(stepKeys), func(key string) bool { return key == "script" })
-	for i, step := range coverStepPairs(r, stepKeys, version2StepKeys) {
-		if slices.Contains(step, "after-each") { // Version 2 refuses this pair.
-			step = slices.DeleteFunc(step, func(key string) bool { return key == "in" })
-		}
-		files[i%len(files)].steps = append(files[i%len(files)].steps, step)
-	}
-	return files
-}
-
-func withNew(stepKeys []string) []string {
-	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(stepKeys, version2StepKeys))))
-}
-
-// coverStepPairs returns the keys of as many steps as it takes for each valid pair with one of the wanted keys to
-// share a step.
-func coverStepPairs(r *rand.Rand, all, wanted []string) (steps [][]string) {
+// coverStepPairs returns the keys of as many steps as it takes for each valid pair to share a step.
+func coverStepPairs(r *rand.Rand, all []string) (steps [][]string) {
 	var open [][]string
 	for i, a := range all {
 		for _, b := range all[:i] {
-			if withKeys(nil, a, b) != nil && (slices.Contains(wanted, a) || slices.Contains(wanted, b)) {
+			if withKeys(nil, a, b) != nil {
 				open = append(open, []string{a, b})
 			}
 		}
@@ -227,12 +199,12 @@ func TestRepairGeneratorKnowsEveryKey(t *testing.T) {
 			t.Fatalf("cannot list the keys for %s: %v", table, err)
 		}
 		for _, key := range slices.AppendSeq(keys, maps.Keys(inSchema)) {
-			if _, ok := generated[key]; !ok && !slices.Contains(others, key) && version2Values[key] == nil {
+			if _, ok := generated[key]; !ok && !slices.Contains(others, key) {
 				t.Errorf("add %s to %s", key, table)
 			}
 		}
 	}
 	// The keys for schedules change no step, and package integration of ops tests their repairs.
-	check("topLevelValues", topLevelValues, schema.Properties, "unknown: 1", "tasks", "schedule", "after", "wait-timeout")
+	check("topLevelValues", topLevelValues, schema.Properties, "unknown: 1", "version", "params", "tasks", "schedule", "after", "wait-timeout")
 	check("stepValues", stepValues, schema.Definitions.Fields.Properties, "tasks: {a: {unknown: 1}}", append([]string{"run"}, uniqueKeys...)...)
 }

@@ -1,7 +1,6 @@
 package submitcmd
 
 import (
-	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -25,7 +24,7 @@ import (
 
 var repairSeed = flag.Uint64("repair.seed", 1, "the seed of TestLongRepairWithEveryPairOfKeys")
 
-// Each pair of keys meets in some workflow file; see coverKeyPairs and coverVersion2. Each file runs twice: once cleanly, and once with
+// Each pair of keys meets in some workflow file; see coverKeyPairs. Each file runs twice: once cleanly, and once with
 // failures, a cancel during an outage of the blob store, pauses, resumes and the history. Both runs must compute the
 // same values. No step may run without the lock that its setup takes, and each run must release that lock.
 func TestLongRepairWithEveryPairOfKeys(t *testing.T) {
@@ -37,7 +36,7 @@ func TestLongRepairWithEveryPairOfKeys(t *testing.T) {
 	}
 	var all sync.WaitGroup // The files mostly wait, so -parallel should not limit them.
 	r := rand.New(rand.NewPCG(*repairSeed, 0))
-	for i, keys := range append(coverKeyPairs(r, stepKeys), coverVersion2(r, stepKeys)...) {
+	for i, keys := range coverKeyPairs(r, stepKeys) {
 		all.Go(func() {
 			t.Run(strconv.Itoa(i), func(t *testing.T) {
 				m := &repairModel{repairCluster: newRepairCluster(t), rand: rand.New(rand.NewPCG(*repairSeed, uint64(i+1))), keys: keys, variant: i}
@@ -87,25 +86,21 @@ func (m *repairModel) generate() {
 		return fmt.Sprintf("sh %s/step %s %s '%s'", m.dir, name, lock, strings.Join(inputs, " "))
 	}
 	tasks := fields{
-		"lock":     line("lock", "free"),
+		"lock":     fields{"run": "touch lock.key && " + line("lock", "free"), "outputs": "lock.key"},
 		"list":     line("list", "free"),
 		"big":      line("big", "free"),
 		"optional": fields{"run": line("optional", "free"), "allow-failure": true},
-		"parts":    fields{"run": line("parts", "locked", "lock") + m.item(), "after": "lock", "array": "1-3"},
+		"parts":    fields{"run": line("parts", "locked", "lock") + passItem, "after": "lock", "array": "1-3"},
 		"mid":      fields{"run": line("mid", "locked", "lock", "list"), "after": []string{"lock", "list"}},
 		"gate":     fields{"run": line("gate", "free"), "after": "big", "hold": true},
-		"unlock":   fields{"run": line("unlock", "locked"), "finally": true, "after": "lock"},
-	}
-	if m.isVersion2() { // A resume reuses "mid", so "tail" needs another way to wait for the new lock.
-		tasks["lock"] = fields{"run": "touch lock.key && " + line("lock", "free"), "outputs": "lock.key"}
-		tasks["tail"] = fields{"run": line("tail", "locked", "mid"), "after": "mid"}
-		tasks["unlock"] = fields{"run": line("unlock", "locked"), "finally": true, "undoes": []string{"lock", "parts"}}
+		"tail":     fields{"run": line("tail", "locked", "mid"), "after": "mid"}, // A resume reuses "mid", but must wait for the new lock.
+		"unlock":   fields{"run": line("unlock", "locked"), "finally": true, "undoes": []string{"lock", "parts"}},
 	}
 	for i, keys := range m.keys.steps {
 		name, step, lock := fmt.Sprint("s", i), make(fields), "free"
 		var inputs []string
 		for _, key := range keys {
-			step[key] = cmp.Or(stepValues[key], version2Values[key])
+			step[key] = stepValues[key]
 			if text, isText := step[key].(string); isText && key != "signal" {
 				step[key] = strings.ReplaceAll(text, "@", filepath.Base(m.dir)+name)
 			}
@@ -120,7 +115,7 @@ func (m *repairModel) generate() {
 		m.setCommand(step, line(name, lock, inputs...))
 		tasks[name] = step
 	}
-	m.file = fields{"tasks": tasks}
+	m.file = fields{"version": 2, "params": fields{"mode": "off"}, "tasks": tasks}
 	for _, key := range m.keys.topLevel {
 		switch text, isText := topLevelValues[key].(string); {
 		case key == "webhook":
@@ -128,7 +123,7 @@ func (m *repairModel) generate() {
 		case isText:
 			m.file[key] = strings.ReplaceAll(text, "@", m.dir)
 		default:
-			m.file[key] = cmp.Or(topLevelValues[key], version2Values[key])
+			m.file[key] = topLevelValues[key]
 		}
 	}
 }
@@ -137,7 +132,7 @@ func (m *repairModel) generate() {
 func (m *repairModel) setCommand(step fields, line string) {
 	has := func(key string) bool { _, ok := step[key]; return ok }
 	if slices.ContainsFunc(fanOutKeys, has) {
-		line += m.item()
+		line += passItem
 	}
 	if has("outputs") {
 		line = `touch "$MW_NAME$MW_INDEX.out" && ` + line
@@ -145,13 +140,8 @@ func (m *repairModel) setCommand(step fields, line string) {
 	if has("image") {
 		line = `test "$IMAGE" = box && ` + line
 	}
-	switch {
-	case has("handler"):
+	if step["run"] = line; has("handler") {
 		step["run"] = fields{"line": line}
-	case has("script"):
-		step["script"] = "cd /\n" + line + "\n"
-	default:
-		step["run"] = line
 	}
 	if has("webhook") {
 		step["webhook"] = m.webhook
@@ -161,15 +151,8 @@ func (m *repairModel) setCommand(step fields, line string) {
 	}
 }
 
-func (m *repairModel) isVersion2() bool { return slices.Contains(m.keys.topLevel, "version") }
-
-// item returns the text that passes the item to a command line.
-func (m *repairModel) item() string {
-	if m.isVersion2() {
-		return ` "$MW_ITEM"`
-	}
-	return " {}"
-}
+// passItem is the text that passes the item to a command line.
+const passItem = ` "$MW_ITEM"`
 
 func (m *repairModel) submitFile() task.ID {
 	return m.submit(m.file, "--secret", "GIVEN=given", "--param", "mode=on")

@@ -79,10 +79,9 @@ unchanged, and any ignored #SBATCH lines are listed on stderr. Add --detach to
 return immediately, as sbatch does.
 
 --file submits a workflow: a set of tasks with dependencies (a DAG). Either all
-tasks are submitted or none. Start a new file with "version: 2". The exit code
-comes from the first task that fails. --detach prints each task's ID and name.
---name, --label, --key, --unique, --after, --at, --in, --webhook and hooks apply
-to the workflow as a whole.
+tasks are submitted or none. The exit code comes from the first task that fails.
+--detach prints each task's ID and name. --name, --label, --key, --unique,
+--after, --at, --in, --webhook and hooks apply to the workflow as a whole.
 
 Ctrl-C cancels the task and waits for the command to stop. mw submit then dies
 of SIGINT (exit code 130), so the script that called it stops too. A second
@@ -133,7 +132,6 @@ func submitTask(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	typed := spec
 	numbers, err := readArray(c, &spec)
 	if err != nil {
 		return err
@@ -153,8 +151,7 @@ func submitTask(c *cli.Context) error {
 		if len(spec.Stdin) > task.MaxStdin {
 			return cmdline.Usagef(c, "--dry-run cannot print more than %d KiB of stdin", task.MaxStdin>>10)
 		}
-		typed.Name, typed.Dir, typed.Env, typed.Stdin = spec.Name, spec.Dir, spec.Env, spec.Stdin
-		return printTask(c, typed)
+		return printTask(c, spec)
 	}
 	detach := c.Bool("detach")
 	switch {

@@ -34,17 +34,9 @@ func isArrayOption(o option.Option) bool { return o.Group == option.Arrays }
 
 // readArray applies --array, --each or --each-from to spec, and returns the elements that are known.
 func readArray(c *cli.Context, spec *task.Spec) (submit.Elements, error) {
-	return readArrayOf(c, spec, false)
-}
-
-// readArrayOf is like readArray. If isJSON is true, each value of --each is JSON instead of text.
-func readArrayOf(c *cli.Context, spec *task.Spec, isJSON bool) (submit.Elements, error) {
-	in, err := readArrayOptions(c, isJSON)
+	in, err := readArrayOptions(c, false)
 	if err := cmp.Or(err, checkElementOutput(c, *spec)); err != nil {
 		return submit.Elements{}, err
-	}
-	if isJSON && spec.Handler == "" { // Any program that the command calls may read the fields from variables.
-		spec.Requires = append(spec.Requires, "item_variables")
 	}
 	e, err := option.ParseArray(in, spec)
 	if isFanOut(c) || c.IsSet("array") {

@@ -42,9 +42,6 @@ func taskFormat() taskfile.Format {
 			Name: o.Name, Kind: fieldKinds[o.Type], About: strings.ReplaceAll(o.Help, "`", ""),
 			Unless: o.Unless, Calls: o.Name == "handler", Items: o.Name == "each",
 		}
-		if o.Is(option.Version2) {
-			field.Version = 2
-		}
 		if len(o.Requires) == 1 {
 			field.With = o.Requires[0]
 		}

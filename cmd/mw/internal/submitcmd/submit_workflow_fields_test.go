@@ -2,13 +2,12 @@ package submitcmd
 
 import (
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/internal/policy/option"
-	"github.com/mwqueue/mw/internal/policy/taskfile"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )
@@ -27,7 +26,7 @@ func TestFlagsRoundTripThroughWorkflowFile(t *testing.T) {
 	for _, line := range [][]string{
 		{
 			"--name", "all of it", "--env", "HERE", "--env", "NO=no", "--secret", "KEY", "--secret", "DB=db-password", "--dir", "/tmp", "--queue", "night", "--priority", "-3", "--hold", "--key", "k", "--key-for", "2h",
-			"--after", "1", "--after", "name=a,b", "--after-any", "3", "--after-failed", "key=x", "--cpus", "2", "--mem", "8G", "--gpus", "1", "--need", "license", "--on", "arch=arm64",
+			"--after", "1", "--after", "key=a,b", "--after-any", "3", "--after-failed", "key=x", "--cpus", "2", "--mem", "8G", "--gpus", "1", "--need", "license", "--on", "arch=arm64",
 			"--at", "2999-01-01", "--timeout", "90m", "--expire", "3d", "--retries", "2", "--backoff", "1s..5m", "--retry-on", "1,130-140", "--fail-on", "3", "--grace", "5s",
 			"--shell", "bash", "--export", "NONE", "--on-failure", "mail", "--on-success", "true", "--array", "1-9:2%3", "--max-fails", "4", "echo {} 'a b'",
 		},
@@ -40,42 +39,31 @@ func TestFlagsRoundTripThroughWorkflowFile(t *testing.T) {
 		{"--each-from", "7", "echo {name}"},
 		{"--image", "python:3.12", "--nodes", "2", "true"},
 		{"--unique", "u", "--in", "2h", "--at-most-once", "--handler", "resize", `{"width":100}`},
-		{"--input", "a,b", "--input", "c d", "--inherit-files", "true"},
+		{"--input", "a,b", "--input", "c d", "--inherit-files", "--after", "1", "true"},
+		{"--name", "$(mw.item)", "--env", "A=$$(mw.params.a)", "--label", "a=$(mw.x)", "--handler", "h", `{"a":"$(mw.item)"}`},
 	} {
-		var printed strings.Builder
-		app := cmdline.NewApp(cmdline.Program{}, SubmitCommand())
-		app.Writer = &printed
-		argv := append([]string{"mw", "submit", "--dry-run"}, line...)
-		if err := app.Run(argv); err != nil {
-			t.Fatal(err)
-		}
+		printed := dryRun(t, line...)
 		var want task.Spec
-		command := app.Command("submit")
-		command.Action = func(c *cli.Context) (err error) {
-			if want, err = ParseSpec(c, argv); err == nil {
+		err := runAction(SubmitCommand(), line, func(c *cli.Context) (err error) {
+			if want, err = ParseSpec(c, append([]string{"mw", "submit"}, line...)); err == nil {
 				_, err = readArray(c, &want)
 			}
 			return err
-		}
-		if err := app.Run(argv); err != nil {
+		})
+		if err != nil {
 			t.Fatal(err)
 		}
-		file, err := taskFormat().Parse([]byte(printed.String()))
+		w, err := workflowOf(t, printed)
 		if err != nil {
-			t.Fatalf("%s%v", printed.String(), err)
+			t.Fatalf("%s%v", printed, err)
 		}
-		c := cli.NewContext(app, nil, nil)
-		c.Command = newSubmitCommand()
-		again, err := parseTask(c, file.Tasks[0], make(flagCache))
-		if err != nil {
-			t.Fatalf("%s%v", printed.String(), err)
+		// TestLongPrintedFileRunsTheSameCommand compares the commands.
+		commands := cmpopts.IgnoreFields(task.Spec{}, "Version", "Shell", "Argv", "Interpreter", "ItemIn", "ItemFormat", "OnSuccess", "OnFailure")
+		if want.Name == "" {
+			want.Name = "task"
 		}
-		if diff := cmp.Diff(want, again.spec); diff != "" {
-			t.Errorf("%s\nparses to a different task: %s", printed.String(), diff)
-		}
-		data, err := taskFormat().Encode(&taskfile.File{Tasks: []taskfile.Task{again.resolved(taskFormat(), again.Name)}})
-		if err != nil || string(data) != printed.String() {
-			t.Errorf("%v, got\n%swant\n%s", err, data, printed.String())
+		if diff := cmp.Diff(want, w.tasks[0].spec, commands); diff != "" {
+			t.Errorf("%s\nparses to a different task: %s", printed, diff)
 		}
 	}
 }

@@ -33,7 +33,7 @@ func fileFlags() []cli.Flag {
 		&cli.StringFlag{Category: category, Name: "file", Usage: "submit the workflow in `FILE` (YAML or JSON) atomically, either all tasks or none; - reads stdin"},
 		&cli.StringSliceFlag{Category: category, Name: "param", KeepSpace: true, Usage: "set the workflow parameter `K=V`, which every step receives as an environment variable; repeatable"},
 		&cli.BoolFlag{Category: category, Name: "id-only", Usage: "with --file, print only the workflow's ID and exit without waiting"},
-		&cli.BoolFlag{Category: category, Name: "dry-run", Usage: "print the tasks as a workflow file instead of submitting them; with --file, also report the file's version and each step's interpreter"},
+		&cli.BoolFlag{Category: category, Name: "dry-run", Usage: "print the tasks as a workflow file instead of submitting them; with --file, also report each step's interpreter"},
 		&cli.BoolFlag{Category: category, Name: "schema", Usage: "print the JSON Schema of workflow files, for use in editors"},
 	}
 }
@@ -67,7 +67,7 @@ func submitFile(c *cli.Context) error {
 	if c.Bool("id-only") { // The digests of stored idempotency keys cover these capabilities.
 		w.spec = w.spec.WithRequires()
 	}
-	ref, err := ops.SubmitExpanded(c.Context, client, w.spec, w.keys)
+	ref, err := client.SubmitWorkflow(c.Context, w.spec)
 	if err != nil {
 		return withWorkflowHint(c, w.key, err)
 	}
@@ -191,7 +191,6 @@ func withFileName(name string, err error) string {
 type fileTask struct {
 	taskfile.Task
 	flags    *cli.Context
-	typed    task.Spec // spec before array placeholders are processed
 	spec     task.Spec
 	elements submit.Elements
 }
@@ -227,7 +226,6 @@ func (t *fileTask) complete(stdin task.Stdin) {
 	if _, isUnique := t.Value("unique"); !hasKey && !isUnique {
 		t.spec.Key, t.spec.Unique, t.spec.KeyFor = "", false, 0
 	}
-	t.typed = t.spec
 }
 
 // hasLink reports whether a field of the task names another step.

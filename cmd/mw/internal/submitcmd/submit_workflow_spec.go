@@ -18,7 +18,6 @@ import (
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
-	"golang.org/x/term"
 )
 
 var (
@@ -36,13 +35,11 @@ type workflowFile struct {
 	tasks []fileTask
 	spec  task.Spec    // has a plan, but no dependencies on existing tasks yet
 	key   string       // the workflow's idempotency key, with the parameters inserted
-	keys  []string     // the idempotency keys before their expansion
 	flags *cli.Context // the flags that apply to the whole workflow
 
 	hashOnly bool // the inputs get their digests, but are not uploaded
 
 	params option.ParamExpander
-	warned int // the number of params.Warnings that have been printed
 }
 
 // isTyped reports whether a flag is on the command line, as opposed to set by its environment variable.
@@ -71,19 +68,20 @@ func checkFlagsWithFile(c *cli.Context, allowed ...string) error {
 
 // readWorkflow reads the file that --file names.
 func readWorkflow(c *cli.Context) (*workflowFile, error) {
-	w, err := readWorkflowFile(c, c.String("file"))
-	if err == nil && w.lacksVersion() && !c.Bool("dry-run") && term.IsTerminal(int(os.Stderr.Fd())) {
-		w.noteVersion()
-	}
-	return w, err
+	return readWorkflowFile(c, c.String("file"))
 }
 
 func readWorkflowFile(c *cli.Context, name string) (*workflowFile, error) {
-	w, format := &workflowFile{name: name}, taskFormat()
-	var err error
-	if w.file, err = readFile(c, format, w.name); err != nil {
+	file, err := readFile(c, taskFormat(), name)
+	if err != nil {
 		return nil, err
 	}
+	return compileWorkflow(c, name, file)
+}
+
+// compileWorkflow combines a parsed file with the flags of c.
+func compileWorkflow(c *cli.Context, name string, file *taskfile.File) (*workflowFile, error) {
+	w, format := &workflowFile{name: name, file: file}, taskFormat()
 	if err := checkDefaults(c, w.file); err != nil {
 		return nil, err
 	}
@@ -96,14 +94,7 @@ func readWorkflowFile(c *cli.Context, name string) (*workflowFile, error) {
 	plan, cache := make([]task.Step, len(w.file.Tasks)), make(flagCache)
 	w.tasks = make([]fileTask, 0, len(w.file.Tasks))
 	for i, t := range w.file.Tasks {
-		var parsed fileTask
-		if w.file.Version >= 2 {
-			parsed, err = w.compileStep(c, t, cache)
-		} else if err = w.expandTask(c, &t); err != nil {
-			return nil, err
-		} else {
-			parsed, err = parseTask(c, t, cache)
-		}
+		parsed, err := w.compileStep(c, t, cache)
 		if err != nil {
 			return nil, fileError(c, w.name, t, err)
 		}
@@ -117,10 +108,6 @@ func readWorkflowFile(c *cli.Context, name string) (*workflowFile, error) {
 		return nil, err
 	}
 	w.warnUnusedShell()
-	w.keys = workflow.Keys(w.spec)
-	for _, variable := range workflow.ExpandKeys(&w.spec) {
-		noteOnce("warning: %s in an idempotency key is not a parameter, so it is not expanded; declare it under params", variable)
-	}
 	if err = w.spec.Validate(); err == nil {
 		err = condition.CheckPlan(w.spec.Workflow)
 	}
@@ -151,7 +138,7 @@ func (w *workflowFile) readOptions(c *cli.Context, format taskfile.Format) (err 
 	}
 	// Copy only what was given. An environment variable such as MW_SUBMIT_NAME applies to the steps.
 	s := &w.spec
-	if s.Key, s.Version = w.key, w.file.Version; w.name != fromStdin {
+	if s.Key, s.Version = w.key, specVersion; w.name != fromStdin {
 		s.Name = strings.ToValidUTF8(filepath.Base(w.name), "?")
 	}
 	for _, v := range values {
@@ -171,41 +158,26 @@ func (w *workflowFile) readOptions(c *cli.Context, format taskfile.Format) (err 
 			}
 		}
 	}
-	if s.Version >= 2 {
-		w.spec, err = w.prepareVersion2(c)
-	} else {
-		w.runHooksHere(given)
-		w.spec, err = workflow.Prepare(w.spec)
-	}
-	if err != nil {
-		return cmdline.Usagef(c, "%s: %v", w.name, err)
+	if w.spec, err = w.prepare(c); err != nil {
+		return cmdline.Usagef(c, "%s: %w", w.name, err)
 	}
 	return nil
 }
 
 // parseTopLevel inserts the parameters into the settings of the whole workflow, and sets w.key and w.flags. It returns
 // the settings as values, and as the spec of a command. It also stores them in w.file for --dry-run, which prints the
-// references of version 2 as they were written.
+// references as they were written.
 func (w *workflowFile) parseTopLevel(c *cli.Context, values []taskfile.Value) (_ []taskfile.Value, given task.Spec, err error) {
 	w.file.Values, w.file.Key = values, cmp.Or(c.String("key"), w.file.Key)
-	if w.file.Version >= 2 {
-		in := w.params.Inserter(false)
-		values, w.key = insertParams(in, values), in.Text("key", w.file.Key)
-	} else {
-		values, w.key = expandValues(&w.params, values, ""), w.params.Field("key", w.file.Key, "")
-		w.file.Values, w.file.Key = values, w.key
-	}
+	in := w.params.Inserter(false)
+	values, w.key = insertParams(in, values), in.Text("key", w.file.Key)
 	if err := w.reportParams(c, w.name); err != nil {
 		return nil, given, err
 	}
 	if w.flags, err = withFlags(c, values); err != nil {
 		return nil, given, err
 	}
-	if w.file.Version >= 2 {
-		given, err = compileCommand(w.flags, task.Spec{Version: w.file.Version, Shell: "true"})
-	} else {
-		given, err = parseSpecArgs(w.flags, []string{"", "true"}, []string{"true"})
-	}
+	given, err = compileCommand(w.flags, task.Spec{Version: specVersion, Shell: "true"})
 	return values, given, err
 }
 
@@ -214,8 +186,7 @@ func (w *workflowFile) parseTopLevel(c *cli.Context, values []taskfile.Value) (_
 func (w *workflowFile) warnUnusedShell() {
 	isHandled := make(map[taskfile.Place]bool)
 	for _, t := range w.tasks {
-		runsHooks := t.typed.Version < 2 && (t.typed.OnSuccess != nil || t.typed.OnFailure != nil)
-		if v, ok := t.Value("shell"); ok && (t.typed.Shell != "" || runsHooks) {
+		if v, ok := t.Value("shell"); ok && t.Shell != "" {
 			isHandled[v.At] = true
 		}
 	}
@@ -254,7 +225,7 @@ func isParam(c *cli.Context, name string) bool {
 }
 
 // readParams combines the file's parameters with the --param flags, and stores the result in the file.
-// If the file declares parameters, it rejects any other.
+// It rejects a parameter that the file does not declare.
 func readParams(c *cli.Context, file *taskfile.File) (map[string]string, error) {
 	params, declared := make(map[string]string), make(map[string]bool)
 	for _, pair := range file.Params {
@@ -270,9 +241,9 @@ func readParams(c *cli.Context, file *taskfile.File) (map[string]string, error) 
 		switch {
 		case !ok:
 			return nil, cmdline.Usagef(c, "--param: got %.60q, want NAME=VALUE", pair)
-		case len(declared) == 0 && file.Version >= 2:
+		case len(declared) == 0:
 			return nil, cmdline.Usagef(c, "--param: the workflow has no parameter %.60q; declare it under params", name)
-		case len(declared) > 0 && !declared[name]:
+		case !declared[name]:
 			return nil, cmdline.Usagef(c, "--param: the workflow has no parameter %.60q; it has %s", name, strings.Join(slices.Sorted(maps.Keys(declared)), ", "))
 		}
 		params[name] = value
@@ -320,37 +291,14 @@ func (w *workflowFile) complete(c *cli.Context, client ops.Queue) error {
 
 // print implements --dry-run.
 func (w *workflowFile) print(c *cli.Context) error {
-	format := taskFormat()
-	for i, t := range w.tasks {
-		if w.file.Version < 2 { // Version 2 prints its references, so that no value is read as one.
-			w.file.Tasks[i] = t.resolved(format, t.Name)
-			w.file.Tasks[i].After = t.After
-		}
-	}
 	w.file.Values = slices.DeleteFunc(w.file.Values, func(v taskfile.Value) bool { return !slices.Contains(topLevelFields, v.Field) })
-	if err := printFile(c, format, w.file); err != nil {
+	if err := printFile(c, taskFormat(), w.file); err != nil {
 		return err
 	}
-	w.noteVersion() // The notes go to stderr, because stdout is a workflow file.
-	for i, t := range w.tasks {
+	for i, t := range w.tasks { // The notes go to stderr, because stdout is a workflow file.
 		console.Notef("%s: %s", t.Name, describeInterpreter(t, w.spec.Workflow.Plan[i].Spec))
 	}
 	return nil
-}
-
-func (w *workflowFile) lacksVersion() bool { return w.file.Version == 0 && !w.file.StatesVersion1 }
-
-// noteVersion prints the version whose rules apply to the file.
-func (w *workflowFile) noteVersion() {
-	name := w.name
-	if name == fromStdin {
-		name = "the file"
-	}
-	if w.lacksVersion() {
-		console.Notef(`%s has no version, so version 1 applies, where a command continues after a failed line; add "version: 2", or "version: 1" to keep these rules`, name)
-	} else {
-		console.Notef("%s has version %d", name, max(w.file.Version, 1))
-	}
 }
 
 // describeInterpreter names the program that runs a step's command, with its options.
@@ -360,8 +308,6 @@ func describeInterpreter(t fileTask, prepared task.Spec) string {
 		return "handler " + prepared.Handler
 	case t.Shell == "":
 		return "no shell"
-	case prepared.Version < 2:
-		return option.DescribeInterpreter(t.typed, t.IsScript)
 	case len(prepared.RunWith) > 0:
 		return strings.Join(prepared.RunWith, " ")
 	}
@@ -379,12 +325,8 @@ func checkDefaults(c *cli.Context, file *taskfile.File) error {
 	return nil
 }
 
-// reportParams prints the warnings since its last call, and returns the error about a reference, if any.
+// reportParams returns the error about a reference, if any.
 func (w *workflowFile) reportParams(c *cli.Context, where string) error {
-	for _, text := range w.params.Warnings[w.warned:] {
-		noteOnce("warning: %s: %s", where, text)
-	}
-	w.warned = len(w.params.Warnings)
 	if err := w.params.Err; err != nil {
 		return cmdline.Usagef(c, "%s: %v", where, err)
 	}

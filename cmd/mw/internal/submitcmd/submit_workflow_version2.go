@@ -11,6 +11,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/internal/policy/taskfile"
+	"github.com/mwqueue/mw/internal/policy/unversioned"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -18,7 +19,10 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// compileStep parses a step of version 2. Its fields mean the same as the flags of "mw submit", but its command stays
+// specVersion is the [task.Spec].Version of a workflow, its steps and its hooks.
+const specVersion = 2
+
+// compileStep parses a step. Its fields mean the same as the flags of "mw submit", but its command stays
 // as it was written.
 func (w *workflowFile) compileStep(c *cli.Context, t taskfile.Task, cache flagCache) (ft fileTask, err error) {
 	in := w.params.Inserter(isArrayStep(t))
@@ -30,7 +34,7 @@ func (w *workflowFile) compileStep(c *cli.Context, t taskfile.Task, cache flagCa
 	if err != nil {
 		return ft, err
 	}
-	command := task.Spec{Version: w.file.Version, Shell: t.Shell, Argv: t.Argv, ItemFormat: t.ItemFormat, ItemIn: in.ItemIn}
+	command := task.Spec{Version: specVersion, Shell: t.Shell, Argv: t.Argv, ItemFormat: t.ItemFormat, ItemIn: in.ItemIn}
 	if ft.flags.IsSet("handler") {
 		command.Handler, command.Payload = strings.TrimSpace(ft.flags.String("handler")), t.Payload
 	}
@@ -51,7 +55,7 @@ func (w *workflowFile) compileStep(c *cli.Context, t taskfile.Task, cache flagCa
 	return ft, cmdline.AsUsage(c, cmp.Or(err, ft.spec.Validate()))
 }
 
-// compileCommand adds the flags of c to a command of version 2.
+// compileCommand adds the flags of c to the command of a step or hook.
 func compileCommand(c *cli.Context, command task.Spec) (spec task.Spec, err error) {
 	if command.Dir, err = readDirectory(c); err != nil {
 		return spec, err
@@ -86,8 +90,8 @@ func insertParams(in *option.Inserter, values []taskfile.Value) []taskfile.Value
 	return values
 }
 
-// prepareVersion2 applies [workflow.PrepareVersion2] to w.spec.
-func (w *workflowFile) prepareVersion2(c *cli.Context) (task.Spec, error) {
+// prepare applies [workflow.PrepareVersion2] to w.spec. It refuses a file that needs to state its version.
+func (w *workflowFile) prepare(c *cli.Context) (task.Spec, error) {
 	var hooks task.Spec
 	hasHooks := func(s task.Spec) bool { return s.OnSuccess != nil || s.OnFailure != nil }
 	if hasHooks(w.spec) || slices.ContainsFunc(w.tasks, func(t fileTask) bool { return hasHooks(t.spec) }) {
@@ -97,16 +101,41 @@ func (w *workflowFile) prepareVersion2(c *cli.Context) (task.Spec, error) {
 		}
 		flags, err := withFlags(c, values)
 		if err == nil {
-			hooks, err = compileCommand(flags, task.Spec{Version: w.file.Version, Shell: "true"})
+			hooks, err = compileCommand(flags, task.Spec{Version: specVersion, Shell: "true"})
 		}
 		if err != nil {
 			return hooks, err
 		}
 	}
-	return workflow.PrepareVersion2(w.spec, workflow.HookDefaults{Dir: hooks.Dir, Queue: hooks.Queue})
+	defaults := workflow.HookDefaults{Dir: hooks.Dir, Queue: hooks.Queue}
+	var unconfirmed error
+	if !w.file.StatesVersion {
+		unconfirmed = w.checkUnversioned(defaults)
+	}
+	spec, err := workflow.PrepareVersion2(w.spec, defaults)
+	return spec, cmp.Or(err, unconfirmed)
 }
 
-// splitItemInputs is like [splitInputs] for version 2, in which the spec lists the paths that refer to the item.
+// checkUnversioned calls [unversioned.Check] with the fields that the plan does not have at this point.
+func (w *workflowFile) checkUnversioned(defaults workflow.HookDefaults) error {
+	spec, here := w.spec, ""
+	spec.Workflow = &task.Workflow{Params: w.spec.Workflow.Params, Plan: slices.Clone(w.spec.Workflow.Plan)}
+	for i, t := range w.tasks {
+		s := &spec.Workflow.Plan[i].Spec
+		if t.DropsInheritance {
+			s.Inputs = &task.Inputs{Inherit: true}
+		}
+		if hasDependencies(t.Values) && len(s.After) == 0 {
+			s.After = []task.After{{Task: task.Seq(0).TaskID()}}
+		}
+		if t.flags.Bool("here") {
+			here = s.Dir
+		}
+	}
+	return unversioned.Check(spec, defaults, here)
+}
+
+// splitItemInputs is like [splitInputs] for a step, whose spec lists the paths that refer to the item.
 func splitItemInputs(spec *task.Spec, paths []string, in *task.Inputs, e submit.Elements) (shared, expanded []string, err error) {
 	for i, path := range paths {
 		if slices.Contains(spec.ItemIn, "input."+strconv.Itoa(i)) {

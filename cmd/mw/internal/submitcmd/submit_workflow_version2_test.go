@@ -22,7 +22,7 @@ import (
 
 func TestVersion2RefusesWhatIsUnclear(t *testing.T) {
 	for text, want := range map[string]string{
-		"tasks: {a: {script: ls}}":                                                       `write "run: |"`,
+		"tasks: {a: {script: ls}}":                                                       `write its text in "run"`,
 		"params: {d: 1}\nkey: k-$d\ntasks: {a: ls}":                                      "write $(mw.params.NAME)",
 		"params: {d: 1}\ntasks: {a: {run: ls, if: $(mw.params.d) > 0}}":                  "write params.NAME",
 		"params: {d: 1}\ntasks: {a: {run: ls, if: params.d > 0}}":                        "convert strings",
@@ -110,24 +110,22 @@ func TestVersion2StepCanTurnRetriesOff(t *testing.T) {
 	}
 }
 
-// The parser and the schema accept the same keys in each version.
-func TestKeysBelongToTheirVersion(t *testing.T) {
+func TestParserAndSchemaAgreeOnVersions(t *testing.T) {
 	compiler := jsonschema.NewCompiler()
 	must(0, compiler.AddResource("mw.json", must(jsonschema.UnmarshalJSON(strings.NewReader(string(taskFormat().Schema()))))))
 	schema := must(compiler.Compile("mw.json"))
-	for text, only := range map[string]int{
-		"tasks: {a: {script: ls}}":                                         1,
-		"optional-secret: [A]\ntasks: {a: ls}":                             2,
-		"tasks: {a: ls, b: {run: ls, finally: true, undoes: a}}":           2,
-		"tasks: {a: ls, b: {run: ls, each-from: {step: a, format: json}}}": 2,
+	for text, isValid := range map[string]bool{
+		"tasks: {a: {script: ls}}":                                                       false,
+		"optional-secret: [A]\nschedule: '@daily'\ntasks: {a: ls}":                       true,
+		"tasks: {a: ls, b: {run: ls, finally: true, undoes: a}}":                         true,
+		"tasks: {a: ls, b: {run: [ls, $(mw.item)], each-from: {step: a, format: json}}}": true,
 	} {
-		for version := 1; version <= 3; version++ {
-			text := fmt.Sprintf("version: %d\n%s", version, text)
+		for version, isKnown := range map[string]bool{"": true, "version: 1\n": false, "version: 2\n": true, "version: 3\n": false} {
 			var document any
-			must(0, yaml.Unmarshal([]byte(text), &document))
-			_, err := workflowOf(t, text)
-			if invalid := schema.Validate(document); (err == nil) != (version == only) || (invalid == nil) != (version == only) {
-				t.Errorf("%s: the parser returns %v, and the schema %v", text, err, invalid)
+			must(0, yaml.Unmarshal([]byte(version+text), &document))
+			_, err := workflowOf(t, version+text)
+			if invalid, want := schema.Validate(document), isValid && isKnown; (err == nil) != want || (invalid == nil) != want {
+				t.Errorf("%s: the parser returns %v, and the schema %v", version+text, err, invalid)
 			}
 		}
 	}

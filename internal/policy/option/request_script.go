@@ -26,8 +26,8 @@ type ScriptUse struct {
 	HasNumbers bool // the task has the option "array"
 }
 
-// ApplyScript converts the text of a "run" or "script" field, which is in spec.Shell, to a command that honors
-// the text's #! line. A shell script from the field "script" also stops at the first failure, and gets the item
+// ApplyScript converts the field "run" or "script" of a single task's request, which is in spec.Shell, to a command that
+// honors the text's #! line. A shell script from the field "script" also stops at the first failure, and gets the item
 // of a fan-out as its argument. Call ApplyScript before [ParseArray].
 func ApplyScript(spec *task.Spec, use ScriptUse) error {
 	text, isConverted := normalizeScript(*spec, use.IsScript)
@@ -82,31 +82,6 @@ func normalizeScript(spec task.Spec, isScript bool) (text string, isConverted bo
 		text = trimmed
 	}
 	return text, true
-}
-
-// DescribeInterpreter names the program that runs a command string of version 1, with its options. The spec is the
-// argument of a successful [ApplyScript], from before that call.
-func DescribeInterpreter(spec task.Spec, isScript bool) string {
-	words := []string{spec.Interpreter}
-	if text, isConverted := normalizeScript(spec, isScript); isConverted {
-		words, _ = interpreterOf(text, spec.Interpreter)
-	}
-	at := shellIndex(words)
-	if at < 0 {
-		return strings.Join(words, " ")
-	}
-	name := programName(words[at])
-	if isScript {
-		words = append(words, strictOptions[name])
-	}
-	switch {
-	case name == "" && isScript: // The worker chooses bash for pipefail.
-		words[at] = "bash"
-	case name == "", name == "sh" && at == 0 && spec.Interpreter == "":
-		words[at] = "sh"
-		words = append(words, "(or bash, if the command needs it)")
-	}
-	return strings.Join(words, " ")
 }
 
 // optionalArgument matches the references that also make sense without arguments, such as "$@" and ${1:-x}.
