@@ -13,7 +13,6 @@
 #       if: always()
 #       needs: test
 #       steps: [{run: rm database; echo stopped}]
-version: 2
 defaults:
   here: true
 tasks:

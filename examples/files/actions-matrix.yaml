@@ -7,7 +7,6 @@
 #     publish:
 #       needs: test
 #       steps: [{run: echo published}]
-version: 2
 tasks:
   test:
     each: [sh, bash]

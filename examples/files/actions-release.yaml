@@ -16,7 +16,6 @@
 #       if: failure()
 #       needs: release
 #       steps: [{run: mail -s "no release" ops}]
-version: 2
 defaults:
   here: true
   env: {VERSION: 1.10}

@@ -6,7 +6,6 @@
 #   ids = "1,2,50-52"
 #   command = ["sh", "-c", "echo $((HQ_TASK_ID * HQ_TASK_ID))"]
 #   crash_limit = 3
-version: 2
 tasks:
   squares:
     run: [sh, -c, echo $((MW_INDEX * MW_INDEX))]

@@ -18,7 +18,6 @@
 #   priority = 5
 #   [[task.request]]
 #   resources = { "cpus" = 2 }
-version: 2
 defaults:
   here: true
 tasks:

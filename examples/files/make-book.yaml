@@ -6,7 +6,6 @@
 #   	echo 'Once upon a time' > $@
 #   two.txt: one.txt
 #   	sed 's/Once/Twice/' one.txt > $@
-version: 2
 defaults:
   here: true
 tasks:

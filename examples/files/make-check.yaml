@@ -7,7 +7,6 @@
 #   	echo 'seperate' | $(CHECK) separate
 #   links:
 #   	echo 'https://example.org' | $(CHECK) ^https
-version: 2
 defaults:
   env: {CHECK: grep -q}
 tasks:

@@ -2,7 +2,6 @@
 #
 #   parts=$(sbatch --parsable --array=0-9%4 --wrap='seq $SLURM_ARRAY_TASK_ID > part-$SLURM_ARRAY_TASK_ID.txt')
 #   sbatch --dependency=afterok:$parts --wrap='cat part-*.txt | wc -l'
-version: 2
 defaults:
   here: true
 tasks:

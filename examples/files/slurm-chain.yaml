@@ -3,7 +3,6 @@
 #   prepare=$(sbatch --parsable --wrap='seq 100 > numbers.txt')
 #   count=$(sbatch --parsable --dependency=afterok:$prepare --cpus-per-task=2 --time=5 --wrap='grep -c 7 numbers.txt')
 #   sbatch --dependency=afterany:$count --wrap='rm -f numbers.txt'
-version: 2
 defaults:
   here: true
 tasks:

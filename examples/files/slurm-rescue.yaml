@@ -3,7 +3,6 @@
 #   fast=$(sbatch --parsable --nice=100 --wrap='echo 1.5 > guess; exit 3')
 #   slow=$(sbatch --parsable --dependency=afternotok:$fast --wrap='echo 1.4142 > guess')
 #   sbatch --dependency=afterany:$fast:$slow --wrap='cat guess'
-version: 2
 defaults:
   here: true
 tasks:
