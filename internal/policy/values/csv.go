@@ -78,7 +78,7 @@ func readCSV(file *lineReader, line string) (*Table, error) {
 	}
 	columns, named, numbers := append([]string(nil), c.row...), 0, 0
 	for i, column := range columns {
-		if columns[i] = strings.TrimSpace(column); columns[i] != "" {
+		if columns[i] = foldSpace(column); columns[i] != "" {
 			named = i + 1
 		}
 		if number().MatchString(columns[i]) {
@@ -116,23 +116,11 @@ func (c *csvReader) numericHeaderError(columns []string) error {
 func csvTable(c *csvReader, columns []string) *Table {
 	blank, header := 0, c.lines.line
 	t := &Table{Columns: columns, name: c.lines.name, count: -1, once: true, blank: func() int { return blank }}
-	warned := false
-	warnOnce := func() {
-		if t.Warn == nil || warned {
-			return
-		}
-		if message := c.mergedRowsWarning(); message != "" {
-			warned = true
-			t.Warn(message)
-		}
-	}
 	t.start = func() rowIter {
-		warnOnce() // The first row has already been read.
 		return func() ([]string, error) {
 			if err := c.next(); err != nil {
 				return nil, err
 			}
-			warnOnce()
 			if c.empty(0) {
 				blank++
 				return nil, c.lines.blank()
@@ -146,24 +134,25 @@ func csvTable(c *csvReader, columns []string) *Table {
 	return t
 }
 
-// mergedRowsWarning returns a warning if the current row has a quoted cell whose lines could also be
-// separate rows with literal quotes, such as ditto marks. Otherwise it returns "".
-func (c *csvReader) mergedRowsWarning() string {
-	breaks, ambiguous := 0, false
+// checkHiddenRows rejects a row whose quoted cell spans lines that are probably separate rows with literal quotes. In
+// a CSV file, those are ditto marks. A TSV file often has unescaped quotes, and its cells rarely contain tabs.
+func (c *csvReader) checkHiddenRows() error {
+	breaks, hidesRows := 0, false
 	for _, cell := range c.row {
 		n := strings.Count(cell, "\n")
 		if n == 0 {
 			continue
 		}
 		breaks += n
-		// Text often contains commas, so their number must fit. It rarely contains tabs.
 		separators := strings.Count(cell, string(rune(c.separator)))
-		ambiguous = ambiguous || separators == n*(len(c.row)-1) || c.separator == '\t' && separators > 0
+		opensAlone := cell[0] == '\n' || cell[0] == c.separator
+		hidesRows = hidesRows || opensAlone && separators == n*(len(c.row)-1) || c.separator == '\t' && separators > 0
 	}
-	if !ambiguous {
-		return ""
+	if !hidesRows {
+		return nil
 	}
-	return fmt.Sprintf(`%s lines %d to %d are read as one row, because a quoted cell spans them; if they are separate rows, put each cell that starts with a quote in quotes, and double its own quotes, as in """"`,
+	return fmt.Errorf(`%s lines %d to %d would be read as one row, because a quoted cell spans them: if they are separate rows, `+
+		`put each cell that starts with a quote in quotes, and double its own quotes, as in """"; otherwise convert the file to JSON Lines`,
 		c.lines.name, c.lines.line-breaks, c.lines.line)
 }
 
@@ -263,7 +252,7 @@ func (c *csvReader) split(line string) error {
 		}
 		c.row, c.quoted = append(c.row, cell), append(c.quoted, quoted)
 		if line == "" {
-			return nil
+			return c.checkHiddenRows()
 		}
 		line = line[1:] // skip the separator
 	}

@@ -100,32 +100,29 @@ func TestQuotedCellsArePreserved(t *testing.T) {
 	}
 }
 
-func TestCellsThatMayHideRowsCauseAWarning(t *testing.T) {
+func TestCellsThatMayHideRowsAreRefused(t *testing.T) {
 	tests := []struct {
-		name, text, want string
-		rows             int
+		name, text, refused string
+		rows                int
 	}{
-		{name: "ditto marks in TSV", text: "a\tb\n1\tx\n2\t\"\n3\ty\n4\t\"\n5\t\"\n6\t\"\n", want: "t lines 3 to 5", rows: 3},
-		{name: "ditto marks in CSV", text: "a,b\n1,\"\n2,\"\n", want: "t lines 2 to 3", rows: 1},
-		{name: "one column", text: "a\n\"x\ny\"\n", want: "t lines 2 to 3", rows: 1},
-		{name: "the header", text: "a\t\"b\n1\t2\"\n3\t4\n", want: "t lines 1 to 2", rows: 1},
+		{name: "ditto marks in TSV", text: "a\tb\n1\tx\n2\t\"\n3\ty\n4\t\"\n5\t\"\n6\t\"\n", refused: "t lines 3 to 5"},
+		{name: "ditto marks in CSV", text: "a,b\n1,\"\n2,\"\n", refused: "t lines 2 to 3"},
+		{name: "ditto marks in the first column", text: "a,b\n\",1\n\",2\n", refused: "t lines 2 to 3"},
+		{name: "the header", text: "a\t\"b\n1\t2\"\n3\t4\n", refused: "t lines 1 to 2"},
+		{name: "one column", text: "a\n\"x\ny\"\n", rows: 1},
+		{name: "an address", text: "a,b\n1,\"1 Main Street,\nSpringfield\"\n", rows: 1},
 		{name: "TSV from Excel", text: "a\tb\r\n1\t\"x\ny\"\r\n2\tz\r\n", rows: 2},
 		{name: "prose in CSV", text: "a,b\n1,\"x, y,\nz\"\n", rows: 1},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			table, err := ReadRows("t", strings.NewReader(tt.text))
-			if err != nil {
-				t.Fatal(err)
-			}
-			got := ""
-			table.Warn = func(message string) {
-				lines, _, _ := strings.Cut(message, " are read as one row")
-				got += lines
-			}
-			rows, err := collectRows(table, nil)
-			if err != nil || len(rows) != tt.rows || got != tt.want {
-				t.Errorf("rows %q, warning about %q, error %v; want %d rows and %q", rows, got, err, tt.rows, tt.want)
+			rows, err := collectRows(ReadRows("t", strings.NewReader(tt.text)))
+			if tt.refused != "" {
+				if err == nil || !strings.HasPrefix(err.Error(), tt.refused+" would be read as one row") {
+					t.Errorf("error %v, want one about %s", err, tt.refused)
+				}
+			} else if err != nil || len(rows) != tt.rows {
+				t.Errorf("rows %q, error %v; want %d rows", rows, err, tt.rows)
 			}
 		})
 	}

@@ -30,10 +30,6 @@ type Table struct {
 	// Header is true if the column names come from the first row of a CSV file.
 	Header bool
 
-	// Warn, if set on the table of a CSV or TSV file, is called while the rows are read. It receives a
-	// warning about the first quoted cell whose lines could also be separate rows.
-	Warn func(message string)
-
 	name  string         // file name or separator such as ":::", for error messages
 	count int            // number of rows, or -1 if unknown
 	start func() rowIter // returns an iterator at the first row

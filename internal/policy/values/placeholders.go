@@ -11,9 +11,6 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// ErrNoColumn reports that a placeholder has a name that no column has.
-var ErrNoColumn = errors.New("there is no column")
-
 // FitArgv validates the placeholders in a command against the given columns, and rewrites them in
 // the canonical form that package task/array expands. If the command has no placeholder, FitArgv
 // appends {}. It returns an error for placeholders that would expand incorrectly or not at all.
@@ -24,7 +21,7 @@ func FitArgv(words []string, columns []string) ([]string, error) {
 	if len(words) == 0 || words[0] == "" {
 		return nil, errors.New("there is no command")
 	}
-	f := newRewriter(columns)
+	f := newRewriter(strings.Join(words, " "), columns)
 	var fitted []string
 	for _, w := range words {
 		word, err := f.rewrite(w, func(_ string, r placeholder) error {
@@ -44,6 +41,23 @@ func FitArgv(words []string, columns []string) ([]string, error) {
 	return fitted, nil
 }
 
+// FitPattern is like [FitArgv], but for a file pattern, to which nothing is appended. A position stays as it is written.
+func FitPattern(pattern string, columns []string) (string, error) {
+	f := newRewriter("", columns)
+	f.keepsPositions = true
+	return f.rewrite(pattern, func(string, placeholder) error { return nil })
+}
+
+// FindPlaceholder returns the first placeholder in a text that is not a command, or "" if the text has none.
+func FindPlaceholder(text string, columns []string) string {
+	for i := range len(text) {
+		if r, err := parsePlaceholder(text[i:], columns); err == nil && r.text != "" && !strings.HasSuffix(text[:i], "$") {
+			return r.text
+		}
+	}
+	return ""
+}
+
 // itemVariable matches a shell's reference to a variable that holds the value.
 var itemVariable = lazyregexp.New(`\$(\{'*)?MW_(ITEM(_JSON)?\b|FIELD_)`)
 
@@ -54,7 +68,7 @@ func FitShell(line string, columns []string) (string, error) {
 	if line == "" {
 		return "", errors.New("there is no command")
 	}
-	f := newRewriter(columns)
+	f := newRewriter(line, columns)
 	f.shell, f.replaced = true, f.replaced || itemVariable().MatchString(line)
 	var pieces []string // the text around the placeholders
 	var found []placeholder
@@ -116,18 +130,20 @@ func checkPlaces(pieces []string, found []placeholder, hasValues bool) error {
 
 // A rewriter validates and canonicalizes the placeholders of one command.
 type rewriter struct {
-	columns  []string
-	shell    bool // the command is a shell command line
-	replaced bool // a placeholder was found, so "{}" need not be appended
+	columns        []string
+	shell          bool // the command is a shell command line
+	hasProgramText bool // the command calls a program whose own language uses braces
+	keepsPositions bool // {2} is not replaced by the name of that column
+	replaced       bool // a placeholder was found, so "{}" need not be appended
 }
 
-// newRewriter returns a rewriter for the columns. If there are no columns, there is no value to
+// newRewriter returns a rewriter for a command. If there are no columns, there is no value to
 // append, so the replaced field is set from the start.
-func newRewriter(columns []string) rewriter {
+func newRewriter(command string, columns []string) rewriter {
 	if len(columns) == 0 {
 		return rewriter{columns: []string{""}, replaced: true}
 	}
-	return rewriter{columns: columns}
+	return rewriter{columns: columns, hasProgramText: columnList(columns) != "" && braceLanguage().MatchString(command)}
 }
 
 // rewrite returns text with its placeholders in the canonical form that package task/array expands.
@@ -137,6 +153,9 @@ func (f *rewriter) rewrite(text string, validate func(before string, r placehold
 	done := 0
 	for i := 0; i < len(text); {
 		r, err := parsePlaceholder(text[i:], f.columns)
+		if err == nil && r.text == "" {
+			err = f.checkUnknownName(text[:i], text[i:])
+		}
 		if err != nil && f.shell && strings.HasSuffix(text[:i], "$") {
 			err = nil // ${HOME} is a shell variable, not a placeholder
 		}
@@ -151,7 +170,11 @@ func (f *rewriter) rewrite(text string, validate func(before string, r placehold
 			return "", err
 		}
 		b.WriteString(text[done:i])
-		b.WriteString(r.canonical(f.columns))
+		if f.keepsPositions && integer().MatchString(strings.Trim(r.text, "{}./")) {
+			b.WriteString(r.text)
+		} else {
+			b.WriteString(r.canonical(f.columns))
+		}
 		i += len(r.text)
 		done, f.replaced = i, true
 	}
@@ -172,10 +195,8 @@ const (
 	slotNumber    = -3 // {%}
 )
 
-// identifier matches a word that is clearly meant as a column name when it appears in braces.
 var (
-	identifier = lazyregexp.New(`^[\pL_][\pL\pN_-]*$`)
-	integer    = lazyregexp.New(`^-?[0-9]+$`)
+	integer = lazyregexp.New(`^-?[0-9]+$`)
 
 	// safeName matches column names that cannot be mistaken for other placeholder syntax.
 	safeName = lazyregexp.New(`^[^{}#%=]*[^{}#%=./]$`)
@@ -213,21 +234,19 @@ func parsePlaceholder(s string, columns []string) (r placeholder, err error) {
 			return placeholder{s[:end+1], column, cut}, nil
 		}
 	}
-	if names := columnList(columns); names != "" && identifier().MatchString(inner) {
-		return r, fmt.Errorf("%w for {%s}, only %s. To pass {%[2]s} to the command literally, write { %[2]s }", ErrNoColumn, inner, names)
-	}
 	return r, nil
 }
 
 // findColumn resolves a column name or a one-based position. An exact name match takes precedence
-// over a case-insensitive match.
+// over a match that ignores case and the kind of white space.
 func findColumn(name string, columns []string) (column int, found bool, err error) {
 	if name == "" {
 		return allColumns, true, nil
 	}
-	exact, alike := matchingColumns(columns, func(c string) bool { return c == name }), matchingColumns(columns, func(c string) bool { return strings.EqualFold(c, name) })
-	if len(exact) == 0 {
-		exact = alike
+	exact := matchingColumns(columns, func(c string) bool { return c == name })
+	if len(exact) == 0 && name == strings.TrimSpace(name) { // { name } is literal text.
+		folded := foldSpace(name)
+		exact = matchingColumns(columns, func(c string) bool { return strings.EqualFold(foldSpace(c), folded) })
 	}
 	if len(exact) > 1 {
 		return 0, false, fmt.Errorf("columns %d and %d both have this name: rename one, or write {%[1]d}", exact[0]+1, exact[1]+1)
@@ -258,20 +277,6 @@ func matchingColumns(columns []string, is func(string) bool) (found []int) {
 		}
 	}
 	return found
-}
-
-// columnList formats up to ten column names for an error message.
-func columnList(columns []string) string {
-	var names []string
-	for _, column := range columns {
-		if column != "" {
-			names = append(names, column)
-		}
-	}
-	if len(names) > 10 {
-		names = append(names[:10], "…")
-	}
-	return strings.Join(names, ", ")
 }
 
 // canonical returns the placeholder in the form that package task/array expands.
