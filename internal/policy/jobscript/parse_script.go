@@ -2,6 +2,7 @@ package jobscript
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"path"
@@ -24,6 +25,8 @@ type Script struct {
 
 	// Doubts holds warnings about likely mistakes. Each starts with a line number.
 	Doubts []string
+
+	lateLine int // the number of the first #MW line after the first command, or 0
 }
 
 // A Line is one #MW or #SBATCH directive at the top of a script.
@@ -77,7 +80,9 @@ func (s *Script) readDirectives() error {
 				continue
 			}
 			if !top {
-				s.warn(number, lateDirective)
+				if s.warn(number, lateDirective); mark == "#MW" {
+					s.lateLine = cmp.Or(s.lateLine, number)
+				}
 				continue
 			}
 			words, err := splitWords(rest, mark == "#SBATCH")
@@ -115,6 +120,24 @@ func (s *Script) warnGridEngine() {
 	if len(lines) > 0 {
 		s.warn(lines[0].Number, "starts directives for Grid Engine (SGE), which are ignored: "+strings.Join(options, ", "))
 	}
+}
+
+// CheckDirectives returns an error if the task would run without a directive that decides what runs, or when. It does
+// not apply to sbatch, which ignores those lines as Slurm does.
+func (s Script) CheckDirectives(isArray, hasDependencies bool) error {
+	if s.lateLine > 0 {
+		return fmt.Errorf("line %d %s: move it up, or write ##MW", s.lateLine, lateDirective)
+	}
+	for _, line := range s.foreignLines("#$") {
+		switch {
+		case len(s.Sbatch) > 0: // The script was written for both schedulers.
+		case slices.Contains(line.Words, "-t") && !isArray:
+			return fmt.Errorf("line %d defines an array of Grid Engine, which mw does not translate: add --array, and read $MW_INDEX", line.Number)
+		case slices.Contains(line.Words, "-hold_jid") && !hasDependencies:
+			return fmt.Errorf("line %d has a dependency of Grid Engine, which mw does not translate: add --after, or delete the line", line.Number)
+		}
+	}
+	return nil
 }
 
 const lateDirective = "is a comment, not a directive, because it comes after the first command"

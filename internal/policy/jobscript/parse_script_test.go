@@ -58,6 +58,22 @@ func TestReadInterpreter(t *testing.T) {
 	}
 }
 
+func TestDirectivesThatWouldBeLostAreRefused(t *testing.T) {
+	for text, want := range map[string]string{
+		"set -e\n#MW --after 4\n":             "line 2 is a comment",
+		"set -e\n#SBATCH --mem 1G\n":          "",
+		"#$ -cwd\n#$ -t 1-9\ntrue\n":          "line 2 defines an array",
+		"#$ -hold_jid 4\ntrue\n":              "line 1 has a dependency",
+		"#$ -cwd\ntrue\n":                     "",
+		"#$ -t 1-9\n#SBATCH --mem 1G\ntrue\n": "",
+	} {
+		s, _ := Read("a", []byte(text))
+		if err := s.CheckDirectives(false, false); (err == nil) != (want == "") || err != nil && !strings.HasPrefix(err.Error(), want) {
+			t.Errorf("%q: error %v, want %q", text, err, want)
+		}
+	}
+}
+
 func TestDirectivesEndAtFirstCommand(t *testing.T) {
 	s, err := Read("a", []byte("#!/bin/sh\n\n# why\n#MW --x 1\n#MWX\n##MW --y\n #MW --y\n"))
 	if err != nil || len(s.Lines) != 1 || s.Lines[0].Number != 4 || len(s.Doubts) > 0 {

@@ -23,9 +23,6 @@ type RowShape struct {
 	Pad bool
 }
 
-// A RowNote describes a difference from GNU parallel that the user should know about.
-type RowNote string
-
 // Combine is like [values.Combine], but applies Header and Link. It returns the names in the
 // inputs' headers.
 func (s RowShape) Combine(inputs []values.Input) (t *values.Table, names []string, err error) {
@@ -56,14 +53,14 @@ func (s RowShape) Combine(inputs []values.Input) (t *values.Table, names []strin
 }
 
 // Apply splits and groups the rows of t, and names the columns. If no option applies, it returns t
-// unread.
-func (s RowShape) Apply(t *values.Table, names []string) (*values.Table, RowNote, error) {
+// unread. The first complete columns have a value in every row, except in a last group, which may be short.
+func (s RowShape) Apply(t *values.Table, names []string) (_ *values.Table, complete int, _ error) {
 	if s.Colsep == nil && names == nil && s.Group < 2 && s.Spread == 0 {
-		return t, "", nil
+		return t, len(t.Columns), nil
 	}
 	rows, err := collect(t, s.Colsep)
 	if err != nil {
-		return nil, "", err
+		return nil, 0, err
 	}
 	if names == nil && s.Colsep == nil {
 		names = t.Columns
@@ -71,21 +68,19 @@ func (s RowShape) Apply(t *values.Table, names []string) (*values.Table, RowNote
 	if s.Group > 1 || s.Spread > 0 {
 		rows, names = s.group(rows), nil
 	}
-	columns, short := slices.Clone(names), 0
+	columns := slices.Clone(names)
 	for _, row := range rows {
 		columns = append(columns, make([]string, max(len(row)-len(columns), 0))...)
 	}
+	complete = len(columns)
 	// A named column is always a field of the element's value.
 	for i := 0; i < len(rows) && (s.Pad || strings.Join(columns, "") != ""); i++ {
-		if missing := len(columns) - len(rows[i]); missing > 0 {
-			rows[i], short = append(rows[i], make([]string, missing)...), short+1
+		if s.Group < 2 && s.Spread == 0 {
+			complete = min(complete, len(rows[i]))
 		}
+		rows[i] = append(rows[i], make([]string, len(columns)-len(rows[i]))...)
 	}
-	var note RowNote
-	if short > 0 {
-		note = RowNote(fmt.Sprintf("%d of %d commands have fewer than %d values; the missing values are passed as empty arguments", short, len(rows), len(columns)))
-	}
-	return values.FromRows(columns, rows), note, nil
+	return values.FromRows(columns, rows), complete, nil
 }
 
 // group joins consecutive rows. A spread group ends early at the limits of an element's values.

@@ -50,7 +50,7 @@ func TestShape(t *testing.T) {
 		shape  RowShape
 		inputs string
 		want   string // the columns, and then the rows
-		noted  bool
+		ragged bool
 	}{
 		{"colsep", RowShape{Colsep: comma}, "a,\tb c", "| a|b c", false},
 		{"colsep with positions", RowShape{Colsep: comma, Pad: true}, "a,b c", "| a|b c|", true},
@@ -66,7 +66,7 @@ func TestShape(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		table, note, err := tt.shape.Apply(table, names)
+		table, complete, err := tt.shape.Apply(table, names)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -74,8 +74,8 @@ func TestShape(t *testing.T) {
 		for row := range table.Rows() {
 			got += " " + strings.Join(row, "|")
 		}
-		if got != tt.want || (note != "") != tt.noted {
-			t.Errorf("%s: got %q with the note %q, want %q", tt.name, got, note, tt.want)
+		if got != tt.want || (complete < len(table.Columns)) != tt.ragged {
+			t.Errorf("%s: got %q with %d complete columns, want %q", tt.name, got, complete, tt.want)
 		}
 	}
 }

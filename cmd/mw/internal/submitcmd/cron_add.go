@@ -16,6 +16,7 @@ import (
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/sys/hostinfo"
+	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/timetable"
@@ -171,14 +172,21 @@ func parseSchedule(c *cli.Context, first cronArgs) (task.Schedule, error) {
 // A connector calls a function with a temporary connection. Only a schedule with inputs needs one for parsing.
 type connector func(*cli.Context, func(ops.Queue) error) error
 
+// quotedCronEscape matches a quoted format of date(1) with cron's escape for %. Outside quotes, the shell removes the backslash.
+var quotedCronEscape = lazyregexp.New(`(["']\+|\+["'])[^"']*\\%`)
+
+func isEscapedDateFormat(word string) bool {
+	return strings.HasPrefix(word, "+") && strings.Contains(word, `\%`) || quotedCronEscape().MatchString(word)
+}
+
 // scheduledTask reads the command, script or array of "mw cron add".
 func scheduledTask(c *cli.Context, withClient connector) (task.Spec, error) {
 	spec, err := ParseSpec(c, cmdline.Argv(c))
 	if err != nil {
 		return spec, err
 	}
-	if scriptOf(c) == nil && strings.Contains(spec.Shell+strings.Join(spec.Argv, " "), `\%`) {
-		console.Notef(`warning: the command contains \%%, and mw keeps the backslash, unlike cron: write %% instead, or use "mw cron import"`)
+	if scriptOf(c) == nil && (quotedCronEscape().MatchString(spec.Shell) || slices.ContainsFunc(spec.Argv, isEscapedDateFormat)) {
+		return spec, cmdline.Usagef(c, `the date format contains \%%, and mw keeps the backslash, unlike cron: write %% instead, or use "mw cron import"`)
 	}
 	if isTyped(c, "param") {
 		return spec, cmdline.Usagef(c, "--param requires --file")

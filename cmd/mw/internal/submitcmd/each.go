@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"slices"
 	"strings"
@@ -17,10 +16,10 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/internal/policy/values"
+	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
-	"golang.org/x/term"
 )
 
 // EachCommand returns the "mw each" command.
@@ -105,7 +104,7 @@ func runEach(c *cli.Context) error {
 	}
 	signals, stop := foreground.NotifySignals(c)
 	defer stop()
-	table, header, closeFiles, err := readTable(c, inputs)
+	table, closeFiles, err := readTable(c, inputs)
 	defer closeFiles()
 	if err != nil {
 		return cmp.Or(context.Cause(c.Context), err)
@@ -115,16 +114,11 @@ func runEach(c *cli.Context) error {
 	}
 	var a task.Array
 	blocks, err := interrupt.Await(c.Context, func() (blocks [][]byte, err error) {
-		a, blocks, err = values.PackWithOptionalKeys(table, keyCheck(c, spec, table.Columns))
+		a, blocks, err = values.PackWithOptionalKeys(table.Table, keyCheck(c, spec, table.Columns))
 		return blocks, err
 	})
 	if errors.Is(err, values.ErrNone) {
-		warnAboutHeader(c, header)
-		console.Notef("%v, so there is nothing to run", err)
-		if !namesValues(c, inputs) && slices.ContainsFunc(c.Args().Slice(), resemblesSeparator) {
-			console.Notef("warning: the values were read from stdin; to list them on the command line, put them after a separate, unquoted :::")
-		}
-		return nil
+		return reportNoValues(c, inputs, table.header, err)
 	}
 	if c.Context.Err() != nil {
 		return context.Cause(c.Context)
@@ -135,18 +129,20 @@ func runEach(c *cli.Context) error {
 	if n := table.Blank(); n > 0 {
 		console.Notef("empty lines skipped: %d", n)
 	}
+	typed := spec
 	if err := applyValues(c, &spec, a, table.Columns); err != nil {
-		return withTitleHint(c, header, err)
+		return withTitleHint(c, table.header, err)
 	}
-	warnAboutHeader(c, header)
+	if err := cmp.Or(checkHeader(c, table.header), checkShortRows(c, typed, table)); err != nil {
+		return err
+	}
 	if err := applyTransfer(c, &spec, blocks); err != nil {
 		return err
 	}
-	if err := checkEndMarker(c, a, blocks); err != nil {
+	if err := cmp.Or(checkEndMarker(c, a, blocks), checkValuesAsCode(c, spec, table.Columns, blocks)); err != nil {
 		return err
 	}
-	warnValuesAsCode(spec, func() bool { return hasValue(a, blocks, isShellSyntax) })
-	warnEchoedBackslashes(spec, func() bool { return hasValue(a, blocks, hasBackslash) })
+	preserveBackslashes(&spec, blocks)
 	if err := script.complete(c, &spec, submit.Elements{}); err != nil {
 		return err
 	}
@@ -170,10 +166,29 @@ func applyValues(c *cli.Context, spec *task.Spec, a task.Array, columns []string
 	}
 	a.MaxFails = cmp.Or(a.MaxFails, c.Int("max-fails"))
 	err := option.SetArray(spec, a, fittedColumns(c, columns))
-	warnUnreplacedPlaceholders(c)
 	if err != nil {
 		return cmdline.Usagef(c, "%w", err)
 	}
+	for i, pattern := range spec.Outputs {
+		if spec.Outputs[i], err = values.FitPattern(pattern, columns); err != nil {
+			return cmdline.Usagef(c, "--outputs: %w", err)
+		}
+	}
+	return checkUnreplacedPlaceholders(c, columns)
+}
+
+// misplacedSeparator matches a ":::" that is mistyped or quoted, and the start of a value after it.
+var misplacedSeparator = lazyregexp.New(`(:::+|\s::\s)\s*[^{:\s]`)
+
+// reportNoValues reports that the inputs are empty. That is an error only if values may have been overlooked.
+func reportNoValues(c *cli.Context, inputs []values.Input, header []string, cause error) error {
+	if err := checkHeader(c, header); err != nil {
+		return err
+	}
+	if !namesValues(c, inputs) && misplacedSeparator().MatchString(strings.Join(c.Args().Slice(), " ")) {
+		return cmdline.Usagef(c, "stdin has no values: to list them on the command line, put them after a separate, unquoted :::")
+	}
+	console.Notef("%v, so there is nothing to run", cause)
 	return nil
 }
 
@@ -239,7 +254,7 @@ func parseEach(c *cli.Context, argv []string) (spec task.Spec, inputs []values.I
 	}
 	for _, flag := range []string{"pty", "param", "id-only"} {
 		if isTyped(c, flag) {
-			console.Notef(`warning: --%s applies only to "mw submit"`, flag)
+			return spec, nil, cmdline.Usagef(c, `--%s applies only to "mw submit": omit the flag`, flag)
 		}
 	}
 	if c.Bool("no-header") && c.String("rows") == "" && os.Getenv("MW_EACH_NO_HEADER") == "" {
@@ -287,7 +302,9 @@ func parseEach(c *cli.Context, argv []string) (spec task.Spec, inputs []values.I
 			return spec, nil, cmdline.Usagef(c, "-I: --outputs: %v", err)
 		}
 	}
-	requestParallelVariables(c, &spec)
+	if err := requestParallelVariables(c, &spec); err != nil {
+		return spec, nil, err
+	}
 	warnAboutUmask(c, spec)
 	if err := applyDirectories(c, &spec); err != nil {
 		return spec, nil, err
@@ -299,12 +316,6 @@ func parseEach(c *cli.Context, argv []string) (spec task.Spec, inputs []values.I
 		spec.Dir, err = os.Getwd()
 	}
 	return spec, inputs, err
-}
-
-// resemblesSeparator reports whether a word of the command may be a mistyped or quoted ":::". Such a
-// word can also be an argument, as in "grep ::", so it is not an error.
-func resemblesSeparator(word string) bool {
-	return strings.Contains(word, ":::") || slices.Contains(strings.Fields(word), "::")
 }
 
 // namesValues reports whether the command line has any values, or names a file with values.
@@ -329,89 +340,4 @@ const mustPrecedeCommand = "--after --after-any --after-failed --arg-file --at -
 // isShellOperator reports whether word is a shell operator, such as a pipe or a redirection.
 func isShellOperator(word string) bool {
 	return slices.Contains([]string{"|", "||", "&&", "&", ";", ">", ">>", "<", "2>", "2>&1"}, word)
-}
-
-// readTable combines the values from all inputs of "mw each" into one table. The header holds the first row of
-// --rows, if that row names the columns. The caller must call closeFiles, even after an error.
-func readTable(c *cli.Context, inputs []values.Input) (t *values.Table, header []string, closeFiles func(), err error) {
-	var open []io.Closer
-	closeFiles = func() {
-		for _, f := range open {
-			_ = f.Close()
-		}
-	}
-	read := func(name string) (io.Reader, error) {
-		if name == fromStdin {
-			if term.IsTerminal(int(os.Stdin.Fd())) {
-				console.Notef("enter one value per line; press Ctrl-D to finish")
-			}
-			return interrupt.Reader(c.Context, os.Stdin), nil
-		}
-		f, err := os.Open(name)
-		if err == nil {
-			open = append(open, f)
-		}
-		return f, err
-	}
-	shape, err := readShape(c)
-	if err != nil {
-		return nil, nil, closeFiles, err
-	}
-	var files []values.Input
-	for _, name := range c.StringSlice("arg-file") {
-		files = append(files, values.Input{File: name})
-	}
-	inputs = append(files, inputs...)
-	var tables []*values.Table
-	if name := c.String("rows"); name != "" {
-		f, err := read(name)
-		if err == nil {
-			t, err = readRows(c, name, f)
-		}
-		if err != nil {
-			return nil, nil, closeFiles, cmdline.Usagef(c, "%v", err)
-		}
-		if t.Header {
-			header = t.Columns
-		}
-		t.Warn = func(message string) { console.Notef("warning: %s", message) }
-		tables = append(tables, t)
-	}
-	for _, text := range c.StringSlice("var") {
-		if t, err = values.ParseVar(text); err != nil {
-			return nil, nil, closeFiles, cmdline.Usagef(c, "--var: %v", err)
-		}
-		tables = append(tables, t)
-	}
-	if len(inputs)+len(tables) == 0 {
-		inputs = []values.Input{{File: fromStdin}}
-	}
-	for i := range inputs {
-		if inputs[i].File == "" {
-			continue
-		}
-		inputs[i].Null = c.Bool("null")
-		if inputs[i].Text, err = read(inputs[i].File); err != nil {
-			return nil, nil, closeFiles, cmdline.Usagef(c, "%v", err)
-		}
-	}
-	var names []string
-	if len(inputs) > 0 {
-		if t, names, err = shape.Combine(inputs); err != nil {
-			return nil, nil, closeFiles, cmdline.Usagef(c, "%v", err)
-		}
-		tables = append(tables, t)
-	}
-	all := values.Cross(tables...)
-	t, note, err := shape.Apply(all, names)
-	if err != nil {
-		return nil, nil, closeFiles, cmdline.Usagef(c, "%v", err)
-	}
-	if note != "" {
-		console.Notef("warning: %s", note)
-	}
-	if t != all && all.Blank() > 0 {
-		console.Notef("empty lines skipped: %d", all.Blank())
-	}
-	return t, header, closeFiles, nil
 }

@@ -1,11 +1,8 @@
 package submitcmd
 
 import (
-	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 	"syscall"
 
@@ -13,17 +10,15 @@ import (
 	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
-	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
-	"github.com/mwqueue/mw/task/array"
 	"github.com/urfave/cli/v2"
 )
 
 // requestParallelVariables makes the workers set GNU parallel's variables, with --gnu or if the command mentions
-// them. It warns about the variables that mw cannot provide.
-func requestParallelVariables(c *cli.Context, spec *task.Spec) {
+// them. It rejects a command that needs a variable that mw cannot provide.
+func requestParallelVariables(c *cli.Context, spec *task.Spec) error {
 	if spec.Handler != "" {
-		return
+		return nil
 	}
 	text := spec.Shell + " " + strings.Join(spec.Argv, " ")
 	if script := scriptOf(c); script != nil {
@@ -39,10 +34,11 @@ func requestParallelVariables(c *cli.Context, spec *task.Spec) {
 		}
 	}
 	for name := range strings.FieldsSeq(records.GNUUnsupportedVariables) {
-		if _, isGiven := given[name]; mentioned[name] && !isGiven {
-			noteOnce("warning: mw does not set GNU parallel's $%s; use $MW_TASK_ID, $MW_WORKER or mktemp instead", name)
+		if _, isGiven := given[name]; mentioned[name] && !isGiven && !strings.Contains(text, "${"+name+":-") {
+			return cmdline.Usagef(c, "mw does not set GNU parallel's $%s: use $MW_TASK_ID, $MW_WORKER or mktemp instead, or add --env %[1]s=VALUE", name)
 		}
 	}
+	return nil
 }
 
 func setVariable(spec *task.Spec, name, value string) {
@@ -75,23 +71,10 @@ func checkEndMarker(c *cli.Context, a task.Array, blocks [][]byte) error {
 		if _, isSet := os.LookupEnv(word); flags[i-1] != "-e" || isSet || strings.Contains(word, "=") {
 			continue
 		}
-		if hasValue(a, blocks, func(value string) bool { return value == word }) {
+		if _, found := findValue(a, blocks, func(_ int, value string) bool { return value == word }); found {
 			err := fmt.Errorf("-e means --env in mw, so the input does not end at %.40q", word)
 			return &cmdline.Failure{Err: err, Code: cmdline.ExitUsage, Hint: option.ParallelHint("eof")}
 		}
 	}
 	return nil
-}
-
-// hasValue reports whether any column of any element matches.
-func hasValue(a task.Array, blocks [][]byte, matches func(string) bool) bool {
-	found := errors.New("found")
-	err := forEachElement(a, submit.Elements{Values: blocks}, func(_ int, value json.RawMessage) error {
-		_, cells, _ := array.Columns(value) // values.Pack has encoded the value
-		if slices.ContainsFunc(cells, matches) {
-			return found
-		}
-		return nil
-	})
-	return errors.Is(err, found)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/internal/policy/option"
+	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )
@@ -85,11 +86,16 @@ func parallelCommand(c *cli.Context, words []string, afterDoubleDash bool) (_ []
 		return []string{line}, err
 	case len(words) > 1 && !afterDoubleDash && needsShell(words):
 		return []string{line}, nil
-	case len(words) > 1 && !afterDoubleDash && slices.ContainsFunc(strings.Fields(gnuOnlyFlags), c.IsSet) && strings.ContainsAny(line, "'\"`$*?;&|<>\\"):
-		console.Notef("warning: GNU parallel would let a shell interpret the command's words, but mw passes them unchanged; choose with --gnu or -q")
+	case !afterDoubleDash && slices.ContainsFunc(strings.Fields(gnuOnlyFlags), c.IsSet):
+		if i := slices.IndexFunc(words, wordForShell().MatchString); i > 0 {
+			return nil, cmdline.Usagef(c, "GNU parallel would let a shell interpret the word %.40q: add --gnu for that, or -q to pass it unchanged", words[i])
+		}
 	}
 	return words, nil
 }
+
+// wordForShell matches a word that starts with an expansion or a redirection, or that has its own quotes.
+var wordForShell = lazyregexp.New(`^(\$[A-Za-z_({]|\x60|2?>|\|\s|'.*'$|".*"$)`)
 
 // applyDirectories applies --workdir and --tmpdir.
 func applyDirectories(c *cli.Context, spec *task.Spec) (err error) {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
@@ -26,28 +25,24 @@ func readRows(c *cli.Context, name string, r io.Reader) (*values.Table, error) {
 	return values.ReadRows(name, r)
 }
 
-// warnAboutHeader warns that the first row of --rows does not run. If the command uses no column by name, the table
-// may have no header.
-func warnAboutHeader(c *cli.Context, header []string) {
+// checkHeader rejects a command that uses no column of --rows by name, unless the user has stated that the first row is a
+// header. Otherwise a row of values would not run.
+func checkHeader(c *cli.Context, header []string) error {
 	if header == nil || c.IsSet("no-header") || c.IsSet("handler") || namesColumn(c, header) {
-		return
+		return nil
 	}
-	console.Notef("warning: the first row of %s (%s) is used as the header and does not run; add --no-header to run it, or --no-header=false to hide this warning",
+	return cmdline.Usagef(c, "the command names no column of %s, so its first row (%s) may be a header or values: add --no-header to run that row, or --no-header=false to skip it",
 		c.String("rows"), console.Abbreviate(strings.Join(header, ", "), 60))
 }
 
-// namesColumn reports whether the command has a placeholder with one of the column names.
+// namesColumn reports whether the command or its script uses one of the columns by name.
 func namesColumn(c *cli.Context, columns []string) bool {
-	command := strings.ToLower(strings.Join(c.Args().Slice(), " "))
-	for _, column := range columns {
-		_, notNumber := strconv.Atoi(column)
-		for _, modifier := range []string{"", ".", "/", "//", "/."} {
-			if column != "" && notNumber != nil && strings.Contains(command, "{"+strings.ToLower(column)+modifier+"}") {
-				return true
-			}
-		}
+	text := strings.Join(slices.Concat(c.Args().Slice(), c.StringSlice("input"), c.StringSlice("outputs")), " ")
+	code := text
+	if script := scriptOf(c); script != nil {
+		code += "\n" + string(script.Text)
 	}
-	return false
+	return values.NamesColumn(text, columns) || strings.Contains(code, "MW_FIELD_") || strings.Contains(code, "MW_ITEM")
 }
 
 // withTitleHint points at the first row of --rows, if the command names none of its cells, but an unknown column.

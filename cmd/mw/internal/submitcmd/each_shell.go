@@ -4,11 +4,8 @@ import (
 	"cmp"
 	"os"
 	"path"
-	"slices"
-	"strings"
 
 	"github.com/mwqueue/mw/internal/records"
-	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
 	"github.com/mwqueue/mw/internal/sys/proc"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
@@ -46,18 +43,3 @@ func markImpliedShell(spec *task.Spec) {
 		}
 	}
 }
-
-// warnEchoedBackslashes warns if echo may receive a value with a backslash in a shell that the user has not chosen.
-// POSIX leaves the result undefined, and dash expands such escapes.
-func warnEchoedBackslashes(spec task.Spec, valuesHaveBackslash func() bool) {
-	callsEcho := slices.ContainsFunc(shellsyntax.Calls(spec.Shell), func(words []string) bool { return words[0] == "echo" })
-	if !callsEcho || spec.Interpreter != "" || spec.Handler != "" {
-		return
-	}
-	usesBash := shellsyntax.BashFeature(spec.Shell, shellsyntax.Host{}) != "" || shellsyntax.CallsExportedFunction(spec.Shell, nil, spec.Env)
-	if !usesBash && valuesHaveBackslash() {
-		noteOnce(`warning: a value contains a backslash, which the echo of sh may change; use printf '%%s\n' instead, or add --shell bash`)
-	}
-}
-
-func hasBackslash(value string) bool { return strings.Contains(value, `\`) }

@@ -30,12 +30,12 @@ func eachCommands(t *testing.T, words ...string) (lines []string, err error) {
 			if err != nil {
 				return err
 			}
-			table, _, closeFiles, err := readTable(c, inputs)
+			table, closeFiles, err := readTable(c, inputs)
 			defer closeFiles()
 			if err != nil {
 				return err
 			}
-			a, blocks, err := values.Pack(table)
+			a, blocks, err := values.Pack(table.Table)
 			if err != nil {
 				return err
 			}
@@ -94,13 +94,13 @@ func TestEachExpandsValues(t *testing.T) {
 		{words: []string{"echo {}", "-j4", ":::", "a"}, err: "-j4 follows the command line"},
 		{words: []string{"--gnu", "echo {}", "--retries=2", ":::", "a"}, err: "follows the command line"},
 		{words: []string{"rsync", "--dry-run", "--servers=s", ":::", "a"}, want: []string{"rsync|--dry-run|--servers=s|a"}},
-		{words: []string{"x", "{}", ":::", "a", "--dry-run"}, want: []string{"x|a", "x|--dry-run"}},
+		{words: []string{"x", "{}", ":::", "a", "--dry-run"}, err: "--dry-run follows a value"},
 		{words: []string{"rm {}", ":::", "a", "--dry-run"}, err: "--dry-run follows the values"},
 		{words: []string{"x", "--input", "{}", ":::", "a", "-n"}, want: []string{"x|--input|a", "x|--input|-n"}},
 		{words: []string{"--", "x", "--dry-run", ":::", "--cpus=1", "--cpus=2"}, want: []string{"x|--dry-run|--cpus=1", "x|--dry-run|--cpus=2"}},
 		{words: []string{"grep x", "-v", ":::", "a"}, want: []string{`sh: grep x -v "${MW_ARG_1}"`}},
 		{words: []string{"--each", "b", "x", ":::", "a"}, err: "apply only to"},
-		{words: []string{"--id-only", "x", "{}", ":::", "a"}, want: []string{"x|a"}},
+		{words: []string{"--id-only", "x", "{}", ":::", "a"}, err: "--id-only applies only to"},
 		{words: []string{"echo \xe9 {}", ":::", "a"}, err: "not valid UTF-8"},
 		{words: []string{":::", "a"}, err: "each needs a command"},
 		{words: []string{"x", "{}", "|", "wc", ":::", "a"}, want: []string{`sh: x "${MW_ARG_1}" | wc`}},

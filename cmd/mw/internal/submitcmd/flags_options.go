@@ -118,6 +118,24 @@ func optionValue(c *cli.Context, o option.Option) (any, error) {
 	return c.Value(o.Name), nil
 }
 
+// checkEmptyFlags rejects an empty time or directory, which usually comes from an unset variable. An empty value may
+// still override a default from the environment.
+func checkEmptyFlags(c *cli.Context) error {
+	for _, name := range []string{"at", "dir", "workdir"} {
+		if isSchedule(c) || !c.IsSet(name) || c.String(name) != "" || !mentionsFlag(c, name) {
+			continue
+		}
+		if os.Getenv("MW_SUBMIT_"+cmdline.EnvName(name)) == "" && os.Getenv("MW_EACH_"+cmdline.EnvName(name)) == "" {
+			return cmdline.Usagef(c, `--%s is empty: give a value or omit the flag; in a script, write ${VALUE:+--%[1]s "$VALUE"}`, name)
+		}
+	}
+	return nil
+}
+
+func mentionsFlag(c *cli.Context, name string) bool {
+	return slices.ContainsFunc(cmdline.Argv(c), func(arg string) bool { return arg == "--"+name || arg == "--"+name+"=" })
+}
+
 // unmetFlag decides about a flag that lacks the flag that it requires.
 func unmetFlag(c *cli.Context, name string) option.Verdict {
 	switch {

@@ -57,7 +57,7 @@ func checkEachFlags(c *cli.Context, words []string, inputs []values.Input, after
 			return lateFlagError(flag, "the values", "to use it as a value, list it first, or pass the values on stdin")
 		}
 		if i := slices.IndexFunc(in.Values, isFlag); i > 0 {
-			console.Notef("warning: %s is used as a value; mw's flags go before the command", console.Abbreviate(in.Values[i], 60))
+			return lateFlagError(in.Values[i], "a value", "to use it as a value, put -- after mw's flags")
 		}
 	}
 	return nil

@@ -264,8 +264,9 @@ func parseSpecArgs(c *cli.Context, argv, args []string) (task.Spec, error) {
 	if spec, err = applyFlags(c, spec); err != nil {
 		return spec, err
 	}
-	warnEmptyFlags(c)
-	warnEchoedBackslashes(spec, func() bool { return slices.ContainsFunc(c.StringSlice("each"), hasBackslash) })
+	if err := checkEmptyFlags(c); err != nil {
+		return spec, err
+	}
 	warnUnusedShell(c, spec)
 	warnUnsentVariables(c, spec)
 	if !utf8.ValidString(spec.Shell) && (isEach(c) || isFanOut(c)) { // The escaped line would run the values as code.

@@ -39,13 +39,17 @@ func readArray(c *cli.Context, spec *task.Spec) (submit.Elements, error) {
 		return submit.Elements{}, err
 	}
 	e, err := option.ParseArray(in, spec)
-	if isFanOut(c) || c.IsSet("array") {
-		warnUnreplacedPlaceholders(c)
+	if err != nil {
+		return submit.Elements(e), cmdline.AsUsage(c, err)
 	}
-	if isFanOut(c) && err == nil && spec.Array != nil {
-		warnValuesAsCode(*spec, func() bool { return hasValue(*spec.Array, e.Values, isShellSyntax) })
+	if (isFanOut(c) || c.IsSet("array")) && spec.Version < 2 {
+		err = checkUnreplacedPlaceholders(c, nil)
 	}
-	return submit.Elements(e), cmdline.AsUsage(c, err)
+	if isFanOut(c) && spec.Array != nil && spec.Version < 2 {
+		preserveBackslashes(spec, e.Values)
+		err = cmp.Or(err, checkValuesAsCode(c, *spec, nil, e.Values))
+	}
+	return submit.Elements(e), err
 }
 
 // readArrayOptions decodes the flags of arrays. If isJSON is true, each value of --each is JSON instead of text.

@@ -144,6 +144,10 @@ func (s *batchScript) complete(c *cli.Context, spec *task.Spec, e submit.Element
 	if scratchFlag(c) == "" {
 		spec.Dir = cmp.Or(spec.Dir, s.caller.Dir)
 	}
+	dependencies, _ := parseDependencies(c) // resolveDependencies reports any error
+	if err := s.CheckDirectives(spec.Array != nil, len(dependencies) > 0); err != nil {
+		return cmdline.Usagef(c, "%s %v", s.Name, err)
+	}
 	for _, warning := range s.Doubts {
 		console.Notef("%s %s", s.Name, warning)
 	}
