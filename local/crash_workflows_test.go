@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/mwqueue/mw/internal/policy/retries"
@@ -85,7 +86,14 @@ func alertBeforeApproval(ctx context.Context, _ *scenario, c *submit.Client) err
 	if err := expectTasks(ctx, c, "early alert", 1, task.StatusDone); err != nil {
 		return err
 	}
-	if err := c.ReleaseWorkflow(ctx, w.ID()); err != nil && !errors.Is(err, submit.ErrFinal) {
+	steps, err := c.Steps(ctx, w.ID())
+	if err != nil {
+		return err
+	}
+	var refusal error
+	gate := steps[slices.IndexFunc(steps, func(s submit.Task) bool { return s.Spec.Step == "gate" })]
+	err = c.OpenGates(ctx, []task.ID{gate.ID}, func(_ task.ID, err error) { refusal = err })
+	if err = errors.Join(err, refusal); err != nil && !errors.Is(err, submit.ErrFinal) {
 		return err
 	}
 	return errors.Join(expectStatus(ctx, w, task.StatusFailed), expectTasks(ctx, c, "early alert", 1, task.StatusDone))

@@ -120,7 +120,8 @@ func (c *Client) HoldMany(ctx context.Context, ids []task.ID, answered func(task
 	return c.controlMany(ctx, task.ControlHold, ids, answered)
 }
 
-// ReleaseMany releases tasks that were held by [Client.HoldMany] or by [task.Spec].Held.
+// ReleaseMany releases tasks that were held by [Client.HoldMany] or by [task.Spec].Held. If there are several tasks,
+// the master refuses the gates among them with [ErrGate]; see [Client.OpenGates].
 func (c *Client) ReleaseMany(ctx context.Context, ids []task.ID, answered func(task.ID, error)) error {
 	return c.controlMany(ctx, task.ControlRelease, ids, answered)
 }

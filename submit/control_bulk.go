@@ -107,6 +107,8 @@ func (b *bulkCall) await(ctx context.Context, request *Handle, targets records.T
 		switch id := task.Seq(n).TaskID(); {
 		case err != nil:
 			b.fail(id, err)
+		case report.Needed.Has(n) && b.control == task.ControlRelease:
+			b.fail(id, ErrGate)
 		case report.Needed.Has(n):
 			b.fail(id, ErrHasDependents)
 		case !ok || r.Status != task.StatusDone || report.Unchanged.Has(n):

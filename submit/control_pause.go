@@ -35,35 +35,35 @@ func (c *Client) pause(ctx context.Context, id task.ID, steps []task.ID) error {
 }
 
 // ReleaseWorkflow ends the hold of a workflow, and the holds that [Client.HoldWorkflow] has put on its steps. Other
-// holds of steps stay in effect. If the workflow itself is not held, ReleaseWorkflow releases all its steps.
+// holds of steps stay in effect. If the workflow is not held but some of its steps are, the error wraps [ErrGate] and
+// names those steps.
 func (c *Client) ReleaseWorkflow(ctx context.Context, id task.ID) error {
 	isHeld, isRecorded, err := c.readPause(ctx, id)
 	if err != nil {
 		return err
 	}
 	// Without a record, any hold may belong to the pause, except the hold in a step's spec.
-	steps, err := c.unfinishedSteps(ctx, id, func(s task.Spec) bool { return !isHeld || !isRecorded && !s.Held })
+	unrecorded, err := c.unfinishedSteps(ctx, id, func(s task.Spec) bool { return isHeld && !isRecorded && !s.Held })
 	if err != nil {
 		return err
 	}
-	releasesSteps := len(steps) > 0
-	if isHeld {
-		all, err := c.unfinishedSteps(ctx, id, func(task.Spec) bool { return true })
-		releasesSteps = len(all) > 0
-		if err == nil {
-			err = c.changePause(ctx, task.ControlRelease, id, all)
-		}
-		if err != nil {
-			return err
-		}
+	all, err := c.unfinishedSteps(ctx, id, func(task.Spec) bool { return true })
+	if err == nil {
+		err = c.changePause(ctx, task.ControlRelease, id, all)
+	}
+	if err != nil {
+		return err
 	}
 	err = firstRefusal(id, func(answered func(task.ID, error)) error {
-		return c.ReleaseMany(ctx, append(steps, id), answered)
+		return c.ReleaseMany(ctx, append(unrecorded, id), answered)
 	})
-	if releasesSteps && errors.Is(err, ErrFinal) { // The released steps can finish before the workflow's own request arrives.
+	switch {
+	case len(all) > 0 && errors.Is(err, ErrFinal): // The released steps can finish before the workflow's own request arrives.
 		return nil
+	case err != nil || isHeld:
+		return err
 	}
-	return err
+	return c.checkNoHeldSteps(ctx, id)
 }
 
 // readPause reports whether a workflow is held. The second result is false if a plain hold request has held it. In a pause

@@ -122,6 +122,7 @@ var sentinels = []struct {
 	{"token_exists", http.StatusConflict, auth.ErrTokenExists},
 	{"not_replaceable", http.StatusConflict, auth.ErrNotReplaceable},
 	{"has_dependents", http.StatusConflict, submit.ErrHasDependents},
+	{"gate", http.StatusConflict, submit.ErrGate},
 	{"finished", http.StatusConflict, submit.ErrFinal},
 	{"started", http.StatusConflict, submit.ErrStarted},
 	{"not_finished", http.StatusConflict, submit.ErrNotEnded},

@@ -78,7 +78,7 @@ var (
 	}
 	ReleaseTask = Call[TaskPath, None]{
 		Name: "releaseTask", Method: "POST", Path: "/v1/tasks/{id}/release", Role: auth.User, Own: true, Writes: true,
-		Summary: "Release a held task",
+		Summary: "Release a held task, or end the pause of a workflow without opening its gates",
 	}
 	RemoveTask = Call[TaskPath, None]{
 		Name: "removeTask", Method: "DELETE", Path: "/v1/tasks/{id}", Role: auth.User, Own: true, Once: true, Removed: "no_task",

@@ -47,15 +47,16 @@ var ErrUnconfirmed = submit.ErrUnconfirmed
 // report function once per task, sequentially. A task that has already finished is reported with
 // [submit.ErrFinal] if a user named it, and is omitted if a filter matched it. [Remove] applies only
 // to finished tasks; see [submit.Client.RemoveMany]. If Control returns an error, some requests were
-// not sent. The action also applies to the steps of a workflow that a user named; see
-// [submit.Client.ReleaseWorkflow] for the exception. Cancelling a named task that was resumed cancels the task that
+// not sent. The action also applies to the steps of a workflow, but a release opens only the gates that a user
+// named, and reports [submit.ErrGate] otherwise. Cancelling a named task that was resumed cancels the task that
 // continues it.
 func (d Direct) Control(ctx context.Context, action Action, targets Targets, report func(task.ID, error)) error {
 	cancel := func(ctx context.Context, ids []task.ID, answered func(task.ID, error)) error {
 		return d.client.CancelManyWithin(ctx, ids, time.Duration(targets.ConfirmWithin), answered)
 	}
 	send := map[Action]func(context.Context, []task.ID, func(task.ID, error)) error{
-		Cancel: cancel, Hold: d.client.HoldMany, Release: d.client.ReleaseMany, Remove: d.client.RemoveMany,
+		Cancel: cancel, // The master cancels the steps of a workflow by itself.
+		Hold:   d.hold, Release: d.releaser(targets.Matched), Remove: d.client.RemoveMany,
 	}[action]
 	if send == nil {
 		return InvalidError(fmt.Sprintf("unknown action %.40q", action))
@@ -67,12 +68,7 @@ func (d Direct) Control(ctx context.Context, action Action, targets Targets, rep
 		} else {
 			ids = d.eligible(ctx, action, ids, report)
 		}
-		switch action { // The master cancels the steps of a workflow by itself.
-		case Hold:
-			send = d.withWorkflows(d.client.HoldWorkflow, send)
-		case Release:
-			send = d.withWorkflows(d.client.ReleaseWorkflow, send)
-		case Remove:
+		if action == Remove {
 			var err error
 			if hasBegun, err = d.removeSteps(ctx, ids); err != nil {
 				return err

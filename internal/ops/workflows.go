@@ -144,29 +144,6 @@ func (d Direct) removeSteps(ctx context.Context, ids []task.ID) (hadSteps bool, 
 	return true, errors.Join(err, failed)
 }
 
-// A sender sends one kind of control request, like [submit.Client.CancelMany].
-type sender = func(ctx context.Context, ids []task.ID, answered func(task.ID, error)) error
-
-// withWorkflows returns a sender that passes each workflow to the given function, and all other tasks to "others".
-func (d Direct) withWorkflows(control func(context.Context, task.ID) error, others sender) sender {
-	return func(ctx context.Context, ids []task.ID, answered func(task.ID, error)) error {
-		tasks, err := d.Specs(ctx, ids)
-		if err != nil {
-			return err
-		}
-		for _, t := range tasks {
-			if t.Spec.Workflow != nil {
-				ids = slices.DeleteFunc(slices.Clone(ids), func(id task.ID) bool { return id == t.ID })
-				answered(t.ID, control(ctx, t.ID))
-			}
-		}
-		if len(ids) == 0 {
-			return nil
-		}
-		return others(ctx, ids, answered)
-	}
-}
-
 // withoutPlan removes a workflow's plan from a spec that is displayed. The plan can be large, and it
 // holds the environment variables of all steps.
 func withoutPlan(spec task.Spec) task.Spec {

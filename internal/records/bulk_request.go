@@ -97,7 +97,7 @@ type BulkReport struct {
 	// set can include other tasks, so a client must read these tasks to learn their state.
 	Unchanged TaskSet `json:"unchanged,omitempty"`
 
-	Needed TaskSet `json:"needed,omitempty"` // targets that were not removed, because unfinished tasks depend on them
+	Needed TaskSet `json:"needed,omitempty"` // targets that a removal has kept because unfinished tasks depend on them, or gates that a release has left closed
 
 	Started TaskSet `json:"started,omitempty"` // unchanged targets of an edit that had started; may be incomplete
 	Denied  bool    `json:"denied,omitempty"`  // the ACL of some unchanged target prevented an edit

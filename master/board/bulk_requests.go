@@ -247,6 +247,10 @@ func (p *planner) visit(q *bulkRequest, u Unit) (closed bool) {
 	if !isCancel && !q.changes(b.directives.holds[u]) {
 		return true
 	}
+	if q.verb == task.ControlRelease && b.directives.holds[u].needsApproval() {
+		q.report.Needed.Add(uint32(u.Task)) // For a target in Unchanged, the client would send a request of its own.
+		return true
+	}
 	if p.budget <= 0 {
 		return false
 	}

@@ -35,7 +35,12 @@ type hold struct {
 	held     bool
 	hasZnode bool // the state comes from a hold znode, not only from the spec
 	paused   bool // the hold belongs to the pause of a workflow
+	gate     bool // the task is a step that was submitted with a hold
 }
+
+// needsApproval reports whether only a request that names the task alone can end the hold. A pause never replaces
+// the hold of a gate, so a paused gate has been opened.
+func (h hold) needsApproval() bool { return h.gate && h.held && !h.paused }
 
 func (ds *directives) reset() {
 	ds.pending = nil

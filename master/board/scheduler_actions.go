@@ -336,7 +336,7 @@ func (b *Board) moveDone(m Move, r *record) {
 		r.attempts = uint32(m.Attempt)
 		end(task.StatusSkipped)
 	case Hold, Release:
-		b.directives.setHold(m.Unit, hold{held: m.Kind == Hold, hasZnode: true, paused: m.Paused})
+		b.directives.setHold(m.Unit, hold{held: m.Kind == Hold, hasZnode: true, paused: m.Paused, gate: b.directives.holds[m.Unit].gate})
 		b.reread(m.Unit, r, "") // the read determines the unit's next state
 		b.directiveDone(m)
 	case EndArray, EndManaged:

@@ -200,7 +200,7 @@ func (b *Board) updateRecord(u Unit, r *record, a *Answer) bool {
 		b.suspended[u] = true
 	}
 	b.waitRead(u, a)
-	b.directives.setHold(u, hold{held: a.Held, hasZnode: a.HoldSaid, paused: a.Paused})
+	b.directives.setHold(u, hold{held: a.Held, hasZnode: a.HoldSaid, paused: a.Paused, gate: a.Spec.Held && a.Spec.StepOf != ""})
 	b.addDependencies(u, &a.Spec)
 	b.keys.taskRead(u, r, a.Spec.Needs)
 	b.addReplacements(u, r, &a.Spec)

@@ -49,17 +49,20 @@ func (s *Server) routeControl() {
 // A receipt therefore records that the call has found the task unfinished. The receipt precedes the release, so a crash of
 // the master cannot lose it. It is enough even if the release has not followed: the task has then finished in a way that
 // a release would have allowed. Unlike a claim of [once], it never blocks the repeat.
+//
+// A workflow gets the receipt only if it is held, because the repeat then finds its gates instead of its hold.
 func (c *call) releaseTask(ctx context.Context, in api.TaskPath) (api.None, error) {
 	if !c.hasGeneratedKey() {
 		return acknowledge(ops.ControlOne(ctx, c.queue, ops.Release, in.ID))
 	}
 	key := c.key + " releases " + string(in.ID)
-	if _, err := c.queue.Result(ctx, ops.Ref{ID: in.ID}); errors.Is(err, submit.ErrNotEnded) {
+	found, err := c.queue.Specs(ctx, []task.ID{in.ID})
+	if err == nil && len(found) == 1 && found[0].Ended.IsZero() && (found[0].Spec.Workflow == nil || found[0].State == submit.StateHeld) {
 		c.record(ctx, key, api.None{})
 	}
-	err := ops.ControlOne(ctx, c.queue, ops.Release, in.ID)
-	if errors.Is(err, submit.ErrFinal) {
-		if wasUnfinished, readErr := c.receipts.Exists(ctx, c.grant.Holder(), key); wasUnfinished || readErr != nil {
+	err = ops.ControlOne(ctx, c.queue, ops.Release, in.ID)
+	if errors.Is(err, submit.ErrFinal) || errors.Is(err, submit.ErrGate) {
+		if wasAccepted, readErr := c.receipts.Exists(ctx, c.grant.Holder(), key); wasAccepted || readErr != nil {
 			err = readErr
 		}
 	}

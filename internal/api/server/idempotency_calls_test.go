@@ -181,3 +181,18 @@ func TestRepeatedReleaseSucceedsAfterItsTaskHasFinished(t *testing.T) {
 		f.expect(409, `"finished"`, "alice", release(finished), "", inCall("first")...)
 	}
 }
+
+func TestRepeatedReleaseOfWorkflowLeavesItsGateClosed(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.expect(201, "task-0000000000", "alice", "POST /v1/workflows", `{"version":2,"tasks":{"prod":{"handler":"echo","hold":true}}}`)
+	f.expect(204, "", "alice", "POST /v1/tasks/0/hold", "")
+	for range 2 {
+		f.expect(204, "", "alice", "POST /v1/tasks/0/release", "", inCall("first")...)
+	}
+	for range 2 {
+		f.expect(409, "stay held: prod", "alice", "POST /v1/tasks/0/release", "", inCall("second")...)
+	}
+	f.expect(409, `"code":"gate"`, "alice", "POST /v1/tasks/0/release", "")
+	f.expect(200, `"state":"held"`, "alice", "GET /v1/tasks/1", "")
+}

@@ -206,7 +206,7 @@ func TestFailureIsReportedDuringApproval(t *testing.T) {
 				s.expectAlerts(alerts[0])
 				s.failOver()
 				s.expect(w.ID, "waiting", "")
-				s.control(ops.Release, w.ID)
+				s.control(ops.Release, w.Steps[1].ID)
 				s.expect(w.ID, "failed", "deploy")
 				s.expectAlerts(alerts...)
 			})

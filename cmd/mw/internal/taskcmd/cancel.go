@@ -42,7 +42,8 @@ the task that continues it.
 With --tree, the descendants are cancelled too: the tasks that the task has
 submitted, their children, and so on. That includes the tasks that they submit
 while they are stopping. The command returns when all of them have finished. It
-is no error if the task itself had already finished.
+is no error if the task itself had already finished, unless a retry of it is
+still unfinished.
 
 A task on a disconnected worker is cancelled when the worker returns, exceeds
 the task's tolerance, or is declared dead with "mw workers dead".
@@ -88,6 +89,7 @@ func cancelTrees(c *cli.Context, client ops.Queue, targets ops.Targets) error {
 		for _, id := range done {
 			if rerun := unfinishedRerun(c.Context, client, id); rerun != "" {
 				console.Notef("%s has already finished%s", id, rerun)
+				err = cmp.Or(err, cmdline.Exit(1))
 			}
 		}
 	}
@@ -119,6 +121,7 @@ func request(c *cli.Context, client ops.Queue, action ops.Action, targets ops.Ta
 	// Fatal is the error that ends the command: an interruption, an unknown outcome, or the task's
 	// error if only one task was selected.
 	var fatal error
+	leavesGates := false
 	err = send(func(id task.ID, err error) {
 		switch {
 		case err == nil:
@@ -136,6 +139,9 @@ func request(c *cli.Context, client ops.Queue, action ops.Action, targets ops.Ta
 		case errors.Is(err, submit.ErrStarted):
 			console.Notef("%s", cmdline.ErrorText(err))
 			code = max(code, 1)
+		case errors.Is(err, submit.ErrGate):
+			console.Notef("%s", cmdline.ErrorText(err))
+			leavesGates = true
 		case errors.Is(err, submit.ErrFinal):
 			console.Notef("%s has already finished%s", id, unfinishedRerun(c.Context, client, id))
 			code = max(code, 1)
@@ -146,6 +152,9 @@ func request(c *cli.Context, client ops.Queue, action ops.Action, targets ops.Ta
 		}
 	})
 	out.Flush()
+	if leavesGates && (!targets.Matched || len(done) == 0) { // A filter that undoes "mw hold" also matches unrelated gates.
+		code = max(code, 1)
+	}
 	switch {
 	case err != nil:
 		return done, err

@@ -77,20 +77,23 @@ func ReleaseCommand() *cli.Command {
 queue, as if it had never been held. Filters match only held tasks, unless you
 pass --state.
 
-For a held workflow, only the workflow's own hold ends: a step with "hold: true"
-still needs "mw release ID/STEP". For other workflows, all steps are released.
+For a workflow, only the workflow's own hold ends. A step with "hold: true" is
+an approval gate, which opens only if you name it as ID/STEP or by its own ID.
+Filters never open a gate.
 
 Each ID is printed once its task is released. The exit code is 1 if a task had
-already finished.
+already finished, if a workflow is not held but has held steps, or if the
+filters match only gates.
 
 Examples:
    mw release 42
+   mw release 42/deploy
    mw release --all`,
 		Flags: append(sel.flags(), cmdline.ServiceFlags()...),
 		Action: func(c *cli.Context) error {
 			return sel.run(c, nil, func(client ops.Queue, selected selection) error {
 				released, err := control(c, client, ops.Release, selected.Targets)
-				if !selected.Targets.Matched {
+				if !selected.Matched || c.IsSet("name") { // No other filter matches a workflow.
 					noteHeldSteps(c.Context, client, released)
 				}
 				return err

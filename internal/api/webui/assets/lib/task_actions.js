@@ -10,22 +10,23 @@ import {href, navigate} from './router.js';
 const actions = {
   cancel: {verb: 'Cancel', past: 'Cancelled', danger: true, effect: 'Running commands are stopped. Tasks that depend on a cancelled task are skipped.'},
   hold: {verb: 'Hold', past: 'Held', effect: 'A held task does not start until it is released.'},
-  release: {verb: 'Release', past: 'Released', effect: 'A released task can start.'},
+  release: {verb: 'Release', past: 'Released', effect: 'A released task can start. Approval gates stay closed; open each gate on the page of its workflow.'},
   remove: {verb: 'Delete', past: 'Deleted', danger: true, effect: 'The record and the output are deleted. This cannot be undone.'},
   retry: {verb: 'Retry', past: 'Retried', effect: 'A copy is submitted, and runs from the start. Successful steps and elements run again too; Resume reuses them.'},
 };
 
-// apply performs an action on tasks. It throws an error unless every task reports success.
-async function apply(action, ids, what) {
+// apply performs an action on tasks. It throws an error unless every task reports success. If "matched" is true, the
+// tasks count as the matches of a filter, which opens no gate and omits finished tasks.
+async function apply(action, ids, what, matched = false) {
   const reports = action === 'retry'
     ? await collect('POST', 'tasks/retry', {body: {ids}})
-    : await collect('POST', 'tasks/control', {body: {action, ids, wait: '50s'}});
+    : await collect('POST', 'tasks/control', {body: {action, ids, matched, wait: '50s'}});
   const failed = reports.filter(report => report.error);
   if (failed.length > 0) {
     const first = failed[0].error.detail.replace(/^submit: /, '');
-    throw new Error(ids.length === 1 ? first : `${actions[action].past} ${count(ids.length - failed.length)} of ${plural(ids.length, 'task')}. First error: ${first}`);
+    throw new Error(ids.length === 1 ? first : `${actions[action].past} ${count(reports.length - failed.length)} of ${plural(ids.length, 'task')}. First error: ${first}`);
   }
-  return {text: `${actions[action].past} ${what}.`, reports};
+  return {text: `${actions[action].past} ${reports.length < ids.length && matched ? `${count(reports.length)} of ${what}` : what}.`, reports};
 }
 
 // cancelTrees cancels tasks with their descendants.
@@ -41,10 +42,18 @@ export function confirmAction(action, ids, what, after) {
   const {verb, danger, effect} = actions[action];
   const body = action === 'cancel' ? html`<><p>${effect}</p><${TreeChoice} /><//>` : effect;
   ask({title: `${verb} ${what}?`, body, verb: `${verb} ${what}`, danger, run: async ({tree}) => {
-    const {text, reports} = await (tree ? cancelTrees(ids, what) : apply(action, ids, what));
+    const {text, reports} = await (tree ? cancelTrees(ids, what) : apply(action, ids, what, action === 'release'));
     after?.(reports);
     return text;
   }});
+}
+
+// confirmStepRelease asks before it releases one step, which may be an approval gate.
+/** @param {wire.DashboardStepRow} step */
+export function confirmStepRelease(step) {
+  const what = `step ${step.name}`;
+  ask({title: `Release ${what}?`, body: 'The step starts once its dependencies are met. Other held steps stay held.', verb: `Release ${what}`,
+    run: async () => (await apply('release', [step.id], what)).text});
 }
 
 const maxPlanRows = 200;

@@ -1,15 +1,20 @@
 // The body of a workflow's page: failed steps, the live graph, the table of steps, and their timeline.
 import {html, useLayoutEffect, useMemo, useRef} from '../lib/html.js';
+import {owns} from '../lib/api.js';
 import {Bar, Card, elementParts, Filter, Legend, Notice, Pager, Pending, State, Table, Tabs, taskHref, toneOf, WorkerLink} from '../lib/components.js';
 import {count, dateTime, duration, plural, short, sum, excerpt, words} from '../lib/format.js';
 import {Icon} from '../lib/icons.js';
 import {useGet} from '../lib/poll.js';
 import {withParams} from '../lib/router.js';
+import {confirmStepRelease} from '../lib/task_actions.js';
 import {Related, Settings} from '../lib/task_parts.js';
 import {Graph, layout} from '../vendor/dagre.js';
 
 const nodeWidth = 168, nodeHeight = 56, stepsPerPage = 50;
 const groups = [['failed', 'failed'], ['active', 'running'], ['waiting', 'waiting'], ['closed', 'cancelled or skipped'], ['retried', 'retried'], ['done', 'done']];
+
+/** @param {wire.DashboardStepRow} step */
+const isHeld = step => step.state === 'held';
 
 function place(nodes, edges) {
   const graph = new Graph().setGraph({rankdir: 'LR', nodesep: 16, ranksep: 44, marginx: 20, marginy: 20});
@@ -109,6 +114,7 @@ export function Workflow({task, params}) {
         data.steps.some(step => step.error) && ['Error', step => html`<span class=${step.group === 'failed' ? 'error' : 'muted'}>${excerpt(step.error ?? '')}</span>`, 'grow optional'],
         ['Duration', step => step.seconds && duration(step.seconds), 'number'],
         ['Worker', step => html`<${WorkerLink} instance=${step.worker} />`, 'optional clip'],
+        owns(task.owner) && data.steps.some(isHeld) && ['Approval', step => isHeld(step) && html`<button onClick=${() => confirmStepRelease(step)}>Release step</button>`],
       ]} />
       <${Pager} shown=${data.steps.length} total=${data.total} size=${stepsPerPage} />
     <//>
