@@ -44,7 +44,7 @@ type TaskRequest struct {
 	Debouncing
 	Lineage
 
-	After       List `json:"after,omitempty" doc:"Start after these tasks have succeeded: IDs, key=K, name=NAME, or tasks of the same workflow."`
+	After       List `json:"after,omitempty" doc:"Start after these tasks have succeeded: IDs, key=K, or tasks of the same workflow."`
 	AfterAny    List `json:"after-any,omitempty" doc:"Start after these tasks have finished, whatever their outcome."`
 	AfterFailed List `json:"after-failed,omitempty" doc:"Start after these tasks have failed."`
 	AfterEach   List `json:"after-each,omitempty" doc:"Start each element of an array after the element with the same number in this array has succeeded."`

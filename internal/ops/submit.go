@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/internal/policy/workflow"
-	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -95,11 +94,11 @@ func (d Direct) ResolveSubmit(ctx context.Context, unknown *submit.UnknownError)
 	return views(handles, NewRef), err
 }
 
-// A Dependency names the tasks that a new task must wait for: by ID, by idempotency key, or by name.
+// A Dependency names a task that a new task must wait for, by ID or by idempotency key.
 type Dependency struct {
 	task.After
 	Key    string `json:"key,omitempty"`    // Selects the dependency by its idempotency key.
-	Name   string `json:"name,omitempty"`   // Selects the dependencies by their name.
+	Name   string `json:"name,omitempty"`   // Is refused with an error that names the replacements. Clients of release 1.6.0 send it.
 	Source string `json:"source,omitempty"` // The flag or field in which the user specified the dependency, for error messages.
 }
 
@@ -109,25 +108,22 @@ func (d Direct) ResolveDependencies(ctx context.Context, deps []Dependency) (aft
 	var unchecked []task.ID
 	seen := make(map[task.After]bool)
 	for _, dep := range deps {
-		ids := []task.ID{dep.Task}
+		a := task.After{Task: dep.Task, If: dep.If, Each: dep.Each}
 		switch {
-		case dep.Key != "":
-			ids[0], err = d.TaskWithKey(ctx, dep.Key)
 		case dep.Name != "":
-			ids, err = d.tasksNamed(ctx, dep.Name, dep.If)
-		default:
+			return nil, InvalidError(workflow.DependencyByNameError(dep.Source, dep.Name).Error())
+		case dep.Key == "":
 			unchecked = append(unchecked, dep.Task)
-		}
-		if err == nil && dep.Key+dep.Name != "" && cmp.Or(dep.If, task.IfDone) == task.IfDone {
-			err = d.checkFirstRuns(ctx, ids...)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", dep.Source, err)
-		}
-		for _, id := range ids {
-			if a := (task.After{Task: id, If: dep.If, Each: dep.Each}); !seen[a] {
-				seen[a], after = true, append(after, a)
+		default:
+			if a.Task, err = d.TaskWithKey(ctx, dep.Key); err == nil && cmp.Or(dep.If, task.IfDone) == task.IfDone {
+				err = d.checkFirstRuns(ctx, a.Task)
 			}
+			if err != nil {
+				return nil, fmt.Errorf("%s: %w", dep.Source, err)
+			}
+		}
+		if !seen[a] {
+			seen[a], after = true, append(after, a)
 		}
 	}
 	slices.SortFunc(after, func(a, b task.After) int {
@@ -137,30 +133,6 @@ func (d Direct) ResolveDependencies(ctx context.Context, deps []Dependency) (aft
 		return nil, InvalidError(fmt.Sprintf("the task has %d dependencies, the maximum is %d", len(after), task.MaxAfter))
 	}
 	return after, d.checkDependencies(ctx, unchecked)
-}
-
-// tasksNamed returns the tasks with the given name. A dependency on success counts retries, so it needs
-// each piece of work once. The other conditions apply to the runs that have not been replaced.
-func (d Direct) tasksNamed(ctx context.Context, name string, ends task.Ending) (ids []task.ID, err error) {
-	q := submit.Query{Name: name, Owner: caller.Scope(ctx), NoControl: true, Brief: true}
-	if cmp.Or(ends, task.IfDone) == task.IfDone {
-		if ids, err = d.Distinct(ctx, q); err != nil {
-			return nil, err
-		}
-	} else {
-		for t, err := range d.client.All(ctx, q) {
-			if err != nil {
-				return nil, err
-			}
-			if !t.Retried() {
-				ids = append(ids, t.ID)
-			}
-		}
-	}
-	if len(ids) == 0 {
-		return nil, fmt.Errorf("no task is called %q", name)
-	}
-	return ids, nil
 }
 
 func (d Direct) checkDependencies(ctx context.Context, ids []task.ID) error {

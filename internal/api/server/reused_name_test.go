@@ -107,7 +107,6 @@ func TestReusedNameSharesNothingWithOldTasks(t *testing.T) {
 
 	own := []task.ID{
 		f.run("bob", `{"handler":"echo","name":"prep","order-key":"deploy"}`),
-		f.run("bob", `{"handler":"echo","after":["name=prep"]}`),
 		singleton("echo"),
 		f.run("bob", `{"handler":"echo","secret":{"DB":"DB"}}`),
 	}

@@ -135,7 +135,7 @@ func ParseDependencies(r api.TaskRequest, steps map[string]int) ([]ops.Dependenc
 	existing, within, err := option.ParseDependencies(requestOptions(new(r)), steps)
 	var converted []ops.Dependency
 	for _, d := range existing {
-		converted = append(converted, ops.Dependency(d))
+		converted = append(converted, ops.Dependency{After: d.After, Key: d.Key, Source: d.Source})
 	}
 	return converted, within, err
 }

@@ -31,8 +31,8 @@ func TestInteropBedOwnersAreIsolatedByDefault(t *testing.T) {
 	ann.WriteFile("hold", `for f in copy ~/copy $TMPDIR/copy /tmp/copy.$$ /dev/shm/copy.$$ $MW_RESULT; do cat marker >$f; done
 		cat marker; touch /tmp/ready.$MW_INDEX; [ -z "$MW_INDEX" ] || exec sleep 600`)
 	const submit = "mw submit --constraint node=h1 "
-	ann.Run("mw secret set PW <marker; " + submit + "--name first --input marker --input hold 'sh hold'")
-	ann.Run(submit + "--detach --after name=first --array 1-2 --secret PW --input marker --input hold 'sh hold'")
+	ann.Run("mw secret set PW <marker; " + submit + "--key first --input marker --input hold 'sh hold'")
+	ann.Run(submit + "--detach --after key=first --array 1-2 --secret PW --input marker --input hold 'sh hold'")
 	h1.Await("test -e /tmp/ready.1 -a -e /tmp/ready.2")
 	const search = submit + `'grep -rlas -D skip "marker-of-an[n]" /proc/[0-9]*/environ /proc/[0-9]*/cwd/copy /var/lib /tmp /dev/shm
 		for p in $(pgrep -x sleep -u mw-ann); do kill -0 $p 2>/dev/null && echo signal; done; true'`

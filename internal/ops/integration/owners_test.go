@@ -78,8 +78,11 @@ func TestOwnership(t *testing.T) {
 	if used, ok := errors.AsType[*submit.KeyUsedError](err); !ok || used.Key != "k" {
 		t.Errorf("got %v, want a KeyUsedError for k", err)
 	}
-	if after := must(q.ResolveDependencies(bob, []ops.Dependency{{Name: "n"}, {Key: "k"}})); len(after) != 1 || after[0].Task != ids[1] {
+	if after := must(q.ResolveDependencies(bob, []ops.Dependency{{Key: "k"}})); len(after) != 1 || after[0].Task != ids[1] {
 		t.Errorf("bob depends on %v, want only %s", after, ids[1])
+	}
+	if _, err := q.ResolveDependencies(bob, []ops.Dependency{{Name: "n"}}); !errors.As(err, new(ops.InvalidError)) {
+		t.Errorf("a dependency by name: got %v, want a refusal", err)
 	}
 	if got := must(q.Matching(ctx, submit.Query{Owner: "bob", Name: "n"})); !slices.Equal(got, ids[1:2]) {
 		t.Errorf("bob's tasks: got %v, want %v", got, ids[1:2])

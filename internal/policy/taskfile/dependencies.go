@@ -10,7 +10,8 @@ import (
 )
 
 // Earlier reports whether text refers to tasks that were submitted earlier, outside this file. Such
-// a reference has the form "42", "task-0000000042", "key=K" or "name=NAME".
+// a reference has the form "42", "task-0000000042" or "key=K". It also accepts "name=NAME", so that the parser of
+// options can refuse that form with its replacements.
 func Earlier(text string) bool {
 	_, err := task.ParseID(text)
 	return err == nil || isSelector(text)

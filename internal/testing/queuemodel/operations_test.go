@@ -118,12 +118,9 @@ func (w *world) randomize(j, after *job) *job {
 	return j
 }
 
-// depend makes j depend on the success of another job, which it refers to by ID, name or key.
+// depend makes j depend on the success of another job, which it refers to by ID or key.
 func (w *world) depend(j, on *job) {
 	forms := []ops.Dependency{{After: task.After{Task: on.runs[0]}}}
-	if slices.ContainsFunc(on.runs, w.exists) {
-		forms = append(forms, ops.Dependency{Name: on.name})
-	}
 	if on.spec.Key != "" {
 		forms = append(forms, ops.Dependency{Key: on.spec.Key})
 	}

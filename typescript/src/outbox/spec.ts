@@ -119,7 +119,7 @@ function dependenciesOf(request: wire.TaskRequest): object[] | undefined {
 }
 
 function dependencyId(id: string): string {
-  if (keyIn(id) === undefined && !id.startsWith("name=")) return parseId(id);
+  if (keyIn(id) === undefined) return parseId(id);
   throw new TypeError(`an enqueue does not contact the cluster, so it cannot look up ${id}; pass a task's ID, or use orderKey`);
 }
 

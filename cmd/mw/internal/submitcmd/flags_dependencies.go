@@ -15,7 +15,7 @@ func parseDependencies(c *cli.Context) (all []ops.Dependency, err error) {
 	in, _ := readOptions(c, func(o option.Option) bool { return o.Type == option.Tasks }) // Decoding a list cannot fail.
 	existing, _, err := option.ParseDependencies(in, nil)
 	for _, d := range existing {
-		all = append(all, ops.Dependency(d))
+		all = append(all, ops.Dependency{After: d.After, Key: d.Key, Source: d.Source})
 	}
 	return all, cmdline.AsUsage(c, err)
 }

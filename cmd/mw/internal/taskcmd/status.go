@@ -228,7 +228,7 @@ func invalidIDError(c *cli.Context, arg string) error {
 		return err
 	}
 	hint := cmdline.HelpHint(c)
-	// The user may have typed name=NAME, which is the syntax of --after.
+	// The user may have typed name=NAME, by analogy with key=K.
 	if name, is := strings.CutPrefix(arg, "name="); is && task.CheckSchedule(name) == nil && cmdline.FlagByName(c.Command.Flags, "name") != nil {
 		hint = fmt.Sprintf("to select tasks by name, use \"%s --name %s\"", c.Command.HelpName, name)
 	} else if isIDList(arg) {

@@ -48,7 +48,7 @@ class Submission:
 @dataclass(slots=True)
 class _Order:
     keys: Set[str]  # Submits that share a key reach the master in the order of their calls.
-    follows_all: bool  # A dependency such as "key=K" or "name=N" can refer to any earlier submit.
+    follows_all: bool  # A dependency such as "key=K" can refer to any earlier submit.
 
     def follows(self, keys: Set[str]) -> bool:
         return self.follows_all or not self.keys.isdisjoint(keys)
