@@ -59,6 +59,11 @@ func forElements(c *cli.Context, do func(elementSelection) error) error {
 			selected[s.Task] = append(selected[s.Task], s)
 		}
 	}
+	// A filter protects elements from a change, so a command that only reads has no use for it.
+	onlyReads := slices.Contains([]string{"status", "wait", "logs", "results", "files"}, c.Command.Name)
+	if onlyReads && hasFilters(c) {
+		return cmdline.Usagef(c, "give elements or filters, not both; to select elements by state, write %s.failed", ids[0].Short())
+	}
 	client, err := connect.OpenClient(c)
 	if err != nil {
 		return err
@@ -69,18 +74,13 @@ func forElements(c *cli.Context, do func(elementSelection) error) error {
 			return err
 		}
 	}
-	// A filter protects elements from a change. A reader gets all the elements that it names.
-	onlyReads := slices.Contains([]string{"status", "wait", "logs", "results", "files"}, c.Command.Name)
-	if onlyReads && hasFilters(c) {
-		console.Notef("filters select tasks, so they have no effect here; to select elements by state, write %s.failed", ids[0].Short())
-	}
 	code := 0
 	for _, id := range ids {
 		s, err := client.Select(c.Context, id, selected[id]...)
 		if errors.Is(err, ops.ErrNoElements) {
 			return &cmdline.Failure{Err: err, Code: 1}
 		}
-		if err == nil && hasFilters(c) && !onlyReads {
+		if err == nil && hasFilters(c) {
 			if s, err = filterElements(c, client, s); errors.Is(err, ops.ErrNoElements) {
 				console.Notef("%s", cmdline.ErrorText(err))
 				code = 1
@@ -203,7 +203,7 @@ func (e elementSelection) status(c *cli.Context) error {
 		return showStatus(c, e.client, selection{}, e.ID)
 	}
 	if c.Bool("env") {
-		console.Notef(`elements have the environment of their array; "mw status --env %s" shows it`, e.ID.Short())
+		return cmdline.Usagef(c, `elements have the environment of their array; "mw status --env %s" shows it`, e.ID.Short())
 	}
 	l, err := e.client.Elements(c.Context, e.Head(maxElements))
 	if l.Warning != "" {

@@ -38,9 +38,10 @@ If a dependency ("mw submit --after") has been retried, the new task depends on
 that retry. To repair a failure and its consequences, use "mw resume" instead.
 With a filter, an array is retried with only its unsuccessful elements.
 
-The exit code is 1 if a task has not finished, or if --unique, --overlap or an
-array's concurrency limit excludes another run. A task can be retried for as
-long as it is in the history (see --history in "mw help master").
+The exit code is 1 if a task has not finished, if a filter matches a task that
+would be skipped again, or if --unique, --overlap or an array's concurrency
+limit excludes another run. A task can be retried for as long as it is in the
+history (see --history in "mw help master").
 
 A workflow is repeated with all of its steps; "mw resume" reruns only the rest.
 
@@ -116,6 +117,7 @@ func retryMatched(c *cli.Context, client ops.Queue, targets ops.Targets) error {
 	})
 	if err == nil && skipped > 0 {
 		console.Notef("%d not retried because their dependencies would cause them to be skipped again", skipped)
+		code = max(code, 1)
 	}
 	return cmp.Or(err, cmdline.Exit(code))
 }
