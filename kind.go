@@ -8,7 +8,6 @@ import (
 	"strconv"
 
 	"github.com/mwqueue/mw/internal/library"
-	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -150,19 +149,13 @@ func (k *Kind[A, R]) buildSpec(base settings, options []Option) (task.Spec, erro
 	if k.err != nil {
 		return task.Spec{}, k.err
 	}
-	one := settings{spec: library.CloneSpec(k.spec), schedule: base.schedule, step: base.step, join: k.join}
+	one := settings{spec: library.CloneSpec(k.spec), schedule: base.schedule, step: base.step, join: k.join, joins: base.joins}
 	one.spec.Payload, one.spec.Array = base.spec.Payload, base.spec.Array
 	if err := one.apply(options); err != nil {
 		return task.Spec{}, fmt.Errorf("mw: submit %s: %w", k.name, err)
 	}
-	if one.join {
-		if base.joins == nil {
-			return task.Spec{}, fmt.Errorf("mw: submit %s: the Join option is not valid for a step or a schedule", k.name)
-		}
-		if err := ops.CheckJoin(one.spec); err != nil {
-			return task.Spec{}, fmt.Errorf("mw: submit %s: %w", k.name, err)
-		}
-		*base.joins = true
+	if err := one.reportJoin(); err != nil {
+		return task.Spec{}, fmt.Errorf("mw: submit %s: %w", k.name, err)
 	}
 	one.spec.Handler, one.spec.Name = k.name, k.name
 	return one.spec, nil

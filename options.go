@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -118,12 +119,25 @@ func Unique(key string) Option {
 }
 
 // Join makes a submit with a [Unique] key return the unfinished task that has the key, even if its arguments or
-// options differ, as "mw submit --unique" does. Without Join, the error then wraps [ErrKeyUsed]. A workflow always joins.
+// options differ, as "mw submit --join" does. Without Join, the error then wraps [ErrKeyUsed]. For a workflow, it also
+// applies to the unique keys of the steps.
 func Join() Option {
 	return Option{func(s *settings) error {
 		s.join = true
 		return nil
 	}}
+}
+
+// reportJoin checks the [Join] option, and passes it to the caller that has set s.joins.
+func (s *settings) reportJoin() error {
+	switch {
+	case !s.join:
+		return nil
+	case s.joins == nil:
+		return errors.New("the Join option is not valid for a step or a schedule")
+	}
+	*s.joins = true
+	return ops.CheckJoin(s.spec)
 }
 
 // Debounce is like [Unique], but the new task replaces a waiting task with the key, which ends as

@@ -173,6 +173,9 @@ func (w *Workflow) spec(base settings, options []Option) (task.Spec, error) {
 		}
 	}
 	base.spec.Name, base.spec.Workflow = w.name, &task.Workflow{Plan: plan}
+	if err := base.reportJoin(); err != nil {
+		return task.Spec{}, err
+	}
 	spec, err := workflow.Prepare(base.spec)
 	if i := slices.IndexFunc(w.steps, func(s workflowStep) bool { return s.checkPlan != nil }); i >= 0 && err == nil {
 		err = w.steps[i].checkPlan(spec.Workflow)
@@ -181,11 +184,16 @@ func (w *Workflow) spec(base settings, options []Option) (task.Spec, error) {
 }
 
 // Submit creates the workflow and all its steps atomically. The options apply to the workflow as a
-// whole. [Key], [Unique], [At], [In], [Timeout] and [Expire] are useful here; set the other options on the steps.
+// whole. [Key], [Unique], [Join], [At], [In], [Timeout] and [Expire] are useful here; set the other options on the
+// steps.
 func (w *Workflow) Submit(ctx context.Context, c *Client, options ...Option) (*WorkflowRun, error) {
-	spec, err := w.spec(settings{}, options)
+	var joins bool
+	spec, err := w.spec(settings{joins: &joins}, options)
 	if err != nil {
 		return nil, fmt.Errorf("mw: submit %s: %w", w.name, err)
+	}
+	if joins {
+		ctx = submit.WithJoin(ctx)
 	}
 	// The digests of stored idempotency keys cover this word and its position.
 	spec.Requires = append(spec.Requires, task.WordWorkflow)

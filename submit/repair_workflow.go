@@ -80,7 +80,7 @@ type workflowRepair struct {
 
 	// These fields apply to a run of a schedule; see [workflowRepair.compareWithSchedule].
 	present         presentDefinition
-	digest          string // the digest of the schedule's definition on which the new run is based, if known
+	digest          string // the digest of the schedule's definition or the unique plan on which the new run is based, if known
 	changedSchedule string
 	keptParams      []string
 }
@@ -199,6 +199,11 @@ func (r *workflowRepair) build(ctx context.Context, plan []retries.Decision) (sp
 	if limit := r.Changes.Timeout; limit != nil && spec.WorkflowTimeout != 0 && (*limit == 0 || *limit > spec.WorkflowTimeout) {
 		spec.WorkflowTimeout = *limit
 	}
+	if r.old.Spec.Unique && r.old.Spec.Schedule == "" && !r.Current {
+		if r.digest, err = r.uniqueDigest(); err != nil {
+			return spec, err
+		}
+	}
 	if len(r.steps) > 0 { // otherwise the master never created the steps, so the spec still has the plan
 		spec.Workflow = &task.Workflow{Params: spec.Workflow.Params, Plan: steps, Digest: r.digest}
 	}
@@ -206,6 +211,15 @@ func (r *workflowRepair) build(ctx context.Context, plan []retries.Decision) (sp
 		spec.After, err = r.renew(ctx, r.old.ID, spec.After)
 	}
 	return spec, err
+}
+
+// uniqueDigest returns the digest of the whole plan for which the new run holds its unique key.
+func (r *workflowRepair) uniqueDigest() (string, error) {
+	if r.File == nil {
+		return r.old.Spec.Workflow.Digest, nil
+	}
+	untraced, _ := withoutStepTraces(*r.File)
+	return digestPlan(untraced.Workflow.Plan)
 }
 
 // reusesData reports whether the new run may keep a result, or inherit files, from a step that it reuses.

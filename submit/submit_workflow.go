@@ -27,9 +27,9 @@ var ErrNotStarted = errors.New("submit: an earlier submit with this idempotency 
 // parameter lists existing tasks that count as further steps.
 //
 // If the spec's key matches a workflow, SubmitWorkflow returns that workflow, and adds its missing steps. If the key
-// is unique, it returns no steps, because the existing workflow may have other steps. The error is a [KeyUsedError] if
-// the key belongs to different tasks. If the key matches a workflow that release 1.0.0 has stored, the workflow's
-// handle is nil, because that release stores only the steps.
+// is unique, it returns no steps. The error is a [KeyUsedError] if the key of the workflow or of a step belongs to
+// different work; see [WithJoin] for the exception. If the key matches a workflow that release 1.0.0 has stored, the
+// workflow's handle is nil, because that release stores only the steps.
 //
 // A step without its own key gets the key "KEY/NAME". A step with its own key may already exist, for example from an
 // earlier call. Its dependents then depend on the existing task.
@@ -77,7 +77,7 @@ func (c *Client) submitWorkflowWith(ctx context.Context, spec task.Spec, reused 
 		return nil, nil, err
 	}
 	if spec.Unique && spec.Debounce == nil {
-		t.start, err = t.submitOrJoin(ctx, stored)
+		t.start, err = t.submitUnique(ctx, stored)
 	} else {
 		t.start, err = t.submitStart(ctx, stored)
 	}
@@ -159,43 +159,29 @@ func (t *workflowSubmit) rollBack(ctx context.Context, err error) error {
 	return t.start.rollBack(ctx, err)
 }
 
-// submitOrJoin is like submitStart for a workflow with a unique key. If an unfinished task holds the
-// key, submitOrJoin returns that task, even if its spec differs.
-func (t *workflowSubmit) submitOrJoin(ctx context.Context, spec task.Spec) (*Handle, error) {
-	var finished task.ID
-	for {
-		h, err := t.submitStart(ctx, spec)
-		used, isUsed := errors.AsType[*KeyUsedError](err)
-		if !isUsed || used.Task == finished { // a finished task keeps a key that is not unique
-			return h, err
-		}
-		holder := t.c.joinedHandle(used.Task)
-		switch _, err := holder.Result(ctx); {
-		case errors.Is(err, ErrNotEnded):
-			return holder, nil
-		case err != nil && !errors.Is(err, ErrNoTask):
-			return nil, err
-		}
-		finished = used.Task // the holder may have finished after the lookup, and freed the key
-	}
-}
-
 // withoutPlan returns the spec that a client stores for a workflow whose steps it creates.
-func withoutPlan(spec task.Spec) (task.Spec, error) {
+func withoutPlan(spec task.Spec) (_ task.Spec, err error) {
 	w := *spec.Workflow
-	if spec.Key != "" && (!spec.Unique || spec.Debounce != nil) {
-		sum := sha256.New()
-		for _, step := range w.Plan {
-			elements, err := digestElements(Elements{Values: step.Values, Chosen: workflow.Ranges(step.Chosen)})
-			if err != nil {
-				return spec, fmt.Errorf("submit: %s: %w", step.Name, err)
-			}
-			fmt.Fprintf(sum, "%q %s %v %s\n", step.Name, task.DigestSpec(step.Spec.Encode()), digestedEdges(step.After), elements)
+	if isRerun := spec.Unique && spec.RetryRoot != ""; spec.Key != "" && !isRerun { // The plan of a resumed run lacks the reused steps.
+		if w.Digest, err = digestPlan(w.Plan); err != nil {
+			return spec, err
 		}
-		w.Digest = hex.EncodeToString(sum.Sum(nil)[:16])
 	}
 	w.Plan, spec.Workflow = nil, &w
 	return spec.WithParams(w.Params), nil
+}
+
+// digestPlan returns the [task.Workflow].Digest by which a submit with a key recognizes its steps.
+func digestPlan(plan []task.Step) (string, error) {
+	sum := sha256.New()
+	for _, step := range plan {
+		elements, err := digestElements(Elements{Values: step.Values, Chosen: workflow.Ranges(step.Chosen)})
+		if err != nil {
+			return "", fmt.Errorf("submit: %s: %w", step.Name, err)
+		}
+		fmt.Fprintf(sum, "%q %s %v %s\n", step.Name, task.DigestSpec(step.Spec.Encode()), digestedEdges(step.After), elements)
+	}
+	return hex.EncodeToString(sum.Sum(nil)[:16]), nil
 }
 
 // withoutStepTraces returns a workflow whose steps have no trace labels of their own, and whether it has removed any.

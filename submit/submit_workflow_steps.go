@@ -47,7 +47,7 @@ func (t *workflowSubmit) findExisting(ctx context.Context) error {
 		freeAt, isFreed := old.Spec.KeyFree(old.Ended)
 		switch {
 		case old.ID == "" || isFreed && !old.Ended.IsZero() && !time.Now().Before(freeAt): // the key is unused or expired
-		case old.SpecGone || step.spec.Unique && old.Ended.IsZero() || step.matches(old.Spec):
+		case old.SpecGone || step.spec.Unique && old.Ended.IsZero() && Joins(ctx) || step.matches(old.Spec):
 			t.handles[i] = t.c.joinedHandle(old.ID)
 		default:
 			return &KeyUsedError{Key: step.spec.Key, Task: old.ID}
@@ -58,6 +58,11 @@ func (t *workflowSubmit) findExisting(ctx context.Context) error {
 
 // matches reports whether an existing task with the step's idempotency key does the same work.
 func (step plannedStep) matches(old task.Spec) bool {
+	if step.spec.Array != nil && old.Array != nil && old.Array.Digest != "" {
+		if digest, _ := digestElements(step.elements); digest != old.Array.Digest { // Invalid elements match nothing.
+			return false
+		}
+	}
 	step.spec.Step = step.name
 	return slices.ContainsFunc(append(workflow.KeyForms(step.spec), step.spec), func(s task.Spec) bool {
 		return equalExceptDependencies(old, s) ||
@@ -88,6 +93,9 @@ func equalExceptDependencies(a, b task.Spec) bool {
 			shape.Digest, shape.Chosen = "", false
 			s.Array = &shape
 		}
+	}
+	if a.Unique { // A retry takes over a unique key, and stands for its original.
+		return task.DigestSpec(a.Encode()) == task.DigestSpec(b.Encode())
 	}
 	return string(a.Encode()) == string(b.Encode())
 }

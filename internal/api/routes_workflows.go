@@ -15,7 +15,7 @@ var (
 		Name: "submitWorkflow", Method: "POST", Path: "/v1/workflows", Role: auth.User, Status: http.StatusCreated, MaxBody: MaxArrayBody,
 		Summary: "Submit tasks that depend on each other, either all or none",
 	}
-	SubmitWorkflowSpec = Call[Submission[task.Spec], ops.WorkflowRef]{
+	SubmitWorkflowSpec = Call[WorkflowSpec, ops.WorkflowRef]{
 		Name: "submitWorkflowSpec", Method: "POST", Path: "/v1/specs/workflow", Role: auth.User, Status: http.StatusCreated, MaxBody: MaxArrayBody, Audience: ForCLI,
 		Summary: "Submit a workflow in its stored form",
 	}
@@ -41,6 +41,7 @@ type Workflow struct {
 	Name   string                 `json:"name,omitempty"` // The workflow's display name.
 	Key    string                 `json:"key,omitempty" doc:"The workflow's idempotency key. It overrides the header."`
 	Unique string                 `json:"unique,omitempty" doc:"An idempotency key that is in use only while the workflow is unfinished."`
+	Join   bool                   `json:"join,omitempty" doc:"Accept the unfinished holder of a unique key of the workflow or a step, even if it differs. Default: respond with key_used."`
 	Params map[string]Text        `json:"params,omitempty" doc:"Environment variables for all tasks and hooks. Outside command lines and conditions, $(mw.params.NAME) stands for a parameter."`
 	Tasks  map[string]TaskRequest `json:"tasks"` // The steps, by name.
 
@@ -56,7 +57,7 @@ type Workflow struct {
 	Debouncing
 	Lineage
 
-	After     List   `json:"after,omitempty" doc:"Start after these tasks have succeeded: IDs, key=K or name=NAME. schedule=NAME waits for that schedule's latest time."`
+	After     List   `json:"after,omitempty" doc:"Start after these tasks have succeeded: IDs or key=K. schedule=NAME waits for that schedule's latest time."`
 	OnFailure string `json:"on-failure,omitempty" doc:"A command line that is submitted if the workflow fails."`
 	OnSuccess string `json:"on-success,omitempty" doc:"A command line that is submitted if the workflow succeeds."`
 
@@ -77,6 +78,12 @@ func (w Workflow) Options() TaskRequest {
 	return TaskRequest{Handler: "workflow", Name: w.Name, Key: w.Key, Unique: w.Unique, Debouncing: w.Debouncing, Env: w.Params, After: w.After, OnFailure: w.OnFailure, OnSuccess: w.OnSuccess,
 		Label: w.Label, Webhook: w.Webhook, Lineage: w.Lineage, Timeout: w.Timeout, Secret: w.Secret, OnFailureHandler: w.OnFailureHandler,
 		OptionalSecret: w.OptionalSecret}
+}
+
+// A WorkflowSpec is the request of [SubmitWorkflowSpec].
+type WorkflowSpec struct {
+	Submission[task.Spec]
+	Join bool `query:"join" doc:"Accept the unfinished holder of a unique key, even if it differs."`
 }
 
 // SubmittedWorkflow identifies a workflow, and its tasks by name.

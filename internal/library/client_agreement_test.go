@@ -45,6 +45,18 @@ func TestJoinReturnsTheHolderOfAUniqueKey(t *testing.T) {
 			c.Errorf("an array with the key of a task: got %v, want ErrKeyUsed", err)
 		}
 
+		flow := func(arg int) *mw.Workflow {
+			w := mw.NewWorkflow("flow")
+			kind.Step(w, "a", arg)
+			return w
+		}
+		later := mw.In(time.Hour)
+		run := orPanic(flow(1).Submit(ctx, user, mw.Unique("flow"), later))
+		c.expect(run.ID())(orPanic(flow(1).Submit(ctx, user, mw.Unique("flow"), later)).ID())
+		c.expect(run.ID())(orPanic(flow(2).Submit(ctx, user, mw.Unique("flow"), later, mw.Join())).ID())
+		if _, err := flow(2).Submit(ctx, user, mw.Unique("flow"), later); !errors.Is(err, mw.ErrKeyUsed) {
+			t.Errorf("a workflow with another argument: got %v, want %v", err, mw.ErrKeyUsed)
+		}
 		c.expect("needs a unique key")(kind.Submit(ctx, user, 1, mw.Join()))
 		c.expect("debounce")(kind.Submit(ctx, user, 1, mw.Successor("s"), mw.Join()))
 		c.expect("not valid")(kind.Schedule(ctx, user, "s", mw.Cron("@yearly", time.UTC), 1, mw.Join()))

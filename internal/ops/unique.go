@@ -3,15 +3,18 @@ package ops
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
 
-// CheckJoin returns an error unless a caller may ask [JoinUnique] to submit the spec.
+// CheckJoin returns an error unless a caller may submit the spec with [JoinUnique], or with [submit.WithJoin] if it is
+// a workflow.
 func CheckJoin(spec task.Spec) error {
+	hasUniqueStep := spec.Workflow != nil && slices.ContainsFunc(spec.Workflow.Plan, func(s task.Step) bool { return s.Spec.Unique })
 	switch {
-	case !spec.Unique:
+	case !spec.Unique && !hasUniqueStep:
 		return InvalidError("join needs a unique key")
 	case spec.Debounce != nil:
 		return InvalidError("join cannot be combined with debounce or successor, which promise a run after the submit")

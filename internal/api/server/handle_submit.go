@@ -82,7 +82,7 @@ func (c *call) parseStep(ctx context.Context, request api.TaskRequest, base task
 		return m, nil, invalidf(`"if", "skip-on", "allow-failure" and "finally" are only allowed for the steps of a workflow`)
 	}
 	if steps != nil && request.Join {
-		return m, nil, invalidf(`"join" is not allowed for the steps of a workflow`)
+		return m, nil, invalidf(`"join" is not allowed for the steps of a workflow; set it on the whole workflow`)
 	}
 	if hasUnusedShell(request) {
 		c.w.Header().Set("Warning", `299 mw "shell has no effect on a task without a command line; send run as a string"`)
@@ -111,7 +111,7 @@ func (c *call) resolveDependencies(ctx context.Context, deps []ops.Dependency) (
 		return nil, err
 	}
 	after, err := c.queue.ResolveDependencies(ctx, deps)
-	return after, cmp.Or(err, c.reserve(int64(len(after))*costPerDependency)) // A name can stand for many tasks.
+	return after, cmp.Or(err, c.reserve(int64(len(after))*costPerDependency))
 }
 
 func checkBatch(n int) error {

@@ -14,6 +14,7 @@ import (
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/policy/unversioned"
 	"github.com/mwqueue/mw/internal/policy/workflow"
+	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -23,7 +24,7 @@ func (s *Server) routeWorkflows() {
 		if err != nil {
 			return api.SubmittedWorkflow{}, err
 		}
-		created, err := c.submitWorkflow(ctx, api.Submission[task.Spec]{Key: in.Key, Body: spec})
+		created, err := c.submitWorkflow(ctx, api.WorkflowSpec{Submission: api.Submission[task.Spec]{Key: in.Key, Body: spec}, Join: in.Body.Join})
 		out := api.SubmittedWorkflow{ID: created.ID, Tasks: make(map[string]ops.Ref)}
 		for i, ref := range created.Steps {
 			out.Tasks[spec.Workflow.Plan[i].Name] = ref
@@ -106,13 +107,19 @@ func (c *call) parseWorkflow(ctx context.Context, w api.Workflow, isScheduled bo
 	if err := cmp.Or(err, unconfirmed); err != nil {
 		return spec, invalid(err)
 	}
+	if w.Join {
+		return spec, ops.CheckJoin(spec)
+	}
 	return spec, nil
 }
 
-func (c *call) submitWorkflow(ctx context.Context, in api.Submission[task.Spec]) (ops.WorkflowRef, error) {
+func (c *call) submitWorkflow(ctx context.Context, in api.WorkflowSpec) (ops.WorkflowRef, error) {
 	spec := in.Body
 	if spec.Workflow == nil {
 		return ops.WorkflowRef{}, invalidf(`the spec has no field "workflow"`)
+	}
+	if in.Join {
+		ctx = submit.WithJoin(ctx)
 	}
 	if err := c.admitSpec(ctx, &spec); err != nil {
 		return ops.WorkflowRef{}, err

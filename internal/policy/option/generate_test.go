@@ -298,8 +298,8 @@ func pythonOptions(old string) string {
 		case o.Is(TopLevel):
 			workflow += fmt.Sprintf("    %s: %s\n", name, pythonType(o))
 		}
-		if o.Name == "unique" { // The CLI always joins, so the table has no row for this field of the API.
-			common += "    join: bool\n"
+		if o.Name == "unique" { // Join is no property of a task, so the table has no row for it.
+			common, workflow = common+"    join: bool\n", workflow+"    join: bool\n"
 		}
 		if o.Python != "" {
 			fields += fmt.Sprintf("    %q: %q,\n", name, o.Name)

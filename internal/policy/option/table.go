@@ -61,7 +61,7 @@ var Table = []Option{{
 	Field: Field{"KeyFor", Public | Unsealed | FirstRun}, Requires: []string{"key"}, Unless: []string{"unique"}, Use: NoCron, parse: parseKeyFor,
 }, {
 	Name: "unique", Type: Text, Example: "sync",
-	Help:  "deduplicate by the key `K`: if a waiting or running task has this key, use that task instead, even if its command differs",
+	Help:  "deduplicate by the key `K`: if an identical unfinished task has this key, use that task instead; exits 64 if that task differs",
 	Field: Field{"Unique", Public | Unsealed | FirstRun}, Use: TopLevel | NoCron, Unless: []string{"key"}, parse: parseUnique,
 }, {
 	Name: "debounce", Type: Duration, Example: "5s", Default: "off", Capability: "debounce",
@@ -97,7 +97,7 @@ var Table = []Option{{
 	Field: Field{"Outputs", Public}, Use: Command | Verbatim,
 }, {
 	Name: "after", Type: Tasks, Group: Dependencies, Example: "41", Capability: "after",
-	Help: "start after these `TASKS` have succeeded; give comma-separated IDs, key=K, or name=NAME for all tasks with that name; repeatable",
+	Help: "start after these `TASKS` have succeeded; give comma-separated IDs, or key=K; repeatable",
 	Use:  Custom | WholeWorkflow | NoCron, After: task.After{If: task.IfDone},
 }, {
 	Name: "after-any", Type: Tasks, Group: Dependencies, Example: "41",

@@ -103,7 +103,7 @@ func cliArguments(c *cell) []string {
 func submitArguments(spec task.Spec) []string {
 	args := []string{"submit", "--detach", "--handler", spec.Handler, "--name", spec.Handler, "--queue", spec.Queue}
 	if spec.Unique {
-		args = append(args, "--unique", spec.Key)
+		args = append(args, "--unique", spec.Key, "--join")
 	} else {
 		args = append(args, "--key", spec.Key)
 	}

@@ -129,5 +129,5 @@ func (x *trial) submitUnique(q ops.Queue, k kind, name string) task.ID {
 	}
 	spec := twoSteps(work, work)
 	withUnique(&spec)
-	return must(q.SubmitWorkflow(x.t.Context(), spec)).ID
+	return must(q.SubmitWorkflow(submit.WithJoin(x.t.Context()), spec)).ID
 }

@@ -234,6 +234,6 @@ func newScheduleJSON(s ops.Schedule) scheduleJSON {
 
 // scheduleFlags returns the flags of "mw submit" that also apply to a recurring task.
 func scheduleFlags() []cli.Flag {
-	excluded := append(option.Names(option.NoCron), "id-only", "dry-run", "schema", "ordered", "tag", "detach", "wait-if-full", "follow", "pty", "fetch")
+	excluded := append(option.Names(option.NoCron), "id-only", "dry-run", "schema", "ordered", "tag", "detach", "wait-if-full", "follow", "pty", "fetch", "join")
 	return slices.DeleteFunc(SubmitCommand().Flags, func(f cli.Flag) bool { return slices.Contains(excluded, f.Names()[0]) })
 }

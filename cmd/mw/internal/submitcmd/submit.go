@@ -21,7 +21,6 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/option"
-	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
@@ -43,7 +42,7 @@ func SubmitCommand() *cli.Command {
 			cmdline.WaitIfFullFlag(),
 			&cli.StringFlag{Category: option.Inputs, Name: "fetch", Usage: "download the task's files into `DIR` when it finishes, overwriting existing files"},
 		}, optionFlags(option.Dependencies, option.Resources, option.Timing, option.Hooks, option.Arrays),
-			elementFlags(), fileFlags(), optionFlags(deduplicationGroup), cmdline.ServiceFlags()),
+			elementFlags(), fileFlags(), optionFlags(deduplicationGroup), []cli.Flag{joinFlag()}, cmdline.ServiceFlags()),
 		Action: submitTask,
 	}
 }
@@ -81,7 +80,7 @@ return immediately, as sbatch does.
 --file submits a workflow: a set of tasks with dependencies (a DAG). Either all
 tasks are submitted or none. The exit code comes from the first task that fails.
 --detach prints each task's ID and name. --name, --label, --key, --unique,
---after, --at, --in, --webhook and hooks apply to the workflow as a whole.
+--join, --after, --at, --in, --webhook and hooks apply to the whole workflow.
 
 Ctrl-C cancels the task and waits for the command to stop. mw submit then dies
 of SIGINT (exit code 130), so the script that called it stops too. A second
@@ -130,6 +129,9 @@ func submitTask(c *cli.Context) error {
 	}
 	spec, err := ParseSpec(c, cmdline.Argv(c))
 	if err != nil {
+		return err
+	}
+	if _, err := wantsJoin(c, spec); err != nil {
 		return err
 	}
 	numbers, err := readArray(c, &spec)
@@ -196,7 +198,7 @@ func submitTask(c *cli.Context) error {
 	}
 	canceller := &foreground.Canceller{Client: client, FetchDir: c.String("fetch")}
 	if c.IsSet("unique") {
-		canceller.Task, canceller.Joined, err = submitUnique(ctx, client, spec, func() (ops.Ref, error) {
+		canceller.Task, canceller.Joined, err = submitUnique(c, client, spec, func() (ops.Ref, error) {
 			return foreground.Submit(ctx, client, spec)
 		})
 	} else {
@@ -420,35 +422,6 @@ func checkFollowedFile(c *cli.Context) error {
 		console.Notef("hint: %s", hint)
 	}
 	return nil
-}
-
-// submitUnique calls [ops.JoinUnique], and prints a notice if it returns an existing task.
-func submitUnique(ctx context.Context, client ops.Queue, spec task.Spec, send func() (ops.Ref, error)) (ref ops.Ref, joined bool, err error) {
-	ref, differs, err := ops.JoinUnique(ctx, client, spec, send)
-	unknown, isUnknown := errors.AsType[*submit.UnknownError](err)
-	_, isUsed := errors.AsType[*submit.KeyUsedError](err)
-	switch {
-	case isUnknown && unknown.Repeatable():
-		return ops.Ref{}, false, cmdline.WithHint(err, "repeat the command; if the task was submitted and has not finished, no duplicate is created")
-	case isUsed && spec.Debounce != nil:
-		return ops.Ref{}, false, cmdline.WithHint(err, "use --debounce 0 instead of --successor to replace the waiting task")
-	case err != nil:
-		return ref, false, err
-	case differs:
-		console.Notef("%s with this key is still %s, with a different command or flags; nothing new was submitted", ref.ID, activity(ctx, client, ref.ID))
-		return ref, true, nil
-	case ref.Joined:
-		console.Notef("%s with this key is still %s; nothing new was submitted", ref.ID, activity(ctx, client, ref.ID))
-	}
-	return ref, ref.Joined, nil
-}
-
-// activity returns "waiting" or "running" for an unfinished task.
-func activity(ctx context.Context, client ops.Queue, id task.ID) string {
-	if t, err := client.Describe(ctx, id, ops.Lookups{}); err == nil && t.Group == ops.GroupWaiting {
-		return "waiting"
-	}
-	return "running"
 }
 
 // readStdin reads this process's stdin for use as a task's stdin. It blocks until EOF or until ctx

@@ -87,6 +87,9 @@ func checkElementOutput(c *cli.Context, spec task.Spec) error {
 // submitArray submits a job array and, unless --detach is given, waits for it in the foreground. A
 // signal during submission cancels c.Context; a later signal cancels the array.
 func submitArray(c *cli.Context, client ops.Queue, signals chan os.Signal, spec task.Spec, e submit.Elements, recorder *jobRecorder) error {
+	if _, err := wantsJoin(c, spec); err != nil {
+		return err
+	}
 	warnAboutPreemption(c.Context, client, spec)
 	var a ops.Selection
 	send := func() (_ ops.Ref, err error) {
@@ -96,7 +99,7 @@ func submitArray(c *cli.Context, client ops.Queue, signals chan os.Signal, spec 
 	var ref ops.Ref
 	var err error
 	if c.IsSet("unique") {
-		ref, _, err = submitUnique(c.Context, client, spec, send)
+		ref, _, err = submitUnique(c, client, spec, send)
 	} else {
 		ref, err = send()
 	}
@@ -133,14 +136,14 @@ func withPartialArrayHint(err error, id task.ID, spec task.Spec) error {
 	return cmdline.WithHint(err, "the array runs only if all its values were stored; "+remedy, id)
 }
 
-// joinOther waits for an existing task that --unique has matched, although its command or its values differ.
+// joinOther waits for an existing task that --join has accepted, although its command or its values differ.
 // The task need not be an array.
 func joinOther(c *cli.Context, client ops.Queue, signals chan os.Signal, ref ops.Ref, hasRecorder bool) error {
 	if c.Bool("detach") {
 		return foreground.Detach(c, ref)
 	}
 	if hasRecorder {
-		console.Notef("warning: --joblog and --results record nothing, because the elements of %s differ", ref.ID)
+		return cmdline.Usagef(c, "--joblog and --results cannot record %s, because its elements differ; repeat the command when it has finished", ref.ID)
 	}
 	a, err := client.Select(c.Context, ref.ID)
 	if errors.Is(err, submit.ErrNoArray) {

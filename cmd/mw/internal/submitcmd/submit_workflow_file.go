@@ -41,10 +41,14 @@ func fileFlags() []cli.Flag {
 // submitFile submits the workflow in a file and, unless --detach is given, waits for it in the
 // foreground.
 func submitFile(c *cli.Context) error {
-	if err := checkFlagsWithFile(c, "file", "param", "id-only", "key", "detach", "dry-run", "wait-if-full"); err != nil {
+	if err := checkFlagsWithFile(c, "file", "param", "id-only", "key", "join", "detach", "dry-run", "wait-if-full"); err != nil {
 		return err
 	}
 	w, err := readWorkflow(c)
+	if err != nil {
+		return err
+	}
+	joins, err := wantsJoin(c, w.spec)
 	if err != nil {
 		return err
 	}
@@ -67,7 +71,14 @@ func submitFile(c *cli.Context) error {
 	if c.Bool("id-only") { // The digests of stored idempotency keys cover these capabilities.
 		w.spec = w.spec.WithRequires()
 	}
-	ref, err := client.SubmitWorkflow(c.Context, w.spec)
+	ctx := c.Context
+	if joins {
+		ctx = submit.WithJoin(ctx)
+	}
+	ref, err := client.SubmitWorkflow(ctx, w.spec)
+	if concernsUniqueKey(w.spec, err) {
+		return withUniqueHint(c, client, w.spec, err)
+	}
 	if err != nil {
 		return withWorkflowHint(c, w.key, err)
 	}

@@ -109,6 +109,7 @@ class WorkflowOptions(TypedDict, total=False):
     labels: Mapping[str, str]
     key: str | None
     unique: str | None
+    join: bool
     debounce: Duration
     max_delay: Duration
     successor: bool

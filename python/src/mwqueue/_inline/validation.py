@@ -55,6 +55,8 @@ def check_workflow(request: Document) -> None:
     """Raise the error with which a master would refuse a workflow."""
     if not 1 <= len(steps := request["tasks"]) <= _MAX_STEPS:
         _refuse(f"the request has {len(steps)} tasks, must have from 1 to {_MAX_STEPS}")
+    if any(step.get("unique") for step in steps.values()):  # The option also applies to the keys of steps.
+        request = {name: value for name, value in request.items() if name != "join"}
     _refuse(*_problems(request), *(f"{name}: {each}" for name, step in steps.items() for each in _problems(step)))
 
 
