@@ -366,7 +366,7 @@ func ExampleKind_StepResult() {
 		if errors.Is(err2, mw.ErrNoResult) {
 			title, err2 = title+" (incomplete)", nil
 		}
-		fmt.Println(title, one, many, mw.FromContext(ctx).ScheduledAt.IsZero())
+		fmt.Println(title, one, many)
 		return errors.Join(err1, err2)
 	})
 	defer serve(mux)()
@@ -389,7 +389,7 @@ func ExampleKind_StepResult() {
 	fmt.Println(w.Schedule(ctx, client, "squares", mw.Cron("0 3 1 1 *", time.UTC), mw.NoOverlap(), mw.RunMissed()))
 	fmt.Println(client.DeleteSchedule(ctx, "squares"))
 	// Output:
-	// squares: 81 [1 4 9] true
+	// squares: 81 [1 4 9]
 	// <nil>
 	// true
 	// <nil>

@@ -176,8 +176,8 @@ type Info struct {
 	Worker   string    // the worker instance that runs the attempt
 	Deadline time.Time // the deadline of the handler's context; zero if there is none
 
-	// ScheduledAt is the time for which a schedule submitted the task or its [Workflow], or else zero.
-	// In a workflow of version 2, it is always set, like MW_SCHEDULED_TIME.
+	// ScheduledAt is the time for which a schedule submitted the task, or else zero. In a step of a [Workflow], it
+	// is always set: without a schedule, it is the time of the submitting task's run, or of the submit.
 	ScheduledAt time.Time
 
 	// If the handler runs as a hook, these fields describe the task that triggered the hook.

@@ -83,6 +83,9 @@ func AllowFailure() Option {
 
 // Finally makes a step run after all other steps, even if the workflow fails, is cancelled or times out. It is
 // valid only for a step of a [Workflow].
+//
+// With [After], the step is the teardown of the named steps. It runs only if they have succeeded, and
+// [WorkflowRun.Resume] then repeats them. A step that only reads their results needs [AfterAny].
 func Finally() Option {
 	return stepOption("Finally", func(s *settings) { s.spec.Finally = true })
 }
@@ -146,8 +149,8 @@ func (k *Kind[A, R]) addStep(w *Workflow, name string, step workflowStep, spec t
 	maps.Copy(w.types, k.types)
 }
 
-// spec returns the workflow's spec. The caller sets base.schedule if the workflow recurs.
-func (w *Workflow) spec(base settings, options []Option) (task.Spec, error) {
+// build returns the workflow as it was written. The caller sets base.schedule if the workflow recurs.
+func (w *Workflow) build(base settings, options []Option) (task.Spec, error) {
 	if err := cmp.Or(w.err, base.apply(options)); err != nil {
 		return task.Spec{}, err
 	}
@@ -173,10 +176,12 @@ func (w *Workflow) spec(base settings, options []Option) (task.Spec, error) {
 		}
 	}
 	base.spec.Name, base.spec.Workflow = w.name, &task.Workflow{Plan: plan}
-	if err := base.reportJoin(); err != nil {
-		return task.Spec{}, err
-	}
-	spec, err := workflow.Prepare(base.spec)
+	return base.spec, base.reportJoin()
+}
+
+// prepare returns the spec that runs a result of build.
+func (w *Workflow) prepare(built task.Spec) (task.Spec, error) {
+	spec, err := workflow.PrepareBuilt(built)
 	if i := slices.IndexFunc(w.steps, func(s workflowStep) bool { return s.checkPlan != nil }); i >= 0 && err == nil {
 		err = w.steps[i].checkPlan(spec.Workflow)
 	}
@@ -188,19 +193,14 @@ func (w *Workflow) spec(base settings, options []Option) (task.Spec, error) {
 // steps.
 func (w *Workflow) Submit(ctx context.Context, c *Client, options ...Option) (*WorkflowRun, error) {
 	var joins bool
-	spec, err := w.spec(settings{joins: &joins}, options)
+	built, err := w.build(settings{joins: &joins}, options)
 	if err != nil {
 		return nil, fmt.Errorf("mw: submit %s: %w", w.name, err)
 	}
 	if joins {
 		ctx = submit.WithJoin(ctx)
 	}
-	// The digests of stored idempotency keys cover this word and its position.
-	spec.Requires = append(spec.Requires, task.WordWorkflow)
-	ref, err := c.conn.SubmitOne(ctx, spec, submit.Elements{}, w.types, func(ctx context.Context, via ops.Queue, s task.Spec) (ops.Ref, error) {
-		created, err := via.SubmitWorkflow(ctx, s)
-		return created.Ref, err
-	})
+	ref, err := c.conn.SubmitWorkflow(ctx, built, w.types, w.prepare)
 	if err != nil {
 		return nil, fmt.Errorf("mw: submit %s: %w", w.name, err)
 	}
@@ -211,7 +211,10 @@ func (w *Workflow) Submit(ctx context.Context, c *Client, options ...Option) (*W
 // [NoOverlap], it skips a run while any step of the previous run is unfinished.
 func (w *Workflow) Schedule(ctx context.Context, c *Client, name string, times Times, options ...Option) error {
 	schedule := task.Schedule{Cron: times.cron}
-	spec, err := w.spec(settings{schedule: &schedule}, options)
+	spec, err := w.build(settings{schedule: &schedule}, options)
+	if err == nil {
+		spec, err = w.prepare(spec)
+	}
 	if err != nil {
 		return fmt.Errorf("mw: schedule %s: %w", name, err)
 	}

@@ -138,9 +138,17 @@ func (j jobRunner) readItems(ctx context.Context, spec task.Spec, source task.ID
 	var doubt task.Warning
 	if spec.Version < 2 && needsList(spec, f.Spec) && isSingleValue(result) {
 		if !isNumber(result) {
-			return fail("a fan-out needs a list, but the function returned a single value; return a list, such as list(result) for the keys of a dict")
+			return fail(notAList)
 		}
 		doubt = warning.New(warning.SingleItem, "the result of %s is a single number, so the only item is that number as a string; return a list", source)
+	}
+	if spec.ItemFormat == "json" && f.Spec.Handler != "" {
+		if string(bytes.TrimSpace(result)) == "null" { // Go's nil slice, or Python's None
+			return itemList{}, nil
+		}
+		if isSingleValue(result) {
+			return fail(notAList)
+		}
 	}
 	items, err := workflow.ItemsFor(spec, result)
 	if err != nil {
@@ -151,6 +159,8 @@ func (j jobRunner) readItems(ctx context.Context, spec task.Spec, source task.ID
 	}
 	return itemList{items: items, warning: doubt}, nil
 }
+
+const notAList = "a fan-out needs a list, but the function returned a single value; return a list, such as list(result) for the keys of a dict"
 
 func cannotFanOut(source task.ID, why any) board.JobResult {
 	return ending(task.StatusFailed, "cannot fan out over the result of %s: %v", source, why)

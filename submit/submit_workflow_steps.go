@@ -64,6 +64,9 @@ func (step plannedStep) matches(old task.Spec) bool {
 		}
 	}
 	step.spec.Step = step.name
+	if old.Version < step.spec.Version {
+		step.spec = workflow.Version1Step(step.spec)
+	}
 	return slices.ContainsFunc(append(workflow.KeyForms(step.spec), step.spec), func(s task.Spec) bool {
 		return equalExceptDependencies(old, s) ||
 			old.Source(task.EachItem) != "" && workflow.TrimItem(&s) && equalExceptDependencies(old, s)

@@ -38,6 +38,9 @@ type Workflow struct {
 	Version  int       `json:"version,omitempty" doc:"Optional, as in a workflow file. 2 confirms the present meaning of the few forms that version 1 read differently."`
 	Defaults *Defaults `json:"defaults,omitempty" doc:"The settings of all hooks, and of the steps that lack their own."`
 
+	Hooks            map[string]Defaults `json:"hooks,omitempty" doc:"The settings of single steps' hooks, by step, in place of defaults. The empty name stands for the workflow's own hooks."`
+	DelaysFromSubmit bool                `json:"delays-from-submit,omitempty" doc:"Count each step's delay from the submit, instead of from the end of its dependencies."`
+
 	Name   string                 `json:"name,omitempty"` // The workflow's display name.
 	Key    string                 `json:"key,omitempty" doc:"The workflow's idempotency key. It overrides the header."`
 	Unique string                 `json:"unique,omitempty" doc:"An idempotency key that is in use only while the workflow is unfinished."`

@@ -2,7 +2,9 @@ package library_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -19,7 +21,16 @@ func TestInvalidWorkflowsAreRejected(t *testing.T) {
 		"used twice":           func(w *mw.Workflow) { k.Step(w, "a", 1); k.Step(w, "a", 2) },
 		"a is an array":        func(w *mw.Workflow) { k.StepEach(w, "a", []int{1}); k.StepEachFrom(w, "b", "a") },
 		"nowhere":              func(w *mw.Workflow) { k.Step(w, "a", 1, mw.If(`steps.nowhere.state == "done"`)) },
-		"only in Schedule":     func(w *mw.Workflow) { k.Step(w, "a", 1, mw.NoOverlap()) },
+		"convert strings": func(w *mw.Workflow) {
+			k.Step(w, "a", 1)
+			k.Step(w, "b", 1, mw.After("a"), mw.If(`steps.a.result > "9"`))
+		},
+		"every run has a time": func(w *mw.Workflow) { k.Step(w, "a", 1, mw.If("scheduled == nil")) },
+		"use AfterAny": func(w *mw.Workflow) {
+			k.Step(w, "a", 1, mw.AllowFailure())
+			k.Step(w, "b", 1, mw.Finally(), mw.After("a"))
+		},
+		"only in Schedule": func(w *mw.Workflow) { k.Step(w, "a", 1, mw.NoOverlap()) },
 	} {
 		w := mw.NewWorkflow("invalid")
 		build(w)
@@ -88,6 +99,80 @@ func TestConditionsAllowedFailuresAndFinally(t *testing.T) {
 	}
 	if err != nil || got != "lint count delta join clean " {
 		t.Errorf("the steps %q ran, and the error is %v", got, err)
+	}
+}
+
+func TestFanOutNeedsAList(t *testing.T) {
+	source, each, mux := mw.Define[any, any]("any-source"), mw.Define[any, any]("any-item"), mw.NewMux()
+	source.Handle(mux, func(_ context.Context, v any) (any, error) { return v, nil })
+	each.Handle(mux, func(_ context.Context, v any) (any, error) { return v, nil })
+	defer serve(mux)()
+	for list, isList := range map[string]bool{
+		`null`: true, `[]`: true, `["1",1,null,"",{},[],{"a":["{}"]},"$(mw.item)","\u0000"]`: true, `7`: false, `"a"`: false, `{"a":1}`: false,
+	} {
+		var value any
+		if err := json.Unmarshal([]byte(list), &value); err != nil {
+			t.Fatal(err)
+		}
+		w := mw.NewWorkflow("items")
+		source.Step(w, "source", value)
+		each.StepEachFrom(w, "each", "source")
+		run := orPanic(w.Submit(t.Context(), client))
+		if err := run.Wait(t.Context()); (err == nil) != isList || err != nil && !strings.Contains(err.Error(), "needs a list") {
+			t.Errorf("%s: got %v", list, err)
+		}
+		if want, _ := value.([]any); len(want) > 0 {
+			var got []any
+			for item, err := range orPanic(each.Array(t.Context(), client, orPanic(run.StepID(t.Context(), "each")))).Results(t.Context()) {
+				got = append(got, orPanic(item, err))
+			}
+			if !reflect.DeepEqual(got, want) {
+				t.Errorf("got %q, want %q", got, want)
+			}
+		}
+	}
+}
+
+func TestTeardownNeedsAllOfItsSetups(t *testing.T) {
+	k, mux, ran := mw.Define[string, mw.None]("teardown"), mw.NewMux(), make(chan string, 20)
+	k.Do(mux, func(_ context.Context, name string) error {
+		if name == "fail" {
+			return mw.Permanent(errors.New("broken"))
+		}
+		ran <- name
+		return nil
+	})
+	defer serve(mux)()
+	w := mw.NewWorkflow("teardowns")
+	k.Step(w, `"good"`, "")
+	k.Step(w, "bad", "fail")
+	k.Step(w, "allowed", "fail", mw.AllowFailure())
+	k.StepEach(w, "whole", []string{""})
+	k.StepEach(w, "partial", []string{"", "fail"})
+	for name, options := range map[string][]mw.Option{
+		"one":         {mw.After(`"good"`)},
+		"two":         {mw.After(`"good"`, "whole")},
+		"tolerant":    {mw.After(`"good"`, "allowed")},
+		"reader":      {mw.AfterAny("bad")},
+		"chained":     {mw.After("one")},
+		"not-bad":     {mw.After("bad")},
+		"not-mixed":   {mw.After(`"good"`, "bad")},
+		"not-partial": {mw.After("partial")},
+		"not-chained": {mw.After("not-bad")},
+		"not-either":  {mw.After(`"good"`, "bad"), mw.If("false || true")},
+	} {
+		k.Step(w, name, name, append(options, mw.Finally())...)
+	}
+	if err := orPanic(w.Submit(t.Context(), client)).Wait(t.Context()); err == nil {
+		t.Error("the workflow has succeeded")
+	}
+	var got []string
+	for len(ran) > 0 {
+		got = append(got, <-ran)
+	}
+	slices.Sort(got)
+	if text := strings.TrimSpace(strings.Join(got, " ")); text != "chained one reader tolerant two" {
+		t.Errorf("the teardowns %q ran", text)
 	}
 }
 

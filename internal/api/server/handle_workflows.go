@@ -104,6 +104,9 @@ func (c *call) parseWorkflow(ctx context.Context, w api.Workflow, isScheduled bo
 	} else {
 		spec, err = workflow.Prepare(spec)
 	}
+	if err == nil && spec.Version >= 2 {
+		err = applyStepSettings(&spec, w, indexes)
+	}
 	if err := cmp.Or(err, unconfirmed); err != nil {
 		return spec, invalid(err)
 	}
@@ -111,6 +114,23 @@ func (c *call) parseWorkflow(ctx context.Context, w api.Workflow, isScheduled bo
 		return spec, ops.CheckJoin(spec)
 	}
 	return spec, nil
+}
+
+// applyStepSettings applies the fields "hooks" and "delays-from-submit" to a prepared workflow.
+func applyStepSettings(spec *task.Spec, w api.Workflow, indexes map[string]int) error {
+	if w.DelaysFromSubmit {
+		workflow.CountDelaysFromSubmit(spec.Workflow.Plan)
+	}
+	for name, at := range w.Hooks {
+		owner := spec
+		if i, isStep := indexes[name]; isStep {
+			owner = &spec.Workflow.Plan[i].Spec
+		} else if name != "" {
+			return fmt.Errorf(`"hooks": there is no step %.60q`, name)
+		}
+		workflow.PlaceHooks(owner, workflow.HookDefaults{Dir: at.Dir, Queue: at.Queue})
+	}
+	return nil
 }
 
 func (c *call) submitWorkflow(ctx context.Context, in api.WorkflowSpec) (ops.WorkflowRef, error) {

@@ -7,12 +7,13 @@ import functools
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from types import GenericAlias
-from typing import Any, Generic, ParamSpec, TypeVar, Unpack, cast, overload
+from typing import Any, Generic, Literal, ParamSpec, TypeVar, Unpack, cast, overload
 
 from .._base.http import Document
 from .._base.options import CommandOptions, WorkflowOptions, to_fields
 from .._context.registry import resolve_names
 from .._remote.backend import Backend
+from .._remote.workflow_request import to_version2
 from .._running import empty_list
 from .._running.signature import Signature
 from .._values.classes import undeclared_in
@@ -50,6 +51,25 @@ class Step(Generic[R]):
             )
         return cast(R, ResultOf(self.id, self._workflow))
 
+    def items(self, format: Literal["lines", "json", "jsonl"]) -> Iterable[Any]:
+        """Return a placeholder for the items in a command's result, which `Workflow.map` fans out over.
+
+        The result has one item per line, one JSON array, or one JSON value per line.
+        """
+        if self.id in self._workflow._returns:
+            raise TypeError(f"step {self.id!r} is not a command; fan out over its output")
+        return cast(Iterable[Any], _Items(ResultOf(self.id, self._workflow), format))
+
+
+class _Items:
+    """The value of `Step.items`, which only `Workflow.map` accepts."""
+
+    def __init__(self, result: ResultOf, format: str) -> None:
+        self.result, self.format = result, format
+
+    def __repr__(self) -> str:
+        return repr(self.result)
+
 
 class ArrayStep(Step[list[R]]):
     """A job array in a workflow."""
@@ -76,9 +96,11 @@ class Workflow:
         return Step(name, self, task._decoder, task._ignores_result)
 
     def map(self, task: Task[..., R], values: Iterable[Any], /, **kwargs: Any) -> ArrayStep[R]:
-        """Add a job array. If `values` is a step's `output`, the array fans out over that step's result."""
+        """Add a job array. If `values` is a step's `output` or `items`, the array fans out over that step's result."""
         request, sources = dict(task._fields), set[str]()
-        if isinstance(source := cast(object, values), ResultOf):
+        if isinstance(source := cast(object, values), _Items):
+            request["format"], source = source.format, source.result
+        if isinstance(source, ResultOf):
             if kwargs:
                 raise TypeError("a fan-out takes no further arguments; include them in the items")
             if source.workflow is not self:
@@ -102,7 +124,7 @@ class Workflow:
         return ArrayStep(name, self, task._decoder, task._ignores_result)
 
     def command(self, command: Command, **options: Unpack[CommandOptions]) -> Step[str]:
-        """Add a shell command line, or a program with its arguments."""
+        """Add a bash command, which stops at its first failed line, or a program with its arguments."""
         request = command_request(command, options)
         for step in *request.get("after", ()), *request.get("after-any", ()):
             if step in self._returns and step not in self._formats:
@@ -117,7 +139,7 @@ class Workflow:
     asubmit = in_thread(submit, is_recorded=True)
 
     def _schedule_fields(self) -> Document:
-        return {"workflow": resolve_names(self._request, False)}
+        return {"workflow": to_version2(resolve_names(self._request, False), is_scheduled=True)}
 
     def _add(self, default_name: str, request: Document, sources: set[str]) -> str:
         if ResultOf.MARKER in encode(request).lower():
@@ -147,6 +169,8 @@ class Workflow:
         def placeholder(name: str, value: object) -> Document | None:
             if isinstance(value, Step):
                 raise TypeError(f"pass the output of step {value.id!r} (step.output) instead of the step")
+            if isinstance(value, _Items):
+                raise TypeError(f"only a map can take the items of step {value.result.step!r}; pass its output instead")
             if not isinstance(value, ResultOf) or value.workflow is not self:
                 return None
             uses.add((name, value.step))

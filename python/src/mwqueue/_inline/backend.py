@@ -19,6 +19,7 @@ from .._context.monitoring import without_trace
 from .._context.parent import TimestampedRequest, reuses_children
 from .._remote.backend import key_in
 from .._remote.submit_hooks import run_hooks
+from .._remote.workflow_request import to_version2
 from .._running import empty_list, pickled
 from .._running.attempt import Attempt
 from .._values.codec import encode
@@ -96,13 +97,16 @@ class InlineBackend:
         labels = run_hooks(request).get("label", {})
         tasks = request["tasks"]  # Dependencies come first.
         check_workflow({**request, "label": labels, "tasks": tasks})
+        to_version2(request)  # It refuses the same workflows as on a cluster.
         if any(step.get("if") for step in tasks.values()):
             raise Error("the inline mode cannot evaluate the option if_; use the mw_client fixture")
+        scheduled_at = (job._job.get("scheduled_at") if (job := running_job.get()) else None) or now()
         ordinary = [name for name, step in tasks.items() if not step.get("finally")]
         for name, step in sorted(tasks.items(), key=lambda entry: bool(entry[1].get("finally"))):
             if step.get("finally"):
                 step["after-any"] = [*step.get("after-any", ()), *ordinary]
-            steps[name] = self._run({**step, "label": labels | step.get("label", {})}, steps, name)
+            inherited = {"label": labels | step.get("label", {}), "scheduled_at": scheduled_at}
+            steps[name] = self._run(step | inherited, steps, name)
             self._finish(steps[name]["id"])
         failed = [step for step in steps.values() if step["outcome"]["state"] == "failed" and not step["may_fail"]]
         ref = self._store(request, failed[0]["outcome"] if failed else {"state": "done"})
@@ -409,6 +413,8 @@ class InlineBackend:
             "after": after,
             "ended": request.get("ended", {}),
         }
+        if "scheduled_at" in request:
+            job["scheduled_at"] = request["scheduled_at"]
         job["queue"], values = request.get("queue", "default"), request.get("values")
         if "each-from" in request:
             items = json.loads(after[-1]["result"] or "null") if runs else [None]

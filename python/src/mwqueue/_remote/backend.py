@@ -6,12 +6,13 @@ import base64
 import bisect
 import contextlib
 import functools
+import json
 import logging
 import os
 import time
 import uuid
 from collections import Counter
-from collections.abc import Generator, Sequence
+from collections.abc import Callable, Generator, Sequence
 from concurrent.futures import Future
 from typing import TYPE_CHECKING, Any, Protocol
 from urllib.parse import quote
@@ -24,12 +25,13 @@ from .._context.parent import Parent, TimestampedRequest, current_parent, lendin
 from .._values.codec import encode
 from .._values.released import without_defaults, without_envelopes
 from .cancellation import cancel_tree, cancel_unstarted
-from .key_conflicts import resubmit
+from .key_conflicts import is_held_by_version1, resubmit
 from .stream_reader import read_stream
 from .submit_hooks import run_hooks
 from .submitter import Submission, Submitter
 from .unserved import report_unserved
 from .watcher import Watcher
+from .workflow_request import to_version2
 
 if TYPE_CHECKING:
     from .._base import wire
@@ -277,8 +279,22 @@ class HTTPBackend:
 
     def submit_workflow(self, request: Document) -> Document:
         body, hook_labels = self._encode(request)
-        send: functools.partial[Document] = functools.partial(self.http.call, "POST", "/workflows")
+        post: functools.partial[Document] = functools.partial(self.http.call, "POST", "/workflows")
         report_unserved(self.http.login, request["tasks"].values())
+
+        def send(built: bytes) -> Document:
+            return post(encode(to_version2(json.loads(built))).encode())
+
+        try:
+            return self._send_workflow(send, body, hook_labels)
+        except (APIError, ValueError) as error:
+            # A refused workflow that waits behind the holder of its unique key would be a new workflow.
+            is_refused = "unique" not in request and (not isinstance(error, APIError) or error.code == "invalid")
+            if (is_refused or isinstance(error, KeyUsed)) and is_held_by_version1(self.http, json.loads(body)):
+                return self._send_workflow(post, body, hook_labels)  # The built form is the request of mwqueue 1.6.
+            raise
+
+    def _send_workflow(self, send: Callable[[bytes], Document], body: bytes, hook_labels: frozenset[str]) -> Document:
         try:
             return send(body)
         except KeyUsed as error:

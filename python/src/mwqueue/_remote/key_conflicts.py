@@ -38,8 +38,24 @@ def resubmit(
     raise error
 
 
+def is_held_by_version1(http: Transport, built: Document) -> bool:
+    """Report whether a workflow of version 1, as mwqueue 1.6 submits it, holds the key of a built workflow."""
+    if any("format" in step for step in built["tasks"].values()):
+        return False
+    try:
+        holder = _holder(http, built.get("key") or built["unique"])
+    except NotFound:
+        return False
+    return "version" not in holder["spec"] and ("key" in built or "ended" not in holder)
+
+
+def _holder(http: Transport, key: str) -> Document:
+    ref = http.call("GET", "/keys?key=" + quote(key, safe=""))
+    holder: Document = http.call("GET", f"/tasks/{ref['id']}")
+    return holder
+
+
 def _first_labels(http: Transport, request: Document, hook_labels: Set[str]) -> dict[str, str]:
-    ref = http.call("GET", "/keys?key=" + quote(request["key"], safe=""))
-    first = http.call("GET", f"/tasks/{ref['id']}")["spec"].get("labels", {})
+    first = _holder(http, request["key"])["spec"].get("labels", {})
     own = {name: value for name, value in request.get("label", {}).items() if name not in hook_labels}
     return own | {name: value for name, value in first.items() if name in hook_labels or name.startswith(TRACE_PREFIX)}

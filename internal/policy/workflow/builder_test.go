@@ -1,0 +1,62 @@
+package workflow
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/mwqueue/mw/task"
+)
+
+// builtWorkflow returns a workflow with the settings that the Go library converts.
+func builtWorkflow() task.Spec {
+	after := func(step int, each task.Each) []task.StepAfter {
+		return []task.StepAfter{{Step: step, If: task.IfDone, Each: each}}
+	}
+	return task.Spec{
+		Name: "report", Timeout: task.Duration(time.Hour), Secrets: map[string]string{"DB": "DB"}, OnFailure: &task.Spec{Handler: "alert"},
+		Workflow: &task.Workflow{Plan: []task.Step{
+			{Name: "list", Spec: task.Spec{Handler: "list", Queue: "first"}},
+			{Name: "each", After: after(0, task.EachItem), Spec: task.Spec{
+				Handler: "each", Queue: "second", Delay: task.Duration(time.Minute), OnFailure: &task.Spec{Handler: "alert"},
+			}},
+			{Name: "clean", After: after(0, ""), Spec: task.Spec{Handler: "clean", Finally: true}},
+		}},
+	}
+}
+
+func TestBuiltOptionsKeepTheirMeaning(t *testing.T) {
+	built := builtWorkflow()
+	spec, err := PrepareBuilt(built)
+	if err == nil {
+		err = spec.Validate()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	list, each, clean := spec.Workflow.Plan[0].Spec, spec.Workflow.Plan[1].Spec, spec.Workflow.Plan[2].Spec
+	for rule, holds := range map[string]bool{
+		"the version is 2":                        spec.Version == 2 && list.Version == 2,
+		"a handler's items are JSON":              each.ItemFormat == "json",
+		"a delay counts from the submit":          each.Delay == task.Duration(time.Minute) && each.DelayAfter == 0,
+		"a teardown undoes its setup":             slices.Equal(clean.Undoes, []string{"list"}) && clean.If == "",
+		"a step needs the workflow's secret":      list.Secrets["DB"] == "DB" && !CanLackSecret(&list, "DB"),
+		"a cleanup runs without the secret":       clean.Secrets["DB"] == "DB" && CanLackSecret(&clean, "DB"),
+		"an alert runs without the secret":        spec.OnFailure.Secrets["DB"] == "DB" && CanLackSecret(spec.OnFailure, "DB"),
+		"a step's hook runs in the step's queue":  each.OnFailure.Queue == "",
+		"an alert runs in the first step's queue": spec.OnFailure.Queue == "" && spec.Queue == "first",
+		"the argument is unchanged":               string(built.Encode()) == string(builtWorkflow().Encode()),
+	} {
+		if !holds {
+			t.Errorf("want that %s: %s", rule, spec.Encode())
+		}
+	}
+}
+
+func TestBuiltKeyFormHasTheReleasedDigest(t *testing.T) {
+	const want = "f7d1f75c35a7732ad9b8e75d2cf50cfd" // from release 1.6.0
+	form, err := BuiltKeyForm(builtWorkflow())
+	if got := task.DigestSpec(form.Encode()); got != want || err != nil {
+		t.Errorf("got %s and %v, want %s", got, err, want)
+	}
+}
