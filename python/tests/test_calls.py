@@ -176,21 +176,13 @@ def test_the_keys_decide_the_binding_without_a_warning(cluster):
     assert not by_name and not whole and not unambiguous
 
 
-@pytest.mark.parametrize("result", [{"a": 1}, {}, "text"], ids=repr)
+@pytest.mark.parametrize("result", [{"a": 1}, {}, "text", 5], ids=repr)
 def test_fan_out_needs_a_list(anywhere, result):
     flow = mw.Workflow()
     source = flow.add(tasks.echo, result)
     fanned = flow.map(tasks.echo, source.output)
     with pytest.raises(mw.TaskFailed, match="a fan-out needs a list"):
         flow.submit()[fanned].result(PATIENCE)
-
-
-def test_fan_out_over_a_number_runs_once_with_a_warning(cluster):
-    flow = mw.Workflow()
-    step = flow.map(tasks.echo, flow.add(tasks.echo, 5).output)
-    fanned = flow.submit()[step]
-    assert fanned.result(PATIENCE) == ["5"]
-    assert "is a single number" in str(cluster.request("GET", f"/v1/tasks/{fanned.id}"))
 
 
 def test_skipped_fan_out_needs_no_list(cluster):
