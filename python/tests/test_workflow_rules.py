@@ -169,8 +169,9 @@ def test_key_finds_a_step_of_version1(cluster, queue):
     assert [run[step].id for step in steps] == [released["tasks"][step.id]["id"] for step in steps]
 
 
-def test_successor_joins_a_workflow_of_version1(cluster, queue):
-    flow = mw.Workflow(unique=queue, successor=True)
+@pytest.mark.parametrize("successor", [False, True])
+def test_unique_key_finds_a_workflow_of_version1(cluster, queue, successor):
+    flow = mw.Workflow(unique=queue, successor=successor)
     flow.command("true", hold=True)
     released, run = submit_as_released(cluster, flow), flow.submit()
     assert run.id == released["id"] and run.cancel()
