@@ -131,7 +131,7 @@ func (a *Array[A, R]) Results(ctx context.Context) iter.Seq2[R, error] {
 			return
 		}
 		err := library.ReadRows(ctx, via, *a.ref, func(r submit.Row) error {
-			if !yield(a.result(ctx, r)) {
+			if !yield(a.result(r)) {
 				return errStopIteration
 			}
 			return nil
@@ -149,7 +149,7 @@ func (a *Array[A, R]) Results(ctx context.Context) iter.Seq2[R, error] {
 var errStopIteration = errors.New("mw: iteration stopped")
 
 // result returns an element's decoded result, or a [*TaskError].
-func (a *Array[A, R]) result(ctx context.Context, r submit.Row) (result R, err error) {
+func (a *Array[A, R]) result(r submit.Row) (result R, err error) {
 	last := task.Attempt{Result: r.Result}
 	if r.Record != nil {
 		last = *r.Record
@@ -161,7 +161,6 @@ func (a *Array[A, R]) result(ctx context.Context, r submit.Row) (result R, err e
 			Kind: a.kind.name, ID: id, Status: State(r.Status), Attempts: max(last.Charged, 1), Message: last.Error, Stack: string(last.Stderr),
 		}
 	}
-	a.c.conn.WarnIfMasked(ctx, id, last)
 	if r.Record == nil && len(last.Result) == 0 { // the handler may also have returned its value on stdout
 		err = errors.New("the result was lost with its worker: the server stores only 1 KiB per element and 16 MiB per array")
 	}

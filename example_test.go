@@ -774,13 +774,13 @@ func newMux() *mw.Mux {
 	return mux
 }
 
-// A handler uses a stored password, which is masked in its result.
+// A handler uses a stored password, which must not occur in its result.
 func ExampleSecret() {
 	var login = mw.Define[string, string]("login", mw.Secret("DB_PASSWORD"))
 	mux := mw.NewMux()
 	login.Handle(mux, func(ctx context.Context, user string) (string, error) {
 		password := mw.SecretValue(ctx, "DB_PASSWORD")
-		return fmt.Sprintf("%s:%s has %d bytes", user, password, len(password)), nil
+		return fmt.Sprintf("the password of %s has %d bytes", user, len(password)), nil
 	})
 	defer serve(mux)()
 
@@ -794,7 +794,7 @@ func ExampleSecret() {
 		return
 	}
 	fmt.Println(task.Wait(ctx))
-	// Output: ann:*** has 13 bytes <nil>
+	// Output: the password of ann has 13 bytes <nil>
 }
 
 // Middleware reads the labels of a task.

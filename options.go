@@ -196,7 +196,8 @@ func Label(name, value string) Option {
 func Webhook(url string) Option { return Spec(func(s *task.Spec) { s.Webhook = url }) }
 
 // Secret gives the task's handler access to a stored secret; see [SecretValue]. The name consists of
-// letters, digits and underscores. The task fails if the secret does not exist.
+// letters, digits and underscores. The task fails if the secret does not exist, or if its value
+// occurs in the task's result or in the result of a step.
 func Secret(name string) Option {
 	return Spec(func(s *task.Spec) {
 		if s.Secrets == nil {

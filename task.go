@@ -102,7 +102,6 @@ func (t *Task[A, R]) Wait(ctx context.Context) (result R, err error) {
 			Message: r.Last.Error, Stack: string(r.Last.Stderr),
 		}
 	}
-	t.c.conn.WarnIfMasked(ctx, t.ID(), r.Last)
 	if r.Last, err = ops.LoadResult(ctx, t.c.conn.QueueOf(ctx, t.ref), t.ref.ID, r.Last); err == nil {
 		err = library.DecodeResult(t.kind.codec, r.Last, &result)
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/mwqueue/mw/internal/data/dependency"
 	"github.com/mwqueue/mw/internal/policy/condition"
 	"github.com/mwqueue/mw/internal/policy/warning"
-	"github.com/mwqueue/mw/internal/store/attempts"
+	"github.com/mwqueue/mw/internal/records/secret"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/internal/syntax/jsonfields"
@@ -175,7 +175,7 @@ func (j jobRunner) resultText(ctx context.Context, f taskstore.Snapshot) (string
 	case f.Spec.Version >= 2 && f.Status != task.StatusDone:
 		return "", nil
 	case a.ResultMasked:
-		problem = attempts.MaskedResultWarning
+		problem = secret.MaskedError("it").Error()
 	case a.ResultBytes > task.MaxResult:
 		problem = fmt.Sprintf("it has more than %d KiB; decide in an earlier step", task.MaxResult>>10)
 	case a.ResultBytes > 0 && a.Artifacts.Result == "", f.Status == task.StatusDone && a.Outcome == "":

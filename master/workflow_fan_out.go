@@ -15,8 +15,8 @@ import (
 	"github.com/mwqueue/mw/internal/data/dependency"
 	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/policy/workflow"
+	"github.com/mwqueue/mw/internal/records/secret"
 	"github.com/mwqueue/mw/internal/security/seal"
-	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/internal/syntax/jsonfields"
@@ -125,7 +125,7 @@ func (j jobRunner) readItems(ctx context.Context, spec task.Spec, source task.ID
 		end := cannotFanOut(source, "the result is no longer stored; run that task again")
 		return itemList{end: end, isLost: f.Status == "" || f.Status == task.StatusDone}, nil
 	case last.ResultMasked:
-		return fail(attempts.MaskedResultWarning + "; use a secret that does not occur in the items, and run that task again")
+		return fail(secret.MaskedError("it"))
 	case last.ResultBytes > maxFanOutBytes:
 		return fail(fmt.Sprintf("it has %d bytes, but at most %d MiB are allowed; list file names instead of their contents", last.ResultBytes, maxFanOutBytes>>20))
 	}

@@ -62,7 +62,7 @@ func (a *Array) remoteFailures(ctx context.Context, r array.Range, withOutput, s
 		}
 		e := Element{Position: position, Attempt: task.ParseAttempt(data)}
 		e.Number, e.Gone = max(1, e.Charged), e.StdoutBytes+e.StderrBytes-int64(len(e.Stdout)+len(e.Stderr))
-		if e.Outcome == task.OutcomeDone { // The record exists only because its result was masked.
+		if e.Outcome == task.OutcomeDone { // Release 1.6.0 stores such a record if it has masked the result.
 			if e.Number = e.Charged + 1; summary {
 				continue
 			}

@@ -46,7 +46,8 @@ type Attempt struct {
 	// ResultBytes is the result's size, if the result is only in the blob store or the history has dropped it.
 	ResultBytes int `json:"result_bytes,omitempty"`
 
-	// ResultMasked is true if the worker replaced the value of a secret in the result.
+	// ResultMasked is true if 1.6.0 or an older release replaced the value of a secret in the result. Readers reject
+	// such a result.
 	ResultMasked bool `json:"result_masked,omitempty"`
 
 	// CPUMillis is the user and system time of the command and its descendants, in milliseconds.
@@ -116,7 +117,7 @@ type Attempt struct {
 
 // A Warning describes a problem that did not change an attempt's outcome.
 type Warning struct {
-	Code    string `json:"code"`    // The kind of problem, such as "masked_result". Later releases may add codes.
+	Code    string `json:"code"`    // The kind of problem, such as "masked_stdout". Later releases may add codes.
 	Message string `json:"message"` // A text for people, which may be reworded. The history may shorten or drop it.
 }
 

@@ -70,8 +70,8 @@ type Spec struct {
 	Seal string `json:"seal,omitempty"`
 
 	// Secrets maps environment variables to the names of stored secrets. The worker reads the values
-	// before each attempt, and masks them in the attempt's output, result, progress and error. There can be 32
-	// variables, which must not be in Env.
+	// before each attempt, and masks them in the attempt's output, progress and error. A result must not contain them.
+	// There can be 32 variables, which must not be in Env.
 	Secrets map[string]string `json:"secrets,omitempty"`
 
 	// EncryptedEnv holds environment variables that only workers can read. It is valid only for the

@@ -106,7 +106,7 @@ func (i *instance) restoreAttempt(s *savedAttempt) (a *attempt, err error) {
 	for name, value := range s.Secrets {
 		a.secrets[name] = string(value)
 	}
-	a.mask = secret.NewMasker(a.secretValues())
+	a.mask = secret.NewTaskMasker(a.secrets)
 	a.afterDir, a.endedOutput = s.AfterDir, s.EndedOutput
 	if a.results = s.Results.restore(a.runAs()); a.results != nil {
 		a.result = filepath.Join(a.results.path, resultFile)

@@ -11,7 +11,6 @@ import (
 
 	"github.com/mwqueue/mw/internal/data/dependency"
 	"github.com/mwqueue/mw/internal/policy/warning"
-	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
@@ -127,15 +126,12 @@ func (a *attempt) readEarlyWarnings(ctx context.Context) {
 	}
 }
 
-// warnAboutInputs adds a warning to the record if a result in $MW_AFTER is missing, may be incomplete, or was changed by
-// masking. It also adds the master's warnings.
+// warnAboutInputs adds a warning to the record if a result in $MW_AFTER is missing or may be incomplete.
+// It also adds the master's warnings.
 func (a *attempt) warnAboutInputs(r *task.Attempt) {
 	if a.partialInput != "" {
 		const format = "received the result of %s, which did not succeed, so that result may be incomplete"
 		warning.Add(r, warning.New(warning.PartialInput, format, a.partialInput))
-	}
-	if a.maskedInput != "" {
-		warning.Add(r, task.Warning{Code: warning.MaskedInput, Message: attempts.MaskedInputWarning(a.maskedInput)})
 	}
 	warning.Add(r, a.early...)
 	warning.Add(r, task.Warning{Code: warning.OmittedInput, Message: a.omission})
@@ -149,7 +145,6 @@ type counterparts struct {
 
 	results map[int][]byte // by element number; nil until they are read
 	isWhole bool           // the dependency is not an array in /tasks
-	masked  bool           // masking has changed one of the results
 }
 
 // prepareCounterpart rewrites $MW_AFTER for the element that is about to run. The unit parameter is
@@ -171,9 +166,7 @@ func (d dependencyReader) writeCounterpart(ctx context.Context, a task.After) (a
 		return "", nil
 	}
 	if c.results == nil && !c.isWhole {
-		unit := d.Reader
-		unit.OnMasked = func(task.ID) { c.masked = true }
-		if c.results, err = unit.Counterparts(ctx, a, array.Range{First: c.first, Last: c.last}); err != nil {
+		if c.results, err = d.Counterparts(ctx, a, array.Range{First: c.first, Last: c.last}); err != nil {
 			return "", err
 		}
 		c.isWhole = c.results == nil
@@ -183,9 +176,6 @@ func (d dependencyReader) writeCounterpart(ctx context.Context, a task.After) (a
 	}
 	name := filepath.Join(d.dir, string(a.Task))
 	result, exists := c.results[c.current]
-	if c.masked && attempts.LooksMasked(result) {
-		d.OnMasked(a.Task)
-	}
 	if exists {
 		name = fmt.Sprintf("%s.%010d", name, c.current)
 	}

@@ -39,7 +39,6 @@ type spareAfterDir struct {
 	task task.ID
 	path string
 
-	maskedInput  task.ID
 	partialInput task.ID
 	omission     string
 }
@@ -67,7 +66,7 @@ func (d *directory) releaseAfterDir(a *attempt) {
 		d.removeAfterDir(a.afterDir)
 		return
 	}
-	s := &spareAfterDir{a.tree, a.task, a.afterDir, a.maskedInput, a.partialInput, a.omission}
+	s := &spareAfterDir{a.tree, a.task, a.afterDir, a.partialInput, a.omission}
 	d.spareAfter.mu.Lock()
 	defer d.spareAfter.mu.Unlock()
 	d.spareAfter.dirs = append(d.spareAfter.dirs, s)
@@ -91,7 +90,7 @@ func (w *Worker) prepareAfterDir(ctx context.Context, a *attempt) error {
 		if a.unit != nil { // a number that is unique in this worker replaces the attempt number
 			a.afterDir = w.dir.attemptPath(&attempt{task: a.task, number: int(w.dir.afterDirs.Add(1))}, afterSuffix)
 			if s := w.dir.spareAfter.take(func(s *spareAfterDir) bool { return s.tree == a.tree && s.task == a.task }); s != nil {
-				a.afterDir, a.maskedInput, a.partialInput, a.omission = s.path, s.maskedInput, s.partialInput, s.omission
+				a.afterDir, a.partialInput, a.omission = s.path, s.partialInput, s.omission
 			}
 		}
 	}
@@ -104,8 +103,7 @@ func (w *Worker) prepareAfterDir(ctx context.Context, a *attempt) error {
 // writeAfterDir fills a.afterDir and its $MW_STEPS.
 func (w *Worker) writeAfterDir(ctx context.Context, a *attempt) error {
 	reader := w.dependencyReader(a)
-	var first, firstPartial, firstOmitted sync.Once // Results are read concurrently.
-	a.maskedInput, reader.OnMasked = "", func(id task.ID) { first.Do(func() { a.maskedInput = id }) }
+	var firstPartial, firstOmitted sync.Once // Results are read concurrently.
 	a.omission, reader.onOmitted = "", func(text string) { firstOmitted.Do(func() { a.omission = text }) }
 	a.partialInput = ""
 	if !a.spec.Finally { // A finally step expects failures.

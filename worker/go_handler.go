@@ -80,7 +80,8 @@ type Task struct {
 	EndedOutput string
 
 	// Secrets holds the values of the task's secrets, under the keys of [task.Spec].Secrets. The
-	// worker masks them in the handler's output, result, progress and error, but not in its logs.
+	// worker masks them in the handler's output, progress and error, but not in its logs. A result
+	// that contains a secret fails the task.
 	Secrets map[string]string
 
 	state *handlerState // nil if a test constructed the Task

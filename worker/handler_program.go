@@ -12,6 +12,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mwqueue/mw/internal/policy/warning"
+	"github.com/mwqueue/mw/internal/records/secret"
+	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -59,6 +62,11 @@ func (w *Worker) runProgram(live, ctx context.Context, a *attempt, deadline time
 	r, err := w.runCommand(live, ctx, &command, deadline)
 	if _, noFile := os.Lstat(a.result); err != nil || r.Outcome != task.OutcomeDone || noFile == nil {
 		return r, err
+	}
+	if warning.Has(r, warning.MaskedStdout) { // The guard does not report which secret it has masked.
+		contained := secret.ContainedError{Subject: "the result (the program's stdout)", Variables: slices.Sorted(maps.Keys(a.secrets))}
+		attempts.RejectResult(&r, contained.Error())
+		return r, nil
 	}
 	if r.Result, err = w.readStdout(a, r, w.blobs.resultLimit(ctx)); err != nil {
 		r.Outcome, r.Error = task.OutcomeFailed, err.Error()

@@ -78,7 +78,6 @@ type attempt struct {
 
 	recentSteps *dependency.RecentSteps // the instance's recent steps
 
-	maskedInput  task.ID // a dependency whose result in afterDir was changed by masking
 	partialInput task.ID // an unsuccessful task or element that has a result in afterDir
 	omission     string  // the warning about a result that is missing from afterDir
 

@@ -84,7 +84,7 @@ func (a *attempt) readSecrets(ctx context.Context) error {
 		return err
 	}
 	a.secrets = values
-	a.mask = secret.NewMasker(a.secretValues())
+	a.mask = secret.NewTaskMasker(values)
 	return nil
 }
 

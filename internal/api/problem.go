@@ -70,8 +70,10 @@ var (
 	ErrMethod     = errors.New("method not allowed")
 	ErrTooMany    = errors.New("limit reached")
 	ErrOverloaded = errors.New("the master is overloaded; try again later") // The request had no effect.
-	ErrNotReady   = errors.New("the master is not ready; try again later")  // The request had no effect.
-	ErrInternal   = errors.New("internal error")
+
+	ErrUnsuccessful = errors.New("the task did not succeed")
+	ErrNotReady     = errors.New("the master is not ready; try again later") // The request had no effect.
+	ErrInternal     = errors.New("internal error")
 )
 
 // sentinels assigns a code and a status to each sentinel error. The first matching row determines
@@ -126,6 +128,7 @@ var sentinels = []struct {
 	{"finished", http.StatusConflict, submit.ErrFinal},
 	{"started", http.StatusConflict, submit.ErrStarted},
 	{"not_finished", http.StatusConflict, submit.ErrNotEnded},
+	{"unsuccessful", http.StatusConflict, ErrUnsuccessful},
 	{"not_an_array", http.StatusConflict, submit.ErrNoArray},
 	{"not_a_workflow", http.StatusConflict, submit.ErrNoWorkflow},
 	{"succeeded", http.StatusConflict, submit.ErrSucceeded},

@@ -13,7 +13,7 @@ import (
 
 // These routes read what a task has produced. The master fetches the data from the worker.
 var (
-	GetResult = Download[ValueRequest]{
+	GetResult = Download[ResultRequest]{
 		Name: "getResult", Method: "GET", Path: "/v1/tasks/{id}/result", Role: auth.User, Own: true, Viewable: true, Media: MediaBytes,
 		Summary: "Get a handler's return value, or the data that a command wrote to $MW_RESULT",
 	}
@@ -54,7 +54,14 @@ type Conditions struct {
 	IfNoneMatch string `header:"If-None-Match" doc:"ETags. If the content has one of them, the status is 304."`
 }
 
-// A ValueRequest selects bytes of a task's result or payload.
+// A ResultRequest selects bytes of a task's result.
+type ResultRequest struct {
+	TaskPath
+	Conditions
+	Partial bool `query:"partial" doc:"If the task did not succeed, send what its last attempt wrote instead of the error unsuccessful."`
+}
+
+// A ValueRequest selects bytes of a task's payload.
 type ValueRequest struct {
 	TaskPath
 	Conditions

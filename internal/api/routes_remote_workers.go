@@ -212,7 +212,7 @@ type DependencyResult struct {
 	Elements []JobElementResult `json:"elements,omitempty" doc:"The elements of an array that have a result, in order. For after-each, only the element with the job's index."`
 
 	WithoutResult int  `json:"without_result,omitempty" doc:"The number of gaps in elements, such as failed elements. It may be absent if no element has a result."`
-	ResultMasked  bool `json:"result_masked,omitempty" doc:"The value of a secret was replaced in one of these results."`
+	ResultMasked  bool `json:"result_masked,omitempty" doc:"A master of 1.6.0 has passed on a result in which the value of a secret was replaced. Do not use these results."`
 }
 
 // A JobElementResult is the result of one element of a dependency.

@@ -13,13 +13,10 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	apiclient "github.com/mwqueue/mw/internal/api/client"
-	"github.com/mwqueue/mw/internal/launch/parent"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/security/access"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/security/caller"
-	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/rs/zerolog"
@@ -209,14 +206,6 @@ func ListedOwner(ctx context.Context, q ops.Queue) (string, error) {
 		return "", err
 	}
 	return token.Owner, nil
-}
-
-// WarnIfMasked logs a warning if masking has changed a result that the caller reads. A handler's attempt gets it too.
-func (c *Client) WarnIfMasked(ctx context.Context, id string, last task.Attempt) {
-	if last.ResultMasked {
-		parent.WarnIn(ctx, warning.MaskedInput, id+": "+attempts.MaskedResultWarning)
-		c.log.Warn().Str("task", id).Msg(attempts.MaskedResultWarning)
-	}
 }
 
 func connectString(cfg coordinator.Config) string { return strings.Join(cfg.Servers, ",") + cfg.Chroot }

@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -243,32 +241,6 @@ func TestLongFailedStepsHaveNoResultOverHTTP(t *testing.T) {
 	c := newAPICluster(t)
 	workers := c.login("workers", auth.Worker)
 	testFailedStepsHaveNoResult(t, c.login("alice", auth.User), func(mux *mw.Mux) func() { return c.work(workers, mux) })
-}
-
-// A maskWarnings is a log destination that counts the warnings about masked results.
-type maskWarnings struct{ atomic.Int32 }
-
-func (w *maskWarnings) Write(line []byte) (int, error) {
-	if strings.Contains(string(line), "contained the value of a secret") {
-		w.Add(1)
-	}
-	return len(line), nil
-}
-
-func TestMaskedElementIsReportedOverHTTP(t *testing.T) {
-	c, mux, warnings := newAPICluster(t), mw.NewMux(), new(maskWarnings)
-	log := slog.New(slog.NewTextHandler(warnings, nil))
-	client := c.open(mw.ClientConfig{URL: c.url, Token: c.token("admin", auth.Admin), Log: log})
-	echo := mw.Define[string, string]("echo", mw.Secret("PASSWORD"))
-	echo.Handle(mux, func(_ context.Context, text string) (string, error) { return text, nil })
-	c.work(c.open(mw.ClientConfig{Coordinator: c.servers}), mux)
-	c.expect("<nil>")(client.SetSecret(ctx, "PASSWORD", "correct-horse"))
-
-	var results []string
-	for result, err := range orPanic(echo.SubmitArray(ctx, client, []string{"plain", "correct-horse"})).Results(ctx) {
-		results = append(results, orPanic(result, err))
-	}
-	c.expect("[plain ***] 1")(results, warnings.Load())
 }
 
 func TestServiceSubmitsAndWorksWithTwoTokens(t *testing.T) {

@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"github.com/mwqueue/mw/internal/policy/warning"
+	"github.com/mwqueue/mw/internal/records/secret"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -69,13 +71,20 @@ func EncodeResult(c Codec, result any, limit int) ([]byte, error) {
 // values there.
 func DecodeResult(c Codec, a task.Attempt, result any) error {
 	data := []byte(a.Result)
+	_, ignored := result.(*struct{})
 	switch {
+	case a.ResultMasked:
+		return secret.MaskedError("the result")
 	case a.ResultBytes > len(data):
 		return fmt.Errorf("result: the result of %d bytes was discarded: the history keeps only short results", a.ResultBytes)
+	case len(data) == 0 && warning.Has(a, warning.MaskedStdout):
+		if !ignored {
+			return fmt.Errorf("result: the handler set no result, and %s", warning.MaskedStdoutPhrase)
+		}
 	case len(data) == 0 && a.StdoutBytes == int64(len(a.Stdout)):
 		data = a.Stdout
 	case len(data) == 0 && a.StdoutBytes > 0:
-		if _, ignored := result.(*struct{}); !ignored {
+		if !ignored {
 			return fmt.Errorf("result: the handler set no result, and only %d of the %d bytes of its stdout are available", len(a.Stdout), a.StdoutBytes)
 		}
 	}

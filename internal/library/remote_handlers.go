@@ -16,7 +16,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/launch/parent"
-	"github.com/mwqueue/mw/internal/policy/warning"
+	"github.com/mwqueue/mw/internal/records/secret"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/task"
@@ -67,7 +67,9 @@ func (c *Client) runRemote(ctx context.Context, cfg worker.Config, handlers map[
 			if !usesWorkerToken || !j.TokenConfined { // Otherwise the client's own token lets the task leave the worker's scope.
 				ctx = parent.WithCredential(ctx, parent.Credential{Token: j.Token, Cluster: c.cluster})
 			}
-			warnIfInputMasked(ctx, j)
+			if err := checkInputsUnmasked(j); err != nil {
+				return api.JobReport{Outcome: "failed", Error: err.Error(), Permanent: true}
+			}
 			if err := a.run(context.WithValue(ctx, attemptKey{}, a), handlers[j.Handler]); err != nil {
 				return failureReport(err)
 			}
@@ -111,13 +113,14 @@ func newRemoteAttempt(ctx context.Context, j *remoteJob) *Attempt {
 	return &Attempt{Info: info, Payload: j.Payload, Secrets: j.Secrets, Labels: j.Labels, Queue: j.Queue, MaxResult: maxRemoteResult, job: j}
 }
 
-// warnIfInputMasked warns about each dependency whose result was changed by masking.
-func warnIfInputMasked(ctx context.Context, j *remoteJob) {
+// checkInputsUnmasked returns an error if a master of 1.6.0 has passed on a masked result.
+func checkInputsUnmasked(j *remoteJob) error {
 	for _, d := range j.After {
 		if d.ResultMasked {
-			parent.WarnIn(ctx, warning.MaskedInput, attempts.MaskedInputWarning(d.Task))
+			return secret.MaskedError("the result of " + d.Task)
 		}
 	}
+	return nil
 }
 
 // failureReport describes a handler's error. The methods of that error may panic.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"strconv"
 	"sync/atomic"
@@ -40,7 +39,7 @@ type remoteJob struct {
 func newJob(i *instance, description api.Job, now time.Time) *remoteJob {
 	return &remoteJob{
 		Job: description, Instance: i.name, worker: i, received: now, fetchNumber: i.fetches, cancel: func(error) {},
-		mask: secret.NewMasker(slices.Collect(maps.Values(description.Secrets))),
+		mask: secret.NewTaskMasker(description.Secrets),
 	}
 }
 
@@ -177,9 +176,12 @@ func (j *remoteJob) run(ctx context.Context) api.JobReport {
 		outcomes := map[error]string{ErrTimedOut: overdue, ErrCancelled: "cancelled", ErrStopping: "interrupted", ErrLost: "interrupted"}
 		r.Outcome, r.Permanent, r.RetryAfter, r.Awaits = outcomes[cause], false, 0, ""
 	}
+	if err := j.mask.Check("the result", r.Result); err != nil { // The master knows only the current values of the secrets.
+		r = api.JobReport{Outcome: "failed", Error: err.Error(), Permanent: true}
+	}
 	r.Warnings, r.Progressed = attempt.Warnings(), state.Progressed
 	r.Took = api.Duration(time.Since(started))
-	r.Result, r.Stderr, r.Error = j.mask.Bytes(r.Result), j.mask.Bytes(r.Stderr), string(j.mask.Bytes([]byte(r.Error)))
+	r.Stderr, r.Error = j.mask.Bytes(r.Stderr), string(j.mask.Bytes([]byte(r.Error)))
 	return r
 }
 

@@ -1,6 +1,7 @@
 package library
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -16,7 +17,7 @@ func (j *remoteJob) NewJournal() *journal.Run {
 	return journal.NewRun(journalStore{j, new(atomic.Bool)}, j.Replay)
 }
 
-// A journalStore implements [journal.Store] over the API.
+// A journalStore implements [journal.Store] over the API. It refuses the masked values that a master of 1.6.0 returns.
 type journalStore struct {
 	job       *remoteJob
 	isSharing *atomic.Bool // A request can have only one call of the job, so concurrent calls use their own routes.
@@ -35,14 +36,14 @@ func (s journalStore) load(ctx context.Context, request api.JournalRequest) (jou
 	shared, end := s.share(ctx, api.JournalCall{Load: &request})
 	defer end()
 	if shared.Load != nil {
-		return *shared.Load, nil
+		return *shared.Load, journal.CheckUnmasked(shared.Load.Entries...)
 	}
 	var l journal.Listing
 	err := s.insist(ctx, func() (err error) {
 		l, err = s.job.worker.Client.LoadJournal(ctx, s.job.Instance, request)
 		return err
 	})
-	return l, err
+	return l, cmp.Or(err, journal.CheckUnmasked(l.Entries...))
 }
 
 func (s journalStore) Peek(ctx context.Context) (p journal.Progress, err error) {
@@ -58,13 +59,13 @@ func (s journalStore) Apply(ctx context.Context, r journal.Request) (reply journ
 	shared, end := s.share(ctx, api.JournalCall{Entry: &request})
 	defer end()
 	if shared.Entry != nil {
-		return *shared.Entry, nil
+		return *shared.Entry, journal.CheckUnmasked(shared.Entry.Entry)
 	}
 	err = s.insist(ctx, func() error {
 		reply, err = s.job.worker.Client.WriteEntry(ctx, s.job.Instance, request)
 		return err
 	})
-	return reply, err
+	return reply, cmp.Or(err, journal.CheckUnmasked(reply.Entry))
 }
 
 // share tries a call together with the calls of the worker's other jobs. If the result is empty, the call must use its

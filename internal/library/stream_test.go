@@ -167,14 +167,14 @@ func TestBadItemsAreGapsAndNeverFailTheTask(t *testing.T) {
 	})
 }
 
-func TestStreamIsMaskedLikeTheResult(t *testing.T) {
+func TestItemWithASecretBecomesAGap(t *testing.T) {
 	inBubble(t, func(b bubble) {
 		orPanic(0, b.client.SetSecret(b.ctx, "KEY", "sk-0123456789"))
 		b.runWorker(b.ctx, mw.WorkerConfig{Mux: countMux(func(ctx context.Context, _ int) (int, error) {
 			mw.Emit(ctx, "bad key sk-0123456789")
 			return 0, nil
 		})})
-		if got := describeStream(b.submit(mw.Secret("KEY")).Stream(b.ctx, "")); got != "1=bad key ***" {
+		if got := describeStream(b.submit(mw.Secret("KEY")).Stream(b.ctx, "")); got != "gap" {
 			b.Error(got)
 		}
 	})

@@ -293,7 +293,7 @@ type ElementResult struct {
 	// ResultMissing is true if the element may have a result that is not available.
 	ResultMissing bool `json:"result_missing,omitempty"`
 
-	ResultMasked bool `json:"result_masked,omitempty"` // The worker replaced the value of a secret in the result.
+	ResultMasked bool `json:"result_masked,omitempty"` // The result is missing, because 1.6.0 or an older release replaced the value of a secret in it.
 }
 
 // RecordMissing reports whether the element ran, but no worker provided its exit code and duration.
@@ -325,6 +325,9 @@ func (d Direct) ElementResults(ctx context.Context, s Selection, read func(Eleme
 			r.Exit, r.Worker, r.ResultMasked = exitCode(*a), a.Worker, a.ResultMasked
 			r.CPUMillis, r.PeakMemory, r.Needs = a.CPUMillis, a.PeakMemory, AttemptNeeds(a, s.array.Spec.Needs)
 			r.Seconds = new(math.Round(a.Ended.Sub(a.Started).Seconds()*1000) / 1000)
+		}
+		if r.ResultMasked {
+			r.Result, r.ResultMissing = nil, true
 		}
 		return read(r)
 	})

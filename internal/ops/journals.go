@@ -12,6 +12,7 @@ import (
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/policy/retries"
+	"github.com/mwqueue/mw/internal/records/secret"
 	"github.com/mwqueue/mw/internal/store/durable"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/store/taskstore"
@@ -72,6 +73,9 @@ func (d Direct) JournalEntry(ctx context.Context, id task.ID, key journal.Key) (
 			return cmp.Or(durable.CheckKept(ctx, s, t), err)
 		case err != nil:
 			return err
+		}
+		if e.Masked {
+			return secret.MaskedError("the value of " + e.Label())
 		}
 		return e.CheckValue()
 	})

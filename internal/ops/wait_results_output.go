@@ -9,6 +9,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/blobstore"
+	"github.com/mwqueue/mw/internal/records/secret"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -35,6 +36,9 @@ func (d Direct) ResultEach(ctx context.Context, refs []Ref, onSpec submit.SpecFu
 // ResultValue returns the data that the task wrote to $MW_RESULT. Missing data is an error.
 func (d Direct) ResultValue(ctx context.Context, id task.ID) ([]byte, error) {
 	r, err := d.client.Handle(id).Result(ctx)
+	if r.Last.ResultMasked {
+		return nil, secret.MaskedError("the result of " + id)
+	}
 	if err == nil {
 		if r.Last, err = d.client.Handle(id).LoadResult(ctx, r.Last); err != nil {
 			return nil, fmt.Errorf("%s: %w", id, err)

@@ -1,5 +1,7 @@
 """The tasks of test_operations.py."""
 
+import asyncio
+import contextlib
 import ctypes
 import logging
 import os
@@ -48,6 +50,37 @@ def chatter(directory: Path, size: int = 0) -> None:
 @mw.task(secrets={"TOKEN": "leaked"})
 def leak(prefix: str) -> str:
     return prefix + mw.current_job().secrets["TOKEN"]
+
+
+def log_in(runs: Path) -> str:
+    with runs.open("a") as file:
+        file.write("ran\n")
+    return mw.current_job().secrets["TOKEN"]
+
+
+def ignore_step_errors(runs: Path) -> None:
+    for name in "first", "second":
+        with contextlib.suppress(Exception):
+            mw.step(name, lambda: log_in(runs))
+
+
+@mw.task(secrets={"TOKEN": "leaked"}, retries=2)
+def leak_in_step(runs: Path) -> None:
+    ignore_step_errors(runs)
+
+
+@mw.task(secrets={"TOKEN": "leaked"}, retries=2, durable=True)
+def leak_in_declared_step(runs: Path) -> None:
+    ignore_step_errors(runs)
+
+
+@mw.task(secrets={"TOKEN": "leaked"}, retries=2, durable=True)
+async def leak_beside_sleep(runs: Path) -> None:
+    async def slow_log_in() -> str:
+        await asyncio.sleep(0.3)  # The sleep suspends the task first.
+        return log_in(runs)
+
+    await asyncio.gather(mw.astep("log in", slow_log_in), mw.asleep("nap", 1))
 
 
 @mw.task

@@ -86,6 +86,7 @@ def test_secrets_are_delivered_and_masked(cluster):
     cluster.request("PUT", "/v1/secrets/db", {"value": "hunter22"})
     handle = tasks.reveal.options(secrets={"PASSWORD": "db"}, env={"COLOR": "red"}).submit()
     assert (handle.result(), handle.logs()) == (["22retnuh", "red"], "the secret is ***\n")
+    assert "masked_stdout" in str(cluster.request("GET", f"/v1/tasks/{handle.id}"))
 
 
 def test_go_client_and_worker(cluster, mw_dev, tmp_path):

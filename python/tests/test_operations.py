@@ -82,11 +82,19 @@ def test_failure_hook_inline(mw_inline, tmp_path):
         tasks.invert.options(on_failure=print)
 
 
-def test_masked_result_warns(worker, mw_dev):
-    run(find_mw(), "secret", "set", "leaked", input="a-secret-value", env=mw_dev.env)
-    for handle, expected in (on_ops(ops.leak).submit("a "), "a ***"), (on_ops(ops.leak).map(["b "]), ["b ***"]):
-        with pytest.warns(RuntimeWarning, match=f"{handle.id} contained the value of a secret"):
-            assert handle.result(PATIENCE) == expected
+def test_a_result_with_a_secret_fails(worker, mw_dev):
+    run(find_mw(), "secret", "set", "leaked", input='a "secret" value', env=mw_dev.env)
+    for handle in on_ops(ops.leak).submit("a "), on_ops(ops.leak).map(["b "]):
+        with pytest.raises(mw.TaskError, match=r"the result contains the value of the secret \$TOKEN"):
+            handle.result(PATIENCE)
+
+
+@pytest.mark.parametrize("task", [ops.leak_in_step, ops.leak_in_declared_step, ops.leak_beside_sleep])
+def test_a_step_with_a_secret_fails_and_runs_once(worker, mw_dev, tmp_path, task):
+    run(find_mw(), "secret", "set", "leaked", input='a "secret" value', env=mw_dev.env)
+    with pytest.raises(mw.TaskError, match=r"the step's result contains the value of the secret \$TOKEN"):
+        on_ops(task).submit(tmp_path / "runs").result(PATIENCE)
+    assert (tmp_path / "runs").read_text() == "ran\n"
 
 
 def test_recycling_by_memory(worker):

@@ -88,19 +88,6 @@ def test_hook_receives_step_item_and_error(anywhere, tmp_path, fans_out):
     assert notes(tmp_path) == "invert 0 ZeroDivisionError"
 
 
-def test_masked_results_warn_their_readers(cluster, mw_dev):
-    run(find_mw(), "secret", "set", "table", input="postgres", env=mw_dev.env)
-    flow, echo = mw.Workflow(), tasks.echo.options(queue="repairs")
-    source = flow.map(echo.options(secrets={"KEY": "table"}), ["users", "postgres_orders"])
-    reader = flow.add(echo, source.output)
-    handle = flow.submit()
-    assert handle[reader].result(PATIENCE) == ["users", "***_orders"]
-    assert "value of a secret" in handle[reader].logs("stderr")
-    for elements, warns in ("", True), (".1", False), (".2", True):
-        wait = subprocess.run([find_mw(), "wait", handle[source].id + elements], env=mw_dev.env, capture_output=True)
-        assert (b"masked results: 1" in wait.stderr) == warns
-
-
 def test_handles_resume(cluster, tmp_path):
     flow = mw.Workflow()
     step = flow.map(load, "ab", directory=tmp_path)

@@ -147,9 +147,9 @@ def test_bad_arguments_of_a_reader(client):
 
 @only_in("process")
 @pytest.mark.parametrize("secret", ["hunter22", 'q"u\\o<t>e&\n é'])
-def test_secrets_are_masked(client, secret):
+def test_an_item_with_a_secret_becomes_a_gap(client, secret):
     client.request("PUT", "/v1/secrets/streamed", {"value": secret})
-    assert values(tasks.emit_secret.options(secrets={"PASSWORD": "streamed"}).submit()) == [{"text": "it is ***"}]
+    assert values(tasks.emit_secret.options(secrets={"PASSWORD": "streamed"}).submit()) == ["GAP"]
 
 
 def test_a_replay_does_not_emit_earlier_items():

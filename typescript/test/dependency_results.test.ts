@@ -68,17 +68,29 @@ test("a job array's results omit the elements without a result, with a warning",
   }));
 });
 
-test("every attempt of a durable function has the results, and a masked result adds a warning", async (t) => {
-  await mw(["secret", "set", "db"], "hunter2hunter2");
-  const leak = defineTask("leak", { secrets: { DB: "db" } }, (_: void, job) => job.secrets.DB);
+test("every attempt of a durable function has the results", async (t) => {
   const reader = defineTask("sleeper", { durable: true }, async (_: void, job) => {
     const before = await job.step("read", () => Object.values(job.after));
     await job.sleep("nap", "1h");
     return [before, Object.values(job.after)];
   });
-  serve(t, [leak, reader]);
-  const task = await cluster.client.submit(reader, undefined, { after: [await cluster.client.submit(leak)] });
+  serve(t, [echo, reader]);
+  const task = await cluster.client.submit(reader, undefined, { after: [await cluster.client.submit(echo, "value")] });
   await cluster.skipSleep(task);
-  assert.deepEqual(await task.result(), [["***"], ["***"]]);
-  assert.match(await mw(["status", "-o", "json", task.id]), /masked_input/);
+  assert.deepEqual(await task.result(), [["value"], ["value"]]);
+});
+
+test("a result or a step's result with a secret fails the task, and runs once", async (t) => {
+  await mw(["secret", "set", "db"], 'hunter2 "hunter2"');
+  const options = { secrets: { DB: "db" }, retries: 2 };
+  let runs = 0;
+  const logIn = (job: Job): unknown => [++runs, job.secrets.DB];
+  const plain = defineTask("leak", options, (_: void, job) => logIn(job));
+  const durable = defineTask("leak-in-step", { ...options, durable: true }, async (_: void, job) => {
+    await job.step("log in", () => logIn(job), { retries: 2 }).catch(() => undefined);
+  });
+  serve(t, [plain, durable]);
+  await assert.rejects((await cluster.client.submit(plain)).result(), /the result contains the value of the secret \$DB/);
+  await assert.rejects((await cluster.client.submit(durable)).result(), /step's result contains the value of the secret \$DB/);
+  assert.equal(runs, 2);
 });

@@ -128,10 +128,10 @@ test("a flood keeps its latest items after a gap", async (t) => {
   assert.deepEqual(items.map(({ value }) => (value as { n: number }).n), items.map((_, i) => 5000 - items.length + i));
 });
 
-test("secrets are masked", async (t) => {
+test("an item with a secret becomes a gap", async (t) => {
   await mw(["secret", "set", "api"], "hunter2hunter2");
   const leak = defineTask("leak", { secrets: { KEY: "api" } }, (_: void, job) => job.emit({ key: job.secrets.KEY }));
-  assert.deepEqual(await valuesOf(await start(t, leak)), [{ key: "***" }]);
+  assert.deepEqual(await valuesOf(await start(t, leak)), ["GAP"]);
 });
 
 test("an array has one stream, whose items name their elements", async (t) => {

@@ -137,7 +137,7 @@ func (c *Client) readRows(ctx context.Context, s ops.Selection, some array.Range
 		if !e.ResultMissing || row.Status != task.StatusDone {
 			row.Record = records[e.ID]
 		}
-		if row.Record == nil && e.ResultMasked && len(row.Result) > 0 {
+		if row.Record == nil && e.ResultMasked {
 			row.Record = &task.Attempt{ResultMasked: true}
 		}
 		return read(row)

@@ -15,10 +15,15 @@ import (
 
 // ResultValue implements [ops.Waiter].
 func (c *Client) ResultValue(ctx context.Context, id task.ID) (value []byte, err error) {
-	err = download(ctx, c, api.GetResult, api.ValueRequest{TaskPath: api.TaskPath{ID: id}}, func(body io.Reader) (err error) {
+	in := api.ResultRequest{TaskPath: api.TaskPath{ID: id}}
+	read := func(body io.Reader) (err error) {
 		value, err = io.ReadAll(body)
 		return err
-	})
+	}
+	if err = download(ctx, c, api.GetResult, in, read); errors.Is(err, api.ErrUnsuccessful) {
+		in.Partial = true // Masters of 1.6.0 reject this parameter, and do not need it.
+		err = download(ctx, c, api.GetResult, in, read)
+	}
 	return value, err
 }
 

@@ -56,7 +56,7 @@ func TestOwnResponses(t *testing.T) {
 		"POST /tasks/wait":                     streaming(api.WaitTasks),
 		"GET /tasks/all":                       streaming(api.AllTasks),
 		"GET /tasks/task-0000000001/result": func(ctx context.Context, c *Client) error {
-			return download(ctx, c, api.GetResult, api.ValueRequest{}, func(io.Reader) error { return nil })
+			return download(ctx, c, api.GetResult, api.ResultRequest{}, func(io.Reader) error { return nil })
 		},
 	}
 	var examples []struct {

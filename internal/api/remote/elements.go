@@ -206,13 +206,11 @@ func (w *Worker) rangeReport(group []*report) *attempts.Range {
 	return f
 }
 
-// planFailureRecords selects the elements whose records get znodes, because no blob store has them: failed
-// elements, and elements whose result was masked.
+// planFailureRecords selects the failed elements whose records get znodes, because no blob store has them.
 func (w *Worker) planFailureRecords(ctx context.Context, reports []*report) error {
 	children := make(map[task.ID]int)
 	for _, r := range reports {
-		isMasked := r.status == task.StatusDone && r.record.ResultMasked
-		if r.elements == nil || !r.status.IsFailure() && !isMasked || r.uploaded {
+		if r.elements == nil || !r.status.IsFailure() || r.uploaded {
 			continue
 		}
 		if _, known := children[r.id()]; !known {
@@ -221,11 +219,7 @@ func (w *Worker) planFailureRecords(ctx context.Context, reports []*report) erro
 				return err
 			}
 		}
-		limit := maxArrayChildren
-		if isMasked {
-			limit /= 2 // leaves room for failures
-		}
-		if r.storeFailure = children[r.id()] < limit; r.storeFailure {
+		if r.storeFailure = children[r.id()] < maxArrayChildren; r.storeFailure {
 			children[r.id()]++
 		}
 	}

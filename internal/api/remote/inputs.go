@@ -34,7 +34,6 @@ type sharedInputs struct {
 	counterparts map[int][]byte // by element number; nil without an element-wise dependency
 	counterpart  int            // that dependency's index in after
 	numbers      array.Range    // the numbers that counterparts covers
-	masked       bool           // masking has changed one of the counterparts
 
 	block  int // the index of the values' znode; -1 before the first read
 	values []json.RawMessage
@@ -79,14 +78,12 @@ func (w *Worker) readSharedInputs(ctx context.Context, j *job, ahead int) (*shar
 			return nil, err
 		}
 		r := api.DependencyResult{Task: a.Task, Name: cmp.Or(spec.Step, spec.Name), Array: spec.Array != nil || spec.AwaitsItems()}
-		reader.OnMasked = func(task.ID) { r.ResultMasked = true }
 		if a.Each == task.EachElement && j.elements != nil {
 			in.numbers = array.Range{First: j.spec.Array.Number(j.position), Last: j.spec.Array.Number(min(j.elements.Last, j.position+ahead))}
 			if in.counterparts, err = reader.Counterparts(ctx, a, in.numbers); err != nil {
 				return nil, err
 			}
 			if in.counterparts != nil {
-				in.masked, r.ResultMasked = r.ResultMasked, false
 				in.counterpart, in.after = len(in.after), append(in.after, r)
 				continue
 			}
@@ -160,7 +157,6 @@ func (w *Worker) loadElement(ctx context.Context, j *job, in *sharedInputs) erro
 	if result := in.counterparts[number]; len(result) > 0 {
 		j.after = slices.Clone(in.after)
 		j.after[in.counterpart].Elements = []api.JobElementResult{{Index: number, Result: result}}
-		j.after[in.counterpart].ResultMasked = in.masked && attempts.LooksMasked(result)
 	}
 	var value json.RawMessage
 	if k, line, ok := array.ValuesOf(*j.spec.Array, j.position); ok {

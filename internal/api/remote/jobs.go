@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -87,7 +86,7 @@ type job struct {
 // newMask returns a masker for the job's secrets. The job does not keep it, because a masker can take
 // a hundred times the memory of its secrets, and one request can load thousands of jobs.
 func (j *job) newMask() *secret.Masker {
-	return secret.NewMasker(slices.Collect(maps.Values(j.secrets)))
+	return secret.NewTaskMasker(j.secrets)
 }
 
 // size returns the approximate bytes that the job adds to a response.

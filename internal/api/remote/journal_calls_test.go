@@ -240,7 +240,7 @@ func TestJournalCallsOfAResumedTaskUseTheFirstJournal(t *testing.T) {
 	})
 }
 
-func TestJournalCallsMaskSecrets(t *testing.T) {
+func TestJournalCallsStoreNoSecret(t *testing.T) {
 	withWorker(t, func(f fixture) {
 		f.startFunctions(0)
 		f.create(secret.SharedPath, nil)
@@ -248,7 +248,7 @@ func TestJournalCallsMaskSecrets(t *testing.T) {
 		f.assignInline(task.Spec{Handler: "h", Secrets: map[string]string{"KEY": "key"}})
 		j := f.prefetch(0)[1]
 		f.callJournals(stepCall(j, "a", "is hunter2-hunter2"))
-		if got := f.storedValues(j); !j.JournalCalls || !slices.Equal(got, []string{"is " + secret.MaskReplacement}) {
+		if got := f.storedValues(j); !j.JournalCalls || len(got) > 0 {
 			f.Errorf("journal_calls is %t, and the stored values are %q", j.JournalCalls, got)
 		}
 	})

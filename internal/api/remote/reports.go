@@ -117,7 +117,6 @@ func (w *Worker) newRecord(ctx context.Context, j *job, in api.JobReport) (task.
 	}
 	warning.Add(&r, early...)
 	warning.Add(&r, warning.Reported(warning.ListOrText(in.Warnings, in.Warning), mask.Excerpt)...)
-	attempts.MaskRecord(mask, &r)
 	switch {
 	case j.fault != nil: // A secret was removed while the job ran, so the report cannot be masked.
 		return task.Attempt{Outcome: task.OutcomeFailed, Exit: exitCannotRun, Error: "the job's report was discarded: " + j.fault.Error(), Permanent: in.Outcome == "done"}, nil, nil
@@ -129,11 +128,12 @@ func (w *Worker) newRecord(ctx context.Context, j *job, in api.JobReport) (task.
 	case r.Outcome == task.OutcomeFailed:
 		r.Exit, r.Permanent, r.Again = 1, in.Permanent, task.Duration(in.RetryAfter)
 	}
+	attempts.MaskRecord(mask, &r)
 	stdout, stderr := attempts.MaskStdout(mask, in.Stdout, &r), mask.Bytes(in.Stderr)
 	r.StdoutBytes, r.StderrBytes = int64(len(stdout)), int64(len(stderr))
 	r.Stdout, r.Stderr = guard.Tails(stdout, stderr)
 	uploads, err := w.attachBlobs(ctx, j, &r, stdout, stderr)
-	if in.Outcome == "done" && r.Outcome != task.OutcomeDone { // The result is too large. A retry would only repeat the work.
+	if in.Outcome == "done" && r.Outcome != task.OutcomeDone { // The result cannot be stored. A retry would only repeat the work.
 		r.Permanent, r.Error = true, "the handler succeeded, but "+r.Error
 	}
 	return r, uploads, err

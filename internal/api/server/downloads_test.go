@@ -35,12 +35,16 @@ func TestLongDownloadsHaveLengthsAndResume(t *testing.T) {
 	}
 }
 
-func TestResultOfFailedTaskHasWarning(t *testing.T) {
+func TestResultOfFailedTaskIsSentOnlyOnRequest(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	id := f.submit("alice", `{"run": "echo half > $MW_RESULT; exit 1"}`)
 	must(f.client("alice").Wait(t.Context(), ops.Ref{ID: id}))
-	f.expectWarning("ended as failed", "GET /v1/tasks/"+id.Short()+"/result")
+	f.expect(409, "ended as failed", "alice", "GET /v1/tasks/"+id.Short()+"/result", "")
+	f.expect(200, "half", "alice", "GET /v1/tasks/"+id.Short()+"/result?partial=true", "")
+	if got := must(f.client("alice").ResultValue(t.Context(), id)); string(got) != "half\n" {
+		t.Errorf("the client has received %q", got)
+	}
 }
 
 func TestLostOutputFailsBeforeTheBody(t *testing.T) {

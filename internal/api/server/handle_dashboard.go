@@ -10,8 +10,8 @@ import (
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/ops/dashboard"
+	"github.com/mwqueue/mw/internal/records/secret"
 	"github.com/mwqueue/mw/internal/security/auth"
-	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/submit"
 )
 
@@ -111,8 +111,8 @@ func (s *Server) routeDashboard() {
 	handle(s, api.CreateTicket, (*call).createTicket)
 }
 
-// exportElements writes the same table as "mw results -o csv --usage". It fails if a result is
-// missing, because an empty cell would look like an empty result.
+// exportElements writes the same table as "mw results -o csv --usage". It fails if a result or a
+// column is missing, because the table would look complete.
 func (c *call) exportElements(ctx context.Context, in api.ExportQuery) error {
 	repaired, s, err := c.selectInRuns(ctx, in.RefQuery, api.ElementFilter{Select: in.Select}, in.Retries)
 	if err == nil && in.Value != "" {
@@ -134,7 +134,7 @@ func (c *call) writeElementsCSV(ctx context.Context, s ops.Selection, withRetrie
 	table := ops.ResultTable{Usage: true}
 	err := read(ctx, s, func(r ops.ElementResult) error {
 		if r.ResultMasked {
-			c.warn(attempts.MaskedResultWarning)
+			return secret.MaskedError("the result of " + r.ID)
 		}
 		if r.ResultMissing {
 			return errors.Join(submit.ErrNoRecords, errors.New("the result of "+r.ID+" is missing"))
@@ -149,7 +149,7 @@ func (c *call) writeElementsCSV(ctx context.Context, s ops.Selection, withRetrie
 		return err
 	}
 	if omission := table.Omission(); omission != "" {
-		c.warn(omission)
+		return errors.New(omission)
 	}
 	out.Flush()
 	return out.Error()

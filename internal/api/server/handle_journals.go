@@ -73,9 +73,6 @@ func (c *call) getJournalValue(ctx context.Context, in api.JournalValueRequest) 
 	if err != nil {
 		return err
 	}
-	if e.Masked {
-		c.warn(journal.MaskedValueWarning)
-	}
 	return c.sendContent(blob.DownloadOf(value))
 }
 

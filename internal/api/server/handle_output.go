@@ -19,13 +19,10 @@ import (
 )
 
 func (s *Server) routeOutput() {
-	handleDownload(s, api.GetResult, func(c *call, ctx context.Context, in api.ValueRequest) error {
+	handleDownload(s, api.GetResult, func(c *call, ctx context.Context, in api.ResultRequest) error {
 		if r, err := c.queue.Result(ctx, ops.Ref{ID: in.ID}); err == nil { // ResultValue reports any error.
-			if r.Status != task.StatusDone {
-				c.warn("the task ended as " + string(r.Status) + ", so its result may be empty or incomplete")
-			}
-			if r.Last.ResultMasked {
-				c.warn(attempts.MaskedResultWarning)
+			if r.Status != task.StatusDone && len(r.Last.Steps)+len(r.Last.Elements) == 0 && !in.Partial {
+				return fmt.Errorf("%w: %s ended as %s; with partial=true, the response has what its last attempt wrote", api.ErrUnsuccessful, in.ID, r.Status)
 			}
 			if err := c.reserveResponseTotal(int64(r.Last.ResultBytes)); err != nil {
 				return err
@@ -161,6 +158,8 @@ func (c *call) copyElementOutput(ctx context.Context, in api.OutputRequest, w io
 		from, total := stdout, e.StdoutBytes
 		if found = true; in.Stream == submit.Stderr {
 			from, total = stderr, e.StderrBytes
+		} else if warning.Has(e.Attempt, warning.MaskedStdout) {
+			c.warn(attempts.MaskedStdoutWarning)
 		}
 		n, err := io.Copy(w, from)
 		if err == nil && n < total {

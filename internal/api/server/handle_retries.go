@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
@@ -72,19 +73,20 @@ func (c *call) selectRepaired(ctx context.Context, id task.ID, texts []string) (
 	if r, err = ops.ReadRepairedArray(ctx, c.queue, id); err != nil {
 		return r, s, err
 	}
-	if r.Gone != "" {
-		c.warn("elements may be missing, because the elements of the earlier run " + string(r.Gone) + " are not stored")
-	}
 	s, err = r.Select(which...)
 	return r, s, err
 }
 
 // selectInRuns selects elements of one run, and returns a nil array. It merges the array's runs instead if the
 // request asks for that, or names an element that the run has reused. The caller must be able to read each run.
+// A request for all elements fails if an earlier run is gone.
 func (c *call) selectInRuns(ctx context.Context, of api.RefQuery, f api.ElementFilter, merge bool) (*ops.RepairedArray, ops.Selection, error) {
 	r, s, err := c.selectStatesInRuns(ctx, of, f, merge)
 	if err == nil && r != nil {
 		err = c.checkReader(ctx, r.Runs...)
+	}
+	if err == nil && r != nil && r.Gone != "" && len(f.Select) == 0 {
+		err = fmt.Errorf("%w: %s retries only some elements of %s; select the elements to read", ops.ErrElementsGone, r.Array, r.Gone)
 	}
 	return r, s, err
 }

@@ -89,7 +89,7 @@ func TestRemoteWorker(t *testing.T) {
 		{`,"retries":1`, []string{`"outcome":"failed","permanent":true`}, "failed", ""},
 		{`,"timeout":"1m"`, []string{`"outcome":"timed_out"`}, "timed_out", ""},
 		{`,"at-most-once":true`, []string{`"outcome":"interrupted"`}, "lost", ""},
-		{`,"secret":{"KEY":"KEY"}`, []string{`"outcome":"done","result":"is hunter22"`}, "done", "is ***"},
+		{`,"retries":1,"secret":{"KEY":"KEY"}`, []string{`"outcome":"done","result":"is hunter22"`}, "failed", "the secret $KEY"},
 		{``, []string{`"outcome":"done","result":"` + strings.Repeat("x", 70_000) + `"`}, "done", `"result_bytes":70000`},
 		{``, []string{`"outcome":"done","stdout":"` + strings.Repeat("x", 70_000) + `"`}, "done", `"stdout_bytes":70000`},
 	} {

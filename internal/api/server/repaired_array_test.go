@@ -8,7 +8,6 @@ import (
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/retries"
-	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -82,24 +81,4 @@ func TestLongElementStreamsMergeRuns(t *testing.T) {
 		}
 	}
 	f.expect(200, `"done"`, "bob", "POST /v1/tasks/"+second.Short()+"/elements/wait", `{"select":["1"]}`)
-}
-
-func TestLongReadersOfMaskedResultsAreWarned(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t)
-	f.expect(204, "", "alice", "PUT /v1/secrets/KEY", `{"value":"postgres"}`)
-	w := f.register(`{"name":"r","handlers":["remote"],"ttl":"1h"}`)
-	for route, fields := range map[string]string{"/result": "", "/elements/csv": `,"array":"1-2"`} {
-		id := f.run("alice", `{"run":"echo $KEY > $MW_RESULT","secret":{"KEY":"KEY"}`+fields+`}`)
-		f.expectWarning(attempts.MaskedResultWarning, "GET /v1/tasks/"+id.Short()+route)
-
-		after := `"after":"` + id.Short() + `"}`
-		f.expect(200, "in place of the value of a secret", "alice", "GET /v1/tasks/"+f.run("alice", `{"run":"true",`+after).Short(), "")
-		f.submit("alice", `{"handler":"remote",`+after)
-		j := w.next()
-		if !j.After[0].ResultMasked {
-			t.Errorf("the remote job received %+v", j.After)
-		}
-		w.report(j, `"outcome":"done"`)
-	}
 }

@@ -264,14 +264,13 @@ func (d Reader) readElementResults(ctx context.Context, a finishedArray, states 
 	if err != nil {
 		return err
 	}
+	if err := d.checkUnmasked(ctx, a, states, blocks); err != nil {
+		return err
+	}
 	for _, data := range blocks {
 		for position, result := range array.Results(data) {
 			if ran(position) {
 				known[position] = true
-				// Only the element's record has the flag, and its worker may be gone.
-				if d.OnMasked != nil && len(a.spec.Secrets) > 0 && attempts.LooksMasked(result) {
-					d.OnMasked(a.id)
-				}
 				if err := write(position, result); err != nil {
 					return err
 				}

@@ -88,9 +88,6 @@ type Reader struct {
 	Patience time.Duration // how long to wait for an unavailable blob store
 	Tree     string        // see [attempts.TreeID]
 
-	// OnMasked, if set, receives the task or element of each result that masking has changed.
-	OnMasked func(task.ID)
-
 	// OnPartial, if set, receives each task or element whose result comes from an unsuccessful attempt, and would
 	// look like the result of a successful attempt to the dependent.
 	OnPartial func(task.ID)
@@ -179,8 +176,11 @@ func (d Reader) LastAttempt(ctx context.Context, id task.ID) (task.Attempt, task
 
 // LoadResult returns an attempt's result, which may be in the blob store.
 func (d Reader) LoadResult(ctx context.Context, name task.ID, r task.Attempt) ([]byte, error) {
-	if r.ResultMasked && d.OnMasked != nil {
-		d.OnMasked(name)
+	switch {
+	case r.ResultMasked && r.Outcome == task.OutcomeDone:
+		return nil, errMasked(name)
+	case r.ResultMasked: // like a failed attempt whose result was rejected
+		return nil, nil
 	}
 	var err error
 	if r.ResultBytes > 0 {

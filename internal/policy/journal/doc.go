@@ -63,7 +63,7 @@
 //     stored "error".
 //  4. Post the key to the route entries. Add the "value" of a step that has just run, in the format of a report's
 //     "result", or the "seconds" of a sleep or a timeout.
-//  5. If the response has "done", use it as in rule 2. The first stored value wins, and secrets are masked.
+//  5. If the response has "done", use it as in rule 2. The first stored value wins. A value with a secret is refused.
 //  6. Otherwise, stop the handler. Report the outcome "snoozed" with the response's "awaits" and "retry_after",
 //     whatever the handler returns.
 //

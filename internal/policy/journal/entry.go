@@ -172,15 +172,12 @@ func CheckName(name string) error {
 	return nil
 }
 
-// MaskedValueWarning is the warning for a reader of a value with [Content].Masked.
-const MaskedValueWarning = "the value contained a secret, which was replaced with " + secret.MaskReplacement
-
 // Content is a step's result or a message.
 type Content struct {
 	Value  task.Tail `json:"value,omitempty"`  // The step's result, or the message.
 	Bytes  int       `json:"bytes,omitempty"`  // The size of the whole value.
 	Blob   string    `json:"blob,omitempty"`   // The value's key in the blob store. Lists omit such a value.
-	Masked bool      `json:"masked,omitempty"` // The value of a secret was replaced.
+	Masked bool      `json:"masked,omitempty"` // Release 1.6.0 or an older release replaced the value of a secret, so the value is unusable.
 }
 
 // A Failure describes a step that has failed. Its entry is not done, so a result can replace it.
@@ -234,6 +231,17 @@ func (e *Entry) CheckValue() error {
 		return nil
 	}
 	return fmt.Errorf("%w: %s %s", ErrNoValue, e.Label(), reason)
+}
+
+// CheckUnmasked refuses entries in whose values a secret was masked, because a function would continue with changed data.
+func CheckUnmasked(entries ...Entry) error {
+	for i := range entries {
+		if e := &entries[i]; e.Masked {
+			return Refusef("the value of %s was stored with %s in place of the value of a secret, so the task cannot continue; "+
+				"check which of its steps have run, and submit a new task", e.Label(), secret.MaskReplacement)
+		}
+	}
+	return nil
 }
 
 // IsDue reports whether the entry's deadline has passed at the given time.

@@ -360,6 +360,7 @@ func (f *Function) apply(ctx context.Context, r Request) (Reply, error) {
 	r.Durable = true
 	reply, err := f.run.store.Apply(ctx, r)
 	if err != nil {
+		f.run.failIfRefused(r.Key, err)
 		return Reply{}, f.abort(r.Label(), err)
 	}
 	f.deliver(&reply.Entry)
@@ -379,7 +380,6 @@ func (f *Function) apply(ctx context.Context, r Request) (Reply, error) {
 func (f *Function) deliver(e *Entry) {
 	f.run.mu.Lock()
 	f.run.state.Cancelled = f.run.state.Cancelled || e.Cancelled
-	f.run.state.Masked = f.run.state.Masked || e.Masked
 	f.run.mu.Unlock()
 }
 

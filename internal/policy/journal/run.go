@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/policy/warning"
-	"github.com/mwqueue/mw/internal/records/secret"
 	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 )
@@ -61,7 +60,6 @@ type State struct {
 	Counts map[string]int // the calls so far, by kind and name
 	Trail  trail
 	Halt   *Halt
-	Masked bool // a step's result contained a secret
 
 	Warning    string // about a repeated step, for the attempt's record
 	Progressed bool   // a declared function has completed a new entry, so its retries count from zero
@@ -73,9 +71,6 @@ type State struct {
 func (s State) Warnings() (all []task.Warning) {
 	if s.Warning != "" {
 		all = append(all, task.Warning{Code: warning.RepeatedStep, Message: s.Warning})
-	}
-	if s.Masked {
-		all = append(all, warning.New(warning.MaskedStep, "a step's result contained the value of a secret, which was replaced with %s", secret.MaskReplacement))
 	}
 	return all
 }
@@ -258,6 +253,7 @@ func (r *Run) apply(ctx context.Context, request Request) (Entry, error) {
 	r.noteRecorded(&reply.Entry)
 	switch {
 	case err != nil:
+		r.failIfRefused(request.Key, err)
 		return Entry{}, r.Abort(request.Key, err)
 	case !reply.Done:
 		return Entry{}, r.halt(Suspend(reply.Awaits, Duration(reply.RetryAfter)))
@@ -268,7 +264,6 @@ func (r *Run) apply(ctx context.Context, request Request) (Entry, error) {
 func (r *Run) deliver(e Entry) Entry {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.state.Masked = r.state.Masked || e.Masked
 	r.state.Trail.complete(e)
 	return e
 }
@@ -283,6 +278,16 @@ func (r *Run) halt(h *Halt) error {
 	defer r.mu.Unlock()
 	r.state.Halt = cmp.Or(r.state.Halt, h)
 	return r.state.Halt
+}
+
+// failIfRefused halts the attempt if the store has refused a call. It overrides the suspension of a concurrent call,
+// after which a refused step would repeat its effect.
+func (r *Run) failIfRefused(call Key, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if h := r.state.Halt; errors.Is(err, ErrRefused) && (h == nil || h.Awaits != "") {
+		r.state.Halt = &Halt{Reason: call.Label() + ": " + err.Error(), Refused: true}
+	}
 }
 
 // replaceHalt changes the reason why the attempt must end.

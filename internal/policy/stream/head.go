@@ -71,7 +71,7 @@ func (h *Head) Seal() Block {
 }
 
 // Append adds the parts of a request, and returns the blocks that have left the head. A value that is too large, or
-// that masking has made invalid, becomes a gap.
+// that contains a secret, becomes a gap.
 func (h *Head) Append(r Request, parts []Part) (sealed []Block) {
 	if len(h.Lines) >= sealSize {
 		sealed = append(sealed, h.Seal())
@@ -129,7 +129,7 @@ func (h *Head) isRepeated(e *Emission) bool {
 // valueLine returns the line that stores an emission's value, or nil if it cannot be stored.
 func (p Part) valueLine(e *Emission) []byte {
 	var line bytes.Buffer
-	if e.Gap || json.Compact(&line, bytes.ToValidUTF8(p.mask(e.Value), []byte("\uFFFD"))) != nil || line.Len() > MaxValue {
+	if e.Gap || !bytes.Equal(p.mask(e.Value), e.Value) || json.Compact(&line, bytes.ToValidUTF8(e.Value, []byte("\uFFFD"))) != nil || line.Len() > MaxValue {
 		return nil
 	}
 	return append(line.Bytes(), '\n')

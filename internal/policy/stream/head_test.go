@@ -44,7 +44,7 @@ func TestAppend(t *testing.T) {
 		{"origins change", [][]Emission{{inStep("1", 1), inStep("2", 2), value("3")}, {value("4")}}, "1s1=1 1s2=2 1=3 2=4"},
 		{"gaps merge", [][]Emission{{{Gap: true}, {Gap: true}}, {{Gap: true}, value("1")}}, "gap 2=1"},
 		{"a large value is a gap", [][]Emission{{value(strconv.Quote(strings.Repeat("x", MaxValue)))}}, "gap"},
-		{"secrets are masked", [][]Emission{{value(`"pin 1234"`), value("1234")}}, `1="pin ***" gap`},
+		{"values with secrets become gaps", [][]Emission{{value(`"pin 1234"`), value(`"***"`), value("1234")}}, `gap 1="***" gap`},
 		{
 			"a replay adds only further items",
 			[][]Emission{

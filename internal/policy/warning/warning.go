@@ -30,11 +30,8 @@ const (
 	StopSignal        = "stop_signal"
 	UnsharedDirectory = "unshared_directory"
 
-	// Data in which a secret was replaced.
-	MaskedInput  = "masked_input"
-	MaskedResult = "masked_result"
+	// MaskedStdout records that a secret was replaced in stdout. A reader that needs the data fails.
 	MaskedStdout = "masked_stdout"
-	MaskedStep   = "masked_step"
 
 	// Data that is missing.
 	DiscardedFiles    = "discarded_files"

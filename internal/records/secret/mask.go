@@ -32,6 +32,8 @@ const (
 type Masker struct {
 	nodes []node     // a trie of the patterns; nodes[0] is the root
 	first [256]int32 // the root's children, by byte
+
+	secrets map[string]string // the values by variable, if they are known
 }
 
 type node struct {

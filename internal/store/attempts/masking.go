@@ -2,22 +2,28 @@ package attempts
 
 import (
 	"bytes"
+	"strings"
 
 	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/records/secret"
 	"github.com/mwqueue/mw/task"
 )
 
-// MaskedResultWarning is the warning of an attempt whose result contained one of its secrets.
-const MaskedResultWarning = "the result contained the value of a secret, which was replaced with " + secret.MaskReplacement
-
-// MaskRecord masks the result and the error of an attempt. Programs read the result, so a change to it is recorded.
+// MaskRecord masks the error of an attempt, and rejects a result that contains a secret.
 func MaskRecord(m *secret.Masker, r *task.Attempt) {
-	if masked := m.Bytes(r.Result); !bytes.Equal(masked, r.Result) {
-		r.Result, r.ResultMasked = masked, true
-		warning.Add(r, warning.New(warning.MaskedResult, MaskedResultWarning))
-	}
 	r.Error = m.Excerpt(r.Error)
+	if err := m.Check("the result", r.Result); err != nil {
+		RejectResult(r, m.Excerpt(err.Error()))
+	}
+}
+
+// RejectResult discards an attempt's result. A successful attempt fails for good, because a retry would repeat its
+// effects in vain. Any other attempt keeps its outcome and its retries.
+func RejectResult(r *task.Attempt, reason string) {
+	r.Result, r.Error = nil, strings.TrimPrefix(r.Error+"; "+reason, "; ")
+	if r.Outcome == task.OutcomeDone {
+		r.Outcome, r.Permanent = task.OutcomeFailed, true
+	}
 }
 
 // MaskedStdoutWarning is the warning of an attempt whose stdout contained one of its secrets. Stdout is often
@@ -37,11 +43,3 @@ func MaskStdout(m *secret.Masker, stdout []byte, r *task.Attempt) []byte {
 func WarnMaskedStdout(r *task.Attempt) {
 	warning.Add(r, warning.New(warning.MaskedStdout, MaskedStdoutWarning))
 }
-
-// MaskedInputWarning returns the warning of an attempt that has received a masked result from a dependency.
-func MaskedInputWarning(dependency task.ID) string {
-	return "the result of its dependency " + string(dependency) + " has " + secret.MaskReplacement + " in place of the value of a secret"
-}
-
-// LooksMasked reports whether a result contains the replacement of a secret.
-func LooksMasked(result []byte) bool { return bytes.Contains(result, []byte(secret.MaskReplacement)) }

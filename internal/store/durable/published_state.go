@@ -17,11 +17,7 @@ var stateName = path.Base(journal.EntryPath("task", journal.StateKey))
 // publish replaces the published state, unless it has that value already. A state is no call: it makes no failure
 // final, and fits into a full journal.
 func (w *Writer) publish(ctx context.Context, s *coordinator.Session, value []byte) (journal.Entry, error) {
-	masked := w.Mask.Bytes(value)
-	if !json.Valid(masked) {
-		return journal.Entry{}, journal.Refusef("the state contains the value of a secret outside a string: leave the secret out")
-	}
-	e := journal.Entry{Key: journal.StateKey, Content: journal.Content{Value: masked, Bytes: len(masked)}, Done: true}
+	e := journal.Entry{Key: journal.StateKey, Content: journal.Content{Value: value, Bytes: len(value)}, Done: true}
 	data, entryPath := encode(record{Entry: e}), journal.EntryPath(w.id, e.Key)
 	err := w.transact(func() error {
 		got, err := w.readEntry(ctx, s, e.Key)

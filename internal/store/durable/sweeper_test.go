@@ -76,7 +76,7 @@ func TestSweepKeepsThePublishedStateOfASuccessfulTask(t *testing.T) {
 	withTask(t, func(f *fixture) {
 		ctx, block, w := f.Context(), task.ParseHistory(0, nil), f.assign()
 		f.step(w, 1, "", nil)
-		must(w.Apply(ctx, f.s, journal.Request{Key: journal.StateKey, Value: []byte(`"hunter2-hunter2"`), Durable: true}))
+		must(w.Apply(ctx, f.s, journal.Request{Key: journal.StateKey, Value: []byte(`"paid"`), Durable: true}))
 		block.Add(task.Finished{ID: testTask, Status: task.StatusDone})
 		if _, exists, err := f.s.Exists(ctx, task.HistoryPath); !must(exists, err) {
 			f.create(task.HistoryPath)
@@ -93,7 +93,7 @@ func TestSweepKeepsThePublishedStateOfASuccessfulTask(t *testing.T) {
 		}
 
 		sweep(1000)
-		if state, l := must(ReadState(ctx, f.s, testTask)), must(List(ctx, f.s, testTask)); string(state.Value) != `"***"` || len(l.Entries) > 0 {
+		if state, l := must(ReadState(ctx, f.s, testTask)), must(List(ctx, f.s, testTask)); string(state.Value) != `"paid"` || len(l.Entries) > 0 {
 			f.Errorf("the state is %s, and the entries are %v", state.Value, l.Entries)
 		}
 		for range 2 {

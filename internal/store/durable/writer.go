@@ -1,7 +1,6 @@
 package durable
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -64,7 +63,7 @@ func (w *Writer) Load(ctx context.Context, s *coordinator.Session) ([]journal.En
 		return nil, err
 	}
 	l, err := List(ctx, s, w.id)
-	return l.Entries, err
+	return l.Entries, cmp.Or(err, journal.CheckUnmasked(l.Entries...))
 }
 
 // Open is like [Writer.Load], for a declared function. The entries are in the order of their last writes.
@@ -80,6 +79,9 @@ func (w *Writer) Open(ctx context.Context, s *coordinator.Session) (l journal.Li
 	}
 	if l, err = list(ctx, s, w.id, func(stat coordinator.Stat) int64 { return stat.Mzxid }); err != nil {
 		return l, err
+	}
+	if err := journal.CheckUnmasked(l.Entries...); err != nil {
+		return journal.Listing{}, err
 	}
 	l.Origin, l.Legacy, l.Cancelling = h.Origin, h.Legacy, isCancelling
 	if at := slices.IndexFunc(l.Entries, func(e journal.Entry) bool { return e.Key == journal.Input }); at >= 0 {
@@ -205,6 +207,9 @@ func (w *Writer) Apply(ctx context.Context, s *coordinator.Session, r journal.Re
 	case string(w.Mask.Bytes([]byte(names))) != names:
 		return reply, journal.Refusef("the name contains the value of a secret, and names are not private: choose another name")
 	}
+	if err := w.checkValue(&r); err != nil {
+		return reply, err
+	}
 	switch {
 	case r.Kind == journal.Publish:
 		reply.Entry, err = w.publish(ctx, s, r.Value)
@@ -222,6 +227,26 @@ func (w *Writer) Apply(ctx context.Context, s *coordinator.Session, r journal.Re
 		reply.Value, err = w.Blobs.GetValue(ctx, reply.Blob)
 	}
 	return reply, err
+}
+
+// checkValue refuses a value that contains one of the task's secrets. The other kinds of entries only copy what mw
+// stores anyway, such as a child's ID or its result.
+func (w *Writer) checkValue(r *journal.Request) error {
+	var subject string
+	switch r.Kind {
+	case journal.Step:
+		subject = "the step's result"
+	case journal.Publish:
+		subject = "the state"
+	case journal.Continue:
+		subject = "the next run's argument"
+	default:
+		return nil
+	}
+	if err := w.Mask.Check(subject, r.Value); err != nil {
+		return journal.Refusef("%v", err)
+	}
+	return nil
 }
 
 // announce stores the entry of a submit or a send without an outcome, unless the entry exists. A cancellation
@@ -248,13 +273,12 @@ func (w *Writer) announce(ctx context.Context, s *coordinator.Session, key journ
 
 // storeOutcome stores a result, a failure, a backoff or the end of a run, unless the entry has its outcome already.
 func (w *Writer) storeOutcome(ctx context.Context, s *coordinator.Session, r journal.Request) (reply journal.Reply, _ error) {
-	value := w.Mask.Bytes(r.Value)
-	content, err := newContent(ctx, w.Blobs, w.id, value)
+	content, err := newContent(ctx, w.Blobs, w.id, r.Value)
 	if err != nil {
 		return reply, err
 	}
 	next := record{Entry: journal.Entry{Key: r.Key, Content: content, Failure: w.maskFailure(r.Failure), Command: r.Command, Sent: r.Sent}}
-	next.Masked, next.Done = !bytes.Equal(value, r.Value), !r.Failed && !r.MaySuspend()
+	next.Done = !r.Failed && !r.MaySuspend()
 	next.Took = max(r.Took, 0)
 	if r.IsBackoff() {
 		next.Seconds, next.Declared = r.Seconds, true
@@ -278,7 +302,7 @@ func (w *Writer) storeOutcome(ctx context.Context, s *coordinator.Session, r jou
 		return w.put(ctx, s, r.Durable, &next.Entry, old.size, data)
 	})
 	if next.Blob != "" && next.Blob == content.Blob {
-		next.Value = value
+		next.Value = r.Value
 	}
 	reply.Entry = next.Entry
 	if r.MaySuspend() && !next.IsFinal() {

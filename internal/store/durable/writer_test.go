@@ -68,7 +68,7 @@ func (f *fixture) assign() *Writer {
 	f.create(path)
 	stat, _, err := f.s.Exists(f.Context(), path)
 	a := attemptOf(testTask, new(task.Spec), must(stat, err).Czxid)
-	a.Mask = secret.NewMasker([]string{"hunter2-hunter2"})
+	a.Mask = secret.NewTaskMasker(map[string]string{"PW": "hunter2-hunter2"})
 	return NewWriter(a, isFirst)
 }
 
@@ -145,12 +145,52 @@ func TestFirstAttemptFindsAJournalThatExists(t *testing.T) {
 	})
 }
 
+func TestValuesWithSecrets(t *testing.T) {
+	const value = `"is hunter2-hunter2"`
+	for key, isRefused := range map[journal.Key]bool{
+		{Kind: journal.Step, Name: "a", N: 1}: true,
+		journal.StateKey:                      true,
+		journal.NextRun:                       true,
+		{Kind: journal.Result, Name: "task-0000000007", N: 1}: false,
+	} {
+		withTask(t, func(f *fixture) {
+			w := f.assign()
+			must(w.Open(f.Context(), f.s))
+			reply, err := w.Apply(f.Context(), f.s, journal.Request{Key: key, Value: []byte(value), Durable: true})
+			if !isRefused {
+				if err != nil || string(reply.Value) != value {
+					f.Errorf("%s: got %s, %v, want the unchanged value", key, reply.Value, err)
+				}
+				return
+			}
+			if !errors.Is(err, journal.ErrRefused) || !strings.Contains(err.Error(), "$PW") {
+				f.Errorf("%s: got %v, want a refusal that names $PW", key, err)
+			}
+			if _, exists, _ := f.s.Exists(f.Context(), journal.EntryPath(testTask, key)); exists {
+				f.Errorf("%s was stored", key)
+			}
+		})
+	}
+}
+
+func TestJournalWithAMaskedValueIsNotReplayed(t *testing.T) {
+	withTask(t, func(f *fixture) {
+		e := f.step(f.assign(), 1, "***_orders", nil).Entry
+		must(f.assign().Load(f.Context(), f.s))
+		e.Masked = true
+		must(f.s.Set(f.Context(), journal.EntryPath(testTask, e.Key), encode(record{Entry: e}), coordinator.AnyVersion))
+		_, undeclared := f.assign().Load(f.Context(), f.s)
+		_, declared := f.assign().Open(f.Context(), f.s)
+		if !errors.Is(undeclared, journal.ErrRefused) || !errors.Is(declared, journal.ErrRefused) {
+			f.Errorf("got %v and %v, want refusals", undeclared, declared)
+		}
+	})
+}
+
 func TestValuesAndLimits(t *testing.T) {
 	withTask(t, func(f *fixture) {
 		w, largest := f.assign(), strings.Repeat("\x01", task.MaxResult)
-		if r := f.step(w, 1, "is hunter2-hunter2", nil); !r.Masked || string(r.Value) != "is "+secret.MaskReplacement {
-			f.Errorf("the secret is not masked: %+v", r)
-		}
+		f.step(w, 1, "small", nil)
 		f.step(w, 2, largest+"x", journal.ErrRefused)
 		w.Blobs = noBlobs{coordinator.ErrTryLater}
 		f.step(w, 2, largest+"x", coordinator.ErrTryLater)

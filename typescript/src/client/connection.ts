@@ -2,6 +2,7 @@ import { PermanentError, TaskError } from "../errors.js";
 import type * as wire from "../generated/wire.js";
 import type { Transport } from "../http/transport.js";
 import { textOf } from "../values/json.js";
+import { storedMasked } from "../values/masking.js";
 import { OutcomeWatcher } from "./outcome_watcher.js";
 import { SubmitBatcher } from "./submit_batcher.js";
 import { latestRun, resolveRef } from "./task_ids.js";
@@ -44,6 +45,7 @@ export class Connection {
       const text = cause.startsWith(id) ? cause : `${id} ended as ${state}${cause && ": "}${cause}`;
       throw new TaskError(text, id, state);
     }
+    if (last?.result_masked) throw new TaskError(storedMasked(`the result of ${id}`), id, state);
     const inline = textOf(last?.result);
     if ((last?.result_bytes ?? 0) <= Buffer.byteLength(inline)) return inline;
     return this.transport.text({ method: "GET", path: `${taskPath(id)}/result`, signal });

@@ -1,5 +1,6 @@
 import { createHash } from "node:crypto";
 import type * as wire from "../generated/wire.js";
+import { storedMasked } from "../values/masking.js";
 import type { Attempt } from "../worker/attempt.js";
 import type { JournalRoute } from "../worker/journal_queue.js";
 
@@ -46,7 +47,9 @@ export class Journal {
   /** Loads the journal, which fences the task's earlier attempts. */
   static async load(attempt: Attempt): Promise<Journal> {
     const request: wire.JournalRequest = { job: attempt.job.id, durable: true };
-    return new Journal(attempt, await post(attempt, "journal", request));
+    const listing = await post<wire.JournalListing>(attempt, "journal", request);
+    listing.entries?.forEach(checkUnmasked);
+    return new Journal(attempt, listing);
   }
 
   /** Whether the function has made the call of the last loaded entry. */
@@ -89,6 +92,7 @@ export class Journal {
     const written = this.#lastWrite.then(send, send);
     this.#lastWrite = written;
     const reply = await written;
+    checkUnmasked(reply);
     if (fields.failed) this.#failures++;
     if (reply.done && key.kind !== "state" && !this.#entries.get(textOfKey(key))?.entry.done) this.hasProgressed = true;
     return reply;
@@ -117,6 +121,11 @@ export class Journal {
     this.#heldState = undefined;
     if (state !== undefined) await this.publish(state);
   }
+}
+
+/** A master of 1.6.0 masks a secret in a value, instead of refusing the value. */
+function checkUnmasked({ masked, kind, name }: wire.JournalEntry): void {
+  if (masked) throw new Error(storedMasked(`the value of the ${kind} "${name}"`));
 }
 
 function textOfKey({ kind, name, n = 1 }: Key): string {

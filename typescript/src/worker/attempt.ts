@@ -9,6 +9,7 @@ import type { Transport } from "../http/transport.js";
 import type { Task } from "../task_definition.js";
 import { after, formatSeconds, now } from "../values/durations.js";
 import { encode } from "../values/json.js";
+import { checkForSecrets } from "../values/masking.js";
 import { validate } from "../values/schema.js";
 import { chainOf, summarize } from "../values/thrown.js";
 import { labelOf, logAttempt } from "./attempt_log.js";
@@ -217,7 +218,9 @@ export class Attempt implements EnclosingJob {
       isInHandler = true;
       const value = await task.handler(args, job);
       isInHandler = false;
-      return { outcome: "done", result: encodeResult(value) };
+      const result = encodeResult(value);
+      checkForSecrets(result, this.job.secrets ?? {});
+      return { outcome: "done", result };
     } catch (error) {
       return this.#endingAfter(error, !isInHandler);
     }

@@ -1,5 +1,7 @@
+import { PermanentError } from "../errors.js";
 import type * as wire from "../generated/wire.js";
 import { decode } from "../values/json.js";
+import { storedMasked } from "../values/masking.js";
 
 const pythonTag = "$mwqueue"; // See "Python payloads" in docs/reference/remote-workers.md.
 
@@ -29,9 +31,7 @@ export class DependencyResults {
 
   #read(dependency: wire.DependencyResult): unknown {
     const { task, elements = [], without_result: gaps } = dependency;
-    if (dependency.result_masked) {
-      this.#warn("masked_input", `the result of its dependency ${task} has *** in place of the value of a secret`);
-    }
+    if (dependency.result_masked) throw new PermanentError(storedMasked(`the result of ${task}`));
     if (gaps) this.#warn("partial_input", `the results of ${task} omit the elements that failed or returned nothing: ${gaps}`);
     if (!dependency.array) return parse(dependency.result, task);
     return elements.map(({ index, result }) => parse(result, `${task}.${index}`));

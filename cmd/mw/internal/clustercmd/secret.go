@@ -33,7 +33,9 @@ func SecretCommand() *cli.Command {
 		UsageText: "mw secret [ls]\n   mw secret set [--file FILE] [--shared] NAME\n   mw secret rm [--shared] NAME",
 		Description: `A task that is submitted with --secret NAME gets the secret's value in the
 environment variable NAME. The task's spec holds only the name. Workers replace
-the value with *** in output, results, progress and errors, but not in files.
+the value with *** in output, progress and errors, but not in files. A result
+that contains the value fails the task. If a file or pipe receives masked
+stdout, mw exits with 125.
 
 A secret that you set with a token is private: only the tasks that you submit
 with a token can use it. Any other secret is shared: every task can use it.

@@ -16,6 +16,7 @@ import (
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/retries"
+	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -40,6 +41,8 @@ type ElementPrinter struct {
 	Tag        bool // prefix each line with the element's value
 	ShowValues bool // include the element's value in failure notices
 
+	StdoutIsData bool // a program or a file receives the elements' stdout, so masked stdout counts as incomplete
+
 	Attempt int // if not 0, the output of any other attempt is an error
 
 	Record   Recorder  // may be nil
@@ -51,6 +54,9 @@ type ElementPrinter struct {
 	Files    int           // number of files that the printed elements have left
 	NotFound bool          // a printed element has failed with the exit code for a missing program
 	warned   bool          // an unreachable worker has been reported
+
+	masked      int    // number of elements whose stdout is unusable because of masking
+	firstMasked string // the first of those elements
 
 	printed       int    // number of elements whose finished attempt was printed
 	otherAttempts int    // number of elements that have another attempt than Attempt
@@ -113,7 +119,7 @@ func (p *ElementPrinter) retryMissing(ctx context.Context) error {
 	return p.ReportMissing()
 }
 
-// ReportMissing prints the number of lost or incomplete outputs, and returns [ErrIncomplete] if
+// ReportMissing prints the number of lost, incomplete or masked outputs, and returns [ErrIncomplete] if
 // there are any.
 func (p *ElementPrinter) ReportMissing() error {
 	n := ops.Count(p.missing)
@@ -123,11 +129,16 @@ func (p *ElementPrinter) ReportMissing() error {
 	if p.partial > 0 {
 		console.Notef("the output of %d elements is incomplete", p.partial)
 	}
+	if p.masked == 1 {
+		noteMaskedStdout(p.firstMasked)
+	} else if p.masked > 1 {
+		noteMaskedStdout(fmt.Sprintf("%s and %d more", p.firstMasked, p.masked-1))
+	}
 	if p.otherAttempts > 0 {
 		console.Notef("attempt %d is not available for %d of the elements, because mw keeps only an element's last attempt: %s",
 			p.Attempt, p.otherAttempts, p.firstOther)
 	}
-	if n+p.partial+p.otherAttempts > 0 {
+	if n+p.partial+p.masked+p.otherAttempts > 0 {
 		return ErrIncomplete
 	}
 	return nil
@@ -191,9 +202,9 @@ type writeError struct{ error }
 
 func (p *ElementPrinter) recordOne(ctx context.Context, e ops.ElementOutput, stdout, stderr io.Reader) error {
 	err := p.Record(e, func(copyOut, copyErr io.Writer) (bool, error) {
-		partial, out, errs := p.partial, &errorRecorder{w: copyOut}, &errorRecorder{w: copyErr}
+		unusable, out, errs := p.partial+p.masked, &errorRecorder{w: copyOut}, &errorRecorder{w: copyErr}
 		err := p.printOne(ctx, e, io.TeeReader(stdout, out), io.TeeReader(stderr, errs))
-		return p.partial == partial, cmp.Or(err, out.err, errs.err)
+		return p.partial+p.masked == unusable, cmp.Or(err, out.err, errs.err)
 	})
 	if _, isLocal := errors.AsType[*writeError](err); err != nil && !isLocal {
 		return &writeError{err}
@@ -248,6 +259,9 @@ func (p *ElementPrinter) printOne(ctx context.Context, e ops.ElementOutput, stdo
 	p.NotFound = p.NotFound || e.Failed && e.Exit == cmdline.ExitNotFound
 	if !isWhole {
 		p.partial++
+	}
+	if p.StdoutIsData && warning.Has(e.Attempt, warning.MaskedStdout) {
+		p.masked, p.firstMasked = p.masked+1, cmp.Or(p.firstMasked, p.Elements.ElementName(e.Position))
 	}
 	if e.Warning != "" { // saves formatting the name of every element
 		NoteWarnings(p.Elements.ElementName(e.Position), e.Attempt)

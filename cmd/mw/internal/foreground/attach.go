@@ -21,6 +21,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/warning"
+	"github.com/mwqueue/mw/internal/records/secret"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -136,14 +137,14 @@ func waitAndPrint(ctx context.Context, stop *Canceller, follow bool, stdout, std
 				}
 			},
 		})
-		return r, ReportPartial(err)
+		return r, cmp.Or(ReportPartial(err), CheckPrintedStdout(ref.ID, r.Last))
 	}
 	r, err := client.Wait(ctx, ref)
 	if hide(); err != nil {
 		return r, err
 	}
 	stop.NoteDeaths(ctx, r) // A death comes before the output of the next attempt.
-	return r, ReportPartial(readOutputs(ctx, client, ref, r, stdout, stderr))
+	return r, cmp.Or(ReportPartial(readOutputs(ctx, client, ref, r, stdout, stderr)), CheckPrintedStdout(ref.ID, r.Last))
 }
 
 // readOutputs writes the output of a finished task. The caller passes the error to [ReportPartial].
@@ -158,8 +159,8 @@ func WarnUnreachable(worker string, err *submit.UnreachableError) {
 	console.Notef("cannot reach %s at %s (%s), so the output will be printed when the task finishes; %s", worker, err.Addr, cmdline.ErrorText(err.Err), cmdline.ListenHint)
 }
 
-// ErrIncomplete means that part of a task's output is permanently lost. The details have already
-// been printed.
+// ErrIncomplete means that part of a task's output is permanently lost or was changed by masking. The details
+// have already been printed.
 var ErrIncomplete = cmdline.Exit(cmdline.ExitFailed)
 
 // ReportPartial prints a notice for each [submit.PartialError] in err. If err consists only of such
@@ -200,24 +201,29 @@ func ReportPartial(err error) error {
 func AttachHandler(ctx context.Context, signals chan os.Signal, stop *Canceller, follow bool) error {
 	return AttachWith(ctx, signals, stop, follow, func(ctx context.Context, stdout, stderr io.Writer) (submit.Result, error) {
 		r, err := waitAndPrint(ctx, stop, follow, stdout, stderr)
-		if err == nil && r.Last.Artifacts.Result != "" && r.Last.ResultBytes > 0 {
-			r.Last.Result, err = stop.Client.ResultValue(ctx, r.ID)
-			r.Last.ResultBytes = 0
-		}
 		if err == nil {
-			err = printResult(r, stdout)
+			err = printResult(ctx, stop.Client, r, stdout)
 		}
 		return r, err
 	})
 }
 
 // printResult prints a handler's result if the handler wrote nothing to stdout.
-func printResult(r submit.Result, stdout io.Writer) (err error) {
-	if r.Last.StdoutBytes == 0 && r.Last.ResultBytes > 0 {
+func printResult(ctx context.Context, client ops.Queue, r submit.Result, stdout io.Writer) (err error) {
+	result := []byte(r.Last.Result)
+	switch {
+	case r.Last.StdoutBytes > 0:
+		return nil
+	case r.Last.ResultMasked:
+		console.Notef("%v", secret.MaskedError("the result of "+r.ID))
+		return ErrIncomplete
+	case r.Last.ResultBytes > 0 && r.Last.Artifacts.Result == "":
 		console.Notef("the result of %s had %d bytes, and the history keeps only short results", r.ID, r.Last.ResultBytes)
 		return ErrIncomplete
+	case r.Last.ResultBytes > 0:
+		result, err = client.ResultValue(ctx, r.ID)
 	}
-	if result := r.Last.Result; r.Last.StdoutBytes == 0 && len(result) > 0 {
+	if err == nil && len(result) > 0 {
 		_, err = fmt.Fprintf(stdout, "%s\n", bytes.TrimSuffix(result, []byte("\n")))
 	}
 	return err

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
@@ -58,6 +59,9 @@ func noteWritten(files int, dir string) {
 	console.Notef("%s written to %s", view.FileCountText(files), dir)
 }
 
+var errSkippedLinks = fmt.Errorf("%w: symbolic links that point outside the directory were skipped; "+
+	"let the task copy their targets, or select the files to keep with --outputs PATTERN", submit.ErrFilesIncomplete)
+
 // saveFiles is like [SaveFiles], but returns the number of written files instead of printing it.
 func saveFiles(ctx context.Context, files FileSource, dir string, overwrite bool) (n int, _ error) {
 	bar := console.ShowTransfer("downloading")
@@ -85,12 +89,14 @@ func saveFiles(ctx context.Context, files FileSource, dir string, overwrite bool
 			return each(f, &blob.CountingReader{Context: ctx, Reader: content, Count: bar.Add})
 		})
 	}
+	var skipped error
 	err := output.SaveFiles(dir, overwrite, list, read, func(f submit.File, why error) {
 		if why != nil {
 			console.Notef("skipped %s: %v: %s", f.Path, why, f.Link)
+			skipped = errSkippedLinks
 			return
 		}
 		n++
 	})
-	return n, cmp.Or(err, listErr)
+	return n, cmp.Or(err, listErr, skipped)
 }

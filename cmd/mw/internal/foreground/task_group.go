@@ -62,6 +62,7 @@ type Group struct {
 	// The fields below are owned by the task that is currently printing.
 	code           int  // exit code so far
 	skipped        bool // a task was skipped because of a dependency
+	incomplete     bool // an output was missing or masked
 	hinted         bool // the --here hint has been printed
 	stdout, stderr *console.PipeWriter
 }
@@ -130,10 +131,11 @@ func (c *Group) Attach(ctx context.Context, ref ops.Ref, spec task.Spec, label s
 		}
 		<-turn
 		noteOwnWarning(r)
+		if errors.Is(err, ErrIncomplete) { // The task may also have failed.
+			c.incomplete, err = true, nil
+		}
 		switch {
 		case ctx.Err() != nil:
-		case errors.Is(err, ErrIncomplete):
-			c.code = max(c.code, cmdline.ExitCode(err))
 		case err != nil:
 			console.Notef("%s", cmdline.ErrorText(err))
 			c.code = max(c.code, cmdline.ExitCode(err))
@@ -186,14 +188,15 @@ func (c *Group) print(ctx context.Context, ref ops.Ref, r submit.Result, turn <-
 		var err error
 		if spec.Array != nil || len(r.Last.Elements) > 0 { // a fan-out becomes an array after it is submitted
 			p := ElementPrinter{Client: c.client, Elements: ops.Selection{Ref: ref}, Stdout: stdout, Stderr: stderr, Ordered: true, Tag: c.Tag}
+			p.StdoutIsData = IsStdoutData()
 			_, err = p.Follow(ctx)
 		} else if err = readOutputs(ctx, c.client, ref, r, stdout, stderr); err == nil && spec.Handler != "" {
-			err = printResult(r, stdout)
+			err = printResult(ctx, c.client, r, stdout)
 		}
 		if unwritten := early.release(); unwritten != nil {
 			return unwritten
 		}
-		return ReportPartial(err)
+		return cmp.Or(ReportPartial(err), CheckPrintedStdout(ref.ID, r.Last))
 	})
 	if c.FetchDir == "" {
 		noteFiles(r)
@@ -240,7 +243,7 @@ func (c *Group) Wait(ctx context.Context) int {
 		}
 	}
 	sig, ok := errors.AsType[interrupt.Signal](context.Cause(ctx))
-	if !ok && c.skipped {
+	if !ok && (c.skipped || c.incomplete) {
 		return cmp.Or(c.code, cmdline.ExitFailed)
 	}
 	if !ok {

@@ -160,6 +160,7 @@ func joinOther(c *cli.Context, client ops.Queue, signals chan os.Signal, ref ops
 // The spec only selects a hint, and may be empty.
 func attachArray(c *cli.Context, client ops.Queue, signals chan os.Signal, a ops.Selection, spec task.Spec, joined bool, recorder *jobRecorder) error {
 	p := &foreground.ElementPrinter{Client: client, Elements: a, Ordered: c.Bool("ordered"), Tag: c.Bool("tag"), ShowValues: len(a.Shape.Values) > 0}
+	p.StdoutIsData = foreground.IsStdoutData() || recorder != nil && recorder.results != ""
 	began := time.Now()
 	canceller := &foreground.Canceller{Client: client, FetchDir: c.String("fetch"), Task: a.Ref, Joined: joined}
 	if recorder != nil {

@@ -122,6 +122,7 @@ func (e elementSelection) printer(c *cli.Context, out *logOutput) *foreground.El
 	return &foreground.ElementPrinter{
 		Client: e.client, Elements: e.Selection, Named: foreground.MaxNamed + 1,
 		Tag: c.Bool("tag"), Attempt: c.Int("attempt"), Stdout: &out.stdout, Stderr: &out.stderr,
+		StdoutIsData: out.printsStdout() && foreground.IsStdoutData(),
 	}
 }
 

@@ -34,6 +34,9 @@ mw files lists these files. With -C, it downloads them into DIR and preserves
 their permissions, modification times and links. It never writes outside DIR. If
 any of the files already exists, nothing is written unless you pass --overwrite.
 
+The files of an unsuccessful attempt may be incomplete. mw files downloads them
+and exits with 1, unless you select them with --attempt or by state (42.failed).
+
 Examples:
    mw files 42
    mw files 42 -C .
@@ -92,19 +95,29 @@ Examples:
 			if err != nil {
 				return err
 			}
-			if !c.IsSet("attempt") && r.Attempts < t.Attempts {
-				outcome := string(r.Last.Outcome)
-				if r.Last.Awaits != "" {
-					outcome = ops.StateSuspended
-				}
-				console.Notef("%s: these are the files of attempt %d of %d (%s)", t.ID, r.Attempts, t.Attempts, outcome)
-			}
-			if r.Last.Outcome != task.OutcomeDone && c.IsSet("directory") {
-				console.Notef("warning: the attempt did not succeed, so its files may be incomplete")
-			}
-			return showFiles(c, foreground.TaskFiles(c.Context, client, r))
+			return cmp.Or(showFiles(c, foreground.TaskFiles(c.Context, client, r)), checkChosenAttempt(c, t, r))
 		},
 	}
+}
+
+// checkChosenAttempt returns an error if the files of the attempt r may be mistaken for those of a success.
+func checkChosenAttempt(c *cli.Context, t ops.Details, r submit.Result) error {
+	outcome := string(r.Last.Outcome)
+	if r.Last.Awaits != "" {
+		outcome = ops.StateSuspended
+	}
+	var err error
+	switch {
+	case c.IsSet("attempt"):
+		return nil
+	case r.Attempts < t.Attempts:
+		err = fmt.Errorf("%s: these are the files of attempt %d of %d (%s)", t.ID, r.Attempts, t.Attempts, outcome)
+	case r.Last.Outcome != task.OutcomeDone && c.IsSet("directory"):
+		err = fmt.Errorf("%s: the attempt did not succeed (%s), so its files may be incomplete", t.ID, outcome)
+	default:
+		return nil
+	}
+	return &cmdline.Failure{Err: err, Code: 1, Hint: fmt.Sprintf("to accept these files, pass --attempt %d", r.Attempts)}
 }
 
 // files lists or downloads the files of the selected elements.
@@ -123,37 +136,65 @@ func (e elementSelection) files(c *cli.Context) error {
 			merged = o.Elements
 		}
 	}
-	if err := e.noteUnsuccessful(c, merged); err != nil {
-		return err
-	}
-	return showFiles(c, foreground.ElementFiles(c.Context, e.client, e.Selection, how))
-}
-
-// noteUnsuccessful prints why files may be missing or incomplete, unless all selected elements have succeeded. The
-// merged spans, if there are any, hold the elements' states after later runs.
-func (e elementSelection) noteUnsuccessful(c *cli.Context, merged []retries.Span) error {
-	counts, err := e.client.ElementCounts(c.Context, e.Selection)
+	// The states are read first, because an element may finish during the download.
+	shortfall, err := e.findShortfall(c, merged)
 	if err != nil {
 		return err
 	}
-	done := retries.Ranges(merged, func(s retries.Span) bool { return s.Status == task.StatusDone })
-	if len(merged) > 0 {
-		counts = retries.Outcome{Elements: merged}.Counts()
-	} else if counts.Done < counts.All() {
-		which, _ := array.ParseSelection(e.ID.Short() + ".done") // The syntax is valid.
-		s, _ := e.client.Select(c.Context, e.ID, which)          // After an error, the notices are printed.
-		done = s.Ranges
+	if err := showFiles(c, foreground.ElementFiles(c.Context, e.client, e.Selection, how)); err != nil || shortfall == nil {
+		return err
 	}
-	if ops.Count(retries.Intersect(e.Ranges, done)) == ops.Count(e.Ranges) {
-		return nil
+	return shortfall
+}
+
+// findShortfall returns the reason why the files of the selected elements may be missing or incomplete, or nil. The
+// merged spans, if there are any, hold the elements' states after later runs.
+func (e elementSelection) findShortfall(c *cli.Context, merged []retries.Span) (*cmdline.Failure, error) {
+	unfinished, err := e.countInState(c, merged, submit.StateWaiting, "")
+	if err != nil {
+		return nil, err
 	}
-	if counts.Left > 0 {
-		console.Notef("%s has not finished; only finished elements have files", e.ID)
+	if unfinished > 0 {
+		return &cmdline.Failure{
+			Err: fmt.Errorf("%s has not finished; only finished elements have files", e.ID), Code: cmdline.ExitFailed,
+			Hint: fmt.Sprintf("to accept the files so far, select %s.done", e.ID.Short()),
+		}, nil
 	}
-	if counts.Done+counts.Left < counts.All() && c.IsSet("directory") {
-		console.Notef("warning: some elements did not succeed, so their files may be incomplete")
+	if !c.IsSet("directory") || selectsByState(c.Args().First()) {
+		return nil, nil
 	}
-	return nil
+	done, err := e.countInState(c, merged, string(task.StatusDone), task.StatusDone)
+	if err != nil || done == ops.Count(e.Ranges) {
+		return nil, err
+	}
+	return &cmdline.Failure{
+		Err: errors.New("some elements did not succeed, so their files may be missing or incomplete"), Code: 1,
+		Hint: fmt.Sprintf("select the elements by state, as in %s.done or %[1]s.failed", e.ID.Short()),
+	}, nil
+}
+
+// countInState returns the number of selected elements in a state, which has the given status in the merged spans.
+func (e elementSelection) countInState(c *cli.Context, merged []retries.Span, state string, status task.Status) (int, error) {
+	ranges := retries.Ranges(merged, func(s retries.Span) bool { return s.Status == status })
+	if len(merged) == 0 {
+		s, err := e.client.Select(c.Context, e.ID, array.Selection{Task: e.ID, State: state})
+		if err != nil && !errors.Is(err, ops.ErrNoElements) {
+			return 0, err
+		}
+		ranges = s.Ranges
+	}
+	return ops.Count(retries.Intersect(e.Ranges, ranges)), nil
+}
+
+// selectsByState reports whether an argument selects array elements only by their states, as in 42.done,failed.
+func selectsByState(arg string) bool {
+	of, parts, _ := strings.Cut(arg, ".")
+	for part := range strings.SplitSeq(parts, ",") {
+		if s, err := array.ParseSelection(of + "." + part); err != nil || s.State == "" {
+			return false
+		}
+	}
+	return true
 }
 
 // showFiles downloads the files if -C is given, and otherwise lists them.

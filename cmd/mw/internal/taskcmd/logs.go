@@ -42,6 +42,7 @@ last attempt is kept, so --attempt exits 125 for any other attempt.
 Without a blob store, the output stays on the worker, which by default keeps up
 to 1 GiB for one day. The last 16 KiB are also stored with the task. If part of
 the output is no longer available, mw logs reports that on stderr and exits 125.
+It also exits 125 if a file or pipe receives stdout in which a secret is masked.
 
 With a filter, the outputs of all matching tasks are printed, oldest first. Each
 is preceded by the task's ID on stderr. A workflow's steps are printed likewise.
@@ -122,9 +123,7 @@ func showLogs(c *cli.Context, client ops.Queue, id task.ID, merge bool, out *log
 		return err
 	}
 	if c.IsSet("attempt") {
-		return out.copy(c.Context, func(ctx context.Context, stream submit.Stream, w io.Writer) error {
-			return client.AttemptOutput(ctx, id, c.Int("attempt"), stream, w)
-		})
+		return showAttempt(c.Context, client, id, c.Int("attempt"), out)
 	}
 	if c.Bool("tag") {
 		return cmdline.Usagef(c, "--tag applies only to job arrays, and %s is not an array", id)
@@ -137,10 +136,10 @@ func showLogs(c *cli.Context, client ops.Queue, id task.ID, merge bool, out *log
 		if c.Bool("follow") && r.Attempts > 1 {
 			out.noteGap(submit.OutputGap{First: 1, Last: r.Attempts - 1, Reason: "the task has finished, so only its last attempt is printed; see --attempt"})
 		}
-		noteMaskedStdout(r, out)
-		return out.copy(c.Context, func(ctx context.Context, stream submit.Stream, w io.Writer) error {
+		err := out.copy(c.Context, func(ctx context.Context, stream submit.Stream, w io.Writer) error {
 			return client.Output(ctx, ref, r, stream, w)
 		})
+		return cmp.Or(err, out.checkMasking(id, r.Last))
 	case !errors.Is(err, submit.ErrNotEnded):
 		return err
 	case !c.Bool("follow"):
@@ -151,8 +150,7 @@ func showLogs(c *cli.Context, client ops.Queue, id task.ID, merge bool, out *log
 			Stdout: stdout, Stderr: stderr, Unreachable: foreground.WarnUnreachable, Gap: out.noteGap,
 			Attempt: func(n int, worker string) { console.Notef("attempt %d of %s, on %s", n, id, worker) },
 		})
-		noteMaskedStdout(r, out)
-		return foreground.ReportPartial(err)
+		return cmp.Or(foreground.ReportPartial(err), out.checkMasking(id, r.Last))
 	}
 	if c.Bool("both") {
 		return console.WithMergedLineWriters(&out.stdout, &out.stderr, follow)
@@ -160,17 +158,29 @@ func showLogs(c *cli.Context, client ops.Queue, id task.ID, merge bool, out *log
 	return follow(&out.stdout, &out.stderr)
 }
 
-// noteMaskedStdout prints a warning if stdout is selected and masking has changed it.
-func noteMaskedStdout(r submit.Result, out *logOutput) {
-	if out.stdout.w != io.Discard && warning.Has(r.Last, warning.MaskedStdout) {
-		console.Notef("warning: %s: %s", r.ID, attempts.MaskedStdoutWarning)
+// showAttempt prints the output of the attempt with the given number.
+func showAttempt(ctx context.Context, client ops.Queue, id task.ID, number int, out *logOutput) error {
+	err := out.copy(ctx, func(ctx context.Context, stream submit.Stream, w io.Writer) error {
+		return client.AttemptOutput(ctx, id, number, stream, w)
+	})
+	if err != nil || !out.printsStdout() {
+		return err
 	}
+	t, err := client.Describe(ctx, id, ops.Lookups{})
+	for _, run := range t.Runs {
+		if run.Number == number {
+			return out.checkMasking(id, run.Attempt)
+		}
+	}
+	return err
 }
 
 // showLatestAttempt prints the output of the running attempt. If no attempt is running, it prints the
 // output of the last finished attempt: the task is backing off before a retry, or has just finished.
 func showLatestAttempt(ctx context.Context, client ops.Queue, id task.ID, out *logOutput) error {
+	var finished task.Attempt
 	latest := ops.LatestOutput{Queue: client, ID: id, OnFallback: func(t ops.Task, last ops.Run) {
+		finished = last.Attempt
 		if t.Ended.IsZero() {
 			console.Notef("%s has not finished; showing the output of attempt %d", id, last.Number)
 		}
@@ -185,11 +195,25 @@ func showLatestAttempt(ctx context.Context, client ops.Queue, id task.ID, out *l
 	if err == nil && !started {
 		console.Notef("%s has not started", id)
 	}
-	return err
+	return cmp.Or(err, out.checkMasking(id, finished))
 }
 
 // A logOutput receives a task's two output streams.
 type logOutput struct{ stdout, stderr logStream }
+
+func (o *logOutput) printsStdout() bool { return o.stdout.w != io.Discard }
+
+// checkMasking reports that masking has changed the printed stdout of an attempt. That is an error unless a terminal
+// has received the output.
+func (o *logOutput) checkMasking(id task.ID, a task.Attempt) error {
+	if !o.printsStdout() {
+		return nil
+	}
+	if warning.Has(a, warning.MaskedStdout) && !foreground.IsStdoutData() {
+		console.Notef("warning: %s: %s", id, attempts.MaskedStdoutWarning)
+	}
+	return foreground.CheckPrintedStdout(id, a)
+}
 
 // noteGap prints a notice if the gap affects a selected stream.
 func (o *logOutput) noteGap(gap submit.OutputGap) {

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
 	"github.com/mwqueue/mw/internal/ops"
@@ -20,11 +22,15 @@ func mergesRuns(c *cli.Context) bool {
 
 // widenRetry handles an array that may retry only some elements of an earlier array. If merge is true,
 // it returns the earlier array, whose merged results include the retry. Otherwise, or if the runs
-// cannot be merged, it prints a notice and returns s.
+// cannot be merged, it prints a notice and returns s. It fails if the arguments stand for all runs, and one is gone.
 func widenRetry(c *cli.Context, client ops.Queue, s ops.Selection, merge bool) (ops.Selection, error) {
 	whole, gone, err := ops.WholeArray(c.Context, client, s)
 	if err != nil {
 		return s, err
+	}
+	if gone != "" && (merge || countsRetries(c, 0)) {
+		err := fmt.Errorf("%s retries only some elements of %s, whose elements are no longer stored", whole.ID, gone)
+		return s, cmdline.WithHint(err, `"mw %s %s" reads only the elements of that retry`, c.Command.Name, whole.ID.Short())
 	}
 	if gone != "" {
 		console.Notef("%s may hold only some elements: it retries %s, whose elements are no longer stored", whole.ID, gone)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/csv"
 	"errors"
+	"fmt"
 	"iter"
 	"slices"
 	"strings"
@@ -14,7 +15,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/store/attempts"
+	"github.com/mwqueue/mw/internal/records/secret"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
@@ -31,7 +32,8 @@ func ResultsCommand() *cli.Command {
 			"   mw results [flags] --state STATE | --name NAME | --queue NAME | --all",
 		Description: `Prints, unchanged, the data that the task's last attempt wrote to the file
 $MW_RESULT. Dependent tasks ("mw submit --after") can read the same data in the
-directory $MW_AFTER. The exit code is 1 if the task has not finished.
+directory $MW_AFTER. The exit code is 1 if the task has not finished, or if it
+did not succeed and you have not selected it with --state.
 On a terminal, control characters are escaped. "mw result" is an alias.
 
 For a job array ("mw each" or "mw submit --array"), it prints a table with one
@@ -103,30 +105,30 @@ func showResults(c *cli.Context, client ops.Queue, id task.ID, format string) er
 	if c.String("output") != "" {
 		return cmdline.Usagef(c, "%s is not a job array, so its result is printed unchanged; omit --output", id)
 	}
+	return showResult(c, client, id)
+}
+
+// showResult prints the result of a single task.
+func showResult(c *cli.Context, client ops.Queue, id task.ID) error {
 	result, err := client.ResultValue(c.Context, id)
 	if errors.Is(err, submit.ErrNotEnded) || errors.Is(err, ops.ErrElementsGone) {
 		return &cmdline.Failure{Err: err, Code: 1}
 	}
-	if err == nil {
-		_, err = c.App.Writer.Write(result)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		err = warnAboutResult(c.Context, client, id)
+	r, err := client.Result(c.Context, ops.Ref{ID: id})
+	if err != nil {
+		return err
 	}
-	if err == nil && c.Bool("usage") {
+	if r.Last.ResultMasked { // A master of 1.6.0 sends such a result.
+		return secret.MaskedError("the result of " + id)
+	}
+	if _, err = c.App.Writer.Write(result); err == nil && c.Bool("usage") {
 		err = noteUsage(c.Context, client, id)
 	}
-	return err
-}
-
-// warnAboutResult prints a warning if masking has changed a task's result, or if the task did not succeed.
-func warnAboutResult(ctx context.Context, client ops.Queue, id task.ID) error {
-	r, err := client.Result(ctx, ops.Ref{ID: id})
-	if err == nil && r.Status != task.StatusDone {
-		console.Notef("warning: %s ended as %s, so its result may be empty or incomplete", id, r.Status)
-	}
-	if err == nil && r.Last.ResultMasked {
-		console.Notef("warning: %s: %s", id, attempts.MaskedResultWarning)
+	if err == nil && r.Status != task.StatusDone && !c.IsSet("state") {
+		err = &cmdline.Failure{Err: fmt.Errorf("%s ended as %s, so its result may be empty or incomplete", id, r.Status), Code: 1}
 	}
 	return err
 }
@@ -143,8 +145,7 @@ func noteUsage(ctx context.Context, client ops.Queue, id task.ID) error {
 // resultFormats lists the output formats of "mw results" for array elements.
 var resultFormats = []string{"table", "csv", "tsv", "json", "jsonl", "id"}
 
-// maxTableRows limits the number of elements in table output. A table is buffered in memory to
-// compute its column widths.
+// maxTableRows limits the number of elements in a table on a terminal.
 const maxTableRows = 1000
 
 // results prints one row per selected element.
@@ -173,17 +174,20 @@ func (e elementSelection) results(c *cli.Context, format string) error {
 	if r.unknown > 0 {
 		console.Notef("the exit code, duration and worker of %d elements are unknown: no reachable worker has their records", r.unknown)
 	}
-	if omission := r.layout.Omission(); omission != "" {
+	omission := r.layout.Omission()
+	if omission != "" {
 		console.Notef("%s", omission)
 	}
-	r.noteMasked()
+	if r.masked > 0 {
+		console.Notef("%v; masked results: %d", secret.MaskedError("the result of "+r.firstMasked), r.masked)
+	}
 	if r.missing > 0 {
 		console.Notef("the result of %s is missing: the server does not store it, and no reachable worker has it; missing results: %d", r.firstMissing, r.missing)
 	}
 	if r.unreachable != nil {
 		console.Notef("%s", cmdline.ErrorText(r.unreachable))
 	}
-	if r.unreachable != nil || r.missing > 0 {
+	if r.unreachable != nil || r.missing+r.masked > 0 || omission != "" && foreground.IsStdoutData() {
 		return foreground.ErrIncomplete
 	}
 	return nil
@@ -200,15 +204,8 @@ type rowReader struct {
 	missing      int    // number of elements whose result is not available
 	firstMissing string // the first of those elements
 
-	masked      int // number of elements whose result was changed by masking
+	masked      int // number of elements whose result was stored with a masked secret
 	firstMasked string
-}
-
-// noteMasked prints a warning if any row had a masked result.
-func (r *rowReader) noteMasked() {
-	if r.masked > 0 {
-		console.Notef("warning: %s: %s; masked results: %d", r.firstMasked, attempts.MaskedResultWarning, r.masked)
-	}
 }
 
 // errStopIteration aborts the read when the consumer of the rows stops early.
@@ -222,11 +219,10 @@ func (r *rowReader) all(ctx context.Context) iter.Seq2[ops.ElementResult, error]
 			if row.RecordMissing() {
 				r.unknown++
 			}
-			if row.ResultMissing {
-				r.missing, r.firstMissing = r.missing+1, cmp.Or(r.firstMissing, row.ID)
-			}
 			if row.ResultMasked {
 				r.masked, r.firstMasked = r.masked+1, cmp.Or(r.firstMasked, row.ID)
+			} else if row.ResultMissing {
+				r.missing, r.firstMissing = r.missing+1, cmp.Or(r.firstMissing, row.ID)
 			}
 			if stopped = !yield(row, nil); stopped {
 				return errStopIteration
@@ -278,10 +274,12 @@ func writeCells(w *csv.Writer, rows iter.Seq2[[]string, error]) error {
 	return w.Error()
 }
 
-// table prints up to maxTableRows rows as a table.
+// table prints the rows as a table. A terminal gets at most maxTableRows rows.
 func (r *rowReader) table(c *cli.Context) error {
 	all := ops.Count(r.Ranges)
-	r.Selection = r.Head(maxTableRows)
+	if !foreground.IsStdoutData() {
+		r.Selection = r.Head(maxTableRows)
+	}
 	l := cmdline.Listing[[]string]{Cells: func(cells []string) []string { return cells }, Truncate: true}
 	for cells, err := range r.cells(c.Context) {
 		switch {

@@ -8,6 +8,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/journal"
+	"github.com/mwqueue/mw/internal/records/secret"
 	"github.com/urfave/cli/v2"
 )
 
@@ -29,6 +30,9 @@ func showStepValue(c *cli.Context) error {
 		return err
 	}
 	e, err := ops.FindEntry(c.Context, client, id, c.String("step"))
+	if err == nil && e.Masked { // A master of 1.6.0 would send the value.
+		err = secret.MaskedError("the value of " + e.Label())
+	}
 	var value []byte
 	if err == nil {
 		value, err = client.JournalValue(c.Context, id, e.Key)
@@ -39,9 +43,6 @@ func showStepValue(c *cli.Context) error {
 	}
 	if err != nil {
 		return err
-	}
-	if e.Masked {
-		console.Notef("warning: %s: %s", id, journal.MaskedValueWarning)
 	}
 	_, err = c.App.Writer.Write(value)
 	return err

@@ -96,15 +96,12 @@ func waitAll(ctx context.Context, c *cli.Context, client ops.Queue, ids []task.I
 	g.SetLimit(maxWaits)
 	out := console.AboveStatusLine(c.App.Writer)
 	for i, id := range ids {
-		wait, withRetries := client.Wait, countsRetries(c, i)
-		if withRetries {
+		wait := client.Wait
+		if countsRetries(c, i) {
 			wait = client.WaitWithRetries
 		}
 		g.Go(func() error {
 			r, err := wait(ctx, ops.Ref{ID: id})
-			if err == nil && len(r.Last.Elements) > 0 {
-				noteMaskedElements(ctx, client, ops.Selection{Ref: ops.Ref{ID: id}}, withRetries)
-			}
 			if err == nil && r.Status == task.StatusDone && c.Bool("with-retries") && !hasFilters(c) {
 				_, _ = followLaterRuns(ctx, client, id) // Only its warning matters.
 			}
@@ -181,7 +178,6 @@ func (e elementSelection) wait(ctx context.Context, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	noteMaskedElements(ctx, e.client, e.Selection, false)
 	if t.Done < t.All {
 		return cmdline.Exit(1)
 	}

@@ -11,7 +11,8 @@ from typing import Any, Self, TypeVar, cast
 
 from .._base.errors import APIError, ResultError, TaskError
 from .._base.http import Document, within
-from .._base.warnings import warn, warn_masked
+from .._base.masking import stored_masked
+from .._base.warnings import warn
 from .._context.parent import lend_slot
 from .._remote.backend import Backend
 from .._replay.declared import children
@@ -162,10 +163,10 @@ class ArrayHandle(Handle[list[R]]):
         name = f"{self.id}.{row['element']}"
         if row["state"] != "done":
             return task_error(name, row["state"], row.get("record") or self._record(row))
+        if row.get("result_masked"):
+            raise ResultError(stored_masked(f"the result of {name}"))
         if row.get("result_missing"):
             raise ResultError(f"the result of {name} is not stored")
-        if row.get("result_masked"):
-            warn_masked(self.id)
         return self._decode_element(name, wire_bytes(row.get("result")))
 
     def _record(self, row: Document) -> Document:

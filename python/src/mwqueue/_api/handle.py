@@ -16,7 +16,7 @@ from urllib.parse import quote
 
 from .._base.errors import APIError, Error, NotFound, ResultError, TaskError, Unavailable
 from .._base.http import Abort, Backoff, Document, Interrupted, within
-from .._base.warnings import warn_masked
+from .._base.masking import stored_masked
 from .._context.helper_threads import to_thread
 from .._context.job import running_job
 from .._context.journal import check_name
@@ -210,14 +210,24 @@ class Handle(Generic[R]):
         if attempt is None:
             return b""
         if attempt.get("result_masked"):
-            warn_masked(self.id)
+            raise ResultError(stored_masked(f"the result of {self.id}"))
         data = wire_bytes(attempt.get("result"))
         if attempt.get("result_bytes", 0) <= len(data):
             return data
         try:
-            return self._backend.http.read("GET", f"/tasks/{self.id}/result")
+            return self._download_result()
         except APIError as error:
             raise ResultError(f"cannot read the result of {self.id}: {error}") from error
+
+    def _download_result(self) -> bytes:
+        path = f"/tasks/{self.id}/result"
+        try:
+            return self._backend.http.read("GET", path)
+        except APIError as error:
+            if error.code != "unsuccessful":
+                raise
+        # An executor's failed task has its exception as the result. Masters of 1.6.0 reject this parameter.
+        return self._backend.http.read("GET", f"{path}?partial=true")
 
     def exception(self, timeout: float | None = None) -> TaskError | None:
         """Wait for the task, and return the error that `result` would raise, or None."""

@@ -49,8 +49,3 @@ def warn(code: str, message: str) -> None:
     while frame.f_back and frame.f_globals.get("__name__", "").startswith("mwqueue."):
         frame, level = frame.f_back, level + 1
     warnings.warn(f"mwqueue: {message}", RuntimeWarning, stacklevel=level)
-
-
-def warn_masked(task_id: str) -> None:
-    """Warn that a stored result differs from the value that the task returned."""
-    warn("masked_input", f"the result of {task_id} contained the value of a secret, which was replaced with ***")

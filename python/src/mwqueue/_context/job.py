@@ -12,8 +12,10 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
+from .._base.errors import Permanent
 from .._base.http import Document
-from .._base.warnings import warn, warn_masked
+from .._base.masking import stored_masked
+from .._base.warnings import warn
 from .._values.codec import encode, wire_bytes
 from .._values.envelope import FAN_OUT, without_tags
 from .._values.released import without_envelope
@@ -109,7 +111,7 @@ class Job:
             self._dependencies = {key: d for d in self._job.get("after", ()) for key in (d.get("name"), d["task"])}
         if found := self._dependencies.get(name):
             if found.get("result_masked"):
-                warn_masked(found["task"])
+                raise Permanent(stored_masked(f"the result of {found['task']}"))
             return found
         raise KeyError(f"{name!r} is not a dependency of {self.task_id}")
 

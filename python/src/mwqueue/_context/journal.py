@@ -18,6 +18,7 @@ from typing import NamedTuple
 
 from .._base.errors import NotFound, Permanent, Stopped, Suspended
 from .._base.http import Document
+from .._base.masking import stored_masked
 from .._base.warnings import AttemptWarnings
 from .open_transactions import OpenTransactions
 from .output import Output
@@ -78,6 +79,7 @@ class Journal:
         self._loading: Future[Document] | None = None
         self._is_loaded = not job.get("replay")
         self._refusal: Permanent | None = None
+        self._rejection = ""  # why the journal has refused a request
         self._running_steps: set[Future[Document]] = set()
         self._unfinished_steps: set[Key] = set()
         self._progress: Document | None = None if job.get("replay") and "index" not in job else {}
@@ -206,10 +208,24 @@ class Journal:
     def accept(self, reply: Document) -> Document:
         """Return a reply, or raise its error."""
         if "refused" in reply:
-            raise self.refuse(reply["refused"])
+            raise self._reject(reply["refused"])
         if "stale" in reply:
             raise self.interrupt()
+        for entry in reply.get("entries") or (reply,):
+            if entry.get("masked"):  # by a master of 1.6.0
+                raise self._reject(stored_masked(f"the value of {entry['kind']} {entry['name']!r}"))
         return reply
+
+    def _reject(self, reason: str) -> Permanent:
+        self._rejection = self._rejection or reason
+        return self.refuse(reason)
+
+    def final_report(self) -> Document | None:
+        """Return the report that overrides the function's own ending, if there is one."""
+        if self._rejection and self.report and self.report["outcome"] == "snoozed":
+            # After the suspension, a rejected concurrent step would repeat its effect.
+            return {"outcome": "failed", "error": self.mask(self._rejection), "permanent": True}
+        return self.report
 
     def refuse(self, reason: str) -> Permanent:
         """Return an error that fails the task even if it is caught, so that no retry loop repeats a step's effect."""

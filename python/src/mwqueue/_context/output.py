@@ -71,6 +71,11 @@ class Output:
             text = text.replace(secret, "***")
         return text if text.isascii() else text.encode(errors="backslashreplace").decode()
 
+    def masks(self, name: str) -> bool:
+        """Report whether `texts` masks a secret in a stream."""
+        stream = self._streams.get(name)
+        return stream is not None and any(secret in stream.text() for secret in filter(None, self._secrets))
+
     def texts(self) -> dict[str, str]:
         """Return the streams for a report."""
         return {name: self.sanitize(stream.text()) for name, stream in list(self._streams.items())}

@@ -10,7 +10,6 @@ from typing import Any
 
 from .._base.errors import ResultError
 from .._base.http import Document
-from .._base.warnings import warn
 from .._context.journal import Journal
 from .._values.classes import annotations_of, declared_by
 from .._values.codec import decode, encode, wire_bytes
@@ -53,9 +52,6 @@ def encode_step(journal: Journal, name: str, value: object, hint: Any) -> str:
 
 def decode_step(entry: Document, hint: Any) -> Any:
     """Return a step's stored result. Unlike a task's result, it never falls back to its JSON form."""
-    if entry.get("masked"):
-        message = "the value of a secret was replaced with *** in a step's result; read secrets outside of steps"
-        warn("masked_step", message)
     try:
         value = json.loads(wire_bytes(entry.get("value")) or "null")
         if not is_tagged(value):

@@ -17,6 +17,7 @@ from .._base.errors import Cancelled, Permanent, Retry, Snooze, StopReason, stop
 from .._base.exception_groups import deciding_error, members, overruled_kind
 from .._base.http import Document
 from .._base.options import format_duration
+from .._base.masking import MASKED_STDOUT, secret_in_result
 from .._base.warnings import attempt_warnings, log
 from .._context.attempt_tasks import AttemptTasks
 from .._context.emitter import Emitter
@@ -221,17 +222,19 @@ class Attempt:
             raise Permanent(
                 f"the result has {len(result)} bytes, over the limit of 64 MiB; return its location instead"
             )
+        if problem := secret_in_result(result, self._job.secrets):
+            raise Permanent(problem)
         return result
 
     def _success(self, result: str) -> Document:
         if self._journal.is_cancelled and not self._journal.report:
             return self._report(outcome="cancelled")
-        return self._report(**self._journal.report or {"outcome": "done", "result": result})
+        return self._report(**self._journal.final_report() or {"outcome": "done", "result": result})
 
     def failure(self, error: BaseException) -> Document:
         """Return the report for an exception."""
-        if self._journal.report:
-            return self._report(**self._journal.report)
+        if report := self._journal.final_report():
+            return self._report(**report)
         if self._journal.is_cancelled and all(isinstance(each, Cancelled | Snooze) for each in members(error)):
             return self._report(outcome="cancelled")
         decider = deciding_error(error, self._handler.retry_on)
@@ -259,6 +262,8 @@ class Attempt:
 
     def _report(self, **fields: Any) -> Document:
         self._journal.is_closed = self._job._emitter.is_closed = True
+        if self.output.masks("stdout"):
+            self._journal.warnings.add("masked_stdout", MASKED_STDOUT)
         warnings = self._journal.warnings.listed()
         if warnings:
             fields["warnings"] = [{"code": code, "message": self.output.sanitize(text)} for code, text in warnings]

@@ -20,7 +20,7 @@ import {Workflow} from './workflow.js';
 const maxResult = 64 << 10, maxAttempts = 50;
 
 async function readResult(id, signal) {
-  const reader = (await send('GET', `tasks/${id}/result`, {signal})).body.pipeThrough(new TextDecoderStream()).getReader();
+  const reader = (await send('GET', `tasks/${id}/result`, {params: {partial: true}, signal})).body.pipeThrough(new TextDecoderStream()).getReader();
   let text = '';
   for (let chunk; text.length <= maxResult && !(chunk = await reader.read()).done;) text += chunk.value;
   reader.cancel();
@@ -31,7 +31,7 @@ async function readResult(id, signal) {
 function Result({task}) {
   const poll = usePoll(task.id, signal => readResult(task.id, signal), 0), stored = textOf(task.last.result);
   const text = poll.data ?? (poll.error && stored ? stored : undefined);
-  return html`<${Card} title="Result" id="result" tools=${poll.data && html`<button onClick=${() => download(`tasks/${task.id}/result`, {}, `${short(task.id)}.result`)}><${Icon} name="download" />Download</button>`}>
+  return html`<${Card} title="Result" id="result" tools=${poll.data && html`<button onClick=${() => download(`tasks/${task.id}/result`, {partial: true}, `${short(task.id)}.result`)}><${Icon} name="download" />Download</button>`}>
     ${text === undefined ? html`<${Pending} poll=${poll} />` : html`<div class="padded">
       <pre class="command" tabindex="0">${prettyJSON(text.slice(0, maxResult))}</pre>
       ${task.last.result_masked && html`<${MaskedResult} />`}
