@@ -1,6 +1,5 @@
 """Resumed arrays, the rules of workflow steps, and alerts."""
 
-import subprocess
 
 import pytest
 import tasks

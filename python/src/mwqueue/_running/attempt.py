@@ -16,8 +16,8 @@ from typing import Any
 from .._base.errors import Cancelled, Permanent, Retry, Snooze, StopReason, stop_reason
 from .._base.exception_groups import deciding_error, members, overruled_kind
 from .._base.http import Document
-from .._base.options import format_duration
 from .._base.masking import MASKED_STDOUT, secret_in_result
+from .._base.options import format_duration
 from .._base.warnings import attempt_warnings, log
 from .._context.attempt_tasks import AttemptTasks
 from .._context.emitter import Emitter
