@@ -61,7 +61,7 @@ type Attempt struct {
 	// its queue imposes no time limit, and in the records of older versions.
 	Allocation *Allocation `json:"allocation,omitempty"`
 
-	// Warnings lists the problems that did not change the outcome, such as background processes that the
+	// Warnings lists the problems that did not change the outcome, such as a daemon that the
 	// worker killed when the command exited. The records of 1.3.0 and older releases have only the messages.
 	Warnings []Warning `json:"warnings,omitempty"`
 	Warning  string    `json:"warning,omitempty"` // The messages of the warnings, separated by semicolons.
@@ -88,7 +88,7 @@ type Attempt struct {
 	// waits for, such as "sleep:NAME#1" or "receive:TOPIC#1". The outcome is then failed, with exit code 75.
 	Awaits string `json:"awaits,omitempty"`
 
-	// Permanent is true if the handler returned an error that must not be retried.
+	// Permanent is true if the failure must not be retried, for example because the handler returned such an error.
 	Permanent bool `json:"permanent,omitempty"`
 
 	// Declined is true if the worker could not start the command, or failed a probe. The outcome is then

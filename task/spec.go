@@ -97,7 +97,7 @@ type Spec struct {
 	PathPrefix string `json:"path_prefix,omitempty"`
 
 	// DirID identifies the submitter's own directory at the path Dir. A worker that has another
-	// directory at this path adds a warning to the attempt. Seals and idempotency keys
+	// directory at this path does not run the command. Seals and idempotency keys
 	// ignore it.
 	DirID string `json:"dir_id,omitempty"`
 
@@ -214,8 +214,8 @@ type Spec struct {
 	// Retries.
 	AtMostOnce bool `json:"at_most_once,omitempty"`
 
-	// Grace is the time between SIGTERM and SIGKILL when the command is stopped, at most one hour. Default: the
-	// worker's setting.
+	// Grace is the time between SIGTERM and SIGKILL when the command is stopped, at most one hour. Background
+	// jobs may outlast the command by the same time. Default: the worker's setting.
 	Grace Duration `json:"grace,omitzero"`
 
 	// LostAfter is the disconnection tolerance: how long the command may keep running after its worker has lost its

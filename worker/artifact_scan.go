@@ -70,19 +70,23 @@ func scanArtifacts(ctx context.Context, root *os.Root, u upload) (blob.Manifest,
 	return blob.NewManifest(entries)
 }
 
-// warnAboutUnreadableFiles records a warning if permissions exclude a part of a scratch directory from the
-// attempt's files.
-func warnAboutUnreadableFiles(dir string, r *task.Attempt) {
+// recordUnreadableFiles checks whether permissions exclude a part of a scratch directory from the attempt's files.
+// That fails a success, and adds a warning to any other outcome.
+func recordUnreadableFiles(dir string, r *task.Attempt) {
 	top, err := os.Lstat(dir)
 	if err != nil || !top.IsDir() {
 		return
 	}
-	warn := func(name string) {
+	record := func(name string) {
+		if r.Outcome == task.OutcomeDone {
+			failSuccess(r, fmt.Sprintf("%s: no read permission for %.200q%s", warning.FilesNotKept, name, filesRemedy))
+			return
+		}
 		warning.Add(r, warning.New(warning.UnreadableFiles, "%s, starting with %.200q", warning.UnreadableFilesPhrase, name))
 	}
 	root, err := os.OpenRoot(dir)
 	if errors.Is(err, fs.ErrPermission) {
-		warn(".")
+		record(".")
 	}
 	if err != nil {
 		return
@@ -98,7 +102,7 @@ func warnAboutUnreadableFiles(dir string, r *task.Attempt) {
 		}
 		denied := errors.Is(err, fs.ErrPermission)
 		if denied {
-			warn(name)
+			record(name)
 		}
 		if visited++; denied || visited > blob.MaxEntries {
 			return fs.SkipAll

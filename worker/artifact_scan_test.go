@@ -6,10 +6,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/task"
 )
 
-func TestUnreadableFileCausesAWarning(t *testing.T) {
+func TestUnreadableFileFailsASuccess(t *testing.T) {
 	dir := t.TempDir()
 	err := errors.Join(os.WriteFile(dir+"/open", nil, 0o644), os.Chmod(dir+"/open", 0o644), os.WriteFile(dir+"/private", nil, 0))
 	if os.Geteuid() == 0 { // root can read everything, so the task must belong to another user
@@ -18,8 +19,11 @@ func TestUnreadableFileCausesAWarning(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var r task.Attempt
-	if warnAboutUnreadableFiles(dir, &r); !strings.HasSuffix(r.Warning, `"private"`) {
-		t.Errorf("warning = %q", r.Warning)
+	for outcome, isFinal := range map[task.Outcome]bool{task.OutcomeDone: true, task.OutcomeFailed: false} {
+		r := task.Attempt{Outcome: outcome}
+		recordUnreadableFiles(dir, &r)
+		if r.Outcome != task.OutcomeFailed || r.Permanent != isFinal || !strings.Contains(warning.LostFiles(r), `"private"`) {
+			t.Errorf("%s: got %+v, want a failure that names the file", outcome, r)
+		}
 	}
 }

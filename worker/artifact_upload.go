@@ -116,11 +116,12 @@ func (w *Worker) uploadContext(live context.Context, a *attempt) (ctx context.Co
 
 // An artifactSet describes the artifacts of one upload.
 type artifactSet struct {
-	name     string // for messages
-	lostCode string // replaces warning.NotUploaded if the upload fails
-	required bool   // the attempt cannot succeed while they are only in the spool
-	manifest blob.Ref
-	links    map[blob.Ref]*blobstore.SpoolLink // the blobs that stay in the output directory
+	name      string // for messages
+	lostCode  string // replaces warning.NotUploaded if the upload fails
+	required  bool   // the attempt cannot succeed while they are only in the spool
+	essential bool   // the attempt cannot succeed if the store refuses them
+	manifest  blob.Ref
+	links     map[blob.Ref]*blobstore.SpoolLink // the blobs that stay in the output directory
 }
 
 // storeArtifacts uploads or spools the blobs that the collect function adds, and reports whether it
@@ -149,8 +150,16 @@ func (w *Worker) storeArtifacts(live context.Context, a *attempt, r *task.Attemp
 	if errors.Is(err, blobstore.ErrOverBudget) {
 		what += " (" + blobstore.SizeText(blobs.size()) + ")"
 	}
-	if !errors.Is(err, blobstore.ErrNoStore) {
-		warning.Add(r, warning.New(cmp.Or(set.lostCode, warning.NotUploaded), "%s not uploaded: %.500s", what, err))
+	if errors.Is(err, blobstore.ErrNoStore) {
+		return false
+	}
+	lost := warning.New(cmp.Or(set.lostCode, warning.NotUploaded), "%s not uploaded: %.500s", what, err)
+	fails := set.essential && r.Outcome == task.OutcomeDone
+	if fails {
+		failSuccess(r, lost.Message)
+	}
+	if !fails || set.lostCode != "" { // Readers of the attempt's files search for the code.
+		warning.Add(r, lost)
 	}
 	return false
 }
@@ -176,7 +185,7 @@ func (w *Worker) storeFiles(live context.Context, a *attempt, dir string, r *tas
 		return false
 	}
 	defer root.Close()
-	set := &artifactSet{name: "files", required: true}
+	set := &artifactSet{name: "files", required: true, essential: len(a.spec.Outputs) > 0}
 	files := 0
 	if !w.storeArtifacts(live, a, r, set, func(ctx context.Context, u upload) error {
 		m, err := scanArtifacts(ctx, root, u)

@@ -145,10 +145,11 @@ func recordOutOfMemory(r *task.Attempt, spec task.Spec, memory proc.Memory) {
 		r.PeakMemory = max(r.PeakMemory, limit) // The kill may have prevented the measurement.
 		reason = attempts.OverMemoryLimit + task.SizeText(limit)
 		requestMemory(r, spec)
-	} else if r.Outcome == task.OutcomeDone { // The command has survived the death of one of its processes.
-		warning.Add(r, task.Warning{Code: warning.OutOfMemory, Message: reason})
 	}
-	if r.Outcome == task.OutcomeFailed {
+	switch r.Outcome {
+	case task.OutcomeDone: // The command has survived the death of one of its processes, or was waiting for it.
+		failSuccess(r, reason)
+	case task.OutcomeFailed:
 		r.Error = strings.TrimSuffix(reason+"; "+r.Error, "; ")
 	}
 }

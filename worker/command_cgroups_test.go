@@ -28,7 +28,7 @@ func TestRecordNamesExceededMemoryLimit(t *testing.T) {
 			want: task.OutcomeFailed, exit: 137, error: reason + "; stdout not kept: full",
 		},
 		{name: "timed out first", ended: guard.End{Signal: syscall.SIGTERM}, cause: ErrTimedOut, want: task.OutcomeTimedOut, exit: 143},
-		{name: "succeeded anyway", want: task.OutcomeDone},
+		{name: "in a background job", want: task.OutcomeFailed, error: reason},
 	}
 	for _, tt := range tests {
 		r := commandRecord(execErrorAsKill(tt.ended), tt.cause, false)
@@ -47,8 +47,8 @@ func TestHostWithoutMemoryIsNotBlamedOnTheLimit(t *testing.T) {
 		t.Errorf("got %+v, want only the error %q", failed, attempts.HostOutOfMemory)
 	}
 	recordOutOfMemory(&done, task.Spec{}, proc.OverHostLimit)
-	if done.Outcome != task.OutcomeDone || done.Error != "" || done.Warning != attempts.HostOutOfMemory {
-		t.Errorf("a command that has survived has the record %+v, want only a warning", done)
+	if done.Outcome != task.OutcomeFailed || !done.Permanent || done.Error != attempts.HostOutOfMemory {
+		t.Errorf("a command that has survived has the record %+v, want a final failure", done)
 	}
 }
 

@@ -134,12 +134,3 @@ func busyBoxSupports(feature string) bool {
 	busyBox, err2 := os.Stat("/bin/busybox")
 	return err1 == nil && err2 == nil && os.SameFile(sh, busyBox) && feature != "brace expansion" && feature != "(( ))"
 }
-
-// leftoverWarning returns the warning for a command that left n processes running.
-func leftoverWarning(n int) string {
-	what := "1 process"
-	if n > 1 {
-		what = fmt.Sprintf("%d processes", n)
-	}
-	return "killed " + what + " that the command left running; end the command with \"wait\" to let background jobs finish"
-}

@@ -38,7 +38,7 @@ func (w *Worker) prepareJob(original *attempt, dir string) (a *attempt, files *s
 		a.job.Nodes = appendNode(nil, &task.Registration{Host: host, Name: w.cfg.Name, Slots: w.cfg.Slots}, &a.spec)
 	}
 	if a.spec.AttachKey != "" && !a.isShare {
-		a.job.Agent = &step.AgentConfig{LauncherKey: a.spec.AttachKey, LostAfter: time.Duration(a.assigned.LostAfter)}
+		a.job.Agent = &step.AgentConfig{LauncherKey: a.spec.AttachKey, LostAfter: time.Duration(a.assigned.LostAfter), JobWait: w.jobWait(a)}
 		if a.job.Agent.Command, err = w.interactiveCommand(a, dir); err != nil {
 			return nil, nil, err
 		}

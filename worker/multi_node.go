@@ -98,9 +98,9 @@ func (w *Worker) runOnNodes(live, ctx context.Context, a *attempt, deadline time
 		<-m.ended
 		r.CPUMillis, r.PeakMemory, failure = r.CPUMillis+m.last.CPUMillis, max(r.PeakMemory, m.last.PeakMemory), cmp.Or(failure, m.err)
 	}
-	warnAboutDiscardedFiles(members, &r)
 	// Ranks may fail before the death of their worker is detected, so that death overrides the exit code.
 	if failure == nil || cause != nil || err != nil && failure.outcome != task.OutcomeFailed {
+		failIfFilesDiscarded(members, &r)
 		return r, err
 	}
 	warning.Clear(&r)
@@ -111,9 +111,9 @@ func (w *Worker) runOnNodes(live, ctx context.Context, a *attempt, deadline time
 	return r, nil
 }
 
-// warnAboutDiscardedFiles adds a warning to a success if ranks have left files on further workers. The members must
-// have ended.
-func warnAboutDiscardedFiles(members []*member, r *task.Attempt) {
+// failIfFilesDiscarded fails a success if ranks have left files on further workers that the task would have kept on
+// its first worker. The members must have ended.
+func failIfFilesDiscarded(members []*member, r *task.Attempt) {
 	var names []string
 	for _, m := range members {
 		if m.last.LeftFiles {
@@ -124,8 +124,8 @@ func warnAboutDiscardedFiles(members []*member, r *task.Attempt) {
 		return
 	}
 	const format = "the files that ranks left on %.100s were discarded, because only the first node's scratch directory is kept: " +
-		"use --here or --dir with a shared directory"
-	warning.Add(r, warning.New(warning.DiscardedFiles, format, strings.Join(names, ", ")))
+		"use --here or --dir with a shared directory, or select the first node's files with --outputs"
+	failSuccess(r, fmt.Sprintf(format, strings.Join(names, ", ")))
 }
 
 // outlastCancellation makes the first worker of a multi-node task with a tolerance wait for all other workers after a

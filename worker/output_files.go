@@ -39,6 +39,17 @@ func keepOutputs(dir string, patterns []string) error {
 	return err
 }
 
+// hasOutputs reports whether any pattern matches a path in a scratch directory.
+func hasOutputs(dir string, patterns []string) bool {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return false
+	}
+	defer root.Close()
+	matches, _ := findOutputs(root, patterns) // An unused pattern is no error here.
+	return len(matches) > 0
+}
+
 // findOutputs returns the paths that match a pattern, and the targets of their links. A dangling link is no match.
 func findOutputs(root *os.Root, patterns []string) (matches map[string]bool, err error) {
 	if len(patterns) == 0 {

@@ -41,7 +41,7 @@ func (w *Worker) storePassed(live context.Context, a *attempt, files []passedFil
 		}
 		return err
 	}
-	set := &artifactSet{name: warning.InheritedListPhrase, lostCode: warning.InheritedListLost, required: true}
+	set := &artifactSet{name: warning.InheritedListPhrase, lostCode: warning.InheritedListLost, required: true, essential: true}
 	if files != nil && w.storeArtifacts(live, a, r, set, collect) {
 		r.Artifacts.Passed = string(ref)
 	}

@@ -316,7 +316,6 @@ func (w *Worker) execute(ctx context.Context, a *attempt) (task.Attempt, error) 
 	}
 	warning.Add(&r, warning.Reported(a.parent.Warnings(), a.mask.Excerpt)...)
 	attempts.MaskRecord(a.mask, &r)
-	a.warnIfUnshared(&r)
 	a.warnAboutInputs(&r)
 	a.warnIfSecretMissing(&r)
 	w.storeOutput(live, a, &r)

@@ -20,6 +20,7 @@ import (
 	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/internal/sys/async"
+	"github.com/mwqueue/mw/internal/sys/filetree"
 	"github.com/mwqueue/mw/internal/sys/proc"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/account"
@@ -128,16 +129,23 @@ type launch struct {
 	container         *container.Container
 }
 
-// leftFiles removes the unchanged inputs from the command's scratch directory, and reports whether anything remains.
-func (l *launch) leftFiles() bool {
+// leftFiles removes the unchanged inputs from the command's scratch directory, and reports whether files remain
+// that the attempt would keep.
+func (l *launch) leftFiles(a *attempt) bool {
 	if l.scratch == nil {
 		return false
 	}
 	if l.inputs != nil {
 		l.inputs.removeUnchanged()
 	}
+	if a.keepsOnlyOutputs() {
+		return hasOutputs(l.dir, a.spec.Outputs)
+	}
 	return !l.scratch.isPristine()
 }
+
+// keepsOnlyOutputs reports whether a success keeps only the files that the spec's outputs select.
+func (a *attempt) keepsOnlyOutputs() bool { return a.spec.Version >= 2 || len(a.spec.Outputs) > 0 }
 
 // selectFiles removes the files that the attempt does not keep from its scratch directory, and returns the inherited
 // files that it passes on. After a success in version 2 or with outputs, only the outputs remain.
@@ -145,8 +153,7 @@ func (l *launch) selectFiles(a *attempt, r *task.Attempt) (passed []passedFile) 
 	if l.inputs != nil {
 		warning.Add(r, l.inputs.warnings...)
 	}
-	keepsOnlyOutputs := a.spec.Version >= 2 || len(a.spec.Outputs) > 0
-	if keepsOnlyOutputs && r.Outcome == task.OutcomeDone && l.scratch != nil {
+	if a.keepsOnlyOutputs() && r.Outcome == task.OutcomeDone && l.scratch != nil {
 		if len(a.spec.Outputs) == 0 && l.scratch.isPristine() {
 			return nil
 		}
@@ -244,21 +251,22 @@ func (w *Worker) awaitCommand(live, ctx context.Context, a *attempt, l *launch) 
 		warnIfOverRequest(&r, a.spec.Needs[task.Memory])
 	}
 	if a.isShare {
-		if l.leftFiles() {
+		if l.leftFiles(a) {
 			r.Files = 1 // The files are not counted, because they are not kept.
 		}
 		return r, nil
 	}
 	a.recordJournal(end.cause, &r)
-	end.warnIfSignalSuspected(&r)
+	end.recordLeftovers(&r, w.jobWait(a))
+	end.failIfSignalSuspected(&r)
 	w.awaitReconnection(live, a, &r)
 	w.dir.outputs.Added(outputError(end.End), r.StdoutBytes, r.StderrBytes)
-	if r.Outcome == task.OutcomeFailed && memory == proc.EnoughMemory && r.Awaits == "" {
+	if r.Outcome == task.OutcomeFailed && !r.Permanent && memory == proc.EnoughMemory && r.Awaits == "" {
 		w.dir.excuseFailure(a, scratch, l.began, &r)
 	}
 	passed := l.selectFiles(a, &r)
 	if scratch != nil && !scratch.isPristine() {
-		warnAboutUnreadableFiles(dir, &r)
+		recordUnreadableFiles(dir, &r)
 		if !w.storeFiles(live, a, dir, &r) {
 			w.keepFiles(live, a, dir, &r)
 		}
@@ -291,7 +299,7 @@ func launchFailure(cause, err error) (task.Attempt, error) {
 // keepFiles stores the files that a command left in its scratch directory. With [Config.Keep] this
 // can be slow. The attempt is reported only afterwards, so that the files of a successful task are
 // always available. If the worker stops or loses its session first, the attempt is recorded as
-// interrupted and the task runs again.
+// interrupted and the task runs again. Any other loss of the files fails a success.
 func (w *Worker) keepFiles(live context.Context, a *attempt, dir string, r *task.Attempt) {
 	ctx, cancel := withGracePeriod(live, w.grace(a))
 	defer cancel()
@@ -299,10 +307,24 @@ func (w *Worker) keepFiles(live context.Context, a *attempt, dir string, r *task
 	if r.Files = files; err == nil {
 		return
 	}
-	r.Error = strings.TrimPrefix(r.Error+"; "+warning.FilesNotKept+": "+err.Error(), "; ")
-	if ctx.Err() != nil && r.Outcome == task.OutcomeDone {
+	reason := warning.FilesNotKept + ": " + err.Error()
+	if r.Outcome == task.OutcomeDone && ctx.Err() == nil {
+		failSuccess(r, reason+filesRemedy)
+		return
+	}
+	if r.Error = strings.TrimPrefix(r.Error+"; "+reason, "; "); r.Outcome == task.OutcomeDone {
 		r.Outcome = task.OutcomeInterrupted
 	}
+}
+
+// filesRemedy ends the error of a command whose scratch directory cannot be kept.
+const filesRemedy = "; delete the files that are not needed before the command exits, or select the others with --outputs"
+
+// failSuccess fails a successful attempt whose work or files are incomplete. The failure is final, because a retry
+// would repeat the effects of the finished work.
+func failSuccess(r *task.Attempt, reason string) {
+	r.Outcome, r.Permanent = task.OutcomeFailed, true
+	r.Error = strings.TrimSuffix(reason+"; "+r.Error, "; ")
 }
 
 // withGracePeriod returns a context that outlives an interruption of the live context by the given
@@ -351,7 +373,25 @@ func (w *Worker) workingDir(a *attempt) (dir string, s *scratch, err error) {
 	if err != nil {
 		return "", nil, cannotStartHere(exitNotExecutable, fmt.Errorf("working directory: %w", err))
 	}
+	if a.hasOtherDir() {
+		const format = "the directory %s on worker %s is not shared with the submitting machine: " +
+			"transfer files with --input and --fetch, or pass --dir to use the worker's own directory"
+		return "", nil, cannotStartHere(exitNotExecutable, fmt.Errorf(format, a.spec.Dir, a.instance))
+	}
 	return dir, nil, nil
+}
+
+// hasOtherDir reports whether the spec's directory stands for the submitter's own, and this worker has a different
+// directory at that path.
+func (a *attempt) hasOtherDir() (isOther bool) {
+	if a.spec.DirID == "" {
+		return false
+	}
+	_ = a.runAs().Do(func() error { // If this fails, the command cannot start either.
+		isOther = filetree.IsOtherDir(a.spec.Dir, a.spec.DirID)
+		return nil
+	})
+	return isOther
 }
 
 // writeStdin writes the task's stdin to a file and returns the path, or "" if the task has no
@@ -403,7 +443,7 @@ func (w *Worker) guardRequest(a *attempt, dir string, deadline time.Time) (guard
 		Total: w.cfg.OutputTotal - reserve - w.blobs.spooledBytes(&w.cfg), Share: reserve / int64(2*w.cfg.Slots),
 		Stdout: w.dir.outputs.Path(a.output(), "stdout"), Stderr: w.dir.outputs.Path(a.output(), "stderr"),
 		Short: a.unit != nil, As: a.runAs().Credential(), Mask: a.secretValues(), Tolerance: w.tolerance(a),
-		Private: a.hidesFiles(), RaisesOOMScore: w.raisesOOMScores(),
+		Private: a.hidesFiles(), RaisesOOMScore: w.raisesOOMScores(), JobWait: w.jobWait(a),
 	}, nil
 }
 
@@ -420,9 +460,6 @@ func commandRecord(e guard.End, cause error, charged bool) task.Attempt {
 	if e.Signal != 0 {
 		r.Exit = exitSignal + int(e.Signal)
 		r.Signal = unix.SignalName(e.Signal)
-	}
-	if e.Leftovers > 0 && e.Signal == 0 && cause == nil && !e.Revoked {
-		warning.Add(&r, task.Warning{Code: warning.LeftoverProcesses, Message: leftoverWarning(e.Leftovers)})
 	}
 	if e.Stuck {
 		r.Error = "the process is stuck in a system call and did not exit after SIGKILL; its output is unknown"
@@ -546,5 +583,5 @@ func (a *attempt) hookLacksDir() bool {
 		return false
 	}
 	_, err := statAsUser(a.runAs(), s.Dir)
-	return err != nil
+	return err != nil || a.hasOtherDir()
 }

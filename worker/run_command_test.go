@@ -89,15 +89,17 @@ func TestTaskIsNotDoneWithoutItsFiles(t *testing.T) {
 		cause error
 		want  task.Outcome
 		files int
+		size  int64
 	}{
 		{name: "stopped", cause: ErrStopped, want: task.OutcomeInterrupted},
 		{name: "cancelled", cause: ErrMoved, want: task.OutcomeDone, files: 1},
 		{name: "not interrupted", want: task.OutcomeDone, files: 1},
+		{name: "over the quota", size: 2 << 30, want: task.OutcomeFailed},
 	}
 	for i, tt := range tests {
 		dir := filepath.Join(t.TempDir(), "scratch")
 		large := filepath.Join(dir, "large")
-		if err := errors.Join(os.Mkdir(dir, 0o700), os.WriteFile(large, nil, 0o600), os.Truncate(large, 16<<20)); err != nil {
+		if err := errors.Join(os.Mkdir(dir, 0o700), os.WriteFile(large, nil, 0o600), os.Truncate(large, max(tt.size, 16<<20))); err != nil {
 			t.Fatal(err)
 		}
 		live, cancel := context.WithCancelCause(t.Context())
@@ -106,7 +108,7 @@ func TestTaskIsNotDoneWithoutItsFiles(t *testing.T) {
 		}
 		r := task.Attempt{Outcome: task.OutcomeDone}
 		w.keepFiles(live, &attempt{tree: "t", task: "task-0000000001", number: i + 1}, dir, &r)
-		if r.Outcome != tt.want || r.Files != tt.files {
+		if r.Outcome != tt.want || r.Files != tt.files || r.Permanent != (tt.want == task.OutcomeFailed) {
 			t.Errorf("%s: %s with %d files (%s), want %s with %d", tt.name, r.Outcome, r.Files, r.Error, tt.want, tt.files)
 		}
 		cancel(nil)

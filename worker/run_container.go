@@ -83,7 +83,7 @@ func (w *Worker) prepareContainer(a *attempt, req *guard.Request) (*container.Co
 			Spec: task.Spec{
 				Shell: s.Shell, Argv: s.Argv, Interpreter: s.Interpreter, Schedule: s.Schedule, Env: s.Env, PathPrefix: a.job.Bin, Version: s.Version,
 			},
-			Env: containerEnviron(req.Env, a), Dir: req.Dir, Stdin: req.Stdin, Grace: w.grace(a),
+			Env: containerEnviron(req.Env, a), Dir: req.Dir, Stdin: req.Stdin, Grace: w.grace(a), JobWait: req.JobWait,
 		},
 		Mounts: append(jobMounts, []container.Mount{
 			{Path: filepath.Dir(a.result)}, {Path: a.afterDir}, {Path: a.stepsDir()}, {Path: a.progressSocket},
@@ -94,6 +94,7 @@ func (w *Worker) prepareContainer(a *attempt, req *guard.Request) (*container.Co
 		return nil, cannotStartHere(container.ExitNotStarted, err)
 	}
 	req.Path, req.Argv, req.Env, req.Stdin, req.Dir = c.Path, c.Argv, c.Env, c.Stdin, "/"
+	req.JobWait = 0 // The processes that the client leaves belong to the runtime.
 	if c.LimitsMemory {
 		req.Cgroup = ""
 	}
@@ -139,6 +140,7 @@ func finishContainer(c *container.Container, image string, end *commandEnd) (out
 		return false, fmt.Errorf("the container or its %s process ended unexpectedly", c.Argv[0])
 	}
 	end.Usage, end.Signal, end.Leftovers = report.Usage, report.Signal, report.Leftovers
+	end.JobsFinished = report.JobsFinished
 	if report.StartError != "" {
 		err = fmt.Errorf("in the image %s: %s", image, report.StartError)
 	}

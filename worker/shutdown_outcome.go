@@ -38,13 +38,11 @@ func (e *commandEnd) blame(shutdown error) {
 	}
 }
 
-const suspectedSignalWarning = "the command exited with 0 soon after a stop signal to its parent process, mw guard; " +
-	"if the command received that signal too, its work may be incomplete"
-
-// warnIfSignalSuspected adds a warning to a success that may be the result of a signal from outside mw.
-func (e *commandEnd) warnIfSignalSuspected(r *task.Attempt) {
+// failIfSignalSuspected fails a success that may be the result of a signal from outside mw.
+func (e *commandEnd) failIfSignalSuspected(r *task.Attempt) {
 	if e.SignalSuspected && !e.askedToExit && r.Outcome == task.OutcomeDone {
-		warning.Add(r, warning.New(warning.StopSignal, suspectedSignalWarning))
+		failSuccess(r, "the command exited with 0 soon after a stop signal to its parent process, mw guard, "+
+			"and may have received that signal too; check whether its work is complete")
 	}
 }
 

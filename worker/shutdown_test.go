@@ -42,14 +42,14 @@ func TestDrainHandsBackAndFinishes(t *testing.T) {
 	p.awaitGone(task.AssignmentsPath(inst))
 }
 
-func TestLongExitOnASignalThatMissesTheWorkerWarns(t *testing.T) {
+func TestLongExitOnASignalThatMissesTheWorkerFails(t *testing.T) {
 	t.Parallel()
 	cfg, p := serverAndDriver(t)
 	startWorker(t, worker.Config{Coordinator: cfg, Slots: 1})
 	id := p.submit("trap 'exit 0' TERM; sleep 0.1; kill $PPID $$; exit 1")
 	p.assign(p.instance("w1"), id, "")
-	if a, status := p.attempt(id, 1); status != task.StatusDone || !strings.Contains(a.Warning, "may be incomplete") {
-		t.Errorf("status %q, attempt %+v, want a success with a warning", status, a)
+	if a, status := p.attempt(id, 1); status != task.StatusFailed || !a.Permanent || !strings.Contains(a.Error, "stop signal") {
+		t.Errorf("status %q, attempt %+v, want a final failure", status, a)
 	}
 }
 

@@ -14,21 +14,21 @@ ip link set lo up
 mkdir shared own; mount -t tmpfs first own
 mw dev --data dev --workers 1 &
 unshare --mount --uts sh -c 'hostname box2; mount -t tmpfs second own; exec mw worker --name box2 --label box=2 --data box2' &
-warnings() { want=$1; shift; out=$(mw --connect-timeout 1m "$@" 2>&1); test "$(grep -c 'warning.*shared' <<<"$out")" = $want; }
+accepted() { mw --connect-timeout 1m "$@"; }
+refused() { if out=$(mw "$@" 2>&1); then exit 1; fi; grep 'on worker box2.* is not shared' <<<"$out"; }
 cd shared
-warnings 0 each --on box=2 touch ::: a b
+accepted each --on box=2 touch ::: a b
 cd ../own
-warnings 1 each --on box=2 touch ::: a b c
-grep 'directory on box2' <<<"$out"
-warnings 0 each --on box=2 --dir $PWD touch ::: a
-warnings 1 submit --on box=2 --here true
-warnings 1 submit --on box=2 --here - <<<$'true\ntrue'
-warnings 1 submit --on box=2 --script - <<<$'#!/bin/sh\ntrue'
-warnings 1 submit --file - <<<'tasks: {a: {here: true, on: box=2, run: "true"}}'
-warnings 1 wait $(mw submit --detach --on box=2 --here true)
+refused each --on box=2 touch ::: a b c
+accepted each --on box=2 --dir $PWD touch ::: a
+refused submit --on box=2 --here true
+refused submit --on box=2 --here - <<<$'true\ntrue'
+refused submit --on box=2 --script - <<<$'#!/bin/sh\ntrue'
+refused submit --file - <<<'tasks: {a: {here: true, on: box=2, run: "true"}}'
+refused wait $(mw submit --detach --on box=2 --here true)
 `
 
-func TestInteropUnsharedDirectoryIsReported(t *testing.T) {
+func TestInteropUnsharedDirectoryIsRefused(t *testing.T) {
 	reference.Interop(t)
 	if os.Getuid() != 0 {
 		t.Skip("requires root; not tested: workers with their own mounts")

@@ -63,7 +63,7 @@ func TestInteropWorkerDisk(t *testing.T) {
 			grep 'deleted the oldest task output' small.log`},
 		{name: "nothing is evicted for what cannot fit", script: `
 			id=$(mw submit --detach 'echo data > file'); mw wait $id
-			mw submit 'truncate -s 2G db.img' 2>&1 | grep 'files not kept'
+			{ mw submit 'truncate -s 2G db.img' 2>&1 || true; } | grep 'failed: files not kept'
 			if mw submit 'cat /dev/zero > file'; then exit 1; fi
 			mw submit true
 			mw files $id | grep file`},

@@ -20,6 +20,7 @@ type State struct {
 	Deadline         int64
 	Slack            time.Duration
 	SetsUmask        bool // the guard supports [Request].Private
+	AwaitsJobs       bool // the guard supports [Request].JobWait
 
 	SentinelPID                 int
 	SentinelRead, SentinelWrite handover.FD
@@ -55,7 +56,7 @@ func (l *Launcher) Save(h *handover.Handover) (State, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s.PID, s.Requests, s.Events = p.cmd.Process.Pid, h.Add(p.in), h.Add(p.out)
-	s.SetsUmask = !p.ignoresPrivate
+	s.SetsUmask, s.AwaitsJobs = !p.ignoresPrivate, !p.ignoresJobWait
 	for _, c := range p.commands {
 		s.Commands = append(s.Commands, savedCommand{c.id, c.tag, c.pid, c.earlier.Max(c.sampler.Load().Peak())})
 	}
@@ -113,7 +114,7 @@ func (l *Launcher) Adopt(s State) (map[uint64]*Command, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.ready, p.ignoresPrivate = true, !s.SetsUmask
+	p.ready, p.ignoresPrivate, p.ignoresJobWait = true, !s.SetsUmask, !s.AwaitsJobs
 	commands := make(map[uint64]*Command)
 	for _, saved := range s.Commands {
 		c := newCommand(saved.ID, saved.Tag, p)

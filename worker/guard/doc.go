@@ -34,6 +34,11 @@
 // A command with a [Tolerance] outlives its lease by that time, unless its owner dies. An owner that
 // executes a new program keeps its guard; see [Launcher.Save].
 //
+// # Background jobs
+//
+// A command with a [Request].JobWait ends with its last background job, or when that time is over. Until then it counts
+// as running, so a stop or a shutdown interrupts it.
+//
 // # Stopping a command
 //
 // SIGTERM from the owner reaches the command's group, descendants and orphans. The command then ends
@@ -46,8 +51,8 @@
 // # Failure handling
 //
 //	event                 detection                  response
-//	a command exits       the guard reaps it         the guard kills the rest of its group and its
-//	                                                 orphans, then reports the exit
+//	a command exits       the guard reaps it         the guard awaits its background jobs, kills the
+//	                                                 remaining processes, then reports the exit
 //	the owner is killed   its pipes close            the guard kills all commands, notifies the
 //	                                                 sentinel and exits
 //	the owner is stopped  the deadline passes        the guard kills all commands
@@ -123,7 +128,7 @@
 //	            lock_command_client.go for mw lock
 //	guard       supervisor_main_loop.go, lease_expiry_kill.go, spawn.go, output_capture.go,
 //	            output_quota.go, reap.go, grace_period.go, shutdown_detection.go,
-//	            cgroup_membership.go, oom_score.go;
+//	            leftover_processes.go, cgroup_membership.go, oom_score.go;
 //	            lock_command_supervisor.go and lock_command_signals.go for mw lock
 //	sentinel    orphan_killer_process.go
 //	shared      pipe_framing.go, pipe_message_encoding.go, kill_by_env_tag.go,

@@ -22,6 +22,7 @@ type stopState struct {
 	found    []proc.Process // the processes that terminate has found
 
 	lingering  bool      // the first process was reaped, but the command has not ended
+	exitedAt   time.Time // when the command began to linger; constant afterwards
 	holdUntil  time.Time // see holdTime
 	hadHandler bool      // the first process had its own handler for SIGTERM
 	groupGone  bool      // the process group is empty, so its ID may be reused
@@ -35,6 +36,13 @@ type stopState struct {
 func (c *child) signalGroupLocked(sig syscall.Signal) {
 	if !c.groupGone {
 		_ = syscall.Kill(-c.pid, sig)
+	}
+}
+
+// holdFor delays the report of a lingering command by at least the given time. The caller must hold guard.mu.
+func (c *child) holdFor(d time.Duration) {
+	if d > 0 && d > time.Until(c.holdUntil) {
+		c.holdUntil = time.Now().Add(d)
 	}
 }
 
@@ -102,7 +110,7 @@ func (g *guard) orphansOf(c *child) []int {
 // processes and reports the exit. It runs in its own goroutine.
 func (g *guard) linger(c *child) {
 	if c.filters != nil {
-		g.awaitFilters(c)
+		g.awaitLeftovers(c)
 	}
 	for pause := time.Millisecond; !g.tryEnd(c); pause = min(2*pause, proc.PollInterval) {
 		time.Sleep(pause)

@@ -55,6 +55,10 @@ type Request struct {
 	// Mask lists secret values. The guard replaces them in the output before it stores anything.
 	Mask []string
 
+	// JobWait is how long the command's background jobs may outlast its first process, unless a signal has killed that
+	// process. Daemons are not awaited; see [proc.CountJobs].
+	JobWait time.Duration
+
 	Tolerance Tolerance
 
 	id  uint64 // the command's number
@@ -81,9 +85,13 @@ type End struct {
 	// Stuck is true if the command was sent SIGKILL but is blocked in a system call.
 	Stuck bool
 
-	// Leftovers is the number of background processes that were killed when the command exited. It
+	// Leftovers is the number of background processes that were killed after the command had exited. It
 	// does not include their children.
 	Leftovers int
+
+	// JobsFinished is true if the guard has awaited all background jobs, so that the Leftovers are daemons.
+	// A guard of release 1.6.0 ignores Request.JobWait, and never sets it.
+	JobsFinished bool
 
 	// KilledCgroup is true if the guard has killed the command's cgroup, which must not be used again.
 	KilledCgroup bool
@@ -128,6 +136,9 @@ const (
 	requestRaisesOOMScore
 )
 
+// jobWaitShift places Request.JobWait, in milliseconds, above the flags, where older guards ignore it.
+const jobWaitShift = 16
+
 // maskMarker is an overlong varint. It makes a guard that cannot mask reject the request, instead
 // of reading the secret values as user IDs.
 const maskMarker = "\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff"
@@ -152,7 +163,7 @@ func (r *Request) append(b []byte) []byte {
 	b = binary.AppendVarint(b, r.Share)
 	flags := bit(r.Short, requestShort) | bit(len(r.Mask) > 0, requestMask) | bit(r.Private, requestPrivate) |
 		bit(r.OwnsCgroup, requestOwnsCgroup) | bit(r.HasMemoryLimit, requestMemoryLimit) |
-		bit(r.RaisesOOMScore, requestRaisesOOMScore)
+		bit(r.RaisesOOMScore, requestRaisesOOMScore) | uint64((r.JobWait+time.Millisecond-1).Milliseconds())<<jobWaitShift
 	if r.Cgroup != "" || flags != 0 || r.As != nil {
 		b = appendText(b, r.Cgroup)
 	}
@@ -186,6 +197,7 @@ func (r *Request) decode(b []byte) error {
 		flags := p.uint()
 		r.Private, r.RaisesOOMScore = flags&requestPrivate != 0, flags&requestRaisesOOMScore != 0
 		r.OwnsCgroup, r.HasMemoryLimit = flags&requestOwnsCgroup != 0, flags&requestMemoryLimit != 0
+		r.JobWait = time.Duration(flags>>jobWaitShift) * time.Millisecond
 		if r.Short = flags&requestShort != 0; flags&requestMask != 0 {
 			p.b = bytes.TrimPrefix(p.b, []byte(maskMarker))
 			r.Mask = p.texts()
@@ -211,6 +223,7 @@ const (
 	stderrMasked
 	signalSuspected
 	killedCgroup
+	jobsFinished
 )
 
 // leftoversShift places End.Leftovers above the flags, where older workers ignore it. They would
@@ -226,7 +239,7 @@ func (e *End) append(b []byte) []byte {
 	why := bit(e.Revoked, whyRevoked) | bit(e.Warned, whyWarned) | bit(e.Unkillable, whyUnkillable) |
 		bit(e.Unstarted, whyUnstarted) | bit(e.finished, whyFinished) |
 		bit(e.Stdout.Masked, stdoutMasked) | bit(e.Stderr.Masked, stderrMasked) | bit(e.SignalSuspected, signalSuspected) |
-		bit(e.KilledCgroup, killedCgroup)
+		bit(e.KilledCgroup, killedCgroup) | bit(e.JobsFinished, jobsFinished)
 	b = binary.AppendUvarint(b, why|uint64(e.Leftovers)<<leftoversShift)
 	b = binary.AppendUvarint(b, uint64(e.Errno))
 	b = binary.AppendUvarint(b, bit(e.GuardFault, 1))
@@ -250,7 +263,8 @@ func (e *End) decode(b []byte) error {
 		id: id, Revoked: why&whyRevoked != 0, Warned: why&whyWarned != 0, Unkillable: why&whyUnkillable != 0, Leftovers: int(why >> leftoversShift),
 		Unstarted: why&whyUnstarted != 0, finished: why&whyFinished != 0, SignalSuspected: why&signalSuspected != 0,
 		Stdout: Output{Masked: why&stdoutMasked != 0}, Stderr: Output{Masked: why&stderrMasked != 0}, KilledCgroup: why&killedCgroup != 0,
-		Errno: syscall.Errno(p.uint()), GuardFault: p.uint() != 0, Code: int(p.int()), Signal: syscall.Signal(p.int()),
+		JobsFinished: why&jobsFinished != 0,
+		Errno:        syscall.Errno(p.uint()), GuardFault: p.uint() != 0, Code: int(p.int()), Signal: syscall.Signal(p.int()),
 	}
 	for _, o := range []*Output{&e.Stdout, &e.Stderr} {
 		o.Bytes = p.int()

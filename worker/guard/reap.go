@@ -34,7 +34,7 @@ func (g *guard) childless() bool {
 }
 
 // reap reaps one child, which is a command or an orphan. For a command, it also kills the rest of
-// the process group, unless the command is in its grace period or its report is delayed.
+// the process group, unless the command lingers.
 func (g *guard) reap(dead exit) {
 	c := g.commandOf(dead.pid)
 	if c != nil && time.Since(c.admitted) >= minSyncAge {
@@ -43,8 +43,11 @@ func (g *guard) reap(dead exit) {
 	hadHandler := c != nil && time.Since(c.admitted) >= minHoldAge && proc.HadHandler(dead.pid, syscall.SIGTERM)
 	g.reaping.Lock()
 	var leftovers []int
+	var group int
 	if c != nil {
 		leftovers = g.leftoversLocked(c, dead.pid)
+	} else {
+		group, _ = syscall.Getpgid(dead.pid)
 	}
 	running := countRunning(leftovers)
 	g.mu.Lock()
@@ -62,6 +65,8 @@ func (g *guard) reap(dead exit) {
 		}
 		g.exitedLocked(c, status)
 		unmonitored, c.monitored = !c.monitored, true
+	} else {
+		g.jobExitedLocked(group, status)
 	}
 	g.mu.Unlock()
 	delete(g.orphans, dead.pid)
@@ -115,13 +120,18 @@ func (g *guard) awaitForksLocked(enough func() bool) {
 	}
 }
 
+// endOf returns an End that holds only an exit status.
+func endOf(status syscall.WaitStatus) End {
+	if status.Signaled() {
+		return End{Signal: status.Signal()}
+	}
+	return End{Code: status.ExitStatus()}
+}
+
 // exitedLocked records the exit of a command's first process, and decides whether the command lingers.
 func (g *guard) exitedLocked(c *child, status syscall.WaitStatus) {
-	if status.Signaled() {
-		c.end.Signal = status.Signal()
-	} else {
-		c.end.Code = status.ExitStatus()
-	}
+	exit := endOf(status)
+	c.end.Code, c.end.Signal = exit.Code, exit.Signal
 	hold := g.holdLocked(c)
 	// A surviving command may have the same tag. Lingering identifies the orphans of a revoked command exactly.
 	if c.revoked && !g.hasSurvivorsLocked() || !c.revoked && !c.stopping && (c.killed || hold <= 0 && c.filters == nil) {
@@ -131,9 +141,9 @@ func (g *guard) exitedLocked(c *child, status syscall.WaitStatus) {
 		c.end.finished = !c.end.Revoked && !c.stopping && !c.killed && !c.end.Terminated()
 		return
 	}
-	c.lingering, c.holdUntil = true, time.Now().Add(hold)
-	isWriting := c.filters != nil && c.filters.Expected
-	c.end.finished = !c.stopping && !c.revoked && !c.end.Terminated() && !isWriting
+	c.lingering, c.exitedAt, c.holdUntil = true, time.Now(), time.Now().Add(hold)
+	isWorking := c.filters != nil && (c.filters.Expected || c.JobWait > 0)
+	c.end.finished = !c.stopping && !c.revoked && !c.end.Terminated() && !isWorking
 	g.lingering++
 	g.events.send(appendCommand(nil, frameStarted, c.id, 0)) // The PID may be reused.
 }
@@ -161,9 +171,10 @@ func (g *guard) partEnded(c *child) {
 // An orphan is a descendant of a command whose parent process has exited, so that the guard adopted
 // it.
 type orphan struct {
-	tag      string   // the tag of its command; "" if unknown
-	tagReads int      // number of attempts to read the tag
-	cgroups  []string // see cgroupsOfLocked
+	tag      string    // the tag of its command; "" if unknown
+	tagReads int       // number of attempts to read the tag
+	cgroups  []string  // see cgroupsOfLocked
+	seen     time.Time // when isOrphanOfLocked first found no tag
 }
 
 // A process shows an empty environment during exec, so the guard retries reading an orphan's tag.

@@ -92,8 +92,22 @@ func (g *guard) syncSignals() {
 		g.shutdown.signaled = time.Now()
 		for _, c := range g.children {
 			c.holdUntil, c.suspectedAt = g.shutdown.signaled.Add(confirmationWindow), g.shutdown.signaled
+			if c.pid != 0 && !c.lingering && !c.reaped {
+				go g.clearSuspicion(c, c.suspectedAt, sig.(syscall.Signal)) // A stuck process can block readers of /proc.
+			}
 		}
 		g.checkShutdownLocked()
+	}
+}
+
+// clearSuspicion clears a command that the guard's signal would kill, because it could not exit with 0 after
+// receiving that signal too.
+func (g *guard) clearSuspicion(c *child, signaled time.Time, sig syscall.Signal) {
+	first, ok := proc.Find(c.pid)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if ok && !first.Survives(sig) && c.suspectedAt.Equal(signaled) {
+		c.suspectedAt = time.Time{}
 	}
 }
 
@@ -143,10 +157,15 @@ func (g *guard) holdLocked(c *child) time.Duration {
 	}
 	hasTrap := c.hadHandler || slices.ContainsFunc(c.Argv, trapsTermination)
 	hold := max(holdTime(&c.end, time.Since(c.began), hasTrap), time.Until(c.holdUntil))
-	if !g.shutdown.announced.IsZero() {
-		hold = max(hold, shutdownWindow-time.Since(g.shutdown.announced))
+	return max(hold, g.shutdown.announcedHold())
+}
+
+// announcedHold returns how much longer the signals of an announced shutdown may take to arrive.
+func (s *shutdownState) announcedHold() time.Duration {
+	if s.announced.IsZero() {
+		return 0
 	}
-	return hold
+	return shutdownWindow - time.Since(s.announced)
 }
 
 // holdTime returns how long the guard waits for its own signal after a command's exit, because an

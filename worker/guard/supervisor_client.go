@@ -42,7 +42,7 @@ type Launcher struct {
 
 	commands atomic.Uint64 // the last command number assigned
 
-	// mu guards the fields below. It is held while the launcher starts a new guard and sends the
+	// mu guards the fields below. It is held while the launcher retires a guard, or starts a new guard and sends the
 	// first lease; that write cannot block, because the pipe is empty. It is never held during a
 	// write to a running guard, which may be stuck.
 	mu       sync.Mutex
@@ -180,10 +180,14 @@ func (l *Launcher) Close() {
 }
 
 // process returns the running guard, starting one if necessary. If the previous guard was started
-// too recently, it returns the time to wait instead.
+// too recently, it returns the time to wait instead. It replaces an idle guard that cannot await background jobs.
 func (l *Launcher) process() (p *link, pause time.Duration, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	isRetired := l.link != nil && l.link.ignoresJobWait && l.link.retireIfIdle()
+	if isRetired {
+		l.link.close()
+	}
 	if l.link != nil && !l.link.isGone() {
 		return l.link, 0, nil
 	}
@@ -193,7 +197,7 @@ func (l *Launcher) process() (p *link, pause time.Duration, err error) {
 	if len(l.argv) == 0 {
 		return nil, 0, errNoProgram
 	}
-	if l.link != nil {
+	if l.link != nil && !isRetired {
 		if pause := minLifetime - time.Since(l.started); pause > 0 {
 			return nil, pause, nil
 		}

@@ -31,6 +31,7 @@ type link struct {
 	dead      chan struct{}     // closed by readLoop when the process is dead
 
 	ignoresPrivate bool // see Launcher.IgnoresPrivate; constant
+	ignoresJobWait bool // the guard was adopted from a version without Request.JobWait; constant
 
 	pauses    uint64        // the number of the latest pause; owned by Launcher.Save
 	lastPause atomic.Uint64 // the latest pause that the guard has acknowledged
@@ -118,7 +119,9 @@ func (p *link) handle(kind byte, payload []byte) error {
 			return err
 		}
 		p.revoked(lease)
-		p.onRevoked(lease)
+		if !p.isGone() { // A retired guard revokes all leases when it exits.
+			p.onRevoked(lease)
+		}
 		return nil
 	}
 	p.mu.Lock()
@@ -211,6 +214,18 @@ func (p *link) add(c *Command) bool {
 		return false
 	}
 	p.commands[c.id] = c
+	return true
+}
+
+// retireIfIdle makes link.add fail if the guard has no commands, and reports whether it did. The caller must
+// then close the link.
+func (p *link) retireIfIdle() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.gone || len(p.commands) > 0 {
+		return false
+	}
+	p.gone = true
 	return true
 }
 

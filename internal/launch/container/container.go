@@ -42,6 +42,8 @@ type Job struct {
 	Dir   string
 	Stdin string        // the path of a file, or "" for /dev/null
 	Grace time.Duration // how long processes may outlive the first process after SIGTERM
+
+	JobWait time.Duration // how long background jobs may outlive it otherwise
 }
 
 // request is the worker's message to init.
@@ -61,6 +63,8 @@ type Report struct {
 	OutOfMemory bool
 	Leftovers   int // the background processes that were killed when the command exited
 	Usage       proc.Usage
+
+	JobsFinished bool // init has awaited all background jobs, so the Leftovers are daemons
 }
 
 // terminationNotice is the byte that init sends when it receives SIGTERM, because it may be killed before

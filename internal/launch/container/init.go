@@ -1,6 +1,7 @@
 package container
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -130,9 +131,10 @@ func run(req *request, start Starter, signals <-chan os.Signal, onTerminate func
 	}
 	pid := p.Pid
 	sampler := proc.StartSampler(func() int { return pid })
-	s := supervisor{text: append([]string{req.Spec.Shell}, req.Spec.Argv...), pid: pid, grace: req.Grace, onTerminate: onTerminate}
+	s := supervisor{text: append([]string{req.Spec.Shell}, req.Spec.Argv...), pid: pid, grace: req.Grace, jobWait: req.JobWait, onTerminate: onTerminate}
 	e := s.wait(signals)
-	r.Usage, r.Leftovers = sampler.Stop(), proc.RunningChildren()
+	r.Usage, r.Leftovers = sampler.Stop(), cmp.Or(s.jobs, proc.RunningChildren())
+	r.JobsFinished = req.JobWait > 0 && s.jobs == 0
 	killRest(pid)
 	if e.err != nil {
 		return Report{Code: ExitNotStarted, StartError: e.err.Error()}

@@ -13,10 +13,12 @@ type supervisor struct {
 	text        []string // the command's line and arguments
 	pid         int
 	grace       time.Duration
+	jobWait     time.Duration
 	onTerminate func() // called before SIGTERM is forwarded
 
 	terminated, killed bool
 	found              []proc.Process // the processes that have received SIGTERM
+	jobs               int            // the background jobs that are left; 0 without a jobWait
 }
 
 // An exit is the result of wait4.
@@ -30,17 +32,19 @@ type exit struct {
 const signalLag = time.Second
 
 // wait forwards signals until the command's first process has exited. After SIGTERM, it also waits for
-// the other processes, at most for the grace period. After a normal exit, it waits for filters.
+// the other processes, at most for the grace period. After a normal exit, it waits for filters and background jobs.
 func (s *supervisor) wait(signals <-chan os.Signal) (e exit) {
 	exited := make(chan exit, 1)
 	go reapChildren(s.pid, exited)
 	var exitedAt time.Time
 	var poll <-chan time.Time
 	var filters *proc.FilterWait
-	orphans := func() []int { return proc.Children(os.Getpid()) }
 	for {
 		select {
 		case sig := <-signals:
+			if sig == syscall.SIGTERM && !s.terminated && !exitedAt.IsZero() { // The background jobs get the whole grace period.
+				exitedAt = time.Now()
+			}
 			s.forward(sig.(syscall.Signal), exitedAt.IsZero())
 		case e = <-exited:
 			exitedAt, filters = time.Now(), proc.NewFilterWait(s.text)
@@ -55,12 +59,33 @@ func (s *supervisor) wait(signals <-chan os.Signal) (e exit) {
 		} else if e.status.Signal() == syscall.SIGTERM {
 			limit = signalLag
 		}
-		hasFilters := !s.terminated && !e.status.Signaled() && filters.Pending(orphans)
-		if s.killed || time.Since(exitedAt) >= limit && !hasFilters || !s.hasProcesses() {
+		if !s.hasProcesses() {
+			s.jobs = 0
+			return e
+		}
+		isWorking := false
+		if !s.terminated && !e.status.Signaled() {
+			hasFilters := filters.Pending(children)
+			s.jobs = s.countJobs()
+			isWorking = hasFilters || s.jobs > 0 && time.Since(exitedAt) < s.jobWait
+		}
+		if s.killed || time.Since(exitedAt) >= limit && !isWorking {
 			return e
 		}
 		poll = time.After(proc.PollInterval)
 	}
+}
+
+func children() []int { return proc.Children(os.Getpid()) }
+
+func (s *supervisor) countJobs() int {
+	switch {
+	case s.jobWait == 0:
+		return 0
+	case os.Getpid() != 1: // There is no PID namespace, so another process adopts the orphans.
+		return proc.CountJobsInGroup(s.pid)
+	}
+	return proc.CountJobs(children)
 }
 
 // reapChildren reaps the command and all orphans, and sends the command's exit.
@@ -86,7 +111,7 @@ func (s *supervisor) forward(sig syscall.Signal, isRunning bool) {
 	case syscall.SIGTERM:
 		s.onTerminate()
 		s.terminated = true
-		tree := proc.ReadTree(func() []int { return proc.Children(os.Getpid()) })
+		tree := proc.ReadTree(children)
 		s.found = append(s.found, tree.Terminate(s.pid)...)
 	case syscall.SIGKILL:
 		s.killed = true
@@ -102,5 +127,5 @@ func (s *supervisor) forward(sig syscall.Signal, isRunning bool) {
 }
 
 func (s *supervisor) hasProcesses() bool {
-	return proc.GroupExists(s.pid) || len(proc.Children(os.Getpid())) > 0 || proc.AnyRunning(s.found)
+	return proc.GroupExists(s.pid) || len(children()) > 0 || proc.AnyRunning(s.found)
 }

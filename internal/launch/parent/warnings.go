@@ -66,15 +66,3 @@ func WarnIn(ctx context.Context, code, text string) {
 		p.Warn(code, text)
 	}
 }
-
-// Warn adds a warning to the attempt that owns a progress socket. It does nothing if the socket is empty or unreachable,
-// so the caller must print the warning too.
-func Warn(socket, code, text string) {
-	if socket == "" {
-		return
-	}
-	if conn, err := Dial(socket); err == nil {
-		conn.Warn(code, text)
-		_ = conn.Close()
-	}
-}

@@ -29,8 +29,8 @@ var errOpenMPI = errors.New("the program uses Open MPI, which needs PMIx, but th
 
 var errRanAlone = errors.New("the program links MPI but has not used PMI-1, so each task has run alone: " + mpiRemedy)
 
-const mayHaveRunAloneWarning = "a step has loaded an MPI library that cannot use srun's PMI-1, " +
-	"so each task has run alone if it called MPI_Init: " + mpiRemedy
+var errMayHaveRunAlone = errors.New("the step has loaded an MPI library that cannot use srun's PMI-1, " +
+	"so each task has run alone if it called MPI_Init: " + mpiRemedy)
 
 // wantsPMI reports whether --mpi, or else the given value of SLURM_MPI_TYPE, allows PMI. It returns an
 // error for a type that srun does not provide, because each rank would run the whole computation alone.

@@ -41,8 +41,6 @@ type Process struct {
 	Stdin          *os.File
 	Stdout, Stderr io.Writer
 	Env            []string
-
-	Warn func(text string) // adds a warning to the job's attempt; may be nil
 }
 
 func (p Process) getenv(name string) string { return step.Getenv(p.Env, name) }
@@ -80,14 +78,6 @@ func (s *session) isOn(option, variable string) bool {
 func (s *session) notef(format string, args ...any) {
 	if !s.line.Has("quiet") {
 		fmt.Fprintf(s.Stderr, "srun: "+format+"\n", args...)
-	}
-}
-
-// warn reports that the job's results may be wrong. The option --quiet does not suppress the message.
-func (s *session) warn(text string) {
-	fmt.Fprintln(s.Stderr, "srun: Warning:", text)
-	if s.Warn != nil {
-		s.Warn(text)
 	}
 }
 
@@ -315,9 +305,7 @@ func (s *session) launch(key step.PrivateKey, targets []step.Target, stdin io.Re
 	case s.mpi.ranAlone() && s.mpi.lacksPMI(): // A serial program can link MPI because of a library such as HDF5.
 		return 1, errRanAlone
 	case s.mpi.mayHaveRunAlone():
-		s.warn(mayHaveRunAloneWarning)
-	case s.mpi.ranAlone():
-		fmt.Fprintln(s.Stderr, "srun: Warning:", errRanAlone)
+		return 1, errMayHaveRunAlone
 	}
 	return status.code, nil
 }

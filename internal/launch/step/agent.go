@@ -233,7 +233,7 @@ func (a *agent) serveTerminal(ctx context.Context) (code int, err error) {
 		if term := Getenv(req.Env, "TERM"); term != "" {
 			env = append(env, "TERM="+term)
 		}
-		return Request{Argv: a.cfg.Command, Env: env, Ranks: []Rank{{Stdin: true}}, Terminal: req.Terminal}
+		return Request{Argv: a.cfg.Command, Env: env, Ranks: []Rank{{Stdin: true}}, Terminal: req.Terminal, jobWait: a.cfg.JobWait}
 	})
 }
 

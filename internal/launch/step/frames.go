@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"time"
 
 	"github.com/mwqueue/mw/internal/sys/proc"
 )
@@ -52,6 +53,8 @@ type Request struct {
 
 	// PMI gives each rank a socket in PMI_FD. Each line that the rank writes to it becomes an [Event].
 	PMI bool
+
+	jobWait time.Duration // see AgentConfig.JobWait
 }
 
 // A Rank is one process of a step.

@@ -83,6 +83,10 @@ type AgentConfig struct {
 	// Command is set for an interactive task. The agent runs it for the first launcher, and then exits
 	// with the command's exit code.
 	Command []string
+
+	// JobWait is how long the background jobs of Command may outlast it. If it is not 0, a job that must be killed
+	// fails the command.
+	JobWait time.Duration `json:",omitempty"`
 }
 
 // ReadJob reads the file that [JobVariable] names.

@@ -102,8 +102,8 @@ func runRanks(s *stream, req *Request, stop <-chan struct{}) (code int, hungUp c
 			exit := p.wait(req.PMI && i == 0)
 			codes[i] = exit.Code
 			s.sendJSON(frameExit, p.id, exit)
-			if exit.Signal == "" {
-				n.awaitFilters(p)
+			if exit.Signal == "" && n.awaitLeftovers(p, req.jobWait) {
+				codes[i] = max(exit.Code, 1)
 			}
 		})
 	}

@@ -67,19 +67,30 @@ func (n *nodeStep) signalLocked(sig syscall.Signal) {
 	}
 }
 
-// awaitFilters waits for the process substitutions of a rank that has exited, unless the step is stopped.
-func (n *nodeStep) awaitFilters(p *process) {
+// awaitLeftovers waits for the process substitutions of a rank that has exited, and up to jobWait for its background
+// jobs, unless the step is stopped. It reports whether an unfinished job fails the rank.
+func (n *nodeStep) awaitLeftovers(p *process, jobWait time.Duration) (failed bool) {
+	group, exitedAt := p.cmd.Process.Pid, time.Now()
 	filters := proc.NewFilterWait(p.cmd.Args)
-	for p.hasGroup() && filters.PendingInGroup(p.cmd.Process.Pid) {
+	hasJobs := func() bool { return jobWait > 0 && p.hasGroup() && proc.CountJobsInGroup(group) > 0 }
+	for p.hasGroup() && filters.PendingInGroup(group) || time.Since(exitedAt) < jobWait && hasJobs() {
 		if n.termination.isSignaled() {
-			return
+			return hasJobs()
 		}
 		time.Sleep(proc.PollInterval)
+	}
+	if hasJobs() {
+		n.stream.send(frameStderr, p.id, []byte(unfinishedJobError))
+		return true
 	}
 	if filters.Unfinished() {
 		n.stream.send(frameStderr, p.id, []byte(unfinishedFilterWarning))
 	}
+	return false
 }
+
+const unfinishedJobError = "mw: killed the processes that the command left running; " +
+	"end the command with \"wait\" to let background jobs finish, or stop them with \"kill\"\n"
 
 const unfinishedFilterWarning = "srun: warning: a process that reads from a pipe is killed when the step ends; " +
 	"end the command with \"wait\" to let it finish\n"

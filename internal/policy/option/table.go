@@ -221,7 +221,7 @@ var Table = []Option{{
 	Field: Field{"AtMostOnce", Public | Unsealed}, Unless: []string{"retries"},
 }, {
 	Name: "grace", Type: Duration, Group: Timing, Example: "30s", Default: "the worker's --grace",
-	Help:  "when stopping the command, wait `D` between SIGTERM and SIGKILL; at most 1h",
+	Help:  "when stopping the command, wait `D` between SIGTERM and SIGKILL; background jobs may outlast the command by D; at most 1h",
 	Field: Field{"Grace", Public | Unsealed}, Use: Command, parse: parseGrace,
 }, {
 	Name: "lost-after", Type: Duration, Group: Timing, Example: "10m", Default: "the queue's setting", Capability: "lost_after",

@@ -24,17 +24,12 @@ const (
 	InputPath         = "input_path"
 	LeftoverProcesses = "leftover_processes"
 	MissingSecret     = "missing_secret"
-	MPIWithoutPMI     = "mpi_without_pmi"
-	OutOfMemory       = "out_of_memory"
 	OverMemoryRequest = "over_memory_request"
-	StopSignal        = "stop_signal"
-	UnsharedDirectory = "unshared_directory"
 
 	// MaskedStdout records that a secret was replaced in stdout. A reader that needs the data fails.
 	MaskedStdout = "masked_stdout"
 
 	// Data that is missing.
-	DiscardedFiles    = "discarded_files"
 	FilesNotInherited = "files_not_inherited"
 	InheritedListLost = "inherited_list_lost"
 	NotUploaded       = "not_uploaded"

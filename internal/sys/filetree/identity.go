@@ -31,7 +31,7 @@ const format = "%s %x %x %x %x"
 
 var thisMachine = sync.OnceValues(func() (host string, boot []byte) {
 	host, _ = os.Hostname()
-	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	boot, err := bootID()
 	if err != nil {
 		boot = []byte(host)
 	}
@@ -71,12 +71,5 @@ func differ(first, second string) bool {
 	return a.device != b.device || a.host != b.host && a.inode != b.inode
 }
 
-// OtherDirWarning returns a warning unless dir may be the directory with the given ID.
-func OtherDirWarning(dir, id string) string {
-	if !differ(id, DirID(dir)) {
-		return ""
-	}
-	host, _ := thisMachine()
-	return "the working directory on " + host + " is not shared with the submitting machine, so files are read and written there: " +
-		"use --input and --fetch, or --dir if that is intended"
-}
+// IsOtherDir reports whether dir is certainly not the directory with the given ID.
+func IsOtherDir(dir, id string) bool { return differ(id, DirID(dir)) }

@@ -15,3 +15,9 @@ func kindOf(dir string) kind {
 	}
 	return unknown
 }
+
+// bootID identifies the running kernel. The host name cannot, because a Mac changes it with its network.
+func bootID() ([]byte, error) {
+	id, err := unix.Sysctl("kern.bootsessionuuid")
+	return []byte(id), err
+}

@@ -1,6 +1,10 @@
 package filetree
 
-import "golang.org/x/sys/unix"
+import (
+	"os"
+
+	"golang.org/x/sys/unix"
+)
 
 // Package unix lacks the magic numbers of these file systems.
 const (
@@ -23,3 +27,5 @@ func kindOf(dir string) kind {
 	}
 	return unknown
 }
+
+func bootID() ([]byte, error) { return os.ReadFile("/proc/sys/kernel/random/boot_id") }

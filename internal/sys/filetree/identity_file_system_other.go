@@ -2,4 +2,8 @@
 
 package filetree
 
+import "errors"
+
+func bootID() ([]byte, error) { return nil, errors.ErrUnsupported }
+
 func kindOf(string) kind { return unknown }

@@ -26,9 +26,9 @@ func TestDiffer(t *testing.T) {
 	}
 }
 
-func TestOwnDirectoryHasNoWarning(t *testing.T) {
+func TestOwnDirectoryIsRecognized(t *testing.T) {
 	dir := t.TempDir()
-	if _, ok := parse(DirID(dir)); !ok || OtherDirWarning(dir, DirID(dir)) != "" {
-		t.Errorf("ID %q, warning %q", DirID(dir), OtherDirWarning(dir, DirID(dir)))
+	if _, ok := parse(DirID(dir)); !ok || IsOtherDir(dir, DirID(dir)) {
+		t.Errorf("the ID %q is malformed, or does not match its directory", DirID(dir))
 	}
 }

@@ -81,7 +81,7 @@ Examples:
 			&cli.StringFlag{Name: "input-cache", Value: "10G", Usage: "use at most `SIZE` of disk to cache inputs from the blob store"},
 			&cli.DurationFlag{Name: "output-age", Value: 24 * time.Hour, Usage: "delete output `D` after its attempt finished"},
 			&cli.StringFlag{Name: "keep", Usage: "store output in the shared directory `DIR`, so that other workers can serve it if this machine is gone"},
-			&cli.DurationFlag{Name: "grace", Value: 10 * time.Second, Usage: "wait `D` between SIGTERM and SIGKILL when a command is stopped"},
+			&cli.DurationFlag{Name: "grace", Value: 10 * time.Second, Usage: "wait `D` between SIGTERM and SIGKILL when a command is stopped, and for its background jobs when it exits"},
 			&cli.DurationFlag{Name: "drain-timeout", DefaultText: "never", Usage: "stop the running tasks `D` after the start of a graceful shutdown"},
 			&cli.DurationFlag{Name: "idle-timeout", DefaultText: "never", Usage: "exit after `D` without a running task"},
 			&cli.DurationFlag{Name: "time-limit", DefaultText: "the limit of the Slurm or PBS job", Usage: "exit within `D`, and hand back running tasks before that"},

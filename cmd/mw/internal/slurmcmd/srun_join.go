@@ -10,11 +10,9 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
-	"github.com/mwqueue/mw/internal/launch/parent"
 	"github.com/mwqueue/mw/internal/launch/srun"
 	"github.com/mwqueue/mw/internal/launch/step"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/slurm"
 	"github.com/mwqueue/mw/submit"
@@ -85,6 +83,5 @@ func requestAgent(ctx context.Context, q ops.Queue, id string, key step.PrivateK
 }
 
 func ownProcess() srun.Process {
-	warn := func(text string) { parent.Warn(os.Getenv("MW_REPORT"), warning.MPIWithoutPMI, text) }
-	return srun.Process{Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Env: os.Environ(), Warn: warn}
+	return srun.Process{Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Env: os.Environ()}
 }

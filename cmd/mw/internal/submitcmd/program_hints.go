@@ -36,7 +36,7 @@ func hintLocalProgram(spec task.Spec) {
 	}
 }
 
-// identifyDirectory makes workers warn if they do not share a working directory that was derived from
+// identifyDirectory makes workers refuse the task if they do not share a working directory that was derived from
 // the current directory. A path that the user typed refers to the worker's own file system.
 func identifyDirectory(c *cli.Context, spec *task.Spec) {
 	if spec.Dir != "" && spec.Handler == "" && !c.IsSet("dir") && !filepath.IsAbs(c.String("workdir")) {

@@ -1,0 +1,49 @@
+package proc
+
+import (
+	"runtime"
+	"slices"
+
+	"golang.org/x/sys/unix"
+)
+
+// IsDaemon reports whether a process has left this process's session, in which commands start.
+func IsDaemon(pid int) bool {
+	own, _ := unix.Getsid(0)
+	session, err := unix.Getsid(pid)
+	return err == nil && session != own
+}
+
+// CountJobs returns the number of background jobs that a command has left. The orphans function lists the
+// command's processes that this process has adopted.
+//
+// Every process but a daemon is a job, even if it has its own process group, as the program timeout does.
+func CountJobs(orphans func() []int) (n int) {
+	isDaemon := func(p Process) bool { return IsDaemon(p.PID) }
+	isJob := func(p Process) bool { return !isDaemon(p) }
+	// An orphan that has just exited counts, because the list may lack its children. A list may also skip
+	// an entry while another one is removed.
+	for scan := 0; scan < 2 && n == 0; scan++ {
+		for _, pid := range orphans() {
+			if !IsDaemon(pid) || slices.ContainsFunc(Walk(isDaemon, pid), isJob) {
+				n++
+			}
+		}
+	}
+	return n
+}
+
+// CountJobsInGroup is like [CountJobs] for a caller that does not adopt orphans. It examines only the command's
+// process group. Without /proc, the result is at most 1.
+func CountJobsInGroup(group int) int {
+	switch {
+	case !GroupExists(group):
+		return 0
+	case runtime.GOOS != "linux":
+		return 1
+	}
+	if n := len(groupOrphans(group)); n > 0 {
+		return n
+	}
+	return len(groupOrphans(group)) // The first scan misses a process whose parent has started it and exited meanwhile.
+}
