@@ -39,8 +39,8 @@ func Check(spec task.Spec, defaults workflow.HookDefaults, here string) error {
 	for _, step := range w.Plan {
 		err := cmp.Or(
 			checkFinally(step, w.Plan), checkDelay(step), checkItem(step), checkInheritedFiles(step, w.Plan),
-			checkFailedResults(step, w.Plan), checkParams(step.Spec.Shell, w.Params), checkScheduledTime(step.Spec),
-			checkStepHooks(step.Spec, w.Params, defaults))
+			checkFailedResults(step, w.Plan), checkParams(step.Spec.Shell, w.Params), checkLiteralVariables(step, w.Params),
+			checkScheduledTime(step.Spec), checkStepHooks(step.Spec, w.Params, defaults))
 		if err != nil {
 			return fmt.Errorf("step %.60s: %w; %w", step.Name, err, ErrUnconfirmed)
 		}
@@ -94,25 +94,6 @@ func readsResult(s task.Spec, name string) bool {
 	})
 }
 
-// paramReference matches $(mw.params.NAME), and its escaped form.
-var paramReference = lazyregexp.New(`(\$?)\$\(mw\.params\.(\w+)\)`)
-
-// checkParams finds a reference that stays text in a command string, for example between single quotes.
-func checkParams(command string, params map[string]string) error {
-	if !paramReference().MatchString(command) {
-		return nil
-	}
-	for _, found := range paramReference().FindAllStringSubmatch(shellsyntax.WithoutComments(command), -1) {
-		if found[1] != "" {
-			return fmt.Errorf("a command string is passed on as it is, so %.80s keeps both dollar signs: remove one", found[0])
-		}
-		if _, isParam := params[found[2]]; isParam {
-			return fmt.Errorf("%.80s stays text in a command string: read the environment variable %.60s", found[0], found[2])
-		}
-	}
-	return nil
-}
-
 var (
 	missingTimeInCondition = lazyregexp.New(`\bscheduled\s*([=!]=\s*nil\b|\?[.?])|\bnil\s*[=!]=\s*scheduled\b`)
 	missingTimeInCommand   = lazyregexp.New(`\$\{MW_SCHEDULED_TIME:?[-+=]|\s-[nzv] +"?(\$\{?)?MW_SCHEDULED_TIME`)
@@ -129,6 +110,10 @@ func checkScheduledTime(s task.Spec) error {
 // commandText returns everything that may hold the code of a command.
 func commandText(s task.Spec) string {
 	return strings.Join(append([]string{s.Shell, string(s.Stdin)}, s.Argv...), " ")
+}
+
+func mentions(text, variable string) bool {
+	return slices.Contains(shellsyntax.Identifiers(text), variable)
 }
 
 // isShellCode reports whether a shell runs the spec's command string.

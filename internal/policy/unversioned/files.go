@@ -47,7 +47,7 @@ func mayLeaveFiles(step task.Step, plan []task.Step) bool {
 	if slices.ContainsFunc(o.Files, isRelative) {
 		return true
 	}
-	return !shellsyntax.Mentions(commandText(s), "MW_RESULT") && !(ok && runsOnly(o, filelessPrograms))
+	return !mentions(commandText(s), "MW_RESULT") && !(ok && runsOnly(o, filelessPrograms))
 }
 
 // outline reports false if the command is neither a list nor valid shell code.

@@ -14,12 +14,13 @@ import (
 )
 
 func checkStepHooks(s task.Spec, params map[string]string, defaults workflow.HookDefaults) error {
+	hasOtherShell := s.Interpreter != "" && !slices.Contains([]string{"sh", "dash", "bash"}, path.Base(s.Interpreter))
 	for _, hook := range []*task.Spec{s.OnSuccess, s.OnFailure} {
 		if hook == nil {
 			continue
 		}
-		if hook.Shell != "" && s.Interpreter != "" && !slices.Contains([]string{"sh", "dash", "bash"}, path.Base(s.Interpreter)) {
-			return fmt.Errorf("a hook runs in bash, and not in %.60s: start the hook with a #! line, and remove shell", s.Interpreter)
+		if hasOtherShell && hook.Shell != "" && !strings.HasPrefix(hook.Shell, "#!") {
+			return fmt.Errorf("a hook runs in bash, and not in %.60s: start the hook with a #! line", s.Interpreter)
 		}
 		if err := checkHook(*hook, params, workflow.HookDefaults{Dir: s.Dir, Queue: s.Queue}, defaults); err != nil {
 			return err
@@ -44,6 +45,19 @@ func checkWorkflowHooks(spec task.Spec, defaults workflow.HookDefaults, here str
 		}
 		if err := checkHook(*hook, spec.Workflow.Params, workflow.HookDefaults{Dir: cmp.Or(here, hook.Dir), Queue: old.Queue}, defaults); err != nil {
 			return err
+		}
+	}
+	return checkAlertSecrets(spec)
+}
+
+// checkAlertSecrets finds a secret whose absence fails the steps, and stops the alert about them only in version 2.
+func checkAlertSecrets(spec task.Spec) error {
+	if spec.OnFailure == nil {
+		return nil
+	}
+	for _, variable := range slices.Sorted(maps.Keys(spec.Secrets)) {
+		if !slices.Contains(spec.OptionalSecrets, variable) && !mentions(spec.OnFailure.Shell, variable) {
+			return fmt.Errorf("the on-failure hook does not run if the secret of %.60s is missing: give the secret only to the steps, or list it under optional-secret", variable)
 		}
 	}
 	return nil

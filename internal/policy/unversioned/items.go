@@ -24,7 +24,7 @@ func checkItem(step task.Step) error {
 		return fmt.Errorf("%.60s stays text in a step: %s", found, remedy)
 	}
 	text := commandText(s)
-	readsItem := len(s.ItemIn) > 0 || shellsyntax.MentionsItem(text) || hasSource && shellsyntax.Mentions(text, "MW_INDEX")
+	readsItem := len(s.ItemIn) > 0 || shellsyntax.MentionsItem(text) || hasSource && mentions(text, "MW_INDEX")
 	if !readsItem && (hasSource || len(step.Values) > 0) {
 		return errors.New("the command does not name its item, and no item is appended to it: " + remedy)
 	}

@@ -24,8 +24,8 @@ import (
 func exampleSettings(o option.Option, kind settings) (without, with settings) {
 	needs := map[string][]string{
 		"debounce": {"unique"}, "successor": {"unique"}, "max-delay": {"unique", "debounce"}, "max-mem": {"mem", "retries"},
-		"after-each": {"array"},
-		"shell":      {"on-failure"}, // For a handler, the shell applies only to hooks.
+		"after-each": {"array"}, "inherit-files": {"after"},
+		"shell": {"on-failure"}, // For a handler, the shell applies only to hooks.
 	}[o.Name]
 	without = settings{}
 	maps.Copy(without, kind)

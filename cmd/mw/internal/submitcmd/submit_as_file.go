@@ -37,6 +37,9 @@ func printTask(c *cli.Context, spec task.Spec) error {
 	if err != nil {
 		return err
 	}
+	if spec.Debounce != nil {
+		moveDebouncing(file)
+	}
 	file.StatesVersion = needsVersion(c, format, file)
 	return printFile(c, format, file)
 }
@@ -68,6 +71,19 @@ func addLines(c *cli.Context, template task.Spec, add func(name string, spec tas
 			}
 		}
 	}
+}
+
+// moveDebouncing moves the fields that only a whole workflow can have from a file's only step to its top level.
+func moveDebouncing(file *taskfile.File) {
+	step, own := &file.Tasks[0], []taskfile.Value(nil)
+	for _, v := range step.Values {
+		if slices.Contains([]string{"unique", "debounce", "max-delay", "successor"}, v.Field) {
+			file.Values = append(file.Values, v)
+		} else {
+			own = append(own, v)
+		}
+	}
+	step.Values = own
 }
 
 // needsVersion reports whether "mw submit --file" refuses the file unless it states its version.

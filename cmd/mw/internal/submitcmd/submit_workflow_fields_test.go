@@ -59,10 +59,11 @@ func TestFlagsRoundTripThroughWorkflowFile(t *testing.T) {
 		}
 		// TestLongPrintedFileRunsTheSameCommand compares the commands.
 		commands := cmpopts.IgnoreFields(task.Spec{}, "Version", "Shell", "Argv", "Interpreter", "ItemIn", "ItemFormat", "OnSuccess", "OnFailure")
-		if want.Name == "" {
-			want.Name = "task"
+		got := w.tasks[0].spec
+		if whole := w.spec; whole.Debounce != nil {
+			got.Key, got.Unique, got.Delay, got.Debounce = whole.Key, whole.Unique, whole.Delay, whole.Debounce
 		}
-		if diff := cmp.Diff(want, w.tasks[0].spec, commands); diff != "" {
+		if diff := cmp.Diff(want, got, commands); diff != "" {
 			t.Errorf("%s\nparses to a different task: %s", printed, diff)
 		}
 	}

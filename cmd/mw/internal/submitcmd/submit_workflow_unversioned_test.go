@@ -28,6 +28,9 @@ func TestChangedFormsNeedTheVersion(t *testing.T) {
 		day + "tasks: {a: ls}\non-failure: echo '$(mw.params.day)'":             "variable day",
 		day + `tasks: {a: {run: ls, on-success: "echo '$(mw.params.day)'"}}`:    "variable day",
 		`tasks: {a: "echo '$$(mw.params.day)'"}`:                                "both dollar signs",
+		day + "tasks: {a: {run: ls, env: {OUT: out/$day}}}":                     "write $(mw.params.day)",
+		day + "tasks: {a: [ls, '${day}']}":                                      "write $(mw.params.day)",
+		day + "tasks: {a: {each: [raw/$day], run: ls $MW_ITEM}}":                "write $(mw.params.day)",
 
 		"tasks: {a: {each: [x], run: ./load.sh}}":                         "no item is appended",
 		"tasks: {a: {each: [x], run: [./load.sh, -v]}}":                   "no item is appended",
@@ -61,6 +64,7 @@ func TestChangedFormsNeedTheVersion(t *testing.T) {
 		"tasks: {a: {run: ls, secret: URL}}\non-failure: curl $URL":         "list URL",
 		"tasks: {a: ls}\ndefaults: {secret: URL}\non-failure: curl $URL":    "list URL",
 		"tasks: {a: {run: print(1), shell: python3, on-failure: print(2)}}": "not in python3",
+		"secret: DB\ntasks: {a: ls}\non-failure: ./alert":                   "secret of DB is missing",
 	} {
 		if _, err := workflowOf(t, text); !errors.Is(err, unversioned.ErrUnconfirmed) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want a refusal with %q", text, err, want)
@@ -80,6 +84,8 @@ func TestOrdinaryFilesNeedNoVersion(t *testing.T) {
 		"params: {day: 1}\nkey: k-$(mw.params.day)\ntasks: {a: 'echo $day # $(mw.params.day)', b: [echo, $(mw.params.day)]}",
 		`tasks: {a: "echo '$(mw.params.other)' > nested.yaml"}`,
 
+		"params: {day: 1}\ntasks: {a: {run: [sh, -c, echo $day], env: {A: $days}}}",
+
 		"tasks: {a: {array: 1-3, run: ./simulate}}",
 		"tasks: {a: {each: [x], handler: h}}",
 		"tasks: {a: {each: [x], run: ./load.sh, env: {TABLE: $(mw.item)}}}",
@@ -96,6 +102,7 @@ func TestOrdinaryFilesNeedNoVersion(t *testing.T) {
 		"defaults: {here: true, queue: night, secret: DB}\ntasks: {a: {run: ls, on-success: ./publish}}\non-failure: ./alert",
 		"tasks: {a: {run: ls, here: true}}\non-failure: echo failed | mail root",
 		"tasks: {a: {run: ls, shell: sh, secret: URL, on-failure: curl $URL}}",
+		"optional-secret: URL\ntasks: {a: ls}\non-failure: ./alert",
 		"secret: URL\ntasks: {a: ls}\non-failure: curl $URL",
 	} {
 		plain, err := workflowOf(t, text)
