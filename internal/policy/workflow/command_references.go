@@ -19,7 +19,7 @@ func checkReferences(s *task.Spec) error {
 	}
 	for _, name := range shellsyntax.SubstitutedCommands(s.Shell) {
 		if variable := variableFor(name); variable != "" {
-			return fmt.Errorf("version 2 does not insert $(%.80s) into a command string: write ${%.80s}", name, variable)
+			return fmt.Errorf("mw does not insert $(%.80s) into a command string: write ${%.80s}", name, variable)
 		}
 	}
 	return nil

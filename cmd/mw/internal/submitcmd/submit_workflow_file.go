@@ -80,7 +80,7 @@ func submitFile(c *cli.Context) error {
 		return withUniqueHint(c, client, w.spec, err)
 	}
 	if err != nil {
-		return withWorkflowHint(c, w.key, err)
+		return withWorkflowHint(c, client, w.key, err)
 	}
 	joined := ref.Joined && w.spec.Unique
 	if joined {
@@ -286,9 +286,11 @@ func fileError(c *cli.Context, name string, t taskfile.Task, err error) error {
 }
 
 // withWorkflowHint adds recovery advice to the error of a failed workflow submit.
-func withWorkflowHint(c *cli.Context, key string, err error) error {
+func withWorkflowHint(c *cli.Context, client ops.Queue, key string, err error) error {
 	const again = "repeat the same command to complete the submit; no task runs until all are submitted"
 	switch {
+	case isHeldByVersion1(c.Context, client, err):
+		return cmdline.WithHint(err, `that workflow has version 1, so no file matches it; use "mw wait" or "mw resume" with its ID, or a different --key`)
 	case errors.Is(err, submit.ErrKeyUsed):
 		return cmdline.WithHint(err, "this --key was already used for a workflow with different contents")
 	case errors.Is(err, submit.ErrNotStarted):
@@ -299,6 +301,16 @@ func withWorkflowHint(c *cli.Context, key string, err error) error {
 		return cmdline.WithHint(err, again)
 	}
 	return err
+}
+
+// isHeldByVersion1 reports whether err is about an idempotency key that a workflow of version 1 holds.
+func isHeldByVersion1(ctx context.Context, client ops.Queue, err error) bool {
+	used, ok := errors.AsType[*submit.KeyUsedError](err)
+	if !ok {
+		return false
+	}
+	t, err := client.Describe(ctx, used.Task, ops.Lookups{})
+	return err == nil && !t.SpecGone && t.Spec.Workflow != nil && t.Spec.Version < specVersion
 }
 
 // detachAll prints the ID and name of each submitted task, for --detach.
