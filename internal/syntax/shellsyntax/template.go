@@ -22,7 +22,6 @@ type Template struct {
 	line      string // the command line, with a marker for each placeholder
 	prefix    string // starts the variable name in each marker, and occurs nowhere else in the line
 	documents []edit // the changes that unquote here-documents
-	prologue  string // the commands that Expand inserts before the first command
 	intricate bool   // see [IsIntricate]
 }
 
@@ -96,19 +95,6 @@ func parseAnyShell(line string) (*syntax.File, error) {
 	return nil, first
 }
 
-// Preserve returns a variable that has the initial value of the variable "name" throughout the line. If the line may
-// change that variable, the result is the variable "backup", which the expanded line sets first.
-func (t *Template) Preserve(name, backup string) string {
-	if !mayAssign(t.line, name) {
-		return name
-	}
-	t.prologue += "export " + backup + `="${` + name + `}"; `
-	return backup
-}
-
-// leadingComments matches the text before a line's first command.
-var leadingComments = lazyregexp.New(`^\x{feff}?(?:\s|#.*\n)*`)
-
 // Expand returns the command line with placeholder i replaced by references to the variables names[i].
 func (t *Template) Expand(names [][]string) string {
 	edits := slices.Clone(t.documents)
@@ -122,11 +108,6 @@ func (t *Template) Expand(names [][]string) string {
 	slices.SortFunc(edits, func(a, b edit) int { return a.start - b.start })
 	var b strings.Builder
 	done := 0
-	if t.prologue != "" {
-		first := len(leadingComments().FindString(t.line))
-		at, _ := slices.BinarySearchFunc(edits, first, func(e edit, offset int) int { return e.start - offset })
-		edits = slices.Insert(edits, at, edit{first, first, t.prologue})
-	}
 	for _, e := range edits {
 		b.WriteString(t.line[done:e.start])
 		b.WriteString(e.text)

@@ -65,36 +65,6 @@ func Assigns(line, name string) (found bool) {
 	return found
 }
 
-// mayAssign reports whether a line may change a variable, either itself or in code that it loads.
-func mayAssign(line, name string) bool {
-	file, err := parseAnyShell(line)
-	if err != nil {
-		return slices.Contains(Identifiers(line), name)
-	}
-	found := definitionsOf(file).variables[name]
-	mentions := func(node syntax.Node) bool {
-		return slices.Contains(Identifiers(line[node.Pos().Offset():node.End().Offset()]), name)
-	}
-	syntax.Walk(file, func(node syntax.Node) bool {
-		switch n := node.(type) {
-		case *syntax.ArithmExp, *syntax.ArithmCmd, *syntax.LetClause, *syntax.CStyleLoop, *syntax.DeclClause:
-			found = found || mentions(n)
-		case *syntax.ParamExp:
-			found = found || n.Exp != nil && strings.Contains(n.Exp.Op.String(), "=") && mentions(n)
-		case *syntax.CallExpr:
-			if len(n.Args) > 0 {
-				command := n.Args[0].Lit()
-				found = found || slices.Contains([]string{".", "source", "eval"}, command)
-				found = found || slices.ContainsFunc(n.Args[1:], func(w *syntax.Word) bool {
-					return (command == "unset" || command == "printf") && w.Lit() == name
-				})
-			}
-		}
-		return !found
-	})
-	return found
-}
-
 // Inputs returns the sorted names of the variables that a line expects in its environment. It omits
 // variables that the line assigns, tests or gives a default, as in ${OUT:-out}.
 func Inputs(line string) (names []string) {
