@@ -211,7 +211,7 @@ var validRequests = [][2]string{
 	{"POST /v1/tasks", `[{"handler":"h","run":{"a":[1,2]}},{"run":["echo","x"],"need":{"gpus":1},"stdin":"x"}]`},
 	{"POST /v1/tasks", `{"run":"echo {a}","values":[{"a":1},{"a":"b"}],"jobs":2}`},
 	{"POST /v1/tasks", `{"handler":"h","array":"1-5,9","after-each":0,"max-fails":1}`},
-	{"POST /v1/workflows", `{"params":{"P":1},"tasks":{"a":{"run":"true"},"b":{"run":"true","each-from":"a"}}}`},
+	{"POST /v1/workflows", `{"params":{"P":1},"tasks":{"a":{"run":"true"},"b":{"run":"echo $MW_ITEM","each-from":"a"}}}`},
 	{"POST /v1/specs", `{"specs":[{"shell":"true","on_failure":{"shell":"true"},"needs":{"cpus":2}}]}`},
 	{"POST /v1/tasks/lookup", `{"ids":[0,"1","task-0000000002"]}`},
 	{"POST /v1/tasks/0/elements/results", `{"positions":[[0,2]]}`},

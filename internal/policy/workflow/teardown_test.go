@@ -6,6 +6,28 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
+func TestCanLackSecret(t *testing.T) {
+	optional := &task.Teardown{OptionalSecrets: []string{"DB"}}
+	ended := func(state string) map[string]string { return map[string]string{"MW_ENDED_STATE": state} }
+	for _, tt := range []struct {
+		name string
+		spec task.Spec
+		want bool
+	}{
+		{"an optional secret", task.Spec{Version: 2, OptionalSecrets: []string{"DB"}}, true},
+		{"a finally step", task.Spec{Version: 2, Finally: true}, false},
+		{"a stored finally step that has only inherited the secret", task.Spec{Finally: true, Teardown: optional}, true},
+		{"a stored finally step that needs the secret", task.Spec{Finally: true}, false},
+		{"an alert", task.Spec{HookOf: "task-0000000001", Env: ended("failed"), Shell: "alert"}, true},
+		{"an alert that mentions the secret", task.Spec{HookOf: "task-0000000001", Env: ended("failed"), Shell: "alert $DB"}, false},
+		{"the hook of a success", task.Spec{HookOf: "task-0000000001", Env: ended("done"), Shell: "publish"}, false},
+	} {
+		if got := CanLackSecret(&tt.spec, "DB"); got != tt.want {
+			t.Errorf("%s: got %v, want %v", tt.name, got, tt.want)
+		}
+	}
+}
+
 func TestWasInterrupted(t *testing.T) {
 	ran := func(o task.Outcome) task.Attempt { return task.Attempt{Worker: "w", Outcome: o} }
 	failed, neverStarted := ran(task.OutcomeFailed), task.Attempt{Outcome: task.OutcomeCancelled}

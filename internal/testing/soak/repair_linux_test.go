@@ -26,7 +26,7 @@ func (u *user) repairWorkflow() {
 	id := u.submit(object{"tasks": object{
 		"split": object{"run": record("split") + `; printf '%s\n' 1 2 3 > $MW_RESULT`},
 		"copy": object{
-			"script":    fmt.Sprintf("test $1 != 2 -o -e %s\n%s\necho $1 > $MW_RESULT", u.fixed(), record("copy$1")),
+			"run":       fmt.Sprintf("test $MW_ITEM != 2 -o -e %s\n%s\necho $MW_ITEM > $MW_RESULT", u.fixed(), record("copy$MW_ITEM")),
 			"each-from": "split",
 		},
 		"join": object{"run": "cat $MW_STEPS/copy/* | paste -sd+ >> " + u.mark(), "after": "copy"},
@@ -40,8 +40,8 @@ func (u *user) repairWorkflow() {
 // repairChain resumes a chain whose last step needs a file of its first step.
 func (u *user) repairChain() {
 	id := u.submit(object{"tasks": object{
-		"build": object{"run": "echo " + u.key + " > kept; echo x > removed"},
-		"check": object{"run": "rm removed && test -e " + u.fixed(), "after": "build", "inherit-files": true},
+		"build": object{"run": "echo " + u.key + " > kept; echo x > removed", "outputs": "*"},
+		"check": object{"run": "rm removed && test -e " + u.fixed(), "after": "build", "inherit-files": true, "outputs": "*"},
 		"ship":  object{"run": "cat * >> " + u.mark(), "after": "check", "inherit-files": true},
 	}})
 	u.repair(id)

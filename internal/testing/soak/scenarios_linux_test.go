@@ -60,7 +60,7 @@ var scenarios = map[string]func(*user){
 	"workflow": func(u *user) {
 		id := u.submit(object{"tasks": object{
 			"split":  object{"run": `printf '%s\n' 1 2 3 > $MW_RESULT`},
-			"square": object{"run": "sleep 1; n={}; echo $((n * n)) > $MW_RESULT", "each-from": "split"},
+			"square": object{"run": "sleep 1; echo $((MW_ITEM * MW_ITEM)) > $MW_RESULT", "each-from": "split"},
 			"sum":    object{"run": "echo $(($(cat $MW_STEPS/square/* | paste -sd+))) >> " + u.mark(), "after": "square"},
 		}})
 		u.await(id, "done")

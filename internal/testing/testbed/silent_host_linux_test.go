@@ -41,7 +41,7 @@ var mixedLoad = []workload{
 params: {N: none}
 tasks:
   list: printf '%s\n' a b > $MW_RESULT
-  map: {each-from: list, run: 'sleep 0.5; echo {}$N > $MW_RESULT'}
+  map: {each-from: list, run: 'sleep 0.5; echo $MW_ITEM$N > $MW_RESULT'}
   join: {after: map, run: 'echo $(cat $MW_STEPS/map/*)'}
 END`,
 		verify: `test "$(mw logs $ID/join)" = "a$N b$N"`,
