@@ -242,7 +242,7 @@ func definitionDigest(run task.Spec) string {
 		w.Params[name] = ""
 	}
 	for i, step := range w.Plan {
-		w.Plan[i].Spec = task.Spec{Shell: definitionDigest(step.Spec)}
+		w.Plan[i].Spec = task.Spec{Shell: definitionDigest(step.DigestedSpec())}
 	}
 	spec.Workflow, spec.Priority, spec.Queue = &w, 0, "" // An edit of the run can change the last two.
 	return task.DigestSpec(spec.WithParams(w.Params).Encode())

@@ -228,6 +228,9 @@ func (r *workflowRepair) compare(ctx context.Context, s *repairStep) (change str
 
 // workDigest identifies what a step computes, as opposed to when and where the step runs.
 func workDigest(spec task.Spec) string {
+	if spec.ItemFormat == "lines" { // Without a format, the same lines are the items.
+		spec.ItemFormat = ""
+	}
 	if spec.Source(task.EachItem) != "" {
 		spec.Array, spec.After = nil, nil
 	}

@@ -179,7 +179,7 @@ func digestPlan(plan []task.Step) (string, error) {
 		if err != nil {
 			return "", fmt.Errorf("submit: %s: %w", step.Name, err)
 		}
-		fmt.Fprintf(sum, "%q %s %v %s\n", step.Name, task.DigestSpec(step.Spec.Encode()), digestedEdges(step.After), elements)
+		fmt.Fprintf(sum, "%q %s %v %s\n", step.Name, task.DigestSpec(step.DigestedSpec().Encode()), digestedEdges(step.After), elements)
 	}
 	return hex.EncodeToString(sum.Sum(nil)[:16]), nil
 }

@@ -97,7 +97,15 @@ func (s Spec) withoutAmbient() Spec {
 		maps.DeleteFunc(s.Env, func(name, _ string) bool { _, is := shellsyntax.FunctionName(name); return is })
 	}
 	if s.Version >= 2 {
+		s = Step{Spec: s}.DigestedSpec()
 		s.ScheduledAt = time.Time{}
+	}
+	if s.Version >= 2 && s.Workflow != nil {
+		w := *s.Workflow
+		w.Plan, s.Workflow = slices.Clone(w.Plan), &w
+		for i, step := range w.Plan {
+			w.Plan[i].Spec = step.DigestedSpec()
+		}
 	}
 	if s.DelayAfter > 0 {
 		s.At = time.Time{}

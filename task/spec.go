@@ -243,7 +243,7 @@ type Spec struct {
 	Version int `json:"version,omitempty"`
 
 	// RunWith replaces bash in version 2. It is a program and its arguments, which the path of a file with the
-	// text of Shell follows.
+	// text of Shell follows. A worker adds -e to a Bourne-style shell, and pipefail if the shell has it.
 	RunWith []string `json:"run_with,omitempty"`
 
 	// Outputs lists the patterns of the files that a command keeps after a success. The attempt fails if a pattern
@@ -251,6 +251,7 @@ type Spec struct {
 	Outputs []string `json:"outputs,omitempty"`
 
 	// ItemFormat is the format of the result over which a step of version 2 fans out: "lines", "json" or "jsonl".
+	// Without it, the result must be lines, and not one JSON array.
 	ItemFormat string `json:"item_format,omitempty"`
 
 	// ResultRequired fails a command that succeeds without creating $MW_RESULT. In version 2, it is set for the

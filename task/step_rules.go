@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/internal/syntax/notation"
+	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
 )
 
 // maxCondition is the maximum length of [Spec].If, in bytes.
@@ -31,6 +32,26 @@ type Overrides struct {
 
 // AwaitsCondition reports whether the master has yet to find that the task must run; see [Spec].If and [Spec].Undoes.
 func (s Spec) AwaitsCondition() bool { return (s.If != "" || len(s.Undoes) > 0) && !s.IfMet }
+
+// RunsShell reports whether a Bourne-style shell runs the command line of a task of version 2.
+func (s Spec) RunsShell() bool {
+	_, isShell := shellsyntax.ParseShell(s.RunWith)
+	return s.Shell != "" && (len(s.RunWith) == 0 || isShell)
+}
+
+// AwaitsItems reports whether the step fans out over the result of another step or task.
+func (s Step) AwaitsItems() bool {
+	return s.Spec.Source(EachItem) != "" || slices.ContainsFunc(s.After, func(a StepAfter) bool { return a.Each == EachItem })
+}
+
+// DigestedSpec returns the step's spec as the digests of idempotency keys cover it. Stored digests have the format
+// "lines" for a fan-out that names no format.
+func (s Step) DigestedSpec() Spec {
+	if s.Spec.Version >= 2 && s.Spec.ItemFormat == "" && s.AwaitsItems() {
+		s.Spec.ItemFormat = "lines"
+	}
+	return s.Spec
+}
 
 // AwaitsDelay reports whether the master has yet to convert [Spec].DelayAfter to a start time.
 func (s Spec) AwaitsDelay() bool { return s.DelayAfter > 0 && s.At.IsZero() }

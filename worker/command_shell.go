@@ -32,12 +32,8 @@ func withScriptFile(a *attempt) (*attempt, error) {
 	if err != nil {
 		return nil, fmt.Errorf("write the script: %w", err)
 	}
-	runWith := s.RunWith
-	if len(runWith) == 0 {
-		runWith = workflow.StrictBash
-	}
 	script := *a
-	script.spec.Shell, script.spec.Argv = "", append(slices.Clip(runWith), path)
+	script.spec.Shell, script.spec.Argv = "", workflow.ScriptArgv(s.RunWith, path)
 	return &script, nil
 }
 

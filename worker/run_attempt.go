@@ -17,6 +17,7 @@ import (
 	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
 	"github.com/mwqueue/mw/worker/internal/gpu"
 	"github.com/mwqueue/mw/worker/internal/progress"
 	"github.com/mwqueue/mw/worker/internal/turns"
@@ -301,6 +302,7 @@ func (w *Worker) execute(ctx context.Context, a *attempt) (task.Attempt, error) 
 		r, err = inputFailure(ctx, err)
 	case a.fault != nil:
 		r, err = startFailure(&startError{exitNotExecutable, a.fault})
+		r.Permanent = array.IsMissingField(a.fault)
 	case w.isFunction(&a.spec):
 		r, err = w.withResults(ctx, b, func() (task.Attempt, error) { return w.runHandler(ctx, b, deadline) })
 		a.handlerEnd = b.handlerEnd

@@ -22,6 +22,7 @@ func fillReferences(s task.Spec, number string, value json.RawMessage) (task.Spe
 		return s, err
 	}
 	item := itemInserter{value: bytes.TrimSpace(value), fields: fields}
+	required := requiredFields(s)
 	s.Argv, s.Outputs, s.Env = slices.Clone(s.Argv), slices.Clone(s.Outputs), maps.Clone(s.Env)
 	for _, place := range s.ItemIn {
 		item.fillPlace(&s, place)
@@ -43,7 +44,7 @@ func fillReferences(s task.Spec, number string, value json.RawMessage) (task.Spe
 	addItemVariables(env, value, fields)
 	maps.Copy(env, s.Env)
 	s.Env = env
-	return s, item.err
+	return s, cmp.Or(item.err, checkFields(s, required, value))
 }
 
 // An itemInserter replaces the references to one item.
@@ -114,10 +115,6 @@ func (in *itemInserter) lookUp(reference string) string {
 			return f.text
 		}
 	}
-	problem := "has no such field"
-	if in.value[0] != '{' {
-		problem = "is not an object; for each-from, set format to json or jsonl"
-	}
-	in.err = cmp.Or(in.err, fmt.Errorf("$(mw.%s): the item %.60s %s", reference, in.value, problem))
+	in.err = cmp.Or[error](in.err, missingFieldError(fmt.Sprintf("$(mw.%s): %s", reference, lacksFieldText(in.value))))
 	return ""
 }

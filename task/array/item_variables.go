@@ -5,10 +5,9 @@ import (
 	"encoding/json"
 	"strings"
 
+	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
 	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 )
-
-const fieldPrefix = "MW_FIELD_"
 
 // notInName matches the characters that the name of a shell variable cannot have.
 var notInName = lazyregexp.New(`\W`)
@@ -38,7 +37,7 @@ func addItemVariables(env map[string]string, value json.RawMessage, fields []val
 	}
 	for i, f := range fields {
 		if names[i] == f.name || uses[names[i]] == 1 {
-			set(fieldPrefix+names[i], f.text)
+			set(shellsyntax.FieldPrefix+names[i], f.text)
 		}
 	}
 }

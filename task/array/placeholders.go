@@ -16,7 +16,6 @@ import (
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/syntax/notation"
 	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
-	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -40,7 +39,7 @@ import (
 //
 // A command receives the element's number in MW_INDEX, and its value in MW_ITEM, MW_ITEM_JSON and, for each
 // field of an object, MW_FIELD_name, unless the spec sets such a variable itself. A handler without a payload
-// receives the value as its payload.
+// receives the value as its payload. Fill returns an error if a shell would read a missing field as empty text.
 //
 // With [task.Inputs].Transfer, the placeholders and variables name the uploaded copy of the value.
 //
@@ -79,6 +78,7 @@ func Fill(s task.Spec, position int, value json.RawMessage) (task.Spec, error) {
 		return s, fmt.Errorf("array: value of element %s: %w", number, err)
 	}
 	f := expander{fields: parts, sequence: strconv.Itoa(position + 1), env: map[string]string{"MW_INDEX": number}}
+	argv := s.Argv
 	if len(s.Argv) > 0 {
 		s.Argv = f.expandArgv(s.Argv)
 	}
@@ -92,37 +92,12 @@ func Fill(s task.Spec, position int, value json.RawMessage) (task.Spec, error) {
 	addItemVariables(env, value, parts)
 	maps.Copy(env, s.Env)
 	maps.Copy(env, f.env)
-	if len(s.EncryptedEnv) == 0 { // An encrypted environment may have any variable.
-		if err := checkFieldReferences(s.Shell, env); err != nil {
-			return s, fmt.Errorf("array: element %s: %w", number, err)
-		}
-	}
 	s.Env = env
+	required := requiredFields(task.Spec{Shell: s.Shell, Argv: argv, Stdin: s.Stdin, StepOf: s.StepOf})
+	if err := checkFields(s, required, value); err != nil {
+		return s, fmt.Errorf("array: element %s: %w", number, err)
+	}
 	return s, nil
-}
-
-// fieldReference matches a field's variable without a default.
-var fieldReference = lazyregexp.New(`\$MW_FIELD_\w+|\$\{'*MW_FIELD_\w+\}`)
-
-// checkFieldReferences returns an error if a shell would read a missing field as empty text.
-func checkFieldReferences(command string, env map[string]string) error {
-	if !strings.Contains(command, fieldPrefix) {
-		return nil
-	}
-	for _, at := range fieldReference().FindAllStringIndex(command, -1) {
-		name := strings.Trim(command[at[0]:at[1]], "${'}")
-		if _, isSet := env[name]; isSet {
-			continue
-		}
-		isOptional := strings.Contains(strings.ReplaceAll(command, "{''", "{"), "${"+name+":-")
-		if isOptional || shellsyntax.Assigns(command, name) {
-			continue
-		}
-		if code := shellsyntax.WithoutComments(command); code[at[0]:at[1]] == command[at[0]:at[1]] {
-			return fmt.Errorf("the command reads $%s, but the item has no such field; if the field is optional, write ${%[1]s:-}", name)
-		}
-	}
-	return nil
 }
 
 // A valueField is one field of an element's value, such as one column of a row.

@@ -2,8 +2,6 @@ package workflow
 
 import (
 	"fmt"
-	"path"
-	"slices"
 	"strings"
 
 	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
@@ -14,7 +12,7 @@ import (
 // checkReferences rejects a command string in which the shell would run a reference, such as $(mw.item), as a command.
 // The shell would replace the reference with an empty text, and continue.
 func checkReferences(s *task.Spec) error {
-	if !strings.Contains(s.Shell, "$(mw.") || !isShell(s.RunWith) {
+	if !strings.Contains(s.Shell, "$(mw.") || !s.RunsShell() {
 		return nil
 	}
 	for _, name := range shellsyntax.SubstitutedCommands(s.Shell) {
@@ -23,17 +21,6 @@ func checkReferences(s *task.Spec) error {
 		}
 	}
 	return nil
-}
-
-// isShell reports whether a [task.Spec].RunWith starts bash or sh, directly or through env.
-func isShell(runWith []string) bool {
-	for word := range strings.FieldsSeq(strings.Join(runWith, " ")) {
-		isPartOfEnv := path.Base(word) == "env" || strings.HasPrefix(word, "-") || strings.Contains(word, "=")
-		if !isPartOfEnv {
-			return slices.Contains([]string{"bash", "sh", "dash"}, path.Base(word))
-		}
-	}
-	return len(runWith) == 0
 }
 
 var notInVariable = lazyregexp.New(`\W`)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"unicode/utf8"
 
+	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -23,8 +24,34 @@ func ItemsFor(spec task.Spec, result []byte) ([]json.RawMessage, error) {
 		return jsonItems(trimResult(result))
 	case spec.ItemFormat == "jsonl":
 		return jsonLines(result)
+	case spec.ItemFormat == "":
+		if err := checkLines(trimResult(result)); err != nil {
+			return nil, err
+		}
 	}
 	return linesOf(result)
+}
+
+// listStart matches the start of a list that may be truncated, or in the syntax of Python.
+var listStart = lazyregexp.New(`^\[\s*(["'{]|$)`)
+
+// checkLines rejects the result of a source without a format if it is a JSON document instead of lines. A line that is
+// a whole object is an item, however many such lines there are.
+func checkLines(text []byte) error {
+	const orLines = "; if its lines are the items, write format: lines instead"
+	first, _, _ := bytes.Cut(text, []byte("\n"))
+	switch {
+	case bytes.HasPrefix(text, []byte("[")) && json.Valid(text):
+		return errors.New("it is one JSON array: write each-from: {step: NAME, format: json}" + orLines)
+	case listStart().Match(first) && !json.Valid(first):
+		return errors.New("it starts like a list: make it one JSON array, and write each-from: {step: NAME, format: json}" + orLines)
+	case startsWithFormattedObject(text):
+		return errors.New("it has a JSON object that spans several lines: make it one object per line, as with jq -c, " +
+			"and write each-from: {step: NAME, format: jsonl}" + orLines)
+	case string(text) == "null":
+		return errors.New("it is null, which jq prints for a missing field: write an empty result if there are no items" + orLines)
+	}
+	return nil
 }
 
 // linesOf returns each line that is not blank as a string.

@@ -14,6 +14,23 @@ func TestOnlyTheFormatDecidesAboutItems(t *testing.T) {
 		{"lines", "[1,2]\n", `["[1,2]"]`},
 		{"lines", "null\n{\n", `["null" "{"]`},
 		{"lines", "", `[]`},
+		{"", "", `[]`},
+		{"", "a\nnull\n[1]\n", `["a" "null" "[1]"]`},
+		{"", "[dbo].[users]\n", `["[dbo].[users]"]`},
+		{"", "[2027-01-05]\n", `["[2027-01-05]"]`},
+		{"", "[1,2]\n[3,4]\n", `["[1,2]" "[3,4]"]`},
+		{"", "{\"a\":1}\n", `["{\"a\":1}"]`},
+		{"", "7\n", `["7"]`},
+		{"", "[]\n", "an error"},
+		{"", "[1]", "an error"},
+		{"", "\ufeff [\"a\",\"b\"]\r\n", "an error"},
+		{"", "[\r\n  1,\r\n  2\r\n]\r\n", "an error"},
+		{"", "[1,\n2]", "an error"},
+		{"", "[\n  \"a\",\n", "an error"},
+		{"", "[\"a\",\"b", "an error"},
+		{"", "['a', 'b']\n", "an error"},
+		{"", "{\n  \"a\": 1\n}\n", "an error"},
+		{"", "null\n", "an error"},
 		{"lines", "\xff", "an error"},
 		{"json", "\ufeff[1,\r\n{\"a\":null}]\r\n", `[1 {"a":null}]`},
 		{"json", "[]", `[]`},
@@ -39,7 +56,7 @@ func TestOnlyTheFormatDecidesAboutItems(t *testing.T) {
 func FuzzItemsAreJSON(f *testing.F) {
 	f.Add("[1]\n{}\n")
 	f.Fuzz(func(t *testing.T, result string) {
-		for _, format := range []string{"lines", "json", "jsonl"} {
+		for _, format := range []string{"", "lines", "json", "jsonl"} {
 			items, _ := ItemsFor(task.Spec{Version: 2, ItemFormat: format}, []byte(result))
 			for _, item := range items {
 				if !json.Valid(item) {

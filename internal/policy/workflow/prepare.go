@@ -18,9 +18,6 @@ const RulesCapability = "step_rules"
 // Version2Capability is the capability to apply [task.Spec].Version and the fields that depend on it.
 const Version2Capability = "workflow_v2"
 
-// StrictBash runs the command strings of version 2 that name no other interpreter.
-var StrictBash = []string{"bash", "--norc", "-eo", "pipefail"}
-
 // HookDefaults holds the settings that all hooks of a workflow take from its defaults.
 type HookDefaults struct{ Dir, Queue string }
 
@@ -39,7 +36,10 @@ func PrepareVersion2(spec task.Spec, defaults HookDefaults) (task.Spec, error) {
 		requireItems(step, plan)
 		err := cmp.Or(
 			chooseInterpreter(&step.Spec), checkReferences(&step.Spec), completeHooks(&step.Spec, defaults),
-			chooseItemFormat(step, plan), linkCleanup(step, plan, index), checkVariables(step.Spec, spec.Workflow.Params))
+			checkItemFormat(step, plan), linkCleanup(step, plan, index), checkVariables(step.Spec, spec.Workflow.Params))
+		if err == nil {
+			err = checkFanOut(*step, spec.Workflow.Params)
+		}
 		if err != nil {
 			return spec, fmt.Errorf("step %.60s: %w", step.Name, err)
 		}
@@ -102,15 +102,12 @@ func requireItems(step *task.Step, plan []task.Step) {
 	}
 }
 
-// chooseItemFormat sets the default format of a fan-out. A handler's JSON would silently become a single line.
-func chooseItemFormat(step *task.Step, plan []task.Step) error {
-	i := slices.IndexFunc(step.After, func(a task.StepAfter) bool { return a.Each == task.EachItem })
-	switch {
-	case step.Spec.ItemFormat != "" || i < 0 && !step.Spec.AwaitsItems():
-	case i >= 0 && plan[step.After[i].Step].Spec.Handler != "":
-		return fmt.Errorf("the items come from a handler, so name their format: write each-from: {step: %.60s, format: json}", plan[step.After[i].Step].Name)
-	default:
-		step.Spec.ItemFormat = "lines"
+// checkItemFormat rejects a fan-out over a handler's result that names no format. The JSON would become a single line.
+func checkItemFormat(step *task.Step, plan []task.Step) error {
+	for _, a := range step.After {
+		if source := plan[a.Step]; a.Each == task.EachItem && step.Spec.ItemFormat == "" && source.Spec.Handler != "" {
+			return fmt.Errorf("the items come from a handler, so name their format: write each-from: {step: %.60s, format: json}", source.Name)
+		}
 	}
 	return nil
 }

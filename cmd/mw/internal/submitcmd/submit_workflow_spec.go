@@ -308,10 +308,8 @@ func describeInterpreter(t fileTask, prepared task.Spec) string {
 		return "handler " + prepared.Handler
 	case t.Shell == "":
 		return "no shell"
-	case len(prepared.RunWith) > 0:
-		return strings.Join(prepared.RunWith, " ")
 	}
-	return strings.Join(workflow.StrictBash, " ")
+	return workflow.InterpreterText(prepared.RunWith)
 }
 
 // checkDefaults rejects a reference in the default of a parameter. A resume keeps the values of its run, so a

@@ -218,9 +218,9 @@ func TestRemarksChangeNothingInSpecs(t *testing.T) {
 		}
 		return strings.ReplaceAll(string(must(json.Marshal(specs))), string(must(json.Marshal(command))), "COMMAND")
 	}
-	want, r := compile("./load"), rand.New(rand.NewPCG(1, 2))
+	want, r := compile("./load $MW_ITEM"), rand.New(rand.NewPCG(1, 2))
 	for range 50 {
-		if command := withRemarks(r, "./load"); compile(command) != want {
+		if command := withRemarks(r, "./load $MW_ITEM"); compile(command) != want {
 			t.Errorf("%s%s", command, cmp.Diff(want, compile(command)))
 		}
 	}
@@ -228,7 +228,7 @@ func TestRemarksChangeNothingInSpecs(t *testing.T) {
 
 func TestLongRemarksChangeNothingThatCommandsReceive(t *testing.T) {
 	t.Parallel()
-	const report = `{ echo "$# $-"; cat; env | grep -E '^(MW_(ITEM|FIELD|ARG|INDEX)|p=|TOKEN)' | sort; } | cksum > $MW_RESULT`
+	const report = `: $MW_ITEM; { echo "$# $-"; cat; env | grep -E '^(MW_(ITEM|FIELD|ARG|INDEX)|p=|TOKEN)' | sort; } | cksum > $MW_RESULT`
 	c, commands, r := newRepairCluster(t), []string{report}, rand.New(rand.NewPCG(1, 3))
 	for range 15 {
 		commands = append(commands, withRemarks(r, report))
