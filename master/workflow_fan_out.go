@@ -3,11 +3,9 @@ package master
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
@@ -16,7 +14,6 @@ import (
 	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/records/secret"
-	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/internal/syntax/jsonfields"
@@ -34,15 +31,12 @@ import (
 //
 //   - Without some of the old values, a step is compared with the result of the old array's source. If the items
 //     are the same, it gets the new order and RetryFresh.
-//   - Without that result too, a step gets the new items, RetryFresh and a warning. It fails if the old array is
-//     known to have another number of elements.
-//   - Without the new source's result, the task gets the old array's values and source, and a warning. It fails if
-//     those values are missing, or if it is sealed and its owner has not sealed them.
+//   - Without that result too, a step fails.
 func (j jobRunner) fanOut(ctx context.Context, id task.ID, spec task.Spec, stored coordinator.Got) (board.JobResult, error) {
 	source := spec.Source(task.EachItem)
 	fail := func(why any) (board.JobResult, error) { return cannotFanOut(source, why), nil }
 	list, err := j.readItems(ctx, spec, source)
-	if err == nil && (list.end.Status == "" || list.isLost) {
+	if err == nil && list.end.Status == "" {
 		list, err = j.itemsOfRetry(ctx, spec, list)
 	}
 	if err != nil || list.end.Status != "" {
@@ -75,16 +69,7 @@ func (j jobRunner) fanOut(ctx context.Context, id task.ID, spec task.Spec, store
 	if err != nil {
 		return board.JobResult{}, err
 	}
-	filled := workflow.WithArray(spec, &shape)
-	if list.oldSource != "" {
-		filled.After = slices.Clone(spec.After)
-		for i, a := range filled.After {
-			if a.Task == source {
-				filled.After[i].Task = list.oldSource
-			}
-		}
-	}
-	spec = key.SealFanOut(spec, filled, values)
+	spec = key.SealFanOut(spec, workflow.WithArray(spec, &shape), values)
 	if err = j.storeArray(ctx, id, spec, values, list.warning, stored); isDefinite(err) {
 		return fail(err)
 	}
@@ -97,11 +82,7 @@ type itemList struct {
 	isFresh bool         // the elements must not be merged with the elements of earlier runs
 	warning task.Warning // for the array's attempt; may be zero
 
-	// If oldSource is set, it replaces the source, whose lost result the elements could not receive.
-	oldSource task.ID
-
-	end    board.JobResult // if it has a status, it ends the fan-out
-	isLost bool            // the fan-out ends only because the source's result is not stored
+	end board.JobResult // if it has a status, it ends the fan-out
 }
 
 // readItems returns the items in the result of a fan-out's source.
@@ -122,8 +103,7 @@ func (j jobRunner) readItems(ctx context.Context, spec task.Spec, source task.ID
 	case o.IsArray || len(last.Steps) > 0:
 		return fail("it is an array or a workflow, but the items must come from a single task")
 	case f.Status != task.StatusDone || last.Outcome == "" || last.ResultBytes > 0 && last.Artifacts.Result == "":
-		end := cannotFanOut(source, "the result is no longer stored; run that task again")
-		return itemList{end: end, isLost: f.Status == "" || f.Status == task.StatusDone}, nil
+		return fail("the result is no longer stored; run that task again")
 	case last.ResultMasked:
 		return fail(secret.MaskedError("it"))
 	case last.ResultBytes > maxFanOutBytes:
@@ -131,7 +111,7 @@ func (j jobRunner) readItems(ctx context.Context, spec task.Spec, source task.ID
 	}
 	result, err := j.loadResult(ctx, last)
 	if dependency.IsPermanent(err) {
-		return itemList{end: cannotFanOut(source, err), isLost: true}, nil
+		return fail(err)
 	} else if err != nil {
 		return itemList{}, err
 	}
@@ -176,13 +156,6 @@ func (j jobRunner) itemsOfRetry(ctx context.Context, spec task.Spec, list itemLi
 	switch {
 	case err != nil:
 		return itemList{}, err
-	case list.isLost:
-		if ok, err := j.canReuseItems(ctx, spec, repeated.Spec, old); !ok {
-			return list, err
-		}
-		const format = "ran the items of %s, which may be outdated: the result of %s is not stored, so the lists were not compared"
-		doubt := warning.New(warning.ItemsNotCompared, format, repeated.ID, spec.Source(task.EachItem))
-		return itemList{items: old, oldSource: repeated.Spec.Source(task.EachItem), warning: doubt}, nil
 	case workflow.SameItems(old, list.items):
 		return itemList{items: old, warning: list.warning}, nil // The runs are merged by element number.
 	}
@@ -198,40 +171,18 @@ func (j jobRunner) itemsOfRetry(ctx context.Context, spec task.Spec, list itemLi
 		old = original.items
 	}
 	// The other steps of this run belong to the old list.
-	switch shape := repeated.Spec.Array; {
-	case workflow.SameItems(old, list.items):
-	case old == nil && (shape == nil || shape.Count == len(list.items)):
-		const format = "ran the items of %s, which other steps may not match: the old list of %s is not stored, so the lists were not compared"
-		list.warning = warning.New(warning.ItemsNotCompared, format, spec.Source(task.EachItem), repeated.ID)
-	default:
-		why := fmt.Sprintf(`the list of items has changed since %s; use "mw resume --from %s %s" for the new list`, repeated.ID, spec.Step, spec.StepOf.Short())
-		if shape != nil && (repeated.Place == taskstore.Live || repeated.ElementsKept) {
-			why += fmt.Sprintf(`, or "mw retry %s.1-%d" for the old list`, repeated.ID.Short(), shape.Count)
-		}
-		return itemList{end: cannotFanOut(spec.Source(task.EachItem), why)}, nil
+	if workflow.SameItems(old, list.items) {
+		return list, nil
 	}
-	return list, nil
-}
-
-// canReuseItems reports whether a fan-out can run the stored items of an old array in place of its source's result.
-// The master seals the items of a sealed fan-out, so the same owner must have sealed the old items.
-func (j jobRunner) canReuseItems(ctx context.Context, spec, old task.Spec, items []json.RawMessage) (bool, error) {
-	if items == nil || old.Source(task.EachItem) == "" {
-		return false, nil
+	shape, cause := repeated.Spec.Array, "the list of items has changed since "+string(repeated.ID)
+	if old == nil && (shape == nil || shape.Count == len(list.items)) {
+		cause = fmt.Sprintf("the list of items may have changed since %s, whose list is not stored", repeated.ID)
 	}
-	if spec.Seal == "" {
-		return true, nil
+	why := fmt.Sprintf(`%s; use "mw resume --from %s %s" for the new list`, cause, spec.Step, spec.StepOf.Short())
+	if old != nil && shape != nil && (repeated.Place == taskstore.Live || repeated.ElementsKept) {
+		why += fmt.Sprintf(`, or "mw retry %s.1-%d" for the old list`, repeated.ID.Short(), shape.Count)
 	}
-	key, err := j.sealKeyFor(ctx, spec)
-	if err != nil {
-		return false, err
-	}
-	_, blocks, err := workflow.Pack(items)
-	isSealed := err == nil && old.Owner == spec.Owner && key.Verify(old) == nil
-	for k, data := range blocks {
-		isSealed = isSealed && seal.CoversValues(old.Seal, k, sha256.Sum256(data))
-	}
-	return isSealed, nil
+	return itemList{end: cannotFanOut(spec.Source(task.EachItem), why)}, nil
 }
 
 // repeatedFanOut returns the array that a fan-out retries, directly or through retries that never received items.

@@ -135,9 +135,9 @@ func (w *Worker) restoreLaunch(a *attempt, s *savedAttempt, cmd *guard.Command) 
 	if s.Cgroup != nil {
 		l.group = &proc.CommandCgroup{Cgroup: proc.Cgroup(s.Cgroup.Dir)}
 	}
-	if len(s.Inputs)+len(s.InputRemovals) > 0 && l.scratch != nil && l.scratch.isInPlace() {
+	if len(s.Inputs)+len(s.InputRemovals)+len(s.InputWarnings) > 0 && l.scratch != nil && l.scratch.isInPlace() {
 		if root, err := os.OpenRoot(s.Dir); err == nil { // The command may have removed its directory.
-			l.inputs = &placedInputs{root, s.Inputs, s.InputStats, s.InputWarnings, s.InputOrigins, s.InputRemovals}
+			l.inputs = &placedInputs{root, s.Inputs, s.InputStats, s.InputWarnings, s.InputOrigins, s.InputRemovals, s.NotInherited}
 		}
 	}
 	if s.Socket != 0 {

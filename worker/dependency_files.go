@@ -65,7 +65,7 @@ func (d dependencyReader) inheritedFiles(ctx context.Context) (*fileList, error)
 	if err != nil {
 		return nil, err
 	}
-	l.notInherited = cmp.Or(l.notInherited, fmt.Sprintf("only the files of the steps that this step names are inherited (%v)", cause))
+	l.onlyNamed = fmt.Sprintf("only the files of the steps that this step names are inherited (%v)", cause)
 	return l, nil
 }
 
@@ -95,7 +95,7 @@ func (d dependencyReader) listFiles(ctx context.Context, after []task.After) (*f
 		return nil, err
 	}
 	l := &fileList{passed: passed, removed: h.newestRemovals(), withInputs: h.withInputs, origins: make(map[blob.Name]fileOrigin)}
-	if l.notInherited, err = h.dropExpired(ctx, passed); err != nil {
+	if l.expired, err = h.dropExpired(ctx, passed); err != nil {
 		return nil, err
 	}
 	for id, s := range h.sources {
@@ -106,9 +106,9 @@ func (d dependencyReader) listFiles(ctx context.Context, after []task.After) (*f
 		}
 		l.add(s.files.entries, func(ref blob.Ref) string { return s.files.keys[ref] })
 	}
-	if len(l.entries)+len(passed) == 0 && h.withDir != "" {
-		const format = "no files are inherited: task %s ran with --here or --dir, and only files in a scratch directory are kept"
-		l.notInherited = cmp.Or(l.notInherited, fmt.Sprintf(format, h.withDir.Short()))
+	if len(l.entries)+len(passed)+len(l.expired) == 0 && h.withDir != "" {
+		const format = "no files are inherited: task %s ran with --here or --dir, and only files in a scratch directory are kept; read its files where it ran, without --inherit-files"
+		l.notInherited = fmt.Sprintf(format, h.withDir.Short())
 	}
 	l.entries, err = blob.NewManifest(l.entries)
 	if _, conflict := errors.AsType[*blob.ConflictError](err); conflict {
@@ -134,10 +134,11 @@ func (h *inheritance) add(ctx context.Context, a task.After) error {
 		h.sources[id] = new(fileSource)
 		return h.addSteps(ctx, id)
 	}
-	if spec.Dir != "" {
+	isDeclared := len(spec.Outputs) > 0 || spec.Version >= 2 && h.spec.Version >= 2 // Its outputs state what it passes on.
+	if spec.Dir != "" && !isDeclared {
 		h.withDir = a.Task
 	}
-	if in := spec.Inputs; in != nil && in.Files+in.ElementFiles != "" {
+	if in := spec.Inputs; in != nil && in.Files+in.ElementFiles != "" && !isDeclared {
 		h.withInputs = a.Task
 	}
 	var all []task.Artifacts

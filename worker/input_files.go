@@ -61,6 +61,11 @@ func (m *memo[T]) get(key string, load func() (T, error)) (T, error) {
 // cacheDir is the subdirectory of the data directory that holds downloaded inputs.
 const cacheDir = "inputs"
 
+// A notInheritedError reports that a task would start without some of the files that it inherits.
+type notInheritedError string
+
+func (e notInheritedError) Error() string { return string(e) }
+
 // isPermanentInputError reports whether no worker could obtain an input.
 func isPermanentInputError(err error) bool {
 	_, conflict := errors.AsType[*blob.ConflictError](err)
@@ -72,11 +77,14 @@ func isPermanentInputError(err error) bool {
 func inputFailure(ctx context.Context, err error) (task.Attempt, error) {
 	err = fmt.Errorf("download the inputs: %w", err)
 	_, isLocal := errors.AsType[*os.PathError](err)
+	missing, isNotInherited := errors.AsType[notInheritedError](err)
 	switch cause := context.Cause(ctx); {
 	case errors.Is(cause, ErrTimedOut):
 		return task.Attempt{Outcome: task.OutcomeTimedOut, Error: downloadTimeoutText}, nil
 	case cause != nil:
 		return launchFailure(cause, err)
+	case isNotInherited:
+		return task.Attempt{Outcome: task.OutcomeFailed, Exit: exitNotExecutable, Error: missing.Error(), Permanent: true}, nil
 	case isPermanentInputError(err):
 		return startFailure(&startError{exitNotExecutable, err})
 	case isLocal && !errors.Is(err, blob.ErrUnavailable): // for example, the inputs do not fit on this worker's disk
@@ -121,11 +129,13 @@ type fileList struct {
 
 	origins map[blob.Name]fileOrigin   // has only the inherited entries
 	passed  map[blob.Name][]passedFile // see [fileList.addPassed]
+	expired []passedFile               // see [inheritance.dropExpired]
 	removed []removal                  // by earlier tasks of the chain
 
 	withInputs task.ID // a dependency that has its own input files, if any
 
-	notInherited string // the warning about files that the task does not inherit
+	notInherited string // why the task lacks files that it should inherit
+	onlyNamed    string // the warning of a finally step that inherits only from the steps that it names
 	pathProblem  string // see [checkInputPaths]
 }
 
@@ -145,7 +155,7 @@ func (l *fileList) add(m blob.Manifest, key func(blob.Ref) string) {
 // warnings returns the warnings for the attempt's record.
 func (l *fileList) warnings() []task.Warning {
 	var r task.Attempt
-	warning.Add(&r, task.Warning{Code: warning.FilesNotInherited, Message: l.notInherited}, task.Warning{Code: warning.InputPath, Message: l.pathProblem})
+	warning.Add(&r, task.Warning{Code: warning.FilesNotInherited, Message: cmp.Or(l.notInherited, l.onlyNamed)}, task.Warning{Code: warning.InputPath, Message: l.pathProblem})
 	return r.Warnings
 }
 
@@ -212,12 +222,17 @@ func (w *Worker) listInputs(ctx context.Context, a *attempt) (l fileList, err er
 		if err != nil {
 			return l, err
 		}
-		l.origins, l.notInherited = maps.Clone(inherited.origins), inherited.notInherited
+		l.origins, l.notInherited, l.onlyNamed = maps.Clone(inherited.origins), inherited.notInherited, inherited.onlyNamed
 		l.add(inherited.entries, func(ref blob.Ref) string { return inherited.keys[ref] })
 		l.addPassed(inherited.passed)
+		l.noteExpired(inherited.expired)
 		if len(l.entries) == 0 && inherited.withInputs != "" {
-			const format = "the task started without files, because the unchanged inputs of task %s are not inherited; if it needs them, add --input"
+			const format = "no files are inherited: task %s has written none, and its unchanged inputs are not passed on; send them with --input, or omit --inherit-files"
 			l.notInherited = cmp.Or(l.notInherited, fmt.Sprintf(format, inherited.withInputs.Short()))
+		}
+		// A cleanup runs first, and then fails. A step of version 1 only gets a warning.
+		if l.notInherited != "" && !a.spec.Finally && (a.spec.Version >= 2 || a.spec.StepOf == "") {
+			return l, notInheritedError(l.notInherited)
 		}
 		isRestored := func(r removal) bool { // by a direct dependency on an earlier writer
 			writer := l.origins[r.Path].Task

@@ -17,6 +17,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/data/blobstore"
+	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/sys/filetree"
 	"github.com/mwqueue/mw/task"
 )
@@ -32,6 +33,18 @@ type placedInputs struct {
 	warnings []task.Warning
 	origins  []fileOrigin // by index; nil if nothing is inherited
 	removed  []removal    // see [fileList]
+
+	notInherited string // see [fileList]
+}
+
+// report adds the warnings about the inputs to a record. A finally step of version 2 fails instead of succeeding without
+// the files that it inherits.
+func (p *placedInputs) report(a *attempt, r *task.Attempt) {
+	if p.notInherited != "" && a.spec.Version >= 2 && r.Outcome == task.OutcomeDone {
+		r.Outcome, r.Error, r.Permanent = task.OutcomeFailed, "the command has run, but "+p.notInherited, true
+		return
+	}
+	warning.Add(r, p.warnings...)
 }
 
 // placeInputs copies an attempt's input files into its scratch directory. It returns nil if there
@@ -46,6 +59,7 @@ func (w *Worker) placeInputs(ctx context.Context, a *attempt, dir string) (p *pl
 		return nil, err
 	}
 	p = &placedInputs{warnings: l.warnings(), removed: l.removed, entries: l.entries, stats: make([]unix.Stat_t, len(l.entries))}
+	p.notInherited = l.notInherited
 	if len(l.origins) > 0 {
 		for _, e := range l.entries {
 			p.origins = append(p.origins, l.origins[e.Path])

@@ -97,34 +97,43 @@ func (h *inheritance) newestPassed(ctx context.Context) (map[blob.Name][]passedF
 	return versions, nil
 }
 
-// dropExpired removes the passed files that were deleted with the task that wrote them, and returns a warning.
-// Otherwise a chain that outlives its first task could never continue.
-func (h *inheritance) dropExpired(ctx context.Context, versions map[blob.Name][]passedFile) (problem string, _ error) {
+// dropExpired removes the passed files that were deleted with the task that wrote them, and returns those files.
+func (h *inheritance) dropExpired(ctx context.Context, versions map[blob.Name][]passedFile) (expired []passedFile, _ error) {
 	isDeleted := make(map[task.ID]bool)
 	for _, name := range slices.Sorted(maps.Keys(versions)) {
 		origin := versions[name][0].Origin
 		if _, known := isDeleted[origin.Task]; !known {
 			_, err := taskstore.Load(ctx, h.Session, origin.Task, taskstore.Parts{})
 			if isDeleted[origin.Task] = errors.Is(err, taskstore.ErrNoTask); err != nil && !isDeleted[origin.Task] {
-				return "", err
+				return nil, err
 			}
 		}
 		if !isDeleted[origin.Task] || origin.Key == "" {
 			continue
 		}
 		if isStored, err := h.Blobs.Store(downloadPatience).Has(ctx, origin.Key); err != nil {
-			return "", err
+			return nil, err
 		} else if !isStored {
+			expired = append(expired, versions[name][0])
 			delete(versions, name)
-			const format = "files of the deleted task %s are not inherited, starting with %.100q"
-			problem = cmp.Or(problem, fmt.Sprintf(format, origin.Task.Short(), name))
 		}
 	}
-	return problem, nil
+	return expired, nil
 }
 
-// addPassed adds the passed files whose paths are free. A path with versions from unrelated chains is omitted
-// with a warning, because the chains may use the same name for their intermediate files.
+// noteExpired sets l.notInherited if no other file takes the place of an expired file.
+func (l *fileList) noteExpired(expired []passedFile) {
+	for _, f := range expired {
+		if l.notInherited == "" && !slices.ContainsFunc(l.entries, func(e blob.Entry) bool { return e.Path == f.Path }) {
+			const format = "files of the deleted task %s are not inherited, starting with %.100q; " +
+				"send them with --input, or let the dependency pass on only its --outputs"
+			l.notInherited = fmt.Sprintf(format, f.Origin.Task.Short(), f.Path)
+		}
+	}
+}
+
+// addPassed adds the passed files whose paths are free. It omits a path with versions from unrelated chains, and sets
+// l.notInherited.
 func (l *fileList) addPassed(versions map[blob.Name][]passedFile) {
 	isDir := map[blob.Name]bool{".": true}
 	for _, e := range l.entries {
@@ -135,7 +144,8 @@ func (l *fileList) addPassed(versions map[blob.Name][]passedFile) {
 		switch f := versions[name][0]; {
 		case isTaken || !isDir[blob.Name(path.Dir(string(name)))]:
 		case len(versions[name]) > 1:
-			const format = "%.100q is not inherited, because tasks %s and %s wrote different files with this path; depend on one of them"
+			const format = "%.100q is not inherited, because tasks %s and %s wrote different files with this path; " +
+				"depend directly on one of them, or let the dependencies pass on only their --outputs"
 			l.notInherited = cmp.Or(l.notInherited, fmt.Sprintf(format, name, versions[name][1].Origin.Task.Short(), f.Origin.Task.Short()))
 		default:
 			isDir[name], l.origins[name] = f.Mode().IsDir(), f.Origin

@@ -75,6 +75,7 @@ type savedAttempt struct {
 	InputOrigins               []fileOrigin
 	InputRemovals              []removal
 	InputWarnings              []task.Warning
+	NotInherited               string
 	Socket                     handover.FD
 	SocketPath                 string
 	Cgroup                     *cgroup.Group
@@ -160,7 +161,7 @@ func (c *runningCommand) save(h *handover.Handover) (s savedAttempt, ok bool) {
 	}
 	if l.inputs != nil {
 		s.Inputs, s.InputStats = l.inputs.entries, l.inputs.stats
-		s.InputWarnings = l.inputs.warnings
+		s.InputWarnings, s.NotInherited = l.inputs.warnings, l.inputs.notInherited
 		s.InputOrigins = l.inputs.origins
 		s.InputRemovals = l.inputs.removed
 	}

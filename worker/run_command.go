@@ -151,7 +151,7 @@ func (a *attempt) keepsOnlyOutputs() bool { return a.spec.Version >= 2 || len(a.
 // files that it passes on. After a success in version 2 or with outputs, only the outputs remain.
 func (l *launch) selectFiles(a *attempt, r *task.Attempt) (passed []passedFile) {
 	if l.inputs != nil {
-		warning.Add(r, l.inputs.warnings...)
+		l.inputs.report(a, r)
 	}
 	if a.keepsOnlyOutputs() && r.Outcome == task.OutcomeDone && l.scratch != nil {
 		if len(a.spec.Outputs) == 0 && l.scratch.isPristine() {

@@ -39,7 +39,11 @@ func (d Reader) Elements(ctx context.Context, dependency task.After, id task.ID,
 			return err
 		}
 		hasGaps = hasGaps || a.spec.Handler != "" && a.spec.StepOf != "" && slices.ContainsFunc(states, isUnsuccessful)
-		if err := d.readElementResults(ctx, a, a.passing(states), func(position int, result []byte) error {
+		passing := a.passing(states)
+		if a.spec.StepOf == "" && dependency.If != task.IfFailed { // The dependent could not recognize a partial result.
+			passing = onlySuccessful(states)
+		}
+		if err := d.readElementResults(ctx, a, passing, func(position int, result []byte) error {
 			if len(result) == 0 && !written[position] {
 				return nil
 			}
@@ -137,6 +141,10 @@ func (a finishedArray) passing(states []array.Letter) []array.Letter {
 	if a.spec.Version < 2 {
 		return states
 	}
+	return onlySuccessful(states)
+}
+
+func onlySuccessful(states []array.Letter) []array.Letter {
 	states = slices.Clone(states)
 	for position, l := range states {
 		if l != array.Done {

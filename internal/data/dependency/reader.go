@@ -39,13 +39,16 @@ func IsPermanent(err error) bool {
 }
 
 // CanOmit reports whether a task must run without the result of a dependency, after that result has failed to load
-// with the given error. A finally step never fails for a lost result, unless it needs the dependency's success. It
-// also does not wait for the data of a dependency that only orders it.
+// with the given error. A finally step neither fails nor waits for the data of a dependency that only orders it. In
+// version 1, it also runs without the lost result of a dependency that it lists.
 func (d Reader) CanOmit(ctx context.Context, spec *task.Spec, a task.After, err error) bool {
 	if !spec.Finally || a.If != task.IfAny {
 		return false
 	}
-	return IsPermanent(err) || IsDelayed(err) && d.OnlyOrders(ctx, spec, a)
+	if IsPermanent(err) && spec.Version < 2 {
+		return true
+	}
+	return (IsPermanent(err) || IsDelayed(err)) && d.OnlyOrders(ctx, spec, a)
 }
 
 // OmissionWarning returns the warning of a finally step that runs without a dependency's result. It does not quote the
@@ -89,7 +92,7 @@ type Reader struct {
 	Tree     string        // see [attempts.TreeID]
 
 	// OnPartial, if set, receives each task or element whose result comes from an unsuccessful attempt, and would
-	// look like the result of a successful attempt to the dependent.
+	// look like the result of a successful attempt to the dependent. Only a step of version 1 passes on such a result.
 	OnPartial func(task.ID)
 
 	numbers *array.Range // the element numbers that [Reader.Counterparts] reads

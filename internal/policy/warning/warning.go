@@ -43,7 +43,6 @@ const (
 	Condition        = "condition"
 	ElementWarnings  = "element_warnings"
 	FieldOrder       = "field_order"
-	ItemsNotCompared = "items_not_compared"
 	OrderKeyReleased = "order_key_released"
 	SingleItem       = "single_item"
 	SkippedTeardown  = "skipped_teardown"

@@ -3,6 +3,7 @@ package workflow
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"slices"
 	"strings"
 
@@ -20,7 +21,13 @@ func guessItems(spec task.Spec, result []byte) ([]json.RawMessage, error) {
 	if err != nil {
 		return nil, err
 	}
-	return items, CheckItems(spec, items)
+	if err := CheckItems(spec, items); err != nil || spec.StepOf != "" {
+		return items, err
+	}
+	if problem := FieldOrderWarning(spec, items); problem != "" { // Only a stored step of version 1 runs despite it.
+		return items, errors.New(problem)
+	}
+	return items, nil
 }
 
 // parseLines replaces the lines that are JSON objects with those objects, if the command reads their fields.

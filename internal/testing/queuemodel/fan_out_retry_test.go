@@ -22,7 +22,7 @@ import (
 
 func TestFanOutRetryWithoutLiveValues(t *testing.T) {
 	const same, changed, longer = `["b","a"]`, `["a", "x"]`, `["a", "b", "c"]`
-	const refusal, warning = "the list of items has changed", "the lists were not compared"
+	const refusal, doubt = "the list of items has changed", "the list of items may have changed"
 	tests := []struct {
 		name, old, list  string
 		state, ran, text string
@@ -32,9 +32,9 @@ func TestFanOutRetryWithoutLiveValues(t *testing.T) {
 		{"archived and changed", "archived", changed, "failed", "", refusal, false},
 		{"partial and same", "partial", same, "done", "load load", "", true},
 		{"partial and changed", "partial", changed, "failed", "", refusal, false},
-		{"partial without source", "partial without source", same, "done", "load load", warning, true},
+		{"partial without source", "partial without source", same, "failed", "", doubt, false},
 		{"partial without source and longer", "partial without source", longer, "failed", "", refusal, false},
-		{"missing", "missing", same, "done", "load load", warning, true},
+		{"missing", "missing", same, "failed", "", doubt, false},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -72,7 +72,7 @@ func TestFanOutRetryWithoutLiveValues(t *testing.T) {
 				}
 				id := must(client.Submit(s.ctx, spec)).ID()
 				advance(5 * time.Second)
-				s.failOver() // The warning must outlast the master that has compared the lists.
+				s.failOver()
 				s.expect(id, tt.state, tt.ran)
 				got := read(id)
 				if text := got.Last.Error + got.Last.Warning; !strings.Contains(text, tt.text) || tt.text == "" && text != "" {

@@ -195,7 +195,7 @@ class AttachedArray(ArrayHandle[R]):
         """Return the merged runs, or None if the handle stands for one run."""
         if self._is_single_run or not (repaired := self._backend.repaired(self._ref)):
             return None
-        if gone := repaired.get("gone"):
+        if (gone := repaired.get("gone")) and not self._with_retries:  # The caller has named this run.
             message = f"{self.id} may hold only some elements: it retries {gone}, whose elements are not stored"
             warn("partial_input", message)
         self._is_single_run = repaired["array"] == self.id and not self._with_retries
@@ -242,6 +242,8 @@ class AttachedArray(ArrayHandle[R]):
         if self._recording() or not (repaired := self._repaired()):
             yield from super()._results(ordered)
             return
+        if (gone := repaired.get("gone")) and self._with_retries:
+            raise ResultError(f"{repaired['array']} retries only some elements of {gone}, whose elements are not stored")
         run_at = {position: span["run"] for span in repaired["spans"] for position in _positions(span)}
 
         def results_of(run: ArrayHandle[R]) -> Generator[tuple[int, R | TaskError], None, None]:
