@@ -135,7 +135,7 @@ func newClusterWithWorkers(t *testing.T) *cluster {
 
 // privileged lists the controls that a viewer must not get.
 var privileged = []string{
-	"New task", "Submit", "Resume", "Resume workflow", "Retry", "Rerun all", "Delete", "Cancel", "Hold", "Release", "Edit", "Edit a copy", "Run now", "Pause", "Drain",
+	"New task", "Submit", "Resume", "Resume workflow", "Retry", "Rerun all", "Delete", "Cancel", "Hold", "Release", "Release step", "Edit", "Edit a copy", "Run now", "Pause", "Drain",
 	"Add a limit", "Export CSV", "Download", "Download stdout", "All as tar", "Select all tasks on this page",
 }
 
