@@ -55,6 +55,11 @@ func TestLongRoutesMergeTheRunsOfAnArray(t *testing.T) {
 		f.expect(200, "reused", "alice", "POST /v1/tasks/"+id.Short()+"/elements/results", `{"select":["1"]}`)
 		f.expectWarning("retries=true", get+"/elements/csv")
 	}
+
+	f.send("alice", "DELETE /v1/tasks/"+first.Short(), "")
+	csv := "GET /v1/tasks/" + second.Short() + "/elements/csv"
+	f.expect(410, "retries only some elements", "alice", csv+"?retries=true", "")
+	f.expect(200, "repaired", "alice", csv, "")
 }
 
 func TestLongElementStreamsMergeRuns(t *testing.T) {

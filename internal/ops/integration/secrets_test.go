@@ -94,7 +94,7 @@ func TestPrivateSecretsNeedAVerifiedOwner(t *testing.T) {
 
 	ref := must(q.Submit(q.ann, withPayload("fail")))
 	r := q.expect("the owner", ref, "private-value").Last
-	r.Error, _, _ = strings.Cut(r.Error, "; the result contains the value of the secret")
+	r.Error, _, _ = strings.Cut(r.Error, ";") // The rest explains the rejected result.
 	if got := fmt.Sprintf("%s, %s, %s, %s", r.Stdout, r.Stderr, r.Result, strings.ReplaceAll(r.Error, ".", "")); got != "output ***, stack ***, , panic: ***" {
 		t.Errorf("the attempt's record has %q", got)
 	}

@@ -47,7 +47,7 @@ export class Job {
     return this.#attempt.signal;
   }
 
-  /** The values of the task's secrets, by variable. They are masked in logs and errors. A result that contains one fails the task. */
+  /** The values of the task's secrets, by variable. They are masked in logs, and must not occur in a result. */
   get secrets(): Readonly<Record<string, string>> {
     return this.#attempt.job.secrets ?? {};
   }
