@@ -375,7 +375,7 @@ func (w *Worker) workingDir(a *attempt) (dir string, s *scratch, err error) {
 	}
 	if a.hasOtherDir() {
 		const format = "the directory %s on worker %s is not shared with the submitting machine: " +
-			"transfer files with --input and --fetch, or pass --dir to use the worker's own directory"
+			"transfer files with --input and --fetch, pass --scratch if the command needs none, or pass --dir to use the worker's own directory"
 		return "", nil, cannotStartHere(exitNotExecutable, fmt.Errorf(format, a.spec.Dir, a.instance))
 	}
 	return dir, nil, nil

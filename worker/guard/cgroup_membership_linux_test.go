@@ -118,3 +118,12 @@ func TestOOMScoreIsRaisedOnlyOnRequest(t *testing.T) {
 		}
 	}
 }
+
+func TestBackgroundJobFinishesBeforeItsCgroupIsKilled(t *testing.T) {
+	req := awaitedScript(t, "env -i timeout 1000 sh -c 'sleep 0.2; echo late' & setsid sleep 1000 &", time.Hour)
+	req.Cgroup, req.OwnsCgroup = string(newCgroup(t)), true
+	end := await(t, "the exit", mustStart(t, newTestLauncher(t), req).ended)
+	if string(end.Stdout.Tail) != "late\n" || !end.JobsFinished || !end.KilledCgroup {
+		t.Errorf("got %+v, want the job's output and a killed daemon", end)
+	}
+}
