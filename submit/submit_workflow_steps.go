@@ -84,6 +84,9 @@ func equalExceptDependencies(a, b task.Spec) bool {
 		*s = seal.Remove(*s).WithoutFileMetadata()
 		s.Parent, s.Depth, s.DirID, s.Behind, s.BehindOlder = "", 0, "", "", false
 		s.Labels = records.WithoutTrace(s.Labels)
+		if s.ItemFormat == "lines" { // Release 1.6.0 has stored it for a fan-out without a format.
+			s.ItemFormat = ""
+		}
 		s.Teardown = nil // A step from version 1.2.0 has none.
 		if s.Version >= 2 {
 			s.ScheduledAt, s.IfMet = time.Time{}, false
