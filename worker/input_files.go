@@ -136,7 +136,6 @@ type fileList struct {
 
 	notInherited string // why the task lacks files that it should inherit
 	onlyNamed    string // the warning of a finally step that inherits only from the steps that it names
-	pathProblem  string // see [checkInputPaths]
 }
 
 // add adds a manifest whose blobs are in the given namespace.
@@ -155,7 +154,7 @@ func (l *fileList) add(m blob.Manifest, key func(blob.Ref) string) {
 // warnings returns the warnings for the attempt's record.
 func (l *fileList) warnings() []task.Warning {
 	var r task.Attempt
-	warning.Add(&r, task.Warning{Code: warning.FilesNotInherited, Message: cmp.Or(l.notInherited, l.onlyNamed)}, task.Warning{Code: warning.InputPath, Message: l.pathProblem})
+	warning.Add(&r, task.Warning{Code: warning.FilesNotInherited, Message: cmp.Or(l.notInherited, l.onlyNamed)})
 	return r.Warnings
 }
 
@@ -240,13 +239,8 @@ func (w *Worker) listInputs(ctx context.Context, a *attempt) (l fileList, err er
 		}
 		l.removed = slices.DeleteFunc(slices.Clone(inherited.removed), isRestored)
 	}
-	if l.entries, err = blob.NewManifest(l.entries); err != nil {
-		return l, err
-	}
-	if a.spec.Version < 2 {
-		l.pathProblem = checkInputPaths(ctx, a, l.entries)
-	}
-	return l, nil
+	l.entries, err = blob.NewManifest(l.entries)
+	return l, err
 }
 
 // downloadStdin writes a stdin from the store to a file, and returns the path. The caller must

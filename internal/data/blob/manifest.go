@@ -40,12 +40,6 @@ type Entry struct {
 	Epoch    bool `json:"epoch,omitempty"`     // Modified is 0 because the time is the start of 1970, not unknown
 	Sticky   bool `json:"sticky,omitempty"`    // a directory has the sticky bit
 	HardLink Name `json:"hard_link,omitempty"` // the path of the same file's only entry without HardLink
-
-	// Source is the submitter's path of an input that is placed under its base name.
-	Source Name `json:"source,omitempty"`
-
-	// SourceID is the ID of the submitter's file at Source.
-	SourceID string `json:"source_id,omitempty"`
 }
 
 // NewEntry returns an entry with the permissions and the modification time of a local file.

@@ -14,6 +14,7 @@ import (
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/sys/filetree"
+	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 )
 
 // This file converts local files to the manifests and blobs of a task's inputs. It reads and
@@ -44,8 +45,8 @@ type InputScanner struct {
 	// Hashed, if not nil, is called with the number of bytes after each read.
 	Hashed func(n int)
 
-	// Warn, if not nil, is called for each entry that will not work on a worker.
-	Warn func(text string)
+	// AllowsUnusable suppresses [ErrUnusable]. The manifest then has every link, but no special file.
+	AllowsUnusable bool
 
 	entries []blob.Entry
 	sources map[blob.Ref]string            // local paths
@@ -54,8 +55,11 @@ type InputScanner struct {
 	links   map[string]*filetree.HardLinks // by group
 
 	symlinks []symlink          // the links whose targets [InputScanner.Finish] must check
-	shared   map[blob.Name]bool // see [InputScanner.warnAboutBrokenLinks]
+	shared   map[blob.Name]bool // see [InputScanner.checkLinks]
 }
+
+// ErrUnusable means that a directory has an entry which works on this machine, but would not work on a worker.
+var ErrUnusable = errors.New("the upload would be incomplete")
 
 // A symlink is a symbolic link that works on this machine, and whose target is inside the scratch directory.
 type symlink struct {
@@ -176,9 +180,6 @@ var errTooMany = fmt.Errorf("the inputs have more than %d files and directories;
 
 func (w walk) visit(ctx context.Context, local, name string, info fs.FileInfo) (err error) {
 	e := blob.NewEntry(name, info)
-	if path.Dir(name) == "." && !filepath.IsLocal(local) {
-		e.Source, e.SourceID = blob.Name(local), filetree.FileID(local)
-	}
 	switch {
 	case info.IsDir():
 		return w.visitDir(ctx, local, name, e)
@@ -186,23 +187,36 @@ func (w walk) visit(ctx context.Context, local, name string, info fs.FileInfo) (
 		e.HardLink = blob.Name(w.links[w.group].Add(path.Join(w.group, name), info))
 		e.Blob, err = w.hash(ctx, local)
 	case info.Mode().Type() == fs.ModeSymlink:
-		var target string
-		target, err = os.Readlink(local)
-		resolved := path.Join(path.Dir(name), target)
-		if path.IsAbs(target) || !filepath.IsLocal(resolved) {
-			w.warnf(brokenLinkFormat, local, target)
-		} else if _, err := os.Stat(local); err == nil {
-			w.symlinks = append(w.symlinks, symlink{local, target, w.group, resolved})
-		}
-		e.Link = blob.Name(target)
-	default:
-		w.warnf("%s is skipped, because it is not a regular file", local)
+		e.Link, err = w.link(local, name)
+	case info.Mode().Type() == fs.ModeSocket: // It has no content, and tar skips it too.
 		return nil
+	default:
+		return w.unusable("%s is not a regular file", local)
 	}
 	if err != nil {
 		return err
 	}
 	return w.append(name, e)
+}
+
+// systemPath matches the directories of the operating system, which every worker has.
+var systemPath = lazyregexp.New(`^/(usr|s?bin|lib\w*|etc|dev|proc)/`)
+
+// link returns the target of a symbolic link.
+func (w walk) link(local, name string) (blob.Name, error) {
+	target, err := os.Readlink(local)
+	if err != nil {
+		return "", err
+	}
+	resolved := path.Join(path.Dir(name), target)
+	switch _, statErr := os.Stat(local); {
+	case statErr != nil || systemPath().MatchString(target):
+	case path.IsAbs(target) || !filepath.IsLocal(resolved):
+		err = w.unusable(brokenLinkFormat, local, target)
+	default:
+		w.symlinks = append(w.symlinks, symlink{local, target, w.group, resolved})
+	}
+	return blob.Name(target), err
 }
 
 func (w walk) visitDir(ctx context.Context, local, name string, e blob.Entry) error {
@@ -228,9 +242,9 @@ func (w walk) visitDir(ctx context.Context, local, name string, e blob.Entry) er
 
 const brokenLinkFormat = "%s is a symbolic link to %s, which is not uploaded"
 
-// warnAboutBrokenLinks warns about links whose targets are in neither this manifest nor, for the files of
+// checkLinks returns an error for a link whose target is in neither this manifest nor, for the files of
 // array elements, the preceding manifest of shared files.
-func (s *InputScanner) warnAboutBrokenLinks() {
+func (s *InputScanner) checkLinks() error {
 	isLink := make(map[blob.Name]bool, len(s.entries)) // has every path
 	for _, e := range s.entries {
 		isLink[e.Path] = e.Link != ""
@@ -248,15 +262,17 @@ func (s *InputScanner) warnAboutBrokenLinks() {
 	}
 	for _, l := range s.symlinks {
 		if !reaches(isLink, path.Join(l.group, l.resolved)) && !reaches(s.shared, l.resolved) {
-			s.warnf(brokenLinkFormat, l.local, l.target)
+			return s.unusable(brokenLinkFormat, l.local, l.target)
 		}
 	}
+	return nil
 }
 
-func (s *InputScanner) warnf(format string, args ...any) {
-	if s.Warn != nil {
-		s.Warn(fmt.Sprintf(format, args...))
+func (s *InputScanner) unusable(format string, args ...any) error {
+	if s.AllowsUnusable {
+		return nil
 	}
+	return fmt.Errorf("%w: %s", ErrUnusable, fmt.Sprintf(format, args...))
 }
 
 func (s *InputScanner) hash(ctx context.Context, local string) (blob.Ref, error) {
@@ -285,7 +301,9 @@ func (s *InputScanner) Finish() (InputSet, error) {
 	if err := s.compact(); err != nil {
 		return InputSet{}, err
 	}
-	s.warnAboutBrokenLinks()
+	if err := s.checkLinks(); err != nil {
+		return InputSet{}, err
+	}
 	data := blob.Manifest(s.entries).Encode()
 	if len(data) > blob.MaxManifestBytes {
 		return InputSet{}, errTooMany

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/mwqueue/mw/internal/data/blob"
@@ -109,8 +110,7 @@ func TestScanner(t *testing.T) {
 	if err := os.Symlink("/etc/hosts", "src/link"); err != nil {
 		t.Fatal(err)
 	}
-	var warnings []string
-	s := InputScanner{Warn: func(text string) { warnings = append(warnings, text) }}
+	var s InputScanner
 	scan := func(paths ...string) (InputSet, error) {
 		for _, path := range paths {
 			if err := s.Add(t.Context(), path); err != nil {
@@ -131,10 +131,41 @@ func TestScanner(t *testing.T) {
 		got = append(got, e.Path)
 	}
 	want := []blob.Name{"data.csv", "deep", "deep/er", "deep/er/b.tmp", "src", "src/.mwignore", "src/keep.tmp", "src/link", "src/run.py"}
-	if err != nil || !slices.Equal(got, want) || len(set.Files) != 4 || len(warnings) != 1 {
-		t.Errorf("got %q with %d blobs and the warnings %q, %v", got, len(set.Files), warnings, err)
+	if err != nil || !slices.Equal(got, want) || len(set.Files) != 4 {
+		t.Errorf("got %q with %d blobs, %v", got, len(set.Files), err)
 	}
 	if _, err := scan("data.csv", "../elsewhere/data.csv"); err == nil {
 		t.Error("two different files with the same destination were accepted")
+	}
+}
+
+func TestScannerRefusesEntriesThatWouldNotWork(t *testing.T) {
+	t.Chdir(t.TempDir())
+	outside, err := filepath.Abs("outside")
+	check(t, errors.Join(err, os.WriteFile(outside, nil, 0o600)))
+	link := func(target string) func(string) error {
+		return func(name string) error { return os.Symlink(target, name) }
+	}
+	for dir, tt := range map[string]struct {
+		create func(name string) error
+		want   error
+	}{
+		"inside":   {link("."), nil},
+		"dangling": {link("../nowhere"), nil},
+		"system":   {link("/bin/sh"), nil},
+		"relative": {link("../outside"), ErrUnusable},
+		"absolute": {link(outside), ErrUnusable},
+		"fifo":     {func(name string) error { return syscall.Mkfifo(name, 0o600) }, ErrUnusable},
+	} {
+		check(t, errors.Join(os.Mkdir(dir, 0o700), tt.create(dir+"/entry")))
+		for s, want := range map[*InputScanner]error{{}: tt.want, {AllowsUnusable: true}: nil} {
+			err := s.Add(t.Context(), dir)
+			if err == nil {
+				_, err = s.Finish()
+			}
+			if !errors.Is(err, want) {
+				t.Errorf("%s, allowed: %t: got %v, want %v", dir, s.AllowsUnusable, err, want)
+			}
+		}
 	}
 }

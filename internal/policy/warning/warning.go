@@ -21,7 +21,6 @@ const (
 	Shutdown           = "shutdown"
 
 	// How a command ran.
-	InputPath         = "input_path"
 	LeftoverProcesses = "leftover_processes"
 	MissingSecret     = "missing_secret"
 	OverMemoryRequest = "over_memory_request"

@@ -12,7 +12,7 @@ import (
 
 func TestAddWritesTheListAndTheString(t *testing.T) {
 	a := task.Attempt{Warning: "from an older process"}
-	Add(&a, New(Condition, "x"), task.Warning{Code: InputPath}, New(Condition, "x"), New(MaskedStdout, "y"))
+	Add(&a, New(Condition, "x"), task.Warning{Code: Preempted}, New(Condition, "x"), New(MaskedStdout, "y"))
 	stored := task.ParseAttempt(a.Encode())
 	const want = "[{other from an older process} {condition x} {masked_stdout y}] from an older process; x; y"
 	if got := fmt.Sprint(stored.Warnings, " ", stored.Warning); got != want {

@@ -1,5 +1,5 @@
 // Package shellsyntax analyzes shell command lines: whether a line needs bash, which variables it
-// reads, and how to quote its placeholders. It is pure, and never runs the line.
+// assigns, and how to quote its placeholders. It is pure, and never runs the line.
 //
 // On Debian and Ubuntu, /bin/sh is dash. Dash accepts much of bash's syntax but gives it another
 // meaning: "job &> log" starts the job in the background and exits 0.

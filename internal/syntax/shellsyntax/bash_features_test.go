@@ -2,7 +2,6 @@ package shellsyntax
 
 import (
 	"slices"
-	"strings"
 	"testing"
 )
 
@@ -54,18 +53,6 @@ func TestBashFeature(t *testing.T) {
 	}
 }
 
-func TestInputs(t *testing.T) {
-	for line, want := range map[string]string{
-		`echo $OUT/${NAME%.c} "$OUT" $((N + 1)) $1 $?`:              "N NAME OUT",
-		`echo '$A' \$B ${C:-x} ${D+y} ${E:?}`:                       "E",
-		`A=1; for B in x; do read C; echo $A $B $C; done; export D`: "",
-	} {
-		if got := strings.Join(Inputs(line), " "); got != want {
-			t.Errorf("%s: got %q, want %q", line, got, want)
-		}
-	}
-}
-
 func TestPlainCommandsMatchTheParser(t *testing.T) {
 	for _, first := range slices.Concat(clauseWords, bashBuiltins, []string{"", "in", "echo", "read", "test", "./job", "a=1", "%1", ":", "-"}) {
 		for _, rest := range []string{"", " 1", " -e x", " a == b", " -a x=1,2", " do done"} {
@@ -90,6 +77,5 @@ func FuzzAnalysis(f *testing.F) {
 		if got, want := BashFeature(line, bareHost), parsedFeature(line, bareHost); got != want {
 			t.Errorf("%q: got %q, but the parser finds %q", line, got, want)
 		}
-		Inputs(line)
 	})
 }

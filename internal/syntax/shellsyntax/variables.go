@@ -65,34 +65,6 @@ func Assigns(line, name string) (found bool) {
 	return found
 }
 
-// Inputs returns the sorted names of the variables that a line expects in its environment. It omits
-// variables that the line assigns, tests or gives a default, as in ${OUT:-out}.
-func Inputs(line string) (names []string) {
-	file, err := parse(line, syntax.LangBash)
-	if err != nil {
-		return nil
-	}
-	own := definitionsOf(file)
-	add := func(name string) {
-		if syntax.ValidName(name) && !own.variables[name] {
-			names = append(names, name)
-		}
-	}
-	syntax.Walk(file, func(node syntax.Node) bool {
-		switch n := node.(type) {
-		case *syntax.ParamExp:
-			if n.Param != nil && (n.Exp == nil || !strings.ContainsAny(n.Exp.Op.String(), "-=+")) {
-				add(n.Param.Value)
-			}
-		case *syntax.ArithmExp:
-			arithmeticOperands(n.X, func(w *syntax.Word) { add(w.Lit()) })
-		}
-		return true
-	})
-	slices.Sort(names)
-	return slices.Compact(names)
-}
-
 var identifier = lazyregexp.New(`[A-Za-z_][A-Za-z0-9_]*`)
 
 // Identifiers returns everything in text that could be the name of a variable, in any language.

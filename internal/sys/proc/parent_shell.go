@@ -27,37 +27,6 @@ func ParentShell() string {
 	return ""
 }
 
-// A StdinSource is the origin of this process's stdin.
-type StdinSource int
-
-const (
-	StdinUnknown    StdinSource = iota // a program other than a shell has set up stdin, or the system has no /proc
-	StdinRedirected                    // a shell has set up stdin for this command, as in "seq 5 | COMMAND"
-	StdinShared                        // stdin is the shell's own, as in a "while read" loop
-)
-
-// Stdin returns the origin of stdin. It looks through wrappers that pass on their own stdin, such as timeout(1).
-func Stdin() StdinSource {
-	own, err := os.Stdin.Stat()
-	for pid := os.Getppid(); err == nil; {
-		theirs, err := os.Stat("/proc/" + strconv.Itoa(pid) + "/fd/0")
-		if err != nil {
-			break
-		}
-		shell, parent := inspect(pid)
-		switch isSame := os.SameFile(own, theirs); {
-		case shell != "" && isSame:
-			return StdinShared
-		case shell != "":
-			return StdinRedirected
-		case !isSame:
-			return StdinUnknown
-		}
-		pid = parent
-	}
-	return StdinUnknown
-}
-
 // inspect returns the name of a process if it is a shell, and the PID of its parent, or 0.
 func inspect(pid int) (shell string, parent int) {
 	var program string

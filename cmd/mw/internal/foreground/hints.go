@@ -7,11 +7,9 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
@@ -86,42 +84,24 @@ func pathHint(spec task.Spec) string {
 	return fmt.Sprintf("hint: to run a program in the current directory, use ./%s", console.Abbreviate(word, 60))
 }
 
-// inputHint explains why a task with inputs has not found a program that is a local file. Either the program was not
-// uploaded, or a data file was run as the program, as happens with "--input *.log". It returns "" in all other cases.
-func inputHint(spec task.Spec, inputs []string) string {
-	word, _, _ := strings.Cut(spec.Shell, " ")
-	if len(spec.Argv) > 0 {
-		word = spec.Argv[0]
-	}
-	info, err := os.Stat(word)
-	if err != nil || !info.Mode().IsRegular() {
+// inputHint explains why a task with inputs has run a data file as its program, as happens with "--input *.log".
+// It returns "" in all other cases.
+func inputHint(spec task.Spec) string {
+	word, _, _ := strings.Cut(cmp.Or(strings.Join(spec.Argv, " "), spec.Shell), " ")
+	if info, err := os.Stat(word); err != nil || spec.Inputs == nil || !info.Mode().IsRegular() || info.Mode()&0o111 != 0 {
 		return ""
 	}
-	name, hasSharedInputs := console.Abbreviate(word, 60), spec.Inputs.Files != ""
-	isData := info.Mode()&0o111 == 0 && (hasSharedInputs || !strings.Contains(word, "/"))
-	mayBeUploaded := spec.Inputs.Inherit || hasSharedInputs && len(inputs) == 0 || slices.ContainsFunc(inputs, func(input string) bool {
-		below, err := filepath.Rel(input, word)
-		return err == nil && filepath.IsLocal(below)
-	})
-	switch {
-	case isData:
-		return fmt.Sprintf("hint: %s is not a program; --input takes one path, so repeat it for each file, or name their directory", name)
-	case mayBeUploaded || !filepath.IsLocal(word):
-		return ""
-	case !strings.Contains(word, "/"):
-		return fmt.Sprintf("hint: %s is not in the scratch directory; upload it with --input %[1]s, and run it as ./%[1]s", name)
-	}
-	return fmt.Sprintf("hint: %s is not in the scratch directory; upload it with --input %[1]s", name)
+	return fmt.Sprintf("hint: %s is not a program; --input takes one path, so repeat it for each file, or name their directory", console.Abbreviate(word, 60))
 }
 
 // lineEndingHint explains why a local script with Windows line endings is "not found": the carriage return
 // becomes part of the interpreter's name. It returns "" in all other cases.
-func lineEndingHint(spec task.Spec, code int) string {
+func lineEndingHint(spec task.Spec) string {
 	program, _, _ := strings.Cut(spec.Shell, " ")
 	if len(spec.Argv) > 0 {
 		program = spec.Argv[0]
 	}
-	if code != cmdline.ExitNotFound || !strings.Contains(program, "/") {
+	if !strings.Contains(program, "/") {
 		return ""
 	}
 	if info, err := os.Stat(program); err != nil || !info.Mode().IsRegular() {
@@ -139,45 +119,10 @@ func lineEndingHint(spec task.Spec, code int) string {
 	return fmt.Sprintf("hint: %s has Windows line endings (CRLF), so its interpreter is not found; convert it with dos2unix", console.Abbreviate(program, 60))
 }
 
-// WorkdirHint returns a hint about the working directory for a command with the given exit code, or
-// "". The hint suggests --here if the command ran in a scratch directory but mentions a file in the
-// current directory. The inputs are the paths of --input, if they are known.
-func WorkdirHint(spec task.Spec, code int, inputs ...string) string {
-	if hint := lineEndingHint(spec, code); hint != "" {
-		return hint
-	}
-	if dir, err := os.Getwd(); err == nil && spec.Dir == dir && code == cmdline.ExitNotFound {
-		return pathHint(spec)
-	}
-	if spec.Inputs != nil && code == cmdline.ExitNotFound {
-		return inputHint(spec, inputs)
-	}
-	if spec.Dir != "" || spec.Inputs != nil || code < 1 || code > cmdline.ExitNotFound || code == cmdline.ExitTimedOut || code == cmdline.ExitFailed {
+// NotFoundHint explains why a command with the given exit code has not found its program, or returns "".
+func NotFoundHint(spec task.Spec, code int) string {
+	if code != cmdline.ExitNotFound {
 		return ""
 	}
-	words := spec.Argv
-	if len(words) == 0 {
-		words = strings.FieldsFunc(console.Abbreviate(spec.Shell, 4096), func(r rune) bool {
-			return unicode.IsSpace(r) || strings.ContainsRune(`"'<>|&;()=`, r)
-		})
-	}
-	for i, word := range words[:min(len(words), 50)] {
-		info, err := os.Stat(word)
-		if err != nil || filepath.IsAbs(word) || !info.Mode().IsRegular() {
-			continue
-		}
-		if word == "mw" && code != cmdline.ExitNotFound { // The worker has found its own mw.
-			continue
-		}
-		as := ""
-		if i == 0 && code == cmdline.ExitNotFound && !strings.Contains(word, "/") {
-			as = ", and run it as ./" + word
-		}
-		remedy := "upload it with --input or add --here"
-		if spec.Array != nil || len(spec.Outputs) > 0 { // Its flags may require the scratch directory.
-			remedy = "upload it with --input"
-		}
-		return fmt.Sprintf("hint: the command ran in an empty scratch directory, but %s is in the current directory; %s%s", console.Abbreviate(word, 60), remedy, as)
-	}
-	return ""
+	return cmp.Or(lineEndingHint(spec), inputHint(spec), pathHint(spec))
 }

@@ -155,7 +155,7 @@ func (c *Group) Attach(ctx context.Context, ref ops.Ref, spec task.Spec, label s
 			default:
 				c.code = cmp.Or(c.code, r.ExitCode())
 			}
-			if text := WorkdirHint(spec, r.ExitCode()); text != "" && !c.hinted {
+			if text := NotFoundHint(spec, r.ExitCode()); text != "" && !c.hinted {
 				c.hinted = true
 				console.Notef("%s", text)
 			}

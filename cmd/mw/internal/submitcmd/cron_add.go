@@ -117,7 +117,6 @@ func addSchedule(c *cli.Context) error {
 		}
 	}
 	spec := specOf(schedule)
-	hintLocalProgram(spec)
 	if len(spec.AfterSchedules) > 0 {
 		warnAboutWaits(c, client, []ops.Schedule{ops.ScheduleView(first.name, schedule)}, nil)
 	}
@@ -206,6 +205,9 @@ func scheduledTask(c *cli.Context, withClient connector) (task.Spec, error) {
 			return spec, err
 		}
 		spec.Name = "" // Clear the name, because the tasks are named after the schedule.
+	}
+	if err := checkInputs(c, spec, elements, false); err != nil {
+		return spec, err
 	}
 	if scratchFlag(c) != "" {
 		if err := withClient(c, func(client ops.Queue) error { return uploadInputs(c, client, &spec, elements) }); err != nil {

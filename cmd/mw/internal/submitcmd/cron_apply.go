@@ -38,6 +38,7 @@ Example:
 		Flags: append([]cli.Flag{
 			&cli.BoolFlag{Name: "dry-run", Usage: "print the changes without making them"},
 			&cli.BoolFlag{Name: "prune", Usage: "remove your schedules from DIR that no file defines"},
+			ScratchFlag(),
 		}, cmdline.ServiceFlags()...),
 		Action: applySchedules,
 	}

@@ -17,7 +17,7 @@ import (
 
 // scheduledWorkflow reads the workflow of "mw cron add --file".
 func scheduledWorkflow(c *cli.Context, withClient connector) (task.Spec, error) {
-	if err := checkFlagsWithFile(c, "file", "param", "zone", "overlap", "missed", "jitter"); err != nil {
+	if err := checkFlagsWithFile(c, "file", "param", "scratch", "zone", "overlap", "missed", "jitter"); err != nil {
 		return task.Spec{}, err
 	}
 	w, err := readWorkflow(c)
@@ -41,7 +41,7 @@ func scheduledWorkflow(c *cli.Context, withClient connector) (task.Spec, error) 
 	return w.spec, err
 }
 
-// makeRecurring turns w.spec into the spec that a schedule stores.
+// makeRecurring checks the workflow, and turns w.spec into the spec that a schedule stores.
 func (w *workflowFile) makeRecurring(c *cli.Context) error {
 	i := slices.IndexFunc(w.tasks, func(t fileTask) bool { return hasDependencies(t.Values) })
 	switch {
@@ -51,7 +51,7 @@ func (w *workflowFile) makeRecurring(c *cli.Context) error {
 		return cmdline.Usagef(c, "%s: %s: a step of a recurring workflow can depend only on other steps", w.name, w.tasks[i].Name)
 	}
 	w.spec.Name, w.spec.Workflow.Inserted = "", w.params.Inserted()
-	return nil
+	return w.checkInputs(c)
 }
 
 // readScheduleFields adds the top-level fields "after" and "wait-timeout" to w.spec. It also checks the field

@@ -33,7 +33,8 @@ func EachCommand() *cli.Command {
 working directory is the current directory, which must also exist on the
 workers. Without :::, each line of stdin is a value. The command gets your PATH,
 your exported bash functions, and the environment variables that it mentions.
-With --transfer, --input, --outputs or --fetch, it runs in a scratch directory.
+With --transfer, --input, --outputs, --fetch or --scratch, it runs in a scratch
+directory, which has only the uploaded files.
 Values are never split into several arguments. If the command contains none of
 these placeholders, the value is appended to it:
 
@@ -109,9 +110,6 @@ func runEach(c *cli.Context) error {
 	if err != nil {
 		return cmp.Or(context.Cause(c.Context), err)
 	}
-	if !c.Bool("stdin") && !readsValuesFromStdin(c, inputs) {
-		defer hintUnusedStdin()()
-	}
 	var a task.Array
 	blocks, err := interrupt.Await(c.Context, func() (blocks [][]byte, err error) {
 		a, blocks, err = values.PackWithOptionalKeys(table.Table, keyCheck(c, spec, table.Columns))
@@ -156,7 +154,11 @@ func runEach(c *cli.Context) error {
 	case c.Bool("dry-run"):
 		return printCommands(console.EscapeOnTerminal(c.App.Writer), spec, submit.Elements{Values: blocks, Chosen: chosen})
 	}
-	return submitEach(c, signals, spec, submit.Elements{Values: blocks, Chosen: chosen}, recorder)
+	e := submit.Elements{Values: blocks, Chosen: chosen}
+	if err := checkInputs(c, spec, e, c.Bool("stdin") || readsValuesFromStdin(c, inputs)); err != nil {
+		return err
+	}
+	return submitEach(c, signals, spec, e, recorder)
 }
 
 // applyValues makes spec an array with the given columns of values.
@@ -312,7 +314,7 @@ func parseEach(c *cli.Context, argv []string) (spec task.Spec, inputs []values.I
 	if err := applyHosts(c, &spec); err != nil {
 		return spec, nil, err
 	}
-	if spec.Dir == "" && scratchFlag(c) == "" {
+	if spec.Dir == "" && !usesScratch(c) {
 		spec.Dir, err = os.Getwd()
 	}
 	return spec, inputs, err

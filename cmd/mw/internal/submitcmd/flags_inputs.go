@@ -45,6 +45,17 @@ func scratchFlag(c *cli.Context) string {
 	return ""
 }
 
+// usesScratch reports whether the flags prevent an implied --here.
+func usesScratch(c *cli.Context) bool { return c.Bool("scratch") || scratchFlag(c) != "" }
+
+// uploadedPaths returns the paths of --input and --transfer.
+func uploadedPaths(c *cli.Context) []string {
+	if c.Bool("transfer") {
+		return append(slices.Clone(c.StringSlice("input")), "{}")
+	}
+	return c.StringSlice("input")
+}
+
 // readInputs validates the input flags. It reads no files; see [uploader.upload].
 func readInputs(c *cli.Context, spec *task.Spec) error {
 	switch flag := scratchFlag(c); {
@@ -83,8 +94,8 @@ type uploader struct {
 	hashOnly bool // paths get their digests, but are not uploaded
 }
 
-func newUploader(client ops.Queue) *uploader {
-	return &uploader{client: client, blobs: ops.NewUploader(client)}
+func newUploader(client ops.Queue, allowsUnusable bool) *uploader {
+	return &uploader{client: client, blobs: ops.NewUploader(client), scanner: blobstore.InputScanner{AllowsUnusable: allowsUnusable}}
 }
 
 // uploadInputs uploads the inputs of a single task, array or schedule, and refers to them in spec.
@@ -92,14 +103,14 @@ func uploadInputs(c *cli.Context, client ops.Queue, spec *task.Spec, e submit.El
 	if err := checkInheritance(c, *spec, nil); err != nil {
 		return err
 	}
-	u := newUploader(client)
+	u := newUploader(client, c.Bool("scratch"))
 	defer u.blobs.Close()
 	return u.upload(c, spec, e)
 }
 
 // uploadInputs uploads the inputs of the workflow's steps, and refers to them in its plan.
 func (w *workflowFile) uploadInputs(c *cli.Context, client ops.Queue) error {
-	u := newUploader(client)
+	u := newUploader(client, c.Bool("scratch"))
 	defer u.blobs.Close()
 	u.hashOnly = w.hashOnly
 	for i, t := range w.tasks {
@@ -129,9 +140,9 @@ func checkInheritance(c *cli.Context, spec task.Spec, steps []task.StepAfter) er
 
 // upload uploads the paths of --input and --transfer, and a stdin that [readStdinPrefix] has found too long.
 func (u *uploader) upload(c *cli.Context, spec *task.Spec, e submit.Elements) (err error) {
-	paths, addForElement := c.StringSlice("input"), u.scanner.AddForElement
+	paths, addForElement := uploadedPaths(c), u.scanner.AddForElement
 	if c.Bool("transfer") {
-		paths, addForElement = append(slices.Clone(paths), "{}"), u.scanner.AddTransferred
+		addForElement = u.scanner.AddTransferred
 	}
 	if len(paths) == 0 && len(spec.Stdin) <= task.MaxStdin {
 		return nil
@@ -244,12 +255,9 @@ func forEachElement(a task.Array, e submit.Elements, visit func(position int, va
 func (u *uploader) uploadPaths(c *cli.Context, in *task.Inputs, flag string, paths []string, add func(context.Context, string) error) (ref, digest string, err error) {
 	bar := console.ShowTransfer("hashing")
 	defer bar.Hide()
-	u.scanner.Hashed, u.scanner.Warn = bar.Add, func(text string) { console.Notef("warning: %s", text) }
-	renamed := ""
+	u.scanner.Hashed = bar.Add
 	for i := 0; i < len(paths) && err == nil; i++ {
-		if err = add(c.Context, paths[i]); renamed == "" && !filepath.IsLocal(paths[i]) {
-			renamed = paths[i]
-		}
+		err = add(c.Context, paths[i])
 	}
 	var set blobstore.InputSet
 	if err == nil {
@@ -264,15 +272,11 @@ func (u *uploader) uploadPaths(c *cli.Context, in *task.Inputs, flag string, pat
 	case flag == "transfer" && errors.Is(err, fs.ErrNotExist):
 		return "", "", cmdline.WithHint(cmdline.Usagef(c, "--transfer: %v", err),
 			"every value must be a file or a directory; to upload only the first of several values, use --input {1} instead")
+	case errors.Is(err, blobstore.ErrUnusable):
+		return "", "", cmdline.WithHint(cmdline.Usagef(c, "--%s: %w", flag, err),
+			"upload a link's target too; if the entry is not needed or the workers have the target, list it in .mwignore, or add --scratch")
 	case err != nil:
 		return "", "", cmdline.Usagef(c, "--%s: %v", flag, err)
-	case renamed != "" && flag == "input":
-		name, _ := blobstore.InputDestination(renamed)
-		advice := ""
-		if given := c.StringSlice("input"); slices.Contains(in.ElementPaths, "{}") && !slices.Contains(given, renamed) {
-			advice = `; in the command, refer to it as {/}, or use "mw each --transfer"`
-		}
-		console.Notef("%s is not a relative path below the current directory, so the task receives it as %s%s", renamed, name, advice)
 	}
 	in.Metadata = true
 	if u.hashOnly {

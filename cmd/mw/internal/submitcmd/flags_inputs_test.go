@@ -83,7 +83,7 @@ func TestStdinLimits(t *testing.T) {
 			t.Setenv("TMPDIR", spool)
 
 			store := &recordingStore{}
-			u := newUploader(store)
+			u := newUploader(store, false)
 			defer u.blobs.Close()
 			u.store, u.stored = &ops.StoreInfo{Budget: tt.budget}, map[blob.Ref]string{}
 			_, err = u.uploadStdin(t.Context(), &task.Inputs{}, prefix)

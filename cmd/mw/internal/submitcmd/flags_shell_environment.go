@@ -74,14 +74,15 @@ func givenVariables(spec *task.Spec) map[string]string {
 	return given
 }
 
-// warnUnusedShell warns if --shell was typed, but neither the task nor a hook is a command line.
-func warnUnusedShell(c *cli.Context, spec task.Spec) {
+// checkShellIsUsed refuses a typed --shell if neither the task nor a hook is a command line.
+func checkShellIsUsed(c *cli.Context, spec task.Spec) error {
 	isUnused := c.String("shell") != "" && spec.Interpreter == "" && spec.OnSuccess == nil && spec.OnFailure == nil
 	isFlag := func(arg string) bool { return arg == "--shell" || strings.HasPrefix(arg, "--shell=") }
 	// The shell may be a default from the environment or from a workflow file, which has no arguments.
-	if isUnused && c.Args().Present() && slices.ContainsFunc(cmdline.Argv(c), isFlag) {
-		console.Notef("warning: --shell has no effect, because it applies only to a command line in one quoted string")
+	if isUnused && c.Args().Present() && slices.ContainsFunc(cmdline.Argv(c)[:max(0, len(cmdline.Argv(c))-c.NArg())], isFlag) {
+		return cmdline.Usagef(c, "--shell applies only to a command line in one quoted string: quote the whole line, or omit the flag")
 	}
+	return nil
 }
 
 // readExport copies environment variables to spec according to --export. By default, only "mw each"
@@ -115,14 +116,11 @@ func readExport(c *cli.Context, spec *task.Spec) error {
 		_, isFunction := shellsyntax.FunctionName(name)
 		return mode == "ALL" || isFunction || name == "PATH" || mentioned[name]
 	}
-	env := classifyEnv(os.Environ(), givenVariables(spec), wanted)
-	spec.PathPrefix = env.sent["PATH"]
-	delete(env.sent, "PATH")
-	if maps.Copy(env.sent, spec.Env); len(env.sent) > 0 {
-		spec.Env = env.sent
-	}
-	if names := slices.DeleteFunc(env.secret, func(name string) bool { return mode != "ALL" && !mentioned[name] }); len(names) > 0 {
-		noteOnce("environment variables not sent because they look secret and anyone who can read the queue would see them: %s; use --secret %s, or --env %[2]s to send one anyway", console.Abbreviate(strings.Join(names, ", "), 200), names[0])
+	env := selectEnv(os.Environ(), givenVariables(spec), wanted)
+	spec.PathPrefix = env["PATH"]
+	delete(env, "PATH")
+	if maps.Copy(env, spec.Env); len(env) > 0 {
+		spec.Env = env
 	}
 	return nil
 }
@@ -143,43 +141,6 @@ func mentionedVariables(text string, environ []string) map[string]bool {
 		}
 	}
 	return mentioned
-}
-
-// warnUnsentVariables warns about variables that a command line or hook reads, and that are set in
-// this shell but not in the task. No record lists the variables that workers pass to commands.
-func warnUnsentVariables(c *cli.Context, spec task.Spec) {
-	if c.IsSet("handler") {
-		spec.Shell = ""
-	}
-	if names := unsentVariables(c, &spec); len(names) > 0 && !isEach(c) && c.String("export") == "" { // Otherwise, readExport names them.
-		const format = "warning: $%s is set in this shell, but is not sent with the task; unless the workers have --pass-env %[1]s, add --env %[1]s%s"
-		noteOnce(format, names[0], likewise(names))
-	}
-	if names := append(unsentVariables(c, spec.OnSuccess), unsentVariables(c, spec.OnFailure)...); len(names) > 0 {
-		const format = "warning: $%s is set in this shell, but is not sent with hooks; unless the workers have --pass-env %[1]s, write its value into the hook%s"
-		noteOnce(format, names[0], likewise(names))
-	}
-}
-
-// unsentVariables returns the variables of this shell that a spec's command line reads, but does not receive.
-func unsentVariables(c *cli.Context, s *task.Spec) []string {
-	if s == nil || !strings.Contains(s.Shell, "$") {
-		return nil
-	}
-	return slices.DeleteFunc(shellsyntax.Inputs(s.Shell), func(name string) bool {
-		_, isSent := givenVariables(s)[name]
-		isWorkers := sessionVars().MatchString(name) || slices.Contains([]string{"PATH", "LANG", "TRACEPARENT"}, name)
-		return isSent || isWorkers || isParam(c, name) || os.Getenv(name) == ""
-	})
-}
-
-// likewise returns a suffix that names the variables other than the first, or "" if there are none.
-func likewise(names []string) string {
-	others := slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(names))), func(name string) bool { return name == names[0] })
-	if len(others) == 0 {
-		return ""
-	}
-	return " (likewise $" + console.Abbreviate(strings.Join(others, ", $"), 200) + ")"
 }
 
 var printedNotes sync.Map

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
 	"github.com/mwqueue/mw/internal/sys/filetree"
 	"github.com/mwqueue/mw/task"
@@ -22,18 +21,6 @@ func programOf(spec task.Spec) string {
 		return calls[0][0]
 	}
 	return ""
-}
-
-// hintLocalProgram suggests --here if the program is a relative path to a local file, but the task
-// runs in a scratch directory. It is for commands that exit before the task can fail.
-func hintLocalProgram(spec task.Spec) {
-	program := programOf(spec)
-	if spec.Dir != "" || spec.Inputs != nil || filepath.IsAbs(program) || !strings.Contains(program, "/") {
-		return
-	}
-	if info, err := os.Stat(program); err == nil && info.Mode().IsRegular() {
-		console.Notef("hint: the command will run in an empty scratch directory, but %s is in the current directory; upload it with --input or add --here", console.Abbreviate(program, 60))
-	}
 }
 
 // identifyDirectory makes workers refuse the task if they do not share a working directory that was derived from

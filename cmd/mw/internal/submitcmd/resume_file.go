@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/mwqueue/mw/internal/ops"
@@ -29,6 +30,7 @@ func ReadCorrection(c *cli.Context, client ops.Queue, run task.Spec) (*task.Spec
 	}
 	c, err := withFlags(c, []taskfile.Value{
 		{Field: "file", Texts: []string{c.String("file")}}, {Field: "param", Texts: c.StringSlice("param")}, {Field: "secret", Texts: secrets},
+		{Field: "scratch", Texts: []string{strconv.FormatBool(c.Bool("scratch"))}},
 	})
 	if err != nil {
 		return nil, err

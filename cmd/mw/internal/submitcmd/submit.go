@@ -39,6 +39,7 @@ func SubmitCommand() *cli.Command {
 			&cli.BoolFlag{Name: "pty", Usage: "run the command interactively, in a terminal on the worker; needs a direct connection to the worker"},
 			&cli.StringFlag{Name: "script", Usage: "upload the script `FILE` and run it in the current directory with the given arguments; #MW and #SBATCH lines at its top set flags"},
 		}, optionFlags("", environmentGroup, option.Inputs), []cli.Flag{
+			&cli.BoolFlag{Category: environmentGroup, Name: "scratch", Usage: "run in the scratch directory even if stdin is redirected, or if the command names this shell's variables or local files that are not sent"},
 			cmdline.WaitIfFullFlag(),
 			&cli.StringFlag{Category: option.Inputs, Name: "fetch", Usage: "download the task's files into `DIR` when it finishes, overwriting existing files"},
 		}, optionFlags(option.Dependencies, option.Resources, option.Timing, option.Hooks, option.Arrays),
@@ -51,8 +52,10 @@ const submitHelp = `A single string is run with sh -c on the worker, or with bas
 syntax. Several arguments, or arguments after --, are run as a program, without
 a shell. Flags for mw go before the command. The command does not inherit this
 shell's environment variables, working directory or stdin; use --env, --here and
---stdin for these. Without --, a program with a relative path, such as
-./train.sh, implies --here.
+--stdin for these, and --input to upload files. A command that would lack a
+redirected stdin, or an exported variable or local file that it names, is
+refused; --scratch states that it needs none of them. Without --, a program with
+a relative path, such as ./train.sh, implies --here.
 
 mw submit waits for the task, prints its stdout and stderr, and exits with the
 command's exit code: 0 to 123, 126, 127, or 128+n for signal n. If the command
@@ -141,13 +144,15 @@ func submitTask(c *cli.Context) error {
 	if err := script.complete(c, &spec, numbers); err != nil {
 		return err
 	}
-	switch {
-	case c.Bool("stdin"):
+	if !c.Bool("dry-run") {
+		if err := checkInputs(c, spec, numbers, c.Bool("stdin") || c.Bool("pty") || spec.Shell == fromStdin); err != nil {
+			return err
+		}
+	}
+	if c.Bool("stdin") {
 		if spec.Stdin, err = readStdinPrefix(c.Context); err != nil {
 			return err
 		}
-	case spec.Shell != fromStdin && !c.Bool("pty"):
-		defer hintUnusedStdin()()
 	}
 	if c.Bool("dry-run") {
 		if len(spec.Stdin) > task.MaxStdin {
@@ -156,13 +161,8 @@ func submitTask(c *cli.Context) error {
 		return printTask(c, spec)
 	}
 	detach := c.Bool("detach")
-	switch {
-	case isWorkflowFile(programOf(spec)):
-		if !c.Bool("follow") { // checkFollowedFile handles --follow.
-			console.Notef("hint: to submit a workflow file, use: mw submit --file %s", shellQuote(programOf(spec)))
-		}
-	case detach:
-		hintLocalProgram(spec)
+	if isWorkflowFile(programOf(spec)) && !c.Bool("follow") { // checkFollowedFile handles --follow.
+		console.Notef("hint: to submit a workflow file, use: mw submit --file %s", shellQuote(programOf(spec)))
 	}
 	signals, stop := foreground.NotifySignals(c)
 	defer stop()
@@ -244,7 +244,7 @@ func attachSubmitted(c *cli.Context, signals chan os.Signal, canceller *foregrou
 	}
 	err := wait(context.WithoutCancel(c.Context), signals, canceller, follow)
 	if f, ok := errors.AsType[*cmdline.Failure](err); ok && f.Err == nil && !isWorkflowFile(programOf(spec)) {
-		if text := foreground.WorkdirHint(spec, f.Code, c.StringSlice("input")...); text != "" {
+		if text := foreground.NotFoundHint(spec, f.Code); text != "" {
 			console.Notef("%s", text)
 		}
 	}
@@ -266,11 +266,9 @@ func parseSpecArgs(c *cli.Context, argv, args []string) (task.Spec, error) {
 	if spec, err = applyFlags(c, spec); err != nil {
 		return spec, err
 	}
-	if err := checkEmptyFlags(c); err != nil {
+	if err := cmp.Or(checkEmptyFlags(c), checkShellIsUsed(c, spec)); err != nil {
 		return spec, err
 	}
-	warnUnusedShell(c, spec)
-	warnUnsentVariables(c, spec)
 	if !utf8.ValidString(spec.Shell) && (isEach(c) || isFanOut(c)) { // The escaped line would run the values as code.
 		return spec, cmdline.Usagef(c, "the command line is not valid UTF-8: write other bytes as $'\\xe9'")
 	}
@@ -322,6 +320,8 @@ func readCommand(c *cli.Context, argv, args []string) (spec task.Spec, err error
 		return spec, err
 	}
 	switch {
+	case (spec.Dir != "" || c.String("workdir") != "") && c.Bool("scratch") && isTyped(c, "scratch"):
+		return spec, cmdline.Usagef(c, "--scratch cannot be used with --here, --dir or --workdir, which choose another directory")
 	case c.IsSet("handler"):
 		if err := readHandler(c, &spec, args); err != nil {
 			return spec, err
@@ -397,7 +397,7 @@ func isLocalProgram(word string) bool {
 // implyHere runs a local program in the current directory, because its relative path would not exist in an
 // empty scratch directory.
 func implyHere(c *cli.Context, spec *task.Spec, program string) (err error) {
-	if spec.Dir != "" || scratchFlag(c) != "" || filepath.IsAbs(program) || !isLocalProgram(program) {
+	if spec.Dir != "" || usesScratch(c) || filepath.IsAbs(program) || !isLocalProgram(program) {
 		return nil
 	}
 	spec.Dir, err = os.Getwd()

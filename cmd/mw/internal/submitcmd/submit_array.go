@@ -178,7 +178,7 @@ func attachArray(c *cli.Context, client ops.Queue, signals chan os.Signal, a ops
 		canceller.NoteDeaths(ctx, r)
 		if text := arraySummary(r, time.Since(began)); text != "" && (err == nil || errors.Is(err, foreground.ErrIncomplete)) {
 			console.Notef("%s", text)
-			if hint := notFoundHint(c, spec, p); hint != "" {
+			if hint := notFoundHint(spec, p); hint != "" {
 				console.Notef("%s", hint)
 			}
 			noteArrayFiles(r, p.Files, canceller.FetchDir)
@@ -188,11 +188,11 @@ func attachArray(c *cli.Context, client ops.Queue, signals chan os.Signal, a ops
 }
 
 // notFoundHint explains why elements have not found their program, or returns "".
-func notFoundHint(c *cli.Context, spec task.Spec, p *foreground.ElementPrinter) string {
+func notFoundHint(spec task.Spec, p *foreground.ElementPrinter) string {
 	if !p.NotFound {
 		return ""
 	}
-	return foreground.WorkdirHint(spec, cmdline.ExitNotFound, c.StringSlice("input")...)
+	return foreground.NotFoundHint(spec, cmdline.ExitNotFound)
 }
 
 // noteArrayFiles names the command that downloads the files which --fetch does not download.

@@ -141,7 +141,7 @@ func (s *batchScript) complete(c *cli.Context, spec *task.Spec, e submit.Element
 	}
 	spec.Stdin = s.Text
 	spec.Name = cmp.Or(spec.Name, s.Name)
-	if scratchFlag(c) == "" {
+	if !usesScratch(c) {
 		spec.Dir = cmp.Or(spec.Dir, s.caller.Dir)
 	}
 	dependencies, _ := parseDependencies(c) // resolveDependencies reports any error
@@ -170,7 +170,7 @@ func (s *batchScript) completeJob(c *cli.Context, spec *task.Spec, e submit.Elem
 	spec.Nodes = cmp.Or(spec.Nodes, 1) // puts srun in the PATH
 	env := s.job.Variables(*spec, elements, s.caller)
 	if s.job.All || s.job.Unsaid {
-		s.addShellEnv(env, os.Environ(), givenVariables(spec))
+		maps.Copy(env, s.selectShellEnv(os.Environ(), givenVariables(spec)))
 	}
 	maps.Copy(env, spec.Env)
 	spec.Env = env
@@ -326,58 +326,30 @@ func exportFlags(names []string) (flags []jobscript.Flag) {
 	return flags
 }
 
-// addShellEnv copies this shell's environment variables to env, and prints a notice about the
-// variables that were withheld.
-func (s *batchScript) addShellEnv(env map[string]string, environ []string, given map[string]string) {
-	shell := s.classifyShellEnv(environ, given)
-	maps.Copy(env, shell.sent)
-	if names := shell.secret; len(names) > 0 {
-		console.Notef("environment variables not sent because they look secret and anyone who can read the queue would see them: %s; use --env %s to send one anyway", console.Abbreviate(strings.Join(names, ", "), 200), names[0])
-	}
-	if names := shell.unused; len(names) > 0 {
-		console.Notef("environment variables not sent because %s does not mention them: %s; use --env %s to send one, or #SBATCH --export=ALL to send all", s.Name, console.Abbreviate(strings.Join(names, ", "), 200), names[0])
-	}
-}
-
-// A shellEnv divides a shell's environment variables into those that are sent with the task and
-// those that are withheld. Variables that describe the login session are in neither set.
-type shellEnv struct {
-	sent           map[string]string
-	secret, unused []string // sorted names of the withheld variables
-}
-
-// classifyShellEnv decides which environment variables are sent with the task. Slurm's sbatch sends
+// selectShellEnv returns the environment variables that are sent with the task. Slurm's sbatch sends
 // all of them, but in mw anyone who can read the queue can see them. Variables that look secret are
 // therefore withheld. Unless the script has --export=ALL, variables that the script is unlikely to
 // need are withheld too. The "given" parameter holds the variables from --env, which are skipped.
-func (s *batchScript) classifyShellEnv(environ []string, given map[string]string) shellEnv {
+func (s *batchScript) selectShellEnv(environ []string, given map[string]string) map[string]string {
 	named := make(map[string]bool)
 	for _, word := range shellsyntax.Identifiers(string(s.Text)) {
 		named[word] = true
 	}
-	return classifyEnv(environ, given, func(name string) bool { return s.job.All || named[name] || toolchainVars().MatchString(name) })
+	return selectEnv(environ, given, func(name string) bool { return s.job.All || named[name] || toolchainVars().MatchString(name) })
 }
 
-// classifyEnv applies the rules that hold for every command. The wanted function selects among the
+// selectEnv applies the rules that hold for every command. The wanted function selects among the
 // variables that may be sent.
-func classifyEnv(environ []string, given map[string]string, wanted func(name string) bool) shellEnv {
-	shell := shellEnv{sent: make(map[string]string)}
+func selectEnv(environ []string, given map[string]string, wanted func(name string) bool) map[string]string {
+	sent := make(map[string]string)
 	for _, pair := range environ {
 		name, value, _ := strings.Cut(pair, "=")
-		_, known := given[name]
-		switch {
-		case known || name == "" || sessionVars().MatchString(name) || !utf8.ValidString(pair):
-		case isSecret(name, value):
-			shell.secret = append(shell.secret, name)
-		case wanted(name):
-			shell.sent[name] = value
-		default:
-			shell.unused = append(shell.unused, name)
+		_, isGiven := given[name]
+		if !isGiven && name != "" && utf8.ValidString(pair) && wanted(name) && !sessionVars().MatchString(name) && !isSecret(name, value) {
+			sent[name] = value
 		}
 	}
-	slices.Sort(shell.secret)
-	slices.Sort(shell.unused)
-	return shell
+	return sent
 }
 
 // toolchainVars matches environment variables that locate or configure programs and libraries:

@@ -116,9 +116,9 @@ func TestSlurmScriptEnvironmentIsFiltered(t *testing.T) {
 		"PATH=/opt/bin", "LD_LIBRARY_PATH=/opt/lib", "CUDA_HOME=/opt/cuda", "CONDA_PREFIX=/env", "VIRTUAL_ENV=/venv", "OMP_NUM_THREADS=4", "BASH_FUNC_module%%=() { :; }",
 		"LR=0.1", "CUSTOMER=x", "HOME=/home/ada", "SSH_TTY=/dev/pts/1", "GIVEN=shell", "HF_TOKEN=x", "DB_PASS=x", "DB=postgres://ada:pw@db/x",
 	}
-	tests := []struct{ export, sent, left string }{
-		{"", "BASH_FUNC_module%% CONDA_PREFIX CUDA_HOME LD_LIBRARY_PATH LR OMP_NUM_THREADS PATH VIRTUAL_ENV", "CUSTOMER"},
-		{"#SBATCH --export=ALL\n", "BASH_FUNC_module%% CONDA_PREFIX CUDA_HOME CUSTOMER LD_LIBRARY_PATH LR OMP_NUM_THREADS PATH VIRTUAL_ENV", ""},
+	tests := []struct{ export, sent string }{
+		{"", "BASH_FUNC_module%% CONDA_PREFIX CUDA_HOME LD_LIBRARY_PATH LR OMP_NUM_THREADS PATH VIRTUAL_ENV"},
+		{"#SBATCH --export=ALL\n", "BASH_FUNC_module%% CONDA_PREFIX CUDA_HOME CUSTOMER LD_LIBRARY_PATH LR OMP_NUM_THREADS PATH VIRTUAL_ENV"},
 	}
 	for _, tt := range tests {
 		s := &batchScript{}
@@ -129,10 +129,9 @@ func TestSlurmScriptEnvironmentIsFiltered(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got := s.classifyShellEnv(environ, map[string]string{"GIVEN": "flag"})
-		sent := strings.Join(slices.Sorted(maps.Keys(got.sent)), " ")
-		if secret := strings.Join(got.secret, " "); sent != tt.sent || strings.Join(got.unused, " ") != tt.left || secret != "DB DB_PASS HF_TOKEN" {
-			t.Errorf("%q: sent %s, want %s; left %s; secret %s", tt.export, sent, tt.sent, got.unused, secret)
+		got := s.selectShellEnv(environ, map[string]string{"GIVEN": "flag"})
+		if sent := strings.Join(slices.Sorted(maps.Keys(got)), " "); sent != tt.sent {
+			t.Errorf("%q: sent %s, want %s", tt.export, sent, tt.sent)
 		}
 	}
 }

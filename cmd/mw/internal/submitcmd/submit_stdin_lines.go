@@ -42,16 +42,15 @@ func submitLines(ctx context.Context, c *cli.Context, client ops.Queue, spec tas
 	defer console.IgnoreBrokenPipe()()
 	all, count, code := foreground.NewGroup(client, end), 0, 0
 	var last task.ID // With --detach, it stands for all tasks, because they have the same requirements.
+	check := lineCheck(c, spec)
 	for read := readLines(ctx, os.Stdin); ; {
 		batch := nextBatch(ctx, read)
 		if batch.isEnd() {
 			break
 		}
 		specs := batch.specs(spec)
-		for _, one := range specs {
-			if strings.Contains(one.Shell, "$") { // The check looks up flags, which is too slow for every line.
-				warnUnsentVariables(c, one)
-			}
+		if err := check(specs); err != nil {
+			specs, batch.err = nil, err
 		}
 		if c.IsSet("handler") {
 			specs, batch.err = toHandlerCalls(strings.TrimSpace(c.String("handler")), specs, batch.err)

@@ -15,7 +15,7 @@ import (
 
 // invocationFlags lists the flags that control "mw submit" itself rather than the task. They have
 // no workflow file field.
-var invocationFlags = []string{"detach", "wait-if-full", "follow", "pty", "fetch", "ordered", "tag", "script", "file", "param", "id-only", "dry-run", "schema", "join"}
+var invocationFlags = []string{"detach", "wait-if-full", "follow", "pty", "fetch", "ordered", "tag", "scratch", "script", "file", "param", "id-only", "dry-run", "schema", "join"}
 
 // fieldKinds maps the types of options to their syntax in a workflow file. The other types are text.
 var fieldKinds = map[option.Type]taskfile.Kind{

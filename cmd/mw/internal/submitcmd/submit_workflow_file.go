@@ -16,6 +16,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
+	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/internal/policy/taskfile"
@@ -41,7 +42,7 @@ func fileFlags() []cli.Flag {
 // submitFile submits the workflow in a file and, unless --detach is given, waits for it in the
 // foreground.
 func submitFile(c *cli.Context) error {
-	if err := checkFlagsWithFile(c, "file", "param", "id-only", "key", "join", "detach", "dry-run", "wait-if-full"); err != nil {
+	if err := checkFlagsWithFile(c, "file", "param", "id-only", "key", "join", "detach", "dry-run", "wait-if-full", "scratch"); err != nil {
 		return err
 	}
 	w, err := readWorkflow(c)
@@ -282,7 +283,11 @@ func fileError(c *cli.Context, name string, t taskfile.Task, err error) error {
 		}
 		return field
 	})
-	return cmdline.Usagef(c, "%s", withFileName(name, &taskfile.Error{Place: at, Text: t.Name + ": " + text}))
+	located := cmdline.Usagef(c, "%s", withFileName(name, &taskfile.Error{Place: at, Text: t.Name + ": " + text}))
+	if errors.Is(err, blobstore.ErrUnusable) {
+		return cmdline.WithHint(located, "%s", f.Hint)
+	}
+	return located
 }
 
 // withWorkflowHint adds recovery advice to the error of a failed workflow submit.

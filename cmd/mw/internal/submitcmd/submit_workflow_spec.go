@@ -217,13 +217,6 @@ type paramsKey struct{}
 // inWorkflowFile reports whether the flags come from a workflow file.
 func inWorkflowFile(c *cli.Context) bool { return c.Context.Value(paramsKey{}) != nil }
 
-// isParam reports whether the whole workflow provides the environment variable.
-func isParam(c *cli.Context, name string) bool {
-	params, _ := c.Context.Value(paramsKey{}).(map[string]string)
-	_, ok := params[name]
-	return ok
-}
-
 // readParams combines the file's parameters with the --param flags, and stores the result in the file.
 // It rejects a parameter that the file does not declare.
 func readParams(c *cli.Context, file *taskfile.File) (map[string]string, error) {
@@ -267,8 +260,12 @@ func hasDependencies(values []taskfile.Value) bool {
 	return slices.ContainsFunc(values, func(v taskfile.Value) bool { return option.Find(v.Field).Type == option.Tasks })
 }
 
-// complete adds the dependencies on existing tasks, the inputs and the identities of the working directories.
+// complete checks the inputs of the commands. It then adds the dependencies on existing tasks, the uploads and
+// the identities of the working directories.
 func (w *workflowFile) complete(c *cli.Context, client ops.Queue) error {
+	if err := w.checkInputs(c); err != nil {
+		return err
+	}
 	for i, t := range w.tasks {
 		identifyDirectory(t.flags, &w.spec.Workflow.Plan[i].Spec)
 		if !hasDependencies(t.Values) {

@@ -61,6 +61,7 @@ Examples:
 			&cli.StringFlag{Name: "file", Usage: "use the corrected workflow in `FILE`, and also rerun its changed steps"},
 			&cli.BoolFlag{Name: "current", Usage: "use the present definition of the run's schedule, and also rerun its changed steps"},
 			&cli.StringSliceFlag{Name: "param", KeepSpace: true, Usage: "with --file, change the workflow parameter `K=V`; repeatable"},
+			submitcmd.ScratchFlag(),
 		}, submitcmd.ChangeFlags(), cmdline.GlobalFlags()),
 		Action: resume,
 	}
@@ -74,6 +75,8 @@ func resume(c *cli.Context) (err error) {
 		return err
 	case c.IsSet("param") && !c.IsSet("file"):
 		return cmdline.Usagef(c, "--param needs --file")
+	case c.IsSet("scratch") && !c.IsSet("file"):
+		return cmdline.Usagef(c, "--scratch needs --file")
 	case c.IsSet("file") && how.Current:
 		return cmdline.Usagef(c, "--file cannot be used with --current")
 	case c.IsSet("file") && c.NArg() > 1:

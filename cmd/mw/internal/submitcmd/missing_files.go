@@ -1,0 +1,135 @@
+package submitcmd
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/internal/data/blobstore"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/syntax/notation"
+	"github.com/mwqueue/mw/internal/syntax/shellinputs"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+)
+
+// A scratchFile is a file or directory that is uploaded to a scratch directory. Both paths are clean.
+type scratchFile struct {
+	original, copy string
+	isElements     bool // only one element receives it
+}
+
+// scratchFiles returns the uploads of a task, given the paths that all elements share and those of one element.
+func (k *inputCheck) scratchFiles(shared, own []string) (files []scratchFile) {
+	for i, local := range slices.Concat(shared, own) {
+		f := scratchFile{original: path.Clean(local), isElements: i >= len(shared)}
+		if f.isElements && k.transfer {
+			f.copy = path.Clean(records.TransferPath(local))
+		} else {
+			f.copy, _ = blobstore.InputDestination(local) // The upload reports any error.
+		}
+		files = append(files, f)
+	}
+	return files
+}
+
+func (f scratchFile) provides(p shellinputs.Path) bool { return p.Overlaps(notation.QuoteGlob(f.copy)) }
+
+// isOriginalOf reports whether a path leads to the uploaded file or into it, but not to its copy.
+func (f scratchFile) isOriginalOf(p shellinputs.Path) bool {
+	isInside := strings.Count(p.Name, "/") >= strings.Count(f.original, "/")
+	return f.copy != f.original && p.Name != "." && isInside && p.Overlaps(notation.QuoteGlob(f.original))
+}
+
+// checkPaths checks the paths of a command that runs in a scratch directory.
+func (k *inputCheck) checkPaths(spec task.Spec, paths []shellinputs.Path, files []scratchFile) error {
+	inherits := spec.Inputs != nil && spec.Inputs.Inherit
+	for _, p := range paths {
+		isProvided := slices.ContainsFunc(files, func(f scratchFile) bool { return f.provides(p) })
+		if isProvided || p.Use != shellinputs.Read && slices.ContainsFunc(spec.Outputs, p.Overlaps) {
+			continue
+		}
+		i := slices.IndexFunc(files, func(f scratchFile) bool { return f.isOriginalOf(p) })
+		switch {
+		case i >= 0 && slices.ContainsFunc(paths, files[i].provides): // The original is a label or a destination.
+		case i >= 0 && localMatch(p) != "":
+			return k.originalError(files[i])
+		case path.IsAbs(p.Name) || inherits:
+		default:
+			if name := localMatch(p); name != "" {
+				return k.missingFileError(name)
+			}
+		}
+	}
+	return nil
+}
+
+// localMatch returns a local file that a path names, or "". A mere word names no directory, because subcommands and
+// targets, such as "test", often have the name of one.
+func localMatch(p shellinputs.Path) string {
+	switch {
+	case p.IsGlob:
+		names, _ := filepath.Glob(p.Name) // A malformed pattern matches nothing.
+		for _, name := range names {
+			if !strings.HasPrefix(path.Base(name), ".") || strings.HasPrefix(path.Base(p.Name), ".") {
+				return name
+			}
+		}
+	case p.Name == ".":
+		if entries, _ := os.ReadDir("."); len(entries) > 0 {
+			return p.Name
+		}
+	default:
+		if info, err := os.Stat(p.Name); err == nil && (p.Use != shellinputs.Word || !info.IsDir()) {
+			return p.Name
+		}
+	}
+	return ""
+}
+
+// namesLocalFile reports whether a column of an element's value is the path of a local file.
+func namesLocalFile(value json.RawMessage) bool {
+	_, cells, _ := array.Columns(value) // values.Pack has encoded the value
+	return slices.ContainsFunc(cells, func(cell string) bool {
+		_, err := os.Stat(cell)
+		return err == nil
+	})
+}
+
+// originalError returns the error for a command that would read the worker's file instead of the upload.
+func (k *inputCheck) originalError(f scratchFile) error {
+	remedy := "name the copy instead"
+	if f.isElements && k.isEach {
+		remedy = "use --transfer instead of --input, or name the copy, as with {/}"
+	}
+	const format = "%s names %s, but the task receives the upload as %s: %s; if the worker's own file is meant, add --scratch"
+	return fmt.Errorf(format, k.subject(), console.Abbreviate(f.original, 200), console.Abbreviate(f.copy, 200), remedy)
+}
+
+func (k *inputCheck) missingFileError(name string) error {
+	name = console.Abbreviate(name, 200)
+	var remedy string
+	switch {
+	case k.isHook && k.inFile:
+		remedy = `use an absolute path, or add "here: true" under defaults`
+	case k.isHook:
+		remedy = "use an absolute path"
+	case k.inFile:
+		remedy = fmt.Sprintf(`upload it with "input: [%s]", or add "here: true", or "inherit-files: true" if a dependency creates it`, name)
+	case k.isEach && !k.transfer:
+		remedy = "upload the values with --transfer, or this file with --input " + shellQuote(name)
+	case k.needsScratch:
+		remedy = "upload it with --input " + shellQuote(name)
+	default:
+		remedy = "upload it with --input " + shellQuote(name) + ", or run in the current directory with --here"
+	}
+	if !k.hasDirectory {
+		remedy += "; if it is not needed, add --scratch"
+	}
+	return fmt.Errorf("%s names the local file %s, which its scratch directory will not have: %s", k.subject(), name, remedy)
+}

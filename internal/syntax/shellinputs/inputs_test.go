@@ -1,0 +1,165 @@
+package shellinputs
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestStdin(t *testing.T) {
+	for want, lines := range map[StdinUse][]string{
+		IgnoresStdin: {
+			"echo hi", "true", "sleep 1; date", "wc -l rows", "wc -l < rows", "seq 3 | sort", "cat <<E\nx\nE", "grep -e x rows", "head -n 3 rows",
+			"./job < /dev/null", "exec < rows; sort", "cp a b", `sh -c 'echo "$1"' sh x`, "timeout 5 echo hi", "x=1",
+		},
+		MayReadStdin: {
+			"./process x", "python3 job.py", "python3 -c 'print(1)'", "make", "wc -l $FILE", "sort --key 2", "jq -n 1", "awk 'BEGIN {print 1}'",
+			"echo $(./job)", "if", "./cat", "bash --version", "gzip -9 rows",
+		},
+		ReadsStdin: {
+			"wc -l", "sort -k 2", "head -n 3", "grep x", "grep -e x", "cat | wc -l", "cat - rows", "cat > copy", "tr a b", "tee log", "awk '{print $1}' n=1",
+			"echo start; sort", "echo $(wc -l)", "while read x; do echo $x; done", "xargs rm", "sh", "python3 -", "/usr/bin/env LC_ALL=C sort", "sh -ec 'sort'",
+			"wc < /dev/stdin", "diff - rows", "gzip",
+		},
+	} {
+		for _, line := range lines {
+			if got := Of(Command{Text: line}).Stdin; got != want {
+				t.Errorf("%q: got %d, want %d", line, got, want)
+			}
+		}
+	}
+}
+
+func TestVariables(t *testing.T) {
+	env := map[string]string{"SENT": "1", "CODE": "echo $INNER", "BASH_FUNC_greet%%": "() { local L; echo $L $GREETING; }"}
+	readFile := func(name string) (string, bool) { return "A=$OTHER; f() { echo $UNUSED; }", name == "./vars" }
+	for line, want := range map[string]string{
+		`rm -r out/$A "${B}" ${C%.x} ${D:-d} $SENT $HOME $1 $?`:                 "A B C D",
+		`echo $((A + 1)) $(echo $B) > $C`:                                       "C A B",
+		"cat <<E\n$A\nE":                                                        "A",
+		"cat <<'E'\n$A\nE":                                                      "",
+		`awk '{print $A}'; echo \$B '$C' # $D`:                                  "",
+		`A=1; export B=2; read C; unset D; echo $A $B $C $D`:                    "",
+		`for A in 1; do echo $A; done; for ((B=0; B<2; B++)); do echo $B; done`: "",
+		`echo $A; A=1`:                                  "A",
+		`A=$A:x; B=${B:-1}; export C; echo $C`:          "A B C",
+		`A=1 echo $A`:                                   "A",
+		`A=1 sh -c 'echo $A $B'`:                        "B",
+		`env A=1 bash -eo pipefail -c 'echo $A $B'`:     "B",
+		`sh -c "$CODE"`:                                 "INNER",
+		`f() { echo $A $B; }; A=1; f`:                   "B",
+		`f() { echo $A; }; trap f EXIT`:                 "A",
+		`f() { f; echo $A; }; f`:                        "A",
+		`greet`:                                         "GREETING",
+		`case $A in x) echo $B;; esac; [[ $C = x ]]`:    "A B C",
+		`. ./vars; echo $A $B`:                          "B",
+		`echo $A; . /etc/vars; echo $B`:                 "A",
+		`eval "$(tool env)"; echo $A`:                   "",
+		`export $(cat vars); echo $A`:                   "",
+		`printenv A`:                                    "A",
+		`awk 'BEGIN {print ENVIRON["A"]}'`:              "A",
+		`python3 -c 'os.environ["A"] = os.getenv("B")'`: "B",
+		`echo 'os.environ["A"]'`:                        "",
+	} {
+		if got := strings.Join(Of(Command{Text: line, Env: env, ReadFile: readFile}).Variables, " "); got != want {
+			t.Errorf("%q: got %q, want %q", line, got, want)
+		}
+	}
+}
+
+// formatPaths marks a [Word] with "?", and an [Argument] with "~".
+func formatPaths(in Inputs) string {
+	var names []string
+	for _, p := range in.Paths {
+		names = append(names, map[PathUse]string{Word: "?", Argument: "~"}[p.Use]+p.Name)
+	}
+	return strings.Join(names, " ")
+}
+
+func TestPaths(t *testing.T) {
+	for line, want := range map[string]string{
+		// The command reads these paths.
+		"cat n.txt | wc -l":                       "n.txt",
+		"wc -l < rows":                            "rows",
+		"wc -l *.txt 'a b' {x,y}.csv":             "*.txt a b x.csv y.csv",
+		"for f in in/*; do wc $f; done":           "in/*",
+		"for f in a b; do wc $f; done":            "a b",
+		"echo *.log '*.txt'":                      "*.log",
+		"./job data.csv test --in=a --data-dir d": "job ?a ~d ~data.csv ?test",
+		"python3 train.py rows":                   "train.py ?rows",
+		"timeout 5 env A=1 sh -c 'wc $1' sh rows": "rows",
+		`cat "$FILE" in/$OTHER.csv $OTHER`:        "a b.txt in",
+		"echo $(wc -l < rows); cat ../up /abs":    "rows ../up /abs",
+		"grep -r --include '*.go' -f list .":      "list .",
+		"grep test rows; sed s/a/b/ more":         "rows more",
+		"find src -name test":                     "src",
+		"cd sub && cat rows":                      "sub",
+		"(cd /srv; cat a); cat b":                 "/srv b",
+		"./gen | grep -f list":                    "gen list",
+		"rm -rf build":                            "build",
+		"[ -f done ] || echo missing":             "done",
+		"tar czf all.tgz src; tar -cf x.tar lib":  "src lib",
+		"dd if=a of=b":                            "~a",
+
+		// It writes these paths.
+		"date > out.txt; wc out.txt; echo >> log":   "",
+		"sort -o out rows; cat out":                 "rows",
+		"cc -o app main.c && ./app":                 "~main.c",
+		"job --output=a.csv --log-file b.txt":       "",
+		"echo | tee a; touch b; mkdir -p c; ls a b": "",
+		"mkdir out && cd out":                       "",
+		"cp a b; cp /srv/c .; cat b c d":            "a /srv/c d",
+		"convert in.png out.jpg":                    "~in.png",
+		"aws s3 cp s3://b/k data.csv":               "",
+		"rm -f out; date > out":                     "",
+		"[[ -d out ]] || mkdir out":                 "",
+		"date > $OTHER.txt; cat *.txt a.txt b.csv":  "b.csv",
+		"date > $MW_RESULT; cat a /b":               "a /b",
+		"wget http://h/a.csv && wc a.csv /abs":      "/abs",
+		"tar xf /srv/a.tar; cat a/b":                "~/srv/a.tar",
+
+		// These words are no paths.
+		"echo test a.txt; printf %s b.txt": "",
+		"make build out/a.o":               "",
+		"git status":                       "",
+		"npm run build":                    "",
+		"python3 -m build":                 "",
+		"ssh host cat a.txt":               "",
+		"ls . ~/a $HOME/b":                 "",
+		"job . --name a.txt":               "",
+		"cat a.txt; if":                    "",
+	} {
+		if got := formatPaths(Of(Command{Text: line, Env: map[string]string{"FILE": "a b.txt"}})); got != want {
+			t.Errorf("%q: got %q, want %q", line, got, want)
+		}
+	}
+}
+
+func TestArgumentListsAndOtherLanguages(t *testing.T) {
+	for _, tt := range []struct {
+		command          Command
+		variables, paths string
+	}{
+		{Command{Argv: []string{"wc", "$A", "*.txt"}}, "", "$A *.txt"},
+		{Command{Argv: []string{"sh", "-c", `wc "$@" $A`, "sh", "a", "b"}}, "A", "a b"},
+		{Command{Text: "cat a $A", Interpreter: []string{"/usr/bin/env", "bash"}}, "A", "a"},
+		{Command{Text: `print("$A", os.environ["B"])`, Interpreter: []string{"python3"}}, "B", ""},
+	} {
+		in := Of(tt.command)
+		if variables, paths := strings.Join(in.Variables, " "), formatPaths(in); variables != tt.variables || paths != tt.paths {
+			t.Errorf("%+v: got the variables %q and the paths %q", tt.command, variables, paths)
+		}
+	}
+}
+
+func FuzzOf(f *testing.F) {
+	for _, line := range []string{"f() { f; f; }; f", "eval 'eval \"$A\"'", "echo {1..99999999}", "sh -c", "tar", "timeout -k", "cat <<E\nE", "((", "let a=1", "time"} {
+		f.Add(line)
+	}
+	f.Fuzz(func(t *testing.T, line string) {
+		for _, p := range Of(Command{Text: line}).Paths {
+			if p.Name == "" || strings.Contains(p.Name, unknown) {
+				t.Errorf("%q has the path %q", line, p.Name)
+			}
+		}
+	})
+}
