@@ -1,6 +1,7 @@
 package proc
 
 import (
+	"bytes"
 	"errors"
 	"io"
 	"os"
@@ -39,8 +40,10 @@ func Stdin(own os.FileInfo) StdinSource {
 		switch {
 		case (isShared || isHidden) && isWrapper(pid):
 			pid = parent
-		case isHidden && shell != "", isShared && redirectsBeforeFork(shell):
+		case isHidden && shell != "":
 			return sharedUnless(isUnreadFile)
+		case isShared && redirectsBeforeFork(shell):
+			return sharedUnless(isUnreadFile || passesHereDocuments(pid))
 		case isShared:
 			return StdinShared
 		case shell != "":
@@ -61,6 +64,21 @@ func sharedUnless(isRedirected bool) StdinSource {
 // redirectsBeforeFork reports whether a shell applies a command's redirections to itself while the command runs.
 func redirectsBeforeFork(shell string) bool {
 	return shell != "" && !slices.Contains([]string{"bash", "rbash", "zsh", "rzsh"}, shell)
+}
+
+// maxScript limits the text that passesHereDocuments reads.
+const maxScript = 1 << 20
+
+// passesHereDocuments reports whether the code of a shell such as dash has a here-document, and cannot read it itself.
+// The descriptors of such a shell look the same for a command's here-document and for the input of a loop.
+func passesHereDocuments(pid int) bool {
+	code, _ := os.ReadFile(procPath(pid, "cmdline"))
+	script := procPath(pid, "fd/10")
+	if info, err := os.Stat(script); err == nil && info.Mode().IsRegular() && info.Size() <= maxScript {
+		text, _ := os.ReadFile(script)
+		code = append(code, text...)
+	}
+	return bytes.Contains(code, []byte("<<")) && !bytes.Contains(code, []byte("read "))
 }
 
 // isWrapper reports whether the arguments of a process end with those of this process.

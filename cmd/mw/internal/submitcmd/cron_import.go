@@ -2,7 +2,6 @@ package submitcmd
 
 import (
 	"cmp"
-	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -281,7 +280,6 @@ func (m crontabImport) scheduleOf(c *cli.Context, e crontabEntry) (s task.Schedu
 	if e.Env["MAILTO"] != "" && !c.IsSet("on-failure") {
 		noteOnce("warning: MAILTO is ignored, because mw sends no mail; use --on-failure")
 	}
-	c.Context = context.WithValue(c.Context, paramsKey{}, e.Env)
 	spec, err := parseSpecArgs(c, []string{"", e.Command}, []string{e.Command})
 	if err != nil {
 		return s, err

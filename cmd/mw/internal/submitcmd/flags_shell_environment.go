@@ -146,11 +146,8 @@ func mentionedVariables(text string, environ []string) map[string]bool {
 var printedNotes sync.Map
 
 // noteOnce prints a notice unless one with the same format was printed before, as for another task of a workflow.
-func noteOnce(format string, args ...any) { noteOncePerFlag("", format, args...) }
-
-// noteOncePerFlag is like [noteOnce], but treats the notices about different flags as different.
-func noteOncePerFlag(flag, format string, args ...any) {
-	if _, printed := printedNotes.LoadOrStore([2]string{flag, format}, true); !printed {
+func noteOnce(format string, args ...any) {
+	if _, printed := printedNotes.LoadOrStore(format, true); !printed {
 		console.Notef(format, args...)
 	}
 }

@@ -35,7 +35,8 @@ func isStdinForCommand(use shellinputs.StdinUse) bool {
 	if hasData, isClosed := pollStdin(0); hasData || isClosed {
 		return hasData
 	}
-	isPipeline := info.Mode()&os.ModeNamedPipe != 0 && (source == proc.StdinRedirected || proc.IsStdoutOfProcess(info))
+	flags, _ := unix.FcntlInt(uintptr(unix.Stdin), unix.F_GETFL, 0) // The pipe of a pipeline is never open for writing too.
+	isPipeline := flags&unix.O_ACCMODE == unix.O_RDONLY && (source == proc.StdinRedirected || proc.IsStdoutOfProcess(info))
 	if !isPipeline && use != shellinputs.ReadsStdin {
 		return false
 	}

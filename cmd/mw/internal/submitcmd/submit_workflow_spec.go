@@ -90,7 +90,7 @@ func compileWorkflow(c *cli.Context, name string, file *taskfile.File) (*workflo
 		return nil, err
 	}
 	w.params.Params = params
-	c.Context = context.WithValue(c.Context, paramsKey{}, sharedVariables(c, w.file, params))
+	c.Context = context.WithValue(c.Context, workflowFileKey{}, true)
 	plan, cache := make([]task.Step, len(w.file.Tasks)), make(flagCache)
 	w.tasks = make([]fileTask, 0, len(w.file.Tasks))
 	for i, t := range w.file.Tasks {
@@ -198,24 +198,11 @@ func (w *workflowFile) warnUnusedShell() {
 	}
 }
 
-// sharedVariables returns the variables that every step receives: the parameters, and the workflow's secrets
-// without their values.
-func sharedVariables(c *cli.Context, file *taskfile.File, params map[string]string) map[string]string {
-	all := make(map[string]string)
-	secrets, _ := taskfile.Task{Values: file.Values}.Value("secret")
-	for _, pair := range slices.Concat(secrets.Texts, c.StringSlice("secret")) {
-		variable, _, _ := strings.Cut(pair, "=")
-		all[variable] = ""
-	}
-	maps.Copy(all, params)
-	return all
-}
-
-// paramsKey is the context key for the [sharedVariables] of the workflow that is being parsed.
-type paramsKey struct{}
+// workflowFileKey is the context key that is set while a workflow file is parsed.
+type workflowFileKey struct{}
 
 // inWorkflowFile reports whether the flags come from a workflow file.
-func inWorkflowFile(c *cli.Context) bool { return c.Context.Value(paramsKey{}) != nil }
+func inWorkflowFile(c *cli.Context) bool { return c.Context.Value(workflowFileKey{}) != nil }
 
 // readParams combines the file's parameters with the --param flags, and stores the result in the file.
 // It rejects a parameter that the file does not declare.
