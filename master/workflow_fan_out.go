@@ -131,6 +131,9 @@ func (j jobRunner) readItems(ctx context.Context, spec task.Spec, source task.ID
 		}
 	}
 	items, err := workflow.ItemsFor(spec, result)
+	if err != nil && spec.Version >= 2 && spec.ItemFormat == "" && isPythonFanOut(spec) {
+		err = fmt.Errorf(`%w; in Python, name the format with step.items("json") or step.items("lines") instead of step.output`, err)
+	}
 	if err != nil {
 		return fail(err)
 	}
@@ -245,8 +248,13 @@ func (j jobRunner) storedItems(ctx context.Context, t taskstore.Snapshot) (items
 // needsList reports whether a fan-out of a Python workflow reads a function's result, whose JSON text is not
 // an item.
 func needsList(fanOut, source task.Spec) bool {
-	_, isPython := fanOut.Env["MW_PYTHON_FAN_OUT"]
-	return isPython && source.Handler != ""
+	return isPythonFanOut(fanOut) && source.Handler != ""
+}
+
+// isPythonFanOut reports whether Python's workflow builder has made a fan-out.
+func isPythonFanOut(spec task.Spec) bool {
+	_, isPython := spec.Env["MW_PYTHON_FAN_OUT"]
+	return isPython
 }
 
 // isSingleValue reports whether a result is JSON, but neither a list nor null. A handler in another language may

@@ -1,6 +1,5 @@
 """Resumed arrays, the rules of workflow steps, and alerts."""
 
-
 import pytest
 import tasks
 from repair_tasks import alert, load, note

@@ -22,9 +22,10 @@ def submit_as_released(client, flow):
     return client._backend.http.call("POST", "/workflows", encode(flow._request).encode())
 
 
-def test_command_stops_at_its_first_failed_line(cluster):
+@pytest.mark.parametrize(("start", "shell"), [("", None), ("#!/bin/bash\n", None), ("", "bash"), ("", "sh")])
+def test_command_stops_at_its_first_failed_line(cluster, start, shell):
     flow = mw.Workflow()
-    step = flow.command("false\necho published")
+    step = flow.command(start + "false\necho published", shell=shell)
     run = flow.submit()
     assert run.exception(PATIENCE) and run[step].logs() == ""
 
@@ -65,6 +66,14 @@ def test_items_of_a_command_have_a_format(cluster, text, item_format, items):
     source = flow.command("cat > $MW_RESULT", stdin=text)
     step = flow.map(tasks.echo, source.items(item_format) if item_format else source.output)
     assert flow.submit()[step].result(PATIENCE) == items
+
+
+@pytest.mark.parametrize("text", ['["a"]', "[]", "null"])
+def test_json_of_a_command_needs_a_format(cluster, text):
+    flow = mw.Workflow()
+    step = flow.map(tasks.echo, flow.command("cat > $MW_RESULT", stdin=text).output)
+    with pytest.raises(mw.TaskFailed, match=r'step.items\("json"\)'):
+        flow.submit()[step].result(PATIENCE)
 
 
 def test_items_are_only_for_a_fan_out_over_a_command():
@@ -160,6 +169,13 @@ def test_key_finds_a_workflow_of_version1(cluster, queue, condition):
     assert build(12).submit().id == released["id"]
     with pytest.raises(mw.KeyUsed):
         build(13).submit()
+
+
+def test_fan_out_of_version1_takes_a_number_as_its_item(cluster):
+    flow = mw.Workflow()
+    step = flow.map(tasks.echo, flow.add(tasks.echo, 5).output)
+    ref = submit_as_released(cluster, flow)["tasks"][step.id]
+    assert cluster.attach_array(ref["id"]).result(PATIENCE) == ["5"]
 
 
 def test_key_finds_a_step_of_version1(cluster, queue):

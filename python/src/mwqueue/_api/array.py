@@ -243,7 +243,9 @@ class AttachedArray(ArrayHandle[R]):
             yield from super()._results(ordered)
             return
         if (gone := repaired.get("gone")) and self._with_retries:
-            raise ResultError(f"{repaired['array']} retries only some elements of {gone}, whose elements are not stored")
+            raise ResultError(
+                f"{repaired['array']} retries only some elements of {gone}, whose elements are not stored"
+            )
         run_at = {position: span["run"] for span in repaired["spans"] for position in _positions(span)}
 
         def results_of(run: ArrayHandle[R]) -> Generator[tuple[int, R | TaskError], None, None]:
