@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"strconv"
@@ -73,10 +74,15 @@ const maxScript = 1 << 20
 // The descriptors of such a shell look the same for a command's here-document and for the input of a loop.
 func passesHereDocuments(pid int) bool {
 	code, _ := os.ReadFile(procPath(pid, "cmdline"))
-	script := procPath(pid, "fd/10")
-	if info, err := os.Stat(script); err == nil && info.Mode().IsRegular() && info.Size() <= maxScript {
-		text, _ := os.ReadFile(script)
-		code = append(code, text...)
+	arguments := strings.Split(string(code), "\x00")
+	descriptors, _ := filepath.Glob(procPath(pid, "fd/[1-9][0-9]")) // The shell keeps its script open.
+	for _, descriptor := range descriptors {
+		target, _ := os.Readlink(descriptor)
+		isScript := slices.ContainsFunc(arguments, func(arg string) bool { return filepath.Base(arg) == filepath.Base(target) })
+		if info, err := os.Stat(descriptor); err == nil && isScript && info.Mode().IsRegular() && info.Size() <= maxScript {
+			text, _ := os.ReadFile(descriptor)
+			code = append(code, text...)
+		}
 	}
 	return bytes.Contains(code, []byte("<<")) && !bytes.Contains(code, []byte("read "))
 }
