@@ -129,7 +129,7 @@ func parseAll(t *testing.T, where, text string) (n int) {
 	t.Helper()
 	call := regexp.MustCompile(`(?m)(?:^[ #]*|\$\(|[/;] ?|exec zk1 |args )mw ([a-z].*)$`)
 	for _, found := range call.FindAllStringSubmatch(strings.ReplaceAll(text, "\\\n", ""), -1) {
-		line := strings.NewReplacer("$ADMIN", "", "$id", "1", "…", "").Replace(found[1])
+		line := strings.NewReplacer("$ADMIN", "", "$id", "1", "$first", "1", "$second", "2", "…", "").Replace(found[1])
 		for part := range strings.SplitSeq(line, " & bin/mw ") {
 			n++
 			if err := parseLine(shellWords(part)); err != nil {

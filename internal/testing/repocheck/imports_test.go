@@ -42,7 +42,8 @@ var importRules = []struct{ packages, mayImport, reason string }{
 	{"internal/store/webhooks", "coordinator", "webhook delivery needs only a session"},
 	{"internal/store/taskmetrics", "task/...", "all roles share the task metrics"},
 	{"internal/security/audit", "coordinator task", "the audit log needs only a session"},
-	{"task/array internal/security/access internal/security/direct internal/policy/taskfile", "task", "a data format needs only the task types"},
+	{"task/array internal/security/access internal/security/direct", "task", "a data format needs only the task types"},
+	{"internal/policy/taskfile", "task internal/policy/unversioned", "the parser of workflow files is pure"},
 	{"internal/policy/jobscript", "task internal/policy/workflow", "the parser of job scripts is pure"},
 
 	// The coordination server and its clients.
