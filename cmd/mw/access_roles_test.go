@@ -237,9 +237,8 @@ func (r *roleTest) prepare() {
 		if role == 0 {
 			name = "stranger"
 		}
-		for _, what := range []string{"cancel", "release"} {
-			tasks += fmt.Sprintf("  %s-%s: {run: \"true\", hold: true}\n", name, what)
-		}
+		tasks += fmt.Sprintf("  %s-cancel: {run: \"true\", hold: true}\n", name)
+		r.must(task.RoleClient, "submit", "--detach", "--hold", "--name", name+"-release", "true") // A filter releases no step.
 		create("/assign/nobody/" + name)
 	}
 	file := filepath.Join(r.dir, "tasks.yaml")

@@ -34,9 +34,8 @@ working directory is the current directory, which must also exist on the
 workers. Without :::, each line of stdin is a value. The command gets your PATH,
 your exported bash functions, and the environment variables that it mentions.
 With --transfer, --input, --outputs, --fetch or --scratch, it runs in a scratch
-directory, which has only the uploaded files.
-Values are never split into several arguments. If the command contains none of
-these placeholders, the value is appended to it:
+directory. Values are never split into several arguments. If the command
+contains none of these placeholders, the value is appended to it:
 
    {}   in/a.png    {.}   in/a     {/}  a.png    {//}  in    {/.}  a
    {#}  1, 2, …     {2}   the second value       {lr}  the column named lr
