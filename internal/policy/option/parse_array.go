@@ -11,6 +11,7 @@ import (
 	"github.com/mwqueue/mw/internal/policy/values"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
+	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -110,6 +111,9 @@ func CheckArray(in Input) error {
 	return nil
 }
 
+// hashInBraces matches a name such as {Run #}. If it is no column, its end would become a comment.
+var hashInBraces = lazyregexp.New(`(?m)^[^#\n]*\{[^{}\s][^{}\n]* #[^{}\n]*\}`)
+
 // SetArray makes spec a job array, and fits its command's placeholders to the columns of the values.
 func SetArray(spec *task.Spec, shape task.Array, columns []string) (err error) {
 	if shape.MaxFails < 0 {
@@ -123,7 +127,7 @@ func SetArray(spec *task.Spec, shape task.Array, columns []string) (err error) {
 		spec.Argv, err = values.FitArgv(spec.Argv, columns)
 	default:
 		spec.Shell, err = FitShell(typed, columns)
-		if err != nil {
+		if err != nil && !hashInBraces().MatchString(typed.Shell) {
 			spec.Shell, err = FitShell(workflow.WithoutComments(typed), columns)
 		}
 	}

@@ -18,8 +18,11 @@ var (
 	nameSyntax = lazyregexp.New(`^[\pL\pN_%#(][^{$"\x60;=|<>\\*!]*$`)
 	letter     = lazyregexp.New(`\pL`)
 
+	// qualifier matches a title's unit or bound, which may have any punctuation, as in "Price ($)" or "Age >65".
+	qualifier = lazyregexp.New(`\s\([^()]*\)|\s\[[^\[\]]*\]|\s?[<>]=?\s?[0-9.]+`)
+
 	// codeSyntax matches what occurs in brace expansions, objects, templates and format strings, but not in titles.
-	codeSyntax = lazyregexp.New(`\.\.[^/]|\+\+|--|&&|\s\.|,(\S|$)|:\W|:\d|:\pL$|\s$`)
+	codeSyntax = lazyregexp.New(`\.\.[^/]|\+\+|--|&&|\s\.|,(\S|$)|:\W|:\d|:\pL$|\s$|^[sy]/.*/.*/`)
 
 	// braceLanguage matches the programs that take code with braces as an argument, and statement matches such code.
 	braceLanguage = lazyregexp.New(`\b([gmn]?awk|(go)?jq|yq|perl)\b`)
@@ -37,7 +40,8 @@ func (f *rewriter) checkUnknownName(before, rest string) error {
 	if !closed || names == "" || f.hasProgramText && statement().MatchString(name) {
 		return nil
 	}
-	isTitle := nameSyntax().MatchString(name) && letter().MatchString(name) && !codeSyntax().MatchString(name)
+	plain := qualifier().ReplaceAllString(name, "")
+	isTitle := nameSyntax().MatchString(plain) && letter().MatchString(plain) && !codeSyntax().MatchString(plain)
 	if identifier().MatchString(name) || isTitle && !strings.HasSuffix(before, "$") { // as in sh -c 'echo ${f%.txt}'
 		return fmt.Errorf("%w for {%s}, only %s. To pass {%[2]s} to the command literally, write { %[2]s }", ErrNoColumn, name, names)
 	}

@@ -12,6 +12,7 @@ func TestUnknownColumnsAreRefused(t *testing.T) {
 	for _, name := range []string{
 		"Sample ID", "Sample ID/.", "sample.", "sample//", "dose.mg", "Dose (mg)", "Dose(mg)", "Weight [kg]", "No.", "Price/unit", "% done", "Growth %",
 		"Sample #", "# of reads", "2theta", "Na+ (mM)", "R&D cost", "Name, first", "dc:title", "exit code", "Größe in µm", "T (°C)", "Done?", "Owner's name",
+		"Price ($)", "Dose (mg,kg)", "Age >65", "p<0.05",
 	} {
 		_, argvErr := FitArgv([]string{"tee", "{dose}", "out/{" + name + "}.txt"}, columns)
 		_, shellErr := FitShell(`echo {dose} > "out/{`+name+`}.txt"`, columns)
@@ -28,7 +29,7 @@ func TestUnknownColumnsAreRefused(t *testing.T) {
 func TestCodeInBracesIsNoColumn(t *testing.T) {
 	for _, command := range [][]string{
 		{"awk", "{print $1}"}, {"awk", "END{print NR}"}, {"awk", "{print}"}, {"gawk", "{n++} END{exit n}"}, {"awk", "{s+=x}"}, {"awk", "{seen[x]++}"},
-		{"jq", "{name, id}"}, {"jq", "{a: .b}"}, {"jq", "{a:b}"}, {"sed", "/x/{p;d}"}, {"curl", `{"a":1}`}, {"curl", "{a: 1}"},
+		{"jq", "{name, id}"}, {"jq", "{a: .b}"}, {"jq", "{a:b}"}, {"sed", "/x/{p;d}"}, {"sed", "/x/{s/x/y/}"}, {"awk", "{if (NR>1) print}"}, {"curl", `{"a":1}`}, {"curl", "{a: 1}"},
 		{"ls", "x.{csv,tsv}"}, {"ls", "{a..z}"}, {"ls", "{1..3}"}, {"cp", "f{,.bak}"}, {"cp", "f{.bak,}"}, {"grep", "a{2,}"},
 		{"python3", "f'{x:.2f} {n:03d} {n:d} {x!r}'"}, {"docker", "{{.Name}} {{json .State}}"}, {"sh", "echo ${f%.txt} ${x:-y} ${a[0]} ${#a}"},
 		{"echo", "{ Sample No }"}, {"echo", "{ dose }"},
