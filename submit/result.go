@@ -89,6 +89,9 @@ func (r Result) Explain() string {
 	case task.StatusFailed:
 		return r.explainFailed()
 	case task.StatusTimedOut:
+		if r.Last.Permanent && r.Last.Error != "" { // The error explains why there is no retry.
+			return fmt.Sprintf("%s timed out: %s", r.ID, r.Last.Error)
+		}
 		return fmt.Sprintf("%s timed out", r.ID)
 	case task.StatusCancelled:
 		if strings.HasPrefix(r.Last.Error, "replaced by ") { // by a debounced submit

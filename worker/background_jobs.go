@@ -2,6 +2,7 @@ package worker
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/mwqueue/mw/internal/policy/warning"
@@ -22,7 +23,9 @@ func (w *Worker) jobWait(a *attempt) time.Duration {
 // recordLeftovers records the processes that were killed after the command's own exit. A killed background job fails
 // a success, unless wait is 0.
 func (e *commandEnd) recordLeftovers(r *task.Attempt, wait time.Duration) {
-	if e.Leftovers == 0 || e.Signal != 0 || e.cause != nil || e.Revoked {
+	// The command's own work is complete if the timeout has only cut short the wait.
+	isCutShort := r.Outcome == task.OutcomeTimedOut && e.Code == 0 && wait > 0 && !e.JobsFinished
+	if e.Leftovers == 0 || e.Signal != 0 || e.cause != nil && !isCutShort || e.Revoked {
 		return
 	}
 	killed := "killed 1 process that the command left running"
@@ -31,6 +34,8 @@ func (e *commandEnd) recordLeftovers(r *task.Attempt, wait time.Duration) {
 	}
 	const remedy = `; end the command with "wait" to let background jobs finish`
 	switch {
+	case isCutShort:
+		r.Permanent, r.Error = true, strings.TrimPrefix(r.Error+"; "+killed+remedy, "; ")
 	case e.JobsFinished: // Only daemons were left, for which a shell cannot wait.
 		warning.Add(r, task.Warning{Code: warning.LeftoverProcesses, Message: killed + " as a daemon"})
 	case wait > 0 && r.Outcome == task.OutcomeDone:

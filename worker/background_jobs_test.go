@@ -27,7 +27,8 @@ func TestRecordLeftovers(t *testing.T) {
 		{name: "job script", end: guard.End{Leftovers: 1}, want: done, warns: true},
 		{name: "own failure", end: guard.End{Leftovers: 1, Code: 3}, wait: time.Second, want: failed, warns: true},
 		{name: "signal", end: guard.End{Leftovers: 1, Signal: syscall.SIGKILL}, wait: time.Second, want: failed},
-		{name: "timeout", end: guard.End{Leftovers: 1}, cause: ErrTimedOut, wait: time.Second, want: task.OutcomeTimedOut},
+		{name: "timeout", end: guard.End{Leftovers: 1}, cause: ErrTimedOut, wait: time.Second, want: task.OutcomeTimedOut, isFinal: true},
+		{name: "timeout after a failure", end: guard.End{Leftovers: 1, Code: 3}, cause: ErrTimedOut, wait: time.Second, want: task.OutcomeTimedOut},
 		{name: "revoked", end: guard.End{Leftovers: 1, Revoked: true}, wait: time.Second, want: task.OutcomeInterrupted},
 	} {
 		r := commandRecord(tt.end, tt.cause, false)

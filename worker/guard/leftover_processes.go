@@ -53,7 +53,7 @@ func (g *guard) isOrphanOfLocked(c *child, pid int) bool {
 		g.orphans[pid] = o
 	}
 	// A background job may be in the middle of an exec, so it briefly counts for every command.
-	return o.tag != "" || unsure && !proc.IsDaemon(pid) && time.Since(o.seen) < maxTagReads*tagRetryDelay
+	return o.tag != "" || unsure && time.Since(o.seen) < maxTagReads*tagRetryDelay && proc.HasJob(pid)
 }
 
 func countRunning(pids []int) (n int) {

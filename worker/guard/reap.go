@@ -55,7 +55,9 @@ func (g *guard) reap(dead exit) {
 	unmonitored := false
 	if c != nil {
 		delete(g.pids, dead.pid)
-		c.end.Leftovers, c.hadHandler = running, hadHandler
+		if c.hadHandler = hadHandler; !c.stopping { // The processes of a stopped command are no background jobs.
+			c.end.Leftovers = running
+		}
 		hasLeftovers := len(leftovers) > 0 || !hasTags && proc.GroupExists(dead.pid)
 		if hasLeftovers && !status.Signaled() {
 			c.filters = proc.NewFilterWait(c.Argv)

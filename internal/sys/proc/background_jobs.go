@@ -14,18 +14,23 @@ func IsDaemon(pid int) bool {
 	return err == nil && session != own
 }
 
+// HasJob reports whether a process is a background job, or a daemon that has started one before it left the session.
+func HasJob(pid int) bool {
+	isDaemon := func(p Process) bool { return IsDaemon(p.PID) }
+	isJob := func(p Process) bool { return !isDaemon(p) }
+	return !IsDaemon(pid) || slices.ContainsFunc(Walk(isDaemon, pid), isJob)
+}
+
 // CountJobs returns the number of background jobs that a command has left. The orphans function lists the
 // command's processes that this process has adopted.
 //
 // Every process but a daemon is a job, even if it has its own process group, as the program timeout does.
 func CountJobs(orphans func() []int) (n int) {
-	isDaemon := func(p Process) bool { return IsDaemon(p.PID) }
-	isJob := func(p Process) bool { return !isDaemon(p) }
 	// An orphan that has just exited counts, because the list may lack its children. A list may also skip
 	// an entry while another one is removed.
 	for scan := 0; scan < 2 && n == 0; scan++ {
 		for _, pid := range orphans() {
-			if !IsDaemon(pid) || slices.ContainsFunc(Walk(isDaemon, pid), isJob) {
+			if HasJob(pid) {
 				n++
 			}
 		}
