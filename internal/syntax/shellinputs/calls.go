@@ -32,9 +32,18 @@ func (w *walker) call(words []word) {
 			w.arguments = rest[min(1, len(rest)):]
 			w.code(code.text)
 		})
+	} else if isShell(name) && w.document != "" && (code.text == "" || hasWord(args, "-s")) {
+		w.inChild(func() {
+			w.arguments = nil
+			w.code(w.document)
+		})
 	} else {
 		w.program(name, args)
 	}
+}
+
+func hasWord(args []word, texts ...string) bool {
+	return slices.ContainsFunc(args, func(a word) bool { return slices.Contains(texts, a.text) })
 }
 
 // code visits shell code that is the result of an expansion.
@@ -64,7 +73,7 @@ func shellCode(name string, args []word) (code word, rest []word, ok bool) {
 }
 
 // builtins lists the commands that change the state of their shell, or whose arguments follow their own rules.
-var builtins = strings.Fields("cd pushd . source eval module conda read mapfile readarray getopts unset printf printenv shift set test [")
+var builtins = strings.Fields("cd pushd . source eval module conda read mapfile readarray getopts unset printf printenv shift set trap test [")
 
 func isBuiltin(name string) bool { return slices.Contains(builtins, name) }
 
@@ -86,8 +95,16 @@ func (w *walker) builtin(name string, args []word) {
 		w.hasUnknownVariables = true
 		w.program(name, args)
 	case "read", "mapfile", "readarray":
-		w.useStdin(ReadsStdin)
+		if slices.ContainsFunc(args, func(a word) bool { return strings.HasPrefix(a.text, "-") && strings.Contains(a.text, "u") }) {
+			w.useStdin(MayReadStdin) // It reads the descriptor that -u names.
+		} else {
+			w.useStdin(ReadsStdin)
+		}
 		w.assignNames(args)
+	case "trap":
+		if i := slices.IndexFunc(args, func(a word) bool { return a.text != "--" }); i >= 0 && !strings.HasPrefix(args[i].text, "-") {
+			w.traps = append(w.traps, args[i].text)
+		}
 	case "getopts", "unset":
 		w.assignNames(args)
 	case "printf":
@@ -135,9 +152,9 @@ func (w *walker) source(args []word) {
 		w.hasUnknownVariables = true
 		return
 	}
-	before := w.inputs
+	before, traps := w.inputs, w.traps
 	w.script(text)
-	w.inputs.Variables, w.inputs.Paths = before.Variables, before.Paths
+	w.inputs.Variables, w.inputs.Paths, w.traps = before.Variables, before.Paths, traps
 	clear(w.uncalled)
 }
 
@@ -153,12 +170,23 @@ func (w *walker) eval(args []word) {
 // wrapped visits a program that runs the command in its arguments.
 func (w *walker) wrapped(name string, p wrapper, args []word) {
 	w.inChild(func() {
+		hasArgumentFile := false
 		for operands := p.operands; len(args) > 0; args = args[1:] {
 			text := args[0].text
 			variable, value, isAssignment := strings.Cut(text, "=")
 			switch {
 			case name == "command" && strings.EqualFold(text, "-v"):
 				return
+			case name == "flock" && (text == "-c" || text == "--command") && len(args) > 1:
+				w.code(args[1].text)
+				return
+			case name == "xargs" && (text == "-a" || text == "--arg-file") && len(args) > 1:
+				args = args[1:]
+				w.read(args[0], Read)
+				hasArgumentFile = !args[0].isStdin()
+			case name == "xargs" && variable == "--arg-file":
+				w.read(word{text: value}, Read)
+				hasArgumentFile = !word{text: value}.isStdin()
 			case len(text) == 2 && text[0] == '-' && strings.Contains(p.valued, text[1:]) && len(args) > 1:
 				args = args[1:]
 				w.hasLeftDirectory = w.hasLeftDirectory || text == "-C"
@@ -168,17 +196,19 @@ func (w *walker) wrapped(name string, p wrapper, args []word) {
 			case operands > 0:
 				operands--
 			default:
-				w.runWrapped(name, args)
+				w.runWrapped(name, args, hasArgumentFile)
 				return
 			}
 		}
-		w.runWrapped(name, nil)
+		w.runWrapped(name, nil, hasArgumentFile)
 	})
 }
 
-func (w *walker) runWrapped(wrapper string, command []word) {
+func (w *walker) runWrapped(wrapper string, command []word, hasArgumentFile bool) {
 	if wrapper == "xargs" {
-		w.useStdin(ReadsStdin)
+		if !hasArgumentFile {
+			w.useStdin(ReadsStdin)
+		}
 		w.hasStdin, command = false, append(slices.Clip(command), word{text: unknown})
 	}
 	w.call(command)
@@ -199,7 +229,7 @@ func (w *walker) program(name string, args []word) {
 		}
 	}
 	for _, a := range args {
-		if p.operands != text && strings.ContainsAny(a.text, "([{.") {
+		if (!p.isKnown || p.isAwk) && strings.ContainsAny(a.text, "([{.") {
 			w.foreignCode(a.text)
 		}
 	}
@@ -208,6 +238,9 @@ func (w *walker) program(name string, args []word) {
 		p.leading = 0
 	}
 	operands = operands[min(p.leading, len(operands)):]
+	if p.isKnown && p.isFilter && !p.readsTrees {
+		operands = slices.DeleteFunc(operands, func(o operand) bool { return o.text == "." })
+	}
 	w.useStdin(p.stdinUse(operands, flags))
 	w.operands(p, operands)
 	w.startedWriter = w.startedWriter || !p.isKnown
@@ -220,7 +253,9 @@ var (
 )
 
 // options visits the values of a call's options. It returns the operands, and the letters of the short options.
+// Among the letters, "=" stands for a long option with its value, and "-" for an option that may take the next word.
 func (w *walker) options(p program, args []word) (operands []operand, flags string) {
+	args = p.withShortOptions(args)
 	followsOption := false
 	for i := 0; i < len(args); i++ {
 		a := args[i]
@@ -229,13 +264,21 @@ func (w *walker) options(p program, args []word) (operands []operand, flags stri
 		switch {
 		case p.operands == text || p.operands == targets && !isOption:
 			operands = append(operands, operand{word: a})
-		case isOption && p.isKnown && a.text[1] != '-':
+		case p.textValues[a.text] > 0:
+			i += p.textValues[a.text]
+		case isOption && (p.isKnown || p.writes != "") && a.text[1] != '-':
 			var isConsumed bool
 			if flags, isConsumed = w.shortOptions(p, flags, args[i:]); isConsumed {
 				i++
 			}
-		case hasValue && (isOption || p.leading <= len(operands) && syntax.ValidName(name)):
+		case hasValue && isOption:
+			flags += "="
 			w.optionValue(name, word{text: value})
+		case hasValue && syntax.ValidName(name) && p.takesAssignment(len(operands)):
+			w.optionValue(name, word{text: value})
+			if !p.isKnown && p.operands != remote { // The word may also be a path, such as day=1/rows.csv.
+				w.read(a, Word)
+			}
 		case !isOption:
 			operands = append(operands, operand{a, followsOption})
 		case i+1 < len(args) && !strings.HasPrefix(args[i+1].text, "-") && isNamedOption(p, name):
@@ -248,6 +291,28 @@ func (w *walker) options(p program, args []word) (operands []operand, flags stri
 		followsOption = false
 	}
 	return operands, flags
+}
+
+// withShortOptions replaces the long options that have a known short form.
+func (p program) withShortOptions(args []word) []word {
+	args = slices.Clone(args)
+	for i, a := range args {
+		if name, value, _ := strings.Cut(a.text, "="); p.short[name] != "" {
+			args[i] = word{text: p.short[name] + value}
+		}
+	}
+	return args
+}
+
+// takesAssignment reports whether NAME=VALUE may be a setting if it follows the given number of operands.
+func (p program) takesAssignment(operands int) bool {
+	switch p.operands {
+	case script:
+		return operands > 0
+	case words, subcommands, remote:
+		return operands >= p.leading && !p.writesLast
+	}
+	return p.isAwk && operands >= p.leading
 }
 
 // isNamedOption reports whether the name of an option shows what its value is.
@@ -302,9 +367,11 @@ func (p program) stdinUse(operands []operand, flags string) StdinUse {
 		return ReadsStdin
 	case !p.isFilter:
 		return p.stdin
+	case p.isKnown && strings.Contains(flags, "-"): // Any operand may be the option's value.
+		return MayReadStdin
 	case slices.ContainsFunc(operands, isFile):
 		return IgnoresStdin
-	case len(operands) > 0 || strings.ContainsAny(flags, "-"+p.noStdin):
+	case len(operands) > 0 || strings.ContainsAny(flags, "-="+p.noStdin):
 		return MayReadStdin
 	}
 	return ReadsStdin
@@ -322,8 +389,11 @@ func (w *walker) operands(p program, operands []operand) {
 		switch {
 		case p.operands == written:
 			w.write(o.word)
+		case p.operands == extended:
+			w.appendTo(o.word)
+			w.create(o.word)
 		case p.operands == probed:
-			w.probe(o.word)
+			w.remove(o.word)
 		case p.operands == remote:
 		case o.isGlob:
 			w.read(o.word, Read)
@@ -341,7 +411,8 @@ func (w *walker) operands(p program, operands []operand) {
 		w.write(destination.word)
 	default:
 		for _, o := range operands {
-			w.write(word{text: path.Base(o.text), isGlob: o.isGlob, pattern: path.Base(o.pattern)})
+			name := path.Base(o.cleanPattern())
+			w.write(word{text: name, isGlob: true, pattern: name})
 		}
 	}
 }

@@ -59,6 +59,7 @@ const (
 	Word     PathUse = iota // an unknown program's argument, which may be a subcommand or other text
 	Argument                // an unknown program's argument in the form of a path, which may also be an output
 	Read                    // the command reads the path
+	Appended                // the command appends to the file, so it needs the old content only if the result replaces that
 )
 
 // Of returns the inputs of a command. A text that does not parse has no variables and no paths.
@@ -73,7 +74,8 @@ func Of(c Command) Inputs {
 		w.useStdin(MayReadStdin)
 		w.foreignCode(c.Text)
 	}
-	for _, name := range slices.Sorted(maps.Keys(w.uncalled)) { // A trap may call these functions.
+	w.runTraps()
+	for _, name := range slices.Sorted(maps.Keys(w.uncalled)) { // Code that is not known may call these functions.
 		w.hasStdin, w.hasUnknownFiles = false, true
 		w.function(name, nil)
 	}

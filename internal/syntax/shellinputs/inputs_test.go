@@ -10,15 +10,19 @@ func TestStdin(t *testing.T) {
 		IgnoresStdin: {
 			"echo hi", "true", "sleep 1; date", "wc -l rows", "wc -l < rows", "seq 3 | sort", "cat <<E\nx\nE", "grep -e x rows", "head -n 3 rows",
 			"./job < /dev/null", "exec < rows; sort", "cp a b", `sh -c 'echo "$1"' sh x`, "timeout 5 echo hi", "x=1",
+			"wc -l dt=2024/p.csv", "grep --regexp=a list", "sed --expression=s/a/b/ list", "sort --key=2 rows", "xargs -a list echo",
+			"xargs --arg-file=list echo", "wc -l <> rows", "bash <<'E'\nsort\nE", "trap sort EXIT",
 		},
 		MayReadStdin: {
 			"./process x", "python3 job.py", "python3 -c 'print(1)'", "make", "wc -l $FILE", "sort --key 2", "jq -n 1", "awk 'BEGIN {print 1}'",
 			"echo $(./job)", "if", "./cat", "bash --version", "gzip -9 rows",
+			"read -u 3 x", "mapfile -tu3 x", "wc --files0-from=list", "grep --max-count 1 a", "python3 dt=2024/job.py",
 		},
 		ReadsStdin: {
 			"wc -l", "sort -k 2", "head -n 3", "grep x", "grep -e x", "cat | wc -l", "cat - rows", "cat > copy", "tr a b", "tee log", "awk '{print $1}' n=1",
 			"echo start; sort", "echo $(wc -l)", "while read x; do echo $x; done", "xargs rm", "sh", "python3 -", "/usr/bin/env LC_ALL=C sort", "sh -ec 'sort'",
 			"wc < /dev/stdin", "diff - rows", "gzip",
+			"jq --arg a b .x", "jq --argjson a 1 --indent 2 .", "nl -s :", "tac -s ,", "grep --regexp=a", "xargs -a - echo", "x=$(</dev/stdin)",
 		},
 	} {
 		for _, line := range lines {
@@ -58,6 +62,17 @@ func TestVariables(t *testing.T) {
 		`printenv A`:                                    "A",
 		`awk 'BEGIN {print ENVIRON["A"]}'`:              "A",
 		`python3 -c 'os.environ["A"] = os.getenv("B")'`: "B",
+		`grep -c process.env.A list`:                    "",
+		`node -e 'f(process.env.A)'`:                    "A",
+		`trap "echo rm -r out/\$A" EXIT`:                "A",
+		`trap -- 'echo $A $B' EXIT; A=1`:                "B",
+		`sh -c 'trap "echo \$A" EXIT; A=1'`:             "",
+		"bash <<\"E\"\nB=1; echo $A $B \\$C\nE":         "A",
+		"bash -s x <<E\necho \\$A\nE":                   "A",
+		"bash job.sh <<'E'\n$A\nE":                      "",
+		`sh <<< 'echo $A'`:                              "A",
+		`flock l sh -c 'echo $A'`:                       "A",
+		`flock -w 5 l -c 'echo $A'`:                     "A",
 		`echo 'os.environ["A"]'`:                        "",
 	} {
 		if got := strings.Join(Of(Command{Text: line, Env: env, ReadFile: readFile}).Variables, " "); got != want {
@@ -66,11 +81,11 @@ func TestVariables(t *testing.T) {
 	}
 }
 
-// formatPaths marks a [Word] with "?", and an [Argument] with "~".
+// formatPaths marks a [Word] with "?", an [Argument] with "~", and an [Appended] file with "+".
 func formatPaths(in Inputs) string {
 	var names []string
 	for _, p := range in.Paths {
-		names = append(names, map[PathUse]string{Word: "?", Argument: "~"}[p.Use]+p.Name)
+		names = append(names, map[PathUse]string{Word: "?", Argument: "~", Appended: "+"}[p.Use]+p.Name)
 	}
 	return strings.Join(names, " ")
 }
@@ -78,30 +93,60 @@ func formatPaths(in Inputs) string {
 func TestPaths(t *testing.T) {
 	for line, want := range map[string]string{
 		// The command reads these paths.
-		"cat n.txt | wc -l":                       "n.txt",
-		"wc -l < rows":                            "rows",
-		"wc -l *.txt 'a b' {x,y}.csv":             "*.txt a b x.csv y.csv",
-		"for f in in/*; do wc $f; done":           "in/*",
-		"for f in a b; do wc $f; done":            "a b",
-		"echo *.log '*.txt'":                      "*.log",
-		"./job data.csv test --in=a --data-dir d": "job ?a ~d ~data.csv ?test",
-		"python3 train.py rows":                   "train.py ?rows",
-		"timeout 5 env A=1 sh -c 'wc $1' sh rows": "rows",
-		`cat "$FILE" in/$OTHER.csv $OTHER`:        "a b.txt in",
-		"echo $(wc -l < rows); cat ../up /abs":    "rows ../up /abs",
-		"grep -r --include '*.go' -f list .":      "list .",
-		"grep test rows; sed s/a/b/ more":         "rows more",
-		"find src -name test":                     "src",
-		"cd sub && cat rows":                      "sub",
-		"(cd /srv; cat a); cat b":                 "/srv b",
-		"./gen | grep -f list":                    "gen list",
-		"rm -rf build":                            "build",
-		"[ -f done ] || echo missing":             "done",
-		"tar czf all.tgz src; tar -cf x.tar lib":  "src lib",
-		"dd if=a of=b":                            "~a",
+		"cat n.txt | wc -l":                        "n.txt",
+		"wc -l < rows":                             "rows",
+		"wc -l *.txt 'a b' {x,y}.csv":              "*.txt a b x.csv y.csv",
+		"for f in in/*; do wc $f; done":            "in/*",
+		"for f in a b; do wc $f; done":             "a b",
+		"echo *.log '*.txt'":                       "*.log",
+		"./job data.csv test --in=a --data-dir d":  "job ?a ~d ~data.csv ?test",
+		"python3 train.py rows":                    "train.py ?rows",
+		"timeout 5 env A=1 sh -c 'wc $1' sh rows":  "rows",
+		`cat "$FILE" in/$OTHER.csv $OTHER`:         "a b.txt in",
+		"echo $(wc -l < rows); cat ../up /abs":     "rows ../up /abs",
+		"grep -r --include '*.go' -f list .":       "list .",
+		"grep test rows; sed s/a/b/ more":          "rows more",
+		"find src -name test":                      "src",
+		"cd sub && cat rows":                       "sub",
+		"(cd /srv; cat a); cat b":                  "/srv b",
+		"./gen | grep -f list":                     "gen list",
+		"rm -rf build":                             "build",
+		"[ -f done ] || echo missing":              "done",
+		"tar czf all.tgz src; tar -cf x.tar lib":   "src lib",
+		"dd if=a of=b":                             "~a",
+		"cat dt=2024/*.csv | wc -l":                "dt=2024/*.csv",
+		"job dt=2024/p.csv":                        "~2024/p.csv ~dt=2024/p.csv",
+		"grep --regexp=a list; xargs -a more echo": "list more",
+
+		// A generated name hides no other file.
+		"date > $(date +%F); cat a":                         "a",
+		"mkdir -p $MW_TASK_ID; date > $MW_TASK_ID/x; cat a": "a",
+		"t=$(mktemp); logger hi; cat a > $t; cat b":         "a b",
+
+		// It appends to these files.
+		"grep -r x . >> log":                               "+log .",
+		"{ ./a; ./b; } >> list":                            "+list a",
+		"echo c >> list":                                   "+list",
+		"echo a >> list; echo b >> list; wc list":          "+list list",
+		"date | tee -a a.log; cat *.log":                   "+a.log a.log",
+		"mkdir -p out; date &>> out/log; du .":             "+out/log",
+		"exec 9<> lock; wc <> rows":                        "+lock +rows rows",
+		"date >> a; date > a; cat a":                       "+a",
+		"date > a; rm -f b; date >> a; date >> b; cat a b": "",
+		"date >> $OTHER.log; date >> /log":                 "",
 
 		// It writes these paths.
-		"date > out.txt; wc out.txt; echo >> log":   "",
+		"curl -sSLo a.txt http://h/a":               "",
+		"wget -qO a.txt http://h/a":                 "",
+		"tar -z -cf out.txt data":                   "data",
+		"tar --create --file out.txt data":          "data",
+		"tar c --file=out.txt data":                 "data",
+		"mkdir dt=1; ls dt=1":                       "",
+		"aws s3 cp s3://b/k dt=1/p.csv":             "",
+		"cp /srv/* .; cat a":                        "/srv/*",
+		"cp $OTHER .; cat a":                        "",
+		"trap 'rm -f tmp.txt' EXIT":                 "",
+		"date > out.txt; wc out.txt":                "",
 		"sort -o out rows; cat out":                 "rows",
 		"cc -o app main.c && ./app":                 "~main.c",
 		"job --output=a.csv --log-file b.txt":       "",
@@ -120,6 +165,8 @@ func TestPaths(t *testing.T) {
 		// These words are no paths.
 		"echo test a.txt; printf %s b.txt": "",
 		"make build out/a.o":               "",
+		"jq --arg a b .; jq --indent 2 .":  "",
+		"jq --unknown 1 .":                 "",
 		"git status":                       "",
 		"npm run build":                    "",
 		"python3 -m build":                 "",

@@ -8,9 +8,48 @@ import (
 
 // read records a word that may name an input.
 func (w *walker) read(a word, use PathUse) {
-	if p, ok := w.input(a, use); ok && !slices.Contains(w.inputs.Paths, p) {
+	p, ok := w.input(a, use)
+	if ok {
+		w.addPath(p)
+	}
+	for _, name := range w.appended {
+		if !w.hasLeftDirectory && (name == p.Name || p.IsGlob && matches(p.Name, name)) {
+			w.addPath(Path{Name: name, Use: p.Use})
+		}
+	}
+}
+
+func (w *walker) addPath(p Path) {
+	if !slices.Contains(w.inputs.Paths, p) {
 		w.inputs.Paths = append(w.inputs.Paths, p)
 	}
+}
+
+// appendTo records a file that the command opens for writing without discarding its content. It does not call create.
+func (w *walker) appendTo(a word) {
+	name := path.Clean(a.text)
+	mayBeReplaced := w.hasUnknownFiles || slices.ContainsFunc(w.removed, Path{Name: name}.Overlaps) ||
+		slices.ContainsFunc(w.written, func(pattern string) bool { return matches(pattern, name) })
+	isLocal := a.text != "" && !a.isUnknown() && !a.isGlob && !path.IsAbs(name) && !w.hasLeftDirectory
+	if isLocal && !mayBeReplaced {
+		w.appended = append(w.appended, name)
+		w.addPath(Path{Name: name, Use: Appended})
+	}
+}
+
+// remove records a path that the command removes.
+func (w *walker) remove(a word) {
+	w.probe(a)
+	w.removed = append(w.removed, a.cleanPattern())
+}
+
+// cleanPattern returns a pattern of the paths that the word may name.
+func (a word) cleanPattern() string {
+	pattern := a.pattern
+	if !a.isGlob {
+		pattern = escapeWildcards.Replace(a.text)
+	}
+	return path.Clean(strings.ReplaceAll(pattern, unknown, "*"))
 }
 
 // probe records a path that the command tests or removes. It is an input unless the command may write it later.
@@ -47,16 +86,19 @@ func (w *walker) input(a word, use PathUse) (p Path, ok bool) {
 	return p, !slices.ContainsFunc(w.written, p.Overlaps)
 }
 
-// write records a path that the command creates.
+// write records a path that the command creates or replaces.
 func (w *walker) write(a word) {
-	if a.text == "" {
+	w.create(a)
+	w.appended = slices.DeleteFunc(w.appended, func(name string) bool { return name == path.Clean(a.text) })
+}
+
+// create records that a path exists from here on.
+func (w *walker) create(a word) {
+	// A name that is entirely generated, as by $(mktemp), is none of the names that the command spells out.
+	if first, _, _ := strings.Cut(path.Clean(a.text), "/"); a.text == "" || first != "" && strings.Trim(first, unknown) == "" {
 		return
 	}
-	pattern := a.pattern
-	if !a.isGlob {
-		pattern = escapeWildcards.Replace(a.text)
-	}
-	pattern = path.Clean(strings.ReplaceAll(pattern, unknown, "*"))
+	pattern := a.cleanPattern()
 	if pattern != "/*" { // A worker's own path, such as $MW_RESULT, is no other absolute path.
 		w.written = append(w.written, pattern)
 	}

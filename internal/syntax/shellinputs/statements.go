@@ -27,6 +27,8 @@ type walker struct {
 
 	written         []string // patterns of the paths that the command has written
 	probed          []Path   // paths that it has only tested or removed, which is often a preparation to write them
+	appended        []string // files that it has only appended to
+	removed         []string // patterns of the paths that it has removed
 	startedWriter   bool     // a program that may create any file has started
 	hasUnknownFiles bool     // such a program has finished
 
@@ -37,6 +39,8 @@ type walker struct {
 type scope struct {
 	values              map[string]string // the variables that the command has assigned
 	arguments           []word            // $1, $2, …
+	traps               []string          // the code that runs when the shell exits or receives a signal
+	document            string            // the here-document on the stdin of the current simple command
 	hasStdin            bool              // stdin is that of the whole command
 	hasUnknownVariables bool              // the shell has loaded code that may assign any variable
 	hasLeftDirectory    bool
@@ -45,9 +49,20 @@ type scope struct {
 // inChild calls visit, and then restores the scope.
 func (w *walker) inChild(visit func()) {
 	outer := w.scope
-	w.values = maps.Clone(w.values)
+	w.values, w.traps = maps.Clone(w.values), nil
 	visit()
+	w.runTraps()
 	w.scope = outer
+}
+
+// runTraps visits the traps at the end of their shell, where the variables that they read have been assigned.
+func (w *walker) runTraps() {
+	hadUnknownFiles := w.hasUnknownFiles
+	for _, code := range w.traps {
+		w.hasStdin, w.hasUnknownFiles = false, true
+		w.code(code)
+	}
+	w.hasUnknownFiles = hadUnknownFiles
 }
 
 func (w *walker) useStdin(use StdinUse) {
@@ -106,26 +121,47 @@ func (w *walker) statement(s *syntax.Stmt) {
 		return
 	}
 	hadStdin := w.hasStdin
-	var outputs []word
+	var outputs, appended []word
+	document := ""
 	for _, r := range s.Redirs {
 		target := w.word(r.Word)
 		isStdin := r.N == nil || r.N.Value == "0"
 		switch r.Op {
 		case syntax.RdrIn:
 			w.read(target, Read)
+			if s.Cmd == nil && target.isStdin() { // as in $(</dev/stdin)
+				w.useStdin(ReadsStdin)
+			}
 			w.hasStdin = w.hasStdin && (!isStdin || target.isStdin())
 		case syntax.Hdoc, syntax.DashHdoc, syntax.WordHdoc:
-			w.foreignCode(w.word(r.Hdoc).text)
+			text := target.text
+			if r.Op != syntax.WordHdoc {
+				text = w.hereDocument(r)
+			}
+			if w.foreignCode(text); isStdin {
+				document = text
+			}
 			w.hasStdin = w.hasStdin && !isStdin
 		case syntax.DplIn:
 			w.useStdin(MayReadStdin)
 			w.hasStdin = w.hasStdin && !isStdin
 		case syntax.DplOut:
+		case syntax.AppOut, syntax.AppAll, syntax.RdrInOut:
+			w.appendTo(target)
+			appended = append(appended, target)
+			if r.Op == syntax.RdrInOut && isStdin {
+				w.read(target, Read)
+				w.hasStdin = w.hasStdin && target.isStdin()
+			}
 		default:
 			outputs = append(outputs, target)
 		}
 	}
+	w.document = document
 	w.clause(s.Cmd)
+	for _, target := range appended {
+		w.create(target)
+	}
 	for _, target := range outputs {
 		w.write(target)
 	}

@@ -129,6 +129,21 @@ func (w *walker) word(source *syntax.Word) (a word) {
 	return a
 }
 
+// hereDocument expands the text of a here-document.
+func (w *walker) hereDocument(r *syntax.Redirect) string {
+	if r.Hdoc == nil {
+		return ""
+	}
+	if delimiter := r.Word.Lit(); delimiter == "" || strings.Contains(delimiter, `\`) { // Quotes turn off expansion.
+		return r.Hdoc.Lit()
+	}
+	var text strings.Builder
+	for _, part := range r.Hdoc.Parts {
+		text.WriteString(w.quotedPart(part))
+	}
+	return text.String()
+}
+
 func (w *walker) quotedPart(part syntax.WordPart) string {
 	switch p := part.(type) {
 	case *syntax.Lit:

@@ -1,11 +1,9 @@
 package proc
 
 import (
-	"bytes"
 	"errors"
 	"io"
 	"os"
-	"path/filepath"
 	"runtime"
 	"slices"
 	"strconv"
@@ -44,7 +42,7 @@ func Stdin(own os.FileInfo) StdinSource {
 		case isHidden && shell != "":
 			return sharedUnless(isUnreadFile)
 		case isShared && redirectsBeforeFork(shell):
-			return sharedUnless(isUnreadFile || passesHereDocuments(pid))
+			return sharedUnless(isUnreadFile)
 		case isShared:
 			return StdinShared
 		case shell != "":
@@ -65,26 +63,6 @@ func sharedUnless(isRedirected bool) StdinSource {
 // redirectsBeforeFork reports whether a shell applies a command's redirections to itself while the command runs.
 func redirectsBeforeFork(shell string) bool {
 	return shell != "" && !slices.Contains([]string{"bash", "rbash", "zsh", "rzsh"}, shell)
-}
-
-// maxScript limits the text that passesHereDocuments reads.
-const maxScript = 1 << 20
-
-// passesHereDocuments reports whether the code of a shell such as dash has a here-document, and cannot read it itself.
-// The descriptors of such a shell look the same for a command's here-document and for the input of a loop.
-func passesHereDocuments(pid int) bool {
-	code, _ := os.ReadFile(procPath(pid, "cmdline"))
-	arguments := strings.Split(string(code), "\x00")
-	descriptors, _ := filepath.Glob(procPath(pid, "fd/[1-9][0-9]")) // The shell keeps its script open.
-	for _, descriptor := range descriptors {
-		target, _ := os.Readlink(descriptor)
-		isScript := slices.ContainsFunc(arguments, func(arg string) bool { return filepath.Base(arg) == filepath.Base(target) })
-		if info, err := os.Stat(descriptor); err == nil && isScript && info.Mode().IsRegular() && info.Size() <= maxScript {
-			text, _ := os.ReadFile(descriptor)
-			code = append(code, text...)
-		}
-	}
-	return bytes.Contains(code, []byte("<<")) && !bytes.Contains(code, []byte("read "))
 }
 
 // isWrapper reports whether the arguments of a process end with those of this process.

@@ -51,6 +51,12 @@ func (k *inputCheck) checkPaths(spec task.Spec, paths []shellinputs.Path, files 
 	inherits := spec.Inputs != nil && spec.Inputs.Inherit
 	for _, p := range paths {
 		isProvided := slices.ContainsFunc(files, func(f scratchFile) bool { return f.provides(p) })
+		if p.Use == shellinputs.Appended {
+			if !isProvided && !inherits && k.fetchReplaces(spec, p) {
+				return k.missingFileError(p.Name)
+			}
+			continue
+		}
 		if isProvided || p.Use != shellinputs.Read && slices.ContainsFunc(spec.Outputs, p.Overlaps) {
 			continue
 		}
@@ -67,6 +73,19 @@ func (k *inputCheck) checkPaths(spec task.Spec, paths []shellinputs.Path, files 
 		}
 	}
 	return nil
+}
+
+// fetchReplaces reports whether --fetch would replace a local file with the task's file of the same path.
+func (k *inputCheck) fetchReplaces(spec task.Spec, p shellinputs.Path) bool {
+	isKept := len(spec.Outputs) == 0 || slices.ContainsFunc(spec.Outputs, p.Overlaps)
+	return k.fetchDir != "" && isKept && isSameFile(p.Name, filepath.Join(k.fetchDir, p.Name))
+}
+
+// isSameFile reports whether two paths lead to one existing file.
+func isSameFile(a, b string) bool {
+	first, firstErr := os.Stat(a)
+	second, secondErr := os.Stat(b)
+	return firstErr == nil && secondErr == nil && os.SameFile(first, second)
 }
 
 // localMatch returns a local file that a path names, or "". A mere word names no directory, because subcommands and

@@ -38,6 +38,7 @@ type inputCheck struct {
 	params   map[string]string // of the workflow
 	uploads  []string          // the paths of --input and --transfer, with placeholders
 	transfer bool
+	fetchDir string
 
 	declinesVariables bool // the user has chosen which variables are sent
 	inFile            bool // the remedies are fields of a workflow file
@@ -51,7 +52,7 @@ type inputCheck struct {
 
 func newInputCheck(c *cli.Context, spec task.Spec) *inputCheck {
 	k := &inputCheck{
-		script: scriptOf(c), uploads: uploadedPaths(c), transfer: c.Bool("transfer"),
+		script: scriptOf(c), uploads: uploadedPaths(c), transfer: c.Bool("transfer"), fetchDir: c.String("fetch"),
 		declinesVariables: strings.EqualFold(c.String("export"), "NONE"), isEach: isEach(c),
 		needsScratch: scratchFlag(c) != "", hasDirectory: spec.Dir != "",
 	}
@@ -96,7 +97,11 @@ func (w *workflowFile) checkInputs(c *cli.Context) error {
 		spec := w.spec.Workflow.Plan[i].Spec
 		k := newInputCheck(t.flags, spec)
 		k.params, k.inFile, k.hasDirectory = w.spec.Workflow.Params, true, false
-		if err := k.checkTask(spec, t.elements); err != nil {
+		err := k.checkTask(spec, t.elements)
+		if err == nil && k.stdin == shellinputs.ReadsStdin && w.lacksStdin(t) {
+			err = errors.New(`stdin is redirected, but it is not sent with the step: add a "stdin" field, or have the command read a file; if it is not needed, add --scratch`)
+		}
+		if err != nil {
 			return cmdline.Usagef(c, "%s", withFileName(w.name, &taskfile.Error{Place: t.At, Text: t.Name + ": " + err.Error()}))
 		}
 	}
@@ -104,6 +109,13 @@ func (w *workflowFile) checkInputs(c *cli.Context) error {
 		return cmdline.Usagef(c, "%s: %v", w.name, err)
 	}
 	return nil
+}
+
+// lacksStdin reports whether this process's stdin is meant for a step that reads its stdin.
+func (w *workflowFile) lacksStdin(t fileTask) bool {
+	hasField := slices.ContainsFunc(t.Values, func(v taskfile.Value) bool { return v.Field == "stdin" })
+	isWorkflow := w.name == fromStdin || isSameFile(w.name, "/dev/stdin")
+	return !hasField && !isWorkflow && isStdinForCommand(shellinputs.ReadsStdin)
 }
 
 // lineCheck returns the check for the commands that "mw submit -" reads, which share the template's flags.
@@ -245,7 +257,8 @@ func readSourcedFile(name string) (text string, ok bool) {
 // workerVariables matches the variables that the worker, the shell or a scheduler sets, or that describe a login
 // session. A command that reads such a variable means the value on the worker.
 var workerVariables = lazyregexp.New(`^(_|PATH|HOME|USER|LOGNAME|SHELL|TMPDIR|PWD|OLDPWD|SHLVL|HOSTNAME|HOSTTYPE|OSTYPE|E?UID|IFS|LANG|TERM|DISPLAY|` +
-	`TRACEPARENT|TRACESTATE|(CUDA|ROCR)_VISIBLE_DEVICES|PARALLEL_(SEQ|JOBSLOT)|SSH_(AUTH_SOCK|CLIENT|CONNECTION|TTY)|(MW|SLURM|PBS|LSB|XDG|LC|BASH)_\w+)$`)
+	`TRACEPARENT|TRACESTATE|(CUDA|ROCR)_VISIBLE_DEVICES|PARALLEL_(SEQ|JOBSLOT)|SSH_(AUTH_SOCK|CLIENT|CONNECTION|TTY)|` +
+	`XDG_RUNTIME_DIR|(MW|SLURM|PBS|LSB|XDG_SESSION|LC|BASH)_\w+)$`)
 
 func (k *inputCheck) checkVariables(spec task.Spec, names []string) error {
 	names = slices.DeleteFunc(names, func(name string) bool {
