@@ -52,8 +52,16 @@ func (s settings) flags() (flags []string) {
 // someCommand reads its item, so that no front end appends the item.
 const someCommand = "echo $MW_ITEM"
 
+// someArgument is the argument of a handler.
+const someArgument = "text"
+
 // document returns the settings as a JSON object that is valid both as a request and as a step.
-func (s settings) document() string { return s.addedTo(map[string]any{"run": someCommand}) }
+func (s settings) document() string {
+	if s["handler"] != "" {
+		return s.addedTo(map[string]any{"run": someArgument})
+	}
+	return s.addedTo(map[string]any{"run": someCommand})
+}
 
 // workflow returns a request or file for a workflow that has the settings at its top level.
 func (s settings) workflow() string {
@@ -85,7 +93,7 @@ func runAction(command *cli.Command, args []string, action cli.ActionFunc) error
 func fromFlags(_ *testing.T, s settings) (p parsedTask, err error) {
 	args := append(s.flags(), someCommand)
 	if s["handler"] != "" {
-		args = append(s.flags(), `"`+someCommand+`"`)
+		args = append(s.flags(), `"`+someArgument+`"`)
 	}
 	err = runAction(SubmitCommand(), args, func(c *cli.Context) (err error) {
 		if p.Spec, err = ParseSpec(c, append([]string{"mw", "submit"}, args...)); err != nil {

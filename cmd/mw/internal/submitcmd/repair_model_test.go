@@ -131,7 +131,7 @@ func (m *repairModel) generate() {
 // setCommand sets the keys of a generated step whose values depend on the step or the cluster.
 func (m *repairModel) setCommand(step fields, line string) {
 	has := func(key string) bool { _, ok := step[key]; return ok }
-	if slices.ContainsFunc(fanOutKeys, has) {
+	if slices.ContainsFunc(fanOutKeys, has) && !has("handler") {
 		line += passItem
 	}
 	if has("outputs") {
