@@ -48,9 +48,10 @@ func (c *Client) submitWorkflowWith(ctx context.Context, spec task.Spec, reused 
 	if err := spec.Validate(); err != nil {
 		return nil, nil, fmt.Errorf("submit: %w", err)
 	}
+	requested := spec
+	var inherited time.Time
 	if spec.Version >= 2 && spec.ScheduledAt.IsZero() {
-		inherited, err := c.timeOf(ctx, spec.Parent)
-		if err != nil {
+		if inherited, err = c.timeOf(ctx, spec.Parent); err != nil {
 			return nil, nil, err
 		}
 		spec.ScheduledAt = cmp.Or(inherited, time.Now().UTC().Truncate(time.Second))
@@ -77,7 +78,9 @@ func (c *Client) submitWorkflowWith(ctx context.Context, spec task.Spec, reused 
 		return nil, nil, err
 	}
 	if spec.Unique && spec.Debounce == nil {
-		t.start, err = t.submitUnique(ctx, stored)
+		if t.start, err = t.submitUnique(ctx, stored); err == nil {
+			err = t.checkJoinedTime(ctx, inherited)
+		}
 	} else {
 		t.start, err = t.submitStart(ctx, stored)
 	}
@@ -99,7 +102,7 @@ func (c *Client) submitWorkflowWith(ctx context.Context, spec task.Spec, reused 
 	if spec.Unique {
 		var isFreed bool
 		if isFreed, err = c.discardHolder(ctx, &o, holder, err); isFreed {
-			return c.submitWorkflowWith(ctx, spec, reused, o)
+			return c.submitWorkflowWith(ctx, requested, reused, o)
 		}
 	}
 	if err != nil {

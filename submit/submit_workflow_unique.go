@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"time"
 
 	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -41,6 +43,19 @@ func (t *workflowSubmit) submitUnique(ctx context.Context, spec task.Spec) (*Han
 		}
 		finished = used.Task // the holder may have finished after the lookup, and freed the key
 	}
+}
+
+// checkJoinedTime refuses a joined workflow that runs for another time than the one inherited from the parent, as in
+// a backfill. The inherited time is zero if the workflow has only the time of its submit, which names no work.
+func (t *workflowSubmit) checkJoinedTime(ctx context.Context, inherited time.Time) error {
+	if !t.start.joined || inherited.IsZero() || Joins(ctx) {
+		return nil
+	}
+	held, err := t.c.timeOf(ctx, t.start.id)
+	if err == nil && !held.Equal(inherited) {
+		return &KeyUsedError{Key: caller.UnscopedKey(t.workflow.Key), Task: t.start.id}
+	}
+	return err
 }
 
 // acceptsHolder reports whether the submit returns the unfinished task that has the workflow's unique key.

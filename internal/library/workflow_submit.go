@@ -9,7 +9,6 @@ import (
 
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/workflow"
-	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -62,12 +61,10 @@ func isHeldByVersion1(ctx context.Context, q ops.Queue, key string) (bool, error
 	return err == nil && holder.Spec.Version < 2 && !isFree, err
 }
 
-var scheduleTest = lazyregexp.New(`(^|[^\w.])scheduled\s*([!=]=\s*nil\b|\?[.?])|\bnil\s*[!=]=\s*scheduled\b`)
-
 // checkUnscheduled rejects a condition that would take a submitted run for the run of a schedule.
 func checkUnscheduled(built task.Spec) error {
 	for _, step := range built.Workflow.Plan {
-		if step.Spec.If != "" && scheduleTest().MatchString(step.Spec.If) {
+		if workflow.TestsMissingTime(step.Spec.If) {
 			return fmt.Errorf("step %.60s: If tests whether scheduled is nil, but every run has a time: decide in the program whether to add the step", step.Name)
 		}
 	}

@@ -101,6 +101,16 @@ def test_teardown_needs_all_of_its_setups(anywhere):
         assert [run[step].status().state for step in done + skipped] == ["done"] * 4 + ["skipped"] * 4
 
 
+@pytest.mark.parametrize(("last", "state"), [(1, "done"), (0, "skipped")])
+def test_teardown_of_many_steps(cluster, last, state):
+    flow = mw.Workflow()
+    setups = [flow.add(tasks.invert.options(name=f"create-partition-{i}"), i or last) for i in range(60)]
+    teardown = flow.add(tasks.echo.options(finally_=True, after=setups), "ran")
+    run = flow.submit()
+    run.exception(PATIENCE)
+    assert run[teardown].status().state == state
+
+
 def test_outputs_reach_an_inheriting_step(cluster):
     flow = mw.Workflow()
     sources = [flow.command("echo 7 > a.csv", outputs=["*.csv"]), flow.command("true", outputs=[])]

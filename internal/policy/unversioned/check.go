@@ -94,14 +94,11 @@ func readsResult(s task.Spec, name string) bool {
 	})
 }
 
-var (
-	missingTimeInCondition = lazyregexp.New(`\bscheduled\s*([=!]=\s*nil\b|\?[.?])|\bnil\s*[=!]=\s*scheduled\b`)
-	missingTimeInCommand   = lazyregexp.New(`\$\{MW_SCHEDULED_TIME:?[-+=]|\s-[nzv] +"?(\$\{?)?MW_SCHEDULED_TIME`)
-)
+var missingTimeInCommand = lazyregexp.New(`\$\{MW_SCHEDULED_TIME:?[-+=]|\s-[nzv] +"?(\$\{?)?MW_SCHEDULED_TIME`)
 
 // checkScheduledTime finds a test for a run that no schedule has started.
 func checkScheduledTime(s task.Spec) error {
-	if missingTimeInCondition().MatchString(s.If) || missingTimeInCommand().MatchString(commandText(s)) {
+	if workflow.TestsMissingTime(s.If) || missingTimeInCommand().MatchString(commandText(s)) {
 		return errors.New("every run has a scheduled time, also without a schedule: remove the test for a missing time, or use a parameter")
 	}
 	return nil

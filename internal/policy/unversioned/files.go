@@ -12,6 +12,9 @@ import (
 // filelessPrograms lists common commands that use no file in the working directory.
 var filelessPrograms = []string{"echo", "printf", "true", "false", ":", "exit", "set", "sleep", "date", "seq", "hostname", "logger", "mail"}
 
+// readingPrograms lists the common commands that write no file, unless their output is redirected.
+var readingPrograms = append(strings.Fields("expr test [ read pwd basename dirname cat ls wc head tail cut tr grep jq"), filelessPrograms...)
+
 // checkInheritedFiles finds a dependency whose files only version 1 passes on.
 func checkInheritedFiles(step task.Step, plan []task.Step) error {
 	if in := step.Spec.Inputs; in == nil || !in.Inherit {
@@ -32,8 +35,7 @@ func checkInheritedFiles(step task.Step, plan []task.Step) error {
 	return nil
 }
 
-// mayLeaveFiles reports whether a step may end with files in its scratch directory. A command that writes its result,
-// and redirects to no other file, counts as one without files.
+// mayLeaveFiles reports whether a step may end with files in its scratch directory.
 func mayLeaveFiles(step task.Step, plan []task.Step) bool {
 	s := step.Spec
 	hasOutputs := func(a task.StepAfter) bool { return len(plan[a.Step].Spec.Outputs) > 0 }
@@ -44,10 +46,7 @@ func mayLeaveFiles(step task.Step, plan []task.Step) bool {
 		return true
 	}
 	o, ok := outline(s)
-	if slices.ContainsFunc(o.Files, isRelative) {
-		return true
-	}
-	return !mentions(commandText(s), "MW_RESULT") && !(ok && runsOnly(o, filelessPrograms))
+	return !ok || slices.ContainsFunc(o.Files, isRelative) || !runsOnly(o, readingPrograms)
 }
 
 // outline reports false if the command is neither a list nor valid shell code.

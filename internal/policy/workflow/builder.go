@@ -93,11 +93,32 @@ func requireSetups(step *task.Step, plan []task.Step) error {
 			"and add If(`steps[%[1]q].state == \"done\"`) if the step must not run after a failure", setup.Name)
 	case len(tests) == 0, len(tests) == 1 && setup != nil && !isArray(*setup):
 		return nil
-	case step.Spec.If != "":
+	case needsAllDone(*step, plan): // A test per step could exceed the size of a condition.
+		tests = []string{`states == ["done"]`}
+	}
+	if step.Spec.If != "" {
 		tests = append(tests, "("+step.Spec.If+")")
 	}
 	step.Spec.If = strings.Join(tests, " && ")
 	return nil
+}
+
+// needsAllDone reports whether all dependencies of a finally step are under "after", and none of them may fail. The
+// step depends on every step without Finally, whether or not it lists that step.
+func needsAllDone(step task.Step, plan []task.Step) bool {
+	listed := make(map[int]bool, len(step.After))
+	for _, a := range step.After {
+		if a.If != task.IfDone || a.Each != "" || plan[a.Step].Spec.AllowFailure {
+			return false
+		}
+		listed[a.Step] = true
+	}
+	for i, other := range plan {
+		if !other.Spec.Finally && !listed[i] {
+			return false
+		}
+	}
+	return len(step.Spec.After) == 0
 }
 
 func isArray(step task.Step) bool {

@@ -60,3 +60,30 @@ func TestBuiltKeyFormHasTheReleasedDigest(t *testing.T) {
 		t.Errorf("got %s and %v, want %s", got, err, want)
 	}
 }
+
+func TestTeardownOfAllStepsHasAShortCondition(t *testing.T) {
+	for name, tt := range map[string]struct {
+		change  func(plan []task.Step)
+		isShort bool
+	}{
+		"all listed":      {func([]task.Step) {}, true},
+		"one unlisted":    {func(plan []task.Step) { plan[3].After = plan[3].After[1:] }, false},
+		"any outcome":     {func(plan []task.Step) { plan[3].After[0].If = task.IfAny }, false},
+		"allowed failure": {func(plan []task.Step) { plan[0].Spec.AllowFailure = true }, false},
+	} {
+		setup := task.Spec{Handler: "create"}
+		after := []task.StepAfter{{Step: 0, If: task.IfDone}, {Step: 1, If: task.IfDone}, {Step: 2, If: task.IfDone}}
+		plan := []task.Step{
+			{Name: "a", Spec: setup}, {Name: "b", Spec: setup}, {Name: "c", Spec: setup},
+			{Name: "drop", Spec: task.Spec{Handler: "drop", Finally: true}, After: after},
+		}
+		tt.change(plan)
+		spec, err := PrepareBuilt(task.Spec{Workflow: &task.Workflow{Plan: plan}})
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		if got := spec.Workflow.Plan[3].Spec.If; (got == `states == ["done"]`) != tt.isShort {
+			t.Errorf("%s: the condition is %s", name, got)
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"strconv"
@@ -24,6 +25,9 @@ type itemShape struct {
 	columns   int      // the most fields of one item, or 1
 	isUnknown bool     // the items are JSON values from another task, and may have any field
 	isNumber  bool
+
+	onlyPlaceholders bool // the search ignores the other lookalikes in a script
+	onlyFields       bool // a name in braces is no placeholder unless it is a field
 }
 
 // checkLookalikes rejects a fan-out that has a lookalike. The fan-out must not use its item in any other way.
@@ -40,11 +44,66 @@ func checkLookalikes(s task.Spec, shape itemShape) error {
 		found, remedy = cmp.Or(programArgument().FindString(s.Shell), itemReference().FindString(s.Shell)), "read the environment variable MW_ITEM"
 	}
 	if found == "" {
+		found, remedy = cmp.Or(shape.inSettings(s), variableInEnv(s.Env)), "write $(mw.item) or $(mw.item.NAME) in env and stdin"
+	}
+	if found == "" {
 		return nil
 	}
 	const format = "%.60s does not stand for the item in a workflow, and the step uses its item nowhere else: %s; " +
 		"if the text means something else, add env: {ITEM: $(mw.item)} to the step"
 	return fmt.Errorf(format, found, remedy)
+}
+
+// FirstPlaceholder returns the first placeholder of "mw each" in a fan-out that is not prepared yet, or "". It searches
+// the step and its hooks, whether or not the step uses its item.
+func FirstPlaceholder(step task.Step) (found string) {
+	samples, _ := sampleItems(step) // PrepareVersion2 reports the error.
+	shape := shapeOf(step, samples)
+	hasVersion2Forms := len(step.Spec.ItemIn) > 0 || step.Spec.ItemFormat != ""
+	shape.isUnknown, shape.onlyPlaceholders, shape.onlyFields = false, true, !step.AwaitsItems() || hasVersion2Forms
+	for _, s := range []*task.Spec{&step.Spec, step.Spec.OnSuccess, step.Spec.OnFailure} {
+		if s == nil {
+			continue
+		}
+		if willRunShell(*s) {
+			found = cmp.Or(found, shape.inScript(s.Shell, false))
+		}
+		found = cmp.Or(found, shape.inCommand(shellsyntax.ArgvWords(s.Argv, "")), shape.inSettings(*s))
+	}
+	return found
+}
+
+// MayReadArguments reports whether the code in a spec that is not prepared yet may read its arguments.
+func MayReadArguments(s task.Spec) bool {
+	if willRunShell(s) {
+		return readsGivenArguments(s.Shell)
+	}
+	words := shellsyntax.ArgvWords(s.Argv, "")
+	for i, w := range words {
+		if shellsyntax.IsShellCode(words, i) {
+			return readsGivenArguments(w.Text)
+		}
+	}
+	return MentionsArguments(s.Shell) || slices.ContainsFunc(s.Argv, MentionsArguments)
+}
+
+// willRunShell is like [task.Spec.RunsShell] for a spec that is not prepared yet.
+func willRunShell(s task.Spec) bool { return chooseInterpreter(&s) == nil && s.RunsShell() }
+
+// inSettings returns the first placeholder in a spec's environment or stdin, or "". Both may be in any language.
+func (shape itemShape) inSettings(s task.Spec) (found string) {
+	for _, name := range slices.Sorted(maps.Keys(s.Env)) {
+		found = cmp.Or(found, shape.placeholderIn(s.Env[name], true))
+	}
+	return cmp.Or(found, shape.placeholderIn(string(s.Stdin), true))
+}
+
+// variableInEnv returns the first item variable in the values of an environment, which no shell expands, or "".
+func variableInEnv(env map[string]string) (found string) {
+	for _, name := range slices.Sorted(maps.Keys(env)) {
+		found = cmp.Or(found, itemVariable().FindString(env[name]))
+	}
+	return found
 }
 
 var (
@@ -85,14 +144,29 @@ func (shape itemShape) inArgv(words []shellsyntax.Word) string {
 	return shape.inCommand(words)
 }
 
-// unexpandedVariable returns the item variable in a word of a list, if no shell will expand it. A word with spaces may
-// be a command that the program passes to a shell.
+// unexpandedVariable returns the item variable in a word of a list, if no shell will expand it.
 func unexpandedVariable(words []shellsyntax.Word, i int) string {
-	isPrinted := path.Base(words[0].Text) == "echo"
-	if shellsyntax.MayEvaluate(words[:i]) || !isPrinted && strings.ContainsAny(words[i].Text, " \n") {
+	programs := slices.DeleteFunc(slices.Clone(words[:i]), func(w shellsyntax.Word) bool { return w.Text == "-c" }) // as in psql -c
+	if shellsyntax.MayEvaluate(programs) || isPassedToShell(words, i) {
 		return ""
 	}
 	return itemVariable().FindString(words[i].Text)
+}
+
+var (
+	// shellCaller matches the programs that pass an argument to a shell.
+	shellCaller = lazyregexp.New(`^(ssh|su|runuser|sg|flock|script|watch|parallel|hyperfine|tmux|nix-shell|npx|fish|t?csh|mw)$`)
+	// shellCall matches how a program in another language expands the variables in a string.
+	shellCall = lazyregexp.New(`\b(system|popen|exec|execSync|expandvars)\b|\bshell\s*=\s*True\b`)
+)
+
+// isPassedToShell reports whether a word has a command line that a program other than a shell evaluates.
+func isPassedToShell(words []shellsyntax.Word, i int) bool {
+	if !strings.ContainsAny(words[i].Text, " \n") {
+		return false
+	}
+	return isForeignCode(words, i) && shellCall().MatchString(words[i].Text) ||
+		slices.ContainsFunc(words[:i], func(w shellsyntax.Word) bool { return shellCaller().MatchString(path.Base(w.Text)) })
 }
 
 // literalBraces hides the spelling that "mw each" accepts for literal braces, and spells {%} as another placeholder,
@@ -101,17 +175,25 @@ var literalBraces = strings.NewReplacer("{''", "{ ", "{%}", "{%%}")
 
 // inScript returns the first lookalike in a shell script, or "". Nothing is known about a script that does not parse.
 func (shape itemShape) inScript(script string, hasArguments bool) (found string) {
-	commands, ok := shellsyntax.LiteralWords(literalBraces.Replace(script))
+	commands, _ := shellsyntax.LiteralWords(literalBraces.Replace(trimTemplates(script)))
 	for _, words := range commands {
 		found = cmp.Or(found, shape.inCommand(words))
 		for _, w := range words {
-			found = cmp.Or(found, itemReference().FindString(w.Text))
+			if !shape.onlyPlaceholders {
+				found = cmp.Or(found, itemReference().FindString(w.Text))
+			}
 		}
 	}
-	if found == "" && ok && !hasArguments && !slices.ContainsFunc(commands, setsArguments) && shellsyntax.ReadsArguments(script) {
+	if found == "" && !shape.onlyPlaceholders && !hasArguments && readsGivenArguments(script) {
 		return "an argument such as $1"
 	}
 	return found
+}
+
+// readsGivenArguments reports whether a shell script parses, and reads arguments that it has not set itself.
+func readsGivenArguments(script string) bool {
+	commands, ok := shellsyntax.LiteralWords(script)
+	return ok && !slices.ContainsFunc(commands, setsArguments) && shellsyntax.ReadsArguments(script)
 }
 
 // setsArguments reports whether a command is like "set -- a b", "set $words" or eval "set -- $words".
@@ -191,16 +273,23 @@ var (
 	fieldName  = lazyregexp.New(`^[\pL_][\pL\pN_-]*$`)
 )
 
+var spacedTemplate = lazyregexp.New(`\{\{ *([\pL_][\pL\pN_-]*) *\}\}`)
+
+// trimTemplates removes the spaces from a name in double braces, such as {{ item }}, so that it forms one word. In
+// single braces, spaces mark a literal text.
+func trimTemplates(text string) string { return spacedTemplate().ReplaceAllString(text, "{{$1}}") }
+
 // awkStatements lists the words that form a whole action of awk.
 var awkStatements = []string{"print", "next", "nextfile", "exit", "getline"}
 
 // placeholderIn returns the first placeholder of "mw each" in a text, or "". In foreign code, a name or a number in
 // braces counts only if the items may have such a field.
 func (shape itemShape) placeholderIn(text string, isCode bool) string {
+	text = trimTemplates(text)
 	for _, at := range braced().FindAllStringSubmatchIndex(text, -1) {
 		before, whole, name := text[max(0, at[0]-20):at[0]], text[at[0]:at[1]], text[at[2]:at[3]]
 		isField := name == "item" || slices.ContainsFunc(shape.fields, func(f string) bool { return strings.EqualFold(f, name) })
-		mayBeAnyField := shape.isUnknown || !isCode && !strings.HasSuffix(before, "{")
+		mayBeAnyField := shape.isUnknown || !shape.onlyFields && !isCode && !strings.HasSuffix(before, "{")
 		switch position, err := strconv.Atoi(name); {
 		case otherSyntax().MatchString(before):
 		case name == "%" || name == "%%":

@@ -23,7 +23,7 @@ func checkFanOut(step task.Step, params map[string]string) error {
 		return err
 	}
 	if !usesItem(step) {
-		if err := checkLookalikes(spec, shapeOf(step, samples)); err != nil {
+		if err := checkLookalikes(step.Spec, shapeOf(step, samples)); err != nil {
 			return err
 		}
 	}
@@ -91,17 +91,7 @@ func shapeOf(step task.Step, samples []sample) itemShape {
 // usesItem reports whether a step has a reference to its item, or names a variable that differs between its elements.
 func usesItem(step task.Step) bool {
 	s := &step.Spec
-	script := s.Shell
-	if s.RunsShell() {
-		script = shellsyntax.WithoutComments(script)
-	}
-	code := script + "\n" + string(s.Stdin)
-	words := shellsyntax.ArgvWords(s.Argv, "")
-	for i, w := range words {
-		if unexpandedVariable(words, i) == "" {
-			code += "\n" + w.Text
-		}
-	}
+	code := codeOf(step.Spec)
 	hasCounterpart := s.Source(task.EachElement) != "" || slices.ContainsFunc(step.After, func(a task.StepAfter) bool { return a.Each == task.EachElement })
 	isPerElement := func(name string) bool {
 		return name == "MW_INDEX" && hasNumbers(step) || hasCounterpart && (name == "MW_STEPS" || name == "MW_AFTER")
@@ -109,10 +99,31 @@ func usesItem(step task.Step) bool {
 	return len(s.ItemIn) > 0 || len(shellsyntax.ItemVariables(code, s.Env)) > 0 || slices.ContainsFunc(shellsyntax.Identifiers(code), isPerElement)
 }
 
-// checkTextItems rejects a fan-out that reads a field, although its items are lines of text.
+// codeOf returns the text in which a command may read a variable. It omits a shell's comments, and the references to
+// item variables that no shell expands.
+func codeOf(s task.Spec) string {
+	script := s.Shell
+	if s.RunsShell() {
+		script = shellsyntax.WithoutComments(script)
+	}
+	texts := []string{script, string(s.Stdin)}
+	words := shellsyntax.ArgvWords(s.Argv, "")
+	for i, w := range words {
+		if unexpandedVariable(words, i) != "" {
+			w.Text = itemVariable().ReplaceAllString(w.Text, " ")
+		}
+		texts = append(texts, w.Text)
+	}
+	return strings.Join(texts, "\n")
+}
+
+// checkTextItems rejects a fan-out that reads a field, although its items are lines of text. A default does not make
+// the field optional, because it would apply to every item.
 func checkTextItems(spec task.Spec) error {
+	isField := func(name string) bool { return strings.HasPrefix(name, shellsyntax.FieldPrefix) }
 	spec.Array = &task.Array{Count: 1}
-	if _, err := array.Fill(spec, 0, json.RawMessage(`"text"`)); array.IsMissingField(err) {
+	_, err := array.Fill(spec, 0, json.RawMessage(`"text"`)) // finds the references such as $(mw.item.NAME)
+	if array.IsMissingField(err) || slices.ContainsFunc(shellsyntax.ItemVariables(codeOf(spec), spec.Env), isField) {
 		return errors.New("it reads a field of its item, but each item is a line of text: " +
 			"write each-from: {step: NAME, format: json} for a JSON array, or format: jsonl for one object per line")
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // prepareFanOut prepares a workflow with one fan-out. The items are a JSON array, "array", or "from" and a format. The
-// command is a script, a JSON array of words, or "handler" and its argument.
+// command is a script, a JSON array of words, "handler" and its argument, or "env" or "stdin" and its value.
 func prepareFanOut(t *testing.T, items, command string) (task.Spec, error) {
 	t.Helper()
 	step := task.Step{Name: "load", Spec: task.Spec{Version: 2}}
@@ -18,6 +18,10 @@ func prepareFanOut(t *testing.T, items, command string) (task.Spec, error) {
 		if strings.Contains(payload, "$(mw.item") {
 			step.Spec.ItemIn = []string{"run"}
 		}
+	} else if value, isEnv := strings.CutPrefix(command, "env "); isEnv {
+		step.Spec.Shell, step.Spec.Env = "./load", map[string]string{"F": value}
+	} else if value, isStdin := strings.CutPrefix(command, "stdin "); isStdin {
+		step.Spec.Shell, step.Spec.Stdin = "./load", task.Stdin(value)
 	} else if json.Unmarshal([]byte(command), &step.Spec.Argv) != nil {
 		step.Spec.Shell = command
 	} else if strings.Contains(command, "$(mw.item") {
@@ -56,6 +60,8 @@ func TestFanOutWithoutItsItemIsRefused(t *testing.T) {
 		`["sh","-c","echo {}"]`, `["sh","-c","echo $1","_","{}"]`, `["echo","$MW_ITEM"]`, `["cp","in/${MW_ITEM}.csv","out"]`,
 		`handler "{}"`, `handler {"path":"in/{table}"}`, `handler ["$1"]`, `handler {"t":"$MW_ITEM"}`,
 		"#!/usr/bin/env node\nload(process.argv[2])",
+		`env {}`, `env out/$MW_ITEM`, `env {{ item }}`, `stdin load {}`, `echo {{ item }}`, `echo "{{ item }}"`, `["echo","{{ item }}"]`,
+		`["printf","%s","select * from $MW_ITEM"]`, `["psql","-c","select * from $MW_ITEM"]`, `["python3","-c","print('a $MW_ITEM')"]`,
 	}
 	accepted := []string{
 		`./load`, `./load | awk '{print $1}'`, `./load | awk '{print}'`, `f() { echo $1 "$@"; }; f x`, `set -- a b; echo $1`,
@@ -68,6 +74,8 @@ func TestFanOutWithoutItsItemIsRefused(t *testing.T) {
 		`["echo","$(mw.item)","{}"]`, `["sh","-c","echo {} $MW_ITEM"]`, `["sh","-c","echo $1","_","x"]`, `["ssh","h","echo $MW_ITEM"]`,
 		`handler {"format":"{}","t":"$(mw.item)"}`, `handler {"price":"costs $1"}`,
 		"#!/usr/bin/env python3\nd = {}\nprint(f'{d}')", "#!/usr/bin/awk -f\n{ print $1 }",
+		`env {time} {message}`, `stdin {"a": 1}`, `echo "{ item }" '{{ end }}'`, `["su","db","-c","load $MW_ITEM"]`,
+		`["flock","lock","-c","load $MW_ITEM"]`, `["env","A=1","bash","-c","load $MW_ITEM"]`, `["python3","-c","os.system('load $MW_ITEM')"]`,
 	}
 	for _, items := range []string{textItems, tables, "array", "from"} {
 		for _, command := range refused {
@@ -93,6 +101,7 @@ func TestItemsDecideAboutRefusals(t *testing.T) {
 		{"array", `echo '{}' > $MW_INDEX.json`, ""},
 		{textItems, `handler {"table":{}}`, lookalike},
 		{"array", `handler {"options":{}}`, ""},
+		{tables, `env {table}`, lookalike},
 
 		{tables, `load $MW_FIELD_table $MW_FIELD_first_name`, ""},
 		{tables, `load $MW_FIELD_since`, missing},
@@ -110,6 +119,9 @@ func TestItemsDecideAboutRefusals(t *testing.T) {
 		{"array", `load $MW_FIELD_table`, missing},
 		{"from", `load $MW_FIELD_table`, text},
 		{"from lines", `["load","$(mw.item.table)"]`, text},
+		{"from", `load ${MW_FIELD_mode:-delta}`, text},
+		{"from", "#!/usr/bin/env python3\nprint(os.environ.get('MW_FIELD_t'))", text},
+		{"from", `load $MW_ITEM # not $MW_FIELD_table`, ""},
 		{"from jsonl", `load $MW_FIELD_table`, ""},
 
 		{tables, `load "${MW_FIELD_since:-}" ${MW_FIELD_since-x}`, ""},

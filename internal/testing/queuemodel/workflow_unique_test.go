@@ -54,3 +54,33 @@ func TestUniqueWorkflowJoinsOnlyItsOwnWork(t *testing.T) {
 		})
 	}
 }
+
+func TestUniqueChildWorkflowJoinsOnlyItsOwnTime(t *testing.T) {
+	inScene(t, func(s *scene) {
+		newSpec := func(spec task.Spec) task.Spec {
+			spec.Version, spec.Workflow = 2, &task.Workflow{Plan: []task.Step{step("load", task.Spec{Version: 2, Held: true})}}
+			return must(workflow.PrepareVersion2(spec, workflow.HookDefaults{}))
+		}
+		childOfDay := func(day int) task.Spec {
+			parent := must(s.queue.SubmitWorkflow(s.ctx, newSpec(task.Spec{ScheduledAt: time.Date(1999, 1, day, 3, 0, 0, 0, time.UTC)})))
+			return newSpec(task.Spec{Key: "load", Unique: true, Parent: parent.Steps[0].ID, Depth: 1})
+		}
+		holder := must(s.queue.SubmitWorkflow(s.ctx, childOfDay(5))).ID
+		otherClient := childOfDay(6)
+		otherClient.Requires = append(otherClient.Requires, task.WordArray)
+		for name, spec := range map[string]task.Spec{"other day": childOfDay(6), "other day and capabilities": otherClient} {
+			_, err := s.queue.SubmitWorkflow(s.ctx, spec)
+			if used, ok := errors.AsType[*submit.KeyUsedError](err); !ok || used.Key != "load" || used.Task != holder {
+				t.Errorf("%s: got %v, want a refusal that names %s", name, err, holder)
+			}
+			if got, err := s.queue.SubmitWorkflow(submit.WithJoin(s.ctx), spec); got.ID != holder {
+				t.Errorf("%s with join: got %q and %v, want %s", name, got.ID, err, holder)
+			}
+		}
+		for name, spec := range map[string]task.Spec{"same day": childOfDay(5), "no parent": newSpec(task.Spec{Key: "load", Unique: true})} {
+			if got, err := s.queue.SubmitWorkflow(s.ctx, spec); got.ID != holder {
+				t.Errorf("%s: got %q and %v, want %s", name, got.ID, err, holder)
+			}
+		}
+	})
+}

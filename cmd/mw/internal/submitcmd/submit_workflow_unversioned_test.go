@@ -42,6 +42,16 @@ func TestChangedFormsNeedTheVersion(t *testing.T) {
 		`tasks: {a: {each: [{t: x}], run: "echo $MW_ITEM '{t}'"}}`:        "{t} stays text",
 		`tasks: {a: ls, b: {each-from: a, run: "echo $MW_ITEM {table}"}}`: "{table} stays text",
 
+		`tasks: {a: {each: [x], run: "./load $MW_ITEM", env: {F: "{}"}}}`:        "{} stays text",
+		`tasks: {a: {each: [x], run: "./load $MW_ITEM", on-failure: "echo {}"}}`: "{} stays text",
+
+		`tasks: {a: {each: [x], run: [sh, -c, 'echo $MW_ITEM; rm -r "out/$1"', sh]}}`:                         "reads its arguments",
+		`tasks: {a: {each: [x], run: "#!/bin/bash\necho $MW_ITEM\nrm -r out/$1"}}`:                            "reads its arguments",
+		`tasks: {a: {each: [x], run: [python3, -c, "print(sys.argv[1:], os.getenv('MW_ITEM'))"]}}`:            "reads its arguments",
+		`tasks: {a: ls, b: {each-from: a, run: "#!/usr/bin/python3\nload(*sys.argv, os.getenv('MW_ITEM'))"}}`: "reads its arguments",
+
+		"tasks: {a: touch x; echo 1 > $MW_RESULT, b: {run: make, outputs: x}, c: {" + inherit + ", after: [a, b]}}":              "nothing from a",
+		"tasks: {a: ./count > $MW_RESULT, b: {run: make, outputs: x}, c: {" + inherit + ", after: [a, b]}}":                      "nothing from a",
 		"tasks: {a: make, b: {run: ls, after: a}}\ndefaults: {inherit-files: true}":                                              "nothing from a",
 		"tasks: {a: make, b: {run: make, outputs: x}, c: {" + inherit + ", after: [a, b]}}":                                      "nothing from a",
 		"tasks: {a: make, b: {run: make, outputs: x}, c: {" + inherit + ", finally: true}}":                                      "nothing from a",
@@ -93,8 +103,13 @@ func TestOrdinaryFilesNeedNoVersion(t *testing.T) {
 		`tasks: {a: ls, b: {each-from: a, run: "awk '{print}' ${HOME}/$MW_ITEM"}}`,
 		`tasks: {a: ls, b: {each-from: a, run: "#!/usr/bin/env python3\nprint(f'{x}', {}, os.environ['MW_ITEM'])"}}`,
 		"tasks: {a: ls, b: {each-from: a, run: ./load $MW_INDEX}}",
+		`tasks: {a: ls, b: {each-from: a, run: 'curl -w "%{http_code}" $MW_ITEM'}}`,
+		`tasks: {a: ls, b: {each-from: a, run: [python3, -c, "x = os.getenv('MW_ITEM'); print(f'a {x}')"]}}`,
+		`tasks: {a: {each: [x], run: [sh, -c, 'rm -r "out/$1"', sh, $(mw.item)]}}`,
+		`tasks: {a: {each: [x], run: "#!/bin/sh\nset -- $MW_ITEM\necho $1"}}`,
+		`tasks: {a: {each: [x], run: 'find "$MW_ITEM" -exec rm {} +'}}`,
 
-		"tasks: {a: ./count > $MW_RESULT, b: {run: make, outputs: x}, c: {run: ls, inherit-files: true, after: [a, b]}}",
+		"tasks: {a: seq 3 | wc -l > $MW_RESULT, b: {run: make, outputs: x}, c: {run: ls, inherit-files: true, after: [a, b]}}",
 		"tasks: {a: echo ready, b: {run: make, outputs: x}, c: {run: ls, after: [a, b]}}\ndefaults: {inherit-files: true}",
 		"tasks: {a: {run: ls, allow-failure: true}, b: ls, c: {after: [a, b], run: cat $MW_STEPS/b}}",
 		`tasks: {a: {run: "echo ${MW_SCHEDULED_TIME%T*}", if: scheduled.weekday == "Monday"}}`,

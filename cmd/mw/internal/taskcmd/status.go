@@ -205,10 +205,19 @@ func parseTaskArg(c *cli.Context, arg string) (task.ID, error) {
 	return id, nil
 }
 
-// resolveTaskArg looks up a result of parseTaskArg that has the form key=K or ID/STEP.
+// resolveTaskArg looks up a result of parseTaskArg that has the form key=K, key=K/STEP or ID/STEP.
 func resolveTaskArg(c *cli.Context, client ops.Queue, id task.ID) (task.ID, error) {
 	if key, ok := strings.CutPrefix(string(id), keyPrefix); ok {
 		found, err := client.TaskWithKey(c.Context, key)
+		if slash := strings.LastIndex(key, "/"); slash > 0 && errors.Is(err, submit.ErrNoTask) {
+			// The steps of a workflow with a unique key have no keys.
+			switch workflow, err := client.TaskWithKey(c.Context, key[:slash]); {
+			case err == nil:
+				return ops.FindStep(c.Context, client, workflow, key[slash+1:])
+			case !errors.Is(err, submit.ErrNoTask):
+				return "", err
+			}
+		}
 		if errors.Is(err, submit.ErrNoTask) {
 			err = cmdline.WithHint(err, "the key may have been released, or belong to a token owner or a direct client, "+
 				"which have separate keys; for a task from Python or the API, set MW_URL and use its owner's token")

@@ -84,9 +84,24 @@ def _require_setups(name: str, step: Document, steps: Steps) -> None:
         _state_of(source) + (' in ["done", "failed"]' if steps[source].get("allow-failure") else ' == "done"')
         for source in required
     ]
+    if _needs_all_done(step, steps):  # A test per step could exceed the size of a condition.
+        tests = ['states == ["done"]']
     if step.get("if"):
         tests.append(f"({step['if']})")
     step["if"] = " && ".join(tests)
+
+
+def _needs_all_done(step: Document, steps: Steps) -> bool:
+    """Report whether all dependencies of a finally step are under `after`, and none of them may fail.
+
+    The step depends on every step without `finally_`, whether or not it lists that step.
+    """
+    listed = set(step["after"])
+    return (
+        not any(step.get(field) for field in _DEPENDENCIES if field != "after")
+        and all(source in steps and not steps[source].get("allow-failure") for source in listed)
+        and all(name in listed or other.get("finally") for name, other in steps.items())
+    )
 
 
 def _state_of(step: str) -> str:
