@@ -26,7 +26,7 @@ func TestScopeAppliesToNewWork(t *testing.T) {
 	for body, status := range map[string]int{
 		`{"handler":"remote","on-failure-handler":"alert"}`: 2,
 		`{"run":"true"}`:                                   4,
-		`{"run":"echo $MW_ITEM","values":[1]}`:                   4,
+		`{"run":"echo $MW_ITEM","values":[1]}`:             4,
 		`{"handler":"echo"}`:                               4,
 		`{"handler":"remote","queue":"other"}`:             4,
 		`{"handler":"remote","on-failure":"true"}`:         4,
