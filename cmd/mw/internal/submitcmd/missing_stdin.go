@@ -60,7 +60,7 @@ func pollStdin(timeout time.Duration) (hasData, isClosed bool) {
 	switch {
 	case err != unix.ENOTSOCK: // A socket is also readable at its end.
 		hasData = n > 0
-	case runtime.GOOS == "darwin": // So is a pipe on macOS, whose size is that of its content.
+	case runtime.GOOS == "darwin": // A pipe on macOS is too, but its size shows whether it has content.
 		info, err := os.Stdin.Stat()
 		hasData = err == nil && info.Size() > 0
 	default:

@@ -74,7 +74,7 @@ func withUniqueHint(c *cli.Context, client ops.Queue, spec task.Spec, err error)
 	return cmdline.WithHint(err, `nothing was submitted; repeat the command after "mw wait %s", use another key, or add --join to accept that task's work instead`, used.Task.Short())
 }
 
-// concernsUniqueKey reports whether a workflow was refused because of its own unique key, or that of a step.
+// concernsUniqueKey reports whether a workflow was refused because of its own unique key or a step's.
 func concernsUniqueKey(spec task.Spec, err error) bool {
 	used, isUsed := errors.AsType[*submit.KeyUsedError](err)
 	hasKey := func(s task.Spec) bool { return s.Unique && s.Key == used.Key }
