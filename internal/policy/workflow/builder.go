@@ -89,7 +89,7 @@ func requireSetups(step *task.Step, plan []task.Step) error {
 	}
 	switch {
 	case setup != nil && !needsSuccess:
-		return fmt.Errorf("Finally with After undoes a successful setup, but %.60s has AllowFailure: use AfterAny, "+
+		return fmt.Errorf("a step with Finally and After undoes a successful setup, but %.60s has AllowFailure: use AfterAny, "+
 			"and add If(`steps[%[1]q].state == \"done\"`) if the step must not run after a failure", setup.Name)
 	case len(tests) == 0, len(tests) == 1 && setup != nil && !isArray(*setup):
 		return nil
