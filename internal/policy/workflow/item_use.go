@@ -120,10 +120,13 @@ func codeOf(s task.Spec) string {
 // checkTextItems rejects a fan-out that reads a field, although its items are lines of text. A default does not make
 // the field optional, because it would apply to every item.
 func checkTextItems(spec task.Spec) error {
-	isField := func(name string) bool { return strings.HasPrefix(name, shellsyntax.FieldPrefix) }
+	code := codeOf(spec)
+	isField := func(name string) bool { // In a shell, Fill tells a plain reference from quoted text.
+		return strings.HasPrefix(name, shellsyntax.FieldPrefix) && (!spec.RunsShell() || strings.Contains(code, "${"+name))
+	}
 	spec.Array = &task.Array{Count: 1}
 	_, err := array.Fill(spec, 0, json.RawMessage(`"text"`)) // finds the references such as $(mw.item.NAME)
-	if array.IsMissingField(err) || slices.ContainsFunc(shellsyntax.ItemVariables(codeOf(spec), spec.Env), isField) {
+	if array.IsMissingField(err) || slices.ContainsFunc(shellsyntax.ItemVariables(code, spec.Env), isField) {
 		return errors.New("it reads a field of its item, but each item is a line of text: " +
 			"write each-from: {step: NAME, format: json} for a JSON array, or format: jsonl for one object per line")
 	}
