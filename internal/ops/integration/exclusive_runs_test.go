@@ -72,12 +72,9 @@ func TestRunWithParamsKeepsItsSeals(t *testing.T) {
 	spec := task.Spec{Workflow: &task.Workflow{Params: map[string]string{"day": "1"}, Plan: plan}, OnSuccess: &useSecret}
 	must(q.PutSchedule(q.ann, "s", task.Schedule{Cron: "@yearly", Spec: task.Inline(spec.WithRequires().Encode())}))
 	run := must(q.RunSchedule(q.ann, "s", map[string]string{"day": "2"}))
-	for _, what := range []string{"the step", "the hook"} { // The hook is created some time after the run has ended.
-		if value := <-q.values; value != "private-value" {
-			t.Errorf("%s received %q, want the private value", what, value)
-		}
-	}
+	must(q.Wait(q.direct, run))
 	n, _ := run.ID.Seq()
+	q.expect("the step and the hook", ops.Ref{ID: (n + 2).TaskID()}, "private-value", "private-value")
 	for what, id := range map[string]task.ID{"the step": (n + 1).TaskID(), "the hook": (n + 2).TaskID()} {
 		if day := must(q.Specs(q.direct, []task.ID{id}))[0].Spec.Env["day"]; day != "2" {
 			t.Errorf("%s has the day %q, want 2", what, day)

@@ -42,7 +42,9 @@ func startSecretsQueue(t *testing.T) *secretsQueue {
 				worker.Report(ctx, 0.5, strings.Repeat(".", task.MaxProgressText-6)+value)
 				<-ctx.Done()
 			}
-			_ = t.SetResult([]byte("result " + value))
+			if string(t.Payload) == `"fail"` { // Such a result would also fail a successful attempt.
+				_ = t.SetResult([]byte("result " + value))
+			}
 			if _, again := failed.LoadOrStore(string(t.Payload), true); !again && strings.HasPrefix(string(t.Payload), `"fail`) {
 				return []byte("output " + value), &worker.PanicError{Value: strings.Repeat(".", 2035) + value, Stack: []byte("stack " + value)}
 			}
