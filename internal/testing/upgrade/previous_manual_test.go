@@ -29,6 +29,11 @@ var exampleSuites = []exampleSuite{
 		name:    "shell",
 		command: `go test -count=1 -vet=off -parallel 4 -timeout 30m -run '^TestLongManual$' ./cmd/mw`,
 		failure: `--- FAIL: TestLongManual/(\S+)`,
+		exceptions: map[string]string{
+			"dependencies": "`name=NAME` is removed",
+			"owners":       "writes masked stdout to a file or a pipe",
+			"retries":      "A fan-out is refused if it has `{}`", // in the test's own workflow file
+		},
 	},
 	{
 		name:    "quick start",
@@ -39,6 +44,10 @@ var exampleSuites = []exampleSuite{
 		name:    "Go examples",
 		command: `go test -count=1 -vet=all .`,
 		failure: `--- FAIL: (\S+)`,
+		exceptions: map[string]string{
+			"ExampleKind_StepResult": "`ScheduledAt` and `scheduled_at` are set in every step",
+			"ExampleSecret":          "fails its task without a retry if it contains a secret",
+		},
 	},
 	{
 		name:       "Go programs",
