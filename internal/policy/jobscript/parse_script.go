@@ -122,8 +122,8 @@ func (s *Script) warnGridEngine() {
 	}
 }
 
-// CheckDirectives returns an error if the task would run without a directive that decides what runs, or when. It does
-// not apply to sbatch, which ignores those lines as Slurm does.
+// CheckDirectives rejects a #MW line after the first command, and a Grid Engine array or dependency that no flag
+// replaces. The command sbatch skips this check, because Slurm ignores those lines too.
 func (s Script) CheckDirectives(isArray, hasDependencies bool) error {
 	if s.lateLine > 0 {
 		return fmt.Errorf("line %d %s: move it up, or write ##MW", s.lateLine, lateDirective)

@@ -121,7 +121,7 @@ func codeOf(s task.Spec) string {
 // the field optional, because it would apply to every item.
 func checkTextItems(spec task.Spec) error {
 	code := codeOf(spec)
-	isField := func(name string) bool { // In a shell, Fill tells a plain reference from quoted text.
+	isField := func(name string) bool { // Fill checks plain shell references, and ignores quoted text.
 		return strings.HasPrefix(name, shellsyntax.FieldPrefix) && (!spec.RunsShell() || strings.Contains(code, "${"+name))
 	}
 	spec.Array = &task.Array{Count: 1}

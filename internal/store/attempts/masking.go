@@ -17,8 +17,8 @@ func MaskRecord(m *secret.Masker, r *task.Attempt) {
 	}
 }
 
-// RejectResult discards an attempt's result. A successful attempt fails for good, because a retry would repeat its
-// effects in vain. Any other attempt keeps its outcome and its retries.
+// RejectResult discards an attempt's result. A successful attempt fails without a retry, which would repeat its
+// side effects. Any other attempt keeps its outcome and its retries.
 func RejectResult(r *task.Attempt, reason string) {
 	r.Result, r.Error = nil, strings.TrimPrefix(r.Error+"; "+reason, "; ")
 	if r.Outcome == task.OutcomeDone {

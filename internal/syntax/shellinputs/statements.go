@@ -41,7 +41,7 @@ type scope struct {
 	arguments           []word            // $1, $2, …
 	traps               []string          // the code that runs when the shell exits or receives a signal
 	document            string            // the here-document on the stdin of the current simple command
-	hasStdin            bool              // stdin is that of the whole command
+	hasStdin            bool              // no pipe or redirection has replaced the task's stdin
 	hasUnknownVariables bool              // the shell has loaded code that may assign any variable
 	hasLeftDirectory    bool
 }
