@@ -75,15 +75,15 @@ func (g *guard) awaitLeftovers(c *child) {
 	}
 	for pause := time.Millisecond; ; pause = min(2*pause, proc.PollInterval) {
 		hasFilters := c.filters.Pending(leftovers)
-		running := countRunning(leftovers())
-		if !hasTags && c.filters.Expected && proc.GroupExists(c.pid) {
-			hasFilters, running = c.filters.PendingInGroup(c.pid), 1
-		}
 		jobs := 0
 		if c.JobWait > 0 && hasTags {
 			jobs = proc.CountJobs(leftovers)
 		} else if c.JobWait > 0 {
 			jobs = proc.CountJobsInGroup(c.pid)
+		}
+		running := countRunning(leftovers()) // A job that exited before it was counted must not count as a daemon.
+		if !hasTags && c.filters.Expected && proc.GroupExists(c.pid) {
+			hasFilters, running = c.filters.PendingInGroup(c.pid), 1
 		}
 		isPending := hasFilters || jobs > 0 && time.Since(c.exitedAt) < c.JobWait
 		g.mu.Lock()

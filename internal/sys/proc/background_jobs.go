@@ -1,6 +1,7 @@
 package proc
 
 import (
+	"os"
 	"runtime"
 	"slices"
 
@@ -21,21 +22,37 @@ func HasJob(pid int) bool {
 	return !IsDaemon(pid) || slices.ContainsFunc(Walk(isDaemon, pid), isJob)
 }
 
+// maxExitedOrphans ends the search for a job that keeps replacing itself with a child. Further orphans count as jobs.
+const maxExitedOrphans = 1000
+
 // CountJobs returns the number of background jobs that a command has left. The orphans function lists the
 // command's processes that this process has adopted.
 //
 // Every process but a daemon is a job, even if it has its own process group, as the program timeout does.
 func CountJobs(orphans func() []int) (n int) {
-	// An orphan that has just exited counts, because the list may lack its children. A list may also skip
-	// an entry while another one is removed.
-	for scan := 0; scan < 2 && n == 0; scan++ {
+	exited := make(map[int]bool)
+	// A list may skip an entry while another one is removed, so only a second empty list counts.
+	for scans := 2; scans > 0 && n == 0; scans-- {
 		for _, pid := range orphans() {
-			if HasJob(pid) {
+			switch {
+			case exited[pid]:
+			case len(exited) < maxExitedOrphans && hasExited(pid): // The list may lack its children.
+				exited[pid], scans = true, 3
+			case HasJob(pid):
 				n++
 			}
 		}
 	}
 	return n
+}
+
+// hasExited reports whether all threads of a process have exited. Its children then have a new parent.
+func hasExited(pid int) bool {
+	if _, isRunning := Find(pid); isRunning {
+		return false
+	}
+	threads, _ := os.ReadDir(procPath(pid, "task"))
+	return len(threads) <= 1
 }
 
 // CountJobsInGroup is like [CountJobs] for a caller that does not adopt orphans. It examines only the command's
