@@ -149,7 +149,8 @@ func (b *Board) updateRecord(u Unit, r *record, a *Answer) bool {
 		b.workers.sharesChanged()
 	}
 	declinedBy := a.DeclinedBy
-	if active := b.arrays.byTask[u.Task]; active != nil {
+	if active := b.arrays.find(u); active != nil {
+		active.dirty = active.dirty || b.leading // The array cannot end during a read, so its last element may have finished.
 		declinedBy = active.failures.excludedWorkers(b.clock.now)
 		if active.Array != nil && a.Spec.Edited != nil {
 			active.ChargeAs(&a.Spec)
