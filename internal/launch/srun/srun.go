@@ -276,7 +276,7 @@ func (s *session) launch(key step.PrivateKey, targets []step.Target, stdin io.Re
 			}
 			if e.Exit.Code != 0 && s.isOn("kill-on-bad-exit", "SLURM_KILL_BAD_EXIT") {
 				stopAfter(0)
-			} else if wait > 0 || s.hasTerminal && e.Rank == 0 {
+			} else if wait > 0 || s.hasTerminal && e.Rank == 0 && (!s.isAttached || s.isGuest) { // A task's agent awaits background jobs.
 				stopAfter(time.Duration(wait) * time.Second)
 			}
 			if len(out.byRank) > 1 { // A single rank's message follows its output.

@@ -39,8 +39,9 @@ type process struct {
 	cmd        *exec.Cmd
 	stdin      *os.File // nil if the rank receives no input
 	outputs    []*os.File
-	isTerminal bool      // stdin and the only output are the same pseudo-terminal
-	pmi        pmiSocket // the zero value if the step has no PMI
+	isTerminal bool         // stdin and the only output are the same pseudo-terminal
+	pmi        pmiSocket    // the zero value if the step has no PMI
+	hangup     *hangupWatch // nil unless the rank's jobs count and it has a terminal
 }
 
 // readRequest reads the first frame of a connection.
@@ -60,6 +61,7 @@ func readRequest(s *stream) (req Request, err error) {
 // when the connection has ended.
 func runRanks(s *stream, req *Request, stop <-chan struct{}) (code int, hungUp chan struct{}) {
 	n := &nodeStep{stream: s}
+	watchesHangup := req.jobWait > 0 && req.Terminal != nil && adoptOrphans()
 	failed := make(map[int]Exit) // by rank
 	for i, rank := range req.Ranks {
 		p, err := startRank(req, rank, i == 0 && req.Terminal != nil)
@@ -97,6 +99,9 @@ func runRanks(s *stream, req *Request, stop <-chan struct{}) (code int, hungUp c
 		if req.PMI {
 			defer p.pmi.file.Close()
 			go p.pmi.relay(s, p.id, done)
+		}
+		if watchesHangup {
+			p.hangup = watchHangup(p.cmd.Process.Pid, done)
 		}
 		exits.Go(func() {
 			exit := p.wait(req.PMI && i == 0)

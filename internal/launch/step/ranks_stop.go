@@ -73,13 +73,14 @@ func (n *nodeStep) awaitLeftovers(p *process, jobWait time.Duration) (failed boo
 	group, exitedAt := p.cmd.Process.Pid, time.Now()
 	filters := proc.NewFilterWait(p.cmd.Args)
 	hasJobs := func() bool { return jobWait > 0 && p.hasGroup() && proc.CountJobsInGroup(group) > 0 }
+	losesJobs := func() bool { return hasJobs() || p.hangup != nil && p.hangup.reap() }
 	for p.hasGroup() && filters.PendingInGroup(group) || time.Since(exitedAt) < jobWait && hasJobs() {
 		if n.termination.isSignaled() {
-			return hasJobs()
+			return losesJobs()
 		}
 		time.Sleep(proc.PollInterval)
 	}
-	if hasJobs() {
+	if losesJobs() {
 		n.stream.send(frameStderr, p.id, []byte(unfinishedJobError))
 		return true
 	}
