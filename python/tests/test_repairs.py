@@ -108,3 +108,19 @@ def test_join_returns_the_holder_of_a_unique_key(cluster, queue):
     with pytest.raises(mw.APIError, match="needs a unique key"):
         cluster.command("echo 2", join=True)
     assert holder.cancel()
+
+
+def test_join_returns_the_workflow_that_holds_a_unique_key(cluster, queue):
+    def submit(command, **options):
+        flow = mw.Workflow(**options)
+        flow.command(command, hold=True)
+        return flow.submit()
+
+    holder = submit("echo 1", unique=queue)
+    assert submit("echo 1", unique=queue).id == holder.id
+    with pytest.raises(mw.KeyUsed):
+        submit("echo 2", unique=queue)
+    assert submit("echo 2", unique=queue, join=True).id == holder.id
+    with pytest.raises(mw.APIError, match="needs a unique key"):
+        submit("echo 2", join=True)
+    assert holder.cancel()

@@ -254,6 +254,30 @@ tasks:
 	p.checkFaults()
 }
 
+func TestInteropBrowserReleasesOneGate(t *testing.T) {
+	t.Parallel()
+	c, b := newClusterWithWorkers(t), newBrowser(t)
+	run := c.as("alice", "submit", "--id-only", "--file", c.file("deploy.yaml", `
+tasks:
+  staging: {hold: true, run: "true"}
+  prod: {hold: true, run: "true"}`))
+	other := b.signIn(c.urls[0], c.tokens["bob"])
+	other.visit("tasks/"+run, "staging held", "prod held")
+	other.lacks("Release step")
+
+	p := b.signIn(c.urls[0], c.tokens["alice"])
+	p.visit("tasks/"+run, "staging held", "prod held")
+	p.use("Release step")
+	p.confirm("Released step staging.")
+	p.shows("staging done", "prod held")
+	p.use("Release step")
+	p.confirm("Released step prod.")
+	p.shows("prod done")
+	p.until("the workflow has succeeded", `textOf($('.heading .state')) === 'done'`)
+	p.lacks("Release step")
+	p.checkFaults()
+}
+
 // testResume starts from the list of problems.
 func testResume(c *cluster, p *tab, s scene) {
 	c.file(filepath.Base(s.fixed), "")

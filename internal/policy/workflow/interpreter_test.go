@@ -48,6 +48,8 @@ func TestShellsStopAtTheFirstFailure(t *testing.T) {
 	for _, shell := range []string{"dash", "zsh", "ksh", "ksh93", "mksh"} {
 		if path, err := exec.LookPath(shell); err == nil {
 			lines = append(lines, path)
+		} else {
+			t.Logf("%s is not installed; not tested: its scripts", shell)
 		}
 	}
 	run := func(line, body string) (output string, ok bool) {

@@ -32,6 +32,13 @@ func TestGateOpensOnlyByName(t *testing.T) {
 			s.control(ops.Release, workflow)
 			return s.release(ops.Targets{IDs: []task.ID{workflow}})
 		},
+		"second release after a failover": func(s *scene, workflow, _ task.ID) error {
+			s.control(ops.Hold, workflow)
+			s.failOver()
+			s.control(ops.Release, workflow)
+			s.failOver()
+			return s.release(ops.Targets{IDs: []task.ID{workflow}})
+		},
 		"filter with one match": func(s *scene, _, gate task.ID) error {
 			return s.release(ops.Targets{IDs: []task.ID{gate}, Matched: true})
 		},
