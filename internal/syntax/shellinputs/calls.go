@@ -28,18 +28,21 @@ func (w *walker) call(words []word) {
 	if wrapper, ok := wrappers[name]; ok {
 		w.wrapped(name, wrapper, args)
 	} else if code, rest, ok := shellCode(name, args); ok {
-		w.inChild(func() {
-			w.arguments = rest[min(1, len(rest)):]
-			w.code(code.text)
-		})
+		w.childShell(args, code.text, rest[min(1, len(rest)):])
 	} else if isShell(name) && w.document != "" && (code.text == "" || hasWord(args, "-s")) {
-		w.inChild(func() {
-			w.arguments = nil
-			w.code(w.document)
-		})
+		w.childShell(args, w.document, nil)
 	} else {
 		w.program(name, args)
 	}
+}
+
+// childShell visits the code of a new shell.
+func (w *walker) childShell(options []word, code string, arguments []word) {
+	w.inSubshell(w.failsTask(), func() {
+		w.arguments, w.isCondition, w.shellOptions = arguments, false, shellOptions{}
+		w.apply(options)
+		w.code(code)
+	})
 }
 
 func hasWord(args []word, texts ...string) bool {
@@ -73,20 +76,21 @@ func shellCode(name string, args []word) (code word, rest []word, ok bool) {
 }
 
 // builtins lists the commands that change the state of their shell, or whose arguments follow their own rules.
-var builtins = strings.Fields("cd pushd . source eval module conda read mapfile readarray getopts unset printf printenv shift set trap test [")
+var builtins = strings.Fields("cd pushd popd . source eval module conda read mapfile readarray getopts unset printf printenv shift set trap test [")
 
 func isBuiltin(name string) bool { return slices.Contains(builtins, name) }
 
 func (w *walker) builtin(name string, args []word) {
 	switch name {
-	case "cd", "pushd":
-		if len(args) == 1 && args[0].text == "." {
-			return
+	case "cd":
+		w.changeDirectory(args)
+	case "pushd":
+		w.pushedDirs = append(slices.Clip(w.pushedDirs), w.dir)
+		w.changeDirectory(args)
+	case "popd":
+		if last := len(w.pushedDirs) - 1; last >= 0 {
+			w.dir, w.pushedDirs = w.pushedDirs[last], w.pushedDirs[:last]
 		}
-		if len(args) == 1 && args[0].text != ".." {
-			w.read(args[0], Read)
-		}
-		w.hasLeftDirectory = true
 	case ".", "source":
 		w.source(args)
 	case "eval":
@@ -116,7 +120,10 @@ func (w *walker) builtin(name string, args []word) {
 		for _, a := range args {
 			w.variable(a.text)
 		}
-	case "shift", "set":
+	case "set":
+		w.apply(args)
+		w.arguments = nil
+	case "shift":
 		w.arguments = nil
 	case "test", "[":
 		for i := 1; i < len(args); i++ {
@@ -143,8 +150,9 @@ func (w *walker) source(args []word) {
 	text, isKnown := "", false
 	if len(args) > 0 {
 		w.read(args[0], Read)
-		if w.command.ReadFile != nil && !w.hasLeftDirectory && !slices.ContainsFunc(w.written, Path{Name: path.Clean(args[0].text)}.Overlaps) {
-			text, isKnown = w.command.ReadFile(args[0].text)
+		name := w.locate(args[0]).text
+		if w.command.ReadFile != nil && w.dir != unknown && !slices.ContainsFunc(w.written, Path{Name: path.Clean(name)}.Overlaps) {
+			text, isKnown = w.command.ReadFile(name)
 		}
 	}
 	if !isKnown {
@@ -189,7 +197,9 @@ func (w *walker) wrapped(name string, p wrapper, args []word) {
 				hasArgumentFile = !word{text: value}.isStdin()
 			case len(text) == 2 && text[0] == '-' && strings.Contains(p.valued, text[1:]) && len(args) > 1:
 				args = args[1:]
-				w.hasLeftDirectory = w.hasLeftDirectory || text == "-C"
+				if text == "-C" {
+					w.changeDirectory(args[:1])
+				}
 			case strings.HasPrefix(text, "-"):
 			case isAssignment && syntax.ValidName(variable):
 				w.values[variable] = value
@@ -392,6 +402,8 @@ func (w *walker) operands(p program, operands []operand) {
 		case p.operands == extended:
 			w.appendTo(o.word)
 			w.create(o.word)
+		case p.operands == touched:
+			w.touch(o.word)
 		case p.operands == probed:
 			w.remove(o.word)
 		case p.operands == remote:

@@ -2,11 +2,13 @@
 // It is pure, and never runs the command.
 //
 // The analysis follows the command in source order. It omits what the command may provide itself, such as a variable
-// that it has assigned, or any relative path after a program that may have created files.
+// that it has assigned. After a program that may have created files, it omits the relative paths whose absence would
+// fail the command.
 package shellinputs
 
 import (
 	"maps"
+	"path"
 	"slices"
 
 	"github.com/mwqueue/mw/internal/sys/lazyregexp"
@@ -22,6 +24,9 @@ type Command struct {
 	// Interpreter is the program that runs Text, with its arguments. It is empty for the default shell.
 	Interpreter []string
 
+	// IsStrict is true if the shell starts with -e, and with pipefail unless it is sh or dash.
+	IsStrict bool
+
 	// Env holds the variables that the command receives, including exported bash functions.
 	Env map[string]string
 
@@ -34,6 +39,7 @@ type Inputs struct {
 	Stdin     StdinUse
 	Variables []string // the variables that it reads and that are not in Command.Env, in order of appearance
 	Paths     []Path
+	Written   []string // clean patterns of the paths that it creates
 }
 
 // StdinUse states whether a command reads its stdin.
@@ -50,6 +56,9 @@ type Path struct {
 	Name   string // cleaned
 	IsGlob bool   // Name is a pattern of [path.Match]
 	Use    PathUse
+
+	// MayBeCreated is true if an earlier program may create the file, but the command can succeed without it.
+	MayBeCreated bool
 }
 
 // PathUse states how certain it is that a word names an input.
@@ -60,15 +69,20 @@ const (
 	Argument                // an unknown program's argument in the form of a path, which may also be an output
 	Read                    // the command reads the path
 	Appended                // the command appends to the file, so it needs the old content only if the result replaces that
+	Reread                  // the command reads the file after appending to it, so it needs any old content
 )
 
 // Of returns the inputs of a command. A text that does not parse has no variables and no paths.
 func Of(c Command) Inputs {
 	w := &walker{command: c, scope: scope{values: make(map[string]string), arguments: literals(c.Arguments), hasStdin: true}}
-	switch {
+	w.isStatusChecked, w.isExitChecked = true, true
+	switch shell := slices.IndexFunc(c.Interpreter, isShell); {
 	case len(c.Argv) > 0:
 		w.call(literals(c.Argv))
-	case len(c.Interpreter) == 0 || slices.ContainsFunc(c.Interpreter, isShell):
+	case len(c.Interpreter) == 0 || shell >= 0:
+		mayLackPipefail := shell >= 0 && slices.Contains([]string{"sh", "dash"}, path.Base(c.Interpreter[shell]))
+		w.shellOptions = shellOptions{errexit: c.IsStrict, pipefail: c.IsStrict && !mayLackPipefail}
+		w.apply(literals(c.Interpreter[shell+1:]))
 		w.script(c.Text)
 	default:
 		w.useStdin(MayReadStdin)
@@ -76,10 +90,13 @@ func Of(c Command) Inputs {
 	}
 	w.runTraps()
 	for _, name := range slices.Sorted(maps.Keys(w.uncalled)) { // Code that is not known may call these functions.
-		w.hasStdin, w.hasUnknownFiles = false, true
+		w.hasStdin, w.isDeferred = false, true
 		w.function(name, nil)
 	}
-	w.inputs.Paths = append(w.inputs.Paths, w.probed...)
+	for _, p := range w.probed {
+		w.addPath(p)
+	}
+	w.inputs.Written = w.written
 	return w.inputs
 }
 

@@ -81,11 +81,16 @@ func TestVariables(t *testing.T) {
 	}
 }
 
-// formatPaths marks a [Word] with "?", an [Argument] with "~", and an [Appended] file with "+".
+// formatPaths marks a [Word] with "?", an [Argument] with "~", an [Appended] file with "+", and a [Reread] file with
+// "<". A path that an earlier program may create is in parentheses.
 func formatPaths(in Inputs) string {
 	var names []string
 	for _, p := range in.Paths {
-		names = append(names, map[PathUse]string{Word: "?", Argument: "~", Appended: "+"}[p.Use]+p.Name)
+		name := map[PathUse]string{Word: "?", Argument: "~", Appended: "+", Reread: "<"}[p.Use] + p.Name
+		if p.MayBeCreated {
+			name = "(" + name + ")"
+		}
+		names = append(names, name)
 	}
 	return strings.Join(names, " ")
 }
@@ -107,7 +112,7 @@ func TestPaths(t *testing.T) {
 		"grep -r --include '*.go' -f list .":       "list .",
 		"grep test rows; sed s/a/b/ more":          "rows more",
 		"find src -name test":                      "src",
-		"cd sub && cat rows":                       "sub",
+		"cd sub && cat rows":                       "sub sub/rows",
 		"(cd /srv; cat a); cat b":                  "/srv b",
 		"./gen | grep -f list":                     "gen list",
 		"rm -rf build":                             "build",
@@ -127,40 +132,60 @@ func TestPaths(t *testing.T) {
 		"grep -r x . >> log":                               "+log .",
 		"{ ./a; ./b; } >> list":                            "+list a",
 		"echo c >> list":                                   "+list",
-		"echo a >> list; echo b >> list; wc list":          "+list list",
-		"date | tee -a a.log; cat *.log":                   "+a.log a.log",
+		"echo a >> list; echo b >> list; wc list":          "+list <list",
+		"date | tee -a a.log; cat *.log":                   "+a.log <a.log",
 		"mkdir -p out; date &>> out/log; du .":             "+out/log",
-		"exec 9<> lock; wc <> rows":                        "+lock +rows rows",
+		"exec 9<> lock; wc <> rows":                        "+lock +rows rows <rows",
 		"date >> a; date > a; cat a":                       "+a",
 		"date > a; rm -f b; date >> a; date >> b; cat a b": "",
 		"date >> $OTHER.log; date >> /log":                 "",
 
+		// An append keeps the old content after these commands.
+		"job; echo c >> list":                                "+list",
+		"touch list; echo c >> list":                         "+list",
+		"touch a b; cat b":                                   "<b +a +b",
+		"[ -f rows ] || echo head > rows; date >> rows":      "+rows",
+		"job; [ -f rows ] || echo head > rows; date >> rows": "+rows",
+		"cd sub; date >> log":                                "sub +sub/log",
+		"trap 'date >> log' EXIT":                            "+log",
+		"job > log; date >> log":                             "",
+		"cd /srv; date >> log":                               "/srv",
+
+		// Paths follow the working directory.
+		"mkdir w; cd w; cat ../a":                     "a",
+		"cd -P a; cat *.c; cd ..; cat b":              "a a/*.c b",
+		"cd $OTHER; cat a; date > b; cd -; cat b":     "b",
+		"pushd a; pushd /b; popd; cat c; popd; cat d": "a /b a/c d",
+		"cd a; date > b; cat b; cd ..; cat a/b b":     "a b",
+		"env -C a cat b; cd c | cat d":                "a a/b c d",
+
 		// It writes these paths.
-		"curl -sSLo a.txt http://h/a":               "",
-		"wget -qO a.txt http://h/a":                 "",
-		"tar -z -cf out.txt data":                   "data",
-		"tar --create --file out.txt data":          "data",
-		"tar c --file=out.txt data":                 "data",
-		"mkdir dt=1; ls dt=1":                       "",
-		"aws s3 cp s3://b/k dt=1/p.csv":             "",
-		"cp /srv/* .; cat a":                        "/srv/*",
-		"cp $OTHER .; cat a":                        "",
-		"trap 'rm -f tmp.txt' EXIT":                 "",
-		"date > out.txt; wc out.txt":                "",
-		"sort -o out rows; cat out":                 "rows",
-		"cc -o app main.c && ./app":                 "~main.c",
-		"job --output=a.csv --log-file b.txt":       "",
-		"echo | tee a; touch b; mkdir -p c; ls a b": "",
-		"mkdir out && cd out":                       "",
-		"cp a b; cp /srv/c .; cat b c d":            "a /srv/c d",
-		"convert in.png out.jpg":                    "~in.png",
-		"aws s3 cp s3://b/k data.csv":               "",
-		"rm -f out; date > out":                     "",
-		"[[ -d out ]] || mkdir out":                 "",
-		"date > $OTHER.txt; cat *.txt a.txt b.csv":  "b.csv",
-		"date > $MW_RESULT; cat a /b":               "a /b",
-		"wget http://h/a.csv && wc a.csv /abs":      "/abs",
-		"tar xf /srv/a.tar; cat a/b":                "~/srv/a.tar",
+		"curl -sSLo a.txt http://h/a":              "",
+		"wget -qO a.txt http://h/a":                "",
+		"tar -z -cf out.txt data":                  "data",
+		"tar --create --file out.txt data":         "data",
+		"tar c --file=out.txt data":                "data",
+		"mkdir dt=1; ls dt=1":                      "",
+		"aws s3 cp s3://b/k dt=1/p.csv":            "",
+		"cp /srv/* .; cat a":                       "/srv/*",
+		"cp $OTHER .; cat a":                       "",
+		"trap 'rm -f tmp.txt' EXIT":                "",
+		"date > out.txt; wc out.txt":               "",
+		"sort -o out rows; cat out":                "rows",
+		"cc -o app main.c && ./app":                "~main.c",
+		"job --output=a.csv --log-file b.txt":      "",
+		"echo | tee a; mkdir -p c; ls a c":         "",
+		"touch a; date > a":                        "",
+		"mkdir out && cd out":                      "",
+		"cp a b; cp /srv/c .; cat b c d":           "a /srv/c d",
+		"convert in.png out.jpg":                   "~in.png",
+		"aws s3 cp s3://b/k data.csv":              "",
+		"rm -f out; date > out":                    "",
+		"[[ -d out ]] || mkdir out":                "",
+		"date > $OTHER.txt; cat *.txt a.txt b.csv": "b.csv",
+		"date > $MW_RESULT; cat a /b":              "a /b",
+		"wget http://h/a.csv && wc a.csv /abs":     "/abs",
+		"tar xf /srv/a.tar; cat a/b":               "~/srv/a.tar",
 
 		// These words are no paths.
 		"echo test a.txt; printf %s b.txt": "",
@@ -181,6 +206,37 @@ func TestPaths(t *testing.T) {
 	}
 }
 
+// After an unknown program, a path is an input only if its absence would not fail the command.
+func TestPathsAfterProgram(t *testing.T) {
+	for want, lines := range map[string][]string{
+		"(a)": {
+			"cat a | wc -l", "cat a; date", "wc < a; date", "echo $(cat a)", "x=$(cat a); date", "export x=$(cat a)", "x=$(cat a) job",
+			"cat a || true", "cat a || exit 0", "cat a && date; date", "! cat a", "cat a & wait", "wc <(cat a)", "cat a; echo $?",
+			"for i in 1 2; do cat a; done", "if grep x a; then date; fi", "if [ -f a ]; then cat a; fi", "case x in x) cat a; date;; esac",
+			"f() { cat a; }; f; date", "sh -c 'cat a' | wc", "(cat a || exit 1); date", "cd a; date",
+			"set -e; cat a | wc", "set -e; cat a && date; date", "set -e; set +e; cat a; date", "set -e; sh -c 'cat a; date'",
+			"set -e; x=$(cat a; date)", "set -o pipefail; cat a | wc; date", "set -- -e; cat a; date",
+		},
+		"(*.txt)":  {"cat *.txt", "set -e; for f in *.txt; do wc $f; done"},
+		"(~a.csv)": {"job a.csv | wc -l"},
+		"": {
+			"cat a", "cat a && date", "date | grep -f a", "x=$(cat a)", "x=$(cat a) && date", "{ date; cat a; }", "(cat a)", "timeout 5 cat a",
+			"cat a || exit 1; date", "cat a || { echo failed; exit 2; }; date", "die() { exit 1; }; cat a || die; date",
+			"cat a; code=$?; date; exit $code", "if ! cat a; then exit 1; fi; date", "if [ ! -f a ]; then exit 1; fi; date",
+			"if true; then cat a; fi", "case x in x) date; cat a;; esac", "while read x; do date; done < a", "f() { cat a; }; f",
+			"set -e; cat a; date", "set -o errexit; for i in 1 2; do cat a; done", "set -euo pipefail; cat a | wc; x=$(cat b); date",
+			"bash -eo pipefail -c 'cat a | wc; date'", "rm -f a *.o; date", "du . | sort", "[ -f a ] || job; cat a",
+			"date > a; cat a | wc", "cd $HOME && cat a | wc", "trap 'cat a; date' EXIT",
+		},
+	} {
+		for _, line := range lines {
+			if got := formatPaths(Of(Command{Text: "job; " + line})); got != want {
+				t.Errorf("%q: got %q, want %q", line, got, want)
+			}
+		}
+	}
+}
+
 func TestArgumentListsAndOtherLanguages(t *testing.T) {
 	for _, tt := range []struct {
 		command          Command
@@ -189,6 +245,9 @@ func TestArgumentListsAndOtherLanguages(t *testing.T) {
 		{Command{Argv: []string{"wc", "$A", "*.txt"}}, "", "$A *.txt"},
 		{Command{Argv: []string{"sh", "-c", `wc "$@" $A`, "sh", "a", "b"}}, "A", "a b"},
 		{Command{Text: "cat a $A", Interpreter: []string{"/usr/bin/env", "bash"}}, "A", "a"},
+		{Command{Text: "job; cat a; cat b | wc", IsStrict: true}, "", ""},
+		{Command{Text: "job; cat a; cat b | wc", IsStrict: true, Interpreter: []string{"/bin/sh"}}, "", "(b)"},
+		{Command{Text: "job; cat a; cat b | wc", Interpreter: []string{"/bin/bash", "-e"}}, "", "(b)"},
 		{Command{Text: `print("$A", os.environ["B"])`, Interpreter: []string{"python3"}}, "B", ""},
 	} {
 		in := Of(tt.command)
@@ -199,7 +258,8 @@ func TestArgumentListsAndOtherLanguages(t *testing.T) {
 }
 
 func FuzzOf(f *testing.F) {
-	for _, line := range []string{"f() { f; f; }; f", "eval 'eval \"$A\"'", "echo {1..99999999}", "sh -c", "tar", "timeout -k", "cat <<E\nE", "((", "let a=1", "time"} {
+	for _, line := range []string{"f() { f; f; }; f", "eval 'eval \"$A\"'", "echo {1..99999999}", "sh -c", "tar", "timeout -k", "cat <<E\nE", "((", "let a=1", "time",
+		"job; set -eo pipefail; x=$(cat a) || exit $?", "pushd a; cd -; popd; touch b; date >> b", "case a in b) ! cat *;; esac"} {
 		f.Add(line)
 	}
 	f.Fuzz(func(t *testing.T, line string) {

@@ -20,6 +20,7 @@ const (
 	archive                 // it writes the first, and reads the others
 	written                 // it creates them
 	extended                // it appends to them
+	touched                 // it creates them, but keeps their content
 	probed                  // it removes them
 	targets                 // the names of things to build
 	text                    // no argument is a file, and there are no options
@@ -71,7 +72,8 @@ var programs = sync.OnceValue(func() map[string]program {
 	known("tr", program{operands: text, stdin: ReadsStdin})
 	known("logger", program{operands: text, stdin: MayReadStdin})
 	known("tee", program{operands: written, stdin: ReadsStdin})
-	known("touch mkdir mkfifo truncate", program{operands: written, valued: "mdts", reads: "r"})
+	known("mkdir mkfifo truncate", program{operands: written, valued: "ms", reads: "r"})
+	known("touch", program{operands: touched, valued: "dt", reads: "r"})
 	known("rm rmdir", program{operands: probed})
 	known("ls stat file readlink realpath", program{operands: listed, valued: "cI"})
 	known("du diff cmp comm", program{operands: files})
@@ -106,7 +108,8 @@ var programs = sync.OnceValue(func() map[string]program {
 	add("rsync scp", program{operands: files, writesLast: true})
 	add("convert magick ffmpeg sox", program{writesLast: true, stdin: MayReadStdin})
 	add("sh bash dash ash ksh zsh python perl ruby node php lua julia Rscript", program{operands: script, stdin: MayReadStdin})
-	add("git go cargo npm npx yarn pnpm pip uv poetry conda module mvn gradle bazel dotnet helm terraform aws gcloud gsutil rclone mw",
+	add("git go cargo npm npx yarn pnpm pip uv poetry conda module mvn gradle bazel dotnet helm terraform aws gcloud gsutil rclone mw "+
+		"bun cabal dart dbt deno flutter hatch just meson mix mkdocs pdm rake sbt stack swift task tox zig",
 		program{operands: subcommands, stdin: MayReadStdin})
 	add("make ninja", program{operands: targets, stdin: MayReadStdin})
 	add("ssh docker podman kubectl", program{operands: remote, stdin: MayReadStdin})

@@ -28,8 +28,9 @@ type walker struct {
 	written         []string // patterns of the paths that the command has written
 	probed          []Path   // paths that it has only tested or removed, which is often a preparation to write them
 	appended        []string // files that it has only appended to
+	replaced        []string // patterns of the files whose old content it has discarded
 	removed         []string // patterns of the paths that it has removed
-	startedWriter   bool     // a program that may create any file has started
+	startedWriter   bool     // a program that may create any file is running
 	hasUnknownFiles bool     // such a program has finished
 
 	depth, statements int
@@ -43,7 +44,12 @@ type scope struct {
 	document            string            // the here-document on the stdin of the current simple command
 	hasStdin            bool              // no pipe or redirection has replaced the task's stdin
 	hasUnknownVariables bool              // the shell has loaded code that may assign any variable
-	hasLeftDirectory    bool
+	isDeferred          bool              // the code may run at any time, so any file may exist
+	dir                 string            // the working directory, relative to the first one, or unknown
+	previousDir         string            // the target of "cd -"
+	pushedDirs          []string
+	shellOptions
+	statusFlow
 }
 
 // inChild calls visit, and then restores the scope.
@@ -57,12 +63,10 @@ func (w *walker) inChild(visit func()) {
 
 // runTraps visits the traps at the end of their shell, where the variables that they read have been assigned.
 func (w *walker) runTraps() {
-	hadUnknownFiles := w.hasUnknownFiles
 	for _, code := range w.traps {
-		w.hasStdin, w.hasUnknownFiles = false, true
+		w.hasStdin, w.isDeferred = false, true
 		w.code(code)
 	}
-	w.hasUnknownFiles = hadUnknownFiles
 }
 
 func (w *walker) useStdin(use StdinUse) {
@@ -100,9 +104,13 @@ func parse(code string) (*syntax.File, error) {
 
 // list visits statements that run one after another.
 func (w *walker) list(statements []*syntax.Stmt) {
+	isLastChecked := w.isStatusChecked
 	for i, s := range statements {
 		if i > 0 {
 			w.awaitPrograms()
+		}
+		if w.isStatusChecked = isLastChecked; i+1 < len(statements) {
+			w.isStatusChecked = w.statements < maxStatements && w.checksStatus(statements[i+1:])
 		}
 		w.statement(s)
 	}
@@ -111,7 +119,7 @@ func (w *walker) list(statements []*syntax.Stmt) {
 // awaitPrograms records that the programs which have started have finished.
 func (w *walker) awaitPrograms() {
 	if w.startedWriter {
-		w.hasUnknownFiles, w.probed = true, nil
+		w.startedWriter, w.hasUnknownFiles, w.probed = false, true, nil
 	}
 }
 
@@ -120,7 +128,10 @@ func (w *walker) statement(s *syntax.Stmt) {
 		w.unknownCode()
 		return
 	}
-	hadStdin := w.hasStdin
+	hadStdin, outerFlow := w.hasStdin, w.statusFlow
+	if s.Background || s.Negated && !w.isCondition {
+		w.statusFlow = statusFlow{}
+	}
 	var outputs, appended []word
 	document := ""
 	for _, r := range s.Redirs {
@@ -159,6 +170,7 @@ func (w *walker) statement(s *syntax.Stmt) {
 	}
 	w.document = document
 	w.clause(s.Cmd)
+	w.statusFlow = outerFlow
 	for _, target := range appended {
 		w.create(target)
 	}
@@ -176,29 +188,30 @@ func (w *walker) clause(command syntax.Command) {
 	case *syntax.CallExpr:
 		w.simpleCommand(c)
 	case *syntax.BinaryCmd:
-		w.statement(c.X)
 		if c.Op == syntax.Pipe || c.Op == syntax.PipeAll {
+			w.inSubshell(w.pipefail && w.failsTask(), func() { w.statement(c.X) })
 			hadStdin := w.hasStdin
 			defer func() { w.hasStdin = hadStdin }()
 			w.hasStdin = false
 		} else {
+			w.condition(c.Op == syntax.AndStmt && w.isStatusChecked || w.mayFailTask(c.Y), c.X)
 			w.awaitPrograms()
 		}
 		w.statement(c.Y)
 	case *syntax.Block:
 		w.list(c.Stmts)
 	case *syntax.Subshell:
-		w.inChild(func() { w.list(c.Stmts) })
+		w.inSubshell(w.failsTask(), func() { w.list(c.Stmts) })
 	case *syntax.IfClause:
-		for ; c != nil; c = c.Else {
-			w.list(c.Cond)
+		for isChecked := w.mayFailTask(c); c != nil; c = c.Else {
+			w.condition(isChecked, c.Cond...)
 			w.awaitPrograms()
 			w.list(c.Then)
 		}
 	case *syntax.WhileClause:
-		w.list(c.Cond)
+		w.condition(false, c.Cond...)
 		w.awaitPrograms()
-		w.list(c.Do)
+		w.loopBody(c.Do)
 	case *syntax.ForClause:
 		w.forLoop(c)
 	case *syntax.FuncDecl:
@@ -216,6 +229,7 @@ func (w *walker) clause(command syntax.Command) {
 
 func (w *walker) simpleCommand(c *syntax.CallExpr) {
 	words := w.fields(c.Args) // The shell expands them before it assigns.
+	w.isAssignment = len(words) == 0
 	run := func() {
 		for _, a := range c.Assigns {
 			w.assign(a, false)
@@ -252,7 +266,7 @@ func (w *walker) forLoop(c *syntax.ForClause) {
 	loop, ok := c.Loop.(*syntax.WordIter)
 	if !ok {
 		w.expansions(c.Loop)
-		w.list(c.Do)
+		w.loopBody(c.Do)
 		return
 	}
 	words := w.fields(loop.Items)
@@ -267,7 +281,7 @@ func (w *walker) forLoop(c *syntax.ForClause) {
 			w.read(item, Read)
 			w.values[loop.Name.Value] = unknown
 		}
-		w.list(c.Do)
+		w.loopBody(c.Do)
 	}
 }
 

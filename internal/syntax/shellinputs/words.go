@@ -165,10 +165,19 @@ func (w *walker) expansions(root syntax.Node) {
 			w.statement(n)
 			return false
 		case *syntax.CmdSubst:
-			w.inChild(func() { w.list(n.Stmts) })
+			w.inSubshell(w.isAssignment && w.failsTask(), func() {
+				w.errexit = false // bash does not pass it on.
+				w.list(n.Stmts)
+			})
+			return false
+		case *syntax.CaseItem:
+			for _, pattern := range n.Patterns {
+				w.word(pattern)
+			}
+			w.list(n.Stmts)
 			return false
 		case *syntax.ProcSubst:
-			w.inChild(func() {
+			w.inSubshell(false, func() {
 				w.hasStdin = w.hasStdin && n.Op == syntax.CmdIn
 				w.list(n.Stmts)
 			})

@@ -47,38 +47,77 @@ func (f scratchFile) isOriginalOf(p shellinputs.Path) bool {
 }
 
 // checkPaths checks the paths of a command that runs in a scratch directory.
-func (k *inputCheck) checkPaths(spec task.Spec, paths []shellinputs.Path, files []scratchFile) error {
+func (k *inputCheck) checkPaths(spec task.Spec, in shellinputs.Inputs, files []scratchFile) error {
+	if k.completeGlobs == nil {
+		k.completeGlobs = make(map[string]bool)
+	}
 	inherits := spec.Inputs != nil && spec.Inputs.Inherit
-	for _, p := range paths {
+	for _, p := range in.Paths {
+		if p.IsGlob && !inherits && !k.completeGlobs[p.Name] {
+			if name := omittedMatch(spec, p, in.Written, files); name != "" {
+				return k.missingFileError(name, p)
+			}
+			k.completeGlobs[p.Name] = true
+		}
 		isProvided := slices.ContainsFunc(files, func(f scratchFile) bool { return f.provides(p) })
 		if p.Use == shellinputs.Appended {
 			if !isProvided && !inherits && k.fetchReplaces(spec, p) {
-				return k.missingFileError(p.Name)
+				return k.missingFileError(p.Name, p)
 			}
 			continue
 		}
-		if isProvided || p.Use != shellinputs.Read && slices.ContainsFunc(spec.Outputs, p.Overlaps) {
+		mayBeOutput := p.MayBeCreated || p.Use == shellinputs.Word || p.Use == shellinputs.Argument
+		if isProvided || mayBeOutput && slices.ContainsFunc(spec.Outputs, p.Overlaps) {
 			continue
 		}
 		i := slices.IndexFunc(files, func(f scratchFile) bool { return f.isOriginalOf(p) })
 		switch {
-		case i >= 0 && slices.ContainsFunc(paths, files[i].provides): // The original is a label or a destination.
+		case i >= 0 && slices.ContainsFunc(in.Paths, files[i].provides): // The original is a label or a destination.
 		case i >= 0 && localMatch(p) != "":
 			return k.originalError(files[i])
 		case path.IsAbs(p.Name) || inherits:
 		default:
 			if name := localMatch(p); name != "" {
-				return k.missingFileError(name)
+				return k.missingFileError(name, p)
 			}
 		}
 	}
 	return nil
 }
 
-// fetchReplaces reports whether --fetch would replace a local file with the task's file of the same path.
+// omittedMatch returns a local match of a glob that matches only some of the uploads, or "". An element's own upload
+// is meant to be its only match.
+func omittedMatch(spec task.Spec, glob shellinputs.Path, written []string, files []scratchFile) string {
+	uploads := slices.DeleteFunc(slices.Clone(files), func(f scratchFile) bool { return !f.provides(glob) })
+	if len(uploads) == 0 || slices.ContainsFunc(uploads, func(f scratchFile) bool { return f.isElements }) {
+		return ""
+	}
+	isUploaded := make(map[string]bool)
+	for _, f := range uploads {
+		isUploaded[f.copy] = true
+	}
+	for _, name := range globMatches(glob.Name) {
+		p := shellinputs.Path{Name: name}
+		isCovered := isUploaded[name] || slices.ContainsFunc(uploads, func(f scratchFile) bool { return f.provides(p) })
+		if !isCovered && !slices.ContainsFunc(written, p.Overlaps) && !slices.ContainsFunc(spec.Outputs, p.Overlaps) {
+			return name
+		}
+	}
+	return ""
+}
+
+// globMatches returns the local files that a shell would match.
+func globMatches(pattern string) []string {
+	names, _ := filepath.Glob(pattern) // A malformed pattern matches nothing.
+	return slices.DeleteFunc(names, func(name string) bool {
+		return strings.HasPrefix(path.Base(name), ".") && !strings.HasPrefix(path.Base(pattern), ".")
+	})
+}
+
+// fetchReplaces reports whether --fetch would replace a local file's content with the task's file of the same path.
 func (k *inputCheck) fetchReplaces(spec task.Spec, p shellinputs.Path) bool {
 	isKept := len(spec.Outputs) == 0 || slices.ContainsFunc(spec.Outputs, p.Overlaps)
-	return k.fetchDir != "" && isKept && isSameFile(p.Name, filepath.Join(k.fetchDir, p.Name))
+	return k.fetchDir != "" && isKept && hasContent(p.Name) && isSameFile(p.Name, filepath.Join(k.fetchDir, p.Name))
 }
 
 // isSameFile reports whether two paths lead to one existing file.
@@ -88,23 +127,34 @@ func isSameFile(a, b string) bool {
 	return firstErr == nil && secondErr == nil && os.SameFile(first, second)
 }
 
-// localMatch returns a local file that a path names, or "". A mere word names no directory, because subcommands and
-// targets, such as "test", often have the name of one.
+// hasContent reports whether a path leads to a file or a directory that is not empty.
+func hasContent(name string) bool {
+	info, err := os.Stat(name)
+	if err != nil || !info.IsDir() {
+		return err == nil && info.Size() > 0
+	}
+	dir, err := os.Open(name)
+	if err != nil {
+		return false
+	}
+	defer dir.Close()
+	entries, _ := dir.ReadDir(1)
+	return len(entries) > 0
+}
+
+// localMatch returns a local file that a path names, or "".
 func localMatch(p shellinputs.Path) string {
 	switch {
 	case p.IsGlob:
-		names, _ := filepath.Glob(p.Name) // A malformed pattern matches nothing.
-		for _, name := range names {
-			if !strings.HasPrefix(path.Base(name), ".") || strings.HasPrefix(path.Base(p.Name), ".") {
-				return name
-			}
+		if names := globMatches(p.Name); len(names) > 0 {
+			return names[0]
 		}
-	case p.Name == ".":
-		if entries, _ := os.ReadDir("."); len(entries) > 0 {
+	case p.Name == "." || p.Use == shellinputs.Reread:
+		if hasContent(p.Name) {
 			return p.Name
 		}
 	default:
-		if info, err := os.Stat(p.Name); err == nil && (p.Use != shellinputs.Word || !info.IsDir()) {
+		if info, err := os.Stat(p.Name); err == nil && (p.Use != shellinputs.Word || !info.IsDir() || hasContent(p.Name)) {
 			return p.Name
 		}
 	}
@@ -130,7 +180,8 @@ func (k *inputCheck) originalError(f scratchFile) error {
 	return fmt.Errorf(format, k.subject(), console.Abbreviate(f.original, 200), console.Abbreviate(f.copy, 200), remedy)
 }
 
-func (k *inputCheck) missingFileError(name string) error {
+// missingFileError returns the error for a local file that a path names.
+func (k *inputCheck) missingFileError(name string, p shellinputs.Path) error {
 	name = console.Abbreviate(name, 200)
 	var remedy string
 	switch {
@@ -147,7 +198,11 @@ func (k *inputCheck) missingFileError(name string) error {
 	default:
 		remedy = "upload it with --input " + shellQuote(name) + ", or run in the current directory with --here"
 	}
-	if !k.hasDirectory {
+	switch {
+	case k.hasDirectory:
+	case p.MayBeCreated:
+		remedy += "; if it is not needed or an earlier program creates it, add --scratch"
+	default:
 		remedy += "; if it is not needed, add --scratch"
 	}
 	return fmt.Errorf("%s names the local file %s, which its scratch directory will not have: %s", k.subject(), name, remedy)

@@ -48,6 +48,8 @@ type inputCheck struct {
 	hasDirectory      bool // the task does not use its scratch directory, so --scratch is no remedy
 
 	stdin shellinputs.StdinUse // the highest use among the commands that have been checked
+
+	completeGlobs map[string]bool // the globs that omittedMatch has accepted, which an array would otherwise expand for each element
 }
 
 func newInputCheck(c *cli.Context, spec task.Spec) *inputCheck {
@@ -220,11 +222,11 @@ func (k *inputCheck) checkCommand(spec task.Spec, files []scratchFile) error {
 	if err := k.checkVariables(spec, in.Variables); err != nil || spec.Dir != "" {
 		return err
 	}
-	return k.checkPaths(spec, in.Paths, files)
+	return k.checkPaths(spec, in, files)
 }
 
 func (k *inputCheck) command(spec task.Spec) shellinputs.Command {
-	command := shellinputs.Command{Text: spec.Shell, Argv: spec.Argv, Interpreter: spec.RunWith, Env: spec.Env}
+	command := shellinputs.Command{Text: spec.Shell, Argv: spec.Argv, Interpreter: spec.RunWith, IsStrict: spec.Version >= 2, Env: spec.Env}
 	if spec.Interpreter != "" {
 		command.Interpreter = []string{spec.Interpreter}
 	}
