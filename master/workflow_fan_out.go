@@ -104,6 +104,8 @@ func (j jobRunner) readItems(ctx context.Context, spec task.Spec, source task.ID
 		return fail("it is an array or a workflow, but the items must come from a single task")
 	case f.Status != task.StatusDone || last.Outcome == "" || last.ResultBytes > 0 && last.Artifacts.Result == "":
 		return fail("the result is no longer stored; run that task again")
+	case last.NoResult && (spec.Version >= 2 || spec.StepOf == ""): // A stored plan of version 1 reads it as no items.
+		return fail(`the command wrote no result; write the items to $MW_RESULT instead of stdout, or run "touch $MW_RESULT" if there are none`)
 	case last.ResultMasked:
 		return fail(secret.MaskedError("it"))
 	case last.ResultBytes > maxFanOutBytes:

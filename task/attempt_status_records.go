@@ -50,6 +50,10 @@ type Attempt struct {
 	// such a result.
 	ResultMasked bool `json:"result_masked,omitempty"`
 
+	// NoResult is true if a command has succeeded without creating $MW_RESULT, so a fan-out over it fails. The records
+	// of array elements, and of 1.6.0 and older releases, omit it.
+	NoResult bool `json:"no_result,omitempty"`
+
 	// CPUMillis is the user and system time of the command and its descendants, in milliseconds.
 	CPUMillis int64 `json:"cpu_ms,omitempty"`
 
@@ -194,6 +198,8 @@ func (a *Attempt) scan(name, value []byte) bool {
 		return a.Stderr.UnmarshalJSON(value) == nil
 	case "result":
 		return a.Result.UnmarshalJSON(value) == nil
+	case "no_result":
+		return scanBool(value, &a.NoResult)
 	}
 	return false
 }
@@ -221,6 +227,7 @@ func (a *Attempt) appendTo(b []byte) []byte {
 	o.tail("result", a.Result)
 	o.number("result_bytes", int64(a.ResultBytes))
 	o.flag("result_masked", a.ResultMasked)
+	o.flag("no_result", a.NoResult)
 	o.number("cpu_ms", a.CPUMillis)
 	o.number("peak_memory", a.PeakMemory)
 	if a.Allocation != nil {

@@ -66,20 +66,21 @@ func trimAttemptSuffix(name string) string {
 }
 
 // takeResult moves the content of the result file into the attempt record and removes the file. A
-// result that is too long or unreadable fails the attempt.
-func takeResult(path string, limit int, r *task.Attempt) {
+// result that is too long or unreadable fails the attempt. It returns false if there is no such file.
+func takeResult(path string, limit int, r *task.Attempt) (exists bool) {
 	result, err := readResultFile(path, limit)
 	if errors.Is(err, fs.ErrNotExist) {
-		return
+		return false
 	}
 	dropResult(path)
 	if r.Result = result; err == nil {
-		return
+		return true
 	}
 	r.Error = strings.TrimPrefix(r.Error+"; "+err.Error(), "; ")
 	if r.Outcome == task.OutcomeDone {
 		r.Outcome, r.Permanent = task.OutcomeFailed, errors.Is(err, errResultLimit)
 	}
+	return true
 }
 
 func dropResult(path string) { _ = os.RemoveAll(path) }
@@ -136,26 +137,22 @@ func (w *Worker) withResults(ctx context.Context, a *attempt, run func() (task.A
 		}
 	}
 	r, err := run()
-	if a.spec.ResultRequired && r.Outcome == task.OutcomeDone {
-		requireResult(a.result, &r)
-	}
+	hasResult := false
 	switch {
 	case a.results == nil || a.results.isPristine():
 	case err != nil:
 		dropResult(a.result)
 	default:
-		takeResult(a.result, w.blobs.resultLimit(ctx), &r)
+		hasResult = takeResult(a.result, w.blobs.resultLimit(ctx), &r)
+	}
+	switch {
+	case hasResult || r.Outcome != task.OutcomeDone || a.spec.Handler != "":
+	case a.spec.ResultRequired:
+		failSuccess(&r, `the command wrote no items for each-from: write them to $MW_RESULT, or run "touch $MW_RESULT" if there are none`)
+	default:
+		r.NoResult = a.unit == nil // An element cannot be the source of a fan-out.
 	}
 	return r, err
-}
-
-// requireResult fails an attempt that has not created its result file. A retry would repeat its side effects in vain.
-func requireResult(path string, r *task.Attempt) {
-	const reason = `the command wrote no items for each-from: write them to $MW_RESULT, or run "touch $MW_RESULT" if there are none`
-	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
-		r.Outcome, r.Permanent = task.OutcomeFailed, true
-		r.Error = strings.TrimPrefix(r.Error+"; "+reason, "; ")
-	}
 }
 
 // prepareResults chooses the path of a command's result file and writes the results of the task's

@@ -1443,6 +1443,7 @@ export interface OpsElementOutput {
   "files"?: number;
   "gone"?: number;
   "next_mem"?: number;
+  "no_result"?: boolean;
   "outcome": "done" | "failed" | "timed_out" | "cancelled" | "lost" | "interrupted" | "expired" | "skipped";
   "peak_memory"?: number;
   "permanent"?: boolean;
@@ -1682,6 +1683,7 @@ export interface OpsRun {
   "exit"?: number;
   "files"?: number;
   "next_mem"?: number;
+  "no_result"?: boolean;
   "outcome": "done" | "failed" | "timed_out" | "cancelled" | "lost" | "interrupted" | "expired" | "skipped";
   "peak_memory"?: number;
   "permanent"?: boolean;
@@ -2101,6 +2103,7 @@ export interface TaskAttempt {
   "exit": number;
   "files"?: number;
   "next_mem"?: number;
+  "no_result"?: boolean;
   "outcome": "done" | "failed" | "timed_out" | "cancelled" | "lost" | "interrupted" | "expired" | "skipped";
   "peak_memory"?: number;
   "permanent"?: boolean;

@@ -582,6 +582,7 @@ export interface OpsRun {
   "exit"?: number;
   "files"?: number;
   "next_mem"?: number;
+  "no_result"?: boolean;
   "outcome": "done" | "failed" | "timed_out" | "cancelled" | "lost" | "interrupted" | "expired" | "skipped";
   "peak_memory"?: number;
   "permanent"?: boolean;
@@ -782,6 +783,7 @@ export interface TaskAttempt {
   "exit": number;
   "files"?: number;
   "next_mem"?: number;
+  "no_result"?: boolean;
   "outcome": "done" | "failed" | "timed_out" | "cancelled" | "lost" | "interrupted" | "expired" | "skipped";
   "peak_memory"?: number;
   "permanent"?: boolean;
