@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
 	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 	"github.com/mwqueue/mw/task"
@@ -48,7 +49,7 @@ func checkLiteralVariables(step task.Step, params map[string]string) error {
 		}
 	}
 	if !slices.ContainsFunc(s.Argv, shellsyntax.IsEvaluator) {
-		texts = append(texts, s.Argv...)
+		texts = append(texts, workflow.PlainArguments(s.Argv)...)
 	}
 	for _, text := range texts {
 		for _, found := range variableReference().FindAllStringSubmatch(text, -1) {

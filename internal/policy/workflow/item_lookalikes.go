@@ -40,6 +40,9 @@ func checkLookalikes(s task.Spec, shape itemShape) error {
 		found, remedy = shape.inArgv(shellsyntax.ArgvWords(s.Argv, "")), "write $(mw.item) or $(mw.item.NAME)"
 	case s.RunsShell():
 		found, remedy = shape.inScript(s.Shell, false), `write "$MW_ITEM" or "$MW_FIELD_name"`
+		if quoted := quotedVariables(s.Shell); found == "" && len(quoted) > 0 {
+			found, remedy = "'"+quoted[0]+"'", "write the variable between double quotes, where the shell expands it"
+		}
 	default:
 		found, remedy = cmp.Or(programArgument().FindString(s.Shell), itemReference().FindString(s.Shell)), "read the environment variable MW_ITEM"
 	}
@@ -153,7 +156,55 @@ func unexpandedVariable(words []shellsyntax.Word, i int) string {
 	return itemVariable().FindString(words[i].Text)
 }
 
+// dollarLanguage matches the programs whose code has its own variables that start with a dollar sign.
+var dollarLanguage = lazyregexp.New(`^([gmn]?awk|jq|yq|mlr|perl|php)[\d.]*$`)
+
+// PlainArguments returns the words of a list, except the code in which $NAME is a variable.
+func PlainArguments(argv []string) (plain []string) {
+	words := shellsyntax.ArgvWords(argv, "")
+	hasVariables := func(w shellsyntax.Word) bool { return dollarLanguage().MatchString(path.Base(w.Text)) }
+	for i, w := range words {
+		isCode := strings.ContainsAny(w.Text, " \n()") && isForeignCode(words, i) && slices.ContainsFunc(words[:i], hasVariables)
+		if !isCode && !isPassedToShell(words, i) {
+			plain = append(plain, w.Text)
+		}
+	}
+	return plain
+}
+
+// quotedVariables returns the references to item variables that stay text in a shell script, as between single quotes.
+// It returns nothing if a command of the script may evaluate such a text, which could reach it in a pipe, a file or a
+// variable.
+func quotedVariables(script string) (found []string) {
+	if !itemVariable().MatchString(script) {
+		return nil
+	}
+	commands, _ := shellsyntax.LiteralWords(script)
+	for _, words := range commands {
+		if mayRunText(words) {
+			return nil
+		}
+		for i, w := range words {
+			if unexpandedVariable(words, i) != "" {
+				found = append(found, itemVariable().FindAllString(w.Text, -1)...)
+			}
+		}
+	}
+	return found
+}
+
+// mayRunText reports whether a simple command may expand the variables in a text that it receives in any way.
+func mayRunText(words []shellsyntax.Word) bool {
+	isEvaluator := func(w shellsyntax.Word) bool {
+		return w.Text != "-c" && shellsyntax.MayEvaluate([]shellsyntax.Word{w}) || shellCaller().MatchString(path.Base(w.Text))
+	}
+	isShellVariable := words[0].Text == "\x00" && len(words) > 1 // as in "$SHELL" -c
+	return isShellVariable || scriptRunner().MatchString(words[0].Text) || slices.ContainsFunc(words, isEvaluator)
+}
+
 var (
+	// scriptRunner matches the commands that run a generated script, or make it executable.
+	scriptRunner = lazyregexp.New(`^(\.|source|chmod|make|at|batch|sbatch|qsub|bsub)$`)
 	// shellCaller matches the programs that pass an argument to a shell.
 	shellCaller = lazyregexp.New(`^(ssh|su|runuser|sg|flock|script|watch|parallel|hyperfine|tmux|nix-shell|npx|fish|t?csh|mw)$`)
 	// shellCall matches how a program in another language expands the variables in a string.

@@ -105,6 +105,9 @@ func codeOf(s task.Spec) string {
 	script := s.Shell
 	if s.RunsShell() {
 		script = shellsyntax.WithoutComments(script)
+		for _, variable := range quotedVariables(s.Shell) {
+			script = strings.Replace(script, variable, " ", 1) // Any other reference to it remains.
+		}
 	}
 	texts := []string{script, string(s.Stdin)}
 	words := shellsyntax.ArgvWords(s.Argv, "")

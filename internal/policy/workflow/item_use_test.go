@@ -62,6 +62,9 @@ func TestFanOutWithoutItsItemIsRefused(t *testing.T) {
 		"#!/usr/bin/env node\nload(process.argv[2])",
 		`env {}`, `env out/$MW_ITEM`, `env {{ item }}`, `stdin load {}`, `echo {{ item }}`, `echo "{{ item }}"`, `["echo","{{ item }}"]`,
 		`["printf","%s","select * from $MW_ITEM"]`, `["psql","-c","select * from $MW_ITEM"]`, `["python3","-c","print('a $MW_ITEM')"]`,
+		`echo 'out/$MW_ITEM'`, `./load > 'out/${MW_ITEM}.csv'`, `echo "\$MW_ITEM"`, `f='$MW_ITEM'; ./load "$f"`, `echo '$MW_ITEM $MW_ITEM_JSON'`,
+		`psql -c 'select * from $MW_ITEM'`, `curl -d '{"t": "$MW_ITEM"}' x`, "psql <<'END'\nselect * from $MW_ITEM\nEND",
+		"#!/bin/sh\n# reads $MW_ITEM\n./load '$MW_ITEM'", `echo 'out/$MW_FIELD_table'`,
 	}
 	accepted := []string{
 		`./load`, `./load | awk '{print $1}'`, `./load | awk '{print}'`, `f() { echo $1 "$@"; }; f x`, `set -- a b; echo $1`,
@@ -76,6 +79,11 @@ func TestFanOutWithoutItsItemIsRefused(t *testing.T) {
 		"#!/usr/bin/env python3\nd = {}\nprint(f'{d}')", "#!/usr/bin/awk -f\n{ print $1 }",
 		`env {time} {message}`, `stdin {"a": 1}`, `echo "{ item }" '{{ end }}'`, `["su","db","-c","load $MW_ITEM"]`,
 		`["flock","lock","-c","load $MW_ITEM"]`, `["env","A=1","bash","-c","load $MW_ITEM"]`, `["python3","-c","os.system('load $MW_ITEM')"]`,
+		`sh -c 'load $MW_ITEM'`, `ssh h 'load $MW_ITEM'`, `timeout 5 bash -ec 'load $MW_ITEM'`, `"$SHELL" -c 'load $MW_ITEM'`,
+		`trap 'rm -r $MW_ITEM' EXIT`, `c='load $MW_ITEM'; eval "$c"`, `echo 'out/$MW_ITEM' | envsubst`, `echo 'load $MW_ITEM' | sh`,
+		"cat > s <<'END'\nload $MW_ITEM\nEND\nchmod +x s; ./s", `. ./lib.sh; retry 'load $MW_ITEM'`, "cat <<END\n'$MW_ITEM'\nEND",
+		`echo 'reading $MW_ITEM'; load "$MW_ITEM"`, `load "$MW_ITEM_JSON"; echo 'not $MW_ITEM'`, `psql -c "select '$MW_ITEM'"`,
+		`python3 -c 'os.system("load $MW_ITEM")'`, `perl -e 'print $ENV{MW_ITEM}'`, `echo '$MW_ITEM:'; printenv MW_ITEM`,
 	}
 	for _, items := range []string{textItems, tables, "array", "from"} {
 		for _, command := range refused {
@@ -122,6 +130,7 @@ func TestItemsDecideAboutRefusals(t *testing.T) {
 		{"from", `load ${MW_FIELD_mode:-delta}`, text},
 		{"from", "#!/usr/bin/env python3\nprint(os.environ.get('MW_FIELD_t'))", text},
 		{"from", `load $MW_ITEM # not $MW_FIELD_table`, ""},
+		{"from", `echo $MW_ITEM 'has no ${MW_FIELD_table}'`, ""},
 		{"from jsonl", `load $MW_FIELD_table`, ""},
 
 		{tables, `load "${MW_FIELD_since:-}" ${MW_FIELD_since-x}`, ""},
@@ -130,7 +139,7 @@ func TestItemsDecideAboutRefusals(t *testing.T) {
 		{tables, `if [[ ${MW_FIELD_since:-} != "" ]]; then load $MW_FIELD_since; fi`, ""},
 		{tables, `[[ ! -v MW_FIELD_since ]] || load $MW_FIELD_since`, ""},
 		{tables, `: "${MW_FIELD_since:=0}"; load $MW_FIELD_since`, ""},
-		{tables, `echo 'set $MW_FIELD_since' \$MW_FIELD_since # $MW_FIELD_since`, ""},
+		{tables, `echo 'set $MW_FIELD_since' \$MW_FIELD_since $MW_ITEM # $MW_FIELD_since`, ""},
 		{tables, "mw submit --file - <<'END'\nrun: echo $MW_FIELD_inner\nEND", ""},
 		{tables, `echo ${!MW_FIELD_*}`, ""},
 		{tables, "#!/usr/bin/env perl\nmy $MW_FIELD_since;", ""},

@@ -30,6 +30,7 @@ func TestChangedFormsNeedTheVersion(t *testing.T) {
 		`tasks: {a: "echo '$$(mw.params.day)'"}`:                                "both dollar signs",
 		day + "tasks: {a: {run: ls, env: {OUT: out/$day}}}":                     "write $(mw.params.day)",
 		day + "tasks: {a: [ls, '${day}']}":                                      "write $(mw.params.day)",
+		day + "tasks: {a: [jq, --arg, day, $day, .]}":                           "write $(mw.params.day)",
 		day + "tasks: {a: {each: [raw/$day], run: ls $MW_ITEM}}":                "write $(mw.params.day)",
 
 		"tasks: {a: {each: [x], run: ./load.sh}}":                         "no item is appended",
@@ -95,6 +96,7 @@ func TestOrdinaryFilesNeedNoVersion(t *testing.T) {
 		`tasks: {a: "echo '$(mw.params.other)' > nested.yaml"}`,
 
 		"params: {day: 1}\ntasks: {a: {run: [sh, -c, echo $day], env: {A: $days}}}",
+		"params: {day: 1}\ntasks: {a: [jq, --arg, day, $(mw.params.day), 'select(.day == $day)'], b: [flock, lock, -c, load $day]}",
 
 		"tasks: {a: {array: 1-3, run: ./simulate}}",
 		"tasks: {a: {each: [x], handler: h}}",
