@@ -7,10 +7,25 @@ import (
 
 	"github.com/mwqueue/mw/internal/syntax/notation"
 	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
+	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 )
 
-// maxCondition is the maximum length of [Spec].If, in bytes.
+// maxCondition is the maximum length of [Spec].If, in bytes. It excludes the [setupTests] of a finally step.
 const maxCondition = 2 << 10
+
+// setupTests matches a condition that a workflow builder has made for a teardown. It has one test per setup, whose cost
+// is constant. The group is the author's own condition.
+var setupTests = lazyregexp.New(`(?s)^(?:(?:steps\["(?:[^"\\]|\\.)*"\]\.state (?:== "done"|in \["done", "failed"\])|states == \["done"\])(?: && |$))+(?:\((.*)\))?$`)
+
+// conditionSize returns the number of bytes of [Spec].If that count toward [maxCondition].
+func (s *Spec) conditionSize() int {
+	if s.Finally && len(s.If) > maxCondition {
+		if found := setupTests().FindStringSubmatch(s.If); found != nil {
+			return len(found[1])
+		}
+	}
+	return len(s.If)
+}
 
 // A Teardown distinguishes what a finally step needs from what it merely receives from its workflow.
 type Teardown struct {
@@ -70,8 +85,8 @@ func (s *Spec) usesStepRules() bool {
 
 func (s *Spec) validateStepRules() error {
 	switch isRunnable := s.Workflow == nil && s.Control == ""; {
-	case len(s.If) > maxCondition:
-		return fmt.Errorf("task: spec: if has %d bytes, but at most %d are allowed: decide in an earlier step", len(s.If), maxCondition)
+	case s.conditionSize() > maxCondition:
+		return fmt.Errorf("task: spec: if has %d bytes, but at most %d are allowed: decide in an earlier step", s.conditionSize(), maxCondition)
 	case !isRunnable && (s.If != "" || s.AllowFailure || s.Finally):
 		return errors.New("task: spec: if, allow_failure and finally are only allowed for commands and handlers")
 	case len(s.SkipOn) > 0 && (!isRunnable || s.Handler != "" || s.Array != nil || s.AwaitsItems()):

@@ -101,9 +101,12 @@ def test_teardown_needs_all_of_its_setups(anywhere):
         assert [run[step].status().state for step in done + skipped] == ["done"] * 4 + ["skipped"] * 4
 
 
+@pytest.mark.parametrize("has_other_step", [False, True])
 @pytest.mark.parametrize(("last", "state"), [(1, "done"), (0, "skipped")])
-def test_teardown_of_many_steps(cluster, last, state):
+def test_teardown_of_many_steps(cluster, last, state, has_other_step):
     flow = mw.Workflow()
+    if has_other_step:
+        flow.add(tasks.invert, 0)
     setups = [flow.add(tasks.invert.options(name=f"create-partition-{i}"), i or last) for i in range(60)]
     teardown = flow.add(tasks.echo.options(finally_=True, after=setups), "ran")
     run = flow.submit()
@@ -132,6 +135,24 @@ def test_ambiguous_workflow_is_refused(anywhere, source, reader, hook, remedy):
     flow.command("true", after=flow.command("true", **source), **reader)
     with pytest.raises(ValueError, match=remedy):
         flow.submit()
+
+
+def test_output_of_a_command_that_may_fail_is_refused(anywhere):
+    for add_reader in (
+        lambda flow, output: flow.add(tasks.echo, output),
+        lambda flow, output: flow.map(tasks.echo, [1, {"nested": output}]),
+    ):
+        flow = mw.Workflow()
+        add_reader(flow, flow.command("echo 3 > $MW_RESULT; exit 1", allow_failure=True).output)
+        with pytest.raises(ValueError, match="let the command succeed"):
+            flow.submit()
+
+
+def test_command_that_may_fail_can_precede_a_step(cluster):
+    flow = mw.Workflow()
+    lint, count = flow.command("exit 1", allow_failure=True), flow.command("echo 3 > $MW_RESULT")
+    step = flow.add(tasks.echo.options(after=lint), count.output)
+    assert flow.submit()[step].result(PATIENCE) == "3\n"
 
 
 def test_delay_counts_from_the_submit(cluster):

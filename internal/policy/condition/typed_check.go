@@ -8,7 +8,10 @@ import (
 	"strings"
 
 	"github.com/expr-lang/expr/ast"
+	"github.com/expr-lang/expr/conf"
 	"github.com/expr-lang/expr/parser"
+
+	"github.com/mwqueue/mw/task"
 )
 
 // typedFunctions describes the functions of version 2.
@@ -22,9 +25,12 @@ var typedFunctions = map[string]struct {
 	"date": {[2]int{1, 1}, unknownKind}, "fromJSON": {[2]int{1, 1}, unknownKind},
 }
 
+// maxNodes limits the syntax tree of a condition. A teardown can test the state of every step of its workflow.
+const maxNodes = 11 * task.MaxSteps
+
 // compileTyped implements [CompileVersion] for version 2.
 func compileTyped(text string) (*Condition, error) {
-	tree, err := parser.Parse(text)
+	tree, err := parser.ParseWithConfig(text, &conf.Config{MaxNodes: maxNodes})
 	if err != nil {
 		return nil, withoutExcerpt(err)
 	}

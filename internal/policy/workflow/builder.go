@@ -67,7 +67,8 @@ func withSparedSecrets(spec task.Spec, shared map[string]string) task.Spec {
 }
 
 // requireSetups makes a finally step undo the steps that it lists under "after", and run only if all have succeeded.
-// Undoes alone is met by one step or element, so the other cases get a condition.
+// Undoes alone is met by one step or element, so the other cases get a condition. Package task recognizes its form,
+// and does not limit the number of tests.
 func requireSetups(step *task.Step, plan []task.Step) error {
 	var tests []string
 	var setup *task.Step
@@ -93,7 +94,7 @@ func requireSetups(step *task.Step, plan []task.Step) error {
 			"and add If(`steps[%[1]q].state == \"done\"`) if the step must not run after a failure", setup.Name)
 	case len(tests) == 0, len(tests) == 1 && setup != nil && !isArray(*setup):
 		return nil
-	case needsAllDone(*step, plan): // A test per step could exceed the size of a condition.
+	case needsAllDone(*step, plan): // Release 1.6.0 limits the size of a test per step.
 		tests = []string{`states == ["done"]`}
 	}
 	if step.Spec.If != "" {

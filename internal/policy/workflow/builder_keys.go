@@ -2,8 +2,6 @@ package workflow
 
 import (
 	"cmp"
-	"maps"
-	"slices"
 	"strings"
 
 	"github.com/mwqueue/mw/task"
@@ -11,30 +9,7 @@ import (
 
 // BuiltKeyForm returns the spec that the Go library of release 1.6.0 submits for the argument of [PrepareBuilt]. Stored
 // idempotency keys have its digest, and the key of a child derives from it, so the result must never change.
-func BuiltKeyForm(built task.Spec) (task.Spec, error) {
-	spec, err := applyStepRules(withOwnPlan(built))
-	if err != nil {
-		return spec, err
-	}
-	plan := spec.Workflow.Plan
-	for i := range plan {
-		s := &plan[i].Spec
-		for _, variable := range slices.Sorted(maps.Keys(spec.Secrets)) {
-			if s.Finally && s.Secrets[variable] == "" && !mentions(s, variable) {
-				t := editTeardown(s)
-				t.OptionalSecrets = append(slices.Clip(t.OptionalSecrets), variable)
-			}
-		}
-		*s = withSecrets(*s, spec.Secrets)
-	}
-	for _, hook := range []**task.Spec{&spec.OnSuccess, &spec.OnFailure} {
-		if *hook != nil {
-			*hook, spec.Queue = new(withSecrets(**hook, spec.Secrets)), cmp.Or(spec.Queue, plan[0].Spec.Queue)
-		}
-	}
-	spec.Secrets = nil
-	return withOverrides(spec), nil
-}
+func BuiltKeyForm(built task.Spec) (task.Spec, error) { return Prepare(withOwnPlan(built)) }
 
 // Version1Step returns the spec that version 1 has for a prepared step. An idempotency key that such a spec holds
 // stands for the same work.

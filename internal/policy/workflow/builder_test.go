@@ -1,10 +1,14 @@
 package workflow
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/mwqueue/mw/internal/policy/condition"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -53,11 +57,23 @@ func TestBuiltOptionsKeepTheirMeaning(t *testing.T) {
 	}
 }
 
+// withShellHooks gives a [builtWorkflow] hooks that mention the secrets of the workflow and of a step.
+func withShellHooks(built task.Spec) task.Spec {
+	step := &built.Workflow.Plan[0].Spec
+	step.Secrets = map[string]string{"TOKEN": "TOKEN"}
+	built.OnSuccess, step.OnFailure = &task.Spec{Shell: "notify $TOKEN"}, &task.Spec{Shell: "alert $DB $TOKEN"}
+	return built
+}
+
 func TestBuiltKeyFormHasTheReleasedDigest(t *testing.T) {
-	const want = "f7d1f75c35a7732ad9b8e75d2cf50cfd" // from release 1.6.0
-	form, err := BuiltKeyForm(builtWorkflow())
-	if got := task.DigestSpec(form.Encode()); got != want || err != nil {
-		t.Errorf("got %s and %v, want %s", got, err, want)
+	for want, built := range map[string]task.Spec{ // The digests are from release 1.6.0.
+		"f7d1f75c35a7732ad9b8e75d2cf50cfd": builtWorkflow(),
+		"7792c6ebe551411edd381c3868789058": withShellHooks(builtWorkflow()),
+	} {
+		form, err := BuiltKeyForm(built)
+		if got := task.DigestSpec(form.Encode()); got != want || err != nil {
+			t.Errorf("got %s and %v, want %s", got, err, want)
+		}
 	}
 }
 
@@ -85,5 +101,29 @@ func TestTeardownOfAllStepsHasAShortCondition(t *testing.T) {
 		if got := spec.Workflow.Plan[3].Spec.If; (got == `states == ["done"]`) != tt.isShort {
 			t.Errorf("%s: the condition is %s", name, got)
 		}
+	}
+}
+
+func TestTeardownCanHaveManySetups(t *testing.T) {
+	prepare := func(condition string) (task.Spec, error) {
+		plan := []task.Step{{Name: "drop", Spec: task.Spec{Handler: "drop", Finally: true, If: condition}}, {Name: "unlisted", Spec: task.Spec{Handler: "load"}}}
+		for i := range 1500 {
+			plan[0].After = append(plan[0].After, task.StepAfter{Step: len(plan), If: task.IfDone})
+			plan = append(plan, task.Step{Name: fmt.Sprintf(`create "%d"`, i), Spec: task.Spec{Handler: "create", AllowFailure: i == 1}})
+		}
+		spec, err := PrepareBuilt(task.Spec{Workflow: &task.Workflow{Plan: plan}})
+		return spec, cmp.Or(err, spec.Validate())
+	}
+	for _, own := range []string{"", "true ||\nfalse"} {
+		spec, err := prepare(own)
+		if err == nil {
+			err = condition.CheckPlan(spec.Workflow)
+		}
+		if err != nil {
+			t.Errorf("with the condition %q: %v", own, err)
+		}
+	}
+	if _, err := prepare(strings.Repeat("true && ", 300) + "true"); err == nil || !strings.Contains(err.Error(), "if has 2404 bytes") {
+		t.Errorf("got %v, want the size of the author's condition", err)
 	}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // Prepare is like [PrepareVersion2] for version 1, in which the text of a command decides which secrets it needs.
-// Masters need it for the requests of Python clients of 1.6.0.
+// Masters need it for the requests of Python clients of 1.6.0, and [BuiltKeyForm] for the keys of the Go library.
 func Prepare(spec task.Spec) (task.Spec, error) {
 	spec, err := applyStepRules(spec)
 	if err != nil {

@@ -15,6 +15,7 @@ from typing import Any
 
 from .._base.http import Document
 from .._values.codec import encode
+from .._values.envelope import RESULT_OF
 
 Steps = Mapping[str, Document]
 
@@ -31,6 +32,7 @@ def to_version2(built: Document, *, is_scheduled: bool = False) -> Document:
     request = {**built, "version": 2, "tasks": {name: dict(step) for name, step in steps.items()}}
     for name, step in request["tasks"].items():
         _check_inherited_files(name, steps)
+        _check_failed_outputs(name, steps)
         if not is_scheduled and _SCHEDULE_TEST.search(step.get("if", "")):
             raise ValueError(
                 f"step {name!r} tests whether `scheduled` is nil, but every run has a time; "
@@ -63,10 +65,22 @@ def _check_inherited_files(name: str, steps: Steps) -> None:
             )
 
 
+def _check_failed_outputs(name: str, steps: Steps) -> None:
+    step = steps[name]
+    for source in step.get("after", ()):
+        may_fail = source in steps and steps[source].get("allow-failure")
+        if may_fail and encode({RESULT_OF: [source, "text"]}) in encode(step):
+            raise ValueError(
+                f"step {name!r} takes the output of the command {source!r}, which is empty if that command fails; "
+                "remove allow_failure, and let the command succeed, for example with `|| true`"
+            )
+
+
 def _require_setups(name: str, step: Document, steps: Steps) -> None:
     """Make a finally step undo the steps under `after`, and run only if all of them have succeeded.
 
-    The field "undoes" alone is met by one step or element, so the other cases get a condition.
+    The field "undoes" alone is met by one step or element, so the other cases get a condition. The master recognizes
+    its form, and does not limit the number of tests.
     """
     required = [source for source in dict.fromkeys(step.get("after", ())) if source in steps]
     setups = [source for source in required if not steps[source].get("finally")]
@@ -84,7 +98,7 @@ def _require_setups(name: str, step: Document, steps: Steps) -> None:
         _state_of(source) + (' in ["done", "failed"]' if steps[source].get("allow-failure") else ' == "done"')
         for source in required
     ]
-    if _needs_all_done(step, steps):  # A test per step could exceed the size of a condition.
+    if _needs_all_done(step, steps):  # Release 1.6.0 limits the size of a test per step.
         tests = ['states == ["done"]']
     if step.get("if"):
         tests.append(f"({step['if']})")
