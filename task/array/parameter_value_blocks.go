@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/mwqueue/mw/task"
 )
@@ -24,6 +25,7 @@ const (
 // Values compresses the values of an array's elements into blocks, one per znode. The zero value is
 // ready to use.
 type Values struct {
+	line   bytes.Buffer // reused by Add
 	blocks [][]byte
 	firsts []int
 
@@ -36,8 +38,10 @@ type Values struct {
 // Add appends the next element's value, which can be any JSON. Use null for an element that is not
 // chosen.
 func (v *Values) Add(value json.RawMessage) error {
-	var line bytes.Buffer
-	if err := json.Compact(&line, value); err != nil {
+	line := &v.line
+	if line.Reset(); isPlainString(value) {
+		line.Write(value)
+	} else if err := json.Compact(line, value); err != nil {
 		return fmt.Errorf("array: value of element %d: %w", v.n+1, err)
 	}
 	line.WriteByte('\n')
@@ -84,10 +88,10 @@ func ParseValues(data []byte) ([]json.RawMessage, error) {
 	if err != nil {
 		return nil, err
 	}
-	var values []json.RawMessage
+	values := slices.Grow([]json.RawMessage(nil), min(bytes.Count(text, []byte("\n")), len(text)/2))
 	for line := range bytes.Lines(text) {
 		line = bytes.TrimSpace(line)
-		if !json.Valid(line) {
+		if !isPlainString(line) && !json.Valid(line) {
 			return nil, fmt.Errorf("array: value %d of the block is not JSON", len(values)+1)
 		}
 		values = append(values, line)

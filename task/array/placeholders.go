@@ -105,6 +105,9 @@ type valueField struct{ name, text string }
 
 // fieldsOf returns the fields of a list or object in order. A scalar has one unnamed field.
 func fieldsOf(value json.RawMessage) ([]valueField, error) {
+	if isPlainString(value) { // Most values are, and a decoder is slow to create.
+		return []valueField{{text: string(value[1 : len(value)-1])}}, nil
+	}
 	in := json.NewDecoder(bytes.NewReader(value))
 	value = bytes.TrimSpace(value)
 	if len(value) == 0 || value[0] != '[' && value[0] != '{' {
@@ -131,6 +134,13 @@ func fieldsOf(value json.RawMessage) ([]valueField, error) {
 		parts = append(parts, p)
 	}
 	return parts, nil
+}
+
+// isPlainString reports whether a value is a JSON string of printable ASCII characters without escapes.
+func isPlainString(value json.RawMessage) bool {
+	last := len(value) - 1
+	return last > 0 && value[0] == '"' && value[last] == '"' &&
+		!slices.ContainsFunc(value[1:last], func(c byte) bool { return c < ' ' || c > '~' || c == '"' || c == '\\' })
 }
 
 // transferred returns a value and its fields with each path replaced by the path of its uploaded copy.

@@ -233,3 +233,16 @@ func FuzzNames(f *testing.F) {
 		}
 	})
 }
+
+func TestColumnsDecodesStrings(t *testing.T) {
+	for value, want := range map[string]string{`""`: "", `"a b"`: "a b", `"a\"b"`: `a"b`, `"\u00e9"`: "é", "\"\xff\"": "\ufffd"} {
+		if _, cells, err := Columns(json.RawMessage(value)); err != nil || cells[0] != want {
+			t.Errorf("%q: got %q and %v, want %q", value, cells, err, want)
+		}
+	}
+	for _, value := range []string{`"`, `"a"b"`, `"a\"`, "\"\n\""} {
+		if err := new(Values).Add(json.RawMessage(value)); err == nil {
+			t.Errorf("Add accepts %q", value)
+		}
+	}
+}

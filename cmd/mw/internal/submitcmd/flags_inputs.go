@@ -182,7 +182,7 @@ func (u *uploader) upload(c *cli.Context, spec *task.Spec, e submit.Elements) (e
 // splitInputs returns the paths that all elements receive, and the paths that only some elements
 // receive. It stores the paths with placeholders in in.ElementPaths.
 func splitInputs(spec *task.Spec, paths []string, in *task.Inputs, e submit.Elements) (shared, expanded []string, err error) {
-	if spec.Array == nil {
+	if spec.Array == nil || len(paths) == 0 {
 		return paths, nil, nil
 	}
 	if spec.Version >= 2 {

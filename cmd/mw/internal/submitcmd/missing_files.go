@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/internal/data/blobstore"
@@ -161,13 +162,29 @@ func localMatch(p shellinputs.Path) string {
 	return ""
 }
 
-// namesLocalFile reports whether a column of an element's value is the path of a local file.
-func namesLocalFile(value json.RawMessage) bool {
-	_, cells, _ := array.Columns(value) // values.Pack has encoded the value
-	return slices.ContainsFunc(cells, func(cell string) bool {
+// localFileFilter returns a function that reports whether a column of an element's value is the path of a local file.
+// It lists the current directory once, so most other values need no system call. An absolute path counts only if
+// the task has uploads.
+func (k *inputCheck) localFileFilter() func(value json.RawMessage) bool {
+	firstNames := sync.OnceValue(func() map[string]bool {
+		names := map[string]bool{".": true, "..": true, "": len(k.uploads) > 0}
+		entries, _ := os.ReadDir(".")
+		for _, entry := range entries {
+			names[strings.ToLower(entry.Name())] = true // The file system may ignore case.
+		}
+		return names
+	})
+	isLocal := func(cell string) bool {
+		if first, _, _ := strings.Cut(cell, "/"); !firstNames()[strings.ToLower(first)] {
+			return false
+		}
 		_, err := os.Stat(cell)
 		return err == nil
-	})
+	}
+	return func(value json.RawMessage) bool {
+		_, cells, _ := array.Columns(value) // values.Pack has encoded the value
+		return slices.ContainsFunc(cells, isLocal)
+	}
 }
 
 // originalError returns the error for a command that would read the worker's file instead of the upload.

@@ -171,7 +171,7 @@ var errChecked = errors.New("no further element needs a check")
 func (k *inputCheck) checkElements(spec task.Spec, e submit.Elements) error {
 	var shared []string
 	var patterns task.Inputs
-	checked := 0
+	checked, namesLocalFile := 0, k.localFileFilter()
 	err := forEachElement(*spec.Array, e, func(position int, value json.RawMessage) (err error) {
 		switch checked++; {
 		case checked == 1:
