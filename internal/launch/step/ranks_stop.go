@@ -73,7 +73,8 @@ func (n *nodeStep) awaitLeftovers(p *process, jobWait time.Duration) (failed boo
 	group, exitedAt := p.cmd.Process.Pid, time.Now()
 	filters := proc.NewFilterWait(p.cmd.Args)
 	hasJobs := func() bool { return jobWait > 0 && p.hasGroup() && proc.CountJobsInGroup(group) > 0 }
-	losesJobs := func() bool { return hasJobs() || p.hangup != nil && p.hangup.reap() }
+	// A program's own helpers, such as those of Python's multiprocessing, also die of SIGHUP, but lose no work.
+	losesJobs := func() bool { return hasJobs() || p.hangup != nil && filters.MayHaveJobs() && p.hangup.reap() }
 	for p.hasGroup() && filters.PendingInGroup(group) || time.Since(exitedAt) < jobWait && hasJobs() {
 		if n.termination.isSignaled() {
 			return losesJobs()

@@ -60,6 +60,9 @@ func (w *FilterWait) PendingInGroup(group int) bool {
 	return w.Expected && (waited < otherFilterTime || !w.hasJobs && waited < expectedFilterTime)
 }
 
+// MayHaveJobs reports whether the command's text may start a background job.
+func (w *FilterWait) MayHaveJobs() bool { return w.hasJobs }
+
 // Unfinished reports whether a filter is still running.
 func (w *FilterWait) Unfinished() bool { return AnyRunning(w.filters) }
 
