@@ -57,8 +57,11 @@ type Path struct {
 	IsGlob bool   // Name is a pattern of [path.Match]
 	Use    PathUse
 
-	// MayBeCreated is true if an earlier program may create the file, but the command can succeed without it.
+	// MayBeCreated is true if an earlier program may create the file.
 	MayBeCreated bool
+
+	// FailsIfMissing is true for such a glob if the task fails without any match. Only a partial match is silent.
+	FailsIfMissing bool
 }
 
 // PathUse states how certain it is that a word names an input.

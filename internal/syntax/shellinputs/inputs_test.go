@@ -87,7 +87,9 @@ func formatPaths(in Inputs) string {
 	var names []string
 	for _, p := range in.Paths {
 		name := map[PathUse]string{Word: "?", Argument: "~", Appended: "+", Reread: "<"}[p.Use] + p.Name
-		if p.MayBeCreated {
+		if p.FailsIfMissing {
+			name = "!" + name
+		} else if p.MayBeCreated {
 			name = "(" + name + ")"
 		}
 		names = append(names, name)
@@ -217,7 +219,8 @@ func TestPathsAfterProgram(t *testing.T) {
 			"set -e; cat a | wc", "set -e; cat a && date; date", "set -e; set +e; cat a; date", "set -e; sh -c 'cat a; date'",
 			"set -e; x=$(cat a; date)", "set -o pipefail; cat a | wc; date", "set -- -e; cat a; date",
 		},
-		"(*.txt)":  {"cat *.txt", "set -e; for f in *.txt; do wc $f; done"},
+		"!*.txt":   {"cat *.txt", "set -e; cp *.txt /out; date"},
+		"(*.txt)":  {"cat *.txt | wc", "set -e; for f in *.txt; do wc $f; done"},
 		"(~a.csv)": {"job a.csv | wc -l"},
 		"": {
 			"cat a", "cat a && date", "date | grep -f a", "x=$(cat a)", "x=$(cat a) && date", "{ date; cat a; }", "(cat a)", "timeout 5 cat a",

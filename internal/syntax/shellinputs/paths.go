@@ -139,7 +139,7 @@ func (w *walker) input(a word, use PathUse) (p Path, ok bool) {
 	case w.isDeferred, w.hasUnknownFiles && (p.Name == "." || !p.IsGlob && w.failsTask()):
 		return p, false
 	default:
-		p.MayBeCreated = w.hasUnknownFiles
+		p.MayBeCreated, p.FailsIfMissing = w.hasUnknownFiles, w.hasUnknownFiles && w.failsTask()
 	}
 	return p, !slices.ContainsFunc(w.written, p.Overlaps)
 }

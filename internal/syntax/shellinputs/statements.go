@@ -278,7 +278,7 @@ func (w *walker) forLoop(c *syntax.ForClause) {
 	}
 	for _, item := range words[:min(len(words), maxLoopWords)] {
 		if w.values[loop.Name.Value] = item.text; item.isGlob {
-			w.read(item, Read)
+			w.inSubshell(false, func() { w.read(item, Read) }) // A loop can succeed without any match.
 			w.values[loop.Name.Value] = unknown
 		}
 		w.loopBody(c.Do)

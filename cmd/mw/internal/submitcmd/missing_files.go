@@ -68,7 +68,7 @@ func (k *inputCheck) checkPaths(spec task.Spec, in shellinputs.Inputs, files []s
 			continue
 		}
 		mayBeOutput := p.MayBeCreated || p.Use == shellinputs.Word || p.Use == shellinputs.Argument
-		if isProvided || mayBeOutput && slices.ContainsFunc(spec.Outputs, p.Overlaps) {
+		if isProvided || p.FailsIfMissing || mayBeOutput && slices.ContainsFunc(spec.Outputs, p.Overlaps) {
 			continue
 		}
 		i := slices.IndexFunc(files, func(f scratchFile) bool { return f.isOriginalOf(p) })
@@ -143,7 +143,8 @@ func hasContent(name string) bool {
 	return len(entries) > 0
 }
 
-// localMatch returns a local file that a path names, or "".
+// localMatch returns a local file that a path names, or "". A mere word names no directory, because subcommands and
+// targets, such as "test", often have the name of one.
 func localMatch(p shellinputs.Path) string {
 	switch {
 	case p.IsGlob:
@@ -155,7 +156,7 @@ func localMatch(p shellinputs.Path) string {
 			return p.Name
 		}
 	default:
-		if info, err := os.Stat(p.Name); err == nil && (p.Use != shellinputs.Word || !info.IsDir() || hasContent(p.Name)) {
+		if info, err := os.Stat(p.Name); err == nil && (p.Use != shellinputs.Word || !info.IsDir()) {
 			return p.Name
 		}
 	}
