@@ -76,11 +76,11 @@ func (h *Handle) Wait(ctx context.Context) (Result, error) {
 		}
 	}
 	defer parent.Lend(ctx)()
-	for {
+	for recheck := firstRecheck; ; recheck = max(time.Minute, h.c.cfg.Coordinator.SessionTimeout/24) {
 		var e *taskstore.Completion
 		if h.c.watchSlots.take(ctx) {
 			var err error
-			e, err = h.awaitCompletion(ctx)
+			e, err = h.awaitCompletion(ctx, recheck)
 			h.c.watchSlots.release()
 			if err != nil && ctx.Err() == nil {
 				return Result{}, fmt.Errorf("submit: wait for %s: %w", h.id, err)
@@ -99,6 +99,10 @@ func (h *Handle) Wait(ctx context.Context) (Result, error) {
 // still exists.
 var errRecheck = errors.New("submit: the watch is due for renewal")
 
+// firstRecheck is the time until a wait first checks that its task still exists. With a short retention, a quick task
+// can finish and move to the history before the watch is set.
+const firstRecheck = 5 * time.Second
+
 // recheckSpacing limits how often waiting handles check that their tasks still exist. It is the
 // minimum average interval between such checks, across all handles of a client.
 const recheckSpacing = 2 * time.Millisecond
@@ -108,10 +112,9 @@ const recheckSpacing = 2 * time.Millisecond
 // still exists, because no watch fires for a status that was written and deleted between two
 // sessions.
 //
-// The timeout is a minute or 1/24 of the session timeout, whichever is longer, with some jitter. It
-// grows if very many handles are waiting.
-func (h *Handle) awaitCompletion(ctx context.Context) (*taskstore.Completion, error) {
-	timeout := max(time.Minute, h.c.cfg.Coordinator.SessionTimeout/24, time.Duration(h.c.activeWaits.Add(1))*recheckSpacing)
+// The timeout gets some jitter, and grows if very many handles are waiting.
+func (h *Handle) awaitCompletion(ctx context.Context, timeout time.Duration) (*taskstore.Completion, error) {
+	timeout = max(timeout, time.Duration(h.c.activeWaits.Add(1))*recheckSpacing)
 	defer h.c.activeWaits.Add(-1)
 	timeout += rand.N(timeout/3) - timeout/6
 	watching, cancel := context.WithTimeoutCause(ctx, timeout, errRecheck)

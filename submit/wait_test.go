@@ -1,6 +1,7 @@
 package submit_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -58,6 +59,25 @@ func TestWaitReturnsRecordedResult(t *testing.T) {
 	if r.Status != task.StatusFailed || r.Attempts != 2 || r.Last.Worker != "w2-0" || r.ExitCode() != 3 {
 		t.Errorf("result = %+v, want failed with exit 3 at attempt 2 on w2-0", r)
 	}
+}
+
+// To a wait, a task that has moved to the history before the watch was set looks like this deletion.
+func TestWaitSoonNoticesATaskThatIsGone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := newManualQueue(t)
+		h, err := q.c.Submit(t.Context(), task.Spec{Shell: "true"})
+		if err == nil {
+			_, err = q.s.Multi(t.Context(), coordinator.DeleteOp(task.Path(h.ID()), -1))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		if _, err := h.Wait(ctx); !errors.Is(err, submit.ErrNoTask) {
+			t.Errorf("got %v, want ErrNoTask", err)
+		}
+	})
 }
 
 func TestWaitSurvivesALostSession(t *testing.T) {
