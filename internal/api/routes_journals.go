@@ -87,7 +87,8 @@ type EntryRequest struct {
 	Seconds *float64 `json:"seconds,omitempty" doc:"The duration of a sleep, the optional timeout of a receive, or the backoff of a step."`
 	Sent    []string `json:"sent,omitempty" doc:"Up to 500 digests of accepted messages, which a new entry stores."`
 
-	Took task.Duration `json:"took,omitzero" doc:"The run time of the step's try."`
+	Took  task.Duration `json:"took,omitzero" doc:"The run time of the step's try."`
+	After string        `json:"after,omitempty" doc:"The key of the latest call that started while the step was running, such as step:cancel#1."`
 
 	Durable bool           `json:"durable,omitempty" doc:"The job's function is declared durable. The fields begin, cancel, task and cases require it."`
 	Begin   bool           `json:"begin,omitempty" doc:"The step, child or send is about to run, so earlier failures become final."`
@@ -99,7 +100,7 @@ type EntryRequest struct {
 // Request returns the call without its job.
 func (e *EntryRequest) Request() journal.Request {
 	return journal.Request{
-		Key: e.Key, Failure: e.Failure, Value: e.Value, Seconds: e.Seconds, Sent: e.Sent, Took: e.Took,
+		Key: e.Key, Failure: e.Failure, Value: e.Value, Seconds: e.Seconds, Sent: e.Sent, Took: e.Took, After: e.After,
 		Durable: e.Durable, Begin: e.Begin, Cancel: e.Cancel, Task: e.Task, Cases: e.Cases,
 	}
 }
@@ -107,7 +108,7 @@ func (e *EntryRequest) Request() journal.Request {
 // NewEntryRequest is the inverse of [EntryRequest.Request].
 func NewEntryRequest(job string, r journal.Request) EntryRequest {
 	return EntryRequest{
-		Job: job, Key: r.Key, Failure: r.Failure, Value: r.Value, Seconds: r.Seconds, Sent: r.Sent, Took: r.Took,
+		Job: job, Key: r.Key, Failure: r.Failure, Value: r.Value, Seconds: r.Seconds, Sent: r.Sent, Took: r.Took, After: r.After,
 		Durable: r.Durable, Begin: r.Begin, Cancel: r.Cancel, Task: r.Task, Cases: r.Cases,
 	}
 }

@@ -202,6 +202,8 @@ type Entry struct {
 
 	Took task.Duration `json:"took,omitzero"` // The run time of a step's last finished try. Absent if its worker has not recorded it.
 
+	After string `json:"after,omitempty"` // The latest call that started while the step was running. A replay delivers the outcome after that call.
+
 	Command string `json:"command,omitempty"` // A digest of the command of "mw step".
 
 	Sent []string `json:"sent,omitempty"` // Digests of the messages that an undeclared function has sent before the call.
@@ -308,7 +310,8 @@ type Request struct {
 	Command string   // see [Entry]
 	Sent    []string // see [Entry]
 
-	Took task.Duration // see [Entry]
+	Took  task.Duration // see [Entry]
+	After string        // see [Entry]
 
 	// Only declared functions set these fields. With Attempts, Seconds is a step's backoff.
 	Durable bool
@@ -331,9 +334,12 @@ func (r *Request) MaySuspend() bool { return r.IsWait() || r.IsBackoff() || r.Ki
 
 // Check returns an error if the request is malformed.
 func (r *Request) Check() error {
+	_, isAfterValid := ParseKey(r.After)
 	switch err := r.Validate(); {
 	case err != nil:
 		return err
+	case r.After != "" && !isAfterValid:
+		return Refusef("after is %.40q, but must be the key of a call, such as step:charge#1", r.After)
 	case r.Kind == Sleep && r.Seconds == nil:
 		return Refusef("a sleep needs a duration in seconds")
 	case r.Seconds != nil && *r.Seconds > MaxWait.Seconds():

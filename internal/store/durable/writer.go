@@ -192,7 +192,7 @@ func (w *Writer) isWoken(ctx context.Context, s *coordinator.Session) (bool, err
 
 // Apply performs a request, and returns the entry with its value.
 func (w *Writer) Apply(ctx context.Context, s *coordinator.Session, r journal.Request) (reply journal.Reply, err error) {
-	names := r.Name
+	names := r.Name + "\n" + r.After
 	for _, c := range r.Cases {
 		names += "\n" + c.Topic
 	}
@@ -279,7 +279,7 @@ func (w *Writer) storeOutcome(ctx context.Context, s *coordinator.Session, r jou
 	}
 	next := record{Entry: journal.Entry{Key: r.Key, Content: content, Failure: w.maskFailure(r.Failure), Command: r.Command, Sent: r.Sent}}
 	next.Done = !r.Failed && !r.MaySuspend()
-	next.Took = max(r.Took, 0)
+	next.Took, next.After = max(r.Took, 0), r.After
 	if r.IsBackoff() {
 		next.Seconds, next.Declared = r.Seconds, true
 	}
