@@ -103,9 +103,6 @@ func (k *Kind[A, R]) EnqueueTx(ctx context.Context, o *Outbox, tx Tx, args A, op
 	if err != nil {
 		return "", fmt.Errorf("mw: enqueue %s: %w", k.name, err)
 	}
-	if spec.Key == "" {
-		library.NoteEnqueue(ctx, k.name)
-	}
 	return key, nil
 }
 

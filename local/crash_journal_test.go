@@ -18,13 +18,14 @@ import (
 
 // durableHandler stores a step, and succeeds only if it then receives exactly one message.
 func durableHandler(ctx context.Context, _ worker.Task) ([]byte, error) {
-	run := parent.From(ctx).(*parent.Attempt).Journal()
-	step, err := run.Begin(ctx, "charge")
-	if err == nil && !step.Done {
-		step, _ = run.Finish(ctx, step.Key, []byte("paid")) // The next call repeats the error.
+	f, err := parent.From(ctx).(*parent.Attempt).Journal().Declare(ctx)
+	if err != nil {
+		return nil, err
 	}
-	first, _ := run.Await(ctx, journal.Receive, "approval", nil)
-	second, err := run.Await(ctx, journal.Receive, "approval", new(30.0))
+	charge := func(journal.Key, int) journal.Outcome { return journal.Outcome{Value: []byte("paid")} }
+	step, _ := f.Do(ctx, journal.Step, "charge", charge) // The next call repeats the error.
+	first, _ := f.Wait(journal.Receive, "approval", nil, nil)
+	second, err := f.Wait(journal.Receive, "approval", new(30.0), nil)
 	if got := fmt.Sprintf("%s %s %t", step.Value, first.Value, second.TimedOut); got != "paid yes true" {
 		return nil, cmp.Or(err, errors.New(got))
 	}

@@ -2,7 +2,6 @@ package worker
 
 import (
 	"context"
-	"strconv"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/journal"
@@ -15,7 +14,7 @@ func (h parentHost) NewJournal() *journal.Run {
 	a := h.attempt
 	isReplay := durable.IsReplay(&a.spec, a.number)
 	of := durable.Attempt{Task: a.task, Spec: &a.spec, Instance: a.instance, Fence: a.fence, Mask: a.mask, Blobs: h.w.blobs}
-	of.IdempotencyKey = a.idempotencyKey()
+	of.IdempotencyKey, of.IsScript = a.idempotencyKey(), h.w.cfg.Handlers[a.spec.Handler] == nil
 	run := journal.NewRun(journalStore{durable.NewWriter(of, !isReplay), &h.w.current}, isReplay)
 	run.Mask = a.mask.Bytes
 	return run
@@ -25,14 +24,6 @@ func (h parentHost) NewJournal() *journal.Run {
 type journalStore struct {
 	writer   *durable.Writer
 	sessions *sessionFeed
-}
-
-func (j journalStore) Load(ctx context.Context) (entries []journal.Entry, err error) {
-	err = j.sessions.retry(ctx, func(s *coordinator.Session) error {
-		entries, err = j.writer.Load(ctx, s)
-		return err
-	})
-	return entries, err
 }
 
 func (j journalStore) Open(ctx context.Context) (l journal.Listing, err error) {
@@ -59,12 +50,9 @@ func (j journalStore) Apply(ctx context.Context, r journal.Request) (reply journ
 	return reply, err
 }
 
-// recordJournal reopens the steps that have failed an attempt, and overrides the outcome of an attempt that its journal
-// has halted. The cause parameter is the reason why the worker has stopped the attempt, or nil.
+// recordJournal overrides the outcome of an attempt that its journal has halted. The cause parameter is the reason why
+// the worker has stopped the attempt, or nil.
 func (a *attempt) recordJournal(cause error, r *task.Attempt) {
-	if r.Outcome != task.OutcomeDone {
-		a.parent.ReopenSteps(journal.Ending{Error: r.Error, ExitCode: strconv.Itoa(r.Exit), Stopped: cause != nil || r.Signal != ""})
-	}
 	state := a.parent.JournalState()
 	if state.Halt == nil && state.Cancelled && cause == nil { // A script has finished its compensation.
 		r.Outcome = task.OutcomeCancelled

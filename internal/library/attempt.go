@@ -6,7 +6,6 @@ import (
 	"errors"
 	"strconv"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
@@ -59,8 +58,6 @@ type Attempt struct {
 	job      *remoteJob      // set on a remote worker
 	cluster  string          // that worker's [Client].cluster
 	clients  sync.Map        // see [Client.attemptAPI]
-
-	enqueued atomic.Pointer[string] // see NoteEnqueue
 }
 
 // AttemptFrom returns the attempt of a handler's context, or nil for any other context.
@@ -78,7 +75,7 @@ func InfoFrom(ctx context.Context) Info {
 	info := a.Info
 	info.LastAttempt = info.LastAttempt && a.running.IsLast()
 	if step, ok := ctx.Value(inStepKey{}).(journal.Key); ok {
-		info.IdempotencyKey = a.origin()
+		info.IdempotencyKey = a.function.Origin
 		info.StepKey = journal.IdempotencyKey(info.IdempotencyKey, step)
 	}
 	return info

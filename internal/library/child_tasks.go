@@ -135,8 +135,8 @@ func (c *Client) Send(ctx context.Context, to task.ID, m durable.Message, t refl
 			return err
 		}
 		sender, _ := c.submitter(ctx)
-		if a, ok := ctx.Value(attemptKey{}).(*Attempt); ok && a.running != nil && !isInStep(ctx) {
-			sender.Journal = a.running.Journal()
+		if legacy := FunctionOf(ctx); legacy != nil {
+			sender.Journal = legacy.attempt.running.Journal()
 		}
 		return sender.Send(ctx, c.keySender(ctx), to, m)
 	}

@@ -92,18 +92,6 @@ func FunctionOf(ctx context.Context) *Function {
 	return nil
 }
 
-// requireFunction is like FunctionOf, for a call that needs the declaration.
-func requireFunction(ctx context.Context, call journal.Key) (*Function, error) {
-	if f := FunctionOf(ctx); f != nil {
-		return f, nil
-	}
-	j, _, err := journalOf(ctx, call)
-	if err == nil {
-		err = journalError(j.Abort(call, journal.Refusef("this call needs the option mw.Durable in mw.Define")))
-	}
-	return nil, err
-}
-
 // checkGoroutine fails the task if a call is concurrent with the handler. A suspension has only one wait, and calls
 // that are numbered in the order of their goroutines could swap their outcomes.
 func (f *Function) checkGoroutine(kind, name string) error {
@@ -218,13 +206,4 @@ func isInStep(ctx context.Context) bool { return ctx.Value(inStepKey{}) != nil }
 
 func stepContext(ctx context.Context, key journal.Key) context.Context {
 	return parent.With(context.WithValue(ctx, inStepKey{}, key), parent.InStep(parent.From(ctx), key.String()))
-}
-
-// origin returns the idempotency key that the steps of a task keep after a resume.
-func (a *Attempt) origin() string {
-	if a.function != nil {
-		return a.function.Origin
-	}
-	progress, _ := a.running.Journal().Progress(a.live) // It fails only after the attempt has been stopped.
-	return cmp.Or(progress.Origin, a.Info.IdempotencyKey)
 }

@@ -29,10 +29,7 @@ func (suspendedError) Unwrap() error { return worker.ErrSnoozed }
 
 // Step runs a step, or returns its stored outcome.
 func Step[T any](ctx context.Context, name string, run func(context.Context) (T, error)) (T, error) {
-	if f := FunctionOf(ctx); f != nil {
-		return durableStep(ctx, f, name, task.Spec{}, run)
-	}
-	return undeclaredStep(ctx, name, run)
+	return StepWithRetry(ctx, name, task.Spec{}, run)
 }
 
 // StepWithRetry is like [Step], with the retries and the backoff of the policy.
@@ -80,9 +77,9 @@ func PublishState(ctx context.Context, state any) error {
 
 // Await performs a sleep or a receive. It never times out if seconds is nil.
 func Await[T any](ctx context.Context, kind, name string, seconds *float64) (zero T, _ error) {
-	f := FunctionOf(ctx)
-	if f == nil {
-		return decodeEntry[T](undeclaredWait(ctx, kind, name, seconds))
+	f, err := requireFunction(ctx, journal.Key{Kind: kind, Name: name})
+	if err != nil {
+		return zero, err
 	}
 	for {
 		e, err := f.wait(kind, name, seconds, nil)

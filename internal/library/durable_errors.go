@@ -8,6 +8,7 @@ import (
 	"os"
 	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/submit"
@@ -19,12 +20,14 @@ type Failure struct {
 	key     journal.Key
 	message string
 	detail  errorDetail
+
+	hasOnlyText bool // Release 1.2 stores no detail.
 }
 
 // FailureOf returns the failure in a journal's entry.
 func FailureOf(e journal.Entry) Failure {
-	f := Failure{key: e.Key, message: e.Error}
-	_ = json.Unmarshal([]byte(e.Detail), &f.detail) // Version 1.2 stores only the text.
+	f := Failure{key: e.Key, message: e.Error, hasOnlyText: e.Detail == ""}
+	_ = json.Unmarshal([]byte(e.Detail), &f.detail) // An empty detail has no causes.
 	return f
 }
 
@@ -72,6 +75,10 @@ func (e Failure) Timeout() bool { return e.detail.Timeout }
 
 // Is implements [errors.Is].
 func (e Failure) Is(target error) bool {
+	if e.hasOnlyText { // The target's text must be one of the parts that wrapping or joining has combined.
+		parts := func(text string) string { return ": " + strings.ReplaceAll(text, "\n", ": ") + ": " }
+		return strings.Contains(parts(e.message), parts(target.Error()))
+	}
 	wanted := causeOf(target)
 	return slices.ContainsFunc(e.detail.Causes, func(c errorCause) bool { return c.Type == wanted.Type && c.Text == wanted.Text })
 }

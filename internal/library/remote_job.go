@@ -11,7 +11,6 @@ import (
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/launch/parent"
-	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/records/secret"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/task"
@@ -169,8 +168,6 @@ func (j *remoteJob) run(ctx context.Context) api.JobReport {
 	state := attempt.JournalState()
 	if state.Halt != nil {
 		r = haltReport(state.Halt)
-	} else if r.Outcome != "done" {
-		attempt.ReopenSteps(journal.Ending{Error: r.Error, Stopped: ctx.Err() != nil})
 	}
 	if cause := context.Cause(ctx); cause != nil && r.Outcome != "done" {
 		outcomes := map[error]string{ErrTimedOut: overdue, ErrCancelled: "cancelled", ErrStopping: "interrupted", ErrLost: "interrupted"}

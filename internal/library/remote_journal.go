@@ -23,16 +23,8 @@ type journalStore struct {
 	isSharing *atomic.Bool // A request can have only one call of the job, so concurrent calls use their own routes.
 }
 
-func (s journalStore) Load(ctx context.Context) ([]journal.Entry, error) {
-	l, err := s.load(ctx, api.JournalRequest{Job: s.job.ID})
-	return l.Entries, err
-}
-
 func (s journalStore) Open(ctx context.Context) (journal.Listing, error) {
-	return s.load(ctx, api.JournalRequest{Job: s.job.ID, Durable: true})
-}
-
-func (s journalStore) load(ctx context.Context, request api.JournalRequest) (journal.Listing, error) {
+	request := api.JournalRequest{Job: s.job.ID, Durable: true}
 	shared, end := s.share(ctx, api.JournalCall{Load: &request})
 	defer end()
 	if shared.Load != nil {

@@ -49,7 +49,7 @@ type ChildSubmitter[R any] struct {
 	// Calls may be concurrent.
 	Reused func(task.ID)
 
-	// Journal, if set, records accepted messages, so that a replay can pass a send whose recipient has been deleted.
+	// Journal, if set, lists the accepted messages of a legacy journal, so that a replay can pass a send whose recipient has been deleted.
 	Journal *journal.Run
 
 	// Unverified is set by a client without a token. It receives a warning if a child would get other secrets
@@ -219,17 +219,9 @@ func (c ChildSubmitter[R]) Send(ctx context.Context, q Journals, to task.ID, m d
 		}
 	}
 	err := q.Send(ctx, to, m)
-	if c.Journal == nil || m.Key == "" {
-		return err
-	}
-	digest := journal.Hash(fmt.Sprintf("%s\n%s\n%s\n%s", to, m.Topic, m.Key, m.Value))
-	if errors.Is(err, submit.ErrNoTask) {
-		if wasSent, loadErr := c.Journal.WasSent(ctx, digest); wasSent || loadErr != nil {
-			err = loadErr
-		}
-	}
-	if err == nil {
-		c.Journal.NoteSent(digest)
+	if c.Journal != nil && errors.Is(err, submit.ErrNoTask) &&
+		c.Journal.WasSent(journal.Hash(fmt.Sprintf("%s\n%s\n%s\n%s", to, m.Topic, m.Key, m.Value))) {
+		return nil
 	}
 	return err
 }

@@ -26,7 +26,7 @@ type durableState struct {
 	live    context.Context // ends with the attempt
 	end     context.CancelFunc
 
-	// These fields serve a script that has declared itself durable.
+	// These fields serve a script.
 	stopped context.Context                   // ends when the worker begins to stop the command
 	declare func() (*journal.Function, error) // loads the journal once
 	stop    context.CancelCauseFunc           // ends the function's context
@@ -62,17 +62,6 @@ func (a *Attempt) JournalState() journal.State {
 	return a.durable.run.State()
 }
 
-// ReopenSteps calls [journal.Run.Reopen]. It does nothing for a nil Attempt, and if the journal is unused.
-func (a *Attempt) ReopenSteps(end journal.Ending) {
-	if a == nil {
-		return
-	}
-	a.mu.Lock()
-	run := a.durable.run
-	a.mu.Unlock()
-	run.Reopen(end)
-}
-
 // KillOnHalt sets the command that is killed when the journal halts the attempt. A script can ignore an exit code or
 // trap a signal, and its exit traps must not run for a sleep. The context ends when the worker stops the command.
 func (a *Attempt) KillOnHalt(ctx context.Context, command Killer) {
@@ -101,13 +90,13 @@ func (a *Attempt) killIfHalted(force bool) {
 	}
 }
 
-// A JournalCall is a command's call of a [journal.Run]. A step begins with a call in which N is 0. It ends with a call
+// A JournalCall is a command's call of a [journal.Function]. A step begins with a call in which N is 0. It ends with a call
 // that has its key, and either a value or an error.
 type JournalCall struct {
 	journal.Request
 	Abort string // if set, the attempt fails with this reason
 
-	Backoff time.Duration // in a declared script, the time until a failed step's next try; see [journal.Outcome]
+	Backoff time.Duration // the time until a failed step's next try; see [journal.Outcome]
 
 	CommandLine []byte
 	ReadsPipe   bool // The step may be waiting for a receive's output, so a suspension cannot wait for it.
@@ -121,7 +110,7 @@ type JournalAnswer struct {
 	OtherCommand bool // The entry holds the result of another command line.
 	SharesName   bool // Set with OtherCommand if several steps have the entry's name.
 
-	Origin string // set for a declared script; see [journal.Listing].Origin
+	Origin string // see [journal.Listing].Origin
 }
 
 // OtherCommandText returns the notice for an answer with OtherCommand.
@@ -149,22 +138,10 @@ func (s *server) answer(c *JournalCall) JournalAnswer {
 	}
 	var e journal.Entry
 	var origin string
-	f, err := a.declaredFunction(c.Durable && c.Abort == "")
-	switch {
-	case c.Abort != "":
-		err = run.Abort(c.Key, journal.Refusef("%s", c.Abort))
-	case err != nil:
-	case f != nil:
+	f, err := a.functionFor(c)
+	if err == nil {
 		origin = f.Origin
-		e, err = c.callDeclared(ctx, f, digest)
-	case c.Kind != journal.Step:
-		e, err = run.Await(ctx, c.Kind, c.Name, c.Seconds)
-	case c.N == 0:
-		e, err = run.Begin(ctx, c.Name)
-	case c.Error != "":
-		run.Fail(c.Key, c.Error)
-	default:
-		e, err = run.FinishCommand(ctx, c.Key, c.Value, digest)
+		e, err = c.perform(ctx, f, digest)
 	}
 	isOtherCommand := e.Done && e.Command != "" && e.Command != digest
 	answer := JournalAnswer{Entry: &e, OtherCommand: isOtherCommand, Origin: origin}
@@ -180,34 +157,44 @@ func (s *server) answer(c *JournalCall) JournalAnswer {
 	return answer
 }
 
-// declaredFunction returns the function of a script that has declared itself durable in this call or before, or nil.
-func (a *Attempt) declaredFunction(declares bool) (*journal.Function, error) {
+// functionFor returns the function that performs a call, or aborts the attempt if the call requests that.
+func (a *Attempt) functionFor(c *JournalCall) (*journal.Function, error) {
+	if c.Abort != "" {
+		return nil, a.Journal().Abort(c.Key, journal.Refusef("%s", c.Abort))
+	}
+	return a.scriptFunction()
+}
+
+// scriptFunction returns the function of a script. Its first call loads the journal.
+func (a *Attempt) scriptFunction() (*journal.Function, error) {
 	run := a.Journal()
 	a.mu.Lock()
 	d := &a.durable
-	if declares && d.declare == nil {
+	if d.declare == nil {
 		var live context.Context
 		live, d.stop = context.WithCancelCause(d.live)
 		d.declare = sync.OnceValues(func() (*journal.Function, error) { return run.Declare(live) })
 	}
 	declare := d.declare
-	if declare != nil && d.stopped != nil && d.stopped.Err() != nil {
+	if d.stopped != nil && d.stopped.Err() != nil {
 		d.stop(context.Cause(d.stopped))
 	}
 	a.mu.Unlock()
-	if declare == nil {
-		return nil, nil
-	}
 	return declare()
 }
 
-func (c *JournalCall) callDeclared(ctx context.Context, f *journal.Function, digest string) (journal.Entry, error) {
+func (c *JournalCall) perform(ctx context.Context, f *journal.Function, digest string) (journal.Entry, error) {
 	switch {
 	case c.Kind != journal.Step:
 		return f.Wait(c.Kind, c.Name, c.Seconds, nil)
 	case c.N == 0:
 		return f.Start(ctx, c.Kind, c.Name)
-	case c.Error != "":
+	case f.IsReplayedFailure(c.Key): // The step has run because of "mw step --rerun-failed".
+		if err := f.Reopen(c.Key); err != nil {
+			return journal.Entry{}, err
+		}
+	}
+	if c.Error != "" {
 		failure := journal.Failure{Failed: true, Error: c.Error}
 		return f.Settle(ctx, c.Key, c.Attempts, journal.Outcome{Failure: failure, Backoff: c.Backoff})
 	}
@@ -232,7 +219,6 @@ func (c *Conn) CallJournal(call JournalCall) (a JournalAnswer, err error) {
 
 // These environment variables belong to durable scripts.
 const (
-	DeclareVariable = "MW_DURABLE"      // a script sets it to declare itself durable
 	StepVariable    = "MW_DURABLE_STEP" // the key of the step that a command runs in
 	StepKeyVariable = "MW_STEP_KEY"     // that step's idempotency key
 )

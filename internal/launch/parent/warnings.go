@@ -35,13 +35,13 @@ func (a *Attempt) Warn(code, text string) {
 	}
 }
 
-// Warnings returns the warnings of the attempt and its journal. The caller passes them to [warning.Reported]. A nil
+// Warnings returns the attempt's warnings. The caller passes them to [warning.Reported]. A nil
 // Attempt has none.
 func (a *Attempt) Warnings() []task.Warning {
 	if a == nil {
 		return nil
 	}
-	all := a.JournalState().Warnings()
+	var all []task.Warning
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, w := range a.warnings {

@@ -52,6 +52,9 @@ func (r *Run) Declare(live context.Context) (*Function, error) {
 			return nil, err
 		}
 	}
+	if err := r.storeTrail(live); err != nil {
+		return nil, f.abort("store a failed step", err)
+	}
 	l, err := r.store.Open(live)
 	if err != nil {
 		return nil, f.abort("load the journal", err)

@@ -8,15 +8,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 )
 
 // A Store is an attempt's access to its journal. Its methods retry temporary errors until ctx is done.
 type Store interface {
-	Load(ctx context.Context) ([]Entry, error)
-	Open(ctx context.Context) (Listing, error) // like Load, for a declared function
+	Open(ctx context.Context) (Listing, error)
 	Apply(ctx context.Context, r Request) (Reply, error)
 	Peek(ctx context.Context) (Progress, error)
 }
@@ -61,48 +59,33 @@ type State struct {
 	Trail  trail
 	Halt   *Halt
 
-	Warning    string // about a repeated step, for the attempt's record
-	Progressed bool   // a declared function has completed a new entry, so its retries count from zero
-	Declared   bool   // see [Run.Declare]
-	Cancelled  bool   // a call has delivered the cancellation of the task
+	Progressed bool // a declared function has completed a new entry, so its retries count from zero
+	Declared   bool // see [Run.Declare]
+	Cancelled  bool // a call has delivered the cancellation of the task
 }
 
-// Warnings returns the warnings for the attempt's record.
-func (s State) Warnings() (all []task.Warning) {
-	if s.Warning != "" {
-		all = append(all, task.Warning{Code: warning.RepeatedStep, Message: s.Warning})
-	}
-	return all
-}
-
-// A Run is the journal's state in one attempt. It is safe for concurrent use. Steps and waits return no errors
-// other than a [*Halt].
+// A Run is the journal's state in one attempt. It is safe for concurrent use. Every task has a Run, but only a
+// [Function] makes calls.
 type Run struct {
 	// Mask, if set, removes the task's secrets from a command before [Run.Digest] hashes it.
 	Mask func([]byte) []byte
 
 	store Store
 
-	loading chan struct{} // capacity 1; held while the journal is loaded, or failures are stored
-	stored  map[Key]*Entry
-	order   []Entry // the loaded entries, oldest first
-
-	recorded map[string]bool // the digests in the field Sent of the loaded entries
+	stored map[Key]*Entry
+	order  []Entry // the loaded entries, oldest first
 
 	mu       sync.Mutex
 	state    State
 	progress *Progress         // nil until it is known
 	started  map[Key]time.Time // when the running steps began their tries
-
-	sends      int      // the calls of NoteSent
-	unrecorded []string // their digests that no entry has yet
 }
 
 // NewRun returns the Run of an attempt. Unless isReplay is true, the journal is known to be empty.
 func NewRun(s Store, isReplay bool) *Run {
-	r := &Run{store: s, loading: make(chan struct{}, 1), state: State{Counts: map[string]int{}}}
+	r := &Run{store: s, state: State{Counts: map[string]int{}}}
 	if !isReplay {
-		r.stored, r.progress = map[Key]*Entry{}, new(Progress)
+		r.progress = new(Progress)
 	}
 	return r
 }
@@ -136,22 +119,6 @@ func (r *Run) Digest(command []byte) string {
 
 // finishGrace is how long the result of a step may take to be stored after its context has ended.
 const finishGrace = 5 * time.Second
-
-// Finish stores a step's result, and returns it as every replay will.
-func (r *Run) Finish(ctx context.Context, key Key, value []byte) (Entry, error) {
-	return r.FinishCommand(ctx, key, value, "")
-}
-
-// FinishCommand is like [Run.Finish], but also stores the result of [Run.Digest].
-func (r *Run) FinishCommand(ctx context.Context, key Key, value []byte, digest string) (Entry, error) {
-	took := r.endTry(key)
-	if err := CheckSize(len(value)); err != nil {
-		return Entry{}, r.Abort(key, err)
-	}
-	patient, stop := withFinishGrace(ctx)
-	defer stop()
-	return r.apply(patient, Request{Key: key, Value: value, Command: digest, Took: took})
-}
 
 // beginTry notes that a step is about to run. It ignores other calls.
 func (r *Run) beginTry(key Key) {
@@ -201,7 +168,6 @@ func (r *Run) count(kind, name string) Key {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.state.Counts[kind+":"+name]++
-	r.state.Trail.Calls++
 	return Key{kind, name, r.state.Counts[kind+":"+name]}
 }
 
@@ -216,56 +182,11 @@ func CheckSize(n int) error {
 	return nil
 }
 
-func (r *Run) load(ctx context.Context) error {
-	r.loading <- struct{}{}
-	defer func() { <-r.loading }()
-	if r.stored != nil {
-		return nil
-	}
-	entries, err := r.store.Load(ctx)
-	if err == nil {
-		r.index(entries)
-	}
-	return err
-}
-
 func (r *Run) index(entries []Entry) {
 	r.stored, r.order = make(map[Key]*Entry, len(entries)), entries
-	r.recorded = make(map[string]bool)
 	for i := range entries {
 		r.stored[entries[i].Key] = &entries[i]
-		for _, digest := range entries[i].Sent {
-			r.recorded[digest] = true
-		}
 	}
-}
-
-func (r *Run) replayOrApply(ctx context.Context, request Request) (Entry, error) {
-	if e := r.stored[request.Key]; e != nil && e.Done && e.Blob == "" {
-		return r.deliver(*e), nil
-	}
-	return r.apply(ctx, request)
-}
-
-func (r *Run) apply(ctx context.Context, request Request) (Entry, error) {
-	request.Sent = r.unrecordedSends()
-	reply, err := r.store.Apply(ctx, request)
-	r.noteRecorded(&reply.Entry)
-	switch {
-	case err != nil:
-		r.failIfRefused(request.Key, err)
-		return Entry{}, r.Abort(request.Key, err)
-	case !reply.Done:
-		return Entry{}, r.halt(Suspend(reply.Awaits, Duration(reply.RetryAfter)))
-	}
-	return r.deliver(reply.Entry), nil
-}
-
-func (r *Run) deliver(e Entry) Entry {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.state.Trail.complete(e)
-	return e
 }
 
 // Abort fails the attempt because of a call. The function must not continue, because the call may have taken effect.
@@ -316,13 +237,13 @@ func (r *Run) State() State {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.state
-	s.Counts, s.Trail = maps.Clone(s.Counts), s.Trail.clone()
+	s.Counts = maps.Clone(s.Counts)
 	return s
 }
 
 // Restore continues a new Run from the result of [Run.State].
 func (r *Run) Restore(s State) {
 	maps.Copy(r.state.Counts, s.Counts)
-	s.Counts, s.Trail = r.state.Counts, s.Trail.clone()
+	s.Counts = r.state.Counts
 	r.state = s
 }

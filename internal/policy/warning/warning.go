@@ -50,7 +50,6 @@ const (
 	FailedCompensation = "failed_compensation"
 	LossyResult        = "lossy_result"
 	RepeatedEnqueue    = "repeated_enqueue"
-	RepeatedStep       = "repeated_step"
 	ReusedChild        = "reused_child"
 	StepMismatch       = "step_mismatch"
 	ThreadRace         = "thread_race"

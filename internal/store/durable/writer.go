@@ -23,6 +23,7 @@ type Attempt struct {
 	Fence    int64 // the zxid that created the assignment
 	Mask     *secret.Masker
 	Blobs    Blobs
+	IsScript bool // the attempt runs a command, whose submits and sends have no entries
 
 	IdempotencyKey string // see [journal.Progress].Origin
 }
@@ -57,7 +58,7 @@ func NewWriter(a Attempt, isEmpty bool) *Writer {
 
 var errElement = journal.Refusef("an element of a job array or a fan-out has no journal: submit separate tasks instead")
 
-// Load fences all earlier attempts, and returns the entries for an undeclared function.
+// Load fences all earlier attempts, and returns the entries for an undeclared function on a remote worker of 1.6.0.
 func (w *Writer) Load(ctx context.Context, s *coordinator.Session) ([]journal.Entry, error) {
 	if _, _, err := w.startAttempt(ctx, s, false); err != nil {
 		return nil, err
@@ -108,7 +109,7 @@ func (w *Writer) startAttempt(ctx context.Context, s *coordinator.Session, isDec
 	start := func() error {
 		if isDeclared && w.isKnown && w.version < 0 {
 			// The creates fail if an earlier attempt has opened the journal, which a cancellation requires too.
-			h = head{Progress: journal.Progress{Declared: true, Origin: w.IdempotencyKey}}
+			h = head{Progress: journal.Progress{Declared: true, Legacy: w.IsScript, Origin: w.IdempotencyKey}}
 			return w.write(ctx, s, h, w.declareOps()...)
 		}
 		got, _, err := w.read(ctx, s, reads...)
@@ -120,7 +121,7 @@ func (w *Writer) startAttempt(ctx context.Context, s *coordinator.Session, isDec
 		case w.batch != nil && h.Bytes > maxBatchJournal:
 			return errSlow
 		case isDeclared && !h.Declared:
-			h.Declared, h.Legacy, h.Origin = true, h.Entries > 0, cmp.Or(h.Origin, w.IdempotencyKey)
+			h.Declared, h.Legacy, h.Origin = true, h.Entries > 0 || w.IsScript, cmp.Or(h.Origin, w.IdempotencyKey)
 		case !isDeclared && h.NeedsDeclaration():
 			return journal.ErrUndeclared
 		}

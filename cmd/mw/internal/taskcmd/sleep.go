@@ -20,8 +20,8 @@ func SleepCommand() *cli.Command {
 At the wake time, the script starts again from the top, and mw sleep exits
 with 0. Use "mw step" for commands that must not run again.
 
-With MW_DURABLE=1, cancelling the task wakes the script, and mw sleep exits with
-130. The script can then run steps that clean up.
+Cancelling the task wakes the script, and mw sleep exits with 130. The script
+can then run steps that clean up.
 
 Examples:
    mw sleep cool-off 30d`,

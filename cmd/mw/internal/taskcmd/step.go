@@ -36,18 +36,16 @@ the step prints the stored output and does not run. Files are not stored.
 If the command fails, mw step exits with its exit code. Steps with the same
 name are numbered in the order of the calls. Steps cannot be nested.
 
-Begin the script with "export MW_DURABLE=1". A failed step then runs again in a
-later attempt only if no call has started after it. $MW_STEP_KEY holds an
-idempotency key for the step.
+A failed step runs again in a later attempt only if no call has started after
+it. $MW_STEP_KEY holds an idempotency key for the step.
 
 Examples:
-   export MW_DURABLE=1
    receipt=$(mw step --retries 5 charge -- ./charge.sh 42)
    mw step ship -- ./ship.sh "$receipt"`,
 		Flags: []cli.Flag{
-			&cli.IntFlag{Name: "retries", Usage: "run a failed command up to `N` more times; needs MW_DURABLE=1"},
+			&cli.IntFlag{Name: "retries", Usage: "run a failed command up to `N` more times"},
 			&cli.StringFlag{Name: "backoff", Usage: "wait `DURATION` before the first retry, and then twice as long each time", DefaultText: "1s"},
-			&cli.BoolFlag{Name: "rerun-failed", Usage: "without MW_DURABLE: after a failure, run in every later attempt, even if the script has continued"},
+			&cli.BoolFlag{Name: "rerun-failed", Hidden: true}, // Stored tasks and schedules of 1.6.0 can contain it.
 		},
 		OnUsageError: failTaskOnUsageError,
 		Action: func(c *cli.Context) error {
@@ -64,20 +62,10 @@ Examples:
 	}
 }
 
-// isDeclared reports whether the script has declared itself durable.
-func isDeclared() bool {
-	value := os.Getenv(parent.DeclareVariable)
-	return value != "" && value != "0"
-}
-
 // stepPolicy returns a spec with the step's retries and backoff.
 func stepPolicy(c *cli.Context) (policy task.Spec, _ error) {
 	policy.Retries = c.Int("retries")
 	switch {
-	case isDeclared() && c.Bool("rerun-failed"):
-		return policy, errors.New(`--rerun-failed conflicts with MW_DURABLE: use --retries, or "mw resume --from"`)
-	case !isDeclared() && c.IsSet("retries"):
-		return policy, errors.New(`--retries needs "export MW_DURABLE=1" at the start of the script`)
 	case policy.Retries < 0:
 		return policy, errors.New("--retries must not be negative")
 	case !c.IsSet("backoff"):
@@ -100,11 +88,7 @@ func runStep(c *cli.Context, j taskJournal, key journal.Key, argv []string, poli
 	e, err := j.call(call)
 	if err == nil && e.Failed && !e.Rerun && !c.Bool("rerun-failed") {
 		code, _ := strconv.Atoi(e.Error)
-		remedy := "--rerun-failed"
-		if isDeclared() {
-			remedy = `"mw resume --from"`
-		}
-		console.Notef("%s does not run again, because the task has continued after its failure; see %s", e.Label(), remedy)
+		console.Notef(`%s does not run again, because the task has continued after its failure; see "mw resume --from"`, e.Label())
 		return cmdline.Exit(cmp.Or(code, 1))
 	}
 	for err == nil && !e.Done {
@@ -118,10 +102,10 @@ func runStep(c *cli.Context, j taskJournal, key journal.Key, argv []string, poli
 		if code == 0 && wroteResult {
 			call.Abort = `a replay would lose what the step wrote to $MW_RESULT; use: mw step NAME -- COMMAND > "$MW_RESULT"`
 		}
-		if e, err = j.call(call); err != nil || code == 0 || call.Backoff > 0 {
+		if e, err = j.call(call); err != nil || e.Done || call.Backoff > 0 {
 			continue
 		}
-		if isDeclared() { // A replay has no output, so the script must not see any now.
+		if code != 0 { // A replay has no output, so the script must not see any now.
 			_, _ = os.Stderr.Write(output)
 			output = nil
 		}
@@ -138,10 +122,8 @@ func runStepCommand(c *cli.Context, e stepEntry, argv []string) (output []byte, 
 	var stdout stepOutput
 	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, &stdout, os.Stderr
-	cmd.Env = append(os.Environ(), parent.StepVariable+"="+e.Key.String())
-	if e.origin != "" {
-		cmd.Env = append(cmd.Env, parent.StepKeyVariable+"="+journal.IdempotencyKey(e.origin, e.Key))
-	}
+	cmd.Env = append(os.Environ(),
+		parent.StepVariable+"="+e.Key.String(), parent.StepKeyVariable+"="+journal.IdempotencyKey(e.origin, e.Key))
 	endWatch := watchResultFile(cmd)
 	code = stepExitCode(cmd.Run())
 	wroteResult = endWatch()
@@ -225,7 +207,7 @@ func failTaskOnUsageError(c *cli.Context, err error, isSubcommand bool) error {
 	return withJournal(withoutArgs, err, nil)
 }
 
-// A stepEntry is an entry together with [journal.Listing].Origin, which is empty in an undeclared script.
+// A stepEntry is an entry together with [journal.Listing].Origin.
 type stepEntry struct {
 	journal.Entry
 	origin string
@@ -237,7 +219,7 @@ const exitCancelled = 130
 // call does not return if the attempt has been halted, because the script would continue until the worker kills it. An
 // attempt that the worker is stopping keeps its grace period.
 func (j taskJournal) call(call parent.JournalCall) (stepEntry, error) {
-	call.Durable = isDeclared()
+	call.Durable = true // A worker of 1.6.0 needs the declaration.
 	answer, err := j.conn.CallJournal(call)
 	if err != nil {
 		return stepEntry{}, killScript(err)

@@ -15,10 +15,9 @@ from .._replay.declared import calls, children
 from .._replay.declared.drivers import arun, run
 from .._replay.declared.journal import DeclaredJournal, recording_effects
 from .._replay.declared.matching import warn_if_other_arguments
-from .._replay.declared.retries import NO_RETRIES, policy_of
+from .._replay.declared.retries import policy_of
 from .._replay.journal_values import call_async, call_plain, decode_message, decode_step, encode_step, result_hint
 from .._replay.step_arguments import identify_step
-from .._replay.undeclared import UndeclaredJournal
 from .._values.codec import encode
 from .aio import in_thread
 from .client import default_client, task_ref
@@ -35,48 +34,39 @@ def step(name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwar
     """Return the stored result of a step, or call the function and store its result.
 
     The result is always decoded from its stored form. Declare its classes in the function's return
-    annotation. With `durable=True`, the step's final exception is stored and decoded too; see `retrying`.
+    annotation. The step's final exception is stored and decoded too; see `retrying`. The task needs `durable=True`.
     """
-    hint, journal = _checked_hint(function), _journal()
+    hint, journal = _checked_hint(function), _declared_journal("step")
     call = functools.partial(function, *args, **kwargs)
     identity = identify_step(journal, args, kwargs)
 
     def action() -> str:
         return encode_step(journal, name, call_plain(name, call), hint)
 
-    if isinstance(journal, UndeclaredJournal):
-        entry = journal.step(name, call, hint, identity)
-    else:
-        entry = run(journal, calls.step, name, action, policy_of(function), identity)
+    entry = run(journal, calls.step, name, action, policy_of(function), identity)
     warn_if_other_arguments(journal, Key.of(entry), identity)
-    return cast(T, _step_result(journal, entry, hint))
+    return cast(T, decode_step(journal.unwrap(entry), hint))
 
 
 async def astep(name: str, function: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs) -> T:
     """Like `step`, for an `async def` function. Steps can run concurrently."""
-    hint, journal = _checked_hint(function), _journal()
+    hint, journal = _checked_hint(function), _declared_journal("astep")
     call = functools.partial(function, *args, **kwargs)
     identity = identify_step(journal, args, kwargs)
 
     async def action() -> str:
         return encode_step(journal, name, await call_async(call), hint)
 
-    if isinstance(journal, UndeclaredJournal):
-        entry = await journal.astep(name, call, hint, identity)
-    else:
-        entry = await arun(journal, calls.step, name, action, policy_of(function), identity)
+    entry = await arun(journal, calls.step, name, action, policy_of(function), identity)
     warn_if_other_arguments(journal, Key.of(entry), identity)
-    return cast(T, _step_result(journal, entry, hint))
-
-
-def _step_result(journal: DeclaredJournal | UndeclaredJournal, entry: Document, hint: Any) -> Any:
-    return decode_step(journal.unwrap(entry) if isinstance(journal, DeclaredJournal) else entry, hint)
+    return cast(T, decode_step(journal.unwrap(entry), hint))
 
 
 def sleep(name: str, duration: Wait) -> None:
     """Suspend the task for a duration, such as "30d", or until a `datetime`. The wake time is stored once.
 
     This function raises `Suspended`. The task then restarts from the top, and the same call returns.
+    The task needs `durable=True`.
     """
     _wait("sleep", name, {"seconds": to_seconds(duration)}, dict)
 
@@ -94,6 +84,7 @@ def receive(topic: str, timeout: Wait | None = None, *, returns: Any = Any) -> A
     """Consume the topic's oldest message. If there is none, suspend the task as `sleep` does.
 
     Raises `ReceiveTimeout` if no message is sent in time. `returns` is the message's type.
+    The task needs `durable=True`.
     """
     return _wait("receive", topic, _timeout_fields(timeout), lambda entry: _message(entry, returns))
 
@@ -182,40 +173,32 @@ def send(task: Handle[Any] | str | int, topic: str, value: object = None, *, key
 asend = in_thread(send, is_recorded=True)
 
 
-def _journal() -> DeclaredJournal | UndeclaredJournal:
-    return cast(DeclaredJournal | UndeclaredJournal, current_job()._journal)
-
-
-def _declared_journal(feature: str) -> DeclaredJournal:
-    if isinstance(journal := _journal(), UndeclaredJournal):
-        raise journal.refuse(f"{feature} needs a function with @mwqueue.task(durable=True)")
+def _declared_journal(call: str) -> DeclaredJournal:
+    if not isinstance(journal := current_job()._journal, DeclaredJournal):
+        raise journal.refuse(
+            f'{call} needs a function with @mwqueue.task(durable=True): deploy that, and continue with "mw resume"'
+        )
     return journal
 
 
 def _checked_hint(function: object) -> Any:
     if not callable(function):
         raise TypeError('pass the function itself and then its arguments, as in step("charge", charge, order)')
-    if policy_of(function) is not NO_RETRIES:
-        _declared_journal("a step with retrying")
     return result_hint(function)
 
 
 def _wait(kind: str, name: str, fields: Document, decode: Callable[[Document], T]) -> T:
-    if isinstance(journal := _journal(), UndeclaredJournal):
-        return decode(journal.wait(kind, name, fields))
-    return run(journal, calls.receive, kind, name, fields, decode)
+    return run(_declared_journal(kind), calls.receive, kind, name, fields, decode)
 
 
 async def _await(kind: str, name: str, fields: Document, decode: Callable[[Document], T]) -> T:
-    if isinstance(journal := _journal(), UndeclaredJournal):
-        return decode(await journal.await_(kind, name, fields))
-    return await arun(journal, calls.receive, kind, name, fields, decode)
+    return await arun(_declared_journal(kind), calls.receive, kind, name, fields, decode)
 
 
 def _message(entry: Document, hint: Any) -> Any:
     if entry.get("timed_out"):
         raise ReceiveTimeout(f"no message on topic {entry['name']!r} was sent in time")
-    return decode_message(entry, hint, isinstance(_journal(), DeclaredJournal))
+    return decode_message(entry, hint)
 
 
 def _timeout_fields(timeout: Wait | None) -> Document:
@@ -243,9 +226,10 @@ def _selected(entry: Document, sources: Sequence[Source], cases: Sequence[Docume
     for source, own_case in zip(sources, cases, strict=True):
         if own_case == case:
             is_topic = isinstance(source, str)
-            return Selected(source, decode_message({**entry, "name": source}, hint, True) if is_topic else None)
+            return Selected(source, decode_message({**entry, "name": source}, hint) if is_topic else None)
     winner = case.get("topic") or case["task"]
-    raise _journal().refuse(f"{winner!r} has won select({entry['name']!r}), but is not among its sources any more")
+    problem = f"{winner!r} has won select({entry['name']!r}), but is not among its sources any more"
+    raise current_job()._journal.refuse(problem)
 
 
 def _next_payload(args: Sequence[Any], kwargs: dict[str, Any]) -> str:

@@ -1,4 +1,4 @@
-"""What declared and undeclared functions share of a journal. docs/reference/remote-workers.md specifies the rules."""
+"""What plain tasks and durable functions share of a journal. docs/reference/remote-workers.md specifies the rules."""
 
 from __future__ import annotations
 
@@ -27,7 +27,6 @@ Exchange = Callable[[str, Document], Future[Document]]
 """Posts to "journal", "origin" or "entries". After an error, the reply has the field `stale` or `refused`."""
 
 _MAX_NAME = 200
-_MAX_SENT = 10_000
 _CONTROL = re.compile("[\x00-\x1f\x7f-\x9f]")
 
 
@@ -76,15 +75,12 @@ class Journal:
         self._job, self._exchange = job, exchange
         self._lock = threading.RLock()
         self._calls = Counter[object]()
-        self._loading: Future[Document] | None = None
-        self._is_loaded = not job.get("replay")
         self._refusal: Permanent | None = None
         self._rejection = ""  # why the journal has refused a request
         self._running_steps: set[Future[Document]] = set()
         self._unfinished_steps: set[Key] = set()
         self._progress: Document | None = None if job.get("replay") and "index" not in job else {}
-        self._accepted: set[str] = set()  # the digests of this attempt's messages
-        self._recorded: set[str] = set()  # the digests that the entries list as sent
+        self._recorded: set[str] = set()  # the digests that the entries of a legacy journal list as sent
         self._transactions = OpenTransactions()
         self.entries: dict[Key, Document] = {}
         self.is_stopping = False
@@ -115,19 +111,11 @@ class Journal:
             raise Stopped(f"cannot call {kind}({name!r}), because the task's function has ended")
         if outer := running_step.get():
             raise self.refuse(f"cannot call {kind}({name!r}) inside the step {outer.name!r}; call it from the task")
-        if "index" in self._job:
-            raise self.refuse(f"the elements of a job array cannot call {kind}; submit separate tasks with submit_all")
         if database := self._transactions.database():
-            self._called_in_transaction(
+            raise self.refuse(
                 f"{kind}({name!r}) is called inside a transaction of the database {database!r}, whose rollback "
                 "would not undo the journal; move the whole transaction into one step, or make the call outside it"
             )
-
-    def _called_in_transaction(self, problem: str) -> None:
-        raise self.refuse(problem)
-
-    def note_enqueue(self, handler: str) -> None:
-        """Record that the function has added a task without an idempotency key to the outbox, outside its steps."""
 
     def item_fields(self) -> Document | None:
         """Return the further fields of an item that the caller emits, or None if the item must not be sent."""
@@ -142,6 +130,12 @@ class Journal:
 
     def origin(self) -> str:
         """Return an idempotency key that a durable function keeps after a resume."""
+        self.raise_if_ended()  # A submit or a send must not compensate for a step that was only refused.
+        if self.progress().get("declared") and not self.progress().get("legacy"):
+            raise self.refuse(
+                "the journal belongs to a function with durable=True, but this worker's code lacks the declaration: "
+                'deploy it, and continue with "mw resume"'
+            )
         return str(self.progress().get("origin") or self._job["idempotency_key"])
 
     def call_key(self, key: Key) -> str:
@@ -159,21 +153,11 @@ class Journal:
     @contextlib.contextmanager
     def sending(self, message: str) -> Iterator[None]:
         """Surround a send without an entry. It succeeds if an earlier attempt's message reached a deleted task."""
-        if running_step.get():
-            yield
-            return
-        digest = hashlib.sha256(ascii(message).encode()).hexdigest()[:32]
         try:
             yield
         except NotFound:
-            if not self._was_sent(digest):
+            if running_step.get() or hashlib.sha256(ascii(message).encode()).hexdigest()[:32] not in self._recorded:
                 raise
-        with self._lock:
-            if len(self._accepted) < _MAX_SENT:
-                self._accepted.add(digest)
-
-    def _was_sent(self, digest: str) -> bool:
-        return digest in self._recorded
 
     def has_passed(self, child: str, was_interrupted: Callable[[], bool]) -> bool:
         """Report whether stored progress can depend on the failure of a child that has no entry."""
@@ -197,13 +181,6 @@ class Journal:
             if value:
                 text = text.replace(value, f"<secret {name}>")
         return text
-
-    def load(self) -> Future[Document] | None:
-        """Return the pending request for the stored entries, or None if the journal is loaded or new."""
-        with self._lock:
-            if not self._is_loaded and not self._loading:
-                self._loading = self._exchange("journal", {})
-            return self._loading
 
     def accept(self, reply: Document) -> Document:
         """Return a reply, or raise its error."""

@@ -72,7 +72,7 @@ class InlineJournal:
         if self._at_most_once and (is_wait or kind == "continue" or "seconds" in body):
             return {"refused": f"an at-most-once task cannot wait in {awaits}, because it would run again"}
         entry = self.entries.get(awaits, {})
-        if entry.get("done") or (body.get("durable") and entry.get("failed") and not entry.get("rerun")):
+        if entry.get("done") or (entry.get("failed") and not entry.get("rerun")):
             return entry
         if "task" in body and entry:  # The entry can be a failure that is read again.
             entry["task"] = body["task"]
@@ -91,7 +91,7 @@ class InlineJournal:
             delay = body["seconds"] if body["seconds"] > _MAX_SKIPPED_BACKOFF else 0
             return self._wait(awaits, self._put(awaits, {**body, "seconds": delay}))
         entry = self._put(awaits, {**body, "done": not body.get("failed")})
-        if body.get("durable") and body.get("failed"):
+        if body.get("failed"):
             self._open_failures.append(entry)
         return entry
 

@@ -61,6 +61,43 @@ def error_in(entry: Document) -> BaseException | None:
         return None
 
 
+def chain_of(error: BaseException) -> set[int]:
+    """Return the identities of an exception and of all exceptions that it wraps."""
+    seen: set[int] = set()
+    unread: list[BaseException | None] = [error]
+    while unread:
+        if (each := unread.pop()) is not None and id(each) not in seen:
+            seen.add(id(each))
+            unread.append(each.__cause__)  # An unrelated error in an except block has only a __context__.
+            if isinstance(each, BaseExceptionGroup):
+                unread += each.exceptions
+    return seen
+
+
+def stored_error(entry: Document) -> BaseException:
+    """Return the exception of a failed entry, which mwqueue 1.2 may have written."""
+    error = error_in(entry)
+    return _decode_old_error(entry.get("error", "")) if error is None else error
+
+
+def _decode_old_error(text: str) -> Exception:
+    """Decode the classes, arguments and attributes that mwqueue 1.2 stores in `error`. It imports nothing."""
+    with contextlib.suppress(ValueError, TypeError):
+        classes, args, fields = json.loads(text)
+        for module, name in classes:
+            with contextlib.suppress(LookupError, TypeError, AttributeError):
+                cls: Any = sys.modules[module]
+                for part in name.split("."):
+                    cls = vars(cls)[part]
+                if issubclass(cls, Exception):
+                    error: Exception = cls.__new__(cls)
+                    error.args = tuple(args)
+                    for field, value in fields.items():
+                        setattr(error, field, value)
+                    return error
+    return RuntimeError(text)
+
+
 class _Describer:
     def __init__(self, mask: Callable[[str], str], max_text: int, max_parts: int) -> None:
         self._mask: Callable[[str], str] = lambda text: mask(text)[:max_text]

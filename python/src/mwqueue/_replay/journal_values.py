@@ -70,8 +70,8 @@ def encode_message(value: object) -> str:
     return _within_limit(encode(value))
 
 
-def decode_message(entry: Document, hint: Any, is_strict: bool) -> Any:
-    """Return a message. `mw send` does not require quotes around a text. See `_check_class` for `is_strict`."""
+def decode_message(entry: Document, hint: Any) -> Any:
+    """Return a message. `mw send` does not require quotes around a text."""
     text = wire_bytes(entry.get("value")).decode(errors="surrogateescape")
     try:
         value = json.loads(text or "null")
@@ -79,8 +79,7 @@ def decode_message(entry: Document, hint: Any, is_strict: bool) -> Any:
         value = text
     try:
         value = text if hint is str and not isinstance(value, str | None) else decode(value, hint)
-        if is_strict:
-            _check_class(value, hint)
+        _check_class(value, hint)
     except Exception as error:
         raise ResultError(f"cannot decode the message on topic {entry['name']!r}: {error}") from error
     return value

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import concurrent.futures
 import contextlib
 import contextvars
 import inspect
@@ -22,17 +21,15 @@ from .._base.warnings import attempt_warnings, log
 from .._context.attempt_tasks import AttemptTasks
 from .._context.emitter import Emitter
 from .._context.job import Job, async_scopes, handlers, middlewares, running_job
-from .._context.journal import Exchange, block_on, running_step
+from .._context.journal import Exchange, Journal, block_on, running_step
 from .._context.output import Output, captured
 from .._context.parent import reuses_children_by_default, running_parent
 from .._replay.declared import children, drivers
 from .._replay.declared.journal import DeclaredJournal
-from .._replay.undeclared import UndeclaredJournal
 from .._values.codec import wire_bytes
 from .._values.outcome import describe_exception
 
 _MAX_RESULT = 64 << 20
-_REOPEN_TIMEOUT = 5.0  # After a timeout, the next attempt repeats the failure, and reopens its steps then.
 _UNFINISHED_TASKS = (
     "the function failed before its asyncio tasks had finished, so they continue during the worker's next task; "
     "unless later tasks share them, as with a connection pool, start them in an asyncio.TaskGroup"
@@ -72,11 +69,11 @@ class Attempt:
             on_progress()
 
         self._job, self._handler = job, handlers[job.handler]
-        self._journal: DeclaredJournal | UndeclaredJournal
+        self._journal: Journal
         if self._handler.is_durable:
             self._journal = DeclaredJournal(job._job, exchange, note_progress)
         else:
-            self._journal = UndeclaredJournal(job._job, exchange)
+            self._journal = Journal(job._job, exchange)
         job._journal, reuses = self._journal, self._handler.reuses_children
         job._emitter = Emitter(self._journal, send_item)
         job._reuses_children = reuses_children_by_default() if reuses is None else reuses
@@ -107,7 +104,6 @@ class Attempt:
                         drivers.run(journal, children.watch_all_pending)
                 result = self._encode(value)
         except BaseException as error:
-            concurrent.futures.wait(self._reopen(error), _REOPEN_TIMEOUT)
             return self.failure(error)
         return self._success(result)
 
@@ -123,8 +119,6 @@ class Attempt:
                 with self._scope():
                     result = self._encode(await self._acall(owns_loop))
         except BaseException as error:
-            if requests := self._reopen(error):
-                await asyncio.wait([asyncio.wrap_future(each) for each in requests], timeout=_REOPEN_TIMEOUT)
             return self.failure(error)
         return self._success(result)
 
@@ -159,7 +153,7 @@ class Attempt:
             raise
         finally:
             journal.is_closed = True
-            # Later jobs may share the tasks of an undeclared function, such as those of a connection pool.
+            # Later jobs may share the tasks of a plain task, such as those of a connection pool.
             await self.tasks.end(journal, all_tasks=self._handler.is_durable)
             if has_failed and owns_loop and not await self.tasks.let_others_finish(self._time_left()):
                 log("unfinished_asyncio_tasks", _UNFINISHED_TASKS)
@@ -171,9 +165,6 @@ class Attempt:
         """Return the seconds until the worker stops the job because of its timeout or expiry."""
         limit: float = self._job._job.get("stops_in", math.inf)
         return limit - (time.perf_counter() - self._started)
-
-    def _reopen(self, error: BaseException) -> list[concurrent.futures.Future[Document]]:
-        return self._journal.reopen(error) if isinstance(self._journal, UndeclaredJournal) else []
 
     @contextlib.contextmanager
     def _scope(self) -> Iterator[None]:

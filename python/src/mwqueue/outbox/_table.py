@@ -21,8 +21,6 @@ from django.db.models.functions import Now
 from .._api.client import installed_client
 from .._base.http import Document
 from .._base.options import format_duration
-from .._context.job import running_job
-from .._context.journal import running_step
 from .._context.registry import resolve_names
 from .._remote.submit_hooks import run_hooks
 from .._replay.declared.journal import recording
@@ -119,15 +117,13 @@ def _withdraw_uncommitted(using: str, row_id: int, key: str) -> None:
 
 
 def _check_replay(request: Document) -> None:
-    """Refuse or note an enqueue that every replay of the running task would repeat."""
+    """Refuse an enqueue that every replay of the running task would repeat."""
     handler = request.get("handler", "a command")
     if journal := recording():
         raise journal.refuse(
             f"every replay would repeat the outbox enqueue of {handler} outside a step; "
             "move the enqueue and its whole transaction into one step, or use submit"
         )
-    if (job := running_job.get()) and not running_step.get() and "key" not in request and "unique" not in request:
-        job._journal.note_enqueue(handler)
 
 
 def _read_committed(function: Callable[Concatenate[str, P], T]) -> Callable[Concatenate[str, P], T]:

@@ -14,7 +14,7 @@ from ..._base.http import Document
 from ..._base.options import format_duration
 from ..._context.job import running_job
 from ..._context.journal import Exchange, Journal, Key, block_on, running_step
-from ..undeclared import chain_of, stored_error
+from ..journal_errors import chain_of, stored_error
 from .matching import CallDigests, Matcher, Mismatch, is_settled
 from .published_state import MAX_STATE, STATE_KEY, Publisher
 from .step_order import StepOrder
