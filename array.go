@@ -37,11 +37,7 @@ func (k *Kind[A, R]) SubmitArray(ctx context.Context, c *Client, args []A, optio
 	e := submit.Elements{Values: blocks}
 	var submitted ops.Selection
 	ref, err := c.conn.SubmitOne(ctx, spec, e, k.types, func(ctx context.Context, via ops.Queue, s task.Spec) (_ ops.Ref, err error) {
-		if joins {
-			submitted, err = ops.JoinUniqueArray(ctx, via, s, e)
-		} else {
-			submitted, err = via.SubmitArray(ctx, s, e)
-		}
+		submitted, err = via.SubmitArray(ops.JoiningIf(ctx, joins), s, e)
 		return submitted.Ref, err
 	})
 	if err != nil {

@@ -14,7 +14,8 @@ import (
 type joinKey struct{}
 
 // WithJoin returns a context in which the submit of a workflow accepts the unfinished holder of a unique key, even if
-// that holder does other work. It applies to the keys of the workflow and of its steps.
+// that holder does other work. It applies to the keys of the workflow and of its steps. The submits of tasks and arrays in
+// mw's other packages follow the same rule.
 func WithJoin(ctx context.Context) context.Context { return context.WithValue(ctx, joinKey{}, true) }
 
 // Joins reports whether ctx comes from [WithJoin].

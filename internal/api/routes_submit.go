@@ -16,11 +16,11 @@ var (
 		Name: "submitTasks", Method: "POST", Path: "/v1/tasks", Role: auth.User, Status: http.StatusCreated, MaxBody: MaxArrayBody,
 		Summary: "Submit one task, or a list of independent tasks",
 	}
-	SubmitSpecs = Call[Submission[Specs], Submitted]{
+	SubmitSpecs = Call[SpecSubmission[Specs], Submitted]{
 		Name: "submitSpecs", Method: "POST", Path: "/v1/specs", Role: auth.User, Status: http.StatusCreated, MaxBody: MaxArrayBody, Audience: ForCLI,
 		Summary: "Submit independent tasks in their stored form",
 	}
-	SubmitArraySpec = Call[Submission[ArraySpec], Selection]{
+	SubmitArraySpec = Call[SpecSubmission[ArraySpec], Selection]{
 		Name: "submitArraySpec", Method: "POST", Path: "/v1/specs/array", Role: auth.User, Status: http.StatusCreated, MaxBody: MaxArrayBody, Audience: ForCLI,
 		Summary: "Submit a job array in its stored form",
 	}
@@ -38,6 +38,13 @@ var (
 type Submission[T any] struct {
 	Key  string `header:"Idempotency-Key" doc:"Makes the request safe to repeat, on any master. It becomes the key of the first task. Further tasks get KEY/INDEX. A task's own key overrides it. If that key expires, as with unique, the response is kept for 24 hours instead."`
 	Body T
+}
+
+// A SpecSubmission is a [Submission] of tasks in their stored form. Join is a header, because masters of release 1.6.0
+// reject an unknown parameter, even if no other task holds the key.
+type SpecSubmission[T any] struct {
+	Submission[T]
+	Join bool `header:"Mw-Join" doc:"Accept the unfinished holder of a unique key, even if it differs."`
 }
 
 // Submitted identifies the tasks of a submission.

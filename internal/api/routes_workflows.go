@@ -15,7 +15,7 @@ var (
 		Name: "submitWorkflow", Method: "POST", Path: "/v1/workflows", Role: auth.User, Status: http.StatusCreated, MaxBody: MaxArrayBody,
 		Summary: "Submit tasks that depend on each other, either all or none",
 	}
-	SubmitWorkflowSpec = Call[WorkflowSpec, ops.WorkflowRef]{
+	SubmitWorkflowSpec = Call[SpecSubmission[task.Spec], ops.WorkflowRef]{
 		Name: "submitWorkflowSpec", Method: "POST", Path: "/v1/specs/workflow", Role: auth.User, Status: http.StatusCreated, MaxBody: MaxArrayBody, Audience: ForCLI,
 		Summary: "Submit a workflow in its stored form",
 	}
@@ -81,12 +81,6 @@ func (w Workflow) Options() TaskRequest {
 	return TaskRequest{Handler: "workflow", Name: w.Name, Key: w.Key, Unique: w.Unique, Debouncing: w.Debouncing, Env: w.Params, After: w.After, OnFailure: w.OnFailure, OnSuccess: w.OnSuccess,
 		Label: w.Label, Webhook: w.Webhook, Lineage: w.Lineage, Timeout: w.Timeout, Secret: w.Secret, OnFailureHandler: w.OnFailureHandler,
 		OptionalSecret: w.OptionalSecret}
-}
-
-// A WorkflowSpec is the request of [SubmitWorkflowSpec].
-type WorkflowSpec struct {
-	Submission[task.Spec]
-	Join bool `query:"join" doc:"Accept the unfinished holder of a unique key, even if it differs."`
 }
 
 // SubmittedWorkflow identifies a workflow, and its tasks by name.

@@ -31,21 +31,14 @@ type BatchFunc func(context.Context, ops.Queue, []task.Spec) ([]ops.Ref, error)
 // CreateTask returns the function that submits one task, with or without the option mw.Join.
 func CreateTask(joins bool) CreateFunc {
 	return func(ctx context.Context, via ops.Queue, spec task.Spec) (ops.Ref, error) {
-		if !joins {
-			return via.Submit(ctx, spec)
-		}
-		refs, err := ops.JoinEach(ctx, via, []task.Spec{spec}, []bool{true})
-		return refs[0], err
+		return via.Submit(ops.JoiningIf(ctx, joins), spec)
 	}
 }
 
 // createBatch is like CreateTask, for several tasks.
 func createBatch(joins bool) BatchFunc {
 	return func(ctx context.Context, via ops.Queue, all []task.Spec) ([]ops.Ref, error) {
-		if joins {
-			return ops.JoinEach(ctx, via, all, slices.Repeat([]bool{true}, len(all)))
-		}
-		return via.SubmitMany(ctx, all)
+		return via.SubmitMany(ops.JoiningIf(ctx, joins), all)
 	}
 }
 

@@ -19,6 +19,9 @@ type Ref struct {
 	Joined bool    `json:"joined,omitempty"` // The idempotency key matched an existing task, so nothing was created.
 	Stamp  string  `json:"stamp,omitempty"`  // Distinguishes the task from another task with the same ID after data loss.
 
+	// Differs is true if a submit with join has accepted a task or an array that does other work.
+	Differs bool `json:"differs,omitempty"`
+
 	handle *submit.Handle // Optional.
 }
 
@@ -53,11 +56,13 @@ func (d Direct) Attach(ref Ref) Ref {
 // CurrentStamp returns the stamp of a Ref from [Direct.Attach], once its task has been read.
 func (r Ref) CurrentStamp() string { return r.handle.Stamp() }
 
-// Submit creates one task. See [submit.Client.Submit].
+// Submit creates one task. See [submit.Client.Submit] and [submit.WithJoin].
 func (d Direct) Submit(ctx context.Context, spec task.Spec) (Ref, error) {
-	h, err := d.client.Submit(ctx, spec)
-	refs, err := d.refsOf(ctx, []*submit.Handle{h}, err)
-	return refs[0], err
+	return d.join(ctx, spec, func() (Ref, error) {
+		h, err := d.client.Submit(ctx, spec)
+		refs, err := d.refsOf(ctx, []*submit.Handle{h}, err)
+		return refs[0], err
+	})
 }
 
 // refsOf converts the results of a submit. If an idempotency key matched a task that was retried, the
@@ -72,6 +77,9 @@ func (d Direct) refsOf(ctx context.Context, handles []*submit.Handle, err error)
 // SubmitMany creates independent tasks in batches. After an error, the Ref of a task that was not
 // created has an empty ID.
 func (d Direct) SubmitMany(ctx context.Context, specs []task.Spec) ([]Ref, error) {
+	if submit.Joins(ctx) {
+		return SubmitEach(ctx, d, specs, slices.Repeat([]bool{true}, len(specs)))
+	}
 	handles, err := d.client.SubmitMany(ctx, specs)
 	return d.refsOf(ctx, handles, err)
 }
@@ -80,11 +88,13 @@ func (d Direct) SubmitMany(ctx context.Context, specs []task.Spec) ([]Ref, error
 // no elements. If only some of the array's values were stored, it returns both the array's ID and
 // an error.
 func (d Direct) SubmitArray(ctx context.Context, spec task.Spec, values submit.Elements) (Selection, error) {
-	a, err := d.client.SubmitArray(ctx, spec, values)
-	if a == nil {
-		return Selection{}, err
-	}
-	return NewSelection(a), submit.RollBackArray(ctx, a, err)
+	return d.joinArray(ctx, spec, func() (Selection, error) {
+		a, err := d.client.SubmitArray(ctx, spec, values)
+		if a == nil {
+			return Selection{}, err
+		}
+		return NewSelection(a), submit.RollBackArray(ctx, a, err)
+	})
 }
 
 // ResolveSubmit determines the outcome of an interrupted submit. It returns the tasks that were

@@ -9,8 +9,7 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// CheckJoin returns an error unless a caller may submit the spec with [JoinUnique], or with [submit.WithJoin] if it is
-// a workflow.
+// CheckJoin returns an error unless a caller may submit the spec with [submit.WithJoin].
 func CheckJoin(spec task.Spec) error {
 	hasUniqueStep := spec.Workflow != nil && slices.ContainsFunc(spec.Workflow.Plan, func(s task.Step) bool { return s.Spec.Unique })
 	switch {
@@ -22,64 +21,68 @@ func CheckJoin(spec task.Spec) error {
 	return nil
 }
 
-// JoinUnique calls the send function, which submits a spec with a unique key. If an unfinished task with a different
-// spec holds the key, JoinUnique returns that task, and "differs" is true. The send function alone refuses that case.
+// join calls the send function, which submits a spec. If ctx comes from [submit.WithJoin], and an unfinished task with a
+// different spec holds the unique key, join returns that task. The send function alone refuses that case.
 //
 // The error is a [submit.KeyUsedError] if the holder has finished and keeps its key. It is also that error if the
 // spec is debounced, because the caller then relies on a run of its own spec.
-func JoinUnique(ctx context.Context, w Waiter, spec task.Spec, send func() (Ref, error)) (ref Ref, differs bool, err error) {
+func (d Direct) join(ctx context.Context, spec task.Spec, send func() (Ref, error)) (Ref, error) {
 	var finished task.ID
 	for {
 		ref, err := send()
 		used, isUsed := errors.AsType[*submit.KeyUsedError](err)
-		if !isUsed || CheckJoin(spec) != nil {
-			return ref, false, err
+		if !isUsed || !submit.Joins(ctx) || CheckJoin(spec) != nil {
+			return ref, err
 		}
-		holder := Ref{ID: used.Task, Joined: true}
-		switch _, readErr := w.Result(ctx, holder); {
+		holder := Ref{ID: used.Task, Joined: true, Differs: true}
+		switch _, readErr := d.Result(ctx, holder); {
 		case errors.Is(readErr, submit.ErrNotEnded):
-			return holder, true, nil
+			return holder, nil
 		case readErr != nil && !errors.Is(readErr, submit.ErrNoTask):
-			return Ref{}, false, readErr
+			return Ref{}, readErr
 		case finished == used.Task:
-			return Ref{}, false, err
+			return Ref{}, err
 		}
 		finished = used.Task // The holder may have just finished and released its key.
 	}
 }
 
-// JoinEach submits tasks one at a time, with [JoinUnique] where the "joins" parameter is true. After an error, the
-// Ref of a task that was not created has an empty ID.
-func JoinEach(ctx context.Context, q Queue, specs []task.Spec, joins []bool) (refs []Ref, err error) {
+// SubmitEach submits tasks one at a time, with [submit.WithJoin] where the "joins" parameter is true. After an error,
+// the Ref of a task that was not created has an empty ID.
+func SubmitEach(ctx context.Context, q Submitter, specs []task.Spec, joins []bool) (refs []Ref, err error) {
 	refs = make([]Ref, len(specs))
 	for i := 0; i < len(specs) && err == nil; i++ {
-		send := func() (Ref, error) { return q.Submit(ctx, specs[i]) }
-		if joins[i] {
-			refs[i], _, err = JoinUnique(ctx, q, specs[i], send)
-		} else {
-			refs[i], err = send()
-		}
+		refs[i], err = q.Submit(JoiningIf(ctx, joins[i]), specs[i])
 	}
 	return refs, err
 }
 
-// JoinUniqueArray is like [JoinUnique] for a job array. If the holder is not an array, the key is in use.
-func JoinUniqueArray(ctx context.Context, q Queue, spec task.Spec, values submit.Elements) (Selection, error) {
+// JoiningIf applies [submit.WithJoin] if "joins" is true.
+func JoiningIf(ctx context.Context, joins bool) context.Context {
+	if joins {
+		return submit.WithJoin(ctx)
+	}
+	return ctx
+}
+
+// joinArray is like [Direct.join] for a job array. If the holder is not an array, the key is in use.
+func (d Direct) joinArray(ctx context.Context, spec task.Spec, send func() (Selection, error)) (Selection, error) {
 	var created Selection
 	var refusal error
-	ref, differs, err := JoinUnique(ctx, q, spec, func() (Ref, error) {
-		created, refusal = q.SubmitArray(ctx, spec, values)
+	ref, err := d.join(ctx, spec, func() (Ref, error) {
+		created, refusal = send()
 		return created.Ref, refusal
 	})
-	if !differs {
+	if !ref.Differs {
 		return created, err
 	}
-	holder, err := q.Select(ctx, ref.ID)
+	holder, err := d.Select(ctx, ref.ID)
 	switch {
 	case errors.Is(err, submit.ErrNoArray):
 		return Selection{}, refusal
 	case err != nil:
 		return Selection{}, err
 	}
-	return Selection{Ref: ref, Shape: holder.Shape}, nil
+	holder.Ref = ref
+	return holder, nil
 }

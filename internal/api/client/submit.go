@@ -26,6 +26,11 @@ func requestKey(spec task.Spec) string {
 	return caller.NewCallKey()
 }
 
+// newSubmission returns a request that joins if ctx comes from [submit.WithJoin].
+func newSubmission[T any](ctx context.Context, key string, body T) api.SpecSubmission[T] {
+	return api.SpecSubmission[T]{Submission: api.Submission[T]{Key: key, Body: body}, Join: submit.Joins(ctx)}
+}
+
 // interruptGrace is how long a submit continues after its context is done, to learn its outcome.
 const interruptGrace = 5 * time.Second
 
@@ -228,7 +233,7 @@ func (c *Client) submitBatch(ctx context.Context, specs []task.Spec) ([]ops.Ref,
 }
 
 func (c *Client) submitSpecs(ctx context.Context, key string, specs []task.Spec) ([]ops.Ref, error) {
-	in := api.Submission[api.Specs]{Key: key, Body: api.Specs{Specs: specs}}
+	in := newSubmission(ctx, key, api.Specs{Specs: specs})
 	if !slices.ContainsFunc(specs, func(s task.Spec) bool { return !keyExpires(s) }) {
 		in.Key = "" // See requestKey.
 	}
@@ -286,7 +291,7 @@ func (c *Client) SubmitArray(ctx context.Context, spec task.Spec, values submit.
 	if err := spec.Validate(); err != nil {
 		return ops.Selection{}, err
 	}
-	in := api.Submission[api.ArraySpec]{Key: requestKey(spec), Body: api.NewArraySpec(spec, values)}
+	in := newSubmission(ctx, requestKey(spec), api.NewArraySpec(spec, values))
 	var out api.Selection
 	refs, err := c.submit(ctx, cmp.Or(spec.Key, in.Key), keyExpires(spec), func(ctx context.Context, base string) (_ []ops.Ref, err error) {
 		if out, err = callOnce(ctx, c, base, api.SubmitArraySpec, in); err != nil {

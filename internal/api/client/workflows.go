@@ -8,7 +8,6 @@ import (
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/retries"
-	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -21,7 +20,7 @@ func (c *Client) SubmitWorkflow(ctx context.Context, spec task.Spec) (ops.Workfl
 	if spec.Workflow != nil {
 		plan = spec.Workflow.Plan
 	}
-	in := api.WorkflowSpec{Submission: api.Submission[task.Spec]{Key: requestKey(spec), Body: spec}, Join: submit.Joins(ctx)}
+	in := newSubmission(ctx, requestKey(spec), spec)
 	expires := keyExpires(spec) || slices.ContainsFunc(plan, func(s task.Step) bool { return keyExpires(s.Spec) })
 	refs, err := c.awaitOutcome(c.submit(ctx, cmp.Or(spec.Key, in.Key), expires, func(ctx context.Context, base string) ([]ops.Ref, error) {
 		out, err := callOnce(ctx, c, base, api.SubmitWorkflowSpec, in)

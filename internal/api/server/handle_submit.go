@@ -17,15 +17,15 @@ import (
 
 func (s *Server) routeSubmit() {
 	handle(s, api.SubmitTasks, (*call).submitTasks)
-	handle(s, api.SubmitSpecs, func(c *call, ctx context.Context, in api.Submission[api.Specs]) (api.Submitted, error) {
-		return c.submitSpecs(ctx, in.Key, in.Body.Specs, nil)
+	handle(s, api.SubmitSpecs, func(c *call, ctx context.Context, in api.SpecSubmission[api.Specs]) (api.Submitted, error) {
+		return c.submitSpecs(ctx, in.Key, in.Body.Specs, slices.Repeat([]bool{in.Join}, len(in.Body.Specs)))
 	})
-	handle(s, api.SubmitArraySpec, func(c *call, ctx context.Context, in api.Submission[api.ArraySpec]) (api.Selection, error) {
+	handle(s, api.SubmitArraySpec, func(c *call, ctx context.Context, in api.SpecSubmission[api.ArraySpec]) (api.Selection, error) {
 		elements, err := in.Body.Elements()
 		if err != nil {
 			return api.Selection{}, invalid(err)
 		}
-		return c.submitArray(ctx, in.Key, in.Body.Spec, elements, false)
+		return c.submitArray(ctx, in.Key, in.Body.Spec, elements, in.Join)
 	})
 	handle(s, api.ResolveDependencies, func(c *call, ctx context.Context, in api.Body[api.Dependencies]) (api.ResolvedDependencies, error) {
 		after, err := c.resolveDependencies(ctx, in.Body.Dependencies)
@@ -121,7 +121,7 @@ func checkBatch(n int) error {
 	return nil
 }
 
-// submitSpecs creates independent tasks. The "joins" parameter is nil, or has the field "join" of each task.
+// submitSpecs creates independent tasks. The "joins" parameter has the field "join" of each task.
 func (c *call) submitSpecs(ctx context.Context, key string, specs []task.Spec, joins []bool) (api.Submitted, error) {
 	if err := checkBatch(len(specs)); err != nil {
 		return api.Submitted{}, err
@@ -147,7 +147,7 @@ func (c *call) submitSpecs(ctx context.Context, key string, specs []task.Spec, j
 		var rest []ops.Ref
 		var err error
 		if slices.Contains(joins, true) {
-			rest, err = ops.JoinEach(ctx, c.queue, specs[len(earlier):], joins[len(earlier):])
+			rest, err = ops.SubmitEach(ctx, c.queue, specs[len(earlier):], joins[len(earlier):])
 		} else {
 			rest, err = c.createTasks(ctx, specs[len(earlier):])
 		}
@@ -198,13 +198,7 @@ func (c *call) submitArray(ctx context.Context, key string, spec task.Spec, elem
 	}
 	spec.Key = cmp.Or(spec.Key, key)
 	created, err := submitOnce(ctx, c, c.keyExpires(spec), func(ctx context.Context, out *api.Selection) (effect, error) {
-		var s ops.Selection
-		var err error
-		if join {
-			s, err = ops.JoinUniqueArray(ctx, c.queue, spec, elements)
-		} else {
-			s, err = c.queue.SubmitArray(ctx, spec, elements)
-		}
+		s, err := c.queue.SubmitArray(ops.JoiningIf(ctx, join), spec, elements)
 		*out = api.NewSelection(s)
 		return effectIf(isCreated(s.Ref), finalEffect), err
 	})

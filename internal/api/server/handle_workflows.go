@@ -24,7 +24,7 @@ func (s *Server) routeWorkflows() {
 		if err != nil {
 			return api.SubmittedWorkflow{}, err
 		}
-		created, err := c.submitWorkflow(ctx, api.WorkflowSpec{Submission: api.Submission[task.Spec]{Key: in.Key, Body: spec}, Join: in.Body.Join})
+		created, err := c.submitWorkflow(ctx, api.SpecSubmission[task.Spec]{Submission: api.Submission[task.Spec]{Key: in.Key, Body: spec}, Join: in.Body.Join})
 		out := api.SubmittedWorkflow{ID: created.ID, Tasks: make(map[string]ops.Ref)}
 		for i, ref := range created.Steps {
 			out.Tasks[spec.Workflow.Plan[i].Name] = ref
@@ -133,7 +133,7 @@ func applyStepSettings(spec *task.Spec, w api.Workflow, indexes map[string]int) 
 	return nil
 }
 
-func (c *call) submitWorkflow(ctx context.Context, in api.WorkflowSpec) (ops.WorkflowRef, error) {
+func (c *call) submitWorkflow(ctx context.Context, in api.SpecSubmission[task.Spec]) (ops.WorkflowRef, error) {
 	spec := in.Body
 	if spec.Workflow == nil {
 		return ops.WorkflowRef{}, invalidf(`the spec has no field "workflow"`)

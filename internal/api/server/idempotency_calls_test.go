@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -122,6 +123,37 @@ func (l *lossOnce) RoundTrip(r *http.Request) (*http.Response, error) {
 		return response, nil
 	}
 	return nil, errors.Join(errors.New("connection reset"), response.Body.Close())
+}
+
+func TestJoinSurvivesLostResponse(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	loss := &lossOnce{next: f.http.Transport}
+	c := must(client.New(client.Config{URL: f.url, Token: f.tokens["alice"], Transport: loss}))
+	for kind, send := range map[string]func(context.Context, task.Spec) (ops.Ref, error){
+		"task": c.Submit,
+		"array": func(ctx context.Context, spec task.Spec) (ops.Ref, error) {
+			spec.Array = &task.Array{Count: 2}
+			a, err := c.SubmitArray(ctx, spec, submit.Elements{})
+			return a.Ref, err
+		},
+		"workflow": func(ctx context.Context, spec task.Spec) (ops.Ref, error) {
+			plan := []task.Step{{Name: spec.Name, Spec: task.Spec{Handler: "echo", Held: true}}}
+			w, err := c.SubmitWorkflow(ctx, task.Spec{Key: spec.Key, Unique: true, Workflow: &task.Workflow{Plan: plan}})
+			return w.Ref, err
+		},
+	} {
+		spec := task.Spec{Handler: "echo", Name: "first", Key: kind, Unique: true, Held: true}
+		holder := must(send(t.Context(), spec))
+		spec.Name = "second"
+		if _, err := send(t.Context(), spec); !errors.Is(err, submit.ErrKeyUsed) {
+			t.Errorf("%s without join: %v, want ErrKeyUsed", kind, err)
+		}
+		loss.isArmed = true
+		if got, err := send(submit.WithJoin(t.Context()), spec); err != nil || got.ID != holder.ID || !got.Joined || loss.isArmed {
+			t.Errorf("%s: got %+v, %v; want to join %s after a lost response", kind, got, err, holder.ID)
+		}
+	}
 }
 
 func TestClientRepeatsAfterLostResponse(t *testing.T) {

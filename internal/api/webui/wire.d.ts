@@ -132,6 +132,7 @@ export interface EndedTask {
 }
 
 export interface EntryRequest {
+  "after"?: string;
   "attempts"?: number;
   "begin"?: boolean;
   "cancel"?: boolean;
@@ -530,6 +531,7 @@ export interface Secrets {
 
 export interface Selection {
   "by_state"?: boolean;
+  "differs"?: boolean;
   "id": string;
   "joined"?: boolean;
   "positions": Array<Array<number>> | null;
@@ -1220,6 +1222,7 @@ export interface JournalCase {
 }
 
 export interface JournalEntry {
+  "after"?: string;
   "at"?: string;
   "attempts"?: number;
   "blob"?: string;
@@ -1269,6 +1272,7 @@ export interface JournalPublishedState {
 }
 
 export interface JournalReply {
+  "after"?: string;
   "at"?: string;
   "attempts"?: number;
   "awaits"?: string;
@@ -1642,6 +1646,7 @@ export interface OpsReason {
 }
 
 export interface OpsRef {
+  "differs"?: boolean;
   "id": string;
   "joined"?: boolean;
   "stamp"?: string;
@@ -1916,6 +1921,7 @@ export interface OpsWorkerSummary {
 }
 
 export interface OpsWorkflowRef {
+  "differs"?: boolean;
   "id": string;
   "joined"?: boolean;
   "stamp"?: string;

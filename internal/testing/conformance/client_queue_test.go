@@ -42,7 +42,7 @@ func performOnTask(ctx context.Context, c *cell, q ops.Queue) reply {
 	case opRepeat:
 		ref, err = q.Submit(ctx, c.spec)
 	case opReuse, opJoin:
-		ref, _, err = ops.JoinUnique(ctx, q, c.otherSpec(), func() (ops.Ref, error) { return q.Submit(ctx, c.otherSpec()) })
+		ref, err = q.Submit(ops.JoiningIf(ctx, true), c.otherSpec())
 	case opCancel, opHold, opRelease:
 		err = ops.ControlOne(ctx, q, ops.Action(c.op), c.id)
 	case opTree:

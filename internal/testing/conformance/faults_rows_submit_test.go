@@ -101,7 +101,7 @@ func joinOtherArrayRow() row {
 		spec, values := twoElements(functionSpec("block"))
 		withUnique(&spec)
 		spec.Name = "other"
-		_, err := ops.JoinUniqueArray(ctx, c.queue, spec, values)
+		_, err := c.queue.SubmitArray(ops.JoiningIf(ctx, true), spec, values)
 		return err
 	}
 	return r

@@ -125,7 +125,7 @@ func (x *trial) submitUnique(q ops.Queue, k kind, name string) task.ID {
 	if k == array {
 		spec, values := twoElements(work)
 		withUnique(&spec)
-		return must(ops.JoinUniqueArray(x.t.Context(), q, spec, values)).ID
+		return must(q.SubmitArray(submit.WithJoin(x.t.Context()), spec, values)).ID
 	}
 	spec := twoSteps(work, work)
 	withUnique(&spec)

@@ -42,6 +42,7 @@ export interface EndedTask {
 }
 
 export interface EntryRequest {
+  "after"?: string;
   "attempts"?: number;
   "begin"?: boolean;
   "cancel"?: boolean;
@@ -407,6 +408,7 @@ export interface JournalCase {
 }
 
 export interface JournalEntry {
+  "after"?: string;
   "at"?: string;
   "attempts"?: number;
   "blob"?: string;
@@ -449,6 +451,7 @@ export interface JournalPublishedState {
 }
 
 export interface JournalReply {
+  "after"?: string;
   "at"?: string;
   "attempts"?: number;
   "awaits"?: string;
@@ -551,6 +554,7 @@ export interface OpsReason {
 }
 
 export interface OpsRef {
+  "differs"?: boolean;
   "id": string;
   "joined"?: boolean;
   "stamp"?: string;

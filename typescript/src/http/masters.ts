@@ -35,6 +35,8 @@ export interface Request {
   body?: string | undefined;
   /** A key that protects the request for 24 hours, instead of only during the retries of one call. */
   idempotencyKey?: string | undefined;
+  /** A stored spec accepts the unfinished holder of its unique key, even if it differs. */
+  joins?: boolean;
   /** Identifies the requests of one call, which are all sent within `lifetime` seconds. */
   call?: { id: string; lifetime: number };
   /**
@@ -150,10 +152,11 @@ export class Masters {
   }
 }
 
-function headersOf({ body, call, idempotencyKey }: Request, token: string): http.OutgoingHttpHeaders {
+function headersOf({ body, call, idempotencyKey, joins }: Request, token: string): http.OutgoingHttpHeaders {
   const headers: http.OutgoingHttpHeaders = { authorization: `Bearer ${token}` };
   if (body !== undefined) headers["content-type"] = "application/json";
   if (idempotencyKey) headers["idempotency-key"] = idempotencyKey;
+  if (joins) headers["mw-join"] = "true";
   if (call) {
     headers["mw-call"] = call.id;
     headers["mw-retry-for"] = String(call.lifetime);

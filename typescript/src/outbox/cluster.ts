@@ -1,5 +1,4 @@
 // A relay's requests to the cluster, and the meaning of their errors.
-import { taskPath } from "../client/connection.js";
 import { ApiError, hasCode } from "../errors.js";
 import type * as wire from "../generated/wire.js";
 import { problemOf, type Request } from "../http/masters.js";
@@ -19,31 +18,9 @@ export async function holderOf(transport: Transport, key: string, signal: AbortS
   }
 }
 
-/** Submits a row's task. The route for specs has no field "join", so this function applies the rule of `ops.JoinUnique`. */
+/** Submits a row's task. */
 export async function submit(transport: Transport, task: StoredTask, signal: AbortSignal): Promise<void> {
-  const body = `{"specs":[${task.text}]}`;
-  const request = { method: "POST", path: "/specs", body, signal } as const;
-  for (let finished: string | undefined; ; ) {
-    try {
-      await send(transport, request);
-      return;
-    } catch (error) {
-      const holder = task.joins && hasCode(error, "key_used") ? problemOf(error)?.task : undefined;
-      if (holder === undefined || holder === finished) throw error;
-      if (await isUnfinished(transport, holder, signal)) return;
-      finished = holder; // The holder may have just finished and released its key.
-    }
-  }
-}
-
-async function isUnfinished(transport: Transport, id: string, signal: AbortSignal): Promise<boolean> {
-  try {
-    await send(transport, { method: "GET", path: `${taskPath(id)}/outcome`, signal });
-    return false;
-  } catch (error) {
-    if (hasCode(error, "not_finished", "no_task")) return error.code === "not_finished";
-    throw error;
-  }
+  await send(transport, { method: "POST", path: "/specs", body: `{"specs":[${task.text}]}`, joins: task.joins, signal });
 }
 
 /** A proxy's response must not decide about a row. Like a shared request, this request accepts only mw's own responses. */

@@ -198,7 +198,7 @@ func submitTask(c *cli.Context) error {
 	}
 	canceller := &foreground.Canceller{Client: client, FetchDir: c.String("fetch")}
 	if c.IsSet("unique") {
-		canceller.Task, canceller.Joined, err = submitUnique(c, client, spec, func() (ops.Ref, error) {
+		canceller.Task, canceller.Joined, err = submitUnique(c, client, spec, func(ctx context.Context) (ops.Ref, error) {
 			return foreground.Submit(ctx, client, spec)
 		})
 	} else {

@@ -92,16 +92,15 @@ func submitArray(c *cli.Context, client ops.Queue, signals chan os.Signal, spec 
 	}
 	warnAboutPreemption(c.Context, client, spec)
 	var a ops.Selection
-	send := func() (_ ops.Ref, err error) {
-		a, err = client.SubmitArray(c.Context, spec, e)
+	send := func(ctx context.Context) (_ ops.Ref, err error) {
+		a, err = client.SubmitArray(ctx, spec, e)
 		return a.Ref, err
 	}
-	var ref ops.Ref
 	var err error
 	if c.IsSet("unique") {
-		ref, _, err = submitUnique(c, client, spec, send)
+		_, _, err = submitUnique(c, client, spec, send)
 	} else {
-		ref, err = send()
+		_, err = send(c.Context)
 	}
 	switch {
 	case err != nil && a.ID != "":
@@ -110,8 +109,8 @@ func submitArray(c *cli.Context, client ops.Queue, signals chan os.Signal, spec 
 		return cmdline.IfUnknown(err, cmdline.ResubmitAdvice)
 	case err != nil:
 		return err
-	case ref.ID != a.ID:
-		return joinOther(c, client, signals, ref, recorder != nil)
+	case a.Differs:
+		return joinOther(c, client, signals, a, recorder != nil)
 	case c.Bool("detach"):
 		if !a.Joined {
 			noteStart(spec)
@@ -136,22 +135,13 @@ func withPartialArrayHint(err error, id task.ID, spec task.Spec) error {
 	return cmdline.WithHint(err, "the array runs only if all its values were stored; "+remedy, id)
 }
 
-// joinOther waits for an existing task that --join has accepted, although its command or its values differ.
-// The task need not be an array.
-func joinOther(c *cli.Context, client ops.Queue, signals chan os.Signal, ref ops.Ref, hasRecorder bool) error {
+// joinOther waits for an existing array that --join has accepted, although its command or its values differ.
+func joinOther(c *cli.Context, client ops.Queue, signals chan os.Signal, a ops.Selection, hasRecorder bool) error {
 	if c.Bool("detach") {
-		return foreground.Detach(c, ref)
+		return foreground.Detach(c, a.Ref)
 	}
 	if hasRecorder {
-		return cmdline.Usagef(c, "--joblog and --results cannot record %s, because its elements differ; repeat the command when it has finished", ref.ID)
-	}
-	a, err := client.Select(c.Context, ref.ID)
-	if errors.Is(err, submit.ErrNoArray) {
-		canceller := &foreground.Canceller{Client: client, FetchDir: c.String("fetch"), Task: ref, Joined: true}
-		return foreground.Attach(context.WithoutCancel(c.Context), signals, canceller, false)
-	}
-	if err != nil {
-		return err
+		return cmdline.Usagef(c, "--joblog and --results cannot record %s, because its elements differ; repeat the command when it has finished", a.ID)
 	}
 	return attachArray(c, client, signals, a, task.Spec{}, true, nil)
 }

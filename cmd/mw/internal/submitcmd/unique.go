@@ -30,17 +30,16 @@ func wantsJoin(c *cli.Context, spec task.Spec) (bool, error) {
 	return err == nil, nil
 }
 
+// A sendFunc submits one task or array.
+type sendFunc func(context.Context) (ops.Ref, error)
+
 // submitUnique calls the send function, which submits a task or an array with --unique. It prints a notice if it
 // returns an existing task.
-func submitUnique(c *cli.Context, client ops.Queue, spec task.Spec, send func() (ops.Ref, error)) (ref ops.Ref, joined bool, err error) {
-	ctx, differs := c.Context, false
+func submitUnique(c *cli.Context, client ops.Queue, spec task.Spec, send sendFunc) (ref ops.Ref, joined bool, err error) {
+	ctx := c.Context
 	joins, err := wantsJoin(c, spec)
-	switch {
-	case err != nil:
-	case joins:
-		ref, differs, err = ops.JoinUnique(ctx, client, spec, send)
-	default:
-		ref, err = send()
+	if err == nil {
+		ref, err = send(ops.JoiningIf(ctx, joins))
 	}
 	unknown, isUnknown := errors.AsType[*submit.UnknownError](err)
 	switch {
@@ -48,7 +47,7 @@ func submitUnique(c *cli.Context, client ops.Queue, spec task.Spec, send func() 
 		return ops.Ref{}, false, cmdline.WithHint(err, "repeat the command; if the task was submitted and has not finished, no duplicate is created")
 	case err != nil:
 		return ref, false, withUniqueHint(c, client, spec, err)
-	case differs:
+	case ref.Differs:
 		console.Notef("%s with this key is still %s, with a different command or flags; nothing new was submitted", ref.ID, activity(ctx, client, ref.ID))
 		return ref, true, nil
 	case ref.Joined:

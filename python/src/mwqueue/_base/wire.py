@@ -260,6 +260,7 @@ OpsReason = TypedDict("OpsReason", {
 })
 
 OpsRef = TypedDict("OpsRef", {
+    "differs": NotRequired['bool'],
     "id": 'str',
     "joined": NotRequired['bool'],
     "stamp": NotRequired['str'],
