@@ -41,7 +41,7 @@ func (m *Master) serve(wg *sync.WaitGroup, stop context.CancelCauseFunc) *http.S
 	}
 	mux.Handle("/", m.page)
 	server := &http.Server{
-		Handler:           httpguard.CheckHost(mux, m.advertised, m.cfg.Listen),
+		Handler:           httpguard.MarkAll(httpguard.CheckHost(mux, m.advertised, m.cfg.Listen)),
 		ReadHeaderTimeout: 5 * time.Second,
 		ReadTimeout:       10 * time.Second,
 		WriteTimeout:      10 * time.Second,

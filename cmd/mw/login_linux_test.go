@@ -20,6 +20,7 @@ func TestLoginPromptsBeforeTheMasterResponds(t *testing.T) {
 	master := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		select {
 		case <-prompted:
+			w.Header().Set("Mw-Master", "true")
 			w.Header().Set("Content-Type", "application/json")
 			_, _ = io.WriteString(w, `{"url":"https://example.com/mw/"}`)
 		case <-r.Context().Done():

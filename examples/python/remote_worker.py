@@ -18,6 +18,8 @@ def post(path, body):
         {"Authorization": "Bearer " + os.environ["MW_TOKEN"], "Content-Type": "application/json"},
     )
     with urllib.request.urlopen(request, timeout=30) as response:
+        if "Mw-Master" not in response.headers:
+            raise ConnectionError("a proxy has responded instead of a master")
         return json.load(response)
 
 

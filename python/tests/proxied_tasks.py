@@ -34,7 +34,7 @@ def fail_loudly(size: int) -> None:
 def submit_to(url: str) -> str:
     try:
         return mw.Client(url, "token", retry_for=1).command("true").id
-    except mw.NotFound:
+    except mw.APIError:
         return "not found"
 
 

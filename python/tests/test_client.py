@@ -190,6 +190,9 @@ def lossy_proxy(url):
     """Forward each POST request, and drop its response."""
 
     class Handler(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):  # the version check
+            self.send_error(404)
+
         def do_POST(self):
             with contextlib.closing(http.client.HTTPConnection(url.removeprefix("http://"))) as master:
                 master.request(

@@ -268,6 +268,7 @@ def lossy_master(url, seen):
                     seen.add(request)
                     return
                 self.send_response_only(response.status)
+                self.send_header("Mw-Master", response.getheader("Mw-Master"))
                 self.send_header("Content-Length", str(len(data)))
                 self.end_headers()
                 self.wfile.write(data)

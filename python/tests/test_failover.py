@@ -34,6 +34,8 @@ def scripted_master(*responses):
             if response := (200, {}) if is_version_check else remaining.pop(0):
                 body = json.dumps(response[1]).encode()
                 self.send_response(response[0])
+                if response[0] != 502:
+                    self.send_header("Mw-Master", "true")
                 self.send_header("Content-Length", str(len(body)))
                 if is_version_check:
                     self.send_header("Connection", "close")

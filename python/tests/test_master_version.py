@@ -15,18 +15,20 @@ from support import PATIENCE
 
 import mwqueue as mw
 
-SUPPORTED = 200, "application/json", "{}"
-PROXY_PAGE = 404, "text/html", "<html>not found</html>"
-BAD_GATEWAY = 502, "text/html", "<html>bad gateway</html>"
+MARK, POLICY_OF_160 = ("Mw-Master", "true"), ("Content-Security-Policy", "default-src 'none'; sandbox")
+HTML = "Content-Type", "text/html"
+SUPPORTED = 200, MARK, "{}"
+PROXY_PAGE = 404, HTML, "<html>not found</html>"
+BAD_GATEWAY = 502, HTML, "<html>bad gateway</html>"
 REMEDY = "older than mw 1.6.0, which this client needs: upgrade the masters first"
 
 
-def problem(status, code):
+def problem(status, code, header):
     document = {"type": f"urn:mw:problem:{code}", "status": status, "code": code, "detail": code}
-    return 207, "application/problem+json", json.dumps(document)
+    return 207, header, json.dumps(document)
 
 
-OLD = problem(404, "no_route")
+OLD = problem(404, "no_route", POLICY_OF_160)
 
 
 @contextlib.contextmanager
@@ -36,10 +38,10 @@ def master(*checks):
     class Handler(http.server.BaseHTTPRequestHandler):
         def do_GET(self):
             is_check = self.path.endswith("/v1/sign-in")
-            status, media_type, body = checks[min(requests.count("check"), len(checks) - 1)] if is_check else SUPPORTED
+            status, header, body = checks[min(requests.count("check"), len(checks) - 1)] if is_check else SUPPORTED
             requests.append("check" if is_check else "call")
             self.send_response_only(status)
-            self.send_header("Content-Type", media_type)
+            self.send_header(*header)
             self.end_headers()
             self.wfile.write(body.encode())
 
@@ -58,7 +60,7 @@ def call(url):
         return client.request("GET", "/v1/whoami")
 
 
-@pytest.mark.parametrize("check", [SUPPORTED, PROXY_PAGE, problem(500, "internal")])
+@pytest.mark.parametrize("check", [SUPPORTED, (200, POLICY_OF_160, "{}"), PROXY_PAGE, problem(500, "internal", MARK)])
 def test_a_process_checks_each_url_once(check):
     with master(check) as (url, requests):
         assert call(url) == call(url) == {}
@@ -74,9 +76,15 @@ def test_an_old_master_gets_no_call_until_it_is_upgraded():
 
 
 def test_a_url_that_ends_with_v1_is_not_taken_for_an_old_master():
-    with master(OLD) as (url, requests):
+    with master(OLD) as (url, _), pytest.raises(mw.ConfigError, match="remove /v1"):
         call(url + "/v1")
-    assert requests == ["check", "call"]
+
+
+@pytest.mark.parametrize("page", [(200, HTML, "{}"), (200, POLICY_OF_160, '{"status": "maintenance"}')])
+def test_a_maintenance_page_does_not_pass_the_check(page):
+    with master(page, SUPPORTED) as (url, requests):
+        call(url)
+    assert requests == ["check", "check", "call"]
 
 
 def test_a_worker_exits_with_the_remedy():

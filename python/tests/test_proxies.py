@@ -1,4 +1,4 @@
-"""A worker that has registered treats the responses of a proxy as an outage."""
+"""A proxy's own response is never an answer of mw, and a worker that has registered treats it as an outage."""
 
 import contextlib
 import http.client
@@ -10,7 +10,6 @@ import ssl
 import threading
 import time
 from collections import Counter
-from pathlib import Path
 
 import proxied_tasks as tasks
 import pytest
@@ -25,19 +24,19 @@ from mwqueue.testing import Worker
 PAGE = "text/html", b"<html>\nBack soon\n</html>\n"
 FOREIGN_JSON = "application/json", b'{"type": "about:blank", "code": "lease_expired", "error": "no backend"}\n'
 EMPTY = "", b""
-
-# The Go and TypeScript libraries are tested with the same examples.
-EXAMPLES = json.loads((Path(__file__).parents[2] / "internal/api/client/testdata/own_responses.json").read_text())
+MARK = {"Mw-Master": "true"}
+POLICY_OF_160 = {"Content-Security-Policy": "default-src 'none'; sandbox, frame-ancestors 'self'"}
 
 
 class Proxy(http.server.ThreadingHTTPServer):
-    """Forwards each request, unless `intercept` returns a status, a media type and a body for it."""
+    """Forwards each request, unless `intercept` returns a status, a media type, a body and optional headers."""
 
     def __init__(self, master):
         super().__init__(("127.0.0.1", 0), Handler)
         self.master, self.url = master, f"http://127.0.0.1:{self.server_port}"
         self.intercept = lambda route, body: None
         self.replaces_errors = False  # like nginx with proxy_intercept_errors
+        self.mark = MARK  # the headers of a forwarded response
         self.error_status = 0  # if set, also replaces an error's status
 
 
@@ -46,8 +45,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         route = os.path.basename(self.path.partition("?")[0])
         with contextlib.suppress(OSError):
-            status, media_type, data = self.server.intercept(route, body) or self.forward(body)
+            status, media_type, data, *headers = self.server.intercept(route, body) or self.forward(body)
             self.send_response_only(status)
+            for name, value in dict(*headers).items():
+                self.send_header(name, value)
             self.send_header("Content-Type", media_type)
             self.send_header("Content-Length", str(len(data)))
             self.end_headers()
@@ -59,7 +60,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
             response = master.getresponse()
             if self.server.replaces_errors and response.status >= 400:
                 return self.server.error_status or response.status, *PAGE
-            return response.status, response.getheader("Content-Type", ""), response.read()
+            return response.status, response.getheader("Content-Type", ""), response.read(), self.server.mark
 
     do_GET = do_POST = do_PUT = do_DELETE = respond
 
@@ -93,24 +94,22 @@ def test_every_foreign_response_is_an_outage(proxy, content):
             transport.open("GET", "/tasks/task-0000000001/result")
 
 
-def test_the_libraries_agree_on_which_responses_are_foreign(proxy):
-    transport = Transport(Login(proxy.url, "token"), 0, outlasts_proxy=True)
+@pytest.mark.parametrize("mark", [MARK, POLICY_OF_160], ids=["marked", "1.6.0"])
+@pytest.mark.parametrize("page", [(200, *PAGE), (200, "application/json", b"{}"), (204, *EMPTY)])
+def test_a_call_outlasts_a_maintenance_page(proxy, mw_dev, mw_client, queue, mark, page):
+    proxy.mark, pages = mark, [page, page]
+    with mw.Client(f"{proxy.url}/{queue}", mw_dev.env["MW_TOKEN"]) as client:
+        handle = client.command("true", hold=True)
+        proxy.intercept = lambda route, body: pages.pop() if pages else None
+        assert handle.cancel()
+    assert mw_client.attach(handle.id).status().state == "cancelled"
 
-    def is_own(example):
-        proxy.intercept = lambda route, body: (example["status"], example["type"], example["body"].encode())
-        method, path = example["request"].split()
-        try:
-            with contextlib.suppress(mw.NotFound), transport.open(method, path) as response:
-                if path in ("/tasks/wait", "/tasks/all"):
-                    list(response.frames())
-                elif not path.endswith("/result"):
-                    response.document()
-        except Interrupted:
-            return False
-        return True
 
-    assert EXAMPLES
-    assert [example for example in EXAMPLES if is_own(example) != example["own"]] == []
+def test_the_last_error_names_the_missing_header(proxy, mw_dev, queue):
+    proxy.mark = {}
+    client = mw.Client(f"{proxy.url}/{queue}", mw_dev.env["MW_TOKEN"], retry_for=0)
+    with client, pytest.raises(mw.Unavailable, match=r"status 200 .* Mw-Master"):
+        client.request("GET", "/whoami")
 
 
 @pytest.mark.parametrize("answered", [0, 1], ids=["slow master", "failed host"])
@@ -150,7 +149,7 @@ def delay_first_request(proxy, second):
 @pytest.mark.parametrize(("status", "code"), [(409, "unresolved"), (409, "key_used"), (429, "full"), (502, "")])
 def test_an_error_of_the_second_request_does_not_fail_a_slow_submit(proxy, mw_dev, queue, status, code):
     problem = json.dumps({"status": status, "code": code}).encode()
-    routes = delay_first_request(proxy, (status, "application/problem+json", problem))
+    routes = delay_first_request(proxy, (status, "application/problem+json", problem, MARK if code else {}))
     with mw.Client(proxy.url, mw_dev.env["MW_TOKEN"], retry_for=3) as client:
         assert tasks.text.options(queue=queue).using(client).submit(1).id
     assert routes.count("tasks") == 2 or status == 502  # Only an outage leads to further requests.
@@ -164,7 +163,7 @@ def test_a_hedged_submit_is_repeated_after_an_outage_of_the_second_request(proxy
         position = next(positions) if route == "tasks" else None
         if position == 0:
             (second_sent if first else done).wait(PATIENCE)
-            return 429, "application/problem+json", b'{"status": 429, "code": "full"}'
+            return 429, "application/problem+json", b'{"status": 429, "code": "full"}', MARK
         if position == 1:
             second_sent.set()
             return 502, *PAGE
@@ -182,7 +181,8 @@ def test_a_success_of_the_second_request_overrides_an_error_of_the_first(proxy, 
         position = next(positions) if route == "tasks" else None
         if route == "tasks":
             both_sent.wait(PATIENCE)
-        return (429, "application/problem+json", b'{"status": 429, "code": "full"}') if position == 0 else None
+        full = 429, "application/problem+json", b'{"status": 429, "code": "full"}', MARK
+        return full if position == 0 else None
 
     proxy.intercept = hold
     with mw.Client(proxy.url, mw_dev.env["MW_TOKEN"], retry_for=3) as client:
@@ -225,7 +225,7 @@ def test_calls_that_a_proxy_refuses_only_together_succeed(proxy, start, mw_dev, 
             assert [outcome.result(PATIENCE)["state"] for outcome in outcomes] == ["done"] * 8
 
 
-@pytest.mark.parametrize("page", [(403, *PAGE), (200, *PAGE), (200, "application/json", b"{}")])
+@pytest.mark.parametrize("page", [(403, *PAGE), (302, *EMPTY)])
 def test_a_refused_submit_fails_no_other_submit(proxy, mw_dev, queue, page):
     proxy.intercept = lambda route, body: page if b"forbidden" in body else None
     with mw.Client(proxy.url, mw_dev.env["MW_TOKEN"]) as client:
@@ -311,8 +311,9 @@ def test_a_wrong_url_fails_quickly(proxy, start):
     proxy.intercept = lambda route, body: (404, *PAGE)
     with pytest.raises(mw.Error, match=r"(?s)did not start.*404"):
         start()
-    with pytest.raises(mw.NotFound):
+    with pytest.raises(mw.APIError, match="check the URL") as caught:
         mw.Client(proxy.url, "token").command("true")
+    assert not isinstance(caught.value, mw.NotFound)
 
 
 def test_a_durable_function_can_catch_a_wrong_url(proxy, start, queue):
@@ -339,7 +340,7 @@ def test_concurrent_functions_share_journal_requests(proxy, mw_dev, mw_client, q
     assert max(sizes) > 1
 
 
-@pytest.mark.parametrize("page", [(404, *PAGE), (413, *EMPTY), (200, "application/json", b'{"results":[]}')])
+@pytest.mark.parametrize("page", [(404, *PAGE), (413, *EMPTY), (200, "application/json", b'{"results":[]}', MARK)])
 def test_journal_calls_fall_back_to_their_own_routes(proxy, start, queue, page):
     proxy.intercept = lambda route, body: page if route == "journal-calls" else None
     with start(slots=2):
@@ -348,8 +349,8 @@ def test_journal_calls_fall_back_to_their_own_routes(proxy, start, queue, page):
 
 def test_only_jobs_with_the_field_share_journal_requests(proxy, start, queue, monkeypatch):
     def forward_without_field(handler, body, forward=Handler.forward):
-        status, media_type, data = forward(handler, body)
-        return status, media_type, data.replace(b'"journal_calls":true', b'"journal_calls":false')
+        status, media_type, data, mark = forward(handler, body)
+        return status, media_type, data.replace(b'"journal_calls":true', b'"journal_calls":false'), mark
 
     routes = []
     monkeypatch.setattr(Handler, "forward", forward_without_field)

@@ -12,7 +12,7 @@ import pytest
 import stream_tasks as tasks
 from support import PATIENCE, eventually, free_address, run
 from test_chaos import Daemon
-from test_proxies import PAGE, Proxy
+from test_proxies import MARK, PAGE, Proxy
 from test_proxies import Handler as ProxyHandler
 
 import mwqueue as mw
@@ -48,10 +48,12 @@ def scripted_stream(*responses, retry_for=PATIENCE):
         def do_GET(self):
             if self.path == "/v1/sign-in":  # the version check
                 self.send_response_only(200)
+                self.send_header("Mw-Master", "true")
                 self.end_headers()
                 return
             queries.append(self.path.partition("?")[2])
             self.send_response_only(200)
+            self.send_header("Mw-Master", "true")
             self.send_header("Content-Type", "text/event-stream")
             self.end_headers()
             for part in remaining.pop(0) if len(remaining) > 1 else remaining[0]:
@@ -169,7 +171,9 @@ def test_a_silent_task_sends_no_request(proxy):
     assert ROUTE not in routes
 
 
-@pytest.mark.parametrize("response", [(502, *PAGE), (429, *PAGE), (503, PROBLEM, problem(503, "unknown_outcome"))])
+@pytest.mark.parametrize(
+    "response", [(502, *PAGE), (429, *PAGE), (503, PROBLEM, problem(503, "unknown_outcome"), MARK)]
+)
 def test_a_lost_reply_duplicates_no_item(proxy, monkeypatch, response):
     bodies, forward = [], ProxyHandler.forward
 
@@ -189,7 +193,11 @@ def test_a_lost_reply_duplicates_no_item(proxy, monkeypatch, response):
 
 @pytest.mark.parametrize(
     ("response", "remedy"),
-    [((413, *PAGE), "raise its limit"), ((403, *PAGE), "403"), ((500, PROBLEM, problem(500, "internal")), "internal")],
+    [
+        ((413, *PAGE), "raise its limit"),
+        ((403, *PAGE), "403"),
+        ((500, PROBLEM, problem(500, "internal"), MARK), "internal"),
+    ],
 )
 def test_refused_items_become_a_gap(proxy, tmp_path, response, remedy):
     proxy.intercept = lambda route, body: response if route == ROUTE and b'"value":1' in body else None

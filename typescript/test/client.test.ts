@@ -186,6 +186,7 @@ test("retryFor also applies before the first response", async (t) => {
 async function startFakeMaster(t: TestContext) {
   const server = new EventEmitter<{ request: [IncomingMessage, ServerResponse] }>();
   const listener = createServer((request, response) => {
+    response.setHeader("mw-master", "true");
     if (request.url === "/v1/sign-in") response.end("{}"); // the version check
     else server.emit("request", request, response);
   });

@@ -305,7 +305,7 @@ test("a batch of children is submitted once, even if a crash loses its entry", a
   const proxy = await startProxy(cluster.env.MW_URL, (_, body) => {
     if (hasCrashed || !/"n":2.*"name":"all".*"value"/.test(body)) return undefined;
     hasCrashed = true;
-    return { status: 409, type: "application/json", body: '{"code":"stale_attempt","message":"revoked"}' };
+    return { status: 409, headers: { "mw-master": "true" }, body: '{"code":"stale_attempt","message":"revoked"}' };
   });
   serve(t, [parent, child], { url: proxy.url });
   t.after(proxy.close);

@@ -110,7 +110,7 @@ test("a listing that is cut off continues after its last task", async (t) => {
   const proxy = createServer(({ url = "" }, outgoing) => {
     void fetch(cluster.env.MW_URL + url, { headers }).then(async (response) => {
       const text = await response.text();
-      outgoing.setHeader("content-type", response.headers.get("content-type") ?? "");
+      for (const name of ["content-type", "mw-master"]) outgoing.setHeader(name, response.headers.get(name) ?? "");
       outgoing.end(url.includes("/tasks/all") && cuts-- > 0 ? `${text.trim().split("\n")[0]}\n` : text);
     });
   });

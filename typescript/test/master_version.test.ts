@@ -5,15 +5,15 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { test, type TestContext } from "node:test";
 import { Client, defineTask, Worker } from "mwqueue";
-import type { Page } from "./support/proxy.js";
+import { mark, type Page, policyOf160 } from "./support/proxy.js";
 
-function problem(status: number, code: string): Page {
+function problem(status: number, code: string, headers: Record<string, string>): Page {
   const body = JSON.stringify({ type: `urn:mw:problem:${code}`, status, code });
-  return { status: 207, type: "application/problem+json", body };
+  return { status: 207, headers, body };
 }
 
-const supported = { status: 200, type: "application/json", body: "{}" };
-const old = problem(404, "no_route");
+const supported = { status: 200, headers: mark, body: "{}" };
+const old = problem(404, "no_route", policyOf160);
 const refusal = { name: "ConfigError", message: /older than mw 1\.6\.0, which this client needs: upgrade the masters first$/ };
 
 /** Starts a master that answers the version checks with the given responses. The last response repeats. */
@@ -22,9 +22,9 @@ async function startMaster(t: TestContext, ...checks: Page[]) {
   const server = createServer(({ url = "" }, response) => {
     const isCheck = url.endsWith("/v1/sign-in");
     const page = isCheck ? (checks.length > 1 ? checks.shift() : checks[0]) : undefined;
-    const { status, type = "text/html", body } = page ?? { ...supported, body: '{"schedules":[]}' };
+    const { status, headers, body } = page ?? { ...supported, body: '{"schedules":[]}' };
     requests.push(isCheck ? "check" : "call");
-    response.writeHead(status, { "content-type": type }).end(body);
+    response.writeHead(status, headers).end(body);
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
   t.after(() => server.close().closeAllConnections());
@@ -33,7 +33,8 @@ async function startMaster(t: TestContext, ...checks: Page[]) {
 }
 
 test("a client checks its master once", async (t) => {
-  for (const check of [supported, { status: 404, body: "<html>not found</html>" }, problem(500, "internal")]) {
+  const hidden = { status: 404, body: "<html>not found</html>" };
+  for (const check of [supported, { ...supported, headers: policyOf160 }, hidden, problem(500, "internal", mark)]) {
     const { login, requests } = await startMaster(t, check);
     const client = new Client(login);
     await client.schedules.list();
@@ -51,9 +52,15 @@ test("an old master gets no call until it is upgraded", async (t) => {
 });
 
 test("a URL that ends with /v1 is not taken for an old master", async (t) => {
-  const { login, requests } = await startMaster(t, old);
-  await new Client({ ...login, url: `${login.url}/v1` }).schedules.list();
-  assert.deepEqual(requests, ["check", "call"]);
+  const { login } = await startMaster(t, old);
+  await assert.rejects(new Client({ ...login, url: `${login.url}/v1` }).schedules.list(), /remove \/v1/);
+});
+
+test("a maintenance page does not pass the check", async (t) => {
+  const pages = [{ status: 200, body: "{}" }, { status: 200, headers: policyOf160, body: '{"status":"maintenance"}' }];
+  const { login, requests } = await startMaster(t, ...pages, supported);
+  await new Client(login).schedules.list();
+  assert.deepEqual(requests, ["check", "check", "check", "call"]);
 });
 
 test("a worker ends with the remedy", async (t) => {

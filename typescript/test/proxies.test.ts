@@ -1,18 +1,15 @@
-// A worker that has registered outlasts every response that is not mw's own.
+// A proxy's own response is never an answer of mw, and a worker that has registered outlasts it.
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
 import { type AddressInfo, connect, type Socket } from "node:net";
-import { join } from "node:path";
 import { pipeline } from "node:stream";
 import { test, type TestContext } from "node:test";
 import { createServer } from "node:tls";
-import { pathToFileURL } from "node:url";
-import { ApiError, Client, defineTask, Worker } from "mwqueue";
+import { type ApiError, Client, defineTask, Worker } from "mwqueue";
 import { issue, loopbackServer } from "./support/certificates.js";
 import { cluster, expireLease, latch, serve } from "./support/dev_cluster.js";
-import { eventually, instanceIn, packageRoot, quiet } from "./support/processes.js";
-import { type Page, startProxy } from "./support/proxy.js";
+import { eventually, instanceIn, quiet } from "./support/processes.js";
+import { type Page, policyOf160, startProxy } from "./support/proxy.js";
 
 const pages: Page[] = [
   { status: 200, body: "" },
@@ -96,36 +93,25 @@ test("a handler gets the errors that a proxy replaces", async (t) => {
   }
 });
 
-interface Example extends Page {
-  request: string;
-  own: boolean;
-}
-
-/** The part of the package's private transport that the examples need. */
-interface Transport {
-  masters: { isConfirmed: boolean };
-  once(request: object): Promise<unknown>;
-  streamOnce(request: object, onItem: () => void): Promise<unknown>;
-}
-
-test("the libraries agree on which responses are foreign", async (t) => {
-  const file = join(packageRoot, "../internal/api/client/testdata/own_responses.json");
-  const examples = JSON.parse(readFileSync(file, "utf8")) as Example[];
-  const module = pathToFileURL(join(packageRoot, "dist/http/transport.js")).href;
-  const { Transport } = (await import(module)) as { Transport: new (login: object) => Transport };
-  let current: Example | undefined;
-  const proxy = await startProxy(cluster.env.MW_URL, () => current);
+test("a call outlasts a maintenance page", async (t) => {
+  const maintenance = [...pages.filter(({ status }) => status === 200), { status: 200, body: "{}" }, { status: 204, body: "" }];
+  const proxy = await startProxy(cluster.env.MW_URL, (path) => (path.includes("/cancel") ? maintenance.pop() : undefined));
   t.after(proxy.close);
-  const transport = new Transport({ url: proxy.url, token: "token" });
-  transport.masters.isConfirmed = true;
+  const client = new Client({ url: proxy.url, token: cluster.env.MW_TOKEN });
+  const handle = await client.submit(defineTask("maintained", { hold: true }, () => undefined));
+  await handle.cancel();
+  assert.deepEqual(maintenance, []);
+  assert.equal((await handle.status()).state, "cancelled");
+});
 
-  assert.ok(examples.length > 0);
-  for (current of examples) {
-    const [method, path = ""] = current.request.split(" ");
-    const isStream = ["/tasks/wait", "/tasks/all"].includes(path);
-    const sent = isStream ? transport.streamOnce({ method, path }, () => undefined) : transport.once({ method, path });
-    assert.equal(await sent.then(() => true, (error) => error instanceof ApiError), current.own, JSON.stringify(current));
-  }
+test("a master of 1.6.0 is recognized in each response", async (t) => {
+  let response: Page = { status: 200, headers: policyOf160, body: "{}" };
+  const proxy = await startProxy(cluster.env.MW_URL, () => response);
+  t.after(proxy.close);
+  const client = new Client({ url: proxy.url, token: "token", retryFor: "1ms" });
+  await client.task("1").send("approval", true);
+  response = { status: 200, body: "{}" };
+  await assert.rejects(client.task("1").send("approval", true), { name: "UnavailableError", message: /status 200 .* Mw-Master/ });
 });
 
 test("a replaced error fails no other submit", async (t) => {

@@ -18,6 +18,7 @@ const failure = (status: number, code: string): string => `event: problem\ndata:
 async function scripted(t: TestContext, retryFor: string, ...script: ((response: ServerResponse) => unknown)[]) {
   const requests: { after: string | null; isClosed: boolean }[] = [];
   const server = createServer(({ url = "" }, response) => {
+    response.setHeader("mw-master", "true");
     if (url === "/v1/sign-in") return void response.end("{}"); // the version check
     const request = { after: new URL(url, "http://master").searchParams.get("after"), isClosed: false };
     response.on("close", () => (request.isClosed = true));

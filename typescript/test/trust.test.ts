@@ -12,7 +12,7 @@ const authority = ["basicConstraints=CA:TRUE"];
 /** Sends a request to a server that presents a chain. */
 async function connect(trusted: Certificate, ...chain: Certificate[]): Promise<void> {
   const identity = { key: chain[0]?.key, cert: chain.map(({ cert }) => cert).join("") };
-  const server = createServer(identity, (_, response) => response.end('{"schedules":[]}'));
+  const server = createServer(identity, (_, response) => response.setHeader("mw-master", "true").end('{"schedules":[]}'));
   await once(server.listen(0, "127.0.0.1"), "listening");
   const url = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
   try {

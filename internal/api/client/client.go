@@ -63,7 +63,7 @@ type Client struct {
 	isVerified bool // see WithVerifiedURL
 
 	current      *atomic.Int64 // selects the URL of the next request; shared by WithToken
-	accepted     *sync.Map     // the URLs that have passed checkVersion; shared by WithToken
+	accepted     *sync.Map     // the URLs at which a supported master has responded; shared by WithToken
 	outageLogged atomic.Bool
 	lastResponse atomic.Pointer[time.Time]
 	checks       singleflight.Group // readiness checks, by URL

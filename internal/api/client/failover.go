@@ -107,5 +107,5 @@ func (c *Client) isReady(ctx context.Context, base string) bool {
 		return false
 	}
 	reply.Body.Close()
-	return reply.StatusCode == http.StatusOK
+	return reply.StatusCode == http.StatusOK && (isMarked(reply.Header) || hasPolicyOf160(reply.Header))
 }

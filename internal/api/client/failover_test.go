@@ -6,7 +6,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -21,7 +20,7 @@ import (
 type fakeMasters struct{ served atomic.Value }
 
 func (m *fakeMasters) RoundTrip(r *http.Request) (*http.Response, error) {
-	w, delay, isCheck := httptest.NewRecorder(), time.Millisecond, strings.HasSuffix(r.URL.Path, api.ReadyPath)
+	w, delay, isCheck := newRecorder(), time.Millisecond, strings.HasSuffix(r.URL.Path, api.ReadyPath)
 	switch host := r.URL.Host; {
 	case strings.HasPrefix(host, "stranger"):
 		return nil, &tls.CertificateVerificationError{Err: x509.UnknownAuthorityError{}}

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -25,7 +24,7 @@ type versionedMaster struct {
 func (m *versionedMaster) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.URL.Path != api.GetSignIn.Path {
 		m.requests = append(m.requests, "call")
-		return httptest.NewRecorder().Result(), nil
+		return newRecorder().Result(), nil
 	}
 	m.requests = append(m.requests, "check")
 	next := m.checks[0]
@@ -43,23 +42,25 @@ func problemResponse(err error) cannedResponse {
 	return cannedResponse{Status: http.StatusMultiStatus, Type: api.MediaProblem, Body: string(body)}
 }
 
-// signInPage is a supported master's response to the version check.
+// signInPage is the body of a supported master's response to the version check.
 var signInPage = cannedResponse{Status: http.StatusOK, Type: api.MediaJSON, Body: "{}"}
 
 func TestClientRefusesOnlyOldMasters(t *testing.T) {
-	old, reset := problemResponse(api.ErrNoRoute), cannedResponse{}
+	supported, old, reset := signInPage.marked(), problemResponse(api.ErrNoRoute).from160(), cannedResponse{}
 	for _, tt := range []struct {
 		name     string
 		checks   []cannedResponse
 		want     string // the requests of two calls
 		refusals int
 	}{
-		{"supported", []cannedResponse{signInPage}, "check call call", 0},
+		{"supported", []cannedResponse{supported}, "check call call", 0},
+		{"1.6.0", []cannedResponse{signInPage.from160()}, "check call call", 0},
+		{"maintenance page", []cannedResponse{signInPage, supported}, "check check call call", 0},
 		{"old", []cannedResponse{old}, "check check", 2},
-		{"upgraded", []cannedResponse{old, signInPage}, "check check call", 1},
+		{"upgraded", []cannedResponse{old, supported}, "check check call", 1},
 		{"old after an outage", []cannedResponse{reset, {Status: http.StatusBadGateway}, old}, "check check check check", 2},
-		{"supported after an outage", []cannedResponse{reset, signInPage}, "check check call call", 0},
-		{"other error", []cannedResponse{problemResponse(api.ErrInternal)}, "check call call", 0},
+		{"supported after an outage", []cannedResponse{reset, supported}, "check check call call", 0},
+		{"other error", []cannedResponse{problemResponse(api.ErrInternal).marked()}, "check call call", 0},
 		{"proxy hides the route", []cannedResponse{{Status: http.StatusNotFound, Type: "text/html"}}, "check call call", 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/sys/httpguard"
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
@@ -18,13 +19,13 @@ import (
 func TestCrashOnReusedConnectionIsUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		listener := zktest.NewListener()
-		master := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		master := &http.Server{Handler: httpguard.MarkAll(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.Method == http.MethodPost {
 				listener.Close()
 				panic(http.ErrAbortHandler)
 			}
 			w.WriteHeader(http.StatusNoContent)
-		})}
+		}))}
 		go master.Serve(listener)
 		defer master.Close()
 		c, _ := New(Config{URL: "http://master.invalid", Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {

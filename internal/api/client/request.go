@@ -32,9 +32,6 @@ const maxErrorBytes = 4 << 20
 
 var errSilent = errors.New("the master stopped responding")
 
-// ErrProxyLimit means that a proxy has rejected a request as too large.
-var ErrProxyLimit = errors.New("raise the proxy's limit on request bodies, such as nginx's client_max_body_size")
-
 // An outage is a failure that another attempt or another master may not have.
 type outage struct {
 	err     error
@@ -159,8 +156,7 @@ func (c *Client) roundTrip(r *response, route api.Route, base, target string, he
 	if request.ContentLength = int64(body.Len()); body.Len() == 0 {
 		request.Body = http.NoBody
 	}
-	requiresOwn := c.requiresOwnResponse(r.ctx)
-	if requiresOwn { // An error that a proxy has replaced would look like an outage.
+	if c.isVerified || isShared(r.ctx) { // An error that a proxy has replaced would look like an outage.
 		header.Set(api.WrapErrorsHeader, "true")
 	}
 	if request.Header = header; body.Len() < api.DefaultMaxBody { // An upload can take longer.
@@ -174,49 +170,34 @@ func (c *Client) roundTrip(r *response, route api.Route, base, target string, he
 		return err
 	}
 	r.body, r.length = reply.Body, reply.ContentLength
-	media := reply.Header.Get("Content-Type")
-	isSuccess := reply.StatusCode/100 == 2 && reply.StatusCode != http.StatusMultiStatus && !strings.HasPrefix(media, "text/html")
-	if isSuccess && (!requiresOwn || successes[route.Name].matchesHead(reply.StatusCode, media)) {
+	isOwn := c.isFromMaster(base, reply.Header)
+	if isOwn && reply.StatusCode/100 == 2 && reply.StatusCode != http.StatusMultiStatus {
 		c.lastResponse.Store(new(time.Now()))
-		c.accepted.LoadOrStore(base, true)
 		return nil
 	}
-	data, _ := io.ReadAll(io.LimitReader(r, maxErrorBytes))
-	if p := ownProblem(data); p != nil {
+	data, err := io.ReadAll(io.LimitReader(r, maxErrorBytes))
+	switch p := decodeProblem(data); {
+	case !isOwn:
+		return c.foreignError(request, reply, data)
+	case p != nil:
 		return classify(p)
+	case err != nil:
+		return &outage{err, true}
 	}
+	err = fmt.Errorf("%s: %.300s", describeReply(request, reply), bytes.TrimSpace(data)) // A guard in front of the API has refused.
 	if isOutageStatus(reply.StatusCode) {
-		return &outage{foreignOutage(request, reply), true}
+		return &outage{err, true}
 	}
-	err = fmt.Errorf("%s, which is %w", describeReply(request, reply), errForeign)
-	switch {
-	case reply.StatusCode == http.StatusRequestEntityTooLarge:
-		return fmt.Errorf("%w: %w", err, ErrProxyLimit)
-	case requiresOwn:
-		isRefusal := reply.StatusCode/100 == 4 && reply.StatusCode != http.StatusRequestTimeout
-		return &outage{err, !isRefusal}
-	case bytes.Contains(data, []byte("HTTPS")) && request.URL.Scheme == "http":
-		return fmt.Errorf("%w: use https:// in the URL", err)
-	}
-	return fmt.Errorf("%w: check the URL", err)
+	return err
 }
 
-// isOutageStatus reports whether a proxy's status means that no master is available.
-func isOutageStatus(status int) bool {
-	switch status {
-	case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout, http.StatusTooManyRequests:
-		return true
+// decodeProblem returns the problem in an error's body, or nil.
+func decodeProblem(body []byte) *api.Problem {
+	p := new(api.Problem)
+	if json.Unmarshal(body, p) != nil || !strings.HasPrefix(p.Type, api.ProblemPrefix) {
+		return nil
 	}
-	return false
-}
-
-// foreignOutage describes a proxy's response with such a status. It does not wrap [errForeign], because sending less cannot help.
-func foreignOutage(request *http.Request, reply *http.Response) error {
-	return fmt.Errorf("%s, which is %v", describeReply(request, reply), errForeign)
-}
-
-func describeReply(request *http.Request, reply *http.Response) string {
-	return fmt.Sprintf("%s://%s responded with %q", request.URL.Scheme, request.URL.Host, reply.Status)
+	return p
 }
 
 // exchange sends a request, and classifies its failure. Package http repeats a request with an idempotency key by itself,
@@ -281,11 +262,7 @@ func callOnceWithin[In, Out any](
 	if _, empty := any(out).(api.None); empty {
 		return out, nil
 	}
-	err = api.Decode(data, &out)
-	if c.requiresOwnResponse(ctx) && (err != nil || !successes[route.Name].matchesDocument(data)) {
-		return out, &outage{fmt.Errorf("the response of %s is %w", base, errForeign), true}
-	}
-	if err != nil {
+	if err := api.Decode(data, &out); err != nil {
 		return out, fmt.Errorf("decode the response of %s: %w", base, err)
 	}
 	return out, nil
@@ -349,9 +326,8 @@ func streamFixedItems[In, Item any](ctx context.Context, c *Client, route api.St
 // A frameReader decodes a stream.
 type frameReader[Item, End any] struct {
 	*response
-	decoder     *json.Decoder
-	requiresOwn bool // see [Client.requiresOwnResponse]
-	end         End  // valid after next has returned nil and no error
+	decoder *json.Decoder
+	end     End // valid after next has returned nil and no error
 }
 
 func openStream[In, Item, End any](ctx context.Context, c *Client, base string, route api.Stream[In, Item, End], in In) (*frameReader[Item, End], error) {
@@ -359,7 +335,7 @@ func openStream[In, Item, End any](ctx context.Context, c *Client, base string, 
 	if err != nil {
 		return nil, err
 	}
-	return &frameReader[Item, End]{response: r, decoder: json.NewDecoder(r), requiresOwn: c.requiresOwnResponse(ctx)}, nil
+	return &frameReader[Item, End]{response: r, decoder: json.NewDecoder(r)}, nil
 }
 
 // next returns the next item. At the end of the stream, it returns nil.
@@ -367,11 +343,7 @@ func (r *frameReader[Item, End]) next() (*Item, error) {
 	var f api.Frame[Item, End]
 	err := r.decoder.Decode(&f)
 	_, wrongType := errors.AsType[*json.UnmarshalTypeError](err)
-	_, notJSON := errors.AsType[*json.SyntaxError](err)
-	isWhole := err == nil || wrongType || notJSON
 	switch {
-	case r.requiresOwn && isWhole && !isOwnFrame(f):
-		return nil, &outage{fmt.Errorf("a line of the stream is %w", errForeign), true}
 	case wrongType:
 		return nil, fmt.Errorf("decode a response: %w", err)
 	case err != nil:

@@ -213,9 +213,7 @@ func (c *Client) sendShared(ctx context.Context, batch []*sharedSubmit) {
 		err = checkTaskCount(out, len(batch))
 	}
 	o, isOutage := err.(*outage)
-	if errors.Is(err, errForeign) {
-		isOutage = isOutage && c.isVerified // as for a lone request
-	} else if isOutage && ctx.Err() == nil {
+	if isOutage && !errors.Is(err, errForeign) && ctx.Err() == nil {
 		c.leave(at, o)
 	}
 	if problem, isRejected := err.(*api.Problem); isRejected {

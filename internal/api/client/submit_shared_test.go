@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strings"
 	"sync"
@@ -38,7 +37,7 @@ type fakeQueue struct {
 
 func (q *fakeQueue) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.URL.Path == api.GetSignIn.Path {
-		return signInPage.response(), nil
+		return signInPage.marked().response(), nil
 	}
 	var in struct {
 		Specs []task.Spec
@@ -60,7 +59,7 @@ func (q *fakeQueue) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err := async.Sleep(r.Context(), delay); err != nil {
 		return nil, err
 	}
-	w := httptest.NewRecorder()
+	w := newRecorder()
 	respond := json.NewEncoder(w).Encode
 	switch {
 	case r.URL.Host == "down":

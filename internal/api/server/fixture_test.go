@@ -19,6 +19,7 @@ import (
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/api/client"
 	"github.com/mwqueue/mw/internal/security/auth"
+	"github.com/mwqueue/mw/internal/sys/httpguard"
 	"github.com/mwqueue/mw/internal/testing/testenv"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker"
@@ -222,6 +223,9 @@ func (v *validator) check(data []byte, path ...string) {
 
 func (v *validator) RoundTrip(r *http.Request) (*http.Response, error) {
 	response, err := v.next.RoundTrip(r)
+	if err == nil && response.Header.Get(httpguard.MasterHeader) == "" {
+		v.t.Errorf("the response to %s %s lacks %s", r.Method, r.URL.Path, httpguard.MasterHeader)
+	}
 	_, pattern := v.server.mux.Handler(r)
 	if err != nil || r.URL.Path == api.OpenAPIPath || pattern == "/" && response.StatusCode < 400 { // The path has a proxy's prefix.
 		return response, err

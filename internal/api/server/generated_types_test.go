@@ -137,7 +137,6 @@ type wireDocument struct {
 }
 
 type wireOperation struct {
-	OperationID string
 	Parameters  []wireParameter
 	RequestBody wireBody
 	Responses   map[string]wireBody

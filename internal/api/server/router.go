@@ -19,6 +19,7 @@ import (
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/security/seal"
+	"github.com/mwqueue/mw/internal/sys/httpguard"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -285,7 +286,9 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func setCommonHeaders(h http.Header) {
 	h.Set("Cache-Control", "no-store")
 	h.Set("X-Content-Type-Options", "nosniff")
-	h.Set("Content-Security-Policy", "default-src 'none'; sandbox") // A task's files must not run in a browser.
+	// A task's files must not run in a browser. NB: clients recognize 1.6.0 by the opposite order of the directives.
+	h.Set("Content-Security-Policy", "sandbox; default-src 'none'")
+	httpguard.Mark(h)
 }
 
 func (s *Server) logPanic(path string, v any) {

@@ -66,7 +66,7 @@ func New(cfg Config) (*Page, error) {
 	routes.HandleFunc("GET /{$}", func(w http.ResponseWriter, r *http.Request) { webui.Serve(w, r) })
 	routes.Handle("GET /page/tree", httpguard.LimitRequests(maxTreeRequests, http.HandlerFunc(p.serveTree)))
 	routes.Handle("/v1/", restrictAPI(api))
-	p.handler = newAuthHandler(cfg.Addr, cfg.Tell, routes)
+	p.handler = httpguard.MarkAll(newAuthHandler(cfg.Addr, cfg.Tell, routes))
 	return p, nil
 }
 

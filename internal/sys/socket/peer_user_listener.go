@@ -56,7 +56,8 @@ const PeerRemedy = `start your own with "mw dev --listen 127.0.0.1:0" and export
 
 // The refusal is an HTTP response, so that browsers and curl display it.
 const (
-	refusal = "HTTP/1.1 403 Forbidden\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\n" + PeerExplanation + "; " + PeerRemedy + "\n"
+	refusal = "HTTP/1.1 403 Forbidden\r\nContent-Type: text/plain\r\nConnection: close\r\nMw-Master: true\r\n\r\n" +
+		PeerExplanation + "; " + PeerRemedy + "\n"
 
 	requestWait = 100 * time.Millisecond
 )

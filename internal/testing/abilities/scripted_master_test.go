@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/sys/httpguard"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -65,7 +66,7 @@ func startScriptedMaster(t *testing.T, c *cluster) *scriptedMaster {
 		m.change(func() { m.isJoined = false })
 		w.WriteHeader(http.StatusNoContent)
 	})
-	server := httptest.NewServer(mux)
+	server := httptest.NewServer(httpguard.MarkAll(mux))
 	t.Cleanup(func() {
 		server.CloseClientConnections()
 		server.Close()

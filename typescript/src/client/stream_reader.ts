@@ -93,7 +93,7 @@ export class StreamReader {
     };
     const path = this.cursor ? `${this.path}?after=${encodeURIComponent(this.cursor)}` : this.path;
     try {
-      await this.transport.once({ method: "GET", path, signal, onLine, isEventStream: true, timeout: streamSilence });
+      await this.transport.once({ method: "GET", path, signal, onLine, timeout: streamSilence });
       if (!this.#hasEnded) throw new Interrupted("the response was cut off");
     } catch (error) {
       if (!(error instanceof Interrupted && hasWorked)) throw error;

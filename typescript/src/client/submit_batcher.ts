@@ -1,5 +1,5 @@
 import { randomUUID } from "node:crypto";
-import { ApiError, ConfigError, UnavailableError } from "../errors.js";
+import { ApiError, UnavailableError } from "../errors.js";
 import type * as wire from "../generated/wire.js";
 import { onAbort } from "../http/abort.js";
 import type { Transport } from "../http/transport.js";
@@ -95,8 +95,7 @@ export class SubmitBatcher {
     if (batch.length === 0) return;
     try {
       const { tasks } = await this.#post(batch);
-      if (tasks?.length !== batch.length) throw new ConfigError("the response to a submit lacks its tasks: check the URL");
-      batch.forEach((submission, i) => submission.resolve(tasks[i] as wire.OpsRef));
+      batch.forEach((submission, i) => submission.resolve(tasks?.[i] as wire.OpsRef));
     } catch (error) {
       if (error instanceof UnavailableError) throw error;
       if (error instanceof ApiError && error.code !== "unauthenticated" && batch.length > 1) {

@@ -4,14 +4,15 @@ import type { TLSSocket } from "node:tls";
 import { urlToHttpOptions } from "node:url";
 import { ApiError, ConfigError } from "../errors.js";
 import type * as wire from "../generated/wire.js";
+import { parseObject } from "../values/json.js";
 import { toError } from "../values/thrown.js";
 import { onAbort } from "./abort.js";
 import { type Login, splitUrls } from "./login.js";
-import { isOwnFrame, isOwnResponse, isProblem, parseObject, type Response, wrappedError } from "./own_responses.js";
+import { describeForeign, hasPolicyOf160, isMarked, isRefusal, isSignInPage, outageStatuses } from "./proxies.js";
 import { trustOptions, trustRemedy } from "./trust.js";
 
 const connectTimeout = 3000;
-const outageStatuses = [502, 503, 504];
+const wrappedError = 207; // the status with which a master sends its errors on request
 const problems = new WeakMap<ApiError, Partial<wire.Problem>>();
 
 /** A request has failed for a temporary reason. It may have had an effect. */
@@ -49,8 +50,13 @@ export interface Request {
   timeout?: number;
   /** Receives each line of a successful response as it arrives. The response's text is then empty. */
   onLine?: (line: string) => void;
-  /** The lines are server-sent events instead of frames. `onLine` receives nothing from a response of another type. */
-  isEventStream?: boolean;
+}
+
+/** A complete response. */
+interface Response {
+  status: number;
+  headers: http.IncomingHttpHeaders;
+  text: string;
 }
 
 interface Master {
@@ -58,7 +64,7 @@ interface Master {
   options: http.RequestOptions;
   url: string;
   prefix: string;
-  /** It has passed the version check. */
+  /** A supported master has responded at the URL. */
   isAccepted: boolean;
   /** Its certificate was rejected, and no master has responded since. */
   isUntrusted: boolean;
@@ -89,13 +95,10 @@ export class Masters {
     const master = this.#all[index] as Master;
     try {
       if (!master.isAccepted) await this.#checkVersion(master, request.signal, token, timeout);
-      const response = await this.#exchange(master, request, token, timeout);
-      const { status, text } = response;
-      if (this.#requiresOwnResponse(request) && !isOwnResponse(request.method, request.path, response)) {
-        throw proxyFailure(request, status);
-      }
-      if (status >= 300) throw toFailure({ ...parseObject(text), status });
+      const { status, headers, text } = await this.#exchange(master, request, token, timeout);
+      if (!isFromMaster(master, headers)) throw this.#proxyFailure(request, status);
       master.isAccepted = true;
+      if (status >= 300 || status === wrappedError) throw toFailure(decodeProblem(status, text));
       return text;
     } catch (error) {
       request.signal?.throwIfAborted();
@@ -104,30 +107,36 @@ export class Masters {
     }
   }
 
-  /** Throws `ConfigError` if a master is too old. The Go client describes the rule in master_version.go. */
+  /** Throws unless a request may be sent. The Go client describes the rule in master_version.go. */
   async #checkVersion(master: Master, signal: AbortSignal | undefined, token: string, timeout: number): Promise<void> {
     const request = { method: "GET", path: "/sign-in", isShared: true, signal } as const; // Its error is then wrapped.
-    const { status, mediaType, text } = await this.#exchange(master, request, token, timeout);
+    const { status, headers, text } = await this.#exchange(master, request, token, timeout);
     signal?.throwIfAborted();
-    const problem: Partial<wire.Problem> = parseObject(text) ?? {};
-    if (outageStatuses.includes(status) && !isProblem(problem)) throw new Interrupted(`HTTP status ${status}`);
-    const lacksRoute = isProblem(problem) && problem.code === "no_route";
-    if (lacksRoute && !master.prefix.endsWith("/v1")) { // With that mistake in the URL, no master has the route.
+    if (isMarked(headers) || (hasPolicyOf160(headers) && status === 200 && isSignInPage(text))) {
+      master.isAccepted = true;
+    } else if (decodeProblem(status, text).type === "urn:mw:problem:no_route") {
+      // With that mistake, no master has the route.
+      if (master.prefix.endsWith("/v1")) throw new ConfigError(`remove /v1 from the URL ${master.url}`);
       const cause = `the master at ${master.url} is older than mw 1.6.0, which this client needs`;
       throw new ConfigError(`${cause}: upgrade the masters first`);
+    } else if (!isRefusal(status)) {
+      throw new Interrupted(describeForeign(status));
     }
-    if (status === 200 && mediaType === "application/json") master.isAccepted = true;
   }
 
-  #requiresOwnResponse({ isShared = false }: Request): boolean {
-    return this.isConfirmed || isShared;
+  /** Returns the error for a response that no master has sent. It is an outage, unless it is a final refusal. */
+  #proxyFailure({ isShared }: Request, status: number): Error {
+    if (status === 413) return new ProxyLimitError();
+    const message = describeForeign(status);
+    if (isShared && !outageStatuses.includes(status)) return new ApiError(message, "", status);
+    return isRefusal(status) && !this.isConfirmed ? new ApiError(`${message}: check the URL`, "", status) : new Refused(message);
   }
 
   #exchange(master: Master, request: Request, token: string, timeout: number): Promise<Response> {
     return new Promise((resolve, reject) => {
       const headers = headersOf(request, token);
-      const requiresOwn = this.#requiresOwnResponse(request);
-      if (requiresOwn) headers["mw-wrap-errors"] = "true"; // An error that a proxy has replaced would look like an outage.
+      // An error that a proxy has replaced would look like an outage.
+      if (this.isConfirmed || request.isShared) headers["mw-wrap-errors"] = "true";
       const path = `${master.prefix}/v1${request.path}`;
       const outgoing = master.send({ ...master.options, method: request.method, path, headers, timeout: connectTimeout });
       outgoing.on("close", onAbort(request.signal, () => outgoing.destroy(new Error("aborted"))));
@@ -145,11 +154,15 @@ export class Masters {
       outgoing.on("response", (response) => {
         this.hasResponded = true;
         for (const each of this.#all) each.isUntrusted = false;
-        readResponse(response, lineReceiver(request, response, requiresOwn)).then(resolve, reject);
+        readResponse(response, isFromMaster(master, response.headers) ? request.onLine : undefined).then(resolve, reject);
       });
       outgoing.end(request.body);
     });
   }
+}
+
+function isFromMaster(master: Master, headers: http.IncomingHttpHeaders): boolean {
+  return isMarked(headers) || (master.isAccepted && hasPolicyOf160(headers));
 }
 
 function headersOf({ body, call, idempotencyKey, joins }: Request, token: string): http.OutgoingHttpHeaders {
@@ -180,7 +193,6 @@ function newMaster(text: string, ca: string[] | undefined): Master {
 function readResponse(response: http.IncomingMessage, onLine: Request["onLine"]): Promise<Response> {
   return new Promise((resolve, reject) => {
     const status = response.statusCode ?? 0;
-    const mediaType = response.headers["content-type"]?.split(";")[0]?.trim();
     let text = "";
     response.setEncoding("utf8");
     response.on("data", (chunk: string) => {
@@ -196,44 +208,19 @@ function readResponse(response: http.IncomingMessage, onLine: Request["onLine"])
       }
     });
     response.on("error", () => reject(new Interrupted("the response was cut off")));
-    response.on("end", () => resolve({ status: unwrap(status, text), mediaType, text }));
+    response.on("end", () => resolve({ status, headers: response.headers, text }));
   });
 }
 
-function lineReceiver(request: Request, response: http.IncomingMessage, requiresOwn: boolean): Request["onLine"] {
-  if (!request.isEventStream) return requiresOwn ? withFrameCheck(request) : request.onLine;
-  return response.headers["content-type"]?.startsWith("text/event-stream") ? request.onLine : undefined;
-}
-
-/** Returns a request's `onLine`, which rejects the lines that no master has sent. */
-function withFrameCheck(request: Request): Request["onLine"] {
-  const { onLine } = request;
-  if (!onLine) return undefined;
-  return (line) => {
-    if (!isOwnFrame(line)) throw proxyFailure(request, 200);
-    onLine(line);
-  };
-}
-
-/** Returns the status that a response stands for. */
-function unwrap(status: number, text: string): number {
-  if (status !== wrappedError) return status;
-  const problem: Partial<wire.Problem> = parseObject(text) ?? {};
-  return problem.status ?? status;
-}
-
-/** Returns the error for a response that no master has sent. It is an outage, unless sending less can help. */
-function proxyFailure({ isShared }: Request, status: number): Error {
-  if (status === 413) return new ProxyLimitError();
-  const message = `a response with HTTP status ${status} is not from mw`;
-  return isShared && !outageStatuses.includes(status) ? new ApiError(message, "", status) : new Refused(message);
+function decodeProblem(status: number, text: string): Partial<wire.Problem> {
+  const problem: Partial<wire.Problem> = parseObject(text) ?? { detail: `HTTP status ${status}: ${text.trim().slice(0, 200)}` };
+  return { ...problem, status: status === wrappedError ? (problem.status ?? status) : status };
 }
 
 /** Converts a problem document to an `Interrupted` error if a retry can help, and otherwise to an `ApiError`. */
 export function toFailure(problem: Partial<wire.Problem>): Error {
   const { status = 0, code, detail = `HTTP status ${status}` } = problem;
-  const isBadGateway = code === undefined && (status === 502 || status === 504);
-  if (status === 503 || isBadGateway) return new Interrupted(detail);
+  if (status === 503) return new Interrupted(detail);
   const error = new ApiError(detail, code ?? "", status);
   problems.set(error, problem);
   return error;

@@ -23,7 +23,7 @@ export async function submit(transport: Transport, task: StoredTask, signal: Abo
   await send(transport, { method: "POST", path: "/specs", body: `{"specs":[${task.text}]}`, joins: task.joins, signal });
 }
 
-/** A proxy's response must not decide about a row. Like a shared request, this request accepts only mw's own responses. */
+/** Like a shared request, this request is not repeated after a proxy's refusal, so that a refused row blocks no others. */
 function send<T>(transport: Transport, request: Request): Promise<T> {
   return transport.json({ ...request, isShared: true });
 }

@@ -1,7 +1,7 @@
 // The columns "task" and "order_key" of a row, as internal/ops/outbox/table.go writes and reads them.
 import { randomBytes } from "node:crypto";
 import type * as wire from "../generated/wire.js";
-import { parseObject } from "../http/own_responses.js";
+import { parseObject } from "../values/json.js";
 import { type Spec, toSpec } from "./spec.js";
 
 /** The start of the idempotency keys that an outbox generates. */

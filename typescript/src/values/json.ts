@@ -93,3 +93,13 @@ export function hasRoundedInteger(marked: unknown): boolean {
 export function textOf(field: string | Record<string, unknown> | undefined): string {
   return typeof field === "object" ? Buffer.from(String(field.base64), "base64").toString() : (field ?? "");
 }
+
+/** Returns undefined unless the text is a JSON object. */
+export function parseObject(text: string): object | undefined {
+  try {
+    const value: unknown = JSON.parse(text);
+    return typeof value === "object" && value !== null ? value : undefined;
+  } catch {
+    return undefined;
+  }
+}

@@ -100,7 +100,7 @@ export class Worker {
     try {
       await heartbeats.started();
       const { instance, ttl, sent } = await this.#register(transport);
-      transport.masters.isConfirmed = typeof instance === "string"; // A wrong URL can respond with any JSON.
+      transport.masters.isConfirmed = true;
       const names = [...settings.tasks.keys()].join(", ");
       settings.logger.info(`mwqueue: ready as ${instance} with concurrency ${settings.slots}: ${names}`);
       const path = `/remote-workers/${encodeURIComponent(instance)}`;

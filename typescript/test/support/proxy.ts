@@ -8,7 +8,14 @@ export interface Page {
   status: number;
   body: string;
   type?: string;
+  headers?: Record<string, string>;
 }
+
+/** The header of a master's responses. */
+export const mark = { "mw-master": "true" };
+
+/** The header by which a master of 1.6.0 is recognized, after a proxy has added its own policy. */
+export const policyOf160 = { "content-security-policy": "default-src 'none'; sandbox, frame-ancestors 'self'" };
 
 export type Fault = Page | "lose the response" | "unavailable" | "too large" | "replace an error" | "hide an error" | undefined;
 
@@ -22,7 +29,7 @@ export async function startProxy(
     void text(incoming).then((body) => {
       const fault = faultOf(incoming.url ?? "", body);
       if (typeof fault === "object") {
-        return void outgoing.writeHead(fault.status, fault.type ? { "content-type": fault.type } : {}).end(fault.body);
+        return void outgoing.writeHead(fault.status, { ...fault.headers, ...(fault.type && { "content-type": fault.type }) }).end(fault.body);
       }
       if (fault === "unavailable") return void outgoing.writeHead(503).end('{"code":"unavailable"}');
       if (fault === "too large") return void outgoing.writeHead(413).end();

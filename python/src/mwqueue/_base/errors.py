@@ -28,7 +28,7 @@ class Unavailable(Error):
 
 
 class APIError(Error):
-    """A master rejected a request. Test `code`, because the message's wording can change."""
+    """A request was rejected. Test `code`, which is empty for a proxy's refusal. The message's wording can change."""
 
     def __init__(self, message: str, code: str = "", status: int = 0) -> None:
         super().__init__(message)

@@ -41,11 +41,10 @@ _MIN_BYTES_PER_SECOND = 100_000  # A large request gets more time.
 _MAX_IDLE = 32
 _NETWORK_ERRORS = (OSError, http.client.HTTPException)
 _WRAPPED_ERROR = 207
-_OUTAGE_STATUSES = (502, 503, 504)
 _NO_EFFECT_CODES = ("overloaded", "not_ready", "no_queue")
 _WRAP_ERRORS = "Mw-Wrap-Errors: true\r\n"
 
-# The URLs that have passed the version check. All transports share them, because each attempt of a task has its own.
+# The URLs at which a supported master has responded. Transports share them, because each attempt of a task has its own.
 _accepted: set[SplitResult] = set()
 
 
@@ -62,7 +61,7 @@ class Interrupted(Exception):
 def api_error(problem: Document) -> APIError:
     """Convert an RFC 9457 problem document to an exception."""
     code, status = problem.get("code", ""), problem.get("status", 0)
-    kind = KeyUsed if code == "key_used" else NotFound if status in (404, 410) else APIError
+    kind = KeyUsed if code == "key_used" else NotFound if code and status in (404, 410) else APIError
     error = kind(problem.get("detail", f"HTTP status {status}"), code, status)
     if code == "full":
         error._problem = problem
@@ -70,9 +69,7 @@ def api_error(problem: Document) -> APIError:
 
 
 def _failure(problem: Document) -> Exception:
-    status = problem.get("status")
-    from_proxy = "code" not in problem and status in (502, 504)
-    if status == 503 or from_proxy:
+    if problem.get("status") == 503:
         return Interrupted(api_error(problem), unknown=problem.get("code") not in _NO_EFFECT_CODES, is_response=True)
     return api_error(problem)
 
@@ -166,15 +163,11 @@ class Response:
         master: int,
         connection: http.client.HTTPConnection,
         method: str,
-        path: str,
         abort: Abort | None,
-        is_shared: bool,
         stream: io.BufferedReader | None = None,
     ) -> None:
-        self._is_shared, self._requires_own = is_shared, is_shared or transport.outlasts_proxy
         self._transport, self._master, self._connection = transport, master, connection
         self._abort, self._pool = abort, transport.pool.get()  # Under gevent, a request can outlive a fork.
-        self._route = f"{method} {path.partition('?')[0]}"
         self._stream = stream or connection.sock.makefile("rb")
         try:
             self.raw = RawResponse(self._stream, method)
@@ -198,50 +191,18 @@ class Response:
             if not isinstance(error, Interrupted):
                 raise Interrupted(error) from None
 
-    def check_head(self) -> None:
-        """Close the response and raise its error, unless it is a success."""
-        status = self.raw.status
-        if status >= 300 or status == _WRAPPED_ERROR:
-            with self:
-                problem = _read_problem(self.raw)
-                if self._requires_own and not proxies.is_own_problem(problem):
-                    raise self._proxy_failure()
-                raise _failure(problem)
-        if self._requires_own and not proxies.is_own_head(self._route, status, self.raw.media_type):
-            with self:
-                raise self._proxy_failure()
-
-    def _proxy_failure(self) -> Exception:
-        """Return the error for a response that no master has sent. It is an outage, unless sending less can help."""
-        status = self.raw.status
-        message = f"a proxy has responded with HTTP status {status}"
-        if status == 413 or (self._is_shared and status not in _OUTAGE_STATUSES):
-            return APIError(message, status=status)
-        return Interrupted(message, is_response=True)
-
     def read(self) -> bytes:
         """Read the body."""
         return self.raw.read()
 
     def document(self) -> Any:
         """Read a JSON body."""
-        data = self.read()
-        if not self._requires_own or not proxies.has_known_fields(self._route):
-            return json.loads(data or b"{}")
-        return self._decode(data, functools.partial(proxies.is_own_document, self._route))
-
-    def _decode(self, data: bytes | bytearray, is_own: Callable[[object], bool]) -> Any:
-        if not self._requires_own:
-            return json.loads(data)
-        with contextlib.suppress(ValueError):
-            if is_own(value := json.loads(data)):
-                return value
-        raise self._proxy_failure()
+        return json.loads(self.read() or b"{}")
 
     def frames(self) -> Iterator[Document]:
         """Yield the `item` frames of a stream, and then its `end` frame."""
         for line in filter(None, self._lines()):
-            frame = self._decode(line, proxies.is_own_frame)
+            frame = json.loads(line)
             if "error" in frame:
                 raise _failure(frame["error"])
             yield frame
@@ -379,10 +340,30 @@ class Transport:
         request = functools.partial(self._request, master, timeout=timeout, abort=abort, is_hedged=is_hedged)
         if self.masters[master] not in _accepted:
             _check_version(self.masters[master], request)
-        response = request(method, path, data or b"", headers, is_shared=is_shared)
-        response.check_head()
-        _accepted.add(self.masters[master])
+        response = request(method, path, data or b"", headers)
+        self._check_head(self.masters[master], response, is_shared)
         return response
+
+    def _check_head(self, master: SplitResult, response: Response, is_shared: bool) -> None:
+        """Close a response and raise its error, unless it is a master's success."""
+        status = response.raw.status
+        if proxies.is_marked(response.raw):
+            _accepted.add(master)
+        elif not (master in _accepted and proxies.has_policy_of_160(response.raw)):
+            with response:
+                raise self._proxy_failure(status, is_shared)
+        if status >= 300 or status == _WRAPPED_ERROR:
+            with response:
+                raise _failure(_decode_problem(status, response.read()))
+
+    def _proxy_failure(self, status: int, is_shared: bool) -> Exception:
+        """Return the error for a response that no master has sent. It is an outage, unless it is a final refusal."""
+        message, is_refusal = proxies.describe(status), proxies.is_refusal(status)
+        if status == 413 or (is_shared and status not in proxies.OUTAGE_STATUSES):
+            return APIError(message, status=status)
+        if is_refusal and not self.outlasts_proxy:
+            return APIError(f"{message}: check the URL", status=status)
+        return Interrupted(message, unknown=not is_refusal or status < 400, is_response=True)
 
     def _request(
         self,
@@ -395,7 +376,6 @@ class Transport:
         timeout: float,
         abort: Abort | None,
         is_hedged: bool,
-        is_shared: bool = False,
     ) -> Response:
         """Send a request to one master, and return its response, whatever the status."""
         head = request_head(method, self.masters[master], path, self.login.token, len(data), headers)
@@ -414,7 +394,7 @@ class Transport:
             if is_hedged and len(data) <= _SEND_BYTES:
                 resend = functools.partial(self._resend, master, head + data)
                 connection, stream = hedging.first_response(connection, resend, timeout)
-            response = Response(self, master, connection, method, path, abort, is_shared, stream)
+            response = Response(self, master, connection, method, abort, stream)
         except BaseException as error:
             aborted = abort and abort.attach(None)
             connection.close()
@@ -519,21 +499,24 @@ class Transport:
 
 
 def _check_version(master: SplitResult, request: Callable[[str, str, bytes, str], Response]) -> None:
-    """Raise `ConfigError` if a master is too old. The Go client describes the rule in master_version.go."""
+    """Raise an error unless a request may be sent. The Go client describes the rule in master_version.go."""
     try:
         with request("GET", "/sign-in", b"", _WRAP_ERRORS) as response:
-            problem = _read_problem(response.raw)
-            if response.raw.status in _OUTAGE_STATUSES and not proxies.is_own_problem(problem):
-                raise Interrupted(api_error(problem), is_response=True)
+            status, body = response.raw.status, response.read()
+            problem = _decode_problem(status, body)
+            is_160 = proxies.has_policy_of_160(response.raw) and status == 200 and proxies.is_sign_in_page(body)
+            if is_160 or proxies.is_marked(response.raw):
+                _accepted.add(master)
+            elif problem.get("type") == "urn:mw:problem:no_route":
+                if master.path.endswith("/v1"):  # With that mistake, no master has the route.
+                    raise ConfigError(f"remove /v1 from the URL {master.geturl()}")
+                cause = f"the master at {master.geturl()} is older than mw 1.6.0, which this client needs"
+                raise ConfigError(f"{cause}: upgrade the masters first")
+            elif not proxies.is_refusal(status):
+                raise Interrupted(proxies.describe(status), is_response=True)
     except Interrupted as error:
         error.unknown = False  # The caller's own request was not sent.
         raise
-    lacks_route = proxies.is_own_problem(problem) and problem.get("code") == "no_route"
-    if lacks_route and not master.path.endswith("/v1"):  # With that mistake in the URL, no master has the route.
-        cause = f"the master at {master.geturl()} is older than mw 1.6.0, which this client needs"
-        raise ConfigError(f"{cause}: upgrade the masters first")
-    if response.raw.status == 200 and response.raw.media_type == b"application/json":
-        _accepted.add(master)
 
 
 def _send(connection: socket.socket, head: bytes, body: bytes) -> None:
@@ -551,9 +534,8 @@ def _parse_url(text: str) -> SplitResult:
     raise ConfigError(f"invalid URL {text!r}: use a form such as https://mw.example.com:7181")
 
 
-def _read_problem(response: RawResponse) -> Document:
-    data = response.read()
+def _decode_problem(status: int, data: bytes) -> Document:
     with contextlib.suppress(ValueError, TypeError):
         problem = {**json.loads(data)}
-        return problem if response.status == _WRAPPED_ERROR else {**problem, "status": response.status}
-    return {"status": response.status, "detail": f"HTTP status {response.status}: {data[:200]!r}"}
+        return problem if status == _WRAPPED_ERROR else {**problem, "status": status}
+    return {"status": status, "detail": f"HTTP status {status}: {data[:200]!r}"}

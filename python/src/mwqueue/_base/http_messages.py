@@ -53,7 +53,8 @@ class RawResponse:
             if not (match := _STATUS_LINE.match(line)):
                 raise http.client.BadStatusLine(repr(line[:80]))
             self.status, is_http_10, headers = int(match[2]), match[1] == b"0", self._read_headers()
-        self.media_type = headers.get(b"content-type", b"").partition(b";")[0].strip()
+        self.headers = headers
+        """The names and values are in lower case."""
         self._is_chunked = False
         self._left: int | None = None  # bytes of the body or the current chunk; None if it ends with the connection
         if self.status in (204, 304) or method == "HEAD":
@@ -106,6 +107,8 @@ class RawResponse:
             if (line := self._read_line()) in (b"\r\n", b"\n"):
                 return headers
             name, _, value = line.lower().partition(b":")
+            if name == b"content-security-policy":  # A proxy may add its own.
+                value += b"," + headers.get(name, b"")
             headers[name] = value.strip()
         raise http.client.HTTPException("the response has too many headers")
 

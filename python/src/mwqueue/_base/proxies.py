@@ -1,58 +1,38 @@
-"""Tells a master's responses from those of a proxy in front of it. See docs/guides/http-api.md#proxies.
-
-The Go and TypeScript libraries apply the same rule with tables from the same generator.
-A `route` is a request's method and its path below /v1, without a query.
-"""
+"""Tells a master's responses from those of a proxy. The Go client describes the rule in master_version.go."""
 
 from __future__ import annotations
 
-import functools
-import re
+import contextlib
+import json
 
-from .successes import SUCCESSES
+from .http_messages import RawResponse
 
-
-def is_own_problem(problem: object) -> bool:
-    """Report whether a master has written an error's document."""
-    return isinstance(problem, dict) and str(problem.get("type")).startswith("urn:mw:problem:")
+OUTAGE_STATUSES = (502, 503, 504)
+_POLICY_OF_160 = b"default-src 'none'; sandbox"
 
 
-def is_own_head(route: str, status: int, media_type: bytes) -> bool:
-    """Report whether a response with a status below 300 can be a master's."""
-    kind, names = _success_of(route)
-    if kind == "noContent":
-        return status == 204
-    if kind == "mediaType":
-        return media_type.decode("latin-1") in names
-    return media_type != b"text/html"
+def is_marked(response: RawResponse) -> bool:
+    """Report whether a response has the header with which masters mark their responses."""
+    return b"mw-master" in response.headers
 
 
-def has_known_fields(route: str) -> bool:
-    """Report whether `is_own_document` can recognize a route's response."""
-    return _success_of(route)[0] in ("requiredFields", "optionalFields")
+def has_policy_of_160(response: RawResponse) -> bool:
+    """Report whether a response has the policy by which a master of 1.6.0 is recognized."""
+    return _POLICY_OF_160 in map(bytes.strip, response.headers.get(b"content-security-policy", b"").split(b","))
 
 
-def is_own_document(route: str, document: object) -> bool:
-    """Like `is_own_head`, for a JSON body. One field is enough, because other releases may lack the others."""
-    kind, names = _success_of(route)
-    if document == {}:
-        return kind == "optionalFields"
-    return isinstance(document, dict) and any(name in document for name in names)
+def is_sign_in_page(body: bytes) -> bool:
+    """Report whether a body has the form of a master's response to the version check."""
+    with contextlib.suppress(ValueError):
+        return isinstance(page := json.loads(body), dict) and page.keys() <= {"url"}
+    return False
 
 
-def is_own_frame(frame: object) -> bool:
-    """Like `is_own_head`, for a line of a stream."""
-    if not isinstance(frame, dict):
-        return False
-    return is_own_problem(frame["error"]) if "error" in frame else "item" in frame or "end" in frame
+def is_refusal(status: int) -> bool:
+    """Report whether a status means that a server does not serve a request, as at a wrong URL."""
+    return 300 <= status < 500 and status not in (408, 429)
 
 
-def _success_of(route: str) -> tuple[str, list[str]]:
-    """Return the form of a route's success. The kind is empty for an unknown route, which `Client.request` can call."""
-    match = _patterns().fullmatch(route)
-    return SUCCESSES[match.lastindex - 1][1:] if match and match.lastindex else ("", [])
-
-
-@functools.cache
-def _patterns() -> re.Pattern[str]:
-    return re.compile("|".join(f"{pattern}()" for pattern, _, _ in SUCCESSES))
+def describe(status: int) -> str:
+    """Describe a response that no master has sent."""
+    return f"a response with HTTP status {status} is not from mw, because it lacks the header Mw-Master"

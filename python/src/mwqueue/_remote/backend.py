@@ -322,7 +322,7 @@ class HTTPBackend:
             repaired: Document = self.http.call("GET", f"/tasks/{ref['id']}/retries/elements?spans=true")
         except APIError as error:
             # A fan-out may have no elements yet, and the history keeps none.
-            if error.status != 404 and error.code not in ("not_an_array", "elements_gone"):
+            if not isinstance(error, NotFound) and error.code not in ("not_an_array", "elements_gone"):
                 raise
             return None
         return repaired

@@ -214,10 +214,6 @@ class Submitter:
             self._send(batch[: len(batch) // 2])
             self._send(batch[len(batch) // 2 :])
             return
-        except (ValueError, KeyError) as error:  # A proxy has answered a lone submit with a page.
-            for each in batch:
-                each.future.set_exception(error)
-            return
         for each, ref in zip(batch, refs, strict=True):
             each.future.set_result(ref)
 

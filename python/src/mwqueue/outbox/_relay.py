@@ -14,7 +14,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.utils.module_loading import import_string
 
 from .._api.client import Client, default_client
-from .._base.errors import APIError, Error, KeyUsed, NotFound, Unavailable
+from .._base.errors import APIError, Error, KeyUsed, NotFound
 from .._base.http import Document, within
 from .._inline.backend import InlineBackend
 from .._remote.key_conflicts import resubmit
@@ -152,7 +152,7 @@ class _Sender:
         try:
             return str(self._http.call("GET", "/keys?key=" + quote(key, safe=""))["id"])
         except NotFound as error:
-            if error.code != "no_task":  # A proxy's response proves nothing.
+            if error.code != "no_task":
                 raise
             return ""
 
@@ -193,10 +193,8 @@ class _Sender:
 
     def _store(self, batch: list[_Delivery]) -> None:
         def post(items: bytes) -> Any:
-            response = self._http.call("POST", "/tasks", b"[%b]" % items, is_shared=len(batch) > 1)
-            if "tasks" not in response:  # The row must not count as delivered.
-                raise Unavailable("the response to a submit has no tasks: check the URL")
-            return response
+            # A proxy's page for one row must not block the other rows.
+            return self._http.call("POST", "/tasks", b"[%b]" % items, is_shared=True)
 
         if time.time() - self._began > LEASE:
             raise TimeoutError("the relay's claim has expired")

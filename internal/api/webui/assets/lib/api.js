@@ -43,6 +43,12 @@ export class APIError extends Error {
   }
 }
 
+// A master of 1.6.0, which can share a load balancer with this page's master, sends this policy instead of the mark.
+const policyOf160 = "default-src 'none'; sandbox";
+
+/** @type {(headers: Headers) => boolean} */
+const isFromMaster = headers => headers.has('Mw-Master') || (headers.get('Content-Security-Policy') ?? '').split(/, */).includes(policyOf160);
+
 // send returns a successful response, or throws an APIError. The path is relative to /v1/.
 /** @type {(method: string, path: string, options?: Record<string, any>) => Promise<Response>} */
 export async function send(method, path, {params, body, signal, headers, base = 'v1/'} = {}) {
@@ -55,6 +61,10 @@ export async function send(method, path, {params, body, signal, headers, base = 
   } catch (error) {
     if (error.name === 'AbortError') throw error;
     throw new APIError({detail: method === 'GET' ? 'The master is unreachable.' : 'The master did not respond. The request may have taken effect.'});
+  }
+  if (!isFromMaster(response.headers)) {
+    const effect = method === 'GET' ? '' : ' The request may have taken effect.';
+    throw new APIError({detail: `A proxy responded with status ${response.status} instead of the master.${effect}`});
   }
   if (response.ok) return response;
   const problem = await response.json().catch(() => ({}));
