@@ -61,7 +61,9 @@ func (c *Condition) variables(f Facts) map[string]any {
 		params[name] = f.Params[name]
 	}
 	for _, name := range c.Steps {
-		steps[name] = f.Steps[name].fields()
+		step := f.Steps[name]
+		step.Result = c.resultOf(name, step.Result)
+		steps[name] = step.fields()
 	}
 	all := map[string]any{"params": params, "steps": steps, "states": toList(f.States)}
 	if f.Scheduled != nil {
@@ -102,8 +104,9 @@ type Condition struct {
 	Steps   []string // the dependencies that it names
 	Results []string // the dependencies whose results it reads
 
-	root    ast.Node
-	isTyped bool // the rules of version 2 apply
+	root     ast.Node
+	accesses []access
+	isTyped  bool // the rules of version 2 apply
 }
 
 // CompileVersion parses and type-checks a condition. The version is that of [task.Spec].

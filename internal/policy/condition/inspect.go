@@ -44,6 +44,9 @@ func (in *inspector) check(node ast.Node) error {
 		}
 	case *ast.MemberNode:
 		in.noteName(pathOf(n))
+		if a, ok := accessOf(n); ok {
+			in.found.accesses = append(in.found.accesses, a)
+		}
 	case *ast.BuiltinNode:
 		if !slices.Contains(in.functions, n.Name) {
 			return fmt.Errorf("the function %s is not available: use one of %s", n.Name, strings.Join(in.functions, ", "))
