@@ -56,11 +56,6 @@ def queue():
 
 
 @pytest.fixture
-def exact_calls(monkeypatch):
-    monkeypatch.setenv("MW_PYTHON_CALLS", "exact")
-
-
-@pytest.fixture
 def patient_flush(tmp_path_factory, monkeypatch):
     """Let the test's workers wait for exporters, however slow the machine is."""
     directory = tmp_path_factory.mktemp("site")

@@ -1,18 +1,16 @@
 """The outbox's tests. They need their own process, because they configure Django; see test_outbox.py."""
 
 import contextlib
-import itertools
 import os
 import subprocess
 import sys
 from datetime import timedelta
-from unittest import mock
 
 import django
 import pytest
 from django.apps import apps
 from django.core.management import call_command
-from django.db import OperationalError, connection, connections, transaction
+from django.db import connection, connections, transaction
 from django.db.models.functions import Now
 from support import PATIENCE, REPOSITORY, code_blocks, eventually
 from traced_tasks import tracing
@@ -31,7 +29,6 @@ if host := os.environ.get("OUTBOX_POSTGRES"):
     DATABASES["default"] = {"ENGINE": "django.db.backends.postgresql", "HOST": host, "NAME": "postgres", "USER": "mw"}
     DATABASES["default"]["OPTIONS"] = {"options": "-c default_transaction_isolation=serializable"}
 DATABASES["orders"] = {"ENGINE": "django.db.backends.sqlite3", "NAME": __file__ + ".orders"}
-DATABASES["audit"] = {"ENGINE": "django.db.backends.sqlite3", "NAME": __file__ + ".audit"}
 """
 
 # A relay that kills itself before or after its first submit.
@@ -219,203 +216,41 @@ def test_a_transaction_on_another_database(rows, queue):
     assert numbers(queue) == [1, 3]
 
 
-def test_a_row_waits_for_the_commit_of_another_database(rows, queue, caplog):
-    from mwqueue.outbox import _transactions
-
-    _transactions._warn_once.cache_clear()
-    call = note.options(queue=queue).prepare
-    with block("orders", commits=False):
-        outbox.enqueue(call(0))
-        outbox.flush()
-    with contextlib.suppress(ZeroDivisionError), block("orders"):
-        transaction.on_commit(lambda: 1 / 0, "orders")
-        for n, commits in (1, True), (2, False), (3, True):
-            with block("orders", commits):
-                outbox.enqueue(call(n))
-        outbox.flush()
-        assert numbers(queue) == []
-    assert list(rows.order_by("due_at", "id")) == list(rows.order_by("id"))
-    outbox.flush()
-    assert (numbers(queue), rows.count()) == ([1, 3], 0)
-    assert caplog.text.count("pass using='orders'") == 1
+@pytest.mark.parametrize("databases", [["orders"], ["default", "orders"], ["orders", "default"]], ids="-".join)
+def test_another_transaction_needs_the_name_of_a_database(rows, databases):
+    with contextlib.ExitStack() as stack:
+        for alias in databases:
+            stack.enter_context(block(alias))
+        with pytest.raises(transaction.TransactionManagementError, match="pass using='orders'"):
+            outbox.enqueue(note.prepare(1))
+    assert not rows.exists()
 
 
-@pytest.mark.parametrize(("commits", "expected"), [(True, [1, 2]), (False, [2])])
-def test_a_held_row_keeps_its_place_in_its_order_key(rows, queue, commits, expected):
-    call = note.options(queue=queue, order_key=queue).prepare
-    with block("orders", commits):
-        outbox.enqueue(call(1))
-        outbox.enqueue(call(2), using="default")
-        outbox.flush()
-        assert numbers(queue) == []
-    outbox.flush()
-    assert numbers(queue) == expected
-
-
-def test_the_first_of_two_other_transactions_settles_a_row(rows, queue):
-    for n, commits in (1, True), (2, False):
-        with block("audit", not commits), block("orders", commits):
-            outbox.enqueue(note.options(queue=queue).prepare(n))
-    outbox.flush()
-    assert (numbers(queue), rows.count()) == ([1], 0)
-
-
-@pytest.mark.parametrize("error", [OperationalError, SystemExit])
-def test_a_failure_after_the_other_commit_only_delays_tasks(rows, queue, error):
-    def fail_updates(execute, sql, *arguments):
-        if sql.startswith("UPDATE"):
-            raise error
-        return execute(sql, *arguments)
-
-    with contextlib.suppress(SystemExit), connection.execute_wrapper(fail_updates), block("orders"):
-        for n in 1, 2:
-            outbox.enqueue(note.options(queue=queue).prepare(n))
-    assert rows.filter(due_at__gt=Now(), due_at__lte=Now() + timedelta(minutes=11)).update(due_at=Now()) == 2
-    outbox.flush()
-    assert numbers(queue) == [1, 2]
-
-
-def fail_after(method, error):
-    """Make a method of the connection to `orders` raise an error after it has taken effect."""
-    original = getattr(connections["orders"], method)
-
-    def fail():
-        original()
-        raise error
-
-    return mock.patch.object(connections["orders"], method, fail)
-
-
-@pytest.mark.parametrize("error", [KeyboardInterrupt, SystemExit, TimeoutError])
-@pytest.mark.parametrize(("commits", "expected"), [(True, [2]), (False, [])])
-def test_an_interrupted_commit_keeps_its_row_held(rows, queue, error, commits, expected):
-    call = note.options(queue=queue).prepare
-    with pytest.raises(error), fail_after("_commit", error), block("audit"), block("orders"):
-        outbox.enqueue(call(1))
-    with block("orders", commits):
-        outbox.enqueue(call(2))
-        with block("orders", commits=False):
-            outbox.enqueue(call(3))
-    outbox.flush()
-    assert (numbers(queue), rows.update(due_at=Now())) == (expected, 1)
-    outbox.flush()
-    assert numbers(queue) == [*expected, 1]
-    assert not {"commit", "close", "set_autocommit"} & vars(connections["orders"]).keys()
-
-
-@pytest.mark.parametrize("then", ["rollback", "close"])
-def test_no_interruption_of_a_commit_loses_a_row(rows, queue, then):
-    def interrupt(frame, event, argument):
-        is_traced = frame.f_code.co_filename.endswith(("db/transaction.py", "base/base.py", "outbox/_transactions.py"))
-        if not is_traced or frame.f_code.co_name == "allow_thread_sharing":  # That property would keep its lock.
-            return None
-        if event == "line" and next(lines) == point:
-            raise KeyboardInterrupt
-        return interrupt
-
-    orders, tracer = connections["orders"], sys.gettrace()
-    for point in itertools.count():
-        lines, interruption = itertools.count(), None
-        try:
-            with transaction.atomic("orders"):
-                orders.cursor().execute(f"PRAGMA user_version = {point + 1}")
-                key = outbox.enqueue(note.options(queue=queue).prepare(point))
-                sys.settrace(interrupt)
-        except KeyboardInterrupt as error:
-            interruption = error  # Its traceback can hold commit hooks.
-        finally:
-            sys.settrace(tracer)
-        is_last = interruption is None
-        if then == "rollback":
-            with block("orders", commits=False):
-                interruption = None
-        for alias in "orders", "default":
-            connections[alias].close()
-            connections[alias].connection = None  # The interruption may have left an atomic block open.
-            connections[alias].connect()
-        if orders.cursor().execute("PRAGMA user_version").fetchone() == (point + 1,):
-            assert rows.filter(key=key).exists(), point
-        if is_last:
-            break
-    assert point > 20
-
-
-@pytest.mark.parametrize(("is_connected", "expected"), [(True, 0), (False, 1)])
-def test_a_failed_commit_withdraws_a_row_unless_the_connection_is_lost(rows, queue, is_connected, expected):
-    with (
-        pytest.raises(OperationalError),
-        mock.patch.object(connections["orders"], "_commit", side_effect=OperationalError),
-        contextlib.nullcontext() if is_connected else fail_after("_rollback", OperationalError),
-        block("orders"),
-    ):
-        outbox.enqueue(note.options(queue=queue).prepare(1))
-    assert rows.count() == rows.filter(due_at__gt=Now()).count() == expected
-
-
-def test_a_transaction_that_never_began_its_commit_withdraws_a_row(rows, queue):
-    call = note.options(queue=queue).prepare
-    with block("orders"):
-        outbox.enqueue(call(1))
-        connections["orders"].close()
-    with fail_after("_rollback", OperationalError), block("orders", commits=False):
-        outbox.enqueue(call(2))
-    with pytest.raises(transaction.TransactionManagementError), block("orders"):
-        outbox.enqueue(call(3))
-        transaction.set_autocommit(True, "orders")
-    assert rows.count() == 0
-
-
-def test_a_manual_transaction_on_another_database_is_not_followed(rows, queue):
-    call = note.options(queue=queue).prepare
+def test_a_manual_transaction_on_another_database_is_refused(rows):
     transaction.set_autocommit(False, "orders")
     try:
-        outbox.enqueue(call(1))
-        with block("orders"):
-            outbox.enqueue(call(2))
-        transaction.commit("orders")
+        with pytest.raises(transaction.TransactionManagementError, match="pass using='orders'"):
+            outbox.enqueue(note.prepare(1))
     finally:
         connections["orders"].close()
-    outbox.flush()
-    assert numbers(queue) == [1, 2]
+    assert not rows.exists()
 
 
-def test_another_database_in_a_django_test_case(rows, queue):
+def test_the_transactions_of_a_django_test_case_do_not_count(rows, queue):
     from django.test import TestCase
 
     class Case(TestCase):
         databases = frozenset(["default", "orders"])
 
-    atomics, ran = Case._enter_atomics(), []
+    atomics = Case._enter_atomics()
     try:
-        transaction.on_commit(lambda: ran.append("earlier hook"), "orders")
-        for n, commits in (1, True), (2, False):
-            with Case.captureOnCommitCallbacks(using="orders", execute=True), block("orders", commits):
-                outbox.enqueue(note.options(queue=queue).prepare(n))
-        with block("orders"):
-            outbox.enqueue(note.options(queue=queue).prepare(3))
+        outbox.enqueue(note.options(queue=queue).prepare(1))
+        with block("orders"), pytest.raises(transaction.TransactionManagementError):
+            outbox.enqueue(note.options(queue=queue).prepare(2))
         outbox.flush()
     finally:
         Case._rollback_atomics(atomics)
-    assert (numbers(queue), ran) == ([1, 3], [])
-
-
-def test_nested_transactions_on_two_databases(rows, queue):
-    call = note.options(queue=queue).prepare
-    with block("default"):
-        for n, commits in (0, True), (1, False):
-            with block("orders", commits):
-                outbox.enqueue(call(n))
-        with block("orders"), block("orders", commits=False):
-            outbox.enqueue(call(2))
-        with contextlib.suppress(ZeroDivisionError), block("orders"):
-            transaction.on_commit(lambda: 1 / 0, "orders")
-            outbox.enqueue(call(3))
-    with block("orders", commits=False), block("default"):
-        outbox.enqueue(call(4))
-    with block("default", commits=False), block("orders"):
-        outbox.enqueue(call(5))
-    outbox.flush()
-    assert numbers(queue) == [0, 3, 4]
+    assert numbers(queue) == [1]
 
 
 def test_the_relay_sets_its_isolation_level(rows, queue):
@@ -606,9 +441,9 @@ def test_backend_of_django_tasks(rows, monkeypatch):
         transaction.set_rollback(True)
     with pytest.raises(exceptions.TaskResultDoesNotExist):
         lost.refresh()
-    with block("orders", commits=False):
+    with block("orders"), pytest.raises(transaction.TransactionManagementError, match="outbox is 'orders'"):
         plain.enqueue(1)
-    with block("orders"):
+    with block("orders"), block("default"):
         result = plain.enqueue(2)
     for count in 1, 0:
         found = plain.get_result(result.id)

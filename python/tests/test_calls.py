@@ -54,7 +54,7 @@ def deliver(call, function):
     return mw.default_client().call(task(function).handler, call._request["run"]).result()
 
 
-def test_only_declared_classes_are_constructed(mw_inline, exact_calls):
+def test_only_declared_classes_are_constructed(mw_inline):
     @task
     def declared(value: list[Model]):
         return value
@@ -72,8 +72,7 @@ def test_only_declared_classes_are_constructed(mw_inline, exact_calls):
         flow.add(tasks.echo, flow.add(tasks.shift, tasks.Point(1, date.min)).output)
 
 
-@pytest.mark.filterwarnings("error:mwqueue")
-def test_imported_enums_and_safe_strings_need_no_declaration(mw_inline, exact_calls):
+def test_imported_enums_and_safe_strings_need_no_declaration(mw_inline):
     for value in Invoice.State.PAID, Invoice.Level.NONE, HTTPStatus.OK, SafeUUID.unknown, re.I | re.M, SafeString(""):
         ((key, item),) = tasks.echo.submit({value: value}).result().items()
         assert key == item == value and type(key) is type(item) is type(value)
@@ -81,30 +80,26 @@ def test_imported_enums_and_safe_strings_need_no_declaration(mw_inline, exact_ca
         tasks.echo.submit(enum.StrEnum("Local", "A").A)
 
 
-def test_subclass_that_the_receiver_lacks_becomes_an_equal_value(mw_inline, monkeypatch):
+def test_subclass_that_the_receiver_lacks_needs_the_annotation_of_its_base(mw_inline, monkeypatch):
+    def as_text(value: str):
+        return repr(value)
+
     call = tasks.echo.prepare(Invoice.State.PAID)
     monkeypatch.delattr(Invoice, "State")
-    with pytest.warns(RuntimeWarning, match="State arrived as a plain str"):
-        assert deliver(call, lambda value: repr(value)) == "'paid'"
+    with pytest.raises(mw.TaskFailed, match=r"IncompatibleCall.*State would arrive as a plain str"):
+        deliver(call, lambda value, other="": value)
+    assert deliver(call, as_text) == "'paid'"
     for result in type("Data", (dict,), {})(day=date.min), namedtuple("Row", "a")(1), type("Text", (str,), {})("a"):
-        with pytest.warns(RuntimeWarning, match="arrived as a plain"):
-            assert task(lambda results=(result,): results[0]).submit().result() == result
+
+        def annotated(results=(result,)) -> dict | tuple | str:
+            return results[0]
+
+        with pytest.raises(mw.ResultError, match="would arrive as a plain"):
+            task(lambda results=(result,): results[0]).submit().result()
+        assert task(annotated).submit().result() == result
 
 
-@pytest.mark.filterwarnings("error:mwqueue")
-def test_argument_in_the_json_form_of_its_annotation_warns(mw_inline):
-    @task
-    def show(day: date | None = None, bases: list[Base] | None = None, ids: set[int] | list[int] = ()):
-        return day or bases
-
-    for name, value, expected in ("day", "0001-01-01", date.min), ("bases", [{"count": 1}], [Base(1)]):
-        with pytest.warns(RuntimeWarning, match=f"{name!r} .* is converted") as caught:
-            assert show.submit(**{name: value}).result() == expected
-        assert next(each.filename for each in caught if "is converted" in str(each.message)) == __file__
-    show.submit(date.min, [Base(1)], [1])
-
-
-def test_values_that_cannot_arrive_intact_are_refused(exact_calls):
+def test_values_that_cannot_arrive_intact_are_refused():
     circular = []
     circular.append(circular)
     for value in circular, "\ud83d\ude00", UserDict(), iter([]), Base:
@@ -211,8 +206,8 @@ def test_output_in_a_string_is_rejected():
     ]:
         with pytest.raises(TypeError, match="formatted into a string"):
             add()
-    with pytest.warns(RuntimeWarning, match="always true"):
-        assert output
+    with pytest.raises(TypeError, match="has no value until"):
+        bool(output)
 
 
 @pytest.mark.parametrize("day", [date.min, "0001-01-01"])
@@ -234,7 +229,7 @@ def test_other_languages_read_plain_json(cluster):
 
     point = {"x": 1, "day": "0001-01-01"}
     handle = tasks.shift.submit(tasks.Point(1, date.min), 0)
-    assert (handle.status().details["spec"]["payload"]["point"], stored(handle)) == (point, [point])
+    assert (handle.status().details["spec"]["payload"]["point"], stored(handle)["value"]) == (point, [point])
     assert stored(cluster.call("tasks.shift", {"point": point, "steps": [0]})) == [point]
     flow = mw.Workflow()
     step = flow.add(tasks.echo, (1, 2))

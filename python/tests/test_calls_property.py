@@ -130,10 +130,10 @@ def test_default_mode_changes_a_value_only_with_a_warning(mw_inline):
     values()
 
 
-def test_inline(mw_inline, exact_calls):
+def test_inline(mw_inline):
     check_calls(200)
 
 
-def test_on_a_cluster(exact_calls, mw_worker, queue):
+def test_on_a_cluster(mw_worker, queue):
     mw_worker("call_shapes", "-q", queue, "-c1")
     check_calls(100, queue=queue)

@@ -241,7 +241,7 @@ def test_as_completed(suspended):
     assert handle.result(PATIENCE) == [2, 0, 1]
 
 
-def test_arrays_and_workflows_as_children(suspended, exact_calls):
+def test_arrays_and_workflows_as_children(suspended):
     handle = suspended(tasks.arrays_and_workflows.submit(), "sleep")
     assert after_a_replay(handle) == [[1, (2, 3)], [], 5, "bad value", (0, 4), (1, "bad value")]
 

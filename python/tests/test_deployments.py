@@ -99,22 +99,21 @@ def deploy(before, after):
     return handle
 
 
-@pytest.mark.parametrize("mode", ["", "tagged"])
 @pytest.mark.parametrize("call", CALLS.values(), ids=CALLS)
 @pytest.mark.parametrize("versions", [dataclass_versions(), model_versions(), (OldRow, NewRow)])
-def test_a_field_with_its_default_can_be_added_or_removed(mw_inline, monkeypatch, mode, call, versions):
-    monkeypatch.setenv("MW_PYTHON_CALLS", mode)
+def test_a_field_with_its_default_can_be_added_or_removed(mw_inline, call, versions):
     old, new = map(mw.register_type, as_one_class(versions))
     handle = deploy(lambda: call(old(customer="ann")), lambda: call(new(customer="ann")))
     assert (handle.result(), len(invoices)) == ("yes", 1)
 
 
 @pytest.mark.parametrize("versions", [dataclass_versions(), model_versions()])
-@pytest.mark.parametrize("call", [lambda bill: mw.send(mw.current_job().task_id, "bill", [bill]), invoice.submit])
-def test_plain_json_can_gain_a_field(mw_inline, monkeypatch, call, versions):
-    monkeypatch.setenv("MW_PYTHON_CALLS", "plain")
+def test_a_message_can_gain_a_field(mw_inline, versions):
+    def send(bill):
+        mw.send(mw.current_job().task_id, "bill", [bill])
+
     old, new = as_one_class(versions)
-    assert deploy(lambda: call(old(customer="ann")), lambda: call(new(customer="ann"))).result() == "yes"
+    assert deploy(lambda: send(old(customer="ann")), lambda: send(new(customer="ann"))).result() == "yes"
 
 
 class Email(pydantic.BaseModel):
@@ -131,10 +130,8 @@ class Notice(pydantic.BaseModel):
     via: Email | Sms
 
 
-@pytest.mark.parametrize("mode", ["", "plain", "tagged"])
 @pytest.mark.parametrize("wrap", [lambda via: via, lambda via: {"all": [Notice(via=via)]}])
-def test_classes_that_differ_only_in_defaults_are_other_calls(mw_inline, monkeypatch, mode, wrap):
-    monkeypatch.setenv("MW_PYTHON_CALLS", mode)
+def test_classes_that_differ_only_in_defaults_are_other_calls(mw_inline, wrap):
     children = []
 
     def notify(*channels):

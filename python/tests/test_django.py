@@ -247,3 +247,10 @@ def test_task_does_not_finish_before_it_starts(app, ended, microseconds):
     runs = [{"outcome": "done", "started": "2027-01-02T06:00:00.7531Z"}]
     _apply_attempts(result, {"state": "done", "ended": ended, "runs": runs})
     assert result.finished_at - result.started_at == timedelta(microseconds=microseconds)
+
+
+def test_soft_timeout(app):
+    assert [finish(each.enqueue()).return_value for each in (app.scan, app.ascan)] == ["partial"] * 2
+    for options in {"timeout": 1}, {"durable": True}:
+        with pytest.raises(ImproperlyConfigured, match="soft_timeout"):
+            Backend("invalid", {"OPTIONS": {"soft_timeout": 2, **options}})

@@ -41,19 +41,18 @@ def test_discovery_and_closed_connections(mw_worker, mw_client, queue, tmp_path,
     files = {
         "store_settings.py": SETTINGS,
         "store/__init__.py": "",
-        "store/jobs/queries.py": QUERIES,
-        "store/broken.py": "import missing" + QUERIES,
-        "store/tests.py": "raise SystemExit" + QUERIES,
-        "store/script.py": "raise SystemExit",
+        "store/tasks/__init__.py": "",
+        "store/tasks/queries.py": QUERIES,
+        "store/tasks/broken.py": "import missing",
+        "store/unimported.py": QUERIES,
     }
-    (tmp_path / "store/jobs").mkdir(parents=True)
-    for name, text in files.items():
-        (tmp_path / name).write_text(text)
+    write_files(tmp_path, files)
     monkeypatch.syspath_prepend(tmp_path)
     monkeypatch.setenv("DJANGO_SETTINGS_MODULE", "store_settings")
-    assert "cannot import store.broken" in mw_worker("--django", "-c1", "-q", queue, f"--pool={pool}").log()
+    log = mw_worker("--django", "-c1", "-q", queue, f"--pool={pool}").log()
+    assert "cannot import store.tasks.broken" in log and "store.unimported" not in log
     for name in ["plain", "orm", "in_thread"] * 2:
-        assert mw_client.call(f"store.jobs.queries.{name}", queue=queue).result(PATIENCE) == 1
+        assert mw_client.call(f"store.tasks.queries.{name}", queue=queue).result(PATIENCE) == 1
 
 
 CACHE_USERS = """

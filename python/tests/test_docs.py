@@ -19,8 +19,6 @@ from mwqueue.testing import find_mw
 )
 def test_page(page, module, mw_worker, mw_client, tmp_path, monkeypatch):
     blocks = code_blocks(f"docs/guides/{page}")
-    if page == "python.md":
-        monkeypatch.setenv("MW_PYTHON_CALLS", "tagged")  # as the page instructs
     for block in blocks:
         if "mwqueue.integrations" in block:  # test_integrations.py runs it in an environment with those libraries.
             continue

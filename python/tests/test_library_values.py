@@ -5,7 +5,6 @@ import datetime
 import itertools
 import os
 import sys
-import warnings
 from typing import Annotated, Any
 
 import numpy
@@ -65,7 +64,7 @@ MODELS = st.one_of(
 )
 
 
-def test_models_with_validators_and_aliases(mw_inline, exact_calls):
+def test_models_with_validators_and_aliases(mw_inline):
     echoes = {cls: echo_as(cls) for cls in (Invoice, Swapped, Days)}
 
     @settings(SETTINGS, max_examples=60)
@@ -76,7 +75,7 @@ def test_models_with_validators_and_aliases(mw_inline, exact_calls):
     models()
 
 
-def test_pandas_and_numpy_scalars(mw_inline, exact_calls):
+def test_pandas_and_numpy_scalars(mw_inline):
     units = st.sampled_from(["s", "ms", "us", "ns"])
     counts = st.integers(0, 2**32)
     stamps = st.builds(lambda n, unit, tz: pandas.Timestamp(n, unit=unit, tz=tz), counts, units, ZONES)
@@ -123,8 +122,7 @@ def test_optional_field_is_added_in_either_order(mw_inline, class_with):
 
 
 @pytest.mark.parametrize("class_with", [model_with, dataclass_with])
-def test_optional_field_is_added_to_calls_with_a_key_and_to_children(mw_inline, monkeypatch, class_with):
-    monkeypatch.setenv("MW_PYTHON_CALLS", "tagged")
+def test_optional_field_is_added_to_calls_with_a_key_and_to_children(mw_inline, class_with):
     old, new = class_with(), class_with(note="")
     before, after = echo_as(old), echo_as(new)
     assert across(before.options(key="old"), after, old(id=1)) == old(id=1)
@@ -137,18 +135,7 @@ def test_optional_field_is_added_to_calls_with_a_key_and_to_children(mw_inline, 
     assert parent.submit().result() == 2
 
 
-def test_key_matches_after_the_change_to_tagged_calls(cluster, monkeypatch, queue):
-    cls = dataclass_with(note="")
-    echo = echo_as(cls).using(cluster).options(key=queue, queue=queue, hold=True)
-    first = echo.submit(cls(id=1))
-    monkeypatch.setenv("MW_PYTHON_CALLS", "tagged")
-    assert echo.submit(cls(id=1)).id == first.id
-    first.cancel()
-
-
-def test_tagged_calls_need_no_trial_decoding(mw_inline, monkeypatch):
-    monkeypatch.setenv("MW_PYTHON_CALLS", "tagged")
-    monkeypatch.delattr("mwqueue._values.released._is_implied")
+def test_annotations_convert_no_value(mw_inline):
     echoes = [echo_as(hint) for hint in (Any, datetime.date, list[int], dict[int, str], set[int], Counted, Swapped)]
 
     @settings(SETTINGS, max_examples=40)
@@ -182,11 +169,10 @@ def test_stored_result_outlives_its_validity(mw_inline):
             return self
 
     offers = [Offer(until=datetime.date(2026, 1, 2))]
-    handle = echo_as(list[Offer]).submit(offers)
+    echo = echo_as(list[Offer])
+    untagged = mw_inline.call(echo.handler, offers)
     today = datetime.date.max
-    with pytest.warns(RuntimeWarning, match="although its class rejects it"):
-        assert handle.result() == offers
-    assert echo_as(list[Offer]).submit(offers).result() == offers
+    assert echo.attach(untagged.id).result() == echo.submit(offers).result() == offers
 
 
 @dataclasses.dataclass
@@ -205,11 +191,9 @@ class CountedModel(pydantic.BaseModel):
 
 
 @pytest.mark.parametrize("cls", [Counted, CountedModel])
-def test_constructors_do_not_run_again(mw_inline, monkeypatch, cls):
+def test_constructors_do_not_run_again(mw_inline, cls):
     value, echo = cls(value=1), echo_as(cls)
     constructed.clear()
-    echo.prepare(value)
-    monkeypatch.setenv("MW_PYTHON_CALLS", "tagged")
     assert (echo.submit(value).result(), constructed) == (value, [])
 
 
@@ -229,7 +213,7 @@ def hero_with_team() -> Hero:
     return Hero(born=datetime.date.min, team=Team())
 
 
-def test_sqlmodel_objects(mw_inline, monkeypatch):
+def test_sqlmodel_objects(mw_inline):
     engine, echo = sqlmodel.create_engine("sqlite://"), echo_as(Hero)
     sqlmodel.SQLModel.metadata.create_all(engine)
     with sqlmodel.Session(engine) as session:
@@ -242,15 +226,11 @@ def test_sqlmodel_objects(mw_inline, monkeypatch):
         echo.submit(hero)
     with pytest.raises(TypeError, match="relationship 'team'"):
         echo.submit(Hero(born=datetime.date.min, team=Team()))
-    recorded = []
-    monkeypatch.setattr("mwqueue._base.warnings.AttemptWarnings.add", lambda _, topic, text: recorded.append(text))
-    with warnings.catch_warnings():
-        warnings.simplefilter("error", RuntimeWarning)
-        assert hero_with_team.submit().result().team is None
-    assert "without its relationship 'team'" in recorded[0]
+    with pytest.raises(mw.ResultError, match="relationship 'team'"):
+        hero_with_team.submit().result()
 
 
-def test_lazy_strings_become_text(mw_inline, exact_calls):
+def test_lazy_strings_become_text(mw_inline):
     text = lazy(lambda: "Hello", str)()
     assert describe(echo_as(Any).submit({text: [text]}).result()) == describe({"Hello": ["Hello"]})
     with pytest.raises(TypeError, match="cannot encode"):
@@ -271,10 +251,10 @@ print(json.dumps(task.prepare(Checked(), s.Order(Item=(1,)), s.Price(1), "0001-0
 """
 
 
-@pytest.mark.parametrize("commit", releases.COMMITS[3:])
-def test_keyed_payloads_equal_those_of_the_releases(commit, tmp_path):
+@pytest.mark.parametrize("commit", releases.COMMITS[-1:])
+def test_keyed_payloads_equal_those_of_the_previous_release(commit, tmp_path):
     requests = []
     for root in releases.extract(commit, tmp_path, "python/src"), REPOSITORY:
-        env = {**os.environ, "PYTHONPATH": f"{root}/python/src:{REPOSITORY}/python/tests"}
+        env = {**os.environ, "PYTHONPATH": f"{root}/python/src:{REPOSITORY}/python/tests", "MW_PYTHON_CALLS": "tagged"}
         requests.append(run(sys.executable, "-c", PAYLOADS, env=env).splitlines())
     assert requests[0] == requests[1]

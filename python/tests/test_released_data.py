@@ -75,26 +75,17 @@ def test_envelopes_keep_their_types_and_match_their_keys(commit: str, tmp_path: 
         assert functions.submit_echo("python-finished", hold=False).id == with_key("python-finished").id
 
 
-@pytest.fixture(params=["", "tagged"], ids=["default", "tagged"])
-def call_mode(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> str:
-    """The mode of the client and its workers. The recordings were written in the default mode."""
-    monkeypatch.setenv("MW_PYTHON_CALLS", request.param)
-    return request.param
-
-
 @pytest.mark.parametrize(
     "commit", releases.with_recording("python-calls", [releases.COMMITS[2], *releases.COMMITS[7:]])
 )
-@pytest.mark.filterwarnings("ignore:mwqueue. a value arrives in its JSON form")
-def test_calls_run_and_keep_their_keys_and_children(commit: str, call_mode: str, tmp_path: Path) -> None:
+def test_calls_run_and_keep_their_keys_and_children(commit: str, tmp_path: Path) -> None:
     lines = (RECORDINGS / commit / "python-calls.txt").read_text().splitlines()
     (parent, *children), keyed, (described, unannotated) = (line.split() for line in lines)
     with resumed_queue(commit, "python-calls", tmp_path) as queue:
         tasks = queue.mw("ps", "-o", "id")
         repeated = program.submit("default") + program.submit("queued")
         assert [handle.id for handle, _ in repeated] == keyed
-        if call_mode != "tagged":  # That mode rejects a result whose class is not declared.
-            assert program.make_unannotated.attach(unannotated).result(PATIENCE) == {"count": 1}
+        assert program.make_unannotated.attach(unannotated).result(PATIENCE) == {"count": 1}
 
         # A task of 1.1.0 has no attempt token, so its worker needs the user's token to submit children.
         queue.worker_env = {**queue.user_env, "MW_WORKER_TOKEN": queue.worker_env["MW_TOKEN"]}
@@ -106,7 +97,7 @@ def test_calls_run_and_keep_their_keys_and_children(commit: str, call_mode: str,
 
 
 @pytest.mark.parametrize("commit", releases.with_recording("python-workflows", releases.COMMITS[7:]))
-def test_schedules_of_the_builder_fire(commit: str, call_mode: str, tmp_path: Path) -> None:
+def test_schedules_of_the_builder_fire(commit: str, tmp_path: Path) -> None:
     with (
         resumed_queue(commit, "python-workflows", tmp_path) as queue,
         queue.worker("released_workflows"),
@@ -122,8 +113,7 @@ def test_schedules_of_the_builder_fire(commit: str, call_mode: str, tmp_path: Pa
         assert queue.mw("results", f"{report}/publish") == "published"
 
         steps = ["copy orders 3", "copy single 4", "copy users 2", "report large", "report setup", "report teardown"]
-        # A tagged dataclass has its fields under "value", so the stored condition is false.
-        assert queue.steps() == (steps if call_mode == "tagged" else ["audit check", *steps])
+        assert queue.steps() == ["audit check", *steps]
 
 
 @pytest.mark.parametrize("commit", releases.with_recording("streams", releases.COMMITS[7:]))

@@ -274,7 +274,7 @@ func newChat(t *testing.T) *chat {
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { c.proxy(w, r, mock) }))
 	t.Cleanup(proxy.Close)
 	c.env = []string{
-		"MW_URL=" + strings.Join(c.urls, ","), "MW_PYTHON_CALLS=tagged",
+		"MW_URL=" + strings.Join(c.urls, ","),
 		"OPENAI_BASE_URL=" + proxy.URL + "/v1", "OPENAI_API_KEY=mock", "MODEL=mock",
 	}
 	c.replaceWorker()

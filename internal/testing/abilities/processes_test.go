@@ -32,7 +32,6 @@ func command(ctx context.Context, t *testing.T, env []string, args []string) *ex
 		"PATH=" + os.Getenv("PATH"),
 		"HOME=" + t.TempDir(),
 		"PYTHONPATH=python:../../../python/src",
-		"MW_PYTHON_CALLS=tagged",
 		"MW_SESSION_TIMEOUT=40s", // A stall of a busy machine must not end a session.
 	}, env...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}

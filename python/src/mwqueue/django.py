@@ -15,8 +15,10 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, cast
 
+from asgiref.sync import async_to_sync, iscoroutinefunction
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
+from django.db.transaction import TransactionManagementError
 from django.tasks.backends.base import BaseTaskBackend
 from django.tasks.base import Task, TaskContext, TaskError, TaskResult, TaskResultStatus
 from django.tasks.exceptions import TaskResultDoesNotExist
@@ -36,6 +38,7 @@ from ._context.registry import register
 from ._inline.mode import is_inline
 from ._replay.declared.children import IdentifiedRequest
 from ._replay.declared.journal import DeclaredJournal, recording
+from ._running import soft_timeout
 from ._running.attempt import FailedFinally
 from ._values.outcome import describe_exception, task_error
 from ._worker.django_setup import setup_worker
@@ -56,6 +59,7 @@ _registered: set[object] = set()  # functions
 class Backend(BaseTaskBackend):  # type: ignore[misc]
     """Stores tasks in mw. OPTIONS can contain `url`, `token`, `ca_file`, and task options such as `retries`.
 
+    `soft_timeout` has the same meaning as for `mwqueue.task`.
     The option `outbox` names a database whose current transaction each enqueue joins. With `durable`, the
     backend's tasks are declared durable functions. `reuse_children` has the same meaning as for `mwqueue.task`.
     """
@@ -72,7 +76,9 @@ class Backend(BaseTaskBackend):  # type: ignore[misc]
         self._is_durable = bool(options.pop("durable", False))
         self._reuses_children = options.pop("reuse_children", None)
         try:
+            self._soft_timeout = soft_timeout.parse(options.pop("soft_timeout", None), self._is_durable)
             self._fields = to_fields(options)
+            soft_timeout.check_order(self._soft_timeout, self._fields.get("timeout"))
             if self._outbox and self._outbox not in settings.DATABASES:
                 raise ValueError(f'outbox is {self._outbox!r}, must be a database alias such as "default"')
         except (TypeError, ValueError) as error:
@@ -90,7 +96,7 @@ class Backend(BaseTaskBackend):  # type: ignore[misc]
         if task.func in _registered:  # Django also validates each copy of a task.
             return
         handler = Handler(
-            functools.partial(_run, task),
+            functools.partial(_run, task, self._soft_timeout),
             origin=task.module_path,
             arguments=_arguments,
             is_durable=self._is_durable,
@@ -105,10 +111,7 @@ class Backend(BaseTaskBackend):  # type: ignore[misc]
         # A declared function has no transaction to join outside its steps, so the task becomes a recorded child.
         # A child could overtake the rows with its order key, so the outbox refuses such a task instead.
         if self._outbox and (not recording() or "order-key" in request):
-            from .outbox._table import insert  # Its model needs the app "mwqueue.outbox".
-
-            remedy = "enqueue through a backend whose option outbox is {0!r}"
-            result_id = insert(request, self._outbox, self.alias, remedy)
+            result_id = self._add_to_outbox(request)
         else:
             if recording():
                 request = IdentifiedRequest(request, [request["run"]["args"], request["run"]["kwargs"]])
@@ -120,6 +123,17 @@ class Backend(BaseTaskBackend):  # type: ignore[misc]
         result = _new_result(task, result_id, request["run"])
         task_enqueued.send(type(self), task_result=result)
         return result
+
+    def _add_to_outbox(self, request: Document) -> str:
+        from .outbox._table import insert, open_transactions  # Its model needs the app "mwqueue.outbox".
+
+        if (aliases := open_transactions()) and self._outbox not in aliases:
+            raise TransactionManagementError(
+                f"the outbox of the database {self._outbox!r} cannot join the transaction of {aliases[0]!r}; "
+                f"enqueue through a backend whose option outbox is {aliases[0]!r}, "
+                f"or in transaction.on_commit(..., using={aliases[0]!r})"
+            )
+        return insert(request, self._outbox, self.alias)
 
     def _prepare(self, task: Task, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Call[Any]:
         """Implements `prepare`. `Schedules.put` also calls it, for a function without arguments."""
@@ -290,7 +304,15 @@ def _arguments(job: Job) -> tuple[Sequence[Any], Mapping[str, Any]]:
     return job.payload["args"], job.payload["kwargs"]
 
 
-def _run(task: Task, job: Job) -> Any:
+def _call(task: Task, limit: float | None, job: Job, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Any:
+    if not limit:
+        return task.call(*args, **kwargs)
+    if iscoroutinefunction(task.func):
+        return async_to_sync(soft_timeout.acall)(task.func(*args, **kwargs), job, limit)
+    return soft_timeout.call(lambda: task.call(*args, **kwargs), job, limit)
+
+
+def _run(task: Task, soft_limit: float | None, job: Job) -> Any:
     task = _as_enqueued(task, job.payload, job.queue)
     result, sender, now = _new_result(task, job.task_id, job.payload), type(task.get_backend()), timezone.now()
     _update(result, status=TaskResultStatus.RUNNING, started_at=now, last_attempted_at=now)
@@ -301,7 +323,7 @@ def _run(task: Task, job: Job) -> Any:
     context = [TaskContext(task_result=result)] if task.takes_context else []
     has_returned = False
     try:
-        value = task.call(*context, *result.args, **result.kwargs)
+        value = _call(task, soft_limit, job, [*context, *result.args], result.kwargs)
         job._journal.raise_if_ended()
         has_returned = True
         value = normalize_json(value)

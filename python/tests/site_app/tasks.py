@@ -1,3 +1,4 @@
+import asyncio
 import contextlib
 import time
 from pathlib import Path
@@ -95,3 +96,19 @@ def enqueue_without_repeating():
         pair.enqueue(0)
     if mw.current_job().attempt == 1:
         raise mw.Snooze(0)
+
+
+@task(backend="soft")
+def scan():
+    try:
+        time.sleep(3600)
+    except mw.SoftTimeout:
+        return "partial"
+
+
+@task(backend="soft")
+async def ascan():
+    try:
+        await asyncio.sleep(3600)
+    except mw.SoftTimeout:
+        return "partial"

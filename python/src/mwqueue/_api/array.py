@@ -12,7 +12,6 @@ from typing import Any, Self, TypeVar, cast
 from .._base.errors import APIError, ResultError, TaskError
 from .._base.http import Document, within
 from .._base.masking import stored_masked
-from .._base.warnings import warn
 from .._context.parent import lend_slot
 from .._remote.backend import Backend
 from .._replay.declared import children
@@ -195,10 +194,7 @@ class AttachedArray(ArrayHandle[R]):
         """Return the merged runs, or None if the handle stands for one run."""
         if self._is_single_run or not (repaired := self._backend.repaired(self._ref)):
             return None
-        if (gone := repaired.get("gone")) and not self._with_retries:  # The caller has named this run.
-            message = f"{self.id} may hold only some elements: it retries {gone}, whose elements are not stored"
-            warn("partial_input", message)
-        self._is_single_run = repaired["array"] == self.id and not self._with_retries
+        self._is_single_run = repaired["array"] == self.id and not self._with_retries and not repaired.get("gone")
         return None if self._is_single_run else repaired
 
     def _run(self, task_id: str) -> ArrayHandle[R]:
@@ -242,9 +238,10 @@ class AttachedArray(ArrayHandle[R]):
         if self._recording() or not (repaired := self._repaired()):
             yield from super()._results(ordered)
             return
-        if (gone := repaired.get("gone")) and self._with_retries:
+        if gone := repaired.get("gone"):
             raise ResultError(
-                f"{repaired['array']} retries only some elements of {gone}, whose elements are not stored"
+                f"{repaired['array']} retries only some elements of {gone}, whose elements are not stored; "
+                f'read the retried elements with "mw results {repaired["array"]}"'
             )
         run_at = {position: span["run"] for span in repaired["spans"] for position in _positions(span)}
 

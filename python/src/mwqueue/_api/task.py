@@ -11,10 +11,11 @@ from typing import TYPE_CHECKING, Any, Generic, ParamSpec, Protocol, Self, TypeV
 
 from .._base.errors import IncompatibleCall
 from .._base.http import Document
-from .._base.options import Options, to_fields
+from .._base.options import Duration, Options, to_fields
 from .._context.job import Handler, Job
 from .._context.registry import Definition, HandlerName, register, resolve_names
 from .._remote.listing import list_tasks
+from .._running import soft_timeout as soft_timeouts
 from .._running.signature import Signature
 from .._values.classes import qualified_name
 from .aio import in_thread
@@ -57,6 +58,7 @@ class Task(Generic[P, R]):
 
     _definition: Definition | None = None  # set by the decorator
     _ignores_result = False
+    _soft_timeout: float | None = None  # in seconds
 
     def __init__(self, function: Callable[P, Any], handler: str, options: Options, retry_timeouts: bool = True) -> None:
         functools.update_wrapper(self, function)
@@ -104,12 +106,13 @@ class Task(Generic[P, R]):
 
     def options(self, **options: Unpack[Options]) -> Self:
         """Return a copy of the task with other options, as in `resize.options(delay="5m").submit(path)`."""
-        for name in "durable", "ignore_result", "reuse_children":
+        for name in "durable", "ignore_result", "soft_timeout", "reuse_children":
             if name in options:
                 raise TypeError(f"{name} belongs to the function's code; pass it to @mwqueue.task")
         other = copy.copy(self)
         other._options = self._options | options
         other._own_fields = self._to_fields(other._options)
+        soft_timeouts.check_order(self._soft_timeout, other._own_fields.get("timeout"))
         return other
 
     def using(self, client: Client) -> Self:
@@ -193,7 +196,11 @@ class Task(Generic[P, R]):
 
     def _run(self, job: Job) -> Any:
         args, kwargs = self._signature.from_payload(job)
-        return self.function(*args, **kwargs)
+        if not self._soft_timeout:
+            return self.function(*args, **kwargs)
+        if isinstance(self, AsyncTask):
+            return soft_timeouts.acall(self.function(*args, **kwargs), job, self._soft_timeout)
+        return soft_timeouts.call(lambda: self.function(*args, **kwargs), job, self._soft_timeout)
 
 
 class AsyncTask(Task[P, R]):
@@ -216,6 +223,7 @@ class _Decorator(Protocol):
         handler: str | None = ...,
         retry_on: Exceptions = ...,
         retry_timeouts: bool = ...,
+        soft_timeout: Duration | None = ...,
         durable: bool = ...,
         ignore_result: bool = ...,
         reuse_children: bool | None = ...,
@@ -233,6 +241,7 @@ def task(
     handler: str | None = None,
     retry_on: Exceptions = ...,
     retry_timeouts: bool = True,
+    soft_timeout: Duration | None = None,
     durable: bool = False,
     ignore_result: bool = False,
     reuse_children: bool | None = None,
@@ -245,6 +254,7 @@ def task(
     handler: str | None = None,
     retry_on: Exceptions = BaseException,
     retry_timeouts: bool = True,
+    soft_timeout: Duration | None = None,
     durable: bool = False,
     ignore_result: bool = False,
     reuse_children: bool | None = None,
@@ -254,6 +264,7 @@ def task(
 
     `handler` is the handler's name, by default "module.function". Only the exceptions in `retry_on`
     are retried. A timeout is retried regardless of `retry_on`, unless `retry_timeouts` is false.
+    After `soft_timeout`, which must be shorter than `timeout`, the function gets the exception `SoftTimeout`.
     With `durable=True`, a journal records the function's steps, children, messages and waits,
     so that a replay makes the same decisions. With `ignore_result=True`, the worker discards the return value,
     and the task's result is None. The other options are the defaults of every submit.
@@ -266,7 +277,8 @@ def task(
 
     Without a function, the result is a decorator that modules can share. Calling it with options overrides its own.
     """
-    to_fields(options)
+    soft_limit = soft_timeouts.parse(soft_timeout, durable)
+    soft_timeouts.check_order(soft_limit, to_fields(options).get("timeout"))
     if not isinstance(reuse_children, bool | None):
         raise TypeError(f"reuse_children must be True or False, not {reuse_children!r}")
     retried = retry_on if isinstance(retry_on, tuple | list) else (retry_on,)
@@ -281,7 +293,7 @@ def task(
         origin = qualified_name(function)
         is_async = inspect.iscoroutinefunction(function)
         result: Task[Any, Any] = (AsyncTask if is_async else Task)(function, handler or origin, options, retry_timeouts)
-        result._ignores_result = ignore_result
+        result._ignores_result, result._soft_timeout = ignore_result, soft_limit
         entry = Handler(
             result._run,
             is_async,
@@ -292,6 +304,7 @@ def task(
             durable,
             result._signature.next_payload,
             reuse_children,
+            field_hint=result._signature.field_hint,
         )
         result._definition = register(result.handler, function, entry, is_checked=True)
         return result
@@ -303,6 +316,7 @@ def task(
         handler=handler,
         retry_on=retry_on,
         retry_timeouts=retry_timeouts,
+        soft_timeout=soft_timeout,
         durable=durable,
         ignore_result=ignore_result,
         reuse_children=reuse_children,

@@ -19,7 +19,6 @@ from .._running.signature import Signature
 from .._values.classes import undeclared_in
 from .._values.codec import ResultOf, encode, unsupported
 from .._values.envelope import ENVELOPE, FAN_OUT, RESULT_OF
-from .._values.released import allow_json_form
 from .._values.results import EXACT, ITEMS, PLAIN
 from .aio import in_thread
 from .array import ArrayHandle, AttachedArray
@@ -193,8 +192,7 @@ class Workflow:
                 words = words | {EXACT}
             elif ITEMS not in words or not reader.unpacks({}):
                 remedy = "annotate the parameter that receives it, or call mwqueue.register_type"
-                error = TypeError(f"the output of step {step!r} contains the class {missing[0]}; {remedy}")
-                allow_json_form(error, hint)
+                raise TypeError(f"the output of step {step!r} contains the class {missing[0]}; {remedy}")
         self._set_format(step, (self._formats.get(step, set()) | words) - {PLAIN})
 
     def _set_format(self, step: str, words: set[str]) -> None:

@@ -101,6 +101,13 @@ class IncompatibleCall(Exception):
     """A worker's version of a function cannot accept a call. The task is retried, regardless of `retry_on`."""
 
 
+class SoftTimeout(Exception):
+    """The worker raises this once inside a function that has exceeded its `soft_timeout`. The function can catch it."""
+
+    def __init__(self, message: str = "the function has exceeded its soft_timeout") -> None:
+        super().__init__(message)
+
+
 class Stopped(BaseException):
     """The worker raises this inside a plain function to end its attempt."""
 

@@ -155,7 +155,7 @@ _CELERY_AND_RQ = {
     "eta": "at",
     "expires": "expire",
     "time_limit": "timeout",
-    "soft_time_limit": "timeout",
+    "soft_time_limit": "soft_timeout",
     "job_timeout": "timeout",
     "autoretry_for": "retry_on",
     "retry_backoff": "backoff",

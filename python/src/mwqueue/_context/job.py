@@ -8,7 +8,7 @@ import json
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextvars import ContextVar
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
@@ -128,8 +128,8 @@ def _checked_fraction(fraction: float) -> float:
     return min(1.0, max(0.0, float(fraction)))
 
 
-def _parse_result(field: Any) -> Any:
-    data = wire_bytes(field)
+def _parse_result(result: Any) -> Any:
+    data = wire_bytes(result)
     try:
         return json.loads(data) if data else None
     except ValueError:
@@ -185,6 +185,7 @@ class Handler:
     retry_on: tuple[type[BaseException], ...] = (BaseException,)
     encode_result: Callable[[Any], str] = encode
     arguments: Callable[[Job], tuple[Sequence[Any], Mapping[str, Any]]] | None = None  # decodes a job's payload
+    field_hint: Callable[[str], Any] = field(default=lambda _: Any, kw_only=True)  # the annotation of a payload's field
     is_durable: bool = False
     next_payload: Callable[[Job, Sequence[Any], Mapping[str, Any]], Any] = _plain_payload  # for continue_as_new
     reuses_children: bool | None = None  # None selects the application's default.

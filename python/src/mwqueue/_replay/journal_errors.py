@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from .._base.http import Document
-from .._values.tags import Restorer, Tagger
+from .._values.tags import ANY_BUILTIN, Restorer, Tagger
 
 _MAX_DEPTH = 12
 _MAX_DETAIL = 16 << 10
@@ -271,7 +271,7 @@ def _restore(value: Any) -> Any:
 
 def _restore_tagged(plain: Any, tag: Any) -> Any:
     try:
-        return Restorer(_ImportedClasses()).join(plain, tag)
+        return Restorer(_ImportedClasses(), ANY_BUILTIN).join(plain, tag)
     except Exception:  # The class has changed or is not imported.
         return plain
 

@@ -13,10 +13,10 @@ from .._base.http import Document
 from .._context.journal import Journal
 from .._values.classes import annotations_of, declared_by
 from .._values.codec import decode, encode, wire_bytes
-from .._values.envelope import TAGGED, check_version, is_tagged
+from .._values.envelope import is_tagged
 from .._values.released import decode_stored
-from .._values.results import encode_result
-from .._values.tags import Restorer, UndeclaredClass
+from .._values.results import encode_result, restore_tagged
+from .._values.tags import UndeclaredClass
 
 _MAX_VALUE = 16 << 20
 
@@ -51,13 +51,12 @@ def encode_step(journal: Journal, name: str, value: object, hint: Any) -> str:
 
 
 def decode_step(entry: Document, hint: Any) -> Any:
-    """Return a step's stored result. Unlike a task's result, it never falls back to its JSON form."""
+    """Return a step's stored result."""
     try:
         value = json.loads(wire_bytes(entry.get("value")) or "null")
         if not is_tagged(value):
             return decode_stored(value, hint)
-        check_version(value[TAGGED])
-        return Restorer(declared_by([hint])).join(value["value"], value["type"])
+        return restore_tagged(value, declared_by([hint]), hint)
     except Exception as error:  # The application's codecs can raise anything.
         cause = str(error)
         if isinstance(error, UndeclaredClass):

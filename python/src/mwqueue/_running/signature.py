@@ -20,14 +20,7 @@ from .._values.classes import Classes, annotations_of, declared_by, is_default
 from .._values.codec import UNCONVERTED, accepts_object, decode, from_json_form, wire_bytes
 from .._values.defaults import Payload, class_names, without_default_fields
 from .._values.envelope import ENVELOPE, FAN_OUT, RESULT_OF, VERSION, check_version, envelope_of, is_tagged
-from .._values.released import (
-    GUARD,
-    call_mode,
-    fill_placeholders,
-    is_called_differently,
-    records_defaults,
-    split_argument,
-)
+from .._values.released import GUARD, fill_placeholders, is_called_differently, needs_guard, reject_removed_mode
 from .._values.results import PLAIN, encode_result, needs_restoring, restore_result
 from .._values.tags import Restorer, Tagger, defaults_of, is_simple
 
@@ -97,11 +90,9 @@ class Signature:
         `keyed` makes the payload independent of how the arguments are passed. `has_key` means that an idempotency key
         covers the call, so that its payload must be the same in every release. The same holds for a child task.
         """
+        reject_removed_mode()
         try:
-            if placeholder is None and call_mode() == "plain":
-                plain = self._signature.bind(*args, **kwargs).arguments
-                return Payload(plain, self._significant(plain)) if recording() else plain
-            fields, envelope, needs_guard = self._bind(args, kwargs, keyed)
+            fields, envelope, is_guarded = self._bind(args, kwargs, keyed)
             significant = self._significant(fields) if recording() else None
             objects, is_compared = [], has_key or running_parent.get() is not None
             for name, value in fields.items():
@@ -109,22 +100,21 @@ class Signature:
                 if hint in UNCONVERTED and is_simple(value):
                     continue
                 tagger = Tagger(self.classes, functools.partial(placeholder, name) if placeholder else None)
-                subject = f"the argument {name!r} of {self._function.__qualname__}()"
-                (fields[name], tag), needs_tag = split_argument(tagger, value, hint, subject, is_compared)
+                fields[name], tag = tagged = tagger.split(value)
                 objects += tagger.objects
                 if significant and name in significant:
                     significant[name] = without_default_fields(fields[name], tagger.sources)
                 if tag:
                     envelope.setdefault("types", {})[name] = tag
-                needs_guard |= needs_tag
+                is_guarded = is_guarded or needs_guard(tagger, tagged, hint, is_compared)
         except TypeError as error:
             raise TypeError(f"{self._function.__qualname__}(): {error}") from None
         except RecursionError:
             raise ValueError(f"{self._function.__qualname__}(): an argument is circular or nested too deeply") from None
-        if objects and records_defaults(is_compared) and (defaults := defaults_of(objects)):
+        if objects and (defaults := defaults_of(objects)):
             envelope["defaults"] = defaults
         fields[ENVELOPE] = envelope
-        payload = fields | GUARD if needs_guard else fields
+        payload = fields | GUARD if is_guarded else fields
         return payload if significant is None else Payload(payload, significant)
 
     def _significant(self, fields: Document) -> Document:
@@ -198,13 +188,17 @@ class Signature:
     def _restore_field(self, name: str, tag: Any, job: Job, defaults: Document) -> Any:
         hint = self.field_hint(name)
         outputs = _Outputs(job, self.classes, hint)
-        value = Restorer(self.classes, outputs.resolve, defaults).join(job.payload[name], tag)
+        value = Restorer(self.classes, hint, outputs.resolve, defaults).join(job.payload[name], tag)
         if outputs.has_plain:
             return decode(value, hint)
         return from_json_form(value, hint) if outputs.has_any else value
 
     def _from_item(self, item: Any) -> Arguments:
         """An item is the first argument, unless the signature shows that its fields are the arguments."""
+        match item:
+            case {"value": dict(fields), "type": ["class", _, tag, *_]} if is_tagged(item):
+                if not self._accepts_whole(fields):  # The function needs only the fields' classes.
+                    return self._from_fields(Restorer(self.classes, Any).join(fields, tag))
         value = restore_result(item, self.classes, self.first_hint) if is_tagged(item) else item
         if type(value) is dict and self.unpacks(value):
             return self._from_fields(value)

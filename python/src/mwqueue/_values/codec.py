@@ -16,7 +16,6 @@ from pathlib import PurePath
 from typing import Any
 from uuid import UUID
 
-from .._base.warnings import warn
 from .classes import codecs, field_types, parse_time
 from .libraries import is_lazy_text, is_model, is_numpy_scalar, is_pandas_time
 
@@ -39,12 +38,10 @@ class ResultOf:
         return f"<{self.MARKER} {self.step}>"
 
     def __bool__(self) -> bool:
-        warn(
-            "placeholder_truth",
-            f"the output of step {self.step!r} is a placeholder, which is always true; "
-            'test the result with the option if_, or the variable with "is not None"',
+        raise TypeError(
+            f"the output of step {self.step!r} has no value until that step has run; "
+            'test the result with the option if_, or the variable with "is not None"'
         )
-        return True
 
 
 def unsupported(value: object) -> TypeError:

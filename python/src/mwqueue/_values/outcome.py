@@ -14,8 +14,9 @@ from .._base.errors import RemoteTraceback, ResultError, TaskCancelled, TaskErro
 from .._base.exception_groups import members
 from .classes import Classes, declared_by
 from .codec import decode, wire_bytes
-from .released import decode_stored, to_annotated
+from .released import decode_stored
 from .results import needs_restoring, restore_result
+from .tags import UndeclaredClass
 
 _PACKAGE = os.path.dirname(os.path.dirname(__file__)) + os.sep
 _SEPARATOR = "--- the task raised an exception ---\n"
@@ -84,6 +85,9 @@ def decode_result(task_id: str, data: bytes, hint: Any, classes: Classes | None 
             return decode(result, hint) if classes is None else decode_stored(result, hint)
         if classes is None:
             return decode(restore_result(result, declared_by([hint]), hint), hint)
-        return to_annotated(restore_result(result, classes, hint), hint, "a result")
+        return restore_result(result, classes, hint)
     except Exception as error:  # The application's codecs can raise anything.
-        raise ResultError(f"cannot decode the result of {task_id}, {data[:80]!r}: {error}") from error
+        cause = str(error)
+        if isinstance(error, UndeclaredClass) and classes is None:
+            cause = cause.replace("the task's annotations", "the argument returns")
+        raise ResultError(f"cannot decode the result of {task_id}, {data[:80]!r}: {cause}") from error

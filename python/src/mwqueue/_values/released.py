@@ -1,104 +1,64 @@
-"""What exists only for the programs, processes and stored data of mwqueue 1.1 and 1.2.
+"""The calls and results that releases up to 1.6 have stored, in any mode of their variable MW_PYTHON_CALLS.
 
-Those releases convert Python values to their annotations, and omit a result's tags after a trial decoding.
-`MW_PYTHON_CALLS` selects their behavior. With `tagged`, no value is converted, and the only trial is for a payload
-that an idempotency key identifies.
+    Mode      Calls                                               Results
+    tagged    as in this release                                  tagged, unless JSON preserves them
+    exact     no `defaults` with a key or in a child              plain JSON if the return annotation restores them
+    not set   as `exact`, and converted to their annotations      as `exact`
+    plain     no envelope outside workflows                       plain JSON
 
-    Mode      Conversions   Results
-    not set   yes           plain JSON if the return annotation restores them
-    exact     no            plain JSON if the return annotation restores them
-    tagged    no            tagged, unless JSON preserves them
-    plain     yes           plain JSON; calls outside workflows have no envelope, so annotations convert them
-
-There are two conversions, each with a RuntimeWarning. The JSON form of an annotated type is converted, such as a
-string for a `date`. An undeclared dataclass or collection arrives as plain JSON, unless the annotation names another
-dataclass or model. A step's output is converted in every mode.
-
-To omit a result's tags, the worker constructs the result once more, and each reader constructs it too. If a validator
-later rejects the stored result, the reader gets the stored fields and a RuntimeWarning.
-
-The payload of a child task, or of a call with an idempotency key, identifies the call. Except with `tagged`, it
-therefore equals the payload of mwqueue 1.2 and has no `defaults`, so a worker drops only the fields of a model that
-were never set. A worker with mwqueue 1.2 drops no field. A `tagged` submit still matches a key or a child that was
-stored without `defaults`, but another mode cannot repeat a key that was stored with them.
-
-Workers with mwqueue 1.1 ignore the envelope. If that could change the call, the payload has the field `$requires`.
+A payload describes itself, so a worker runs all of them alike. An idempotency key has a digest of the payload, which
+includes the field `$requires`, so new payloads keep that field, although no supported worker needs it.
 """
 
 from __future__ import annotations
 
 import contextlib
 import dataclasses
+import functools
 import inspect
 import json
 import os
 import re
 import typing
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 from .._base.http import Document
-from .._base.warnings import warn
 from .classes import codec_for, codecs, declared_by, field_types, from_state
-from .codec import (
-    UNCONVERTED,
-    PlainDecoder,
-    accepts_object,
-    decode,
-    encode,
-    expect,
-    from_json_form,
-    to_json,
-    unsupported,
-)
+from .codec import UNCONVERTED, PlainDecoder, accepts_object, decode, encode, expect, from_json_form
 from .envelope import ENVELOPE, FAN_OUT, RESULT_OF, envelope_of
-from .libraries import is_model, is_numpy_scalar, is_pandas_time
+from .libraries import is_model, is_pandas_time
 from .tags import Tagged, Tagger
 
 REQUIRES = "$requires"
 GUARD = {REQUIRES: {RESULT_OF: ["mwqueue>=1.2 on the worker", "json"]}}
 """A field that makes mwqueue 1.1 fail the attempt, because it looks like the result of an unknown step."""
 
+FieldHint = Callable[[str, str], Any]
+"""Returns the annotation for a handler's name and a field of its payload."""
+
 _RESULT_OF_KEY = re.compile("[{,]" + re.escape(encode(RESULT_OF)) + ":")
-_MODE = "MW_PYTHON_CALLS"
 
 
-def call_mode() -> str:
-    """Return "exact", "tagged", "plain" or, for the default, an empty string."""
-    if (mode := os.environ.get(_MODE, "")) not in ("", "exact", "tagged", "plain"):
-        raise ValueError(f"{_MODE} must be tagged, exact or plain, not {mode!r}")
-    return mode
+def reject_removed_mode() -> None:
+    """Raise `ValueError` if the environment asks for calls without tags."""
+    if (mode := os.environ.get("MW_PYTHON_CALLS", "")) not in ("", "tagged"):
+        raise ValueError(
+            f"MW_PYTHON_CALLS={mode} is removed, because arguments and results always keep their types; "
+            "unset the variable, and pass and return values of the annotated types"
+        )
 
 
-def _converts() -> bool:
-    return call_mode() in ("", "plain")
+def needs_guard(tagger: Tagger, tagged: Tagged, hint: Any, is_compared: bool) -> bool:
+    """Report whether an argument adds `GUARD` to its payload, because mwqueue 1.1 could read a different value.
 
-
-def split_argument(tagger: Tagger, value: Any, hint: Any, subject: str, is_compared: bool) -> tuple[Tagged, bool]:
-    """Return an argument's JSON and tag, and whether mwqueue 1.1 could read a different value.
-
-    `is_compared` means that the payload identifies the call, so that it must equal the payload of mwqueue 1.2.
+    `is_compared` means that the payload identifies a child or a call with a key. Those need the exact answer.
     """
-    if call_mode() == "tagged" and not is_compared:
-        tagged = tagger.split(value)
-        return tagged, tagged[1] is not None or hint not in UNCONVERTED or _needs_envelope(tagger, tagged)
-    try:
-        tagged = tagger.split(value)
-    except TypeError as error:
-        tagged = tagger.split(_through_json(value, hint, error))
-    else:
-        if _is_readable(tagger, tagged, hint, is_compared):
-            return tagged, False
-        if (converted := to_annotated(value, hint, subject)) is value:
-            return tagged, True
-        tagged = tagger.split(converted)
-    return tagged, not _is_readable(tagger, tagged, hint, is_compared)
-
-
-def _is_readable(tagger: Tagger, tagged: Tagged, hint: Any, is_compared: bool) -> bool:
-    if not is_compared and any(map(_has_constructor, set(map(type, tagger.objects)))):
-        return False
-    return not _needs_envelope(tagger, tagged) and _is_implied(tagger, tagged, hint)
+    if _needs_envelope(tagger, tagged):
+        return True
+    if hint in UNCONVERTED:
+        return tagged[1] is not None
+    return not (is_compared and is_implied(tagger, tagged, hint))
 
 
 def _needs_envelope(tagger: Tagger, tagged: Tagged) -> bool:
@@ -113,23 +73,8 @@ def _has_pandas_tag(tagger: Tagger) -> bool:
     return any(getattr(each, "tzinfo", True) is not None or each.nanosecond != 0 for each in times)
 
 
-def _has_constructor(cls: Any) -> bool:
-    """Report whether converting plain JSON to a class runs the application's code, such as a validator."""
-    if not dataclasses.is_dataclass(cls):
-        return cls in codecs or is_model(cls)
-    source = getattr(getattr(cls.__init__, "__code__", None), "co_filename", "")  # type: ignore[misc]
-    return cls in codecs or hasattr(cls, "__post_init__") or source != "<string>"
-
-
-def can_omit_tags(tagger: Tagger, tagged: Tagged, hint: Any) -> bool:
-    """Report whether a result stays plain JSON as in mwqueue 1.2, because its reader's conversion restores it."""
-    return call_mode() != "tagged" and not _has_pandas_tag(tagger) and _is_implied(tagger, tagged, hint)
-
-
-def _is_implied(tagger: Tagger, tagged: Tagged, hint: Any) -> bool:
+def is_implied(tagger: Tagger, tagged: Tagged, hint: Any) -> bool:
     """Report whether an annotation restores a value exactly, without its tag."""
-    if hint in UNCONVERTED:
-        return tagged[1] is None
     count = len(tagger.objects)
     try:
         restored = decode(json.loads(encode(tagged[0])), hint)
@@ -141,14 +86,12 @@ def _is_implied(tagger: Tagger, tagged: Tagged, hint: Any) -> bool:
 
 
 def decode_stored(value: Any, hint: Any) -> Any:
-    """Decode a result without tags. Its class accepted it when it was stored, but may reject it today."""
+    """Decode a result without tags. Like a tagged result, it keeps its fields if a validator rejects them today."""
     try:
         return decode(value, hint)
-    except Exception as error:
+    except Exception:
         with contextlib.suppress(TypeError, ValueError, ArithmeticError):
-            rebuilt = _UnvalidatedDecoder().decode(value, hint)
-            warn("invalid_result", f"a stored result is returned although its class rejects it: {error}")
-            return rebuilt
+            return _UnvalidatedDecoder().decode(value, hint)
         raise
 
 
@@ -184,36 +127,9 @@ class _UnvalidatedDecoder(PlainDecoder):
         return super()._union(value, members)
 
 
-def to_annotated(value: Any, hint: Any, subject: str) -> Any:
-    """Apply `from_json_form` with a warning, if the mode allows it."""
-    if not _converts() or (converted := from_json_form(value, hint)) is value:
-        return value
-    message = f"{subject} is converted to {inspect.formatannotation(hint)}; use that type, or correct the annotation"
-    warn("converted_value", message)
-    return converted
-
-
-def allow_json_form(error: TypeError, hint: Any) -> None:
-    """Warn that an undeclared class loses its type. Raise `error` if the annotation would give it another class."""
-    classes = declared_by([hint]).values()
-    if not _converts() or any(dataclasses.is_dataclass(c) or is_model(c) or c in codecs for c in classes):
-        raise error
-    warn("lost_class", f"a value arrives in its JSON form: {error}")
-
-
-def _through_json(value: Any, hint: Any, error: TypeError) -> Any:
-    """Return what mwqueue 1.1 delivers for a value of an undeclared class, or raise `error`."""
-    with contextlib.suppress(TypeError, ValueError, ArithmeticError):
-        converted = decode(json.loads(json.dumps(value, default=_released_json, allow_nan=False)), hint)
-        allow_json_form(error, hint)
-        return converted
-    raise error
-
-
-def _released_json(value: Any) -> object:
-    if type(value) in codecs or is_model(type(value)) or is_numpy_scalar(value):
-        raise unsupported(value)
-    return to_json(value)
+def accepts_json_form(hint: Any) -> bool:
+    """Report whether a stored result of an undeclared class can be read as plain JSON without getting another class."""
+    return not any(dataclasses.is_dataclass(c) or is_model(c) or c in codecs for c in declared_by([hint]).values())
 
 
 def is_called_differently(bound: inspect.BoundArguments, positional_count: int, keywords: Sequence[str]) -> bool:
@@ -254,22 +170,72 @@ def without_envelopes(request: Document) -> Document:
     return {**request, "run": without_envelope(request.get("run"))}
 
 
-def records_defaults(is_compared: bool) -> bool:
-    """Report whether a payload lists its default fields. mwqueue 1.2 could not repeat such a call with its key."""
-    return not is_compared or call_mode() == "tagged"
-
-
 def without_defaults(request: Document) -> Document:
-    """Return a task or workflow request as mwqueue 1.2 would have built it."""
+    """Return a task or workflow request whose payloads do not list their default fields."""
+    return _with_payloads(request, lambda _, payload: _with_envelope(payload, defaults=None))
+
+
+def equivalent_forms(request: Document) -> Iterator[Document]:
+    """Yield the requests of the other modes that run exactly like this request."""
+    for form in request, without_defaults(request):
+        yield form
+        yield _with_payloads(form, _without_guard)
+
+
+def converted_forms(request: Document, field_hint: FieldHint) -> Iterator[Document]:
+    """Yield the requests in which other modes have changed types. They may only be sent to find an existing task."""
+    yield without_envelopes(request)
+    request = without_defaults(request)
+    yield from equivalent_forms(_with_payloads(request, functools.partial(_converted, field_hint)))
+    for field in _fields_with_classes(request):  # The default mode has sent an undeclared class as plain JSON.
+        yield from equivalent_forms(_with_payloads(request, functools.partial(_without_tag, field)))
+
+
+def _fields_with_classes(request: Document) -> set[str]:
     if "tasks" in request:
-        return {**request, "tasks": {name: without_defaults(step) for name, step in request["tasks"].items()}}
+        return set[str]().union(*map(_fields_with_classes, request["tasks"].values()))
+    envelopes = filter(None, map(envelope_of, request.get("values") or [request.get("run")]))
+    return {name for each in envelopes for name, tag in each.get("types", {}).items() if '["class",' in encode(tag)}
+
+
+def _with_payloads(request: Document, change: Callable[[str, Document], Document]) -> Document:
+    """Apply a function to the handler's name and each payload that has an envelope."""
+
+    def changed(payload: Any) -> Any:
+        return payload if envelope_of(payload) is None else change(request.get("handler", ""), payload)
+
+    if "tasks" in request:
+        return {**request, "tasks": {name: _with_payloads(step, change) for name, step in request["tasks"].items()}}
     if "values" in request:
-        return {**request, "values": [_without_default_fields(value) for value in request["values"]]}
-    return {**request, "run": _without_default_fields(request["run"])} if "run" in request else request
+        return {**request, "values": [changed(value) for value in request["values"]]}
+    return {**request, "run": changed(request["run"])} if "run" in request else request
 
 
-def _without_default_fields(payload: Any) -> Any:
-    envelope = envelope_of(payload)
-    if envelope is None or "defaults" not in envelope:
-        return payload
-    return {**payload, ENVELOPE: {name: value for name, value in envelope.items() if name != "defaults"}}
+def _with_envelope(payload: Document, **fields: Any) -> Document:
+    """Replace fields of a payload's envelope. None removes a field."""
+    return {
+        **payload,
+        ENVELOPE: {name: item for name, item in (payload[ENVELOPE] | fields).items() if item is not None},
+    }
+
+
+def _without_guard(_: str, payload: Document) -> Document:
+    return {name: value for name, value in payload.items() if name != REQUIRES}
+
+
+def _without_tag(field: str, _: str, payload: Document) -> Document:
+    types = {name: tag for name, tag in payload[ENVELOPE].get("types", {}).items() if name != field}
+    return _with_envelope(payload, types=types or None)
+
+
+def _converted(field_hint: FieldHint, handler: str, payload: Document) -> Document:
+    """The default mode has converted the JSON form of an annotated type, such as a string for a `date`."""
+    fields, types = dict(payload), {}
+    for name, value in payload.items():
+        tag = payload[ENVELOPE].get("types", {}).get(name)
+        if tag is None and (converted := from_json_form(value, field_hint(handler, name))) is not value:
+            with contextlib.suppress(TypeError):
+                fields[name], tag = Tagger(None).split(converted)
+        if tag:
+            types[name] = tag
+    return _with_envelope(fields, types=types or None)

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import dataclasses
 import enum
+import functools
 import json
 import math
 import re
@@ -17,17 +18,17 @@ from decimal import Decimal
 from fractions import Fraction
 from pathlib import Path, PurePosixPath, PureWindowsPath
 from types import MappingProxyType
-from typing import Any
+from typing import Any, is_typeddict
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
-from .._base.warnings import record, warn
 from .classes import (
     Classes,
     Codec,
     builtin_value,
     codec_for,
     codecs,
+    declared_by,
     fields_at_default,
     from_state,
     imported_codec,
@@ -51,6 +52,9 @@ from .libraries import (
 
 Tagged = tuple[Any, Any]
 """A value's plain JSON and its tag."""
+
+ANY_BUILTIN = str | int | float | dict | list | tuple
+"""The annotation with which a `Restorer` accepts the equal built-in value for every subclass that it lacks."""
 
 _SCALARS: dict[str, type] = {
     "bytes": bytes,
@@ -207,13 +211,9 @@ class Tagger:
         if not is_allowed:
             raise _undeclared(name)
         if is_model(cls) and (related := loaded_relationships(value)):
-            if self._classes is not None:
-                raise TypeError(
-                    f"{name} would lose its relationship {related[0]!r}; pass its ID, or a model without a table"
-                )
-            # The reader may not need the relationship, so a filter that makes warnings errors must not fail the task.
-            text = f"a {name} is stored without its relationship {related[0]!r}; use a model without a table"
-            record("lost_relationship", text)
+            raise TypeError(
+                f"{name} would lose its relationship {related[0]!r}; use its ID, or a model without a table"
+            )
         self.objects.append(value)
         plain, tag = self.split(state)
         self.sources.setdefault(id(plain), (plain, value))  # A codec can wrap an instance that has the fields.
@@ -267,16 +267,18 @@ def _shorten(tags: list[Any]) -> list[Any]:
 class Restorer:
     """Inverts `Tagger`. Apart from standard types, it constructs only `classes` and the registered classes.
 
+    `hint` is the value's annotation. If it mentions a built-in type, that type can replace an unknown subclass.
     Fields that a class lacks are dropped. For arguments, `defaults` lists the only fields that may be dropped.
     """
 
     def __init__(
         self,
         classes: Classes,
+        hint: Any,
         placeholder: Callable[[Any], Any] | None = None,
         defaults: Mapping[str, list[str]] | None = None,
     ) -> None:
-        self._classes, self._placeholder, self._defaults = classes, placeholder, defaults
+        self._classes, self._hint, self._placeholder, self._defaults = classes, hint, placeholder, defaults
 
     def join(self, plain: Any, tag: Any) -> Any:
         """Return the value for plain JSON and its tag."""
@@ -334,12 +336,20 @@ class Restorer:
         return [self.join(*pair) for pair in zip(items, tags * len(items) if len(tags) == 1 else tags, strict=True)]
 
     def _subclass(self, name: str, builtin: Any, is_exact: bool) -> Any:
-        """The submit could not detect a missing class, so an equal value is better than a failure."""
         if is_exact and (name in self._classes or name in registered or imported_codec(name)):
             return self._object(name, builtin, {})
-        message = f"a {name} arrived as a plain {type(builtin).__name__}; to keep the class, call mwqueue.register_type"
-        warn("lost_class", message)
-        return builtin
+        if isinstance(builtin, self._builtin_types):
+            return builtin
+        remedy = "add it to the task's annotations" if is_exact else "convert the value before it is stored"
+        kind = type(builtin).__name__
+        raise UndeclaredClass(f"a {name} would arrive as a plain {kind}; {remedy}, or annotate it as {kind}")
+
+    @functools.cached_property
+    def _builtin_types(self) -> tuple[type, ...]:
+        mentioned = (dict if is_typeddict(cls) else cls for cls in declared_by([self._hint]).values())
+        return tuple(
+            cls for cls in mentioned if cls.__module__ in ("builtins", "collections.abc") and cls is not object
+        )
 
     def _object(self, name: str, state: Any, rest: dict[str, Any]) -> Any:
         if (cls := self._classes.get(name) or registered.get(name)) is None:

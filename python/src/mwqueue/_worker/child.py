@@ -11,7 +11,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import contextvars
-import ctypes
 import functools
 import importlib
 import itertools
@@ -41,7 +40,9 @@ from .._context.parent import Parent, reuses_children_by_default, set_process_pa
 from .._context.registry import check_one_instance_per_name
 from .._running import empty_list, pickled
 from .._running.attempt import Attempt
+from .._running.soft_timeout import raise_in_thread
 from .._values.outcome import class_name
+from .._values.released import reject_removed_mode
 from . import django_test_settings
 from .attempt_log import AttemptLog
 from .flush import flush
@@ -306,7 +307,7 @@ class _ConcurrentRunner:
             report = attempt.run()
             with self._lock:
                 self._thread_ids.pop(job_id, None)
-                _raise_in_thread(threading.get_ident(), None)
+                raise_in_thread(threading.get_ident(), None)
         except Stopped as error:
             report = attempt.failure(error)
         self._channel.report(job_id, report)
@@ -317,7 +318,7 @@ class _ConcurrentRunner:
         self._loop.call_soon_threadsafe(lambda: job_id in self._tasks and self._tasks[job_id].cancel(reason))
         with self._lock:
             if thread_id := self._thread_ids.pop(job_id, None):
-                _raise_in_thread(thread_id, Stopped)
+                raise_in_thread(thread_id, Stopped)
 
 
 class SoloRunner(_ConcurrentRunner):
@@ -361,11 +362,6 @@ class SoloRunner(_ConcurrentRunner):
             time.sleep(_INTERRUPT_INTERVAL)
 
 
-def _raise_in_thread(thread_id: int, kind: type[BaseException] | None) -> None:
-    """Raise an exception when the thread next runs Python code. None withdraws a pending exception."""
-    ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread_id), ctypes.py_object(kind) if kind else None)
-
-
 def _import_tasks(settings: Settings) -> None:
     is_for_django_test = django_test_settings.apply()
     if settings.django:
@@ -375,6 +371,7 @@ def _import_tasks(settings: Settings) -> None:
     for module in settings.modules:
         importlib.import_module(module)
         django_test_settings.apply()  # if the module has configured Django
+    reject_removed_mode()
     check_one_instance_per_name()
     reuses_children_by_default()  # validates the variable
     if settings.allow_pickle:

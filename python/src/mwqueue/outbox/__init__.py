@@ -18,16 +18,22 @@ def enqueue(call: Call[Any], /, *, using: str | None = None) -> str:
     """Add a call to the current transaction of the database `using`, and return the task's idempotency key.
 
     `attach(f"key={key}")` finds the task once a relay has submitted it.
-    Without `using`, the database is "default", and if only another database has a transaction, the task waits for
-    that transaction's commit, which is not atomic. A function with `durable=True` can enqueue only inside a step.
+    Without `using`, the database is "default", and a transaction of another database raises
+    `TransactionManagementError`. A function with `durable=True` can enqueue only inside a step.
     """
-    from ._table import insert
+    from django.db.transaction import TransactionManagementError
+
+    from ._table import insert, open_transactions
 
     if not isinstance(call, Call):
         raise TypeError(f"enqueue needs a call such as function.prepare(...), not {call!r}")
-    if using:
-        return insert(call._request, using)
-    return insert(call._request, "default", remedy="pass using={0!r}, and run a relay for that database")
+    if not using and (others := [alias for alias in open_transactions() if alias != "default"]):
+        raise TransactionManagementError(
+            f"the outbox of the database 'default' cannot join the transaction of {others[0]!r}; "
+            f"pass using={others[0]!r} and run a relay for that database, "
+            "or pass using='default' to enqueue the task even if that transaction rolls back"
+        )
+    return insert(call._request, using or "default")
 
 
 def flush(*, using: str = "default") -> None:

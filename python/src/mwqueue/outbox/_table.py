@@ -5,13 +5,11 @@ from __future__ import annotations
 import contextlib
 import functools
 import json
-import logging
 import os
 from collections.abc import Callable, Sequence
 from datetime import timedelta
 from typing import Any, Concatenate, ParamSpec, TypeVar
 
-from django import db
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 from django.db import connections, transaction
@@ -26,16 +24,12 @@ from .._remote.submit_hooks import run_hooks
 from .._replay.declared.journal import recording
 from .._values.codec import encode
 from ._recovery import KEY_PREFIX, LEASE, key_of, lifetime, queue_of
-from ._transactions import Transaction, other_transactions, watch
 from .models import Row
 
 P = ParamSpec("P")
 T = TypeVar("T")
 
-_log = logging.getLogger("mwqueue.outbox")
-
 RETRY_DELAY = 2.0
-_HOLD = timedelta(minutes=10)  # how long a row waits for the outcome of another database's transaction
 _BATCH_ROWS = 64
 _PARK_ROWS = 10_000
 _POSTPONE_ROWS = 500
@@ -48,17 +42,24 @@ heads (head) AS (SELECT (SELECT MIN(id) FROM {0} WHERE order_key = name) FROM wa
 SELECT head FROM heads WHERE (SELECT parked FROM {0} WHERE id = head)"""
 
 
-def insert(request: Document, using: str, backend: str = "", remedy: str = "") -> str:
-    """Add a request to the current transaction, and return its idempotency key.
+def open_transactions() -> list[str]:
+    """Return the aliases of the databases on which the application has begun a transaction."""
+    return [each.alias for each in connections.all(initialized_only=True) if _in_transaction(each)]
 
-    With a `remedy` for the warning, the transactions of other databases count too.
-    """
+
+def _in_transaction(connection: Any) -> bool:
+    if connection.in_atomic_block:  # Django's TestCase begins a transaction on every database.
+        return not all(block._from_testcase for block in connection.atomic_blocks)
+    return connection.connection is not None and not connection.get_autocommit()
+
+
+def insert(request: Document, using: str, backend: str = "") -> str:
+    """Add a request to the current transaction of a database, and return its idempotency key."""
     if (vendor := connections[using].vendor) not in ("postgresql", "sqlite"):
         raise ImproperlyConfigured(f"the outbox needs PostgreSQL or SQLite, but the database {using!r} is {vendor}")
     _check_replay(request)
     client = installed_client()  # In the inline mode, `flush` runs the row in this process.
     request = resolve_names(request, client is not None and client._is_inline)
-    others = other_transactions(using, remedy) if remedy else []
     order_key = f"order:{request['order-key']}" if request.get("order-key") else ""
     if "key" in request or "unique" in request:  # The first of these rows wins the key, or with debouncing the last.
         order_key = order_key or f"key:{key_of(request):.200}"
@@ -68,52 +69,15 @@ def insert(request: Document, using: str, backend: str = "", remedy: str = "") -
         if lifetime(request) < 4 * LEASE:
             raise ValueError(f'key_for or MW_OUTBOX_KEY_FOR is {request["key-for"]!r}, must be at least "2m"')
     final = run_hooks(request)
-    is_held = bool(others) and connections[using].get_autocommit()  # Relays can read the row immediately.
-    row = Row.objects.using(using).create(
+    Row.objects.using(using).create(
         task=encode(final),
         key=key_of(final)[:200],
         order_key=order_key,
         backend=backend,
         hook_labels=sorted(set(final.get("label", ())).difference(request.get("label", ()))),
-        due_at=Now() + _HOLD if is_held else Now(),
+        due_at=Now(),
     )
-    if is_held:
-        _settle_with_first(using, row.id, others)
-    else:
-        for other in others:
-            watch(other, lambda: None, functools.partial(_withdraw_uncommitted, using, row.id, row.key))
     return key_of(final)
-
-
-def _settle_with_first(using: str, row_id: int, others: list[Any]) -> None:
-    """Make a held row due or delete it, when the first of the other transactions finishes.
-
-    If the outcome is never recorded, the row becomes due after `_HOLD`, because the transaction may have committed.
-    """
-    is_settled = False
-    watched: list[Transaction] = []
-
-    def settle(committed: bool) -> None:
-        nonlocal is_settled
-        if is_settled:
-            return
-        is_settled = True
-        if not committed and any(each.may_have_committed for each in watched):
-            return  # Another transaction finished first, but its commit hook did not run.
-        try:
-            _end_hold(using, row_id, committed)
-        except db.Error as error:  # The application's transaction has finished, so it must not appear to fail.
-            outcome = "committed" if committed else "rolled back"
-            _log.error("outbox row %d will be submitted late; its transaction has %s: %s", row_id, outcome, error)
-
-    for other in others:
-        watched.append(watch(other, lambda: settle(committed=True), lambda: settle(committed=False)))
-
-
-def _withdraw_uncommitted(using: str, row_id: int, key: str) -> None:
-    """Delete a row unless the transaction that inserted it has finished."""
-    if connections[using].in_atomic_block and not connections[using].needs_rollback:
-        Row.objects.using(using).filter(id=row_id, key=key).delete()
 
 
 def _check_replay(request: Document) -> None:
@@ -143,15 +107,6 @@ def _read_committed(function: Callable[Concatenate[str, P], T]) -> Callable[Conc
             return function(using, *args, **kwargs)
 
     return run
-
-
-@_read_committed
-def _end_hold(using: str, row_id: int, committed: bool) -> None:
-    row = Row.objects.using(using).filter(id=row_id)
-    if committed:
-        row.filter(claim="").update(due_at=Now())  # The due time of a claimed row is the end of a relay's lease.
-    else:
-        row.delete()  # `unpark_stranded` releases the rows behind it.
 
 
 @_read_committed
