@@ -69,16 +69,19 @@ race: build-dev ## run the short tests of the concurrent packages under the race
 # "make long" runs these tests for the workers and clients that need only Go.
 LEDGER = $(TEST) -count=1 -run '^TestLongMetricsEqualLedger$$' ./internal/testing/clustertest -ledger.workers
 LIBRARY_FAULTS = $(TEST) -count=1 -run '^TestLongLibraryFaults$$' ./internal/testing/conformance -faults.library
+FROZEN = $(TEST) -count=1 -run '^TestLongFrozenWorkers$$' ./internal/testing/clustertest -frozen.library
 
 test-python: build-dev ## lint, type-check and test the Python package; installs its tools; e.g. FLAGS='-k chaos --calls 10000'
 	python/test.sh $(FLAGS)
 	$(if $(FLAGS),,PATH="$$(python/test.sh --bin):$$PATH" $(LEDGER)=python)
 	$(if $(FLAGS),,PATH="$$(python/test.sh --bin):$$PATH" $(LIBRARY_FAULTS)=python)
+	$(if $(FLAGS),,PATH="$$(python/test.sh --bin):$$PATH" $(FROZEN)=python)
 
 test-typescript: build-dev ## lint, type-check and test the Node.js package; needs npm, and installs its tools
 	typescript/test.sh $(FLAGS)
 	$(if $(FLAGS),,$(LEDGER)=typescript)
 	$(if $(FLAGS),,$(LIBRARY_FAULTS)=typescript)
+	$(if $(FLAGS),,$(FROZEN)=typescript)
 
 test-abilities: build-dev ## test docs/reference/libraries.md, and traces with the oldest and newest SDK; needs npm and micromamba; e.g. FLAGS='-run /Python'
 	cd typescript && { [ node_modules/.package-lock.json -nt package-lock.json ] || npm ci --ignore-scripts --no-audit --no-fund; }

@@ -13,17 +13,20 @@ import (
 )
 
 // Emit adds a value, as JSON, to the stream of the running task. The ctx parameter is the context of the handler or of
-// a [Step]. [Task.Stream] reads the values. The replay of a [Durable] function does not emit earlier values again.
+// a [Step]. [Task.Stream] reads the values. The replay of a [Durable] function does not repeat equal values.
 //
-// Emit never waits for the network, and never fails the task. A value that cannot be encoded, or that exceeds 64 KiB,
-// becomes a gap and a warning. Outside a handler, Emit does nothing.
-func Emit(ctx context.Context, value any) { library.Emit(ctx, value) }
+// Emit never waits for the network. If a value cannot be encoded or exceeds 64 KiB, Emit adds a gap and returns an
+// error. If ctx belongs to no task, Emit returns an error while the process runs a [Worker], and otherwise does nothing.
+func Emit(ctx context.Context, value any) error { return library.Emit(ctx, value) }
 
 // A StreamItem is a value of [Emit], or a gap.
 type StreamItem struct {
 	Cursor string          // pass it to [Task.Stream] to receive the later items
 	Value  json.RawMessage // nil in a gap
-	Gap    bool            // items may be missing at this position; only Cursor is set
+	Gap    bool            // items may be missing at this position; only Cursor and Restart are set
+
+	// Restart is set in a gap if the task has run again and emitted other items. Discard the earlier items outside steps.
+	Restart bool
 
 	// If a task or a step runs again, its new items have a higher Attempt or Try. They replace the earlier items.
 	Attempt int
@@ -54,7 +57,7 @@ func (a *Array[A, R]) Stream(ctx context.Context, after string) iter.Seq2[Stream
 
 func yieldStream(ctx context.Context, c *Client, ref ops.Ref, after string, yield func(StreamItem, error) bool) {
 	err := c.conn.QueueOf(ctx, ref).Stream(ctx, ref.ID, after, func(i stream.Item) error {
-		item := StreamItem{Cursor: i.Cursor, Value: i.Value, Gap: i.Gap, Attempt: i.Attempt, Step: i.Step, Try: i.Try}
+		item := StreamItem{Cursor: i.Cursor, Value: i.Value, Gap: i.Gap, Restart: i.Restart, Attempt: i.Attempt, Step: i.Step, Try: i.Try}
 		if i.Element != nil {
 			item.Element = *i.Element
 		}

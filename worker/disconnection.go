@@ -116,6 +116,28 @@ func (w *Worker) awaitReconnection(live context.Context, a *attempt, r *task.Att
 	}
 }
 
+// CheckLease implements [parent.LeaseHost]. A command with a tolerance waits until its worker has rejoined.
+func (h parentHost) CheckLease(ctx context.Context) error {
+	a, s := h.attempt, h.attempt.session
+	maySurvive := a.assigned.LostAfter > 0 && h.w.cfg.Handlers[a.spec.Handler] == nil
+	for pause := (coordinator.Backoff{First: minBackoff, Most: time.Second}); !a.moved.Load(); {
+		if time.Now().Before(s.Lease()) {
+			return nil
+		}
+		if !maySurvive {
+			return errLeaseEnded
+		}
+		err := pause.Wait(ctx)
+		if err == nil {
+			s, err = h.w.current.await(ctx)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return ErrMoved
+}
+
 // A sessionFeed provides the session in which the worker is registered. The zero value has no session.
 type sessionFeed struct {
 	mu      sync.Mutex

@@ -29,6 +29,12 @@ func (h parentHost) NewEmitter(refused func(error)) stream.Emitter {
 	return h.w.streams.NewQueue(streamSource{write, a.session}, refused)
 }
 
+// LogGap implements [parent.StreamHost].
+func (h parentHost) LogGap(cause error) {
+	text := h.attempt.mask.Excerpt(cause.Error())
+	h.w.cfg.Log.Warn().Str("task", string(h.attempt.displayID())).Str("error", text).Msg("the task's stream has a gap")
+}
+
 func newStreamSender() *stream.Sender[streamSource] {
 	name := rand.Text() // The sequence belongs to this process, whatever its instances are.
 	return stream.NewSender(func(sequence int64, batches []stream.Batch[streamSource]) error {

@@ -239,6 +239,7 @@ type JobReport struct {
 	RetryAfter Duration  `json:"retry_after,omitzero" doc:"The delay before a failed or snoozed task runs again."`
 	Awaits     string    `json:"awaits,omitempty" doc:"The journal entry that a snoozed job waits for."`
 	Progressed bool      `json:"progressed,omitempty" doc:"A declared function has completed a new journal entry, so the task's retries count from zero."`
+	LostItems  bool      `json:"lost_items,omitempty" doc:"The job's last stream items are lost, and the worker could not store a gap in their place."`
 	Warning    string    `json:"warning,omitempty" doc:"A warning without a code, which applies if the field warnings is absent."`
 
 	Warnings []task.Warning `json:"warnings,omitempty" doc:"Up to 8 warnings for the attempt's record. A code has up to 32 lower-case letters, digits and underscores, and a message up to 1,000 characters."`

@@ -91,10 +91,10 @@ func Report(ctx context.Context, part float64, text string) {
 }
 
 // run calls a handler with the attempt's context.
-func (a *Attempt) run(ctx context.Context, handle Handler) error {
+func (a *Attempt) run(ctx context.Context, handle Handler) (err error) {
 	a.running, _ = parent.From(ctx).(*parent.Attempt)
 	a.live, a.Info.LastAttempt = ctx, a.running.IsLast()
-	defer a.running.FinishStream()
+	defer func() { err = a.finishStream(err) }()
 	return handle(ctx, a)
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/launch/parent"
 	"github.com/mwqueue/mw/internal/policy/journal"
+	"github.com/mwqueue/mw/internal/policy/stream"
 	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
@@ -25,6 +26,7 @@ type Function struct {
 	attempt   *Attempt
 	newError  func(journal.Entry) error // returns an error that embeds the entry's [Failure]
 	goroutine atomic.Uint64             // the goroutine that runs the handler
+	items     *stream.Replay
 }
 
 // RunDurable loads the journal of an attempt, and calls a durable handler with its middleware. The function newError
@@ -35,6 +37,7 @@ func RunDurable(ctx context.Context, a *Attempt, next func(context.Context) erro
 		return journalError(err)
 	}
 	a.function = &Function{Function: loaded, attempt: a, newError: newError}
+	a.function.items = stream.NewReplay(loaded.Origin, loaded.Emitted, a.running.Emit)
 	a.EnterHandler()
 	if len(loaded.Input) > 0 {
 		a.Payload = json.RawMessage(loaded.Input)
@@ -47,6 +50,7 @@ func RunDurable(ctx context.Context, a *Attempt, next func(context.Context) erro
 		failure = fmt.Sprint(err)
 	}
 	loaded.Return(stop, failure)
+	a.function.endItems(err)
 	if failure != "" {
 		a.function.warnIfCompensationFailed(ctx, err)
 	}
@@ -150,6 +154,7 @@ func durableStep[T any](ctx context.Context, f *Function, name string, policy ta
 			}
 			return o
 		}
+		f.items.EndStep(streamName(key), tries+1)
 		if o.Value, err = json.Marshal(result); err != nil {
 			o.Err = journal.Refusef("result: %v", err)
 		} else if loss := findJSONLoss(result); loss.isCertain {

@@ -69,6 +69,7 @@ func newInstance(w remoteWorker, lease api.WorkerLease) *instance {
 	i.live, i.end = context.WithCancelCause(context.Background())
 	i.streamSender = stream.NewSender(i.sendStreamItems)
 	i.journalQueue.send = func(calls []api.JournalCall) []api.JournalResult {
+		_ = i.checkLease() // It ends i.live.
 		return i.Client.CallJournals(i.live, i.name, calls)
 	}
 	return i
@@ -142,9 +143,18 @@ func (i *instance) hasJobs() bool {
 	return len(i.jobs) > 0
 }
 
-// retry repeats a request until it succeeds or ctx is done.
+// checkLease ends the instance if its lease is over, because the timers of a frozen process fire late.
+func (i *instance) checkLease() error {
+	if expires := i.expires.Load(); expires != nil && time.Now().After(*expires) {
+		i.end(api.ErrLeaseExpired)
+		return api.ErrLeaseExpired
+	}
+	return nil
+}
+
+// retry repeats a request until it succeeds, ctx is done or the lease is over.
 func (i *instance) retry(ctx context.Context, request func() error) (succeeded bool) {
-	for pause := newBackoff(); ctx.Err() == nil; _ = pause.Wait(ctx) {
+	for pause := newBackoff(); i.checkLease() == nil && ctx.Err() == nil; _ = pause.Wait(ctx) {
 		err := request()
 		if err == nil {
 			return true
@@ -239,7 +249,7 @@ func (i *instance) heartbeat() api.Heartbeat {
 
 // startJobsLocked starts the waiting jobs that fit, in order.
 func (i *instance) startJobsLocked() {
-	if i.live.Err() != nil {
+	if i.checkLease() != nil || i.live.Err() != nil {
 		return
 	}
 	now := time.Now()

@@ -27,6 +27,8 @@ type remoteJob struct {
 	mask        *secret.Masker
 	progress    atomic.Pointer[task.Progress]
 
+	hasLostItems bool // see [api.JobReport].LostItems; set by the handler's goroutine
+
 	// The instance's lock protects these fields.
 	started     time.Time // zero while the job waits for a slot
 	cancel      context.CancelCauseFunc
@@ -74,6 +76,15 @@ func (j *remoteJob) Retries() (used, total int) {
 		used = *j.RetriesUsed
 	}
 	return used, j.Job.Retries
+}
+
+// CheckLease implements [parent.LeaseHost].
+func (j *remoteJob) CheckLease(context.Context) error {
+	if j.worker.checkLease() == nil {
+		return nil
+	}
+	j.cancel(ErrLost)
+	return ErrLost
 }
 
 // SetLending implements [parent.Host].
@@ -177,6 +188,7 @@ func (j *remoteJob) run(ctx context.Context) api.JobReport {
 		r = api.JobReport{Outcome: "failed", Error: err.Error(), Permanent: true}
 	}
 	r.Warnings, r.Progressed = attempt.Warnings(), state.Progressed
+	r.LostItems = j.hasLostItems
 	r.Took = api.Duration(time.Since(started))
 	r.Stderr, r.Error = j.mask.Bytes(r.Stderr), string(j.mask.Bytes([]byte(r.Error)))
 	return r
@@ -201,8 +213,6 @@ type leaseContext struct {
 }
 
 func (c leaseContext) Err() error {
-	if time.Now().After(*c.job.worker.expires.Load()) {
-		c.job.cancel(ErrLost)
-	}
+	_ = c.job.CheckLease(c.Context) // It cancels the context.
 	return c.Context.Err()
 }

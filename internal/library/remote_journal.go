@@ -97,7 +97,7 @@ func (s journalStore) insist(ctx context.Context, request func() error) (err err
 		return nil
 	})
 	if !answered {
-		return context.Cause(ctx)
+		return cmp.Or(s.job.CheckLease(ctx), context.Cause(ctx))
 	}
 	return err
 }

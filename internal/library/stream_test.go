@@ -13,7 +13,6 @@ import (
 
 	"github.com/mwqueue/mw"
 	"github.com/mwqueue/mw/internal/policy/stream"
-	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -27,6 +26,8 @@ func describeStream(items iter.Seq2[mw.StreamItem, error]) string {
 		switch {
 		case err != nil:
 			all = append(all, err.Error())
+		case item.Restart:
+			all = append(all, "restart")
 		case item.Gap:
 			all = append(all, "gap")
 		case item.Step != "":
@@ -108,7 +109,85 @@ func TestRetryEmitsWhatFollowsTheStepThatRanAgain(t *testing.T) {
 		err := d.step(ctx, "charge", 1)
 		mw.Emit(ctx, err == nil)
 		return "", err
-	}, func(d *declaredTest) { d.expectStream("1=start 1=false 2=true") }, mw.Retry(1, mw.Backoff{}))
+	}, func(d *declaredTest) { d.expectStream("1=start 1=false restart 2=start 2=true") }, mw.Retry(1, mw.Backoff{}))
+}
+
+func TestReplayWithOtherItemsRestartsTheStream(t *testing.T) {
+	for _, tt := range []struct {
+		attempts []string // the items of each attempt
+		want     string
+	}{
+		{[]string{"a b", "a b"}, "1=a 1=b"},
+		{[]string{"a b", "a b c"}, "1=a 1=b 2=c"},
+		{[]string{"a b", "x b c"}, "1=a 1=b restart 2=x 2=b 2=c"},
+		{[]string{"a b", "a"}, "1=a 1=b restart 2=a"},
+		{[]string{"a b", ""}, "1=a 1=b restart"},
+		{[]string{"a b", "a", "a b c"}, "1=a 1=b 3=c"},
+		{[]string{"a", "x", "x y"}, "1=a restart 2=x 3=y"},
+	} {
+		testDeclared(t, func(d *declaredTest, ctx context.Context) (string, error) {
+			run := d.note("run")
+			for item := range strings.FieldsSeq(tt.attempts[run-1]) {
+				mw.Emit(ctx, item)
+			}
+			if _ = d.step(ctx, "stored", 0); run < len(tt.attempts) {
+				return "", errOutage
+			}
+			return "", nil
+		}, func(d *declaredTest) { d.expectStream(tt.want) }, mw.Retry(3, mw.Backoff{}))
+	}
+}
+
+func TestSuspendedReplayShowsItsFewerItems(t *testing.T) {
+	testDeclared(t, func(d *declaredTest, ctx context.Context) (string, error) {
+		if d.note("run") == 1 {
+			mw.Emit(ctx, "a")
+			mw.Emit(ctx, "b")
+			return "", errOutage
+		}
+		mw.Emit(ctx, "approve?")
+		return "", mw.Sleep(ctx, "pause", time.Minute)
+	}, func(d *declaredTest) { d.expectStream("1=a 1=b restart 2=approve?") }, mw.Retry(1, mw.Backoff{}))
+}
+
+func TestSilentTryLeavesAGap(t *testing.T) {
+	for _, stepRetries := range []int{0, 1} {
+		testDeclared(t, func(d *declaredTest, ctx context.Context) (string, error) {
+			return mw.StepWithRetry(ctx, "model", stepRetries, mw.Backoff{}, func(ctx context.Context) (string, error) {
+				if d.note("model") == 1 {
+					mw.Emit(ctx, "x")
+					return "", errOutage
+				}
+				return "", nil
+			})
+		}, func(d *declaredTest) { d.expectStream("1/model.1=x gap") }, mw.Retry(1, mw.Backoff{}))
+	}
+}
+
+func TestSilentLastAttemptRestartsTheStream(t *testing.T) {
+	inBubble(t, func(b bubble) {
+		b.runWorker(b.ctx, mw.WorkerConfig{Mux: countMux(func(ctx context.Context, _ int) (int, error) {
+			if mw.FromContext(ctx).Attempt == 1 {
+				mw.Emit(ctx, "x")
+				return 0, errOutage
+			}
+			return 0, nil
+		})})
+		if got := describeStream(b.submit(mw.Retry(1, mw.Backoff{})).Stream(b.ctx, "")); got != "1=x restart" {
+			b.Error(got)
+		}
+	})
+}
+
+func TestEmitWithoutATaskFailsInAWorker(t *testing.T) {
+	inBubble(t, func(b bubble) {
+		b.runWorker(b.ctx, mw.WorkerConfig{Mux: countMux(func(context.Context, int) (int, error) {
+			return 0, mw.Emit(context.Background(), "lost")
+		})})
+		if _, err := b.submit().Wait(b.ctx); err == nil || !strings.Contains(err.Error(), "pass the handler's context") {
+			b.Errorf("got %v", err)
+		}
+	})
 }
 
 func TestCancelledTaskKeepsItsLastItems(t *testing.T) {
@@ -161,7 +240,7 @@ func TestBadItemsAreGapsAndNeverFailTheTask(t *testing.T) {
 		if got := describeStream(submitted.Stream(b.ctx, lastGap)); got != "1=end" {
 			b.Errorf("after the last gap: %s", got)
 		}
-		if r := orPanic(b.admin.Handle(task.ID(submitted.ID())).Wait(b.ctx)); r.Status != "done" || !warning.Has(r.Last, warning.StreamItem) {
+		if r := orPanic(b.admin.Handle(task.ID(submitted.ID())).Wait(b.ctx)); r.Status != "done" || len(r.Last.Warnings) > 0 {
 			b.Errorf("the task is %s with the warnings %v", r.Status, r.Last.Warnings)
 		}
 	})
@@ -244,7 +323,7 @@ func TestFirewallRefusesItemsWithoutDelayingTheTask(t *testing.T) {
 		if got := describeStream(submitted.Stream(b.ctx, "")); got != "1=a gap 1=b" || time.Since(began) > 5*time.Second {
 			b.Errorf("got %s after %v", got, time.Since(began))
 		}
-		if r := orPanic(b.admin.Handle(task.ID(submitted.ID())).Wait(b.ctx)); !warning.Has(r.Last, warning.StreamItem) {
+		if r := orPanic(b.admin.Handle(task.ID(submitted.ID())).Wait(b.ctx)); len(r.Last.Warnings) > 0 {
 			b.Errorf("the warnings are %v", r.Last.Warnings)
 		}
 	})

@@ -34,6 +34,7 @@ func (c *Client) WorkerConfig(cfg worker.Config, log *slog.Logger) (worker.Confi
 
 // RunWorker implements mw.Worker.Run, with a configuration from [Client.WorkerConfig].
 func (c *Client) RunWorker(ctx context.Context, cfg worker.Config, handlers map[string]Handler, grace time.Duration) error {
+	defer countWorker(cfg.Log)()
 	if c.isRemote {
 		return c.runRemote(ctx, cfg, handlers, grace)
 	}

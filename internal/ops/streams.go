@@ -57,6 +57,7 @@ func (d Direct) readStream(ctx context.Context, reader *streams.Reader) error {
 	}
 	// The sweeper deletes no head of an unfinished task, so a follower knows if the task has emitted nothing.
 	hadNone := isFollowed && reader.Position == 0
+	reader.LastAttempt = result.Attempts
 	err = d.withSession(ctx, func(s *coordinator.Session) error { return reader.Finish(ctx, s, hadNone) })
 	if err != nil || reader.HasDeliveredGap() || !warning.Has(result.Last, warning.StreamItem) {
 		return err
@@ -68,7 +69,7 @@ func (d Direct) readStream(ctx context.Context, reader *streams.Reader) error {
 			return err
 		}
 	}
-	return reader.Deliver(stream.GapAt(reader.Position)) // The worker has failed to store the gap too.
+	return reader.Deliver(stream.GapAt(reader.Position)) // A worker of 1.6.0 has failed to store the gap too.
 }
 
 // followStream returns when the task has finished.

@@ -3,10 +3,12 @@
 import asyncio
 import contextlib
 import contextvars
+import multiprocessing
 import os
 import signal
 import threading
 import time
+from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 from dataclasses import dataclass
 from datetime import date
 from pathlib import Path
@@ -193,6 +195,48 @@ def fail_after_step():
     if mw.current_job().attempt == 1:
         raise ValueError("bad")
     mw.emit("third")
+
+
+@mw.task(durable=True, retries=3, backoff="1ms")
+def change_answer(attempts: list):
+    number = mw.current_job().attempt
+    say(*attempts[number - 1].split())
+    mw.step("stored", int)
+    if number < len(attempts):
+        raise ValueError("bad")
+
+
+@mw.task(retries=1, backoff="1ms")
+def fall_silent():
+    if mw.current_job().attempt == 1:
+        mw.emit("x")
+        raise ValueError("bad")
+
+
+@durable_with_retry
+def fall_silent_in_step(step_retries: int):
+    tries = []
+
+    @mw.retrying(step_retries, backoff="1ms")
+    def answer():
+        tries.append(None)
+        if len(tries) == mw.current_job().attempt == 1:
+            mw.emit("x")
+            raise ValueError("bad")
+
+    mw.step("answer", answer)
+
+
+@mw.task
+def emit_in_bare_thread():
+    with ThreadPoolExecutor() as pool:
+        return str(pool.submit(contextvars.Context().run, mw.emit, "lost").exception())
+
+
+@mw.task
+def emit_in_process(method: str):
+    with ProcessPoolExecutor(1, multiprocessing.get_context(method)) as pool:
+        return str(pool.submit(mw.emit, "lost").exception())
 
 
 @durable

@@ -191,15 +191,8 @@ def test_a_lost_reply_duplicates_no_item(proxy, monkeypatch, response):
     assert not warnings(handle)
 
 
-@pytest.mark.parametrize(
-    ("response", "remedy"),
-    [
-        ((413, *PAGE), "raise its limit"),
-        ((403, *PAGE), "403"),
-        ((500, PROBLEM, problem(500, "internal"), MARK), "internal"),
-    ],
-)
-def test_refused_items_become_a_gap(proxy, tmp_path, response, remedy):
+@pytest.mark.parametrize("response", [(413, *PAGE), (403, *PAGE), (500, PROBLEM, problem(500, "internal"), MARK)])
+def test_refused_items_become_a_gap(proxy, tmp_path, response):
     proxy.intercept = lambda route, body: response if route == ROUTE and b'"value":1' in body else None
     handle = submit(tasks.gated, tmp_path, 3)
     items = handle.stream()
@@ -208,7 +201,12 @@ def test_refused_items_become_a_gap(proxy, tmp_path, response, remedy):
         item = next(items)
         assert (item.value, item.gap) == expected
     handle.result(PATIENCE)
-    assert remedy in warnings(handle)["stream_item"]
+    assert not warnings(handle)
+
+
+def test_the_master_adds_the_gap_that_was_refused(proxy):
+    proxy.intercept = lambda route, body: (403, *PAGE) if route == ROUTE else None
+    assert values(submit(tasks.emit_all, [1])) == ["GAP"]
 
 
 def test_items_precede_entries_and_reports(proxy):

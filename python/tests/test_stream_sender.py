@@ -135,4 +135,4 @@ async def test_a_refused_gap_waits_for_the_next_item(master):
     assert master.sender.flush("a") is None
     master.emit("a", 2)
     assert await master.take() == {"a": ["GAP", 2]}
-    assert "too odd" in master.sender.release("a")
+    assert master.sender.release("a")  # The request is not acknowledged yet.

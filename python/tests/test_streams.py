@@ -30,7 +30,7 @@ def only_in(*pools):
 
 
 def values(handle, after=None):
-    return ["GAP" if item.gap else item.value for item in handle.stream(after)]
+    return ["RESTART" if item.restart else "GAP" if item.gap else item.value for item in handle.stream(after)]
 
 
 def wait_until_suspended(handle):
@@ -108,16 +108,15 @@ def test_a_task_lends_its_slot_while_it_reads_a_stream():
         ("large", "65538 bytes"),
     ],
 )
-def test_a_bad_value_becomes_a_gap(kind, cause):
+def test_a_bad_value_becomes_a_gap(kind, cause, pool, caplog):
     handle = tasks.emit_bad.submit(kind)
     before, *gaps, largest = handle.stream()
     assert (before.value, len(largest.value)) == ("before", (32 << 10) - 1)
     assert gaps
     assert gaps == [mw.StreamItem(gap.cursor, gap=True) for gap in gaps]
     assert handle.result(PATIENCE) == "done"
-    [warning] = handle.status().details["last"]["warnings"]
-    assert warning["code"] == "stream_item"
-    assert cause in warning["message"]
+    assert not handle.status().details["last"].get("warnings")
+    assert pool != "inline" or cause in caplog.text
 
 
 @only_in("process", "inline")
@@ -201,6 +200,37 @@ def test_a_killed_step_repeats_only_its_own_items():
 @only_in("process", "thread")
 def test_a_killed_step_repeats_no_item_of_a_concurrent_branch():
     assert values(tasks.crash_beside_branch.submit()) == ["after one", "after two", "end"]
+
+
+@pytest.mark.parametrize(
+    ("attempts", "expected"),
+    [
+        (["a b", "a b"], "a b"),
+        (["a b", "a b c"], "a b c"),
+        (["a b", "x b c"], "a b RESTART x b c"),
+        (["a b", "a"], "a b RESTART a"),
+        (["a b", ""], "a b RESTART"),
+        (["a b", "a", "a b c"], "a b c"),
+        (["a", "x", "x y"], "a RESTART x y"),
+    ],
+)
+def test_a_replay_with_other_items_restarts_the_stream(attempts, expected):
+    assert values(tasks.change_answer.submit(attempts)) == expected.split()
+
+
+def test_a_silent_rerun_leaves_a_gap():
+    assert values(tasks.fall_silent_in_step.submit(0)) == values(tasks.fall_silent_in_step.submit(1)) == ["x", "GAP"]
+    assert values(tasks.fall_silent.submit()) == ["x", "RESTART"]
+
+
+def test_a_thread_without_the_context_cannot_emit():
+    assert "copy_context" in tasks.emit_in_bare_thread.submit().result(PATIENCE)
+
+
+@only_in("process")
+@pytest.mark.parametrize("method", ["fork", "spawn"])
+def test_another_process_cannot_emit(method):
+    assert "emit it in the task" in tasks.emit_in_process.submit(method).result(PATIENCE)
 
 
 def test_a_function_can_forward_a_stream_outside_its_steps():

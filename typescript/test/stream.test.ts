@@ -43,7 +43,7 @@ async function read(items: AsyncIterable<StreamItem>): Promise<StreamItem[]> {
 }
 
 async function valuesOf(handle: TaskHandle, after?: string): Promise<unknown[]> {
-  return (await read(handle.stream(after))).map(({ gap, value }) => (gap ? "GAP" : value));
+  return (await read(handle.stream(after))).map(({ gap, restart, value }) => (restart ? "RESTART" : gap ? "GAP" : value));
 }
 
 /** Returns "ATTEMPT STEP/TRY VALUE" for each item. */
@@ -80,7 +80,7 @@ test("a reader gets the items of a running task, and continues after a cursor", 
 
   const { cursor, ...first } = items[0] as StreamItem;
   const value = { text: "a\n\ndata: é" };
-  assert.deepEqual(first, { attempt: 1, value, step: undefined, try: undefined, element: undefined, gap: false });
+  assert.deepEqual(first, { attempt: 1, value, step: undefined, try: undefined, element: undefined, gap: false, restart: false });
   assert.deepEqual(await valuesOf(handle, cursor), [null, null, 0, "", false]);
   assert.deepEqual(await read(handle.stream()), items);
   assert.deepEqual(await warningsOf(handle), []);
@@ -94,7 +94,7 @@ test("a task without items sends no request, and has an empty stream", async (t)
   await assert.rejects(read(cluster.client.task("999999").stream()), { code: "no_task" });
 });
 
-test("an invalid value becomes a gap and one warning", async (t) => {
+test("an invalid value becomes a gap, whose cause the worker logs once", async (t) => {
   const circular: Record<string, unknown> = {};
   circular.self = circular;
   const throwing = Object.defineProperty({}, "a", { enumerable: true, get: () => assert.fail("a broken getter") });
@@ -107,13 +107,15 @@ test("an invalid value becomes a gap and one warning", async (t) => {
   ];
   const largest = "<".repeat((64 << 10) - 2);
   await Promise.all(cases.map(async ([value, cause]) => {
-    const handle = await start(t, plain((job) => [value, largest, value].forEach((each) => job.emit(each))));
+    const task = plain((job) => [value, largest, value].forEach((each) => job.emit(each)));
+    const logged: string[] = [];
+    serve(t, [task], { logger: { ...quiet, warn: (message: string) => void logged.push(message) } });
+    const handle = await cluster.client.submit(task);
     assert.deepEqual(await valuesOf(handle), ["GAP", largest, "GAP"]);
     await handle.result();
-    const [warning = "", ...others] = await warningsOf(handle);
-    assert.match(warning, /^stream_item: /);
-    assert.match(warning, cause);
-    assert.deepEqual(others, []);
+    assert.equal(logged.length, 1);
+    assert.match(logged.join(), cause);
+    assert.deepEqual(await warningsOf(handle), []);
   }));
 });
 
@@ -199,6 +201,38 @@ test("a retry sends only the items that the failed attempt has not reached", asy
   assert.deepEqual(await valuesOf(handle), ["one", "GAP", "two"]);
 });
 
+test("a replay with other items restarts the stream", async (t) => {
+  const cases: [string[], string][] = [
+    [["ab", "ab"], "a b"],
+    [["ab", "abc"], "a b c"],
+    [["ab", "xbc"], "a b RESTART x b c"],
+    [["ab", "a"], "a b RESTART a"],
+    [["ab", ""], "a b RESTART"],
+    [["ab", "a", "abc"], "a b c"],
+    [["a", "x", "xy"], "a RESTART x y"],
+  ];
+  await Promise.all(cases.map(async ([attempts, expected]) => {
+    const handle = await start(t, durable(async (job) => {
+      for (const letter of attempts[job.attempt - 1] ?? "") job.emit(letter);
+      await job.step("stored", () => 1);
+      if (job.attempt < attempts.length) throw new Error("broken");
+    }, 3));
+    assert.equal((await valuesOf(handle)).join(" "), expected);
+  }));
+});
+
+test("a step that runs again without an item leaves a gap", async (t) => {
+  await Promise.all([0, 1].map(async (retries) => {
+    let tries = 0;
+    const handle = await start(t, durable((job) => job.step("answer", () => {
+      if (++tries > 1) return;
+      job.emit("x");
+      throw new Error("broken");
+    }, { retries, backoff: "1ms" }), 1));
+    assert.deepEqual(await valuesOf(handle), ["x", "GAP"]);
+  }));
+});
+
 test("concurrent branches repeat no item", async (t) => {
   const handle = await start(t, durable(async (job) => {
     await Promise.all([job.sleep("nap", "1h"), ...["a", "b", "c"].map(async (name) => {
@@ -262,11 +296,11 @@ test("a request is repeated unchanged after a lost reply, and the step's entry w
   assert.equal(new Set(requests.slice(0, 4).map(({ body }) => body)).size, 1);
 });
 
-test("refused items become a gap and a warning", async (t) => {
+test("refused items become a gap", async (t) => {
   const task = plain((job) => ["large", "small"].forEach((each) => job.emit(each)));
   const handle = await startProxied(t, (body) => (body.includes("large") ? "too large" : undefined), task);
   assert.deepEqual(await valuesOf(handle), ["GAP", "small"]);
-  assert.match((await warningsOf(handle)).join(), /^stream_item: .*413/);
+  assert.deepEqual(await warningsOf(handle), []);
 });
 
 test("items that a firewall refuses become a gap, and block no later items", async (t) => {
@@ -274,7 +308,11 @@ test("items that a firewall refuses become a gap, and block no later items", asy
   const forbidden = { status: 403, type: "text/html", body: "Forbidden" };
   const handle = await startProxied(t, (body) => (body.includes("DROP TABLE") ? forbidden : undefined), task);
   assert.deepEqual(await valuesOf(handle), ["GAP", "harmless"]);
-  assert.match((await warningsOf(handle)).join(), /^stream_item: .*403/);
+});
+
+test("the master adds the gap that was refused", async (t) => {
+  const handle = await startProxied(t, () => "too large", plain((job) => job.emit("lost")));
+  assert.deepEqual(await valuesOf(handle), ["GAP"]);
 });
 
 test("a refused gap precedes the job's next item", async (t) => {

@@ -98,10 +98,9 @@ interface Sent {
 }
 
 interface JobStream {
-  warning?: { message: string };
-  emit(value: unknown): void;
+  add(text: string): void;
   flush(): Promise<void>;
-  close(): Promise<void>;
+  close(): Promise<boolean>;
 }
 
 /** Returns a worker's side of the protocol in virtual time. `reply` acknowledges the request in flight. */
@@ -130,22 +129,22 @@ async function startSender(t: TestContext) {
 test("the first item is sent immediately, and later items share a request after 40 ms, unless a job waits", async (t) => {
   const { requests, job, reply, advance } = await startSender(t);
   const [a, b] = [job("a"), job("b")];
-  a.emit(1);
+  a.add("1");
   assert.deepEqual(requests, [{ sequence: 1, jobs: [{ job: "a", items: [{ value: 1 }] }] }]);
   await reply();
-  a.emit(2);
-  b.emit(3);
+  a.add("2");
+  b.add("3");
   await advance(39);
   assert.equal(requests.length, 1);
   await advance(2);
   assert.deepEqual(requests[1]?.jobs, [{ job: "a", items: [{ value: 2 }] }, { job: "b", items: [{ value: 3 }] }]);
   await reply();
 
-  a.emit(4);
+  a.add("4");
   const flushed = a.flush();
   await nextTurn();
   assert.equal(requests.length, 3);
-  a.emit("a later item does not delay the flush");
+  a.add('"a later item does not delay the flush"');
   await reply();
   await flushed;
 });
@@ -153,8 +152,8 @@ test("the first item is sent immediately, and later items share a request after 
 test("a noisy job loses its oldest items, and cannot starve the others", async (t) => {
   const { requests, job, reply, advance } = await startSender(t);
   const noisy = job("noisy");
-  for (let n = 0; n < 100; n++) noisy.emit("x".repeat(60_000));
-  for (let n = 0; n < 250; n++) job(`quiet ${n}`).emit(n);
+  for (let n = 0; n < 100; n++) noisy.add(JSON.stringify("x".repeat(60_000)));
+  for (let n = 0; n < 250; n++) job(`quiet ${n}`).add(String(n));
   await advance(41);
   for (let i = 0; i < 10; i++) await reply();
   const summary = requests.map(({ jobs }) => [jobs.length, jobs.find((each) => each.job === "noisy")?.items.length]);
@@ -165,12 +164,11 @@ test("a noisy job loses its oldest items, and cannot starve the others", async (
 test("a report waits at most 30 seconds for the job's items", async (t) => {
   const { requests, job, reply, advance } = await startSender(t);
   const stream = job("a");
-  stream.emit(1);
-  stream.emit(2);
+  stream.add("1");
+  stream.add("2");
   const closed = stream.close();
   await advance(30_000);
-  await closed;
-  assert.match(stream.warning?.message ?? "", /within 30 seconds/);
+  assert.equal(await closed, false);
   await reply();
   assert.equal(requests.length, 1);
 });

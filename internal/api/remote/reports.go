@@ -71,6 +71,11 @@ func (w *Worker) Report(ctx context.Context, in []api.JobReport) (out api.Report
 			out.Stale = append(out.Stale, ids[i])
 			continue
 		}
+		if in[i].LostItems {
+			if err := w.appendGap(ctx, j); err != nil {
+				return out, err
+			}
+		}
 		r := &report{job: j}
 		if in[i].Outcome != "returned" {
 			record, uploads, err := w.newRecord(ctx, j, in[i])

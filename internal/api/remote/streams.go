@@ -44,6 +44,16 @@ func (v *Service) AppendItems(ctx context.Context, c Caller, instance string, in
 	return streams.Append(ctx, w.s, stream.Request{Sender: instance, Sequence: in.Sequence}, writes)
 }
 
+// appendGap marks the lost end of a job's items.
+func (w *Worker) appendGap(ctx context.Context, j *job) error {
+	write := streams.Write{Task: j.id(), Assignment: task.AssignmentPath(w.instance, j.task)}
+	write.Items = []stream.Emission{{Gap: true}}
+	if j.elements != nil {
+		write.Element = new(j.spec.Array.Number(j.position))
+	}
+	return streams.Append(ctx, w.s, stream.Request{Sender: j.String(), Sequence: 1}, []streams.Write{write})
+}
+
 // streamWrite loads the job's spec only if it must. A job sends many requests per second, and its payload can be large.
 func (w *Worker) streamWrite(ctx context.Context, j *job, id jobID, in api.JobItems) (streams.Write, error) {
 	write := streams.Write{Task: j.id(), Assignment: task.AssignmentPath(w.instance, j.task)}

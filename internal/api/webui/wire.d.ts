@@ -302,6 +302,7 @@ export interface JobReport {
   "awaits"?: string;
   "error"?: string;
   "id": string;
+  "lost_items"?: boolean;
   "outcome": "done" | "failed" | "snoozed" | "timed_out" | "expired" | "cancelled" | "interrupted" | "returned";
   "permanent"?: boolean;
   "progressed"?: boolean;
@@ -589,6 +590,7 @@ export interface StreamItem {
   "cursor": string;
   "element"?: number;
   "gap"?: boolean;
+  "restart"?: boolean;
   "step"?: string;
   "try"?: number;
   "value"?: any;
@@ -1251,6 +1253,7 @@ export interface JournalEntry {
 export interface JournalListing {
   "awaits"?: string;
   "cancelling"?: boolean;
+  "emitted"?: StreamEmitted;
   "entries": Array<JournalEntry> | null;
   "input"?: string | Record<string, any>;
   "legacy"?: boolean;
@@ -2026,6 +2029,12 @@ export interface StreamEmission {
   "step"?: string;
   "try"?: number;
   "value"?: any;
+}
+
+export interface StreamEmitted {
+  "count"?: number;
+  "digest"?: string;
+  "steps"?: Array<string>;
 }
 
 export interface SubmitFullError {

@@ -38,6 +38,7 @@ func (a *Attempt) Journal() *journal.Run {
 	defer a.mu.Unlock()
 	if d := &a.durable; d.run == nil {
 		d.run = a.host.(JournalHost).NewJournal()
+		d.run.CheckLease = a.checkLease
 		d.run.BeforeWrites(func(ctx context.Context) { a.flushStream(ctx) })
 		if d.live, d.end = context.WithCancel(context.Background()); a.ended {
 			d.end()

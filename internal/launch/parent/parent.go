@@ -12,6 +12,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -88,6 +89,13 @@ type Host interface {
 	Retries() (used, total int)
 }
 
+// A LeaseHost is a [Host] that can lose its attempts to another worker.
+type LeaseHost interface {
+	// CheckLease compares the lease with the clock, because the timers of a frozen process fire late. It returns an
+	// error if another attempt may have started. It may wait for a disconnected worker to rejoin.
+	CheckLease(context.Context) error
+}
+
 // An Attempt is the [Parent] in a worker's process. It is safe for concurrent use.
 type Attempt struct {
 	host Host
@@ -101,6 +109,8 @@ type Attempt struct {
 	conns   map[*server]bool
 	durable durableState
 	emitter stream.Emitter // nil until the task emits an item
+
+	hasLoggedGap atomic.Bool
 
 	warnings []countedWarning
 }
@@ -116,6 +126,13 @@ func (a *Attempt) IsLast() bool {
 	}
 	used, total := a.host.Retries()
 	return total == 0 || used >= total && !a.JournalState().Progressed
+}
+
+func (a *Attempt) checkLease(ctx context.Context) error {
+	if h, ok := a.host.(LeaseHost); ok {
+		return h.CheckLease(ctx)
+	}
+	return nil
 }
 
 // Lend implements [Parent]. Reclaiming never blocks: the worker may exceed its slots until a task finishes.
@@ -148,6 +165,9 @@ func (a *Attempt) setLendingLocked(lending bool) {
 
 // Adopt implements [Parent]. Equal children get different keys, in the order of the calls.
 func (a *Attempt) Adopt(ctx context.Context, digests []string) (Adoption, error) {
+	if err := a.checkLease(ctx); err != nil {
+		return Adoption{}, err
+	}
 	adoption, identity := a.host.Identity()
 	if _, isWholeTask := adoption.Parent.Seq(); isWholeTask && len(digests) > 0 {
 		progress, err := a.Journal().Progress(ctx)

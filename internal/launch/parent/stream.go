@@ -2,16 +2,18 @@ package parent
 
 import (
 	"context"
-	"fmt"
+	"errors"
 
 	"github.com/mwqueue/mw/internal/policy/stream"
-	"github.com/mwqueue/mw/internal/policy/warning"
 )
 
 // A StreamHost is a [Host] whose attempts can emit items.
 type StreamHost interface {
 	// NewEmitter returns the attempt's queue of items. The refused function receives the errors that cause gaps.
 	NewEmitter(refused func(error)) stream.Emitter
+
+	// LogGap logs why the attempt's stream has a gap.
+	LogGap(cause error)
 }
 
 // Emit adds an item to the task's stream without blocking. The host must be a [StreamHost]. Emit does nothing for a nil
@@ -26,19 +28,31 @@ func (a *Attempt) Emit(e stream.Emission) {
 		return
 	}
 	if a.emitter == nil {
-		a.emitter = a.host.(StreamHost).NewEmitter(func(err error) {
-			a.Warn(warning.StreamItem, fmt.Sprintf("the stream has a gap, because items could not be stored: %v", err))
-		})
+		a.emitter = a.host.(StreamHost).NewEmitter(a.LogGap)
 	}
 	a.emitter.Emit(e)
 }
 
-// FinishStream waits until the emitted items are stored. It must precede the attempt's report, which can end the stream.
-func (a *Attempt) FinishStream() {
-	if a != nil && !a.flushStream(context.Background()) { // The last items of a cancelled task count too.
-		a.Warn(warning.StreamItem, "the stream may lack its last items, because they were not stored within 30 seconds; "+
-			"check the worker's connection")
+// LogGap logs the cause of the attempt's first gap. It does nothing for a nil Attempt.
+func (a *Attempt) LogGap(cause error) {
+	if a != nil && !a.hasLoggedGap.Swap(true) {
+		a.host.(StreamHost).LogGap(cause)
 	}
+}
+
+// FinishStream waits until the emitted items are stored. It must precede the attempt's report, which can end the stream.
+// It returns false if items are lost, and the stream has no gap in their place.
+func (a *Attempt) FinishStream() bool {
+	if a == nil {
+		return true
+	}
+	if !a.flushStream(context.Background()) { // The last items of a cancelled task count too.
+		a.LogGap(errors.New("the last items were not stored within 30 seconds"))
+		return false
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.emitter == nil || !a.emitter.OwesGap()
 }
 
 // flushStream must precede every write to the attempt's journal, because a replay would not make up for missing items.

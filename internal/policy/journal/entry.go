@@ -10,6 +10,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/mwqueue/mw/internal/policy/stream"
 	"github.com/mwqueue/mw/internal/records/secret"
 	"github.com/mwqueue/mw/task"
 )
@@ -264,6 +265,8 @@ type Listing struct {
 	Awaits string    `json:"awaits,omitempty"` // The job must not call the function, but stop and report this text.
 
 	Cancelling bool `json:"cancelling,omitempty"` // The task was cancelled. Calls must set cancel until one of them has returned the cancellation.
+
+	Emitted stream.Emitted `json:"emitted,omitzero"` // What the earlier attempts have added to the task's stream.
 }
 
 // Find returns the entry with a name of the form NAME, NAME#N or KIND:NAME#N. It rejects a name that fits several entries.

@@ -39,8 +39,6 @@ type Function struct {
 	failures int       // stored in this attempt
 	final    int       // how many of those failures a later write has made final
 	returned bool
-
-	emissions emissions
 }
 
 // Declare loads the journal of a declared function. The context must end when the attempt is stopped.
@@ -106,9 +104,6 @@ func (f *Function) Do(ctx context.Context, kind, name string, effect func(key Ke
 	for err == nil && !e.IsFinal() {
 		e, err = f.Settle(ctx, e.Key, e.Attempts, f.try(e.Key, e.Attempts, effect))
 	}
-	if kind != Step { // A step must take its turn first.
-		f.noteOutcome(e.Key)
-	}
 	return e, err
 }
 
@@ -125,8 +120,8 @@ func (f *Function) Start(ctx context.Context, kind, name string) (Entry, error) 
 	}
 	if reply.IsFinal() { // A cancellation has ended the call.
 		e = reply.Entry
-	} else {
-		f.run.beginTry(e.Key)
+	} else if err == nil {
+		err = f.beginTry(e.Key)
 	}
 	return e, err
 }
@@ -139,10 +134,23 @@ func (f *Function) Settle(ctx context.Context, key Key, earlierTries int, o Outc
 	}
 	reply, err := f.store(key, o)
 	if err == nil && reply.Awaits != "" {
-		err = f.backOff(ctx, reply)
-		f.run.beginTry(key)
+		if err = f.backOff(ctx, reply); err == nil {
+			err = f.beginTry(key)
+		}
 	}
 	return reply.Entry, err
+}
+
+// beginTry must be the last action before an effect. If the process was frozen beyond its lease, another attempt may
+// have stored the effect's outcome.
+func (f *Function) beginTry(key Key) error {
+	if f.run.CheckLease != nil {
+		if err := f.run.CheckLease(f.live); err != nil {
+			return f.run.halt(&Halt{Reason: err.Error(), Stopped: true})
+		}
+	}
+	f.run.beginTry(key)
+	return nil
 }
 
 // NextTry returns the backoff after a step's failed try, or 0 if the failure is final. The policy has the fields Retries
@@ -178,7 +186,6 @@ func (f *Function) start(kind, name string) (Entry, error) {
 		return Entry{}, f.run.replaceHalt(&Halt{Refused: true, Reason: key.Label() + " has not run, because it follows " +
 			`ContinueAsNew: make the call earlier, and not in a deferred function; "mw resume" starts the next run without it`})
 	}
-	f.noteCall(key)
 	e := f.run.stored[key]
 	switch {
 	case e == nil:
@@ -283,7 +290,6 @@ func (f *Function) store(key Key, o Outcome) (Reply, error) {
 // Wait returns the final entry of a sleep, a receive or a select, or suspends the task.
 func (f *Function) Wait(kind, name string, seconds *float64, cases []Case) (Entry, error) {
 	e, err := f.start(kind, name)
-	defer f.noteOutcome(e.Key)
 	if err != nil || e.IsFinal() {
 		return e, err
 	}
@@ -304,7 +310,6 @@ type TaskReader interface {
 // Result returns the final entry with the outcome of a task, or suspends the function until that task has finished.
 func (f *Function) Result(id task.ID, reader TaskReader) (Entry, error) {
 	e, err := f.start(Result, string(id))
-	defer f.noteOutcome(e.Key)
 	if err != nil || e.IsFinal() {
 		return e, err
 	}

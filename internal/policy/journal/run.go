@@ -70,6 +70,9 @@ type Run struct {
 	// Mask, if set, removes the task's secrets from a command before [Run.Digest] hashes it.
 	Mask func([]byte) []byte
 
+	// CheckLease, if set, returns an error unless the worker's lease is certain to be valid.
+	CheckLease func(context.Context) error
+
 	store Store
 
 	stored map[Key]*Entry

@@ -56,7 +56,6 @@ func newStepOrder(entries []Entry) *stepOrder {
 // TakeTurn waits until the steps that finished before it have returned. It reports whether one of them was concurrent
 // too, so that the two may race.
 func (f *Function) TakeTurn(step Key, isConcurrent func() bool) (mayRace bool) {
-	defer f.noteOutcome(step)
 	o, t := f.steps, f.steps.byKey[step]
 	if t == nil {
 		return false

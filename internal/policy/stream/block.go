@@ -12,14 +12,16 @@ import (
 //	#{"attempt":1,"step":"answer","try":1}    the origin of the following values, until the end of the block
 //	"Hello"                                   a value
 //	!                                         a gap
+//	!restart                                  a gap that withdraws the earlier items outside steps
 type Block struct {
 	Offset int64 // of the first line in the stream
 	Lines  []byte
 }
 
 const (
-	originMark = '#'
-	gapLine    = "!\n"
+	originMark  = '#'
+	gapLine     = "!\n"
+	restartLine = "!restart\n"
 )
 
 // End returns the offset of the next block.
@@ -41,6 +43,7 @@ func (b Block) Items(after int64) iter.Seq[Item] {
 				continue
 			}
 			item := GapAt(end)
+			item.Restart = string(line) == restartLine
 			if value := bytes.TrimSpace(line); json.Valid(value) {
 				item = Item{Cursor: strconv.FormatInt(end, 10), Origin: origin, Value: bytes.Clone(value)}
 			}

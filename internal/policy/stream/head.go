@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"slices"
+	"strings"
 )
 
 // A Head is the part of a stream that changes: its newest block, and the facts that prevent duplicates.
@@ -16,8 +17,11 @@ type Head struct {
 type progress struct {
 	Start    int64     `json:"offset,omitempty"`   // a copy of Block.Offset
 	Requests []Request `json:"requests,omitempty"` // the last request of each recent sender, oldest first
-	Place    string    `json:"place,omitempty"`    // of the last emission that had a place
-	N        int       `json:"n,omitempty"`
+
+	// These fields describe the current run of a durable function.
+	Place string   `json:"place,omitempty"` // of the last emission outside steps
+	N     int      `json:"n,omitempty"`
+	Steps []string `json:"steps,omitempty"` // see [Emitted]
 }
 
 // A Request identifies one request of a worker. A worker has one request in flight, and repeats it unchanged.
@@ -63,6 +67,37 @@ func (h *Head) Has(r Request) bool {
 	return slices.ContainsFunc(h.Requests, func(seen Request) bool { return seen.Sender == r.Sender && seen.Sequence >= r.Sequence })
 }
 
+// Emitted returns what the stream has received from a function's run. If a worker of 1.6.0 has sent the last item
+// outside steps, isRecorded is false, and the result has only the steps.
+func (h *Head) Emitted(origin string) (_ Emitted, isRecorded bool) {
+	if originOf(h.Place) != origin {
+		return Emitted{}, true
+	}
+	digest, isRecorded := strings.CutPrefix(h.Place, origin+":")
+	if !isRecorded {
+		return Emitted{Steps: h.Steps}, false
+	}
+	return Emitted{Count: h.N, Digest: digest, Steps: h.Steps}, true
+}
+
+// originOf returns the journal's origin in a place. A worker of 1.6.0 ends the origin with a slash.
+func originOf(place string) string {
+	if end := strings.IndexAny(place, ":/"); end >= 0 {
+		return place[:end]
+	}
+	return place
+}
+
+// IsSuperseded reports whether the stream's last value belongs to an earlier attempt of a plain task, which means that
+// the given attempt was silent.
+func (h *Head) IsSuperseded(attempt int) bool {
+	var last Origin
+	if line := h.lastOrigin(); line == nil || json.Unmarshal(line[1:], &last) != nil {
+		return false
+	}
+	return h.Place == "" && last.Step == "" && last.Element == nil && last.Attempt < attempt
+}
+
 // Seal replaces the head's block with an empty block, and returns the old block.
 func (h *Head) Seal() Block {
 	full := h.Block
@@ -95,8 +130,13 @@ func (h *Head) appendPart(part Part) (sealed []Block) {
 		if h.isRepeated(e) {
 			continue
 		}
+		h.notePlace(e, part)
 		if len(h.Lines) >= splitSize {
 			sealed, last = append(sealed, h.Seal()), nil
+		}
+		if e.isRestart() {
+			h.Lines = append(h.Lines, restartLine...)
+			continue
 		}
 		line := part.valueLine(e)
 		if line == nil {
@@ -114,16 +154,28 @@ func (h *Head) appendPart(part Part) (sealed []Block) {
 	return sealed
 }
 
-// isRepeated reports whether an earlier attempt has stored an emission, and otherwise notes the emission's place. The
-// journal cannot show that, because the earlier attempt has ended before it stored its next call.
+// isRepeated reports whether an earlier attempt has stored an emission of a 1.6.0 worker.
 func (h *Head) isRepeated(e *Emission) bool {
-	if e.Replayed && e.Place != "" && e.Place == h.Place && e.N <= h.N {
-		return true
+	return e.Replayed && e.Place != "" && e.Place == h.Place && e.N <= h.N
+}
+
+// notePlace records what [Head.Emitted] returns.
+func (h *Head) notePlace(e *Emission, part Part) {
+	if e.Place == "" {
+		return
 	}
-	if e.Place != "" {
+	isNewRun := originOf(e.Place) != originOf(h.Place)
+	if isNewRun {
+		h.Steps = nil
+	}
+	if isNewRun || e.Step == "" {
 		h.Place, h.N = e.Place, e.N
 	}
-	return false
+	if e.Step != "" {
+		step := string(part.mask([]byte(e.Step)))
+		h.Steps = append(slices.DeleteFunc(h.Steps, func(s string) bool { return s == step }), step)
+		h.Steps = h.Steps[max(0, len(h.Steps)-maxEmittedSteps):]
+	}
 }
 
 // valueLine returns the line that stores an emission's value, or nil if it cannot be stored.

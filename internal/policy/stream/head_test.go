@@ -46,7 +46,7 @@ func TestAppend(t *testing.T) {
 		{"a large value is a gap", [][]Emission{{value(strconv.Quote(strings.Repeat("x", MaxValue)))}}, "gap"},
 		{"values with secrets become gaps", [][]Emission{{value(`"pin 1234"`), value(`"***"`), value("1234")}}, `gap 1="***" gap`},
 		{
-			"a replay adds only further items",
+			"a replay of 1.6.0 adds only further items",
 			[][]Emission{
 				{placed("1", "o/0", 1, true), inStep("2", 1)},
 				{placed("1", "o/0", 1, true), placed("3", "o/0", 2, true)},

@@ -24,6 +24,8 @@ type Item struct {
 	Origin
 	Value json.RawMessage `json:"value,omitempty"` // Any JSON value. Absent in a gap.
 	Gap   bool            `json:"gap,omitempty"`   // Items may be missing at this position.
+
+	Restart bool `json:"restart,omitempty"` // Set in a gap if the task has run again and emitted other items. Discard the earlier items outside steps.
 }
 
 // An Origin identifies the code that has emitted an item. It is zero for a gap.
@@ -41,10 +43,13 @@ type Emission struct {
 	Step  string          `json:"step,omitempty" doc:"The name of the running step, followed by #2 for its second call."`
 	Try   int             `json:"try,omitempty" doc:"The number of that step's try, starting at 1."`
 
-	Place    string `json:"place,omitempty" doc:"Outside the steps of a durable function: the journal's origin, a slash, and the number of outcomes so far."`
-	N        int    `json:"n,omitempty" doc:"The item's number at its place, starting at 1."`
-	Replayed bool   `json:"replayed,omitempty" doc:"The attempt has received only stored outcomes, so an earlier attempt may have sent the item."`
+	Place    string `json:"place,omitempty" doc:"In a durable function: the journal's origin and a colon. Outside steps, the digest of the items so far follows."`
+	N        int    `json:"n,omitempty" doc:"Outside the steps of a durable function: the item's number, starting at 1."`
+	Replayed bool   `json:"replayed,omitempty" doc:"Set by workers of 1.6.0 if an earlier attempt may have sent the item."`
 }
+
+// isRestart reports whether the emission withdraws the earlier items outside steps.
+func (e *Emission) isRestart() bool { return e.Gap && e.Place != "" && e.Step == "" && e.N == 0 }
 
 // Size estimates the bytes that an emission adds to a request.
 func (e *Emission) Size() int {
@@ -62,6 +67,13 @@ func ParseCursor(cursor string) (int64, error) {
 		return 0, fmt.Errorf("%.40q is not a cursor: use the cursor of an item, or none to read from the start", cursor)
 	}
 	return int64(position), nil
+}
+
+// RestartAt is like [GapAt], for a restart.
+func RestartAt(position int64) Item {
+	item := GapAt(position)
+	item.Restart = true
+	return item
 }
 
 // GapAt returns a gap after which the stream continues at the given position.

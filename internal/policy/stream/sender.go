@@ -58,6 +58,9 @@ type Emitter interface {
 
 	// Flush waits until the earlier items are stored or replaced by a gap, for at most 30 seconds. It reports whether they are.
 	Flush(context.Context) bool
+
+	// OwesGap reports whether items are lost, and their gap is not stored yet.
+	OwesGap() bool
 }
 
 // A Queue holds the unsent items of one job, up to [MaxTask] bytes. It drops the oldest items first.
@@ -117,6 +120,13 @@ func (q *Queue[Job]) Flush(ctx context.Context) bool {
 		s.mu.Lock()
 	}
 	return q.settled >= target
+}
+
+// OwesGap implements [Emitter].
+func (q *Queue[Job]) OwesGap() bool {
+	q.sender.mu.Lock()
+	defer q.sender.mu.Unlock()
+	return q.hasGap
 }
 
 func (q *Queue[Job]) popLocked() Emission {

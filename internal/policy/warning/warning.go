@@ -34,7 +34,7 @@ const (
 	NotUploaded       = "not_uploaded"
 	OmittedInput      = "omitted_input"
 	PartialInput      = "partial_input"
-	StreamItem        = "stream_item"
+	StreamItem        = "stream_item" // only from workers of 1.6.0
 	UnreadableFiles   = "unreadable_files"
 	UploadDeferred    = "upload_deferred"
 

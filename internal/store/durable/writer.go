@@ -11,6 +11,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/records/secret"
+	"github.com/mwqueue/mw/internal/store/streams"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 )
@@ -40,7 +41,8 @@ func IsReplay(spec *task.Spec, attempt int) bool {
 // on the same worker has an assignment with the same path, but it advances that version before it loads the journal.
 type Writer struct {
 	Attempt
-	id task.ID // of the journal
+	id      task.ID // of the journal
+	isFirst bool    // no earlier attempt has run
 
 	batch     *Batch            // nil unless the writer serves one call of a batch
 	readAhead []coordinator.Got // the results of [EntryReads] for that call; the first read consumes them
@@ -53,7 +55,7 @@ type Writer struct {
 
 // NewWriter returns a Writer. If isEmpty is true, it assumes that the journal does not exist, until a write fails.
 func NewWriter(a Attempt, isEmpty bool) *Writer {
-	return &Writer{Attempt: a, id: journal.Of(a.Task, a.Spec), turn: make(chan struct{}, 1), isKnown: isEmpty, version: -1}
+	return &Writer{Attempt: a, id: journal.Of(a.Task, a.Spec), turn: make(chan struct{}, 1), isFirst: isEmpty, isKnown: isEmpty, version: -1}
 }
 
 var errElement = journal.Refusef("an element of a job array or a fan-out has no journal: submit separate tasks instead")
@@ -69,6 +71,13 @@ func (w *Writer) Load(ctx context.Context, s *coordinator.Session) ([]journal.En
 
 // Open is like [Writer.Load], for a declared function. The entries are in the order of their last writes.
 func (w *Writer) Open(ctx context.Context, s *coordinator.Session) (l journal.Listing, err error) {
+	if l, err = w.open(ctx, s); err == nil && !w.isFirst && l.Awaits == "" && w.Spec.Handler != "" {
+		l.Emitted, err = streams.ReadEmitted(ctx, s, w.Task, l.Origin)
+	}
+	return l, err
+}
+
+func (w *Writer) open(ctx context.Context, s *coordinator.Session) (l journal.Listing, err error) {
 	h, isCancelling, err := w.startAttempt(ctx, s, true)
 	switch {
 	case err != nil:

@@ -24,6 +24,8 @@ type Reader struct {
 	Position int64
 	Deliver  func(stream.Item) error
 
+	LastAttempt int // the number of the finished task's last attempt, for [Reader.Finish]
+
 	lastHead int64 // the offset of the block that was in the head at the last read
 	hadGap   bool
 }
@@ -63,7 +65,7 @@ func (r *Reader) Follow(ctx context.Context, s *coordinator.Session, finished <-
 }
 
 // Finish delivers the remaining items of a finished task. If the task has no stream, and hadNone is false, the sweeper
-// may have deleted it. Finish then delivers a gap.
+// may have deleted it. Finish then delivers a gap. If a plain task's last attempt was silent, it delivers a restart.
 func (r *Reader) Finish(ctx context.Context, s *coordinator.Session, hadNone bool) error {
 	got := s.ReadEach(ctx, []coordinator.Read{coordinator.ReadSync("/"), coordinator.ReadData(headPath(r.Task)), coordinator.ReadData(Root)})
 	if err := readError(got...); err != nil {
@@ -73,7 +75,11 @@ func (r *Reader) Finish(ctx context.Context, s *coordinator.Session, hadNone boo
 	if head.Err != nil && !hadNone && isDeleted(r.Task, task.ID(root.Bytes)) {
 		return r.deliverItem(stream.GapAt(r.Position))
 	}
-	return r.deliverUpTo(ctx, s, stream.ParseHead(head.Bytes).Block)
+	last := stream.ParseHead(head.Bytes)
+	if err := r.deliverUpTo(ctx, s, last.Block); err != nil || !last.IsSuperseded(r.LastAttempt) {
+		return err
+	}
+	return r.deliverItem(stream.RestartAt(r.Position))
 }
 
 // isDeleted reports whether the sweeper may have deleted a stream, given the highest ID whose stream it has deleted.

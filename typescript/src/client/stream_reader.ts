@@ -20,6 +20,8 @@ export type StreamItem<Value = unknown> = {
   try: number | undefined;
   /** The index of the array element that has emitted the value. */
   element: number | undefined;
+  /** Set in a gap if the task has run again and emitted other items. Discard the earlier items outside steps. */
+  restart: boolean;
 } & ({ gap: false; value: Value } | { gap: true; value: undefined });
 
 /** @internal Reads one task's server-sent events. After a failure, it continues at its last cursor on any master. */
@@ -116,6 +118,7 @@ export class StreamReader {
 
 function toItem(data: string): StreamItem {
   const item = decode(data, "an item of the stream") as Partial<StreamItem> & { cursor: string };
-  const common = { cursor: item.cursor, attempt: item.attempt ?? 0, step: item.step, try: item.try, element: item.element };
+  const { cursor, attempt = 0, step, element, restart = false } = item;
+  const common = { cursor, attempt, step, try: item.try, element, restart };
   return item.gap ? { ...common, gap: true, value: undefined } : { ...common, gap: false, value: item.value ?? null };
 }

@@ -170,7 +170,7 @@ export class DurableJob<Input = unknown> extends Job {
     });
   };
 
-  /** Adds a value to the task's stream. A replay does not repeat the items of earlier attempts. */
+  /** Adds a value to the task's stream. A replay does not repeat equal items. */
   override readonly emit: Job["emit"] = (value) => {
     this.#execution.emit(value);
   };

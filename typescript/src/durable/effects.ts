@@ -69,6 +69,7 @@ export function prepareStep(execution: Execution, key: Key, run: (step: Step) =>
       execution.checkLive(); // The abort may have caused the error.
       return afterFailure(thrown, previous);
     }
+    execution.items.endStep(key.name, (previous?.attempts ?? 0) + 1);
     return { value: encode(value, `the result of the step "${key.name}": result`, { allowsVoidItems: true }) };
   }
 

@@ -10,7 +10,7 @@ import { CallPromise } from "./call_promise.js";
 import { isFinal, type Journal, type Key } from "./journal.js";
 import { ReplayOrder } from "./replay_order.js";
 import { errorOf } from "./stored_errors.js";
-import { StreamPosition } from "./stream_position.js";
+import { StreamReplay } from "./stream_replay.js";
 
 /** Unwinds the library's side of a call whose promise must never settle. */
 export class Blocked extends Error {}
@@ -37,8 +37,8 @@ export type Settlement<T> = { value: T } | { error: Error };
  * suspension. The attempt ends when no call is active, and the function has either returned or is blocked in a call.
  */
 export class Execution {
+  readonly items: StreamReplay;
   readonly #order = new ReplayOrder();
-  readonly #streamPosition: StreamPosition;
   readonly #names = new Set<string>();
   readonly #unfinished = new Set<Key>();
   readonly #suspensions: { reply: wire.JournalReply; at: number }[] = [];
@@ -56,7 +56,7 @@ export class Execution {
   #onQuiet: () => void = () => undefined;
 
   constructor(readonly attempt: Attempt, readonly journal: Journal) {
-    this.#streamPosition = new StreamPosition(journal);
+    this.items = new StreamReplay(attempt, journal.listing);
   }
 
   get hasReturned(): boolean {
@@ -73,6 +73,7 @@ export class Execution {
       });
     });
     const ending = await this.#conclude().catch((error: unknown) => endingAfter(this.attempt, error));
+    if (!this.#halt) this.items.end(ending, this.journal.hasProgressed);
     return { ...ending, progressed: this.journal.hasProgressed };
   }
 
@@ -138,10 +139,9 @@ export class Execution {
   emit(value: unknown): void {
     const caller = stepStorage.getStore();
     if (caller?.execution !== this) return this.attempt.emit(value); // No replay rule covers a middleware.
-    if (caller.name !== undefined) return this.attempt.emit(value, { step: caller.name, try: caller.try ?? 1 });
+    if (caller.name !== undefined) return this.items.emitInStep(value, caller.name, caller.try ?? 1);
     if (this.#isOver || this.#halt || this.attempt.signal.aborted) return;
-    const origin = this.#streamPosition.next();
-    if (origin) this.attempt.emit(value, origin);
+    this.items.emit(value);
   }
 
   /** Fails the task for a misuse, even if the function catches the returned error. */
@@ -176,6 +176,7 @@ export class Execution {
 
   /** Throws unless the attempt may still start effects and record failures. */
   checkLive(): void {
+    this.attempt.checkLease();
     if (this.#halt || this.attempt.signal.aborted) throw new Blocked();
   }
 
@@ -210,15 +211,12 @@ export class Execution {
       const { entry, position } = loaded;
       // The request only fetches a large value.
       const fetch = entry.blob ? () => journal.write(key, { cases: entry.cases }) : undefined;
-      this.#streamPosition.expectReplay();
       const fetched = await this.#order.turn(position, fetch);
-      this.#streamPosition.advance({ isReplayed: true });
       return fetched ?? entry;
     }
     await journal.endReplay();
     const entry = await perform(loaded?.entry);
     await this.#order.turn(journal.nextPosition());
-    this.#streamPosition.advance({ isReplayed: false });
     return entry;
   }
 

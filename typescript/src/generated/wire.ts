@@ -153,6 +153,7 @@ export interface JobReport {
   "awaits"?: string;
   "error"?: string;
   "id": string;
+  "lost_items"?: boolean;
   "outcome": "done" | "failed" | "snoozed" | "timed_out" | "expired" | "cancelled" | "interrupted" | "returned";
   "permanent"?: boolean;
   "progressed"?: boolean;
@@ -437,6 +438,7 @@ export interface JournalEntry {
 export interface JournalListing {
   "awaits"?: string;
   "cancelling"?: boolean;
+  "emitted"?: StreamEmitted;
   "entries": Array<JournalEntry> | null;
   "input"?: string | Record<string, unknown>;
   "legacy"?: boolean;
@@ -718,6 +720,12 @@ export interface RetriesSpan {
   "Last": number;
   "run": string;
   "status"?: "done" | "failed" | "timed_out" | "cancelled" | "dead" | "lost" | "expired" | "skipped";
+}
+
+export interface StreamEmitted {
+  "count"?: number;
+  "digest"?: string;
+  "steps"?: Array<string>;
 }
 
 export interface SubmitFullError {

@@ -20,17 +20,28 @@ export class Transport {
   // A private field keeps the token out of logs that inspect a client.
   readonly #login: Login;
 
-  constructor(login: Login, readonly retryFor?: number, readonly masters = new Masters(login)) {
+  constructor(
+    login: Login,
+    readonly retryFor?: number,
+    readonly masters = new Masters(login),
+    private readonly check?: (request: Request) => void,
+  ) {
     this.#login = login;
   }
 
   /** Returns a transport with another token and the same connections. */
   withToken(token: string): Transport {
-    return new Transport({ ...this.#login, token }, this.retryFor, this.masters);
+    return new Transport({ ...this.#login, token }, this.retryFor, this.masters, this.check);
+  }
+
+  /** Returns a transport that calls only this function before each request. An error prevents the request. */
+  withCheck(check: (request: Request) => void): Transport {
+    return new Transport(this.#login, this.retryFor, this.masters, check);
   }
 
   /** Sends a request once. By default, a frozen master leaves time for the other masters. */
-  once(request: Request): Promise<string> {
+  async once(request: Request): Promise<string> {
+    this.check?.(request);
     const share = Math.min(maxSilence, Math.max(2, (this.retryFor ?? defaultRetryFor) / this.masters.count));
     return this.masters.send(request, this.#login.token, request.timeout ?? share);
   }

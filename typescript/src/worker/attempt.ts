@@ -5,6 +5,7 @@ import { runDurable } from "../durable/durable_job.js";
 import { type AbortReason, CancelledError, JobAbortedError, PermanentError, Snooze, StepError } from "../errors.js";
 import type * as wire from "../generated/wire.js";
 import { middlewares, runMiddleware } from "../hooks/middleware.js";
+import type { Request } from "../http/masters.js";
 import type { Transport } from "../http/transport.js";
 import type { Task } from "../task_definition.js";
 import { after, formatSeconds, now } from "../values/durations.js";
@@ -17,7 +18,7 @@ import { DependencyResults } from "./dependency_results.js";
 import type { Heartbeats } from "./heartbeats.js";
 import { Job } from "./job.js";
 import { JobOutput } from "./job_output.js";
-import { type ItemOrigin, JobStream } from "./job_stream.js";
+import { JobStream } from "./job_stream.js";
 import type { JournalQueue } from "./journal_queue.js";
 import type { Settings } from "./settings.js";
 import type { StreamQueue } from "./stream_queue.js";
@@ -92,7 +93,15 @@ export class Attempt implements EnclosingJob {
     const lineage = { parent: index === undefined ? task : `${task}.${index}`, depth: depth + 1 };
     const { transport, userToken } = this.host;
     const token = own && !isConfined ? own : userToken || own;
-    return (this.#connection ??= new Connection(token ? transport.withToken(token) : transport, lineage));
+    const check = (request: Request): void => this.#checkRequest(request);
+    return (this.#connection ??= new Connection((token ? transport.withToken(token) : transport).withCheck(check), lineage));
+  }
+
+  /** A handler whose lease is over must not submit or send. */
+  #checkRequest({ method }: Request): void {
+    if (method === "GET" || this.hasEnded || this.host.heartbeats.shared.isLeaseSafe) return;
+    this.abort("lease_lost");
+    throw new JobAbortedError("lease_lost");
   }
 
   get client(): Client {
@@ -103,10 +112,22 @@ export class Attempt implements EnclosingJob {
     return (this.#dependencies ??= new DependencyResults(this.job));
   }
 
-  emit(value: unknown, origin?: ItemOrigin): void {
-    if (this.hasEnded) return;
-    this.stream ??= new JobStream(this.job, this.host.streamQueue, (text) => this.output.mask(text));
-    this.stream.emit(value, origin);
+  /** Returns the task's stream, unless the attempt has ended. */
+  openStream(): JobStream | undefined {
+    if (this.hasEnded) return undefined;
+    return (this.stream ??= new JobStream(this.job, this.host.streamQueue, (cause) => {
+      this.host.settings.logger.warn(`mwqueue: the stream of ${labelOf(this.job)} has a gap: ${this.output.mask(cause)}`);
+    }));
+  }
+
+  emit(value: unknown): void {
+    const stream = this.openStream();
+    stream?.add(stream.encode(value));
+  }
+
+  /** Aborts the attempt if another attempt may have started. A frozen process continues before its timers fire. */
+  checkLease(): void {
+    if (!this.host.heartbeats.shared.isLeaseSafe) this.abort("lease_lost");
   }
 
   async lendSlot<T>(wait: Promise<T>): Promise<T> {
@@ -179,8 +200,7 @@ export class Attempt implements EnclosingJob {
       elapsed: ended - received,
     });
     if (this.#dependencies?.warnings.size) ending.warnings = [...this.#dependencies.warnings.values()];
-    if (this.stream) await this.stream.close(); // The report can end the stream.
-    if (this.stream?.warning) ending.warnings = [...ending.warnings ?? [], this.stream.warning];
+    if (this.stream && !(await this.stream.close())) ending.lost_items = true; // The report can end the stream.
     return { id: job.id, ...ending, stdout: this.output.close(), took: formatSeconds(ended - started) };
   }
 

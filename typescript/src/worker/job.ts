@@ -78,7 +78,7 @@ export class Job {
 
   /**
    * Adds a value to the task's stream, which clients read with `handle.stream`. It never waits and never throws.
-   * A value that is not plain JSON, or exceeds 64 KiB, becomes a gap and a warning.
+   * A value that is not plain JSON, or exceeds 64 KiB, becomes a gap.
    */
   readonly emit = <Value>(value: Value & JsonOnly<Value>): void => {
     this.#attempt.emit(value);

@@ -10,8 +10,13 @@ const maxBufferBytes = 1 << 20;
 const maxFlushSeconds = 30;
 const gapField = '"gap":true';
 
-/** Where a durable function has emitted an item: in a step, or at a place between its calls. */
-export type ItemOrigin = { step: string; try: number } | { place: string; n: number; replayed?: true };
+/** The further fields of a durable function's item. */
+export interface ItemFields {
+  step?: string;
+  try?: number;
+  place?: string | undefined;
+  n?: number;
+}
 
 interface Item {
   /** Counts the job's items from 1. A gap has the number of the first item that it replaces. */
@@ -23,8 +28,7 @@ interface Item {
 
 /** Buffers the items that one attempt emits until the master has acknowledged them. */
 export class JobStream implements ItemSource {
-  /** The first cause of a lost item, for the attempt's record. */
-  warning: wire.TaskWarning | undefined;
+  #hasLogged = false;
   /** The unsent items are `#gap`, and then `#items` from the index `#head`. */
   #items: Item[] = [];
   #head = 0;
@@ -39,7 +43,7 @@ export class JobStream implements ItemSource {
   constructor(
     private readonly job: wire.Job,
     private readonly queue: StreamQueue,
-    private readonly mask: (text: string) => string,
+    private readonly logGap: (cause: string) => void,
   ) {}
 
   get hasUnsent(): boolean {
@@ -50,17 +54,22 @@ export class JobStream implements ItemSource {
     return this.#waiters.size > 0;
   }
 
-  /** Queues a value, or a gap if the value is invalid. It never throws. */
-  emit(value: unknown, origin?: ItemOrigin): void {
-    let content = gapField;
+  /** Returns a value as JSON, or undefined if a gap must replace it. It never throws. */
+  encode(value: unknown): string | undefined {
     try {
-      content = `"value":${encodeValue(value)}`;
+      return encodeValue(value);
     } catch (error) {
-      this.#warn(toError(error).message);
+      this.#log(toError(error).message);
+      return undefined;
     }
+  }
+
+  /** Queues a result of `encode`. */
+  add(value: string | undefined, fields?: ItemFields): void {
+    const content = value === undefined ? gapField : `"value":${value}`;
     this.#count++;
-    const text = `{${content}${origin ? `,${JSON.stringify(origin).slice(1, -1)}` : ""}}`;
-    const item = { number: this.#count, text, bytes: Buffer.byteLength(text), isGap: content === gapField };
+    const text = `{${content}${fields ? `,${JSON.stringify(fields).slice(1, -1)}` : ""}}`;
+    const item = { number: this.#count, text, bytes: Buffer.byteLength(text), isGap: value === undefined };
     this.#items.push(item);
     this.#bytes += item.bytes;
     if (this.#owesGap) this.#gap = gapAt(item);
@@ -88,13 +97,17 @@ export class JobStream implements ItemSource {
     });
   }
 
-  /** Flushes the stream before the job's report. The master would ignore the items that remain, so they are dropped. */
-  async close(): Promise<void> {
+  /**
+   * Flushes the stream before the job's report. The master would ignore the items that remain, so they are dropped.
+   * Returns false if items are lost without a gap in the stream.
+   */
+  async close(): Promise<boolean> {
     await this.flush();
-    if (this.#oldest() === undefined) return;
-    this.#warn(`no master has accepted its last items within ${maxFlushSeconds} seconds; check the masters and their proxy`);
+    if (this.#oldest() === undefined) return !this.#owesGap;
+    this.#log(`no master has accepted its last items within ${maxFlushSeconds} seconds; check the masters and their proxy`);
     this.take(Infinity);
     this.#inFlight = [];
+    return false;
   }
 
   take(bytes: number): string {
@@ -113,7 +126,7 @@ export class JobStream implements ItemSource {
   settle(refusal: Error | undefined): void {
     const [first] = this.#inFlight;
     if (refusal && first) {
-      this.#warn(describeRefusal(refusal));
+      this.#log(describeRefusal(refusal));
       this.#owesGap = !this.hasUnsent && this.#inFlight.every(({ isGap }) => isGap);
       if (!this.#owesGap) {
         this.#gap = gapAt(first);
@@ -142,8 +155,9 @@ export class JobStream implements ItemSource {
     return item;
   }
 
-  #warn(cause: string): void {
-    this.warning ??= { code: "stream_item", message: `the task's stream is incomplete: ${this.mask(cause).slice(0, 300)}` };
+  #log(cause: string): void {
+    if (!this.#hasLogged) this.logGap(cause);
+    this.#hasLogged = true;
   }
 }
 

@@ -1,5 +1,5 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { hasCode } from "../errors.js";
+import { ApiError, hasCode } from "../errors.js";
 import type * as wire from "../generated/wire.js";
 import { Interrupted } from "../http/masters.js";
 import { after, now } from "../values/durations.js";
@@ -40,13 +40,14 @@ export class Lease {
   #resumeFetching: (() => void) | undefined;
 
   constructor(private readonly host: LeaseHost, private readonly ttl: number) {
-    const journalQueue = new JournalQueue(host.transport, host.path, this.#over.signal);
-    const streamQueue = new StreamQueue(host.transport, host.path, this.#over.signal);
-    this.#pool = new Pool({ ...host, leaseSignal: this.#over.signal, journalQueue, streamQueue }, {
+    const transport = host.transport.withCheck(() => this.#check());
+    const journalQueue = new JournalQueue(transport, host.path, this.#over.signal);
+    const streamQueue = new StreamQueue(transport, host.path, this.#over.signal);
+    this.#pool = new Pool({ ...host, transport, leaseSignal: this.#over.signal, journalQueue, streamQueue }, {
       onReport: (report) => this.#report(report),
       onLending: () => host.heartbeats.setStatus(this.#isDraining, this.#pool.lent),
     });
-    this.#reports = new ReportQueue(host.transport, host.path, this.#over.signal, {
+    this.#reports = new ReportQueue(transport, host.path, this.#over.signal, {
       onAcknowledged: (reports) => this.#release(reports),
       onRejected: (report, failure) => {
         const job = this.#held.get(report.id);
@@ -94,6 +95,14 @@ export class Lease {
   /** Aborts the running jobs, which run again elsewhere. */
   interrupt(): void {
     this.#pool.stopAll("shutdown");
+  }
+
+  /** Throws if the lease is over. A frozen process continues before the heartbeat thread can report the loss. */
+  #check(): void {
+    if (this.host.heartbeats.shared.isLeaseSafe) return;
+    const error = new ApiError("the worker's lease has expired", "lease_expired", 410);
+    this.#lose(error);
+    throw error;
   }
 
   #lose(error: unknown): void {
@@ -173,6 +182,7 @@ export class Lease {
     const { transport, path } = this.host;
     const { signal } = this.#over;
     const body = JSON.stringify(this.#nextFetch(reports));
+    this.#check();
     try {
       return await transport.once({ method: "POST", path: `${path}/fetch`, body, signal, timeout: fetchWait + 5 });
     } catch (error) {

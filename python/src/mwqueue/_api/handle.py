@@ -68,6 +68,8 @@ class StreamItem:
     """The index of a job array's element, as in the ID "task-0000000042.7". For `map`, it starts at 1."""
     gap: bool = False
     """Whether items may be missing here. A gap has no value."""
+    restart: bool = False
+    """Set in a gap if the task has run again and emitted other items. Discard the earlier items outside steps."""
 
 
 @dataclass(frozen=True)
@@ -441,7 +443,8 @@ class Handle(Generic[R]):
         task._check_order()
         with contextlib.closing(self._backend.stream(task._ref, after or "", abort)) as items:
             for item in items:
-                fields = {name: item[name] for name in ("attempt", "value", "step", "element", "gap") if name in item}
+                names = "attempt", "value", "step", "element", "gap", "restart"
+                fields = {name: item[name] for name in names if name in item}
                 yield StreamItem(item["cursor"], try_=item.get("try"), **fields)
 
     def logs(self, stream: Stream = "stdout") -> str:

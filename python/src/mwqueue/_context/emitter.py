@@ -2,20 +2,31 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
+import logging
 import os
+import sys
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
-from .._base.warnings import log
+from .._base.http import Document
 from .._values.codec import to_json
 from .journal import Journal
+from .stream_replay import StreamReplay
 
-WARNING_CODE = "stream_item"
 _MAX_VALUE = 64 << 10
+_WORKER_VARIABLE = "_MWQUEUE_WORKER_PID"  # reaches the processes that multiprocessing spawns
+_IN_OTHER_PROCESS = "emit was called in a process that a task has started; return the value, and emit it in the task"
+_IN_OTHER_THREAD = (
+    "emit was called without a task; if a task has started this thread, pass it the task's context, "
+    "as in pool.submit(contextvars.copy_context().run, function)"
+)
 
 # Escapes would make a value's size depend on the library.
 _encode = json.JSONEncoder(default=to_json, allow_nan=False, ensure_ascii=False, separators=(",", ":")).encode
+
+_running: set[Emitter] = set()
 
 
 class Emitter:
@@ -25,18 +36,57 @@ class Emitter:
         self._journal, self._send = journal, send
         self._pid = os.getpid()
         self._lock = threading.RLock()  # Items must leave in the order of their numbers.
+        self._replay: StreamReplay | None = None
+        self._has_logged = False
         self.is_closed = False
 
-    def emit(self, value: object) -> None:
-        if self.is_closed or os.getpid() != self._pid:
-            return
-        content = self._content(value)
-        with self._lock:
-            if (fields := self._journal.item_fields()) is not None:
-                self._send("{" + content + ("," + _encode(fields)[1:] if fields else "}"))
+    @contextlib.contextmanager
+    def running(self) -> Iterator[None]:
+        """Make `refuse_without_task` raise its error during the block, as it does in a worker."""
+        _running.add(self)
+        try:
+            yield
+        finally:
+            _running.discard(self)
 
-    def _content(self, value: object) -> str:
-        """Return an item's field `value`, or its field `gap`."""
+    def begin_replay(self, listing: Document) -> None:
+        """Compare the items of a durable function with those of its earlier attempts."""
+        self._replay = StreamReplay(listing["origin"], listing.get("emitted", {}), self._send_item)
+
+    def emit(self, value: object) -> None:
+        if os.getpid() != self._pid:
+            raise RuntimeError(_IN_OTHER_PROCESS)
+        if self.is_closed:
+            return
+        text = self._text_of(value)
+        with self._lock:
+            if (fields := self._journal.item_fields()) is None:
+                return
+            if not self._replay:
+                self._send_item(text, fields)
+            elif fields:
+                self._replay.emit_in_step(text, fields)
+            else:
+                self._replay.emit(text)
+
+    def end_step(self) -> None:
+        """Call `StreamReplay.end_step` for the running step."""
+        with self._lock:
+            if self._replay and (fields := self._journal.item_fields()):
+                self._replay.end_step(fields)
+
+    def end_replay(self) -> None:
+        """Call `StreamReplay.end`."""
+        with self._lock:
+            if self._replay:
+                self._replay.end()
+
+    def _send_item(self, text: str | None, fields: Document) -> None:
+        content = '"gap":true' if text is None else f'"value":{text}'
+        self._send("{" + content + ("," + _encode(fields)[1:] if fields else "}"))
+
+    def _text_of(self, value: object) -> str | None:
+        """Return a value as JSON, or None if a gap must replace it."""
         try:
             text = _encode(value)
             size = len(text.encode())
@@ -44,7 +94,25 @@ class Emitter:
             problem = f"is not valid JSON: {error}"
         else:
             if size <= _MAX_VALUE:
-                return f'"value":{text}'
+                return text
             problem = f"has {size} bytes, over the limit of 64 KiB; emit it in parts, or emit its location"
-        log(WARNING_CODE, self._journal.mask(f"the stream has a gap, because an emitted value {problem}"))
-        return '"gap":true'
+        if not self._has_logged:
+            self._has_logged = True
+            message = self._journal.mask(f"the stream has a gap, because an emitted value {problem}")
+            logging.getLogger("mwqueue").warning("%s", message)
+        return None
+
+
+def mark_worker() -> None:
+    """Record that this process runs a worker's jobs."""
+    os.environ[_WORKER_VARIABLE] = str(os.getpid())
+
+
+def refuse_without_task() -> None:
+    """Raise an error for an item without a task, unless the caller is outside a worker, as in a unit test."""
+    worker = os.environ.get(_WORKER_VARIABLE)
+    multiprocessing = sys.modules.get("multiprocessing")
+    if worker and worker != str(os.getpid()) and multiprocessing and multiprocessing.parent_process():
+        raise RuntimeError(_IN_OTHER_PROCESS)
+    if worker == str(os.getpid()) or _running:
+        raise RuntimeError(_IN_OTHER_THREAD)

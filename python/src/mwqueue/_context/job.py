@@ -19,7 +19,7 @@ from .._base.warnings import warn
 from .._values.codec import encode, wire_bytes
 from .._values.envelope import FAN_OUT, without_tags
 from .._values.released import without_envelope
-from .emitter import Emitter
+from .emitter import Emitter, refuse_without_task
 from .journal import Journal, running_step
 from .parent import Parent
 
@@ -163,12 +163,14 @@ def progress(fraction: float, text: str = "") -> None:
 def emit(value: object) -> None:
     """Append a JSON value of up to 64 KiB to the running task's stream, which `Handle.stream` reads.
 
-    This function never waits for the network, so async functions call it too. It never raises an error: a value that
-    is too large or cannot be encoded becomes a gap, with a warning. Outside a task, it does nothing.
-    With `durable=True`, a replay does not emit earlier items again.
+    This function never waits for the network, so async functions call it too. A value that is too large or cannot be
+    encoded becomes a gap. With `durable=True`, a replay does not repeat equal items.
+    In a worker, a thread without its task's context gets a `RuntimeError`. Outside a worker, `emit` does nothing.
     """
     if job := running_job.get():
         job._emitter.emit(value)
+    else:
+        refuse_without_task()
 
 
 def _plain_payload(job: Job, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Any:

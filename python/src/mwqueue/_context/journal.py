@@ -6,6 +6,7 @@ import asyncio
 import concurrent.futures
 import contextlib
 import hashlib
+import math
 import re
 import threading
 import time
@@ -24,7 +25,7 @@ from .open_transactions import OpenTransactions
 from .output import Output
 
 Exchange = Callable[[str, Document], Future[Document]]
-"""Posts to "journal", "origin" or "entries". After an error, the reply has the field `stale` or `refused`."""
+"""Posts to "journal", "origin", "entries" or "lease". After an error, the reply has `stale` or `refused`."""
 
 _MAX_NAME = 200
 _CONTROL = re.compile("[\x00-\x1f\x7f-\x9f]")
@@ -75,6 +76,7 @@ class Journal:
         self._job, self._exchange = job, exchange
         self._lock = threading.RLock()
         self._calls = Counter[object]()
+        self._lease_ends: float = job.get("lease_ends", math.inf)  # The supervisor may have renewed it since.
         self._refusal: Permanent | None = None
         self._rejection = ""  # why the journal has refused a request
         self._running_steps: set[Future[Document]] = set()
@@ -213,6 +215,14 @@ class Journal:
         """Return an error that ends the attempt even if it is caught. The task runs again without using a retry."""
         self.report = self.report or {"outcome": "interrupted"} | ({"error": self.mask(cause)} if cause else {})
         return Stopped()
+
+    def check_lease(self) -> None:
+        """Raise `Stopped` if another attempt may have started. It must be the last action before an effect.
+
+        It reads the clock, because a process that was frozen continues before its supervisor can stop it.
+        """
+        while (asked := time.monotonic()) >= self._lease_ends and not self.is_closed:
+            self._lease_ends = asked + self.accept(block_on(self._exchange("lease", {})))["seconds"]
 
     def raise_if_ended(self) -> None:
         """Raise the exception that ends a suspended, stale or refused attempt."""

@@ -50,6 +50,7 @@ class Parent:
 
     def adopt(self, request: Document) -> Document:
         """Return a task or workflow request that names this job as its parent."""
+        self.journal.check_lease()
         job = self._job
         parent = f"{job['task']}.{job['index']}" if "index" in job else job["task"]
         return {**request, "parent": parent, "depth": job["depth"] + 1}

@@ -501,6 +501,7 @@ class _Run:
             if report["outcome"] == "failed" and self._failures < self._retries and not report.get("permanent"):
                 self._failures += 1
             elif report["outcome"] not in ("snoozed", "interrupted"):
+                self._stream.end({"attempt": number})
                 self._ref["outcome"] = {"state": report["outcome"], "last": report, "attempts": number}
                 if report["outcome"] == "failed":
                     self._on_error(error or task_error(self._job["task"], "failed", report))
@@ -524,12 +525,19 @@ class _Run:
     def _report_progress(self, fraction: float, text: str) -> None:
         self.progress = {"part": fraction, "text": text}
 
+    def _exchange(self, route: str, body: Document) -> Future[Document]:
+        reply = self.journal.exchange(route, body)
+        if route == "journal":
+            listing = reply.result()
+            listing["emitted"] = self._stream.emitted(listing["origin"])
+        return reply
+
     def _attempt(self, number: int) -> tuple[Document, BaseException | None]:
         fields: Document = json.loads(encode(self._job))
         fields |= {"attempt": number, "fence": number, "replay": bool(self.journal.entries)}
         fields |= {"retries": self._retries, "retries_used": self._failures}
         send_item = functools.partial(self._stream.add, fields)
-        attempt = Attempt(Job(fields, self._report_progress), self.journal.exchange, self._note_progress, send_item)
+        attempt = Attempt(Job(fields, self._report_progress), self._exchange, self._note_progress, send_item)
         self.running_since, self.progress = now(), None
         try:
             with capturing_output():

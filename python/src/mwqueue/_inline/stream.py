@@ -1,4 +1,4 @@
-"""A task's stream in memory, with the server's bound and its rule for replayed items."""
+"""A task's stream in memory, with the server's bound and its record of a durable function's items."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from .._base.errors import APIError
 from .._base.http import Document
 
 _MAX_BYTES = 1 << 20
+_GAP = '{"gap":true}'
 
 
 class InlineStream:
@@ -19,23 +20,45 @@ class InlineStream:
         self._lock = threading.Lock()
         self._items: deque[tuple[str, Document]] = deque()  # the worker's JSON, and the fields of its attempt
         self._size = self._dropped = 0
-        self._place, self._n = "", 0  # of the latest item that has a place
+        self._origin, self._emitted = "", Document()  # of a durable function's current run
+        self._last_plain_attempt = (
+            0  # of the last item, unless it is a gap or belongs to an array or a durable function
+        )
 
     def add(self, job: Document, text: str) -> None:
         """Append a job's item, given in the form of the worker protocol."""
         item = json.loads(text)
         with self._lock:
-            if item.get("replayed") and item["place"] == self._place and item["n"] <= self._n:
-                return
             if "place" in item:
-                self._place, self._n = item["place"], item["n"]
-            if item.get("gap") and self._items and json.loads(self._items[-1][0]).get("gap"):
+                self._note_place(item)
+            self._last_plain_attempt = 0 if self._origin or "index" in job or item.get("gap") else job["attempt"]
+            if item.get("gap") and not _is_restart(item) and self._items and self._items[-1][0] == _GAP:
                 return
+            if item.get("gap") and not _is_restart(item):
+                text = _GAP
             self._items.append((text, {"attempt": job["attempt"], "element": job.get("index")}))
             self._size += len(text.encode())
             while self._size > _MAX_BYTES:
                 self._size -= len(self._items.popleft()[0].encode())
                 self._dropped += 1
+
+    def _note_place(self, item: Document) -> None:
+        origin, _, digest = item["place"].partition(":")
+        if origin != self._origin:
+            self._origin, self._emitted = origin, {}
+        if "step" in item:
+            self._emitted.setdefault("steps", set()).add(item["step"])
+        else:
+            self._emitted |= {"count": item.get("n", 0), "digest": digest}
+
+    def emitted(self, origin: str) -> Document:
+        """Return the field `emitted` for a function that loads its journal."""
+        return dict(self._emitted) if origin == self._origin else {}
+
+    def end(self, job: Document) -> None:
+        """Add a restart if the last attempt of a plain task was silent."""
+        if 0 < self._last_plain_attempt < job["attempt"]:
+            self.add(job, '{"gap":true,"place":":"}')
 
     def item_after(self, cursor: str) -> Document | None:
         """Return the item that follows a cursor, or None if there is none yet."""
@@ -49,4 +72,9 @@ class InlineStream:
                 return None
             text, fields = self._items[position]
         item = json.loads(text)
-        return {"cursor": str(int(cursor or 0) + 1)} | ({"gap": True} if item.get("gap") else item | fields)
+        gap = {"gap": True, "restart": _is_restart(item)}
+        return {"cursor": str(int(cursor or 0) + 1)} | (gap if item.get("gap") else item | fields)
+
+
+def _is_restart(item: Document) -> bool:
+    return "gap" in item and "place" in item and not ("step" in item or "n" in item)

@@ -402,6 +402,8 @@ class HTTPBackend:
         time.sleep(seconds)
 
     def send(self, ref: Document, message: Document) -> None:
+        if parent := current_parent():
+            parent.journal.check_lease()
         self.http.call("POST", f"/tasks/{ref['id']}/messages", message)
 
     def look_up(self, key: str) -> Document:

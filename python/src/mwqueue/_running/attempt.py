@@ -93,6 +93,7 @@ class Attempt:
         """Run a plain function."""
         journal = self._journal
         try:
+            journal.check_lease()
             if isinstance(journal, DeclaredJournal):
                 self._start(journal, block_on(journal.load()))
             with self._scope():
@@ -111,6 +112,7 @@ class Attempt:
         """Run an `async def` function. `owns_loop` means that the event loop stops until the next job."""
         journal = self._journal
         try:
+            journal.check_lease()
             if isinstance(journal, DeclaredJournal):
                 self._start(journal, await asyncio.wrap_future(journal.load()))
             async with contextlib.AsyncExitStack() as stack:
@@ -138,6 +140,7 @@ class Attempt:
 
     def _start(self, journal: DeclaredJournal, reply: Document) -> None:
         journal.index(reply)
+        self._job._emitter.begin_replay(reply)
         if "input" in reply:
             self._job._replace_payload(json.loads(wire_bytes(reply["input"])))
 
@@ -173,7 +176,7 @@ class Attempt:
         warnings_token = attempt_warnings.set(self._journal.warnings)
         reason_token = stop_reason.set(lambda: self.stop_reason)
         try:
-            with contextlib.ExitStack() as stack:
+            with self._job._emitter.running(), contextlib.ExitStack() as stack:
                 for middleware in middlewares:
                     stack.enter_context(middleware(self._job))
                 try:
@@ -251,7 +254,16 @@ class Attempt:
             )
         return self._report(outcome="failed", error=self.output.sanitize(message), **fields)
 
+    def _is_cut_short(self, report: Document) -> bool:
+        """Report whether the function may lack items only because it has ended early."""
+        if report["outcome"] == "failed":
+            is_final = report.get("permanent") or self._job.is_last_attempt
+            return not is_final or self.is_stopping or self._journal._refusal is not None
+        return report["outcome"] not in ("done", "cancelled") and "awaits" not in report
+
     def _report(self, **fields: Any) -> Document:
+        if not self._is_cut_short(fields):
+            self._job._emitter.end_replay()
         self._journal.is_closed = self._job._emitter.is_closed = True
         if self.output.masks("stdout"):
             self._journal.warnings.add("masked_stdout", MASKED_STDOUT)

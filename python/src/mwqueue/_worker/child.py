@@ -31,6 +31,7 @@ from typing import cast
 from .._base.errors import Stopped, StopReason
 from .._base.http import Document
 from .._context.attempt_tasks import TrackingExecutor
+from .._context.emitter import mark_worker
 from .._context.job import Job, handlers
 from .._context.journal import new_future
 from .._context.log_records import name_tasks_in_records
@@ -402,6 +403,7 @@ def load(settings: Settings) -> str:
     except (Exception, SystemExit) as error:
         return _describe_load_failure(error, settings)
     configure_logging(settings)  # unless the modules have configured logging
+    mark_worker()
     return ""
 
 

@@ -36,7 +36,9 @@ class JournalRelay:
         task.add_done_callback(self._tasks.remove)
 
     async def _exchange(self, lease: Lease, route: str, fields: Document) -> Document:
-        if route == "entries":  # A replay does not emit the items that precede an entry.
+        if route == "lease":
+            return {"seconds": seconds} if (seconds := lease.seconds_left()) > 0 else _STALE
+        if route == "entries":  # A replay does not emit the items of a stored step.
             await lease.flush_items(fields["job"])
         is_lone = self._calls == 0
         self._calls += 1
@@ -51,6 +53,7 @@ class JournalRelay:
 
     async def _call(self, lease: Lease, route: str, fields: Document) -> Document:
         def body() -> Document:
+            lease.check()
             if not lease.holds(fields["job"]):
                 raise LeaseExpired
             return fields

@@ -6,18 +6,17 @@ import asyncio
 import contextlib
 import functools
 import logging
+import math
 import queue
 import random
 import threading
 import time
 from collections import Counter
 from collections.abc import Awaitable, Callable
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from .._base.errors import APIError
 from .._base.http import Abort, Document, Interrupted, Transport
-from .._base.warnings import AttemptWarnings
-from .._context.emitter import WARNING_CODE
 from .journal_queue import JournalQueue
 from .pool import Pool
 from .stream_sender import StreamSender
@@ -46,10 +45,13 @@ class LeaseExpired(Exception):
 
 
 class Caller:
-    """Sends requests from a daemon thread, one at a time, so that a waiting request never delays the exit."""
+    """Sends requests from a daemon thread, one at a time, so that a waiting request never delays the exit.
 
-    def __init__(self, transport: Transport) -> None:
-        self._transport = transport
+    `check` can raise an error to prevent a request.
+    """
+
+    def __init__(self, transport: Transport, check: Callable[[], None] = lambda: None) -> None:
+        self._transport, self._check = transport, check
         self._loop = asyncio.get_running_loop()
         self._requests: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
         self._first_attempt = Abort()
@@ -119,6 +121,7 @@ class Caller:
 
         def request() -> None:
             try:
+                self._check()
                 with self._transport.open(method, path, body, timeout, abort, is_shared=is_shared) as response:
                     document = response.document()
                 self._loop.call_soon_threadsafe(resolve, future.set_result, document)
@@ -160,7 +163,7 @@ class Lease:
 
     async def run(self) -> None:
         """Serve until `drain` is called and all jobs are reported. Raises `LeaseExpired`."""
-        callers = [Caller(self._transport) for _ in range(4)]
+        callers = [Caller(self._transport, self.check) for _ in range(4)]
         loops = self._heartbeats(*callers), self._fetches(callers[1]), self._send_reports(callers[2])
         watches = self._watch_expiry(), self._watch_parents(), self._drain()
         tasks = [asyncio.create_task(each) for each in (*loops, self._send_journal_calls(callers[3]), *watches)]
@@ -174,6 +177,7 @@ class Lease:
             with contextlib.suppress(LeaseExpired, TimeoutError):
                 await asyncio.wait_for(callers[2].call("DELETE", self._path, lambda: None, 5), 5)
         finally:
+            self._renewed = -math.inf
             for each in (*tasks, self._deadline):
                 if each:
                     each.cancel()
@@ -184,6 +188,15 @@ class Lease:
     def drain(self) -> None:
         """Accept no more jobs."""
         self._shutdown.set()
+
+    def seconds_left(self) -> float:
+        """Return how long the master is certain to keep the lease."""
+        return self._renewed + self._ttl - time.monotonic()
+
+    def check(self) -> None:
+        """Raise `LeaseExpired` if the lease is over. The timers of a frozen process fire late."""
+        if self.seconds_left() <= 0:
+            raise LeaseExpired
 
     def holds(self, job_id: str) -> bool:
         """Report whether a job belongs to this lease."""
@@ -221,8 +234,8 @@ class Lease:
 
     def _queue_report(self, report: Document) -> None:
         if report["id"] in self._held:
-            if warning := self._stream_sender.release(report["id"]):
-                report = _with_stream_warning(report, warning)
+            if self._stream_sender.release(report["id"]):
+                report = report | {"lost_items": True}
             self._reports.append(report)
             if not self._lingering:
                 self._has_reports.set()
@@ -254,7 +267,7 @@ class Lease:
             await self._is_idle.wait()
 
     async def _watch_expiry(self) -> None:
-        while (remaining := self._renewed + self._ttl - time.monotonic()) > 0:
+        while (remaining := self.seconds_left()) > 0:
             await asyncio.sleep(remaining)
         raise LeaseExpired
 
@@ -370,7 +383,8 @@ class Lease:
             for job in jobs:
                 self.report({"id": job["id"], "outcome": "returned"})
         else:
-            self._pool.add(jobs)
+            lease_ends = self._renewed + self._ttl  # The child checks it before it starts a job.
+            self._pool.add([cast("wire.Job", {**job, "lease_ends": lease_ends}) for job in jobs])
 
     async def _linger(self) -> None:
         """Give short jobs time to finish. Their reports then travel in the next fetch, which saves two requests."""
@@ -392,7 +406,7 @@ class Lease:
 
         path, timeouts = self._path + "/stream-items", (_ITEMS_TIMEOUT, _FIRST_ITEMS_TIMEOUT)
         # The heartbeats notice an expiry too.
-        with contextlib.closing(Caller(self._transport)) as caller, contextlib.suppress(LeaseExpired):
+        with contextlib.closing(Caller(self._transport, self.check)) as caller, contextlib.suppress(LeaseExpired):
             await caller.call(
                 "POST", path, lambda: body, *timeouts, on_refusal=raise_refusal, handles_size_limit=True, is_shared=True
             )
@@ -478,14 +492,6 @@ def _abridged(report: Document) -> Document:
     if "error" in report:
         short["error"] = report["error"][:_SMALL_REPORT_BYTES]
     return short
-
-
-def _with_stream_warning(report: Document, message: str) -> Document:
-    warnings = AttemptWarnings()
-    for each in report.get("warnings", ()):
-        warnings.add(each["code"], each["message"])
-    warnings.add(WARNING_CODE, message)
-    return {**report, "warnings": [{"code": code, "message": text} for code, text in warnings.listed()]}
 
 
 def _size(report: Document) -> int:

@@ -36,7 +36,7 @@ class _Buffer:
         self.unsent: deque[_Item] = deque()
         self.in_flight: list[_Item] = []
         self.waiters: deque[tuple[int, asyncio.Future[None]]] = deque()  # with the number of the last awaited item
-        self.warning = ""
+        self.has_logged = False
         self.owes_gap = False  # A gap was refused. It waits for the next item.
         self.count = self._size = 0
 
@@ -114,16 +114,15 @@ class StreamSender:
         self._has_waiter.set()
         return flushed
 
-    def release(self, job_id: str) -> str:
-        """Drop a job's items. Return the warning for its report, or an empty string."""
+    def release(self, job_id: str) -> bool:
+        """Drop a job's items. Report whether items are lost without a gap in the stream."""
         if not (buffer := self._buffers.pop(job_id, None)):
-            return ""
+            return False
         self._ready.pop(job_id, None)
-        if (buffer.unsent or buffer.in_flight) and not buffer.warning:
-            buffer.warning = "no master has accepted the last emitted values; check the masters and their proxy"
+        has_lost_items = bool(buffer.unsent or buffer.in_flight or buffer.owes_gap)
         buffer.unsent.clear()
         buffer.settle()
-        return buffer.warning
+        return has_lost_items
 
     def close(self) -> None:
         """Drop all items, including later ones."""
@@ -166,9 +165,9 @@ class StreamSender:
     def _note_refusal(self, buffer: _Buffer, error: APIError) -> None:
         if not buffer.in_flight:  # The job has ended.
             return
-        if not buffer.warning:
-            buffer.warning = _describe(error)
-            log.warning("job %s: %s", buffer.job_id, buffer.warning)
+        if not buffer.has_logged:
+            buffer.has_logged = True
+            log.warning("job %s: %s", buffer.job_id, _describe(error))
         if buffer.unsent or any(item.data != _GAP for item in buffer.in_flight):
             buffer.prepend_gap(buffer.in_flight[0].number)
             self._ready.setdefault(buffer.job_id, buffer)

@@ -9,7 +9,7 @@ const maxLength = 128 << 10, maxParts = 500; // The page holds only the end of a
 const redrawDelay = 100, retryDelay = 1000;
 const maxSilence = 25000; // An idle stream has a comment every 10 seconds.
 
-/** @typedef {{cursor: string, attempt?: number, step?: string, try?: number, element?: number, value?: unknown, gap?: boolean}} Item */
+/** @typedef {{cursor: string, attempt?: number, step?: string, try?: number, element?: number, value?: unknown, gap?: boolean, restart?: boolean}} Item */
 /** @typedef {{isJSON: boolean, text: string}} Part Consecutive strings, or other values with one line each. */
 /** @typedef {{id: string, title: string, parts: Part[], isGap?: boolean}} Group */
 
@@ -40,7 +40,8 @@ class Transcript {
     this.cursor = item.cursor;
     if (item.gap) {
       this.#open.clear();
-      if (!this.groups.at(-1)?.isGap) this.groups.push({id: 'gap ' + item.cursor, title: '', parts: [], isGap: true});
+      const title = item.restart ? 'The task has run again, and has not repeated the items above.' : 'Items may be missing here.';
+      if (this.groups.at(-1)?.title !== title) this.groups.push({id: `gap ${item.cursor} ${title}`, title, parts: [], isGap: true});
       return;
     }
     this.values++;
@@ -166,7 +167,7 @@ function useStream(id) {
 
 /** @param {Group} group */
 const groupView = ({id, title, parts, isGap}) => isGap
-  ? html`<p key=${id} class="stream-gap">Items may be missing here.</p>`
+  ? html`<p key=${id} class="stream-gap">${title}</p>`
   : html`<div key=${id} class="stream-group">
     <h3>${title}</h3>${parts.map(({isJSON, text}) => isJSON ? html`<pre>${text}</pre>` : html`<p>${text}</p>`)}
   </div>`;

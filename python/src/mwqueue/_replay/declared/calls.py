@@ -17,7 +17,7 @@ from ..journal_errors import detail_of, text_of
 from .drivers import Driver
 from .matching import digest, is_settled
 from .retries import NO_RETRIES, RetryPolicy
-from .stream_places import trying
+from .step_items import end_step, trying
 
 T = TypeVar("T")
 
@@ -46,28 +46,22 @@ async def effect(
 
 async def resolve(driver: Driver, key: Key, perform: Callable[[], Awaitable[Document]]) -> Document:
     """Return a call's stored outcome, or else perform the call."""
-    if not (entry := await replay(driver, key)):
-        entry = await perform()
-        driver.journal.places.note_new_outcome()
-    return entry
+    return await replay(driver, key) or await perform()
 
 
 async def replay(driver: Driver, key: Key) -> Document | None:
     """Return a call's stored outcome, if it has one."""
     journal = driver.journal
     journal.raise_if_ended()
-    if journal.is_last(key):
-        journal.places.reach_last_entry()
     if not is_settled(entry := journal.entries.get(key, {})):
         return None
     journal.note_replayed(key)
-    with journal.places.replaying():
-        async with driver.turn(journal.position(key)):
-            if entry.get("blob"):
-                entry = await driver.reply(journal.request(key, {"cases": entry["cases"]} if "cases" in entry else {}))
-            if key.kind == "step":
-                journal.step_order.take_turn(key, driver.is_on_other_thread())
-            return entry
+    async with driver.turn(journal.position(key)):
+        if entry.get("blob"):
+            entry = await driver.reply(journal.request(key, {"cases": entry["cases"]} if "cases" in entry else {}))
+        if key.kind == "step":
+            journal.step_order.take_turn(key, driver.is_on_other_thread())
+        return entry
 
 
 async def _perform(driver: Driver, key: Key, action: Action, policy: RetryPolicy, identity: str) -> Document:
@@ -85,6 +79,7 @@ async def _perform(driver: Driver, key: Key, action: Action, policy: RetryPolicy
     while not is_settled(reply):
         await _back_off(driver, reply)
         journal.check_live()
+        journal.check_lease()
         with journal.running(key), trying(tries + 1):  # includes the write, so that a suspension waits for it
             started = time.perf_counter()
             try:
@@ -100,6 +95,7 @@ async def _perform(driver: Driver, key: Key, action: Action, policy: RetryPolicy
                 fields = {"attempts": tries} | journal.took(key, started)
                 reply = await _store_try(driver, key, error, fields, snoozes, delay)
             else:
+                end_step()
                 fields = {"value": value} | journal.took(key, started)
                 reply = await store(driver, key, fields | ({"detail": identity} if identity else {}))
     return reply
@@ -232,7 +228,6 @@ async def receive(driver: Driver, kind: str, name: str, fields: Document, decode
                 return decode(entry)
             except ResultError as error:
                 outcome = await _reject(driver, Key.of(entry), marker, error)
-                journal.places.note_new_outcome()
         journal.unwrap(outcome)
 
 

@@ -17,8 +17,8 @@ from ..._context.journal import Exchange, Journal, Key, block_on, running_step
 from ..journal_errors import chain_of, stored_error
 from .matching import CallDigests, Matcher, Mismatch, is_settled
 from .published_state import MAX_STATE, STATE_KEY, Publisher
+from .step_items import step_fields
 from .step_order import StepOrder
-from .stream_places import Places, step_fields
 
 _CALLS = {"result": "a task's result", "continue": "continue_as_new"}
 _NEXT_RUN = str(Key("continue", "run", 1))
@@ -37,7 +37,6 @@ class DeclaredJournal(Journal):
         self._matcher = Matcher({})
         self.step_order = StepOrder((), self.warnings)
         self.publisher = Publisher(self._store_state, is_replay=False)
-        self.places = Places("", has_entries=False)
         self._has_replayed_all = True  # The function has made the call of the last loaded entry.
         self.write_turn = threading.Lock()
         """Held while a thread stores an outcome, so that threads get their outcomes in the journal's order."""
@@ -77,7 +76,6 @@ class DeclaredJournal(Journal):
         self._matcher = Matcher(self.entries)
         self._has_replayed_all = all(key.kind == "continue" for key in self.entries)
         self.publisher = Publisher(self._store_state, is_replay=not self._has_replayed_all)
-        self.places = Places(self._origin, has_entries=not self._has_replayed_all)
         settled = {key: entry for key, entry in self.entries.items() if is_settled(entry)}
         self.step_order = StepOrder((key for key in settled if key.kind == "step"), self.warnings)
         # After a backoff, a loaded failure may not be final yet.
@@ -128,7 +126,7 @@ class DeclaredJournal(Journal):
     def item_fields(self) -> Document | None:
         if step := running_step.get():
             return step_fields(step)
-        return None if self.report or self.is_stopping else self.places.next_item()
+        return None if self.report or self.is_stopping else {}
 
     def note_replayed(self, key: Key) -> None:
         """Record that a call has got its stored outcome."""
