@@ -30,7 +30,7 @@ var (
 const Forever time.Duration = math.MaxInt64
 
 // Durable declares that a kind's handler is a durable function. It is an option of [Define], and takes effect in the
-// worker.
+// worker. In any other handler, [Step], [Sleep], [Receive] and [Select] fail the task without a retry.
 //
 // The task's journal records the outcome of every [Step], [Sleep], [Receive], [Select], submit, send and wait for
 // another task. After a suspension, a crash or a retry, the handler starts again from the top, and these calls return
@@ -53,25 +53,24 @@ func Durable() Option {
 }
 
 // Step calls a function and stores its result as JSON in the task's journal. If an earlier attempt has stored the
-// step's outcome, Step returns it without calling the function. The ctx parameter must be a handler's context.
+// step's outcome, Step returns it without calling the function. The ctx parameter must belong to a [Durable] function.
 //
 // Steps are matched by name. Calls with the same name are numbered, so put a loop's item in the name. A replay that
 // matches such calls adds a warning to its attempt, unless their context is from [MatchByOrder]. A step runs
 // again if the worker dies before the outcome is stored, so pass [Info].StepKey to the services that it calls.
 //
-// In a [Durable] function, a failure is stored too, and returned as a [*StepError]. The step runs again in a later
-// attempt only if no call has started after its failure, or if "mw resume --from" names it. For other handlers,
-// see docs/reference/older-forms.md.
+// A failure is stored too, and returned as a [*StepError]. The step runs again in a later attempt only if no call has
+// started after its failure, or if "mw resume --from" names it.
 //
 // Step returns the result as JSON restores it. The attempt gets a warning if JSON drops an unexported field or rounds an
-// integer. In a Durable function, a rounded integer or a struct with only unexported fields fails the task.
+// integer. A rounded integer or a struct with only unexported fields fails the task.
 //
 // If the outcome cannot be stored, the attempt fails. Steps cannot be nested, and an [Array] element cannot have steps.
 func Step[T any](ctx context.Context, name string, run func(context.Context) (T, error)) (T, error) {
 	return library.Step(ctx, name, run)
 }
 
-// StepWithRetry is like [Step] in a [Durable] function, but calls run up to times more times if it fails. The errors of
+// StepWithRetry is like [Step], but calls run up to times more times if it fails. The errors of
 // [Permanent] and [RetryAfter] apply to these retries. A backoff of more than 5 seconds suspends the task.
 func StepWithRetry[T any](ctx context.Context, name string, times int, b Backoff, run func(context.Context) (T, error)) (T, error) {
 	policy := task.Spec{Retries: times, Backoff: task.Backoff{First: task.Duration(b.First), Most: task.Duration(b.Max)}}
@@ -85,8 +84,8 @@ func (k *Kind[A, R]) ContinueAsNew(ctx context.Context, args A) error {
 	return library.ContinueAsNew(ctx, k.name, k.codec, args)
 }
 
-// Sleep suspends a task without occupying a slot or using up a retry. The first call stores the wake time. Sleep
-// returns an error that matches [ErrSuspended] before that time, and nil afterwards.
+// Sleep suspends a [Durable] function without occupying a slot or using up a retry. The first call stores the wake time.
+// Sleep returns an error that matches [ErrSuspended] before that time, and nil afterwards.
 func Sleep(ctx context.Context, name string, d time.Duration) error {
 	_, err := library.Await[None](ctx, journal.Sleep, name, new(d.Seconds()))
 	return err
@@ -97,7 +96,7 @@ func Sleep(ctx context.Context, name string, d time.Duration) error {
 // timeout may be 0 or [Forever].
 //
 // The message is decoded from JSON. A string also accepts any other text, such as the argument of "mw send".
-// In a [Durable] function, a message that does not fit T fails like a step, with a [*StepError]. If the handler returns
+// A message that does not fit T fails like a step, with a [*StepError]. If the handler returns
 // that error, the next attempt discards the message unless it fits by then.
 func Receive[T any](ctx context.Context, topic string, timeout time.Duration) (T, error) {
 	if timeout == Forever {

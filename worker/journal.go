@@ -34,6 +34,13 @@ func (j journalStore) Open(ctx context.Context) (l journal.Listing, err error) {
 	return l, err
 }
 
+func (j journalStore) MarkLegacy(ctx context.Context) error {
+	return j.sessions.retry(ctx, func(s *coordinator.Session) error {
+		_, err := j.writer.Load(ctx, s)
+		return err
+	})
+}
+
 func (j journalStore) Peek(ctx context.Context) (p journal.Progress, err error) {
 	err = j.sessions.retry(ctx, func(s *coordinator.Session) error {
 		p, err = j.writer.Peek(ctx, s)

@@ -6,7 +6,6 @@
 #
 # The script restarts from the top after each wait or crash. A finished step prints its stored output.
 set -eu
-export MW_DURABLE=1
 item=$1
 
 payment=$(mw step charge -- sh -c 'echo "charging for $0" >&2; echo "payment-$MW_STEP_KEY"' "$item")

@@ -19,7 +19,7 @@ func requireFunction(ctx context.Context, call journal.Key) (*Function, error) {
 	case isInStep(ctx):
 		return nil, journalError(a.running.Journal().Abort(call, journal.ErrNested))
 	case a.function == nil:
-		return nil, journalError(a.running.Journal().Abort(call, errNeedsDeclaration))
+		return nil, journalError(a.running.Journal().RefuseUndeclared(a.live, call, errNeedsDeclaration))
 	}
 	return a.function, nil
 }

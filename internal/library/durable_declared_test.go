@@ -18,11 +18,8 @@ import (
 
 	"github.com/mwqueue/mw"
 	"github.com/mwqueue/mw/internal/launch/parent"
-	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/security/auth"
-	"github.com/mwqueue/mw/submit"
-	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
@@ -53,7 +50,7 @@ func testDeclared(t *testing.T, function declaredFunc, test func(*declaredTest),
 // start starts a worker. A child returns its argument, except for "fail", which fails once, and "wait".
 func (d *declaredTest) start(function declaredFunc, options ...mw.Option) {
 	mux := mw.NewMux()
-	d.kind, d.child = mw.Define[string, string]("function", options...), mw.Define[string, string]("child")
+	d.kind, d.child = mw.Define[string, string]("function", options...), mw.Define[string, string]("child", mw.Durable())
 	d.kind.Handle(mux, func(ctx context.Context, _ string) (string, error) { return function(d, ctx) })
 	d.child.Handle(mux, func(ctx context.Context, arg string) (string, error) {
 		if arg == "wait" {
@@ -235,7 +232,7 @@ func TestStepResultThatJSONChanges(t *testing.T) {
 	tests := []struct {
 		step      func(context.Context) error
 		want      string
-		isRefused bool // in a declared function
+		isRefused bool
 	}{
 		{stepReturning(&money{1999}), "unexported field cents", true},
 		{stepReturning(map[string]any{"id": int64(1<<53 + 1)}), "rounds a large integer", true},
@@ -243,22 +240,20 @@ func TestStepResultThatJSONChanges(t *testing.T) {
 		{stepReturning(order{ID: 1<<53 + 1, At: time.Now(), Total: &money{}, Skip: money{1}}), "<>", false},
 		{stepReturning([]any{nil, -7, 1 << 60, "text"}), "<>", false},
 	}
-	for _, declaration := range [][]mw.Option{nil, {mw.Durable()}} {
-		withQueue(t, func(t *testing.T, q testQueue) {
-			d := &declaredTest{T: t, testQueue: q}
-			d.start(func(d *declaredTest, ctx context.Context) (string, error) {
-				err := tests[len(d.logged())].step(ctx)
-				return warnings(ctx), err
-			}, declaration...)
-			for i, tt := range tests {
-				got, err := orPanic(d.kind.Submit(t.Context(), d.Client(), "")).Wait(t.Context())
-				if !strings.Contains(fmt.Sprint(got, err), tt.want) || (err != nil) != (tt.isRefused && declaration != nil) {
-					t.Errorf("case %d: got %s, %v; want %s", i, got, err, tt.want)
-				}
-				d.note(tt.want)
+	withQueue(t, func(t *testing.T, q testQueue) {
+		d := &declaredTest{T: t, testQueue: q}
+		d.start(func(d *declaredTest, ctx context.Context) (string, error) {
+			err := tests[len(d.logged())].step(ctx)
+			return warnings(ctx), err
+		}, mw.Durable())
+		for i, tt := range tests {
+			got, err := orPanic(d.kind.Submit(t.Context(), d.Client(), "")).Wait(t.Context())
+			if !strings.Contains(fmt.Sprint(got, err), tt.want) || (err != nil) != tt.isRefused {
+				t.Errorf("case %d: got %s, %v; want %s", i, got, err, tt.want)
 			}
-		})
-	}
+			d.note(tt.want)
+		}
+	})
 }
 
 func TestRetriesCountSinceTheLastProgress(t *testing.T) {
@@ -273,14 +268,12 @@ func TestRetriesCountSinceTheLastProgress(t *testing.T) {
 		}
 		return "billed", nil
 	}
-	for _, declaration := range [][]mw.Option{nil, {mw.Durable()}} {
-		withQueue(t, func(t *testing.T, q testQueue) {
-			d := &declaredTest{T: t, testQueue: q}
-			d.start(function, declaration...)
-			d.task = orPanic(d.kind.Submit(t.Context(), d.Client(), "", mw.Retry(1, mw.Backoff{})))
-			d.expect("billed", "1", "1", "2", "2", "3", "3")
-		})
-	}
+	withQueue(t, func(t *testing.T, q testQueue) {
+		d := &declaredTest{T: t, testQueue: q}
+		d.start(function, mw.Durable())
+		d.task = orPanic(d.kind.Submit(t.Context(), d.Client(), "", mw.Retry(1, mw.Backoff{})))
+		d.expect("billed", "1", "1", "2", "2", "3", "3")
+	})
 }
 
 func TestStepBackoffSuspendsAndIsNoProgress(t *testing.T) {
@@ -332,35 +325,31 @@ func TestCancelledContextHidesNoStoredStep(t *testing.T) {
 		first := g.Wait()
 		return fmt.Sprint(flight, first), mw.Sleep(ctx, "nap", time.Second)
 	}
-	for _, declaration := range [][]mw.Option{nil, {mw.Durable()}} {
-		withQueue(t, func(t *testing.T, q testQueue) {
-			d := &declaredTest{T: t, testQueue: q}
-			d.start(function, declaration...)
-			d.task = orPanic(d.kind.Submit(t.Context(), d.Client(), ""))
-			d.expect("<nil> outage <nil>", "flight", "hotel")
-		})
-	}
+	withQueue(t, func(t *testing.T, q testQueue) {
+		d := &declaredTest{T: t, testQueue: q}
+		d.start(function, mw.Durable())
+		d.task = orPanic(d.kind.Submit(t.Context(), d.Client(), ""))
+		d.expect("<nil> outage <nil>", "flight", "hotel")
+	})
 }
 
 func TestStepKeysSurviveAResume(t *testing.T) {
-	for _, declaration := range [][]mw.Option{nil, {mw.Durable()}} {
-		withQueue(t, func(t *testing.T, q testQueue) {
-			d := &declaredTest{T: t, testQueue: q}
-			d.start(func(d *declaredTest, ctx context.Context) (string, error) {
-				return mw.Step(ctx, "charge", func(ctx context.Context) (string, error) {
-					if info := mw.FromContext(ctx); d.note(info.IdempotencyKey+" "+info.StepKey) == 1 {
-						return "", errOutage
-					}
-					return "same keys", nil
-				})
-			}, declaration...)
-			first := orPanic(d.kind.Submit(t.Context(), d.Client(), ""))
-			d.Drain()
-			keys := d.logged()[0]
-			d.task = orPanic(first.Resume(t.Context()))
-			d.expect("same keys", keys, keys)
-		})
-	}
+	withQueue(t, func(t *testing.T, q testQueue) {
+		d := &declaredTest{T: t, testQueue: q}
+		d.start(func(d *declaredTest, ctx context.Context) (string, error) {
+			return mw.Step(ctx, "charge", func(ctx context.Context) (string, error) {
+				if info := mw.FromContext(ctx); d.note(info.IdempotencyKey+" "+info.StepKey) == 1 {
+					return "", errOutage
+				}
+				return "same keys", nil
+			})
+		}, mw.Durable())
+		first := orPanic(d.kind.Submit(t.Context(), d.Client(), ""))
+		d.Drain()
+		keys := d.logged()[0]
+		d.task = orPanic(first.Resume(t.Context()))
+		d.expect("same keys", keys, keys)
+	})
 }
 
 func TestWaitingParentsOccupyNoSlot(t *testing.T) {
@@ -595,28 +584,6 @@ func TestDeclaredMisuseFailsClearly(t *testing.T) {
 	}
 }
 
-func TestDeclarationChangesWhileATaskSleeps(t *testing.T) {
-	function := func(d *declaredTest, ctx context.Context) (string, error) {
-		child, err := d.child.Submit(ctx, d.Client(), "a")
-		if err != nil {
-			return "", err
-		}
-		result, err := child.Wait(ctx)
-		return result, errors.Join(err, d.step(ctx, "charge", 0), mw.Sleep(ctx, "nap", time.Minute))
-	}
-	for want, declarations := range map[string][2][]mw.Option{"a <nil>": {nil, {mw.Durable()}}, "lacks the declaration": {{mw.Durable()}, nil}} {
-		withQueue(t, func(t *testing.T, q testQueue) {
-			d := &declaredTest{T: t, testQueue: q}
-			d.start(function, declarations[0]...)
-			d.task = orPanic(d.kind.Submit(t.Context(), d.Client(), ""))
-			d.Advance(time.Second)
-			d.stopWorker()
-			d.start(function, declarations[1]...)
-			d.expect(want, "child a", "charge")
-		})
-	}
-}
-
 func TestLongDeclaredFunctionOnBothTransports(t *testing.T) {
 	c, large := newAPICluster(t), strings.Repeat("x", 200_000)
 	direct := c.open(mw.ClientConfig{Coordinator: c.servers})
@@ -674,24 +641,12 @@ func TestCrashAfterAWakeKeepsAFailedChild(t *testing.T) {
 			}
 			return fmt.Sprint("declined: ", declined != nil), ctx.Err()
 		}
-		d.start(function)
+		d.start(function, mw.Durable())
 		d.task = orPanic(d.kind.Submit(t.Context(), d.Client(), ""))
 		d.Advance(time.Minute)
 		d.stopWorker()
-		d.start(function)
+		d.start(function, mw.Durable())
 		d.expect("declined: true", "child fail", "woken", "woken")
-	})
-}
-
-func TestUndeclaredRerunAfterACompensationWarns(t *testing.T) {
-	withQueue(t, func(t *testing.T, q testQueue) {
-		d := &declaredTest{T: t, testQueue: q}
-		d.start(func(d *declaredTest, ctx context.Context) (string, error) {
-			err := errors.Join(d.step(ctx, "ship", 1), d.step(ctx, "refund", 0))
-			return parent.From(ctx).(*parent.Attempt).JournalState().Warning, err
-		})
-		d.task = orPanic(d.kind.Submit(t.Context(), d.Client(), "", mw.Retry(1, mw.Backoff{})))
-		d.expect(`the failed step "ship" ran again after step "refund"`, "ship", "refund", "ship")
 	})
 }
 
@@ -701,21 +656,19 @@ func warnings(ctx context.Context) string {
 }
 
 func TestReplayOfALoopHasNoWarning(t *testing.T) {
-	for _, declaration := range [][]mw.Option{nil, {mw.Durable()}} {
-		withQueue(t, func(t *testing.T, q testQueue) {
-			d := &declaredTest{T: t, testQueue: q}
-			d.start(func(d *declaredTest, ctx context.Context) (string, error) {
-				for range 3 {
-					if err := errors.Join(d.step(ctx, "poll", 0), mw.Sleep(ctx, "nap", time.Second)); err != nil {
-						return "", err
-					}
+	withQueue(t, func(t *testing.T, q testQueue) {
+		d := &declaredTest{T: t, testQueue: q}
+		d.start(func(d *declaredTest, ctx context.Context) (string, error) {
+			for range 3 {
+				if err := errors.Join(d.step(ctx, "poll", 0), mw.Sleep(ctx, "nap", time.Second)); err != nil {
+					return "", err
 				}
-				return warnings(ctx), nil
-			}, declaration...)
-			d.task = orPanic(d.kind.Submit(t.Context(), d.Client(), ""))
-			d.expect("<>", "poll", "poll", "poll")
-		})
-	}
+			}
+			return warnings(ctx), nil
+		}, mw.Durable())
+		d.task = orPanic(d.kind.Submit(t.Context(), d.Client(), ""))
+		d.expect("<>", "poll", "poll", "poll")
+	})
 }
 
 func TestCompensatedFailureHasNoWarning(t *testing.T) {
@@ -765,40 +718,6 @@ func TestWaitingUndeclaredParentsDoNotStopOtherHandlers(t *testing.T) {
 		d.task = orPanic(d.child.Submit(t.Context(), d.Client(), "other"))
 		d.expect("other <nil>", append(slices.Repeat([]string{"parent"}, 16), "child other", "child other")...)
 	})
-}
-
-func TestLongUndeclaredFunctionOnBothTransports(t *testing.T) {
-	c := newAPICluster(t)
-	direct, admin := c.open(mw.ClientConfig{Coordinator: c.servers}), orPanic(ops.Open(submit.Config{Coordinator: c.servers}))
-	defer admin.Close()
-	for name, clients := range map[string][2]*mw.Client{"direct": {direct, direct}, "http": {c.login("alice", auth.User), c.login("w", auth.Worker)}} {
-		d, mux, kind := &declaredTest{T: t}, mw.NewMux(), mw.Define[string, string](name)
-		kind.Handle(mux, func(ctx context.Context, recipient string) (string, error) {
-			if err := clients[1].Send(ctx, recipient, "order", "first box", ""); err != nil {
-				return "", err
-			}
-			if _, err := mw.Receive[string](ctx, "renew", mw.Forever); err != nil {
-				return "", err
-			}
-			parent.WarnIn(ctx, "test", "the handler's own warning")
-			err := errors.Join(d.step(ctx, "ship", 1), d.step(ctx, "refund", 0))
-			return fmt.Sprint("gone: ", errors.Is(clients[1].Send(ctx, recipient, "order", "second box", ""), mw.ErrNoTask)), err
-		})
-		c.work(clients[1], mux)
-		recipient := orPanic(mw.Define[string, string]("unserved").Submit(ctx, clients[0], ""))
-		sender := orPanic(kind.Submit(ctx, clients[0], recipient.ID(), mw.Retry(1, mw.Backoff{First: time.Millisecond})))
-		for poll := time.Tick(10 * time.Millisecond); orPanic(sender.Status(t.Context())).Message == ""; {
-			<-poll
-		}
-		c.expect("<nil>")(recipient.Cancel(ctx))
-		c.expect("<nil>")(ops.ControlOne(ctx, admin, ops.Remove, task.ID(recipient.ID())))
-		c.expect("<nil>")(clients[0].Send(ctx, sender.ID(), "renew", "yes", ""))
-		c.expect("gone: true <nil>")(sender.Wait(ctx))
-		last := orPanic(admin.Describe(ctx, task.ID(sender.ID()), ops.Lookups{})).Last
-		c.expect(`{repeated_step the failed step "ship" ran again`)(last.Warnings)
-		c.expect("{test the handler's own warning}")(last.Warnings)
-		c.expect("; the handler's own warning")(last.Warning)
-	}
 }
 
 func TestLongRejectedTokenIsNoOutcomeOfASubmit(t *testing.T) {

@@ -26,7 +26,7 @@ type durableFunc = func(*durableTest, context.Context) []any
 
 func testDurable(t *testing.T, function durableFunc, test func(*durableTest), options ...mw.Option) {
 	withQueue(t, func(t *testing.T, q testQueue) {
-		d, mux := &durableTest{T: t, testQueue: q, kind: mw.Define[mw.None, string]("durable")}, mw.NewMux()
+		d, mux := &durableTest{T: t, testQueue: q, kind: mw.Define[mw.None, string]("durable", mw.Durable())}, mw.NewMux()
 		d.kind.Handle(mux, func(ctx context.Context, _ mw.None) (string, error) { return fmt.Sprint(function(d, ctx)), nil })
 		q.StartWorker(mux, withOneSlot)
 		d.task = orPanic(d.kind.Submit(t.Context(), d.Client(), mw.None{}, options...))
@@ -135,46 +135,6 @@ func TestDurableRetryLoopDoesNotRepeatItsSuccess(t *testing.T) {
 	}, func(d *durableTest) { d.expect(time.Hour, "[busy busy <nil> <nil> 3]") })
 }
 
-// fallbackHandler returns the steps that have run. Both "charge" and "ship" fail once, with the same error.
-func fallbackHandler() func(context.Context, mw.None) (string, error) {
-	declined, ran := errors.New("declined"), new(atomic.Value)
-	ran.Store("")
-	return func(ctx context.Context, _ mw.None) (string, error) {
-		step := func(name string, failsOnce bool) error {
-			_, err := mw.Step(ctx, name, func(context.Context) (_ mw.None, err error) {
-				earlier := ran.Load().(string)
-				if ran.Store(earlier + name + " "); failsOnce && !strings.Contains(earlier, name) {
-					err = fmt.Errorf("bank: %w", declined)
-				}
-				return mw.None{}, err
-			})
-			return err
-		}
-		if err := step("charge", true); !errors.Is(err, declined) {
-			return fmt.Sprint("charge: ", err), nil
-		}
-		_ = step("invoice", false)
-		if err := step("ship", true); err != nil {
-			return "", errors.Join(err, step("alert", false), mw.Sleep(ctx, "nap", time.Millisecond))
-		}
-		return ran.Load().(string), nil
-	}
-}
-
-const fallbackSteps = "charge invoice ship alert ship "
-
-func TestDurableCaughtFailureIsReplayedUnlessItFailsTheAttempt(t *testing.T) {
-	withQueue(t, func(t *testing.T, q testQueue) {
-		mux, kind := mw.NewMux(), mw.Define[mw.None, string]("fallback")
-		kind.Handle(mux, fallbackHandler())
-		q.StartWorker(mux)
-		submitted := orPanic(kind.Submit(t.Context(), q.Client(), mw.None{}, mw.Retry(1, mw.Backoff{})))
-		if got, err := submitted.Wait(t.Context()); got != fallbackSteps {
-			t.Errorf("got %q, %v", got, err)
-		}
-	})
-}
-
 func TestDurableMonthIsSkipped(t *testing.T) {
 	const month = 30 * 24 * time.Hour
 	testDurable(t, func(_ *durableTest, ctx context.Context) []any {
@@ -245,18 +205,15 @@ func TestLongDurableReplayRepeatsNoMessageOrFailedChild(t *testing.T) {
 	direct := c.open(mw.ClientConfig{Coordinator: c.servers})
 	for name, clients := range map[string][2]*mw.Client{"direct": {direct, direct}, "http": {c.login("alice", auth.User), c.login("w", auth.Worker)}} {
 		mux, runs := mw.NewMux(), new(atomic.Int32)
-		kind, child := mw.Define[mw.None, string](name), mw.Define[mw.None, string](name+"-child")
+		kind, child := mw.Define[mw.None, string](name, mw.Durable()), mw.Define[mw.None, string](name+"-child")
 		child.Do(mux, func(context.Context, mw.None) error { return fmt.Errorf("run %d", runs.Add(1)) })
 		kind.Handle(mux, func(ctx context.Context, _ mw.None) (string, error) {
 			orPanic(0, clients[1].Send(ctx, mw.FromContext(ctx).ID, "t", "m", ""))
 			_, err := orPanic(child.Submit(ctx, clients[1], mw.None{})).Wait(ctx)
-			if mw.FromContext(ctx).Attempt == 1 {
-				return "", err
-			}
 			return fmt.Sprintln(err, mw.Sleep(ctx, "nap", 100*time.Millisecond), received(ctx, 0), received(ctx, 0)), nil
 		})
 		c.work(clients[1], mux)
-		c.expect("run 2 <nil> m timeout")(orPanic(kind.Submit(ctx, clients[0], mw.None{}, mw.Retry(1, mw.Backoff{}))).Wait(ctx))
+		c.expect("run 1 <nil> m timeout")(orPanic(kind.Submit(ctx, clients[0], mw.None{})).Wait(ctx))
 	}
 }
 
@@ -280,7 +237,7 @@ func TestLongDurableLargeValuesOnBothTransports(t *testing.T) {
 	c, large := newAPICluster(t), strings.Repeat("x", 200_000)
 	direct := c.open(mw.ClientConfig{Coordinator: c.servers})
 	for name, clients := range map[string][2]*mw.Client{"direct": {direct, direct}, "http": {c.login("alice", auth.User), c.login("w", auth.Worker)}} {
-		mux, kind, runs := mw.NewMux(), mw.Define[mw.None, string](name), new(atomic.Int32)
+		mux, kind, runs := mw.NewMux(), mw.Define[mw.None, string](name, mw.Durable()), new(atomic.Int32)
 		kind.Handle(mux, func(ctx context.Context, _ mw.None) (string, error) {
 			stored, _ := mw.Step(ctx, "a", func(context.Context) (string, error) { runs.Add(1); return large, nil })
 			message := received(ctx, mw.Forever)

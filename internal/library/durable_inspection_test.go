@@ -52,7 +52,7 @@ func TestStepsRecordTheDurationOfTheirLastTry(t *testing.T) {
 			return err
 		}
 		for id, want := range map[task.ID]string{
-			b.runFunction("undeclared", common):               "fails=2s succeeds=3s nap=0s",
+			b.runFunction("common", common, mw.Durable()):     "fails=2s succeeds=3s nap=0s",
 			b.runFunction("declared", declared, mw.Durable()): "fails=2s succeeds=3s nap=0s retried=4s",
 		} {
 			var got []string

@@ -38,6 +38,13 @@ func (s journalStore) Open(ctx context.Context) (journal.Listing, error) {
 	return l, cmp.Or(err, journal.CheckUnmasked(l.Entries...))
 }
 
+func (s journalStore) MarkLegacy(ctx context.Context) error {
+	return s.insist(ctx, func() error {
+		_, err := s.job.worker.Client.LoadJournal(ctx, s.job.Instance, api.JournalRequest{Job: s.job.ID})
+		return err
+	})
+}
+
 func (s journalStore) Peek(ctx context.Context) (p journal.Progress, err error) {
 	err = s.insist(ctx, func() error {
 		p, err = s.job.worker.Client.PeekJournal(ctx, s.job.Instance, s.job.ID)

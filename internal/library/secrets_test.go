@@ -33,22 +33,19 @@ func TestDataWithASecretFailsTheTaskOnce(t *testing.T) {
 			}
 			return effect(ctx)
 		})
-		undeclared := mw.Define[string, string]("undeclared", mw.Secret("PW"), retries)
-		undeclared.Handle(mux, catchStep)
 		declared := mw.Define[string, string]("declared", mw.Secret("PW"), retries, mw.Durable())
 		declared.Handle(mux, catchStep)
 		c.expect("<nil>")(user.SetSecret(ctx, "PW", "postgres"))
 		c.work(worker, mux)
 
 		c.expect(reason)(orPanic(plain.Submit(ctx, user, data)).Wait(ctx))
-		c.expect(reason)(orPanic(undeclared.Submit(ctx, user, "")).Wait(ctx))
 		c.expect(reason)(orPanic(declared.Submit(ctx, user, "")).Wait(ctx))
 		want := []string{"*** <nil>", reason}
 		for result, err := range orPanic(plain.SubmitArray(ctx, user, []string{"***", data})).Results(ctx) {
 			c.expect(want[0])(result, err)
 			want = want[1:]
 		}
-		c.expect("0 4")(len(want), effects.Load())
+		c.expect("0 3")(len(want), effects.Load())
 	})
 }
 

@@ -49,7 +49,7 @@ type ChildSubmitter[R any] struct {
 	// Calls may be concurrent.
 	Reused func(task.ID)
 
-	// Journal, if set, lists the accepted messages of a legacy journal, so that a replay can pass a send whose recipient has been deleted.
+	// Journal, if set, lists the accepted messages of a legacy journal, whose recipients may have been deleted.
 	Journal *journal.Run
 
 	// Unverified is set by a client without a token. It receives a warning if a child would get other secrets

@@ -449,7 +449,6 @@ async def fail_beside(path: Path, case: str):
 
 
 declared_failure = mw.task(durable=True, handler="declared_failure")(fail_beside)
-undeclared_failure = mw.task(handler="undeclared_failure")(fail_beside)
 
 
 @mw.task
@@ -483,63 +482,6 @@ async def plain_with_a_pool():
 @durable
 async def declared_with_a_pool():
     return await mw.astep("open", open_pool)
-
-
-@mw.task(retries=1, backoff="1ms")
-def undeclared_saga(path: Path):
-    try:
-        mw.step("ship", fail_once, path, "ship")
-    except Declined:
-        mw.step("refund", note, path, "refund")
-        raise
-
-
-@mw.task
-async def undeclared_approvals():
-    return await asyncio.gather(mw.areceive("legal"), mw.areceive("finance"), return_exceptions=True)
-
-
-@mw.task
-def undeclared_sender(recipient: str):
-    mw.send(recipient, "order", "first box")
-    mw.receive("renew")
-    try:
-        mw.send(recipient, "order", "second box")
-    except mw.NotFound:
-        return "gone"
-
-
-@mw.task
-def undeclared_keys(path: Path):
-    def charge():
-        note(path, mw.current_job().idempotency_key)
-        fail_once(path, "charge")
-
-    mw.step("reserve", list)
-    mw.step("charge", charge)
-
-
-@mw.task
-def undeclared_error():
-    def charge():
-        raise Declined(status={"code": 402})
-
-    try:
-        mw.step("charge", charge)
-    except Declined as error:
-        mw.sleep("replay", "1h")
-        return error.status
-
-
-@mw.task
-def undeclared_fallback(path: Path):
-    try:
-        flaky_child.options(queue=mw.current_job().queue).submit(path).result()
-    except mw.TaskFailed:
-        mw.step("invoice", note, path, "invoice")
-    if "waiting" not in path.read_text():
-        note(path, "waiting")
-        time.sleep(600)
 
 
 @durable
@@ -613,11 +555,6 @@ def declared_uploads(form, first, later):
     _upload_all(form, first, later)
 
 
-@mw.task(retries=1, backoff="1ms")
-def undeclared_uploads(form, first, later):
-    _upload_all(form, first, later)
-
-
 class Undeclared(int):
     pass
 
@@ -638,7 +575,7 @@ class _Lazy:
         raise AssertionError("the lazy object was evaluated")
 
 
-@mw.task
+@durable
 def pass_unusual_arguments():
     return mw.step("count", lambda *args: len(args), _Lazy(), 10**5000)
 
@@ -674,11 +611,6 @@ def timings() -> None:
 
 @mw.task(durable=True)
 def declared_timings() -> None:
-    timings()
-
-
-@mw.task
-def undeclared_timings() -> None:
     timings()
 
 

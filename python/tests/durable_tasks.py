@@ -45,7 +45,7 @@ def poll(topic, timeout=0):
         return "timeout"
 
 
-@mw.task
+@mw.task(durable=True)
 def order(path: Path):
     charges = [mw.step("charge", note, path, f"charge-{n}") for n in range(2)]
     approval = mw.receive("approval", returns=Receipt)
@@ -53,7 +53,7 @@ def order(path: Path):
     return [*charges, approval == receipt(), mw.step("ship", note, path, "ship")]
 
 
-@mw.task
+@mw.task(durable=True)
 async def async_order(path: Path):
     charges = await asyncio.gather(*(mw.astep("charge", asyncio.to_thread, note, path, f"charge-{n}") for n in (0, 1)))
     approval = await mw.areceive("approval", returns=Receipt)
@@ -61,7 +61,7 @@ async def async_order(path: Path):
     return [*charges, approval == receipt(), await mw.astep("ship", asyncio.to_thread, note, path, "ship")]
 
 
-@mw.task
+@mw.task(durable=True)
 def typed():
     for value in VALUES:
         assert repr(mw.step("value", lambda each: each, value)) == repr(value)
@@ -71,7 +71,7 @@ def typed():
     mw.sleep("replay", "1h")
 
 
-@mw.task
+@mw.task(durable=True)
 def swallow(path: Path, then):
     try:
         mw.sleep("month", "30d")
@@ -86,7 +86,7 @@ def swallow(path: Path, then):
     return "slept"
 
 
-@mw.task
+@mw.task(durable=True)
 async def sleep_beside_a_step(path: Path):
     async def outlast_the_sleep():
         note(path, "started")
@@ -98,7 +98,7 @@ async def sleep_beside_a_step(path: Path):
         group.create_task(mw.asleep("month", "30d"))
 
 
-@mw.task
+@mw.task(durable=True)
 def retry_loop(path: Path):
     def charge(number):
         note(path, number)
@@ -114,7 +114,7 @@ def retry_loop(path: Path):
     mw.sleep("replay", "1h")
 
 
-@mw.task(retries=1, backoff="1ms")
+@mw.task(durable=True, retries=1, backoff="1ms")
 def flaky(path: Path, crash=False):
     def second():
         note(path, "second")
@@ -125,20 +125,20 @@ def flaky(path: Path, crash=False):
     mw.step("second", second)
 
 
-@mw.task
+@mw.task(durable=True)
 def read_later(count):
     mw.sleep("first", "1h")
     return [poll("inbox") for _ in range(count)]
 
 
-@mw.task
+@mw.task(durable=True)
 def wait_twice(timeout):
     first = poll("inbox", timeout)
     mw.receive("continue")
     return [first, poll("inbox")]
 
 
-@mw.task
+@mw.task(durable=True)
 def changing(path: Path):
     if path.with_suffix(".new").exists():
         mw.step("added", note, path, "added")
@@ -155,7 +155,7 @@ def child(path: Path):
     return note(path, "child")
 
 
-@mw.task
+@mw.task(durable=True)
 def parent(path: Path, other):
     inside = mw.step("submit", lambda: child.submit(path).id)
     outside = child.submit(path)
@@ -165,14 +165,14 @@ def parent(path: Path, other):
     return inside != outside.id
 
 
-@mw.task
+@mw.task(durable=True)
 def busy(path: Path):
     while True:
         mw.step("tick", note, path, "tick")
         time.sleep(0.02)
 
 
-@mw.task
+@mw.task(durable=True)
 def misuse(case):
     {
         "nested": lambda: mw.step("outer", mw.sleep, "inner", 1),
@@ -186,7 +186,7 @@ def misuse(case):
     }[case]()
 
 
-@mw.task
+@mw.task(durable=True)
 def ignore_refusal(path: Path, case):
     def charge():
         note(path, case)
@@ -205,31 +205,7 @@ def fail_once(path, name):
     note(path, name)
 
 
-@mw.task(retries=1, backoff="1ms")
-def fallback(path: Path):
-    try:
-        mw.step("charge", fail_once, path, "charge")
-    except Declined:
-        mw.step("invoice", note, path, "invoice")
-    try:
-        mw.step("ship", fail_once, path, "ship")
-    except Declined:
-        mw.step("alert", note, path, "alert")
-        mw.sleep("pause", "1h")
-        raise
-
-
-@mw.task(retries=1, backoff="1ms")
-async def give_up(path: Path):
-    for number in "012":
-        try:
-            return await mw.astep("charge", asyncio.to_thread, fail_once, path, number)
-        except Declined:
-            await mw.asleep("backoff", "1h")
-    raise RuntimeError("gave up")
-
-
-@mw.task(retries=1, backoff="1ms")
+@mw.task(durable=True, retries=1, backoff="1ms")
 def unrelated_error(path: Path):
     try:
         mw.step("charge", fail_once, path, "charge")
@@ -243,14 +219,14 @@ def failing_child(path: Path):
     fail_once(path, "child")
 
 
-@mw.task
+@mw.task(durable=True)
 def sleep_after_a_failed_child(path: Path):
     error = failing_child.submit(path).exception()
     mw.sleep("replay", "1h")
     return error is not None
 
 
-@mw.task
+@mw.task(durable=True)
 def resumed_parent(path: Path, other):
     child.options(queue=mw.current_job().queue).submit(path).result()
     mw.send(other, "inbox", "hello")
@@ -274,3 +250,37 @@ def wait_in_order(path: Path, key):
 @mw.task(retries=1, backoff="1ms")
 def wait_for_a_blocker(path: Path, key):
     failing_child.options(queue=key, order_key=key).submit(path).result()
+
+
+@mw.task(retries=2, backoff="1ms")
+def undeclared(path: Path, call):
+    note(path, "attempt")
+    try:
+        {
+            "step": lambda: mw.step("ship", note, path, "ship"),
+            "sleep": lambda: mw.sleep("pause", 0),
+            "receive": lambda: mw.receive("inbox", 0),
+        }[call]()
+    except Exception:
+        with contextlib.suppress(Exception):
+            child.submit(path).result()
+    return "ignored"
+
+
+@mw.task(retries=2, backoff="1ms")
+async def async_undeclared(path: Path, call):
+    note(path, "attempt")
+    with contextlib.suppress(Exception):
+        await {
+            "step": lambda: mw.astep("ship", note, path, "ship"),
+            "sleep": lambda: mw.asleep("pause", 0),
+            "receive": lambda: mw.areceive("inbox", 0),
+        }[call]()
+    return "ignored"
+
+
+@mw.task(durable=bool(os.environ.get("DECLARE")))
+def declared_later(path: Path, other):
+    child.options(queue=mw.current_job().queue).submit(path).result()
+    mw.send(other, "inbox", "hello")
+    mw.step("ship", note, path, "ship")

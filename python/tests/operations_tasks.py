@@ -64,11 +64,6 @@ def ignore_step_errors(runs: Path) -> None:
             mw.step(name, lambda: log_in(runs))
 
 
-@mw.task(secrets={"TOKEN": "leaked"}, retries=2)
-def leak_in_step(runs: Path) -> None:
-    ignore_step_errors(runs)
-
-
 @mw.task(secrets={"TOKEN": "leaked"}, retries=2, durable=True)
 def leak_in_declared_step(runs: Path) -> None:
     ignore_step_errors(runs)

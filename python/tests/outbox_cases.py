@@ -94,11 +94,6 @@ def declared(call, using=None):
     call_and_sleep(call, using)
 
 
-@mw.task
-def undeclared(call, using=None):
-    call_and_sleep(call, using)
-
-
 @pytest.fixture(scope="module")
 def site(tmp_path_factory):
     directory = tmp_path_factory.mktemp("site")
@@ -382,22 +377,14 @@ def test_declared_call_in_a_transaction_is_refused(groups, call, using):
     assert not groups.exists()
 
 
-def test_undeclared_call_in_a_transaction_warns(groups, caplog):
-    undeclared.submit("step", "default").result()
-    assert "step('debit') is called inside a transaction" in caplog.text and groups.count() == 1
-
-
-@pytest.mark.parametrize("function", [declared, undeclared])
-def test_transaction_in_a_step_enqueues_once(groups, rows, caplog, function):
-    function.submit("atomic step").result()
+def test_transaction_in_a_step_enqueues_once(groups, rows, caplog):
+    declared.submit("atomic step").result()
     assert (groups.count(), rows.count(), caplog.text) == (1, 1, "")
 
 
-def test_enqueue_outside_a_step(groups, rows, caplog):
+def test_enqueue_outside_a_step(groups, rows):
     assert "would repeat the outbox enqueue" in str(declared.submit("enqueue").exception())
     assert not rows.exists()
-    undeclared.submit("enqueue").result()
-    assert "a replay repeats the outbox enqueue" in caplog.text
 
 
 @pytest.mark.skipif(django.VERSION < (6, 0), reason="needs django.tasks")

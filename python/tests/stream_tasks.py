@@ -109,13 +109,6 @@ def relay(values: list):
     say(*(item.value for item in emit_all.submit(values).stream()))
 
 
-@mw.task
-def undeclared():
-    mw.emit("top")
-    mw.step("answer", say, "token")
-    mw.sleep("pause", "1h")
-
-
 @durable
 def chat():
     for turn in range(2):

@@ -137,9 +137,8 @@ def test_the_notice_about_other_arguments_mentions_the_name_only_if_it_repeats()
 
 
 @on_one_worker
-@pytest.mark.parametrize("task", [tasks.declared_timings, tasks.undeclared_timings], ids=lambda task: task.handler)
-def test_steps_record_their_durations(client, task):
-    (handle := task.submit()).result(PATIENCE)
+def test_steps_record_their_durations(client):
+    (handle := tasks.declared_timings.submit()).result(PATIENCE)
     entries = client.request("GET", f"/v1/tasks/{handle.id}/journal")["entries"]
     took = {entry["name"]: entry.get("took") for entry in entries}
     assert took["fails"] >= 0.02 and took["succeeds"] >= 0.02 and took["nap"] is None
@@ -353,11 +352,9 @@ def test_an_array_is_refused():
 
 
 @on_workers
-@pytest.mark.parametrize("task", [tasks.declared_failure, tasks.undeclared_failure], ids=lambda task: task.handler)
-def test_asyncio_tasks_end_with_their_attempt(worker, path, task):
-    owns_all_tasks = task is tasks.declared_failure or worker.pool == "process"
-    for case in "step", "thread", *["plain"] * owns_all_tasks:
-        assert "declined" in str(task.submit(path, case).exception(PATIENCE))
+def test_asyncio_tasks_end_with_their_attempt(path):
+    for case in "step", "thread", "plain":
+        assert "declined" in str(tasks.declared_failure.submit(path, case).exception(PATIENCE))
         at_the_end = effects(path)
         tasks.pause.submit(0.4).result(PATIENCE)
         assert effects(path) == at_the_end, case
@@ -393,53 +390,6 @@ def test_cancel_outlasts_the_time_limit_of_a_request(client, suspended, monkeypa
     assert handle.cancel() and handle.exception(PATIENCE).state == "cancelled"
 
 
-@on_one_worker
-def test_an_undeclared_function_warns_when_it_repeats_a_compensated_step(path):
-    (handle := tasks.undeclared_saga.submit(path)).result(PATIENCE)
-    assert "the failed step 'ship' runs again although the later step 'refund'" in handle.logs("stderr")
-    assert "the failed step 'ship' runs again" in handle.status().details["last"]["warning"]
-
-
-@on_one_worker
-def test_an_undeclared_function_can_wait_for_two_messages_with_a_warning(suspended):
-    handle = suspended(tasks.undeclared_approvals.submit(), "receive")
-    assert "wakes the task, not receive:" in handle.status().details["last"]["warning"]
-    handle.send("legal", "yes")
-    handle.send("finance", "no")
-    assert handle.result(PATIENCE) == ["yes", "no"]
-
-
-@on_one_worker
-def test_an_undeclared_replay_passes_an_accepted_send_to_a_deleted_task(suspended):
-    recipient = tasks.undeclared_sender.options(queue="unserved").submit("")
-    handle = suspended(tasks.undeclared_sender.submit(recipient.id), "receive")
-    recipient.cancel()
-    run(find_mw(), "rm", recipient.id)
-    handle.send("renew")
-    assert handle.result(PATIENCE) == "gone"
-
-
-@on_one_worker
-def test_an_undeclared_step_keeps_its_key_after_a_resume(path):
-    (handle := tasks.undeclared_keys.submit(path)).exception(PATIENCE)
-    resume(handle).result(PATIENCE)
-    assert effects(path) == effects(path)[:2] * 2
-
-
-@on_one_worker
-def test_an_interrupted_undeclared_function_keeps_a_failed_child(mw_dev, queue, path):
-    handle = tasks.undeclared_fallback.options(queue=queue).submit(path)
-    with mw_dev.worker("declared_tasks", "-c1", f"--queue={queue}", "--drain-timeout=0"):
-        eventually(lambda: "waiting" in effects(path))
-    with mw_dev.worker("declared_tasks", "-c1", f"--queue={queue}"):
-        handle.result(PATIENCE)
-    assert effects(path) == ["child", "invoice", "waiting"]
-
-
-def test_an_undeclared_function_replays_a_whole_error():
-    assert after_a_replay(tasks.undeclared_error.submit()) == {"code": 402}
-
-
 def deploy(path, suspended, kind, before, after):
     """Start a task, change its code while it waits, and wake it."""
     (path.parent / "code").write_text(before)
@@ -465,8 +415,7 @@ def test_an_added_call_fails_until_the_code_decides(worker, path, suspended, kin
 
 
 @on_one_worker
-@pytest.mark.parametrize("task", [tasks.declared_uploads, tasks.undeclared_uploads], ids=lambda task: task.handler)
-def test_only_a_step_with_other_arguments_is_a_warning(task):
+def test_only_a_step_with_other_arguments_is_a_warning():
     expected = {
         ("argument", "a", "b"): "got the stored result of a call with other arguments",
         ("closure", "a", "bc"): "",
@@ -478,7 +427,7 @@ def test_only_a_step_with_other_arguments_is_a_warning(task):
         ("named", "ab", "bc"): "",
         ("ordered", "a", "ab"): "",
     }
-    for case, handle in {case: task.submit(*case) for case in expected}.items():
+    for case, handle in {case: tasks.declared_uploads.submit(*case) for case in expected}.items():
         handle.result(PATIENCE)
         warning = handle.status().details["last"].get("warning", "")
         assert expected[case] in warning and bool(warning) == bool(expected[case]), case
@@ -491,13 +440,6 @@ def test_a_new_item_with_a_stored_result_fails_if_other_items_have_moved():
     for case, handle in {case: tasks.declared_uploads.submit("dict", *case) for case in is_refused}.items():
         error = handle.exception(PATIENCE)
         assert "the items have changed" in str(error) if is_refused[case] else error is None, case
-
-
-@on_one_worker
-def test_an_undeclared_function_with_random_arguments_only_gets_a_warning():
-    handle = tasks.undeclared_uploads.submit("argument", "ab", "bc")  # The letters stand for randomly chosen mirrors.
-    assert handle.exception(PATIENCE) is None
-    assert "other arguments" in handle.status().details["last"]["warning"]
 
 
 def test_a_step_digest_loads_no_lazy_field():

@@ -98,20 +98,6 @@ def test_a_retry_loop_replays_its_exceptions(client, path):
     assert effects(path) == ["0", "1", "2"]
 
 
-def test_a_caught_failure_is_replayed_unless_it_fails_the_attempt(client, path):
-    skip_sleep(handle := tasks.fallback.submit(path))
-    handle.result(PATIENCE)
-    assert path.read_text().split() == ["charge", "invoice", "ship", "alert", "ship"]
-
-
-def test_a_retry_loop_with_sleeps_repeats_no_call_until_it_gives_up(client, path):
-    handle = tasks.give_up.submit(path)
-    for _ in range(3):
-        skip_sleep(handle)
-    handle.result(PATIENCE)
-    assert effects(path) == ["0", "1", "2", "2"]
-
-
 def test_a_retry_repeats_only_the_failed_step(client, path):
     tasks.flaky.submit(path).result(PATIENCE)
     assert effects(path) == ["first", "second", "second"]
@@ -185,9 +171,27 @@ def test_a_resume_repeats_neither_children_nor_messages(mw_worker, queue, path):
     assert "declined" in str(first.exception(PATIENCE))
     resumed = tasks.resumed_parent.attach(run(find_mw(), "resume", first.id).strip())
     resumed.result(PATIENCE)
-    assert "reusing the child" in resumed.logs("stderr")
     skip_sleep(reader)
     assert (reader.result(PATIENCE), effects(path)) == (["hello", "timeout"], ["child", "ship", "ship"])
+
+
+@pytest.mark.parametrize("call", ["step", "sleep", "receive"])
+@pytest.mark.parametrize("task", [tasks.undeclared, tasks.async_undeclared])
+def test_a_call_without_the_declaration_fails_even_if_it_is_caught(client, path, task, call):
+    assert "durable=True" in str(task.submit(path, call).exception(PATIENCE))
+    assert effects(path) == ["attempt"]
+
+
+def test_a_resume_after_the_declaration_repeats_neither_children_nor_messages(mw_dev, mw_client, queue, path):
+    arguments = ["durable_tasks", "-c1", "--pool=thread", f"--queue={queue}"]
+    reader = tasks.read_later.options(queue=queue).submit(2)
+    with Worker(arguments, mw_dev.env):
+        first = tasks.declared_later.options(queue=queue).submit(path, reader.id)
+        assert "durable=True" in str(first.exception(PATIENCE))
+    with Worker(arguments, mw_dev.env | {"DECLARE": "1"}):
+        first.resume().result(PATIENCE)
+        skip_sleep(reader)
+        assert (reader.result(PATIENCE), effects(path)) == (["hello", "timeout"], ["child", "ship"])
 
 
 def test_children_with_order_keys_do_not_deadlock(mw_worker, queue, path):

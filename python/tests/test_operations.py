@@ -89,7 +89,7 @@ def test_a_result_with_a_secret_fails(worker, mw_dev):
             handle.result(PATIENCE)
 
 
-@pytest.mark.parametrize("task", [ops.leak_in_step, ops.leak_in_declared_step, ops.leak_beside_sleep])
+@pytest.mark.parametrize("task", [ops.leak_in_declared_step, ops.leak_beside_sleep])
 def test_a_step_with_a_secret_fails_and_runs_once(worker, mw_dev, tmp_path, task):
     run(find_mw(), "secret", "set", "leaked", input='a "secret" value', env=mw_dev.env)
     with pytest.raises(mw.TaskError, match=r"the step's result contains the value of the secret \$TOKEN"):

@@ -25,16 +25,18 @@ RESULT = "receipt 5000 a b declined packed sent no-veto alice slept fragile ship
 IMPORT_PATH = {"PYTHONPATH": f"{REPOSITORY}/python/src:{REPOSITORY}/python/tests"}
 
 
-@pytest.mark.parametrize(
-    ("commit", "module"),
-    [*((commit, "released_functions_declared") for commit in RECORDED), (RECORDED[-1], "released_functions")],
-)
-def test_undeclared_functions_finish_without_repeating_a_step(commit: str, module: str, tmp_path: Path) -> None:
-    with resumed_queue(commit, "durable", tmp_path) as queue, queue.worker(module, "--concurrency=4"):
+@pytest.mark.parametrize(("commit", "is_late"), [*((commit, False) for commit in RECORDED), (RECORDED[-1], True)])
+def test_undeclared_functions_finish_once_they_are_declared(commit: str, is_late: bool, tmp_path: Path) -> None:
+    with resumed_queue(commit, "durable", tmp_path) as queue, contextlib.ExitStack() as workers:
         receiving, sleeping = with_key("python-receive"), with_key("python-sleep")
+        skip_sleep(sleeping)
+        if is_late:
+            with queue.worker("released_functions"):
+                assert "durable=True" in str(sleeping.exception(PATIENCE))
+            sleeping = sleeping.resume()
+        workers.enter_context(queue.worker("released_functions_declared", "--concurrency=4"))
         for topic, value in ("veto", "too late"), ("note", "fragile"), ("approval", "alice"):
             receiving.send(topic, value)
-        skip_sleep(sleeping)
         resumed = with_key("python-failure").resume()
         assert [each.result(PATIENCE) for each in (receiving, sleeping, resumed)] == [RESULT] * 3
 

@@ -7,7 +7,6 @@ import stream_tasks as tasks
 from support import PATIENCE, eventually
 
 import mwqueue as mw
-from mwqueue.testing import skip_sleep
 
 
 @pytest.fixture(scope="module", params=["process", "thread", "solo", "inline"])
@@ -261,13 +260,6 @@ def test_a_cancellation_ends_the_stream(tmp_path):
     assert next(items).value == 0
     assert handle.cancel()
     assert list(items) == []
-
-
-@only_in("process", "inline")
-def test_an_undeclared_function_has_no_replay_rules():
-    handle = tasks.undeclared.submit()
-    skip_sleep(handle)
-    assert [(item.step, item.value) for item in handle.stream()] == [(None, "top"), (None, "token"), (None, "top")]
 
 
 @only_in("inline")

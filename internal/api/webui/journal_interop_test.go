@@ -54,7 +54,7 @@ func TestInteropBrowserStepValues(t *testing.T) {
 	must(c.StartWorker("w1", 1))
 	tagged := c.file("tagged", `{"$mwqueue":1,"value":{"city":"K\u00f6ln","id":9007199254740993},"type":"trip.Stop"}`)
 	answer := c.file("answer", `"`+strings.Repeat("word ", 8000)+`\nLAST-WORDS"`)
-	id := c.as("alice", "submit", "-d", "--env", "BIN="+c.Binary(), fmt.Sprintf(`export MW_DURABLE=1
+	id := c.as("alice", "submit", "-d", "--env", "BIN="+c.Binary(), fmt.Sprintf(`
 		$BIN step tagged -- cat %s; $BIN step model -- cat %s; $BIN step parse -- sh -c 'exit 7'
 		for n in $(seq 210); do $BIN step undo-$n -- true; done; exit 1`, tagged, answer))
 	c.wait(id)

@@ -127,6 +127,9 @@ func (s *server) respond(line []byte) error {
 		s.attempt.Warn(r.Warning.Code, r.Warning.Text)
 	}
 	adoption, err := s.attempt.Adopt(s.attempt.lifetime(), r.Digests)
+	if err == nil && len(r.Digests) > 0 && !adoption.Woken {
+		adoption.Woken, err = s.attempt.hasScriptContinued(adoption)
+	}
 	if err != nil {
 		return err
 	}

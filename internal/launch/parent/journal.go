@@ -184,6 +184,22 @@ func (a *Attempt) scriptFunction() (*journal.Function, error) {
 	return declare()
 }
 
+// hasScriptContinued calls [journal.Function.HasContinued] if an earlier attempt has used the journal.
+func (a *Attempt) hasScriptContinued(self Adoption) (bool, error) {
+	if _, isWholeTask := self.Parent.Seq(); !isWholeTask {
+		return false, nil
+	}
+	if progress, err := a.Journal().Progress(a.lifetime()); err != nil || progress.Origin == "" {
+		return false, err
+	}
+	f, err := a.scriptFunction()
+	if err != nil {
+		a.killIfHalted(false)
+		return false, err
+	}
+	return f.HasContinued(), nil
+}
+
 func (c *JournalCall) perform(ctx context.Context, f *journal.Function, digest string) (journal.Entry, error) {
 	switch {
 	case c.Kind != journal.Step:

@@ -26,8 +26,8 @@
 // which it derives from [Progress].Origin and a digest of the call, until it finishes or continues as new. There are two
 // kinds of legacy journals:
 //
-//   - Releases up to 1.6.0 run steps, sleeps and receives without the declaration. Such a journal becomes a legacy
-//     journal when a declared function loads it. Its entries can list accepted messages; see [Run.WasSent].
+//   - A function has made its first call without the declaration. That call fails the task, but releases up to 1.6.0
+//     perform it. Their entries can list accepted messages; see [Run.WasSent].
 //   - A script's submits and sends never have entries.
 //
 // Masters serve requests without [Request].Durable, because workers of 1.6.0 send them during a rolling upgrade. These

@@ -207,7 +207,7 @@ type Entry struct {
 
 	Command string `json:"command,omitempty"` // A digest of the command of "mw step".
 
-	Sent []string `json:"sent,omitempty"` // Digests of the messages that an undeclared function has sent before the call.
+	Sent []string `json:"sent,omitempty"` // Digests of the messages sent before the call. Only undeclared functions of 1.6.0 and older write them.
 
 	Task      task.ID `json:"task,omitempty"`      // The task that a result waits for.
 	Cases     []Case  `json:"cases,omitempty"`     // The events that a select waits for.
@@ -260,7 +260,7 @@ type Listing struct {
 	// Only a declared function gets these fields, when it loads its journal.
 
 	Origin string    `json:"origin,omitempty"` // The UUID from which the keys of steps, children and sends are derived.
-	Legacy bool      `json:"legacy,omitempty"` // The journal began without the declaration, so it has no children and sends.
+	Legacy bool      `json:"legacy,omitempty"` // The journal belongs to a script or began without the declaration, so it has no children and sends.
 	Input  task.Tail `json:"input,omitempty"`  // The payload with which the function has continued. It replaces the job's payload.
 	Awaits string    `json:"awaits,omitempty"` // The job must not call the function, but stop and report this text.
 
@@ -297,7 +297,7 @@ type Progress struct {
 	Waiting bool   `json:"waiting,omitempty"` // The attempt continues after a suspension, and no attempt has failed since.
 
 	Declared bool `json:"declared,omitempty"` // A function that is declared durable has loaded the journal.
-	Legacy   bool `json:"legacy,omitempty"`   // The journal began without the declaration.
+	Legacy   bool `json:"legacy,omitempty"`   // The journal belongs to a script, or began without the declaration.
 }
 
 // NeedsDeclaration reports whether an undeclared function would repeat the journal's children and sends.

@@ -5,10 +5,27 @@ import (
 	"slices"
 )
 
-// This file continues what a function without the declaration has left under release 1.6.0 or older.
+// This file serves legacy journals, which the package comment describes.
 
 // maxSentPerEntry limits [Request].Sent.
 const maxSentPerEntry = 500
+
+// RefuseUndeclared fails the attempt because its function lacks the declaration. It first makes the journal a legacy
+// journal, so that the declared function finds this task's children and messages after a resume.
+func (r *Run) RefuseUndeclared(ctx context.Context, call Key, reason error) error {
+	if r.Halt() == nil {
+		_ = r.store.MarkLegacy(ctx) // It fails only if the attempt has ended, or cannot use the journal.
+	}
+	return r.Abort(call, reason)
+}
+
+// HasContinued reports whether an earlier attempt has got further than this replay, or was cancelled. A script must
+// then keep its failed children, because it may have acted on their failures.
+func (f *Function) HasContinued() bool {
+	f.run.mu.Lock()
+	defer f.run.mu.Unlock()
+	return f.Cancelling || slices.ContainsFunc(f.run.order, func(e Entry) bool { return e.IsFinal() && !f.run.isReachedLocked(&e) })
+}
 
 // WasSent reports whether a loaded entry lists a message as accepted. The digest is a result of [Hash].
 //

@@ -15,6 +15,7 @@ import (
 // A Store is an attempt's access to its journal. Its methods retry temporary errors until ctx is done.
 type Store interface {
 	Open(ctx context.Context) (Listing, error)
+	MarkLegacy(ctx context.Context) error // loads the journal without the declaration; see [Run.RefuseUndeclared]
 	Apply(ctx context.Context, r Request) (Reply, error)
 	Peek(ctx context.Context) (Progress, error)
 }

@@ -294,7 +294,7 @@ func ReadHoldings(ctx context.Context, s *coordinator.Session, journals []task.I
 	}
 	all, holdings := s.GetEach(ctx, paths), make([]Holding, len(journals))
 	for i, got := range all {
-		if h := parseHead(got); h.Declared {
+		if h := parseHead(got); h.Declared || h.Legacy {
 			holdings[i] = Holding{h.Holder, got.Stat.Mtime}
 		}
 	}

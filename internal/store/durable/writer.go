@@ -60,7 +60,8 @@ func NewWriter(a Attempt, isEmpty bool) *Writer {
 
 var errElement = journal.Refusef("an element of a job array or a fan-out has no journal: submit separate tasks instead")
 
-// Load fences all earlier attempts, and returns the entries for an undeclared function on a remote worker of 1.6.0.
+// Load fences all earlier attempts, and makes the journal a legacy journal. It serves a function without the
+// declaration. Only remote workers of 1.6.0 use the entries.
 func (w *Writer) Load(ctx context.Context, s *coordinator.Session) ([]journal.Entry, error) {
 	if _, _, err := w.startAttempt(ctx, s, false); err != nil {
 		return nil, err
@@ -85,7 +86,7 @@ func (w *Writer) open(ctx context.Context, s *coordinator.Session) (l journal.Li
 	case h.Continuing:
 		return journal.Listing{Entries: []journal.Entry{}, Awaits: journal.NextRun.String()}, nil
 	case h.Entries == 0:
-		return journal.Listing{Entries: []journal.Entry{}, Origin: h.Origin, Cancelling: isCancelling}, nil
+		return journal.Listing{Entries: []journal.Entry{}, Origin: h.Origin, Legacy: h.Legacy, Cancelling: isCancelling}, nil
 	}
 	if l, err = list(ctx, s, w.id, func(stat coordinator.Stat) int64 { return stat.Mzxid }); err != nil {
 		return l, err
@@ -130,9 +131,11 @@ func (w *Writer) startAttempt(ctx context.Context, s *coordinator.Session, isDec
 		case w.batch != nil && h.Bytes > maxBatchJournal:
 			return errSlow
 		case isDeclared && !h.Declared:
-			h.Declared, h.Legacy, h.Origin = true, h.Entries > 0 || w.IsScript, cmp.Or(h.Origin, w.IdempotencyKey)
+			h.Declared, h.Legacy, h.Origin = true, h.Legacy || h.Entries > 0 || w.IsScript, cmp.Or(h.Origin, w.IdempotencyKey)
 		case !isDeclared && h.NeedsDeclaration():
 			return journal.ErrUndeclared
+		case !isDeclared:
+			h.Legacy, h.Origin = true, cmp.Or(h.Origin, w.IdempotencyKey)
 		}
 		count := min(len(h.OpenFailures), maxReopened)
 		if count > 0 && isDeclared {

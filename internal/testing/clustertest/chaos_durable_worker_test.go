@@ -17,7 +17,7 @@ import (
 // orderWorkerCommand is the first argument that turns the test binary into a worker of TestLongDurableChaos.
 const orderWorkerCommand = "order-worker"
 
-var chaosOrder = mw.Define[int, mw.None]("order")
+var chaosOrder = mw.Define[int, mw.None]("order", mw.Durable())
 
 // An orderEvent is a line of the trace file, to which all workers append.
 type orderEvent struct {

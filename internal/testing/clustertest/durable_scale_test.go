@@ -28,7 +28,7 @@ func TestLongSleepingTasksAreCheap(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute+time.Duration(n)*10*time.Millisecond)
 	defer cancel()
 	var suspended atomic.Int64
-	sleeper, mux := mw.Define[int64, mw.None]("sleeper"), mw.NewMux()
+	sleeper, mux := mw.Define[int64, mw.None]("sleeper", mw.Durable()), mw.NewMux()
 	sleeper.Do(mux, func(ctx context.Context, i int64) error {
 		_, err := mw.Step(ctx, "charge", func(ctx context.Context) (string, error) { return mw.FromContext(ctx).IdempotencyKey, nil })
 		if err != nil {
@@ -128,7 +128,7 @@ func TestLongWaitingParentsOccupyNoProcess(t *testing.T) {
 func TestLongStepsHaveLinearCost(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	stepper, mux := mw.Define[int, mw.None]("stepper"), mw.NewMux()
+	stepper, mux := mw.Define[int, mw.None]("stepper", mw.Durable()), mw.NewMux()
 	stepper.Do(mux, func(ctx context.Context, steps int) error {
 		for i := range steps {
 			if _, err := mw.Step(ctx, "page", func(context.Context) (int, error) { return i, nil }); err != nil {

@@ -19,7 +19,9 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	apiclient "github.com/mwqueue/mw/internal/api/client"
 	"github.com/mwqueue/mw/internal/api/server"
+	"github.com/mwqueue/mw/internal/launch/parent"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/master"
@@ -150,7 +152,7 @@ func (c *cluster) startFunctionWorker(name, queue string) {
 			case <-c.unblocked:
 			}
 		case "sleep":
-			return mw.Sleep(ctx, "nap", day)
+			return sleepDurably(ctx)
 		case "fail":
 			return mw.Permanent(errors.New("broken"))
 		}
@@ -160,6 +162,15 @@ func (c *cluster) startFunctionWorker(name, queue string) {
 		Client: c.openLibrary(mw.ClientConfig{Coordinator: c.servers}), Mux: mux, Slots: slots, Queues: []string{queue},
 		Grace: time.Millisecond, Worker: worker.Config{Name: name, Dir: filepath.Join(c.dir, name), Listener: c.listen()},
 	}).Run)
+}
+
+// sleepDurably declares the running task as a script does, so that the handler's other behaviors stay plain tasks.
+func sleepDurably(ctx context.Context) error {
+	f, err := parent.From(ctx).(*parent.Attempt).Journal().Declare(ctx)
+	if err == nil {
+		_, err = f.Wait(journal.Sleep, "nap", new(day.Seconds()), nil)
+	}
+	return err
 }
 
 func (c *cluster) openLibrary(cfg mw.ClientConfig) *mw.Client {

@@ -14,7 +14,7 @@ import (
 	"github.com/mwqueue/mw/internal/policy/journal"
 )
 
-var order = mw.Define[int, int]("order")
+var order = mw.Define[int, int]("order", mw.Durable())
 
 // handleOrder returns the sum of its argument and a message.
 func handleOrder(ctx context.Context, n int) (int, error) {

@@ -53,29 +53,28 @@ mw sleep cool-off 876000h
 echo $kept $rerun $charged > $MW_RESULT`
 
 func TestLongDurableDataResumes(t *testing.T) {
-	forEachRecording(t, withRecording("durable", releases[4:]), func(t *testing.T, r recorded) {
+	forEachRecording(t, withRecording("durable", releases[3:]), func(t *testing.T, r recorded) {
 		if recording() {
 			recordDurableData(t, r, r.program(t, "durable"))
 		}
-		testDurableData(t, r, "DECLARE=1")
+		testDurableData(t, r, false)
 	})
 }
 
-// The Go function also finishes without the declaration. The recording of 1.2.0 finishes only in this way: it has only
-// the text of a step's error, which errors.Is does not match in a declared function.
-func TestLongUndeclaredFunctionResumes(t *testing.T) {
+// A function that wakes without the declaration fails, and a resume continues it after the deployment.
+func TestLongLateDeclarationResumes(t *testing.T) {
 	if recording() {
 		t.Skip("another test writes the recording")
 	}
 	commits := withRecording("durable", releases[3:])
 	forEachRecording(t, []string{commits[0], commits[len(commits)-1]}, func(t *testing.T, r recorded) {
-		testDurableData(t, r, "DECLARE=0")
+		testDurableData(t, r, true)
 	})
 }
 
 // testDurableData resumes a queue with the journals of undeclared functions, order keys and usage records.
-// The Go worker receives the variable in deploy.
-func testDurableData(t *testing.T, r recorded, deploy string) {
+// If isDeclaredLate is true, the sleeping Go function wakes before its declaration is deployed.
+func testDurableData(t *testing.T, r recorded, isDeclaredLate bool) {
 	program := r.program(t, "durable")
 	dir, addr := t.TempDir(), holdAddress(t)
 	stepLog := filepath.Join(dir, "steps")
@@ -91,7 +90,6 @@ func testDurableData(t *testing.T, r recorded, deploy string) {
 	awaitAPI(t, addr)
 	mw(t, c, "store", "gc")
 	tokens := r.lines(t, "durable-tokens.txt")
-	startProgram(t, append(tokenEnv(addr, tokens[1]), "STEP_LOG="+stepLog, deploy), program)
 	alice := asUser(t, c, addr, tokens[0])
 
 	usage := alice("usage", "--month", today.Format("2006-01"), "-o", "jsonl")
@@ -108,11 +106,21 @@ func testDurableData(t *testing.T, r recorded, deploy string) {
 	}
 	r.compareJSON(t, "durable-status.jsonl", withoutFields(t, []string{"runs", "error"}, views+ordered))
 
+	workerEnv := slices.Clip(append(tokenEnv(addr, tokens[1]), "STEP_LOG="+stepLog))
+	wake(t, addr, tokens[0], taskID(alice, "go-sleep"))
+	if isDeclaredLate {
+		stopUndeclared := startProgram(t, workerEnv, program)
+		awaitStatus(t, alice, "go-sleep", `state +failed(?s:.*)needs the option mw\.Durable`)
+		stopUndeclared()
+		alice("resume", "key=go-sleep")
+	}
+	startProgram(t, append(workerEnv, "DECLARE=1"), program)
+	wake(t, addr, tokens[0], taskID(alice, "shell-sleep"))
+
 	var names []string
 	for _, language := range []string{"shell", "go"} {
 		alice("send", "key="+language+"-receive", "veto", `"too late"`)
 		approve(alice, language+"-receive")
-		wake(t, addr, tokens[0], taskID(alice, language+"-sleep"))
 		alice("resume", "key="+language+"-failure")
 		for _, stop := range stops {
 			names = append(names, language+"-"+stop)
@@ -177,7 +185,11 @@ func recordDurableData(t *testing.T, r recorded, program string) {
 
 	module := r.pythonModule(t, "released_functions")
 	python := func(args ...string) string { return module.run(tokenEnv(addr, token), args...) }
-	stopGo, stopPython := startProgram(t, tokenEnv(addr, workerToken), program), module.startWorker(tokenEnv(addr, workerToken), 6)
+	workerEnv, workerModule := tokenEnv(addr, workerToken), module
+	if !slices.Contains(releases[:8], string(r)) { // Releases after 1.6.0 need the declaration.
+		workerEnv, workerModule.name = append(workerEnv, "DECLARE=1"), "released_functions_declared"
+	}
+	stopGo, stopPython := startProgram(t, workerEnv, program), workerModule.startWorker(workerEnv, 6)
 
 	detach := func(key string, args ...string) string {
 		return strings.TrimSpace(alice(append([]string{"submit", "--detach", "--key", key}, args...)...))

@@ -49,7 +49,7 @@ def wait_for(path):
         time.sleep(0.01)
 
 
-@task
+@task(backend="durable")
 def durable():
     first = mw.step("attempt", lambda: mw.current_job().attempt)
     with contextlib.suppress(BaseException):
@@ -57,7 +57,7 @@ def durable():
     return first
 
 
-@task
+@task(backend="durable")
 async def async_durable():
     first = await mw.astep("attempt", lambda: mw.current_job().attempt)
     await mw.asleep("month", "30d")

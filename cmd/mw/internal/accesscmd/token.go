@@ -66,7 +66,7 @@ Examples:
 The owner's tasks and schedules continue.
 
 To rotate a token, first run "mw token create NEW --replaces NAME". Otherwise
-the token's tasks cannot use the API, except for declared durable functions.
+the token's tasks cannot use the API, except for durable functions.
 If the token has leaked, add --stop-work, which also accepts a revoked token.`,
 				Flags: append([]cli.Flag{
 					&cli.BoolFlag{Name: "stop-work", Usage: "also cancel the token's tasks and delete its schedules"},
@@ -181,7 +181,7 @@ func revokeToken(c *cli.Context) error {
 
 // noteRemainingWork prints what continues after a plain revocation. The list is from before the revocation.
 func noteRemainingWork(name string, all []auth.Token) {
-	access := "declared durable functions keep its API access while their owner has a token with the same rights"
+	access := "durable functions keep its API access while their owner has a token with the same rights"
 	for _, t := range all {
 		if t.Name == name && t.Person != (auth.Person{}) {
 			console.Notef("the person can sign in again, unless you remove the person at the identity provider")

@@ -64,7 +64,7 @@ Examples:
 				Name: "rm", Usage: "remove an owner's tokens, schedules, secrets and waiting tasks", UsageText: "mw owner rm [flags] NAME",
 				Description: `Revokes the owner's tokens, deletes the owner's schedules and private secrets,
 and cancels the waiting and held tasks, the unfinished job arrays and the
-declared durable functions. Other running tasks continue, and finished tasks
+durable functions. Other running tasks continue, and finished tasks
 stay in the history. The exit code is 1 if there was nothing to remove.
 
 A later token with the same owner name belongs to a new owner, who gets neither

@@ -40,7 +40,7 @@ func testJournal(t *testing.T, endpoint string) {
 	check(err)
 
 	large, runs := strings.Repeat("x", 1<<20), new(atomic.Int32)
-	mux, kind := mw.NewMux(), mw.Define[mw.None, string]("large")
+	mux, kind := mw.NewMux(), mw.Define[mw.None, string]("large", mw.Durable())
 	kind.Handle(mux, func(ctx context.Context, _ mw.None) (string, error) {
 		stored, _ := mw.Step(ctx, "a", func(context.Context) (string, error) { runs.Add(1); return large, nil })
 		message, _ := mw.Receive[string](ctx, "t", mw.Forever)

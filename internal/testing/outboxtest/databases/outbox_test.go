@@ -6,7 +6,6 @@ import (
 	"database/sql"
 	"encoding/json"
 	"errors"
-	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -306,9 +305,6 @@ func fullQueueDelaysOnlyItsRows(f fixture) {
 }
 
 func handlersEnqueueInSteps(f fixture) {
-	var log strings.Builder
-	defer slog.SetDefault(slog.Default())
-	slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
 	enqueue := func(ctx context.Context) (bool, error) {
 		tx := must(f.db.Begin())
 		defer tx.Rollback()
@@ -318,25 +314,18 @@ func handlersEnqueueInSteps(f fixture) {
 		return true, tx.Commit()
 	}
 	mux := mw.NewMux()
-	declared, undeclared := mw.Define[int, bool]("declared", mw.Durable()), mw.Define[int, bool]("undeclared")
+	declared := mw.Define[int, bool]("declared", mw.Durable())
 	declared.Handle(mux, func(ctx context.Context, _ int) (bool, error) {
 		must(mw.Step(ctx, "mail", enqueue))
 		return true, mw.Sleep(ctx, "pause", time.Second)
-	})
-	undeclared.Handle(mux, func(ctx context.Context, _ int) (bool, error) {
-		return must(enqueue(ctx)), mw.Sleep(ctx, "pause", time.Second)
 	})
 	ctx, stop := context.WithCancel(f.Context())
 	var worker sync.WaitGroup
 	worker.Go(func() { _ = mw.NewWorker(mw.WorkerConfig{Client: f.client, Mux: mux}).Run(ctx) })
 	must(must(declared.Submit(ctx, f.client, 0)).Wait(ctx))
 	f.awaitRows("TRUE", 1)
-	must(must(undeclared.Submit(ctx, f.client, 0)).Wait(ctx))
 	stop()
 	worker.Wait()
-	if strings.Count(log.String(), "repeats an outbox enqueue") != 1 {
-		f.Errorf("want one warning, got:\n%s", &log)
-	}
 }
 
 func slowTransactionIsNotSkipped(f fixture) {

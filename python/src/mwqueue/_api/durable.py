@@ -175,9 +175,7 @@ asend = in_thread(send, is_recorded=True)
 
 def _declared_journal(call: str) -> DeclaredJournal:
     if not isinstance(journal := current_job()._journal, DeclaredJournal):
-        raise journal.refuse(
-            f'{call} needs a function with @mwqueue.task(durable=True): deploy that, and continue with "mw resume"'
-        )
+        raise journal.refuse_undeclared(call)
     return journal
 
 

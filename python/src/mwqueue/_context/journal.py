@@ -211,6 +211,19 @@ class Journal:
         self._refusal = self._refusal or Permanent(reason)
         return self._refusal
 
+    def refuse_undeclared(self, call: str) -> Permanent:
+        """Like `refuse`, for a call that needs the declaration.
+
+        The load makes the journal a legacy journal, so that the declared function finds this task's children and
+        messages after a resume. It fails only if the attempt has ended, or cannot use the journal.
+        """
+        if not self._refusal:
+            block_on(self._exchange("journal", {}))
+        return self.refuse(
+            f"{call} needs the declaration durable=True, in @mwqueue.task or in the OPTIONS of a Django backend: "
+            'deploy it, and continue with "mw resume"'
+        )
+
     def interrupt(self, cause: str = "") -> Stopped:
         """Return an error that ends the attempt even if it is caught. The task runs again without using a retry."""
         self.report = self.report or {"outcome": "interrupted"} | ({"error": self.mask(cause)} if cause else {})
