@@ -188,7 +188,7 @@ func TestDurableStepsHaveSeparateChildren(t *testing.T) {
 }
 
 func TestWaitForAChildWithTheSameOrderKeyFails(t *testing.T) {
-	testDurable(t, func(d *durableTest, ctx context.Context) (refused []any) {
+	waitAll := func(d *durableTest, ctx context.Context) (refused []any) {
 		child, flow := mw.Define[mw.None, string]("child"), mw.NewWorkflow("flow")
 		child.Step(flow, "step", mw.None{}, mw.OrderKey("k"))
 		_, same := orPanic(child.Submit(ctx, d.Client(), mw.None{}, mw.OrderKey("k"))).Wait(ctx)
@@ -197,6 +197,9 @@ func TestWaitForAChildWithTheSameOrderKeyFails(t *testing.T) {
 			refused = append(refused, strings.Contains(fmt.Sprint(err), "would deadlock"))
 		}
 		return refused
+	}
+	testDurable(t, func(d *durableTest, ctx context.Context) []any { // A step waits like a plain task.
+		return orPanic(mw.Step(ctx, "wait", func(ctx context.Context) ([]any, error) { return waitAll(d, ctx), nil }))
 	}, func(d *durableTest) { d.expect(time.Minute, "[true true false]") }, mw.OrderKey("k"))
 }
 
