@@ -30,10 +30,12 @@ type Array[A, R any] struct {
 // SubmitArray returns when the whole array is stored durably. No element starts earlier.
 func (k *Kind[A, R]) SubmitArray(ctx context.Context, c *Client, args []A, options ...Option) (*Array[A, R], error) {
 	var joins bool
-	spec, blocks, err := k.arraySpec(args, options, settings{joins: &joins})
+	var name string
+	spec, blocks, err := k.arraySpec(args, options, settings{joins: &joins, callName: &name})
 	if err != nil {
 		return nil, err
 	}
+	ctx = library.WithCallName(ctx, name)
 	e := submit.Elements{Values: blocks}
 	var submitted ops.Selection
 	ref, err := c.conn.SubmitOne(ctx, spec, e, k.types, func(ctx context.Context, via ops.Queue, s task.Spec) (_ ops.Ref, err error) {

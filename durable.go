@@ -55,15 +55,14 @@ func Durable() Option {
 // Step calls a function and stores its result as JSON in the task's journal. If an earlier attempt has stored the
 // step's outcome, Step returns it without calling the function. The ctx parameter must belong to a [Durable] function.
 //
-// Steps are matched by name. Calls with the same name are numbered, so put a loop's item in the name. A replay that
-// matches such calls adds a warning to its attempt, unless their context is from [MatchByOrder]. A step runs
+// Steps are matched by name. Calls with the same name are numbered, so put a loop's item in the name. A step runs
 // again if the worker dies before the outcome is stored, so pass [Info].StepKey to the services that it calls.
 //
 // A failure is stored too, and returned as a [*StepError]. The step runs again in a later attempt only if no call has
 // started after its failure, or if "mw resume --from" names it.
 //
-// Step returns the result as JSON restores it. The attempt gets a warning if JSON drops an unexported field or rounds an
-// integer. A rounded integer or a struct with only unexported fields fails the task.
+// Step returns the result as JSON restores it. The task fails if JSON rounds an integer, or drops an unexported field
+// that has a value and lacks the tag json:"-".
 //
 // If the outcome cannot be stored, the attempt fails. Steps cannot be nested, and an [Array] element cannot have steps.
 func Step[T any](ctx context.Context, name string, run func(context.Context) (T, error)) (T, error) {

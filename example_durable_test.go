@@ -176,6 +176,28 @@ func ExampleSelect() {
 	// Output: built <nil>
 }
 
+// This example names a child, so that every replay gets the first reply, although the prompt differs.
+func ExampleCallName() {
+	mux := mw.NewMux()
+	model, agent := mw.Define[string, string]("model"), mw.Define[mw.None, string]("agent", mw.Durable())
+	model.Handle(mux, func(_ context.Context, prompt string) (string, error) { return "reply to " + prompt, nil })
+	agent.Handle(mux, func(ctx context.Context, _ mw.None) (string, error) {
+		prompt := fmt.Sprint("prompt ", mw.FromContext(ctx).Attempt)
+		reply, err := model.Submit(ctx, client, prompt, mw.CallName("reply"))
+		if err != nil {
+			return "", err
+		}
+		return reply.Wait(ctx)
+	})
+	defer serve(mux)()
+	t, err := agent.Submit(ctx, client, mw.None{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(t.Wait(ctx))
+	// Output: reply to prompt 1 <nil>
+}
+
 // This example submits children in the random order of a map, and then a child whose argument differs in each replay.
 func ExampleMatchByArguments() {
 	mux := mw.NewMux()

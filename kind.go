@@ -90,10 +90,12 @@ func (k *Kind[A, R]) Do(mux *Mux, do func(ctx context.Context, args A) error) {
 // attempt of any other handler, unless the task has failed; see [WithoutReuse].
 func (k *Kind[A, R]) Submit(ctx context.Context, c *Client, args A, options ...Option) (*Task[A, R], error) {
 	var joins bool
-	spec, err := k.specOf(args, options, settings{joins: &joins})
+	var name string
+	spec, err := k.specOf(args, options, settings{joins: &joins, callName: &name})
 	if err != nil {
 		return nil, err
 	}
+	ctx = library.WithCallName(ctx, name)
 	ref, err := c.conn.SubmitOne(ctx, spec, submit.Elements{}, k.types, library.CreateTask(joins))
 	if err != nil {
 		return nil, fmt.Errorf("mw: submit %s: %w", k.name, err)
@@ -110,16 +112,17 @@ func (k *Kind[A, R]) Submit(ctx context.Context, c *Client, args A, options ...O
 func (k *Kind[A, R]) SubmitMany(ctx context.Context, c *Client, args []A, options ...Option) ([]*Task[A, R], error) {
 	specs := make([]task.Spec, len(args))
 	var joins bool
+	var name string
 	for i, a := range args {
 		var err error
-		if specs[i], err = k.specOf(a, options, settings{joins: &joins}); err != nil {
+		if specs[i], err = k.specOf(a, options, settings{joins: &joins, callName: &name}); err != nil {
 			return make([]*Task[A, R], len(args)), err
 		}
 		if specs[i].Key != "" {
 			specs[i].Key += "/" + strconv.Itoa(i)
 		}
 	}
-	refs, err := c.conn.SubmitMany(ctx, specs, k.types, joins)
+	refs, err := c.conn.SubmitMany(library.WithCallName(ctx, name), specs, k.types, joins)
 	tasks := make([]*Task[A, R], len(args))
 	for i, ref := range refs {
 		if ref.ID != "" {
@@ -150,6 +153,7 @@ func (k *Kind[A, R]) buildSpec(base settings, options []Option) (task.Spec, erro
 		return task.Spec{}, k.err
 	}
 	one := settings{spec: library.CloneSpec(k.spec), schedule: base.schedule, step: base.step, join: k.join, joins: base.joins}
+	one.callName = base.callName
 	one.spec.Payload, one.spec.Array = base.spec.Payload, base.spec.Array
 	if err := one.apply(options); err != nil {
 		return task.Spec{}, fmt.Errorf("mw: submit %s: %w", k.name, err)

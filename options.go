@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -22,6 +23,9 @@ type settings struct {
 
 	// joins receives the join field if the caller implements that option, and is nil otherwise.
 	joins *bool
+
+	// callName receives the [CallName] option in a submit, and is nil otherwise.
+	callName *string
 
 	isDurable bool // see [Durable]
 }
@@ -138,6 +142,19 @@ func (s *settings) reportJoin() error {
 	}
 	*s.joins = true
 	return ops.CheckJoin(s.spec)
+}
+
+// CallName identifies a submit in the journal of a [Durable] function. A replay gets the recorded task, batch, array or
+// workflow even if its arguments have changed. Submits that share a name fail the task if their arguments change, so put
+// a loop's item in the name. Outside a durable function, and inside a [Step], the name has no effect.
+func CallName(name string) Option {
+	return Option{func(s *settings) error {
+		if s.callName == nil {
+			return errors.New("the CallName option identifies one submit, so it is not valid for a kind, a step, a schedule or an outbox")
+		}
+		*s.callName = name
+		return journal.CheckName(name)
+	}}
 }
 
 // Debounce is like [Unique], but the new task replaces a waiting task with the key, which ends as

@@ -189,18 +189,19 @@ func (w *Workflow) prepare(built task.Spec) (task.Spec, error) {
 }
 
 // Submit creates the workflow and all its steps atomically. The options apply to the workflow as a
-// whole. [Key], [Unique], [Join], [At], [In], [Timeout] and [Expire] are useful here; set the other options on the
+// whole. [Key], [Unique], [Join], [CallName], [At], [In], [Timeout] and [Expire] are useful here; set the other options on the
 // steps.
 func (w *Workflow) Submit(ctx context.Context, c *Client, options ...Option) (*WorkflowRun, error) {
 	var joins bool
-	built, err := w.build(settings{joins: &joins}, options)
+	var name string
+	built, err := w.build(settings{joins: &joins, callName: &name}, options)
 	if err != nil {
 		return nil, fmt.Errorf("mw: submit %s: %w", w.name, err)
 	}
 	if joins {
 		ctx = submit.WithJoin(ctx)
 	}
-	ref, err := c.conn.SubmitWorkflow(ctx, built, w.types, w.prepare)
+	ref, err := c.conn.SubmitWorkflow(library.WithCallName(ctx, name), built, w.types, w.prepare)
 	if err != nil {
 		return nil, fmt.Errorf("mw: submit %s: %w", w.name, err)
 	}

@@ -132,6 +132,9 @@ func (w *Worker) restoreLaunch(a *attempt, s *savedAttempt, cmd *guard.Command) 
 		cmd: cmd, began: s.Began, path: s.Path, dir: s.Dir, stdin: s.Stdin,
 		scratch: s.Scratch.restore(a.runAs()), jobFiles: s.JobFiles.restore(a.runAs()), jobEnv: s.JobEnv,
 	}
+	if l.scratch != nil {
+		a.scratchDir = l.dir
+	}
 	if s.Cgroup != nil {
 		l.group = &proc.CommandCgroup{Cgroup: proc.Cgroup(s.Cgroup.Dir)}
 	}

@@ -2,6 +2,8 @@ package worker
 
 import (
 	"context"
+	"slices"
+	"strings"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/journal"
@@ -16,8 +18,23 @@ func (h parentHost) NewJournal() *journal.Run {
 	of := durable.Attempt{Task: a.task, Spec: &a.spec, Instance: a.instance, Fence: a.fence, Mask: a.mask, Blobs: h.w.blobs}
 	of.IdempotencyKey, of.IsScript = a.idempotencyKey(), h.w.cfg.Handlers[a.spec.Handler] == nil
 	run := journal.NewRun(journalStore{durable.NewWriter(of, !isReplay), &h.w.current}, isReplay)
-	run.Mask = a.mask.Bytes
+	run.Mask, run.Portable = a.mask.Bytes, a.portableCommand
 	return run
+}
+
+// portableCommand replaces the task's ID and the attempt's private paths in the command of a step.
+func (a *attempt) portableCommand(line string) string {
+	values := [][2]string{
+		{a.scratchDir, "$PWD"}, {a.afterDir, "$MW_AFTER"}, {a.stepsDir(), "$MW_STEPS"}, {a.result, "$MW_RESULT"},
+		{string(a.task), "$MW_TASK_ID"},
+	}
+	slices.SortStableFunc(values, func(x, y [2]string) int { return len(y[0]) - len(x[0]) }) // One path can contain another.
+	for _, v := range values {
+		if v[0] != "" {
+			line = strings.ReplaceAll(line, v[0], v[1])
+		}
+	}
+	return line
 }
 
 // A journalStore implements [journal.Store] in the worker's current session.

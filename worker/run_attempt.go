@@ -93,6 +93,8 @@ type attempt struct {
 	results *scratch // directory of the result file; nil for Go handlers, which use Task.SetResult
 	result  string   // path of the result file
 
+	scratchDir string // the command's working directory, if the worker has chosen it
+
 	progress       *progress.Attempt // set when the attempt starts
 	parent         *parent.Attempt   // set when the attempt starts
 	trace          *trace.Attempt    // nil if the task is not traced

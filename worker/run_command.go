@@ -53,6 +53,9 @@ func (w *Worker) runCommand(live, ctx context.Context, a *attempt, deadline time
 	if err != nil {
 		return startFailure(err)
 	}
+	if scratch != nil {
+		a.scratchDir = dir
+	}
 	l := &launch{dir: dir, scratch: scratch}
 	defer w.release(l)
 	if l.inputs, err = w.placeInputs(ctx, a, dir); err != nil {

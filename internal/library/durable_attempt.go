@@ -157,10 +157,8 @@ func durableStep[T any](ctx context.Context, f *Function, name string, policy ta
 		f.items.EndStep(streamName(key), tries+1)
 		if o.Value, err = json.Marshal(result); err != nil {
 			o.Err = journal.Refusef("result: %v", err)
-		} else if loss := findJSONLoss(result); loss.isCertain {
-			o.Err = journal.Refusef("result: %s", loss.text)
-		} else {
-			loss.warn(ctx, key)
+		} else if loss := findJSONLoss(result); loss != "" {
+			o.Err = journal.Refusef("result: %s", loss)
 		}
 		return o
 	})

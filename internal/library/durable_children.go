@@ -82,11 +82,13 @@ func (f *Function) recordAs(ctx context.Context, kind, name string, call func(ct
 type storedChild struct {
 	ID    task.ID `json:"id"`
 	Found bool    `json:"found,omitempty"` // see mw.Task.Found
+	Count int     `json:"count,omitempty"` // the elements of an array; absent in entries of 1.6.0
 }
 
 // submitChildren returns the recorded children of one call, or submits them. It returns one reference per spec.
 func (f *Function) submitChildren(ctx context.Context, c *Client, specs []task.Spec, call journal.Call, create CreateFunc, createAll BatchFunc) ([]ops.Ref, error) {
 	refs := make([]ops.Ref, len(specs))
+	call.Name, _ = ctx.Value(callNameKey{}).(string)
 	value, err := f.record(ctx, call, func(ctx context.Context, key string) ([]byte, error) {
 		created, err := createChildren(ctx, c, specs, key, create, createAll)
 		if err != nil {
@@ -94,7 +96,7 @@ func (f *Function) submitChildren(ctx context.Context, c *Client, specs []task.S
 		}
 		stored := make([]storedChild, len(created))
 		for i, ref := range created {
-			stored[i] = storedChild{ref.ID, ref.Joined && specs[i].Key != ""}
+			stored[i] = storedChild{ref.ID, ref.Joined && specs[i].Key != "", elementCount(specs[i])}
 		}
 		return json.Marshal(stored)
 	})
@@ -106,11 +108,22 @@ func (f *Function) submitChildren(ctx context.Context, c *Client, specs []task.S
 		reason := fmt.Sprintf("an earlier attempt has submitted %d tasks instead of %d: compute the list in a step", len(stored), len(specs))
 		return refs, journalError(f.Refuse(journal.Key{Kind: journal.Child, Name: call.Subject}, reason))
 	}
+	if count := elementCount(specs[0]); stored[0].Count != 0 && stored[0].Count != count {
+		reason := fmt.Sprintf("an earlier attempt has submitted %d elements instead of %d: compute the list in a step", stored[0].Count, count)
+		return refs, journalError(f.Refuse(journal.Key{Kind: journal.Child, Name: call.Subject}, reason))
+	}
 	for i, child := range stored {
 		refs[i] = c.RefOf(child.ID)
 		refs[i].Joined = child.Found
 	}
 	return refs, nil
+}
+
+func elementCount(spec task.Spec) int {
+	if spec.Array == nil {
+		return 0
+	}
+	return spec.Array.Count
 }
 
 // createChildren submits tasks under a call's idempotency key, unless they have their own keys.

@@ -236,7 +236,8 @@ func TestStepResultThatJSONChanges(t *testing.T) {
 	}{
 		{stepReturning(&money{1999}), "unexported field cents", true},
 		{stepReturning(map[string]any{"id": int64(1<<53 + 1)}), "rounds a large integer", true},
-		{stepReturning([]order{{Total: &money{1999}}}), "unexported field cents", false},
+		{stepReturning([]order{{Total: &money{1999}}}), "unexported field cents", true},
+		{stepReturning(struct{ ID, note string }{"a", "b"}), "unexported field note", true},
 		{stepReturning(order{ID: 1<<53 + 1, At: time.Now(), Total: &money{}, Skip: money{1}}), "<>", false},
 		{stepReturning([]any{nil, -7, 1 << 60, "text"}), "<>", false},
 	}

@@ -19,6 +19,16 @@ func WithMatch(ctx context.Context, rule journal.Match) context.Context {
 	return context.WithValue(ctx, matchKey{}, rule)
 }
 
+type callNameKey struct{}
+
+// WithCallName returns the context for one submit with the option mw.CallName. The name can be empty.
+func WithCallName(ctx context.Context, name string) context.Context {
+	if name == "" {
+		return ctx
+	}
+	return context.WithValue(ctx, callNameKey{}, name)
+}
+
 // ArgumentTypes holds the types of the payloads in a submit, by handler.
 type ArgumentTypes map[string]reflect.Type
 

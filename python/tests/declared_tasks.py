@@ -103,14 +103,6 @@ def snoozing_saga(path: Path):
         return "compensated"
 
 
-@durable_with_retry
-def bill_a_date(first: int, later: int):
-    is_first = mw.current_job().attempt == 1
-    mw.step("bill", _upload_any, date(2026, first if is_first else later, 1))
-    if is_first:
-        raise ConnectionError
-
-
 @durable
 async def backoff_beside_a_receive(path: Path):
     charge = mw.retrying(1, backoff="6700ms")(fail_once)
@@ -220,21 +212,17 @@ async def first_of_children(first: str, second: str):
 
 @durable
 async def await_finished_tasks(how: str, ids: list[str]):
-    handles = [echo.attach(each) for each in ids]
-    if how == "aselect":
-        await (await mw.aselect("first", *handles)).source
-    elif how == "gather":
-        await asyncio.gather(*handles)
-    elif how == "as_completed":
-        for each in asyncio.as_completed(handles):
-            await each
+    waits, seen = [asyncio.ensure_future(listen.attach(each)) for each in ids], []
+    if how == "as_completed":
+        seen = [await each for each in asyncio.as_completed(waits)]
     else:
-        waits = [asyncio.ensure_future(each) for each in handles]
         if how == "late":
             await asyncio.sleep(0)
-        await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED if how == "late" else how)
-        await asyncio.gather(*waits)
+        while waits:
+            done, waits = await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
+            seen += [each.result() for each in done]
     await mw.asleep("replay", "1h")
+    return seen
 
 
 @durable
@@ -523,36 +511,6 @@ async def impatient() -> tuple[str, bool, int]:
 @mw.task
 def constant() -> int:
     return 7
-
-
-def _upload(item):
-    return item
-
-
-def _upload_any(item):
-    pass
-
-
-def _upload_all(form, first, later):
-    """Upload `first`, fail, and upload `later`. The form selects how a step receives its item."""
-    is_first = mw.current_job().attempt == 1
-    with mw.match_by_order() if form == "ordered" else contextlib.nullcontext():
-        for item in first if is_first else later:
-            if form == "argument":
-                mw.step("upload", _upload, item)
-            elif form == "opaque":
-                mw.step("upload", _upload_any, iter(item))
-            elif form == "dict":
-                mw.step("upload", _upload, {"name": item})
-            else:
-                mw.step(f"upload {item}" if form == "named" else "upload", lambda item=item: item)
-    if is_first:
-        raise ConnectionError
-
-
-@durable_with_retry
-def declared_uploads(form, first, later):
-    _upload_all(form, first, later)
 
 
 class Undeclared(int):

@@ -120,23 +120,6 @@ def test_a_snooze_postpones_a_step_without_using_a_retry(path, suspended):
 
 
 @on_one_worker
-def test_a_step_with_another_date_gets_a_warning():
-    for later in 1, 2:
-        (handle := tasks.bill_a_date.submit(1, later)).result(PATIENCE)
-        assert ("other arguments" in handle.status().details["last"].get("warning", "")) == (later == 2)
-
-
-@on_one_worker
-def test_the_notice_about_other_arguments_mentions_the_name_only_if_it_repeats():
-    def notice(before, after):
-        (handle := tasks.declared_uploads.submit("argument", before, after)).result(PATIENCE)
-        return handle.status().details["last"]["warning"]
-
-    assert notice("a", "b").endswith("a call with other arguments, and did not run again")
-    assert "several steps have this name" in notice("ab", "cd")
-
-
-@on_one_worker
 def test_steps_record_their_durations(client):
     (handle := tasks.declared_timings.submit()).result(PATIENCE)
     entries = client.request("GET", f"/v1/tasks/{handle.id}/journal")["entries"]
@@ -206,22 +189,15 @@ def test_any_of_several_awaited_tasks_wakes_the_function(suspended):
     first.cancel()
 
 
-@on_workers
-@pytest.mark.parametrize(
-    ("how", "warns"),
-    [
-        ("FIRST_COMPLETED", True),
-        ("late", True),
-        ("as_completed", True),
-        ("ALL_COMPLETED", False),
-        ("gather", False),
-        ("aselect", False),
-    ],
-)
-def test_an_asyncio_race_between_tasks_gets_a_warning(how, warns):
-    mw.gather(children := [tasks.echo.submit(n) for n in range(2)], PATIENCE)
-    after_a_replay(handle := tasks.await_finished_tasks.submit(how, [child.id for child in children]))
-    assert ("use mwqueue.aselect" in handle.status().details["last"].get("warning", "")) == warns
+@pytest.mark.parametrize("how", ["wait", "late", "as_completed"])
+def test_an_asyncio_race_returns_the_task_that_finished_first(suspended, how):
+    children = [tasks.listen.submit() for _ in range(4)]
+    for n in 2, 0, 3:
+        children[n].send("inbox", n)
+        children[n].result(PATIENCE)
+    handle = suspended(tasks.await_finished_tasks.submit(how, [child.id for child in children]), "result")
+    children[1].send("inbox", 1)
+    assert after_a_replay(suspended(handle, "sleep")) == [2, 0, 3, 1]
 
 
 def test_timeouts_polls_and_cancellations_are_recorded(suspended):
@@ -414,34 +390,6 @@ def test_an_added_call_fails_until_the_code_decides(worker, path, suspended, kin
         assert effects(path) == (["a", "b"] if kind == "step" else [])
 
 
-@on_one_worker
-def test_only_a_step_with_other_arguments_is_a_warning():
-    expected = {
-        ("argument", "a", "b"): "got the stored result of a call with other arguments",
-        ("closure", "a", "bc"): "",
-        ("opaque", "ab", "b"): "",
-        ("dict", "a", "b"): "got the stored result of a call with other arguments",
-        ("dict", "ab", "abc"): "",
-        ("argument", "aab", "aabc"): "",
-        ("closure", "", "ab"): "",
-        ("named", "ab", "bc"): "",
-        ("ordered", "a", "ab"): "",
-    }
-    for case, handle in {case: tasks.declared_uploads.submit(*case) for case in expected}.items():
-        handle.result(PATIENCE)
-        warning = handle.status().details["last"].get("warning", "")
-        assert expected[case] in warning and bool(warning) == bool(expected[case]), case
-
-
-@on_one_worker
-def test_a_new_item_with_a_stored_result_fails_if_other_items_have_moved():
-    is_refused = {("ab", "cab"): True, ("ab", "bc"): True, ("ab", "ba"): False, ("ab", "cd"): False}
-    is_refused["a1", "a2a3"] = False  # The digits stand for timestamps.
-    for case, handle in {case: tasks.declared_uploads.submit("dict", *case) for case in is_refused}.items():
-        error = handle.exception(PATIENCE)
-        assert "the items have changed" in str(error) if is_refused[case] else error is None, case
-
-
 def test_a_step_digest_loads_no_lazy_field():
     @dataclass(slots=True)
     class Line:
@@ -460,7 +408,7 @@ def test_a_step_digest_loads_no_lazy_field():
 
 def test_a_step_digest_covers_nested_items_but_no_times():
     def digest(argument):
-        return identify_step(Journal({"attempt": 1}, None), (argument,), {})
+        return identify_step(Journal({"attempt": 1}, None), (argument,), {}).partition(" ")[0]
 
     assert digest({"id": 1, "at": datetime(2000, 1, 1)}) == digest({"at": datetime(2001, 1, 1), "id": 1})
     assert len({digest(each) for each in ({"id": 1}, {"id": 2}, [{1}], [{2}], receipt())} - {""}) == 5

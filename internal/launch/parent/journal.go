@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/policy/journal"
-	"github.com/mwqueue/mw/internal/policy/warning"
 )
 
 // A JournalHost is a [Host] that supports durable functions.
@@ -100,6 +99,7 @@ type JournalCall struct {
 	Backoff time.Duration // the time until a failed step's next try; see [journal.Outcome]
 
 	CommandLine []byte
+	Match       journal.Match
 	ReadsPipe   bool // The step may be waiting for a receive's output, so a suspension cannot wait for it.
 }
 
@@ -108,19 +108,7 @@ type JournalAnswer struct {
 	Entry *journal.Entry
 	Halt  *journal.Halt // The command is being killed.
 
-	OtherCommand bool // The entry holds the result of another command line.
-	SharesName   bool // Set with OtherCommand if several steps have the entry's name.
-
 	Origin string // see [journal.Listing].Origin
-}
-
-// OtherCommandText returns the notice for an answer with OtherCommand.
-func (a *JournalAnswer) OtherCommandText() string {
-	text := a.Entry.Label() + " has the stored output of a different command, and did not run again"
-	if a.SharesName {
-		text += "; several steps have this name, so they are matched by their order"
-	}
-	return text
 }
 
 // journalPrefix starts the line of a JournalCall, which may be as long as maxJournalCall.
@@ -144,12 +132,7 @@ func (s *server) answer(c *JournalCall) JournalAnswer {
 		origin = f.Origin
 		e, err = c.perform(ctx, f, digest)
 	}
-	isOtherCommand := e.Done && e.Command != "" && e.Command != digest
-	answer := JournalAnswer{Entry: &e, OtherCommand: isOtherCommand, Origin: origin}
-	if isOtherCommand {
-		answer.SharesName = run.SharesName(e.Key)
-		a.Warn(warning.StepMismatch, answer.OtherCommandText())
-	}
+	answer := JournalAnswer{Entry: &e, Origin: origin}
 	halt, halted := errors.AsType[*journal.Halt](err)
 	isRetried := f != nil && c.Kind == journal.Step && !c.ReadsPipe && !e.IsFinal()
 	s.setInStep((begins || isRetried) && !halted && !e.Done)
@@ -205,7 +188,7 @@ func (c *JournalCall) perform(ctx context.Context, f *journal.Function, digest s
 	case c.Kind != journal.Step:
 		return f.Wait(c.Kind, c.Name, c.Seconds, nil)
 	case c.N == 0:
-		return f.Start(ctx, c.Kind, c.Name)
+		return f.StartCommand(ctx, c.Name, digest, c.Match)
 	case f.IsReplayedFailure(c.Key): // The step has run because of "mw step --rerun-failed".
 		if err := f.Reopen(c.Key); err != nil {
 			return journal.Entry{}, err
@@ -213,7 +196,7 @@ func (c *JournalCall) perform(ctx context.Context, f *journal.Function, digest s
 	}
 	if c.Error != "" {
 		failure := journal.Failure{Failed: true, Error: c.Error}
-		return f.Settle(ctx, c.Key, c.Attempts, journal.Outcome{Failure: failure, Backoff: c.Backoff})
+		return f.Settle(ctx, c.Key, c.Attempts, journal.Outcome{Failure: failure, Command: digest, Backoff: c.Backoff})
 	}
 	return f.Settle(ctx, c.Key, c.Attempts, journal.Outcome{Value: c.Value, Command: digest})
 }

@@ -28,7 +28,7 @@ type Function struct {
 	run  *Run
 	live context.Context // ends when the attempt is stopped
 
-	bySubject map[Key][]*Entry // the loaded submits and sends; protected by run.mu
+	matcher   *callMatcher // nil until the first submit or send; protected by run.mu
 	steps     *stepOrder
 	publisher publisher
 
@@ -99,7 +99,7 @@ func (f *Function) Do(ctx context.Context, kind, name string, effect func(key Ke
 	if kind == Step && ctx.Err() != nil && !f.awaitsCancellation() { // The step cannot act on an earlier failure.
 		e, err = f.start(kind, name)
 	} else {
-		e, err = f.Start(ctx, kind, name)
+		e, err = f.startEffect(ctx, f.run.count(kind, name))
 	}
 	for err == nil && !e.IsFinal() {
 		e, err = f.Settle(ctx, e.Key, e.Attempts, f.try(e.Key, e.Attempts, effect))
@@ -107,10 +107,10 @@ func (f *Function) Do(ctx context.Context, kind, name string, effect func(key Ke
 	return e, err
 }
 
-// Start is the first half of [Function.Do], for an effect in another process. Unless the entry is final, the caller
-// runs the effect, and passes its outcome to [Function.Settle].
-func (f *Function) Start(ctx context.Context, kind, name string) (Entry, error) {
-	e, err := f.start(kind, name)
+// startEffect is the first half of [Function.Do]. Unless the entry is final, the caller runs the effect, and passes its
+// outcome to [Function.Settle].
+func (f *Function) startEffect(ctx context.Context, key Key) (Entry, error) {
+	e, err := f.startAt(key)
 	if err != nil || e.IsFinal() {
 		return e, err
 	}
@@ -178,7 +178,11 @@ func (f *Function) try(key Key, tries int, effect func(Key, int) Outcome) Outcom
 
 // start counts a call, and returns its stored entry. It fails unless that entry is final or the attempt may continue.
 func (f *Function) start(kind, name string) (Entry, error) {
-	key := f.run.count(kind, name)
+	return f.startAt(f.run.count(kind, name))
+}
+
+// startAt is like start, for a call that has been counted.
+func (f *Function) startAt(key Key) (Entry, error) {
 	if err := key.Validate(); err != nil {
 		return Entry{}, f.abort(key.Label(), err)
 	}
@@ -280,7 +284,7 @@ func (f *Function) store(key Key, o Outcome) (Reply, error) {
 	if err := f.check(); err != nil { // The end of the attempt may have caused the failure.
 		return Reply{}, err
 	}
-	request := Request{Key: key, Failure: o.Failure, Took: took}
+	request := Request{Key: key, Failure: o.Failure, Command: o.Command, Took: took}
 	if o.Backoff > 0 {
 		request.Failed, request.Detail, request.Seconds = false, "", new(min(o.Backoff, MaxWait).Seconds())
 	}

@@ -63,6 +63,9 @@ type State struct {
 	Progressed bool // a declared function has completed a new entry, so its retries count from zero
 	Declared   bool // see [Run.Declare]
 	Cancelled  bool // a call has delivered the cancellation of the task
+
+	Ahead   map[string]bool // the keys beyond Counts that a script's steps have taken
+	Changed map[string]bool // the names of a script's steps that have got the outcome of another command
 }
 
 // A Run is the journal's state in one attempt. It is safe for concurrent use. Every task has a Run, but only a
@@ -73,6 +76,9 @@ type Run struct {
 
 	// CheckLease, if set, returns an error unless the worker's lease is certain to be valid.
 	CheckLease func(context.Context) error
+
+	// Portable, if set, replaces the parts of a command that mw chooses for each attempt, such as its directory.
+	Portable func(string) string
 
 	store Store
 
@@ -113,14 +119,6 @@ func (r *Run) Progress(ctx context.Context) (Progress, error) {
 	return p, nil
 }
 
-// Digest returns the value of [Entry].Command for a command line.
-func (r *Run) Digest(command []byte) string {
-	if r.Mask != nil {
-		command = r.Mask(command)
-	}
-	return Hash(string(command))[:8]
-}
-
 // finishGrace is how long the result of a step may take to be stored after its context has ended.
 const finishGrace = 5 * time.Second
 
@@ -149,11 +147,6 @@ func (r *Run) endTry(key Key) task.Duration {
 	return task.Duration(max(time.Since(started).Round(time.Microsecond), time.Microsecond))
 }
 
-// SharesName reports whether a stored step has the same name as another step, so that only their order matches them.
-func (r *Run) SharesName(step Key) bool {
-	return step.N > 1 || r.stored[Key{Step, step.Name, 2}] != nil
-}
-
 // withFinishGrace returns a context that ends finishGrace after ctx.
 func withFinishGrace(ctx context.Context) (_ context.Context, stop func()) {
 	patient, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
@@ -176,7 +169,9 @@ func (r *Run) count(kind, name string) Key {
 }
 
 // isReachedLocked reports whether the attempt has made the call of an entry.
-func (r *Run) isReachedLocked(e *Entry) bool { return e.N <= r.state.Counts[e.Kind+":"+e.Name] }
+func (r *Run) isReachedLocked(e *Entry) bool {
+	return e.N <= r.state.Counts[e.Kind+":"+e.Name] || r.state.Ahead[e.Key.String()]
+}
 
 // CheckSize returns an error if a value is too large.
 func CheckSize(n int) error {
@@ -241,13 +236,13 @@ func (r *Run) State() State {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.state
-	s.Counts = maps.Clone(s.Counts)
+	s.Counts, s.Ahead, s.Changed = maps.Clone(s.Counts), maps.Clone(s.Ahead), maps.Clone(s.Changed)
 	return s
 }
 
 // Restore continues a new Run from the result of [Run.State].
 func (r *Run) Restore(s State) {
 	maps.Copy(r.state.Counts, s.Counts)
-	s.Counts = r.state.Counts
+	s.Counts, s.Ahead, s.Changed = r.state.Counts, maps.Clone(s.Ahead), maps.Clone(s.Changed)
 	r.state = s
 }

@@ -48,10 +48,8 @@ const (
 
 	// Child tasks and durable functions.
 	FailedCompensation = "failed_compensation"
-	LossyResult        = "lossy_result"
 	RepeatedEnqueue    = "repeated_enqueue"
 	ReusedChild        = "reused_child"
-	StepMismatch       = "step_mismatch"
 	ThreadRace         = "thread_race"
 	UnverifiedChild    = "unverified_child"
 

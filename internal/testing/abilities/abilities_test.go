@@ -32,6 +32,7 @@ var expected = map[string]string{
 	"Automatic child reuse":               `{"byDefault":true,"withoutReuse":false}`,
 	"Durable functions":                   `{"sleptSinceStep":true}`,
 	"Batches in durable functions":        `[2,4,6]`,
+	"Named child calls":                   `2`,
 	"Step timeouts":                       `{"cause":"TimeoutError","stepRuns":1}`,
 	"Messages":                            `"approved by ada"`,
 	"Published state":                     `["pending","approved"]`,

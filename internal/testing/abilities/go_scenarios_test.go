@@ -207,6 +207,10 @@ var goScenarios = map[string]func(context.Context, application) any{
 		return call(ctx, app.client, fanOut, []int{1, 2, 3})
 	},
 
+	"Named child calls": func(ctx context.Context, app application) any {
+		return call(ctx, app.client, namedChild, mw.None{})
+	},
+
 	"Messages": func(ctx context.Context, app application) any {
 		task := must(order.Submit(ctx, app.client, mw.None{}))
 		check(app.client.Send(ctx, task.ID(), "approval", "ada", ""))

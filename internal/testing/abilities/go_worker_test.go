@@ -31,6 +31,7 @@ var (
 	nap        = mw.Define[mw.None, object]("nap", mw.Durable())
 	narrate    = mw.Define[mw.None, mw.None]("narrate", mw.Durable())
 	fanOut     = mw.Define[[]int, []int]("fan_out", mw.Durable())
+	namedChild = mw.Define[mw.None, int]("named_child", mw.Durable())
 	supervise  = mw.Define[mw.None, mw.None]("supervise", mw.Durable())
 	failOnce   = mw.Define[mw.None, string]("fail_once", mw.Durable())
 	ownName    = mw.Define[mw.None, string]("own_name")
@@ -61,6 +62,16 @@ func startGoWorker(t *testing.T, c *cluster) {
 	})
 	fanOut.Handle(mux, func(ctx context.Context, numbers []int) ([]int, error) {
 		return runFanOut(ctx, client, numbers)
+	})
+	namedChild.Handle(mux, func(ctx context.Context, _ mw.None) (int, error) {
+		child, err := double.Submit(ctx, client, mw.FromContext(ctx).Attempt, mw.CallName("child"))
+		if err == nil {
+			err = mw.Sleep(ctx, "replay", time.Second)
+		}
+		if err != nil {
+			return 0, err
+		}
+		return child.Wait(ctx)
 	})
 	supervise.Do(mux, func(ctx context.Context, _ mw.None) error {
 		child, err := block.Submit(ctx, client, mw.None{})

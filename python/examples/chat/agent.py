@@ -43,7 +43,8 @@ def answer(tenant: str, history: list[Message], question: str) -> list[Message]:
     while True:
         prompt = history + messages
         tokens = len(json.dumps([prompt, TOOLS])) // 4 + MAX_ANSWER_TOKENS
-        call = call_model.options(need={"tokens": tokens, f"tenant:{tenant}": 1}).submit(prompt)
+        need = {"tokens": tokens, f"tenant:{tenant}": 1}
+        call = call_model.options(call_name=f"reply-{len(messages)}", need=need).submit(prompt)
         show(messages=messages, call=call.id)
         reply = call.result()
         messages.append(reply)

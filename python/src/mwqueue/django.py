@@ -31,7 +31,7 @@ from ._api.client import Client, default_client, json_decoder
 from ._api.task import Call
 from ._base.errors import APIError, NotFound, ResultError
 from ._base.http import Document
-from ._base.options import to_fields
+from ._base.options import reject_call_name, to_fields
 from ._context.job import Handler, Job, running_job
 from ._context.parent import TimestampedRequest
 from ._context.registry import register
@@ -79,6 +79,7 @@ class Backend(BaseTaskBackend):  # type: ignore[misc]
             self._soft_timeout = soft_timeout.parse(options.pop("soft_timeout", None), self._is_durable)
             self._fields = to_fields(options)
             soft_timeout.check_order(self._soft_timeout, self._fields.get("timeout"))
+            reject_call_name(self._fields, "a backend")
             if self._outbox and self._outbox not in settings.DATABASES:
                 raise ValueError(f'outbox is {self._outbox!r}, must be a database alias such as "default"')
         except (TypeError, ValueError) as error:

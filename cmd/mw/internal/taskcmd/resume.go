@@ -189,7 +189,7 @@ func noteScheduleChanges(reruns []ops.Rerun) {
 	submitcmd.NoteKeptParams(keptParams)
 }
 
-// noteLaterEffects warns if a durable function has continued after a failed step that --from runs again.
+// noteLaterEffects prints the plan for a failed step of a durable function that --from runs again.
 // The resume itself reports any error.
 func noteLaterEffects(ctx context.Context, client ops.Queue, id task.ID, from []string) {
 	if len(from) == 0 {
@@ -210,8 +210,7 @@ func noteLaterEffects(ctx context.Context, client ops.Queue, id task.ID, from []
 			later = append(later[:maxListed], "more")
 		}
 		if len(later) > 0 {
-			console.Notef("warning: %s continued after the failure of %s, with %s; a resume does not undo a compensation",
-				id, key.Label(), strings.Join(later, ", "))
+			console.Notef("%s: %s runs again, and these later calls stay in effect: %s", id, key.Label(), strings.Join(later, ", "))
 		}
 	}
 }

@@ -33,8 +33,10 @@ func StepCommand() *cli.Command {
 printed. When the task starts again after a failure, a sleep or "mw resume",
 the step prints the stored output and does not run. Files are not stored.
 
-If the command fails, mw step exits with its exit code. Steps with the same
-name are numbered in the order of the calls. Steps cannot be nested.
+If the command fails, mw step exits with its exit code. Steps cannot be nested.
+
+The name identifies the step, even if its command changes. If several steps
+share a name and their commands differ in a later attempt, the task fails.
 
 A failed step runs again in a later attempt only if no call has started after
 it. $MW_STEP_KEY holds an idempotency key for the step.
@@ -45,6 +47,7 @@ Examples:
 		Flags: []cli.Flag{
 			&cli.IntFlag{Name: "retries", Usage: "run a failed command up to `N` more times"},
 			&cli.StringFlag{Name: "backoff", Usage: "wait `DURATION` before the first retry, and then twice as long each time", DefaultText: "1s"},
+			&cli.BoolFlag{Name: "match-by-order", Usage: "match steps that share a name by their order, even if their commands differ"},
 			&cli.BoolFlag{Name: "rerun-failed", Hidden: true}, // Stored tasks and schedules of 1.6.0 can contain it.
 		},
 		OnUsageError: failTaskOnUsageError,
@@ -82,6 +85,9 @@ func stepPolicy(c *cli.Context) (policy task.Spec, _ error) {
 
 func runStep(c *cli.Context, j taskJournal, key journal.Key, argv []string, policy task.Spec) error {
 	call := parent.JournalCall{Request: journal.Request{Key: key}, CommandLine: []byte(strings.Join(argv, "\x00"))}
+	if c.Bool("match-by-order") {
+		call.Match = journal.ByOrder
+	}
 	if stdin, err := os.Stdin.Stat(); err == nil {
 		call.ReadsPipe = stdin.Mode()&(fs.ModeNamedPipe|fs.ModeSocket) != 0
 	}
@@ -233,9 +239,6 @@ func (j taskJournal) call(call parent.JournalCall) (stepEntry, error) {
 		console.Notef("warning: interrupting concurrent steps, which will run again; wait for them before a sleep or a receive")
 		_, _ = j.conn.CallJournal(parent.JournalCall{Abort: answer.Halt.Reason}) // The next line covers an error.
 		return stepEntry{}, killScript(answer.Halt)
-	}
-	if answer.OtherCommand {
-		console.Notef("%s", answer.OtherCommandText())
 	}
 	if answer.Entry.Cancelled {
 		return stepEntry{}, cmdline.Exit(exitCancelled)

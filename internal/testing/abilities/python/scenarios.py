@@ -205,6 +205,11 @@ def durable_batches() -> object:
     return tasks.fan_out.submit([1, 2, 3]).result()
 
 
+@scenario("Named child calls")
+def named_child_calls() -> object:
+    return tasks.named_child.submit().result()
+
+
 @scenario("Messages")
 def messages() -> object:
     order = tasks.order.submit()

@@ -134,6 +134,13 @@ def fan_out(numbers: list[int]) -> list[int]:
 
 
 @mw.task(durable=True)
+def named_child() -> int:
+    child = double.options(call_name="child").submit(mw.current_job().attempt)
+    mw.sleep("replay", "1s")
+    return child.result()
+
+
+@mw.task(durable=True)
 def supervise() -> None:
     block.submit().result()
 

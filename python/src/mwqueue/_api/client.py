@@ -13,7 +13,7 @@ from urllib.parse import quote
 
 from .._base.config import attempt_login, find_login, is_default_url
 from .._base.http import Document
-from .._base.options import CommandOptions, Options, limit_fields, to_fields
+from .._base.options import CALL_NAME, CommandOptions, Options, limit_fields, to_fields, without_call_name
 from .._base.warnings import log
 from .._context.helper_threads import to_thread
 from .._context.job import running_job
@@ -129,28 +129,33 @@ class Client:
 
     def _submit_one(self, request: Document) -> Document:
         request = resolve_names(request, self._is_inline)
-        return self._submit_all([request])[0] if recording_effects() else self._backend.submit_one(request)
+        if recording_effects():
+            return self._submit_all([request])[0]
+        return self._backend.submit_one(without_call_name(request))
 
-    def _submit_all(self, requests: list[Document]) -> list[Document]:
+    def _submit_all(self, requests: list[Document], call_name: str = "") -> list[Document]:
         requests = [resolve_names(request, self._is_inline) for request in requests]
         if not (journal := recording_effects()):
-            return [ref.result() for ref in self._backend.submit(requests)]
+            return [ref.result() for ref in self._backend.submit([without_call_name(each) for each in requests])]
         refs = []
-        for start in range(0, len(requests), children.MAX_BATCH):
-            batch = requests[start : start + children.MAX_BATCH]
-            refs += children.refs_in(journal, run(journal, children.submit, self._backend, batch), len(batch))
+        for batch, name in children.batches(requests, call_name):
+            refs += children.refs_in(journal, run(journal, children.submit, self._backend, batch, name), len(batch))
         return refs
 
     def _submit_workflow(self, request: Document) -> Document:
         request = resolve_names(request, self._is_inline)
-        ref = self._submit_all([request])[0] if recording_effects() else self._backend.submit_workflow(request)
+        if recording_effects():
+            ref = self._submit_all([request])[0]
+        else:
+            ref = self._backend.submit_workflow(without_call_name(request))
         _warn_if_own_task(ref)
         return ref
 
     async def _asubmit(self, request: Document, decoder: Decoder[T]) -> Handle[T]:
-        request = resolve_names(request, self._is_inline)
+        name = request.get(CALL_NAME, "")
+        request = resolve_names(without_call_name(request), self._is_inline)
         if journal := recording_effects():
-            entry = await arun(journal, children.submit, self._backend, [request])
+            entry = await arun(journal, children.submit, self._backend, [request], name)
             return self._handle(children.refs_in(journal, entry, 1)[0], decoder)
         if (parent := current_parent()) and not parent.is_first_attempt:  # Looking up earlier children blocks.
             return await to_thread(self._submit, request, decoder)
@@ -162,6 +167,8 @@ class Client:
 
     def _submit_array(self, request: Document, values: list[Any], decoder: Decoder[T]) -> ArrayHandle[T]:
         ref = self._submit_one({**request, "values": values}) if values else {"id": ""}
+        if "unique" not in request and (journal := recording_effects()):
+            children.check_array(journal, ref, len(values))
         _warn_if_own_task(ref)
         return ArrayHandle(self._backend, ref, decoder, None if "unique" in request and values else len(values))
 

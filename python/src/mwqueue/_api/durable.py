@@ -10,11 +10,10 @@ from .._base.errors import ReceiveTimeout
 from .._base.http import Document
 from .._base.options import Wait, to_seconds
 from .._context.job import current_job, handlers
-from .._context.journal import Key, check_name
+from .._context.journal import check_name
 from .._replay.declared import calls, children
 from .._replay.declared.drivers import arun, run
 from .._replay.declared.journal import DeclaredJournal, recording_effects
-from .._replay.declared.matching import warn_if_other_arguments
 from .._replay.declared.retries import policy_of
 from .._replay.journal_values import call_async, call_plain, decode_message, decode_step, encode_step, result_hint
 from .._replay.step_arguments import identify_step
@@ -44,7 +43,6 @@ def step(name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwar
         return encode_step(journal, name, call_plain(name, call), hint)
 
     entry = run(journal, calls.step, name, action, policy_of(function), identity)
-    warn_if_other_arguments(journal, Key.of(entry), identity)
     return cast(T, decode_step(journal.unwrap(entry), hint))
 
 
@@ -58,7 +56,6 @@ async def astep(name: str, function: Callable[P, Awaitable[T]], /, *args: P.args
         return encode_step(journal, name, await call_async(call), hint)
 
     entry = await arun(journal, calls.step, name, action, policy_of(function), identity)
-    warn_if_other_arguments(journal, Key.of(entry), identity)
     return cast(T, decode_step(journal.unwrap(entry), hint))
 
 

@@ -14,7 +14,7 @@ from typing import Any, Generic, ParamSpec, TypeVar, Unpack
 
 from .._base.fork import PerProcess
 from .._base.http import Document
-from .._base.options import Options, to_fields
+from .._base.options import Options, reject_call_name, to_fields
 from .._context.registry import resolve_names
 from .._remote.backend import HTTPBackend
 from .._replay.declared.journal import recording
@@ -61,6 +61,7 @@ class Executor(concurrent.futures.Executor):
             raise ValueError("max_workers must be at least 1")
         pickled.require_cloudpickle()
         self._fields = {**to_fields(options), "handler": pickled.HANDLER}
+        reject_call_name(self._fields, "an Executor")
         if shared := self._fields.keys() & {"key", "unique"}:
             raise TypeError(f"an Executor does not accept {shared.pop()!r}, because all calls would share the key")
         target = client or default_client()

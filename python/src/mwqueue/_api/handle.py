@@ -155,6 +155,11 @@ class Handle(Generic[R]):
     def _latest_run(self) -> str:
         return self._backend.latest_run(self._ref)
 
+    def _end_of(self, run_id: str) -> datetime:
+        return datetime.fromisoformat(
+            self._backend.details(self._ref if run_id == self.id else {"id": run_id})["ended"]
+        )
+
     def _read_result(self, run_id: str) -> bytes:
         handle = Handle(self._backend, self._ref if run_id == self.id else {"id": run_id}, self._decoder)
         handle._outcome = self._backend.poll(handle._ref) or self._backend.wait(handle._ref, None)

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Generic, ParamSpec, Protocol, Self, TypeV
 
 from .._base.errors import IncompatibleCall
 from .._base.http import Document
-from .._base.options import Duration, Options, to_fields
+from .._base.options import CALL_NAME, Duration, Options, reject_call_name, to_fields
 from .._context.job import Handler, Job
 from .._context.registry import Definition, HandlerName, register, resolve_names
 from .._remote.listing import list_tasks
@@ -50,6 +50,7 @@ class Call(Generic[R]):
     _decoder: Decoder[R]
 
     def _schedule_fields(self) -> Document:
+        reject_call_name(self._request, "a schedule")
         return {"task": resolve_names(self._request, False)}
 
 
@@ -105,7 +106,11 @@ class Task(Generic[P, R]):
             return object.__getattribute__(self, name)
 
     def options(self, **options: Unpack[Options]) -> Self:
-        """Return a copy of the task with other options, as in `resize.options(delay="5m").submit(path)`."""
+        """Return a copy of the task with other options, as in `resize.options(delay="5m").submit(path)`.
+
+        In a durable function, `call_name` identifies the submit, so that a replay finds the child even if its
+        arguments have changed. `name` is only displayed.
+        """
         for name in "durable", "ignore_result", "soft_timeout", "reuse_children":
             if name in options:
                 raise TypeError(f"{name} belongs to the function's code; pass it to @mwqueue.task")
@@ -279,6 +284,7 @@ def task(
     """
     soft_limit = soft_timeouts.parse(soft_timeout, durable)
     soft_timeouts.check_order(soft_limit, to_fields(options).get("timeout"))
+    reject_call_name(to_fields(options), "the decorator; pass it to the task's options method")
     if not isinstance(reuse_children, bool | None):
         raise TypeError(f"reuse_children must be True or False, not {reuse_children!r}")
     retried = retry_on if isinstance(retry_on, tuple | list) else (retry_on,)
@@ -324,8 +330,14 @@ def task(
     )
 
 
-def submit_all(calls: Iterable[Call[R]], client: Client | None = None) -> list[Handle[R]]:
-    """Submit independent tasks in few requests. If this function raises, some of the tasks may exist."""
+def submit_all(
+    calls: Iterable[Call[R]], client: Client | None = None, *, call_name: str | None = None
+) -> list[Handle[R]]:
+    """Submit independent tasks in few requests. If this function raises, some of the tasks may exist.
+
+    In a durable function, `call_name` identifies the whole batch, whatever the arguments of its tasks.
+    """
+    name = to_fields({"call_name": call_name}).get(CALL_NAME, "")
     target, listed = client or default_client(), list(calls)
-    refs = target._submit_all([call._request for call in listed])
+    refs = target._submit_all([call._request for call in listed], name)
     return [target._handle(ref, call._decoder) for call, ref in zip(listed, refs, strict=True)]

@@ -10,7 +10,7 @@ from types import GenericAlias
 from typing import Any, Generic, Literal, ParamSpec, TypeVar, Unpack, cast, overload
 
 from .._base.http import Document
-from .._base.options import CommandOptions, WorkflowOptions, to_fields
+from .._base.options import CommandOptions, WorkflowOptions, reject_call_name, to_fields
 from .._context.registry import resolve_names
 from .._remote.backend import Backend
 from .._remote.workflow_request import to_version2
@@ -138,9 +138,11 @@ class Workflow:
     asubmit = in_thread(submit, is_recorded=True)
 
     def _schedule_fields(self) -> Document:
+        reject_call_name(self._request, "a schedule")
         return {"workflow": to_version2(resolve_names(self._request, False), is_scheduled=True)}
 
     def _add(self, default_name: str, request: Document, sources: set[str]) -> str:
+        reject_call_name(request, "a step; pass it to Workflow")
         if ResultOf.MARKER in encode(request).lower():
             raise TypeError(
                 "a step's output was formatted into a string, but it has no value until that step has run; "

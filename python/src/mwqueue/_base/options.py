@@ -81,6 +81,7 @@ class Options(TypedDict, total=False):
     webhook: str
     max_running: int
     max_fails: int
+    call_name: str
 
 
 class CommandOptions(Options, total=False):
@@ -117,6 +118,7 @@ class WorkflowOptions(TypedDict, total=False):
     on_failure: str | FailureHook
     on_success: str
     webhook: str
+    call_name: str
 
 
 _FIELDS = {
@@ -146,6 +148,7 @@ _DEPENDENCIES = {
 }
 # End of the generated code.
 
+CALL_NAME = "call-name"  # This field belongs to the caller's journal, so a client never sends it.
 _RETRY_FIELDS = ("backoff", "retry-on", "fail-on")  # The master refuses these fields in a task without retries.
 _MIN_BACKOFF, _MAX_RATE_WINDOW = 0.001, 30 * 86400  # in seconds
 
@@ -197,10 +200,25 @@ def to_fields(options: Mapping[str, Any], allowed: type = Options) -> Document:
             raise TypeError(f"on_failure must be a command line, or have @mwqueue.failure_hook, but is {value!r}")
         elif name in ("key", "unique") and not value:
             raise ValueError(f"{name} must not be empty")
+        elif name == "call_name" and not (isinstance(value, str) and value and value.isprintable()):
+            raise ValueError(f"call_name must be a text without control characters, not {value!r}")
         fields[_FIELDS.get(name) or name.replace("_", "-")] = value
     if fields.get("retries") == 0:  # This overrides the whole retry policy, which may come from a decorator.
         return {name: value for name, value in fields.items() if name not in _RETRY_FIELDS}
     return fields
+
+
+def without_call_name(request: Document) -> Document:
+    """Return a request as a master accepts it."""
+    if CALL_NAME not in request:
+        return request
+    return {name: value for name, value in request.items() if name != CALL_NAME}
+
+
+def reject_call_name(fields: Document, place: str) -> None:
+    """Raise `TypeError` if fields that belong to no single submit have the option `call_name`."""
+    if CALL_NAME in fields:
+        raise TypeError(f"call_name identifies one submit of a durable function, so it is not valid for {place}")
 
 
 def format_duration(value: Duration, name: str = "the duration") -> str:

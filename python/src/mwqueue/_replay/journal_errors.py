@@ -44,13 +44,14 @@ class Omitted:
         )
 
 
-def detail_of(error: BaseException, mask: Callable[[str], str]) -> str:
+def detail_of(error: BaseException, mask: Callable[[str], str], step_digests: str = "") -> str:
     """Encode an exception's classes, text, arguments, attributes and causes. A large exception is abridged."""
+    call = {"call": step_digests} if step_digests else {}
     for max_text, max_parts in _LIMITS:
-        text = json.dumps(_Describer(mask, max_text, max_parts).error(error, 0), separators=(",", ":"))
+        text = json.dumps(_Describer(mask, max_text, max_parts).error(error, 0) | call, separators=(",", ":"))
         if len(text) <= _MAX_DETAIL:
             return text
-    return json.dumps({"classes": _class_names(error)[:20], "text": "", "args": [], "fields": {}})
+    return json.dumps({"classes": _class_names(error)[:20], "text": "", "args": [], "fields": {}} | call)
 
 
 def error_in(entry: Document) -> BaseException | None:

@@ -1,15 +1,12 @@
-"""The digest that distinguishes steps with the same name.
-
-A declared function prefers the stored result with the same digest. If a loop has a new item and another item has
-moved, the task fails, because the new item would get another item's result.
-"""
+"""The digests that distinguish steps with the same name. `StepMatcher` compares them."""
 
 from __future__ import annotations
 
 import dataclasses
+import hashlib
 import inspect
 from collections.abc import Iterable, Mapping
-from datetime import date, datetime
+from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from enum import Enum
 from pathlib import PurePath
@@ -17,7 +14,7 @@ from typing import Any
 from uuid import UUID
 
 from .._context.journal import Journal
-from .declared.matching import digest
+from .declared.matching import StepDigests, digest
 
 _MAX_VALUES = 10_000  # per argument
 _MAX_DEPTH = 10
@@ -25,15 +22,8 @@ _OMITTED = ...
 
 
 def identify_step(journal: Journal, args: tuple[object, ...], kwargs: Mapping[str, object]) -> str:
-    """Return a digest of a step's arguments.
-
-    The digest omits values without a stable form, such as connections, and values that usually change in a replay,
-    such as times.
-
-    If the arguments contain dates, a space and their digest follow. A date can be an item or today's date, so it
-    causes a warning if it changes, but does not select an entry.
-    """
-    forms, dates = [], []
+    """Return the `StepDigests` of a step's arguments. They omit values without a stable form, such as connections."""
+    forms, dates, volatile = [], [], []
     for name, value in (*enumerate(args), *sorted(kwargs.items())):
         reader = _Reader(journal)
         try:
@@ -43,8 +33,11 @@ def identify_step(journal: Journal, args: tuple[object, ...], kwargs: Mapping[st
         if form is not _OMITTED:
             forms.append((name, form))
         dates += [(name, day) for day in sorted(reader.dates)]
-    identity = digest(ascii(forms)) if forms else ""
-    return f"{identity} {digest(ascii(dates))}" if dates else identity
+        volatile += [(name, text) for text in sorted(reader.volatile)]
+    digests = [digest(ascii(values)) if values else "" for values in (forms, dates, volatile)]
+    if (own_id := journal._job.get("task")) and own_id in (text := ascii(forms)):
+        digests.append(digest(text.replace(own_id, "self")))
+    return str(StepDigests(*digests))
 
 
 class _Reader:
@@ -53,6 +46,7 @@ class _Reader:
     def __init__(self, journal: Journal) -> None:
         self._journal, self._count = journal, 0
         self.dates: list[int] = []
+        self.volatile: list[str] = []
 
     def form(self, value: Any, depth: int) -> object:
         self._count += 1
@@ -81,6 +75,10 @@ class _Reader:
             return cls.__name__, self.form(value.pk, depth + 1)
         if issubclass(cls, date) and not issubclass(cls, datetime):
             self.dates.append(value.toordinal())
+        elif issubclass(cls, float | datetime | time | timedelta):
+            self.volatile.append(str(value))
+        elif cls is bytes:
+            self.volatile.append(hashlib.sha256(value).hexdigest())
         return _OMITTED
 
     def _unordered(self, values: Iterable[object], depth: int) -> object:

@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import Any
 
 from .._api.task import Call
+from .._base.options import reject_call_name
 
 __all__ = ["enqueue", "flush"]
 
@@ -27,6 +28,7 @@ def enqueue(call: Call[Any], /, *, using: str | None = None) -> str:
 
     if not isinstance(call, Call):
         raise TypeError(f"enqueue needs a call such as function.prepare(...), not {call!r}")
+    reject_call_name(call._request, "the outbox")
     if not using and (others := [alias for alias in open_transactions() if alias != "default"]):
         raise TransactionManagementError(
             f"the outbox of the database 'default' cannot join the transaction of {others[0]!r}; "

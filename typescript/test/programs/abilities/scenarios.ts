@@ -160,6 +160,8 @@ const scenarios: Record<string, () => Promise<unknown>> = {
 
   "Batches in durable functions": () => resultOf(client.submit(tasks.fanOut, [1, 2, 3])),
 
+  "Named child calls": () => resultOf(client.submit(tasks.namedChild)),
+
   "Step timeouts": () => resultOf(client.submit(tasks.slowStep)),
 
   "Messages": async () => {

@@ -62,6 +62,12 @@ export const tasks = {
     return Promise.all(children.map((child) => child.result()));
   }),
 
+  namedChild: defineTask("named_child", { durable: true }, async (_: void, job): Promise<number> => {
+    const child = await job.submit("child", tasks.double, job.attempt);
+    await job.sleep("replay", "1s");
+    return child.result();
+  }),
+
   supervise: defineTask("supervise", { durable: true }, async (_: void, job): Promise<void> => {
     const children = await job.submitMany("child", tasks.block, [undefined]);
     await Promise.all(children.map((child) => child.result()));

@@ -32,7 +32,7 @@ _CANCELLATION_MARGIN = 5.0
 async def step(
     driver: Driver, name: str, action: Action, policy: RetryPolicy = NO_RETRIES, identity: str = ""
 ) -> Document:
-    """Replay or perform a step. The identity is a digest of its arguments, which is stored with its result."""
+    """Replay or perform a step. The identity is a digest of its arguments, which is stored with its outcome."""
     return await effect(driver, driver.journal.match_step(name, identity), action, policy, identity)
 
 
@@ -93,7 +93,10 @@ async def _perform(driver: Driver, key: Key, action: Action, policy: RetryPolicy
                 else:
                     delay = policy.delay(error, tries - snoozes)
                 fields = {"attempts": tries} | journal.took(key, started)
-                reply = await _store_try(driver, key, error, fields, snoozes, delay)
+                if delay is None:
+                    reply = await store_failure(driver, key, error, fields, identity)
+                else:
+                    reply = await _store_backoff(driver, key, error, fields, snoozes, delay)
             else:
                 end_step()
                 fields = {"value": value} | journal.took(key, started)
@@ -130,22 +133,20 @@ def _snoozes_in(backoff: Document) -> int:
     return int(count) if count.isdecimal() else 0
 
 
-async def _store_try(
-    driver: Driver, key: Key, error: Exception, fields: Document, snoozes: int, delay: float | None
+async def _store_backoff(
+    driver: Driver, key: Key, error: Exception, fields: Document, snoozes: int, delay: float
 ) -> Document:
-    if delay is None:
-        return await store_failure(driver, key, error, fields)
     fields = fields | {"seconds": delay, "error": _summary(driver, error)}
     if snoozes:
         fields["detail"] = str(snoozes)
     return await driver.reply(driver.journal.request(key, fields))
 
 
-async def store_failure(driver: Driver, key: Key, error: Exception, fields: Document) -> Document:
+async def store_failure(driver: Driver, key: Key, error: Exception, fields: Document, identity: str = "") -> Document:
     fields = fields | {
         "failed": True,
         "error": _summary(driver, error),
-        "detail": detail_of(error, driver.journal.mask),
+        "detail": detail_of(error, driver.journal.mask, identity),
     }
     return await store(driver, key, fields) | {"traceback": error.__traceback__}
 
@@ -258,6 +259,7 @@ async def poll(driver: Driver, key: Key, fields: Document) -> Document:
         async with driver.turn():
             reply = await driver.reply(journal.request(key, fields))
         if reply.get("awaits"):
+            journal.end_order.leave(key)
             await driver.suspend(reply)
     journal.note_stored(reply)
     return reply

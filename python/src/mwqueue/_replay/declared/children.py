@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import base64
+import contextlib
 import functools
+import itertools
 import json
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from datetime import datetime
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 from urllib.parse import quote
 
 from ..._base.errors import APIError, Error, KeyUsed, TaskError, Unavailable
 from ..._base.http import Document
-from ..._base.options import format_duration
+from ..._base.options import CALL_NAME, format_duration, without_call_name
 from ..._context.journal import Key
 from ..._values.codec import encode, wire_bytes
 from ..._values.defaults import Payload, class_names, encode_significant
@@ -42,6 +45,9 @@ class Awaited(Protocol):
     def _latest_run(self) -> str:
         """Return the task's retry that determines its state, or the task itself."""
 
+    def _end_of(self, run_id: str) -> datetime:
+        """Return the time at which a finished run has ended."""
+
     def _read_result(self, run_id: str) -> bytes:
         """Return the result of a finished run, or raise its `TaskError`."""
 
@@ -54,15 +60,14 @@ class IdentifiedRequest(dict[str, Any]):
         self.arguments = arguments
 
 
-async def submit(driver: Driver, backend: Backend, requests: Sequence[Document]) -> Document:
-    """Submit tasks or one workflow, once. `refs_in` reads the entry."""
+async def submit(driver: Driver, backend: Backend, requests: Sequence[Document], name: str) -> Document:
+    """Submit tasks or one workflow, once. The call's name can be empty. `refs_in` reads the entry."""
     journal = driver.journal
     arguments = [request.get("key") or _arguments(request, _without_envelope) for request in requests]
     significant = [request.get("key") or _arguments(request, _significant) for request in requests]
     has_key = all("key" in request for request in requests)
-    key = journal.match_effect(
-        "child", _subject(requests[0]), call_digests(arguments, significant, journal.task_id), has_key
-    )
+    digests = call_digests(arguments, significant, journal.task_id)
+    key = journal.match_effect("child", _subject(requests[0]), digests, has_key, name)
 
     def store_tasks() -> str:
         call_key = journal.call_key(key)
@@ -70,6 +75,19 @@ async def submit(driver: Driver, backend: Backend, requests: Sequence[Document])
         return encode(_submit(backend, requests, keys))
 
     return await calls.effect(driver, key, lambda: _request(driver, store_tasks))
+
+
+def batches(requests: Sequence[Document], name: str) -> Iterator[tuple[list[Document], str]]:
+    """Split requests into the calls that the journal records. A request with its own name is one call."""
+    parts = itertools.count(1)
+    for own_name, run in itertools.groupby(requests, lambda request: request.get(CALL_NAME)):
+        listed = [without_call_name(request) for request in run]
+        if own_name:
+            yield from (([request], own_name) for request in listed)
+            continue
+        for start in range(0, len(listed), MAX_BATCH):
+            part = next(parts)
+            yield listed[start : start + MAX_BATCH], f"{name} (part {part})" if name and part > 1 else name
 
 
 def refs_in(journal: DeclaredJournal, entry: Document, count: int) -> list[Document]:
@@ -81,6 +99,15 @@ def refs_in(journal: DeclaredJournal, entry: Document, count: int) -> list[Docum
             "compute the list in a step"
         )
     return refs
+
+
+def check_array(journal: DeclaredJournal, ref: Document, count: int) -> None:
+    """Fail the task if a recorded array has another number of elements than the call."""
+    if ref.get("count", count) != count:
+        raise journal.refuse(
+            f"an earlier attempt submitted an array of {ref['count']} elements here, but this attempt has {count}; "
+            "compute the list in a step"
+        )
 
 
 def _subject(request: Document) -> str:
@@ -122,12 +149,16 @@ def _submit(backend: Backend, requests: Sequence[Document], keys: list[str]) -> 
     for request, key, result in zip(keyed, keys, results, strict=True):
         try:
             ref = result()
+            if "values" in request and "unique" not in request:
+                ref = {**ref, "count": len(request["values"])}
         except KeyUsed:
             if request.get("key") != key:
                 raise
             ref = backend.look_up(key)  # An attempt with other code has crashed after its submit.
             if is_workflow:
                 ref["tasks"] = backend.steps(ref)
+            elif "values" in request:
+                ref["count"] = backend.count(ref)
         refs.append(_stored_ref(ref))
     return refs
 
@@ -185,25 +216,13 @@ async def result(driver: Driver, task: Awaited, finished_run: str | None = None)
     """Wait for a task, unless its `finished_run` is known, and store its result or its error."""
     journal = driver.journal
     key = _result_key(journal, task)
-    _warn_if_in_race(driver, task)
     if task.id in journal.results:
         return journal.results[task.id]
     async with calls.cancellable(driver, key):
-        entry = await calls.resolve(driver, key, lambda: _await_result(driver, key, task, finished_run))
-    _warn_if_in_race(driver, task)  # The race can begin after the wait.
+        entry = await calls.resolve(driver, key, lambda: _await_in_order(driver, key, task, finished_run))
     if not entry.get("cancelled"):
         journal.results[task.id] = entry
     return entry
-
-
-def _warn_if_in_race(driver: Driver, task: Awaited) -> None:
-    """Warn that concurrent waits get their results in the order of the reads, not in the order of the tasks' ends."""
-    if driver.is_in_race():
-        driver.journal.warnings.add(
-            "task_race",
-            f"the function awaits {task.id} in asyncio.wait or asyncio.as_completed, which may not return the task "
-            "that finished first; use mwqueue.aselect to wait for the first of several tasks",
-        )
 
 
 def _result_key(journal: DeclaredJournal, task: Awaited) -> Key:
@@ -220,11 +239,21 @@ async def _await_end(driver: Driver, key: Key, task: Awaited) -> tuple[str, Docu
     return run, await calls.poll(driver, key, {"task": run})
 
 
-async def _await_result(driver: Driver, key: Key, task: Awaited, run: str | None) -> Document:
-    if run is None:
+async def _await_in_order(driver: Driver, key: Key, task: Awaited, finished_run: str | None) -> Document:
+    """Wait for a task, and store its outcome after the outcomes of the concurrent waits whose tasks ended earlier."""
+    if finished_run is not None:
+        return await _await_result(driver, key, task, finished_run)
+    order = driver.journal.end_order
+    with order.joined(key) if driver.is_async() else contextlib.nullcontext():
         run, reply = await _await_end(driver, key, task)
         if is_settled(reply):
             return reply
+        if order.has_rivals(key):
+            await order.turn(key, await _read(driver, task, lambda: task._end_of(run)))
+        return await _await_result(driver, key, task, run)
+
+
+async def _await_result(driver: Driver, key: Key, task: Awaited, run: str) -> Document:
     try:
         with driver.journal.running(key):
             data = await _read(driver, task, lambda: task._read_result(run))

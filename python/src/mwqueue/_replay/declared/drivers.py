@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import heapq
-import inspect
 import itertools
 import math
 import threading
@@ -62,8 +61,8 @@ class Driver(Protocol):
     def is_on_other_thread(self) -> bool:
         """Report whether the call blocks a thread that the function has started."""
 
-    def is_in_race(self) -> bool:
-        """Report whether the function waits for the first of several asyncio tasks, one of which makes the call."""
+    def is_async(self) -> bool:
+        """Report whether the call runs on the event loop, so that other calls can continue while it waits."""
 
 
 Call = Callable[Concatenate[Driver, P], Coroutine[Any, Any, T]]
@@ -132,7 +131,7 @@ class _BlockingDriver:
     def is_on_other_thread(self) -> bool:
         return threading.get_ident() != self.journal.thread and asyncio._get_running_loop() is None
 
-    def is_in_race(self) -> bool:
+    def is_async(self) -> bool:
         return False
 
 
@@ -170,9 +169,8 @@ class _AsyncDriver:
     def is_on_other_thread(self) -> bool:
         return False
 
-    def is_in_race(self) -> bool:
-        callbacks = getattr(asyncio.current_task(), "_callbacks", None) or ()
-        return any(_reports_first(callback) for callback, _ in callbacks)
+    def is_async(self) -> bool:
+        return True
 
 
 def _end(journal: DeclaredJournal) -> NoReturn:
@@ -196,16 +194,6 @@ def _contexts_of_timeouts() -> Iterator[Context]:
         is_timeout = isinstance(getattr(callback, "__self__", None), asyncio.Timeout)
         if is_timeout or getattr(callback, "__name__", "") == "_release_waiter":
             yield timer._context.copy()
-
-
-def _reports_first(callback: Any) -> bool:
-    """Report whether a done callback belongs to `asyncio.as_completed`, or to `asyncio.wait` with `FIRST_COMPLETED`."""
-    if getattr(callback, "__module__", None) != "asyncio.tasks":
-        return False
-    owner = getattr(callback, "__qualname__", "").partition(".")[0]
-    if owner == "_wait":
-        return inspect.getclosurevars(callback).nonlocals.get("return_when") == asyncio.FIRST_COMPLETED
-    return owner in ("as_completed", "_AsCompletedIterator")  # The class exists since Python 3.13.
 
 
 class _Scheduler:

@@ -15,7 +15,8 @@ from ..._base.options import format_duration
 from ..._context.job import running_job
 from ..._context.journal import Exchange, Journal, Key, block_on, running_step
 from ..journal_errors import chain_of, stored_error
-from .matching import CallDigests, Matcher, Mismatch, is_settled
+from .end_order import EndOrder
+from .matching import CallDigests, EffectMatcher, Mismatch, StepDigests, StepMatcher, is_settled, step_matchers
 from .published_state import MAX_STATE, STATE_KEY, Publisher
 from .step_items import step_fields
 from .step_order import StepOrder
@@ -34,8 +35,10 @@ class DeclaredJournal(Journal):
         self._origin = ""
         self.task_id: str = job["task"]
         self._positions: dict[Key, int] = {}
-        self._matcher = Matcher({})
+        self._effects = EffectMatcher({})
+        self._steps: dict[str, StepMatcher] = {}  # by name
         self.step_order = StepOrder((), self.warnings)
+        self.end_order = EndOrder()
         self.publisher = Publisher(self._store_state, is_replay=False)
         self._has_replayed_all = True  # The function has made the call of the last loaded entry.
         self.write_turn = threading.Lock()
@@ -73,7 +76,7 @@ class DeclaredJournal(Journal):
             self.raise_if_ended()
         self._origin, self.is_legacy = reply["origin"], bool(reply.get("legacy"))
         self._is_cancelling = bool(reply.get("cancelling"))
-        self._matcher = Matcher(self.entries)
+        self._effects, self._steps = EffectMatcher(self.entries), step_matchers(self.entries)
         self._has_replayed_all = all(key.kind == "continue" for key in self.entries)
         self.publisher = Publisher(self._store_state, is_replay=not self._has_replayed_all)
         settled = {key: entry for key, entry in self.entries.items() if is_settled(entry)}
@@ -96,12 +99,13 @@ class DeclaredJournal(Journal):
         return {"cancel": True} if self._is_cancelling and not self.is_cancelled else {}
 
     def match_step(self, name: str, identity: str) -> Key:
-        """Validate a step, and return the key of its entry. See `Matcher`."""
-        return self._match("step", name, lambda: self._matcher.step(name, identity))
+        """Validate a step, and return the key of its entry. See `StepMatcher`."""
+        digests = StepDigests.parse(identity)
+        return self._match("step", name, lambda: self._steps.setdefault(name, StepMatcher(name)).match(digests))
 
-    def match_effect(self, kind: str, subject: str, digests: CallDigests, has_key: bool) -> Key:
+    def match_effect(self, kind: str, subject: str, digests: CallDigests, has_key: bool, name: str = "") -> Key:
         """Like `match_step`, for a submit or a send."""
-        return self._match(kind, subject, lambda: self._matcher.effect(kind, subject, digests, has_key))
+        return self._match(kind, subject, lambda: self._effects.match(kind, subject, name, digests, has_key))
 
     def _match(self, kind: str, subject: str, find: Callable[[], Key]) -> Key:
         self.check_call(kind, subject)
