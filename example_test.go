@@ -918,13 +918,17 @@ func ExampleIf() {
 }
 
 func ExampleWithoutReuse() {
-	poll := mw.Define[string, string]("poll", mw.Retry(3, mw.Backoff{}))
+	poll := mw.Define[string, string]("poll")
 	poll.Handle(mw.NewMux(), func(ctx context.Context, name string) (string, error) {
-		child, err := Greet.Submit(mw.WithoutReuse(ctx), client, Greeting{Name: name}) // a new child in every attempt
+		child, err := Greet.Submit(mw.WithoutReuse(ctx), client, Greeting{Name: name}) // a new child after every snooze
 		if err != nil {
 			return "", err
 		}
-		return child.Wait(ctx)
+		answer, err := child.Wait(ctx)
+		if err == nil && answer == "" {
+			return "", mw.Snooze(time.Minute)
+		}
+		return answer, err
 	})
 }
 

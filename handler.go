@@ -225,7 +225,7 @@ func Labels(ctx context.Context) map[string]string {
 	return nil
 }
 
-// WithoutReuse returns a handler's context with which every attempt submits new child tasks, instead of getting the
-// children of an earlier attempt. It also sends its messages again. It has no effect on a child with its own [Key], or
+// WithoutReuse returns a handler's context with which every attempt submits new child tasks, even after a snooze or a
+// crash. It also sends its messages again. It has no effect on a child with its own [Key], or
 // in a [Durable] function.
 func WithoutReuse(ctx context.Context) context.Context { return library.WithoutReuse(ctx) }

@@ -87,7 +87,7 @@ func (k *Kind[A, R]) Do(mux *Mux, do func(ctx context.Context, args A) error) {
 // outcome was still unknown.
 //
 // If ctx belongs to a [Durable] function, a later attempt gets the same task instead of a duplicate. So does a later
-// attempt of any other handler, unless the task has failed; see [WithoutReuse].
+// attempt of any other handler, unless that handler or the task has failed; see [WithoutReuse].
 func (k *Kind[A, R]) Submit(ctx context.Context, c *Client, args A, options ...Option) (*Task[A, R], error) {
 	var joins bool
 	var name string

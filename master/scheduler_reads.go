@@ -377,7 +377,7 @@ func (r reader) children(ctx context.Context, id task.ID, a board.Answer) board.
 		if attempt.IsFree() && !attempt.Declined { // the scheduler needs every declined attempt
 			free = append(free, n)
 		}
-		a.Charged, a.NotBefore, awaits = attempt.Charged, starts, ""
+		a.Charged, a.Generation, a.NotBefore, awaits = attempt.Charged, attempt.Generation, starts, ""
 		isCutShort := attempt.Awaits == "" && stat.Czxid < cancelZxid // A compensation does not wait for a backoff.
 		if attempt.Again > 0 && !a.Spec.OverridesBackoff(n) && !isCutShort {
 			a.NotBefore, awaits = stat.Ctime.Add(time.Duration(attempt.Again)), attempt.Awaits

@@ -424,6 +424,7 @@ func fromPath(m board.Move) string {
 // attemptOp returns the operation that records an attempt on behalf of its worker.
 func attemptOp(m board.Move, o task.Outcome, now time.Time) coordinator.Op {
 	a := task.Attempt{Worker: m.From, Ended: now, Outcome: o, Error: m.Why, Charged: m.Charged, Deaths: m.Deaths, Elements: m.Counts, Result: m.Report}
+	a.Generation = m.Generation
 	warning.Add(&a, m.Warnings...)
 	if a.Allocation = m.Allocation; m.Started > 0 && (m.Outcome != "" || m.Kind == board.Cancel) {
 		a.Started = time.UnixMilli(min(m.Started, now.UnixMilli())).In(now.Location())

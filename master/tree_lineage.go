@@ -12,8 +12,33 @@ import (
 
 // A lineage holds the fields of a task's spec that can make it a descendant. They never change.
 type lineage struct {
-	above, firstRun     task.Seq // see [taskstore.Snapshot.Above] and [task.Spec].Journal
-	hasAbove, isResumed bool
+	ancestry  []task.Seq // see [taskstore.Ancestry]
+	firstRun  task.Seq   // see [task.Spec].Journal
+	depth     int
+	isResumed bool
+	isGone    bool
+}
+
+// isTruncated reports whether the ancestry lacks some tasks just above the parent.
+func (l lineage) isTruncated() bool { return len(l.ancestry) > taskstore.MaxAncestors }
+
+// mayOmit reports whether the task n, which has the lineage of, can be an ancestor that l does not name. Release 1.6.0
+// names only the parent.
+func (l lineage) mayOmit(n task.Seq, of lineage) bool {
+	if l.isTruncated() {
+		const last = taskstore.MaxAncestors - 1
+		return len(of.ancestry) > last && of.ancestry[last] == l.ancestry[last] && n.Compare(l.ancestry[last+1]) < 0
+	}
+	isDeeper := of.depth+len(l.ancestry) < l.depth || l.depth == task.MaxDepth && len(l.ancestry) < l.depth
+	return len(l.ancestry) > 0 && isDeeper && n.Compare(l.ancestry[0]) < 0
+}
+
+// continuation returns the ancestor whose lineage has the tasks that l omits. The ancestry must not be empty.
+func (l lineage) continuation() task.Seq {
+	if l.isTruncated() {
+		return l.ancestry[taskstore.MaxAncestors]
+	}
+	return l.ancestry[0]
 }
 
 // A lineageCache lets the tree searches of a term read each unrelated task only once. Without it, every search beside
@@ -45,7 +70,7 @@ func (c *lineageCache) acquire(ctx context.Context) error {
 
 func (c *lineageCache) release() { <-c.turn }
 
-// load puts the given tasks into c.recent. A deleted task has the zero lineage.
+// load puts the given tasks into c.recent.
 func (c *lineageCache) load(ctx context.Context, s *coordinator.Session, tasks []task.Seq) error {
 	var unread []task.ID
 	for _, n := range tasks {
@@ -64,9 +89,9 @@ func (c *lineageCache) load(ctx context.Context, s *coordinator.Session, tasks [
 			return err
 		}
 		for i := range snapshots {
-			var l lineage
-			l.above, l.hasAbove = snapshots[i].Above().Seq()
-			l.firstRun, l.isResumed = snapshots[i].Spec.Journal.Seq()
+			spec := &snapshots[i].Spec
+			l := lineage{ancestry: taskstore.Ancestry(spec), depth: spec.Depth, isGone: snapshots[i].Place == taskstore.Gone}
+			l.firstRun, l.isResumed = spec.Journal.Seq()
 			n, _ := snapshots[i].ID.Seq()
 			c.recent[n] = l
 		}

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -46,14 +47,20 @@ func searchTree(ctx context.Context, s *coordinator.Session, lineages *lineageCa
 	if err != nil {
 		return board.TreeResult{Err: err}
 	}
-	found, err := t.descendants(ctx, t.uncovered(next))
+	found, doubtful, err := t.descendants(ctx, t.uncovered(next))
 	if err == nil {
-		err = t.describe(ctx, found)
+		err = cmp.Or(t.describe(ctx, found), t.describe(ctx, doubtful))
 	}
 	if err != nil {
 		return board.TreeResult{Err: err}
 	}
-	return board.TreeResult{Found: found, Next: next}
+	result := board.TreeResult{Found: found, Next: next}
+	for _, d := range doubtful {
+		if !d.Finished && !d.Forbidden {
+			result.Untraced = append(result.Untraced, d.Task)
+		}
+	}
+	return result
 }
 
 // uncovered returns the tasks before next that the search must examine.
@@ -67,14 +74,37 @@ func (t *treeSearcher) uncovered(next task.Seq) []task.Seq {
 	return tasks
 }
 
-// descendants returns those of the given tasks and their ancestors that lead to a member, oldest first. It reads one
-// generation at a time, and sets only the fields Task and Above.
-func (t *treeSearcher) descendants(ctx context.Context, generation []task.Seq) (found []board.Descendant, _ error) {
+// descendants returns those of the given tasks and their ancestors that lead to a member, oldest first, and those that
+// may lead to a root through a deleted task. It sets only the fields Task and Above.
+func (t *treeSearcher) descendants(ctx context.Context, tasks []task.Seq) (found, doubtful []board.Descendant, _ error) {
 	if err := t.lineages.acquire(ctx); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	defer t.lineages.release()
-	var linked []board.Descendant
+	tasks, err := t.loadWithAncestors(ctx, tasks)
+	if err != nil {
+		return nil, nil, err
+	}
+	members := slices.Clone(t.Members)
+	var others []task.Seq
+	for _, n := range tasks {
+		if members.Has(uint32(n)) {
+			continue
+		}
+		above := slices.DeleteFunc(t.above(n), func(a task.Seq) bool { return !members.Has(uint32(a)) })
+		if len(above) == 0 {
+			others = append(others, n)
+			continue
+		}
+		members.Add(uint32(n))
+		found = append(found, board.Descendant{Task: n, Above: slices.MaxFunc(above, task.Seq.Compare)})
+	}
+	doubtful, err = t.doubtful(ctx, others)
+	return found, doubtful, err
+}
+
+// loadWithAncestors loads the given tasks and their ancestors, one generation at a time. It returns them oldest first.
+func (t *treeSearcher) loadWithAncestors(ctx context.Context, generation []task.Seq) (all []task.Seq, _ error) {
 	isAncestor := make(map[task.Seq]bool)
 	for len(generation) > 0 {
 		if err := t.lineages.load(ctx, t.s, generation); err != nil {
@@ -82,36 +112,57 @@ func (t *treeSearcher) descendants(ctx context.Context, generation []task.Seq) (
 		}
 		var ancestors []task.Seq
 		for _, n := range generation {
-			above, ok := t.above(n)
-			if !ok {
-				continue
-			}
-			linked = append(linked, board.Descendant{Task: n, Above: above})
-			if !isAncestor[above] && !t.Members.Has(uint32(above)) {
-				isAncestor[above], ancestors = true, append(ancestors, above)
+			for _, a := range t.above(n) {
+				if !isAncestor[a] && !t.Members.Has(uint32(a)) {
+					isAncestor[a], ancestors = true, append(ancestors, a)
+				}
 			}
 		}
-		generation = ancestors
+		all, generation = append(all, generation...), ancestors
 	}
-	slices.SortFunc(linked, func(a, b board.Descendant) int { return a.Task.Compare(b.Task) })
-	members := slices.Clone(t.Members)
-	for _, d := range linked {
-		if members.Has(uint32(d.Above)) && !members.Has(uint32(d.Task)) {
-			members.Add(uint32(d.Task))
-			found = append(found, d)
-		}
-	}
-	return found, nil
+	slices.SortFunc(all, task.Seq.Compare)
+	return slices.Compact(all), nil
 }
 
-// above returns the task through which a loaded task may descend from a root.
-func (t *treeSearcher) above(n task.Seq) (above task.Seq, ok bool) {
+// above returns the tasks through which a loaded task may descend from a root.
+func (t *treeSearcher) above(n task.Seq) []task.Seq {
 	l := t.lineages.recent[n]
-	above, ok = l.above, l.hasAbove
+	above := slices.Clone(l.ancestry)
 	if l.isResumed && t.Roots.Has(uint32(l.firstRun)) { // All runs of a function share their children.
-		above, ok = l.firstRun, true
+		above = append(above, l.firstRun)
 	}
-	return above, ok && above.Compare(t.Oldest) >= 0 && above.Compare(n) < 0
+	return slices.DeleteFunc(above, func(a task.Seq) bool { return a.Compare(t.Oldest) < 0 || a.Compare(n) >= 0 })
+}
+
+// doubtful returns the tasks whose recorded ancestry ends at a deleted task that may descend from a root. The tasks
+// must be loaded, and sorted oldest first.
+func (t *treeSearcher) doubtful(ctx context.Context, tasks []task.Seq) (doubtful []board.Descendant, _ error) {
+	var roots []task.Seq
+	isDoubtful := make(map[task.Seq]bool)
+	for _, n := range tasks {
+		l := t.lineages.recent[n]
+		if len(l.ancestry) == 0 {
+			continue
+		}
+		next := l.continuation()
+		isDoubtful[n] = isDoubtful[next]
+		isIncomplete := l.isTruncated() || len(l.ancestry) < l.depth
+		if isIncomplete && t.lineages.recent[next].isGone {
+			if roots == nil {
+				for root := range t.Roots.All() {
+					roots = append(roots, task.Seq(root))
+				}
+				if err := t.lineages.load(ctx, t.s, roots); err != nil {
+					return nil, err
+				}
+			}
+			isDoubtful[n] = slices.ContainsFunc(roots, func(root task.Seq) bool { return l.mayOmit(root, t.lineages.recent[root]) })
+		}
+		if isDoubtful[n] {
+			doubtful = append(doubtful, board.Descendant{Task: n, Above: next})
+		}
+	}
+	return doubtful, nil
 }
 
 // describe reads the descendants, and fills in their remaining fields.

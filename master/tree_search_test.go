@@ -130,6 +130,29 @@ func TestTreeCancellationPassesThroughTheHistory(t *testing.T) {
 	})
 }
 
+func TestTreeCancellationReportsOrphansWithoutAncestors(t *testing.T) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
+		root, deleted := q.finished("true"), q.submit(1, "true")[0]
+		n, _ := root.Seq()
+		recorded := q.submit(1, fmt.Sprintf(`{"shell":"true","parent":%q,"ancestors":"%d","depth":2}`, deleted, n))[0]
+		doubtful := q.submit(1, fmt.Sprintf(`{"shell":"true","parent":%q,"depth":2}`, deleted))[0] // as release 1.6.0 stores it
+		tooShallow := q.child(deleted, "")
+		_, err := q.s.Multi(q.t.Context(), coordinator.DeleteOp(task.Path(deleted), coordinator.AnyVersion))
+		q.must(err)
+		q.master(inMemory)
+		request := q.cancelTree(root, nil)
+		q.ends(request, task.StatusDone)
+		q.have(task.StatusCancelled, recorded)
+		q.have("", doubtful, tooShallow)
+		snapshot, err := taskstore.Load(q.t.Context(), q.s, request, taskstore.Parts{Attempts: 1})
+		q.must(err)
+		report, _ := records.ParseBulkReport(snapshot.Last().Result)
+		if want, _ := doubtful.Seq(); !slices.Equal(slices.Collect(report.Untraced.All()), []uint32{uint32(want)}) {
+			q.t.Errorf("the untraced tasks are %v, want %s", report.Untraced, doubtful)
+		}
+	})
+}
+
 func TestTreeCancellationLeavesWhatItsSenderMayNotCancel(t *testing.T) {
 	inBubble(t, func(q *cluster, _ *faultyLink) {
 		q.leads(q.master(inMemory))

@@ -40,6 +40,14 @@ func (c *Client) submit(ctx context.Context, specs []task.Spec, o submitOptions)
 		}
 	}
 
+	// Record the ancestry.
+	ancestors := make(ancestorCache)
+	for i := range specs {
+		if err := c.recordAncestors(ctx, &specs[i], ancestors); err != nil {
+			return nil, err
+		}
+	}
+
 	// Upload what is too large for a znode, and keep all inputs in the blob store until the tasks exist.
 	inputs, err := c.upload(ctx, specs)
 	if err != nil {

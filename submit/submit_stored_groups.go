@@ -36,7 +36,7 @@ func needsNoObject(spec task.Spec) bool {
 	fansOut := func(s task.Step) bool {
 		return slices.ContainsFunc(s.After, func(a task.StepAfter) bool { return a.Each != "" })
 	}
-	plain := task.Spec{Key: spec.Key, Name: spec.Name, Owner: spec.Owner, Parent: spec.Parent, Depth: spec.Depth}
+	plain := task.Spec{Key: spec.Key, Name: spec.Name, Owner: spec.Owner, Parent: spec.Parent, Ancestors: spec.Ancestors, Depth: spec.Depth}
 	plan := spec.Workflow.Plan
 	spec.Workflow = nil
 	return string(spec.Encode()) == string(plain.Encode()) && !slices.ContainsFunc(plan, fansOut)

@@ -48,6 +48,9 @@ func (c *Client) submitWorkflowWith(ctx context.Context, spec task.Spec, reused 
 	if err := spec.Validate(); err != nil {
 		return nil, nil, fmt.Errorf("submit: %w", err)
 	}
+	if err := c.recordAncestors(ctx, &spec, make(ancestorCache)); err != nil {
+		return nil, nil, err
+	}
 	requested := spec
 	var inherited time.Time
 	if spec.Version >= 2 && spec.ScheduledAt.IsZero() {

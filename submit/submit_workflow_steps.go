@@ -82,7 +82,7 @@ func equalExceptDependencies(a, b task.Spec) bool {
 		}
 		s.After, s.HeldWith, s.Requires, s.Owner, s.Key = nil, "", nil, "", caller.UnscopedKey(s.Key)
 		*s = seal.Remove(*s).WithoutFileMetadata()
-		s.Parent, s.Depth, s.DirID, s.Behind, s.BehindOlder = "", 0, "", "", false
+		s.Parent, s.Ancestors, s.Depth, s.DirID, s.Behind, s.BehindOlder = "", "", 0, "", "", false
 		s.Labels = records.WithoutTrace(s.Labels)
 		if s.ItemFormat == "lines" { // Release 1.6.0 has stored it for a fan-out without a format.
 			s.ItemFormat = ""

@@ -84,6 +84,10 @@ type Attempt struct {
 	// timeouts count, but exit code 75 does not if it leads to a retry.
 	Charged int `json:"charged,omitempty"`
 
+	// Generation selects the child tasks of the next attempt: attempts with the same generation share their children.
+	// It grows with each failure that counts against the retries. Durable functions keep their children anyway.
+	Generation int `json:"generation,omitempty"`
+
 	// Uncharged is the number of an array element's earlier attempts that used up no retry. The attempt numbers in an
 	// element's records omit those attempts, and $MW_ATTEMPT includes them.
 	Uncharged int `json:"uncharged,omitempty"`
@@ -243,6 +247,7 @@ func (a *Attempt) appendTo(b []byte) []byte {
 		o.raw("again", encodeJSON(a.Again))
 	}
 	o.number("charged", int64(a.Charged))
+	o.number("generation", int64(a.Generation))
 	o.number("uncharged", int64(a.Uncharged))
 	o.text("awaits", a.Awaits)
 	o.flag("permanent", a.Permanent)

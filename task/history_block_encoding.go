@@ -196,6 +196,10 @@ func (f *Finished) shortenSpec(limit int) {
 		Workflow: s.Workflow.summary(), StepOf: ID(firstBytes(string(s.StepOf), maxFinishedText)), Step: firstBytes(s.Step, maxFinishedText),
 		Schedule: firstBytes(s.Schedule, maxFinishedText), ScheduledAt: s.ScheduledAt, Labels: s.validLabels(),
 		AllowFailure: s.AllowFailure, Version: s.Version, Parent: ID(firstBytes(string(s.Parent), maxFinishedText)),
+		Ancestors: s.Ancestors,
+	}
+	if len(short.Ancestors) > maxFinishedKey { // Only a hand-written list is that long.
+		short.Ancestors = ""
 	}
 	if f.Definition != nil && s.Inputs != nil && len(encodeJSON(s.Inputs)) <= limit/2 {
 		short.Inputs = s.Inputs // The garbage collector of mw 1.2 reads no definitions.

@@ -61,6 +61,10 @@ type Spec struct {
 	// Parent names the task or array element that submitted this task, if any.
 	Parent ID `json:"parent,omitempty"`
 
+	// Ancestors lists the tasks and workflows above Parent or StepOf, so that a tree cancellation does not depend on
+	// their records. A submit sets it to the 64 oldest, oldest first. The list holds numbers and ranges, as in "41,45-48".
+	Ancestors IDList `json:"ancestors,omitempty"`
+
 	// Depth is the number of the task's ancestors, at most [MaxDepth]. While any worker has lent slots, the master adds
 	// it to Priority. Steps inherit it.
 	Depth int `json:"depth,omitempty"`

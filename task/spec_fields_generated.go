@@ -17,6 +17,7 @@ func (s *Spec) isSimple() bool {
 		s.Array == nil &&
 		s.Workflow == nil &&
 		s.Parent == "" &&
+		s.Ancestors == "" &&
 		s.Depth == 0 &&
 		s.Needs == nil &&
 		s.After == nil &&
@@ -123,6 +124,7 @@ func (s *Spec) clearAmbient() {
 	s.DirID = ""
 	s.Owner = ""
 	s.Parent = ""
+	s.Ancestors = ""
 	s.Depth = 0
 	s.Singleton = false
 	s.Teardown = nil
@@ -142,6 +144,7 @@ func (s *Spec) validateText() error {
 		checkTexts(s.Argv),
 		checkText(s.EncryptedEnv),
 		checkText(string(s.Parent)),
+		checkText(string(s.Ancestors)),
 		checkTexts(s.Requires),
 		checkTexts(s.RunWith),
 		checkText(s.ItemFormat),

@@ -100,6 +100,7 @@ func (i *instance) restoreAttempt(s *savedAttempt) (a *attempt, err error) {
 		return nil, err
 	}
 	a.number, a.charged, a.element, a.first = s.Number, s.Charged, s.Element, s.First
+	a.generation = s.Generation
 	a.readAt, a.started, a.expires = s.Read, s.Started, s.Expires
 	a.gpus, a.user = w.gpus.Adopt(s.GPUs, a.spec.Needs[task.MilliGPUs]), w.users.restore(s.Account)
 	a.secrets = make(map[string]string)

@@ -227,10 +227,10 @@ func (r reader) onAttemptNames(g *pendingRead, got coordinator.Got) error {
 	return r.resolveCharged(g)
 }
 
-// resolveCharged determines how many retries the task has used. If necessary, it requests a read of
+// resolveCharged determines how many retries the task has used, and its generation. If necessary, it requests a read of
 // the previous attempt's record.
 func (r reader) resolveCharged(g *pendingRead) error {
-	if a := g.attempt; a.spec.Retries > 0 && a.number > 1 {
+	if a := g.attempt; attempts.MayHaveRetried(&a.spec) && a.number > 1 {
 		g.next(coordinator.ReadData(task.AttemptPath(a.task, a.number-1)), reader.onLastAttempt)
 	}
 	return nil
@@ -241,7 +241,8 @@ func (r reader) onLastAttempt(g *pendingRead, got coordinator.Got) error {
 	if got.Err != nil && !isPermanent(got.Err) {
 		return got.Err
 	}
-	g.attempt.charged = task.ParseAttempt(got.Bytes).Charged
+	last := task.ParseAttempt(got.Bytes)
+	g.attempt.charged, g.attempt.generation = last.Charged, last.Generation
 	return nil
 }
 

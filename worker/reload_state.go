@@ -51,6 +51,7 @@ type savedAttempt struct {
 	Assignment, Spec []byte
 	Fence            int64
 	Number, Charged  int
+	Generation       int
 	Element, Slot    int    // for an array
 	First            string // for a share
 	NodeSlots        int64
@@ -143,7 +144,8 @@ func (c *runningCommand) save(h *handover.Handover) (s savedAttempt, ok bool) {
 	spec.Outputs = c.spec.Outputs // An element's patterns have its item.
 	s = savedAttempt{
 		Name: c.assignment.task, Assignment: c.assigned.Encode(), Spec: spec.Encode(), Fence: c.fence,
-		Number: c.number, Charged: c.charged, Element: c.element, First: c.first, NodeSlots: c.assignment.nodeSlots.Load(),
+		Number: c.number, Charged: c.charged, Generation: c.generation,
+		Element: c.element, First: c.first, NodeSlots: c.assignment.nodeSlots.Load(),
 		Read: c.readAt, Started: c.started, Began: l.began, Expires: c.expires,
 		GPUs: c.gpus.IDs, Account: c.runAs(), Secrets: make(map[string][]byte),
 		Command: l.cmd.Number(), AskedToExit: c.askedToExit.Load(), Path: l.path, Dir: l.dir, Stdin: l.stdin,

@@ -63,6 +63,9 @@ type attempt struct {
 	session  *coordinator.Session // the instance's session
 	readAt   time.Time            // when the assignment was read
 
+	generation int  // see [task.Attempt].Generation
+	isDurable  bool // the command has failed, and its task has a journal
+
 	started  time.Time
 	limit    *timeLimit   // nil without a timeout, and for a Go handler
 	sessions *sessionFeed // replaces the session field once the command runs
@@ -130,7 +133,7 @@ func (a *attempt) conclude(r task.Attempt) (task.Attempt, task.Status) {
 	if a.fault != nil {
 		spec = &task.Spec{}
 	}
-	r.Uncharged = a.ordinal() - a.number
+	r.Uncharged, r.Generation = a.ordinal()-a.number, a.generation
 	if r.Deaths = a.assigned.Lost; r.Outcome == task.OutcomeLost {
 		r.Deaths++
 	} else if r.Awaits != "" {
@@ -145,7 +148,11 @@ func (a *attempt) conclude(r task.Attempt) (task.Attempt, task.Status) {
 		return r, task.StatusSkipped
 	}
 	charged := a.chargedBefore(&r)
-	return spec.Conclude(r, max(a.ordinal()-a.assigned.Declined, charged+1), charged, rand.Float64())
+	r, status := spec.Conclude(r, max(a.ordinal()-a.assigned.Declined, charged+1), charged, rand.Float64())
+	if status == "" && r.Charged > charged && a.unit == nil && !a.isDurable {
+		r.Generation++
+	}
+	return r, status
 }
 
 // skipsItself reports whether the command itself has exited with a code in [task.Spec].SkipOn.

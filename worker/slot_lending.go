@@ -39,9 +39,13 @@ type parentHost struct {
 
 func (h parentHost) Identity() (parent.Adoption, string) {
 	a := h.attempt
+	generation := a.generation
+	if a.unit != nil { // An element has no record per attempt, and no journal that could renew its retries.
+		generation = a.charged
+	}
 	return parent.Adoption{
 		Parent: a.displayID(), Depth: min(max(0, a.spec.Depth)+1, task.MaxDepth), Sealed: a.spec.Seal != "",
-		OrderKey: a.spec.OrderKey, Owner: a.spec.Owner,
+		OrderKey: a.spec.OrderKey, Owner: a.spec.Owner, Generation: generation,
 		First: a.unit == nil && a.number == 1, // An element's number does not count its lost attempts.
 	}, a.idempotencyKey()
 }

@@ -167,6 +167,8 @@ type Job struct {
 
 	RetriesUsed *int `json:"retries_used,omitempty" doc:"The retries that earlier attempts have used. The job is the last attempt if that is all of them."`
 
+	Generation *int `json:"generation,omitempty" doc:"Attempts with the same generation share their child tasks. It may be absent if the task has no retries, which means 0."`
+
 	Backoff      float64 `json:"backoff,omitempty" doc:"The seconds between this job's failure and its retry, unless the report has retry_after. Set if the task has retries and expires."`
 	FirstBackoff float64 `json:"first_backoff,omitempty" doc:"Replaces backoff if the job has progressed."`
 
@@ -241,6 +243,8 @@ type JobReport struct {
 	Progressed bool      `json:"progressed,omitempty" doc:"A declared function has completed a new journal entry, so the task's retries count from zero."`
 	LostItems  bool      `json:"lost_items,omitempty" doc:"The job's last stream items are lost, and the worker could not store a gap in their place."`
 	Warning    string    `json:"warning,omitempty" doc:"A warning without a code, which applies if the field warnings is absent."`
+
+	NewChildren bool `json:"new_children,omitempty" doc:"The retry after this failure or timeout gets the next generation. Set it only if the job has the field generation."`
 
 	Warnings []task.Warning `json:"warnings,omitempty" doc:"Up to 8 warnings for the attempt's record. A code has up to 32 lower-case letters, digits and underscores, and a message up to 1,000 characters."`
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/mwqueue/mw/internal/launch/parent"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/journal"
-	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/store/durable"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -19,6 +18,13 @@ type noReuseKey struct{}
 // WithoutReuse implements mw.WithoutReuse.
 func WithoutReuse(ctx context.Context) context.Context {
 	return context.WithValue(ctx, noReuseKey{}, true)
+}
+
+type stepFailuresKey struct{}
+
+// withStepTry returns the context in which a step submits its children, after the given earlier tries.
+func withStepTry(ctx context.Context, tries, snoozes int) context.Context {
+	return context.WithValue(parent.WithTry(ctx, tries+1), stepFailuresKey{}, tries-snoozes)
 }
 
 // A CreateFunc submits one task, array or workflow.
@@ -100,13 +106,10 @@ func (c *Client) submitter(ctx context.Context) (ops.ChildSubmitter[ops.Ref], op
 		return s, t
 	}
 	s.Find = t.TaskWithKey
-	s.Reused = func(id task.ID) { s.Parent.Warn(ops.ReuseWarning(id, "pass mw.WithoutReuse(ctx)")) }
-	if _, isDirect := t.(*ops.Direct); isDirect {
-		s.Unverified = func(text string) {
-			c.coordinator.Log.Warn().Msg(text)
-			s.Parent.Warn(warning.UnverifiedChild, text)
-		}
-	}
+	_, s.Direct = t.(*ops.Direct)
+	a, _ := ctx.Value(attemptKey{}).(*Attempt)
+	s.Durable = a != nil && a.function != nil
+	s.StepFailures, _ = ctx.Value(stepFailuresKey{}).(int)
 	return s, t
 }
 

@@ -1,6 +1,7 @@
 package library_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -47,7 +48,17 @@ func TestRecursiveHandlersFinishOnOneSlot(t *testing.T) {
 	})
 }
 
-func TestRetriedParentFindsItsChildren(t *testing.T) {
+func TestChildrenOfTheNextAttempt(t *testing.T) {
+	t.Run("after a snooze", func(t *testing.T) {
+		testNextAttempt(t, mw.Snooze(time.Second), "element", "failing", "failing", "late", "once", "step", "twin", "twin")
+	})
+	t.Run("after a failure", func(t *testing.T) {
+		testNextAttempt(t, errors.New("try again"),
+			"element", "element", "failing", "failing", "late", "once", "once", "step", "step", "twin", "twin", "twin", "twin")
+	})
+}
+
+func testNextAttempt(t *testing.T, ending error, want ...string) {
 	withQueue(t, func(t *testing.T, q testQueue) {
 		job, child, mux := mw.Define[int, int]("job"), mw.Define[string, string]("child"), mw.NewMux()
 		var ran []string // One slot serializes the children.
@@ -74,7 +85,7 @@ func TestRetriedParentFindsItsChildren(t *testing.T) {
 			for range elements.Results(ctx) {
 			}
 			if err := run.Wait(ctx); err != nil || attempt == 1 {
-				return errors.Join(err, errors.New("try again"))
+				return cmp.Or(err, ending)
 			}
 			return nil
 		})
@@ -86,10 +97,74 @@ func TestRetriedParentFindsItsChildren(t *testing.T) {
 			_, err = task.Wait(ctx)
 		}
 		slices.Sort(ran)
-		if want := []string{"element", "failing", "failing", "late", "once", "step", "twin", "twin"}; err != nil || !slices.Equal(ran, want) {
+		if err != nil || !slices.Equal(ran, want) {
 			t.Errorf("ran %q, %v; want %q", ran, err, want)
 		}
 	})
+}
+
+// A childCounter submits equal children, and numbers the distinct tasks that it gets.
+type childCounter struct {
+	q     testQueue
+	child *mw.Kind[string, int]
+	ids   []string
+	got   []int
+}
+
+// submitAndEnd submits a child. It then fails, snoozes, fails, snoozes and succeeds, in successive calls.
+func (c *childCounter) submitAndEnd(ctx context.Context, options ...mw.Option) (int, error) {
+	id := orPanic(c.child.Submit(ctx, c.q.Client(), "", options...)).ID()
+	if !slices.Contains(c.ids, id) {
+		c.ids = append(c.ids, id)
+	}
+	c.got = append(c.got, slices.Index(c.ids, id))
+	failure := errors.New("try again")
+	return 0, []error{failure, mw.Snooze(time.Millisecond), failure, mw.Snooze(time.Minute), nil}[len(c.got)-1]
+}
+
+func TestOnlyAFailureLeadsToNewChildren(t *testing.T) {
+	retry := mw.Retry(5, mw.Backoff{})
+	plain := func(ctx context.Context, c *childCounter) (int, error) { return c.submitAndEnd(ctx) }
+	inStep := func(ctx context.Context, c *childCounter) (int, error) {
+		return mw.StepWithRetry(ctx, "submit", 5, mw.Backoff{}, func(ctx context.Context) (int, error) { return c.submitAndEnd(ctx) })
+	}
+	keyed := func(ctx context.Context, c *childCounter) (int, error) { return c.submitAndEnd(ctx, mw.Key("k")) }
+	renewed, kept := []int{0, 1, 1, 2, 2}, []int{0, 0, 0, 0, 0}
+	for _, test := range []struct {
+		name               string
+		run                func(context.Context, *childCounter) (int, error)
+		isDurable, isArray bool
+		want               []int
+	}{
+		{name: "task", run: plain, want: renewed},
+		{name: "element", run: plain, isArray: true, want: renewed},
+		{name: "key", run: keyed, want: kept},
+		{name: "durable function", run: plain, isDurable: true, want: kept},
+		{name: "step", run: inStep, isDurable: true, want: renewed},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			withQueue(t, func(t *testing.T, q testQueue) {
+				options := []mw.Option{retry}
+				if test.isDurable {
+					options = append(options, mw.Durable())
+				}
+				job, mux := mw.Define[int, int]("job", options...), mw.NewMux()
+				c := &childCounter{q: q, child: mw.Define[string, int]("child")}
+				c.child.Do(mux, func(context.Context, string) error { return nil })
+				job.Handle(mux, func(ctx context.Context, _ int) (int, error) { return test.run(ctx, c) })
+				q.StartWorker(mux)
+				if test.isArray {
+					orPanic(job.SubmitArray(t.Context(), q.Client(), []int{0}))
+				} else {
+					orPanic(job.Submit(t.Context(), q.Client(), 0))
+				}
+				q.Advance(10 * time.Minute)
+				if !slices.Equal(c.got, test.want) {
+					t.Errorf("the attempts got the children %v, want %v", c.got, test.want)
+				}
+			})
+		})
+	}
 }
 
 // Parents that wait for a distant event must not fill a worker with processes.

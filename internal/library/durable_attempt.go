@@ -142,13 +142,21 @@ func (f *Function) wait(kind, name string, seconds *float64, cases []journal.Cas
 const cancelPatience = time.Second
 
 func durableStep[T any](ctx context.Context, f *Function, name string, policy task.Spec, run func(context.Context) (T, error)) (zero T, _ error) {
+	snoozes, isCounted := 0, false // the earlier tries that have ended with a snooze
 	e, err := f.Do(ctx, journal.Step, name, func(key journal.Key, tries int) (o journal.Outcome) {
+		if !isCounted && tries > 0 {
+			snoozes = f.EarlierSnoozes(key)
+		}
+		isCounted = true
 		result, err := zero, context.Cause(ctx)
 		if err == nil {
-			result, err = run(context.WithValue(stepContext(ctx, key), stepTryKey{}, tries+1))
+			result, err = run(context.WithValue(withStepTry(stepContext(ctx, key), tries, snoozes), stepTryKey{}, tries+1))
 		}
 		if err != nil {
-			o.Failure = describeFailure(ctx, err)
+			if retryPolicyOf(err).snoozed {
+				snoozes++
+			}
+			o.Failure, o.Snoozes = describeFailure(ctx, err), snoozes
 			if ctx.Err() == nil {
 				o.Backoff = stepBackoff(policy, err, tries)
 			}

@@ -688,24 +688,6 @@ func TestCompensatedFailureHasNoWarning(t *testing.T) {
 	})
 }
 
-func TestReusedChildrenAreOneWarning(t *testing.T) {
-	withQueue(t, func(t *testing.T, q testQueue) {
-		d := &declaredTest{T: t, testQueue: q}
-		d.start(func(d *declaredTest, ctx context.Context) (string, error) {
-			for _, arg := range []string{"a", "b", "c"} {
-				orPanic(orPanic(d.child.Submit(ctx, d.Client(), arg)).Wait(ctx))
-			}
-			if mw.FromContext(ctx).Attempt == 1 {
-				return "", errOutage
-			}
-			return warnings(ctx), nil
-		})
-		d.task = orPanic(d.kind.Submit(t.Context(), d.Client(), "", mw.Retry(1, mw.Backoff{})))
-		d.expect("<reused the child task-0000000001 of an earlier attempt, so its result or files may be stale; "+
-			"to run it in every attempt, pass mw.WithoutReuse(ctx) (and 2 more)>", "child a", "child b", "child c")
-	})
-}
-
 func TestWaitingUndeclaredParentsDoNotStopOtherHandlers(t *testing.T) {
 	withQueue(t, func(t *testing.T, q testQueue) {
 		d := &declaredTest{T: t, testQueue: q}

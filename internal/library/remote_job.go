@@ -67,6 +67,9 @@ func (j *remoteJob) Report(part float64, text string) {
 func (j *remoteJob) Identity() (parent.Adoption, string) {
 	a := parent.Adoption{Parent: j.displayID(), Depth: min(j.Depth+1, task.MaxDepth), First: j.Attempt == 1 && j.Index == nil}
 	a.OrderKey, a.Owner = j.OrderKey, j.Owner
+	if j.Generation != nil {
+		a.Generation = *j.Generation
+	}
 	return a, j.IdempotencyKey
 }
 
@@ -189,6 +192,7 @@ func (j *remoteJob) run(ctx context.Context) api.JobReport {
 	}
 	r.Warnings, r.Progressed = attempt.Warnings(), state.Progressed
 	r.LostItems = j.hasLostItems
+	r.NewChildren = j.Generation != nil && (r.Outcome == "failed" || r.Outcome == "timed_out")
 	r.Took = api.Duration(time.Since(started))
 	r.Stderr, r.Error = j.mask.Bytes(r.Stderr), string(j.mask.Bytes([]byte(r.Error)))
 	return r

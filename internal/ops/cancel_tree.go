@@ -40,19 +40,27 @@ func (d Direct) CancelTrees(ctx context.Context, trees Trees) error {
 	})
 	entry := audit.ForTasks("cancel", trees.Roots...)
 	entry.Detail = "with descendants"
-	var forbidden []task.ID
+	var forbidden, untraced []task.ID
 	err = d.auditRequest(ctx, entry, func() (err error) {
-		forbidden, err = d.client.CancelTrees(ctx, payloads)
+		forbidden, untraced, err = d.client.CancelTrees(ctx, payloads)
 		return err
 	})
-	const mostNamed = 5
 	switch {
-	case len(forbidden) > mostNamed:
-		return fmt.Errorf("%w: %v and more", ErrDescendantsRemain, forbidden[:mostNamed])
 	case len(forbidden) > 0:
-		return fmt.Errorf("%w: %v", ErrDescendantsRemain, forbidden)
+		return fmt.Errorf("%w: %s", ErrDescendantsRemain, nameSome(forbidden))
+	case len(untraced) > 0:
+		return InvalidError("the recorded descendants are cancelled, but these tasks may also be descendants, " +
+			"through a task that has left the history; cancel them by ID: " + nameSome(untraced))
 	}
 	return err
+}
+
+func nameSome(ids []task.ID) string {
+	const mostNamed = 5
+	if len(ids) > mostNamed {
+		return fmt.Sprintf("%v and more", ids[:mostNamed])
+	}
+	return fmt.Sprint(ids)
 }
 
 // treeRoots returns the given roots. For a resumed task, it adds the first run and the unfinished run, because all runs

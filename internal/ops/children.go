@@ -10,7 +10,6 @@ import (
 	"github.com/google/uuid"
 	"github.com/mwqueue/mw/internal/launch/parent"
 	"github.com/mwqueue/mw/internal/policy/journal"
-	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/store/durable"
@@ -22,16 +21,25 @@ import (
 // concurrentSubmits is the number of children that [ChildSubmitter.SubmitMany] looks up concurrently.
 const concurrentSubmits = 32
 
-// A ChildSubmitter submits the children of a running task, so that a retry of that task finds them.
+// A ChildSubmitter submits the children of a running task, so that the task finds them after a crash or a snooze.
 // R is the type with which a client refers to a task.
 //
-// A child without an idempotency key gets a key from the parent. If that key matches an unsuccessful
-// child of an earlier attempt, the child is submitted again, unless it must run at most once.
+// A child without an idempotency key gets a key from the parent and its generation. If that key matches an
+// unsuccessful child of an earlier attempt, the child is submitted again, unless it must run at most once.
 type ChildSubmitter[R any] struct {
 	Parent parent.Parent // If nil, the methods only call the submit function.
 
 	// NoReuse makes every attempt create new children. They still name their parent.
 	NoReuse bool
+
+	// Durable is true in a durable function or a step, whose children outlast a failure of the task.
+	Durable bool
+
+	// StepFailures is the number of the running step's failed tries. Each failure leads to new children.
+	StepFailures int
+
+	// Direct is true for a client without a token.
+	Direct bool
 
 	// Original, if set, holds the specs as they were before hooks added a trace. That trace does not identify a child.
 	Original []task.Spec
@@ -45,26 +53,14 @@ type ChildSubmitter[R any] struct {
 	// Find returns the task with an idempotency key.
 	Find func(context.Context, string) (task.ID, error)
 
-	// Reused, if set, is called for each returned child of an earlier attempt, except after a suspension.
-	// Calls may be concurrent.
-	Reused func(task.ID)
-
 	// Journal, if set, lists the accepted messages of a legacy journal, whose recipients may have been deleted.
 	Journal *journal.Run
-
-	// Unverified is set by a client without a token. It receives a warning if a child would get other secrets
-	// than its parent.
-	Unverified func(warning string)
 }
 
-const unverifiedWarning = "this task has a verified owner but submits without a token, so its child gets shared secrets " +
-	"instead of private secrets; serve the API to this worker with \"mw master --api-listen\", and submit the parent again"
-
-// ReuseWarning returns the arguments of [parent.Parent.Warn] for a reused child. The remedy disables the reuse.
-func ReuseWarning(child task.ID, remedy string) (code, text string) {
-	return warning.ReusedChild, fmt.Sprintf("reused the child %s of an earlier attempt, so its result or files may be stale; "+
-		"to run it in every attempt, %s", child, remedy)
-}
+// errUnverifiedChild refuses a child that would get the shared secrets instead of its owner's private secrets.
+var errUnverifiedChild = InvalidError("this task has a verified owner but submits without a token, so its child cannot get " +
+	`the owner's private secrets; serve the API to this worker with "mw master --api-listen" and submit the parent again, ` +
+	"or submit an independent task, which gets the shared secrets")
 
 // Submit submits one task, array or workflow with the given function. For an array, e holds its elements.
 func (c ChildSubmitter[R]) Submit(ctx context.Context, spec task.Spec, e submit.Elements, create func(task.Spec) (R, error)) (ref R, err error) {
@@ -122,6 +118,9 @@ func (c ChildSubmitter[R]) adopt(ctx context.Context, specs []task.Spec, e submi
 		}
 		fmt.Fprint(elements, e.Chosen)
 		suffix := fmt.Sprintf("%x", elements.Sum(nil)[:16])
+		if c.StepFailures > 0 {
+			suffix += fmt.Sprintf("/%d", c.StepFailures)
+		}
 		for i, spec := range specs {
 			if c.Original != nil {
 				spec.Labels = records.WithTraceOf(spec.Labels, c.Original[i].Labels)
@@ -136,8 +135,13 @@ func (c ChildSubmitter[R]) adopt(ctx context.Context, specs []task.Spec, e submi
 	if err != nil {
 		return nil, a, fmt.Errorf("ask the worker for the keys of this task's children: %w", err)
 	}
-	if a.Sealed && c.Unverified != nil && slices.ContainsFunc(specs, usesSecrets) {
-		c.Unverified(unverifiedWarning)
+	if a.Sealed && c.Direct && slices.ContainsFunc(specs, usesSecrets) {
+		return nil, a, errUnverifiedChild
+	}
+	if a.Generation > 0 && !c.Durable {
+		for i, key := range a.Keys {
+			a.Keys[i] = uuid.NewSHA1(uuid.Nil, fmt.Appendf(nil, "%s/%d", key, a.Generation)).String()
+		}
 	}
 	adopted = slices.Clone(specs)
 	for i := range adopted {
@@ -172,9 +176,6 @@ func (c ChildSubmitter[R]) findOrCreate(ctx context.Context, spec task.Spec, isW
 				continue
 			}
 		}
-		if c.Reused != nil && !isWoken {
-			c.Reused(id)
-		}
 		return ref, nil
 	}
 }
@@ -207,7 +208,8 @@ func usesSecrets(spec task.Spec) bool {
 	return len(spec.Secrets) > 0 || spec.Workflow != nil && slices.ContainsFunc(spec.Workflow.Plan, inStep)
 }
 
-// Send sends a message. A message without an idempotency key gets a key from the parent, as a child does.
+// Send sends a message. A message without an idempotency key gets a key from the parent, in which
+// the generation has no part: a retry does not repeat the message.
 func (c ChildSubmitter[R]) Send(ctx context.Context, q Journals, to task.ID, m durable.Message) error {
 	if c.Parent != nil && !c.NoReuse && m.Key == "" {
 		a, err := c.Parent.Adopt(ctx, []string{journal.Hash(fmt.Sprintf("%s\n%s\n%s", to, m.Topic, m.Value))})

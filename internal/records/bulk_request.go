@@ -103,6 +103,7 @@ type BulkReport struct {
 	Denied  bool    `json:"denied,omitempty"`  // the ACL of some unchanged target prevented an edit
 
 	Forbidden TaskSet `json:"forbidden,omitempty"` // descendants that the sender of a cancel_tree request may not cancel; may be incomplete
+	Untraced  TaskSet `json:"untraced,omitempty"`  // unfinished tasks that may descend from a target of a cancel_tree request through a deleted task; may be incomplete
 }
 
 // Encode returns the report for the result field of an attempt record. If a set has too many ranges
@@ -111,6 +112,7 @@ type BulkReport struct {
 func (r BulkReport) Encode() []byte {
 	const most = maxRanges / 4
 	r.Started, r.Forbidden = r.Started[:min(len(r.Started), most)], r.Forbidden[:min(len(r.Forbidden), most)]
+	r.Untraced = r.Untraced[:min(len(r.Untraced), most/2)]
 	if len(r.Needed) > most {
 		for n := range r.Needed[most:].All() {
 			r.Unchanged.Add(n)

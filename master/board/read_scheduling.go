@@ -82,6 +82,7 @@ type Answer struct {
 	Submitted  time.Time   // on ZooKeeper's clock
 	Attempts   int         // the number of the last attempt
 	Charged    int         // attempts that count against the task's retries
+	Generation int         // see [task.Attempt].Generation
 	NotBefore  time.Time   // earliest start on ZooKeeper's clock; zero means immediately
 	Deaths     int         // how many workers died with the task
 	LostWith   []string    // the names of those workers; the list may have only the most recent ones

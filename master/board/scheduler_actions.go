@@ -20,6 +20,8 @@ type Move struct {
 	Waited  int64       // seconds since the task became ready; set only when the first attempt is assigned or cancelled
 	Spec    task.Inline // optional; the task's spec, which saves the worker and the metrics a read
 
+	Generation int // see [task.Attempt].Generation
+
 	// Outcome is the outcome of the attempt whose worker died. It is empty if the attempt never started;
 	// the next attempt then reuses its number.
 	Outcome task.Outcome

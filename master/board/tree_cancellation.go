@@ -63,12 +63,14 @@ type TreeResult struct {
 	Found []Descendant // the unfinished descendants and their ancestors that were no members, oldest first
 	Next  task.Seq     // the first task that the search has not covered
 	Err   error        // why the request must be refused
+
+	Untraced []task.Seq // the unfinished tasks that may be descendants, but have no record to prove it
 }
 
 // A Descendant is a task that a [TreeSearch] has found.
 type Descendant struct {
 	Task  task.Seq
-	Above task.Seq // its workflow, or else its parent
+	Above task.Seq // its nearest ancestor among the members
 
 	Finished  bool
 	Forbidden bool // the request's sender may not cancel the task
@@ -104,7 +106,7 @@ func (qs bulkRequests) noteChild(u Unit, parent task.ID) {
 }
 
 // awaitsFirstSearch reports whether a tree cancellation has not found its descendants yet. Finished tasks may be the
-// only link to them, and the end of a root releases those tasks for deletion.
+// only link to those without [task.Spec].Ancestors, and the end of a root releases such links for deletion.
 func (qs bulkRequests) awaitsFirstSearch() bool {
 	return slices.ContainsFunc(qs, func(q *bulkRequest) bool { return q.tree != nil && !q.tree.searched })
 }
@@ -153,6 +155,9 @@ func (b *Board) TreeSearched(s TreeSearch, result TreeResult) {
 	}
 	for _, d := range result.Found {
 		b.addDescendant(q, d)
+	}
+	for _, n := range result.Untraced {
+		q.report.Untraced.Add(uint32(n))
 	}
 	t.searched, t.searching, t.next, t.nextSearch = true, false, result.Next, b.clock.now.Add(treeSearchInterval)
 	t.isComplete = result.Err != nil || t.isLast && len(t.queued) == 0

@@ -28,6 +28,7 @@ type lostUnit struct {
 	allocation *task.Allocation
 	version    int32      // the assignment's znode version
 	charged    int        // earlier attempts that count against the task's retries
+	generation int        // see [task.Attempt].Generation
 	cancelled  bool       // the worker had been ordered to stop the unit
 	once       bool       // the task runs at most once
 	owed       array.Owed // for a range, the elements that the worker did not report
@@ -223,7 +224,7 @@ func (b *Board) assignedRead(q Question, r *record, a Answer) {
 		b.recovery.addLost(lostUnit{
 			assignmentKey: assignmentKey{q.Unit, q.Worker}, assignment: a.Assignment, version: a.Version,
 			charged: a.Charged, cancelled: a.Cancelled, once: a.Spec.AtMostOnce, assignedAt: a.AssignedAt,
-			allocation: b.workers.lostAllocation(q.Worker, &a),
+			generation: a.Generation, allocation: b.workers.lostAllocation(q.Worker, &a),
 		})
 	}
 }
@@ -278,6 +279,7 @@ func (p *planner) deregister(w *worker) {
 func (p *planner) recoverTask(l lostUnit, w *worker, r *record) Move {
 	b := p.b
 	m := Move{Kind: Requeue, Unit: l.unit, From: l.worker, Attempt: int(r.attempts) + 1, Charged: l.charged, Version: l.version}
+	m.Generation = l.generation
 	if m.Allocation = l.allocation; l.cancelled {
 		m.Kind, m.Deaths, m.Renamed, m.Started = CancelLost, int(r.deaths), true, l.assignment.Since
 		if b.mayCompensate(l.unit) {

@@ -113,15 +113,11 @@ def book_after_failures(path, is_early):
     mw.sleep("pause", "1h")
 
 
-def _book_after_step(path):
-    mw.step("first", lambda: None)  # The inline mode reuses only the children of a function with a journal.
+@mw.task
+def book_by_default(path):
     _submit_children(path)
     if mw.current_job().attempt == 1:
         raise mw.Snooze(0)
-
-
-book_by_default = mw.task(handler="by_default")(_book_after_step)
-book_with_reuse = mw.task(handler="with_reuse", reuse_children=True)(_book_after_step)
 
 
 @mw.task

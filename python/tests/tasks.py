@@ -224,7 +224,7 @@ async def await_child(how: str) -> int:
 
 @mw.task(retries=2, backoff="1ms")
 def submit_children(log: Path) -> None:
-    """Append the IDs of the children to a file, and fail in the first two attempts."""
+    """Append the IDs of the children to a file, then snooze, fail, snooze and succeed."""
     flow = mw.Workflow()
     flow.add(add, 1)
     finishing = [add.submit(1), add.submit(1), add.map([1, 2]), flow.submit()]
@@ -233,8 +233,8 @@ def submit_children(log: Path) -> None:
         child.exception()
     with log.open("a") as file:
         print(add.options(hold=True).submit(1).id, *(child.id for child in finishing), file=file)
-    if mw.current_job().attempt < 3:
-        raise Rejected
+    if (attempt := mw.current_job().attempt) < 4:
+        raise Rejected if attempt == 2 else mw.Snooze(0)
 
 
 @mw.task(retries=1, backoff="1ms")
@@ -244,23 +244,26 @@ def submit_fresh_child(log: str) -> None:
     with open(log, "a") as file:
         print(fresh.id, mw.default_client().command("true").id, file=file)
     if mw.current_job().attempt == 1:
-        raise mw.Retry
-
-
-@mw.task
-def snooze_after_submit():
-    child = add.submit(1, 2)
-    if mw.current_job().attempt == 1:
         raise mw.Snooze(0)
-    return child.id
 
 
-@mw.task
-def snooze_after_submits():
-    for n in range(3):
-        add.submit(n, 2)
-    if mw.current_job().attempt == 1:
-        raise mw.Snooze(0)
+def _submit_and_end(log: str, endings: str) -> None:
+    """Append a child's ID to a file. The letter for this call is f to fail, s to snooze, or c to crash."""
+    with open(log, "a") as file:
+        print(add.submit(1, 2).id, file=file)
+    ending = endings[len(Path(log).read_text().split()) - 1 :][:1]
+    if ending == "c":
+        os._exit(1)
+    if ending:
+        raise OSError if ending == "f" else mw.Snooze(0)
+
+
+submit_and_end = mw.task(handler="submit_and_end", retries=3, backoff="1ms")(_submit_and_end)
+
+
+@mw.task(durable=True)
+def submit_in_step(log: str, endings: str) -> None:
+    mw.step("submit", mw.retrying(retries=3, backoff="1ms")(_submit_and_end), log, endings)
 
 
 @mw.task

@@ -115,9 +115,7 @@ def test_last_attempt(client, tmp_path):
     assert t.progresses.submit().result(PATIENCE) == (True, False)
 
 
-@pytest.mark.parametrize(
-    ("task", "children"), [(t.book, 9), (t.abook, 2), (t.book_by_default, 6), (t.book_with_reuse, 3)], ids=str
-)
+@pytest.mark.parametrize(("task", "children"), [(t.book, 9), (t.abook, 2), (t.book_by_default, 6)], ids=str)
 def test_children_of_repeated_attempts(client, tmp_path, task, children):
     task.submit(str(tmp_path / "children")).result(PATIENCE)
     assert len(set((tmp_path / "children").read_text().split())) == children
@@ -154,8 +152,8 @@ def test_limits_have_the_syntax_of_the_command(mw_client, queue):
 
 
 def test_invalid_reuse_settings(mw_inline, monkeypatch):
-    with pytest.raises(TypeError, match="True or False"):
-        mw.task(reuse_children="no")
+    with pytest.raises(TypeError, match="give the child a key"):
+        mw.task(reuse_children=True)
     with pytest.raises(TypeError, match=r"pass it to @mwqueue\.task"):
         t.refresh.options(reuse_children=False)
     monkeypatch.setenv("MW_PYTHON_REUSE_CHILDREN", "never")

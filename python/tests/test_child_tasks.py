@@ -53,13 +53,15 @@ def test_prefetched_parents_do_not_start_in_a_lent_slot(kind):
     asyncio.run(run())
 
 
-def test_retried_parent_reuses_its_children(cluster, tmp_path):
+def test_parent_keeps_its_children_until_it_fails(cluster, tmp_path):
     tasks.submit_children.submit(tmp_path / "log").result(PATIENCE)
     attempts = [line.split() for line in (tmp_path / "log").read_text().splitlines()]
     assert len(set(attempts[0])) == 7
-    # Only the last child is replaced: it has failed, and is not at-most-once.
-    assert [len(set(ids)) for ids in zip(*attempts, strict=True)] == [1, 1, 1, 1, 1, 1, 3]
-    assert cluster.attach(attempts[0][0]).cancel()
+    for before, after in attempts[:2], attempts[2:]:
+        # A snooze replaces only the last child: it has failed, and is not at-most-once.
+        assert before[:-1] == after[:-1] and before[-1] != after[-1]
+        assert cluster.attach(before[0]).cancel()
+    assert set(attempts[1]).isdisjoint(attempts[2])
 
 
 def test_without_reuse_submits_in_every_attempt(cluster, tmp_path):
@@ -68,18 +70,29 @@ def test_without_reuse_submits_in_every_attempt(cluster, tmp_path):
     assert [len(set(ids)) for ids in zip(*attempts, strict=True)] == [2, 1]
 
 
-def test_reuse_after_a_snooze_warns(cluster):
-    handle = tasks.snooze_after_submit.submit()
-    warning = f"reusing the child {handle.result(PATIENCE)} (tasks.add)"
-    assert warning in handle.logs("stderr")
-    assert warning in handle.status().details["last"]["warning"]
+def numbered_children(log):
+    ids = log.read_text().split()
+    return [sorted(set(ids)).index(each) for each in ids]
 
 
-def test_reused_children_are_one_warning_with_a_code(cluster):
-    handle = tasks.snooze_after_submits.submit()
+@pytest.mark.parametrize("mode", ["cluster", "mw_inline"])
+@pytest.mark.parametrize("parent", ["task", "element", "step"])
+def test_only_a_failure_leads_to_new_children(request, tmp_path, mode, parent):
+    request.getfixturevalue(mode)
+    log = tmp_path / "log"
+    if parent == "element":
+        tasks.submit_and_end.map([str(log)], endings="fsfs").result(PATIENCE)
+    else:
+        (tasks.submit_in_step if parent == "step" else tasks.submit_and_end).submit(str(log), "fsfs").result(PATIENCE)
+    assert numbered_children(log) == [0, 1, 1, 2, 2]
+
+
+def test_crash_of_the_process_keeps_the_children(mw_worker, queue, tmp_path):
+    mw_worker("tasks", "-q", queue, "-c1")
+    handle = tasks.submit_and_end.options(queue=queue).submit(str(log := tmp_path / "log"), "fc")
     handle.result(PATIENCE)
-    assert handle.logs("stderr").count("reusing the child") == 1
-    assert [each["code"] for each in handle.status().details["last"]["warnings"]] == ["reused_child"]
+    assert numbered_children(log) == [0, 1, 1]
+    assert "warning" not in handle.status().details["last"]
 
 
 def test_unique_task_that_submits_its_own_key_warns(cluster, queue):

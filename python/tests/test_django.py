@@ -87,25 +87,12 @@ def test_context_and_retries(app):
     assert [error.exception_class for error in result.errors] == [OSError]
 
 
-@pytest.mark.parametrize("ending", ["error", "snooze"])
-def test_next_attempt_enqueues_again(app, mw_client, tmp_path, ending):
-    parent = mw_client.attach(app.enqueue_children.enqueue(str(tmp_path / ending)).id)
-    parent.result(PATIENCE)
-    assert len(set((tmp_path / ending).read_text().split())) == 10
-    first, second = parent.status().details["runs"]
-    assert "warning" not in first and "an earlier attempt has already enqueued site_app.tasks.pair" in second["warning"]
-
-
-def test_next_inline_attempt_enqueues_again(app, mw_inline, tmp_path, caplog):
-    app.enqueue_children.enqueue(str(tmp_path / "snooze"))
-    assert len(set((tmp_path / "snooze").read_text().split())) == 10
-    assert caplog.text.count("an earlier attempt has already enqueued") == 1
-
-
-def test_new_or_intended_enqueue_does_not_warn(app, mw_client):
-    parent = mw_client.attach(app.enqueue_without_repeating.enqueue().id)
-    parent.result(PATIENCE)
-    assert ["warning" in run for run in parent.status().details["runs"]] == [False, False]
+@pytest.mark.parametrize("mode", ["mw_client", "mw_inline"])
+@pytest.mark.parametrize(("ending", "children"), [("error", 10), ("snooze", 6)])
+def test_only_a_retry_enqueues_again(app, request, tmp_path, mode, ending, children):
+    request.getfixturevalue(mode)
+    finish(app.enqueue_children.enqueue(str(tmp_path / ending)))
+    assert len(set((tmp_path / ending).read_text().split())) == children
 
 
 @pytest.mark.parametrize("mode", ["mw_client", "mw_inline"])

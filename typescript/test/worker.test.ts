@@ -253,7 +253,7 @@ test("a rejected token ends the worker", async () => {
   await assert.rejects(worker.run(), { code: "unauthenticated" });
 });
 
-test("a parent lends its only slot, and every attempt has new children", async (t) => {
+test("a parent lends its only slot, and its retry has new children", async (t) => {
   const children = new Set<string>();
   const child = defineTask("child", {}, (n: number) => n + 1);
   const parent = defineTask("parent", { retries: 1, backoff: "1ms" }, async (_: void, job) => {
@@ -268,6 +268,35 @@ test("a parent lends its only slot, and every attempt has new children", async (
   assert.equal(await task.result(), 13);
   assert.equal(children.size, 2);
   assert.match(await mw(["status", "-o", "json", [...children][0] ?? ""]), new RegExp(`"parent": ?"${task.id}"`));
+});
+
+test("only a failure of a task or a step leads to new children", async (t) => {
+  const child = defineTask("kept", {}, (ok: boolean) => {
+    if (!ok) throw new Error("broken");
+  });
+  let rounds: string[][] = [];
+  async function submitAndEnd(job: Job): Promise<void> {
+    const tasks = [
+      await job.client.submit(child, true),
+      ...await job.client.submitMany(child, [true, true]),
+      await job.client.submit(child, false, { atMostOnce: true }),
+      await job.client.submit(child, false),
+    ];
+    await Promise.allSettled(tasks.map((task) => task.result()));
+    rounds.push(tasks.map((task) => task.id));
+    if (rounds.length < 4) throw rounds.length === 2 ? new Error("again") : new Snooze("1ms");
+  }
+  const retry = { retries: 1, backoff: "1ms" };
+  const plain = defineTask("plain_parent", retry, (_: void, job) => submitAndEnd(job));
+  const durable = defineTask("step_parent", { durable: true }, (_: void, job) => job.step("submit", () => submitAndEnd(job), retry));
+  serve(t, [child, plain, durable]);
+  for (const parent of [plain, durable]) {
+    rounds = [];
+    await (await cluster.client.submit(parent)).result();
+    const firstRounds = rounds.map((ids) => ids.map((id) => rounds.findIndex((round) => round.includes(id))));
+    assert.deepEqual(firstRounds, [[0, 0, 0, 0, 0], [0, 0, 0, 0, 1], [2, 2, 2, 2, 2], [2, 2, 2, 2, 3]]);
+    assert.equal(new Set(rounds[0]).size, 5);
+  }
 });
 
 test("a parent cannot wait for a child that needs the parent's order key", async (t) => {

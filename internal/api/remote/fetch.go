@@ -389,16 +389,19 @@ func (d *delivery) add(ctx context.Context, j *job, shared **sharedInputs) (left
 		if !expired {
 			record = task.Attempt{Outcome: task.OutcomeFailed, Exit: exitCannotRun, Error: j.fault.Error(), Permanent: true}
 		}
-		r, err := d.conclude(ctx, j, record, 0, false)
+		r, err := d.conclude(ctx, j, record, &api.JobReport{})
 		d.finished, j.spec.Payload = append(d.finished, r), nil
 		return false, err
 	}
 	described := d.describe(j, d.now)
-	used, err := d.retriesUsed(ctx, j)
+	used, generation, err := d.earlierFailures(ctx, j)
 	if err != nil {
 		return false, err
 	}
 	described.RetriesUsed = &used
+	if attempts.MayHaveRetried(&j.spec) {
+		described.Generation = &generation
+	}
 	if j.spec.Retries > 0 && !j.expires.IsZero() { // The worker reports a failure as final if no retry fits.
 		described.Backoff, described.FirstBackoff = j.backoff(used).Seconds(), j.backoff(0).Seconds()
 	}

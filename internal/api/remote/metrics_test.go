@@ -81,7 +81,7 @@ func TestReportOfAnAbortedRequestIsCounted(t *testing.T) {
 		w := f.worker()
 		jobs, err := w.findJobs(f.Context(), []string{f.fetch(1).Jobs[0].ID})
 		f.check(err)
-		r, err := w.conclude(f.Context(), jobs[0], task.Attempt{Outcome: task.OutcomeFailed, Exit: 1}, time.Second, false)
+		r, err := w.conclude(f.Context(), jobs[0], task.Attempt{Outcome: task.OutcomeFailed, Exit: 1}, &api.JobReport{Took: api.Duration(time.Second)})
 		f.check(err)
 		aborted, abort := context.WithCancel(f.Context())
 		abort()

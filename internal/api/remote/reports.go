@@ -80,7 +80,7 @@ func (w *Worker) Report(ctx context.Context, in []api.JobReport) (out api.Report
 		if in[i].Outcome != "returned" {
 			record, uploads, err := w.newRecord(ctx, j, in[i])
 			if err == nil {
-				r, err = w.conclude(ctx, j, record, time.Duration(in[i].Took), in[i].Progressed)
+				r, err = w.conclude(ctx, j, record, &in[i])
 			}
 			if err != nil {
 				return out, err
@@ -144,12 +144,12 @@ func (w *Worker) newRecord(ctx context.Context, j *job, in api.JobReport) (task.
 	return r, uploads, err
 }
 
-// conclude completes an attempt record, and applies the task's retry policy.
-func (w *Worker) conclude(ctx context.Context, j *job, record task.Attempt, took time.Duration, progressed bool) (*report, error) {
-	charged := 0
-	if j.elements != nil || !progressed && !journal.ResetsRetries(record.Awaits) {
+// conclude completes an attempt record from the job's report, and applies the task's retry policy.
+func (w *Worker) conclude(ctx context.Context, j *job, record task.Attempt, in *api.JobReport) (*report, error) {
+	charged, generation := 0, 0
+	if j.elements != nil || !in.Progressed && !journal.ResetsRetries(record.Awaits) {
 		var err error
-		if charged, err = w.retriesUsed(ctx, j); err != nil {
+		if charged, generation, err = w.earlierFailures(ctx, j); err != nil {
 			return nil, err
 		}
 	}
@@ -157,9 +157,15 @@ func (w *Worker) conclude(ctx context.Context, j *job, record task.Attempt, took
 	if record.Uncharged = j.uncharged; record.Awaits != "" {
 		record.Deaths = 0
 	}
-	record.Started, record.Error = record.Ended.Add(-took), record.Error[:min(len(record.Error), attempts.MaxErrorText)]
+	record.Started, record.Error = record.Ended.Add(-time.Duration(in.Took)), record.Error[:min(len(record.Error), attempts.MaxErrorText)]
 	record.Allocation = j.assigned.Allocation(&j.spec, w.registration.Slots)
 	record, status := j.spec.Conclude(record, max(j.ordinal()-j.assigned.Declined, charged+1), charged, j.jitter())
+	if j.elements == nil {
+		record.Generation = generation
+		if in.NewChildren && status == "" && record.Charged > charged {
+			record.Generation++
+		}
+	}
 	return &report{job: j, record: &record, status: status}, nil
 }
 
@@ -179,19 +185,20 @@ func (j *job) backoff(used int) time.Duration {
 	return time.Duration(record.Again)
 }
 
-// retriesUsed returns how many earlier attempts of a loaded job count against its retries.
-func (w *Worker) retriesUsed(ctx context.Context, j *job) (int, error) {
+// earlierFailures returns how many earlier attempts of a loaded job count against its retries, and its generation.
+func (w *Worker) earlierFailures(ctx context.Context, j *job) (used, generation int, _ error) {
 	switch {
 	case j.elements != nil:
-		return j.attempt - 1, nil
-	case j.spec.Retries == 0 || j.attempt <= 1:
-		return 0, nil
+		return j.attempt - 1, j.attempt - 1, nil
+	case !attempts.MayHaveRetried(&j.spec) || j.attempt <= 1:
+		return 0, 0, nil
 	}
 	data, _, err := w.s.Get(ctx, task.AttemptPath(j.task, j.attempt-1))
 	if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
-		return 0, err
+		return 0, 0, err
 	}
-	return task.ParseAttempt(data).Charged, nil
+	last := task.ParseAttempt(data)
+	return last.Charged, last.Generation, nil
 }
 
 // commit writes reports, and returns the IDs of those that are stale. If it fails, the worker repeats its request.

@@ -58,7 +58,7 @@ func (w *Worker) enforceTimeout(ctx context.Context, j *job, took time.Duration)
 		return nil
 	}
 	record := task.Attempt{Outcome: task.OutcomeTimedOut, Error: "the remote worker did not stop the job at its timeout"}
-	r, err := w.conclude(ctx, j, record, took, false)
+	r, err := w.conclude(ctx, j, record, &api.JobReport{Took: api.Duration(took), NewChildren: true})
 	if err == nil {
 		_, err = w.commit(ctx, []*report{r})
 	}

@@ -192,6 +192,7 @@ func publicAttempt(a task.Attempt) task.Attempt {
 		ResultBytes: max(a.ResultBytes, len(a.Result)), SkippedFor: a.SkippedFor, Again: a.Again, Charged: a.Charged, Uncharged: a.Uncharged,
 		CPUMillis: a.CPUMillis, PeakMemory: a.PeakMemory, Allocation: a.Allocation, Awaits: a.Awaits,
 		Permanent: a.Permanent, Declined: a.Declined, NoResult: a.NoResult, Deaths: a.Deaths, Files: a.Files, Elements: a.Elements, Steps: a.Steps,
+		Generation: a.Generation,
 	}
 	if a.SkippedFor != "" { // The master wrote this text. Other errors can come from a handler.
 		visible.Error = a.Error

@@ -132,6 +132,7 @@ func (c *call) permitsSchedule(ctx context.Context, name string) error {
 // verifyParent clears the parent of a spec unless that task belongs to the caller. The spec is not refused, because
 // mw's clients name the parent on their own, also if a task submits with the token of another owner.
 func (c *call) verifyParent(ctx context.Context, spec *task.Spec) error {
+	spec.Ancestors = "" // The submit reads them from the parent.
 	if spec.Parent == "" || spec.Parent == c.ownParent {
 		return nil
 	}

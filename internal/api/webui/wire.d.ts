@@ -249,6 +249,7 @@ export interface Job {
   "fence": number;
   "final_outcomes"?: Array<string>;
   "first_backoff"?: number;
+  "generation"?: number;
   "handler": string;
   "id": string;
   "idempotency_key": string;
@@ -303,6 +304,7 @@ export interface JobReport {
   "error"?: string;
   "id": string;
   "lost_items"?: boolean;
+  "new_children"?: boolean;
   "outcome": "done" | "failed" | "snoozed" | "timed_out" | "expired" | "cancelled" | "interrupted" | "returned";
   "permanent"?: boolean;
   "progressed"?: boolean;
@@ -1448,6 +1450,7 @@ export interface OpsElementOutput {
   "exit": number;
   "failed": boolean;
   "files"?: number;
+  "generation"?: number;
   "gone"?: number;
   "next_mem"?: number;
   "no_result"?: boolean;
@@ -1690,6 +1693,7 @@ export interface OpsRun {
   "error"?: string;
   "exit"?: number;
   "files"?: number;
+  "generation"?: number;
   "next_mem"?: number;
   "no_result"?: boolean;
   "outcome": "done" | "failed" | "timed_out" | "cancelled" | "lost" | "interrupted" | "expired" | "skipped";
@@ -2117,6 +2121,7 @@ export interface TaskAttempt {
   "error"?: string;
   "exit": number;
   "files"?: number;
+  "generation"?: number;
   "next_mem"?: number;
   "no_result"?: boolean;
   "outcome": "done" | "failed" | "timed_out" | "cancelled" | "lost" | "interrupted" | "expired" | "skipped";
@@ -2229,6 +2234,7 @@ export interface TaskSpec {
   "after"?: Array<TaskAfter>;
   "after_schedules"?: Array<string>;
   "allow_failure"?: boolean;
+  "ancestors"?: string;
   "argv"?: Array<string>;
   "array"?: TaskArray;
   "at"?: string;

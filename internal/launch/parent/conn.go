@@ -21,9 +21,8 @@ import (
 type request struct {
 	Journal *JournalCall `json:"journal,omitempty"` // gets a JournalAnswer instead
 
-	Lend    *bool           `json:"lend,omitempty"`
-	Digests []string        `json:"digests,omitempty"`
-	Warning *countedWarning `json:"warning,omitempty"`
+	Lend    *bool    `json:"lend,omitempty"`
+	Digests []string `json:"digests,omitempty"`
 }
 
 const (
@@ -122,9 +121,6 @@ func (s *server) respond(line []byte) error {
 	}
 	if r.Lend != nil {
 		s.setLending(*r.Lend)
-	}
-	if r.Warning != nil {
-		s.attempt.Warn(r.Warning.Code, r.Warning.Text)
 	}
 	adoption, err := s.attempt.Adopt(s.attempt.lifetime(), r.Digests)
 	if err == nil && len(r.Digests) > 0 && !adoption.Woken {

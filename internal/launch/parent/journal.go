@@ -221,6 +221,8 @@ func (c *Conn) CallJournal(call JournalCall) (a JournalAnswer, err error) {
 const (
 	StepVariable    = "MW_DURABLE_STEP" // the key of the step that a command runs in
 	StepKeyVariable = "MW_STEP_KEY"     // that step's idempotency key
+
+	StepFailuresVariable = "MW_DURABLE_FAILURES" // the number of that step's failed tries
 )
 
 // InStep returns the parent for the children that one step submits. They are counted separately, because a replay

@@ -1,7 +1,8 @@
 // Package parent lets a running task submit other tasks and wait for them.
 //
 // While the parent waits, it lends its slot, so that its children can run even on a single slot. Each child
-// gets an idempotency key that is derived from the parent, so that a retried parent finds its children.
+// gets an idempotency key that is derived from the parent, so that the parent finds its children after a crash or a
+// snooze. After a failure, the parent has a new generation, and submits new children.
 //
 // A worker keeps an [Attempt] for each running task. A Go handler reaches it through its context. The mw
 // command reaches it through a [Conn].
@@ -28,18 +29,16 @@ type Parent interface {
 
 	// Adopt returns an idempotency key for each digest of a new child or message.
 	Adopt(ctx context.Context, digests []string) (Adoption, error)
-
-	// Warn adds a warning to the attempt's record, where "mw status" shows it. Only the first text with each
-	// code is kept. Package warning lists the codes.
-	Warn(code, text string)
 }
 
 // An Adoption describes the parent to its new children.
 type Adoption struct {
 	Parent task.ID  `json:"parent"`
 	Depth  int      `json:"depth"` // the children's [task.Spec].Depth
-	First  bool     `json:"first"` // no earlier attempt can have submitted children
+	First  bool     `json:"first"` // no earlier attempt or try can have submitted children
 	Keys   []string `json:"keys"`  // empty if the attempt has too many children
+
+	Generation int `json:"generation,omitempty"` // see [task.Attempt].Generation
 
 	Sealed bool `json:"sealed,omitempty"` // the parent was submitted with a token
 
@@ -53,6 +52,13 @@ type contextKey struct{}
 // With returns a context that carries the parent.
 func With(ctx context.Context, p Parent) context.Context {
 	return context.WithValue(ctx, contextKey{}, p)
+}
+
+type tryKey struct{}
+
+// WithTry returns a context for one try of a step. Each try counts its equal children from the start.
+func WithTry(ctx context.Context, number int) context.Context {
+	return context.WithValue(ctx, tryKey{}, number)
 }
 
 // From returns the parent in ctx, or nil.
@@ -178,6 +184,8 @@ func (a *Attempt) Adopt(ctx context.Context, digests []string) (Adoption, error)
 		identity = cmp.Or(progress.Origin, identity)
 		adoption.First, adoption.Woken = adoption.First && progress.Origin == "", progress.Waiting
 	}
+	try, _ := ctx.Value(tryKey{}).(int)
+	adoption.First = adoption.First && try <= 1
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if len(a.counts) >= maxDistinct {
@@ -188,10 +196,29 @@ func (a *Attempt) Adopt(ctx context.Context, digests []string) (Adoption, error)
 	}
 	for _, digest := range digests {
 		child := uuid.NewSHA1(uuid.Nil, []byte(identity+"/"+digest))
-		adoption.Keys = append(adoption.Keys, uuid.NewSHA1(child, fmt.Append(nil, a.counts[child])).String())
-		a.counts[child]++
+		counter := child
+		if try > 1 {
+			counter = uuid.NewSHA1(child, fmt.Append(nil, "try ", try))
+		}
+		adoption.Keys = append(adoption.Keys, uuid.NewSHA1(child, fmt.Append(nil, a.counts[counter])).String())
+		a.counts[counter]++
 	}
 	return adoption, nil
+}
+
+// peekTimeout limits the read of [Attempt.HasJournal].
+const peekTimeout = 5 * time.Second
+
+// HasJournal reports whether this attempt or an earlier attempt has used the task's journal. It is also true if the
+// journal cannot be read, which means that the attempt has lost its session.
+func (a *Attempt) HasJournal() bool {
+	if len(a.JournalState().Counts) > 0 {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), peekTimeout)
+	defer cancel()
+	progress, err := a.Journal().Progress(ctx)
+	return err != nil || progress.Origin != ""
 }
 
 // End reclaims the slot permanently, and closes the connections of the attempt's commands.

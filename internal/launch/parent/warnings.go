@@ -21,7 +21,8 @@ type countedWarning struct {
 	Repeats int `json:",omitempty"`
 }
 
-// Warn implements [Parent].
+// Warn adds a warning to the attempt's record, where "mw status" shows it. Only the first text with each
+// code is kept. Package warning lists the codes.
 func (a *Attempt) Warn(code, text string) {
 	code, text = fmt.Sprintf("%.*s", maxWarningText, code), fmt.Sprintf("%.*s", maxWarningText, text)
 	a.mu.Lock()
@@ -53,16 +54,13 @@ func (a *Attempt) Warnings() []task.Warning {
 	return all
 }
 
-// Warn implements [Parent]. It ignores errors, because a connection breaks only when the attempt has ended.
-func (c *Conn) Warn(code, text string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	_, _ = c.sendLocked(request{Warning: &countedWarning{Code: code, Text: fmt.Sprintf("%.*s", maxWarningText, text)}})
-}
-
 // WarnIn adds a warning to the attempt in ctx, if there is one.
 func WarnIn(ctx context.Context, code, text string) {
-	if p := From(ctx); p != nil {
-		p.Warn(code, text)
+	p := From(ctx)
+	if step, ok := p.(stepParent); ok {
+		p = step.Parent
+	}
+	if a, ok := p.(*Attempt); ok {
+		a.Warn(code, text)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -110,6 +111,52 @@ func TestRunsOfAResumedTaskShareTheirTree(t *testing.T) {
 			})
 		})
 	}
+}
+
+// removeAll deletes finished tasks, as the limits of the history do.
+func (c *steppedCluster) removeAll(ids ...task.ID) {
+	c.t.Helper()
+	for _, id := range ids {
+		c.control(ops.Remove, id)
+	}
+}
+
+// chain submits a series of tasks below a parent, which all finish. Each is the child of its predecessor.
+func (c *steppedCluster) chain(parent task.ID, length int) (ids []task.ID) {
+	for i := range length {
+		spec := childOf(parent, echo("0"))
+		spec.Depth = min(i+1, task.MaxDepth)
+		parent = c.submit(spec)
+		ids = append(ids, parent)
+	}
+	return ids
+}
+
+func TestTreeCancellationSkipsDeletedAncestors(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startEchoCluster(t)
+		other, root := c.submit(echo("1")), c.submit(echo("2"))
+		short, long, unrelated := c.chain(root, 3), c.chain(root, 70), c.chain(other, 2)
+		plan := []task.Step{{Name: "first", Spec: echo("3")}}
+		w := must(c.queue.SubmitWorkflow(t.Context(), childOf(short[0], task.Spec{Workflow: &task.Workflow{Plan: plan}})))
+		c.settle()
+		ofStep, ofElement := c.submit(childOf(w.Steps[0].ID, unservedSpec)), c.submit(childOf(short[2]+".1", unservedSpec))
+		deep, spared := c.submit(childOf(long[69], unservedSpec)), c.submit(childOf(unrelated[1], unservedSpec))
+		c.removeAll(slices.Concat([]task.ID{w.ID}, short[1:], long[:66], long[67:], unrelated)...)
+
+		c.cancelTree(short[0])
+		c.wantStates("cancelled", ofStep, ofElement)
+		c.wantStates("waiting", deep, spared)
+
+		// A spec lacks its nearest ancestors if it has too many.
+		err := ops.CancelTree(t.Context(), c.queue, ops.Ref{ID: long[66]})
+		if err == nil || !strings.Contains(err.Error(), "cancel them by ID: ["+string(deep)+"]") {
+			t.Errorf("the cancellation of a deep ancestor returned %v, want an error that names %s", err, deep)
+		}
+		c.cancelTree(root)
+		c.wantStates("cancelled", deep)
+		c.wantStates("waiting", spared)
+	})
 }
 
 func TestParentFilterSearchesTheHistory(t *testing.T) {

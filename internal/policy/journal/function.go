@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -86,6 +87,8 @@ type Outcome struct {
 	Failure
 	Backoff time.Duration // if positive, a failed step is tried again after this time
 	Err     error         // the outcome is unknown or cannot be stored, so the attempt must end
+
+	Snoozes int // the step's tries so far that have ended with a snooze; stored with a Backoff
 }
 
 // Do returns the final entry of a step, a child or a send. Unless the journal has that entry, Do calls the effect with
@@ -105,6 +108,14 @@ func (f *Function) Do(ctx context.Context, kind, name string, effect func(key Ke
 		e, err = f.Settle(ctx, e.Key, e.Attempts, f.try(e.Key, e.Attempts, effect))
 	}
 	return e, err
+}
+
+// EarlierSnoozes returns the [Outcome].Snoozes that an earlier attempt has stored for a step.
+func (f *Function) EarlierSnoozes(key Key) (n int) {
+	if e := f.run.stored[key]; e != nil {
+		n, _ = strconv.Atoi(e.Detail) // The detail is empty without snoozes.
+	}
+	return n
 }
 
 // startEffect is the first half of [Function.Do]. Unless the entry is final, the caller runs the effect, and passes its
@@ -287,6 +298,9 @@ func (f *Function) store(key Key, o Outcome) (Reply, error) {
 	request := Request{Key: key, Failure: o.Failure, Command: o.Command, Took: took}
 	if o.Backoff > 0 {
 		request.Failed, request.Detail, request.Seconds = false, "", new(min(o.Backoff, MaxWait).Seconds())
+		if o.Snoozes > 0 {
+			request.Detail = strconv.Itoa(o.Snoozes)
+		}
 	}
 	return f.apply(f.live, request)
 }

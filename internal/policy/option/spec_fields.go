@@ -61,6 +61,7 @@ var otherFields = []Field{
 	{"Workflow", Public},                  // The API hides its content.
 	{"Owner", Public | RawText | Ambient}, // Submitting overwrites the owner.
 	{"Parent", Public | Ambient},
+	{"Ancestors", Public | Unsealed | Ambient},
 	{"Depth", Public | Ambient},
 	{"Needs", Public | Unsealed},
 	{"After", Public | Unsealed},

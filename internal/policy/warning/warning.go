@@ -48,10 +48,7 @@ const (
 
 	// Child tasks and durable functions.
 	FailedCompensation = "failed_compensation"
-	RepeatedEnqueue    = "repeated_enqueue"
-	ReusedChild        = "reused_child"
 	ThreadRace         = "thread_race"
-	UnverifiedChild    = "unverified_child"
 
 	// Other is the code of a warning whose writer gave no valid code.
 	Other = "other"

@@ -23,6 +23,8 @@ func StepSpec(id task.ID, workflow task.Spec, step task.Step, idOf func(step int
 	}
 	spec.Step, spec.StepOf, spec.HeldWith = step.Name, id, id
 	spec.Owner, spec.ScheduledAt, spec.Depth = workflow.Owner, workflow.ScheduledAt, workflow.Depth
+	parent, _, _ := strings.Cut(string(workflow.Parent), ".")
+	spec.Ancestors = task.NewIDList(append(workflow.Ancestors.IDs(), task.ID(parent))...)
 	return spec
 }
 

@@ -11,6 +11,7 @@ import (
 // clearUnsealed clears the fields that the option table marks as unsealed.
 func clearUnsealed(s *task.Spec) {
 	s.DirID = ""
+	s.Ancestors = ""
 	s.Needs = nil
 	s.After = nil
 	s.WaitTimeout = 0

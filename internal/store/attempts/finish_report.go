@@ -127,3 +127,6 @@ func pack(reports []*Report) (ops []coordinator.Op, ends []int) {
 	}
 	return ops, ends
 }
+
+// MayHaveRetried reports whether an earlier attempt of a task can have used a retry. An edit can remove the retries.
+func MayHaveRetried(spec *task.Spec) bool { return spec.Retries > 0 || spec.Edited != nil }

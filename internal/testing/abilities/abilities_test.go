@@ -29,7 +29,7 @@ var expected = map[string]string{
 	"Set limits":                          `{"result":42,"statusForUser":403}`,
 	"Retries":                             `{"attempts":3,"state":"failed"}`,
 	"Resume a failed task":                `"reused the step"`,
-	"Automatic child reuse":               `{"byDefault":true,"withoutReuse":false}`,
+	"Automatic child reuse":               `{"afterFailure":false}`,
 	"Durable functions":                   `{"sleptSinceStep":true}`,
 	"Batches in durable functions":        `[2,4,6]`,
 	"Named child calls":                   `2`,

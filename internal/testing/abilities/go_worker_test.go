@@ -134,15 +134,21 @@ func runGiveUp(ctx context.Context, _ mw.None) error {
 	return mw.Permanent(errors.New("give up"))
 }
 
-// runParent reports whether its second attempt has received the children of its first attempt.
+// runParent snoozes and then fails. It reports whether its third attempt has received a child of its first attempt.
 func runParent(ctx context.Context, client *mw.Client) (object, error) {
 	usual := must(double.Submit(ctx, client, 1))
 	fresh := must(double.Submit(mw.WithoutReuse(ctx), client, 2))
 	marker := must(double.Submit(ctx, client, 3, mw.Key("end-of-first-attempt")))
 	if mw.FromContext(ctx).Attempt == 1 {
+		return nil, mw.Snooze(time.Millisecond)
+	}
+	if mw.FromContext(ctx).Attempt == 2 {
+		if usual.ID() > marker.ID() || fresh.ID() < marker.ID() {
+			return nil, mw.Permanent(errors.New("a snooze must keep only the usual child"))
+		}
 		return nil, errors.New("try again")
 	}
-	return object{"byDefault": usual.ID() < marker.ID(), "withoutReuse": fresh.ID() < marker.ID()}, nil
+	return object{"afterFailure": usual.ID() < marker.ID()}, nil
 }
 
 func runOrder(ctx context.Context, _ mw.None) (string, error) {

@@ -28,7 +28,7 @@ const (
 )
 
 // expectedTrace shows each span below its parent. Every handler is named after its language, and fails its first
-// attempt. Both attempts of the Go task submit the TypeScript child, which the second attempt reuses.
+// attempt. Both attempts of the Go task submit the TypeScript child, whose key lets the second attempt reuse it.
 const expectedTrace = `POST /orders
   process go, attempt 1, failed
     process typescript, attempt 1, failed
@@ -98,7 +98,7 @@ func startTracedGoWorker(t *testing.T, c *cluster, collectorURL string) {
 	typescriptChild := mw.Define[mw.None, report]("typescript", mw.Retry(1, shortBackoff))
 	pythonChild := mw.Define[mw.None, report]("python", mw.Retry(1, shortBackoff))
 	mw.Define[mw.None, map[string]report]("go").Handle(mux, func(ctx context.Context, _ mw.None) (map[string]report, error) {
-		reports := map[string]report{"typescript": call(ctx, client, typescriptChild, mw.None{})}
+		reports := map[string]report{"typescript": must(must(typescriptChild.Submit(ctx, client, mw.None{}, mw.Key("once"))).Wait(ctx))}
 		if mw.FromContext(ctx).Attempt == 1 {
 			return nil, errors.New("try again")
 		}

@@ -33,11 +33,11 @@ from ._base.errors import APIError, NotFound, ResultError
 from ._base.http import Document
 from ._base.options import reject_call_name, to_fields
 from ._context.job import Handler, Job, running_job
-from ._context.parent import TimestampedRequest
+from ._context.parent import TimestampedRequest, check_reuse_option
 from ._context.registry import register
 from ._inline.mode import is_inline
 from ._replay.declared.children import IdentifiedRequest
-from ._replay.declared.journal import DeclaredJournal, recording
+from ._replay.declared.journal import recording
 from ._running import soft_timeout
 from ._running.attempt import FailedFinally
 from ._values.outcome import describe_exception, task_error
@@ -77,6 +77,7 @@ class Backend(BaseTaskBackend):  # type: ignore[misc]
         self._reuses_children = options.pop("reuse_children", None)
         try:
             self._soft_timeout = soft_timeout.parse(options.pop("soft_timeout", None), self._is_durable)
+            check_reuse_option(self._reuses_children)
             self._fields = to_fields(options)
             soft_timeout.check_order(self._soft_timeout, self._fields.get("timeout"))
             reject_call_name(self._fields, "a backend")
@@ -116,10 +117,8 @@ class Backend(BaseTaskBackend):  # type: ignore[misc]
         else:
             if recording():
                 request = IdentifiedRequest(request, [request["run"]["args"], request["run"]["kwargs"]])
-            elif job := running_job.get():
-                # Programs for mwqueue 1.2 rely on a new task in every attempt, and none of them is declared durable.
-                is_reusable = isinstance(job._journal, DeclaredJournal)
-                request = TimestampedRequest(request, self._request(task, args, kwargs, None), is_reusable)
+            elif running_job.get():
+                request = TimestampedRequest(request, self._request(task, args, kwargs, None))
             result_id = self.client._submit(request, lambda *_: None).id
         result = _new_result(task, result_id, request["run"])
         task_enqueued.send(type(self), task_result=result)

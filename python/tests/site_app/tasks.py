@@ -85,17 +85,7 @@ def enqueue_children(log):
 
 @mw.task(durable=True, retries=1, backoff="1ms")
 def enqueue_children_in_step(log):
-    mw.step("first", lambda: None)  # The inline mode reuses only the children of a function with a journal.
     mw.step("enqueue", enqueue_children.func, log)
-
-
-@task(backend="retrying")
-def enqueue_without_repeating():
-    pair.enqueue(mw.current_job().attempt)
-    with mw.without_reuse():
-        pair.enqueue(0)
-    if mw.current_job().attempt == 1:
-        raise mw.Snooze(0)
 
 
 @task(backend="soft")

@@ -54,8 +54,9 @@ export class Client {
     options?: SubmitOptions,
   ): Promise<TaskHandle<Result>>;
   async submit(task: unknown, args?: unknown, { signal, ...options }: SubmitOptions = {}): Promise<TaskHandle> {
-    const request = runSubmitHooks(await toRequest(task, args, options));
-    return new TaskHandle(this.#connect, await this.#connect().submit(request, signal));
+    const request = await toRequest(task, args, options);
+    const final = runSubmitHooks(request);
+    return new TaskHandle(this.#connect, await this.#connect().submitOrReuse(request, final, signal));
   }
 
   /**
@@ -69,7 +70,8 @@ export class Client {
   ): Promise<TaskHandle<Result>[]> {
     const requests = await toRequests(task, items, options);
     const connection = this.#connect();
-    const refs = await Promise.all(requests.map(runSubmitHooks).map((request) => connection.submit(request, signal)));
+    const pairs = requests.map((request) => [request, runSubmitHooks(request)] as const);
+    const refs = await Promise.all(pairs.map(([request, final]) => connection.submitOrReuse(request, final, signal)));
     return refs.map((ref) => new TaskHandle(this.#connect, ref));
   }
 

@@ -1,11 +1,12 @@
-import { PermanentError, TaskError } from "../errors.js";
+import { hasCode, PermanentError, TaskError } from "../errors.js";
 import type * as wire from "../generated/wire.js";
 import type { Transport } from "../http/transport.js";
 import { textOf } from "../values/json.js";
 import { storedMasked } from "../values/masking.js";
+import { type ChildKeys, replacementKey } from "./child_keys.js";
 import { OutcomeWatcher } from "./outcome_watcher.js";
 import { SubmitBatcher } from "./submit_batcher.js";
-import { latestRun, resolveRef } from "./task_ids.js";
+import { findByKey, latestRun, resolveRef } from "./task_ids.js";
 
 /** The operations that clients, task handles and durable functions share. */
 export class Connection {
@@ -13,13 +14,45 @@ export class Connection {
   readonly #batcher: SubmitBatcher;
 
   /** The lineage makes every submitted task a child of a running job. */
-  constructor(readonly transport: Transport, private readonly lineage?: Pick<wire.TaskRequest, "parent" | "depth">) {
+  constructor(
+    readonly transport: Transport,
+    private readonly lineage?: Pick<wire.TaskRequest, "parent" | "depth">,
+    private readonly childKeys?: ChildKeys,
+  ) {
     this.watcher = new OutcomeWatcher(transport);
     this.#batcher = new SubmitBatcher(transport);
   }
 
   submit(request: wire.TaskRequest, signal: AbortSignal | undefined, replayKey?: string): Promise<wire.OpsRef> {
     return this.#batcher.submit(this.lineage ? { ...request, ...this.lineage } : request, signal, replayKey);
+  }
+
+  /**
+   * Like `submit`, but returns the child that an earlier attempt of the running job has submitted, unless that child has
+   * failed. `identity` is the request before its hooks.
+   */
+  async submitOrReuse(identity: wire.TaskRequest, request: wire.TaskRequest, signal: AbortSignal | undefined): Promise<wire.OpsRef> {
+    if (!this.childKeys || request.key || request.unique) return this.submit(request, signal);
+    const { key: first, mayExist } = this.childKeys.next(identity);
+    const blocksKey = request["order-key"] && !request["order-continue"]; // A new child would never start.
+    for (let key = first; ; key = replacementKey(key)) {
+      const ref = await this.submit(request, signal, key).catch(async (error: unknown) => {
+        if (!hasCode(error, "key_used")) throw error;
+        return { ...await findByKey(this.transport, key, signal), joined: true }; // A hook has added other labels.
+      });
+      const isReplaceable = mayExist && ref.joined && !request["at-most-once"] && !blocksKey;
+      if (!isReplaceable || !await this.#isUnsuccessful(ref.id, signal)) return ref;
+    }
+  }
+
+  async #isUnsuccessful(id: string, signal: AbortSignal | undefined): Promise<boolean> {
+    try {
+      const { state } = await this.transport.json<wire.Outcome>({ method: "GET", path: `${taskPath(id)}/outcome`, signal });
+      return state !== "done";
+    } catch (error) {
+      if (hasCode(error, "not_finished")) return false;
+      throw error;
+    }
   }
 
   async send(idOrKey: string, message: wire.Message, signal: AbortSignal | undefined): Promise<void> {

@@ -1,4 +1,5 @@
 // Steps, submits and sends: the calls that act, and then store their outcome.
+import { stepTryStorage } from "../client/child_keys.js";
 import { findByKey } from "../client/task_ids.js";
 import { ApiError, hasCode, PermanentError, Snooze } from "../errors.js";
 import type * as wire from "../generated/wire.js";
@@ -61,7 +62,10 @@ export function prepareStep(execution: Execution, key: Key, run: (step: Step) =>
   }
 
   async function tryOnce(previous: wire.JournalEntry | undefined): Promise<Fields> {
-    const call = (signal: AbortSignal): Promise<unknown> => callFunction(signal, (previous?.attempts ?? 0) + 1);
+    const number = (previous?.attempts ?? 0) + 1;
+    const failures = number - 1 - (Number(previous?.detail) || 0);
+    const stepTry = { jobId: attempt.job.id, idempotencyKey: journal.idempotencyKey(key), number, failures };
+    const call = (signal: AbortSignal): Promise<unknown> => stepTryStorage.run(stepTry, callFunction, signal, number);
     let value: unknown;
     try {
       value = await (timeout ? timeout.limit(call) : call(attempt.signal));

@@ -1,6 +1,6 @@
-import { createHash } from "node:crypto";
 import type * as wire from "../generated/wire.js";
 import { storedMasked } from "../values/masking.js";
+import { uuidV5 } from "../values/uuid.js";
 import type { Attempt } from "../worker/attempt.js";
 import type { JournalRoute } from "../worker/journal_queue.js";
 
@@ -75,11 +75,7 @@ export class Journal {
 
   /** Returns a call's idempotency key: the version 5 UUID of its key in the journal's namespace. */
   idempotencyKey(key: Key): string {
-    const namespace = Buffer.from((this.listing.origin ?? "").replaceAll("-", ""), "hex");
-    const hash = createHash("sha1").update(namespace).update(textOfKey(key)).digest();
-    hash.writeUInt8((hash.readUInt8(6) & 0x0f) | 0x50, 6);
-    hash.writeUInt8((hash.readUInt8(8) & 0x3f) | 0x80, 8);
-    return hash.toString("hex", 0, 16).replace(/(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
+    return uuidV5(this.listing.origin ?? "", textOfKey(key));
   }
 
   /** Posts a request for an entry. Requests are sent one at a time, so replies arrive in the journal's order. */

@@ -106,6 +106,7 @@ export interface Job {
   "fence": number;
   "final_outcomes"?: Array<string>;
   "first_backoff"?: number;
+  "generation"?: number;
   "handler": string;
   "id": string;
   "idempotency_key": string;
@@ -154,6 +155,7 @@ export interface JobReport {
   "error"?: string;
   "id": string;
   "lost_items"?: boolean;
+  "new_children"?: boolean;
   "outcome": "done" | "failed" | "snoozed" | "timed_out" | "expired" | "cancelled" | "interrupted" | "returned";
   "permanent"?: boolean;
   "progressed"?: boolean;
@@ -587,6 +589,7 @@ export interface OpsRun {
   "error"?: string;
   "exit"?: number;
   "files"?: number;
+  "generation"?: number;
   "next_mem"?: number;
   "no_result"?: boolean;
   "outcome": "done" | "failed" | "timed_out" | "cancelled" | "lost" | "interrupted" | "expired" | "skipped";
@@ -794,6 +797,7 @@ export interface TaskAttempt {
   "error"?: string;
   "exit": number;
   "files"?: number;
+  "generation"?: number;
   "next_mem"?: number;
   "no_result"?: boolean;
   "outcome": "done" | "failed" | "timed_out" | "cancelled" | "lost" | "interrupted" | "expired" | "skipped";
@@ -878,6 +882,7 @@ export interface TaskSpec {
   "after"?: Array<TaskAfter>;
   "after_schedules"?: Array<string>;
   "allow_failure"?: boolean;
+  "ancestors"?: string;
   "argv"?: Array<string>;
   "array"?: TaskArray;
   "at"?: string;

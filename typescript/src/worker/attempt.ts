@@ -1,3 +1,4 @@
+import { ChildKeys } from "../client/child_keys.js";
 import { Client } from "../client/client.js";
 import { Connection } from "../client/connection.js";
 import { type EnclosingJob, jobStorage } from "../client/enclosing_job.js";
@@ -94,7 +95,8 @@ export class Attempt implements EnclosingJob {
     const { transport, userToken } = this.host;
     const token = own && !isConfined ? own : userToken || own;
     const check = (request: Request): void => this.#checkRequest(request);
-    return (this.#connection ??= new Connection((token ? transport.withToken(token) : transport).withCheck(check), lineage));
+    const childKeys = new ChildKeys(this.job, Boolean(this.host.settings.tasks.get(this.job.handler)?.durable));
+    return (this.#connection ??= new Connection((token ? transport.withToken(token) : transport).withCheck(check), lineage, childKeys));
   }
 
   /** A handler whose lease is over must not submit or send. */
@@ -200,6 +202,7 @@ export class Attempt implements EnclosingJob {
       elapsed: ended - received,
     });
     if (this.#dependencies?.warnings.size) ending.warnings = [...this.#dependencies.warnings.values()];
+    if (job.generation !== undefined && ["failed", "timed_out"].includes(ending.outcome)) ending.new_children = true;
     if (this.stream && !(await this.stream.close())) ending.lost_items = true; // The report can end the stream.
     return { id: job.id, ...ending, stdout: this.output.close(), took: formatSeconds(ended - started) };
   }

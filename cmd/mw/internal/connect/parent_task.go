@@ -4,11 +4,10 @@ import (
 	"context"
 	"errors"
 	"os"
+	"strconv"
 
-	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/internal/launch/parent"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/store/durable"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -39,8 +38,14 @@ func (q parentQueue) Close() error { return errors.Join(q.parent.Close(), q.Queu
 
 // childrenOf returns the submitter for one type of result. The refOf function extracts the result's task.
 func childrenOf[R any](q parentQueue, refOf func(R) ops.Ref) ops.ChildSubmitter[R] {
+	step, failures := os.Getenv(parent.StepVariable), 0
+	if step != "" {
+		failures, _ = strconv.Atoi(os.Getenv(parent.StepFailuresVariable))
+	}
+	_, isDirect := q.Queue.(ops.Direct)
 	return ops.ChildSubmitter[R]{
-		Parent:  parent.InStep(q.parent, os.Getenv(parent.StepVariable)),
+		Parent:  parent.InStep(q.parent, step),
+		Durable: step != "", StepFailures: failures, Direct: isDirect,
 		NoReuse: os.Getenv("MW_NO_REUSE") != "",
 		Joined:  func(r R) (task.ID, bool) { return refOf(r).ID, refOf(r).Joined },
 		Find:    q.TaskWithKey,
@@ -48,13 +53,6 @@ func childrenOf[R any](q parentQueue, refOf func(R) ops.Ref) ops.ChildSubmitter[
 			o, err := q.Outcome(ctx, id)
 			return o.Failed(), err
 		},
-		Unverified: func(text string) {
-			if _, direct := q.Queue.(ops.Direct); direct {
-				console.Notef("warning: %s", text)
-				q.parent.Warn(warning.UnverifiedChild, text)
-			}
-		},
-		Reused: func(id task.ID) { q.parent.Warn(ops.ReuseWarning(id, "set MW_NO_REUSE=1")) },
 	}
 }
 

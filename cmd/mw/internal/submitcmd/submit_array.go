@@ -117,7 +117,7 @@ func submitArray(c *cli.Context, client ops.Queue, signals chan os.Signal, spec 
 		}
 		return detachAndWarn(c, client, a.Ref, spec)
 	}
-	if a.Joined && spec.Key != "" && !c.IsSet("unique") { // A reused child task and --unique have their own notices.
+	if a.Joined && spec.Key != "" && !c.IsSet("unique") { // --unique has its own notice.
 		console.Notef("%s with this key already exists; nothing new was submitted", a.ID)
 	}
 	return attachArray(c, client, signals, a, spec, a.Joined && spec.Unique, recorder)

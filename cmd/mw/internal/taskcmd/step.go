@@ -129,7 +129,8 @@ func runStepCommand(c *cli.Context, e stepEntry, argv []string) (output []byte, 
 	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, &stdout, os.Stderr
 	cmd.Env = append(os.Environ(),
-		parent.StepVariable+"="+e.Key.String(), parent.StepKeyVariable+"="+journal.IdempotencyKey(e.origin, e.Key))
+		parent.StepVariable+"="+e.Key.String(), parent.StepKeyVariable+"="+journal.IdempotencyKey(e.origin, e.Key),
+		parent.StepFailuresVariable+"="+strconv.Itoa(e.Attempts))
 	endWatch := watchResultFile(cmd)
 	code = stepExitCode(cmd.Run())
 	wroteResult = endWatch()

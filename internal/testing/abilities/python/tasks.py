@@ -91,14 +91,18 @@ def approve(task_id: str) -> None:
 
 @mw.task(retries=1, backoff="1ms")
 def parent() -> dict[str, bool]:
-    """Report whether the second attempt has received the children of the first attempt."""
+    """Snooze and then fail. Report whether the third attempt has received a child of the first attempt."""
     usual = double.submit(1)
     with mw.without_reuse():
         fresh = double.submit(2)
     marker = double.options(key="end-of-first-attempt").submit(3)
     if mw.current_job().attempt == 1:
+        raise mw.Snooze(0)
+    if mw.current_job().attempt == 2:
+        if not usual.id < marker.id < fresh.id:
+            raise mw.Permanent("a snooze must keep only the usual child")
         raise RuntimeError("try again")
-    return {"byDefault": usual.id < marker.id, "withoutReuse": fresh.id < marker.id}
+    return {"afterFailure": usual.id < marker.id}
 
 
 @mw.task(durable=True)

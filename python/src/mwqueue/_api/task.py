@@ -13,6 +13,7 @@ from .._base.errors import IncompatibleCall
 from .._base.http import Document
 from .._base.options import CALL_NAME, Duration, Options, reject_call_name, to_fields
 from .._context.job import Handler, Job
+from .._context.parent import check_reuse_option
 from .._context.registry import Definition, HandlerName, register, resolve_names
 from .._remote.listing import list_tasks
 from .._running import soft_timeout as soft_timeouts
@@ -274,8 +275,8 @@ def task(
     so that a replay makes the same decisions. With `ignore_result=True`, the worker discards the return value,
     and the task's result is None. The other options are the defaults of every submit.
 
-    With `reuse_children=False`, every attempt submits new child tasks, unless a journal has recorded them.
-    The default is true, unless the variable MW_PYTHON_REUSE_CHILDREN is "false" in the process that runs the task.
+    With `reuse_children=False`, the task submits new children even after a snooze or a crash, unless a journal has
+    recorded them. MW_PYTHON_REUSE_CHILDREN=false has that effect on all tasks that a process runs.
 
     `retry_timeouts` is recorded by the submit, so it does not apply to `Client.call`. `backoff=0` retries after 1 ms.
     `expire` counts from the submit, or from the start time of a delayed task. A negative `delay` adds no wait.
@@ -285,8 +286,7 @@ def task(
     soft_limit = soft_timeouts.parse(soft_timeout, durable)
     soft_timeouts.check_order(soft_limit, to_fields(options).get("timeout"))
     reject_call_name(to_fields(options), "the decorator; pass it to the task's options method")
-    if not isinstance(reuse_children, bool | None):
-        raise TypeError(f"reuse_children must be True or False, not {reuse_children!r}")
+    check_reuse_option(reuse_children)
     retried = retry_on if isinstance(retry_on, tuple | list) else (retry_on,)
     if not all(isinstance(kind, type) and issubclass(kind, BaseException) for kind in retried):
         raise TypeError(f"retry_on must be an exception class or a tuple of them, not {retry_on!r}")

@@ -49,6 +49,31 @@ class Key(NamedTuple):
 running_step: ContextVar[Key | None] = ContextVar("mwqueue.step", default=None)
 
 
+class StepTry(NamedTuple):
+    """One try of a step."""
+
+    number: int = 1
+    failures: int = 0  # the earlier tries, without those that have ended with a snooze
+
+
+_step_try: ContextVar[StepTry] = ContextVar("mwqueue.step_try")
+
+
+def current_try() -> StepTry:
+    """Return the try of the running step, or a first try outside a step."""
+    return _step_try.get(StepTry()) if running_step.get() else StepTry()
+
+
+@contextlib.contextmanager
+def after_tries(tries: int, snoozes: int) -> Iterator[None]:
+    """Run the block as the try of a step that follows the given tries."""
+    token = _step_try.set(StepTry(tries + 1, tries - snoozes))
+    try:
+        yield
+    finally:
+        _step_try.reset(token)
+
+
 def check_name(name: object) -> None:
     """Raise `ValueError` for an invalid name or topic."""
     if not isinstance(name, str) or not 0 < len(name.encode()) <= _MAX_NAME or _CONTROL.search(name):
@@ -148,9 +173,14 @@ class Journal:
         """Return an idempotency key for an effect without an entry. Equal requests get different keys."""
         identity = self.origin(), self._job.get("index"), *(running_step.get() or ()), request
         digest = hashlib.sha256(ascii(identity).encode()).hexdigest()[:32]
+        counter = digest, current_try().number
         with self._lock:
-            self._calls[digest] += 1
-            return f"py-{digest}-{self._calls[digest]}"
+            self._calls[counter] += 1
+            return f"py-{digest}-{self._calls[counter]}"
+
+    def generation(self) -> int:
+        """Return the number that selects the caller's children. It grows with each failure of the task."""
+        return int(self._job.get("generation", 0))
 
     @contextlib.contextmanager
     def sending(self, message: str) -> Iterator[None]:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
-import logging
 import os
 import threading
 from collections import Counter
@@ -13,8 +12,7 @@ from contextvars import ContextVar
 from typing import Any, TypeVar
 
 from .._base.http import Document
-from .._base.warnings import log
-from .journal import Journal, running_step
+from .journal import Journal, current_try, running_step
 
 T = TypeVar("T")
 
@@ -26,7 +24,7 @@ class Parent:
 
     def __init__(self, job: Document, set_waiting: Callable[[bool], None]) -> None:
         # An element's attempt number does not count its lost attempts.
-        self.is_first_attempt = job["attempt"] == 1 and "index" not in job and not job.get("replay")
+        self._is_first_attempt = job["attempt"] == 1 and "index" not in job and not job.get("replay")
         self.task_id: str = job["task"]
         self.order_key: str = job.get("order_key", "")
         self.owner: str = job.get("owner", "")
@@ -38,7 +36,12 @@ class Parent:
         self._job, self._set_waiting = job, set_waiting
         self._lock = threading.RLock()  # The garbage collector can end a wait while the lock is held.
         self._waits = 0
-        self._children = Counter[str]()  # by digest
+        self._children = Counter[tuple[str, int]]()  # by digest and the number of the step's try
+
+    @property
+    def is_first_attempt(self) -> bool:
+        """Whether no earlier attempt, and no earlier try of the running step, can have submitted children."""
+        return self._is_first_attempt and current_try().number == 1
 
     def add_waits(self, count: int) -> None:
         """Count waits, which can overlap. The job is waiting while the count is positive."""
@@ -59,45 +62,26 @@ class Parent:
         """Report whether the caller is being replayed after a suspension."""
         return bool(self.journal.progress().get("waiting")) and not running_step.get()
 
-    def note_reuse(self, child: str, request: Document) -> None:
-        """Warn that a submit has returned the child of an earlier attempt. An attempt names only its first."""
-        kind = request.get("handler") or ("workflow" if "tasks" in request else "command")
-        text = (
-            f"reusing the child {child} ({kind}) of an earlier attempt, so this submit creates no task; "
-            'to create one in every attempt, set reuse_children=False, or submit inside "with mwqueue.without_reuse():"'
-        )
-        if self.journal.warnings.add("reused_child", text):
-            logging.getLogger("mwqueue").warning("%s", text)
-
     def child_key(self, request: str) -> str:
-        """Return an idempotency key that is the same in every attempt. Equal requests get different keys."""
+        """Return an idempotency key that is the same until the next failure. Equal requests get different keys."""
         identity = f"{self.journal.origin()}/{self._job.get('index', 0)}"
         if step := running_step.get():  # A replay skips the step, which must not shift the counts of other children.
             identity += f"/{step.name}#{step.n}"
+        if generation := self.journal.generation():
+            identity += f"/generation {generation}"
         digest = hashlib.sha256(f"{identity}/{request}".encode()).hexdigest()[:32]
+        counter = digest, current_try().number
         with self._lock:
-            self._children[digest] += 1
-            return f"py-{digest}-{self._children[digest]}"
+            self._children[counter] += 1
+            return f"py-{digest}-{self._children[counter]}"
 
 
 class TimestampedRequest(dict[str, Any]):
-    """A request that contains the time of its submit. `identity`, which lacks that time, identifies it as a child.
+    """A request that contains the time of its submit. `identity`, which lacks that time, identifies it as a child."""
 
-    Without `is_reusable`, every attempt creates a new child, and the identity serves only to warn about that.
-    """
-
-    def __init__(self, request: Document, identity: Document, is_reusable: bool) -> None:
+    def __init__(self, request: Document, identity: Document) -> None:
         super().__init__(request)
-        self.identity, self.is_reusable = identity, is_reusable
-
-    def warn_repeated(self) -> None:
-        """Warn that this request creates a task, although an earlier attempt has made the same request."""
-        log(
-            "repeated_enqueue",
-            f"an earlier attempt has already enqueued {self['handler']} with these arguments, and this enqueue "
-            "creates another task; to reuse the first task, declare the parent durable; "
-            'to confirm the repetition, set reuse_children to False, or enqueue inside "with mwqueue.without_reuse():"',
-        )
+        self.identity = identity
 
 
 def with_child_priority(request: Document) -> Document:
@@ -120,9 +104,18 @@ def reuses_children_by_default() -> bool:
     return value.lower() in ("true", "1")
 
 
+def check_reuse_option(value: object) -> None:
+    """Raise TypeError unless a value of the option `reuse_children` is valid."""
+    if value is not None and value is not False:
+        raise TypeError(
+            f"reuse_children can only be False, not {value!r}: remove the option; "
+            "to reuse a child after a failure of its parent, give the child a key, or declare the parent durable"
+        )
+
+
 @contextlib.contextmanager
 def without_reuse() -> Iterator[None]:
-    """Make the block submit new child tasks in every attempt, instead of reusing an earlier attempt's children."""
+    """Make the block submit new child tasks in every attempt, even after a snooze or a crash."""
     token = reuses_children.set(False)
     try:
         yield

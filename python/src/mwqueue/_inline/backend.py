@@ -330,17 +330,14 @@ class InlineBackend:
         return ref
 
     def _run_child(self, given: Document, run: Callable[[Document], Document]) -> Document:
-        """Run a task or workflow, unless a durable function has submitted it in an earlier attempt."""
+        """Run a task or workflow, unless an earlier attempt of the running task has submitted it."""
         request = json.loads(encode(given))
-        if not (job := running_job.get()) or not reuses_children.get():
+        if not (job := running_job.get()) or not reuses_children.get() or "unique" in request:
             return run(request)
         is_woken = job._journal.progress().get("waiting") and not running_step.get()
-        key = job._journal.effect_key(encode(given.identity if isinstance(given, TimestampedRequest) else given))
-        earlier = self._children.get(key) if job._job.get("replay") and (job._reuses_children or is_woken) else None
-        if isinstance(given, TimestampedRequest) and not given.is_reusable:
-            earlier = None
-            if job._reuses_children and key in self._children and given.keys().isdisjoint(("key", "unique")):
-                given.warn_repeated()
+        identity = encode(given.identity if isinstance(given, TimestampedRequest) else given)
+        key = job._journal.effect_key(f"{job._journal.generation()}/{identity}")
+        earlier = self._children.get(key) if job._reuses_children or is_woken else None
         if not earlier or not (is_woken or earlier.get("outcome", {}).get("state") in (None, "done")):
             self._children[key] = run(request)
         return self._children[key]
@@ -535,7 +532,7 @@ class _Run:
     def _attempt(self, number: int) -> tuple[Document, BaseException | None]:
         fields: Document = json.loads(encode(self._job))
         fields |= {"attempt": number, "fence": number, "replay": bool(self.journal.entries)}
-        fields |= {"retries": self._retries, "retries_used": self._failures}
+        fields |= {"retries": self._retries, "retries_used": self._failures, "generation": self._failures}
         send_item = functools.partial(self._stream.add, fields)
         attempt = Attempt(Job(fields, self._report_progress), self._exchange, self._note_progress, send_item)
         self.running_since, self.progress = now(), None

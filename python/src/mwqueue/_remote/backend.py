@@ -172,7 +172,7 @@ class HTTPBackend:
         if not parent.reuses_children and not parent.is_first_attempt:
             return {**adopted, "key": self._unused_key(parent, request)}
         if isinstance(request, TimestampedRequest):
-            return {**adopted, "key": self._timestamped_key(parent, request)}
+            return {**adopted, "key": self._child_key(parent, parent.adopt(request.identity))[0]}
         key, exists = self._child_key(parent, adopted)
         if parent.is_retry and (old := without_envelopes(request)) != adopted:
             # An earlier attempt may have run with mwqueue 1.1.
@@ -182,7 +182,7 @@ class HTTPBackend:
         return {**adopted, "key": key}
 
     def _unused_key(self, parent: Parent, request: Document) -> str:
-        """Return the key for a new child. An undeclared function that wakes up gets its latest child instead."""
+        """Return the key for a new child. A woken function with a legacy journal gets its latest child instead."""
         if isinstance(request, TimestampedRequest):  # Waking up does not reuse such a child either.
             return _random_key()
         prefix = _key_prefix(parent, parent.adopt(request))
@@ -200,18 +200,6 @@ class HTTPBackend:
         count = bisect.bisect_left(range(high), True, low, key=is_unused)
         return f"{prefix}-{count - 1 if count and parent.is_woken() else count}"
 
-    def _timestamped_key(self, parent: Parent, request: TimestampedRequest) -> str:
-        """Return a child's key. Only the first child that is not reusable gets the key of its identity."""
-        key, _ = self._child_key(parent, parent.adopt(request.identity), look_up=request.is_reusable)
-        if request.is_reusable or parent.is_first_attempt:
-            return key
-        try:
-            self.look_up(key)
-        except NotFound:
-            return key
-        request.warn_repeated()
-        return _random_key()
-
     def _child_key(self, parent: Parent, request: Document, look_up: bool = True) -> tuple[str, bool]:
         """Return the key for a child, and whether an earlier attempt is known to have submitted that child."""
         prefix, number = _key_prefix(parent, request), 0
@@ -222,8 +210,6 @@ class HTTPBackend:
             if state is None:
                 return key, False
             if state in ("unfinished", "done") or request.get("at-most-once") or blocks_key:
-                if not parent.is_woken():
-                    parent.note_reuse(child, request)
                 return key, True
             is_kept = parent.is_woken() or parent.journal.has_passed(child, lambda: self._was_interrupted(parent))
             if is_kept and self._state_of(f"{prefix}-{number + 1}")[1] is None:

@@ -485,7 +485,7 @@ class Pool:
             report |= job.output.texts() if job.output else {}
             report["took"] = format_duration(time.monotonic() - job.started)
             self._log_in_child(job, report)
-            self._finish(job, report)
+            self._finish(job, report, has_crashed=report["outcome"] == "failed")
         if child.ready:
             self._replace(child)
         elif not child.retiring:
@@ -494,10 +494,12 @@ class Pool:
             self._closed.set_result(None)
         self._dispatch()
 
-    def _finish(self, job: _Job, report: Document) -> None:
+    def _finish(self, job: _Job, report: Document, has_crashed: bool = False) -> None:
         job_id = report["id"] = job.fields["id"]
         if job.has_progressed:
             report["progressed"] = True
+        if report["outcome"] in ("failed", "timed_out") and "generation" in job.fields and not has_crashed:
+            report["new_children"] = True
         del self._jobs[job_id]
         self._queued.pop(job_id, None)
         self.progress.pop(job_id, None)

@@ -156,6 +156,8 @@ const scenarios: Record<string, () => Promise<unknown>> = {
     return resultOf(task.resume());
   },
 
+  "Automatic child reuse": () => resultOf(client.submit(tasks.parent)),
+
   "Durable functions": () => resultOf(client.submit(tasks.nap)),
 
   "Batches in durable functions": () => resultOf(client.submit(tasks.fanOut, [1, 2, 3])),

@@ -34,6 +34,14 @@ export const tasks = {
     await job.client.task(id).send("approval", "the schedule", { key: "once" });
   }),
 
+  parent: defineTask("parent", { retries: 1, backoff: "1ms" }, async (_: void, job): Promise<{ afterFailure: boolean }> => {
+    const usual = await job.client.submit(tasks.double, 1);
+    const marker = await job.client.submit(tasks.double, 3, { key: "end-of-first-attempt" });
+    if (job.attempt === 1) throw new Snooze("1ms");
+    if (job.attempt === 2) throw usual.id < marker.id ? new Error("try again") : new PermanentError("a snooze must keep the child");
+    return { afterFailure: usual.id < marker.id };
+  }),
+
   order: defineTask("order", { durable: true }, async (_: void, job) => {
     await job.publishState("pending");
     const approver = await job.receive<string>("approval");

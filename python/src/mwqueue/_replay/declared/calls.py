@@ -11,7 +11,7 @@ from typing import NoReturn, TypeVar
 
 from ..._base.errors import ResultError, Stopped
 from ..._base.http import Document
-from ..._context.journal import Key
+from ..._context.journal import Key, after_tries
 from ..._values.outcome import class_name
 from ..journal_errors import detail_of, text_of
 from .drivers import Driver
@@ -80,7 +80,8 @@ async def _perform(driver: Driver, key: Key, action: Action, policy: RetryPolicy
         await _back_off(driver, reply)
         journal.check_live()
         journal.check_lease()
-        with journal.running(key), trying(tries + 1):  # includes the write, so that a suspension waits for it
+        # The block includes the write, so that a suspension waits for it.
+        with journal.running(key), trying(tries + 1), after_tries(tries, snoozes):
             started = time.perf_counter()
             try:
                 value = action()

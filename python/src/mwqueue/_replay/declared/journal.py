@@ -13,7 +13,7 @@ from ..._base.errors import Cancelled, Stopped
 from ..._base.http import Document
 from ..._base.options import format_duration
 from ..._context.job import running_job
-from ..._context.journal import Exchange, Journal, Key, block_on, running_step
+from ..._context.journal import Exchange, Journal, Key, block_on, current_try, running_step
 from ..journal_errors import chain_of, stored_error
 from .end_order import EndOrder
 from .matching import CallDigests, EffectMatcher, Mismatch, StepDigests, StepMatcher, is_settled, step_matchers
@@ -126,6 +126,10 @@ class DeclaredJournal(Journal):
 
     def _store_state(self, text: str) -> None:
         self.accept(block_on(self.request(STATE_KEY, {"value": text})))
+
+    def generation(self) -> int:
+        """Return the failures of the running step. The function's own children outlast the task's failures."""
+        return current_try().failures
 
     def item_fields(self) -> Document | None:
         if step := running_step.get():
