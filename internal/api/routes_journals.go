@@ -94,7 +94,7 @@ type EntryRequest struct {
 	Begin   bool           `json:"begin,omitempty" doc:"The step, child or send is about to run, so earlier failures become final."`
 	Cancel  bool           `json:"cancel,omitempty" doc:"The call receives the task's cancellation. Set it with begin or in a wait, as the journal's field cancelling describes."`
 	Task    task.ID        `json:"task,omitempty" doc:"The task that a result waits for."`
-	Cases   []journal.Case `json:"cases,omitempty" doc:"The events that a select waits for."`
+	Cases   []journal.Case `json:"cases,omitempty" doc:"The events that a select waits for. In a result, the other tasks whose end wakes the function."`
 }
 
 // Request returns the call without its job.

@@ -210,7 +210,7 @@ type Entry struct {
 	Sent []string `json:"sent,omitempty"` // Digests of the messages sent before the call. Only undeclared functions of 1.6.0 and older write them.
 
 	Task      task.ID `json:"task,omitempty"`      // The task that a result waits for.
-	Cases     []Case  `json:"cases,omitempty"`     // The events that a select waits for.
+	Cases     []Case  `json:"cases,omitempty"`     // The events that a select waits for, or the other tasks whose end wakes a result.
 	Winner    *int    `json:"winner,omitempty"`    // The index of the case that has ended a select.
 	Cancelled bool    `json:"cancelled,omitempty"` // A cancellation of the task has ended the call.
 }
@@ -376,10 +376,10 @@ func (r *Request) checkDeclared() error {
 		return Refusef("only a result has a task, which is an ID such as task-0000000042")
 	case r.Kind == Continue && (r.Key != NextRun || r.Failed || len(r.Value) == 0):
 		return Refusef(`a continue has the name "run", n = 1, and the next payload as its value`)
-	case r.Kind == Select:
+	case len(r.Cases) > 0 && r.Kind != Select && (r.Task == "" || slices.ContainsFunc(r.Cases, Case.isNoTask)):
+		return Refusef("only a select has cases, except that a result can list other tasks")
+	case r.Kind == Select, len(r.Cases) > 0:
 		return checkCases(r.Cases)
-	case len(r.Cases) > 0:
-		return Refusef("only a select has cases")
 	case r.Kind == Publish && (r.Key != StateKey || r.Begin || r.Failed):
 		return Refusef(`a state has the name "latest", n = 1, and JSON text as its value`)
 	case r.Kind == Publish:
@@ -394,6 +394,8 @@ type Reply struct {
 	Awaits     string  `json:"awaits,omitempty"`      // Set for a wait that is not done. The job must stop, and report this text.
 	RetryAfter float64 `json:"retry_after,omitempty"` // The delay for the report of Awaits, in seconds.
 	Ready      bool    `json:"ready,omitempty"`       // The task of a result has finished. The job must read its outcome, and store it.
+
+	Finished []task.ID `json:"finished,omitempty"` // The tasks among a result's cases that have finished. The job can store their outcomes too.
 }
 
 // Suspension returns the reply for an entry that is not done.

@@ -25,6 +25,8 @@ func (c Case) Label() string {
 	return fmt.Sprintf("a message on %q", c.Topic)
 }
 
+func (c Case) isNoTask() bool { return c.Task == "" }
+
 func checkCases(cases []Case) error {
 	if len(cases) == 0 || len(cases) > MaxCases {
 		return Refusef("a select needs 1 to %d cases", MaxCases)

@@ -55,10 +55,10 @@ func ReadWait(ctx context.Context, s *coordinator.Session, id task.ID, spec *tas
 	return w, err
 }
 
-// cases returns the events that a select or a result waits for.
+// cases returns the events that a select or a result waits for. A result's own task comes first.
 func (r *record) cases() []journal.Case {
 	if r.Task != "" {
-		return []journal.Case{{Task: r.Task}}
+		return append([]journal.Case{{Task: r.Task}}, r.Cases...)
 	}
 	return r.Cases
 }
@@ -125,6 +125,9 @@ func (w *Writer) tryWait(ctx context.Context, s *coordinator.Session, r journal.
 		// A result that is read again can wait for a retry, and a function can be declared while it sleeps.
 		isStored = p.Task == r.Task && (p.Declared || !r.Durable)
 		p.Task, p.Declared = r.Task, p.Declared || r.Durable
+		if r.Kind == journal.Result && !slices.Equal(p.Cases, r.Cases) {
+			p.Cases, isStored = r.Cases, false
+		}
 	}
 	if r.Begin && p.Seconds == nil && !r.Cancel {
 		return journal.Reply{Entry: p.Entry}, w.makeFailuresFinal(ctx, s, &p.Entry)
@@ -142,7 +145,7 @@ func (w *Writer) tryWait(ctx context.Context, s *coordinator.Session, r journal.
 	case p.Cancelled || r.Cancel:
 		p.Done, p.Cancelled, p.Failure = true, true, journal.Failure{}
 	case r.Kind == journal.Result && len(p.ended) > 0:
-		return journal.Reply{Entry: journal.Entry{Key: r.Key}, Ready: true}, nil
+		return p.endedResults(), nil
 	case r.Begin && (p.isSkipped || p.IsDue(now)):
 		p.Seconds, isStored = nil, false
 	case r.Kind == journal.Select:
@@ -185,6 +188,18 @@ func (w *Writer) makeFailuresFinal(ctx context.Context, s *coordinator.Session, 
 	}
 	h.OpenFailures = nil
 	return w.write(ctx, s, h)
+}
+
+// endedResults returns the reply to a result if its own task or one of its cases has finished.
+func (p *pendingWait) endedResults() journal.Reply {
+	reply := journal.Reply{Entry: journal.Entry{Key: p.Key}}
+	_, reply.Ready = p.ended[0]
+	for i, c := range p.Cases {
+		if _, hasEnded := p.ended[1+i]; hasEnded {
+			reply.Finished = append(reply.Finished, c.Task)
+		}
+	}
+	return reply
 }
 
 func (p *pendingWait) endSleepOrReceive(ctx context.Context, s *coordinator.Session) error {

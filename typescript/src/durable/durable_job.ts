@@ -28,6 +28,7 @@ export class DurableJob<Input = unknown> extends Job {
   readonly #waits: Waits;
   readonly #task: Declared;
   readonly #results = new Map<string, Promise<unknown>>();
+  #states = 0;
 
   /** @internal */
   constructor(execution: Execution, task: Declared) {
@@ -163,9 +164,9 @@ export class DurableJob<Input = unknown> extends Job {
 
   /** Replaces the state that clients read with `publishedState`. */
   readonly publishState = <State>(state: State & JsonOnly<State>): Promise<void> => {
-    return this.#execution.track({ kind: "state", name: "latest" }, async () => {
+    return this.#execution.track({ kind: "state", name: "latest", n: ++this.#states }, async (started) => {
       this.#execution.checkLive();
-      await this.#execution.journal.publish(encode(state, "state") || "null");
+      await Promise.all([started, this.#execution.journal.publish(encode(state, "state") || "null")]);
       return { value: undefined };
     });
   };

@@ -3,11 +3,13 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { enclosingJob } from "../client/enclosing_job.js";
 import { CancelledError, hasCode, UnavailableError } from "../errors.js";
 import type * as wire from "../generated/wire.js";
+import { onAbort } from "../http/abort.js";
 import { formatSeconds, now } from "../values/durations.js";
 import type { Attempt, Ending } from "../worker/attempt.js";
 import { isTemporary } from "../worker/retries.js";
 import { CallPromise } from "./call_promise.js";
-import { isFinal, type Journal, type Key } from "./journal.js";
+import { type Fields, isFinal, type Journal, type Key, labelOf, raceName } from "./journal.js";
+import { Races } from "./races.js";
 import { ReplayOrder } from "./replay_order.js";
 import { errorOf } from "./stored_errors.js";
 import { StreamReplay } from "./stream_replay.js";
@@ -39,11 +41,12 @@ export type Settlement<T> = { value: T } | { error: Error };
 export class Execution {
   readonly items: StreamReplay;
   readonly #order = new ReplayOrder();
-  readonly #names = new Set<string>();
+  readonly #races: Races;
+  readonly #names = new Set([raceName]);
   readonly #unfinished = new Set<Key>();
   readonly #suspensions: { reply: wire.JournalReply; at: number }[] = [];
   readonly #failures: { key: Key; promise: { isAwaited: boolean }; error: Error }[] = [];
-  /** The active calls that a failure waits for. Results are not among them, because they queue behind each other. */
+  /** The active calls that a failure waits for. Results are not among them; see `resultsSettled`. */
   readonly #working = new Set<Key>();
   #idle: Promise<void> | undefined;
   #onIdle: () => void = () => undefined;
@@ -55,23 +58,27 @@ export class Execution {
   #isOver = false;
   #onQuiet: () => void = () => undefined;
 
+  /** Resolves when each awaited result has been delivered or has blocked. It is undefined if no result is awaited. */
+  resultsSettled: Promise<void> | undefined;
+
   constructor(readonly attempt: Attempt, readonly journal: Journal) {
     this.items = new StreamReplay(attempt, journal.listing);
-  }
-
-  get hasReturned(): boolean {
-    return this.#returned !== undefined;
+    this.#races = new Races(journal, (message) => this.refuse(message));
   }
 
   /** Calls the function, and returns the attempt's ending. */
   async run(callFunction: () => Promise<Ending>): Promise<Ending> {
+    const forget = onAbort(this.attempt.signal, () => this.#races.close());
     await new Promise<void>((resolve) => {
       this.#onQuiet = resolve;
       void stepStorage.run({ execution: this }, callFunction).then((ending) => {
         this.#returned = ending;
+        this.#races.close();
         this.#endIfQuiet();
       });
     });
+    forget();
+    this.#races.close();
     const ending = await this.#conclude().catch((error: unknown) => endingAfter(this.attempt, error));
     if (!this.#halt) this.items.end(ending, this.journal.hasProgressed);
     return { ...ending, progressed: this.journal.hasProgressed };
@@ -84,11 +91,11 @@ export class Execution {
 
   /** Like `call`, with one entry per part. The parts run in order until one fails, and the last conversion is the result. */
   callInParts<T>(key: Key, prepare: () => Perform[], convert: (entry: wire.JournalEntry) => Settlement<T>): Promise<T> {
-    return this.track(key, async () => {
+    return this.track(key, async (started) => {
       this.#claimName(key);
       let settlement!: Settlement<T>;
       for (const [i, perform] of prepare().entries()) {
-        const entry = await this.#resolve({ ...key, n: i + 1 }, perform);
+        const entry = await this.#resolve({ ...key, n: i + 1 }, perform, started);
         this.checkLive();
         this.journal.hasSeenCancellation ||= entry.cancelled === true;
         const error = errorOf(entry);
@@ -99,8 +106,11 @@ export class Execution {
     });
   }
 
-  /** Runs the library's side of a call. Only a returned error reaches the function; a thrown error ends the attempt. */
-  track<T>(key: Key, work: () => Promise<Settlement<T>>): Promise<T> {
+  /**
+   * Runs the library's side of a call, which must await `started` before it has an effect.
+   * Only a returned error reaches the function; a thrown error ends the attempt.
+   */
+  track<T>(key: Key, work: (started: Promise<unknown>) => Promise<Settlement<T>>): Promise<T> {
     const step = stepStorage.getStore();
     if (step?.execution === this && step.name !== undefined) { // The step could never finish if this call blocked.
       const error = this.refuse(`the step "${step.name}" calls ${labelOf(key)}; move that call out of the step`);
@@ -118,15 +128,16 @@ export class Execution {
       if (key.kind !== "result") this.#working.add(key);
       const settle = (outcome: Settlement<T>): void => {
         this.#unfinished.delete(key);
+        this.#races.finish(key);
         if ("value" in outcome) return resolve(outcome.value);
         if (key.kind !== "result") this.#failures.push({ key, promise, error: outcome.error });
         reject(outcome.error);
       };
       const block = (error: unknown): void => {
         this.#isBlocked = true;
-        if (!(error instanceof Blocked)) this.#halt ??= endingAfter(this.attempt, error);
+        if (!(error instanceof Blocked)) this.#haltWith(endingAfter(this.attempt, error));
       };
-      void work().then(settle, block).then(() => {
+      void work(this.#races.start(key)).then(settle, block).then(() => {
         this.#active--;
         this.#stopWorking(key);
         this.#endIfQuiet();
@@ -147,7 +158,7 @@ export class Execution {
   /** Fails the task for a misuse, even if the function catches the returned error. */
   refuse(message: string): Error {
     const error = new Error(message);
-    this.#halt ??= this.attempt.failure(error, true);
+    this.#haltWith(this.attempt.failure(error, true));
     return error;
   }
 
@@ -170,14 +181,35 @@ export class Execution {
    */
   async beforeFailure(key: Key): Promise<void> {
     this.#stopWorking(key);
-    await (this.#idle ??= this.#awaitIdle());
+    await this.whenIdle();
+    while (key.kind !== "result" && this.resultsSettled) { // A later wait would make the failure final.
+      await this.resultsSettled;
+      await this.whenIdle();
+    }
     this.checkLive();
+  }
+
+  /** Waits until every active call is a result, or waits to store its failure. */
+  whenIdle(): Promise<void> {
+    return (this.#idle ??= this.#awaitIdle());
   }
 
   /** Throws unless the attempt may still start effects and record failures. */
   checkLive(): void {
     this.attempt.checkLease();
     if (this.#halt || this.attempt.signal.aborted) throw new Blocked();
+  }
+
+  /** Begins or continues a wait. */
+  async poll(key: Key, fields: Fields): Promise<wire.JournalReply> {
+    this.checkMayWait();
+    return this.journal.write(key, { ...fields, ...this.journal.cancellation });
+  }
+
+  /** Like `checkLive`. A wait after the function's failure would also make that failure final. */
+  checkMayWait(): void {
+    this.checkLive();
+    if (this.#returned) throw new Blocked();
   }
 
   /** Blocks a call whose wait or backoff is not over. The task is suspended when no other call is active. */
@@ -203,7 +235,7 @@ export class Execution {
     this.#names.add(name);
   }
 
-  async #resolve(key: Key, perform: Perform): Promise<wire.JournalEntry> {
+  async #resolve(key: Key, perform: Perform, started: Promise<unknown>): Promise<wire.JournalEntry> {
     const { journal } = this;
     const loaded = journal.lookUp(key);
     this.checkLive();
@@ -211,13 +243,21 @@ export class Execution {
       const { entry, position } = loaded;
       // The request only fetches a large value.
       const fetch = entry.blob ? () => journal.write(key, { cases: entry.cases }) : undefined;
+      if (!(await this.#races.hold(key, entry))) throw new Blocked();
       const fetched = await this.#order.turn(position, fetch);
       return fetched ?? entry;
     }
+    await started;
+    if (!(await this.#races.hold(key, undefined))) throw new Blocked();
     await journal.endReplay();
     const entry = await perform(loaded?.entry);
     await this.#order.turn(journal.nextPosition());
     return entry;
+  }
+
+  #haltWith(ending: Ending): void {
+    this.#halt ??= ending;
+    this.#races.close();
   }
 
   #stopWorking(key: Key): void {
@@ -236,7 +276,7 @@ export class Execution {
   #endIfQuiet(): void {
     if (this.#active > 0) return;
     setImmediate(() => { // The function first reacts to the last outcome.
-      if (this.#active > 0 || !(this.hasReturned || this.#isBlocked)) return;
+      if (this.#active > 0 || !(this.#returned || this.#isBlocked)) return;
       this.#isOver = true;
       this.#onQuiet();
     });
@@ -269,7 +309,7 @@ export class Execution {
       const hasDeadline = reply.until !== undefined || reply.kind === "step";
       return (reply.retry_after ?? 0) - (hasDeadline ? now() - at : 0);
     });
-    const decisive = this.#suspensions.find(({ reply }) => reply.kind !== "step") ?? this.#suspensions[0];
+    const decisive = this.#suspensions.findLast(({ reply }) => reply.kind !== "step") ?? this.#suspensions[0];
     return { outcome: "snoozed", awaits: decisive?.reply.awaits, retry_after: formatSeconds(Math.min(...delays)) };
   }
 }
@@ -280,8 +320,4 @@ export function endingAfter(attempt: Attempt, error: unknown): Ending {
     return { outcome: "interrupted", thrown: error };
   }
   return attempt.failure(error, !isTemporary(error));
-}
-
-export function labelOf({ kind, name }: Key): string {
-  return kind === "state" ? "publishState" : kind === "continue" ? "continueAsNew" : `the ${kind} "${name}"`;
 }

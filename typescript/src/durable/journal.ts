@@ -14,6 +14,9 @@ export interface Key {
 
 export type Fields = Omit<wire.EntryRequest, "job" | "kind" | "name" | "n" | "durable">;
 
+/** The name of the steps with which the library records races. */
+export const raceName = "(race)";
+
 /** Reports whether every replay gets the entry's outcome. */
 export function isFinal(entry: wire.JournalEntry): boolean {
   return entry.done || (entry.failed === true && !entry.rerun);
@@ -29,6 +32,7 @@ export class Journal {
   readonly #entries = new Map<string, { entry: wire.JournalEntry; position: number }>();
   #nextPosition = 0;
   #lastWrite: Promise<unknown> = Promise.resolve();
+  #writtenKeys = new Set<string>();
   #failures = 0; // loaded or stored
   #finalFailures = 0; // how many of them a later `begin` has made final
   #unreachedLastEntry: string | undefined;
@@ -39,7 +43,7 @@ export class Journal {
     for (const entry of listing.entries ?? []) {
       this.#entries.set(textOfKey(entry), { entry, position: this.#nextPosition++ });
       if (entry.failed && !entry.rerun) this.#failures = 1; // After a backoff, such a failure may not be final yet.
-      if (entry.kind !== "continue") this.#unreachedLastEntry = textOfKey(entry);
+      if (entry.kind !== "continue" && entry.name !== raceName) this.#unreachedLastEntry = textOfKey(entry);
     }
     this.#isReplaying = this.#unreachedLastEntry !== undefined;
   }
@@ -60,6 +64,18 @@ export class Journal {
   /** The fields with which a call receives the task's cancellation, if the function has yet to see it. */
   get cancellation(): Fields {
     return this.listing.cancelling && !this.hasSeenCancellation ? { cancel: true } : {};
+  }
+
+  /** Reports whether an earlier attempt has written a call's entry. */
+  has(key: Key): boolean {
+    return this.#entries.has(textOfKey(key));
+  }
+
+  /** Returns the keys of the writes that were requested since the previous call of this method. */
+  takeWrittenKeys(): Set<string> {
+    const keys = this.#writtenKeys;
+    this.#writtenKeys = new Set();
+    return keys;
   }
 
   /** Returns the loaded entry of a call that the function makes, with its place in the journal. */
@@ -85,6 +101,7 @@ export class Journal {
       if (this.attempt.stream) await this.attempt.stream.flush(); // No replay repeats the items before a stored entry.
       return post(this.attempt, "entries", request);
     };
+    this.#writtenKeys.add(textOfKey(key));
     const written = this.#lastWrite.then(send, send);
     this.#lastWrite = written;
     const reply = await written;
@@ -124,8 +141,12 @@ function checkUnmasked({ masked, kind, name }: wire.JournalEntry): void {
   if (masked) throw new Error(storedMasked(`the value of the ${kind} "${name}"`));
 }
 
-function textOfKey({ kind, name, n = 1 }: Key): string {
+export function textOfKey({ kind, name, n = 1 }: Key): string {
   return `${kind}:${name}#${n}`;
+}
+
+export function labelOf({ kind, name }: Key): string {
+  return kind === "state" ? "publishState" : kind === "continue" ? "continueAsNew" : `the ${kind} "${name}"`;
 }
 
 /** The job's signal does not end the request, because the result of a finished step must be stored. */

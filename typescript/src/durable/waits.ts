@@ -1,12 +1,11 @@
 // Sleeps, receives, selects and results: the calls that can suspend the task.
 import { keyIn } from "../client/task_ids.js";
-import { TaskError } from "../errors.js";
 import type * as wire from "../generated/wire.js";
 import { type Duration, toSeconds } from "../values/durations.js";
 import { decode, textOf } from "../values/json.js";
-import { Blocked, type Execution, labelOf, type Perform } from "./execution.js";
-import type { Fields, Key } from "./journal.js";
-import { describeFailure } from "./stored_errors.js";
+import { ChildResults } from "./child_results.js";
+import type { Execution, Perform } from "./execution.js";
+import { type Fields, type Key, labelOf } from "./journal.js";
 
 /** An event that `select` can wait for: a message, the end of a child, or a timer. */
 export type SelectCase = { topic: string } | { child: { readonly id: string } } | { after: Duration };
@@ -14,24 +13,23 @@ export type SelectCase = { topic: string } | { child: { readonly id: string } } 
 /** Performs a function's waits. A suspension has only one event, so only the waits for results can overlap. */
 export class Waits {
   readonly #pending = new Set<Key>();
-  #lastResult: Promise<unknown> = Promise.resolve();
+  readonly #results: ChildResults;
 
-  constructor(private readonly execution: Execution) {}
+  constructor(private readonly execution: Execution) {
+    this.#results = new ChildResults(execution);
+  }
 
   /** Returns the work of a sleep, a receive or a select. */
   prepare(key: Key, fields: Fields): Perform {
-    return () => this.#exclusively(key, () => this.#poll(key, fields));
+    return () => this.#exclusively(key, async () => {
+      const reply = await this.execution.poll(key, fields);
+      return reply.awaits ? this.execution.suspend(reply) : reply;
+    });
   }
 
-  /** Returns the work of waiting for a child. Children are awaited one after another, in the order of the calls. */
+  /** Returns the work of waiting for a child. */
   prepareResult(key: Key): Perform {
-    return () => this.#exclusively(key, () => {
-      const result = this.#lastResult.then(() => this.#awaitChild(key));
-      // If a failure ends the function, the next wait must not start, because it would make that failure final.
-      this.#lastResult = result.then(() => this.execution.afterDeliveries());
-      this.#lastResult.catch(() => undefined);
-      return result;
-    });
+    return () => this.#exclusively(key, () => this.#results.wait(key));
   }
 
   async #exclusively(key: Key, wait: () => Promise<wire.JournalEntry>): Promise<wire.JournalEntry> {
@@ -43,35 +41,6 @@ export class Waits {
     const entry = await wait(); // A wait that suspends the task stays pending.
     this.#pending.delete(key);
     return entry;
-  }
-
-  async #poll(key: Key, fields: Fields): Promise<wire.JournalReply> {
-    const { execution } = this;
-    execution.checkLive();
-    if (execution.hasReturned) throw new Blocked();
-    const reply = await execution.journal.write(key, { ...fields, ...execution.journal.cancellation });
-    return reply.awaits ? execution.suspend(reply) : reply;
-  }
-
-  async #awaitChild(key: Key): Promise<wire.JournalEntry> {
-    const { attempt, journal } = this.execution;
-    const { connection, signal } = attempt;
-    if (attempt.job.order_key) await connection.checkOrderKey(key.name, attempt.job, signal);
-    for (let id = key.name; ; ) {
-      const reply = await this.#poll(key, { task: id });
-      if (!reply.ready) return reply;
-      try {
-        const value = await connection.resultText(await connection.watcher.wait({ id }, signal), signal);
-        return await journal.write(key, { value });
-      } catch (error) {
-        this.execution.checkLive();
-        if (!(error instanceof TaskError)) throw error;
-        await this.execution.beforeFailure(key);
-        const latest = await connection.latestRun(key.name, signal);
-        if (latest === id) return journal.write(key, { failed: true, ...describeFailure(error, (text) => text) });
-        id = latest; // The child was resumed before the function saw its failure.
-      }
-    }
   }
 }
 

@@ -468,6 +468,7 @@ export interface JournalReply {
   "done": boolean;
   "error"?: string;
   "failed"?: boolean;
+  "finished"?: Array<string>;
   "kind": "step" | "sleep" | "receive" | "child" | "send" | "result" | "select" | "continue" | "state";
   "masked"?: boolean;
   "n": number;

@@ -29,7 +29,7 @@ function pendingText(entry) {
   if (entry.attempts) return `running try ${entry.attempts + 1}`;
   if (entry.kind === 'step') return '';
   const deadline = entry.until ? 'until ' + dateTime(entry.until) : 'no timeout';
-  return entry.cases ? `for ${excerpt(entry.cases.map(caseText).join(' or '))}; ${deadline}` : deadline;
+  return entry.kind === 'select' && entry.cases ? `for ${excerpt(entry.cases.map(caseText).join(' or '))}; ${deadline}` : deadline;
 }
 
 /** @param {wire.JournalEntry} entry */
