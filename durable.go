@@ -36,8 +36,8 @@ const Forever time.Duration = math.MaxInt64
 // another task. After a suspension, a crash or a retry, the handler starts again from the top, and these calls return
 // their recorded outcomes. Submits, sends and waits ignore the cancellation of a context that the handler has derived.
 //
-// Only steps may run on other goroutines. The journal does not record a race between goroutines, so a replay can have
-// another winner. Run the whole race inside one step, or race child tasks with [Select].
+// Only steps may run on other goroutines. A replay delivers their outcomes in the recorded order, so a race between
+// steps, or between a step and a timer, has the same winner.
 //
 // If the task is cancelled, a running attempt is stopped. The handler starts again, and its unfinished step or wait
 // returns [ErrCancelled]. It can then run further steps for one minute, or for the task's Grace. The task ends as

@@ -89,6 +89,7 @@ type EntryRequest struct {
 
 	Took  task.Duration `json:"took,omitzero" doc:"The run time of the step's try."`
 	After string        `json:"after,omitempty" doc:"The key of the latest call that started while the step was running, such as step:cancel#1."`
+	journal.Overlap
 
 	Durable bool           `json:"durable,omitempty" doc:"The job's function is declared durable. The fields begin, cancel, task and cases require it."`
 	Begin   bool           `json:"begin,omitempty" doc:"The step, child or send is about to run, so earlier failures become final."`
@@ -101,7 +102,7 @@ type EntryRequest struct {
 func (e *EntryRequest) Request() journal.Request {
 	return journal.Request{
 		Key: e.Key, Failure: e.Failure, Value: e.Value, Seconds: e.Seconds, Sent: e.Sent, Took: e.Took, After: e.After,
-		Durable: e.Durable, Begin: e.Begin, Cancel: e.Cancel, Task: e.Task, Cases: e.Cases,
+		Durable: e.Durable, Begin: e.Begin, Cancel: e.Cancel, Task: e.Task, Cases: e.Cases, Overlap: e.Overlap,
 	}
 }
 
@@ -109,7 +110,7 @@ func (e *EntryRequest) Request() journal.Request {
 func NewEntryRequest(job string, r journal.Request) EntryRequest {
 	return EntryRequest{
 		Job: job, Key: r.Key, Failure: r.Failure, Value: r.Value, Seconds: r.Seconds, Sent: r.Sent, Took: r.Took, After: r.After,
-		Durable: r.Durable, Begin: r.Begin, Cancel: r.Cancel, Task: r.Task, Cases: r.Cases,
+		Durable: r.Durable, Begin: r.Begin, Cancel: r.Cancel, Task: r.Task, Cases: r.Cases, Overlap: r.Overlap,
 	}
 }
 

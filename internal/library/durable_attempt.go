@@ -38,6 +38,7 @@ func RunDurable(ctx context.Context, a *Attempt, next func(context.Context) erro
 	}
 	a.function = &Function{Function: loaded, attempt: a, newError: newError}
 	a.function.items = stream.NewReplay(loaded.Origin, loaded.Emitted, a.running.Emit)
+	loaded.Goroutines = a.function
 	a.EnterHandler()
 	if len(loaded.Input) > 0 {
 		a.Payload = json.RawMessage(loaded.Input)
@@ -170,10 +171,6 @@ func durableStep[T any](ctx context.Context, f *Function, name string, policy ta
 		}
 		return o
 	})
-	if err == nil && f.TakeTurn(e.Key, func() bool { return goroutineID() != f.goroutine.Load() }) {
-		parent.WarnIn(ctx, warning.ThreadRace, "steps were replayed on goroutines, so a race between them may have another winner; "+
-			"if the function depends on which step finishes first, run the whole race inside one step, or race tasks with mw.Select")
-	}
 	err = f.errorOf(e, err)
 	// The failure that has cancelled an errgroup must be the group's first error in a replay too.
 	if recorded, ok := err.(stepError); ok && recorded.failure().detail.AfterCancel {

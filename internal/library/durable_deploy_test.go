@@ -7,12 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/mwqueue/mw"
-	"github.com/mwqueue/mw/internal/launch/parent"
-	"github.com/mwqueue/mw/internal/policy/warning"
-	"github.com/mwqueue/mw/task"
 )
 
 type (
@@ -168,26 +163,6 @@ func TestInvalidStateFailsTheTask(t *testing.T) {
 			_ = publish(ctx)
 			return "", nil
 		}, func(d *declaredTest) { d.expect(want) })
-	}
-}
-
-func TestReplayWarnsOfARaceBetweenGoroutines(t *testing.T) {
-	for branches, want := range []bool{false, false, true} {
-		testDeclared(t, func(d *declaredTest, ctx context.Context) (string, error) {
-			var g errgroup.Group
-			for i := range branches {
-				g.Go(func() error { return d.step(ctx, fmt.Sprint(i), 0) })
-			}
-			if err := errors.Join(g.Wait(), d.step(ctx, "book", 0), mw.Sleep(ctx, "nap", time.Minute)); err != nil {
-				return "", err
-			}
-			_, found := warning.Find(task.Attempt{Warnings: parent.From(ctx).(*parent.Attempt).Warnings()}, warning.ThreadRace)
-			return fmt.Sprint(found), nil
-		}, func(d *declaredTest) {
-			if got := orPanic(d.task.Wait(d.Context())); got != fmt.Sprint(want) {
-				d.Errorf("warning with %d goroutines: %s", branches, got)
-			}
-		})
 	}
 }
 

@@ -174,17 +174,6 @@ def race_of_threads(path: Path):
 
 
 @durable
-def steps_on_threads(count: int, is_replayed: bool):
-    mw.step("before", str)
-    with ThreadPoolExecutor(count) as threads:
-        steps = [_in_thread(threads, f"step {n}", str) for n in range(count)]
-        concurrent.futures.wait(steps, return_when=concurrent.futures.FIRST_COMPLETED)
-    mw.step("after", str)
-    if is_replayed:
-        mw.sleep("replay", "1h")
-
-
-@durable
 async def timeout_around_a_backoff(path: Path):
     charge = mw.retrying(1, backoff="1h")(fail_once)
     try:

@@ -153,21 +153,9 @@ def test_a_retry_repeats_a_failure_that_a_concurrent_step_has_outlasted(path):
     assert effects(path) == ["flight", "hotel", "flight"]
 
 
-@pytest.mark.parametrize("worker", ["inline"], indirect=True)
-def test_steps_on_threads_finish_in_the_same_order_in_a_replay(path, monkeypatch):
-    monkeypatch.setattr("mwqueue._replay.declared.step_order._PATIENCE", PATIENCE)
+def test_steps_on_threads_finish_in_the_same_order_in_a_replay(path):
     after_a_replay(tasks.race_of_threads.submit(path))
     assert effects(path) == ["fast", "fast"]
-
-
-@on_workers
-@pytest.mark.parametrize(("count", "is_replayed", "warns"), [(2, True, True), (2, False, False), (1, True, False)])
-def test_a_replay_of_several_steps_on_threads_gets_a_warning(count, is_replayed, warns):
-    handle = tasks.steps_on_threads.submit(count, is_replayed)
-    if is_replayed:
-        skip_sleep(handle)
-    handle.result(PATIENCE)
-    assert ("may have another winner" in handle.status().details["last"].get("warning", "")) == warns
 
 
 def test_a_timeout_limits_a_long_backoff(path):

@@ -204,6 +204,7 @@ type Entry struct {
 	Took task.Duration `json:"took,omitzero"` // The run time of a step's last finished try. Absent if its worker has not recorded it.
 
 	After string `json:"after,omitempty"` // The latest call that started while the step was running. A replay delivers the outcome after that call.
+	Overlap
 
 	Command string `json:"command,omitempty"` // A digest of the command of "mw step".
 
@@ -315,6 +316,7 @@ type Request struct {
 
 	Took  task.Duration // see [Entry]
 	After string        // see [Entry]
+	Overlap
 
 	// Only declared functions set these fields. With Attempts, Seconds is a step's backoff.
 	Durable bool
@@ -343,6 +345,8 @@ func (r *Request) Check() error {
 		return err
 	case r.After != "" && !isAfterValid:
 		return Refusef("after is %.40q, but must be the key of a call, such as step:charge#1", r.After)
+	case r.Overlap.check() != nil:
+		return r.Overlap.check()
 	case r.Kind == Sleep && r.Seconds == nil:
 		return Refusef("a sleep needs a duration in seconds")
 	case r.Seconds != nil && *r.Seconds > MaxWait.Seconds():

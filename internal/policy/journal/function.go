@@ -26,11 +26,14 @@ const maxPause = 5 * time.Second
 type Function struct {
 	Listing // without the entries
 
+	// Goroutines is nil for a script. It must be set before the first call.
+	Goroutines Goroutines
+
 	run  *Run
 	live context.Context // ends when the attempt is stopped
 
 	matcher   *callMatcher // nil until the first submit or send; protected by run.mu
-	steps     *stepOrder
+	turns     turns
 	publisher publisher
 
 	mu       sync.Mutex
@@ -61,8 +64,8 @@ func (r *Run) Declare(live context.Context) (*Function, error) {
 	if l.Awaits != "" {
 		return nil, r.halt(Suspend(l.Awaits, 0))
 	}
-	r.index(l.Entries)
-	f.Listing, f.Entries, f.steps = l, nil, newStepOrder(l.Entries)
+	r.index(f.loadTurns(l.Entries))
+	f.Listing, f.Entries = l, nil
 	f.publisher = publisher{turn: make(chan struct{}, 1), isLive: f.hasReachedLastEntry()}
 	isReplayedFailure := func(e Entry) bool { return e.Failed && !e.Rerun }
 	if slices.ContainsFunc(l.Entries, isReplayedFailure) { // After a backoff, such a failure may not be final yet.
@@ -131,6 +134,7 @@ func (f *Function) startEffect(ctx context.Context, key Key) (Entry, error) {
 	}
 	if reply.IsFinal() { // A cancellation has ended the call.
 		e = reply.Entry
+		f.takeTurn(e.Key)
 	} else if err == nil {
 		err = f.beginTry(e.Key)
 	}
@@ -144,6 +148,9 @@ func (f *Function) Settle(ctx context.Context, key Key, earlierTries int, o Outc
 		o.Attempts = earlierTries + 1
 	}
 	reply, err := f.store(key, o)
+	if err == nil && reply.IsFinal() {
+		f.takeTurn(key)
+	}
 	if err == nil && reply.Awaits != "" {
 		if err = f.backOff(ctx, reply); err == nil {
 			err = f.beginTry(key)
@@ -201,6 +208,9 @@ func (f *Function) startAt(key Key) (Entry, error) {
 		return Entry{}, f.run.replaceHalt(&Halt{Refused: true, Reason: key.Label() + " has not run, because it follows " +
 			`ContinueAsNew: make the call earlier, and not in a deferred function; "mw resume" starts the next run without it`})
 	}
+	if err := f.noteStart(key); err != nil {
+		return Entry{Key: key}, err
+	}
 	e := f.run.stored[key]
 	switch {
 	case e == nil:
@@ -209,8 +219,10 @@ func (f *Function) startAt(key Key) (Entry, error) {
 		return *e, f.endReplay()
 	case e.Blob != "":
 		reply, err := f.apply(f.live, Request{Key: key, Cases: e.Cases}) // The request only fetches the value.
+		f.takeTurn(key)
 		return reply.Entry, err
 	}
+	f.takeTurn(key)
 	f.deliver(e)
 	return *e, nil
 }
@@ -290,7 +302,7 @@ func (f *Function) store(key Key, o Outcome) (Reply, error) {
 	if !o.Failed {
 		patient, stop := withFinishGrace(f.live)
 		defer stop()
-		return f.apply(patient, Request{Key: key, Value: o.Value, Command: o.Command, Took: took})
+		return f.storeInTurn(patient, Request{Key: key, Value: o.Value, Command: o.Command, Took: took})
 	}
 	if err := f.check(); err != nil { // The end of the attempt may have caused the failure.
 		return Reply{}, err
@@ -302,7 +314,7 @@ func (f *Function) store(key Key, o Outcome) (Reply, error) {
 			request.Detail = strconv.Itoa(o.Snoozes)
 		}
 	}
-	return f.apply(f.live, request)
+	return f.storeInTurn(f.live, request)
 }
 
 // Wait returns the final entry of a sleep, a receive or a select, or suspends the task.
@@ -344,6 +356,9 @@ func (f *Function) Result(id task.ID, reader TaskReader) (Entry, error) {
 // Continue ends the run, and suspends the task until the master has emptied the journal.
 func (f *Function) Continue(payload []byte) error {
 	f.drain()
+	if err := f.checkPath(Caller{}); err != nil {
+		return err
+	}
 	if err := f.endReplay(); err != nil {
 		return err
 	}
@@ -360,10 +375,12 @@ func (f *Function) Refuse(call Key, reason string) error { return f.run.Abort(ca
 // Return ends the attempt. Effects that are still running may finish if the task is suspended. Otherwise, Return calls
 // stop first. The failure is the text of an error with which the function or its compensation has failed, if any.
 func (f *Function) Return(stop func(), failure string) {
+	_ = f.checkPath(Caller{}) // An error has halted the attempt.
 	f.endReplayAtReturn(failure == "")
 	f.mu.Lock()
 	f.returned = true
 	f.mu.Unlock()
+	f.turns.notify()
 	if h := f.run.Halt(); h == nil || h.Awaits == "" {
 		stop()
 	}

@@ -254,7 +254,5 @@ func (f *Function) Decode(message Key, decode func() Outcome) (Entry, error) {
 		return Entry{}, f.Refuse(message, `an earlier attempt has accepted the message, but its type has changed: `+
 			`restore the type, and continue with "mw resume"`)
 	}
-	e, err := f.Do(f.live, Step, name, func(Key, int) Outcome { return o })
-	f.TakeTurn(e.Key, func() bool { return false })
-	return e, err
+	return f.Do(f.live, Step, name, func(Key, int) Outcome { return o })
 }

@@ -48,7 +48,6 @@ const (
 
 	// Child tasks and durable functions.
 	FailedCompensation = "failed_compensation"
-	ThreadRace         = "thread_race"
 
 	// Other is the code of a warning whose writer gave no valid code.
 	Other = "other"

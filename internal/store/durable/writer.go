@@ -205,7 +205,7 @@ func (w *Writer) isWoken(ctx context.Context, s *coordinator.Session) (bool, err
 
 // Apply performs a request, and returns the entry with its value.
 func (w *Writer) Apply(ctx context.Context, s *coordinator.Session, r journal.Request) (reply journal.Reply, err error) {
-	names := r.Name + "\n" + r.After
+	names := strings.Join(append([]string{r.Name, r.After}, r.During...), "\n")
 	for _, c := range r.Cases {
 		names += "\n" + c.Topic
 	}
@@ -292,7 +292,7 @@ func (w *Writer) storeOutcome(ctx context.Context, s *coordinator.Session, r jou
 	}
 	next := record{Entry: journal.Entry{Key: r.Key, Content: content, Failure: w.maskFailure(r.Failure), Command: r.Command, Sent: r.Sent}}
 	next.Done = !r.Failed && !r.MaySuspend()
-	next.Took, next.After = max(r.Took, 0), r.After
+	next.Took, next.After, next.Overlap = max(r.Took, 0), r.After, r.Overlap
 	if r.IsBackoff() {
 		next.Seconds, next.Declared = r.Seconds, true
 	}

@@ -7,6 +7,7 @@ import threading
 import uuid
 from collections import defaultdict, deque
 from concurrent.futures import Future
+from datetime import UTC, datetime
 
 from .._base.errors import APIError
 from .._base.http import Document
@@ -97,7 +98,7 @@ class InlineJournal:
 
     def _put(self, awaits: str, fields: Document) -> Document:
         self.entries.pop(awaits, None)
-        entry = self.entries[awaits] = {"done": False, **fields}
+        entry = self.entries[awaits] = {"done": False, **fields, "at": datetime.now(UTC).isoformat()}
         timers = [case["seconds"] for case in _cases(entry) if "seconds" in case]
         if timers and "until" not in entry:
             entry |= {"until": self._timeline.now + min(timers), "is_due": min(timers) == 0}
@@ -138,7 +139,8 @@ class InlineJournal:
     def is_over(self, awaits: str) -> bool:
         """Report whether a suspended task can continue."""
         entry = self.entries[awaits]
-        return entry["kind"] == "continue" or bool(entry.get("is_cancelled")) or self._winner(entry) is not None
+        has_ended = entry["kind"] == "continue" or entry["done"] or entry.get("is_cancelled")
+        return bool(has_ended) or self._winner(entry) is not None
 
     def awaited_tasks(self, awaits: str) -> list[str]:
         return [case["task"] for case in _cases(self.entries[awaits]) if "task" in case]

@@ -24,7 +24,7 @@ from .._context.job import Job, async_scopes, handlers, middlewares, running_job
 from .._context.journal import Exchange, Journal, block_on, running_step
 from .._context.output import Output, captured
 from .._context.parent import reuses_children_by_default, running_parent
-from .._replay.declared import children, drivers
+from .._replay.declared import calls, children, drivers
 from .._replay.declared.journal import DeclaredJournal
 from .._values.codec import wire_bytes
 from .._values.outcome import describe_exception
@@ -99,7 +99,7 @@ class Attempt:
             with self._scope():
                 try:
                     with journal.function_scope():
-                        value = self._handler.call(self._job)
+                        value = self._call()
                 finally:
                     if isinstance(journal, DeclaredJournal):
                         drivers.run(journal, children.watch_all_pending)
@@ -144,13 +144,24 @@ class Attempt:
         if "input" in reply:
             self._job._replace_payload(json.loads(wire_bytes(reply["input"])))
 
+    def _call(self) -> Any:
+        try:
+            return self._handler.call(self._job)
+        finally:
+            if isinstance(self._journal, DeclaredJournal):
+                drivers.run(self._journal, calls.check_path)
+
     async def _acall(self, owns_loop: bool) -> Any:
         """Call the function, and end the tasks that it has started."""
         journal, has_failed = self._journal, False
         self.tasks.start()
         try:
             with journal.function_scope():
-                return await self._handler.call(self._job)
+                try:
+                    return await self._handler.call(self._job)
+                finally:
+                    if isinstance(journal, DeclaredJournal):
+                        await drivers.arun(journal, calls.check_path)
         except Exception as error:
             has_failed = not all(isinstance(each, Snooze) for each in members(error))
             raise

@@ -46,7 +46,33 @@ async def effect(
 
 async def resolve(driver: Driver, key: Key, perform: Callable[[], Awaitable[Document]]) -> Document:
     """Return a call's stored outcome, or else perform the call."""
-    return await replay(driver, key) or await perform()
+    journal = driver.journal
+    journal.raise_if_ended()  # A replay does not make the calls with which a suspended function unwinds.
+    with journal.turns.calling(key):
+        if entry := await replay(driver, key):
+            return entry
+        if journal.turns.is_new(key):
+            await check_path(driver)
+        entry = await perform()
+        if await driver.hold(key):
+            async with driver.turn():  # The function reacts to the previous outcome first.
+                pass
+        return entry
+
+
+async def check_path(driver: Driver) -> None:
+    """End the attempt if the replay has missed an entry, unless an attempt at the recorded speed has missed it too."""
+    journal, pause = driver.journal, 0.001
+    while (verdict := journal.turns.judge_path()) is True:
+        await driver.sleep(pause := min(2 * pause, 0.1))
+    if not verdict:
+        return
+    with journal.running(verdict.key):
+        request = journal.request(verdict.key, {"value": verdict.missed})
+        if not verdict.continues:
+            journal.suspend({"kind": "step", "awaits": str(verdict.key), "retry_after": 0})
+        await driver.reply(request)
+    journal.raise_if_ended()
 
 
 async def replay(driver: Driver, key: Key) -> Document | None:
@@ -56,11 +82,10 @@ async def replay(driver: Driver, key: Key) -> Document | None:
     if not is_settled(entry := journal.entries.get(key, {})):
         return None
     journal.note_replayed(key)
+    if entry.get("blob"):
+        entry = await driver.reply(journal.request(key, {"cases": entry["cases"]} if "cases" in entry else {}))
+    await driver.hold(key)
     async with driver.turn(journal.position(key)):
-        if entry.get("blob"):
-            entry = await driver.reply(journal.request(key, {"cases": entry["cases"]} if "cases" in entry else {}))
-        if key.kind == "step":
-            journal.step_order.take_turn(key, driver.is_on_other_thread())
         return entry
 
 
@@ -137,6 +162,7 @@ def _snoozes_in(backoff: Document) -> int:
 async def _store_backoff(
     driver: Driver, key: Key, error: Exception, fields: Document, snoozes: int, delay: float
 ) -> Document:
+    driver.journal.turns.note_backoff(key)
     fields = fields | {"seconds": delay, "error": _summary(driver, error)}
     if snoozes:
         fields["detail"] = str(snoozes)
@@ -161,7 +187,7 @@ async def store(driver: Driver, key: Key, fields: Document) -> Document:
     journal, request = driver.journal, None
     try:
         async with driver.turn():
-            reply = await driver.reply(request := journal.request(key, fields))
+            reply = await driver.reply(request := journal.request(key, fields | journal.turns.overlap_fields(key)))
     except asyncio.CancelledError:
         if request or "value" in fields:
             with contextlib.suppress(Stopped):
@@ -181,12 +207,17 @@ async def cancellable(driver: Driver, key: Key) -> AsyncIterator[None]:
     journal, started = driver.journal, time.monotonic()
     marker = Key("step", f"cancelled: {key.name:.30} ({journal.call_key(key):.8})", 1)
     try:
-        if marker in journal.entries:
-            await driver.sleep(float(journal.entries[marker]["value"]) + _CANCELLATION_MARGIN)
+        if stored := journal.entries.get(marker):
+            with journal.turns.calling(key):  # No other outcome waits for this call.
+                time_left = stored.get("ended", 0) - journal.turns.elapsed()  # The timer may be older than the call.
+            await driver.sleep(max(float(stored["value"]), time_left) + _CANCELLATION_MARGIN)
         yield
     except asyncio.CancelledError:
         if marker not in journal.entries:
-            journal.unstored_cancellations[marker] = time.monotonic() - started
+            journal.unstored_cancellations[marker] = {
+                "value": f"{time.monotonic() - started:.3f}",
+                "ended": round(journal.turns.elapsed(), 3),
+            }
         raise
 
 
@@ -196,8 +227,8 @@ async def _store_cancellations(driver: Driver) -> None:
     journal.check_live()
     if journal.abandoned_wait:
         raise journal.refuse(f"cannot continue after cancelling {journal.abandoned_wait}; use mwqueue.select")
-    for marker, seconds in list(journal.unstored_cancellations.items()):
-        await driver.reply(journal.request(marker, {"value": f"{seconds:.3f}"}))
+    for marker, fields in list(journal.unstored_cancellations.items()):
+        await driver.reply(journal.request(marker, fields))
         journal.unstored_cancellations.pop(marker, None)
 
 
@@ -268,5 +299,6 @@ async def poll(driver: Driver, key: Key, fields: Document) -> Document:
 
 async def continue_with(driver: Driver, payload: str) -> NoReturn:
     """End the function's run. The master empties the journal, and starts the next run with the payload."""
+    await check_path(driver)
     await poll(driver, driver.journal.next_key("continue", "run"), {"value": payload})
     raise driver.journal.refuse("the master has not accepted continue_as_new")

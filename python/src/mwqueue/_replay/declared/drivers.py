@@ -18,7 +18,7 @@ from typing import Any, Concatenate, NoReturn, ParamSpec, Protocol, TypeVar
 from ..._base.http import Document
 from ..._context.attempt_tasks import has_other_tasks, note_journal_call
 from ..._context.helper_threads import to_thread
-from ..._context.journal import block_on
+from ..._context.journal import Key, block_on
 from .journal import DeclaredJournal, recording
 
 P = ParamSpec("P")
@@ -49,6 +49,9 @@ class Driver(Protocol):
     def turn(self, position: float = math.inf) -> contextlib.AbstractAsyncContextManager[None]:
         """Wait until the call may store or replay its outcome. `position` is a loaded entry's place in the journal."""
 
+    async def hold(self, key: Key) -> bool:
+        """Wait until the replay may deliver a call's outcome, and report whether the call has had to wait."""
+
     async def suspend(self, reply: Document) -> NoReturn:
         """End the attempt with a wait or backoff, once the concurrent steps have finished."""
 
@@ -57,9 +60,6 @@ class Driver(Protocol):
 
     def has_deadline(self) -> bool:
         """Report whether the function has an asyncio timeout that may limit the call."""
-
-    def is_on_other_thread(self) -> bool:
-        """Report whether the call blocks a thread that the function has started."""
 
     def is_async(self) -> bool:
         """Report whether the call runs on the event loop, so that other calls can continue while it waits."""
@@ -110,9 +110,16 @@ class _BlockingDriver:
 
     @contextlib.asynccontextmanager
     async def turn(self, position: float = math.inf) -> AsyncIterator[None]:
-        is_write = position == math.inf and self.is_on_other_thread()
+        is_write = position == math.inf and asyncio._get_running_loop() is None
         with self.journal.write_turn if is_write else contextlib.nullcontext():
             yield
+
+    async def hold(self, key: Key) -> bool:
+        if asyncio._get_running_loop():  # The earlier calls may need this thread.
+            return False
+        if released := self.journal.turns.arrive(key):
+            block_on(released)
+        return bool(released)
 
     async def suspend(self, reply: Document) -> NoReturn:
         self.journal.suspend(reply)
@@ -127,9 +134,6 @@ class _BlockingDriver:
 
     def has_deadline(self) -> bool:
         return False
-
-    def is_on_other_thread(self) -> bool:
-        return threading.get_ident() != self.journal.thread and asyncio._get_running_loop() is None
 
     def is_async(self) -> bool:
         return False
@@ -151,6 +155,11 @@ class _AsyncDriver:
     def turn(self, position: float = math.inf) -> contextlib.AbstractAsyncContextManager[None]:
         return self._scheduler.turn(position)
 
+    async def hold(self, key: Key) -> bool:
+        if released := self.journal.turns.arrive(key):
+            await asyncio.wrap_future(released)
+        return bool(released)
+
     async def suspend(self, reply: Document) -> NoReturn:
         await self._scheduler.park()
         if reply["kind"] not in ("step", "continue") and self.has_deadline():
@@ -165,9 +174,6 @@ class _AsyncDriver:
 
     def has_deadline(self) -> bool:
         return any(context.run(recording) is self.journal for context in _contexts_of_timeouts())
-
-    def is_on_other_thread(self) -> bool:
-        return False
 
     def is_async(self) -> bool:
         return True

@@ -15,11 +15,13 @@ from ..._base.options import format_duration
 from ..._context.job import running_job
 from ..._context.journal import Exchange, Journal, Key, block_on, current_try, running_step
 from ..journal_errors import chain_of, stored_error
+from .callers import current_runner
 from .end_order import EndOrder
 from .matching import CallDigests, EffectMatcher, Mismatch, StepDigests, StepMatcher, is_settled, step_matchers
+from .paced_replay import is_verdict
 from .published_state import MAX_STATE, STATE_KEY, Publisher
 from .step_items import step_fields
-from .step_order import StepOrder
+from .turns import Turns
 
 _CALLS = {"result": "a task's result", "continue": "continue_as_new"}
 _NEXT_RUN = str(Key("continue", "run", 1))
@@ -37,7 +39,7 @@ class DeclaredJournal(Journal):
         self._positions: dict[Key, int] = {}
         self._effects = EffectMatcher({})
         self._steps: dict[str, StepMatcher] = {}  # by name
-        self.step_order = StepOrder((), self.warnings)
+        self.turns = Turns((), self._has_ended)
         self.end_order = EndOrder()
         self.publisher = Publisher(self._store_state, is_replay=False)
         self._has_replayed_all = True  # The function has made the call of the last loaded entry.
@@ -49,8 +51,8 @@ class DeclaredJournal(Journal):
         """The replies of the waits and backoffs that have suspended the attempt."""
         self.results: dict[str, Document] = {}
         """The outcomes that the function has received in this attempt, by task."""
-        self.unstored_cancellations: dict[Key, float] = {}
-        """The seconds after which the function has cancelled calls, by the keys of their entries."""
+        self.unstored_cancellations: dict[Key, Document] = {}
+        """The fields that record when the function has cancelled calls, by the keys of their entries."""
         self.abandoned_wait = ""
         """A receive or select that the function has cancelled."""
         self.stored_failures = self.confirmed_failures = 0
@@ -68,7 +70,8 @@ class DeclaredJournal(Journal):
 
     def index(self, reply: Document) -> None:
         """Accept the reply of `load`."""
-        for position, entry in enumerate(self.accept(reply)["entries"] or ()):
+        loaded = self.accept(reply)["entries"] or ()
+        for position, entry in enumerate(each for each in loaded if not is_verdict(each)):
             self.entries[Key.of(entry)], self._positions[Key.of(entry)] = entry, position
             self._recorded.update(entry.get("sent", ()))
         if reply.get("awaits"):
@@ -80,9 +83,12 @@ class DeclaredJournal(Journal):
         self._has_replayed_all = all(key.kind == "continue" for key in self.entries)
         self.publisher = Publisher(self._store_state, is_replay=not self._has_replayed_all)
         settled = {key: entry for key, entry in self.entries.items() if is_settled(entry)}
-        self.step_order = StepOrder((key for key in settled if key.kind == "step"), self.warnings)
+        self.turns = Turns(loaded, self._has_ended)
         # After a backoff, a loaded failure may not be final yet.
         self.stored_failures = int(any(entry.get("failed") for entry in settled.values()))
+
+    def _has_ended(self) -> bool:
+        return bool(self.report or self._refusal or self.is_stopping or self.is_closed)
 
     def check_call(self, kind: str, name: str) -> None:
         super().check_call(kind, name)
@@ -228,7 +234,7 @@ class DeclaredJournal(Journal):
     @contextlib.contextmanager
     def function_scope(self) -> Iterator[None]:
         """Record the submits, sends and waits of the block, which excludes the middleware."""
-        self.thread = threading.get_ident()
+        self.thread, self.turns.function = threading.get_ident(), current_runner()
         token = _recording.set(self)
         try:
             yield

@@ -1,80 +1,216 @@
-"""The order in which steps on threads finish. It follows internal/policy/journal/step_order.go."""
+"""Decides when a replay may deliver each outcome. It follows internal/policy/journal/step_order.go."""
 
 from __future__ import annotations
 
-import threading
-import time
+import math
+from collections import defaultdict
 from collections.abc import Iterable
+from concurrent.futures import Future
 from dataclasses import dataclass, field
+from datetime import datetime
 
-from ..._base.warnings import AttemptWarnings
-from ..._context.journal import Key
+from ..._base.http import Document
+from ..._context.journal import Key, new_future
+from .callers import Caller
 
-_REACTION_TIME = 0.05  # It shrinks with every step, so that a replay of thousands of steps takes only seconds.
-_PATIENCE = 1.0  # for an earlier step, which a deployment may have removed; it is halved whenever it runs out
+PATIENCE = 0.5
+"""How long a replay may stand still before it considers that a call will not come."""
 
-_UNCERTAIN_WINNER = (
-    "the step {!r} and an earlier step were replayed on threads, so a race between them may have another winner; "
-    "if the function depends on which step finishes first, use mwqueue.astep with asyncio, "
-    "or run the whole race inside one step"
-)
+_HOLD_SLACK = 1.0  # how much later than in the recorded attempt a replay may make a call
+_PROMPTNESS = 0.1  # Within this time, a call has followed another call without waiting for anything.
+_REACTION_TIME = 0.05  # It shrinks with every pause, so that a replay of thousands of steps takes only seconds.
+_MIN_REACTION_TIME = 0.005
+_CLOCK_STEP = 0.001  # the resolution of the servers' times
+_MAX_WATCHED = 32  # The reactions to this many outcomes of a fan-out are watched. They decide its races.
 
 
-@dataclass
-class _Turn:
-    begun: threading.Event = field(default_factory=threading.Event)  # set when the earlier turns are over
-    is_awaited: bool = False
+@dataclass(eq=False)
+class Turn:
+    """The delivery of one call's outcome."""
+
+    entry: Document = field(default_factory=dict)  # empty unless the outcome is stored
+    position: int = 0
+    awaits: list[str] = field(default_factory=list)  # the calls that started before the outcome
+    stored_at: float = math.inf  # in server time
+    started: float = math.inf  # when the call first started, in server time
+    is_paced: bool = False  # The outcome takes as long as it did in the recorded attempt.
+    called_at: float = 0.0
+    caller: Caller | None = None
+    is_concurrent: bool = False
     is_over: bool = False
+    has_returned: bool = False
+
+    @property
+    def duration(self) -> float:
+        """The recorded time from the call to its outcome."""
+        return float(max(self.entry.get("took", 0), self.entry.get("ended", 0) - self.entry.get("began", 0)))
+
+    def follows(self, other: Turn) -> bool:
+        """Report whether the call first started after another call's outcome was stored, so that they did not race."""
+        return other is not self and other.stored_at < self.started + _CLOCK_STEP
 
 
 class StepOrder:
-    """Makes replayed steps finish in the order of their entries, so that a race between them has the same winner.
+    """Holds no clock. The caller serializes the calls."""
 
-    A thread does not reveal when it has noticed a step's end, or whether it uses the order at all. The steps are
-    therefore separated by a pause, and an attempt that has used the pause gets a warning.
-    """
-
-    def __init__(self, steps: Iterable[Key], warnings: AttemptWarnings) -> None:
-        self._warnings = warnings
-        self._by_key = {key: _Turn() for key in steps}
-        self._turns = list(self._by_key.values())
-        self._lock = threading.Lock()
+    def __init__(self, settled: Iterable[Document], now: float) -> None:
+        self.began = now
+        self.progress = now  # the last call or delivery
+        self.turns: list[Turn] = []  # the stored outcomes in their order, and then the new outcomes that had to wait
+        self.by_key = defaultdict[str, Turn](Turn)
+        self.reacting: Turn | None = None  # the last delivered outcome, until the function has reacted to it
+        self.delivered = now
         self._next = 0  # the index of the first turn that is not over
-        self._patience = _PATIENCE
-        self._released = 0  # the number of concurrent steps that have finished
-        self._quiet_at = 0.0  # when the function has reacted to the last of them
-        self._advance()
+        self._waiting: dict[Turn, Future[Document]] = {}
+        self._patience = PATIENCE  # It is halved whenever an outcome leaves its order.
+        self._is_idle = False  # The receiver of `reacting` has passed the outcome on.
+        self._pauses = 0  # in the whole replay
+        self._burst = 0  # the deliveries since the function's last sequential call
+        for entry in settled:
+            self._add(entry)
 
-    def take_turn(self, key: Key, is_concurrent: bool) -> None:
-        """Note that a loaded step returns. A concurrent step first waits for the steps that finished before it."""
-        turn = self._by_key[key]
-        if is_concurrent:
-            turn.is_awaited = True
-            self._wait(turn)
-            time.sleep(max(0.0, self._quiet_at - time.monotonic()))
-        with self._lock:
-            if is_concurrent:
-                if self._released:
-                    self._warnings.add("thread_race", _UNCERTAIN_WINNER.format(key.name))
-                self._quiet_at = time.monotonic() + _REACTION_TIME / (1 + self._released // 10)
-                self._released += 1
-            turn.is_over = True
-            self._advance()
+    def _add(self, entry: Document) -> None:
+        key = str(Key.of(entry))
+        turn = self.by_key[key]
+        turn.entry, turn.position = entry, len(self.turns)
+        turn.stored_at = datetime.fromisoformat(entry["at"]).timestamp()
+        turn.awaits += filter(None, [entry.get("after")])
+        self.turns.append(turn)
+        started = turn.stored_at - turn.duration
+        turn.started = min(turn.started, started)
+        for older in (self.by_key[step] for step in entry.get("during", ())):
+            older.awaits.append(key)
+            older.started = min(older.started, started - _CLOCK_STEP)
 
-    def _wait(self, turn: _Turn) -> None:
-        while True:
-            position = self._next
-            if turn.begun.wait(self._patience):
-                return
-            with self._lock:
-                if self._next == position < len(self._turns) and not self._turns[position].is_awaited:
-                    self._patience = max(self._patience / 2, _REACTION_TIME)
-                    self._advance(skips_uncalled=True)
+    def call(self, turn: Turn, caller: Caller, now: float) -> None:
+        """Note that the function makes a call."""
+        turn.called_at, turn.caller, self.progress = now, caller, now
+        turn.is_concurrent = bool(caller.is_background or turn.awaits or turn.entry.get("during") or self._waiting)
+        if not turn.is_concurrent:
+            self._burst, self._patience = 0, max(self._patience, _REACTION_TIME)
+        if self.reacting and self.reacting.caller == caller:
+            self.reacting = None
 
-    def _advance(self, skips_uncalled: bool = False) -> None:
-        while self._next < len(self._turns):
-            turn = self._turns[self._next]
-            turn.begun.set()
-            if not turn.is_over and (turn.is_awaited or not skips_uncalled):
-                return
+    def note_idle(self, now: float) -> None:
+        """Note that the receiver of the last outcome has passed it on. A thread that it has woken still needs time."""
+        self._is_idle, self.delivered = True, now
+
+    def arrive(self, turn: Turn, now: float) -> Future[Document] | None:
+        """Note that a call has its outcome. If the result is a future, the call must wait for it."""
+        if turn in self._waiting:  # Several branches can wait for one task.
+            return self._waiting[turn]
+        has_pause = self.reacting and now < self.delivered + _REACTION_TIME
+        is_last = not turn.entry and self._next == len(self.turns) and self._has_made_all(turn) and not has_pause
+        if turn.is_over or ((is_last or not turn.is_concurrent) and not turn.is_paced):
+            self._deliver(turn, now)
+            return None
+        if not turn.entry:
+            turn.position = len(self.turns)
+            self.turns.append(turn)
+        released = self._waiting[turn] = new_future()
+        return released
+
+    def advance(self, now: float) -> tuple[float, bool] | None:
+        """Deliver the outcomes that are due.
+
+        If calls are still waiting, return the time of the next decision, and whether `note_idle` would change it.
+        """
+        while self._waiting:
+            head = self.turns[self._next]
+            if head in self._waiting and self._has_made_all(head):
+                due, is_watched = self._due_time(head)
+                if now < due:
+                    return due, is_watched
+                self._pauses += bool(self.reacting)
+                self._burst += 1
+                self._deliver(head, now)
+            elif head.caller and head not in self._waiting:  # The call is fetching its value.
+                return now + PATIENCE, False
+            elif now < (due := self._unblock(head, now)):
+                return due, False
+        return None
+
+    def _has_made_all(self, turn: Turn) -> bool:
+        while turn.awaits and self._is_called(turn.awaits[-1]):
+            turn.awaits.pop()
+        return not turn.awaits
+
+    def _is_called(self, key: str) -> bool:
+        return key in self.by_key and bool(self.by_key[key].caller)
+
+    def _due_time(self, turn: Turn) -> tuple[float, bool]:
+        """Return when the function has had its time to react to the previous outcome, and whether it is watched.
+
+        The time is at most what the recorded attempt had, or else a replay would miss deadlines that the attempt met.
+        """
+        due, last = -math.inf, self.reacting
+        if turn.is_paced:  # A timer that has won by microseconds must win again.
+            due = turn.called_at + turn.duration + _REACTION_TIME * turn.is_concurrent
+        if not last or not last.caller:
+            return due, False
+        pause = _REACTION_TIME / (1 + self._pauses // 10)
+        gap = min(turn.stored_at - last.stored_at, turn.called_at + turn.duration - self.delivered)
+        # A thread that waits for a lock looks busy, but steps behind one lock do not overlap.
+        may_race = "ended" in turn.entry or not turn.follows(last)
+        if may_race and not self._is_idle and self._burst < _MAX_WATCHED:
+            return max(due, self.delivered + max(pause, gap)), True
+        if last.caller.is_task:  # The event loop's scheduler gives the function its time.
+            return due, False
+        return max(due, self.delivered + min(pause, max(gap, _MIN_REACTION_TIME))), False
+
+    def _unblock(self, head: Turn, now: float) -> float:
+        """Return the time of the next decision about a missing call, or remove an obstacle.
+
+        A timer may yet cause the call. It never comes if a deployment has removed it, or if the waiting steps fill a
+        pool that has taken its items in another order.
+        """
+        if now < (due := self.progress + self._patience):
+            return due
+        waiting = sorted(self._waiting, key=lambda turn: turn.position)
+        first, early = waiting[0], next((turn for turn in waiting if turn.follows(head)), None)
+        if first is early:
+            while not (turn := self.turns[self._next]).caller and first.follows(turn):
+                self.end(turn)
+        elif early:
+            self._deliver(early, now)
+        elif now < (due := self._hold_limit(first)):
+            return due
+        else:
+            first.awaits.clear()
+            for turn in self.turns[self._next : first.position]:
+                self.end(turn)
+        self._patience /= 2
+        return now
+
+    def _hold_limit(self, turn: Turn) -> float:
+        """Return the time by which the recorded attempt had made the calls that an outcome is waiting for."""
+        missing = self.turns[self._next : turn.position]
+        missing += [self.by_key.get(key, Turn()) for key in turn.awaits if not self._is_called(key)]
+        began = turn.entry.get("began", 0) if "ended" in turn.entry else turn.called_at - self.began
+        limit = turn.called_at
+        for call in missing:
+            if "ended" in call.entry:
+                at = call.entry.get("began", 0)
+            else:
+                at, limit = turn.entry.get("ended", 0), max(limit, turn.called_at + turn.duration)
+            if at - began > _PROMPTNESS:  # The timer may be older than the step.
+                limit = max(limit, turn.called_at + at - began, self.began + at)
+        return limit + _HOLD_SLACK
+
+    def _deliver(self, turn: Turn, now: float) -> None:
+        self.end(turn)
+        self.progress, self.delivered, self._is_idle = now, now, False
+        self.reacting = turn if turn.entry and turn.is_concurrent else None
+
+    def end(self, turn: Turn) -> None:
+        """Take a turn out of the order, and release its call."""
+        if released := self._waiting.pop(turn, None):
+            released.set_result({})
+        turn.is_over = True
+        while self._next < len(self.turns) and self.turns[self._next].is_over:
             self._next += 1
+
+    def release_all(self) -> None:
+        """Release the waiting calls of an attempt that has ended."""
+        for turn in list(self._waiting):
+            self.end(turn)
