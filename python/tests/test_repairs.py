@@ -124,3 +124,14 @@ def test_join_returns_the_workflow_that_holds_a_unique_key(cluster, queue):
     with pytest.raises(mw.APIError, match="needs a unique key"):
         submit("echo 2", join=True)
     assert holder.cancel()
+
+
+def test_a_resumed_array_fails_if_its_earlier_run_is_gone(cluster, mw_dev):
+    first = tasks.invert.options(queue="repairs").map([1, 0])
+    assert first.exception(PATIENCE)
+    resumed = first.resume()
+    assert resumed.exception(PATIENCE)
+    run(find_mw(), "rm", first.id, env=mw_dev.env)
+    for array in resumed, cluster.attach_array(resumed.id):
+        with pytest.raises(mw.ResultError, match="retries only some elements"):
+            list(array.as_completed())

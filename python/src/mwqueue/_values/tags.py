@@ -53,7 +53,7 @@ from .libraries import (
 Tagged = tuple[Any, Any]
 """A value's plain JSON and its tag."""
 
-ANY_BUILTIN = str | int | float | dict | list | tuple
+ANY_BUILTIN = str | int | float | dict[Any, Any] | list[Any] | tuple[Any, ...]
 """The annotation with which a `Restorer` accepts the equal built-in value for every subclass that it lacks."""
 
 _SCALARS: dict[str, type] = {
