@@ -107,6 +107,15 @@ func (a *Array[A, R]) Cancel(ctx context.Context) error {
 	return nil
 }
 
+// CancelUnlessRunning is like [Array.Cancel], but changes nothing while a worker has one of the elements. The error then
+// wraps [ErrRunning].
+func (a *Array[A, R]) CancelUnlessRunning(ctx context.Context) error {
+	if err := ops.CancelUnlessRunning(ctx, a.c.conn.QueueOf(ctx, a.ref.Ref), a.ref.Ref); err != nil {
+		return fmt.Errorf("mw: %w", err)
+	}
+	return nil
+}
+
 // CancelTree cancels the array and the descendants of its elements; see [Task.CancelTree].
 func (a *Array[A, R]) CancelTree(ctx context.Context) error { return a.c.cancelTree(ctx, a.ref.Ref) }
 

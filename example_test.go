@@ -1012,6 +1012,60 @@ func ExamplePgxTx() {
 	}
 }
 
+// This example withdraws a task, unless that would interrupt it.
+func ExampleTask_CancelUnlessRunning() {
+	t, err := Resize.Submit(ctx, client, Image{"cover.png"}, mw.In(time.Hour))
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	if err := t.CancelUnlessRunning(ctx); errors.Is(err, mw.ErrRunning) {
+		fmt.Println("too late")
+	} else {
+		fmt.Println(err)
+	}
+	// Output: <nil>
+}
+
+// This example withdraws an array, unless that would interrupt an element.
+func ExampleArray_CancelUnlessRunning() {
+	a, err := Resize.SubmitArray(ctx, client, []Image{{"a.png"}, {"b.png"}}, mw.In(time.Hour))
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	fmt.Println(a.CancelUnlessRunning(ctx))
+	// Output: <nil>
+}
+
+// This example reads the results of the elements that have succeeded.
+func ExampleKind_StepResultsByIndex() {
+	half, report := mw.Define[int, int]("half"), mw.Define[mw.None, mw.None]("report-halves")
+	mux := mw.NewMux()
+	half.Handle(mux, func(_ context.Context, n int) (int, error) {
+		if n%2 != 0 {
+			return 0, errors.New("odd")
+		}
+		return n / 2, nil
+	})
+	report.Do(mux, func(ctx context.Context, _ mw.None) error {
+		halves, err := half.StepResultsByIndex(ctx, "halves")
+		fmt.Println(halves)
+		return err
+	})
+	defer serve(mux)()
+	w := mw.NewWorkflow("halves")
+	half.StepEach(w, "halves", []int{10, 15, 20}, mw.AllowFailure())
+	report.Step(w, "report", mw.None{}, mw.After("halves"))
+	run, err := w.Submit(ctx, client)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	run.Wait(ctx)
+	// Output: map[1:5 3:10]
+}
+
 // This example cancels a task together with the child that it has left behind.
 func ExampleTask_CancelTree() {
 	album := mw.Define[mw.None, mw.None]("album")

@@ -48,6 +48,9 @@ var (
 	// ErrEnded means that the task finished before it could be cancelled.
 	ErrEnded = submit.ErrFinal
 
+	// ErrRunning means that [Task.CancelUnlessRunning] has left a running task alone.
+	ErrRunning = submit.ErrRunning
+
 	// ErrNotEnded means that the task cannot be retried because it has not finished.
 	ErrNotEnded = submit.ErrNotEnded
 
@@ -142,6 +145,21 @@ func (t *Task[A, R]) Cancel(ctx context.Context) error {
 	}
 	defer parent.Lend(ctx)() // A durable function needs a slot for its compensation.
 	if err := ops.CancelOne(ctx, t.c.conn.QueueOf(ctx, t.ref), t.ref); err != nil {
+		return fmt.Errorf("mw: %w", err)
+	}
+	return nil
+}
+
+// CancelUnlessRunning is like [Task.Cancel], but interrupts no attempt. It cancels a task that is waiting, held, delayed
+// or suspended, or that waits for its retry. If a worker runs or has prefetched the task, nothing changes, and the error
+// wraps [ErrRunning].
+func (t *Task[A, R]) CancelUnlessRunning(ctx context.Context) error {
+	t, err := t.checked(ctx)
+	if err != nil {
+		return err
+	}
+	defer parent.Lend(ctx)() // A durable function needs a slot for its compensation.
+	if err := ops.CancelUnlessRunning(ctx, t.c.conn.QueueOf(ctx, t.ref), t.ref); err != nil {
 		return fmt.Errorf("mw: %w", err)
 	}
 	return nil

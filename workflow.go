@@ -314,15 +314,15 @@ var ErrNoResult = errors.New("no result: it has failed, was skipped or returned 
 // StepResult returns the result of a step of this kind. Call it with the context of a handler whose own
 // step depends on that step. If the step has failed or was skipped, the error wraps [ErrNoResult].
 func (k *Kind[A, R]) StepResult(ctx context.Context, step string) (result R, err error) {
-	encoded, isArray, err := library.ReadStep(ctx, step)
-	if err == nil && isArray {
+	out, err := library.ReadStep(ctx, step)
+	if err == nil && out.IsArray {
 		err = errors.New("the step is an array: use StepResults")
 	}
-	if err == nil && k.lacksResult(encoded[0]) {
+	if err == nil && k.lacksResult(out.Results[0]) {
 		err = Permanent(ErrNoResult)
 	}
 	if err == nil {
-		err = library.DecodeResult(k.codec, task.Attempt{Result: encoded[0]}, &result)
+		err = library.DecodeResult(k.codec, task.Attempt{Result: out.Results[0]}, &result)
 	}
 	if err != nil {
 		return result, fmt.Errorf("mw: step %s: %w", step, err)
@@ -333,21 +333,43 @@ func (k *Kind[A, R]) StepResult(ctx context.Context, step string) (result R, err
 // StepResults is like [Kind.StepResult], for a step that is an array. It returns the results in the
 // order of the elements. With [ErrNoResult], it still returns the results, with zero values in the gaps.
 func (k *Kind[A, R]) StepResults(ctx context.Context, step string) (results []R, err error) {
-	encoded, isArray, err := library.ReadStep(ctx, step)
-	if err == nil && !isArray {
+	results, out, err := k.readArray(ctx, step)
+	if i := slices.IndexFunc(out.Results, k.lacksResult); i >= 0 && err == nil {
+		err = fmt.Errorf("mw: step %s: element %d of %d: %w", step, i+1, len(results), Permanent(ErrNoResult))
+	}
+	return results, err
+}
+
+// StepResultsByIndex is like [Kind.StepResults], but returns the results by element number. It omits the elements that
+// have failed, were skipped or have returned nothing.
+func (k *Kind[A, R]) StepResultsByIndex(ctx context.Context, step string) (map[int]R, error) {
+	results, out, err := k.readArray(ctx, step)
+	if err != nil {
+		return nil, err
+	}
+	byIndex := make(map[int]R)
+	for i, result := range results {
+		if len(out.Results[i]) > 0 {
+			byIndex[out.Indexes[i]] = result
+		}
+	}
+	return byIndex, nil
+}
+
+// readArray returns the decoded and the encoded results of a step that is an array.
+func (k *Kind[A, R]) readArray(ctx context.Context, step string) (results []R, out library.StepOutput, err error) {
+	out, err = library.ReadStep(ctx, step)
+	if err == nil && !out.IsArray {
 		err = errors.New("the step is not an array: use StepResult")
 	}
-	for i := 0; i < len(encoded) && err == nil; i++ {
+	for i := 0; i < len(out.Results) && err == nil; i++ {
 		results = append(results, *new(R))
-		err = library.DecodeResult(k.codec, task.Attempt{Result: encoded[i]}, &results[i])
+		err = library.DecodeResult(k.codec, task.Attempt{Result: out.Results[i]}, &results[i])
 	}
 	if err != nil {
-		return nil, fmt.Errorf("mw: step %s: %w", step, err)
+		return nil, out, fmt.Errorf("mw: step %s: %w", step, err)
 	}
-	if i := slices.IndexFunc(encoded, k.lacksResult); i >= 0 {
-		return results, fmt.Errorf("mw: step %s: element %d of %d: %w", step, i+1, len(encoded), Permanent(ErrNoResult))
-	}
-	return results, nil
+	return results, out, nil
 }
 
 // lacksResult reports whether an encoded result is absent although the kind has results.

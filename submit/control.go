@@ -34,13 +34,30 @@ func (h *Handle) Cancel(ctx context.Context) error {
 // use with [Handle.AwaitCancel]. The active or next master executes the request whether or not a
 // caller waits.
 func (h *Handle) RequestCancel(ctx context.Context) (*Handle, error) {
+	return h.requestCancel(ctx, task.Spec{Control: task.ControlCancel, Task: h.id})
+}
+
+// The master refuses the request of [Handle.RequestCancelUnlessRunning] with these errors.
+var (
+	ErrRunning  = errors.New(task.RefusalRunning)
+	ErrWorkflow = errors.New(task.RefusalWorkflow)
+)
+
+// RequestCancelUnlessRunning is like [Handle.RequestCancel], but the master changes nothing if a worker has the task
+// or one of its elements. [Handle.AwaitCancel] then returns [ErrRunning].
+func (h *Handle) RequestCancelUnlessRunning(ctx context.Context) (*Handle, error) {
+	const control = task.ControlCancelUnlessRunning
+	return h.requestCancel(ctx, task.Spec{Control: control, Task: h.id, Requires: []string{control}})
+}
+
+func (h *Handle) requestCancel(ctx context.Context, spec task.Spec) (*Handle, error) {
 	switch _, err := h.Result(ctx); {
 	case err == nil:
 		return nil, fmt.Errorf("submit: cancel %s: %w", h.id, ErrFinal)
 	case !errors.Is(err, ErrNotEnded):
 		return nil, err
 	}
-	request, err := h.c.submitOne(ctx, task.Spec{Control: task.ControlCancel, Task: h.id}, submitOptions{generation: h.gen.Load()})
+	request, err := h.c.submitOne(ctx, spec, submitOptions{generation: h.gen.Load()})
 	if err != nil {
 		return nil, fmt.Errorf("submit: cancel %s: %w", h.id, err)
 	}
@@ -61,6 +78,11 @@ func (h *Handle) awaitControl(ctx context.Context, control string, request *Hand
 	}
 	if r.Status == task.StatusDone {
 		return nil
+	}
+	for _, refusal := range []error{ErrRunning, ErrWorkflow} {
+		if r.Last.Error == refusal.Error() {
+			return fmt.Errorf("submit: %s %s: %w", control, h.id, refusal)
+		}
 	}
 	if ended, err := h.Result(ctx); err == nil {
 		if control == task.ControlCancel && workflow.FailedAfterCancel(ended.Last) {

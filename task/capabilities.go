@@ -25,7 +25,7 @@ var otherCapabilities = [...]string{
 	records.PayloadListCapability, notation.CronCapability, limits.OwnerCapability, limits.PolicyCapability, records.LeaseCapability,
 	records.PreemptionCapability,
 	"declare_dead", // clients of 1.6.0 require it of the master
-	records.PauseCapability, records.CancelTree,
+	records.PauseCapability, records.CancelTree, ControlCancelUnlessRunning,
 	records.MissedAllCapability,
 	"messages", "durable", // see package journal
 	"behind_older", // see Spec.BehindOlder; only masters need it, so no spec lists it

@@ -677,6 +677,16 @@ const (
 	ControlCancel  = "cancel"  // cancel the task
 	ControlHold    = "hold"    // stop assigning the task; a running attempt continues
 	ControlRelease = "release" // undo a hold
+
+	// ControlCancelUnlessRunning cancels the task, unless a worker has it or one of its elements. The request must
+	// require the capability of the same name.
+	ControlCancelUnlessRunning = "cancel_unless_running"
+)
+
+// The errors of the attempt with which a master refuses [ControlCancelUnlessRunning].
+const (
+	RefusalRunning  = "the task is running"
+	RefusalWorkflow = "a workflow cannot be cancelled with unless_running; cancel its steps, or omit the option"
 )
 
 // Values of the znode at [HeldPath], which overrides [Spec].Held.

@@ -126,6 +126,8 @@ var sentinels = []struct {
 	{"has_dependents", http.StatusConflict, submit.ErrHasDependents},
 	{"gate", http.StatusConflict, submit.ErrGate},
 	{"finished", http.StatusConflict, submit.ErrFinal},
+	{"running", http.StatusConflict, submit.ErrRunning},
+	{"is_workflow", http.StatusConflict, submit.ErrWorkflow},
 	{"started", http.StatusConflict, submit.ErrStarted},
 	{"not_finished", http.StatusConflict, submit.ErrNotEnded},
 	{"unsuccessful", http.StatusConflict, ErrUnsuccessful},

@@ -219,8 +219,9 @@ type DependencyResult struct {
 
 // A JobElementResult is the result of one element of a dependency.
 type JobElementResult struct {
-	Index  int       `json:"index"`  // The element's number.
-	Result task.Tail `json:"result"` // The data that the element returned.
+	Index    int       `json:"index"` // The element's number.
+	Position *int      `json:"position,omitempty" doc:"The element's place in the dependency's results, from 0, counting the gaps. A master of 1.6.0 omits it."`
+	Result   task.Tail `json:"result"` // The data that the element returned.
 }
 
 // Reports holds the outcomes of jobs.

@@ -64,7 +64,7 @@ var (
 
 // These routes change tasks.
 var (
-	CancelTask = Call[TaskPath, None]{
+	CancelTask = Call[CancelQuery, None]{
 		Name: "cancelTask", Method: "POST", Path: "/v1/tasks/{id}/cancel", Role: auth.User, Own: true, Writes: true,
 		Summary: "Cancel an unfinished task",
 	}
@@ -96,7 +96,7 @@ var (
 		Name: "retryTasks", Method: "POST", Path: "/v1/tasks/retry", Role: auth.User, Once: true, Receipt: true, MaxBody: MaxBatchBody, Bulk: true,
 		Summary: "Submit several finished tasks again, and stream one report per task",
 	}
-	RequestCancel = Call[RefQuery, ops.Ref]{
+	RequestCancel = Call[CancelRequestQuery, ops.Ref]{
 		Name: "requestCancel", Method: "POST", Path: "/v1/tasks/{id}/cancel-requests", Role: auth.User, Own: true, Status: http.StatusAccepted, Audience: ForCLI, Writes: true,
 		Summary: "Queue a cancel request without waiting for the active master",
 	}
@@ -118,6 +118,23 @@ func (p TaskPath) TaskID() task.ID { return p.ID }
 type RefQuery struct {
 	TaskPath
 	Stamp string `query:"stamp" doc:"The stamp that the submit returned. If the ID belongs to another task after a restore, the status is 410."`
+}
+
+// A CancelCondition limits a cancellation.
+type CancelCondition struct {
+	UnlessRunning bool `query:"unless_running" doc:"Change nothing if a worker has the task or one of its elements. The error then has the code running. A workflow is refused with the code is_workflow."`
+}
+
+// A CancelQuery names a task to cancel.
+type CancelQuery struct {
+	TaskPath
+	CancelCondition
+}
+
+// A CancelRequestQuery is like a [CancelQuery], for a task that the client has seen before.
+type CancelRequestQuery struct {
+	RefQuery
+	CancelCondition
 }
 
 // NewRefQuery converts a reference to its HTTP form.

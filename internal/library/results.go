@@ -7,7 +7,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 
+	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/submit"
@@ -51,54 +53,81 @@ func earlierParts(ctx context.Context, q ops.Queue, ref ops.Selection) ([]ops.Se
 var errNoDependency = worker.Permanent(errors.New(
 	"the running task does not depend on it: use the After option; in a Finally step, the result may be lost"))
 
-// ReadStep returns the encoded results of one of the running step's dependencies.
-func ReadStep(ctx context.Context, step string) (results [][]byte, isArray bool, err error) {
+var errNoPositions = errors.New("a master of mw 1.6.0 has not reported which elements lack a result: upgrade the masters")
+
+// StepOutput holds the encoded results of one of the running step's dependencies.
+type StepOutput struct {
+	IsArray bool
+	Results [][]byte // one per element, or the result of a single task; a missing result has no bytes
+	Indexes []int    // the number of each element that has a result, in parallel with Results
+}
+
+// ReadStep returns the results of one of the running step's dependencies.
+func ReadStep(ctx context.Context, step string) (StepOutput, error) {
 	a := AttemptFrom(ctx)
 	if a != nil && a.job != nil {
 		return remoteStep(a.job, step)
 	}
 	if a == nil || a.stepsDir == "" || workflow.FileName(step) == "" {
-		return nil, false, errNoDependency
+		return StepOutput{}, errNoDependency
 	}
 	path := filepath.Join(a.stepsDir, workflow.FileName(step))
 	switch info, err := os.Stat(path); {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, false, errNoDependency
+		return StepOutput{}, errNoDependency
 	case err != nil || !info.IsDir():
 		data, err := os.ReadFile(path)
-		return [][]byte{data}, false, err
+		return StepOutput{Results: [][]byte{data}}, err
 	}
-	files, err := os.ReadDir(path)
+	return readElementFiles(path)
+}
+
+// readElementFiles reads the directory of an array in $MW_STEPS, whose files are named after the elements' numbers.
+func readElementFiles(dir string) (StepOutput, error) {
+	out := StepOutput{IsArray: true}
+	files, err := os.ReadDir(dir)
 	for _, f := range files {
 		if f.Name() == workflow.NoResultsFile {
 			continue
 		}
-		data, err := os.ReadFile(filepath.Join(path, f.Name()))
+		index, err := strconv.Atoi(f.Name())
 		if err != nil {
-			return nil, true, err
+			return out, err
 		}
-		results = append(results, data)
+		data, err := os.ReadFile(filepath.Join(dir, f.Name()))
+		if err != nil {
+			return out, err
+		}
+		out.Results, out.Indexes = append(out.Results, data), append(out.Indexes, index)
 	}
-	return results, true, err
+	return out, err
 }
 
 // remoteStep is like ReadStep, for a remote worker.
-func remoteStep(j *remoteJob, step string) (results [][]byte, isArray bool, err error) {
+func remoteStep(j *remoteJob, step string) (StepOutput, error) {
 	for _, d := range slices.Backward(j.After) { // The steps of the same workflow come last.
-		if d.Name != step {
-			continue
+		switch {
+		case d.Name != step:
+		case d.Array:
+			return placeElements(d)
+		default:
+			return StepOutput{Results: [][]byte{d.Result}}, nil
 		}
-		if !d.Array {
-			return [][]byte{d.Result}, false, nil
-		}
-		gaps := d.WithoutResult
-		for _, e := range d.Elements {
-			for ; gaps > 0 && workflow.FirstElement+len(results) < e.Index; gaps-- {
-				results = append(results, nil)
-			}
-			results = append(results, e.Result)
-		}
-		return append(results, make([][]byte, max(gaps, 0))...), true, nil
 	}
-	return nil, false, errNoDependency
+	return StepOutput{}, errNoDependency
+}
+
+// placeElements puts the results of an array between its gaps.
+func placeElements(d api.DependencyResult) (StepOutput, error) {
+	count := len(d.Elements) + d.WithoutResult
+	out := StepOutput{IsArray: true, Results: make([][]byte, count), Indexes: make([]int, count)}
+	for position, e := range d.Elements {
+		if e.Position != nil {
+			position = *e.Position
+		} else if d.WithoutResult > 0 {
+			return out, errNoPositions
+		}
+		out.Results[position], out.Indexes[position] = e.Result, e.Index
+	}
+	return out, nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -194,6 +195,9 @@ func testFailedStepsHaveNoResult(t *testing.T, c *mw.Client, serve func(*mw.Mux)
 			if got, err := positive.StepResults(ctx, step); !slices.Equal(got, want) || !errors.Is(err, mw.ErrNoResult) {
 				t.Errorf("%s: got %v and %v, want %v and ErrNoResult", step, got, err, want)
 			}
+		}
+		if got, err := positive.StepResultsByIndex(ctx, "some"); err != nil || !maps.Equal(got, map[int]int{2: 2, 4: 4}) {
+			t.Errorf("by index: got %v and %v", got, err)
 		}
 		if got, err := mw.Define[int, *int]("optional").StepResults(ctx, "some"); err != nil || got[0] != nil || *got[1] != 2 {
 			t.Errorf("pointers: got %v and %v", got, err)

@@ -170,23 +170,36 @@ func ControlOne(ctx context.Context, c Controller, action Action, id task.ID) er
 // [submit.ErrFinal] if the task has already finished, unless an unfinished task has resumed it. That task is then
 // cancelled instead.
 func (d Direct) RequestCancel(ctx context.Context, ref Ref) (Ref, error) {
-	request, err := d.requestCancel(ctx, ref)
+	return d.requestCancelOfLastRun(ctx, ref, (*submit.Handle).RequestCancel)
+}
+
+// RequestCancelUnlessRunning is like [Direct.RequestCancel], but the master changes nothing if a worker has the task
+// or one of its elements. [Direct.AwaitCancel] then returns [submit.ErrRunning]. The master refuses a workflow.
+func (d Direct) RequestCancelUnlessRunning(ctx context.Context, ref Ref) (Ref, error) {
+	return d.requestCancelOfLastRun(ctx, ref, (*submit.Handle).RequestCancelUnlessRunning)
+}
+
+// A cancelRequester stores a request to cancel a task.
+type cancelRequester func(*submit.Handle, context.Context) (*submit.Handle, error)
+
+func (d Direct) requestCancelOfLastRun(ctx context.Context, ref Ref, store cancelRequester) (Ref, error) {
+	request, err := d.requestCancel(ctx, ref, store)
 	if !errors.Is(err, submit.ErrFinal) {
 		return request, err
 	}
 	switch next, failed := d.continuedBy(ctx, ref.ID); {
 	case failed == nil:
-		return d.requestCancel(ctx, Ref{ID: next})
+		return d.requestCancel(ctx, Ref{ID: next}, store)
 	case !errors.Is(failed, submit.ErrFinal):
 		return request, failed
 	}
 	return request, err
 }
 
-func (d Direct) requestCancel(ctx context.Context, ref Ref) (request Ref, err error) {
+func (d Direct) requestCancel(ctx context.Context, ref Ref, store cancelRequester) (request Ref, err error) {
 	h := d.handleOf(ref)
 	send := func() error {
-		sent, err := h.RequestCancel(ctx)
+		sent, err := store(h, ctx)
 		request = NewRef(sent)
 		return err
 	}
@@ -203,6 +216,15 @@ func (d Direct) requestCancel(ctx context.Context, ref Ref) (request Ref, err er
 // CancelOne cancels one task, and waits until the cancellation is recorded.
 func CancelOne(ctx context.Context, c Controller, ref Ref) error {
 	request, err := c.RequestCancel(ctx, ref)
+	if err != nil {
+		return err
+	}
+	return c.AwaitCancel(ctx, ref, request)
+}
+
+// CancelUnlessRunning is like [CancelOne], for [Direct.RequestCancelUnlessRunning].
+func CancelUnlessRunning(ctx context.Context, c Controller, ref Ref) error {
+	request, err := c.RequestCancelUnlessRunning(ctx, ref)
 	if err != nil {
 		return err
 	}

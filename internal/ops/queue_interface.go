@@ -79,6 +79,7 @@ type Controller interface {
 	Signal(ctx context.Context, id task.ID, r SignalRequest) (reached int, err error)
 	Join(ctx context.Context, id task.ID, r JoinRequest) (records.StepAgent, error)
 	RequestCancel(ctx context.Context, ref Ref) (request Ref, err error)
+	RequestCancelUnlessRunning(ctx context.Context, ref Ref) (request Ref, err error)
 	AwaitCancel(ctx context.Context, ref, request Ref) error
 	CancelTrees(ctx context.Context, trees Trees) error
 	Resume(ctx context.Context, id task.ID, changes retries.Changes) ([]Rerun, error)

@@ -305,6 +305,12 @@ func (t *arrayTable) cancelElements(e endRequest) {
 	}
 }
 
+// isRunning reports whether a worker has elements of an array that is not being cancelled.
+func (t *arrayTable) isRunning(u Unit) bool {
+	a := t.byTask[u.Task]
+	return a != nil && a.ranges > 0 && !a.isCancelled()
+}
+
 // isCancelled reports whether a request to cancel the whole array is queued.
 func (a *activeArray) isCancelled() bool {
 	return slices.ContainsFunc(a.endRequests, func(e endRequest) bool { return e.letter == array.Cancelled && e.unit == allElements(e.unit) })

@@ -13,6 +13,7 @@ type assignment struct {
 	stage      stage
 	prefetched bool  // assigned in excess of the worker's slots
 	cancelled  bool  // the worker has been ordered to stop the unit
+	isGone     bool  // a read has not found the znode, but no listing has shown that yet
 	zxid       int64 // the creation zxid; 0 if unknown
 
 	began     time.Duration // clock.elapsed at its creation
@@ -224,5 +225,13 @@ func (b *Board) unassigned(m Move, r *record, result Result) {
 		if r := b.removeAssignment(w, m.Unit); r != nil && r.state == assigned {
 			b.reads.addIfOrphaned(m.Unit, r)
 		}
+	}
+}
+
+// noteGone records that a read has not found an assignment. The next listing removes the assignment.
+func (w *worker) noteGone(u Unit) {
+	if a, ok := w.assigned[u]; ok {
+		a.isGone = true
+		w.assigned[u] = a
 	}
 }

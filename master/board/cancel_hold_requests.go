@@ -26,6 +26,16 @@ type controlRequest struct {
 	target   task.ID
 	lookedUp bool // the target was in no listing, so a read of it has been queued
 	awaiting bool // the request is waiting for its target to stop; it is not in directives.pending meanwhile
+
+	unlessRunning bool // the cancellation is refused if a worker has the target
+	isVerified    bool // a read of the target's assignment has been queued
+}
+
+func newControlRequest(u Unit, s *task.Spec) controlRequest {
+	if s.Control == task.ControlCancelUnlessRunning {
+		return controlRequest{unit: u, verb: task.ControlCancel, target: s.Task, unlessRunning: true}
+	}
+	return controlRequest{unit: u, verb: s.Control, target: s.Task}
 }
 
 // A hold keeps a unit out of the ready queues until the unit is released. A running attempt
@@ -66,7 +76,7 @@ func (ds *directives) add(d controlRequest, r *record) {
 // the request.
 func (ds *directives) retry(m Move) {
 	if r := ds.units.get(m.Directive); r != nil && !m.Bulk {
-		ds.add(controlRequest{unit: m.Directive, verb: m.Kind.verb(), target: m.Unit.ID()}, r)
+		ds.add(controlRequest{unit: m.Directive, verb: m.Kind.verb(), target: m.Unit.ID(), unlessRunning: m.UnlessRunning}, r)
 	}
 }
 
@@ -153,6 +163,10 @@ func (b *Board) directiveMove(d *controlRequest) (m Move, ready bool) {
 		return refuse("%s is %s already", name, r.status)
 	case r.state == directive || u == d.unit:
 		return refuse("%s is itself a control request", name)
+	case d.unlessRunning && b.classes.of(r).isWorkflow:
+		return refuse(task.RefusalWorkflow)
+	case d.unlessRunning && b.arrays.isRunning(u):
+		return refuse(task.RefusalRunning)
 	case isCancel && b.classes.of(r).isWorkflow && !elements.IsRange():
 		b.directives.awaiting[u] = append(b.directives.awaiting[u], *d)
 		d.awaiting = true
@@ -190,9 +204,26 @@ func (b *Board) directiveMove(d *controlRequest) (m Move, ready bool) {
 		}
 		return Move{}, false
 	}
+	// A function that compensates has been cancelled already.
+	if d.unlessRunning && w != nil && b.waits.byTask[u].cancelAt.IsZero() {
+		if !b.verifyRunning(d, u, r, w) {
+			return Move{}, false
+		}
+		return refuse(task.RefusalRunning)
+	}
 	m, ready = b.controlMove(d.verb, u, r, w)
-	m.Directive = d.unit
+	m.Directive, m.UnlessRunning = d.unit, d.unlessRunning
 	return m, ready
+}
+
+// verifyRunning reports whether a read after the request has found the target's assignment. A listing is not enough,
+// because the request's sender may have seen the end of the attempt before the board has.
+func (b *Board) verifyRunning(d *controlRequest, u Unit, r *record, w *worker) bool {
+	if !d.isVerified && !r.beingRead() {
+		d.isVerified = true
+		b.reads.refresh(u, r)
+	}
+	return d.isVerified && !r.beingRead() && !w.assigned[u].isGone
 }
 
 // controlMove returns the move that cancels, holds or releases an unfinished task. w is the task's

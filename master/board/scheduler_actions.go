@@ -86,16 +86,17 @@ type Move struct {
 
 	// Directive is the control request that caused a Cancel, CancelRunning, Compensate, Hold or Release move.
 	// All of these moves except CancelRunning and Compensate complete the request.
-	Directive Unit
-	HoldSaid  bool        // for Hold and Release, whether the unit's hold znode exists
-	Paused    bool        // for Hold, whether the hold belongs to the pause of a workflow
-	IsShare   bool        // for Unassign, the znode to delete is a worker's share in a multi-node task
-	Renamed   bool        // the assignment to delete was renamed by a CancelRunning move
-	Status    task.Status // the task's final status; set for EndArray and EndManaged, and for Retire if it is known
-	Ended     time.Time   // when the task reached its final status, on ZooKeeper's clock
-	Because   Unit        // for Skip, the dependency whose condition was not met
-	Zxid      int64       // the zxid of the write, once the move has completed; 0 if unknown
-	Why       string      // for Refuse, Skip and Replace, a message for users; for RemoveList, the cause of death; in a failed move, ZooKeeper's error
+	Directive     Unit
+	UnlessRunning bool        // the request in Directive spares a running task
+	HoldSaid      bool        // for Hold and Release, whether the unit's hold znode exists
+	Paused        bool        // for Hold, whether the hold belongs to the pause of a workflow
+	IsShare       bool        // for Unassign, the znode to delete is a worker's share in a multi-node task
+	Renamed       bool        // the assignment to delete was renamed by a CancelRunning move
+	Status        task.Status // the task's final status; set for EndArray and EndManaged, and for Retire if it is known
+	Ended         time.Time   // when the task reached its final status, on ZooKeeper's clock
+	Because       Unit        // for Skip, the dependency whose condition was not met
+	Zxid          int64       // the zxid of the write, once the move has completed; 0 if unknown
+	Why           string      // for Refuse, Skip and Replace, a message for users; for RemoveList, the cause of death; in a failed move, ZooKeeper's error
 
 	Warnings []task.Warning // for EndArray, the array's own warnings and a summary of its elements' warnings
 	Warning  string         // the messages of Warnings

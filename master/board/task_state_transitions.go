@@ -231,7 +231,7 @@ func (b *Board) route(u Unit, r *record, a *Answer) {
 		b.addBulk(u, r, a)
 	case s.Control != "" && !(s.Control == task.ControlStart && a.Held):
 		if b.leading {
-			b.directives.add(controlRequest{unit: u, verb: s.Control, target: s.Task}, r)
+			b.directives.add(newControlRequest(u, s), r)
 		} else { // A new term reads the request again.
 			b.units.setState(r, directive)
 		}

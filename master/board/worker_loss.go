@@ -210,6 +210,9 @@ func (b *Board) assignedRead(q Question, r *record, a Answer) {
 	}
 	switch {
 	case !isLost:
+		if w != nil && !a.Assigned {
+			w.noteGone(q.Unit)
+		}
 		if r.holders > 1 {
 			b.reads.addIfOrphaned(q.Unit, r)
 		}

@@ -19,6 +19,12 @@ def note(directory: Path, text: str) -> str:
     return text
 
 
+@mw.task(queue="repairs")
+def gather(step: str) -> list[object]:
+    job = mw.current_job()
+    return [job.result_of(step), list(job.results_by_index(step))]
+
+
 @mw.failure_hook
 def alert(failure: mw.Failure) -> None:
     note(Path(mw.current_job().labels["directory"]), f"{failure.step} {failure.item!r} {failure.error.remote_type}")

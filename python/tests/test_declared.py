@@ -245,6 +245,13 @@ def test_a_cleanup_can_wait_and_fail(suspended):
     assert (error.state, error.remote_message) == ("cancelled", "the child is cancelled")
 
 
+def test_unless_running_lets_a_suspended_function_clean_up(suspended):
+    handle = suspended(tasks.cancel_the_child.submit(), "result")
+    assert handle.cancel(unless_running=True)
+    error = handle.exception(PATIENCE)
+    assert (error.state, error.remote_message) == ("cancelled", "the child is cancelled")
+
+
 def test_a_tree_cancellation_includes_late_children(client, suspended, path):
     handle, other = tasks.family.submit(path, 1), tasks.listen.submit()
     eventually(lambda: len(effects(path)) == 2)

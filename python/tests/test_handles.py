@@ -17,6 +17,22 @@ def test_cancel_an_unstarted_task(cluster, options):
     assert not handle.cancel(unless_started=True)
 
 
+@pytest.mark.parametrize("options", [{"queue": "unserved"}, {"delay": "1h"}, {"hold": True}])
+def test_unless_running_cancels_a_waiting_task(cluster, options):
+    for handle in tasks.add.options(**options).submit(1), tasks.add.options(**options).map([1, 2]):
+        assert handle.cancel(unless_running=True)
+        assert handle.status().state == "cancelled"
+        assert not handle.cancel(unless_running=True)
+
+
+def test_unless_running_spares_a_running_task(cluster, tmp_path):
+    handle = tasks.block.submit(tmp_path)
+    started(tmp_path)
+    assert not handle.cancel(unless_running=True)
+    (tmp_path / "go").touch()
+    assert handle.result(PATIENCE) == 1
+
+
 def test_cancel_spares_a_running_task(cluster, tmp_path):
     handle = tasks.block.submit(tmp_path)
     started(tmp_path)

@@ -2,7 +2,7 @@
 
 import pytest
 import tasks
-from repair_tasks import alert, load, note
+from repair_tasks import alert, gather, load, note
 from support import PATIENCE, eventually, run
 
 import mwqueue as mw
@@ -58,11 +58,22 @@ def test_allowed_failure_and_finally(anywhere, tmp_path):
     assert notes(tmp_path) == "built cleaned" and handle[output].result() is None
 
 
-def test_omitted_elements_cause_a_warning():
+def test_results_keep_their_places_and_numbers(anywhere):
+    flow = mw.Workflow()
+    inverses = flow.map(tasks.invert.options(queue="repairs", name="inverses", allow_failure=True), [0, 1, 0, 2, 0])
+    gathered = flow.add(gather.options(after=inverses), "inverses")
+    handle = flow.submit()
+    handle.result(PATIENCE)
+    assert handle[gathered].result() == [[None, 1, None, 0.5, None], [2, 4]]
+
+
+def test_gaps_that_a_master_has_not_placed_are_an_error():
     after = [{"task": "task-1", "elements": [{"index": 2, "result": "7"}], "without_result": 1}]
     fields = {"task": "task-2", "handler": "sum", "attempt": 1, "fence": 1, "idempotency_key": "k", "after": after}
-    with pytest.warns(RuntimeWarning, match="omit the elements"):
-        assert mw.Job(fields, lambda fraction, text: None).result_of("task-1") == [7]
+    job = mw.Job(fields, lambda fraction, text: None)
+    with pytest.raises(mw.Error, match="upgrade the masters"):
+        job.result_of("task-1")
+    assert job.results_by_index("task-1") == {2: 7}
 
 
 def test_conditions(cluster, tmp_path):

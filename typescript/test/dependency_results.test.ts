@@ -50,21 +50,27 @@ test("results from other languages lose their tags, and are never rounded", asyn
   assert.throws(() => job.after, /has an integer that a JavaScript number cannot hold/);
 });
 
-test("a job array's results omit the elements without a result, with a warning", async (t) => {
-  const reader = defineTask("array-reader", {}, (_: void, job) => Object.values(job.after)[0]);
+test("a job array's results keep their places and numbers", async (t) => {
+  const reader = defineTask("array-reader", {}, (id: string, job) => {
+    const results = job.resultOf<number[]>(id);
+    return [Array.from(results, (n) => n ?? null), [...job.resultsByIndex(id).keys()], results.reduce((count) => count + 1, 0)];
+  });
   serve(t, [reader]);
-  const cases: [range: string, command: string, results: number[], isPartial: boolean][] = [
-    ["0-3", "true", [0, 1, 2, 3], false],
-    ["0-3", "[ $MW_INDEX != 1 ]", [0, 2, 3], true],
-    ["10-13", "[ $MW_INDEX != 12 ]", [10, 11, 13], true],
-    ["1-4", "{ [ $MW_INDEX != 1 ] || exit 0; }", [2, 3, 4], true],
-    ["1-4", "exit 0", [], false],
+  const cases: [range: string, command: string, results: (number | null)[]][] = [
+    ["0-3", "true", [0, 1, 2, 3]],
+    ["0-3", "[ $MW_INDEX != 1 ]", [0, null, 2, 3]],
+    ["10-13", "[ $MW_INDEX != 13 ]", [10, 11, 12, null]],
+    ["0-15:5", "[ $MW_INDEX != 10 ]", [0, 5, null, 15]],
+    ["2,3,9", "[ $MW_INDEX != 3 ]", [2, null, 9]],
+    ["1-4", "{ [ $MW_INDEX != 1 ] || exit 0; }", [null, 2, 3, 4]],
+    ["1-4", "exit 0", []],
   ];
-  await Promise.all(cases.map(async ([range, command, results, isPartial]) => {
+  await Promise.all(cases.map(async ([range, command, results]) => {
     const array = await mw(["submit", "--detach", "--array", range, `${command} && echo $MW_INDEX > $MW_RESULT`]);
-    const task = await cluster.client.submit(reader, undefined, { afterAny: [array] });
-    assert.deepEqual(await task.result(), results);
-    assert.equal((await mw(["status", "-o", "json", task.id])).includes("partial_input"), isPartial, command);
+    const { id } = cluster.client.task(array);
+    const task = await cluster.client.submit(reader, id, { afterAny: [id] });
+    const numbers = results.filter((n) => n !== null);
+    assert.deepEqual(await task.result(), [results, numbers, numbers.length], range);
   }));
 });
 

@@ -150,10 +150,20 @@ func streamReports[R any](ctx context.Context, c *Client, route api.Stream[api.B
 }
 
 // RequestCancel implements [ops.Controller]. The Ref is zero if a request whose response was lost has cancelled the task.
-func (c *Client) RequestCancel(ctx context.Context, ref ops.Ref) (request ops.Ref, err error) {
+func (c *Client) RequestCancel(ctx context.Context, ref ops.Ref) (ops.Ref, error) {
+	return c.requestCancel(ctx, ref, api.CancelCondition{})
+}
+
+// RequestCancelUnlessRunning implements [ops.Controller].
+func (c *Client) RequestCancelUnlessRunning(ctx context.Context, ref ops.Ref) (ops.Ref, error) {
+	return c.requestCancel(ctx, ref, api.CancelCondition{UnlessRunning: true})
+}
+
+func (c *Client) requestCancel(ctx context.Context, ref ops.Ref, condition api.CancelCondition) (request ops.Ref, err error) {
+	in := api.CancelRequestQuery{RefQuery: api.NewRefQuery(ref), CancelCondition: condition}
 	mayBeStored := false
 	err = c.retry(ctx, api.Route(api.RequestCancel), func(ctx context.Context, base string) (err error) {
-		request, err = callOnce(ctx, c, base, api.RequestCancel, api.NewRefQuery(ref))
+		request, err = callOnce(ctx, c, base, api.RequestCancel, in)
 		if o, ok := err.(*outage); ok && o.unknown {
 			mayBeStored = true
 		}

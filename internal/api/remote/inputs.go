@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
@@ -128,17 +127,23 @@ func (w *Worker) readResult(ctx context.Context, reader dependency.Reader, a tas
 		return true, err
 	}
 	results := make(map[int][]byte)
+	var numbers []int // also of the gaps
 	err = reader.Elements(ctx, a, id, func(number int, result []byte) error {
+		numbers = append(numbers, number)
 		if limit -= len(result) - len(results[number]); len(result) == 0 {
 			delete(results, number)
-			r.WithoutResult++
 		} else if results[number] = result; limit < entryBytes*len(results) {
 			return errResultsTooLarge
 		}
 		return w.caller.Reserve(len(result))
 	})
-	for _, number := range slices.Sorted(maps.Keys(results)) {
-		r.Elements = append(r.Elements, api.JobElementResult{Index: number, Result: results[number]})
+	slices.Sort(numbers)
+	for position, number := range slices.Compact(numbers) {
+		if result, ok := results[number]; ok {
+			r.Elements = append(r.Elements, api.JobElementResult{Index: number, Position: new(position), Result: result})
+		} else {
+			r.WithoutResult++
+		}
 	}
 	return true, err
 }
@@ -156,7 +161,7 @@ func (w *Worker) loadElement(ctx context.Context, j *job, in *sharedInputs) erro
 	number := j.spec.Array.Number(j.position)
 	if result := in.counterparts[number]; len(result) > 0 {
 		j.after = slices.Clone(in.after)
-		j.after[in.counterpart].Elements = []api.JobElementResult{{Index: number, Result: result}}
+		j.after[in.counterpart].Elements = []api.JobElementResult{{Index: number, Position: new(0), Result: result}}
 	}
 	var value json.RawMessage
 	if k, line, ok := array.ValuesOf(*j.spec.Array, j.position); ok {

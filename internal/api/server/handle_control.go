@@ -19,7 +19,12 @@ func (s *Server) routeControl() {
 			return acknowledge(ops.ControlOne(ctx, c.queue, action, in.ID))
 		}
 	}
-	handle(s, api.CancelTask, controlOne(ops.Cancel))
+	handle(s, api.CancelTask, func(c *call, ctx context.Context, in api.CancelQuery) (api.None, error) {
+		if in.UnlessRunning {
+			return acknowledge(ops.CancelUnlessRunning(ctx, c.queue, ops.Ref{ID: in.ID}))
+		}
+		return acknowledge(ops.ControlOne(ctx, c.queue, ops.Cancel, in.ID))
+	})
 	handle(s, api.HoldTask, controlOne(ops.Hold))
 	handle(s, api.ReleaseTask, (*call).releaseTask)
 	handle(s, api.RemoveTask, controlOne(ops.Remove))
@@ -36,7 +41,10 @@ func (s *Server) routeControl() {
 	s.routeEdit()
 	s.routeJournals()
 	handleStream(s, api.RetryTasks, (*call).retryTasks)
-	handle(s, api.RequestCancel, func(c *call, ctx context.Context, in api.RefQuery) (ops.Ref, error) {
+	handle(s, api.RequestCancel, func(c *call, ctx context.Context, in api.CancelRequestQuery) (ops.Ref, error) {
+		if in.UnlessRunning {
+			return c.queue.RequestCancelUnlessRunning(ctx, in.Ref())
+		}
 		return c.queue.RequestCancel(ctx, in.Ref())
 	})
 	handleStream(s, api.AwaitCancel, func(c *call, ctx context.Context, in api.CancelRequestPath, _ func(api.None) error) (api.None, error) {

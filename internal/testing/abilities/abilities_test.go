@@ -24,6 +24,7 @@ var expected = map[string]string{
 	"List tasks":                          `[2,4]`,
 	"Edit a waiting task":                 `42`,
 	"Progress and cancellation":           `[0.5,"halfway","cancelled"]`,
+	"Cancel unless running":               `[false,true]`,
 	"Cancel a task with its descendants":  `{"child":"cancelled","children":1,"parent":"cancelled"}`,
 	"Read a task's logs":                  `"doubling 21\n"`,
 	"Set limits":                          `{"result":42,"statusForUser":403}`,

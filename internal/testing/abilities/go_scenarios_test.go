@@ -167,6 +167,15 @@ var goScenarios = map[string]func(context.Context, application) any{
 		return []any{running.Part, running.Text, must(task.Status(ctx)).State}
 	},
 
+	"Cancel unless running": func(ctx context.Context, app application) any {
+		running := must(block.Submit(ctx, app.client, mw.None{}))
+		delayed := must(block.Submit(ctx, app.client, mw.None{}, mw.In(time.Hour)))
+		await(app.t, "progress", func() bool { return must(running.Status(ctx)).Part > 0 })
+		cancelled := []bool{!errors.Is(running.CancelUnlessRunning(ctx), mw.ErrRunning), delayed.CancelUnlessRunning(ctx) == nil}
+		check(running.Cancel(ctx))
+		return cancelled
+	},
+
 	"Cancel a task with its descendants": func(ctx context.Context, app application) any {
 		must(block.Submit(ctx, app.client, mw.None{}, mw.In(time.Hour)))
 		task := must(supervise.Submit(ctx, app.client, mw.None{}))

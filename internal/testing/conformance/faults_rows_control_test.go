@@ -28,6 +28,7 @@ func init() {
 	oneIdle := submitting(plain, idle, noOption)
 	addRows(
 		taskRow("cancel-running", "RequestCancel", submitting(plain, functionSpec("block"), noOption), cancelByRequest, submit.ErrFinal),
+		taskRow("cancel-unless-running", "RequestCancelUnlessRunning", oneIdle, cancelUnlessRunning, submit.ErrFinal),
 		taskRow("cancel-tree", "CancelTrees", inOrder(oneIdle, submitIdleChild), cancelTree),
 		taskRow("cancel-matched", "Control", inOrder(oneIdle, oneIdle), cancelWaiting),
 		taskRow("cancel-elements", "CancelElements", submitting(array, idle, noOption), cancelFirstElement, submit.ErrFinal),
@@ -73,6 +74,10 @@ func submitIdleChild(ctx context.Context, c *caller) error {
 	child.Queue, child.Parent, child.Depth = idleQueue, c.id, 1
 	_, err := c.queue.Submit(ctx, child)
 	return err
+}
+
+func cancelUnlessRunning(ctx context.Context, c *caller) error {
+	return ops.CancelUnlessRunning(ctx, c.queue, ops.Ref{ID: c.id})
 }
 
 func cancelTree(ctx context.Context, c *caller) error {

@@ -153,7 +153,7 @@ func TestEverySituationHasARule(t *testing.T) {
 // coveredOperations assigns each method of [ops.Controller], and each action of its method Control, to the
 // operation that tests it.
 var coveredOperations = map[string]operation{
-	"Control": opCancel, "Cancel": opCancel, "RequestCancel": opCancel, "AwaitCancel": opCancel,
+	"Control": opCancel, "Cancel": opCancel, "RequestCancel": opCancel, "RequestCancelUnlessRunning": opCancel, "AwaitCancel": opCancel,
 	"CancelTrees": opTree, "Hold": opHold, "Release": opRelease, "Remove": opRemove, "Edit": opEdit,
 	"Signal": opSignal, "Join": opSignal, // Both send a request to the workers of a running task.
 	"Retry": opRetry, "Resume": opResume, "ResumeMany": opResume,

@@ -126,9 +126,15 @@ export class TaskHandle<Result = unknown> {
    *
    * With `tree`, the task's descendants are cancelled too, including the tasks that they submit in the meantime. The
    * method then returns true when all of them have finished, even if the task itself had already finished.
+   *
+   * With `unlessRunning`, nothing changes while a worker runs or has prefetched the task or one of its elements, and the
+   * result is false. An unfinished workflow throws `ApiError`.
    */
-  async cancel({ signal, tree = false }: WaitOptions & { tree?: boolean | undefined } = {}): Promise<boolean> {
+  async cancel(options: WaitOptions & { tree?: boolean | undefined; unlessRunning?: boolean | undefined } = {}): Promise<boolean> {
+    const { signal, tree = false, unlessRunning = false } = options;
     if (typeof tree !== "boolean") throw new TypeError("tree must be true or false");
+    if (typeof unlessRunning !== "boolean") throw new TypeError("unlessRunning must be true or false");
+    if (tree && unlessRunning) throw new TypeError("pass unlessRunning or tree, not both");
     const { transport } = this.#connect();
     const ref = await this.#resolve(signal);
     if (tree) {
@@ -139,7 +145,8 @@ export class TaskHandle<Result = unknown> {
     }
     const path = `${taskPath(ref.id)}/cancel-requests`;
     const confirm = async (): Promise<void> => {
-      const request = await transport.json<wire.OpsRef>({ method: "POST", path, signal });
+      const query = unlessRunning ? "?unless_running=true" : "";
+      const request = await transport.json<wire.OpsRef>({ method: "POST", path: path + query, signal });
       // Unlike a single response, a stream can tell a task that stops slowly from a frozen master.
       const follow = { method: "GET", path: `${path}/${request.id}`, signal } as const;
       await transport.stream(follow, () => undefined);
@@ -148,6 +155,7 @@ export class TaskHandle<Result = unknown> {
       await (enclosingJob()?.lendSlot(confirm()) ?? confirm()); // The compensation of a durable function needs a slot.
       return true;
     } catch (error) {
+      if (hasCode(error, "running")) return false;
       if (hasCode(error, "finished")) return (await new TaskHandle(this.#connect, ref).status({ signal })).state === "cancelled";
       throw error;
     }

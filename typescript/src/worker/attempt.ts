@@ -201,7 +201,6 @@ export class Attempt implements EnclosingJob {
       stack: typeof stderr === "string" ? stderr : undefined,
       elapsed: ended - received,
     });
-    if (this.#dependencies?.warnings.size) ending.warnings = [...this.#dependencies.warnings.values()];
     if (job.generation !== undefined && ["failed", "timed_out"].includes(ending.outcome)) ending.new_children = true;
     if (this.stream && !(await this.stream.close())) ending.lost_items = true; // The report can end the stream.
     return { id: job.id, ...ending, stdout: this.output.close(), took: formatSeconds(ended - started) };

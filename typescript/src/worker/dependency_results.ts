@@ -7,8 +7,6 @@ const pythonTag = "$mwqueue"; // See "Python payloads" in docs/reference/remote-
 
 /** The results of a job's dependencies. Each result is decoded when the handler reads it. */
 export class DependencyResults {
-  /** The warnings for the attempt's record about the results that the handler has read, by code. */
-  readonly warnings = new Map<string, wire.TaskWarning>();
   readonly #byIdOrName = new Map<string, wire.DependencyResult>();
   #all: Record<string, unknown> | undefined;
 
@@ -20,26 +18,45 @@ export class DependencyResults {
 
   /** All results, by task ID. */
   get all(): Record<string, unknown> {
-    return (this.#all ??= Object.fromEntries((this.job.after ?? []).map((each) => [each.task, this.#read(each)])));
+    return (this.#all ??= Object.fromEntries((this.job.after ?? []).map((each) => [each.task, read(each)])));
   }
 
   get(idOrName: string): unknown {
+    return read(this.#find(idOrName));
+  }
+
+  /** Returns the results of an array by element number. */
+  byIndex(idOrName: string): Map<number, unknown> {
+    const dependency = this.#find(idOrName);
+    const { task, array, elements = [] } = unmasked(dependency);
+    if (!array) throw new TypeError(`${JSON.stringify(idOrName)} is not a job array; use resultOf`);
+    return new Map(elements.map(({ index, result }) => [index, parse(result, `${task}.${index}`)]));
+  }
+
+  #find(idOrName: string): wire.DependencyResult {
     const dependency = this.#byIdOrName.get(idOrName);
-    if (dependency) return this.#read(dependency);
+    if (dependency) return dependency;
     throw new RangeError(`${JSON.stringify(idOrName)} is not a dependency of ${this.job.task}; add it to the option after`);
   }
+}
 
-  #read(dependency: wire.DependencyResult): unknown {
-    const { task, elements = [], without_result: gaps } = dependency;
-    if (dependency.result_masked) throw new PermanentError(storedMasked(`the result of ${task}`));
-    if (gaps) this.#warn("partial_input", `the results of ${task} omit the elements that failed or returned nothing: ${gaps}`);
-    if (!dependency.array) return parse(dependency.result, task);
-    return elements.map(({ index, result }) => parse(result, `${task}.${index}`));
-  }
+function unmasked(dependency: wire.DependencyResult): wire.DependencyResult {
+  if (dependency.result_masked) throw new PermanentError(storedMasked(`the result of ${dependency.task}`));
+  return dependency;
+}
 
-  #warn(code: string, message: string): void {
-    if (!this.warnings.has(code)) this.warnings.set(code, { code, message });
-  }
+/** Returns a dependency's result. The gaps of an array are holes, so that `reduce` and `forEach` skip them. */
+function read(dependency: wire.DependencyResult): unknown {
+  const { task, array, elements = [], without_result: gaps = 0 } = unmasked(dependency);
+  if (!array) return parse(dependency.result, task);
+  const results = new Array<unknown>(elements.length + gaps);
+  elements.forEach(({ index, position, result }, i) => {
+    if (gaps > 0 && position === undefined) {
+      throw new Error(`a master of mw 1.6.0 has not reported which elements of ${task} lack a result: upgrade the masters`);
+    }
+    results[position ?? i] = parse(result, `${task}.${index}`);
+  });
+  return results;
 }
 
 /** Returns a result's JSON value. Any other result, such as a command's, is returned as text or as bytes. */

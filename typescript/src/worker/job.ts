@@ -59,7 +59,7 @@ export class Job {
 
   /**
    * The results of the task's dependencies, by task ID. A dependency that has failed or has returned nothing has
-   * `undefined`. A job array has an array of results, in order, which omits the elements without a result.
+   * `undefined`. A job array has an array of results, in order, with a hole for each element without a result.
    * A result that is not JSON is a string, or a Buffer if it is binary.
    */
   get after(): Readonly<Record<string, unknown>> {
@@ -69,6 +69,11 @@ export class Job {
   /** Returns one result of `after`, given the dependency's task ID or step name. Throws for any other task. */
   readonly resultOf = <Result = unknown>(dependency: string): Result => {
     return this.#attempt.dependencies.get(dependency) as Result;
+  };
+
+  /** Like `resultOf`, for a job array. Returns the results by element number, and omits the elements without one. */
+  readonly resultsByIndex = <Result = unknown>(dependency: string): Map<number, Result> => {
+    return this.#attempt.dependencies.byIndex(dependency) as Map<number, Result>;
   };
 
   /** Reports the completed fraction, from 0 to 1. It also works while the handler blocks the event loop. */

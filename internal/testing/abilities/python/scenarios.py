@@ -151,6 +151,15 @@ def progress_and_cancellation() -> object:
     return [progress.fraction, progress.text, task.status().state]
 
 
+@scenario("Cancel unless running")
+def cancel_unless_running() -> object:
+    running, delayed = tasks.block.submit(), tasks.block.options(delay="1h").submit()
+    poll(running.progress)
+    cancelled = [task.cancel(unless_running=True) for task in (running, delayed)]
+    running.cancel()
+    return cancelled
+
+
 @scenario("Cancel a task with its descendants")
 def cancel_tree() -> object:
     tasks.block.options(delay="1h").submit()

@@ -294,22 +294,25 @@ class Handle(Generic[R]):
         submitted = datetime.fromisoformat(task["submitted"])
         return Status(task["id"], task["phase"], "ended" in task, task["attempts"], submitted, dict(task))
 
-    def cancel(self, *, unless_started: bool = False, tree: bool = False) -> bool:
+    def cancel(self, *, unless_running: bool = False, unless_started: bool = False, tree: bool = False) -> bool:
         """Cancel the task, even if it is running. Returns False if it has already finished.
 
         If the task was resumed, this method cancels the task that continues it.
-        With `unless_started`, a task that a worker has received is not affected, and the result is False.
-        A task that waits for a retry has started, and an unfinished job array or workflow raises `Error`.
+        With `unless_running`, nothing changes while a worker runs or has prefetched the task or one of its elements,
+        and the result is False. An unfinished workflow raises `APIError`.
+        `unless_started` also spares a task that has had an attempt. An unfinished job array or workflow raises `Error`.
         With `tree`, the task's descendants are cancelled too, including the tasks that they submit in the meantime.
         The method then returns True when all of them have finished, even if the task itself had already finished.
         """
-        if unless_started and tree:
-            raise ValueError("pass unless_started or tree, not both")
+        modes = {"unless_running": unless_running, "unless_started": unless_started, "tree": tree}
+        chosen = [mode for mode, is_set in modes.items() if is_set]
+        if len(chosen) > 1:
+            raise ValueError(f"pass {chosen[0]} or {chosen[1]}, not both")
         if self._key:
-            return self._pinned().cancel(unless_started=unless_started, tree=tree)
+            return self._pinned().cancel(**modes)
         if journal := self._recording():
-            name = "cancel unless started" if unless_started else "cancel tree" if tree else "cancel"
-            return bool(self._control(journal, name, lambda: self.cancel(unless_started=unless_started, tree=tree)))
+            name = " ".join(["cancel", *chosen]).replace("_", " ")
+            return bool(self._control(journal, name, lambda: self.cancel(**modes)))
         if tree:
             with lend_slot():
                 self._backend.cancel_tree(self._ref)
@@ -320,7 +323,7 @@ class Handle(Generic[R]):
             return False
         try:
             with lend_slot():  # The cleanup of a durable function needs a slot.
-                return self._backend.cancel(self._ref)
+                return self._backend.cancel(self._ref, unless_running=unless_running)
         except NotFound:
             if self._outcome is None:
                 raise

@@ -12,10 +12,9 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
-from .._base.errors import Permanent
+from .._base.errors import Error, Permanent
 from .._base.http import Document
 from .._base.masking import stored_masked
-from .._base.warnings import warn
 from .._values.codec import encode, wire_bytes
 from .._values.envelope import FAN_OUT, without_tags
 from .._values.released import without_envelope
@@ -90,21 +89,23 @@ class Job:
         self._report_progress(_checked_fraction(fraction), str(text)[:200])
 
     def result_of(self, dependency: str) -> Any:
-        """Return a dependency's result, given its task ID or step name. An array's result is a list.
+        """Return a dependency's result, given its task ID or step name.
 
+        An array's result is a list in the order of its elements, with None for each element without a result.
         A result that is not JSON is returned as text.
         """
         result = self._tagged_result_of(dependency)
-        return list(map(without_tags, result)) if "elements" in self._dependency(dependency) else without_tags(result)
+        return list(map(without_tags, result)) if _is_array(self._dependency(dependency)) else without_tags(result)
+
+    def results_by_index(self, dependency: str) -> dict[int, Any]:
+        """Like `result_of`, for an array. Return the results by element number, and omit the elements without one."""
+        if not _is_array(found := self._dependency(dependency)):
+            raise TypeError(f"{dependency!r} is not an array; use result_of")
+        return {each["index"]: without_tags(_parse_result(each["result"])) for each in found.get("elements", ())}
 
     def _tagged_result_of(self, dependency: str) -> Any:
         found = self._dependency(dependency)
-        if gaps := found.get("without_result"):
-            message = f"the results of {dependency} omit the elements that failed or returned nothing: {gaps}"
-            warn("partial_input", message)
-        if "elements" in found:
-            return [_parse_result(element["result"]) for element in found["elements"]]
-        return _parse_result(found.get("result"))
+        return _place_elements(found) if _is_array(found) else _parse_result(found.get("result"))
 
     def _dependency(self, name: str) -> Document:
         if self._dependencies is None:
@@ -126,6 +127,22 @@ def _checked_fraction(fraction: float) -> float:
     if not -0.01 <= float(fraction) <= 1.01:  # A rounding error must not fail the task.
         raise ValueError(f"the progress must be a fraction from 0 to 1, not {fraction!r}; for 50%, pass 0.5")
     return min(1.0, max(0.0, float(fraction)))
+
+
+def _is_array(dependency: Document) -> bool:
+    return bool(dependency.get("array")) or "elements" in dependency
+
+
+def _place_elements(dependency: Document) -> list[Any]:
+    """Return the results of an array between its gaps."""
+    elements, gaps = dependency.get("elements", ()), dependency.get("without_result", 0)
+    results = [None] * (len(elements) + gaps)
+    for i, element in enumerate(elements):
+        if gaps and "position" not in element:
+            cause = f"a master of mw 1.6.0 has not reported which elements of {dependency['task']} lack a result"
+            raise Error(f"{cause}: upgrade the masters")
+        results[element.get("position", i)] = _parse_result(element["result"])
+    return results
 
 
 def _parse_result(result: Any) -> Any:

@@ -195,8 +195,10 @@ class InlineBackend:
     def latest_run(self, ref: Document) -> str:
         return str(ref["id"])
 
-    def cancel(self, ref: Document) -> bool:
+    def cancel(self, ref: Document, *, unless_running: bool = False) -> bool:
         if "outcome" in self._find(ref["id"]):
+            return False
+        if unless_running and not (ref["id"] in self._runs and self._runs[ref["id"]].awaits):
             return False
         self._suspended(ref["id"]).cancel()
         self._after_attempts(ref["id"])
@@ -456,7 +458,10 @@ def _stuck(task_id: str, runs: dict[str, _Run]) -> Error:
 
 def _dependency(ref: Document) -> Document:
     fields = {"task": ref["id"], "name": ref.get("name"), "result": ref["outcome"].get("last", {}).get("result")}
-    return {**fields, "elements": ref["rows"]} if "rows" in ref else fields
+    if "rows" not in ref:
+        return fields
+    elements = [{**row, "index": row["element"]} for row in ref["rows"] if row["result"]]
+    return {**fields, "array": True, "elements": elements, "without_result": len(ref["rows"]) - len(elements)}
 
 
 class _Run:

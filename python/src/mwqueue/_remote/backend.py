@@ -111,8 +111,8 @@ class Backend(Protocol):
     def latest_run(self, ref: Document) -> str:
         """Return the ID of the retry that determines a task's state, or the task's own ID."""
 
-    def cancel(self, ref: Document) -> bool:
-        """Cancel a task, and report whether it had not finished."""
+    def cancel(self, ref: Document, *, unless_running: bool = False) -> bool:
+        """Cancel a task, and report whether this call has cancelled it."""
 
     def cancel_tree(self, ref: Document) -> None:
         """Cancel a task and its descendants, and wait until all of them have finished."""
@@ -406,8 +406,9 @@ class HTTPBackend:
     def latest_run(self, ref: Document) -> str:
         return str(self.http.call("GET", f"/tasks/{ref['id']}/retries")["decider"])
 
-    def cancel(self, ref: Document) -> bool:
+    def cancel(self, ref: Document, *, unless_running: bool = False) -> bool:
         lost: list[Interrupted] = []
+        query = "?unless_running=true" if unless_running else ""
 
         def on_unknown(cause: Interrupted) -> None:
             lost.append(cause)
@@ -417,11 +418,13 @@ class HTTPBackend:
         self.http.close()  # An idle connection that the master has closed would look like a lost response.
         try:
             try:
-                self.http.read("POST", f"/tasks/{ref['id']}/cancel", on_unknown=on_unknown)
+                self.http.read("POST", f"/tasks/{ref['id']}/cancel{query}", on_unknown=on_unknown)
             except _SlowCancel:
                 path = f"/tasks/{ref['id']}/cancel-requests"
-                list(self.http.stream("GET", f"{path}/{self.http.call('POST', path)['id']}"))
+                list(self.http.stream("GET", f"{path}/{self.http.call('POST', path + query)['id']}"))
         except APIError as error:
+            if error.code == "running":
+                return False
             if error.code != "finished":
                 raise
             # A request whose response was lost may have cancelled the task.

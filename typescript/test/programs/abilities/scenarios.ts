@@ -118,6 +118,15 @@ const scenarios: Record<string, () => Promise<unknown>> = {
     return [progress.fraction, progress.text, (await task.status()).state];
   },
 
+  "Cancel unless running": async () => {
+    const running = await client.submit(tasks.block);
+    const delayed = await client.submit(tasks.block, undefined, { delay: "1h" });
+    await poll(() => running.progress());
+    const cancelled = await Promise.all([running, delayed].map((task) => task.cancel({ unlessRunning: true })));
+    await running.cancel();
+    return cancelled;
+  },
+
   "Cancel a task with its descendants": async () => {
     await client.submit(tasks.block, undefined, { delay: "1h" });
     const task = await client.submit(tasks.supervise);
