@@ -1,10 +1,8 @@
-"""Warnings about values that may not be what the application expects."""
+"""The warnings of an attempt. A warning reports an event; a result that may be wrong is an error instead."""
 
 from __future__ import annotations
 
 import logging
-import sys
-import warnings
 from contextvars import ContextVar
 
 _MAX_CODES = 8  # A master keeps no more.
@@ -30,22 +28,8 @@ class AttemptWarnings:
 attempt_warnings: ContextVar[AttemptWarnings | None] = ContextVar("mwqueue.warnings", default=None)
 
 
-def record(code: str, message: str) -> bool:
-    """Add a warning to the running attempt, if there is one. Return False if that attempt already has the code."""
-    running = attempt_warnings.get()
-    return running is None or running.add(code, message)
-
-
 def log(code: str, message: str) -> None:
-    """Record a warning, and log it once per attempt. The filters of the `warnings` module do not apply."""
-    if record(code, message):
+    """Add a warning to the running attempt, if there is one, and log it once per attempt."""
+    running = attempt_warnings.get()
+    if running is None or running.add(code, message):
         logging.getLogger("mwqueue").warning("%s", message)
-
-
-def warn(code: str, message: str) -> None:
-    """Issue a `RuntimeWarning` for the first caller outside this package. A running attempt records it too."""
-    record(code, message)
-    frame, level = sys._getframe(), 1
-    while frame.f_back and frame.f_globals.get("__name__", "").startswith("mwqueue."):
-        frame, level = frame.f_back, level + 1
-    warnings.warn(f"mwqueue: {message}", RuntimeWarning, stacklevel=level)
