@@ -64,7 +64,7 @@ func writeName(role string, c faultproxy.Change) string {
 }
 
 var (
-	named   = regexp.MustCompile(`^/(workers|assign|keys|queues|limits|schedules|blobstore/pins|blobstore/servers|blobstore/stores|health|history|history-definitions|leases|revoked-tokens)/[^/]+`)
+	named   = regexp.MustCompile(`^/(workers|assign|keys|queues|limits|schedules|blobstore/pins|blobstore/servers|blobstore/stores|health|history|history-definitions|key-records|leases|revoked-tokens)/[^/]+`)
 	unique  = regexp.MustCompile(`/skip-.*`)
 	hashed  = regexp.MustCompile(`/[0-9a-f]{32}(-|$)`)
 	numbers = regexp.MustCompile(`\d+`)

@@ -55,7 +55,7 @@ func (q *cluster) archived(ids ...task.ID) (found []task.ID) {
 	tasks, err := taskstore.LoadEach(q.t.Context(), q.s, ids, taskstore.Parts{})
 	q.must(err)
 	for _, t := range tasks {
-		if t.Place == taskstore.Archived {
+		if t.Place == taskstore.Archived && t.KeyRecord == nil {
 			found = append(found, t.ID)
 		}
 	}
@@ -80,7 +80,7 @@ func (q *cluster) droppedFailures() records.DroppedFailures {
 func TestFailuresOutliveSuccesses(t *testing.T) {
 	inBubble(t, func(q *cluster, _ *faultyLink) {
 		first := q.master(inMemory, withHistoryOf(20))
-		success := q.submitEnded(1, task.StatusDone, `{"shell":"true","key":"success"}`)[0]
+		success := q.submitEnded(1, task.StatusDone, `{"shell":"true","key":"success","unique":true}`)[0]
 		dependency := q.submitEnded(1, task.StatusDone, "true")[0]
 		q.archiveSuccesses(task.HistoryBlock)
 		plain := q.submitEnded(2, task.StatusTimedOut, "false")

@@ -10,7 +10,6 @@ import (
 
 	"github.com/go-zookeeper/zk"
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -253,44 +252,6 @@ func TestReadOnlyHistory(t *testing.T) {
 	q.master(func(c *master.Config) { c.Retention = time.Millisecond })
 	q.children(task.TasksPath, 0)
 	q.children(task.HistoryPath, 0)
-}
-
-// A full history records the early release of a key that a user has chosen, and later masters keep that record.
-func TestEarlyReleaseOfAKeyIsRecorded(t *testing.T) {
-	inBubble(t, func(q *cluster, _ *faultyLink) {
-		isFull := func(c *master.Config) { c.Retention, c.HistoryBytes = 10*time.Second, 1 }
-		archive := func(fields ...string) records.EarlyKeyRelease {
-			for _, f := range fields {
-				q.end(task.StatusDone, q.submit(1, `{`+f+`,"shell":"true"}`)...)
-			}
-			m := q.master(inMemory, isFull)
-			time.Sleep(time.Minute)
-			m.stop()
-			q.children(task.TasksPath, 0)
-			data, _, err := q.s.Get(q.t.Context(), task.HistoryPath)
-			q.must(err)
-			return records.ParseEarlyKey(data)
-		}
-		const derived = `"key":"886313e1-3b8a-5372-9b90-0c9aee199e5d`
-		harmless := []string{
-			`"key":"` + task.MakeKey() + `"`, `"key":"api-886313e1-3b8a-4372-9b90-0c9aee199e5d/1"`, `"key":"py-0123456789abcdef01234567"`,
-			`"key":"sync","unique":true`, `"key":"invoice","key_for":1`, derived + `","parent":"task-0000000000"`,
-			derived + `/0","parent":"task-0000000000"`,
-		}
-		if got := archive(harmless...); got.Task != "" {
-			q.t.Errorf("got a record of an early release for %s, want none", got.Task)
-		}
-		got := archive(`"key":"invoice-17"`)
-		if text := got.Warning(time.Now()); !strings.Contains(text, "task-0000000007 only") {
-			q.t.Errorf("the warning is %q, want one about task 7", text)
-		}
-		if later := archive(`"name":"plain"`); !later.At.Equal(got.At) {
-			q.t.Errorf("the next master has changed the record from %v to %v", got, later)
-		}
-		if text := got.Warning(time.Now().Add(records.EarlyKeyPeriod)); text != "" {
-			q.t.Errorf("a day later, the warning is still %q", text)
-		}
-	})
 }
 
 // The master deletes its own blocks without reading them, unless they hold keys or have changed.

@@ -295,6 +295,9 @@ func (l *leader) drainEvents() error {
 func (l *leader) applyResult(w writeResult) error {
 	if w.retired {
 		l.retiring = false
+		if usage, ok := l.history.DueKeyRecordUsage(); ok {
+			l.b.KeyRecordsCounted(usage)
+		}
 	} else {
 		l.writing--
 	}

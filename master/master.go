@@ -183,8 +183,9 @@ type Config struct {
 	RetainBytes int
 
 	// ReserveBytes is the budget for finished tasks whose [task.Spec].KeyFor has not passed, and separately for the
-	// finished descendants of unfinished tasks. Such tasks keep their znodes in spite of all other limits. At the
-	// budget, clients refuse to submit more of them. Default: 1 GiB.
+	// finished descendants of unfinished tasks. Such tasks keep their znodes in spite of all other limits. The records of
+	// idempotency keys that outlast the history have an equal budget. At a budget, clients refuse to submit more tasks
+	// of that kind. Default: 1 GiB.
 	ReserveBytes int
 
 	// History is how long finished tasks stay in the history. A negative value disables the

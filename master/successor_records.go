@@ -14,9 +14,10 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// readSuccessorRecords reads the owners' usage, the failed hooks and the dropped failures that an earlier term saved.
+// readSuccessorRecords reads the owners' usage, the failed hooks, the dropped failures and the usage of the key records
+// that an earlier term saved.
 func (l *leader) readSuccessorRecords(ctx context.Context) (update, error) {
-	stored := l.s.GetEach(ctx, []string{limits.OwnerUsagePath, records.HookHealthPath, task.HistoryPath})
+	stored := l.s.GetEach(ctx, []string{limits.OwnerUsagePath, records.HookHealthPath, task.HistoryPath, limits.BacklogPath})
 	for _, got := range stored {
 		if err := got.Err; err != nil && !errors.Is(err, coordinator.ErrNoNode) && !errors.Is(err, coordinator.ErrNoAuth) {
 			return nil, err
@@ -29,6 +30,7 @@ func (l *leader) readSuccessorRecords(ctx context.Context) (update, error) {
 	return func(b *board.Board) {
 		b.UsagesRead(limits.ParseOwnerUsages(usages.Bytes), usages.Stat.Mtime)
 		b.HookFailuresRead(failures)
+		b.KeyRecordsCounted(limits.ParseBacklog(stored[3].Bytes).KeyRecordUsage()) // until the history has read the records
 	}, nil
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/records/limits"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 )
@@ -19,7 +20,7 @@ var ErrFull = errors.New("submit: too many waiting tasks")
 
 // A FullError reports that a submit would exceed a limit on waiting tasks. It wraps [ErrFull].
 type FullError struct {
-	Scope   string `json:"scope"`           // one of cluster, queue, owner, keys and children
+	Scope   string `json:"scope"`           // one of cluster, queue, owner, keys, key_records and children
 	Name    string `json:"name,omitempty"`  // the name of the queue or owner
 	Bytes   bool   `json:"bytes,omitempty"` // the amounts are bytes instead of tasks
 	Limit   int64  `json:"limit"`           // the limit that was reached
@@ -40,6 +41,8 @@ func (e *FullError) Error() string {
 		unit = "bytes of waiting tasks"
 	}
 	switch {
+	case scope.Kind == limits.KindKeyRecords:
+		return fmt.Sprintf("submit: %s is full at %d bytes; give the key a lifetime of less than 24 hours with --key-for", scope, e.Limit)
 	case scope.IsReservation():
 		return fmt.Sprintf("submit: %s is full: finished tasks use %d of %d bytes", scope, e.Waiting, e.Limit)
 	case e.Wanted > e.Limit:
@@ -67,7 +70,7 @@ func backlogTask(spec *task.Spec, specBytes int) limits.BacklogTask {
 	}
 	return limits.BacklogTask{
 		Queue: spec.QueueName(), Owner: spec.Owner, Bytes: limits.BacklogSize(specBytes, blocks),
-		IsChild: spec.Parent != "", ReservesKey: spec.KeyFor > 0,
+		IsChild: spec.Parent != "", ReservesKey: spec.KeyFor > 0, RecordsKey: taskstore.NeedsKeyRecord(spec),
 	}
 }
 

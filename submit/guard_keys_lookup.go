@@ -95,12 +95,15 @@ func blocksOf(from task.Seq, n int) (blocks []task.Seq) {
 	return slices.Compact(blocks)
 }
 
-// finishedWithKey looks up a key's task in the history. It returns the zero value if the task is
-// not there.
+// finishedWithKey looks up a key's task in the history and the key records. It returns the zero value if the
+// task is not there.
 func finishedWithKey(ctx context.Context, s *coordinator.Session, k task.Key) (foundTask, error) {
 	f, err := taskstore.Load(ctx, s, k.Task, taskstore.Parts{})
 	if errors.Is(err, taskstore.ErrNoTask) {
 		return foundTask{}, nil
+	}
+	if f.KeyRecord != nil {
+		k.Spec = f.KeyRecord.Digest
 	}
 	spec := f.Spec
 	return foundTask{id: k.Task, spec: k.Spec, labels: spec.Labels, expires: keyExpiry(spec, f.Ended)}, err
@@ -138,7 +141,7 @@ type searchResult struct {
 
 type foundTask struct {
 	id       task.ID
-	spec     string      // digest of the spec; empty if unknown, as for a manually created key znode
+	spec     string      // digest of the spec, or its prefix; empty if unknown, as for a manually created key znode
 	submitID string      // ID of the submit that created the task; empty if unknown
 	follows  task.IDList // see [task.Key]
 	isLive   bool        // the task was found in /tasks
@@ -153,12 +156,12 @@ type foundTask struct {
 // matches reports whether an encoded spec repeats the task's submit. Stored digests cover the trace labels, so the spec
 // is compared as if it had the task's trace.
 func (t foundTask) matches(data []byte) bool {
-	if t.spec == "" || t.spec == task.DigestSpec(data) {
+	if strings.HasPrefix(task.DigestSpec(data), t.spec) {
 		return true
 	}
 	spec, err := task.ParseSpec(data)
 	spec.Labels = records.WithTraceOf(spec.Labels, t.labels)
-	return err == nil && t.spec == task.DigestSpec(spec.Encode())
+	return err == nil && strings.HasPrefix(task.DigestSpec(spec.Encode()), t.spec)
 }
 
 // complete reports whether the search read every task in its range of sequence numbers. Each
@@ -303,7 +306,7 @@ func readKeyExpiry(ctx context.Context, s *coordinator.Session, id task.ID, spec
 var longAgo = time.Unix(0, 0)
 
 // keyExpiry returns when the key of a finished task expires. The zero time means that the key lasts
-// as long as the task is in the history.
+// as long as the task is in the history or has a key record.
 func keyExpiry(spec task.Spec, ended time.Time) time.Time {
 	switch at, ok := spec.KeyFree(ended); {
 	case !ok:

@@ -140,6 +140,9 @@ func (h *Handle) runningAttempt(number int) locator {
 // attempt is gone or has failed.
 func (c *Client) endedAttempt(a task.Attempt) locator {
 	return func(ctx context.Context, again bool) ([]location, error) {
+		if hasData := a.StdoutBytes+a.StderrBytes > 0 || a.Files > 0; hasData && a.Worker+a.Addr+a.Store == "" {
+			return nil, errOnlyState
+		}
 		if !again && a.Worker != "" {
 			if own, err := c.locateWorkers(ctx, a.Worker); err != nil || len(own) > 0 {
 				return own, err
@@ -157,6 +160,9 @@ func (c *Client) endedAttempt(a task.Attempt) locator {
 		return nil, nil
 	}
 }
+
+// errOnlyState reports that the record of an attempt has the sizes of its data, but not their location.
+var errOnlyState = fmt.Errorf("%w: the history has kept only the task's final state", output.ErrNoOutput)
 
 // maxGuesses limits how many other workers are queried for the output of one attempt.
 const maxGuesses = 5

@@ -27,7 +27,7 @@ var ErrNotStarted = errors.New("submit: an earlier submit with this idempotency 
 // parameter lists existing tasks that count as further steps.
 //
 // If the spec's key matches a workflow, SubmitWorkflow returns that workflow, and adds its missing steps. If the key
-// is unique, it returns no steps. The error is a [KeyUsedError] if the key of the workflow or of a step belongs to
+// is unique, or the workflow has finished and a step is gone, it returns no steps. The error is a [KeyUsedError] if the key of the workflow or of a step belongs to
 // different work; see [WithJoin] for the exception. If the key matches a workflow that release 1.0.0 has stored, the
 // workflow's handle is nil, because that release stores only the steps.
 //
@@ -277,6 +277,9 @@ func (t *workflowSubmit) findSteps(ctx context.Context) (found bool, err error) 
 	switch {
 	case err != nil:
 		return false, err
+	case len(steps) == 0 && r.Last.ResultBytes > 0: // A key record has no room for a long manifest.
+		t.handles = nil
+		return true, nil
 	case len(steps) == 0 && r.Status != "":
 		return false, fmt.Errorf("%w: the workflow %s ended in the state %q", ErrNotStarted, t.start.id, r.Status)
 	case len(steps) == 0:
@@ -290,6 +293,13 @@ func (t *workflowSubmit) findSteps(ctx context.Context) (found bool, err error) 
 		id := byName[step.name]
 		if step.spec.Key != "" {
 			id = byKey[step.spec.Key]
+		}
+		if known := t.handles[i]; id == "" && known != nil { // A key record lacks the text of its key.
+			id = known.id
+		}
+		if id == "" && r.Status != "" {
+			t.handles = nil
+			return true, nil
 		}
 		if id == "" {
 			return false, fmt.Errorf("submit: step %s of the workflow %s: %w", step.name, t.start.id, ErrNoTask)

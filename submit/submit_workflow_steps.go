@@ -8,9 +8,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mwqueue/mw/internal/policy/workflow"
-	"github.com/mwqueue/mw/internal/records"
-	"github.com/mwqueue/mw/internal/security/caller"
-	"github.com/mwqueue/mw/internal/security/seal"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -47,13 +45,38 @@ func (t *workflowSubmit) findExisting(ctx context.Context) error {
 		freeAt, isFreed := old.Spec.KeyFree(old.Ended)
 		switch {
 		case old.ID == "" || isFreed && !old.Ended.IsZero() && !time.Now().Before(freeAt): // the key is unused or expired
-		case old.SpecGone || step.spec.Unique && old.Ended.IsZero() && Joins(ctx) || step.matches(old.Spec):
+		case step.spec.Unique && old.Ended.IsZero() && Joins(ctx) || step.isRepeatOf(old):
 			t.handles[i] = t.c.joinedHandle(old.ID)
 		default:
 			return &KeyUsedError{Key: step.spec.Key, Task: old.ID}
 		}
 	}
 	return nil
+}
+
+// isRepeatOf is like matches, but also accepts a task whose spec is gone and has left no digest.
+func (step plannedStep) isRepeatOf(old Task) bool {
+	if old.keyRecord == nil || old.keyRecord.Work == "" {
+		return old.SpecGone || step.matches(old.Spec)
+	}
+	if step.spec.Array != nil {
+		shape := *step.spec.Array
+		shape.Digest, _ = digestElements(step.elements) // Invalid elements match nothing.
+		step.spec.Array = &shape
+	}
+	isRecorded := func(s task.Spec) bool { return taskstore.DigestWork(s) == old.keyRecord.Work }
+	return slices.ContainsFunc(step.forms(old.Spec.Version), func(s task.Spec) bool {
+		return isRecorded(s) || workflow.TrimItem(&s) && isRecorded(s)
+	})
+}
+
+// forms returns the specs that a task of the given version may have stored for the step.
+func (step plannedStep) forms(version int) []task.Spec {
+	step.spec.Step = step.name
+	if version < step.spec.Version {
+		step.spec = workflow.Version1Step(step.spec)
+	}
+	return append(workflow.KeyForms(step.spec), step.spec)
 }
 
 // matches reports whether an existing task with the step's idempotency key does the same work.
@@ -63,11 +86,7 @@ func (step plannedStep) matches(old task.Spec) bool {
 			return false
 		}
 	}
-	step.spec.Step = step.name
-	if old.Version < step.spec.Version {
-		step.spec = workflow.Version1Step(step.spec)
-	}
-	return slices.ContainsFunc(append(workflow.KeyForms(step.spec), step.spec), func(s task.Spec) bool {
+	return slices.ContainsFunc(step.forms(old.Version), func(s task.Spec) bool {
 		return equalExceptDependencies(old, s) ||
 			old.Source(task.EachItem) != "" && workflow.TrimItem(&s) && equalExceptDependencies(old, s)
 	})
@@ -76,30 +95,7 @@ func (step plannedStep) matches(old task.Spec) bool {
 // equalExceptDependencies reports whether two specs are equal apart from their dependencies and
 // derived fields.
 func equalExceptDependencies(a, b task.Spec) bool {
-	for _, s := range []*task.Spec{&a, &b} {
-		if s.StepOf, s.Step = "", ""; s.Source(task.EachItem) != "" {
-			s.Array = nil
-		}
-		s.After, s.HeldWith, s.Requires, s.Owner, s.Key = nil, "", nil, "", caller.UnscopedKey(s.Key)
-		*s = seal.Remove(*s).WithoutFileMetadata()
-		s.Parent, s.Ancestors, s.Depth, s.DirID, s.Behind, s.BehindOlder = "", "", 0, "", "", false
-		s.Labels = records.WithoutTrace(s.Labels)
-		if s.ItemFormat == "lines" { // Release 1.6.0 has stored it for a fan-out without a format.
-			s.ItemFormat = ""
-		}
-		s.Teardown = nil // A step from version 1.2.0 has none.
-		if s.Version >= 2 {
-			s.ScheduledAt, s.IfMet = time.Time{}, false
-		}
-		if s.DelayAfter > 0 {
-			s.At = time.Time{}
-		}
-		if s.Array != nil {
-			shape := *s.Array
-			shape.Digest, shape.Chosen = "", false
-			s.Array = &shape
-		}
-	}
+	a, b = taskstore.WorkOf(a), taskstore.WorkOf(b)
 	if a.Unique { // A retry takes over a unique key, and stands for its original.
 		return task.DigestSpec(a.Encode()) == task.DigestSpec(b.Encode())
 	}

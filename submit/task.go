@@ -80,6 +80,7 @@ type Task struct {
 
 	source        taskstore.Place
 	interruptions records.Interruptions
+	keyRecord     *taskstore.KeyRecord // set if the task has left the history
 }
 
 // InterruptionsOf returns the interruptions of an array's elements. A listing of the history omits them.
@@ -115,6 +116,8 @@ func (t Task) Repeat() (task.Spec, error) {
 		why = "it is a request to " + workflow.RequestText(t.Spec)
 	case t.Spec.Workflow != nil:
 		why = "it is a workflow"
+	case t.keyRecord != nil:
+		why = "it has left the history; to run its work again, free its key with mw rm and repeat the submit"
 	case t.SpecGone:
 		why = "the history has not kept its definition, because a master before 1.3 archived it, or it exceeds a quarter of --history-bytes"
 	case t.State == StateUnreadable:
@@ -162,7 +165,7 @@ func fromSnapshot(from taskstore.Snapshot) Task {
 	t := Task{
 		ID: from.ID, Spec: from.Spec, SpecGone: from.SpecGone, Earlier: from.Earlier, Submitted: from.Submitted, Ended: from.Ended,
 		Attempts: from.LastNumber, Elements: from.Counts, UnreadMessages: from.UnreadMessages, source: from.Place,
-		interruptions: from.Interruptions,
+		interruptions: from.Interruptions, keyRecord: from.KeyRecord,
 	}
 	a := from.Assignment
 	if t.Spec.Array == nil && t.Spec.Workflow == nil {

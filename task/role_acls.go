@@ -119,6 +119,8 @@ var accessTable = []struct {
 
 	{HistoryPath, Access{Read: RoleViewer, Write: RoleMaster, Create: RoleMaster, Delete: RoleMaster}},
 	{HistoryPath + "/*", Access{Read: RoleViewer, Write: RoleMaster}},
+	{records.KeyRecordsPath, Access{Read: RoleViewer, Write: RoleMaster, Create: RoleMaster, Delete: RoleMaster}},
+	{records.KeyRecordsPath + "/*", Access{Read: RoleViewer, Write: RoleMaster}},
 	{records.DefinitionsPath, Access{Read: RoleViewer, Create: RoleMaster, Delete: RoleMaster}},
 	{records.DefinitionsPath + "/*", Access{Read: RoleViewer}},
 

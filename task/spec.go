@@ -25,7 +25,7 @@ type Spec struct {
 	Key string `json:"key,omitempty"`
 
 	// Unique lets the idempotency key be reused as soon as the task finishes. By default, the key stays in use until
-	// the task leaves the history.
+	// the task leaves the history, and for at least 24 hours.
 	Unique bool `json:"unique,omitempty"`
 
 	// KeyFor lets the idempotency key be reused this long after the task finishes.

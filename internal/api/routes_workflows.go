@@ -86,7 +86,7 @@ func (w Workflow) Options() TaskRequest {
 // SubmittedWorkflow identifies a workflow, and its tasks by name.
 type SubmittedWorkflow struct {
 	ID    task.ID            `json:"id"` // The workflow's ID, which the task routes accept.
-	Tasks map[string]ops.Ref `json:"tasks" doc:"Empty if the unique key matched an existing workflow."`
+	Tasks map[string]ops.Ref `json:"tasks" doc:"Empty if the unique key matched an existing workflow, or if the key matched a finished workflow whose steps are gone."`
 }
 
 // A Resume names the task to resume, with optional new settings.

@@ -37,7 +37,7 @@ type TaskRequest struct {
 	Hold     bool   `json:"hold,omitempty" doc:"Keep the task from starting until it is released."`
 
 	Key    string    `json:"key,omitempty" doc:"An idempotency key. It overrides the Idempotency-Key header."`
-	KeyFor *Duration `json:"key-for,omitempty" doc:"How long the key stays in use after the task finishes. Default: until the task leaves the history."`
+	KeyFor *Duration `json:"key-for,omitempty" doc:"How long the key stays in use after the task finishes. Default: until the task leaves the history, and at least 24 hours."`
 	Unique string    `json:"unique,omitempty" doc:"An idempotency key that is in use only while the task is unfinished."`
 	Join   bool      `json:"join,omitempty" doc:"With unique, return the unfinished task with the key even if it differs. Default: respond with key_used."`
 

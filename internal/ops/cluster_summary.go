@@ -125,15 +125,17 @@ func (d Direct) Summary(ctx context.Context) (Summary, error) {
 	return s, ctx.Err()
 }
 
-// historyWarnings reports that the history has recently deleted an idempotency key or a failed task early.
+// historyWarnings reports that the history has recently deleted a failed task early.
 func (d Direct) historyWarnings(ctx context.Context) []string {
 	s, err := d.client.Session(ctx)
 	if err != nil {
 		return nil
 	}
 	data, _, _ := s.Get(ctx, task.HistoryPath) // A cluster may have no history.
-	warnings := []string{records.ParseEarlyKey(data).Warning(time.Now()), records.ParseDroppedFailures(data).Warning(time.Now())}
-	return slices.DeleteFunc(warnings, func(text string) bool { return text == "" })
+	if text := records.ParseDroppedFailures(data).Warning(time.Now()); text != "" {
+		return []string{text}
+	}
+	return nil
 }
 
 // boardCounts is a subset of the master's board.Counts.

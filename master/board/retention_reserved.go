@@ -21,6 +21,8 @@ type reservedTasks struct {
 	byOwner  map[limits.Scope]limits.BacklogUsage
 	tasks    map[Unit]reservedTask
 
+	keyRecords limits.KeyRecordUsage // The history counts them, because their tasks have left /tasks.
+
 	// The entries of these lists may be stale.
 	byAncestor map[task.Seq][]Unit
 	byExpiry   map[int64][]Unit // by Unix seconds on ZooKeeper's clock
@@ -30,7 +32,7 @@ type reservedTasks struct {
 	nextRelease time.Time
 }
 
-type reservedUsage struct{ children, keys limits.BacklogUsage }
+type reservedUsage struct{ children, keys, keyRecords limits.BacklogUsage }
 
 type reservedTask struct {
 	since   int64 // see endedUnit
@@ -118,27 +120,41 @@ func (rt *retention) releaseReserved() {
 	c.wakeAt(c.now) // the next round publishes the lower usage
 }
 
+// KeyRecordsCounted reports the usage of the key records. The board keeps the map.
+func (b *Board) KeyRecordsCounted(usage limits.KeyRecordUsage) {
+	s := &b.retention.reserved
+	s.keyRecords, s.used.keyRecords = usage, usage[""]
+}
+
 // ownerLimit returns the part of each budget that one owner can use.
 func (s *reservedTasks) ownerLimit() limits.BacklogUsage {
 	return limits.BacklogUsage{Bytes: s.maxBytes - s.maxBytes/4}
 }
 
-// scopes returns the usage and the limit of both kinds of reservation, and of the owners that are near their limit.
+// scopes returns the usage and the limit of each kind of reservation, and of the owners that are near their limit.
 func (s *reservedTasks) scopes() []limits.BacklogEntry {
 	limit := limits.BacklogUsage{Bytes: s.maxBytes}
 	all := []limits.BacklogEntry{
 		{Scope: limits.Scope{Kind: limits.KindChildren}, Limit: limit, Used: s.used.children},
 		{Scope: limits.Scope{Kind: limits.KindKeys}, Limit: limit, Used: s.used.keys},
+		{Scope: limits.Scope{Kind: limits.KindKeyRecords}, Limit: limit, Used: s.used.keyRecords},
 	}
-	for share, used := range s.byOwner {
+	addShare := func(share limits.Scope, used limits.BacklogUsage) {
 		if e := (limits.BacklogEntry{Scope: share, Limit: s.ownerLimit(), Used: used}); share.Name != "" && e.IsHigh() {
 			all = append(all, e)
 		}
+	}
+	for share, used := range s.byOwner {
+		addShare(share, used)
+	}
+	for owner, used := range s.keyRecords {
+		addShare(limits.Scope{Kind: limits.KindKeyRecords, Name: owner}, used)
 	}
 	return all
 }
 
 // isHigh reports whether clients may need the usage of any scope.
 func (s *reservedTasks) isHigh() bool {
-	return limits.BacklogEntry{Limit: s.ownerLimit(), Used: limits.BacklogUsage{Bytes: max(s.used.children.Bytes, s.used.keys.Bytes)}}.IsHigh()
+	most := max(s.used.children.Bytes, s.used.keys.Bytes, s.used.keyRecords.Bytes)
+	return limits.BacklogEntry{Limit: s.ownerLimit(), Used: limits.BacklogUsage{Bytes: most}}.IsHigh()
 }

@@ -15,14 +15,11 @@ func (q *Queue) collectHistory(ctx context.Context, s *coordinator.Session, _ *s
 	if errors.Is(err, coordinator.ErrNoNode) || errors.Is(err, coordinator.ErrNoAuth) {
 		return nil
 	}
-	q.earlyKey, q.droppedFailures = records.ParseEarlyKey(data), records.ParseDroppedFailures(data)
+	q.droppedFailures = records.ParseDroppedFailures(data)
 	return err
 }
 
 func findEarlyDeletions(f *Facts) (found []Finding, known bool) {
-	if text := f.Queue.earlyKey.Problem(f.Now); text != "" {
-		found = append(found, Finding{Text: text, Do: records.EarlyKeyRemedy})
-	}
 	if text := f.Queue.droppedFailures.Problem(f.Now); text != "" {
 		found = append(found, Finding{Text: text, Do: records.DroppedFailuresRemedy})
 	}

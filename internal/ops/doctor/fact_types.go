@@ -97,7 +97,6 @@ type Queue struct {
 	shortages       []durable.Shortage
 	unread          []durable.Unread
 	clockStep       records.ClockStep
-	earlyKey        records.EarlyKeyRelease
 	droppedFailures records.DroppedFailures
 	undelivered     []webhooks.Status
 	waiting         []submit.Task // a sample

@@ -217,9 +217,6 @@ var problemCases = []problemCase{
 	{"pools", func(f *Facts) { f.Queue.pools = []autoscale.Status{{Pool: "gpu"}} }, "pool gpu has died"},
 	{"pools", func(f *Facts) { f.Queue.pools = []autoscale.Status{{Active: true, Error: "no sbatch"}} }, "workers: no sbatch"},
 	{"history", func(f *Facts) {
-		f.Queue.earlyKey = records.EarlyKeyRelease{Task: "task-0000000007", Ended: f.Now.Add(-time.Minute), At: f.Now}
-	}, "key of task-0000000007 only 1m0s after"},
-	{"history", func(f *Facts) {
 		f.Queue.droppedFailures = f.Queue.droppedFailures.With("task-0000000007", f.Now)
 	}, "deleted early: 1 so far, most recently task-0000000007"},
 	{"webhooks", func(f *Facts) { f.Queue.undelivered = []webhooks.Status{{Error: "status 500"}} }, "not delivered: status 500"},

@@ -3,6 +3,7 @@ package outbox
 import (
 	"time"
 
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -10,15 +11,14 @@ import (
 type verdict int
 
 const (
-	send           verdict = iota // no earlier submit has created the task
-	sendUnreserved                // the same, unless the history has evicted the task
-	confirm                       // a task has the caller's key; a repeated submit shows whether it is the same task
-	delivered                     // an earlier submit has created the task
-	inDoubt                       // the task may have run and been deleted
+	send      verdict = iota // no earlier submit has created the task
+	confirm                  // a task has the caller's key; a repeated submit shows whether it is the same task
+	delivered                // an earlier submit has created the task
+	inDoubt                  // the task may have run and been deleted
 )
 
-// unreservedPatience is how long a relay trusts the history with a key that has no requested lifetime.
-const unreservedPatience = time.Hour
+// patience is how long a relay repeats a submit whose key is unique or has a short lifetime. Such a key allows another run.
+const patience = time.Hour
 
 // decide returns the verdict for a row whose idempotency key belongs to the given task, or to none.
 // The Python and TypeScript relays have the same rules.
@@ -35,8 +35,8 @@ func decide(r *row, holder task.ID) verdict {
 		return delivered
 	case holder != "", isReserved:
 		return send
-	case r.hasOwnKey() && r.age < unreservedPatience:
-		return sendUnreserved
+	case r.hasOwnKey() && (r.age < patience || isBound && r.age+2*lease < records.KeyLifetime):
+		return send
 	}
 	return inDoubt
 }

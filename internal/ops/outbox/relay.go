@@ -132,11 +132,9 @@ func (r Relay) lookUp(ctx context.Context, row *row) {
 	if row.err = err; err != nil {
 		return
 	}
-	switch row.verdict = decide(row, holder); row.verdict {
-	case inDoubt:
+	row.verdict = decide(row, holder)
+	if row.verdict == inDoubt {
 		row.err, row.failed = errInDoubt, true
-	case sendUnreserved:
-		r.Log.Warn().Str("key", row.spec.Key).Msg("repeating a submit whose key is not reserved; set KeyFor to rule out a duplicate")
 	}
 	row.priorHolder = holder
 }

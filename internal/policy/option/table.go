@@ -56,7 +56,7 @@ var Table = []Option{{
 	Help:  "use `K` as an idempotency key: repeating the submit returns the existing task; exits 64 if a different task has the key",
 	Field: Field{"Key", Unsealed | FirstRun}, Unless: []string{"unique"}, Use: NoCron,
 }, {
-	Name: "key-for", Type: Duration, Example: "2h", Default: "until the task is deleted from the history",
+	Name: "key-for", Type: Duration, Example: "2h", Default: "until the task leaves the history, and at least 24h",
 	Help:  "keep the idempotency key reserved for `D` after the task finishes; 0 frees it immediately",
 	Field: Field{"KeyFor", Public | Unsealed | FirstRun}, Requires: []string{"key"}, Unless: []string{"unique"}, Use: NoCron, parse: parseKeyFor,
 }, {

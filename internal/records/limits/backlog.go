@@ -28,8 +28,8 @@ const (
 // A Scope is a set of tasks that share a limit.
 type Scope struct {
 	// Kind is "cluster", or else "queue" or "owner" with a Name. The kinds "keys" and "children" count reserved tasks,
-	// and apply to specs with "key_for" and "parent"; with a Name, they apply to that owner. Clients ignore other
-	// kinds.
+	// and apply to specs with "key_for" and "parent". The kind "key_records" applies to specs with another key that a
+	// user has chosen, unless it is unique. With a Name, these three apply to that owner. Clients ignore other kinds.
 	Kind string `json:"scope"`
 
 	// Name is the queue or the owner. The limit of the owner "*" applies to each owner without an entry.
@@ -45,16 +45,23 @@ const (
 	// These scopes count finished tasks that the master must not evict. With a name, they are one owner's share.
 	KindChildren = "children" // the descendants of unfinished tasks
 	KindKeys     = "keys"     // tasks whose idempotency keys have a requested lifetime
+
+	KindKeyRecords = "key_records" // tasks that have left the history before their idempotency keys have expired
 )
 
 // IsReservation reports whether the scope counts finished tasks instead of waiting tasks.
-func (s Scope) IsReservation() bool { return s.Kind == KindChildren || s.Kind == KindKeys }
+func (s Scope) IsReservation() bool {
+	return s.Kind == KindChildren || s.Kind == KindKeys || s.Kind == KindKeyRecords
+}
 
 // ReservationRemedy returns advice for a full scope of finished tasks.
 func (s Scope) ReservationRemedy() string {
 	const raise = `, or raise the budget with "mw master --reserve-bytes"`
-	if s.Kind == KindKeys {
+	switch s.Kind {
+	case KindKeys:
 		return "wait until keys expire, use a shorter --key-for" + raise
+	case KindKeyRecords:
+		return "keep keys for less than 24 hours with a shorter --key-for, wait until keys expire" + raise
 	}
 	return "finish or cancel the parents, delete finished children with mw rm" + raise
 }
@@ -71,6 +78,8 @@ func (s Scope) String() string {
 		return "the budget for children of unfinished tasks"
 	case KindKeys:
 		return "the budget for reserved idempotency keys"
+	case KindKeyRecords:
+		return "the budget for records of idempotency keys"
 	}
 	return s.Kind + " " + s.Name
 }
@@ -82,6 +91,20 @@ type BacklogTask struct {
 	Bytes int64 // see [BacklogSize]
 
 	IsChild, ReservesKey bool // the task needs room in [KindChildren] or [KindKeys]
+	RecordsKey           bool // the task needs room in [KindKeyRecords]
+}
+
+// KeyRecordUsage is the usage of [KindKeyRecords] by owner. The entry "" is the total.
+type KeyRecordUsage map[string]BacklogUsage
+
+// Add changes the total and the share of an owner, who may be "".
+func (u KeyRecordUsage) Add(owner string, change BacklogUsage) {
+	for _, name := range slices.Compact([]string{"", owner}) {
+		u[name] = u[name].Plus(change)
+		if u[name].Tasks == 0 {
+			delete(u, name)
+		}
+	}
 }
 
 // ScopesOf returns the scopes that a task counts against while it waits.
@@ -187,6 +210,17 @@ func (r Backlog) Find(s Scope) (BacklogEntry, bool) {
 		return BacklogEntry{}, false
 	}
 	return r.Scopes[i], true
+}
+
+// KeyRecordUsage returns the usage that the record lists for [KindKeyRecords].
+func (r Backlog) KeyRecordUsage() KeyRecordUsage {
+	usage := make(KeyRecordUsage)
+	for _, e := range r.Scopes {
+		if e.Kind == KindKeyRecords {
+			usage[e.Name] = e.Used
+		}
+	}
+	return usage
 }
 
 // Equal reports whether two records have the same effect on clients.

@@ -118,6 +118,9 @@ func addUsage(usage map[Scope]BacklogUsage, t BacklogTask) {
 	if t.ReservesKey {
 		reserve(KindKeys)
 	}
+	if t.RecordsKey {
+		reserve(KindKeyRecords)
+	}
 }
 
 // checkLocked returns nil if the wanted amounts fit. It prefers a refusal that is not tentative.

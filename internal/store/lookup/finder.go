@@ -10,6 +10,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -313,8 +314,8 @@ func parseLink(n task.Seq, data []byte) *retries.Link {
 	return nil
 }
 
-// scan returns the retries among the given tasks, oldest first. The history is read last, so that scan finds a
-// task that moves there in the meantime.
+// scan returns the retries among the given tasks, oldest first. The history and the key records are read last, so
+// that scan finds a task that moves there in the meantime.
 func scan(ctx context.Context, s *coordinator.Session, ids []task.ID) (links []retries.Link, err error) {
 	missing, blocks := make(map[task.ID]bool), make(map[task.Seq]bool)
 	for i, got := range taskstore.Specs(ctx, s, ids...) {
@@ -339,8 +340,17 @@ func scan(ctx context.Context, s *coordinator.Session, ids []task.ID) (links []r
 				links = append(links, link)
 			}
 		}
+		for number := range history.Numbers().All() {
+			delete(missing, task.Seq(number).TaskID())
+		}
 	}
-	return Sorted(links), nil
+	remaining, err := taskstore.KeyRecords(ctx, s, slices.Collect(maps.Keys(missing)))
+	for id, record := range remaining {
+		if link := retries.LinkOf(id, record.Spec); link.IsRetry() {
+			links = append(links, link)
+		}
+	}
+	return Sorted(links), err
 }
 
 // A Client is a [Finder] that outlives sessions.

@@ -39,8 +39,8 @@ func RestoreSpecs(ctx context.Context, s *coordinator.Session, stored []task.Fin
 	return nil
 }
 
-// restore converts history records to snapshots, and adds the selected parts of their definitions.
-func restore(ctx context.Context, s *coordinator.Session, stored []task.Finished, selected Parts) ([]Snapshot, error) {
+// Restore converts history records to snapshots, and adds the selected parts of their definitions.
+func Restore(ctx context.Context, s *coordinator.Session, stored []task.Finished, selected Parts) ([]Snapshot, error) {
 	if err := RestoreSpecs(ctx, s, stored); err != nil {
 		return nil, err
 	}

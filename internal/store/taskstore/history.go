@@ -73,7 +73,7 @@ func FromHistory(f task.Finished) Snapshot {
 	return t
 }
 
-// fillArchived replaces the snapshots of the tasks that are not in /tasks, but in the history.
+// fillArchived replaces the snapshots of the tasks that are not in /tasks, but in the history or in a key record.
 func fillArchived(ctx context.Context, s *coordinator.Session, all []Snapshot, parts Parts) error {
 	missing := make(map[task.Seq][]*Snapshot) // by history block
 	for i := range all {
@@ -81,11 +81,11 @@ func fillArchived(ctx context.Context, s *coordinator.Session, all []Snapshot, p
 			missing[task.HistoryOf(seq)] = append(missing[task.HistoryOf(seq)], &all[i])
 		}
 	}
-	g, ctx := errgroup.WithContext(ctx)
+	g, reading := errgroup.WithContext(ctx)
 	g.SetLimit(BlocksInFlight)
 	for n, tasks := range missing {
 		g.Go(func() error {
-			block, err := History(ctx, s, n)
+			block, err := History(reading, s, n)
 			if err != nil {
 				return err
 			}
@@ -97,14 +97,17 @@ func fillArchived(ctx context.Context, s *coordinator.Session, all []Snapshot, p
 					records, found = append(records, f), append(found, t)
 				}
 			}
-			restored, err := restore(ctx, s, records, parts)
+			restored, err := Restore(reading, s, records, parts)
 			for i := range restored {
 				*found[i] = restored[i]
 			}
 			return err
 		})
 	}
-	return g.Wait()
+	if err := g.Wait(); err != nil {
+		return err
+	}
+	return fillKeyRecords(ctx, s, all)
 }
 
 // LoadArchived returns the snapshot of a task that is known not to be in /tasks. The task may be [Gone].

@@ -39,7 +39,7 @@ type Place uint8
 const (
 	Gone     Place = iota // the task was deleted, or has never existed
 	Live                  // in /tasks
-	Archived              // in the history, which keeps only the last attempt
+	Archived              // in the history, which keeps only the last attempt, or in a [KeyRecord]
 )
 
 // A Snapshot is the state of a task at one moment.
@@ -72,6 +72,8 @@ type Snapshot struct {
 
 	// ElementsKept is true for an array in the history whose values, states and results are available as Children.
 	ElementsKept bool
+
+	KeyRecord *KeyRecord // set if the task has left the history, and only this record remains
 
 	// Only [LoadAssigned] and [Assignments.Attach] set Assignment, and only the former sets Current.
 	Assignment Assignment

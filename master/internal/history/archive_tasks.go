@@ -12,6 +12,8 @@
 //
 // A full history deletes the oldest tasks, except for failures without a retry, and the tasks that their retries
 // need. Those tasks stay in their blocks, so readers need no other format. They can add half to each size limit.
+//
+// A task whose idempotency key must last longer leaves a record behind; see [keys.Recorder].
 package history
 
 import (
@@ -27,6 +29,7 @@ import (
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/master/board"
+	"github.com/mwqueue/mw/master/internal/keys"
 	"github.com/mwqueue/mw/task"
 	"github.com/rs/zerolog"
 )
@@ -49,7 +52,7 @@ type History struct {
 
 	definitions *definitionIndex
 	failures    *failureIndex
-	earlyKey    records.EarlyKeyRelease
+	keyRecords  *keys.Recorder
 	dropped     atomic.Pointer[records.DroppedFailures] // is never nil
 
 	arrays    []keptArray // sorted by end time
@@ -77,7 +80,7 @@ func New(s *coordinator.Session, term *coordinator.Term, log zerolog.Logger, kee
 	h := &History{
 		s: s, term: term, log: log, limits: keep, ledger: taskstore.UsageWriter{Session: s, Term: term},
 		began: time.Now(), service: term.Began(), protected: make(protectedBlocks), definitions: newDefinitionIndex(),
-		failures: newFailureIndex(), summaries: make(map[task.Seq]*blockSummary),
+		failures: newFailureIndex(), summaries: make(map[task.Seq]*blockSummary), keyRecords: keys.NewRecorder(s, term),
 	}
 	h.dropped.Store(new(records.DroppedFailures))
 	return h
@@ -110,6 +113,11 @@ func (h *History) CarryOut(ctx context.Context, moves []board.Move) (out []board
 	}
 	if err := h.collectParts(ctx); endsTerm(err) {
 		return out, err
+	}
+	if err := h.keyRecords.Collect(ctx, h.now()); endsTerm(err) {
+		return out, err
+	} else if err != nil && ctx.Err() == nil {
+		h.log.Warn().Err(err).Msg("cannot delete the records of expired idempotency keys")
 	}
 	return out, nil
 }

@@ -19,7 +19,7 @@ type blockSummary struct {
 	version int32
 
 	// isPlain is set if this term has written the block, and its deletion affects no other znodes than callKeys: its
-	// tasks have no other idempotency keys, and no schedules or stored definitions.
+	// tasks have no other idempotency keys, and no schedules, originals or stored definitions.
 	isPlain  bool
 	callKeys []string // the paths of their znodes; empty unless isPlain is set
 }
@@ -42,7 +42,7 @@ func (h *History) noteWrite(n task.Seq, written blockSummary, parts []records.De
 		delete(h.summaries, n)
 		return
 	}
-	needsCleanUp := func(t *finished) bool { return h.writesKey(t) || t.isScheduled }
+	needsCleanUp := func(t *finished) bool { return h.writesKey(t) || t.isScheduled || t.isRetry }
 	written.isPlain = (isNew || old.isPlain) && len(parts) == 0 && !slices.ContainsFunc(added, needsCleanUp)
 	if written.isPlain {
 		if !isNew {

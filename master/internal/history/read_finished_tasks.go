@@ -32,6 +32,7 @@ type finished struct {
 	charges     []charge
 	isArray     bool
 	isScheduled bool    // the task is a run of a schedule
+	isRetry     bool    // the task may stand for the holder of an idempotency key
 	hasKeyNode  bool    // see [task.HasKeyNode]
 	keyExpires  bool    // another task can take the key
 	keepsKey    bool    // the move to the history leaves the key's znode as it is
@@ -180,7 +181,7 @@ func (h *History) readTask(ctx context.Context, f *finished, spec, attempt coord
 	parsed, _ := taskstore.ParseSpec(data) // an unparsable spec has no key
 	f.key, f.isArray = keys.Task{ID: id, Key: parsed.Key, Data: data, Stat: stat}, parsed.Array != nil
 	f.hasKeyNode, f.lineage, f.owner = task.HasKeyNode(parsed.Key), lineageOf(&parsed), parsed.Owner
-	f.keyExpires = parsed.Unique || parsed.KeyFor > 0
+	f.keyExpires, f.isRetry = parsed.Unique || parsed.KeyFor > 0, parsed.RetryOf != "" || parsed.RetryRoot != ""
 	f.mailbox, f.isScheduled = journal.Of(id, &parsed), bytes.Contains(data, []byte("scheduled_at"))
 	if f.isArray {
 		f.valueBlocks = len(parsed.Array.Values)
@@ -238,10 +239,14 @@ func (h *History) readTask(ctx context.Context, f *finished, spec, attempt coord
 // before the transaction is sent, because another task may take over a finished task's key at any
 // time.
 func (h *History) keyOps(ctx context.Context, tasks []*finished) ([][]coordinator.Op, error) {
+	kept, err := h.recordUnarchivedKeys(ctx, tasks)
+	if err != nil {
+		return nil, err
+	}
 	keyed := make([]keys.Task, len(tasks))
 	var expiring []keys.Task
 	for i, t := range tasks {
-		if !h.writesKey(t) {
+		if !h.writesKey(t) || kept[t.record.ID] != nil {
 			continue
 		}
 		if keyed[i] = t.key; t.keyExpires {
@@ -251,7 +256,11 @@ func (h *History) keyOps(ctx context.Context, tasks []*finished) ([][]coordinato
 	if err := keys.BindExpiring(ctx, h.s, h.term, expiring); err != nil {
 		return nil, err
 	}
-	return keys.RetireEach(ctx, h.s, keyed, func(i int) bool { return h.archives(tasks[i]) })
+	ops, err := keys.RetireEach(ctx, h.s, keyed, func(i int) bool { return h.archives(tasks[i]) })
+	for i := range ops {
+		ops[i] = append(ops[i], kept[tasks[i].record.ID]...)
+	}
+	return ops, err
 }
 
 // writesKey reports whether the transaction that retires a task may update or delete its key's znode.

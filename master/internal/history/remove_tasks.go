@@ -46,6 +46,9 @@ func (h *History) remove(ctx context.Context, live []board.Move, erase board.Mov
 			err = h.eraseFromBlock(ctx, n, gone)
 		}
 	}
+	if err == nil {
+		err = h.keyRecords.Remove(ctx, gone)
+	}
 	if err != nil {
 		more, err = h.removalFailed(ctx, []board.Move{erase}, err)
 		return append(out, more...), err
@@ -71,7 +74,7 @@ func (h *History) eraseFromBlock(ctx context.Context, n task.Seq, targets record
 		return lookup.UnlessMissing(err)
 	}
 	b, _ := parseBlock(n, coordinator.Got{Bytes: data, Stat: stat}) // only a failed read is an error
-	return h.shrinkBlock(ctx, b, targets)
+	return h.shrinkBlock(ctx, b, targets, nil)
 }
 
 // recordRemoval creates a removal record, and deletes the oldest records in excess of

@@ -79,7 +79,7 @@ func (h *History) eachBlock(ctx context.Context, blocks []task.Seq, visit func(s
 }
 
 // deleteStored deletes a block. If ZooKeeper denies that, the block is ignored for the rest of the term.
-func (h *History) deleteStored(ctx context.Context, b storedBlock) error {
+func (h *History) deleteStored(ctx context.Context, b storedBlock, kept keptKeys) error {
 	n := b.n
 	h.forgetBlock(n)
 	if b.stat.Czxid == 0 {
@@ -89,7 +89,7 @@ func (h *History) deleteStored(ctx context.Context, b storedBlock) error {
 	if err := h.recordRuns(ctx, b.tasks); err != nil {
 		return err
 	}
-	if err := h.freeKeys(ctx, b.tasks.Keyed()); err != nil {
+	if err := h.freeKeys(ctx, b.tasks.Keyed(), kept); err != nil {
 		return err
 	}
 	total := h.total
@@ -100,16 +100,17 @@ func (h *History) deleteStored(ctx context.Context, b storedBlock) error {
 		h.log.Warn().Str("path", task.HistoryBlockPath(n)).Err(err).Msg("cannot delete an old history block")
 		return nil
 	}
-	if err == nil {
-		h.total = total
-		h.definitions.setBlock(n, nil)
-		h.failures.remove(b.tasks.Numbers())
+	if err != nil {
+		return err
 	}
-	return err
+	h.total = total
+	h.definitions.setBlock(n, nil)
+	h.failures.remove(b.tasks.Numbers())
+	return h.shrinkKeys(ctx, kept)
 }
 
 // shrinkBlock deletes the given tasks from a block, and deletes the block if it becomes empty.
-func (h *History) shrinkBlock(ctx context.Context, b storedBlock, targets records.TaskSet) error {
+func (h *History) shrinkBlock(ctx context.Context, b storedBlock, targets records.TaskSet, kept keptKeys) error {
 	erased := b.tasksIn(targets)
 	if erased.Len() == 0 {
 		return nil
@@ -136,7 +137,10 @@ func (h *History) shrinkBlock(ctx context.Context, b storedBlock, targets record
 	} else if h.summaries[b.n] != nil {
 		h.summaries[b.n] = &blockSummary{tasks: b.tasks.Numbers(), bytes: size, version: b.stat.Version + 1}
 	}
-	return h.freeKeys(ctx, keyed) // a key whose task is gone is free even if this step is lost
+	if err := h.shrinkKeys(ctx, kept); err != nil {
+		return err
+	}
+	return h.freeKeys(ctx, keyed, kept) // a key whose task is gone is free even if this step is lost
 }
 
 // forgetBlock removes block n from the list of blocks.
@@ -153,9 +157,10 @@ func (h *History) recordRuns(ctx context.Context, block *task.History) error {
 	return lookup.RecordPastRuns(ctx, h.s, h.term, block.Having("scheduled_at"))
 }
 
-// freeKeys deletes the idempotency keys of tasks that are leaving the history. If ZooKeeper rejects
-// the deletion, the [keys.Keeper] removes the keys later.
-func (h *History) freeKeys(ctx context.Context, tasks []task.Finished) error {
+// freeKeys deletes the idempotency keys of tasks that are leaving the history, except the kept keys. If ZooKeeper
+// rejects the deletion, the [keys.Keeper] removes the keys later.
+func (h *History) freeKeys(ctx context.Context, tasks []task.Finished, kept keptKeys) error {
+	tasks = slices.DeleteFunc(tasks, func(t task.Finished) bool { return kept[t.ID] != nil })
 	keyed := make([]keys.Task, len(tasks))
 	for i, t := range tasks {
 		spec, _ := t.Known()

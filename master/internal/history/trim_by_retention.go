@@ -46,7 +46,6 @@ func (h *History) loadBlocks(ctx context.Context) error {
 		return err
 	}
 	h.exists, h.total, h.blocks = true, task.ParseHistoryTotal(data), nil
-	h.earlyKey = records.ParseEarlyKey(data)
 	h.dropped.Store(new(records.ParseDroppedFailures(data)))
 	for _, name := range names {
 		if n, ok := task.ParseHistoryBlock(name); ok {
@@ -70,7 +69,7 @@ func (h *History) discard(ctx context.Context) error {
 	for len(h.blocks) > 0 {
 		b, err := h.readBlock(ctx, h.blocks[0])
 		if err == nil {
-			err = h.deleteStored(ctx, b)
+			err = h.deleteStored(ctx, b, nil)
 		}
 		if err != nil {
 			return err
@@ -113,7 +112,7 @@ func (h *History) trimByAge(ctx context.Context) error {
 		}
 		if b.filled.After(before) {
 			bytes += b.stat.DataLength
-		} else if err := h.deleteStored(ctx, b); err != nil {
+		} else if err := h.expel(ctx, b, b.tasks.Numbers()); err != nil {
 			return err
 		}
 	}

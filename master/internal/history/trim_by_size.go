@@ -261,15 +261,7 @@ func (t *sizeTrim) evict(ctx context.Context, n task.Seq, tasks records.TaskSet)
 			return err
 		}
 	}
-	t.noteEarlyKeys(recordsIn(tasks, b.tasks.Keyed()))
-	if isWhole := b.tasksIn(tasks).Len() == int64(b.tasks.Len()); isWhole {
-		return t.deleteStored(ctx, b)
-	}
-	// The kept runs are recorded too, because a kept failure can overrule the success of an earlier run.
-	if err := t.recordRuns(ctx, b.tasks); err != nil {
-		return err
-	}
-	err = t.shrinkBlock(ctx, b, tasks)
+	err = t.expel(ctx, b, tasks)
 	if _, refused := errors.AsType[*coordinator.MultiError](err); refused {
 		t.log.Warn().Str("path", task.HistoryBlockPath(n)).Err(err).Msg("cannot delete tasks from an old history block")
 		t.forgetBlock(n)

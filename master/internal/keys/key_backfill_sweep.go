@@ -1,15 +1,18 @@
 package keys
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/sys/async"
@@ -168,7 +171,7 @@ func (k *Keeper) create(ctx context.Context, t Task) error {
 
 const (
 	// sweepThreshold determines when orphaned keys are deleted: the number of keys must exceed the
-	// number of tasks in /tasks and the history by more than this value.
+	// number of tasks in /tasks, the history and the key records by more than this value.
 	sweepThreshold = 1000
 
 	sweepBatch     = 100 // keys that are checked together, and deleted in one multi
@@ -193,11 +196,12 @@ func (k *Keeper) maybeSweep(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	data, _, err := k.s.Get(ctx, task.HistoryPath)
-	if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
+	got := k.s.GetEach(ctx, []string{task.HistoryPath, records.KeyRecordsPath})
+	if err := cmp.Or(lookup.UnlessMissing(got[0].Err), lookup.UnlessMissing(got[1].Err)); err != nil {
 		return err
 	}
-	if keys.NumChildren <= tasks.NumChildren+task.ParseHistoryTotal(data).Tasks+sweepThreshold {
+	recorded, _ := strconv.Atoi(string(got[1].Bytes)) // A cluster may have no records.
+	if keys.NumChildren <= tasks.NumChildren+task.ParseHistoryTotal(got[0].Bytes).Tasks+recorded+sweepThreshold {
 		return nil
 	}
 	k.nextSweep = time.Now().Add(sweepKeysEvery)

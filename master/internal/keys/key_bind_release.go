@@ -1,10 +1,10 @@
 // Package keys maintains the znodes of idempotency keys. A key's znode resolves the key to its task
-// for as long as the task is in /tasks or in the history.
+// for as long as the task is in /tasks or in the history, or has a record that a [Recorder] keeps.
 //
 // A client normally creates the key's znode together with the task. Hand-written clients and
 // zkCli users need not, so a [Keeper] creates the znode for them. When a task moves to the history,
 // [RetireEach] records the task's ID in the key's znode; package history omits that for call keys. When the task is
-// deleted permanently, RetireEach deletes the key's znode.
+// deleted without a record, RetireEach deletes the key's znode.
 package keys
 
 import (

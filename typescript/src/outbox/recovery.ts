@@ -4,13 +4,15 @@ import { hasOwnKey, type StoredTask } from "./stored_task.js";
 /** For how many seconds a relay holds its rows. */
 export const lease = 30;
 
-/** For how many seconds a relay trusts the history with a key that has no requested lifetime. */
-const unreservedPatience = 3600;
+/** For how many seconds a key without a requested lifetime lasts at least. */
+const keyLifetime = 86400;
+
+/** For how many seconds a relay repeats a submit whose key is unique or has a short lifetime. */
+const patience = 3600;
 
 /** The next step for a claimed row. */
 export type Verdict =
   | "send" // No earlier submit has created the task.
-  | "sendUnreserved" // The same, unless the history has evicted the task.
   | "confirm" // A task has the caller's key. A repeated submit shows whether it is the same task.
   | "delivered" // An earlier submit has created the task.
   | "inDoubt"; // The task may have run and been deleted.
@@ -24,5 +26,6 @@ export function decide(task: StoredTask, age: number, priorHolder: string, holde
     return hasOwnKey(task) && isBound ? "confirm" : "delivered";
   }
   if (holder !== "" || isReserved) return "send";
-  return hasOwnKey(task) && age < unreservedPatience ? "sendUnreserved" : "inDoubt";
+  const limit = !unique && keyFor === 0 ? keyLifetime - 2 * lease : patience;
+  return hasOwnKey(task) && age < limit ? "send" : "inDoubt";
 }

@@ -119,9 +119,6 @@ export class Relay {
     if (delivery.verdict === "inDoubt") {
       delivery.error = new Error("in doubt: an earlier submit may have created the task, and its idempotency key has expired");
       delivery.isFailed = true;
-    } else if (delivery.verdict === "sendUnreserved") {
-      const key = JSON.stringify(task.spec.key);
-      this.logger.warn(`repeating a submit whose key ${key} is not reserved; set keyFor to rule out a duplicate`);
     }
   }
 

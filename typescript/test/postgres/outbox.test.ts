@@ -183,7 +183,7 @@ test("a late relay does not duplicate a task", async (t) => {
 test("a relay recovers the rows that a dead relay has not submitted", async (t) => {
   const f = await setUp(t);
   await f.commit(1);
-  await f.commit(2, { key: `${f.name}-unreserved` });
+  await f.commit(2, { key: `${f.name}-plain` });
   await f.commit(3, { key: `${f.name}-reserved`, keyFor: "1d" });
   await f.commit(4, { key: `${f.name}-taken` });
   await f.client.submit(f.task, 5, { key: `${f.name}-taken` });
@@ -192,7 +192,7 @@ test("a relay recovers the rows that a dead relay has not submitted", async (t) 
   await f.awaitRows("NOT failed", 0);
   await f.expect([1, 2, 3, 5]);
   assert.equal(await f.count("failed"), 1);
-  assert.match(f.log.warnings.join("\n"), /^repeating a submit whose key "\w+-unreserved" is not reserved.*$/);
+  assert.deepEqual(f.log.warnings, []);
 });
 
 test("a poison row blocks only its order key", async (t) => {

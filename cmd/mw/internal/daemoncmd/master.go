@@ -55,7 +55,7 @@ Examples:
 			&cli.DurationFlag{Name: "retention", Value: time.Hour, Usage: "move finished tasks to the history after `D`"},
 			&cli.IntFlag{Name: "retain-tasks", Value: 10_000, Usage: "move the oldest finished tasks to the history early if there are more than `N`"},
 			&cli.IntFlag{Name: "retain-bytes", Value: 256 << 20, Usage: "exempt up to `N` bytes of tasks with results over 1 KiB from --retain-tasks; servers keep them in memory"},
-			&cli.IntFlag{Name: "reserve-bytes", Value: 1 << 30, Usage: "reject submits with --key-for while `N` bytes of finished tasks are kept for their keys; child tasks have an equal budget"},
+			&cli.IntFlag{Name: "reserve-bytes", Value: 1 << 30, Usage: "reject submits with --key-for while `N` bytes of finished tasks are kept for their keys; child tasks and the records of other keys each have an equal budget"},
 			&cli.DurationFlag{Name: "history", Value: 30 * 24 * time.Hour, Usage: "keep tasks in the history for `D`; 0 disables the history", DefaultText: "30d"},
 			&cli.IntFlag{Name: "history-tasks", Value: 100_000, Usage: "keep the newest `N` tasks in the history, and up to half as many older failures"},
 			&cli.IntFlag{Name: "history-bytes", Value: 64 << 20, Usage: "limit the history to `N` bytes, plus half as much for older failures; servers keep it in memory"},

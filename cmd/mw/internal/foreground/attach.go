@@ -267,7 +267,7 @@ func noteFiles(r submit.Result) {
 	if strings.Contains(r.Last.Error, warning.FilesNotKept) && r.Status == task.StatusDone {
 		console.Notef("%s: %s", r.ID, r.Last.Error)
 	}
-	if r.Last.Files > 0 {
+	if r.Last.Files > 0 && r.Last.Worker != "" {
 		console.Notef("%s kept: mw files %s", view.FileCountText(r.Last.Files), r.ID.Short())
 	}
 }

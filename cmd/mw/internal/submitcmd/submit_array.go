@@ -165,6 +165,11 @@ func attachArray(c *cli.Context, client ops.Queue, signals chan os.Signal, a ops
 		hide := console.ShowProgress(ctx, func(ctx context.Context) (console.Progress, error) { return foreground.ArrayProgress(ctx, client, a) })
 		r, err := p.FollowWithRetries(ctx)
 		hide()
+		if a.Joined && recorder == nil && errors.Is(err, submit.ErrNoTask) {
+			if r, err = client.WaitWithRetries(ctx, a.Ref); err == nil {
+				console.Notef("%s has left the history, so the output of its elements is not available", a.ID)
+			}
+		}
 		canceller.NoteDeaths(ctx, r)
 		if text := arraySummary(r, time.Since(began)); text != "" && (err == nil || errors.Is(err, foreground.ErrIncomplete)) {
 			console.Notef("%s", text)

@@ -93,11 +93,18 @@ func submitFile(c *cli.Context) error {
 		specs[i] = step.Spec
 	}
 	warnAboutPreemption(c.Context, client, specs...)
-	if !joined && (c.Bool("id-only") || c.Bool("detach")) {
+	if len(ref.Steps) > 0 && (c.Bool("id-only") || c.Bool("detach")) {
 		defer warnAboutSteps(c, client, plan, ref.Steps)
 	}
 	if c.Bool("id-only") {
 		return foreground.Detach(c, ref.Ref)
+	}
+	if ref.Joined && !joined && len(ref.Steps) == 0 {
+		console.Notef("%s with this key has finished, and its steps have left the history; nothing new was submitted", ref.ID)
+		if c.Bool("detach") {
+			return foreground.Detach(c, ref.Ref)
+		}
+		return attachSubmitted(c, signals, &foreground.Canceller{Client: client, Task: ref.Ref, Joined: true}, task.Spec{}, false)
 	}
 	if joined {
 		if plan, ref.Steps, err = joinedSteps(c.Context, client, ref.ID, plan); err != nil {

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"slices"
 	"sync"
@@ -114,12 +115,16 @@ func showLogs(c *cli.Context, client ops.Queue, id task.ID, merge bool, out *log
 		}
 	}
 	switch s, err := client.Select(c.Context, id); {
+	case errors.Is(err, submit.ErrNoTask):
+		if r, _ := client.Result(c.Context, ops.Ref{ID: id}); len(r.Last.Elements) > 0 && r.Status != task.StatusSkipped {
+			return fmt.Errorf("%s: %w", id, ops.ErrElementsGone)
+		}
 	case err == nil && c.Bool("follow"): // Wait for the array itself, which finishes after its elements.
 		_, err := elementSelection{s, client}.printer(c, out).Follow(c.Context)
 		return err
 	case err == nil:
 		return showArrayLogs(c, client, s, merge, out)
-	case !errors.Is(err, submit.ErrNoArray) && !errors.Is(err, submit.ErrNoTask):
+	case !errors.Is(err, submit.ErrNoArray):
 		return err
 	}
 	if c.IsSet("attempt") {

@@ -9,13 +9,13 @@ from .._base.http import Document
 
 KEY_PREFIX = "mw-outbox-"
 LEASE = 30.0
-_UNRESERVED_PATIENCE = 3600  # how long a relay trusts the history with a key that has no requested lifetime
+_KEY_LIFETIME = 86400  # how long a key without a requested lifetime lasts at least
+_PATIENCE = 3600  # how long a relay repeats a submit whose key is unique or has a short lifetime
 _SECONDS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
 
 
 class Verdict(enum.Enum):
     SEND = enum.auto()  # No earlier submit has created the task.
-    SEND_UNRESERVED = enum.auto()  # The same, unless the history has evicted the task.
     CONFIRM = enum.auto()  # A task has the caller's key. A repeated submit shows whether it is the same task.
     DELIVERED = enum.auto()
     IN_DOUBT = enum.auto()  # The task may have run and been deleted.
@@ -49,4 +49,6 @@ def decide(request: Document, age: float, prior_holder: str, holder: str) -> Ver
         return Verdict.CONFIRM if has_own_key(request) and is_bound else Verdict.DELIVERED
     if holder or is_reserved:
         return Verdict.SEND
-    return Verdict.SEND_UNRESERVED if has_own_key(request) and age < _UNRESERVED_PATIENCE else Verdict.IN_DOUBT
+    is_plain = request.keys().isdisjoint(("unique", "key-for"))
+    patience = _KEY_LIFETIME - 2 * LEASE if is_plain else _PATIENCE
+    return Verdict.SEND if has_own_key(request) and age < patience else Verdict.IN_DOUBT

@@ -167,8 +167,6 @@ class _Sender:
         each.row.prior_holder = holder
         if each.verdict is Verdict.IN_DOUBT:
             each.fail("in doubt: an earlier submit may have created the task, and its idempotency key has expired")
-        elif each.verdict is Verdict.SEND_UNRESERVED:
-            _log.warning("repeating a submit whose key %r is not reserved; key_for rules out a duplicate", each.key)
 
     def _submit(self, batch: list[_Delivery]) -> None:
         for each in batch:

@@ -1,0 +1,219 @@
+package taskstore
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/policy/warning"
+	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/security/caller"
+	"github.com/mwqueue/mw/internal/security/seal"
+	"github.com/mwqueue/mw/internal/sys/lazyregexp"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+)
+
+// A KeyRecord is what remains of a task that has left the history before its idempotency key has expired. It answers a
+// repeated submit. It has the sizes of the task's data, so that no reader mistakes deleted data for empty data.
+//
+// Records are stored by task number, so every load finds them. See docs/internals/znodes.md for their encoding.
+type KeyRecord struct {
+	Task   task.Seq
+	Ended  time.Time // rounded up to seconds
+	Status task.Status
+
+	// These digests are in hex. They are empty for a retry, which has no key but stands for its original.
+	KeyName string // the name of the key's znode
+	Digest  string // the first half of [task.DigestSpec]
+	Work    string // see [DigestWork]
+
+	Spec     task.Spec // only the owner, the links to other tasks, and the fields that affect dependents
+	Attempts int
+	Last     task.Attempt // only the outcome and the sizes
+}
+
+var (
+	// childKey matches the keys that mw's libraries derive from a parent, and the keys of such a workflow's steps.
+	childKey = lazyregexp.New(`^([0-9a-f]{8}-[0-9a-f]{4}-5[0-9a-f]{3}-[0-9a-f]{4}-[0-9a-f]{12}|py-[0-9a-f]{32}(-\d+)+)(/|$)`)
+
+	// formKey matches the keys with which the web UI repeats a request.
+	formKey = lazyregexp.New(`^ui(-\d+){4}$`)
+)
+
+// NeedsKeyRecord reports whether a user has chosen the task's key, without a lifetime of its own.
+func NeedsKeyRecord(spec *task.Spec) bool {
+	if spec.Unique || spec.KeyFor > 0 || !task.HasKeyNode(spec.Key) || caller.IsCallKey(spec.Key) {
+		return false
+	}
+	key, hasParent := caller.UnscopedKey(spec.Key), spec.Parent != "" || spec.StepOf != ""
+	return !(hasParent && childKey().MatchString(key)) && !formKey().MatchString(key)
+}
+
+// digestBytes is the length of a record's digests. They only tell apart the submits with one key.
+const digestBytes = 8
+
+// maxManifest keeps a block of records far below the size limit of a znode.
+const maxManifest = 1 << 10
+
+// NewKeyRecord returns the record of a finished task, without its key. The snapshot needs the last attempt.
+func NewKeyRecord(t *Snapshot) KeyRecord {
+	s, a := &t.Spec, t.Last().Attempt
+	r := KeyRecord{Ended: t.Ended.Add(time.Second - 1).Truncate(time.Second), Status: t.Status, Attempts: t.LastNumber}
+	r.Task, _ = t.ID.Seq()
+	r.Spec = task.Spec{
+		Owner: s.Owner, Version: s.Version, StepOf: s.StepOf, Step: s.Step, AllowFailure: s.AllowFailure,
+		RetryOf: s.RetryOf, RetryRoot: s.RetryRoot, RetryPartial: s.RetryPartial, RetryRemaining: s.RetryRemaining, RetryFresh: s.RetryFresh,
+	}
+	r.Last = task.Attempt{
+		Outcome: a.Outcome, Exit: a.Exit, StdoutBytes: a.StdoutBytes, StderrBytes: a.StderrBytes,
+		ResultBytes: max(a.ResultBytes, len(a.Result)), NoResult: a.NoResult, Files: a.Files,
+	}
+	if a.Artifacts.Passed != "" || warning.LostFiles(a) != "" {
+		r.Last.Files = max(1, a.Files)
+	}
+	if len(a.Elements) > 0 {
+		counts := array.ParseCounts(a.Elements)
+		counts.Deaths = nil
+		r.Last.Elements = counts.Encode()
+	}
+	if s.Workflow != nil {
+		r.Spec.Workflow = new(task.Workflow)
+	}
+	if len(t.Manifest) <= maxManifest {
+		r.Last.Steps = t.Manifest
+	} else {
+		r.Last.ResultBytes = len(t.Manifest)
+	}
+	return r
+}
+
+// SetKey adds the task's idempotency key to its record. The digest is the one in the key's znode.
+func (r *KeyRecord) SetKey(t *Snapshot, digest string) {
+	if trace := records.WithTraceOf(nil, t.Spec.Labels); len(trace) > 0 {
+		if t.SpecGone || t.Spec.Edited != nil { // The digest covers the trace, and cannot be computed again.
+			r.Spec.Labels = trace
+		} else {
+			untraced := t.Spec
+			untraced.Labels = records.WithoutTrace(untraced.Labels)
+			digest = task.DigestSpec(untraced.Encode())
+		}
+	}
+	r.KeyName, r.Digest = task.KeyPath(t.Spec.Key)[len(task.KeysPath+"/"):], digest[:min(len(digest), 2*digestBytes)]
+	if !t.SpecGone {
+		r.Work = DigestWork(t.Spec)
+	}
+}
+
+// WorkOf returns a spec without its dependencies and derived fields. A step with its own key is compared in this form.
+func WorkOf(s task.Spec) task.Spec {
+	if s.StepOf, s.Step = "", ""; s.Source(task.EachItem) != "" {
+		s.Array = nil
+	}
+	s.After, s.HeldWith, s.Requires, s.Owner, s.Key = nil, "", nil, "", caller.UnscopedKey(s.Key)
+	s = seal.Remove(s).WithoutFileMetadata()
+	s.Parent, s.Ancestors, s.Depth, s.DirID, s.Behind, s.BehindOlder = "", "", 0, "", "", false
+	s.Labels = records.WithoutTrace(s.Labels)
+	if s.ItemFormat == "lines" { // Release 1.6.0 has stored it for a fan-out without a format.
+		s.ItemFormat = ""
+	}
+	s.Teardown = nil // A step from version 1.2.0 has none.
+	if s.Version >= 2 {
+		s.ScheduledAt, s.IfMet = time.Time{}, false
+	}
+	if s.DelayAfter > 0 {
+		s.At = time.Time{}
+	}
+	if s.Array != nil {
+		shape := *s.Array
+		shape.Digest, shape.Chosen = "", false
+		s.Array = &shape
+	}
+	return s
+}
+
+// DigestWork returns a hash of [WorkOf] and of an array's values.
+func DigestWork(s task.Spec) string {
+	work := WorkOf(s)
+	data := work.Encode()
+	if work.Array != nil {
+		data = append(data, s.Array.Digest...)
+	}
+	sum := sha256.Sum256(data)
+	return hex.EncodeToString(sum[:digestBytes])
+}
+
+// snapshot returns the record as an archived task without a definition.
+func (r *KeyRecord) snapshot() Snapshot {
+	t := Snapshot{
+		ID: r.Task.TaskID(), Place: Archived, Spec: r.Spec, SpecGone: true, KeyRecord: r,
+		Status: r.Status, Ended: r.Ended, LastNumber: r.Attempts, Manifest: r.Last.Steps,
+	}
+	last := r.Last
+	if last.Files > 0 {
+		last.Error = warning.FilesNotKept + ": the task has left the history"
+	}
+	if r.Attempts > 0 {
+		t.Attempts = []Attempt{{Number: r.Attempts, Attempt: last}}
+	}
+	if len(last.Elements) > 0 {
+		t.Counts = new(array.ParseCounts(last.Elements))
+	}
+	return t
+}
+
+// KeyRecordsPath returns the path of the records of history block n.
+func KeyRecordsPath(n task.Seq) string {
+	return records.KeyRecordsPath + "/" + strconv.FormatUint(uint64(n), 10)
+}
+
+// KeyRecords returns the records of those tasks that have one.
+func KeyRecords(ctx context.Context, s *coordinator.Session, ids []task.ID) (found map[task.ID]*KeyRecord, _ error) {
+	wanted := make(map[task.Seq][]task.Seq) // by history block
+	for _, id := range ids {
+		if n, ok := id.Seq(); ok {
+			wanted[task.HistoryOf(n)] = append(wanted[task.HistoryOf(n)], n)
+		}
+	}
+	found = make(map[task.ID]*KeyRecord)
+	read := func(n task.Seq) coordinator.Read { return coordinator.ReadData(KeyRecordsPath(n)) }
+	for blocks := range slices.Chunk(slices.Collect(maps.Keys(wanted)), BlocksPerBatch) {
+		for i, got := range readEach(ctx, s, blocks, read) {
+			if err := ignoreMissing(got.Err); err != nil {
+				return nil, err
+			}
+			for _, r := range ParseKeyRecords(blocks[i], got.Bytes) {
+				if slices.Contains(wanted[blocks[i]], r.Task) {
+					found[r.Task.TaskID()] = &r
+				}
+			}
+		}
+	}
+	return found, nil
+}
+
+// fillKeyRecords replaces the snapshots of the tasks that have left the history, but have a record. A master writes
+// the record before it deletes the task.
+func fillKeyRecords(ctx context.Context, s *coordinator.Session, all []Snapshot) error {
+	var gone []task.ID
+	for i := range all {
+		if all[i].Place == Gone {
+			gone = append(gone, all[i].ID)
+		}
+	}
+	if len(gone) == 0 {
+		return nil
+	}
+	found, err := KeyRecords(ctx, s, gone)
+	for i := range all {
+		if r := found[all[i].ID]; r != nil && all[i].Place == Gone {
+			all[i] = r.snapshot()
+		}
+	}
+	return err
+}
