@@ -77,10 +77,13 @@ func TestSwitchingOnTracesKeepsChildren(t *testing.T) {
 					ids := submitEachKind(ctx, q.Client(), func(name string) mw.Option { return mw.Label("trace/own", name) })
 					attempts = append(attempts, fmt.Sprint(ids))
 					q.Client().BeforeSubmit(newTraces())
-					return errors.New("again")
+					if len(attempts) < 3 {
+						return mw.Snooze(time.Second)
+					}
+					return nil
 				})
 				q.StartWorker(mux)
-				orPanic(parent.Submit(t.Context(), q.Client(), 0, mw.Retry(2, mw.Backoff{})))
+				orPanic(parent.Submit(t.Context(), q.Client(), 0))
 				q.Drain()
 				if len(attempts) < 3 || len(slices.Compact(slices.Clone(attempts))) != 1 {
 					t.Errorf("children by attempt: %v", attempts)

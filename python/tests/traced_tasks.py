@@ -31,7 +31,7 @@ def labels_of_children() -> list[dict[str, str]]:
         single, keyed = labels.submit(), labels.options(key=job.task_id).submit()
         array, workflow = labels.map([1]), flow.submit()
     if job.attempt == 1:
-        raise mw.Retry(after=0.001)
+        raise mw.Snooze(0)
     return [single.result(), keyed.result(), *array.result(), workflow[step].result()]
 
 
