@@ -59,8 +59,10 @@ test("a step records its duration", async (t) => {
 });
 
 test("a misuse fails the task permanently, even if the function catches it", async (t) => {
+  const child = defineTask("shares_a_name", { hold: true }, (n: number) => n);
   const cases: [(job: DurableJob<void>) => Promise<unknown>, RegExp][] = [
     [(job) => job.step("a", () => 1).then(() => job.sleep("a", "1s")), /two calls have the name "a"/],
+    [(job) => job.submit("a", child, 1).then(() => job.submit("a", child, 2)), /two calls have the name "a"/],
     [(job) => job.step("outer", () => job.step("inner", () => 1)), /the step "outer" calls the step "inner"/],
     [(job) => Promise.all([job.sleep("a", "1h"), job.receive("b")]), /concurrently; await each, or use select/],
     [(job) => job.step("a", (): unknown => new Date()), /is an instance of Date/],
