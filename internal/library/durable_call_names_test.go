@@ -79,7 +79,7 @@ func namingGroups(batch, elements []string, step string) declaredFunc {
 		if results, err = children[0].Wait(ctx); err != nil {
 			return "", err
 		}
-		array, err := d.child.SubmitArray(ctx, d.Client(), elements, mw.CallName("array"))
+		array, err := plainChild.SubmitArray(ctx, d.Client(), elements, mw.CallName("array"))
 		if err != nil {
 			return "", err
 		}

@@ -35,6 +35,9 @@ type declaredTest struct {
 	log []string
 }
 
+// plainChild returns its argument. It is not durable, so it can run in an array.
+var plainChild = mw.Define[string, string]("plain_child")
+
 type declaredFunc = func(*declaredTest, context.Context) (string, error)
 
 func testDeclared(t *testing.T, function declaredFunc, test func(*declaredTest), options ...mw.Option) {
@@ -59,6 +62,10 @@ func (d *declaredTest) start(function declaredFunc, options ...mw.Option) {
 		if d.note("child "+arg) == 1 && arg == "fail" {
 			return "", errors.New("declined")
 		}
+		return arg, nil
+	})
+	plainChild.Handle(mux, func(_ context.Context, arg string) (string, error) {
+		d.note("child " + arg)
 		return arg, nil
 	})
 	cfg := mw.WorkerConfig{Client: d.Client(), Mux: mux, Slots: 1}
