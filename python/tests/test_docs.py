@@ -49,8 +49,8 @@ def test_streams_page(mw_worker, tmp_path, monkeypatch):
     monkeypatch.setenv("PYTHONPATH", os.fspath(REPOSITORY / "python/src"))
     mw_worker("answers")
     assert run(sys.executable, "-c", f"from answers import *\nfor item{reader}") == "Hello world"
-    program = f"from answers import *\nhandle = chat.submit()\n{second}print(answers)"
-    assert run(sys.executable, "-c", program) == "{'model': 'Hello world'}\n"
+    program = f"from answers import *\nhandle = chat.submit()\n{second}print(texts)"
+    assert run(sys.executable, "-c", program) == "{None: '', 'model': 'Hello world'}\n"
 
 
 STREAMING_FUNCTION = """

@@ -134,11 +134,14 @@ export interface EndedTask {
 export interface EntryRequest {
   "after"?: string;
   "attempts"?: number;
+  "began"?: string | number;
   "begin"?: boolean;
   "cancel"?: boolean;
   "cases"?: Array<JournalCase>;
   "detail"?: string;
   "durable"?: boolean;
+  "during"?: Array<string>;
+  "ended"?: string | number;
   "error"?: string;
   "failed"?: boolean;
   "job": string;
@@ -1230,6 +1233,7 @@ export interface JournalEntry {
   "after"?: string;
   "at"?: string;
   "attempts"?: number;
+  "began"?: string | number;
   "blob"?: string;
   "bytes"?: number;
   "cancelled"?: boolean;
@@ -1237,6 +1241,8 @@ export interface JournalEntry {
   "command"?: string;
   "detail"?: string;
   "done": boolean;
+  "during"?: Array<string>;
+  "ended"?: string | number;
   "error"?: string;
   "failed"?: boolean;
   "kind": "step" | "sleep" | "receive" | "child" | "send" | "result" | "select" | "continue" | "state";
@@ -1282,6 +1288,7 @@ export interface JournalReply {
   "at"?: string;
   "attempts"?: number;
   "awaits"?: string;
+  "began"?: string | number;
   "blob"?: string;
   "bytes"?: number;
   "cancelled"?: boolean;
@@ -1289,6 +1296,8 @@ export interface JournalReply {
   "command"?: string;
   "detail"?: string;
   "done": boolean;
+  "during"?: Array<string>;
+  "ended"?: string | number;
   "error"?: string;
   "failed"?: boolean;
   "finished"?: Array<string>;

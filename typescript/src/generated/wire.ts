@@ -44,11 +44,14 @@ export interface EndedTask {
 export interface EntryRequest {
   "after"?: string;
   "attempts"?: number;
+  "began"?: string | number;
   "begin"?: boolean;
   "cancel"?: boolean;
   "cases"?: Array<JournalCase>;
   "detail"?: string;
   "durable"?: boolean;
+  "during"?: Array<string>;
+  "ended"?: string | number;
   "error"?: string;
   "failed"?: boolean;
   "job": string;
@@ -415,6 +418,7 @@ export interface JournalEntry {
   "after"?: string;
   "at"?: string;
   "attempts"?: number;
+  "began"?: string | number;
   "blob"?: string;
   "bytes"?: number;
   "cancelled"?: boolean;
@@ -422,6 +426,8 @@ export interface JournalEntry {
   "command"?: string;
   "detail"?: string;
   "done": boolean;
+  "during"?: Array<string>;
+  "ended"?: string | number;
   "error"?: string;
   "failed"?: boolean;
   "kind": "step" | "sleep" | "receive" | "child" | "send" | "result" | "select" | "continue" | "state";
@@ -460,6 +466,7 @@ export interface JournalReply {
   "at"?: string;
   "attempts"?: number;
   "awaits"?: string;
+  "began"?: string | number;
   "blob"?: string;
   "bytes"?: number;
   "cancelled"?: boolean;
@@ -467,6 +474,8 @@ export interface JournalReply {
   "command"?: string;
   "detail"?: string;
   "done": boolean;
+  "during"?: Array<string>;
+  "ended"?: string | number;
   "error"?: string;
   "failed"?: boolean;
   "finished"?: Array<string>;
