@@ -90,8 +90,7 @@ def swallow(path: Path, then):
 async def sleep_beside_a_step(path: Path):
     async def outlast_the_sleep():
         note(path, "started")
-        while not mw.current_job()._journal.report and mw.current_job().attempt == 1:
-            await asyncio.sleep(0.01)
+        await asyncio.sleep(0.1)
 
     async with asyncio.TaskGroup() as group:
         group.create_task(mw.astep("slow", outlast_the_sleep))

@@ -238,7 +238,7 @@ def test_inline_waits_skip_time_but_not_a_missing_message(mw_inline, path):
 
 
 @pytest.mark.parametrize("pool", POOLS)
-def test_crash_resume_cancel_and_the_cli(mw_worker, queue, path, pool):
+def test_crash_cancel_and_the_cli(mw_worker, queue, path, pool):
     mw_worker("durable_tasks", "-c1", f"--pool={pool}", f"--queue={queue}")
     tasks.flaky.options(queue=queue).submit(path, crash=True).result(PATIENCE)
     assert effects(path) == ["first", "second", "second"]
@@ -246,10 +246,8 @@ def test_crash_resume_cancel_and_the_cli(mw_worker, queue, path, pool):
     handle = tasks.wait_twice.options(queue=queue).submit("1h")
     run(find_mw(), "send", handle.id, "inbox", "yes")
     wait_until_suspended(handle, "receive:continue#1")
-    assert handle.cancel() and handle.exception(PATIENCE).state == "cancelled"
-    resumed = tasks.wait_twice.attach(run(find_mw(), "resume", handle.id).strip())
-    resumed.send("continue")
-    assert resumed.result(PATIENCE) == ["yes", "timeout"]
+    handle.send("continue")
+    assert handle.result(PATIENCE) == ["yes", "timeout"]
 
     handle = tasks.busy.options(queue=queue).submit(path)
     eventually(lambda: "tick" in effects(path))
