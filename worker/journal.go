@@ -78,7 +78,9 @@ func (j journalStore) Apply(ctx context.Context, r journal.Request) (reply journ
 // the worker has stopped the attempt, or nil.
 func (a *attempt) recordJournal(cause error, r *task.Attempt) {
 	state := a.parent.JournalState()
-	if state.Halt == nil && state.Cancelled && cause == nil { // A script has finished its compensation.
+	// A script can fail before a call receives the cancellation, because that has also ended its child.
+	hasFailedEarly := r.Outcome == task.OutcomeFailed && a.parent.IsCancelledScript()
+	if state.Halt == nil && (state.Cancelled || hasFailedEarly) && cause == nil { // A script has finished its compensation.
 		r.Outcome = task.OutcomeCancelled
 	}
 	if state.Halt == nil || r.Outcome == task.OutcomeCancelled || r.Outcome == task.OutcomeExpired {

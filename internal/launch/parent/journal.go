@@ -29,6 +29,8 @@ type durableState struct {
 	stopped context.Context                   // ends when the worker begins to stop the command
 	declare func() (*journal.Function, error) // loads the journal once
 	stop    context.CancelCauseFunc           // ends the function's context
+
+	isCancelling bool // see [Attempt.IsCancelledScript]
 }
 
 // Journal returns the attempt's journal. The host must be a [JournalHost].
@@ -164,7 +166,22 @@ func (a *Attempt) scriptFunction() (*journal.Function, error) {
 		d.stop(context.Cause(d.stopped))
 	}
 	a.mu.Unlock()
-	return declare()
+	f, err := declare()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	d.isCancelling = err == nil && f.Cancelling
+	return f, err
+}
+
+// IsCancelledScript reports whether the attempt replays a script because its task was cancelled. It is false for a nil
+// Attempt.
+func (a *Attempt) IsCancelledScript() bool {
+	if a == nil {
+		return false
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.durable.isCancelling
 }
 
 // hasScriptContinued calls [journal.Function.HasContinued] if an earlier attempt has used the journal.
