@@ -130,7 +130,9 @@ export class TaskHandle<Result = unknown> {
    * With `unlessRunning`, nothing changes while a worker runs or has prefetched the task or one of its elements, and the
    * result is false. An unfinished workflow throws `ApiError`.
    */
-  async cancel(options: WaitOptions & { tree?: boolean | undefined; unlessRunning?: boolean | undefined } = {}): Promise<boolean> {
+  async cancel(
+    options: WaitOptions & { tree?: boolean | undefined; unlessRunning?: boolean | undefined } = {},
+  ): Promise<boolean> {
     const { signal, tree = false, unlessRunning = false } = options;
     if (typeof tree !== "boolean") throw new TypeError("tree must be true or false");
     if (typeof unlessRunning !== "boolean") throw new TypeError("unlessRunning must be true or false");

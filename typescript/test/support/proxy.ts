@@ -29,7 +29,8 @@ export async function startProxy(
     void text(incoming).then((body) => {
       const fault = faultOf(incoming.url ?? "", body);
       if (typeof fault === "object") {
-        return void outgoing.writeHead(fault.status, { ...fault.headers, ...(fault.type && { "content-type": fault.type }) }).end(fault.body);
+        const headers = { ...fault.headers, ...(fault.type && { "content-type": fault.type }) };
+        return void outgoing.writeHead(fault.status, headers).end(fault.body);
       }
       if (fault === "unavailable") return void outgoing.writeHead(503).end('{"code":"unavailable"}');
       if (fault === "too large") return void outgoing.writeHead(413).end();
