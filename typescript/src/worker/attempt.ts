@@ -94,9 +94,9 @@ export class Attempt implements EnclosingJob {
     const lineage = { parent: index === undefined ? task : `${task}.${index}`, depth: depth + 1 };
     const { transport, userToken } = this.host;
     const token = own && !isConfined ? own : userToken || own;
-    const check = (request: Request): void => this.#checkRequest(request);
+    const checked = transport.withCheck((request) => this.#checkRequest(request));
     const childKeys = new ChildKeys(this.job, Boolean(this.host.settings.tasks.get(this.job.handler)?.durable));
-    return (this.#connection ??= new Connection((token ? transport.withToken(token) : transport).withCheck(check), lineage, childKeys));
+    return (this.#connection ??= new Connection(token ? checked.withToken(token) : checked, lineage, childKeys));
   }
 
   /** A handler whose lease is over must not submit or send. */
