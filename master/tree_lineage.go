@@ -90,7 +90,8 @@ func (c *lineageCache) load(ctx context.Context, s *coordinator.Session, tasks [
 		}
 		for i := range snapshots {
 			spec := &snapshots[i].Spec
-			l := lineage{ancestry: taskstore.Ancestry(spec), depth: spec.Depth, isGone: snapshots[i].Place == taskstore.Gone}
+			isGone := snapshots[i].Place == taskstore.Gone || snapshots[i].KeyRecord != nil // A key record has no lineage.
+			l := lineage{ancestry: taskstore.Ancestry(spec), depth: spec.Depth, isGone: isGone}
 			l.firstRun, l.isResumed = spec.Journal.Seq()
 			n, _ := snapshots[i].ID.Seq()
 			c.recent[n] = l

@@ -190,6 +190,10 @@ func (c *Group) print(ctx context.Context, ref ops.Ref, r submit.Result, turn <-
 			p := ElementPrinter{Client: c.client, Elements: ops.Selection{Ref: ref}, Stdout: stdout, Stderr: stderr, Ordered: true, Tag: c.Tag}
 			p.StdoutIsData = IsStdoutData()
 			_, err = p.Follow(ctx)
+			if ref.Joined && errors.Is(err, submit.ErrNoTask) {
+				NoteElementsGone(ref.ID)
+				err = nil
+			}
 		} else if err = readOutputs(ctx, c.client, ref, r, stdout, stderr); err == nil && spec.Handler != "" {
 			err = printResult(ctx, c.client, r, stdout)
 		}
@@ -208,6 +212,11 @@ func (c *Group) print(ctx context.Context, ref ops.Ref, r submit.Result, turn <-
 		c.end(interrupt.Signal(syscall.SIGPIPE))
 	}
 	return err
+}
+
+// NoteElementsGone prints a notice if a repeated submit has found only the final state of its array.
+func NoteElementsGone(id task.ID) {
+	console.Notef("%s has left the history, so the output of its elements is not available", id)
 }
 
 func errorText(err error) string {

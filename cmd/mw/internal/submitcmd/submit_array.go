@@ -167,7 +167,7 @@ func attachArray(c *cli.Context, client ops.Queue, signals chan os.Signal, a ops
 		hide()
 		if a.Joined && recorder == nil && errors.Is(err, submit.ErrNoTask) {
 			if r, err = client.WaitWithRetries(ctx, a.Ref); err == nil {
-				console.Notef("%s has left the history, so the output of its elements is not available", a.ID)
+				foreground.NoteElementsGone(a.ID)
 			}
 		}
 		canceller.NoteDeaths(ctx, r)
