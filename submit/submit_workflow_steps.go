@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mwqueue/mw/internal/policy/workflow"
-	"github.com/mwqueue/mw/internal/store/taskstore"
+	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -64,7 +64,7 @@ func (step plannedStep) isRepeatOf(old Task) bool {
 		shape.Digest, _ = digestElements(step.elements) // Invalid elements match nothing.
 		step.spec.Array = &shape
 	}
-	isRecorded := func(s task.Spec) bool { return taskstore.DigestWork(s) == old.keyRecord.Work }
+	isRecorded := func(s task.Spec) bool { return lookup.DigestWork(s) == old.keyRecord.Work }
 	return slices.ContainsFunc(step.forms(old.Spec.Version), func(s task.Spec) bool {
 		return isRecorded(s) || workflow.TrimItem(&s) && isRecorded(s)
 	})
@@ -95,7 +95,7 @@ func (step plannedStep) matches(old task.Spec) bool {
 // equalExceptDependencies reports whether two specs are equal apart from their dependencies and
 // derived fields.
 func equalExceptDependencies(a, b task.Spec) bool {
-	a, b = taskstore.WorkOf(a), taskstore.WorkOf(b)
+	a, b = lookup.WorkOf(a), lookup.WorkOf(b)
 	if a.Unique { // A retry takes over a unique key, and stands for its original.
 		return task.DigestSpec(a.Encode()) == task.DigestSpec(b.Encode())
 	}

@@ -2,8 +2,6 @@ package taskstore
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"maps"
 	"slices"
 	"strconv"
@@ -13,7 +11,6 @@ import (
 	"github.com/mwqueue/mw/internal/policy/warning"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/security/caller"
-	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -31,7 +28,7 @@ type KeyRecord struct {
 	// These digests are in hex. They are empty for a retry, which has no key but stands for its original.
 	KeyName string // the name of the key's znode
 	Digest  string // the first half of [task.DigestSpec]
-	Work    string // see [DigestWork]
+	Work    string // by which a workflow recognizes a step with its own key
 
 	Spec     task.Spec // only the owner, the links to other tasks, and the fields that affect dependents
 	Attempts int
@@ -55,8 +52,8 @@ func NeedsKeyRecord(spec *task.Spec) bool {
 	return !(hasParent && childKey().MatchString(key)) && !formKey().MatchString(key)
 }
 
-// digestBytes is the length of a record's digests. They only tell apart the submits with one key.
-const digestBytes = 8
+// DigestBytes is the length of a record's digests. They only tell apart the submits with one key.
+const DigestBytes = 8
 
 // maxManifest keeps a block of records far below the size limit of a znode.
 const maxManifest = 1 << 10
@@ -104,48 +101,7 @@ func (r *KeyRecord) SetKey(t *Snapshot, digest string) {
 			digest = task.DigestSpec(untraced.Encode())
 		}
 	}
-	r.KeyName, r.Digest = task.KeyPath(t.Spec.Key)[len(task.KeysPath+"/"):], digest[:min(len(digest), 2*digestBytes)]
-	if !t.SpecGone {
-		r.Work = DigestWork(t.Spec)
-	}
-}
-
-// WorkOf returns a spec without its dependencies and derived fields. A step with its own key is compared in this form.
-func WorkOf(s task.Spec) task.Spec {
-	if s.StepOf, s.Step = "", ""; s.Source(task.EachItem) != "" {
-		s.Array = nil
-	}
-	s.After, s.HeldWith, s.Requires, s.Owner, s.Key = nil, "", nil, "", caller.UnscopedKey(s.Key)
-	s = seal.Remove(s).WithoutFileMetadata()
-	s.Parent, s.Ancestors, s.Depth, s.DirID, s.Behind, s.BehindOlder = "", "", 0, "", "", false
-	s.Labels = records.WithoutTrace(s.Labels)
-	if s.ItemFormat == "lines" { // Release 1.6.0 has stored it for a fan-out without a format.
-		s.ItemFormat = ""
-	}
-	s.Teardown = nil // A step from version 1.2.0 has none.
-	if s.Version >= 2 {
-		s.ScheduledAt, s.IfMet = time.Time{}, false
-	}
-	if s.DelayAfter > 0 {
-		s.At = time.Time{}
-	}
-	if s.Array != nil {
-		shape := *s.Array
-		shape.Digest, shape.Chosen = "", false
-		s.Array = &shape
-	}
-	return s
-}
-
-// DigestWork returns a hash of [WorkOf] and of an array's values.
-func DigestWork(s task.Spec) string {
-	work := WorkOf(s)
-	data := work.Encode()
-	if work.Array != nil {
-		data = append(data, s.Array.Digest...)
-	}
-	sum := sha256.Sum256(data)
-	return hex.EncodeToString(sum[:digestBytes])
+	r.KeyName, r.Digest = task.KeyPath(t.Spec.Key)[len(task.KeysPath+"/"):], digest[:min(len(digest), 2*DigestBytes)]
 }
 
 // snapshot returns the record as an archived task without a definition.

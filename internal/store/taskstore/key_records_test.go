@@ -17,6 +17,7 @@ func recordOf(spec task.Spec, last task.Attempt) KeyRecord {
 	})
 	r := NewKeyRecord(&t)
 	r.SetKey(&t, task.DigestSpec(spec.Encode()))
+	r.Work = r.Digest
 	return r
 }
 

@@ -232,6 +232,9 @@ func (r *Recorder) recordsOfHolders(ctx context.Context, tasks []Leaving) (all [
 		}
 		record := taskstore.NewKeyRecord(&t.Snapshot)
 		record.SetKey(&t.Snapshot, key.Spec)
+		if !t.SpecGone {
+			record.Work = lookup.DigestWork(t.Spec)
+		}
 		all = append(all, record)
 		shrinks[t.ID] = []coordinator.Op{coordinator.SetOp(node.path, task.Key{Task: t.ID}.Encode(), got.Stat.Version)}
 	}
