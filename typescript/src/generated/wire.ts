@@ -746,7 +746,7 @@ export interface SubmitFullError {
   "bytes"?: boolean;
   "limit": number;
   "name"?: string;
-  "scope": "cluster" | "queue" | "owner" | "keys" | "children";
+  "scope": "cluster" | "queue" | "owner" | "keys" | "key_records" | "children";
   "waiting": number;
   "wanted": number;
 }

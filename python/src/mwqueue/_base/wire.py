@@ -390,7 +390,7 @@ SubmitFullError = TypedDict("SubmitFullError", {
     "bytes": NotRequired['bool'],
     "limit": 'int',
     "name": NotRequired['str'],
-    "scope": 'Literal["cluster", "queue", "owner", "keys", "children"]',
+    "scope": 'Literal["cluster", "queue", "owner", "keys", "key_records", "children"]',
     "waiting": 'int',
     "wanted": 'int',
 })
