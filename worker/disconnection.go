@@ -121,10 +121,10 @@ func (h parentHost) CheckLease(ctx context.Context) error {
 	a, s := h.attempt, h.attempt.session
 	maySurvive := a.assigned.LostAfter > 0 && h.w.cfg.Handlers[a.spec.Handler] == nil
 	for pause := (coordinator.Backoff{First: minBackoff, Most: time.Second}); !a.moved.Load(); {
-		if time.Now().Before(s.Lease()) {
+		if s != nil && time.Now().Before(s.Lease()) {
 			return nil
 		}
-		if !maySurvive {
+		if s != nil && !maySurvive { // An attempt that has survived a reload has no session of its own.
 			return errLeaseEnded
 		}
 		err := pause.Wait(ctx)
