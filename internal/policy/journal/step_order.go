@@ -49,6 +49,7 @@ type stepOrder struct {
 
 // A turn is the delivery of one call's outcome.
 type turn struct {
+	key      Key
 	entry    *Entry // nil unless the outcome is stored
 	position int
 	awaits   []Key     // the calls that started before the outcome
@@ -87,7 +88,7 @@ func newStepOrder(entries []Entry, now time.Time) *stepOrder {
 			step, _ := ParseKey(text)
 			older := o.turnOf(step)
 			older.awaits = append(older.awaits, e.Key)
-			older.noteStartedBy(started.Add(-clockStep))
+			older.noteStartedBy(started)
 		}
 	}
 	return o
@@ -98,7 +99,7 @@ func (e *Entry) duration() time.Duration { return time.Duration(max(e.Took, e.En
 
 func (o *stepOrder) turnOf(key Key) *turn {
 	if o.byKey[key] == nil {
-		o.byKey[key] = new(turn)
+		o.byKey[key] = &turn{key: key}
 	}
 	return o.byKey[key]
 }
@@ -112,7 +113,10 @@ func (t *turn) noteStartedBy(at time.Time) {
 // follows reports whether the call first started after another call's outcome was stored. The call then did not race
 // with that outcome.
 func (t *turn) follows(other *turn) bool {
-	return other.entry != nil && (t.started.IsZero() || other.entry.At.Before(t.started.Add(clockStep)))
+	if other.entry == nil || slices.Contains(other.entry.During, t.key.String()) {
+		return false
+	}
+	return t.started.IsZero() || other.entry.At.Before(t.started.Add(clockStep))
 }
 
 // call notes that the function makes a call.

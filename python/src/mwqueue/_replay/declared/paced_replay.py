@@ -40,7 +40,7 @@ class PathCheck:
         is_paced = False
         for turn in reversed(order.turns if self._paced else ()):
             kind = turn.entry["kind"]  # A wait can separate two attempts, and no timer outlasts that.
-            is_paced = self._paced.get(str(Key.of(turn.entry))) or (is_paced and kind in EFFECTS)
+            is_paced = self._paced.get(turn.key) or (is_paced and kind in EFFECTS)
             turn.is_paced = is_paced and kind == "step"
 
     def missed(self) -> str:
@@ -50,7 +50,7 @@ class PathCheck:
         may_have_raced = False
         for turn in self._unchecked:
             if may_have_raced and not turn.caller:
-                return str(Key.of(turn.entry))
+                return turn.key
             if turn.entry["kind"] not in EFFECTS:
                 may_have_raced = False
             elif turn.is_concurrent and turn.entry["kind"] == "step":

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-from collections import defaultdict
 from collections.abc import Iterable
 from concurrent.futures import Future
 from dataclasses import dataclass, field
@@ -28,6 +27,7 @@ _MAX_WATCHED = 32  # The reactions to this many outcomes of a fan-out are watche
 class Turn:
     """The delivery of one call's outcome."""
 
+    key: str
     entry: Document = field(default_factory=dict)  # empty unless the outcome is stored
     position: int = 0
     awaits: list[str] = field(default_factory=list)  # the calls that started before the outcome
@@ -47,7 +47,9 @@ class Turn:
 
     def follows(self, other: Turn) -> bool:
         """Report whether the call first started after another call's outcome was stored, so that they did not race."""
-        return other is not self and other.stored_at < self.started + _CLOCK_STEP
+        if other is self or self.key in other.entry.get("during", ()):
+            return False
+        return other.stored_at < self.started + _CLOCK_STEP
 
 
 class StepOrder:
@@ -57,7 +59,7 @@ class StepOrder:
         self.began = now
         self.progress = now  # the last call or delivery
         self.turns: list[Turn] = []  # the stored outcomes in their order, and then the new outcomes that had to wait
-        self.by_key = defaultdict[str, Turn](Turn)
+        self.by_key = dict[str, Turn]()
         self.reacting: Turn | None = None  # the last delivered outcome, until the function has reacted to it
         self.delivered = now
         self._next = 0  # the index of the first turn that is not over
@@ -71,16 +73,21 @@ class StepOrder:
 
     def _add(self, entry: Document) -> None:
         key = str(Key.of(entry))
-        turn = self.by_key[key]
+        turn = self.turn_of(key)
         turn.entry, turn.position = entry, len(self.turns)
         turn.stored_at = datetime.fromisoformat(entry["at"]).timestamp()
         turn.awaits += filter(None, [entry.get("after")])
         self.turns.append(turn)
         started = turn.stored_at - turn.duration
         turn.started = min(turn.started, started)
-        for older in (self.by_key[step] for step in entry.get("during", ())):
+        for older in map(self.turn_of, entry.get("during", ())):
             older.awaits.append(key)
-            older.started = min(older.started, started - _CLOCK_STEP)
+            older.started = min(older.started, started)
+
+    def turn_of(self, key: str) -> Turn:
+        if key not in self.by_key:
+            self.by_key[key] = Turn(key)
+        return self.by_key[key]
 
     def call(self, turn: Turn, caller: Caller, now: float) -> None:
         """Note that the function makes a call."""
@@ -185,7 +192,7 @@ class StepOrder:
     def _hold_limit(self, turn: Turn) -> float:
         """Return the time by which the recorded attempt had made the calls that an outcome is waiting for."""
         missing = self.turns[self._next : turn.position]
-        missing += [self.by_key.get(key, Turn()) for key in turn.awaits if not self._is_called(key)]
+        missing += [self.turn_of(key) for key in turn.awaits if not self._is_called(key)]
         began = turn.entry.get("began", 0) if "ended" in turn.entry else turn.called_at - self.began
         limit = turn.called_at
         for call in missing:

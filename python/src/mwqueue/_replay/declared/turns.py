@@ -61,7 +61,7 @@ class Turns:
     def calling(self, key: Key) -> Iterator[None]:
         """Surround a call."""
         with self._changed:
-            turn = self._order.by_key[str(key)]
+            turn = self._order.turn_of(str(key))
             runs = key.kind in EFFECTS and not turn.entry
             self._order.call(turn, self.caller(), time.monotonic())
             self._overlaps.start(key, runs, self.elapsed())
@@ -88,7 +88,7 @@ class Turns:
     def arrive(self, key: Key) -> Future[Document] | None:
         """Note that a call has its outcome. If the result is a future, the call must wait for it."""
         with self._changed:
-            released = self._order.arrive(self._order.by_key[str(key)], time.monotonic())
+            released = self._order.arrive(self._order.turn_of(str(key)), time.monotonic())
             if released and not self._is_delivering:
                 self._is_delivering = True
                 threading.Thread(target=self._deliver, name="mwqueue-replay", daemon=True).start()
