@@ -85,6 +85,7 @@ func stepPolicy(c *cli.Context) (policy task.Spec, _ error) {
 
 func runStep(c *cli.Context, j taskJournal, key journal.Key, argv []string, policy task.Spec) error {
 	call := parent.JournalCall{Request: journal.Request{Key: key}, CommandLine: []byte(strings.Join(argv, "\x00"))}
+	call.Durable = policy.Retries > 0
 	if c.Bool("match-by-order") {
 		call.Match = journal.ByOrder
 	}
@@ -129,8 +130,10 @@ func runStepCommand(c *cli.Context, e stepEntry, argv []string) (output []byte, 
 	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, &stdout, os.Stderr
 	cmd.Env = append(os.Environ(),
-		parent.StepVariable+"="+e.Key.String(), parent.StepKeyVariable+"="+journal.IdempotencyKey(e.origin, e.Key),
-		parent.StepFailuresVariable+"="+strconv.Itoa(e.Attempts))
+		parent.StepVariable+"="+e.Key.String(), parent.StepFailuresVariable+"="+strconv.Itoa(e.Attempts))
+	if e.origin != "" { // A worker of 1.6.0 omits it for an undeclared script.
+		cmd.Env = append(cmd.Env, parent.StepKeyVariable+"="+journal.IdempotencyKey(e.origin, e.Key))
+	}
 	endWatch := watchResultFile(cmd)
 	code = stepExitCode(cmd.Run())
 	wroteResult = endWatch()
@@ -226,7 +229,9 @@ const exitCancelled = 130
 // call does not return if the attempt has been halted, because the script would continue until the worker kills it. An
 // attempt that the worker is stopping keeps its grace period.
 func (j taskJournal) call(call parent.JournalCall) (stepEntry, error) {
-	call.Durable = true // A worker of 1.6.0 needs the declaration.
+	// Only a worker of 1.6.0 reads this field. It must not declare a script in the middle of an attempt.
+	declaration := os.Getenv("MW_DURABLE")
+	call.Durable = call.Durable || declaration != "" && declaration != "0"
 	answer, err := j.conn.CallJournal(call)
 	if err != nil {
 		return stepEntry{}, killScript(err)
