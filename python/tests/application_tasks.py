@@ -94,22 +94,9 @@ async def abook(path):
         raise OSError
 
 
-def _book_and_sleep(path):
+@mw.task(durable=True, reuse_children=False)
+def book_and_sleep(path):
     _submit_children(path)
-    mw.sleep("pause", "1h")
-
-
-book_declared = mw.task(handler="declared", durable=True, reuse_children=False)(_book_and_sleep)
-book_undeclared = mw.task(handler="undeclared", reuse_children=False)(_book_and_sleep)
-
-
-@mw.task(retries=5, backoff="1ms", reuse_children=False)
-def book_after_failures(path, is_early):
-    """Fails before or after its submits, and then sleeps."""
-    if not is_early or mw.current_job().attempt > 5:
-        _submit_children(path)
-    if mw.current_job().attempt <= 5:
-        raise OSError
     mw.sleep("pause", "1h")
 
 

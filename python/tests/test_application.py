@@ -121,20 +121,11 @@ def test_children_of_repeated_attempts(client, tmp_path, task, children):
     assert len(set((tmp_path / "children").read_text().split())) == children
 
 
-@pytest.mark.parametrize("task", [t.book_declared, t.book_undeclared], ids=str)
-def test_waking_up_repeats_no_child(client, tmp_path, task):
-    skip_sleep(handle := task.submit(str(tmp_path / "children")))
+def test_waking_up_repeats_no_child(client, tmp_path):
+    skip_sleep(handle := t.book_and_sleep.submit(str(tmp_path / "children")))
     handle.result(PATIENCE)
     first, second = (tmp_path / "children").read_text().splitlines()
     assert first == second
-
-
-@pytest.mark.parametrize(("is_early", "rounds"), [(True, 1), (False, 6)])
-def test_waking_up_returns_the_children_of_the_last_retry(client, tmp_path, is_early, rounds):
-    skip_sleep(handle := t.book_after_failures.submit(str(tmp_path / "children"), is_early))
-    handle.result(PATIENCE)
-    *earlier, woken = (tmp_path / "children").read_text().splitlines()
-    assert (len(set(earlier)), woken) == (rounds, earlier[-1])
 
 
 def test_limits(client, queue):

@@ -288,7 +288,7 @@ test("only a failure of a task or a step leads to new children", async (t) => {
   }
   const retry = { retries: 1, backoff: "1ms" };
   const plain = defineTask("plain_parent", retry, (_: void, job) => submitAndEnd(job));
-  const durable = defineTask("step_parent", { durable: true }, (_: void, job) => job.step("submit", () => submitAndEnd(job), retry));
+  const durable = defineTask("step_parent", { durable: true }, (_: void, job) => job.step("a", () => submitAndEnd(job), retry));
   serve(t, [child, plain, durable]);
   for (const parent of [plain, durable]) {
     rounds = [];

@@ -31,7 +31,7 @@ export class Connection {
    * Like `submit`, but returns the child that an earlier attempt of the running job has submitted, unless that child has
    * failed. `identity` is the request before its hooks.
    */
-  async submitOrReuse(identity: wire.TaskRequest, request: wire.TaskRequest, signal: AbortSignal | undefined): Promise<wire.OpsRef> {
+  async submitOrReuse(identity: wire.TaskRequest, request: wire.TaskRequest, signal?: AbortSignal): Promise<wire.OpsRef> {
     if (!this.childKeys || request.key || request.unique) return this.submit(request, signal);
     const { key: first, mayExist } = this.childKeys.next(identity);
     const blocksKey = request["order-key"] && !request["order-continue"]; // A new child would never start.

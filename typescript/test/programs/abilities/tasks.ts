@@ -38,7 +38,7 @@ export const tasks = {
     const usual = await job.client.submit(tasks.double, 1);
     const marker = await job.client.submit(tasks.double, 3, { key: "end-of-first-attempt" });
     if (job.attempt === 1) throw new Snooze("1ms");
-    if (job.attempt === 2) throw usual.id < marker.id ? new Error("try again") : new PermanentError("a snooze must keep the child");
+    if (job.attempt === 2) throw usual.id < marker.id ? new Error("try again") : new PermanentError("the child is new");
     return { afterFailure: usual.id < marker.id };
   }),
 
