@@ -62,7 +62,7 @@ func Durable() Option {
 // started after its failure, or if "mw resume --from" names it.
 //
 // Step returns the result as JSON restores it. The task fails if JSON rounds an integer, or drops an unexported field
-// that has a value and lacks the tag json:"-".
+// that has a value and lacks the tag json:"-". A struct of another module is exempt if it has exported fields.
 //
 // If the outcome cannot be stored, the attempt fails. Steps cannot be nested, and an [Array] element cannot have steps.
 func Step[T any](ctx context.Context, name string, run func(context.Context) (T, error)) (T, error) {
