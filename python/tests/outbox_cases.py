@@ -221,6 +221,23 @@ def test_another_transaction_needs_the_name_of_a_database(rows, databases):
     assert not rows.exists()
 
 
+def test_atomic_requests_on_several_databases(rows, monkeypatch):
+    from django.core.handlers.base import BaseHandler
+
+    def view(inner):
+        with inner:
+            outbox.enqueue(note.prepare(1))
+
+    monkeypatch.setitem(connections.settings["orders"], "ATOMIC_REQUESTS", True)
+    with pytest.raises(transaction.TransactionManagementError):
+        BaseHandler().make_view_atomic(view)(contextlib.nullcontext())
+    monkeypatch.setitem(connections.settings["default"], "ATOMIC_REQUESTS", True)
+    with pytest.raises(transaction.TransactionManagementError):
+        BaseHandler().make_view_atomic(view)(transaction.atomic("orders"))
+    BaseHandler().make_view_atomic(view)(contextlib.nullcontext())
+    assert rows.count() == 1
+
+
 def test_a_manual_transaction_on_another_database_is_refused(rows):
     transaction.set_autocommit(False, "orders")
     try:

@@ -49,6 +49,14 @@ def punctual():
 
 
 @mw.task
+def unlimited(pause):
+    try:
+        idle(pause)
+    except mw.SoftTimeout:
+        return mw.current_job().env
+
+
+@mw.task
 def slow():
     time.sleep(0.6)
     return "slow"

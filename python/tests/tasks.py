@@ -272,8 +272,13 @@ def save_user(user, dry_run=False):
 
 
 @mw.task
-def submit_next_run(key, successor):
-    return submit_next_run.options(unique=key, successor=successor).submit(key, False).id
+def submit_same_run(key):
+    submit_same_run.options(unique=key).submit(key)
+
+
+@mw.task
+def submit_next_run(key, options):
+    return submit_next_run.options(unique=key, **options).submit(key, {"join": True}).id
 
 
 @mw.task(retries=1, backoff="1ms")

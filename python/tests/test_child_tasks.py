@@ -95,11 +95,12 @@ def test_crash_of_the_process_keeps_the_children(mw_worker, queue, tmp_path):
     assert "warning" not in handle.status().details["last"]
 
 
-def test_unique_task_that_submits_its_own_key_warns(cluster, queue):
-    handle = tasks.submit_next_run.options(unique=queue).submit(queue, False)
+def test_unique_task_that_submits_its_own_key(cluster, queue):
+    with pytest.raises(mw.TaskFailed, match="successor=True"):
+        tasks.submit_same_run.options(unique=queue + "1").submit(queue + "1").result(PATIENCE)
+    handle = tasks.submit_next_run.options(unique=queue).submit(queue, {"join": True})
     assert handle.result(PATIENCE) == handle.id
-    assert "successor=True" in handle.status().details["last"]["warning"]
-    handle = tasks.submit_next_run.options(unique=queue + "2").submit(queue + "2", True)
+    handle = tasks.submit_next_run.options(unique=queue + "2").submit(queue + "2", {"successor": True})
     assert handle.result(PATIENCE) != handle.id
     cluster.attach(handle.result()).exception(PATIENCE)
     assert "warning" not in handle.status().details["last"]

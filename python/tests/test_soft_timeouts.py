@@ -17,6 +17,8 @@ def test_function_gets_an_ordinary_exception(mw_worker, mw_client, queue, pool):
     with mw.inline() if pool == "inline" else contextlib.nullcontext():
         assert tasks.punctual.options(queue=queue).submit().result(PATIENCE) == "full"
         assert tasks.scan.options(queue=queue).map([pause]).result(PATIENCE) == ["SoftTimeout"]
+        limited = tasks.unlimited.options(soft_timeout=0.2).options(queue=queue, env={"A": "1"})
+        assert limited.submit(pause).result(PATIENCE) == {"A": "1"}
         assert tasks.ascan.options(queue=queue).submit().result(PATIENCE) == (True, 0)
         for handle in tasks.careless.options(queue=queue).submit(pause), tasks.acareless.options(queue=queue).submit():
             error = handle.exception(PATIENCE)
@@ -47,5 +49,13 @@ def test_invalid_options(options, problem):
 def test_options_of_a_call():
     with pytest.raises(ValueError, match="shorter than the timeout"):
         tasks.punctual.options(timeout="10m")
-    with pytest.raises(TypeError, match=r"pass it to @mwqueue\.task"):
-        tasks.punctual.options(soft_timeout=1)
+    tasks.punctual.options(timeout="10m", soft_timeout="9m")
+    with pytest.raises(ValueError, match="shorter than the timeout"):
+        tasks.punctual.options(soft_timeout="2h")
+
+    @mw.task(durable=True)
+    def replayed():
+        pass
+
+    with pytest.raises(ValueError, match="child task"):
+        replayed.options(soft_timeout=1)

@@ -102,5 +102,9 @@ func beyondHandlers(spec task.Spec, handlers []string) (action string) {
 
 // isLibraryVariable reports whether mw or its client libraries add a variable to the specs of handlers.
 func isLibraryVariable(name string) bool {
-	return name == "TRACEPARENT" || name == "TRACESTATE" || name == "MW_PYTHON_FAN_OUT" || strings.HasPrefix(name, "MW_ENDED_")
+	switch name {
+	case "TRACEPARENT", "TRACESTATE", "MW_PYTHON_FAN_OUT", "MW_PYTHON_SOFT_TIMEOUT":
+		return true
+	}
+	return strings.HasPrefix(name, "MW_ENDED_")
 }

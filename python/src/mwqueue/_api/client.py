@@ -12,9 +12,9 @@ from typing import Any, Self, TypeVar, Unpack, cast, overload
 from urllib.parse import quote
 
 from .._base.config import attempt_login, find_login, is_default_url
+from .._base.errors import KeyUsed
 from .._base.http import Document
 from .._base.options import CALL_NAME, CommandOptions, Options, limit_fields, to_fields, without_call_name
-from .._base.warnings import log
 from .._context.helper_threads import to_thread
 from .._context.job import running_job
 from .._context.parent import acting_parent, current_parent
@@ -59,13 +59,16 @@ def task_ref(task_id: str | int) -> Document:
     return {"id": f"task-{int(match[1]):010d}"}
 
 
-def _warn_if_own_task(ref: Document) -> None:
-    """Warn if a submit has returned the task that made it, or that task's workflow."""
-    if (job := running_job.get()) and ref["id"] and ref["id"] in (job.task_id, job._job.get("workflow")):
-        log(
-            "own_task",
+def _reject_own_task(request: Document, ref: Document) -> None:
+    """Raise `KeyUsed` if a submit without `join` has returned the task that made it, or that task's workflow."""
+    job = running_job.get()
+    if job and ref["id"] and ref["id"] in (job.task_id, job._job.get("workflow")) and not request.get("join"):
+        raise KeyUsed(
             f"this submit creates no task, because the running task {ref['id']} has the same key; "
-            "to run again, raise mwqueue.Snooze, or submit with the options unique and successor=True",
+            "to run again, raise mwqueue.Snooze, or submit with the options unique and successor=True; "
+            "if no further run is needed, submit with the options unique and join=True",
+            "key_used",
+            409,
         )
 
 
@@ -125,7 +128,7 @@ class Client:
         return Schedules(self._backend.http)
 
     def _submit(self, request: Document, decoder: Decoder[T]) -> Handle[T]:
-        return self._handle(self._submit_one(request), decoder)
+        return self._handle(request, self._submit_one(request), decoder)
 
     def _submit_one(self, request: Document) -> Document:
         request = resolve_names(request, self._is_inline)
@@ -148,7 +151,7 @@ class Client:
             ref = self._submit_all([request])[0]
         else:
             ref = self._backend.submit_workflow(without_call_name(request))
-        _warn_if_own_task(ref)
+        _reject_own_task(request, ref)
         return ref
 
     async def _asubmit(self, request: Document, decoder: Decoder[T]) -> Handle[T]:
@@ -156,20 +159,20 @@ class Client:
         request = resolve_names(without_call_name(request), self._is_inline)
         if journal := recording_effects():
             entry = await arun(journal, children.submit, self._backend, [request], name)
-            return self._handle(children.refs_in(journal, entry, 1)[0], decoder)
+            return self._handle(request, children.refs_in(journal, entry, 1)[0], decoder)
         if (parent := current_parent()) and not parent.is_first_attempt:  # Looking up earlier children blocks.
             return await to_thread(self._submit, request, decoder)
-        return self._handle(await asyncio.wrap_future(self._backend.submit([request])[0]), decoder)
+        return self._handle(request, await asyncio.wrap_future(self._backend.submit([request])[0]), decoder)
 
-    def _handle(self, ref: Document, decoder: Decoder[T]) -> Handle[T]:
-        _warn_if_own_task(ref)
+    def _handle(self, request: Document, ref: Document, decoder: Decoder[T]) -> Handle[T]:
+        _reject_own_task(request, ref)
         return Handle(self._backend, ref, decoder, ref.get("outcome"))  # Only the inline mode sets the outcome.
 
     def _submit_array(self, request: Document, values: list[Any], decoder: Decoder[T]) -> ArrayHandle[T]:
         ref = self._submit_one({**request, "values": values}) if values else {"id": ""}
         if "unique" not in request and (journal := recording_effects()):
             children.check_array(journal, ref, len(values))
-        _warn_if_own_task(ref)
+        _reject_own_task(request, ref)
         return ArrayHandle(self._backend, ref, decoder, None if "unique" in request and values else len(values))
 
     def command(self, command: Command, **options: Unpack[CommandOptions]) -> Handle[str]:

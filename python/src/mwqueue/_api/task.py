@@ -19,6 +19,7 @@ from .._remote.listing import list_tasks
 from .._running import soft_timeout as soft_timeouts
 from .._running.signature import Signature
 from .._values.classes import qualified_name
+from .._values.envelope import SOFT_TIMEOUT
 from .aio import in_thread
 from .array import ArrayHandle
 from .client import Client, default_client, installed_client, json_decoder, task_ref
@@ -60,7 +61,9 @@ class Task(Generic[P, R]):
 
     _definition: Definition | None = None  # set by the decorator
     _ignores_result = False
-    _soft_timeout: float | None = None  # in seconds
+    _is_durable = False
+    _soft_timeout: float | None = None  # the decorator's option, in seconds
+    _call_soft_timeout: float | None = None  # set by `options`
 
     def __init__(self, function: Callable[P, Any], handler: str, options: Options, retry_timeouts: bool = True) -> None:
         functools.update_wrapper(self, function)
@@ -74,6 +77,8 @@ class Task(Generic[P, R]):
         fields = {**to_fields(options), "handler": self.handler}
         if not self._retries_timeouts and fields.get("retries"):
             fields["fail-on"] = _TIMEOUT_EXIT_CODE
+        if self._call_soft_timeout:
+            fields["env"] = {**fields.get("env", {}), SOFT_TIMEOUT: str(self._call_soft_timeout)}
         return fields
 
     def __copy__(self) -> Self:
@@ -106,19 +111,20 @@ class Task(Generic[P, R]):
                 raise AttributeError(f"a task has no attribute {name!r}; use {_CELERY_METHODS[name]}")
             return object.__getattribute__(self, name)
 
-    def options(self, **options: Unpack[Options]) -> Self:
+    def options(self, *, soft_timeout: Duration | None = None, **options: Unpack[Options]) -> Self:
         """Return a copy of the task with other options, as in `resize.options(delay="5m").submit(path)`.
 
         In a durable function, `call_name` identifies the submit, so that a replay finds the child even if its
         arguments have changed. `name` is only displayed.
         """
-        for name in "durable", "ignore_result", "soft_timeout", "reuse_children":
+        for name in "durable", "ignore_result", "reuse_children":
             if name in options:
                 raise TypeError(f"{name} belongs to the function's code; pass it to @mwqueue.task")
         other = copy.copy(self)
         other._options = self._options | options
-        other._own_fields = self._to_fields(other._options)
-        soft_timeouts.check_order(self._soft_timeout, other._own_fields.get("timeout"))
+        other._call_soft_timeout = soft_timeouts.parse(soft_timeout, self._is_durable) or self._call_soft_timeout
+        other._own_fields = other._to_fields(other._options)
+        soft_timeouts.check_order(other._call_soft_timeout or self._soft_timeout, other._own_fields.get("timeout"))
         return other
 
     def using(self, client: Client) -> Self:
@@ -202,11 +208,12 @@ class Task(Generic[P, R]):
 
     def _run(self, job: Job) -> Any:
         args, kwargs = self._signature.from_payload(job)
-        if not self._soft_timeout:
+        limit = float(job._job.get("env", {}).get(SOFT_TIMEOUT, 0)) or self._soft_timeout
+        if not limit or self._is_durable:  # A deployment can add the declaration after the submit.
             return self.function(*args, **kwargs)
         if isinstance(self, AsyncTask):
-            return soft_timeouts.acall(self.function(*args, **kwargs), job, self._soft_timeout)
-        return soft_timeouts.call(lambda: self.function(*args, **kwargs), job, self._soft_timeout)
+            return soft_timeouts.acall(self.function(*args, **kwargs), job, limit)
+        return soft_timeouts.call(lambda: self.function(*args, **kwargs), job, limit)
 
 
 class AsyncTask(Task[P, R]):
@@ -299,7 +306,7 @@ def task(
         origin = qualified_name(function)
         is_async = inspect.iscoroutinefunction(function)
         result: Task[Any, Any] = (AsyncTask if is_async else Task)(function, handler or origin, options, retry_timeouts)
-        result._ignores_result, result._soft_timeout = ignore_result, soft_limit
+        result._ignores_result, result._is_durable, result._soft_timeout = ignore_result, durable, soft_limit
         entry = Handler(
             result._run,
             is_async,
@@ -340,4 +347,4 @@ def submit_all(
     name = to_fields({"call_name": call_name}).get(CALL_NAME, "")
     target, listed = client or default_client(), list(calls)
     refs = target._submit_all([call._request for call in listed], name)
-    return [target._handle(ref, call._decoder) for call, ref in zip(listed, refs, strict=True)]
+    return [target._handle(call._request, ref, call._decoder) for call, ref in zip(listed, refs, strict=True)]

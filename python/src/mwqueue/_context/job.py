@@ -16,7 +16,7 @@ from .._base.errors import Error, Permanent
 from .._base.http import Document
 from .._base.masking import stored_masked
 from .._values.codec import encode, wire_bytes
-from .._values.envelope import FAN_OUT, without_tags
+from .._values.envelope import FAN_OUT, SOFT_TIMEOUT, without_tags
 from .._values.released import without_envelope
 from .emitter import Emitter, refuse_without_task
 from .journal import Journal, running_step
@@ -53,7 +53,9 @@ class Job:
         self.fence: int = fields["fence"]
         """The fencing token, which grows with every attempt."""
         self.labels: dict[str, str] = fields.get("labels", {})
-        self.env: dict[str, str] = {name: value for name, value in fields.get("env", {}).items() if name != FAN_OUT}
+        self.env: dict[str, str] = {
+            name: value for name, value in fields.get("env", {}).items() if name not in (FAN_OUT, SOFT_TIMEOUT)
+        }
         self.secrets: dict[str, str] = fields.get("secrets", {})
         self.scheduled_at = datetime.fromisoformat(fields["scheduled_at"]) if "scheduled_at" in fields else None
 

@@ -20,6 +20,9 @@ RESULT_OF = "$result_of"
 TAGGED = "$mwqueue"
 """The field that marks a tagged result. Its value is the version."""
 
+SOFT_TIMEOUT = "MW_PYTHON_SOFT_TIMEOUT"
+"""The variable with the seconds that replace the function's `soft_timeout`."""
+
 FAN_OUT = "MW_PYTHON_FAN_OUT"
 """The variable that marks a fan-out, whose payloads cannot have an envelope. Its value is the result format."""
 

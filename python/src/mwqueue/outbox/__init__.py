@@ -24,12 +24,12 @@ def enqueue(call: Call[Any], /, *, using: str | None = None) -> str:
     """
     from django.db.transaction import TransactionManagementError
 
-    from ._table import insert, open_transactions
+    from ._table import foreign_transactions, insert
 
     if not isinstance(call, Call):
         raise TypeError(f"enqueue needs a call such as function.prepare(...), not {call!r}")
     reject_call_name(call._request, "the outbox")
-    if not using and (others := [alias for alias in open_transactions() if alias != "default"]):
+    if not using and (others := foreign_transactions()):
         raise TransactionManagementError(
             f"the outbox of the database 'default' cannot join the transaction of {others[0]!r}; "
             f"pass using={others[0]!r} and run a relay for that database, "

@@ -47,6 +47,20 @@ def open_transactions() -> list[str]:
     return [each.alias for each in connections.all(initialized_only=True) if _in_transaction(each)]
 
 
+def foreign_transactions() -> list[str]:
+    """Return the aliases of the databases whose transactions can roll back without that of "default"."""
+    aliases = open_transactions()
+    if "default" in aliases:
+        return [alias for alias in aliases if alias != "default" and not _is_request_wide(connections[alias])]
+    return aliases
+
+
+def _is_request_wide(connection: Any) -> bool:
+    """Report whether the only transaction is that of ATOMIC_REQUESTS, which Django begins on each such database."""
+    blocks = [block for block in connection.atomic_blocks if not block._from_testcase]
+    return bool(connection.settings_dict["ATOMIC_REQUESTS"]) and len(blocks) == 1
+
+
 def _in_transaction(connection: Any) -> bool:
     if connection.in_atomic_block:  # Django's TestCase begins a transaction on every database.
         return not all(block._from_testcase for block in connection.atomic_blocks)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import json
-from collections import defaultdict, deque
+from collections import Counter, defaultdict, deque
 from collections.abc import Iterator, Mapping
 from contextvars import ContextVar
 from typing import NamedTuple
@@ -202,6 +202,11 @@ class StepDigests(NamedTuple):
     def __str__(self) -> str:
         return " ".join(self).rstrip()
 
+    @property
+    def group(self) -> tuple[str, str]:
+        """The digests of the stable arguments."""
+        return self.exact, self.dates
+
     @classmethod
     def parse(cls, text: str) -> StepDigests:
         return cls(*text.split(" ")[: len(cls._fields)])
@@ -236,14 +241,15 @@ class StepMatcher:
         self._taken: set[int] = set()
         self._next = 1  # the lowest free number
         self._has_changed = False
-        # Volatile values identify items if some calls repeat them, although the other arguments are equal.
-        self._repeated: set[tuple[str, str]] = set()
-        self._drifted: set[tuple[str, str]] = set()
+        # A group has the steps that can differ only in their volatile values, which then identify the items.
+        self._group_sizes = Counter[tuple[str, str]]()  # of the entries
+        self._drifted: set[tuple[str, str]] = set()  # the groups in which a call has got an entry with other values
 
     def add(self, n: int, entry: Document) -> None:
         """Add a loaded entry. The numbers must increase."""
         self._unreached[n] = digests = StepDigests.of(entry)
         self._by_digests.setdefault(digests, deque()).append(n)
+        self._group_sizes[digests.group] += 1
         if is_settled(entry):
             self._settled.add(n)
 
@@ -272,17 +278,15 @@ class StepMatcher:
         return n
 
     def _check_volatile(self, call: StepDigests, recorded: StepDigests) -> None:
-        group = call.exact, call.dates
-        if call in self._by_digests:
-            self._repeated.add(group)
-        if recorded.volatile not in ("", call.volatile):
-            self._drifted.add(group)
-        if group in self._repeated and group in self._drifted:
+        has_drifted = recorded.volatile not in ("", call.volatile)
+        if call.group in self._drifted or (has_drifted and self._group_sizes[recorded.group] > 1):
             raise Mismatch(
-                f"step {self._name!r}: several calls have this name, and the times or floats of some have changed, so "
+                f"step {self._name!r}: several calls have this name, and their times, floats or bytes have changed, so "
                 "a call would get another call's result; restore the items, or use mwqueue.match_by_order() if the "
                 'calls are the same; then continue with "mw resume"'
             )
+        if has_drifted:
+            self._drifted.add(call.group)
 
     def _other_entry(self) -> int:
         """Return the number of a step whose arguments no entry has."""
