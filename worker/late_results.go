@@ -40,6 +40,8 @@ type lateResult struct {
 
 	done   chan struct{} // closed when the uploads have ended, and the record field is set
 	record task.Attempt  // zero if the result is void, because its uploads were interrupted
+
+	keepsChildren bool // set with the record; see [attempt.commandKeepsChildren]
 }
 
 type resultKey struct {
@@ -87,7 +89,7 @@ func (t *lateResults) complete(a *attempt, r task.Attempt, err error) {
 	}
 	switch {
 	case err == nil && isConclusive(&r):
-		l.record = r
+		l.record, l.keepsChildren = r, a.keepsChildren
 	case l.claimedAt.IsZero(): // A claimed result stays, so that match recognizes the master's response.
 		delete(t.results, key)
 	}
@@ -228,7 +230,7 @@ func (l *lateResult) await(ctx context.Context, a *attempt) (task.Attempt, error
 	if !l.isDone() || l.isVoid() {
 		return task.Attempt{}, errNeverRan
 	}
-	a.assigned.Lost, a.assigned.Declined = l.lost, l.declined
+	a.assigned.Lost, a.assigned.Declined, a.keepsChildren = l.lost, l.declined, l.keepsChildren
 	return l.record, nil
 }
 

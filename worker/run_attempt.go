@@ -63,8 +63,8 @@ type attempt struct {
 	session  *coordinator.Session // the instance's session
 	readAt   time.Time            // when the assignment was read
 
-	generation int  // see [task.Attempt].Generation
-	isDurable  bool // the command has failed, and its task has a journal
+	generation    int  // see [task.Attempt].Generation
+	keepsChildren bool // see commandKeepsChildren
 
 	started  time.Time
 	limit    *timeLimit   // nil without a timeout, and for a Go handler
@@ -149,7 +149,7 @@ func (a *attempt) conclude(r task.Attempt) (task.Attempt, task.Status) {
 	}
 	charged := a.chargedBefore(&r)
 	r, status := spec.Conclude(r, max(a.ordinal()-a.assigned.Declined, charged+1), charged, rand.Float64())
-	if status == "" && r.Charged > charged && a.unit == nil && !a.isDurable {
+	if status == "" && r.Charged > charged && a.unit == nil && !a.keepsChildren {
 		r.Generation++
 	}
 	return r, status
@@ -340,7 +340,18 @@ func (w *Worker) execute(ctx context.Context, a *attempt) (task.Attempt, error) 
 	a.applySafeguards(&r)
 	r.Error = r.Error[:min(len(r.Error), maxErrorText)]
 	a.exportSpans(r)
+	a.keepsChildren = !w.isFunction(&a.spec) && a.commandKeepsChildren(&r)
 	return r, nil
+}
+
+// commandKeepsChildren reports whether the retry of a failed command gets the same children, because the command has
+// crashed or is a durable script.
+func (a *attempt) commandKeepsChildren(r *task.Attempt) bool {
+	hasFailed := r.Outcome == task.OutcomeFailed || r.Outcome == task.OutcomeTimedOut
+	if !hasFailed || a.spec.Retries == 0 || a.unit != nil || a.isShare {
+		return false
+	}
+	return r.Outcome == task.OutcomeFailed && r.Signal != "" || a.parent.HasJournal()
 }
 
 // beginProgress sets a.progress and, except for a share, a.parent. The caller must end them.

@@ -263,9 +263,6 @@ func (w *Worker) awaitCommand(live, ctx context.Context, a *attempt, l *launch) 
 	end.recordLeftovers(&r, w.jobWait(a))
 	end.failIfSignalSuspected(&r)
 	w.awaitReconnection(live, a, &r)
-	if r.Outcome != task.OutcomeDone && a.unit == nil && a.spec.Retries > 0 {
-		a.isDurable = a.parent.HasJournal()
-	}
 	w.dir.outputs.Added(outputError(end.End), r.StdoutBytes, r.StderrBytes)
 	if r.Outcome == task.OutcomeFailed && !r.Permanent && memory == proc.EnoughMemory && r.Awaits == "" {
 		w.dir.excuseFailure(a, scratch, l.began, &r)
