@@ -95,11 +95,11 @@ func In(d time.Duration) Option {
 }
 
 // Key sets an idempotency key. Submitting again with the same key returns the existing task, for as
-// long as that task is in the queue or its history (30 days by default). A program can therefore
-// safely repeat a submit whose outcome is unknown.
+// long as that task is in the queue or its history, and for at least 24 hours after it has finished. A
+// program can therefore safely repeat a submit whose outcome is unknown.
 //
 // The repeated submit must have the same arguments and options; otherwise its error wraps
-// [ErrKeyUsed]. All kinds share one key space.
+// [ErrKeyUsed]. All kinds share one key space. If the cluster has no room for another key, the submit fails.
 func Key(key string) Option {
 	return Spec(func(s *task.Spec) { s.Key, s.Unique, s.Debounce = key, false, nil })
 }

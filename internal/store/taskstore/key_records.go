@@ -32,7 +32,7 @@ type KeyRecord struct {
 
 	Spec     task.Spec // only the owner, the links to other tasks, and the fields that affect dependents
 	Attempts int
-	Last     task.Attempt // only the outcome and the sizes
+	Last     task.Attempt // only the outcome, the sizes and a tiny result
 }
 
 var (
@@ -58,6 +58,9 @@ const DigestBytes = 8
 // maxManifest keeps a block of records far below the size limit of a znode.
 const maxManifest = 1 << 10
 
+// maxResult has room for "null", so that a wait for a function without a result still succeeds.
+const maxResult = 4
+
 // NewKeyRecord returns the record of a finished task, without its key. The snapshot needs the last attempt.
 func NewKeyRecord(t *Snapshot) KeyRecord {
 	s, a := &t.Spec, t.Last().Attempt
@@ -70,6 +73,9 @@ func NewKeyRecord(t *Snapshot) KeyRecord {
 	r.Last = task.Attempt{
 		Outcome: a.Outcome, Exit: a.Exit, StdoutBytes: a.StdoutBytes, StderrBytes: a.StderrBytes,
 		ResultBytes: max(a.ResultBytes, len(a.Result)), NoResult: a.NoResult, Files: a.Files,
+	}
+	if size := len(a.Result); size > 0 && size <= maxResult && size == r.Last.ResultBytes {
+		r.Last.Result, r.Last.ResultBytes = a.Result, 0
 	}
 	if a.Artifacts.Passed != "" || warning.LostFiles(a) != "" {
 		r.Last.Files = max(1, a.Files)

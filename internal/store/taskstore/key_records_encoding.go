@@ -38,6 +38,7 @@ const (
 	fieldRetryOf
 	fieldRetryRoot
 	fieldTrace
+	fieldResult
 	fieldCount
 )
 
@@ -72,6 +73,7 @@ func (r *KeyRecord) AppendTo(block []byte) []byte {
 		texts: [fieldCount]string{
 			fieldStatus: string(r.Status), fieldKeyName: fromHex(r.KeyName), fieldDigest: fromHex(r.Digest), fieldWork: fromHex(r.Work),
 			fieldOwner: s.Owner, fieldStep: s.Step, fieldElements: string(a.Elements), fieldSteps: string(a.Steps),
+			fieldResult: string(a.Result),
 		},
 	}
 	if string(a.Outcome) != string(r.Status) {
@@ -116,6 +118,9 @@ func (m *message) record(block task.Seq) KeyRecord {
 			StdoutBytes: number[fieldStdoutBytes], StderrBytes: number[fieldStderrBytes],
 			ResultBytes: int(number[fieldResultBytes]), Files: int(number[fieldFiles]),
 		},
+	}
+	if result := text[fieldResult]; result != "" {
+		r.Last.Result = task.Tail(result)
 	}
 	if counts := text[fieldElements]; counts != "" {
 		r.Last.Elements = []byte(counts)

@@ -27,6 +27,7 @@ func TestKeyRecordHasUnder100Bytes(t *testing.T) {
 	for kind, last := range map[string]task.Attempt{
 		"result":  {Outcome: task.OutcomeDone, Worker: long, Result: task.Tail(long), StdoutBytes: 1 << 30, StderrBytes: 1 << 30},
 		"failure": {Outcome: task.OutcomeFailed, Exit: 255, Error: long, Stderr: task.Tail(long), StderrBytes: 5000, Files: 1000},
+		"null":    {Outcome: task.OutcomeDone, Result: task.Tail("null"), StdoutBytes: 1 << 30, StderrBytes: 1 << 30},
 		"array":   {Outcome: task.OutcomeDone, Elements: []byte(`{"done":1000000}`)},
 	} {
 		r := recordOf(spec, last)
@@ -54,6 +55,16 @@ func TestKeyRecordsSurviveEncoding(t *testing.T) {
 	for size := len(first); size < len(data); size++ {
 		if got := ParseKeyRecords(block, data[:size]); len(got) != 1 {
 			t.Errorf("%d of %d bytes hold %d records, want 1", size, len(data), len(got))
+		}
+	}
+}
+
+func TestKeyRecordKeepsOnlyATinyResult(t *testing.T) {
+	for result, want := range map[string]task.Attempt{"null": {Result: task.Tail("null")}, "12345": {ResultBytes: 5}} {
+		r := recordOf(task.Spec{Key: "k", Handler: "send"}, task.Attempt{Outcome: task.OutcomeDone, Result: task.Tail(result)})
+		got := ParseKeyRecords(task.HistoryOf(r.Task), r.AppendTo(nil))[0].Last
+		if !bytes.Equal(got.Result, want.Result) || got.ResultBytes != want.ResultBytes {
+			t.Errorf("%s: got %q and the size %d, want %q and %d", result, got.Result, got.ResultBytes, want.Result, want.ResultBytes)
 		}
 	}
 }
