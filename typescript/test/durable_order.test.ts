@@ -60,6 +60,40 @@ for (const payment of ["ends after the compensation", "ends during the compensat
   });
 }
 
+test("a replay repeats a timeout after which the function has awaited the late step", async (t) => {
+  const effects: string[] = [];
+  const task = durable(async (job) => {
+    const deadline = sleep(50);
+    const pay = job.step("pay", () => deadline.then(() => sleep(300)));
+    if (await isInTime(pay, deadline)) return job.step("ship", () => effects.push("ship"));
+    await pay;
+    await job.step("refund", () => effects.push("refund"));
+    await job.sleep("grace", "500ms");
+    await job.sleep("more grace", "500ms");
+    return "refunded";
+  });
+  serve(t, [task]);
+  assert.equal(await (await cluster.client.submit(task)).result(), "refunded");
+  assert.deepEqual(effects, ["refund"]);
+});
+
+for (const hasTimer of [true, false]) {
+  test(`a function ${hasTimer ? "with" : "without"} a timer continues after a deployment has renamed a step`, async (t) => {
+    const task = durable(async (job) => {
+      if (hasTimer) await sleep(1);
+      await job.step("first", () => undefined);
+      await job.step(job.attempt === 1 ? "old" : "new", () => undefined);
+      await job.sleep("nap", "1h");
+    });
+    serve(t, [task]);
+    const handle = await cluster.client.submit(task);
+    await cluster.skipSleep(handle);
+    await handle.result();
+    const verdicts = hasTimer ? ["mw: replay at the recorded speed", "mw: replay with changed code"] : [];
+    assert.deepEqual(await stepsOf(handle.id), ["first", "old", ...verdicts, "new"]);
+  });
+}
+
 test("a replay repeats the timeout of a deadline that several steps share", async (t) => {
   const [cancelled, cancel] = latch();
   const task = durable(async (job) => {
@@ -175,6 +209,25 @@ test("a slow child does not block the other branches", async (t) => {
   }
   assert.deepEqual(await handle.result(), [0, 1, 2, 3]);
   assert.deepEqual(stored, [3, 1, 0, 2]);
+});
+
+test("a cancellation reaches a function that awaits several children", async (t) => {
+  const child = defineTask("idler", { hold: true }, (i: number) => i);
+  const effects: string[] = [];
+  const parent = durable(async (job) => {
+    const children = await job.submitMany("idlers", child, [1, 2, 3]);
+    try {
+      await Promise.all(children.map((each) => each.result()));
+    } finally {
+      await job.step("undo", () => effects.push("undo"));
+    }
+  });
+  serve(t, [parent, child]);
+  const handle = await cluster.client.submit(parent);
+  await eventually(async () => (await handle.status()).suspended);
+  await handle.cancel();
+  await assert.rejects(handle.result(), { state: "cancelled" });
+  assert.deepEqual(effects, ["undo"]);
 });
 
 test("a step that fails beside waiting children runs again after a resume", async (t) => {

@@ -3,22 +3,29 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { enclosingJob } from "../client/enclosing_job.js";
 import { CancelledError, hasCode, UnavailableError } from "../errors.js";
 import type * as wire from "../generated/wire.js";
-import { onAbort } from "../http/abort.js";
+import { onAbort, sleep } from "../http/abort.js";
 import { formatSeconds, now } from "../values/durations.js";
 import type { Attempt, Ending } from "../worker/attempt.js";
 import { isTemporary } from "../worker/retries.js";
 import { CallPromise } from "./call_promise.js";
-import { type Fields, isFinal, type Journal, type Key, labelOf, raceName } from "./journal.js";
+import { type Fields, isFinal, type Journal, type Key, labelOf, ownNames, textOfKey } from "./journal.js";
+import { PacedReplay } from "./paced_replay.js";
 import { Races } from "./races.js";
 import { ReplayOrder } from "./replay_order.js";
 import { errorOf } from "./stored_errors.js";
 import { StreamReplay } from "./stream_replay.js";
+import { TimerWatch } from "./timer_watch.js";
 
 /** Unwinds the library's side of a call whose promise must never settle. */
 export class Blocked extends Error {}
 
 /** @internal The step whose function the caller belongs to. In the rest of a durable function, it has no name. */
 export const stepStorage = new AsyncLocalStorage<{ execution: Execution; name?: string; try?: number }>();
+
+const timers = new TimerWatch(() => {
+  const { execution, name } = stepStorage.getStore() ?? {};
+  if (name === undefined) execution?.pacing.noteTimer();
+});
 
 /** Fails the task and throws, if the caller belongs to a durable function but to none of its steps. */
 export function refuseOutsideStep(message: string): void {
@@ -40,14 +47,16 @@ export type Settlement<T> = { value: T } | { error: Error };
  */
 export class Execution {
   readonly items: StreamReplay;
+  readonly pacing: PacedReplay;
   readonly #order = new ReplayOrder();
   readonly #races: Races;
-  readonly #names = new Set([raceName]);
+  readonly #names = new Set(ownNames);
   readonly #unfinished = new Set<Key>();
   readonly #suspensions: { reply: wire.JournalReply; at: number }[] = [];
   readonly #failures: { key: Key; promise: { isAwaited: boolean }; error: Error }[] = [];
   /** The active calls that a failure waits for. Results are not among them; see `resultsSettled`. */
   readonly #working = new Set<Key>();
+  #pathChecked: Promise<void> | undefined;
   #idle: Promise<void> | undefined;
   #onIdle: () => void = () => undefined;
   #active = 0;
@@ -63,12 +72,14 @@ export class Execution {
 
   constructor(readonly attempt: Attempt, readonly journal: Journal) {
     this.items = new StreamReplay(attempt, journal.listing);
+    this.pacing = new PacedReplay(journal.listing.entries ?? [], timers);
     this.#races = new Races(journal, (message) => this.refuse(message));
   }
 
   /** Calls the function, and returns the attempt's ending. */
   async run(callFunction: () => Promise<Ending>): Promise<Ending> {
     const forget = onAbort(this.attempt.signal, () => this.#races.close());
+    this.pacing.start();
     await new Promise<void>((resolve) => {
       this.#onQuiet = resolve;
       void stepStorage.run({ execution: this }, callFunction).then((ending) => {
@@ -78,6 +89,7 @@ export class Execution {
       });
     });
     forget();
+    this.pacing.stop();
     this.#races.close();
     const ending = await this.#conclude().catch((error: unknown) => endingAfter(this.attempt, error));
     if (!this.#halt) this.items.end(ending, this.journal.hasProgressed);
@@ -238,21 +250,38 @@ export class Execution {
   async #resolve(key: Key, perform: Perform, started: Promise<unknown>): Promise<wire.JournalEntry> {
     const { journal } = this;
     const loaded = journal.lookUp(key);
+    this.pacing.noteCall(key);
     this.checkLive();
     if (loaded && isFinal(loaded.entry)) {
       const { entry, position } = loaded;
-      // The request only fetches a large value.
-      const fetch = entry.blob ? () => journal.write(key, { cases: entry.cases }) : undefined;
+      const due = now() + this.pacing.durationOf(entry);
+      const load = async (): Promise<wire.JournalEntry> => {
+        if (now() < due) await sleep(due - now(), this.attempt.signal).catch(() => this.checkLive());
+        return entry.blob ? journal.write(key, { cases: entry.cases }) : entry; // The request only fetches a large value.
+      };
       if (!(await this.#races.hold(key, entry))) throw new Blocked();
-      const fetched = await this.#order.turn(position, fetch);
-      return fetched ?? entry;
+      return (await this.#order.turn(position, load)) ?? entry;
     }
     await started;
     if (!(await this.#races.hold(key, undefined))) throw new Blocked();
+    if (this.pacing.isInDoubt && this.#races.areRepeated) this.#pathChecked ??= this.#checkPath();
+    if (this.#pathChecked) await this.#pathChecked;
     await journal.endReplay();
     const entry = await perform(loaded?.entry);
     await this.#order.turn(journal.nextPosition());
+    this.pacing.stop();
     return entry;
+  }
+
+  /** Ends the attempt if the replay has missed an entry, unless a replay at the recorded speed has missed it too. */
+  async #checkPath(): Promise<void> {
+    await this.afterDeliveries();
+    this.checkLive();
+    const verdict = this.pacing.judge();
+    if (!verdict) return;
+    await this.journal.write(verdict.key, { value: verdict.missed });
+    if (!verdict.continues) this.#haltWith({ outcome: "snoozed", awaits: textOfKey(verdict.key), retry_after: formatSeconds(0) });
+    this.checkLive();
   }
 
   #haltWith(ending: Ending): void {

@@ -14,8 +14,17 @@ export interface Key {
 
 export type Fields = Omit<wire.EntryRequest, "job" | "kind" | "name" | "n" | "durable">;
 
-/** The name of the steps with which the library records races. */
 export const raceName = "(race)";
+export const pacedName = "mw: replay at the recorded speed";
+export const changedName = "mw: replay with changed code";
+
+/** The names of the steps with which the library records races. */
+export const ownNames = [raceName, pacedName, changedName];
+
+/** Reports whether an entry belongs to a call that every replay makes again. */
+export function isCall({ kind, name }: wire.JournalEntry): boolean {
+  return kind !== "continue" && kind !== "state" && !ownNames.includes(name);
+}
 
 /** Reports whether every replay gets the entry's outcome. */
 export function isFinal(entry: wire.JournalEntry): boolean {
@@ -43,7 +52,7 @@ export class Journal {
     for (const entry of listing.entries ?? []) {
       this.#entries.set(textOfKey(entry), { entry, position: this.#nextPosition++ });
       if (entry.failed && !entry.rerun) this.#failures = 1; // After a backoff, such a failure may not be final yet.
-      if (entry.kind !== "continue" && entry.name !== raceName) this.#unreachedLastEntry = textOfKey(entry);
+      if (entry.kind !== "continue" && !ownNames.includes(entry.name)) this.#unreachedLastEntry = textOfKey(entry);
     }
     this.#isReplaying = this.#unreachedLastEntry !== undefined;
   }

@@ -57,6 +57,11 @@ export class Races {
     this.#load(journal.listing.entries ?? []);
   }
 
+  /** Whether the function has made the calls of all loaded races. */
+  get areRepeated(): boolean {
+    return this.#repeated === this.#races.length;
+  }
+
   /** Notes that the function makes a call. The call must await the returned promise before it has an effect. */
   start(key: Key): Promise<unknown> {
     const text = textOfKey(key);
@@ -79,7 +84,7 @@ export class Races {
    * entry, if it has one.
    */
   async hold(key: Key, stored: wire.JournalEntry | undefined): Promise<boolean> {
-    if (this.#repeated === this.#races.length) return true;
+    if (this.areRepeated) return true;
     const lost = this.#lastLost.get(digestOf(textOfKey(key))) ?? -1;
     const race = stored ? lost : Math.max(lost, this.#skipped);
     if (race < this.#repeated) return true;
