@@ -223,7 +223,9 @@ def test_a_silent_rerun_leaves_a_gap():
 
 
 def test_a_thread_without_the_context_cannot_emit():
-    assert "copy_context" in tasks.emit_in_bare_thread.submit().result(PATIENCE)
+    handle = tasks.emit_in_bare_thread.submit()
+    assert "copy_context" in handle.result(PATIENCE)
+    assert values(handle) == ["GAP"]
 
 
 @only_in("process")

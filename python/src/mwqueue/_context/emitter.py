@@ -38,6 +38,7 @@ class Emitter:
         self._lock = threading.RLock()  # Items must leave in the order of their numbers.
         self._replay: StreamReplay | None = None
         self._has_logged = False
+        self._has_stray_gap = False
         self.is_closed = False
 
     @contextlib.contextmanager
@@ -68,6 +69,15 @@ class Emitter:
                 self._replay.emit_in_step(text, fields)
             else:
                 self._replay.emit(text)
+
+    def note_stray_item(self) -> None:
+        """Add a gap for an item without a task, once. It is not one of the items that a replay compares."""
+        if os.getpid() != self._pid:
+            return
+        with self._lock:
+            if not (self.is_closed or self._has_stray_gap):
+                self._has_stray_gap = True
+                self._send_item(None, {})
 
     def end_step(self) -> None:
         """Call `StreamReplay.end_step` for the running step."""
@@ -109,10 +119,15 @@ def mark_worker() -> None:
 
 
 def refuse_without_task() -> None:
-    """Raise an error for an item without a task, unless the caller is outside a worker, as in a unit test."""
+    """Raise an error for an item without a task, unless the caller is outside a worker, as in a unit test.
+
+    A thread pool can swallow that error, so the stream of each task that may have started the thread gets a gap.
+    """
     worker = os.environ.get(_WORKER_VARIABLE)
     multiprocessing = sys.modules.get("multiprocessing")
     if worker and worker != str(os.getpid()) and multiprocessing and multiprocessing.parent_process():
         raise RuntimeError(_IN_OTHER_PROCESS)
     if worker == str(os.getpid()) or _running:
+        for emitter in _running.copy():
+            emitter.note_stray_item()
         raise RuntimeError(_IN_OTHER_THREAD)
