@@ -23,7 +23,8 @@ function isInTime(work: Promise<unknown>, deadline: Promise<unknown>): Promise<b
 }
 
 async function stepsOf(id: string): Promise<string[]> {
-  const status = JSON.parse(await mw(["status", "-o", "json", id])) as { durable?: { entries: { kind: string; name: string }[] } };
+  const text = await mw(["status", "-o", "json", id]);
+  const status = JSON.parse(text) as { durable?: { entries: { kind: string; name: string }[] } };
   return (status.durable?.entries ?? []).filter(({ kind }) => kind === "step").map(({ name }) => name);
 }
 
