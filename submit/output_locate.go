@@ -140,7 +140,7 @@ func (h *Handle) runningAttempt(number int) locator {
 // attempt is gone or has failed.
 func (c *Client) endedAttempt(a task.Attempt) locator {
 	return func(ctx context.Context, again bool) ([]location, error) {
-		if hasData := a.StdoutBytes+a.StderrBytes > 0 || a.Files > 0; hasData && a.Worker+a.Addr+a.Store == "" {
+		if hasData := a.StdoutBytes+a.StderrBytes > 0 || a.Files > 0; hasData && isFromKeyRecord(a) {
 			return nil, errOnlyState
 		}
 		if !again && a.Worker != "" {
@@ -159,6 +159,11 @@ func (c *Client) endedAttempt(a task.Attempt) locator {
 		}
 		return nil, nil
 	}
+}
+
+// isFromKeyRecord reports whether an attempt lacks everything that a key record drops: its times, location and tails.
+func isFromKeyRecord(a task.Attempt) bool {
+	return a.Started.IsZero() && a.Ended.IsZero() && a.Worker+a.Addr+a.Store == "" && len(a.Stdout)+len(a.Stderr) == 0
 }
 
 // errOnlyState reports that the record of an attempt has the sizes of its data, but not their location.
