@@ -2,6 +2,7 @@ package library_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -151,7 +152,7 @@ func TestReplayGivesTheWinnerTimeToUseItsResult(t *testing.T) {
 			time.Sleep(parse)
 			quotes <- shop
 		}
-		go ask("fast", 0, 10*time.Second)
+		go ask("fast", 0, 5*time.Second)
 		go ask("slow", time.Minute, 0)
 		d.note(<-quotes + " before " + <-quotes)
 		return "slept", mw.Sleep(ctx, "nap", time.Second)
@@ -206,6 +207,36 @@ func TestReplayOfAFanOutIsFast(t *testing.T) {
 	}
 }
 
+// The default size of a pool often depends on the worker's number of CPUs.
+func TestReplayWithASmallerPoolIsFast(t *testing.T) {
+	testDeclared(t, func(d *declaredTest, ctx context.Context) (string, error) {
+		started, limit := time.Now(), 8
+		if mw.FromContext(ctx).Attempt > 1 {
+			limit = 2
+		}
+		if err := fanOut(ctx, []int{0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15}, limit); err != nil {
+			return "", err
+		}
+		if took := time.Since(started); limit == 2 && took > 5*time.Second {
+			d.Errorf("the replay took %v", took)
+		}
+		return "slept", mw.Sleep(ctx, "nap", time.Second)
+	}, func(d *declaredTest) { d.expect("slept") })
+}
+
+func TestReplayOfAHandlerThatPollsIsFast(t *testing.T) {
+	testDeclared(t, func(d *declaredTest, ctx context.Context) (string, error) {
+		started, finished := time.Now(), make(chan error, 3)
+		for i := range cap(finished) {
+			go func() { finished <- slowStep(ctx, fmt.Sprint("item ", i), time.Duration(1+i)*time.Minute) }()
+		}
+		for len(finished) < cap(finished) {
+			time.Sleep(time.Second)
+		}
+		return fmt.Sprint(time.Since(started) < 15*time.Second), mw.Sleep(ctx, "nap", time.Second)
+	}, func(d *declaredTest) { d.expect("true <nil>") })
+}
+
 func TestRenamedStepAfterAFanOutCostsOneSlowReplay(t *testing.T) {
 	testDeclared(t, func(d *declaredTest, ctx context.Context) (string, error) {
 		started, name := time.Now(), "new"
@@ -222,7 +253,47 @@ func TestRenamedStepAfterAFanOutCostsOneSlowReplay(t *testing.T) {
 		}
 		return "slept", err
 	}, func(d *declaredTest) {
-		d.expect("slept", "slow: true", "old", "slow: false", "slow: true", "new", "slow: false")
+		d.expect("slept", "slow: true", "old", "slow: false", "slow: true", "slow: false", "new", "slow: false")
+	})
+}
+
+// fanOutAndAct has a step that a deployment renames while the function sleeps.
+func (d *declaredTest) fanOutAndAct(ctx context.Context, duration time.Duration) error {
+	name := "new"
+	if mw.FromContext(ctx).Attempt == 1 {
+		name = "old"
+	}
+	done := startCall(func() error { return slowStep(ctx, "left", duration) })
+	err := slowStep(ctx, "right", duration)
+	if <-done; err == nil {
+		err = d.step(ctx, name, 0)
+	}
+	if err == nil {
+		err = mw.Sleep(ctx, "nap", time.Minute)
+	}
+	return err
+}
+
+func TestPacedReplayLeavesTheTimeoutToTheLaterSteps(t *testing.T) {
+	testDeclared(t, func(d *declaredTest, ctx context.Context) (string, error) {
+		if err := d.fanOutAndAct(ctx, 40*time.Second); err != nil {
+			return "", err
+		}
+		return "finished", slowStep(ctx, "last", 40*time.Second)
+	}, func(d *declaredTest) { d.expect("finished <nil>", "old", "new") }, mw.Timeout(time.Minute))
+}
+
+func TestPacedReplayLeavesTimeForACompensation(t *testing.T) {
+	testDeclared(t, func(d *declaredTest, ctx context.Context) (string, error) {
+		err := d.fanOutAndAct(ctx, 2*time.Minute)
+		if errors.Is(err, mw.ErrCancelled) {
+			err = d.step(ctx, "refund", 0)
+		}
+		return "", err
+	}, func(d *declaredTest) {
+		d.Advance(2*time.Minute + time.Second)
+		orPanic(0, d.task.Cancel(d.Context()))
+		d.expect("cancelled", "old", "refund")
 	})
 }
 

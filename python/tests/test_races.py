@@ -62,7 +62,7 @@ def test_a_pool_can_take_its_items_in_another_order():
 
 
 def test_a_step_after_a_fan_out_can_be_renamed(path):
-    assert (after_a_replay(tasks.renamed_step.submit(path)), actions(path)) == (3, ["old", "new"])
+    assert (after_a_replay(tasks.renamed_step.submit(path)), actions(path)) == (4, ["old", "new"])
 
 
 def test_a_slow_child_does_not_block_the_other_branches(path):

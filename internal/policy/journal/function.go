@@ -64,7 +64,7 @@ func (r *Run) Declare(live context.Context) (*Function, error) {
 	if l.Awaits != "" {
 		return nil, r.halt(Suspend(l.Awaits, 0))
 	}
-	r.index(f.loadTurns(l.Entries))
+	r.index(f.loadTurns(l))
 	f.Listing, f.Entries = l, nil
 	f.publisher = publisher{turn: make(chan struct{}, 1), isLive: f.hasReachedLastEntry()}
 	isReplayedFailure := func(e Entry) bool { return e.Failed && !e.Rerun }

@@ -1,21 +1,27 @@
 package journal
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/mwqueue/mw/task"
 )
 
 // A function can let a timer win a race, and then wait for the losing step before its next call. No entry shows that
 // race, so a replay gives the step the victory, and leaves the recorded path. A deployment looks the same. The attempt
 // therefore stores a verdict and ends, and the next attempt paces the steps. If that attempt leaves the path at the same
-// entry, the code has changed.
+// entry, the code has changed. It stores that verdict and ends too, because the pacing has used up the task's timeout.
 //
 // A verdict is stored as a step with one of these names. Its value is the key of the entry that the replay has missed.
 const (
 	pacedName   = "mw: replay at the recorded speed"
 	changedName = "mw: replay with changed code"
 )
+
+// maxCancelledPace limits the pacing in a cancelled task, whose compensation must fit into its grace period.
+const maxCancelledPace = DefaultGrace / 3
 
 // A pathCheck finds the entries that a replay has missed. It is not safe for concurrent use.
 type pathCheck struct {
@@ -46,9 +52,10 @@ func newPathCheck(loaded []Entry, now time.Time) (*pathCheck, []Entry) {
 			turns++
 		}
 	}
-	isPaced := false
+	isPaced, next := false, task.Duration(0) // the Ended of the next outcome that has one
 	for _, t := range slices.Backward(c.order.turns) {
-		isPaced = c.paced[t.entry.Key] || isPaced && !isSuspension(t.entry)
+		isEarlierAttempt := isSuspension(t.entry) || next > 0 && time.Duration(t.entry.Ended-next) > holdSlack
+		isPaced, next = c.paced[t.entry.Key] || isPaced && !isEarlierAttempt, cmp.Or(t.entry.Ended, next)
 		t.isPaced = isPaced && t.entry.Kind == Step
 	}
 	return c, calls
@@ -78,11 +85,11 @@ func (c *pathCheck) missed() Key {
 	return Key{}
 }
 
-// verdict returns the request that records a missed entry, and whether the attempt may continue after it.
-func (c *pathCheck) verdict(missed Key) (Request, bool) {
-	name, continues := pacedName, c.paced[missed]
-	if continues {
-		name, c.isOff = changedName, true
+// verdict returns the request that records a missed entry.
+func (c *pathCheck) verdict(missed Key) Request {
+	name := pacedName
+	if c.paced[missed] {
+		name = changedName
 	}
-	return Request{Key: Key{Step, name, c.verdicts[name] + 1}, Value: []byte(missed.String()), Durable: true}, continues
+	return Request{Key: Key{Step, name, c.verdicts[name] + 1}, Value: []byte(missed.String()), Durable: true}
 }

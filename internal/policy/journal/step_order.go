@@ -2,6 +2,7 @@ package journal
 
 import (
 	"slices"
+	"sort"
 	"time"
 )
 
@@ -26,6 +27,9 @@ const (
 
 	// maxWatched is the number of a fan-out's first outcomes whose reactions are watched. They decide its races.
 	maxWatched = 32
+
+	// watchBudget limits a replay's total wait for watched reactions, because a goroutine that polls always looks busy.
+	watchBudget = 10 * time.Second
 )
 
 // A stepOrder decides when a replay may deliver each outcome. docs/reference/remote-workers.md states the rules, and the
@@ -45,6 +49,11 @@ type stepOrder struct {
 	delivered time.Time
 	pauses    int // in the whole replay
 	burst     int // the pauses since the handler's last sequential call
+
+	watchTime  time.Duration // the used part of watchBudget
+	watchStart time.Time     // when the last decision has begun to watch a reaction; otherwise zero
+
+	maxPace time.Duration // if positive, no paced outcome waits beyond this time since the start of the attempt
 }
 
 // A turn is the delivery of one call's outcome.
@@ -163,11 +172,17 @@ func (o *stepOrder) hasPause(now time.Time) bool {
 // advance delivers the outcomes that are due. If calls are still waiting, it returns the time of the next decision, and
 // a goroutine whose reaction would bring that decision forward.
 func (o *stepOrder) advance(now time.Time) (due time.Time, watched uint64) {
+	if !o.watchStart.IsZero() {
+		o.watchTime, o.watchStart = o.watchTime+now.Sub(o.watchStart), time.Time{}
+	}
 	for len(o.waiting) > 0 {
 		head := o.turns[o.next]
 		switch {
 		case o.waiting[head] && o.hasMadeAll(head):
-			if due, watched = o.dueTime(head); now.Before(due) {
+			if due, watched = o.dueTime(head, now); now.Before(due) {
+				if watched != 0 {
+					o.watchStart = now
+				}
 				return due, watched
 			}
 			if o.reacting != nil {
@@ -196,11 +211,14 @@ func (o *stepOrder) hasMadeAll(t *turn) bool {
 
 // dueTime returns when the function has had its time to react to the previous outcome. That time is at most what it had
 // in the recorded attempt, or else a replay would miss deadlines that the attempt has met.
-func (o *stepOrder) dueTime(t *turn) (due time.Time, watched uint64) {
+func (o *stepOrder) dueTime(t *turn, now time.Time) (due time.Time, watched uint64) {
 	if t.isPaced {
 		due = t.calledAt.Add(t.entry.duration())
 		if t.isConcurrent { // A timer that has won by microseconds must win again.
 			due = due.Add(reactionTime)
+		}
+		if o.maxPace > 0 {
+			due = o.began.Add(min(due.Sub(o.began), o.maxPace))
 		}
 	}
 	if o.reacting == nil {
@@ -210,7 +228,7 @@ func (o *stepOrder) dueTime(t *turn) (due time.Time, watched uint64) {
 	if t.entry != nil {
 		gap := min(t.entry.At.Sub(o.reacting.entry.At), t.calledAt.Add(t.entry.duration()).Sub(o.delivered))
 		if watched = o.reacting.caller.ID; watched != 0 && o.burst < maxWatched {
-			pause = max(pause, gap)
+			pause = max(pause, min(gap, now.Sub(o.delivered)+watchBudget-o.watchTime))
 		} else {
 			pause, watched = min(pause, max(gap, minReactionTime)), 0
 		}
@@ -270,6 +288,7 @@ func (o *stepOrder) holdLimit(t *turn) time.Time {
 	for _, call := range missing {
 		var at time.Duration
 		switch {
+		case call.entry != nil && o.isReaction(call):
 		case call.entry != nil && call.entry.Ended > 0:
 			at = time.Duration(call.entry.Began)
 		case t.entry != nil:
@@ -279,7 +298,18 @@ func (o *stepOrder) holdLimit(t *turn) time.Time {
 			limit = latest(limit, latest(t.calledAt.Add(at-began), o.began.Add(at)))
 		}
 	}
+	if limit.Equal(t.calledAt) { // Only a very short timer can be pending. A smaller pool gets here for many items.
+		return limit.Add(2 * max(o.patience, promptness))
+	}
 	return limit.Add(holdSlack)
+}
+
+// isReaction reports whether a stored call promptly followed a concurrent step's outcome, as in a pool. Waiting for its
+// recorded time is then useless. If a timer has caused the call after all, a [pathCheck] finds the missed entry.
+func (o *stepOrder) isReaction(call *turn) bool {
+	earlier := o.turns[:call.position]
+	from := sort.Search(len(earlier), func(i int) bool { return call.started.Sub(earlier[i].entry.At) <= promptness })
+	return slices.ContainsFunc(earlier[from:], func(t *turn) bool { return t.entry.Kind == Step && t.entry.Ended > 0 && call.follows(t) })
 }
 
 func (o *stepOrder) deliver(t *turn, now time.Time) {

@@ -32,11 +32,14 @@ type turns struct {
 }
 
 // loadTurns prepares the order of the loaded entries, and returns the entries that belong to calls.
-func (f *Function) loadTurns(loaded []Entry) (calls []Entry) {
+func (f *Function) loadTurns(l Listing) (calls []Entry) {
 	t := &f.turns
 	t.write, t.wake = make(chan struct{}, 1), make(chan struct{}, 1)
-	t.path, calls = newPathCheck(loaded, time.Now())
+	t.path, calls = newPathCheck(l.Entries, time.Now())
 	t.order = t.path.order
+	if l.Cancelling {
+		t.order.maxPace = maxCancelledPace
+	}
 	f.run.mu.Lock()
 	defer f.run.mu.Unlock()
 	for i := range calls {
@@ -98,7 +101,7 @@ func (f *Function) checkPath(caller Caller) error {
 	}
 }
 
-// judgePath stores a verdict if the replay has missed an entry. It halts the attempt unless the code has changed.
+// judgePath stores a verdict and halts the attempt if the replay has missed an entry.
 func (f *Function) judgePath() error {
 	t := &f.turns
 	t.write <- struct{}{}
@@ -112,11 +115,9 @@ func (f *Function) judgePath() error {
 		t.mu.Unlock()
 		return nil
 	}
-	request, continues := t.path.verdict(missed)
+	request := t.path.verdict(missed)
 	t.mu.Unlock()
-	if !continues { // No other goroutine may start a call meanwhile.
-		_ = f.run.halt(Suspend(request.Key.String(), 0))
-	}
+	_ = f.run.halt(Suspend(request.Key.String(), 0)) // No other goroutine may start a call meanwhile.
 	if _, err := f.run.store.Apply(f.live, request); err != nil {
 		f.run.failIfRefused(request.Key, err)
 		return f.abort(request.Label(), err)

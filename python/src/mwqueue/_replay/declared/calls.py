@@ -61,7 +61,7 @@ async def resolve(driver: Driver, key: Key, perform: Callable[[], Awaitable[Docu
 
 
 async def check_path(driver: Driver) -> None:
-    """End the attempt if the replay has missed an entry, unless an attempt at the recorded speed has missed it too."""
+    """Store a verdict and end the attempt if the replay has missed an entry."""
     journal, pause = driver.journal, 0.001
     while (verdict := journal.turns.judge_path()) is True:
         await driver.sleep(pause := min(2 * pause, 0.1))
@@ -69,8 +69,7 @@ async def check_path(driver: Driver) -> None:
         return
     with journal.running(verdict.key):
         request = journal.request(verdict.key, {"value": verdict.missed})
-        if not verdict.continues:
-            journal.suspend({"kind": "step", "awaits": str(verdict.key), "retry_after": 0})
+        journal.suspend({"kind": "step", "awaits": str(verdict.key), "retry_after": 0})
         await driver.reply(request)
     journal.raise_if_ended()
 

@@ -83,7 +83,7 @@ class DeclaredJournal(Journal):
         self._has_replayed_all = all(key.kind == "continue" for key in self.entries)
         self.publisher = Publisher(self._store_state, is_replay=not self._has_replayed_all)
         settled = {key: entry for key, entry in self.entries.items() if is_settled(entry)}
-        self.turns = Turns(loaded, self._has_ended)
+        self.turns = Turns(loaded, self._has_ended, self._is_cancelling)
         # After a backoff, a loaded failure may not be final yet.
         self.stored_failures = int(any(entry.get("failed") for entry in settled.values()))
 

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import math
 from collections import Counter
 from collections.abc import Iterable
 
 from ..._base.http import Document
 from ..._context.journal import Key
-from .step_order import StepOrder, Turn
+from .step_order import HOLD_SLACK, StepOrder, Turn
 
 _PACED = "mw: replay at the recorded speed"
 _CHANGED = "mw: replay with changed code"
@@ -37,10 +38,11 @@ class PathCheck:
                     self._unchecked.clear()
             elif (turn := order.by_key.get(str(Key.of(entry)))) and turn.entry:
                 self._unchecked.append(turn)
-        is_paced = False
+        is_paced, next_end = False, math.inf
         for turn in reversed(order.turns if self._paced else ()):
-            kind = turn.entry["kind"]  # A wait can separate two attempts, and no timer outlasts that.
-            is_paced = self._paced.get(turn.key) or (is_paced and kind in EFFECTS)
+            kind, ended = turn.entry["kind"], turn.entry.get("ended", 0)
+            is_same_attempt = kind in EFFECTS and ended <= next_end + HOLD_SLACK  # No timer outlasts its attempt.
+            is_paced, next_end = self._paced.get(turn.key) or (is_paced and is_same_attempt), ended or next_end
             turn.is_paced = is_paced and kind == "step"
 
     def missed(self) -> str:
@@ -59,8 +61,7 @@ class PathCheck:
             self._unchecked.clear()
         return ""
 
-    def verdict(self, missed: str) -> tuple[Key, bool]:
-        """Return the key under which to record a missed entry, and whether the attempt may continue."""
-        self.is_off = continues = self._paced.get(missed, False)
-        name = _CHANGED if continues else _PACED
-        return Key("step", name, self._verdicts[name] + 1), continues
+    def verdict(self, missed: str) -> Key:
+        """Return the key under which to record a missed entry."""
+        name = _CHANGED if self._paced.get(missed) else _PACED
+        return Key("step", name, self._verdicts[name] + 1)

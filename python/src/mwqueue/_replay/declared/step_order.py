@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import bisect
 import math
 from collections.abc import Iterable
 from concurrent.futures import Future
@@ -15,12 +16,15 @@ from .callers import Caller
 PATIENCE = 0.5
 """How long a replay may stand still before it considers that a call will not come."""
 
-_HOLD_SLACK = 1.0  # how much later than in the recorded attempt a replay may make a call
+HOLD_SLACK = 1.0
+"""How much later than in the recorded attempt a replay may make a call."""
+
 _PROMPTNESS = 0.1  # Within this time, a call has followed another call without waiting for anything.
 _REACTION_TIME = 0.05  # It shrinks with every pause, so that a replay of thousands of steps takes only seconds.
 _MIN_REACTION_TIME = 0.005
 _CLOCK_STEP = 0.001  # the resolution of the servers' times
 _MAX_WATCHED = 32  # The reactions to this many outcomes of a fan-out are watched. They decide its races.
+_WATCH_BUDGET = 10.0  # limits the total wait for watched reactions, because a thread that polls always looks busy
 
 
 @dataclass(eq=False)
@@ -68,6 +72,10 @@ class StepOrder:
         self._is_idle = False  # The receiver of `reacting` has passed the outcome on.
         self._pauses = 0  # in the whole replay
         self._burst = 0  # the deliveries since the function's last sequential call
+        self._watch_time = 0.0  # the used part of the budget
+        self._watch_start: float | None = None  # when the last decision has begun to watch a reaction
+        self.pace_ends = math.inf
+        """No paced outcome waits beyond this time."""
         for entry in settled:
             self._add(entry)
 
@@ -122,11 +130,14 @@ class StepOrder:
 
         If calls are still waiting, return the time of the next decision, and whether `note_idle` would change it.
         """
+        if self._watch_start is not None:
+            self._watch_time, self._watch_start = self._watch_time + now - self._watch_start, None
         while self._waiting:
             head = self.turns[self._next]
             if head in self._waiting and self._has_made_all(head):
-                due, is_watched = self._due_time(head)
+                due, is_watched = self._due_time(head, now)
                 if now < due:
+                    self._watch_start = now if is_watched else None
                     return due, is_watched
                 self._pauses += bool(self.reacting)
                 self._burst += 1
@@ -145,14 +156,14 @@ class StepOrder:
     def _is_called(self, key: str) -> bool:
         return key in self.by_key and bool(self.by_key[key].caller)
 
-    def _due_time(self, turn: Turn) -> tuple[float, bool]:
+    def _due_time(self, turn: Turn, now: float) -> tuple[float, bool]:
         """Return when the function has had its time to react to the previous outcome, and whether it is watched.
 
         The time is at most what the recorded attempt had, or else a replay would miss deadlines that the attempt met.
         """
         due, last = -math.inf, self.reacting
         if turn.is_paced:  # A timer that has won by microseconds must win again.
-            due = turn.called_at + turn.duration + _REACTION_TIME * turn.is_concurrent
+            due = min(turn.called_at + turn.duration + _REACTION_TIME * turn.is_concurrent, self.pace_ends)
         if not last or not last.caller:
             return due, False
         pause = _REACTION_TIME / (1 + self._pauses // 10)
@@ -160,7 +171,8 @@ class StepOrder:
         # A thread that waits for a lock looks busy, but steps behind one lock do not overlap.
         may_race = "ended" in turn.entry or not turn.follows(last)
         if may_race and not self._is_idle and self._burst < _MAX_WATCHED:
-            return max(due, self.delivered + max(pause, gap)), True
+            budget_ends = now + _WATCH_BUDGET - self._watch_time
+            return max(due, self.delivered + pause, min(self.delivered + gap, budget_ends)), True
         if last.caller.is_task:  # The event loop's scheduler gives the function its time.
             return due, False
         return max(due, self.delivered + min(pause, max(gap, _MIN_REACTION_TIME))), False
@@ -196,13 +208,23 @@ class StepOrder:
         began = turn.entry.get("began", 0) if "ended" in turn.entry else turn.called_at - self.began
         limit = turn.called_at
         for call in missing:
+            if call.entry and self._is_reaction(call):
+                continue
             if "ended" in call.entry:
                 at = call.entry.get("began", 0)
             else:
                 at, limit = turn.entry.get("ended", 0), max(limit, turn.called_at + turn.duration)
             if at - began > _PROMPTNESS:  # The timer may be older than the step.
                 limit = max(limit, turn.called_at + at - began, self.began + at)
-        return limit + _HOLD_SLACK
+        if limit == turn.called_at:  # Only a very short timer can be pending. A smaller pool gets here for many items.
+            return limit + 2 * max(self._patience, _PROMPTNESS)
+        return limit + HOLD_SLACK
+
+    def _is_reaction(self, call: Turn) -> bool:
+        """Report whether a stored call promptly followed a concurrent step's outcome, as in a pool."""
+        first = bisect.bisect_left(self.turns, call.started - _PROMPTNESS, 0, call.position, key=lambda t: t.stored_at)
+        earlier = (self.turns[index] for index in range(first, call.position))
+        return any(turn.entry["kind"] == "step" and "ended" in turn.entry and call.follows(turn) for turn in earlier)
 
     def _deliver(self, turn: Turn, now: float) -> None:
         self.end(turn)

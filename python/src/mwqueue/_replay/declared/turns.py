@@ -19,6 +19,7 @@ from .paced_replay import EFFECTS, PathCheck, is_verdict
 from .step_order import PATIENCE, StepOrder
 
 _POLL = 0.1  # how often the waiting calls check whether the attempt has ended
+_MAX_CANCELLED_PACE = 20.0  # A cancelled task's compensation must fit into its grace period.
 
 # The library stores these entries for itself, so the function does not call them.
 _OWN_ENTRY = re.compile(r"step:(cancelled:|discard) .* \([0-9a-f]{8}\)#1|select:any child#\d+|continue:.*")
@@ -27,17 +28,18 @@ _OWN_ENTRY = re.compile(r"step:(cancelled:|discard) .* \([0-9a-f]{8}\)#1|select:
 class Verdict(NamedTuple):
     key: Key
     missed: str
-    continues: bool
 
 
 class Turns:
     """Is safe to use from threads."""
 
-    def __init__(self, loaded: Sequence[Document], has_ended: Callable[[], bool]) -> None:
+    def __init__(self, loaded: Sequence[Document], has_ended: Callable[[], bool], is_cancelling: bool = False) -> None:
         calls = [each for each in loaded if not is_verdict(each) and not _OWN_ENTRY.fullmatch(str(Key.of(each)))]
         self._has_ended = has_ended
         self._changed = threading.Condition()  # protects the fields below
         self._order = StepOrder(filter(is_settled, calls), time.monotonic())
+        if is_cancelling:
+            self._order.pace_ends = self._order.began + _MAX_CANCELLED_PACE
         self._known = {str(Key.of(entry)) for entry in calls} | self._order.by_key.keys()
         self._path = PathCheck(loaded, self._order)
         self._overlaps = OverlapRecorder()
@@ -128,5 +130,4 @@ class Turns:
             if is_background and len(self._overlaps.running) > 1:
                 self._is_in_pool = True
                 return False
-            key, continues = self._path.verdict(missed)
-            return Verdict(key, missed, continues)
+            return Verdict(self._path.verdict(missed), missed)
