@@ -37,7 +37,11 @@ func RunDurable(ctx context.Context, a *Attempt, next func(context.Context) erro
 		return journalError(err)
 	}
 	a.function = &Function{Function: loaded, attempt: a, newError: newError}
-	a.function.items = stream.NewReplay(loaded.Origin, loaded.Emitted, a.running.Emit)
+	emit := a.running.Emit
+	if a.job != nil && a.job.worker.Client.HasOldMaster() && loaded.Emitted.Count == 0 {
+		emit = func(e stream.Emission) { a.running.Emit(e.ForOldMaster()) }
+	}
+	a.function.items = stream.NewReplay(loaded.Origin, loaded.Emitted, emit)
 	loaded.Goroutines = a.function
 	a.EnterHandler()
 	if len(loaded.Input) > 0 {

@@ -191,7 +191,7 @@ func (j *remoteJob) run(ctx context.Context) api.JobReport {
 		r = api.JobReport{Outcome: "failed", Error: err.Error(), Permanent: true}
 	}
 	r.Warnings, r.Progressed = attempt.Warnings(), state.Progressed
-	r.LostItems = j.hasLostItems
+	r.LostItems = j.hasLostItems && !j.worker.Client.HasOldMaster()
 	r.NewChildren = j.Generation != nil && (r.Outcome == "failed" || r.Outcome == "timed_out")
 	r.Took = api.Duration(time.Since(started))
 	r.Stderr, r.Error = j.mask.Bytes(r.Stderr), string(j.mask.Bytes([]byte(r.Error)))

@@ -53,8 +53,20 @@ func (s journalStore) Peek(ctx context.Context) (p journal.Progress, err error) 
 	return p, err
 }
 
-func (s journalStore) Apply(ctx context.Context, r journal.Request) (reply journal.Reply, err error) {
-	request := api.NewEntryRequest(s.job.ID, r)
+func (s journalStore) Apply(ctx context.Context, r journal.Request) (journal.Reply, error) {
+	master := s.job.worker.Client
+	omitsOverlap := master.HasOldMaster()
+	if omitsOverlap {
+		r.After, r.Overlap = "", journal.Overlap{}
+	}
+	reply, err := s.apply(ctx, api.NewEntryRequest(s.job.ID, r))
+	if errors.Is(err, journal.ErrRefused) && !omitsOverlap && master.HasOldMaster() { // The request has reached another master.
+		return s.Apply(ctx, r)
+	}
+	return reply, err
+}
+
+func (s journalStore) apply(ctx context.Context, request api.EntryRequest) (reply journal.Reply, err error) {
 	shared, end := s.share(ctx, api.JournalCall{Entry: &request})
 	defer end()
 	if shared.Entry != nil {

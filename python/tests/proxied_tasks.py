@@ -1,5 +1,6 @@
 """Tasks for a worker behind a proxy."""
 
+import asyncio
 import os
 
 import mwqueue as mw
@@ -17,6 +18,15 @@ def parent(key: str, has_own_client: bool) -> int:
     handle = client.attach(f"key={key}")
     handle.send("text", "x")
     return len(handle.result())
+
+
+@mw.task(durable=True)
+async def overlapping() -> int:
+    mw.emit("started")
+    await asyncio.gather(*(mw.astep(name, asyncio.sleep, 0.01) for name in "ab"))
+    await mw.asleep("nap", "10ms")
+    mw.emit("finished")
+    return 1
 
 
 @mw.task

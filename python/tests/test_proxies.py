@@ -347,6 +347,17 @@ def test_journal_calls_fall_back_to_their_own_routes(proxy, start, queue, page):
         run_functions(queue, 4)
 
 
+def test_a_master_of_160_gets_only_the_fields_that_it_has(proxy, start, queue):
+    def reject_new_fields(route, body):
+        if any(b'"%b"' % name in body for name in (b"after", b"during", b"began", b"ended")):
+            return 400, "application/problem+json", b'{"code": "invalid", "detail": "unknown field"}', POLICY_OF_160
+        return None
+
+    proxy.mark, proxy.intercept = POLICY_OF_160, reject_new_fields
+    with start():
+        assert tasks.overlapping.options(queue=queue).submit().result(PATIENCE) == 1
+
+
 def test_only_jobs_with_the_field_share_journal_requests(proxy, start, queue, monkeypatch):
     def forward_without_field(handler, body, forward=Handler.forward):
         status, media_type, data, mark = forward(handler, body)

@@ -64,6 +64,7 @@ type Client struct {
 
 	current      *atomic.Int64 // selects the URL of the next request; shared by WithToken
 	accepted     *sync.Map     // the URLs at which a supported master has responded; shared by WithToken
+	oldMasterAt  *atomic.Int64 // the Unix time of the last response of a 1.6.0 master; shared by WithToken
 	outageLogged atomic.Bool
 	lastResponse atomic.Pointer[time.Time]
 	checks       singleflight.Group // readiness checks, by URL
@@ -81,7 +82,7 @@ var (
 
 // New returns a client. It does not connect.
 func New(cfg Config) (*Client, error) {
-	c := &Client{cfg: cfg, current: new(atomic.Int64), accepted: new(sync.Map)}
+	c := &Client{cfg: cfg, current: new(atomic.Int64), accepted: new(sync.Map), oldMasterAt: new(atomic.Int64)}
 	c.life, c.abort = context.WithCancel(context.Background())
 	for text := range strings.SplitSeq(cfg.URL, ",") {
 		u, err := url.Parse(strings.TrimSpace(text))
@@ -117,7 +118,7 @@ func (c *Client) CurrentURL() string { return c.bases[c.current.Load()%int64(len
 // WithToken returns a client that shares the connections and the lifetime of c, but sends another token.
 func (c *Client) WithToken(token string) *Client {
 	other := &Client{cfg: c.cfg, bases: c.bases, http: c.http, life: c.life, abort: c.abort, current: c.current, accepted: c.accepted}
-	other.cfg.Token = token
+	other.cfg.Token, other.oldMasterAt = token, c.oldMasterAt
 	return other
 }
 

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"time"
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/sys/httpguard"
@@ -32,7 +33,16 @@ func (c *Client) isFromMaster(base string, h http.Header) bool {
 		c.accepted.LoadOrStore(base, true)
 		return true
 	}
-	return hasPolicyOf160(h) && c.isAccepted(base)
+	isOld := hasPolicyOf160(h) && c.isAccepted(base)
+	if isOld {
+		c.oldMasterAt.Store(time.Now().Unix())
+	}
+	return isOld
+}
+
+// HasOldMaster reports whether a master of 1.6.0 has responded in the last minute. It rejects the fields that it lacks.
+func (c *Client) HasOldMaster() bool {
+	return time.Since(time.Unix(c.oldMasterAt.Load(), 0)) < time.Minute
 }
 
 // isAccepted reports whether a supported master has responded at a URL.

@@ -51,6 +51,16 @@ type Emission struct {
 // isRestart reports whether the emission withdraws the earlier items outside steps.
 func (e *Emission) isRestart() bool { return e.Gap && e.Place != "" && e.Step == "" && e.N == 0 }
 
+// ForOldMaster returns the emission of a [Replay] for a master of 1.6.0. That release cannot report what the stream has
+// received, but drops a replayed item by its number.
+func (e *Emission) ForOldMaster() Emission {
+	old := *e
+	if old.Place = ""; e.N > 0 {
+		old.Place, old.Replayed = originOf(e.Place)+"/", true
+	}
+	return old
+}
+
 // Size estimates the bytes that an emission adds to a request.
 func (e *Emission) Size() int {
 	const fieldNames = 48

@@ -16,6 +16,8 @@ interface HeldItem {
 /** Sends the items of a durable function that its stream lacks. */
 export class StreamReplay {
   readonly #place: string;
+  /** Set for a master of 1.6.0. It cannot report what the stream has, but drops a replayed item by its number. */
+  readonly #oldPlace: string | undefined;
   /** The number of items in the stream, or 0 when the comparison is over. */
   #expected: number;
   readonly #expectedDigest: string | undefined;
@@ -30,12 +32,13 @@ export class StreamReplay {
   constructor(private readonly attempt: Attempt, { origin = "", emitted }: wire.JournalListing) {
     this.#place = `${origin}:`;
     this.#expected = emitted?.count ?? 0;
+    this.#oldPlace = attempt.host.transport.masters.hasOldMaster && this.#expected === 0 ? `${origin}/` : undefined;
     this.#expectedDigest = emitted?.digest;
     this.#tries = new Map(emitted?.steps?.map((step) => [step, 0]));
   }
 
   emitInStep(value: unknown, step: string, number: number): void {
-    const place = this.#tries.get(step) === number ? undefined : this.#place;
+    const place = this.#tries.get(step) === number || this.#oldPlace ? undefined : this.#place;
     this.#tries.set(step, number);
     this.#send(this.attempt.openStream()?.encode(value), { step, try: number, place });
   }
@@ -44,6 +47,7 @@ export class StreamReplay {
   emit(value: unknown): void {
     const text = this.attempt.openStream()?.encode(value);
     this.#count++;
+    if (this.#oldPlace) return this.#send(text, { place: this.#oldPlace, n: this.#count, replayed: true });
     const digest = this.#hash.update(`${text ?? ""}\n`).copy().digest("hex").slice(0, 16);
     const fields = { place: this.#place + digest, n: this.#count };
     if (this.#expected === 0) return this.#send(text, fields);

@@ -4,6 +4,7 @@ import type { TLSSocket } from "node:tls";
 import { urlToHttpOptions } from "node:url";
 import { ApiError, ConfigError } from "../errors.js";
 import type * as wire from "../generated/wire.js";
+import { now } from "../values/durations.js";
 import { parseObject } from "../values/json.js";
 import { toError } from "../values/thrown.js";
 import { onAbort } from "./abort.js";
@@ -78,6 +79,7 @@ export class Masters {
   isConfirmed = false;
   readonly #all: Master[];
   #current = 0;
+  #oldMasterUntil = -Infinity;
 
   constructor(login: Login) {
     this.url = login.url;
@@ -86,6 +88,11 @@ export class Masters {
 
   get count(): number {
     return this.#all.length;
+  }
+
+  /** Whether a master of 1.6.0 has responded in the last minute. It rejects the fields that it lacks. */
+  get hasOldMaster(): boolean {
+    return now() < this.#oldMasterUntil;
   }
 
   /** Sends a request once, and returns the response's text. After an `Interrupted` error, the next master is used. */
@@ -98,6 +105,7 @@ export class Masters {
       const { status, headers, text } = await this.#exchange(master, request, token, timeout);
       if (!isFromMaster(master, headers)) throw this.#proxyFailure(request, status);
       master.isAccepted = true;
+      if (!isMarked(headers)) this.#oldMasterUntil = now() + 60;
       if (status >= 300 || status === wrappedError) throw toFailure(decodeProblem(status, text));
       return text;
     } catch (error) {

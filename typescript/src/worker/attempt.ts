@@ -202,7 +202,8 @@ export class Attempt implements EnclosingJob {
       elapsed: ended - received,
     });
     if (job.generation !== undefined && ["failed", "timed_out"].includes(ending.outcome)) ending.new_children = true;
-    if (this.stream && !(await this.stream.close())) ending.lost_items = true; // The report can end the stream.
+    const hasLostItems = this.stream && !(await this.stream.close()); // The report can end the stream.
+    if (hasLostItems && !host.transport.masters.hasOldMaster) ending.lost_items = true;
     return { id: job.id, ...ending, stdout: this.output.close(), took: formatSeconds(ended - started) };
   }
 

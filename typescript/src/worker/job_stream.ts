@@ -15,6 +15,7 @@ export interface ItemFields {
   step?: string;
   try?: number;
   place?: string | undefined;
+  replayed?: boolean;
   n?: number;
 }
 

@@ -292,6 +292,7 @@ class Transport:
         self.masters = [_parse_url(url.strip()) for url in login.url.split(",")]
         self.has_responded = False
         self._current = 0
+        self._old_master_until = 0.0
         self._untrusted: set[int] = set()  # the masters whose certificate was rejected since the last response
         self.pool = PerProcess(functools.partial(_Pool, self.masters, login.ca, login.attempt_ca))
         self.pool.get()  # validates the CA certificate
@@ -299,6 +300,11 @@ class Transport:
     def close(self) -> None:
         """Close the idle connections."""
         _close_all(self.pool.get().idle)
+
+    @property
+    def has_old_master(self) -> bool:
+        """Whether a master of 1.6.0 has responded in the last minute. It rejects the fields that it lacks."""
+        return time.monotonic() < self._old_master_until
 
     def avoid(self, master: int) -> None:
         """Send further requests to the next master."""
@@ -349,7 +355,9 @@ class Transport:
         status = response.raw.status
         if proxies.is_marked(response.raw):
             _accepted.add(master)
-        elif not (master in _accepted and proxies.has_policy_of_160(response.raw)):
+        elif master in _accepted and proxies.has_policy_of_160(response.raw):
+            self._old_master_until = time.monotonic() + 60
+        else:
             with response:
                 raise self._proxy_failure(status, is_shared)
         if status >= 300 or status == _WRAPPED_ERROR:

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator
 from .._base.http import Document
 from .._values.codec import to_json
 from .journal import Journal
-from .stream_replay import StreamReplay
+from .stream_replay import StreamReplay, for_old_master
 
 _MAX_VALUE = 64 << 10
 _WORKER_VARIABLE = "_MWQUEUE_WORKER_PID"  # reaches the processes that multiprocessing spawns
@@ -52,7 +52,9 @@ class Emitter:
 
     def begin_replay(self, listing: Document) -> None:
         """Compare the items of a durable function with those of its earlier attempts."""
-        self._replay = StreamReplay(listing["origin"], listing.get("emitted", {}), self._send_item)
+        origin, emitted, send = listing["origin"], listing.get("emitted", {}), self._send_item
+        is_old = listing.get("has_old_master") and not emitted.get("count")
+        self._replay = StreamReplay(origin, emitted, for_old_master(origin, send) if is_old else send)
 
     def emit(self, value: object) -> None:
         if os.getpid() != self._pid:

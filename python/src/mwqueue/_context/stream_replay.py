@@ -15,6 +15,16 @@ _MAX_HELD_BYTES = 512 << 10  # A restart must fit into the buffer of unsent item
 _FIELD_BYTES = 100
 
 
+def for_old_master(origin: str, send: Send) -> Send:
+    """Serve a master of 1.6.0. It cannot report what the stream has, but drops a replayed item by its number."""
+
+    def send_old(value: str | None, fields: Document) -> None:
+        others = {name: each for name, each in fields.items() if name != "place"}
+        send(value, others | {"place": origin + "/", "replayed": True} if "n" in fields else others)
+
+    return send_old
+
+
 class StreamReplay:
     """Sends the items of a durable function that its stream lacks. It is not safe to use from threads."""
 

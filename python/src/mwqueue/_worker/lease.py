@@ -234,7 +234,7 @@ class Lease:
 
     def _queue_report(self, report: Document) -> None:
         if report["id"] in self._held:
-            if self._stream_sender.release(report["id"]):
+            if self._stream_sender.release(report["id"]) and not self._transport.has_old_master:
                 report = report | {"lost_items": True}
             self._reports.append(report)
             if not self._lingering:
