@@ -60,7 +60,7 @@ func TestKeyOutlastsTheHistoryForADay(t *testing.T) {
 
 				for state, spec := range specs {
 					if spec.Labels != nil {
-						spec.Labels = map[string]string{"trace/id": "2"}
+						spec.Labels = map[string]string{"trace/id": "2", "request": "2"}
 					}
 					h := q.submitWith(c, spec)
 					r, err := h.Wait(ctx)

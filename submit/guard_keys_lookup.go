@@ -106,7 +106,7 @@ func finishedWithKey(ctx context.Context, s *coordinator.Session, k task.Key) (f
 		k.Spec = f.KeyRecord.Digest
 	}
 	spec := f.Spec
-	return foundTask{id: k.Task, spec: k.Spec, labels: spec.Labels, expires: keyExpiry(spec, f.Ended)}, err
+	return foundTask{id: k.Task, spec: k.Spec, labels: spec.Labels, isRecord: f.KeyRecord != nil, expires: keyExpiry(spec, f.Ended)}, err
 }
 
 // isKeyConflict reports whether a transaction failed on a key znode.
@@ -145,6 +145,7 @@ type foundTask struct {
 	submitID string      // ID of the submit that created the task; empty if unknown
 	follows  task.IDList // see [task.Key]
 	isLive   bool        // the task was found in /tasks
+	isRecord bool        // only a key record remains, whose digest may omit the labels
 
 	labels map[string]string
 
@@ -160,8 +161,12 @@ func (t foundTask) matches(data []byte) bool {
 		return true
 	}
 	spec, err := task.ParseSpec(data)
-	spec.Labels = records.WithTraceOf(spec.Labels, t.labels)
-	return err == nil && strings.HasPrefix(task.DigestSpec(spec.Encode()), t.spec)
+	matchesWith := func(labels map[string]string) bool {
+		labelled := spec
+		labelled.Labels = labels
+		return strings.HasPrefix(task.DigestSpec(labelled.Encode()), t.spec)
+	}
+	return err == nil && (matchesWith(records.WithTraceOf(spec.Labels, t.labels)) || t.isRecord && matchesWith(nil))
 }
 
 // complete reports whether the search read every task in its range of sequence numbers. Each

@@ -97,14 +97,16 @@ func NewKeyRecord(t *Snapshot) KeyRecord {
 }
 
 // SetKey adds the task's idempotency key to its record. The digest is the one in the key's znode.
+//
+// The record's digest omits the labels, because a submit hook can change them in a repeat, and the record has no room
+// for the first values. If the digest cannot be computed again, the record keeps the trace, which the digest covers.
 func (r *KeyRecord) SetKey(t *Snapshot, digest string) {
-	if trace := records.WithTraceOf(nil, t.Spec.Labels); len(trace) > 0 {
-		if t.SpecGone || t.Spec.Edited != nil { // The digest covers the trace, and cannot be computed again.
-			r.Spec.Labels = trace
+	if spec := t.Spec; len(spec.Labels) > 0 {
+		if !t.SpecGone && spec.Edited == nil && task.DigestSpec(spec.Encode()) == digest {
+			spec.Labels = nil
+			digest = task.DigestSpec(spec.Encode())
 		} else {
-			untraced := t.Spec
-			untraced.Labels = records.WithoutTrace(untraced.Labels)
-			digest = task.DigestSpec(untraced.Encode())
+			r.Spec.Labels = records.WithTraceOf(nil, spec.Labels)
 		}
 	}
 	r.KeyName, r.Digest = task.KeyPath(t.Spec.Key)[len(task.KeysPath+"/"):], digest[:min(len(digest), 2*DigestBytes)]

@@ -69,6 +69,19 @@ func TestKeyRecordKeepsOnlyATinyResult(t *testing.T) {
 	}
 }
 
+func TestKeyRecordDigestOmitsLabels(t *testing.T) {
+	digestWith := func(handler string, labels map[string]string) string {
+		return recordOf(task.Spec{Key: "k", Handler: handler, Labels: labels}, task.Attempt{Outcome: task.OutcomeDone}).Digest
+	}
+	labels := map[string]string{"request": "4bf92f35", "trace/id": "1"}
+	if got, want := digestWith("send", labels), digestWith("send", nil); got != want {
+		t.Errorf("digest = %s, want %s", got, want)
+	}
+	if digestWith("send", labels) == digestWith("charge", labels) {
+		t.Error("different tasks have the same digest")
+	}
+}
+
 func TestOnlyKeysOfUsersNeedRecords(t *testing.T) {
 	const v4, v5, v8 = "886313e1-3b8a-4372-9b90-0c9aee199e5d", "886313e1-3b8a-5372-9b90-0c9aee199e5d", "886313e1-3b8a-8372-9b90-0c9aee199e5d"
 	const scope, parent = "mw:owner:ann:", "task-0000000001"
