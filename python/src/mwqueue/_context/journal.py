@@ -191,7 +191,7 @@ class Journal:
             if running_step.get() or hashlib.sha256(ascii(message).encode()).hexdigest()[:32] not in self._recorded:
                 raise
 
-    def has_passed(self, child: str, was_interrupted: Callable[[], bool]) -> bool:
+    def has_passed(self, child: str) -> bool:
         """Report whether stored progress can depend on the failure of a child that has no entry."""
         return False
 

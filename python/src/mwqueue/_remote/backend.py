@@ -211,7 +211,7 @@ class HTTPBackend:
                 return key, False
             if state in ("unfinished", "done") or request.get("at-most-once") or blocks_key:
                 return key, True
-            is_kept = parent.is_woken() or parent.journal.has_passed(child, lambda: self._was_interrupted(parent))
+            is_kept = parent.is_woken() or parent.journal.has_passed(child)
             if is_kept and self._state_of(f"{prefix}-{number + 1}")[1] is None:
                 return key, True  # The function has already acted on this failure.
             number += 1  # An unsuccessful child keeps its key, so its replacement needs the next key.
@@ -223,14 +223,6 @@ class HTTPBackend:
             return ref["id"], (self.poll(ref) or {"state": "unfinished"})["state"]
         except NotFound:
             return "", None
-
-    def _was_interrupted(self, parent: Parent) -> bool:
-        """Report whether a crash or a shutdown has ended the previous attempt, instead of the function itself."""
-        try:
-            last = self.http.call("GET", f"/tasks/{parent.task_id}").get("last", {})
-        except APIError:  # The function's client can belong to another cluster or owner.
-            return False
-        return last.get("outcome") in ("lost", "interrupted")
 
     def _encode(self, request: Document) -> tuple[bytes, frozenset[str]]:
         """Return a request's body, and the names of the labels that hooks have added."""

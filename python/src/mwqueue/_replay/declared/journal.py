@@ -157,7 +157,7 @@ class DeclaredJournal(Journal):
     def origin(self) -> str:
         return self._origin
 
-    def has_passed(self, child: str, was_interrupted: Callable[[], bool]) -> bool:
+    def has_passed(self, child: str) -> bool:
         return Key("result", child, 1) in self.entries
 
     def position(self, key: Key) -> int:
