@@ -64,6 +64,7 @@ test("a job array's results keep their places and numbers", async (t) => {
     ["2,3,9", "[ $MW_INDEX != 3 ]", [2, null, 9]],
     ["1-4", "{ [ $MW_INDEX != 1 ] || exit 0; }", [null, 2, 3, 4]],
     ["1-4", "exit 0", []],
+    ["1-2", "exit 1", [null, null]],
   ];
   await Promise.all(cases.map(async ([range, command, results]) => {
     const array = await mw(["submit", "--detach", "--array", range, `${command} && echo $MW_INDEX > $MW_RESULT`]);

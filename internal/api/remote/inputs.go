@@ -128,6 +128,8 @@ func (w *Worker) readResult(ctx context.Context, reader dependency.Reader, a tas
 	}
 	results := make(map[int][]byte)
 	var numbers []int // also of the gaps
+
+	reader.ReportsFailures = true // An empty list would look like an array without failures.
 	err = reader.Elements(ctx, a, id, func(number int, result []byte) error {
 		numbers = append(numbers, number)
 		if limit -= len(result) - len(results[number]); len(result) == 0 {

@@ -25,7 +25,8 @@ import (
 // Elements passes the result of each element of the array that [Reader.Resolve] returned to the
 // write function, with the element's number. A later call for an element replaces an earlier call. If
 // no element has a result, Elements makes no call, so that waiting for a large array stays cheap. The
-// exception is a handler's step with unsuccessful elements, which must not look like a fan-out without items.
+// exception is a handler's step with unsuccessful elements, which must not look like a fan-out without items;
+// see also [Reader].ReportsFailures.
 func (d Reader) Elements(ctx context.Context, dependency task.After, id task.ID, write func(number int, result []byte) error) error {
 	shape, sources, err := d.findSources(ctx, dependency, id)
 	if err != nil {
@@ -38,7 +39,8 @@ func (d Reader) Elements(ctx context.Context, dependency task.After, id task.ID,
 		if err != nil {
 			return err
 		}
-		hasGaps = hasGaps || a.spec.Handler != "" && a.spec.StepOf != "" && slices.ContainsFunc(states, isUnsuccessful)
+		reportsFailures := d.ReportsFailures || a.spec.Handler != "" && a.spec.StepOf != ""
+		hasGaps = hasGaps || reportsFailures && slices.ContainsFunc(states, isUnsuccessful)
 		passing := a.passing(states)
 		if a.spec.StepOf == "" && dependency.If != task.IfFailed { // The dependent could not recognize a partial result.
 			passing = onlySuccessful(states)

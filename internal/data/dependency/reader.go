@@ -95,6 +95,10 @@ type Reader struct {
 	// look like the result of a successful attempt to the dependent. Only a step of version 1 passes on such a result.
 	OnPartial func(task.ID)
 
+	// ReportsFailures makes [Reader.Elements] pass the gaps of every array that has unsuccessful elements, even if no
+	// element has a result.
+	ReportsFailures bool
+
 	numbers *array.Range // the element numbers that [Reader.Counterparts] reads
 
 	preloaded map[task.ID]*preloadedTask
@@ -196,7 +200,7 @@ func (d Reader) LoadResult(ctx context.Context, name task.ID, r task.Attempt) ([
 	case IsPermanent(err):
 		return nil, MissingError(fmt.Sprintf("the result of %s is missing: %v", name, err))
 	case err == nil && r.ResultBytes > 0:
-		return nil, MissingError(fmt.Sprintf("the result of %s is missing: it had %d bytes, and the history keeps only short results", name, r.ResultBytes))
+		return nil, MissingError(fmt.Sprintf("the result of %s is missing: it had %d bytes, and the history has not kept it", name, r.ResultBytes))
 	}
 	return r.Result, err
 }
