@@ -76,7 +76,7 @@ func DecodeResult(c Codec, a task.Attempt, result any) error {
 	case a.ResultMasked:
 		return secret.MaskedError("the result")
 	case a.ResultBytes > len(data):
-		return fmt.Errorf("result: the result of %d bytes was discarded: the history keeps only short results", a.ResultBytes)
+		return fmt.Errorf("result: the result of %d bytes was discarded: the history has not kept it", a.ResultBytes)
 	case len(data) == 0 && warning.Has(a, warning.MaskedStdout):
 		if !ignored {
 			return fmt.Errorf("result: the handler set no result, and %s", warning.MaskedStdoutPhrase)

@@ -97,7 +97,7 @@ func NewTask(t submit.Task, now time.Time) Task {
 		Spec: withoutPlan(t.Spec), Phase: t.State, Group: groupOf(t), Assigned: t.Assigned, Last: t.Last, Hook: t.Hook, Earlier: t.Earlier,
 	}
 	if t.SpecGone && t.Spec.Control == "" && t.Spec.Workflow == nil {
-		t.Spec.Shell = "(long, and not kept)"
+		t.Spec.Shell = "(not kept in the history)"
 	}
 	v.Command = workflow.CommandText(t.Spec)
 	if !t.Ended.IsZero() && t.Last.Awaits == "" { // The exit code of a suspension is no result.

@@ -52,7 +52,7 @@ func (d Direct) ResultValue(ctx context.Context, id task.ID) ([]byte, error) {
 	case len(r.Last.Elements) > 0:
 		err = fmt.Errorf("%s: %w", id, ErrElementsGone)
 	case r.Last.ResultBytes > 0:
-		err = fmt.Errorf("the result of %s had %d bytes, and the history keeps only short results", id, r.Last.ResultBytes)
+		err = fmt.Errorf("the result of %s had %d bytes, and the history has not kept it", id, r.Last.ResultBytes)
 	}
 	return r.Last.Result, err
 }

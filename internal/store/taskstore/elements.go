@@ -48,17 +48,26 @@ func (x Series) Read(ctx context.Context, s *coordinator.Session, id task.ID, k 
 }
 
 // LoadArchivedArray returns the snapshot of an array that is known not to be in /tasks, with the selected children. The
-// error is [ErrNoTask] unless the history has the array's elements.
+// error wraps [ErrNoTask] unless the history has the array's elements.
 func LoadArchivedArray(ctx context.Context, s *coordinator.Session, id task.ID, children func(name string) bool) (Snapshot, error) {
 	one := []Snapshot{{ID: id}}
 	if err := fillArchived(ctx, s, one, Parts{Children: children}); err != nil {
 		return Snapshot{}, err
 	}
-	if !one[0].ElementsKept {
-		return Snapshot{}, ErrNoTask
+	switch t := one[0]; {
+	case t.ElementsKept:
+		return t, nil
+	case t.Counts != nil:
+		return Snapshot{}, onlyCountsError{}
 	}
-	return one[0], nil
+	return Snapshot{}, ErrNoTask
 }
+
+// An onlyCountsError is the [ErrNoTask] of an array that the history has without its elements.
+type onlyCountsError struct{}
+
+func (onlyCountsError) Error() string { return "the history has not kept the elements of the array" }
+func (onlyCountsError) Unwrap() error { return ErrNoTask }
 
 // ReadChanged returns one result for each of the given zxids. It reads the data of child k only if the child's Mzxid
 // is above zxids[k].

@@ -218,7 +218,7 @@ func printResult(ctx context.Context, client ops.Queue, r submit.Result, stdout 
 		console.Notef("%v", secret.MaskedError("the result of "+r.ID))
 		return ErrIncomplete
 	case r.Last.ResultBytes > 0 && r.Last.Artifacts.Result == "":
-		console.Notef("the result of %s had %d bytes, and the history keeps only short results", r.ID, r.Last.ResultBytes)
+		console.Notef("the result of %s had %d bytes, and the history has not kept it", r.ID, r.Last.ResultBytes)
 		return ErrIncomplete
 	case r.Last.ResultBytes > 0:
 		result, err = client.ResultValue(ctx, r.ID)

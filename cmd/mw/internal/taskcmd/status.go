@@ -350,7 +350,7 @@ func printStatus(ctx context.Context, w io.Writer, t ops.Details, published publ
 		} else if last.ResultBytes > 0 && isPrivate(connect.Token(ctx), t.Owner) {
 			field("result", fmt.Sprintf("private: your token cannot read its %d bytes", last.ResultBytes))
 		} else if last.ResultBytes > 0 {
-			field("result", fmt.Sprintf("missing: it had %d bytes, and the history keeps only short results", last.ResultBytes))
+			field("result", fmt.Sprintf("missing: it had %d bytes, and the history has not kept it", last.ResultBytes))
 		}
 	}
 	if cur := t.Current; cur != nil {

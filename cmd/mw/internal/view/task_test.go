@@ -52,7 +52,7 @@ func TestCommandTextOmitsWireFields(t *testing.T) {
 	if got, want := CommandText(call), `n: (handler f) {"a":1}`; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
-	if got, want := CommandText(ops.Task{Command: "(long, and not kept)"}), "(long, and not kept)"; got != want {
+	if got, want := CommandText(ops.Task{Command: "(not kept in the history)"}), "(not kept in the history)"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

@@ -1,7 +1,7 @@
 // The building blocks of all views.
 import {classes, html, useEffect, useLayoutEffect, useRef, useState, visible} from './html.js';
 import {Icon} from './icons.js';
-import {count, dateTime, percent, relative, short, sum, words, workerName} from './format.js';
+import {count, dateTime, isKnown, percent, relative, short, sum, words, workerName} from './format.js';
 import {href, route, setFilter, setSection, withParams} from './router.js';
 
 // A tone selects the color and the icon of a state.
@@ -24,7 +24,7 @@ export const scheduleHref = name => href('schedules/' + encodeURIComponent(name)
 
 export const TaskLink = ({id}) => html`<a href=${taskHref(id)}>${short(id)}</a>`;
 export const WorkerLink = ({instance}) => instance && html`<a href=${workerHref(instance)}>${workerName(instance)}</a>`;
-export const Time = ({at}) => at && html`<time datetime=${at} title=${dateTime(at)}>${relative(at)}</time>`;
+export const Time = ({at}) => isKnown(at) && html`<time datetime=${at} title=${dateTime(at)}>${relative(at)}</time>`;
 
 export function Header({title, parents = [], badge, about, children}) {
   useEffect(() => {

@@ -52,6 +52,9 @@ export const minute = formatter({hour: '2-digit', minute: '2-digit'});
 export const day = formatter({month: 'short', day: 'numeric'});
 export const dateTime = time => day(time) + ', ' + clock(time);
 
+// isKnown reports whether a time is set. A task that has left the history has Go's zero time as its submit time.
+export const isKnown = time => Boolean(time) && !String(time).startsWith('0001-');
+
 // tickLabel formats a time on an axis whose ticks are the given number of seconds apart.
 export const tickLabel = (time, step) => step < 60 ? clock(time) : step >= 86400 || minute(time) === '00:00' ? day(time) : minute(time);
 

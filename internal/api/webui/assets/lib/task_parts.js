@@ -2,7 +2,7 @@
 import {html} from './html.js';
 import {reads} from './api.js';
 import {Card, Chips, Coverage, Empty, Facts, Header, Notice, scheduleHref, State, taskHref, TaskLink, WorkerLink} from './components.js';
-import {amount, bytes, callText, capitalize, count, dateTime, duration, elapsed, excerpt, lastLine, pairs, short, textOf, words} from './format.js';
+import {amount, bytes, callText, capitalize, count, dateTime, duration, elapsed, excerpt, isKnown, lastLine, pairs, short, textOf, words} from './format.js';
 import {argumentsText} from './json.js';
 import {useGet} from './poll.js';
 import {href} from './router.js';
@@ -15,7 +15,8 @@ export function TaskHeader({task}) {
   const kind = kindOf(task), {spec} = task, id = short(task.id), name = spec.name || spec.handler;
   const parents = spec.step_of ? [['Workflows', href('workflows')], ['Workflow ' + short(spec.step_of), taskHref(spec.step_of)]] : [[capitalize(kind) + 's', href(kind + 's')]];
   const scheduled = spec.schedule && spec.scheduled_at && 'scheduled for ' + recordedTime(spec.scheduled_at);
-  const about = [name && `${capitalize(kind)} ${id}`, scheduled, 'submitted ' + dateTime(task.submitted), task.owner && 'by ' + task.owner].filter(Boolean);
+  const submitted = isKnown(task.submitted) && 'submitted ' + dateTime(task.submitted);
+  const about = [name && `${capitalize(kind)} ${id}`, scheduled, submitted, task.owner && 'by ' + task.owner].filter(Boolean);
   return html`<>
     <${Header} title=${name || `${capitalize(kind)} ${id}`} parents=${parents} badge=${html`<${State} state=${task.display_state} />`} about=${capitalize(about.join(' · ').replace(' · by', ' by'))}>
       <${TaskActions} task=${task} />
