@@ -29,6 +29,7 @@ type cluster struct {
 	s   *coordinator.Session // the test's own session, for submitting and observing
 
 	listener *zktest.Listener // the in-memory server's listener; set only by inBubble
+	server   *zktest.Server   // set only by inBubble
 }
 
 // newCluster starts an in-process server. If MW_TEST_ZK is set to "host:port", it uses a new chroot
@@ -311,7 +312,7 @@ func inBubble(t *testing.T, test func(q *cluster, link *faultyLink), options ...
 	synctest.Test(t, func(t *testing.T) {
 		server := zktest.NewServer(t, append(options, zktest.InMemory)...)
 		front := zktest.NewListener()
-		q := &cluster{t: t, listener: server.Listener(), cfg: coordinator.Config{
+		q := &cluster{t: t, listener: server.Listener(), server: server, cfg: coordinator.Config{
 			Servers: []string{server.Addr()}, Dial: server.Dial, SessionTimeout: virtualTimeout,
 		}}
 		link := &faultyLink{zktest.NewMemoryProxy(t, front, server.Listener()), *q}

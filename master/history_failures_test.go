@@ -109,7 +109,7 @@ func TestFailuresOutliveSuccesses(t *testing.T) {
 	})
 }
 
-// An evicted success releases its idempotency key, so a repeated submit would run it again.
+// An evicted success loses its result, which a repeated submit needs.
 func TestKeptFailuresDisplaceNoSuccess(t *testing.T) {
 	inBubble(t, func(q *cluster, _ *faultyLink) {
 		const limit = 4 * task.HistoryBlock

@@ -259,7 +259,8 @@ func TestTrimmingOfBlocksFromTheSameTerm(t *testing.T) {
 	inBubble(t, func(q *cluster, _ *faultyLink) {
 		ctx := q.t.Context()
 		q.master(inMemory, func(c *master.Config) { c.Retention, c.HistoryTasks = 10*time.Second, 1 })
-		const plain, keyed = `{"shell":"true","expire":"1s"}`, `{"key":"once","shell":"true","expire":"1s"}`
+		key := generatedKey(1)
+		plain, keyed := `{"shell":"true","expire":"1s"}`, fmt.Sprintf(`{"key":%q,"shell":"true","expire":"1s"}`, key)
 		archive := func(n int, spec string) {
 			q.submit(n, spec)
 			time.Sleep(15 * time.Second)
@@ -283,7 +284,7 @@ func TestTrimmingOfBlocksFromTheSameTerm(t *testing.T) {
 		for block := range task.Seq(2) {
 			archive(task.HistoryBlock, plain)
 			q.children(task.HistoryPath, 1)
-			if _, exists, err := q.s.Exists(ctx, task.KeyPath("once")); exists || err != nil {
+			if _, exists, err := q.s.Exists(ctx, task.KeyPath(key)); exists || err != nil {
 				q.t.Errorf("the key outlives its task's block (%v)", err)
 			}
 			if n := len(q.history(2 + block)); n != task.HistoryBlock {

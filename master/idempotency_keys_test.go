@@ -82,7 +82,10 @@ func (q *cluster) hasKey(key string, id task.ID) {
 	})
 }
 
-// An idempotency key resolves to its task for as long as the task is in the history.
+// generatedKey returns an idempotency key as the web UI generates it. It has a znode, but gets no key record.
+func generatedKey(n int) string { return fmt.Sprint("ui-0-0-0-", n) }
+
+// A generated key resolves to its task for as long as the task is in the history.
 func TestKeysLastAsLongAsTheHistory(t *testing.T) {
 	if testing.Short() {
 		t.Skip("an hour of virtual time takes long under the race detector")
@@ -90,24 +93,25 @@ func TestKeysLastAsLongAsTheHistory(t *testing.T) {
 	inBubble(t, func(q *cluster, _ *faultyLink) {
 		m := q.master(inMemory, retainOneMinute, func(c *master.Config) { c.History = 30 * time.Minute })
 		q.awaitKeyed()
-		together := q.withKey("together") // as current clients do
-		byHand := q.submit(1, `{"shell":"true","key":"by hand"}`)[0]
-		q.hasKey("by hand", byHand)
-		waits := q.withKey("waits")
+		const spec = `{"shell":"true","key":%q}`
+		together := q.withKey(generatedKey(1)) // as current clients do
+		byHand := q.submit(1, fmt.Sprintf(spec, generatedKey(2)))[0]
+		q.hasKey(generatedKey(2), byHand)
+		waits := q.withKey(generatedKey(3))
 		m.stop()
-		unseen := q.submit(1, `{"shell":"true","key":"unseen"}`)[0]
+		unseen := q.submit(1, fmt.Sprintf(spec, generatedKey(4)))[0]
 		q.end(task.StatusDone, together, byHand, unseen)
 
 		q.master(inMemory, retainOneMinute, func(c *master.Config) { c.History = 30 * time.Minute })
 		time.Sleep(3 * time.Minute)
 		q.children(task.TasksPath, 1)
-		q.hasKey("together", together)
-		q.hasKey("by hand", byHand)
-		q.hasKey("unseen", unseen)
+		q.hasKey(generatedKey(1), together)
+		q.hasKey(generatedKey(2), byHand)
+		q.hasKey(generatedKey(4), unseen)
 
 		time.Sleep(time.Hour)
 		q.children(task.KeysPath, 1)
-		q.hasKey("waits", "")
+		q.hasKey(generatedKey(3), "")
 		if _, exists, err := q.s.Exists(q.t.Context(), task.Path(waits)); !exists || err != nil {
 			t.Errorf("the waiting task exists = %v, %v; want true", exists, err)
 		}
@@ -171,17 +175,20 @@ func TestCallKeysLastAsLongAsTheHistory(t *testing.T) {
 	})
 }
 
+// Without a history, a generated key is deleted with its task. A key that a user chose stays.
 func TestKeysAreDeletedWithTasksWithoutHistory(t *testing.T) {
 	inBubble(t, func(q *cluster, _ *faultyLink) {
 		noHistory := func(c *master.Config) { c.History = -1 }
 		m := q.master(inMemory, retainOneMinute, noHistory)
 		q.awaitKeyed()
 		m.stop() // the next master finds the finished tasks at its cold start
-		q.end(task.StatusDone, q.withKey("one"), q.withKey("two"))
+		chosen := q.withKey("chosen")
+		q.end(task.StatusDone, chosen, q.withKey(generatedKey(1)), q.withKey(generatedKey(2)))
 		q.master(inMemory, retainOneMinute, noHistory)
 		time.Sleep(3 * time.Minute)
 		q.children(task.TasksPath, 0)
-		q.children(task.KeysPath, 0)
+		q.children(task.KeysPath, 1)
+		q.hasKey("chosen", chosen)
 	})
 }
 

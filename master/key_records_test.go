@@ -33,6 +33,16 @@ func (q *cluster) submitWith(c *submit.Client, spec task.Spec) *submit.Handle {
 	return h
 }
 
+// shutDownFor advances virtual time while the server is stopped, because its ticks cost much CPU over hours. The caller
+// must first stop its masters and close its clients.
+func (q *cluster) shutDownFor(d time.Duration) {
+	q.s.Close()
+	q.server.Stop()
+	time.Sleep(d)
+	q.server.Restart()
+	q.s = q.connect(q.cfg)
+}
+
 func TestKeyOutlastsTheHistoryForADay(t *testing.T) {
 	for name, limit := range historyLimits {
 		t.Run(name, func(t *testing.T) {
@@ -50,17 +60,21 @@ func TestKeyOutlastsTheHistoryForADay(t *testing.T) {
 				}
 				q.end(task.StatusDone, q.submitWith(c, task.Spec{Shell: "true"}).ID())
 				q.end(task.StatusDone, q.submitWith(c, task.Spec{Shell: "true", Key: "sync", Unique: true}).ID())
-				time.Sleep(2 * time.Hour)
+				time.Sleep(65 * time.Minute) // The master applies the age limit once an hour.
 				q.children(task.HistoryPath, 0)
 				q.children(task.KeysPath, 2)
 				m.stop()
-				time.Sleep(21 * time.Hour)
-				m = q.master(inMemory, limit)
+				c.Close()
+				q.shutDownFor(22 * time.Hour)
+				m, c = q.master(inMemory, limit), q.submitter()
 				time.Sleep(5 * time.Minute)
 
 				for state, spec := range specs {
 					if spec.Labels != nil {
-						spec.Labels = map[string]string{"trace/id": "2", "request": "2"}
+						spec.Labels = map[string]string{"trace/id": "2"}
+						if name != "full" { // A digest without labels needs the definition, for which that history has no room.
+							spec.Labels["request"] = "2"
+						}
 					}
 					h := q.submitWith(c, spec)
 					r, err := h.Wait(ctx)
@@ -77,12 +91,13 @@ func TestKeyOutlastsTheHistoryForADay(t *testing.T) {
 				}
 
 				m.stop()
-				time.Sleep(time.Hour)
+				c.Close()
+				q.shutDownFor(time.Hour)
 				q.master(inMemory, limit)
 				time.Sleep(5 * time.Minute)
 				q.children(records.KeyRecordsPath, 0)
 				q.children(task.KeysPath, 0)
-				if q.submitWith(c, specs[task.StatusDone]).Joined() {
+				if q.submitWith(q.submitter(), specs[task.StatusDone]).Joined() {
 					q.t.Error("the key is still in use after a day")
 				}
 			})
@@ -131,10 +146,11 @@ func TestKeyRecordFollowsARetry(t *testing.T) {
 		retry := q.submitWith(c, task.Spec{Shell: "true", RetryOf: first, RetryRoot: first}).ID()
 		time.Sleep(time.Minute)
 		m.stop()
-		time.Sleep(12 * time.Hour)
+		c.Close()
+		q.shutDownFor(12 * time.Hour)
 		q.end(task.StatusDone, retry)
 		for range 2 { // The second check is 25 hours after the failure.
-			m = q.master(inMemory, historyLimits["full"])
+			m, c = q.master(inMemory, historyLimits["full"]), q.submitter()
 			time.Sleep(5 * time.Minute)
 			m.stop()
 			q.children(task.HistoryPath, 0)
@@ -143,7 +159,8 @@ func TestKeyRecordFollowsARetry(t *testing.T) {
 			if got, err := c.Repairer().Representative(ctx, holder); got != retry {
 				q.t.Errorf("the key stands for %s, %v; want %s", got, err, retry)
 			}
-			time.Sleep(13 * time.Hour)
+			c.Close()
+			q.shutDownFor(13 * time.Hour)
 		}
 	})
 }
