@@ -49,7 +49,7 @@ func (c *keyCluster) startMasters(retention time.Duration, versions ...version) 
 		withSettings := func(string) []string {
 			return []string{
 				"env", "MW_MASTER_API_LISTEN=" + c.apis[i], "MW_MASTER_RETENTION=" + retention.String(),
-				"MW_MASTER_HISTORY_TASKS=1000000", // A full history would release keys.
+				"MW_MASTER_HISTORY_TASKS=1000000", // A full history would drop tasks from the listing.
 				"MW_MASTER_MAX_LOST=100",          // No task is a poison task.
 			}
 		}

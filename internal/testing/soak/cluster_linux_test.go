@@ -19,6 +19,7 @@ const (
 	sessionTimeout = 10 * time.Second
 	retention      = 30 * time.Second // of a finished task's details
 	history        = 3 * time.Minute
+	keyFor         = history // With the default of 24 hours, keys would reach no plateau.
 )
 
 // settings holds the flags of each role, as environment variables. The small limits end the warm-up

@@ -26,7 +26,7 @@ var scenarios = map[string]func(*user){
 	},
 	"go-handler": func(u *user) {
 		u.until(func() error {
-			task, err := double.Submit(u.ctx, u.client, u.n, mw.Key(u.key))
+			task, err := double.Submit(u.ctx, u.client, u.n, mw.Key(u.key), mw.KeyFor(keyFor))
 			if err != nil {
 				return err
 			}
@@ -40,7 +40,7 @@ var scenarios = map[string]func(*user){
 	"batch": func(u *user) {
 		var tasks []object
 		for i := range 40 {
-			tasks = append(tasks, object{"handler": "double", "run": i, "key": fmt.Sprint(u.key, "-", i)})
+			tasks = append(tasks, object{"handler": "double", "run": i, "key": fmt.Sprint(u.key, "-", i), "key-for": keyFor.String()})
 		}
 		u.call("POST", "/tasks", tasks)
 		for i, task := range tasks { // Repeating a submit returns the existing task.
@@ -134,7 +134,8 @@ var scenarios = map[string]func(*user){
 	},
 	"inputs-and-artifacts": func(u *user) {
 		file := fmt.Sprint(u.n % inputFiles)
-		id := u.cli("submit", "--detach", "--key", u.key, "--input", file, "{ cat "+file+"; echo ' '"+u.key+"; } > artifact")
+		id := u.cli("submit", "--detach", "--key", u.key, "--key-for", keyFor.String(),
+			"--input", file, "{ cat "+file+"; echo ' '"+u.key+"; } > artifact")
 		u.owner = "admin"
 		u.expect(id, "files/artifact", "input "+file+" "+u.key)
 	},

@@ -13,6 +13,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/mwqueue/mw/internal/security/caller"
 )
 
 // An object is the JSON body of a request.
@@ -22,12 +24,11 @@ type object = map[string]any
 // error handling.
 type user struct {
 	*load
-	ctx     context.Context
-	owner   string
-	n       int    // the scenario's serial number
-	key     string // unique to the scenario
-	submits int
-	err     error
+	ctx   context.Context
+	owner string
+	n     int    // the scenario's serial number
+	key   string // unique to the scenario
+	err   error
 }
 
 func (u *user) failf(format string, args ...any) {
@@ -98,8 +99,7 @@ func (u *user) field(response []byte, name string) string {
 // request can be repeated.
 func (u *user) submit(task object) string {
 	if task["key"] == nil {
-		u.submits++
-		task["key"] = fmt.Sprint(u.key, "-", u.submits)
+		task["key"] = caller.NewCallKey() // It leaves with the history, so the number of keys reaches a plateau.
 	}
 	path := "/tasks"
 	if task["tasks"] != nil {

@@ -222,6 +222,7 @@ func recordBusyQueue(t *testing.T, r recorded, program string) {
 	alice("submit", "--detach", "--key", "follower", "--handler", "go-follow", `"leader"`)
 	awaitStatus(t, alice, "follower", "suspended.*approval")
 	stopProgram()
+	alice("rm", "key=leader") // The key would outlast the history.
 
 	stop(t, master)
 	dropper := q.startMaster(t, "dropper")

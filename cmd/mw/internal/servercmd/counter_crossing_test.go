@@ -118,6 +118,7 @@ func cross(t *testing.T, addr string, second task.Seq, between func(*submit.Clie
 	for i := range specs {
 		specs[i] = task.Spec{Handler: "count", Key: fmt.Sprint("key-", i), Payload: fmt.Append(nil, i)}
 	}
+	specs[1].Key = "" // This task leaves no key record, so it shows when the history has been trimmed.
 	var handles []*submit.Handle
 	submitAll := func(specs []task.Spec) { handles = append(handles, must(c.SubmitMany(ctx, specs))(t)...) }
 	submitAll(specs[:half])
@@ -201,13 +202,14 @@ func cross(t *testing.T, addr string, second task.Seq, between func(*submit.Clie
 		}
 	}
 	for range s.FollowData(ctx, task.HistoryPath) {
-		if _, _, err := c.Task(ctx, ids[0]); errors.Is(err, submit.ErrNoTask) {
+		if _, _, err := c.Task(ctx, ids[1]); errors.Is(err, submit.ErrNoTask) {
 			break
 		}
 	}
 	check(t, ctx.Err())
 	c = open(t, addr)
 	wantNewest(half + 1)
+	wantKey(0)
 	wantKey(half - 1)
 	wantKey(2*half - 1)
 	late := must(c.Submit(ctx, task.Spec{Handler: "count", Payload: []byte("-1"), After: specs[half].After}))(t)
