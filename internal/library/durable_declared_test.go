@@ -65,7 +65,9 @@ func (d *declaredTest) start(function declaredFunc, options ...mw.Option) {
 		return arg, nil
 	})
 	plainChild.Handle(mux, func(_ context.Context, arg string) (string, error) {
-		d.note("child " + arg)
+		if d.note("child "+arg) == 1 && arg == "fail" {
+			return "", errors.New("declined")
+		}
 		return arg, nil
 	})
 	cfg := mw.WorkerConfig{Client: d.Client(), Mux: mux, Slots: 1}
@@ -403,7 +405,7 @@ func TestParentReadsAChildThatWasResumedEarlier(t *testing.T) {
 
 func TestArraysAndWorkflowsAreRecordedChildren(t *testing.T) {
 	testDeclared(t, func(d *declaredTest, ctx context.Context) (results string, _ error) {
-		for result, err := range orPanic(d.child.SubmitArray(ctx, d.Client(), []string{"a", "fail"})).Results(ctx) {
+		for result, err := range orPanic(plainChild.SubmitArray(ctx, d.Client(), []string{"a", "fail"})).Results(ctx) {
 			if errors.Is(err, mw.ErrSuspended) {
 				return "", err
 			}

@@ -18,6 +18,7 @@ type Overlap struct {
 	During []string      `json:"during,omitempty"` // Up to 8 of the oldest steps that were unfinished when the call started. A replay delivers their outcomes after this call.
 	Began  task.Duration `json:"began,omitzero"`   // The time from the start of the function's attempt to the call.
 	Ended  task.Duration `json:"ended,omitzero"`   // The time from the start of the function's attempt to the outcome.
+	Burst  task.Duration `json:"burst,omitzero"`   // The field ended of the first of several outcomes that were stored concurrently. A replay delivers those outcomes in the order of ended.
 }
 
 func (o Overlap) check() error {
@@ -36,7 +37,8 @@ func (o Overlap) check() error {
 
 // An overlapRecorder notes which calls of an attempt overlap. It holds no clock, and is not safe for concurrent use.
 type overlapRecorder struct {
-	latest     Key // the last call that has started
+	latest     Key           // the last call that has started
+	ended      task.Duration // of the last outcome
 	calls      map[Key]*runningCall
 	unfinished []Key // the steps among the calls, oldest first
 }
@@ -82,7 +84,8 @@ func (r *overlapRecorder) describe(request *Request, now time.Duration) {
 	}
 	if request.After != "" || len(call.During) > 0 || call.isRetried {
 		request.Overlap = call.Overlap
-		request.Ended = task.Duration(now.Round(time.Microsecond) + time.Microsecond) // never zero
+		r.ended = max(r.ended, task.Duration(now.Round(time.Microsecond))) + task.Duration(time.Microsecond) // unique
+		request.Ended = r.ended
 	}
 }
 

@@ -1,7 +1,6 @@
 package journal
 
 import (
-	"context"
 	"sync"
 	"time"
 
@@ -21,20 +20,22 @@ type Goroutines interface {
 
 // turns records the order of an attempt's calls and outcomes, and enforces the order of the earlier attempts.
 type turns struct {
-	write chan struct{} // capacity 1; held while an outcome is stored, so that new outcomes arrive in the journal's order
+	judge chan struct{} // capacity 1; held while a verdict is stored
 	wake  chan struct{} // capacity 1; makes deliverTurns decide again
 
 	mu           sync.Mutex // protects the fields below
 	order        *stepOrder
 	path         *pathCheck
 	overlaps     overlapRecorder
+	lastWrite    *outcomeWrite // nil unless an outcome is being stored
 	isDelivering bool
 }
 
 // loadTurns prepares the order of the loaded entries, and returns the entries that belong to calls.
 func (f *Function) loadTurns(l Listing) (calls []Entry) {
 	t := &f.turns
-	t.write, t.wake = make(chan struct{}, 1), make(chan struct{}, 1)
+	t.judge, t.wake = make(chan struct{}, 1), make(chan struct{}, 1)
+	sortBursts(l.Entries)
 	t.path, calls = newPathCheck(l.Entries, time.Now())
 	t.order = t.path.order
 	if l.Cancelling {
@@ -104,8 +105,8 @@ func (f *Function) checkPath(caller Caller) error {
 // judgePath stores a verdict and halts the attempt if the replay has missed an entry.
 func (f *Function) judgePath() error {
 	t := &f.turns
-	t.write <- struct{}{}
-	defer func() { <-t.write }()
+	t.judge <- struct{}{}
+	defer func() { <-t.judge }()
 	if err := f.check(); err != nil {
 		return err
 	}
@@ -123,18 +124,6 @@ func (f *Function) judgePath() error {
 		return f.abort(request.Label(), err)
 	}
 	return f.check()
-}
-
-// storeInTurn stores the outcome of a try, together with the calls that it has overlapped.
-func (f *Function) storeInTurn(ctx context.Context, r Request) (Reply, error) {
-	t := &f.turns
-	t.write <- struct{}{}
-	defer func() { <-t.write }()
-	r.Durable = true
-	t.mu.Lock()
-	t.overlaps.describe(&r, time.Since(t.order.began))
-	t.mu.Unlock()
-	return f.apply(ctx, r)
 }
 
 // takeTurn waits until the function may receive the outcome of a call.
