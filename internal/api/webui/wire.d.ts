@@ -136,6 +136,7 @@ export interface EntryRequest {
   "attempts"?: number;
   "began"?: string | number;
   "begin"?: boolean;
+  "burst"?: string | number;
   "cancel"?: boolean;
   "cases"?: Array<JournalCase>;
   "detail"?: string;
@@ -1235,6 +1236,7 @@ export interface JournalEntry {
   "attempts"?: number;
   "began"?: string | number;
   "blob"?: string;
+  "burst"?: string | number;
   "bytes"?: number;
   "cancelled"?: boolean;
   "cases"?: Array<JournalCase>;
@@ -1290,6 +1292,7 @@ export interface JournalReply {
   "awaits"?: string;
   "began"?: string | number;
   "blob"?: string;
+  "burst"?: string | number;
   "bytes"?: number;
   "cancelled"?: boolean;
   "cases"?: Array<JournalCase>;

@@ -46,6 +46,7 @@ export interface EntryRequest {
   "attempts"?: number;
   "began"?: string | number;
   "begin"?: boolean;
+  "burst"?: string | number;
   "cancel"?: boolean;
   "cases"?: Array<JournalCase>;
   "detail"?: string;
@@ -420,6 +421,7 @@ export interface JournalEntry {
   "attempts"?: number;
   "began"?: string | number;
   "blob"?: string;
+  "burst"?: string | number;
   "bytes"?: number;
   "cancelled"?: boolean;
   "cases"?: Array<JournalCase>;
@@ -468,6 +470,7 @@ export interface JournalReply {
   "awaits"?: string;
   "began"?: string | number;
   "blob"?: string;
+  "burst"?: string | number;
   "bytes"?: number;
   "cancelled"?: boolean;
   "cases"?: Array<JournalCase>;
