@@ -425,9 +425,8 @@ def test_a_step_accepts_lazy_objects_and_huge_integers(mw_inline):
 
 
 @on_workers
-def test_a_runtime_warning_of_a_task_is_in_its_record():
-    assert (handle := tasks.read_undeclared.submit()).result(PATIENCE) == 7
-    assert "Undeclared arrived as a plain int" in handle.status().details["last"]["warning"]
+def test_a_task_fails_if_a_result_would_lose_its_class():
+    assert "Undeclared would arrive as a plain int" in str(tasks.read_undeclared.submit().exception(PATIENCE))
 
 
 def test_changed_arguments_can_match_by_order(path, suspended):

@@ -50,7 +50,8 @@ def test_undeclared_functions_finish_once_they_are_declared(commit: str, is_late
 @pytest.mark.parametrize("commit", releases.with_recording("declared", releases.COMMITS[4:]))
 def test_declared_functions_finish_without_repeating_a_call(commit: str, tmp_path: Path) -> None:
     """internal/testing/upgrade/declared_data_upgrade_test.go describes the recording."""
-    with resumed_queue(commit, "declared", tmp_path) as queue, queue.worker("released_booking"):
+    modules = "released_booking", "released_functions_declared"  # The mailbox was recorded without the declaration.
+    with resumed_queue(commit, "declared", tmp_path) as queue, queue.worker(*modules):
         selecting, parent, cancelled = (with_key(f"python-{stop}") for stop in ("select", "child", "cancel"))
         selecting.send("veto", "too late")
         selecting.send("approval", "alice")
