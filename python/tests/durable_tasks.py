@@ -247,8 +247,16 @@ def wait_in_order(path: Path, key):
 
 
 @mw.task(retries=1, backoff="1ms")
-def wait_for_a_blocker(path: Path, key):
-    failing_child.options(queue=key, order_key=key).submit(path).result()
+def wait_for_a_blocker(path: Path, key, snooze=False, order_continue=False):
+    child = failing_child.options(queue=key, order_key=key, order_continue=order_continue).submit(path)
+    is_first = not path.with_suffix(".children").exists()
+    note(path.with_suffix(".children"), child.id)
+    error = child.exception()
+    if snooze and is_first:
+        raise mw.Snooze("1ms")
+    if error and not snooze:
+        raise error
+    return str(error)
 
 
 @mw.task(retries=2, backoff="1ms")

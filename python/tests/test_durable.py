@@ -198,7 +198,24 @@ def test_children_with_order_keys_do_not_deadlock(mw_worker, queue, path):
     mw_worker("durable_tasks", "-c1", "--pool=thread", f"--queue={queue}")
     handle = tasks.wait_in_order.options(queue=queue, order_key=queue).submit(path.with_suffix(".other"), queue)
     assert handle.result(PATIENCE) == [True, True, True, True, "child"]
-    assert "declined" in str(tasks.wait_for_a_blocker.options(queue=queue).submit(path, queue).exception(PATIENCE))
+    assert "declined" in tasks.wait_for_a_blocker.options(queue=queue).submit(path, queue, snooze=True).result(PATIENCE)
+    first, second = effects(path.with_suffix(".children"))
+    assert first == second
+
+
+@pytest.mark.parametrize("order_continue", [False, True])
+def test_the_new_child_of_a_retry_follows_the_failed_child_in_order(mw_worker, queue, path, order_continue):
+    mw_worker("durable_tasks", "-c1", "--pool=thread", f"--queue={queue}")
+    handle = tasks.wait_for_a_blocker.options(queue=queue).submit(path, queue, order_continue=order_continue)
+    children = path.with_suffix(".children")
+    eventually(lambda: children.exists() and len(effects(children)) == 2)
+    failed, new = effects(children)
+    assert failed != new
+    if not order_continue:
+        eventually(lambda: "is blocked by task" in run(find_mw(), "explain", new))
+        run(find_mw(), "rm", failed)
+    assert handle.result(PATIENCE) == "None"
+    assert effects(path) == ["child", "child"]
 
 
 def test_misuse(client):
