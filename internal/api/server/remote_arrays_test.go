@@ -27,7 +27,8 @@ func TestLongRemoteArrays(t *testing.T) {
 		}
 	}
 	j := w.next()
-	if got := string(must(json.Marshal(j.After))); !strings.Contains(got, `[{"index":1,"result":"ok"},{"index":2,"result":"flaky"},{"index":4,"result":"xxx`) {
+	const want = `[{"index":1,"position":0,"result":"ok"},{"index":2,"position":1,"result":"flaky"},{"index":4,"position":3,"result":"xxx`
+	if got := string(must(json.Marshal(j.After))); !strings.Contains(got, want) {
 		t.Errorf("the dependent received %s", got)
 	}
 	w.report(j, `"outcome":"done"`)
