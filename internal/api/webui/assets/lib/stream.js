@@ -9,7 +9,10 @@ const maxLength = 128 << 10, maxParts = 500; // The page holds only the end of a
 const redrawDelay = 100, retryDelay = 1000;
 const maxSilence = 25000; // An idle stream has a comment every 10 seconds.
 
-/** @typedef {{cursor: string, attempt?: number, step?: string, try?: number, element?: number, value?: unknown, gap?: boolean, restart?: boolean}} Item */
+/**
+ * @typedef {{cursor: string, attempt?: number, step?: string, try?: number, element?: number, value?: unknown,
+ *   gap?: boolean, restart?: boolean}} Item
+ */
 /** @typedef {{isJSON: boolean, text: string}} Part Consecutive strings, or other values with one line each. */
 /** @typedef {{id: string, title: string, parts: Part[], isGap?: boolean}} Group */
 
