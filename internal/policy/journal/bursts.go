@@ -21,57 +21,76 @@ const (
 	maxSpaced = 100
 )
 
-// An outcomeWrite is the request that stores one outcome.
+// An outcomeWrite is the request that stores one outcome. A write that runs alone allocates nothing.
 type outcomeWrite struct {
-	burst    task.Duration // see [Overlap].Burst; zero if no other write may overlap this one
-	position int           // in the burst
-	begun    chan struct{} // closed when the writes before the burst have finished
-	done     chan struct{} // closed when the outcome is passed on
+	number      int             // from 1
+	burst       task.Duration   // see [Overlap].Burst; zero if no other write may overlap this one
+	position    int             // in the burst
+	beforeBurst <-chan struct{} // closed when the writes before the burst have ended; nil if none was unfinished
+	previous    <-chan struct{} // closed when the burst's previous write has ended; nil for its first write
+}
+
+// outcomeWrites orders the writes of an attempt. It is not safe for concurrent use.
+type outcomeWrites struct {
+	last    outcomeWrite
+	isOpen  bool                  // the last write has not ended
+	awaited map[int]chan struct{} // by the number of a write that has a successor
 }
 
 // storeInTurn stores the outcome of a try, together with the calls that it has overlapped.
 func (f *Function) storeInTurn(ctx context.Context, r Request) (Reply, error) {
+	t := &f.turns
 	r.Durable = true
-	own, previous := f.turns.beginWrite(&r)
-	defer f.turns.endWrite(own)
-	if own.position == 0 {
-		if previous != nil {
-			<-previous.done
-		}
-		close(own.begun)
+	t.mu.Lock()
+	t.overlaps.describe(&r, time.Since(t.order.began))
+	w := t.writes.begin(r.Ended)
+	t.mu.Unlock()
+	defer func() {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.writes.end(w)
+	}()
+
+	if w.beforeBurst != nil {
+		<-w.beforeBurst
+	}
+	if w.previous == nil {
 		return f.apply(ctx, r)
 	}
-	<-own.begun
+	r.Burst = w.burst
 	reply, err := f.apply(ctx, r)
-	<-previous.done
-	if own.position < maxSpaced {
+	<-w.previous
+	if w.position < maxSpaced {
 		time.Sleep(burstSpacing)
 	}
 	return reply, err
 }
 
-// beginWrite completes a request, and returns its write and the latest unfinished write, if any.
-func (t *turns) beginWrite(r *Request) (own, previous *outcomeWrite) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.overlaps.describe(r, time.Since(t.order.began))
-	previous = t.lastWrite
-	own = &outcomeWrite{burst: r.Ended, begun: make(chan struct{}), done: make(chan struct{})}
-	if previous != nil && previous.burst > 0 && r.Ended > 0 {
-		own.burst, own.position, own.begun = previous.burst, previous.position+1, previous.begun
-		r.Burst = own.burst
+// begin adds the write of an outcome with the given [Overlap].Ended.
+func (o *outcomeWrites) begin(ended task.Duration) outcomeWrite {
+	w := outcomeWrite{number: o.last.number + 1, burst: ended}
+	if o.isOpen {
+		lastEnded := make(chan struct{})
+		if o.awaited == nil {
+			o.awaited = make(map[int]chan struct{})
+		}
+		o.awaited[o.last.number], w.beforeBurst = lastEnded, lastEnded
+		if o.last.burst > 0 && ended > 0 {
+			w.burst, w.position = o.last.burst, o.last.position+1
+			w.beforeBurst, w.previous = o.last.beforeBurst, lastEnded
+		}
 	}
-	t.lastWrite = own
-	return own, previous
+	o.last, o.isOpen = w, true
+	return w
 }
 
-func (t *turns) endWrite(w *outcomeWrite) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.lastWrite == w {
-		t.lastWrite = nil
+func (o *outcomeWrites) end(w outcomeWrite) {
+	if w.number == o.last.number {
+		o.isOpen = false
+		return
 	}
-	close(w.done)
+	close(o.awaited[w.number])
+	delete(o.awaited, w.number)
 }
 
 // sortBursts puts the entries of each burst into the order in which the function has received their outcomes.

@@ -27,7 +27,7 @@ type turns struct {
 	order        *stepOrder
 	path         *pathCheck
 	overlaps     overlapRecorder
-	lastWrite    *outcomeWrite // nil unless an outcome is being stored
+	writes       outcomeWrites
 	isDelivering bool
 }
 
