@@ -149,7 +149,7 @@ func runScenario(t *testing.T, faults []fault) (writes []string) {
 	if journal := (scenarioStep{"a durable function runs", runDurableFunction}); len(faults) == 0 {
 		steps = append(steps, journal)
 	} else if w := faults[0].write; strings.Contains(w, " /groups/.durable") || strings.Contains(w, " /groups/.audit/tasks") ||
-		strings.HasSuffix(w, " /tasks/*/mail") {
+		strings.HasSuffix(w, " /tasks/*/mail") || strings.HasSuffix(w, " /tasks/*/declared") {
 		steps = []scenarioStep{journal}
 	}
 	if large := (scenarioStep{"the history keeps a definition", keepDefinition}); len(faults) == 0 {
