@@ -97,7 +97,7 @@ type BacklogTask struct {
 // KeyRecordUsage is the usage of [KindKeyRecords] by owner. The entry "" is the total.
 type KeyRecordUsage map[string]BacklogUsage
 
-// Add changes the total and the share of an owner, who may be "".
+// Add changes the total and an owner's share. The owner can be empty.
 func (u KeyRecordUsage) Add(owner string, change BacklogUsage) {
 	for _, name := range slices.Compact([]string{"", owner}) {
 		u[name] = u[name].Plus(change)

@@ -52,7 +52,7 @@ func NeedsKeyRecord(spec *task.Spec) bool {
 	return !(hasParent && childKey().MatchString(key)) && !formKey().MatchString(key)
 }
 
-// DigestBytes is the length of a record's digests. They only tell apart the submits with one key.
+// DigestBytes is the length of a record's digests. A digest is compared only among submits with the same key.
 const DigestBytes = 8
 
 // maxManifest keeps a block of records far below the size limit of a znode.

@@ -223,7 +223,7 @@ def _selected(entry: Document, sources: Sequence[Source], cases: Sequence[Docume
             is_topic = isinstance(source, str)
             return Selected(source, decode_message({**entry, "name": source}, hint) if is_topic else None)
     winner = case.get("topic") or case["task"]
-    problem = f"{winner!r} has won select({entry['name']!r}), but is not among its sources any more"
+    problem = f"{winner!r} has won select({entry['name']!r}), but the current code lacks that source"
     raise current_job()._journal.refuse(problem)
 
 

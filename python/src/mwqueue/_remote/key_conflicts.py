@@ -27,7 +27,7 @@ def resubmit(
     """
     request = json.loads(body)
     rejected = {encode(request)}
-    is_held = False  # Another conflict, such as that of a unique key, can end before the next form arrives.
+    is_held = False  # Other conflicts are temporary: a unique key can be released before the next form arrives.
     if "key" in request:
         with contextlib.suppress(NotFound):
             holder = _holder_id(http, request["key"])
