@@ -193,7 +193,7 @@ func (c *Client) Matching(ctx context.Context, q Query) (ids []task.ID, err erro
 // does not apply or the master gives no usable response.
 func (c *Client) matchOnMaster(ctx context.Context, s *coordinator.Session, q Query) (ids []task.ID, ok bool, err error) {
 	ofUnassigned := slices.Contains(q.States, StateWaiting) || slices.Contains(q.States, StateHeld)
-	if q.isIndexed() || len(q.Labels) > 0 || q.Parent != "" || q.Before != "" || q.matchesFinished() || !ofUnassigned {
+	if q.isIndexed() || len(q.Labels) > 0 || q.HasPeriod() || q.Parent != "" || q.Before != "" || q.matchesFinished() || !ofUnassigned {
 		return nil, false, nil
 	}
 	if q.Owner != "" && hasPredecessors(ctx) { // The master matches owners by name.

@@ -58,6 +58,10 @@ type Query struct {
 	// has submitted. An array stands for all its elements.
 	Parent task.ID
 
+	// Since and Until, if not zero, are filters by time. A finished task matches by the time at which it ended, and
+	// any other task by its submission. Since is inclusive, and Until is exclusive.
+	Since, Until time.Time
+
 	// NoControl omits control requests, such as a request to cancel a task. It also omits workflows,
 	// whose steps represent the same work, unless Workflows, Name or Parent is set.
 	NoControl bool
@@ -72,7 +76,7 @@ type Query struct {
 }
 
 func (q Query) hasFilter() bool {
-	return q.Name != "" || q.Handler != "" || q.Parent != "" || q.Queue != "" || q.Owner != "" || len(q.States)+len(q.Labels) > 0
+	return q.Name != "" || q.Handler != "" || q.Parent != "" || q.Queue != "" || q.Owner != "" || len(q.States)+len(q.Labels) > 0 || q.HasPeriod()
 }
 
 // isIndexed reports whether q has a filter for which the master has an index.
@@ -117,6 +121,7 @@ func (q Query) matches(t Task) bool {
 	}
 	return (q.Name == "" || t.Spec.Name == q.Name) && (q.Handler == "" || HandlerOf(t.Spec, t.SpecGone) == q.Handler) &&
 		(q.Owner == "" || t.Spec.Owner == q.Owner) && t.Spec.HasLabels(q.Labels) && q.matchesParent(&t.Spec) &&
+		q.MatchesPeriod(t.Submitted, t.Ended) &&
 		(q.Queue == "" || t.Spec.QueueName() == q.Queue && t.Spec.Control == "" && t.Spec.Workflow == nil && t.State != StateUnreadable) &&
 		(len(q.States) == 0 || slices.Contains(q.States, state) || t.Running && slices.Contains(q.States, StateRunning)) &&
 		(!q.NoControl || t.Spec.Control == "" && (t.Spec.Workflow == nil || q.Workflows || q.Name != "" || q.Parent != ""))

@@ -162,25 +162,27 @@ var states = strings.Fields("waiting held assigned running cancelling done faile
 
 // A ListQuery filters a list of tasks.
 type ListQuery struct {
-	States    []string `query:"state" doc:"States such as waiting, running, done or failed."`
-	Name      string   `query:"name" doc:"Return only the tasks with this name."`
-	Handler   string   `query:"handler" doc:"Return only the tasks that call this handler."`
-	Parent    task.ID  `query:"parent" doc:"Return only the tasks that this task has submitted."`
-	Queue     string   `query:"queue" doc:"Return only the tasks in this queue."`
-	Owner     string   `query:"owner" doc:"Return only the tasks of this owner."`
-	Labels    []string `query:"label" split:"no" doc:"K=V for a label with that value, or K for any value. A task must match all."`
-	Limit     int      `query:"limit" doc:"The size of a page, up to 10,000. Default: 50."`
-	Cursor    task.ID  `query:"cursor" doc:"The \"next\" field of the previous page."`
-	Requests  bool     `query:"requests" doc:"Include control requests, such as a request to cancel a task."`
-	Brief     bool     `query:"brief" doc:"Omit each task's last attempt from a stream."`
-	Workflows bool     `query:"workflows" doc:"Include workflows. A filter by name always includes them."`
+	States  []string `query:"state" doc:"States such as waiting, running, done or failed."`
+	Name    string   `query:"name" doc:"Return only the tasks with this name."`
+	Handler string   `query:"handler" doc:"Return only the tasks that call this handler."`
+	Parent  task.ID  `query:"parent" doc:"Return only the tasks that this task has submitted."`
+	Queue   string   `query:"queue" doc:"Return only the tasks in this queue."`
+	Owner   string   `query:"owner" doc:"Return only the tasks of this owner."`
+	Labels  []string `query:"label" split:"no" doc:"K=V for a label with that value, or K for any value. A task must match all."`
+	Period
+	Limit     int     `query:"limit" doc:"The size of a page, up to 10,000. Default: 50."`
+	Cursor    task.ID `query:"cursor" doc:"The \"next\" field of the previous page."`
+	Requests  bool    `query:"requests" doc:"Include control requests, such as a request to cancel a task."`
+	Brief     bool    `query:"brief" doc:"Omit each task's last attempt from a stream."`
+	Workflows bool    `query:"workflows" doc:"Include workflows. A filter by name always includes them."`
 }
 
 // NewListQuery converts a query to its HTTP form.
 func NewListQuery(q submit.Query) ListQuery {
 	return ListQuery{
 		States: q.States, Name: q.Name, Handler: q.Handler, Parent: q.Parent, Queue: q.Queue, Owner: q.Owner, Labels: q.Labels,
-		Limit: q.Limit, Cursor: q.Before, Requests: !q.NoControl, Workflows: q.Workflows, Brief: q.Brief,
+		Period: NewPeriod(q.Since, q.Until),
+		Limit:  q.Limit, Cursor: q.Before, Requests: !q.NoControl, Workflows: q.Workflows, Brief: q.Brief,
 	}
 }
 
@@ -191,8 +193,13 @@ func (q ListQuery) Query() (submit.Query, error) {
 			return submit.Query{}, fmt.Errorf("unknown state %.40q: want %s", state, strings.Join(states, ", "))
 		}
 	}
+	since, until, err := q.Period.Bounds(time.Now())
+	if err != nil {
+		return submit.Query{}, err
+	}
 	return submit.Query{
 		States: q.States, Name: q.Name, Handler: q.Handler, Parent: q.Parent, Queue: q.Queue, Owner: q.Owner, Labels: q.Labels,
+		Since: since, Until: until,
 		Limit: min(q.Limit, MaxBatch), Before: q.Cursor, NoControl: !q.Requests, Workflows: q.Workflows, Brief: q.Brief,
 	}, nil
 }

@@ -15,7 +15,7 @@ import (
 const filterBatch = 10_000
 
 // FilterElements returns the selected elements that match a query. The query's states apply to each element, and its
-// name, handler, labels, queue and owner apply to the array. If no element matches, the error wraps [ErrNoElements].
+// other filters apply to the array. If no element matches, the error wraps [ErrNoElements].
 func FilterElements(ctx context.Context, q Queue, s Selection, query submit.Query) (Selection, error) {
 	states := query.States
 	query.States = nil
@@ -31,7 +31,7 @@ func FilterElements(ctx context.Context, q Queue, s Selection, query submit.Quer
 
 // matchesTask reports whether a query without states matches a task.
 func matchesTask(ctx context.Context, q Queue, id task.ID, query submit.Query) (bool, error) {
-	if query.Name+query.Handler+query.Queue+query.Owner == "" && len(query.Labels) == 0 {
+	if query.Name+query.Handler+query.Queue+query.Owner == "" && len(query.Labels) == 0 && !query.HasPeriod() {
 		return true, nil
 	}
 	query.NoControl, query.Brief = true, true

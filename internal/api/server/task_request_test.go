@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/submit"
@@ -124,6 +125,8 @@ func TestListQueryCarriesEveryFilter(t *testing.T) {
 			v.SetInt(7)
 		case f.Type == reflect.TypeFor[[]string]():
 			v.Set(reflect.ValueOf([]string{"failed"}))
+		case f.Type == reflect.TypeFor[time.Time]():
+			v.Set(reflect.ValueOf(time.Date(2027, 1, 5, 3, f.Index[0], 0, 1, time.UTC)))
 		default:
 			t.Fatalf("add a value for the field %s", f.Name)
 		}

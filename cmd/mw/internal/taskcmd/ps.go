@@ -135,7 +135,7 @@ Examples:
 // truncationNotice describes which tasks a listing omits, and how to list them if that is possible.
 func truncationNotice(q submit.Query, l ops.TaskList) string {
 	switch {
-	case len(q.States)+len(q.Labels) == 0 && q.Name+q.Handler+q.Queue+q.Owner+string(q.Parent) == "":
+	case len(q.States)+len(q.Labels) == 0 && q.Name+q.Handler+q.Queue+q.Owner+string(q.Parent) == "" && !q.HasPeriod():
 		return fmt.Sprintf("%d listed: the newest of %d tasks, plus assigned tasks; use -n to list more", len(l.Tasks), l.Total)
 	case len(l.Tasks) >= q.Limit:
 		return fmt.Sprintf("%d listed: the newest matches; use -n to list more", len(l.Tasks))

@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
@@ -41,7 +42,7 @@ type selector struct {
 // confirmThreshold is the number of matching tasks above which a command asks for confirmation.
 const confirmThreshold = 100
 
-// filterFlags returns the flags that filter tasks by state, name, handler, label, queue and owner.
+// filterFlags returns the flags that filter tasks by state, name, handler, label, queue, owner and time.
 func filterFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringSliceFlag{Name: "state", Aliases: []string{"s"}, Usage: "match only tasks in `STATE`; repeatable or comma-separated"},
@@ -51,6 +52,8 @@ func filterFlags() []cli.Flag {
 		&cli.StringFlag{Name: "queue", Usage: "match only tasks in the queue `NAME`"},
 		&cli.StringFlag{Name: "user", Aliases: []string{"u"}, Usage: "match only tasks owned by `NAME`"},
 		&cli.BoolFlag{Name: "mine", Usage: "match only your own tasks"},
+		&cli.StringFlag{Name: "since", Usage: "match only tasks that ended at or after `TIME`, such as 2h, 14:30 or 2027-01-05; unfinished tasks match by their submission"},
+		&cli.StringFlag{Name: "until", Usage: "like --since, for tasks before `TIME`"},
 	}
 }
 
@@ -240,7 +243,7 @@ func countsRetries(c *cli.Context, i int) bool {
 // hasFilters reports whether the command line selects tasks by filter.
 func hasFilters(c *cli.Context) bool {
 	return len(c.StringSlice("state"))+len(c.StringSlice("label")) > 0 || c.Bool("mine") || c.Bool("all") ||
-		slices.ContainsFunc([]string{"name", "handler", "queue", "user"}, c.IsSet)
+		slices.ContainsFunc([]string{"name", "handler", "queue", "user", "since", "until"}, c.IsSet)
 }
 
 // parseFilters builds a query from the flags that filterFlags defines. The allowed parameter lists
@@ -285,7 +288,23 @@ func parseFilters(c *cli.Context, allowed []string) (submit.Query, error) {
 			return q, cmdline.Usagef(c, "--state: got %q, want one of %s", s, strings.Join(allowed, ", "))
 		}
 	}
-	return q, nil
+	err := parsePeriod(c, &q)
+	return q, err
+}
+
+// parsePeriod applies --since and --until to a query.
+func parsePeriod(c *cli.Context, q *submit.Query) (err error) {
+	now := time.Now()
+	if q.Since, err = cmdline.FilterTime(c, "since", now); err != nil {
+		return err
+	}
+	if q.Until, err = cmdline.FilterTime(c, "until", now); err != nil {
+		return err
+	}
+	if err := q.CheckPeriod(); err != nil {
+		return cmdline.Usagef(c, "%v", err)
+	}
+	return nil
 }
 
 func (s selector) changesTasks() bool { return s.prompt != "" }
