@@ -33,7 +33,7 @@ func (x *retryIndex) addUnindexed(ctx context.Context, s *coordinator.Session, f
 	if !ok {
 		return nil
 	}
-	links, err := f.Unindexed(ctx, s, from)
+	links, err := f.Unindexed(ctx, s, from, lookup.Nearby)
 	for _, l := range links {
 		x.add(l)
 	}

@@ -13,7 +13,7 @@ import (
 
 // A Repairer retries and resumes the tasks of one queue. It is safe for concurrent use, and cheap to create.
 //
-//	to run work again          Retry, RetryElements, Resume, Workflow, NewSeries
+//	to run work again          Repair, RetryElements, Workflow, NewSeries
 //	to show the present state  Newest, Outcome
 //	to read results            Representative, Distinct
 //	to mark a replaced run     Successor, MarkRetried
@@ -30,7 +30,7 @@ type Repairer struct {
 // Repairer returns a Repairer for the client's queue.
 func (c *Client) Repairer() *Repairer { return &Repairer{c, c.Retries()} }
 
-// A repairCall holds what all new tasks of one retry or resume share. It submits them one at a time.
+// A repairCall holds what all new tasks of one repair share. It submits them one at a time.
 type repairCall struct {
 	*Repairer
 
@@ -40,8 +40,8 @@ type repairCall struct {
 	// scheduleRuns holds the runs that the call has submitted, by schedule. They queue up behind each other.
 	scheduleRuns map[string][]task.ID
 
-	// submitted holds the retries that the call has submitted. They count as unfinished, so that the call's result
-	// does not depend on how soon they fail.
+	// submitted holds the retries that the call has submitted, or in a dry run, the tasks that it would repeat. They count
+	// as unfinished, so that the call's result does not depend on how soon they fail.
 	submitted map[task.ID]bool
 
 	// lastPlanned maps the first run of each resumed family to the newest run that the plan has considered.
@@ -81,16 +81,12 @@ func (c *Repairer) all(ctx context.Context, name, owner string) iter.Seq2[Task, 
 	return c.client.All(ctx, Query{Name: name, Owner: owner, NoControl: true, Brief: true})
 }
 
-// Renew updates the dependencies of a task that is about to be resubmitted. If a dependency
-// finished without meeting its condition, Renew replaces it with the retry that decides its outcome.
+// renew updates the dependencies of a task that is about to be resubmitted. If a dependency
+// finished without meeting its condition, renew replaces it with the retry that decides its outcome.
 //
 // The "renewed" parameter maps tasks that the caller has already resubmitted to their replacements,
-// and Renew adds the retries that it finds. If such a dependency has no retry, the new task would
+// and renew adds the retries that it finds. If such a dependency has no retry, the new task would
 // be skipped, and the "why" result explains the reason.
-func (c *Repairer) Renew(ctx context.Context, after []task.After, renewed map[task.ID]task.ID) (now []task.After, why string, err error) {
-	return c.newCall(false).renew(ctx, after, renewed)
-}
-
 func (c *repairCall) renew(ctx context.Context, after []task.After, renewed map[task.ID]task.ID) (now []task.After, why string, err error) {
 	now = slices.Clone(after)
 	ids := make([]task.ID, len(now))

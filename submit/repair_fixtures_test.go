@@ -136,21 +136,18 @@ func (q *queue) finish(id task.ID, status task.Status, a task.Attempt) {
 	))
 }
 
-// retry returns the new tasks of a retry, and its first refusal.
-func (q *queue) retry(targets submit.RetryTargets) (as []task.ID, err error) {
-	err = q.Retry(q.t.Context(), targets, func(r submit.Rerun, err error) error {
-		if r.As != nil {
-			as = append(as, r.As.ID())
-		}
-		return err
-	})
-	return as, err
+func (q *queue) retry(ids ...task.ID) (as []task.ID, refusals error) {
+	return q.repair(retries.PlanRequest{Retry: true}, ids...)
 }
 
-// resume returns the new tasks of a resume, and its refusals.
 func (q *queue) resume(ids ...task.ID) (as []task.ID, refusals error) {
+	return q.repair(retries.PlanRequest{}, ids...)
+}
+
+// repair returns the new tasks of a repair, and its refusals.
+func (q *queue) repair(how retries.PlanRequest, ids ...task.ID) (as []task.ID, refusals error) {
 	q.t.Helper()
-	check(q.t, q.Resume(q.t.Context(), ids, retries.PlanRequest{}, func(r submit.Rerun, err error) {
+	check(q.t, q.Repair(q.t.Context(), ids, how, func(r submit.Rerun, err error) {
 		if r.As != nil {
 			as = append(as, r.As.ID())
 		}

@@ -304,7 +304,7 @@ func (c *Repairer) checkTimeIsMissing(ctx context.Context, s task.Schedule, retr
 	case state == lookup.RunUnfinished:
 		return conflictError(fmt.Sprintf("%s, another run of the schedule %s for %s, has not ended; wait for it instead", other.ID, retry.Schedule, at))
 	case state == lookup.RunSucceeded:
-		const format = `%s %w: %s has since succeeded for %s; to run that time again, use "mw retry %s"`
+		const format = `%s %w: %s has since succeeded for %s; to run that time again, use "mw retry --from-start %s"`
 		return fmt.Errorf(format, retry.RetryOf, errSuperseded, cmp.Or(string(other.ID), "another run"), at, retry.RetryOf.Short())
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/submit"
@@ -70,14 +71,14 @@ func TestRetryIsRefusedWhileUniqueKeyIsHeld(t *testing.T) {
 	withCluster(t, func(t *testing.T, q *queue) {
 		spec := job("sync")
 		spec.Key, spec.Unique = "sync", true
-		targets := submit.RetryTargets{IDs: []task.ID{q.submit(spec)}}
+		id := q.submit(spec)
 		q.wantRuns("sync")
 
-		first := must(q.retry(targets))
+		first := must(q.retry(id))
 		if holder := must(q.client.TaskWithKey(t.Context(), "sync")); holder != first[0] {
 			t.Errorf("%s holds the key, want the retry %s", holder, first[0])
 		}
-		if as, err := q.retry(targets); !errors.Is(err, submit.ErrNotEnded) {
+		if as, err := q.retry(id); !errors.Is(err, submit.ErrNotEnded) {
 			t.Errorf("a second retry = %v, %v, want %v", as, err, submit.ErrNotEnded)
 		}
 		q.wantRuns("sync")
@@ -118,7 +119,7 @@ func TestRunsOfOneCallQueueUpDespiteOverlapPolicy(t *testing.T) {
 	})
 }
 
-func TestOnlyNamedRetryRepeatsTimeThatHasSinceSucceeded(t *testing.T) {
+func TestOnlyFromStartRepeatsTimeThatHasSinceSucceeded(t *testing.T) {
 	withCluster(t, func(t *testing.T, q *queue) {
 		q.fail("report")
 		failed := []task.ID{q.runFor(newYear(1999))}
@@ -128,11 +129,11 @@ func TestOnlyNamedRetryRepeatsTimeThatHasSinceSucceeded(t *testing.T) {
 		if as, err := q.resume(failed...); !errors.Is(err, submit.ErrNotAgain) {
 			t.Errorf("resume = %v, %v, want %v", as, err, submit.ErrNotAgain)
 		}
-		if as, err := q.retry(submit.RetryTargets{IDs: failed, Matched: true}); !errors.Is(err, submit.ErrNotAgain) {
-			t.Errorf("retry by filter = %v, %v, want %v", as, err, submit.ErrNotAgain)
+		if as, err := q.retry(failed...); !errors.Is(err, submit.ErrNotAgain) {
+			t.Errorf("retry = %v, %v, want %v", as, err, submit.ErrNotAgain)
 		}
 		q.wantRuns()
-		must(q.retry(submit.RetryTargets{IDs: failed}))
+		must(q.repair(retries.PlanRequest{FromStart: true}, failed...))
 		q.wantRuns("report")
 	})
 }

@@ -38,8 +38,13 @@ func RangeName(id task.ID, shape task.Array, r array.Range) string {
 // selection by state omits the elements that a retry has completed or is still running. If retries
 // have included all of its elements, and none was cancelled, the error is a [RetriedError].
 //
+// If the selection consists of all unsuccessful elements, the array's dependents run too, as in [Repairer.Repair].
+//
 // RetryElements narrows s to the elements that it submits.
-func (c *Repairer) RetryElements(ctx context.Context, s *ElementSelection, changes ...retries.Changes) (*Handle, error) {
+func (c *Repairer) RetryElements(ctx context.Context, s *ElementSelection, how retries.PlanRequest) (*Handle, error) {
+	if err := validateRepair(how); err != nil {
+		return nil, err
+	}
 	a, err := c.client.Array(ctx, s.ID)
 	if err != nil {
 		return nil, err
@@ -70,10 +75,13 @@ func (c *Repairer) RetryElements(ctx context.Context, s *ElementSelection, chang
 		}
 		s.Ranges = retries.Merge(append(done, retries.Intersect(s.Ranges, o.Unsuccessful())...))
 	}
-	spec, err := Task{ID: s.ID, Spec: a.Spec}.Repeat()
-	for _, c := range changes {
-		spec = c.Apply(spec)
+	if s.ByState || a.Spec.StepOf == "" {
+		if h, err := c.completeArray(ctx, *s, family[0], how); h != nil || err != nil {
+			return h, err
+		}
 	}
+	spec, err := Task{ID: s.ID, Spec: a.Spec}.Repeat()
+	spec = how.Changes.Apply(spec)
 	if err == nil {
 		err = newStepResolver(c).checkCurrent(ctx, Task{ID: s.ID, Spec: a.Spec})
 	}
@@ -87,6 +95,34 @@ func (c *Repairer) RetryElements(ctx context.Context, s *ElementSelection, chang
 		return nil, err
 	}
 	return c.newCall(false).resubmitElements(ctx, a, s.Ranges, spec, family[0])
+}
+
+// completeArray repairs an array if s selects exactly its unsuccessful elements, and returns the array's new run. It
+// returns nil if the elements have to run on their own, for example because their workflow is unfinished.
+func (c *Repairer) completeArray(ctx context.Context, s ElementSelection, run retries.Run, how retries.PlanRequest) (*Handle, error) {
+	whole, err := c.wholeFamily(ctx, run)
+	if err != nil {
+		return nil, err
+	}
+	if o := lookup.Family(retries.SinceStart(whole, s.ID)).Outcome(); !o.Failed() || !slices.Equal(s.Ranges, o.Unsuccessful()) {
+		return nil, nil
+	}
+	var own Rerun
+	var refusal error
+	err = c.Repair(ctx, []task.ID{s.ID}, how, func(r Rerun, err error) {
+		if len(r.Selected) > 0 {
+			own = r
+		}
+		refusal = cmp.Or(refusal, err)
+	})
+	switch {
+	case own.As == nil && err == nil && (errors.Is(refusal, ErrSucceeded) || errors.Is(refusal, ErrNotEnded)):
+		return nil, nil
+	case own.As == nil, err != nil, refusal != nil:
+		return own.As, cmp.Or(err, refusal)
+	}
+	o, err := c.Outcome(ctx, s.ID) // The new run of a workflow holds the array's new run.
+	return c.client.Handle(o.Decider), err
 }
 
 // resubmitElements submits a retry of the selected elements of the run "old".

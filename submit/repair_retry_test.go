@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -35,18 +36,18 @@ func TestRetrySubmitsDependenciesFirst(t *testing.T) {
 		deploy := q.submit(after(build, job("deploy")))
 		q.wantRuns("build")
 		q.fail()
-		if as, err := q.retry(submit.RetryTargets{IDs: []task.ID{deploy}}); !errors.Is(err, submit.ErrWouldSkip) {
+		if as, err := q.retry(deploy); !errors.Is(err, submit.ErrWouldSkip) {
 			t.Errorf("retry of the dependent alone = %v, %v, want %v", as, err, submit.ErrWouldSkip)
 		}
 
-		as := must(q.retry(submit.RetryTargets{IDs: []task.ID{deploy, build}}))
+		as := must(q.retry(deploy, build))
 
 		q.wantRuns("build", "deploy")
-		if spec := q.task(as[0]).Spec; spec.RetryOf != deploy || spec.After[0].Task != as[1] {
-			t.Errorf("the first result retries %s after %v, want %s after %s", spec.RetryOf, spec.After, deploy, as[1])
+		if spec := q.task(as[1]).Spec; spec.RetryOf != deploy || spec.After[0].Task != as[0] {
+			t.Errorf("the second result retries %s after %v, want %s after %s", spec.RetryOf, spec.After, deploy, as[0])
 		}
-		if got := must(q.Representative(t.Context(), build)); got != as[1] {
-			t.Errorf("%s stands for the failed task, want its retry %s", got, as[1])
+		if got := must(q.Representative(t.Context(), build)); got != as[0] {
+			t.Errorf("%s stands for the failed task, want its retry %s", got, as[0])
 		}
 	})
 }
@@ -59,13 +60,10 @@ func TestRetryIncludesDependentsOfARetryThatFailsImmediately(t *testing.T) {
 		q.wantRuns("build")
 
 		var as []task.ID
-		targets := submit.RetryTargets{IDs: []task.ID{build, deploy}, Matched: true}
-		check(t, q.Retry(t.Context(), targets, func(r submit.Rerun, err error) error {
+		check(t, q.Repair(t.Context(), []task.ID{build, deploy}, retries.PlanRequest{Matched: true}, func(r submit.Rerun, err error) {
+			check(t, err)
 			settle() // The first retry fails before the second is submitted.
-			if err == nil {
-				as = append(as, r.As.ID())
-			}
-			return err
+			as = append(as, r.As.ID())
 		}))
 
 		if len(as) != 2 || q.task(as[1]).Spec.After[0].Task != as[0] {
@@ -74,21 +72,64 @@ func TestRetryIncludesDependentsOfARetryThatFailsImmediately(t *testing.T) {
 	})
 }
 
-func TestRetryOfArrayByFilterRunsOnlyFailedElements(t *testing.T) {
+func TestRetryOfArrayRunsOnlyFailedElements(t *testing.T) {
 	withCluster(t, func(t *testing.T, q *queue) {
 		q.fail("b")
 		ids := []task.ID{q.submitArray(task.Spec{Handler: "job"}, "a", "b", "c")}
 		q.wantRuns("a", "b", "c")
 		q.fail()
 
-		must(q.retry(submit.RetryTargets{IDs: ids, Matched: true}))
+		resumed := must(q.retry(ids...))
 		q.wantRuns("b")
 		if o := must(q.Outcome(t.Context(), ids[0])); !o.Succeeded() {
 			t.Errorf("with its retry, the array is %s, want done", o.Status)
 		}
 
-		must(q.retry(submit.RetryTargets{IDs: ids}))
+		if as, err := q.retry(ids...); !errors.Is(err, submit.ErrSucceeded) {
+			t.Errorf("a repeated request = %v, %v, want %v", as, err, submit.ErrSucceeded)
+		}
+		q.wantRuns()
+
+		must(q.retry(resumed...))
 		q.wantRuns("a", "b", "c")
+		must(q.repair(retries.PlanRequest{FromStart: true}, ids...))
+		q.wantRuns("a", "b", "c")
+	})
+}
+
+func TestFailedRepetitionOfSuccessfulWorkIsRepaired(t *testing.T) {
+	withCluster(t, func(t *testing.T, q *queue) {
+		ids := []task.ID{q.submit(job("task")), q.submitArray(task.Spec{Handler: "job"}, "a", "b")}
+		q.submit(after(ids[0], job("dependent")))
+		q.wantRuns("task", "a", "b", "dependent")
+		q.fail("task", "b")
+		repeated := must(q.retry(ids...))
+		q.wantRuns("task", "a", "b")
+		q.fail()
+
+		if as, err := q.resume(ids...); !errors.Is(err, submit.ErrSucceeded) || len(as) > 0 {
+			t.Errorf("a resume of the successful runs = %v, %v, want %v", as, err, submit.ErrSucceeded)
+		}
+		must(q.retry(repeated...))
+		q.wantRuns("task", "b")
+	})
+}
+
+func TestRetryOfTheLastFailedElementsRunsTheDependents(t *testing.T) {
+	withCluster(t, func(t *testing.T, q *queue) {
+		q.fail("a", "b")
+		id := q.submitArray(task.Spec{Handler: "job"}, "a", "b", "c")
+		q.submit(after(id, job("dependent")))
+		q.wantRuns("a", "b", "c")
+		q.fail()
+		element := func(i int) *submit.ElementSelection {
+			return &submit.ElementSelection{ID: id, Ranges: []array.Range{{First: i, Last: i}}}
+		}
+
+		must(q.RetryElements(t.Context(), element(0), retries.PlanRequest{}))
+		q.wantRuns("a")
+		must(q.RetryElements(t.Context(), element(1), retries.PlanRequest{}))
+		q.wantRuns("b", "dependent")
 	})
 }
 
@@ -101,8 +142,8 @@ func TestFailedElementsAreRetriedOnce(t *testing.T) {
 			return &submit.ElementSelection{ID: id, Ranges: []array.Range{{First: 1, Last: 1}}, ByState: true}
 		}
 
-		retry := must(q.RetryElements(t.Context(), failed()))
-		_, err := q.RetryElements(t.Context(), failed())
+		retry := must(q.RetryElements(t.Context(), failed(), retries.PlanRequest{}))
+		_, err := q.RetryElements(t.Context(), failed(), retries.PlanRequest{})
 
 		if retried, ok := errors.AsType[*submit.RetriedError](err); !ok || retried.As != retry.ID() {
 			t.Errorf("the second retry fails with %v, want a RetriedError that names %s", err, retry.ID())
@@ -118,7 +159,7 @@ func TestFanOutRetryAwaitsTheItemsOfItsRetriedSource(t *testing.T) {
 		fanOut := q.submitArray(task.Spec{Shell: "use {}", After: []task.After{{Task: source, Each: task.EachItem}}}, "a", "b")
 		q.failElements(fanOut, 2)
 
-		as := must(q.retry(submit.RetryTargets{IDs: []task.ID{source, fanOut}}))
+		as := must(q.retry(source, fanOut))
 
 		if !q.task(as[1]).Spec.AwaitsItems() {
 			t.Error("the retry has kept the old items")

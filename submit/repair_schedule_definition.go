@@ -199,7 +199,7 @@ func (c *Repairer) compareTask(ctx context.Context, l *lineage, n *retries.Node,
 	case isBasedOn(newest, present.Spec):
 	case !useCurrent: // A resume may have changed the resources, so the first run shows whether the schedule has.
 		if !hasSameWork(newest) || hasSameWork(first) && !isBasedOn(first, present.Spec) {
-			l.changedSchedule = l.schedule
+			l.changedSchedule = l.member.schedule
 		}
 	case present.Workflow != nil || present.Array != nil || newest.Spec.Array != nil:
 		return present.refuseReuse()

@@ -68,24 +68,6 @@ func (x *stepResolver) replacement(ctx context.Context, workflow task.ID, name, 
 	return t, nil
 }
 
-// replacements maps the selected steps to their finished replacements, which a retry repeats instead.
-func (x *stepResolver) replacements(ctx context.Context, selected map[task.ID]work) (map[task.ID]task.ID, error) {
-	found := make(map[task.ID]task.ID)
-	for id, w := range selected {
-		if w.step == "" || w.workflow.ID == "" || w.workflow.ID == id {
-			continue
-		}
-		t, err := x.replacement(ctx, w.workflow.ID, w.step, w.owner)
-		if err != nil {
-			return nil, err
-		}
-		if !t.Ended.IsZero() {
-			found[id] = t.ID
-		}
-	}
-	return found, nil
-}
-
 // checkCurrent refuses the retry of a step if a later run of its workflow has changed the step's definition or data.
 func (x *stepResolver) checkCurrent(ctx context.Context, step Task) error {
 	spec := step.Spec

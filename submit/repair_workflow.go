@@ -9,12 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/security/seal"
-	"github.com/mwqueue/mw/internal/store/durable"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -33,7 +31,7 @@ func (c *Repairer) Workflow(ctx context.Context, id task.ID, how retries.PlanReq
 
 // rerunWorkflow implements [Repairer.Workflow].
 func (c *repairCall) rerunWorkflow(ctx context.Context, id task.ID, how retries.PlanRequest) (Rerun, error) {
-	r, rerun := &workflowRepair{c: c.Repairer, PlanRequest: how}, Rerun{Of: id}
+	r, rerun := &workflowRepair{c: c.Repairer, call: c, PlanRequest: how}, Rerun{Of: id}
 	if r.Renewed == nil {
 		r.Renewed = make(map[task.ID]task.ID)
 	}
@@ -68,7 +66,8 @@ func (c *repairCall) rerunWorkflow(ctx context.Context, id task.ID, how retries.
 // A workflowRepair reads a finished workflow, passes it to the planner, and submits the new run.
 type workflowRepair struct {
 	retries.PlanRequest
-	c *Repairer
+	c    *Repairer
+	call *repairCall
 
 	old     Task   // the run whose steps are examined
 	dropped []Task // the steps that a corrected workflow lacks
@@ -129,8 +128,8 @@ func (r *workflowRepair) decide(ctx context.Context, id task.ID) (plan []retries
 func (r *workflowRepair) forceRequested() error {
 	var names []string
 	for _, s := range r.steps {
-		if names = append(names, s.node.Name); r.All || slices.Contains(r.From, s.node.Name) {
-			s.node.Forced = "requested"
+		if names = append(names, s.node.Name); r.FromStart || slices.Contains(r.From, s.node.Name) {
+			s.node.Forced = retries.Requested
 		}
 	}
 	for _, step := range r.old.Spec.Workflow.Plan {
@@ -169,7 +168,7 @@ func (r *workflowRepair) build(ctx context.Context, plan []retries.Decision) (sp
 		}
 		s.restores = plan[i].Restores && step.Spec.Version >= 2
 		step.Spec.Restores = s.restores
-		hasNewInput := !r.All && (plan[i].Repeats || s.node.Forced != "")
+		hasNewInput := !r.FromStart && (plan[i].Repeats || s.node.Forced != "")
 		step.Spec.RetryFresh = s.old.ID != "" && s.action == retries.ActionRun && (step.Spec.AwaitsItems() || hasNewInput && (step.Spec.Array != nil || s.old.Spec.Array != nil))
 		steps, plan[i].Held, plan[i].At = append(steps, step), step.Spec.Held, step.Spec.At
 	}
@@ -186,7 +185,7 @@ func (r *workflowRepair) build(ctx context.Context, plan []retries.Decision) (sp
 	if spec = r.old.Spec.Again(r.old.ID); r.Current {
 		spec = r.present.asRetry()
 	}
-	if !r.All {
+	if !r.FromStart {
 		spec = retries.KeepGates(spec, r.old.Spec, r.old.Submitted, time.Now())
 	}
 	spec.Held = spec.Held || r.wasPaused
@@ -265,11 +264,11 @@ func (r *workflowRepair) findRun(ctx context.Context, id task.ID) ([]Task, error
 	if i := slices.IndexFunc(family, func(run retries.Run) bool { return run.Status == "" }); i >= 0 {
 		return nil, r.c.unfinishedRunError(ctx, family[i].ID)
 	}
-	if slices.Reverse(family); r.All {
+	if slices.Reverse(family); r.FromStart {
 		family = slices.Insert(family, 0, retries.Run{Link: retries.Link{ID: id}})
 	}
 	for _, run := range family {
-		if run.Status == task.StatusDone && !r.All && len(r.From) == 0 && r.File == nil && !r.Current {
+		if run.Status == task.StatusDone && !r.FromStart && len(r.From) == 0 && r.File == nil && !r.Current {
 			return nil, fmt.Errorf("%s %w", run.ID, ErrSucceeded)
 		}
 		steps, err := r.c.client.Steps(ctx, run.ID)
@@ -296,21 +295,5 @@ func (c *Repairer) unfinishedRunError(ctx context.Context, id task.ID) error {
 	if err == nil && len(steps) == 0 {
 		return conflictError(fmt.Sprintf(`%s has not ended, and has no steps yet; if its submit was interrupted, run "mw cancel %s" first`, id, id.Short()))
 	}
-	if err != nil || c.mayHaveJournal(ctx, steps) {
-		return conflictError(fmt.Sprintf(`%s has not ended; wait for it, or run "mw cancel %s" first`, id, id.Short()))
-	}
-	return conflictError(fmt.Sprintf(`%s has not ended; wait for it, or repeat a failed step with "mw retry %s/STEP"`, id, id.Short()))
-}
-
-// mayHaveJournal reports whether a retry of an unsuccessful step could repeat the steps of a durable function.
-func (c *Repairer) mayHaveJournal(ctx context.Context, steps []Task) (found bool) {
-	err := c.client.withSession(ctx, func(s *coordinator.Session) (err error) {
-		for _, t := range steps {
-			if !found && err == nil && t.State != string(task.StatusDone) && t.Attempts > 0 {
-				found, err = durable.HasJournal(ctx, s, t.ID, &t.Spec)
-			}
-		}
-		return err
-	})
-	return found || err != nil
+	return conflictError(fmt.Sprintf(`%s has not ended; wait for it, or run "mw cancel %s" first`, id, id.Short()))
 }

@@ -258,7 +258,7 @@ func (r *workflowRepair) newStep(ctx context.Context, s *repairStep) (step task.
 
 // journalOf returns the journal of a step's latest run, so that the resumed step can continue it.
 func (r *workflowRepair) journalOf(ctx context.Context, s *repairStep, d retries.Decision) (task.ID, error) {
-	if r.All || slices.Contains(r.From, s.node.Name) {
+	if r.FromStart || slices.Contains(r.From, s.node.Name) {
 		return "", nil
 	}
 	latest := s.old
@@ -339,15 +339,14 @@ func (r *workflowRepair) renew(ctx context.Context, of task.ID, after []task.Aft
 	if i := slices.IndexFunc(after, func(a task.After) bool { return a.Each == task.EachElement }); i >= 0 {
 		elementWise, after = after[i:i+1], slices.Concat(after[:i], after[i+1:])
 	}
-	renewed, unmet, err := r.c.Renew(ctx, after, r.Renewed)
+	renewed, unmet, err := r.call.renew(ctx, after, r.Renewed)
 	if err != nil || unmet == "" {
 		return slices.Concat(renewed, elementWise), err
 	}
 	if slices.ContainsFunc(after, func(a task.After) bool { return a.If == task.IfFailed }) && of != r.old.ID {
 		return slices.Concat(after, elementWise), nil // the step handles a failure that has not happened, so it may be skipped
 	}
-	// ErrWouldSkip would change the API's stable code and the exit code of a bulk retry, so the message includes the hint.
-	return nil, fmt.Errorf("%s %w: %s; retry the dependency first", of, ErrNotAgain, unmet)
+	return nil, fmt.Errorf("%s %w: %s; retry the dependency first", of, errUnmetDependency, unmet)
 }
 
 // copyElements stores the elements that must run again in a step that is an array.

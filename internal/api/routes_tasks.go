@@ -86,15 +86,15 @@ var (
 	}
 	RetryTask = Call[TaskPath, ops.Ref]{
 		Name: "retryTask", Method: "POST", Path: "/v1/tasks/{id}/retry", Role: auth.User, Own: true, Once: true, Receipt: true, Status: http.StatusCreated,
-		Summary: "Submit a finished task again",
+		Summary: "Resume a task that did not succeed, or run a successful task again",
 	}
 	ControlTasks = Stream[Body[ControlRequest], TaskReport, None]{
 		Name: "controlTasks", Method: "POST", Path: "/v1/tasks/control", Role: auth.User, Once: true, MaxBody: MaxArrayBody,
 		Summary: "Cancel, hold, release or delete several tasks, and stream one report per task",
 	}
-	RetryTasks = Stream[Body[Targets], TaskReport, None]{
-		Name: "retryTasks", Method: "POST", Path: "/v1/tasks/retry", Role: auth.User, Once: true, Receipt: true, MaxBody: MaxBatchBody, Bulk: true,
-		Summary: "Submit several finished tasks again, and stream one report per task",
+	RetryTasks = Stream[Body[Repair], TaskReport, None]{
+		Name: "retryTasks", Method: "POST", Path: "/v1/tasks/retry", Role: auth.User, Once: true, Receipt: true, MaxBody: MaxArrayBody, Bulk: true,
+		Summary: "Retry several tasks, and stream one report per task and per dependent",
 	}
 	RequestCancel = Call[CancelRequestQuery, ops.Ref]{
 		Name: "requestCancel", Method: "POST", Path: "/v1/tasks/{id}/cancel-requests", Role: auth.User, Own: true, Status: http.StatusAccepted, Audience: ForCLI, Writes: true,
@@ -263,8 +263,6 @@ type Unfinished struct {
 
 // Targets names the tasks of a bulk operation.
 type Targets struct {
-	Changes retries.Changes `json:"changes,omitzero" doc:"New settings for a retry."`
-
 	IDs IDs `json:"ids"` // The tasks to apply the operation to.
 
 	// Matched is true if the IDs come from a list, newest first. Tasks in the wrong state and tasks
@@ -293,7 +291,7 @@ type TaskReport struct {
 	Retry *ops.Ref `json:"retry,omitempty" doc:"The new task."`
 	Error *Problem `json:"error,omitempty"` // Set if the operation failed for this task.
 
-	// If a retry has created a new run of a workflow, Plan has up to 20 steps that wait or repeat successful work, and
+	// In a dry run, Plan has every step. Otherwise it has up to 20 steps that wait or repeat successful work, and
 	// up to 100 steps that are reused across a teardown.
 	Plan []retries.Decision `json:"plan,omitempty"`
 }

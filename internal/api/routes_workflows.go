@@ -95,7 +95,7 @@ type Resume struct {
 	Body retries.Changes
 }
 
-// A Repair selects the work to resume. Work that several IDs select runs once.
+// A Repair selects the work to retry or resume. Work that several IDs select runs once.
 type Repair struct {
 	IDs      IDs             `json:"ids" doc:"Workflows, steps, arrays or tasks."`
 	Changes  retries.Changes `json:"changes,omitzero" doc:"New settings for the unsuccessful tasks."`
@@ -104,6 +104,29 @@ type Repair struct {
 	Workflow *Workflow       `json:"workflow,omitempty" doc:"A corrected workflow, with all parameters. Its changed steps run again."`
 	Spec     *task.Spec      `json:"spec,omitempty" doc:"A corrected workflow in its stored form."`
 	Current  bool            `json:"current,omitempty" doc:"Correct scheduled runs with the present definition of their schedules."`
+
+	FromStart bool `json:"from_start,omitempty" doc:"Run all of the work again, and reuse nothing."`
+	Retry     bool `json:"retry,omitempty" doc:"Run successful work again from the start. The route for retries implies this."`
+
+	// Matched is true if the IDs come from a list. Tasks of other owners, and tasks that have been retried since, are then
+	// skipped without a report. If all tasks belong to others, the status is 403.
+	Matched bool `json:"matched,omitempty"`
+}
+
+// NewRepair returns the request for the given tasks and options.
+func NewRepair(ids []task.ID, how retries.PlanRequest) Repair {
+	return Repair{
+		IDs: ids, Changes: how.Changes, From: how.From, DryRun: how.DryRun, Spec: how.File, Current: how.Current,
+		FromStart: how.FromStart, Retry: how.Retry, Matched: how.Matched,
+	}
+}
+
+// PlanRequest returns the options of the request, given its corrected workflow.
+func (r Repair) PlanRequest(file *task.Spec) retries.PlanRequest {
+	return retries.PlanRequest{
+		Changes: r.Changes, From: r.From, DryRun: r.DryRun, File: file, Current: r.Current,
+		FromStart: r.FromStart, Retry: r.Retry, Matched: r.Matched,
+	}
 }
 
 // A ResumeReport holds a new task, a plan or a refusal.

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/security/audit"
 	"github.com/mwqueue/mw/internal/store/taskstore"
@@ -21,8 +20,6 @@ import (
 type Targets struct {
 	IDs     []task.ID `json:"ids"`
 	Matched bool      `json:"matched,omitempty"` // True if the IDs come from a filter, newest first. False if a user named them.
-
-	Changes retries.Changes `json:"changes,omitzero"` // New settings. Only [Direct.Retry] uses them.
 
 	// ConfirmWithin limits how long a cancellation waits for the master once its requests are stored. 0 means no limit.
 	ConfirmWithin task.Duration `json:"-"`

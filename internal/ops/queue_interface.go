@@ -82,9 +82,7 @@ type Controller interface {
 	RequestCancelUnlessRunning(ctx context.Context, ref Ref) (request Ref, err error)
 	AwaitCancel(ctx context.Context, ref, request Ref) error
 	CancelTrees(ctx context.Context, trees Trees) error
-	Resume(ctx context.Context, id task.ID, changes retries.Changes) ([]Rerun, error)
-	ResumeMany(ctx context.Context, ids []task.ID, how retries.PlanRequest, report func(Rerun, error)) error
-	Retry(ctx context.Context, targets Targets, report func(Rerun, error) error) error
+	Repair(ctx context.Context, ids []task.ID, how retries.PlanRequest, report func(Rerun, error)) error
 }
 
 // A Waiter waits for a task and reads its result, output and files.
@@ -117,7 +115,7 @@ type Arrays interface {
 	FollowElements(ctx context.Context, s Selection, ordered bool, finished func(Selection) error) (submit.Result, error)
 	WaitElements(ctx context.Context, s Selection, finished func([]Span) error) error
 	CancelElements(ctx context.Context, s Selection, report func(name string, err error) error) error
-	RetryElements(ctx context.Context, s Selection, changes ...retries.Changes) (Ref, error)
+	RetryElements(ctx context.Context, s Selection, how retries.PlanRequest) (Ref, error)
 }
 
 // Workflows submits and inspects workflows. The other operations treat a workflow as a task.

@@ -211,8 +211,8 @@ func (c *Client) CancelElements(ctx context.Context, s ops.Selection, report fun
 }
 
 // RetryElements implements [ops.Arrays].
-func (c *Client) RetryElements(ctx context.Context, s ops.Selection, changes ...retries.Changes) (ops.Ref, error) {
+func (c *Client) RetryElements(ctx context.Context, s ops.Selection, how retries.PlanRequest) (ops.Ref, error) {
 	in := elementQuery(s)
-	in.Body.Changes = changes
+	in.Body.Changes = []retries.Changes{how.Changes}
 	return call(ctx, c, api.RetryElements, in)
 }

@@ -193,15 +193,3 @@ func (c *Client) CancelTrees(ctx context.Context, trees ops.Trees) error {
 	_, err := stream(ctx, c, api.CancelTrees, fixed(in), func(api.None) error { return nil })
 	return err
 }
-
-// Retry implements [ops.Controller].
-func (c *Client) Retry(ctx context.Context, targets ops.Targets, report func(ops.Rerun, error) error) error {
-	in := api.Body[api.Targets]{Body: api.Targets{IDs: targets.IDs, Matched: targets.Matched, Changes: targets.Changes}}
-	_, err := stream(ctx, c, api.RetryTasks, fixed(in), func(r api.TaskReport) error {
-		if r.Retry == nil {
-			r.Retry = new(ops.Ref)
-		}
-		return report(ops.Rerun{Of: r.ID, As: *r.Retry, Plan: r.Plan}, r.Error.Err())
-	})
-	return err
-}

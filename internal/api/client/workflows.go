@@ -39,38 +39,14 @@ func (c *Client) SubmitWorkflow(ctx context.Context, spec task.Spec) (ops.Workfl
 	return w, nil
 }
 
-// Resume implements [ops.Controller].
-func (c *Client) Resume(ctx context.Context, id task.ID, changes retries.Changes) (reruns []ops.Rerun, err error) {
-	_, err = stream(ctx, c, api.ResumeTask, fixed(api.Resume{TaskPath: api.TaskPath{ID: id}, Body: changes}), func(r ops.Rerun) error {
-		reruns = append(reruns, r)
-		return nil
-	})
-	return reruns, err
-}
-
-// ResumeMany implements [ops.Controller].
-func (c *Client) ResumeMany(ctx context.Context, ids []task.ID, how retries.PlanRequest, report func(ops.Rerun, error)) error {
-	if len(ids) == 1 && len(how.From) == 0 && how.File == nil && !how.Current && !how.DryRun {
-		c.resumeOne(ctx, ids[0], how.Changes, report)
-		return nil
-	}
-	in := api.Repair{IDs: ids, Changes: how.Changes, From: how.From, DryRun: how.DryRun, Spec: how.File, Current: how.Current}
-	_, err := stream(ctx, c, api.ResumeTasks, fixed(api.Body[api.Repair]{Body: in}), func(r api.ResumeReport) error {
+// Repair implements [ops.Controller].
+func (c *Client) Repair(ctx context.Context, ids []task.ID, how retries.PlanRequest, report func(ops.Rerun, error)) error {
+	in := api.Body[api.Repair]{Body: api.NewRepair(ids, how)}
+	_, err := stream(ctx, c, api.ResumeTasks, fixed(in), func(r api.ResumeReport) error {
 		report(r.Rerun, r.Error.Err())
 		return nil
 	})
 	return err
-}
-
-// resumeOne uses the route for a single task. Unlike a bulk request, it completes even if the connection breaks.
-func (c *Client) resumeOne(ctx context.Context, id task.ID, changes retries.Changes, report func(ops.Rerun, error)) {
-	reruns, err := c.Resume(ctx, id, changes)
-	for _, r := range reruns {
-		report(r, nil)
-	}
-	if err != nil {
-		report(ops.Rerun{Of: id}, err)
-	}
 }
 
 // Steps implements [ops.Workflows].

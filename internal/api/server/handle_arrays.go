@@ -10,6 +10,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -47,7 +48,11 @@ func (s *Server) routeArrays() {
 	})
 	handle(s, api.RetryElements, func(c *call, ctx context.Context, in api.ElementQuery) (ops.Ref, error) {
 		return withElements(func(c *call, ctx context.Context, s ops.Selection) (ops.Ref, error) {
-			return c.queue.RetryElements(ctx, s, in.Body.Changes...)
+			var how retries.PlanRequest
+			for _, changes := range in.Body.Changes {
+				how.Changes = how.Changes.Then(changes)
+			}
+			return c.queue.RetryElements(ctx, s, how)
 		})(c, ctx, in)
 	})
 	handleStream(s, api.ReadElementResults, (*call).readElementResults)

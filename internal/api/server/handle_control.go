@@ -28,9 +28,6 @@ func (s *Server) routeControl() {
 	handle(s, api.HoldTask, controlOne(ops.Hold))
 	handle(s, api.ReleaseTask, (*call).releaseTask)
 	handle(s, api.RemoveTask, controlOne(ops.Remove))
-	handle(s, api.RetryTask, func(c *call, ctx context.Context, in api.TaskPath) (ops.Ref, error) {
-		return ops.RetryOne(ctx, c.queue, in.ID)
-	})
 	handle(s, api.SignalTask, func(c *call, ctx context.Context, in api.SignalQuery) (api.Count, error) {
 		reached, err := c.queue.Signal(ctx, in.ID, in.Body)
 		return api.Count{Count: reached}, err
@@ -40,7 +37,7 @@ func (s *Server) routeControl() {
 	handleStream(s, api.CancelTrees, (*call).cancelTrees)
 	s.routeEdit()
 	s.routeJournals()
-	handleStream(s, api.RetryTasks, (*call).retryTasks)
+	s.routeRepairs()
 	handle(s, api.RequestCancel, func(c *call, ctx context.Context, in api.CancelRequestQuery) (ops.Ref, error) {
 		if in.UnlessRunning {
 			return c.queue.RequestCancelUnlessRunning(ctx, in.Ref())
@@ -98,7 +95,7 @@ func (c *call) ownTargets(ctx context.Context, t api.Targets, send func(api.Task
 		}
 		return err != nil
 	})
-	return ops.Targets{IDs: ids, Matched: t.Matched, Changes: t.Changes}, err
+	return ops.Targets{IDs: ids, Matched: t.Matched}, err
 }
 
 func (c *call) controlTasks(ctx context.Context, in api.Body[api.ControlRequest], send func(api.TaskReport) error) (api.None, error) {
@@ -144,17 +141,4 @@ func withWait(ctx context.Context, wait api.Duration) (context.Context, context.
 		return context.WithCancel(ctx)
 	}
 	return context.WithTimeout(ctx, time.Duration(wait))
-}
-
-func (c *call) retryTasks(ctx context.Context, in api.Body[api.Targets], send func(api.TaskReport) error) (api.None, error) {
-	targets, err := c.ownTargets(ctx, in.Body, send)
-	if err != nil {
-		return acknowledge(err)
-	}
-	return acknowledge(c.queue.Retry(ctx, targets, func(r ops.Rerun, err error) error {
-		if err != nil {
-			return send(api.TaskReport{ID: r.Of, Error: api.NewProblem(err)})
-		}
-		return send(api.TaskReport{ID: r.Of, Retry: &r.As, Plan: r.Plan})
-	}))
 }

@@ -76,7 +76,7 @@ func TestMessageFollowsTheResumeOfADeletedTask(t *testing.T) {
 	w.report(first, `"outcome":"failed"`)
 	alice, route := f.client("alice"), " /v1/tasks/"+first.Task.Short()
 	must(alice.Wait(t.Context(), ops.Ref{ID: first.Task}))
-	must(alice.Resume(t.Context(), first.Task, retries.Changes{}))
+	must(ops.RepairTask(t.Context(), alice, first.Task, retries.PlanRequest{}))
 	second := w.next()
 	f.expect(204, "", "alice", "DELETE"+route, "")
 	f.expect(404, "", "alice", "GET"+route, "")
@@ -112,7 +112,7 @@ func TestPublishedState(t *testing.T) {
 	if l := must(alice.Journal(t.Context(), first.Task)); len(l.Entries) != 1 || !l.Entries[0].Rerun {
 		t.Errorf("entries: %+v", l.Entries)
 	}
-	must(alice.Resume(t.Context(), first.Task, retries.Changes{}))
+	must(ops.RepairTask(t.Context(), alice, first.Task, retries.PlanRequest{}))
 	second := w.next()
 	w.entry(first, 409, "stale_attempt", state+`"value":"1"`)
 	w.entry(second, 200, `"done":true`, state+`"value":"\"paid\""`)

@@ -11,7 +11,6 @@ import (
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/condition"
-	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/policy/unversioned"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/submit"
@@ -32,14 +31,6 @@ func (s *Server) routeWorkflows() {
 		return out, err
 	})
 	handle(s, api.SubmitWorkflowSpec, (*call).submitWorkflow)
-	handleStream(s, api.ResumeTask, func(c *call, ctx context.Context, in api.Resume, send func(ops.Rerun) error) (api.None, error) {
-		reruns, err := c.queue.Resume(ctx, in.ID, in.Body)
-		for _, r := range reruns {
-			err = cmp.Or(err, send(r))
-		}
-		return acknowledge(err)
-	})
-	handleStream(s, api.ResumeTasks, (*call).resumeTasks)
 	handle(s, api.ListSteps, func(c *call, ctx context.Context, in api.TaskPath) (api.Steps, error) {
 		steps, err := c.queue.Steps(ctx, in.ID)
 		for i := range steps {
@@ -172,39 +163,4 @@ func (c *call) admitSteps(ctx context.Context, w *task.Workflow) error {
 		}
 	}
 	return nil
-}
-
-func (c *call) resumeTasks(ctx context.Context, in api.Body[api.Repair], send func(api.ResumeReport) error) (api.None, error) {
-	b := in.Body
-	file, err := c.admitCorrection(ctx, b)
-	if err := cmp.Or(checkBatch(len(b.IDs)), err); err != nil {
-		return acknowledge(err)
-	}
-	targets, err := c.ownTargets(ctx, api.Targets{IDs: b.IDs}, func(r api.TaskReport) error {
-		return send(api.ResumeReport{Rerun: ops.Rerun{Of: r.ID}, Error: r.Error})
-	})
-	if err != nil {
-		return acknowledge(err)
-	}
-	how := retries.PlanRequest{Changes: b.Changes, From: b.From, DryRun: b.DryRun, File: file, Current: b.Current}
-	return acknowledge(c.queue.ResumeMany(ctx, targets.IDs, how, func(r ops.Rerun, err error) {
-		_ = send(api.ResumeReport{Rerun: r, Error: api.NewProblem(err)}) // A failed write cancels ctx.
-	}))
-}
-
-// admitCorrection returns the corrected workflow of a request, if any, after the checks for a new workflow.
-func (c *call) admitCorrection(ctx context.Context, b api.Repair) (*task.Spec, error) {
-	switch {
-	case b.Workflow == nil && b.Spec == nil:
-		return nil, nil
-	case b.Workflow != nil && b.Spec != nil || len(b.IDs) > 1:
-		return nil, invalidf(`a correction needs one ID, and either "workflow" or "spec"`)
-	case b.Workflow != nil:
-		spec, err := c.parseWorkflow(ctx, *b.Workflow, false)
-		if err != nil {
-			return nil, err
-		}
-		b.Spec = &spec
-	}
-	return b.Spec, c.admitSpec(ctx, b.Spec)
 }

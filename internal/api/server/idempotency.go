@@ -129,6 +129,12 @@ func callOnce[In, Out any](serve callHandler[In, Out]) callHandler[In, Out] {
 	}
 }
 
+// namesOneTask reports whether a bulk request repairs a single task. Such a request completes like any other call.
+func namesOneTask(in any) bool {
+	repair, ok := in.(api.Body[api.Repair])
+	return ok && len(repair.Body.IDs) == 1
+}
+
 // streamOnce implements [api.Route].Receipt for a stream that has no final value and sends its items sequentially.
 func streamOnce[In, Item, End any](serve streamHandler[In, Item, End], isBulk bool) streamHandler[In, Item, End] {
 	return func(c *call, ctx context.Context, in In, send func(Item) error) (end End, err error) {
@@ -138,7 +144,7 @@ func streamOnce[In, Item, End any](serve streamHandler[In, Item, End], isBulk bo
 		var unsent error
 		connected := ctx
 		items, err := once(ctx, c, func(ctx context.Context, items *[]Item) (effect, error) {
-			if isBulk && c.hasGeneratedKey() {
+			if isBulk && c.hasGeneratedKey() && !namesOneTask(in) {
 				ctx = connected
 			}
 			_, err := serve(c, ctx, in, func(item Item) error {

@@ -14,6 +14,7 @@ import (
 	"github.com/mwqueue/mw/internal/api/client"
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/store/receipts"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -188,9 +189,8 @@ func TestClientRepeatsAfterLostResponse(t *testing.T) {
 	failed := []task.ID{f.run("admin", `{"handler":"fail"}`), f.run("admin", `{"handler":"fail"}`)}
 	var retried []task.ID
 	loss.isArmed = true
-	err := c.Retry(ctx, ops.Targets{IDs: failed}, func(r ops.Rerun, err error) error {
-		retried = append(retried, r.Of)
-		return err
+	err := c.Repair(ctx, failed, retries.PlanRequest{Retry: true}, func(r ops.Rerun, err error) {
+		retried = append(retried, must(r, err).Of)
 	})
 	if err != nil || !slices.Equal(retried, failed) {
 		t.Errorf("Retry reported %v instead of %v: %v", retried, failed, err)

@@ -17,7 +17,7 @@ func TestResumeKeepsToOneOwner(t *testing.T) {
 		f.run("admin", `{"handler":"echo","env":{"PASSWORD":"private"},"after":["`+failed.Short()+`"]}`)
 		// The retry must stay waiting. If it failed first, its dependent would not be submitted.
 		unplaceable := retries.Changes{On: map[string]string{"zone": "none"}}
-		reruns := must(f.client(token).Resume(t.Context(), failed, unplaceable))
+		reruns := must(ops.RepairTask(t.Context(), f.client(token), failed, retries.PlanRequest{Changes: unplaceable}))
 		if len(reruns) != 2 || reruns[0].Of != failed || reruns[1].Of != own {
 			t.Errorf("%s resumed %v, want only %s and %s", token, reruns, failed, own)
 		}

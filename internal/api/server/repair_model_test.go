@@ -180,7 +180,7 @@ func (p *pipeline) complete(dir string) task.ID {
 		if p.oneIn(2) { // An unchanged file must not change the plan.
 			how.File = &spec
 		}
-		must(0, p.user.ResumeMany(p.ctx, []task.ID{first}, how, func(r ops.Rerun, err error) {
+		must(0, p.user.Repair(p.ctx, []task.ID{first}, how, func(r ops.Rerun, err error) {
 			if run = r.As.ID; err != nil {
 				p.t.Fatal(err)
 			}

@@ -38,7 +38,7 @@ func TestLongRoutesMergeTheRunsOfAnArray(t *testing.T) {
 	}
 	w.report(hook, `"outcome":"done"`)
 
-	second := must(c.Resume(t.Context(), first, retries.Changes{}))[0].As.ID
+	second := must(ops.RepairTask(t.Context(), c, first, retries.PlanRequest{}))[0].As.ID
 	w.report(w.next(), `"outcome":"done","result":"repaired"`)
 	must(c.Wait(t.Context(), ops.Ref{ID: second}))
 	for _, id := range []task.ID{first, second} {
@@ -68,7 +68,7 @@ func TestLongElementStreamsMergeRuns(t *testing.T) {
 	c := f.client("alice")
 	first := f.submit("alice", `{"run":"echo {} | tee file{}; test {} = 1 || ! mkdir `+t.TempDir()+`/ran","array":"1-2"}`)
 	must(c.Wait(t.Context(), ops.Ref{ID: first}))
-	second := must(c.Resume(t.Context(), first, retries.Changes{}))[0].As.ID
+	second := must(ops.RepairTask(t.Context(), c, first, retries.PlanRequest{}))[0].As.ID
 	must(c.Wait(t.Context(), ops.Ref{ID: second}))
 	ids := []string{`"` + first.Short() + `.1"`, `"` + second.Short() + `.2"`}
 	for route, want := range map[string][]string{

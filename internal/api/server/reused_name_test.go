@@ -146,11 +146,8 @@ func TestDirectRetryStaysWithRemovedOwner(t *testing.T) {
 		return c
 	}
 	retry := func(c *submit.Client, id task.ID, isBatch bool) (as task.ID, err error) {
-		err = ops.Wrap(c).Retry(ctx, ops.Targets{IDs: []task.ID{id}, Matched: isBatch}, func(r ops.Rerun, err error) error {
-			as = r.As.ID
-			return err
-		})
-		return as, err
+		ref, err := ops.RepairOne(ctx, ops.Wrap(c), id, retries.PlanRequest{Retry: true, FromStart: true, Matched: isBatch})
+		return ref.ID, err
 	}
 	expect := func(id task.ID, part string) {
 		t.Helper()
@@ -181,7 +178,7 @@ func TestDirectRetryStaysWithRemovedOwner(t *testing.T) {
 	}
 	expect(must(retry(direct, old, false)), removed)
 
-	resumed := must(ops.Wrap(direct).Resume(ctx, workflow, retries.Changes{}))[0].As.ID
+	resumed := must(ops.RepairTask(ctx, ops.Wrap(direct), workflow, retries.PlanRequest{}))[0].As.ID
 	expect(must(direct.Steps(ctx, resumed))[0].ID, removed)
 	var hook task.ID
 	f.await("the hook", func() bool {

@@ -80,7 +80,7 @@ func (c *echoCluster) resume(id task.ID, how retries.PlanRequest) {
 			c.t.Errorf("resume %s: %v", id, err)
 		}
 	}
-	check(ops.Rerun{}, c.queue.ResumeMany(c.t.Context(), []task.ID{id}, how, check))
+	check(ops.Rerun{}, c.queue.Repair(c.t.Context(), []task.ID{id}, how, check))
 }
 
 func (c *echoCluster) wantCalls(want ...string) {

@@ -100,7 +100,7 @@ func TestRunsOfAResumedTaskShareTheirTree(t *testing.T) {
 				first := c.submit(runningSpec)
 				early := c.submit(childOf(first, unservedSpec))
 				c.finishAttempts(errors.New("broken"))
-				second := must(c.queue.Resume(t.Context(), first, retries.Changes{}))[0].As.ID
+				second := must(ops.RepairTask(t.Context(), c.queue, first, retries.PlanRequest{}))[0].As.ID
 				late := c.submit(childOf(second, unservedSpec))
 				if namesFirstRun {
 					c.cancelTree(first)

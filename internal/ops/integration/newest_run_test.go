@@ -47,7 +47,7 @@ func TestScheduleShowsTheNewestRun(t *testing.T) {
 					return
 				}
 				var third task.ID
-				if err := c.queue.ResumeMany(ctx, []task.ID{first}, retries.PlanRequest{From: []string{"b"}}, func(r ops.Rerun, _ error) { third = r.As.ID }); err != nil {
+				if err := c.queue.Repair(ctx, []task.ID{first}, retries.PlanRequest{From: []string{"b"}}, func(r ops.Rerun, _ error) { third = r.As.ID }); err != nil {
 					t.Fatal(err)
 				}
 				c.finishAll(errors.New("broken"))

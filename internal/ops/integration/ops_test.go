@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/local"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -66,23 +67,22 @@ func TestRetryRedirectsDependencies(t *testing.T) {
 	if _, err := ops.RetryOne(ctx, q, second.ID); !errors.Is(err, ops.ErrWouldSkip) {
 		t.Errorf("retry of an array whose dependency failed: got %v, want ErrWouldSkip", err)
 	}
-	var retries []ops.Ref
-	err := q.Retry(ctx, ops.Targets{IDs: []task.ID{third.ID, second.ID, first.ID}, Matched: true}, func(r ops.Rerun, err error) error {
-		retries = append(retries, r.As)
-		return err
+	var reruns []ops.Ref
+	err := q.Repair(ctx, []task.ID{third.ID, second.ID, first.ID}, retries.PlanRequest{Matched: true}, func(r ops.Rerun, err error) {
+		reruns = append(reruns, must(r, err).As)
 	})
-	if err != nil || len(retries) != 3 {
-		t.Fatalf("got retries %v, %v, want 3", retries, err)
+	if err != nil || len(reruns) != 3 {
+		t.Fatalf("got reruns %v, %v, want 3", reruns, err)
 	}
-	must(q.Wait(ctx, retries[2]))
-	for i, ref := range retries {
+	must(q.Wait(ctx, reruns[2]))
+	for i, ref := range reruns {
 		d := viaJSON(t, must(q.Describe(ctx, ref.ID, ops.Lookups{})))
-		if d.Group != ops.GroupDone || i > 0 && d.Spec.After[0].Task != retries[i-1].ID {
+		if d.Group != ops.GroupDone || i > 0 && d.Spec.After[0].Task != reruns[i-1].ID {
 			t.Errorf("retry %d is %s after %v, want done after the previous retry", i, d.Label, d.Spec.After)
 		}
 	}
-	if d := must(q.Describe(ctx, first.ID, ops.Lookups{Retry: true})); d.Group != ops.GroupRetried || d.RetriedAs != retries[0].ID {
-		t.Errorf("the failed task is %q, want retried as %s", d.Label, retries[0].ID)
+	if d := must(q.Describe(ctx, first.ID, ops.Lookups{Retry: true})); d.Group != ops.GroupRetried || d.RetriedAs != reruns[0].ID {
+		t.Errorf("the failed task is %q, want retried as %s", d.Label, reruns[0].ID)
 	}
 }
 
@@ -107,8 +107,8 @@ func TestSelectionWorksAfterJSONRoundTrip(t *testing.T) {
 		t.Errorf("Elements = %+v, want 3 failed elements ending with number 7", l)
 	}
 	failed := viaJSON(t, must(q.Select(ctx, a.ID, array.Selection{State: "failed"})))
-	retry := must(q.RetryElements(ctx, failed))
-	_, err = q.RetryElements(ctx, failed)
+	retry := must(q.RetryElements(ctx, failed, retries.PlanRequest{}))
+	_, err = q.RetryElements(ctx, failed, retries.PlanRequest{})
 	if e, ok := errors.AsType[*ops.RetriedError](err); !ok || e.As != retry.ID {
 		t.Errorf("second retry: got %v, want a RetriedError that names %s", err, retry.ID)
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/internal/security/audit"
 	"github.com/mwqueue/mw/internal/security/caller"
@@ -54,7 +55,7 @@ func TestOwnership(t *testing.T) {
 		must(q.Wait(ctx, one))
 		must(q.Wait(ctx, many.Ref))
 		wantOwner("retry", must(ops.RetryOne(bob, q, one.ID)).ID, owner)
-		wantOwner("retry of elements", must(q.RetryElements(bob, must(q.Select(ctx, many.ID)))).ID, owner)
+		wantOwner("retry of elements", must(q.RetryElements(bob, must(q.Select(ctx, many.ID)), retries.PlanRequest{})).ID, owner)
 	}
 
 	keyed := task.Spec{Handler: "work", Key: "k", Name: "n", Held: true}
@@ -111,7 +112,7 @@ func TestLongEveryChangeIsAudited(t *testing.T) {
 	elements := must(q.Select(ctx, must(q.SubmitArray(ctx, waiting, submit.Elements{})).ID))
 	elements.Ranges = []array.Range{{First: 0, Last: 1}}
 	ok(q.CancelElements(ctx, elements, func(_ string, err error) error { return err }))
-	must(q.RetryElements(ctx, must(q.Select(ctx, elements.ID))))
+	must(q.RetryElements(ctx, must(q.Select(ctx, elements.ID)), retries.PlanRequest{}))
 	must(q.Drain(ctx, must(q.Workers(ctx))[0].Name, task.Drain{Draining: true}))
 	must(q.UpdateQueue(ctx, "idle", ops.QueueUpdate{Paused: new(true)}))
 	ok(q.SetLimit(ctx, "api", task.Limit{Most: 1}))

@@ -66,7 +66,7 @@ func TestLongScheduledRunWaitsForTheRepairOfAnEarlierRun(t *testing.T) {
 		"plain task":            {task.Spec{Name: "load", Handler: "step", OrderKey: "k"}, func(c *steppedCluster) { c.finishAttempts(broken) }},
 	}
 	repairs := map[string]func(*steppedCluster, task.ID){
-		"resume":   func(c *steppedCluster, id task.ID) { must(c.queue.Resume(c.t.Context(), id, retries.Changes{})) },
+		"resume":   func(c *steppedCluster, id task.ID) { must(ops.RepairTask(c.t.Context(), c.queue, id, retries.PlanRequest{})) },
 		"backfill": func(c *steppedCluster, _ task.ID) { backfillYears(c.t.Context(), c.queue, 1990, 1992, false) },
 	}
 	for failure, tt := range failures {
@@ -150,7 +150,7 @@ func TestLongChangedWorkflowRepairsABlockedKeyOrIsRefused(t *testing.T) {
 	split.Workflow.Plan[2].Name = "store"
 	repairs := map[string]func(*steppedCluster, task.ID, task.Spec) error{
 		"resume": func(c *steppedCluster, id task.ID, file task.Spec) (refusal error) {
-			must(0, c.queue.ResumeMany(c.t.Context(), []task.ID{id}, retries.PlanRequest{File: &file}, func(_ ops.Rerun, err error) { refusal = err }))
+			must(0, c.queue.Repair(c.t.Context(), []task.ID{id}, retries.PlanRequest{File: &file}, func(_ ops.Rerun, err error) { refusal = err }))
 			return refusal
 		},
 		"backfill": func(c *steppedCluster, _ task.ID, file task.Spec) error {

@@ -69,7 +69,7 @@ func TestDependentRunWaitsForARerunThatHasExpired(t *testing.T) {
 		time.Sleep(75 * time.Second)
 		report := c.backfillReport(1990)
 		c.expectWait(report, "mw resume "+rerun.Short())
-		must(c.queue.Resume(t.Context(), rerun, retries.Changes{}))
+		must(ops.RepairTask(t.Context(), c.queue, rerun, retries.PlanRequest{}))
 		c.succeed()
 		c.expectEnd(report, task.StatusDone)
 	})
@@ -181,7 +181,7 @@ func TestResumeWithThePresentDefinitionReplacesTheWorkflowSettings(t *testing.T)
 		time.Sleep(10 * retention)
 		c.schedule("@yearly", "", incrementalLoad())
 		resume := func(how retries.PlanRequest) (rerun ops.Rerun) {
-			must(0, c.queue.ResumeMany(t.Context(), []task.ID{expired}, how, func(r ops.Rerun, err error) { rerun = must(r, err) }))
+			must(0, c.queue.Repair(t.Context(), []task.ID{expired}, how, func(r ops.Rerun, err error) { rerun = must(r, err) }))
 			return rerun
 		}
 		if got := resume(retries.PlanRequest{DryRun: true}).ChangedSchedule; got != "s" {

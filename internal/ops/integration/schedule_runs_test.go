@@ -95,7 +95,7 @@ func TestResumeDoesNotRepeatABackfilledTime(t *testing.T) {
 		must(c.queue.PutSchedule(ctx, "s", task.Schedule{Cron: "@yearly", Spec: `{"handler":"step"}`}))
 		expectResume := func(id task.ID, want error) {
 			t.Helper()
-			if _, err := c.queue.Resume(ctx, id, retries.Changes{}); !errors.Is(err, want) {
+			if _, err := ops.RepairTask(ctx, c.queue, id, retries.PlanRequest{}); !errors.Is(err, want) {
 				t.Fatalf("the resume of %s returned %v, want %v", id, err, want)
 			}
 			c.settle()

@@ -78,7 +78,7 @@ func TestRunWaitsForTheRepairOfItsUpstreamTime(t *testing.T) {
 
 		c.setClock(time.Minute) // starts a new term, and the failed run moves to the history
 		c.expectWait(report, "mw resume "+runs[0].Short())
-		must(c.queue.Resume(t.Context(), runs[0], retries.Changes{}))
+		must(ops.RepairTask(t.Context(), c.queue, runs[0], retries.PlanRequest{}))
 		c.settle()
 		c.finishAttempts(nil)
 		c.expectEnd(report, task.StatusDone)
@@ -145,7 +145,7 @@ func TestWaitForAScheduleEnds(t *testing.T) {
 		}
 		c.putYearly()
 		for _, id := range []task.ID{submitted, scheduled} {
-			c.expectWait(must(c.queue.Resume(ctx, id, retries.Changes{}))[0].As.ID, "has no successful run")
+			c.expectWait(must(ops.RepairTask(ctx, c.queue, id, retries.PlanRequest{}))[0].As.ID, "has no successful run")
 		}
 		itself := task.Schedule{Cron: "@yearly", Spec: task.Inline(reportSpec().Encode())}
 		if _, err := c.queue.PutSchedule(ctx, "s", itself); err == nil {
@@ -195,9 +195,9 @@ func TestAirflowSensorExample(t *testing.T) {
 			t.Errorf("the expired run has %d hooks, want 1", len(hooks.Tasks))
 		}
 
-		resumed := must(c.queue.Resume(ctx, waiter, retries.Changes{}))[0].As.ID
+		resumed := must(ops.RepairTask(ctx, c.queue, waiter, retries.PlanRequest{}))[0].As.ID
 		c.expectWait(resumed, "has failed")
-		must(c.queue.Resume(ctx, parent, retries.Changes{}))
+		must(ops.RepairTask(ctx, c.queue, parent, retries.PlanRequest{}))
 		c.settle()
 		c.finishAttempts(nil)
 		c.expectEnd(resumed, task.StatusDone)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/local"
 	"github.com/mwqueue/mw/submit"
@@ -157,7 +158,7 @@ func TestDerivedTasksStayVerified(t *testing.T) {
 	all := must(q.SubmitArray(q.ann, spec, submit.Elements{Values: [][]byte{[]byte("\"fail 0\"\n\"fail 1\"\n2\n")}}))
 	q.expect("an array", all.Ref, private, private, private)
 	element := must(array.ParseSelection(all.ID.Short() + ".1"))
-	q.expect("a retried element", must(q.RetryElements(q.admin, must(q.Select(q.admin, all.ID, element)))), private)
+	q.expect("a retried element", must(q.RetryElements(q.admin, must(q.Select(q.admin, all.ID, element)), retries.PlanRequest{})), private)
 
 	copied := must(q.Specs(q.direct, []task.ID{all.ID}))[0].Spec
 	copied.Key = ""

@@ -54,6 +54,21 @@ func (r Roots) Compare(a, b task.ID) int {
 	return cmp.Or(task.CompareIDs(cmp.Or(r[a], a), cmp.Or(r[b], b)), task.CompareIDs(a, b))
 }
 
+// SinceStart omits the runs of a family that precede the last time at which its work started over, up to the given run.
+// Work starts over with a run of all elements, and with any run that follows a success. A success of an omitted run
+// does not excuse a later failure. The runs must be sorted oldest first.
+func SinceStart(runs []Run, upTo task.ID) []Run {
+	start := 0
+	for i := 1; i < len(runs) && task.CompareIDs(runs[i].ID, upTo) <= 0; i++ {
+		first := runs[start]
+		isComplete := !runs[i].IsArray && !first.IsArray || first.Elements != nil && runs[i].Includes(first.Ranges())
+		if isComplete || Resolve(first, runs[start+1:i]).Succeeded() {
+			start = i
+		}
+	}
+	return runs[start:]
+}
+
 // Successor returns the newest direct retry of a task, or else the newest of the later runs. The
 // runs must be sorted oldest first.
 func Successor(id task.ID, later []Link) task.ID {

@@ -18,16 +18,30 @@ import (
 
 // A PlanRequest holds the options of a repair. The zero value resumes the work unchanged.
 type PlanRequest struct {
-	Changes Changes
-	From    []string   // steps that run again even if they have succeeded
-	All     bool       // every step runs again
-	File    *task.Spec // a corrected workflow, with a plan
-	Current bool       // the present definition of a run's schedule corrects the run
-	DryRun  bool       // nothing is submitted
+	Changes   Changes
+	From      []string   // steps that run again even if they have succeeded
+	FromStart bool       // all of the work runs again, and nothing is reused
+	File      *task.Spec // a corrected workflow, with a plan
+	Current   bool       // the present definition of a run's schedule corrects the run
+	DryRun    bool       // nothing is submitted
+
+	// Retry makes successful work start over, unless From is set. It is the only difference between a retry and a resume.
+	Retry bool
+
+	// Matched is true if a filter or a listing has selected the tasks, as opposed to a user who has named them.
+	Matched bool
 
 	// Renewed maps tasks outside the workflow to the retries that the same repair has submitted.
 	Renewed map[task.ID]task.ID
 }
+
+// StartsOver reports whether all of the work runs again.
+func (r PlanRequest) StartsOver(hasSucceeded bool) bool {
+	return r.FromStart || r.Retry && hasSucceeded && len(r.From) == 0
+}
+
+// Requested is the [Decision].Reason of work that the request itself runs again.
+const Requested = "requested"
 
 // ErrNoStep reports that [PlanRequest].From names an unknown step.
 var ErrNoStep = errors.New("has no step")

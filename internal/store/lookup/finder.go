@@ -162,10 +162,10 @@ func Read(ctx context.Context, s *coordinator.Session, links []retries.Link) (ru
 }
 
 // Unindexed returns the retries from the given number on that a later call of [Indexed] may omit.
-func (f *Finder) Unindexed(ctx context.Context, s *coordinator.Session, from task.Seq) (links []retries.Link, _ error) {
+func (f *Finder) Unindexed(ctx context.Context, s *coordinator.Session, from task.Seq, reach Reach) (links []retries.Link, _ error) {
 	covered, err := f.coverage(ctx, s)
 	if err == nil {
-		err = f.visitBlocks(ctx, s, covered, from, time.Time{}, Nearby, func(b *block) { links = append(links, b.links...) })
+		err = f.visitBlocks(ctx, s, covered, from, time.Time{}, reach, func(b *block) { links = append(links, b.links...) })
 	}
 	return links, err
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -89,7 +90,7 @@ func performOnElement(ctx context.Context, c *cell, q ops.Queue) reply {
 	case opCancel:
 		return errorReply("", q.CancelElements(ctx, s, func(_ string, err error) error { return err }))
 	case opRetry:
-		ref, err := q.RetryElements(ctx, s)
+		ref, err := q.RetryElements(ctx, s, retries.PlanRequest{})
 		return errorReply(ref.ID, err)
 	case opWait:
 		var status task.Status

@@ -24,7 +24,7 @@ func init() {
 
 	// If a resume is interrupted between a task and its dependents, the repeat is refused until the task's new run has
 	// ended. It then submits the dependents. A repeat cannot distinguish this state from a concurrent resume.
-	runningChain := taskRow("resume-dependents-running", "ResumeMany", failingChain("block"), resumeMany).checkedFirst()
+	runningChain := taskRow("resume-dependents-running", "Repair", failingChain("block"), resumeMany).checkedFirst()
 	runningChain.exceptions = []exception{{points: "/zk-(outage|kill)@", violation: "has not ended"}}
 	addRows(
 		elements,
@@ -33,8 +33,8 @@ func init() {
 		retryRow("array-limited", failLimitedArray),
 		resumeRow("array-unique", failing(array, withUnique)),
 		resumeRow("workflow-with-array", failing(workflow, withArrayStep)),
-		taskRow("retry-matched", "Retry", inOrder(failing(plain, noOption), failing(array, noOption)), retryAllFailed),
-		taskRow("resume-dependents", "ResumeMany", failingChain("succeed"), resumeMany, submit.ErrSucceeded),
+		taskRow("retry-matched", "Repair", inOrder(failing(plain, noOption), failing(array, noOption)), retryAllFailed),
+		taskRow("resume-dependents", "Repair", failingChain("succeed"), resumeMany, submit.ErrSucceeded),
 
 		elements.repeatedLate(),
 		resumeRow("array", failing(array, noOption)).repeatedLate(),
@@ -49,15 +49,15 @@ func (r row) repeatedLate() row {
 }
 
 func retryRow(variant string, prepare action) row {
-	return taskRow("retry-"+variant, "Retry", prepare, func(ctx context.Context, c *caller) error {
+	return taskRow("retry-"+variant, "Repair", prepare, func(ctx context.Context, c *caller) error {
 		_, err := ops.RetryOne(ctx, c.queue, c.id)
 		return err
 	}).checkedFirst()
 }
 
 func resumeRow(variant string, prepare action) row {
-	return taskRow("resume-"+variant, "Resume", prepare, func(ctx context.Context, c *caller) error {
-		_, err := c.queue.Resume(ctx, c.id, retries.Changes{})
+	return taskRow("resume-"+variant, "Repair", prepare, func(ctx context.Context, c *caller) error {
+		_, err := ops.RepairTask(ctx, c.queue, c.id, retries.PlanRequest{})
 		return err
 	}, submit.ErrSucceeded)
 }
@@ -101,15 +101,15 @@ func failingChain(behavior string) action {
 }
 
 func resumeMany(ctx context.Context, c *caller) (refusals error) {
-	ids := []task.ID{c.id, c.id} // For one ID, the API client uses the route of Resume.
-	err := c.queue.ResumeMany(ctx, ids, retries.PlanRequest{}, func(_ ops.Rerun, err error) { refusals = errors.Join(refusals, err) })
+	ids := []task.ID{c.id, c.id} // A request for one ID completes even if its connection breaks.
+	err := c.queue.Repair(ctx, ids, retries.PlanRequest{}, func(_ ops.Rerun, err error) { refusals = errors.Join(refusals, err) })
 	return errors.Join(err, refusals)
 }
 
 func retryFailedElements(ctx context.Context, c *caller) error {
 	s, err := c.selectElements(ctx, "failed")
 	if err == nil {
-		_, err = c.queue.RetryElements(ctx, s)
+		_, err = c.queue.RetryElements(ctx, s, retries.PlanRequest{})
 	}
 	return err
 }
@@ -120,5 +120,8 @@ func retryAllFailed(ctx context.Context, c *caller) error {
 	if err != nil || len(ids) == 0 {
 		return err
 	}
-	return c.queue.Retry(ctx, ops.Targets{IDs: ids, Matched: true}, func(_ ops.Rerun, err error) error { return err })
+	var refusals error
+	how := retries.PlanRequest{Retry: true, Matched: true}
+	err = c.queue.Repair(ctx, ids, how, func(_ ops.Rerun, err error) { refusals = errors.Join(refusals, err) })
+	return errors.Join(err, refusals)
 }

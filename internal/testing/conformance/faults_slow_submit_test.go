@@ -90,9 +90,9 @@ func TestOvertakenResumeOfArrayIsRefused(t *testing.T) {
 		var resuming sync.WaitGroup
 		resuming.Go(func() {
 			time.Sleep(time.Second)
-			must(x.direct.Resume(x.t.Context(), x.id, retries.Changes{}))
+			must(ops.RepairTask(x.t.Context(), x.direct, x.id, retries.PlanRequest{}))
 		})
-		_, err := x.slowQueue(map[int64]time.Duration{1: settleTime}).Resume(x.t.Context(), x.id, retries.Changes{})
+		_, err := ops.RepairTask(x.t.Context(), x.slowQueue(map[int64]time.Duration{1: settleTime}), x.id, retries.PlanRequest{})
 		resuming.Wait()
 		time.Sleep(settleTime)
 		if runs := x.effects.Load() - before; !errors.Is(err, submit.ErrNotEnded) || runs != 2 {

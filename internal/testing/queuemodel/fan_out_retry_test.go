@@ -52,7 +52,7 @@ func TestFanOutRetryWithoutLiveValues(t *testing.T) {
 				if strings.HasPrefix(tt.old, "partial") {
 					first := must(s.queue.Select(s.ctx, old))
 					first.Ranges = []array.Range{{}}
-					old = must(s.queue.RetryElements(s.ctx, first)).ID
+					old = must(s.queue.RetryElements(s.ctx, first, retries.PlanRequest{})).ID
 					s.expect(old, "done", "load")
 				}
 				s.set(tt.list)

@@ -213,7 +213,7 @@ func (w *world) retryElements(j *job) {
 	choices := [][]array.Selection{{failed, cancelled}, {failed}, {cancelled}, {w.oneElement(j)}}
 	for _, which := range choices[w.rand.IntN(len(choices)):] { // use the first selection that matches
 		if s, ok := w.selectElements(j, "retry", which...); ok {
-			if ref, err := w.queue.RetryElements(w.ctx, s); w.accepted(err) {
+			if ref, err := w.queue.RetryElements(w.ctx, s, retries.PlanRequest{}); w.accepted(err) {
 				w.addRun(j, ref.ID)
 			}
 			return
@@ -249,7 +249,7 @@ func (w *world) retryByName(j *job) {
 func (w *world) resume(j *job) {
 	run := pick(w, j.runs)
 	w.logf("resume %s", run.Short())
-	reruns, err := w.queue.Resume(w.ctx, run, retries.Changes{})
+	reruns, err := ops.RepairTask(w.ctx, w.queue, run, retries.PlanRequest{})
 	for _, r := range reruns {
 		w.addRun(w.jobs[slices.IndexFunc(w.jobs, func(j *job) bool { return slices.Contains(j.runs, r.Of) })], r.As.ID)
 	}
@@ -264,17 +264,16 @@ func (w *world) resume(j *job) {
 // errors of the tasks that were refused.
 func (w *world) retry(targets ops.Targets, check func(of, as task.ID)) (refused []error) {
 	w.logf("retry %+v", targets)
-	w.accepted(w.queue.Retry(w.ctx, targets, func(r ops.Rerun, err error) error {
+	w.accepted(w.queue.Repair(w.ctx, targets.IDs, retries.PlanRequest{Retry: true, Matched: targets.Matched}, func(r ops.Rerun, err error) {
 		of, as := r.Of, r.As
 		if !w.accepted(err) {
 			refused = append(refused, err)
-			return nil
+			return
 		}
 		w.addRun(w.jobs[slices.IndexFunc(w.jobs, func(j *job) bool { return slices.Contains(j.runs, of) })], as.ID)
 		if check != nil {
 			check(of, as.ID)
 		}
-		return nil
 	}))
 	return refused
 }

@@ -12,7 +12,7 @@ import (
 )
 
 func (s *scene) resumeWith(id task.ID, how retries.PlanRequest) (next task.ID, refusal error) {
-	must(0, s.queue.ResumeMany(s.ctx, []task.ID{id}, how, func(r ops.Rerun, err error) { next, refusal = r.As.ID, err }))
+	must(0, s.queue.Repair(s.ctx, []task.ID{id}, how, func(r ops.Rerun, err error) { next, refusal = r.As.ID, err }))
 	return next, refusal
 }
 
@@ -60,7 +60,7 @@ func TestRetryOfOldElementsIsRefusedIfTheListHasChanged(t *testing.T) {
 			s.set(tt.list)
 			s.expect(must(s.resumeWith(w.ID, retries.PlanRequest{From: []string{"list"}})), "done", "list load")
 			old := must(s.queue.Select(s.ctx, w.Steps[1].ID))
-			retry, err := s.queue.RetryElements(s.ctx, old)
+			retry, err := s.queue.RetryElements(s.ctx, old, retries.PlanRequest{})
 			if !errors.Is(err, tt.want) {
 				t.Errorf("with the list %s, the retry returned %v, want %v", tt.list, err, tt.want)
 			}

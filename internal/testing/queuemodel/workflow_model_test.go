@@ -184,7 +184,7 @@ func (f *flow) act() {
 }
 
 func (f *flow) resume(id task.ID) {
-	reruns, err := f.queue.Resume(f.ctx, id, retries.Changes{})
+	reruns, err := ops.RepairTask(f.ctx, f.queue, id, retries.PlanRequest{})
 	f.t.Log("resume", id, reruns, err)
 	switch {
 	case err == nil:

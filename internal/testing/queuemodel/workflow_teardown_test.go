@@ -87,7 +87,7 @@ func (s *scene) control(action ops.Action, id task.ID) {
 }
 
 func (s *scene) resume(id task.ID) task.ID {
-	return must(s.queue.Resume(s.ctx, id, retries.Changes{}))[0].As.ID
+	return must(ops.RepairTask(s.ctx, s.queue, id, retries.PlanRequest{}))[0].As.ID
 }
 
 func (s *scene) failOver() {
@@ -155,9 +155,8 @@ func TestRetryOfStepRepeatsUndoneSetup(t *testing.T) {
 		s.expect(w.ID, "failed", "lock load unlock")
 		s.set("")
 		var retry task.ID
-		must(0, s.queue.Retry(s.ctx, ops.Targets{IDs: []task.ID{w.Steps[1].ID}}, func(r ops.Rerun, err error) error {
-			retry = r.As.ID
-			return err
+		must(0, s.queue.Repair(s.ctx, []task.ID{w.Steps[1].ID}, retries.PlanRequest{Retry: true}, func(r ops.Rerun, err error) {
+			retry = must(r, err).As.ID
 		}))
 		s.expect(retry, "done", "lock load unlock")
 	})
@@ -295,7 +294,7 @@ func TestTwoListsAreNeverMerged(t *testing.T) {
 		s.expect(w.ID, "failed", "list load load")
 		s.set(`["x", "y", "z"]`, "load.1")
 		var next task.ID
-		must(0, s.queue.ResumeMany(s.ctx, []task.ID{w.ID}, retries.PlanRequest{From: []string{"list"}}, func(r ops.Rerun, err error) {
+		must(0, s.queue.Repair(s.ctx, []task.ID{w.ID}, retries.PlanRequest{From: []string{"list"}}, func(r ops.Rerun, err error) {
 			next = must(r, err).As.ID
 		}))
 		s.expect(next, "failed", "list load load load")

@@ -190,7 +190,7 @@ func (c *repairCluster) spec(id task.ID) task.Spec {
 }
 
 func (c *repairCluster) resume(id task.ID, how retries.PlanRequest) (result ops.Rerun, refusal error) {
-	must(0, c.queue.ResumeMany(c.ctx, []task.ID{id}, how, func(r ops.Rerun, err error) { result, refusal = r, err }))
+	must(0, c.queue.Repair(c.ctx, []task.ID{id}, how, func(r ops.Rerun, err error) { result, refusal = r, err }))
 	return result, refusal
 }
 

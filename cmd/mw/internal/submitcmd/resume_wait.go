@@ -38,7 +38,14 @@ func AttachResumed(c *cli.Context, client ops.Queue, signals chan os.Signal, res
 	ctx, cancel := context.WithCancel(context.WithoutCancel(c.Context))
 	defer cancel()
 	defer context.AfterFunc(c.Context, func() { time.AfterFunc(foreground.ShutdownTimeout, cancel) })()
-	ref, spec, err := ops.OwnRerun(ctx, client, resumed, reruns)
+	var ref ops.Ref
+	var own ops.Details
+	var err error
+	if len(reruns) > 0 && !reruns[0].Dependent { // A task is submitted before its dependents.
+		ref = reruns[0].As
+		own, err = client.Describe(ctx, ref.ID, ops.Lookups{})
+	}
+	spec := own.Spec
 	switch {
 	case err != nil:
 		return err

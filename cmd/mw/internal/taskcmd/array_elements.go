@@ -69,7 +69,7 @@ func forElements(c *cli.Context, do func(elementSelection) error) error {
 		return err
 	}
 	defer client.Close()
-	if c.Command.Name == "retry" {
+	if c.Command.Name == "retry" || c.Command.Name == "resume" {
 		if err := sortForRetry(c.Context, client, ids); err != nil {
 			return err
 		}

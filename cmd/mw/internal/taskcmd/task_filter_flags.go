@@ -34,6 +34,7 @@ type selector struct {
 	singleID  bool // accept only one ID
 	needsName bool // fail if no task has the value of --name, --handler or --label
 	anyOwner  bool // match the tasks of all owners if none of the caller's tasks matches
+	workflows bool // match workflows as well as their steps
 	distinct  bool // without --state, match each piece of work once; see [ops.Direct.Distinct]
 
 	prompt string // confirmation prompt for many tasks; "" if the command only reads
@@ -120,7 +121,8 @@ func (s selector) run(c *cli.Context, onElements func(elementSelection) error, o
 	if err != nil {
 		return err
 	}
-	if q.NoControl, q.Brief = true, true; len(q.States) == 0 {
+	q.NoControl, q.Workflows, q.Brief = true, s.workflows, true
+	if len(q.States) == 0 {
 		q.States = s.defaultStates
 	}
 	client, err := connect.OpenClient(c)
@@ -244,6 +246,12 @@ func countsRetries(c *cli.Context, i int) bool {
 func hasFilters(c *cli.Context) bool {
 	return len(c.StringSlice("state"))+len(c.StringSlice("label")) > 0 || c.Bool("mine") || c.Bool("all") ||
 		slices.ContainsFunc([]string{"name", "handler", "queue", "user", "since", "until"}, c.IsSet)
+}
+
+// selectsState reports whether --state names one of the given states.
+func selectsState(c *cli.Context, states ...string) bool {
+	named := strings.Split(strings.Join(c.StringSlice("state"), ","), ",")
+	return slices.ContainsFunc(states, func(state string) bool { return slices.Contains(named, state) })
 }
 
 // parseFilters builds a query from the flags that filterFlags defines. The allowed parameter lists

@@ -200,7 +200,7 @@ func (w *dashboard) resumeOpened(ctx context.Context, _ top.Row, to io.Writer) e
 	w.mu.Lock()
 	id := w.opened
 	w.mu.Unlock()
-	reruns, err := w.client.Resume(ctx, id, retries.Changes{})
+	reruns, err := ops.RepairTask(ctx, w.client, id, retries.PlanRequest{})
 	if len(reruns) == 0 {
 		return cmp.Or(err, fmt.Errorf("nothing was submitted, because a retry of %s is running or has succeeded", id.Short()))
 	}

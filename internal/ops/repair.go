@@ -1,7 +1,6 @@
 package ops
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -11,10 +10,24 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
+// ErrWouldSkip is returned if the new task of a retry would be skipped immediately, because one of
+// its dependencies ended in the wrong state and has not been retried. It wraps
+// [submit.ErrNotAgain].
+var ErrWouldSkip = submit.ErrWouldSkip
+
+// A RetriedError reports that the failed elements of an array have already been retried.
+type RetriedError = submit.RetriedError
+
 // A Rerun pairs a task with the new task that repeats it.
 type Rerun struct {
 	Of task.ID `json:"of"` // The original task.
 	As Ref     `json:"as"` // The new task. Its ID is empty in a dry run.
+
+	// Dependent is true if the original was not selected, but depends on work that runs again.
+	Dependent bool `json:"dependent,omitempty"`
+
+	// Selected holds the IDs in the request that stand for the original, such as the steps of a workflow.
+	Selected []task.ID `json:"-"`
 
 	// In a dry run, Plan has every step. Otherwise it has up to 20 steps that wait or repeat successful work, and
 	// up to 100 steps that are reused across a teardown.
@@ -36,7 +49,10 @@ func newRerun(r submit.Rerun) Rerun {
 	if r.As != nil {
 		plan = notableDecisions(plan)
 	}
-	return Rerun{Of: r.Of, As: NewRef(r.As), Plan: plan, ChangedSchedule: r.ChangedSchedule, KeptParams: r.KeptParams}
+	return Rerun{
+		Of: r.Of, As: NewRef(r.As), Dependent: len(r.Selected) == 0, Selected: r.Selected, Plan: plan,
+		ChangedSchedule: r.ChangedSchedule, KeptParams: r.KeptParams,
+	}
 }
 
 // These constants limit [Rerun].Plan, which must fit into a receipt.
@@ -60,23 +76,12 @@ func notableDecisions(plan []retries.Decision) (notable []retries.Decision) {
 	return notable
 }
 
-// Resume is like [Direct.ResumeMany] for one task. After an error, it returns the tasks that it has submitted.
-func (d Direct) Resume(ctx context.Context, id task.ID, changes retries.Changes) (reruns []Rerun, err error) {
-	var refused error
-	err = d.ResumeMany(ctx, []task.ID{id}, retries.PlanRequest{Changes: changes}, func(r Rerun, err error) {
-		if refused = cmp.Or(refused, err); r.As.ID != "" {
-			reruns = append(reruns, r)
-		}
-	})
-	return reruns, cmp.Or(err, refused)
-}
-
-// ResumeMany repairs finished tasks, arrays and workflows. The report function receives each new task and each
-// refusal. See [submit.Repairer.Resume].
-func (d Direct) ResumeMany(ctx context.Context, ids []task.ID, how retries.PlanRequest, report func(Rerun, error)) error {
+// Repair retries or resumes finished tasks, arrays and workflows. The report function receives each new task and each
+// refusal. See [submit.Repairer.Repair].
+func (d Direct) Repair(ctx context.Context, ids []task.ID, how retries.PlanRequest, report func(Rerun, error)) error {
 	var resumed []task.ID
 	hasBegun := false
-	err := d.client.Repairer().Resume(ctx, ids, how, func(r submit.Rerun, err error) {
+	err := d.client.Repairer().Repair(ctx, ids, how, func(r submit.Rerun, err error) {
 		if r.As != nil {
 			resumed = append(resumed, r.Of)
 		}
@@ -85,8 +90,23 @@ func (d Direct) ResumeMany(ctx context.Context, ids []task.ID, how retries.PlanR
 		report(rerun, unfinishedIf(hasBegun, err))
 		hasBegun = hasBegun || r.As != nil || zkretry.IsOutage(err) && !how.DryRun
 	})
-	_ = d.auditTasks(ctx, nil, "resume", "", resumed...)
+	command := "resume"
+	if how.Retry {
+		command = "retry"
+	}
+	_ = d.auditTasks(ctx, nil, command, "", resumed...)
 	return unfinishedIf(hasBegun, err)
+}
+
+// RetryElements submits the selected elements as a new array. See [submit.Repairer.RetryElements].
+func (d Direct) RetryElements(ctx context.Context, s Selection, how retries.PlanRequest) (Ref, error) {
+	if err := d.open(ctx, &s); err != nil {
+		return Ref{}, err
+	}
+	selected := submit.ElementSelection{ID: s.ID, Ranges: s.Ranges, ByState: s.ByState}
+	h, err := d.client.Repairer().RetryElements(ctx, &selected, how)
+	s.Ranges = selected.Ranges
+	return NewRef(h), d.auditTasks(ctx, unfinishedIf(h != nil, err), "retry", elementsText(s), s.ID)
 }
 
 // hasUploads reports whether a plan runs a task that has uploaded files. The answer only causes a notice, so it
