@@ -58,6 +58,10 @@ func validateRepair(how retries.PlanRequest) error {
 		return InvalidError("the corrected workflow has no steps")
 	case how.File != nil && how.Current:
 		return InvalidError("a repair uses either a corrected workflow or the schedule's present definition")
+	case how.Original && how.Current:
+		return InvalidError("--original cannot be used with --current")
+	case how.Original && how.File != nil:
+		return InvalidError("a repair uses either a corrected workflow or the original definition")
 	case how.FromStart && len(how.From) > 0:
 		return InvalidError("--from cannot be used with --from-start, which runs every step again")
 	}

@@ -141,6 +141,8 @@ var sentinels = []struct {
 	{"not_suspended", http.StatusConflict, journal.ErrNotSuspended},
 	{"journal_refused", http.StatusUnprocessableEntity, journal.ErrRefused},
 	{"would_skip", http.StatusConflict, ops.ErrWouldSkip},
+	{"definition_changed", http.StatusConflict, submit.ErrDefinitionChanged},
+	{"cleaned_work", http.StatusConflict, submit.ErrCleanedWork},
 	{"not_retryable", http.StatusConflict, submit.ErrNotAgain},
 	{"unsupported", http.StatusConflict, submit.ErrNotUnderstood},
 	{"no_records", http.StatusBadGateway, submit.ErrNoRecords},

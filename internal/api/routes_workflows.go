@@ -104,6 +104,8 @@ type Repair struct {
 	Workflow *Workflow       `json:"workflow,omitempty" doc:"A corrected workflow, with all parameters. Its changed steps run again."`
 	Spec     *task.Spec      `json:"spec,omitempty" doc:"A corrected workflow in its stored form."`
 	Current  bool            `json:"current,omitempty" doc:"Correct scheduled runs with the present definition of their schedules."`
+	Original bool            `json:"original,omitempty" doc:"Run scheduled runs with their original definition, although their schedules have changed."`
+	Reuse    bool            `json:"reuse,omitempty" doc:"Reuse successful steps, although a cleanup may have removed their work."`
 
 	FromStart bool `json:"from_start,omitempty" doc:"Run all of the work again, and reuse nothing."`
 	Retry     bool `json:"retry,omitempty" doc:"Run successful work again from the start. The route for retries implies this."`
@@ -117,7 +119,7 @@ type Repair struct {
 func NewRepair(ids []task.ID, how retries.PlanRequest) Repair {
 	return Repair{
 		IDs: ids, Changes: how.Changes, From: how.From, DryRun: how.DryRun, Spec: how.File, Current: how.Current,
-		FromStart: how.FromStart, Retry: how.Retry, Matched: how.Matched,
+		Original: how.Original, Reuse: how.Reuse, FromStart: how.FromStart, Retry: how.Retry, Matched: how.Matched,
 	}
 }
 
@@ -125,7 +127,7 @@ func NewRepair(ids []task.ID, how retries.PlanRequest) Repair {
 func (r Repair) PlanRequest(file *task.Spec) retries.PlanRequest {
 	return retries.PlanRequest{
 		Changes: r.Changes, From: r.From, DryRun: r.DryRun, File: file, Current: r.Current,
-		FromStart: r.FromStart, Retry: r.Retry, Matched: r.Matched,
+		Original: r.Original, Reuse: r.Reuse, FromStart: r.FromStart, Retry: r.Retry, Matched: r.Matched,
 	}
 }
 

@@ -18,7 +18,6 @@ export interface Authority {
 
 export interface ControlRequest {
   "action": "cancel" | "hold" | "release" | "remove";
-  "changes"?: RetriesChanges;
   "confirm_within"?: string | number;
   "ids": Array<string | number> | null | null;
   "matched"?: boolean;
@@ -449,7 +448,7 @@ export interface Pinned {
 
 export interface Problem {
   "causes"?: Array<string>;
-  "code": "already_retried" | "bad_range" | "collection_suspended" | "content_changed" | "elements_gone" | "files_conflict" | "files_incomplete" | "finished" | "forbidden" | "full" | "gate" | "gone" | "has_dependents" | "hash_mismatch" | "host_not_allowed" | "internal" | "invalid" | "is_workflow" | "journal_refused" | "key_used" | "lease_expired" | "method_not_allowed" | "no_attempt" | "no_blob" | "no_delivery" | "no_elements" | "no_file" | "no_files" | "no_limit" | "no_progress" | "no_queue" | "no_records" | "no_route" | "no_schedule" | "no_secret" | "no_store" | "no_task" | "no_token" | "no_value" | "no_worker" | "not_a_workflow" | "not_an_array" | "not_finished" | "not_ready" | "not_replaceable" | "not_retryable" | "not_running" | "not_started" | "not_suspended" | "over_budget" | "overloaded" | "partial_output" | "precondition_failed" | "provider_unavailable" | "rejected" | "running" | "sign_in_expired" | "sign_in_refused" | "signal_refused" | "stale_attempt" | "started" | "still_running" | "store_denied" | "store_full" | "store_refused" | "store_unavailable" | "succeeded" | "token_exists" | "too_large" | "too_many" | "unauthenticated" | "unavailable" | "unconfirmed" | "unknown_outcome" | "unresolved" | "unsuccessful" | "unsupported" | "worker_unreachable" | "would_skip";
+  "code": "already_retried" | "bad_range" | "cleaned_work" | "collection_suspended" | "content_changed" | "definition_changed" | "elements_gone" | "files_conflict" | "files_incomplete" | "finished" | "forbidden" | "full" | "gate" | "gone" | "has_dependents" | "hash_mismatch" | "host_not_allowed" | "internal" | "invalid" | "is_workflow" | "journal_refused" | "key_used" | "lease_expired" | "method_not_allowed" | "no_attempt" | "no_blob" | "no_delivery" | "no_elements" | "no_file" | "no_files" | "no_limit" | "no_progress" | "no_queue" | "no_records" | "no_route" | "no_schedule" | "no_secret" | "no_store" | "no_task" | "no_token" | "no_value" | "no_worker" | "not_a_workflow" | "not_an_array" | "not_finished" | "not_ready" | "not_replaceable" | "not_retryable" | "not_running" | "not_started" | "not_suspended" | "over_budget" | "overloaded" | "partial_output" | "precondition_failed" | "provider_unavailable" | "rejected" | "running" | "sign_in_expired" | "sign_in_refused" | "signal_refused" | "stale_attempt" | "started" | "still_running" | "store_denied" | "store_full" | "store_refused" | "store_unavailable" | "succeeded" | "token_exists" | "too_large" | "too_many" | "unauthenticated" | "unavailable" | "unconfirmed" | "unknown_outcome" | "unresolved" | "unsuccessful" | "unsupported" | "worker_unreachable" | "would_skip";
   "created"?: Array<OpsRef>;
   "detail": string;
   "full"?: SubmitFullError;
@@ -478,7 +477,12 @@ export interface Repair {
   "current"?: boolean;
   "dry_run"?: boolean;
   "from"?: Array<string>;
+  "from_start"?: boolean;
   "ids": Array<string | number> | null | null;
+  "matched"?: boolean;
+  "original"?: boolean;
+  "retry"?: boolean;
+  "reuse"?: boolean;
   "spec"?: TaskSpec;
   "workflow"?: Workflow;
 }
@@ -502,6 +506,7 @@ export interface ResolvedDependencies {
 export interface ResumeReport {
   "as": OpsRef;
   "changed_schedule"?: string;
+  "dependent"?: boolean;
   "error"?: Problem;
   "kept_params"?: Array<string>;
   "of": string;
@@ -616,12 +621,6 @@ export interface Submitted {
 export interface SubmittedWorkflow {
   "id": string;
   "tasks": Record<string, OpsRef> | null;
-}
-
-export interface Targets {
-  "changes"?: RetriesChanges;
-  "ids": Array<string | number> | null | null;
-  "matched"?: boolean;
 }
 
 export interface TaskIDs {
@@ -1685,6 +1684,7 @@ export interface OpsRepairedArray {
 export interface OpsRerun {
   "as": OpsRef;
   "changed_schedule"?: string;
+  "dependent"?: boolean;
   "kept_params"?: Array<string>;
   "of": string;
   "plan"?: Array<RerunDecision>;

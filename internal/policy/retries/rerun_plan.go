@@ -23,6 +23,8 @@ type PlanRequest struct {
 	FromStart bool       // all of the work runs again, and nothing is reused
 	File      *task.Spec // a corrected workflow, with a plan
 	Current   bool       // the present definition of a run's schedule corrects the run
+	Original  bool       // the run's own definition and uploads run again, although the user has replaced them
+	Reuse     bool       // successful work is reused, although a cleanup may have removed it
 	DryRun    bool       // nothing is submitted
 
 	// Retry makes successful work start over, unless From is set. It is the only difference between a retry and a resume.

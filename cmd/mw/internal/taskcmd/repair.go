@@ -81,7 +81,9 @@ func repairCommand(command *cli.Command) *cli.Command {
 		&cli.BoolFlag{Name: "from-start", Usage: "start over: repeat all steps and elements, and discard a durable function's journal"},
 		&cli.StringSliceFlag{Name: "from", Usage: "also rerun `STEP` and everything that depends on it, or a durable function's failed step; repeatable"},
 		&cli.StringFlag{Name: "file", Usage: "use the corrected workflow in `FILE`, and also rerun its changed steps"},
-		&cli.BoolFlag{Name: "current", Usage: "use the present definition of the run's schedule, and also rerun its changed steps"},
+		&cli.BoolFlag{Name: "current", Usage: "use the present definition of the run's schedule and the present input files, and also rerun the changed steps"},
+		&cli.BoolFlag{Name: "original", Usage: "use the run's original definition and uploads, although its schedule or its input files have changed"},
+		&cli.BoolFlag{Name: "reuse", Usage: "reuse successful steps, although a cleanup may have removed their work"},
 		&cli.StringSliceFlag{Name: "param", KeepSpace: true, Usage: "with --file, change the workflow parameter `K=V`; repeatable"},
 		submitcmd.ScratchFlag(),
 	}, submitcmd.ChangeFlags(), sel.flags(), cmdline.GlobalFlags())
@@ -103,7 +105,7 @@ func repairCommand(command *cli.Command) *cli.Command {
 func readRepairFlags(c *cli.Context) (how retries.PlanRequest, err error) {
 	how = retries.PlanRequest{
 		Retry: c.Command.Name == "retry", From: c.StringSlice("from"), FromStart: c.Bool("from-start"),
-		Current: c.Bool("current"), DryRun: c.Bool("dry-run"),
+		Current: c.Bool("current"), Original: c.Bool("original"), Reuse: c.Bool("reuse"), DryRun: c.Bool("dry-run"),
 	}
 	hasElements := slices.ContainsFunc(c.Args().Slice(), namesElements)
 	isSingle := c.NArg() <= 1 && !hasFilters(c)
@@ -118,8 +120,8 @@ func readRepairFlags(c *cli.Context) (how retries.PlanRequest, err error) {
 		err = cmdline.Usagef(c, "--param needs --file")
 	case c.IsSet("scratch") && !c.IsSet("file"):
 		err = cmdline.Usagef(c, "--scratch needs --file")
-	case c.IsSet("file") && how.Current:
-		err = cmdline.Usagef(c, "--file cannot be used with --current")
+	case c.IsSet("file") && (how.Current || how.Original):
+		err = cmdline.Usagef(c, "--file cannot be used with --current or --original")
 	case c.IsSet("file") && !isSingle:
 		err = cmdline.Usagef(c, "--file takes one ID, because each run has its own parameters")
 	case waitsForRepair(c) && how.DryRun:
