@@ -158,8 +158,7 @@
 //
 // mw's clients send these queries over direct connections, which require read access to ZooKeeper:
 //
-//	GET /tasks?name=NAME&below=N    the tasks that may have a name
-//	GET /tasks/by-handler?handler=NAME&below=N  the tasks that may call a handler
+//	POST /search                    the tasks that may match a listing's filters; see package taskindex
 //	GET /queues                     the queues and their task counts
 //	GET /limits                     the usage of each limit
 //	GET /place?task=N               a task's position in its queue, and why it waits

@@ -112,6 +112,7 @@ func (m *Master) View(ctx context.Context) View {
 // until the returned function is called.
 func (c *candidate) serveQueries(l *direct.Listener) (stop func()) {
 	mux := http.NewServeMux()
+	mux.HandleFunc("POST /search", c.searchTasks)
 	mux.HandleFunc("GET /tasks", c.findTasks("name", (*board.Board).Named))
 	mux.HandleFunc("GET /tasks/by-handler", c.findTasks("handler", (*board.Board).Calling))
 	mux.HandleFunc("GET /queues", boardQuery(c, (*board.Board).Queues))
@@ -156,6 +157,7 @@ func (c *candidate) serveQueries(l *direct.Listener) (stop func()) {
 }
 
 // findTasks returns the handler of a search with the query PARAMETER=VALUE&below=N, which responds with [task.Named].
+// Only clients of release 1.6.0 send it, during a rolling upgrade.
 func (c *candidate) findTasks(parameter string, find func(*board.Board, string, task.Seq) task.Named) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		below, err := strconv.ParseUint(r.FormValue("below"), 10, 32)

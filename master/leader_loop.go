@@ -121,6 +121,7 @@ func (c *candidate) lead(ctx context.Context, term *coordinator.Term) error {
 	keeper := keys.NewKeeper(c.s, term, log)
 	c.wg.Go(func() { keeper.Run(term.Context()) })
 	c.wg.Go(func() { l.writer.retries.index.Run(log) })
+	c.wg.Go(func() { l.history.SearchIndex().Load(term.Context()) })
 	l.backlog = newBacklogPublisher(c.s, term, log)
 	c.wg.Go(l.backlog.run)
 	c.wg.Go(func() { watchCounter(term.Context(), c.s, &c.m.counters, log) })
@@ -135,7 +136,7 @@ func (c *candidate) lead(ctx context.Context, term *coordinator.Term) error {
 	c.wg.Go(func() { webhooks.Send(c.s, term, log) })
 	c.wg.Go(l.keyJournal.run)
 	c.wg.Go(func() { expireLeases(c.s, term, log) })
-	c.reader = reader{s: c.s, term: term, clock: l.clock, keys: keeper, retries: l.writer.retries, log: log}
+	c.reader = reader{s: c.s, term: term, clock: l.clock, keys: keeper, retries: l.writer.retries, archive: l.history.SearchIndex(), log: log}
 	log.Info().Int("unread", c.b.Counts().Unexamined).Int("workers", len(c.b.Workers())).Dur("took", time.Since(began)).Msg("elected")
 
 	writing, cancel := context.WithCancel(c.s.Context())
@@ -190,6 +191,7 @@ func (l *leader) runRound(writing context.Context) {
 	l.debouncer.setCalm(l.b.IsCalm())
 	l.retire(writing, l.b.Outgoing())
 	l.startReads(writing, l.b.Questions())
+	l.indexFinished(writing, l.b.Unindexed())
 	l.startJobs(writing, l.b.Jobs())
 	l.startTreeSearches(writing, l.b.TreeSearches())
 	l.watchManualTasks(writing)

@@ -17,6 +17,7 @@ import (
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/master/board"
+	"github.com/mwqueue/mw/master/internal/history"
 	"github.com/mwqueue/mw/master/internal/keys"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -32,6 +33,7 @@ type reader struct {
 	clock   *serviceClock
 	keys    *keys.Keeper
 	retries *retryState
+	archive *history.SearchIndex
 	log     zerolog.Logger
 }
 
@@ -309,7 +311,7 @@ func parseTask(got *coordinator.Got, a *board.Answer) (key string) {
 		err = spec.Validate()
 	}
 	if err != nil { // an invalid spec is left empty; the worker reports the error
-		*spec = task.Spec{}
+		*spec, a.Invalid = task.Spec{}, true
 		return key
 	}
 	a.Held = spec.Held

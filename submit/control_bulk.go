@@ -193,14 +193,14 @@ func (c *Client) Matching(ctx context.Context, q Query) (ids []task.ID, err erro
 // does not apply or the master gives no usable response.
 func (c *Client) matchOnMaster(ctx context.Context, s *coordinator.Session, q Query) (ids []task.ID, ok bool, err error) {
 	ofUnassigned := slices.Contains(q.States, StateWaiting) || slices.Contains(q.States, StateHeld)
-	if q.isIndexed() || len(q.Labels) > 0 || q.HasPeriod() || q.Parent != "" || q.Before != "" || q.matchesFinished() || !ofUnassigned {
+	if q.Name+q.Handler != "" || len(q.Labels) > 0 || q.HasPeriod() || q.Parent != "" || q.Before != "" || q.matchesFinished() || !ofUnassigned {
 		return nil, false, nil
 	}
 	if q.Owner != "" && hasPredecessors(ctx) { // The master matches owners by name.
 		return nil, false, nil
 	}
 	next, stat, err := taskstore.Counter(ctx, s)
-	if err != nil || stat.NumChildren <= 2*NewestTasks {
+	if err != nil || stat.NumChildren <= 2*fewTasks {
 		return nil, false, err
 	}
 	query := url.Values{"below": {fmt.Sprint(uint32(next))}, "queue": {q.Queue}, "owner": {q.Owner}, "state": q.States}

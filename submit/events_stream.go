@@ -232,7 +232,7 @@ func endedSince(ctx context.Context, s *coordinator.Session, m *masterClient, si
 		}
 		return ends, err
 	}
-	if tasks.NumChildren > 2*NewestTasks {
+	if tasks.NumChildren > 2*fewTasks {
 		return task.Ends{}, fmt.Errorf("%w: %w", errEndsUnavailable, queryErr)
 	}
 	names, err := listChildren(ctx, s, task.TasksPath)

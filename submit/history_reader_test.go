@@ -117,7 +117,6 @@ func TestListingsIncludeHistory(t *testing.T) {
 	}
 }
 
-// A search by name or for failures covers the whole history, even beyond the scan limit of other queries.
 func TestSearchCoversWholeHistory(t *testing.T) {
 	t.Parallel()
 	addr := server(t)
@@ -141,14 +140,13 @@ func TestSearchCoversWholeHistory(t *testing.T) {
 	for _, test := range []struct {
 		query submit.Query
 		found int
-		more  bool
 	}{
 		{query: submit.Query{Name: "nightly"}, found: 1},
 		{query: submit.Query{States: []string{"failed"}}, found: 1},
-		{query: submit.Query{Queue: "reports"}, more: true},
+		{query: submit.Query{Queue: "reports"}, found: 1},
 	} {
 		l, err := c.Tasks(t.Context(), test.query)
-		if err != nil || len(l.Tasks) != test.found || l.More != test.more {
+		if err != nil || len(l.Tasks) != test.found || l.More {
 			t.Errorf("%+v: found %d of %d tasks read, More = %v (%v)", test.query, len(l.Tasks), l.Read, l.More, err)
 		}
 	}

@@ -104,7 +104,7 @@ func TestHandlerFilterReadsFewTasksOfLongQueue(t *testing.T) {
 	}
 	held := add(task.Spec{Queue: "idle"}).ID()
 	mustHold(held, queue.HoldMany(ctx, []task.ID{held}, mustHold))
-	const others = 5100 // more than a listing reads without the index
+	const others = 5100
 	must(queue.SubmitMany(ctx, slices.Repeat([]task.Spec{{Handler: "many", Name: "few"}}, others)))
 
 	q := submit.Query{Handler: "few"}
@@ -112,7 +112,7 @@ func TestHandlerFilterReadsFewTasksOfLongQueue(t *testing.T) {
 		await("the term", func() bool { return active.View(ctx).Role == "leading" })
 		await("the index gave a complete page", func() bool {
 			page := must(queue.Tasks(ctx, q))
-			return !page.More && page.Read < 2*submit.NewestTasks && slices.Equal(listedIDs(page.Tasks), want)
+			return !page.More && page.Read < 100 && slices.Equal(listedIDs(page.Tasks), want)
 		})
 		reads.Store(0)
 		if got := must(queue.Matching(ctx, q)); !slices.Equal(got, want) {

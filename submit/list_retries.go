@@ -11,6 +11,54 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
+// listedRetries sets RetriedAs in the consecutive batches of one listing.
+type listedRetries struct {
+	finder *lookup.Finder
+	index  retryIndex
+	from   task.ID // the unindexed retries from this task on have been added; empty if there are none
+}
+
+// annotate sets RetriedAs on the tasks that an iterator has just yielded. If that iterator skips newer tasks, the
+// retries of the tasks that may match come from the retry index. After an error, the call may be repeated.
+func (r *listedRetries) annotate(ctx context.Context, s *coordinator.Session, w *taskIterator, tasks []Task) error {
+	if w.indexed == nil && w.Before == "" {
+		return r.index.annotate(ctx, s, tasks)
+	}
+	selects := func(t Task) bool { return isUnsuccessful(t) || !t.Ended.IsZero() && w.matches(t) }
+	if slices.ContainsFunc(tasks, selects) {
+		from := tasks[len(tasks)-1].ID
+		if w.indexed == nil { // the listing has every task before w.Before
+			from = w.Before
+		}
+		if err := r.addUnindexed(ctx, s, from); err != nil {
+			return err
+		}
+		if err := r.index.addIndexed(ctx, s, tasks, selects); err != nil {
+			return err
+		}
+	}
+	return r.index.annotate(ctx, s, tasks)
+}
+
+// addUnindexed adds the unindexed retries between the given task and r.from.
+func (r *listedRetries) addUnindexed(ctx context.Context, s *coordinator.Session, first task.ID) error {
+	from, ok := first.Seq()
+	if !ok || first == r.from {
+		return nil
+	}
+	links, err := r.finder.Unindexed(ctx, s, from, lookup.Everything)
+	if err != nil {
+		return err
+	}
+	for _, l := range links {
+		if r.from == "" || task.CompareIDs(l.ID, r.from) < 0 {
+			r.index.add(l)
+		}
+	}
+	r.from = first
+	return nil
+}
+
 // A retryIndex sets RetriedAs in a listing. A retry is newer than its original, so a scan from newest
 // to oldest sees the retry first.
 type retryIndex struct {
@@ -27,7 +75,7 @@ func (x *retryIndex) add(l retries.Link) {
 	}
 }
 
-// addUnindexed adds the unindexed retries from the given task on, which a later page of a listing omits.
+// addUnindexed adds the unindexed retries from the given task on, for a display that does not read all newer tasks.
 func (x *retryIndex) addUnindexed(ctx context.Context, s *coordinator.Session, f *lookup.Finder, first task.ID) error {
 	from, ok := first.Seq()
 	if !ok {

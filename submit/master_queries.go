@@ -1,10 +1,12 @@
 package submit
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"net/http"
 	"net/url"
@@ -19,7 +21,6 @@ import (
 	"github.com/mwqueue/mw/internal/security/direct"
 	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/internal/store/lookup"
-	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -54,6 +55,19 @@ func (m *masterClient) checkRelease(ctx context.Context, s *coordinator.Session)
 
 // query sends a GET request to the active or most recent master, and decodes the JSON response.
 func (m *masterClient) query(ctx context.Context, s *coordinator.Session, path string, response any) error {
+	return m.send(ctx, s, http.MethodGet, path, nil, response)
+}
+
+// post is like query, for a request with a JSON body.
+func (m *masterClient) post(ctx context.Context, s *coordinator.Session, path string, request, response any) error {
+	body, err := json.Marshal(request)
+	if err != nil {
+		return err
+	}
+	return m.send(ctx, s, http.MethodPost, path, bytes.NewReader(body), response)
+}
+
+func (m *masterClient) send(ctx context.Context, s *coordinator.Session, method, path string, body io.Reader, response any) error {
 	data, _, err := s.Get(ctx, task.AssignPath)
 	if err != nil {
 		return err
@@ -62,7 +76,7 @@ func (m *masterClient) query(ctx context.Context, s *coordinator.Session, path s
 	if at == (task.Direct{}) {
 		return errors.New("the master does not accept direct connections")
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+at.Addr+path, nil)
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+at.Addr+path, body)
 	if err != nil {
 		return err
 	}
@@ -133,64 +147,12 @@ func (m *masterClient) retryCoverage(ctx context.Context, s *coordinator.Session
 }
 
 const (
-	// NewestTasks is the number of recent tasks that a search by name or handler always reads, because the
-	// master's index may not contain them yet.
-	NewestTasks = 1000
-
 	// Timeouts for queries to the master, which may be unreachable from this machine.
 	// longQueryTimeout applies if the fallback is to read all tasks, and shortQueryTimeout if the
 	// fallback is cheap.
 	longQueryTimeout  = 5 * time.Second
 	shortQueryTimeout = time.Second
 )
-
-// findIndexed returns the tasks that may have the query's name or, without a name, its handler, newest first. It uses
-// the master's index, because reading a million specs takes minutes. ok is false if the query has neither filter, if
-// the queue is too small to need the index, or if the master gives no usable response.
-func (m *masterClient) findIndexed(ctx context.Context, s *coordinator.Session, q Query, within time.Duration) (ids []task.ID, ok bool) {
-	if !q.isIndexed() {
-		return nil, false
-	}
-	next, stat, err := taskstore.Counter(ctx, s)
-	if err != nil || stat.NumChildren <= 2*NewestTasks {
-		return nil, false
-	}
-	// Even a former master's response is usable; it is merely missing more of the newest tasks.
-	var answer task.Named
-	path, query := "/tasks", url.Values{"name": {q.Name}}
-	if q.Name == "" {
-		path, query = "/tasks/by-handler", url.Values{"handler": {q.Handler}}
-	}
-	query.Set("below", fmt.Sprint(uint32(next)))
-	err = m.queryWithin(ctx, s, within, path+"?"+query.Encode(), &answer)
-	if err == nil {
-		ids, ok = nameCandidates(answer, stat.Czxid, next)
-	}
-	if !ok {
-		m.log.Debug().Err(err).Msg("cannot look up tasks by name or handler on the master")
-	}
-	return ids, ok
-}
-
-// nameCandidates combines the tasks in the master's response with the newest tasks, and returns the
-// IDs newest first. The tasksCzxid and next parameters are the creation zxid and the next sequence
-// number of /tasks at the time of the query. ok is false if the response is too stale, or refers to
-// a /tasks with another creation zxid.
-func nameCandidates(n task.Named, tasksCzxid int64, next task.Seq) (ids []task.ID, ok bool) {
-	from := n.Next - NewestTasks
-	if n.Tree != tasksCzxid || n.Next.Compare(next) > 0 || next-from > maxScan {
-		return nil, false
-	}
-	numbers := slices.DeleteFunc(n.Tasks, func(number task.Seq) bool { return number-from < next-from })
-	for number := from; number != next; number++ {
-		numbers = append(numbers, number)
-	}
-	slices.SortFunc(numbers, task.Seq.Compare)
-	for _, number := range slices.Backward(numbers) {
-		ids = append(ids, number.TaskID())
-	}
-	return ids, true
-}
 
 // countQueues returns the master's per-queue counts, or nil if the master does not respond.
 func (m *masterClient) countQueues(ctx context.Context, s *coordinator.Session) (states []task.QueueState) {

@@ -44,7 +44,7 @@ const (
 	monitorAssigned = 5000 // assigned tasks
 	monitorEnds     = 300  // finished tasks read per poll
 	monitorFailures = 500  // failed tasks kept in the cache
-	monitorSearch   = 200  // earlier failures to load from the newest 5,000 tasks, during the second poll
+	monitorSearch   = 200  // earlier failures to load during the second poll
 	monitorRereads  = 50   // waiting tasks reread per poll, to detect holds
 
 	monitorRetryPolls = 10 // polls between reads of the retry index

@@ -14,7 +14,7 @@ import (
 // connection; more would only add latency.
 const readsInFlight = 64
 
-// maxScan is the maximum number of tasks that one query reads. Reading that many takes about a
+// maxScan is the maximum number of tasks that one step of a scan reads. Reading that many takes about a
 // second.
 const maxScan = 5000
 

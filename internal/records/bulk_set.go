@@ -60,6 +60,12 @@ func (s TaskSet) Has(n uint32) bool {
 	return found
 }
 
+// HasBetween reports whether the set contains any number from first to last.
+func (s TaskSet) HasBetween(first, last uint32) bool {
+	i, _ := s.search(first)
+	return i < len(s) && s[i].First <= last
+}
+
 // Len returns the number of tasks in the set.
 func (s TaskSet) Len() (n int64) {
 	for _, r := range s {

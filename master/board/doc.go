@@ -60,6 +60,7 @@
 //	arrays.go                   arrayTable    job arrays in progress
 //	workflows.go                managedTable  workflows and fan-outs
 //	retention.go                retention     finished tasks on their way to the history
+//	task_search.go              pageIndex     the search index of the tasks in /tasks
 //	stats.go                    throughput    counts per minute
 //
 // Input arrives in watch_updates.go, task_state_transitions.go (read results) and
@@ -154,7 +155,8 @@
 //
 // # Cost
 //
-// A unit takes 44 pointer-free bytes, and 4 more in its class's ready queue. A newly read unit
+// A unit takes 43 pointer-free bytes, and 4 more in its class's ready queue. The search index adds about 1 byte, and
+// 4 for each name, label value, parent or dependency that few neighboring tasks share. A newly read unit
 // also keeps a stale 4-byte entry in the queue of unread units until that entry reaches the head.
 // A class takes about 500 bytes plus 32 for each of its pools, and there can be 65,535 classes at a
 // time. A timer takes 24 bytes. Keys, and their tasks' amounts of keys and rate limits, create no classes.

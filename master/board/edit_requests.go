@@ -43,6 +43,7 @@ func (p *planner) visitEdit(q *bulkRequest, u Unit, r *record) (closed bool) {
 		b.reads.refresh(u, r)
 	case managed != nil && managed.isDue && r.state == awaitingDeps: // the job shows whether the workflow has started
 	case p.budget > 0:
+		b.units.index(u).current.Remove(u.Task)
 		p.add(Move{Kind: Edit, Unit: u, Bulk: true, Directive: q.unit, Edit: q.edit, Attempt: int(r.attempts)})
 	}
 	return false

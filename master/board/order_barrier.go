@@ -83,7 +83,7 @@ func (b *Board) isOrderKnown(u Unit) bool {
 }
 
 // wasRead reports whether the task's spec has been read in any term. The task must have a record.
-func (rs *recordStore) wasRead(u Unit) bool { return *rs.name(u) != 0 }
+func (rs *recordStore) wasRead(u Unit) bool { return rs.index(u).read.Has(u.Task) }
 
 // nextOrderRead returns a read that order keys are waiting for. Background reads would starve on a busy cluster.
 func (b *Board) nextOrderRead() (Question, bool) {

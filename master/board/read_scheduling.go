@@ -77,6 +77,7 @@ type Answer struct {
 	Owed       array.Owed      // for a range, the elements that the worker has not reported
 
 	Spec       task.Spec   // zero if the spec cannot be parsed; the worker reports that error
+	Invalid    bool        // Spec is zero for that reason, or because the spec is not valid
 	Inline     task.Inline // the spec as it is embedded in an assignment
 	Bytes      int         // the size of the encoded spec
 	Submitted  time.Time   // on ZooKeeper's clock

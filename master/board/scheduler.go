@@ -43,6 +43,7 @@ type Board struct {
 	throughput throughput
 	waiting    waitingLimits
 	specs      specCache
+	unindexed  unindexedTasks
 	hooks      hookFailures // only the failures; see [Board.Hooks]
 
 	reservations reservationTable
@@ -174,6 +175,7 @@ func (b *Board) reset() {
 	b.resetOrder()
 	b.resetSingletons()
 	b.resetRuns()
+	b.resetIndex()
 	b.retention.reset()
 }
 

@@ -2,11 +2,8 @@ package board
 
 import (
 	"cmp"
-	"iter"
 	"slices"
 	"time"
-
-	"github.com/cespare/xxhash/v2"
 
 	"github.com/mwqueue/mw/internal/records/workerhealth"
 	"github.com/mwqueue/mw/task"
@@ -212,47 +209,6 @@ func (b *Board) QueueOf(u Unit) string {
 		return q.name
 	}
 	return ""
-}
-
-// nameHash hashes a task name. The board stores only these four bytes per task, because it may hold a
-// million tasks. The hash is never 0, which stands for an unread name.
-func nameHash(name string) uint32 { return uint32(xxhash.Sum64String(name)) | 1 }
-
-// handlerHash is like nameHash, for a handler. A task's class also has the handler, but a takeover or a compaction
-// can reset the class. Two bytes fit into the memory that the allocator reserves for a page anyway.
-func handlerHash(handler string) uint16 { return max(1, uint16(xxhash.Sum64String(handler))) }
-
-// Named returns the tasks that may have the given name. The below parameter must be a recent upper
-// bound on the task numbers; only tasks that were created by hand may exceed it.
-func (b *Board) Named(name string, below task.Seq) task.Named {
-	return b.found(b.units.named(nameHash(name)), below)
-}
-
-// Calling is like [Board.Named], for the tasks that may call the given handler. It is for mw's own packages.
-func (b *Board) Calling(handler string, below task.Seq) task.Named {
-	n := b.found(b.units.calling(handlerHash(handler)), below)
-	n.Tasks = slices.DeleteFunc(n.Tasks, func(seq task.Seq) bool { // Handlers can share a hash.
-		r := b.units.get(Unit{Task: seq})
-		return r.class != unread && b.classes.of(r).fullDemand.Handler != handler
-	})
-	return n
-}
-
-// found returns the response to a search that has the given candidates.
-func (b *Board) found(candidates iter.Seq2[Unit, *record], below task.Seq) task.Named {
-	if b.units.listing == 0 {
-		return task.Named{}
-	}
-	n := task.Named{Tree: b.roots[task.TasksPath]}
-	if last, ok := b.units.lastBelow(below); ok {
-		n.Next = last + 1
-	}
-	for u, r := range candidates {
-		if r.state != deleted {
-			n.Tasks = append(n.Tasks, u.Task)
-		}
-	}
-	return n
 }
 
 // Ends returns the tasks that have finished since the given time on ZooKeeper's clock. It scans all tasks,

@@ -205,18 +205,17 @@ type recordStore struct {
 	newest task.Seq // the most recently created task among them
 }
 
-const pageSize = 256
+const pageSize = task.HistoryBlock
 
 type page struct {
 	records   [pageSize]record
-	names     [pageSize]uint32       // see nameHash
-	handlers  [pageSize]uint16       // see handlerHash
 	submitted [pageSize]uint32       // see recordStore.submitted
 	sizes     [pageSize]uint32       // see recordStore.size
 	keys      *[pageSize]*limitKey   // nil until a task in the page needs a key
 	amounts   *[pageSize]unitAmounts // nil until a task in the page has amounts of its own
 	has       [pageSize / 64]uint64  // bitmap of the records in use
 	n         int
+	index     pageIndex
 }
 
 // get returns the unit's record, or nil. The pointer is valid until the record is deleted.
@@ -249,22 +248,14 @@ func (rs *recordStore) add(u Unit) *record {
 		rs.pages[u.Task/pageSize] = p
 	}
 	p.has[u.Task%pageSize/64] |= 1 << (u.Task % 64)
-	p.records[u.Task%pageSize], p.names[u.Task%pageSize], p.submitted[u.Task%pageSize] = record{}, 0, 0
-	p.handlers[u.Task%pageSize] = 0
+	p.records[u.Task%pageSize], p.submitted[u.Task%pageSize] = record{}, 0
+	p.index.forget(u.Task)
 	if rs.added++; rs.added == 1 || int32(u.Task-rs.newest) > 0 {
 		rs.newest = u.Task
 	}
 	p.n++
 	rs.n++
 	return &p.records[u.Task%pageSize]
-}
-
-// name returns a pointer to the hash of the task's name. The task must have a record.
-func (rs *recordStore) name(u Unit) *uint32 { return &rs.pages[u.Task/pageSize].names[u.Task%pageSize] }
-
-// handler returns a pointer to the hash of the task's handler. The task must have a record.
-func (rs *recordStore) handler(u Unit) *uint16 {
-	return &rs.pages[u.Task/pageSize].handlers[u.Task%pageSize]
 }
 
 // submitted returns a pointer to the time at which the task became eligible to start: its submit
@@ -288,34 +279,6 @@ func (rs *recordStore) delete(u Unit) {
 	rs.n--
 	if p.n == 0 {
 		delete(rs.pages, u.Task/pageSize)
-	}
-}
-
-// named yields the tasks whose name has the given hash or has not been read, oldest first.
-func (rs *recordStore) named(hash uint32) iter.Seq2[Unit, *record] {
-	return withHash(rs, hash, func(p *page) *[pageSize]uint32 { return &p.names })
-}
-
-// calling is like named, for the hash of a handler.
-func (rs *recordStore) calling(hash uint16) iter.Seq2[Unit, *record] {
-	return withHash(rs, hash, func(p *page) *[pageSize]uint16 { return &p.handlers })
-}
-
-// withHash yields the tasks that have the given hash or 0 in a column of their page, oldest first. It scans
-// all tasks, which takes 5 ms per million.
-func withHash[H uint16 | uint32](rs *recordStore, hash H, column func(*page) *[pageSize]H) iter.Seq2[Unit, *record] {
-	return func(yield func(Unit, *record) bool) {
-		for _, at := range rs.pagesByAge() {
-			p := rs.pages[at]
-			for n, known := range column(p) {
-				if known != hash && known != 0 || p.has[n/64]&(1<<(n%64)) == 0 {
-					continue
-				}
-				if !yield(Unit{Task: at*pageSize + task.Seq(n)}, &p.records[n]) {
-					return
-				}
-			}
-		}
 	}
 }
 

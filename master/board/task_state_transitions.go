@@ -179,7 +179,7 @@ func (b *Board) updateRecord(u Unit, r *record, a *Answer) bool {
 		b.bulk.noteChild(u, a.Spec.Parent)
 	}
 	b.units.setSize(u, &a.Spec, a.Bytes)
-	*b.units.name(u), *b.units.handler(u) = nameHash(a.Spec.Name), handlerHash(a.Spec.Handler)
+	b.indexUnfinished(u, a)
 	*b.units.submitted(u) = uint32(min(max(0, a.Spec.Starts(a.Submitted).Unix()), math.MaxUint32))
 	if isFirst && len(b.classes.all[id].demand.Needs) > 0 && b.units.isStarving(u) {
 		b.starvation.next = 0 // the previous master may have had a reservation for the task
@@ -319,6 +319,7 @@ func (b *Board) end(u Unit, r *record, s task.Status, since time.Time) {
 	}
 	b.units.setState(r, ended)
 	r.status = statusOf(s)
+	b.indexEnd(u, since)
 	b.orderEnded(u, s)
 	b.retention.add(endedUnit{since: since.UnixMilli(), unit: u})
 	if b.leading {

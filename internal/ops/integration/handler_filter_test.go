@@ -66,7 +66,7 @@ func TestHandlerFilterHoldsInLongQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startSteppedCluster(t)
 		wanted := c.submit(task.Spec{Handler: "wanted"})
-		others := slices.Repeat([]task.Spec{{Handler: "other"}}, 2*submit.NewestTasks+1)
+		others := slices.Repeat([]task.Spec{{Handler: "other"}}, 2001)
 		must(ops.Unwrap(c.queue.(ops.Direct)).SubmitMany(t.Context(), others))
 		c.settle()
 		wantSelected(t, c.queue, submit.Query{Handler: "wanted", States: []string{submit.StateWaiting}}, wanted)

@@ -50,6 +50,10 @@ func linksPath(of task.ID) string { return task.RetriesPath + "/" + string(of) }
 
 // readLinks returns the IDs that the index lists for each task.
 func readLinks(ctx context.Context, s *coordinator.Session, ids []task.ID) (map[task.ID][]task.ID, error) {
+	ids, err := mayHaveLinks(ctx, s, ids)
+	if err != nil {
+		return nil, err
+	}
 	reads := make([]coordinator.Read, len(ids))
 	for i, id := range ids {
 		reads[i] = coordinator.ReadChildren(linksPath(id))
@@ -65,6 +69,24 @@ func readLinks(ctx context.Context, s *coordinator.Session, ids []task.ID) (map[
 		links[ids[i]] = toIDs(got.Names)
 	}
 	return links, nil
+}
+
+// mayHaveLinks omits the tasks without an entry in the index, if listing the index is cheaper than a read per task.
+func mayHaveLinks(ctx context.Context, s *coordinator.Session, ids []task.ID) ([]task.ID, error) {
+	const manyTasks, namesPerRead = 16, 16
+	if len(ids) < manyTasks {
+		return ids, nil
+	}
+	stat, _, err := s.Exists(ctx, task.RetriesPath)
+	if err != nil || stat.NumChildren > namesPerRead*len(ids) {
+		return ids, err
+	}
+	names, _, err := s.Children(ctx, task.RetriesPath)
+	slices.Sort(names)
+	return slices.DeleteFunc(slices.Clone(ids), func(id task.ID) bool {
+		_, isListed := slices.BinarySearch(names, string(id))
+		return !isListed
+	}), UnlessMissing(err)
 }
 
 func toIDs(names []string) []task.ID {

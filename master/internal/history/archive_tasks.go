@@ -25,6 +25,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/policy/taskindex"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/store/taskstore"
@@ -52,6 +53,7 @@ type History struct {
 
 	definitions *definitionIndex
 	failures    *failureIndex
+	search      *SearchIndex
 	keyRecords  *keys.Recorder
 	dropped     atomic.Pointer[records.DroppedFailures] // is never nil
 
@@ -81,6 +83,7 @@ func New(s *coordinator.Session, term *coordinator.Term, log zerolog.Logger, kee
 		s: s, term: term, log: log, limits: keep, ledger: taskstore.UsageWriter{Session: s, Term: term},
 		began: time.Now(), service: term.Began(), protected: make(protectedBlocks), definitions: newDefinitionIndex(),
 		failures: newFailureIndex(), summaries: make(map[task.Seq]*blockSummary), keyRecords: keys.NewRecorder(s, term),
+		search: &SearchIndex{s: s, blocks: make(map[task.Seq]*taskindex.ArchivedBlock)},
 	}
 	h.dropped.Store(new(records.DroppedFailures))
 	return h

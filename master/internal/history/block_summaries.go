@@ -115,5 +115,6 @@ func (h *History) deletePlain(ctx context.Context, n task.Seq) (deleted bool, er
 	h.total = total
 	h.forgetBlock(n)
 	h.failures.remove(b.tasks)
+	h.search.removeBlock(n)
 	return true, nil
 }

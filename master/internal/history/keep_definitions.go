@@ -27,6 +27,7 @@ func (h *History) addToBlock(ctx context.Context, block *task.History, tasks []*
 		}
 		block.AddFrom(record, t.attempt)
 	}
+	h.search.add(tasks)
 	data := block.EncodeWith(parts)
 	return data, h.storeParts(ctx, parts)
 }

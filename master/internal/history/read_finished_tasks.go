@@ -10,6 +10,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/journal"
+	"github.com/mwqueue/mw/internal/policy/taskindex"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/store/taskstore"
@@ -45,6 +46,9 @@ type finished struct {
 	bytes         int  // the estimated size of the task's znodes
 
 	interruptions records.Interruptions // of an array
+
+	terms      []taskindex.Term  // for the [SearchIndex]
+	termBuffer [6]taskindex.Term // saves most tasks an allocation
 
 	valueBlocks int            // the number of values znodes that an array's spec lists
 	preserved   *rerunChildren // is set if those children are deleted ahead of the task
@@ -227,6 +231,9 @@ func (h *History) readTask(ctx context.Context, f *finished, spec, attempt coord
 	last := f.record.Last
 	f.indexEntry = newIndexEntry(id, r.Status, &parsed, &last)
 	f.record = f.record.Short()
+	if f.terms = taskindex.AppendTerms(f.termBuffer[:0], &parsed); r.SpecBytes > 0 {
+		f.terms = taskindex.AppendShortened(f.terms, &parsed)
+	}
 	if r.Attempts == 0 {
 		return nil
 	}

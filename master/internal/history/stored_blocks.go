@@ -106,6 +106,7 @@ func (h *History) deleteStored(ctx context.Context, b storedBlock, kept keptKeys
 	h.total = total
 	h.definitions.setBlock(n, nil)
 	h.failures.remove(b.tasks.Numbers())
+	h.search.removeBlock(n)
 	return h.shrinkKeys(ctx, kept)
 }
 
@@ -132,8 +133,10 @@ func (h *History) shrinkBlock(ctx context.Context, b storedBlock, targets record
 	h.total = total
 	h.definitions.setBlock(b.n, b.tasks.Definitions())
 	h.failures.remove(erased)
+	h.search.removeTasks(b.n, erased)
 	if b.tasks.Len() == 0 {
 		h.forgetBlock(b.n)
+		h.search.removeBlock(b.n)
 	} else if h.summaries[b.n] != nil {
 		h.summaries[b.n] = &blockSummary{tasks: b.tasks.Numbers(), bytes: size, version: b.stat.Version + 1}
 	}

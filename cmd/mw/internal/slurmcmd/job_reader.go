@@ -23,12 +23,12 @@ import (
 
 var unfinishedStates = []string{submit.StateWaiting, submit.StateHeld, submit.StateAssigned, submit.StateCancelling}
 
-const (
-	readsInFlight = 16
+var finishedStates = []string{
+	string(task.StatusDone), string(task.StatusFailed), string(task.StatusTimedOut), string(task.StatusCancelled), string(task.StatusDead),
+	string(task.StatusLost), string(task.StatusExpired), string(task.StatusSkipped), submit.StateRetried,
+}
 
-	// recentTasks is the number of newest tasks among which squeue and scontrol search for finished jobs.
-	recentTasks = 5000
-)
+const readsInFlight = 16
 
 // A jobReader reads the jobs that match a filter. Tools treat a job that is missing from a listing as
 // finished, so any failed read fails the whole listing.
@@ -38,7 +38,7 @@ type jobReader struct {
 	filter slurm.Filter
 
 	// Without IDs in the filter, finished tasks are read only if they ended after since. If searchesHistory
-	// is false, only recent tasks are searched.
+	// is false, they take a second search, by time.
 	since           time.Time
 	searchesHistory bool
 
@@ -159,12 +159,14 @@ func (r *jobReader) search(add func(ops.Task)) error {
 	if all.States == nil || !r.filter.MatchesEnded() {
 		return nil
 	}
-	query.Limit = recentTasks
-	recent, err := r.q.List(r.ctx, query)
-	for _, t := range recent.Tasks {
+	query.Since, query.States = r.since, finishedStates
+	for t, err := range r.q.All(r.ctx, query) {
+		if err != nil {
+			return err
+		}
 		consider(t)
 	}
-	return err
+	return nil
 }
 
 func (r *jobReader) rowsOf(t *target) ([]slurm.Job, error) {

@@ -66,13 +66,8 @@ the tasks that are displayed as scheduled, blocked or suspended.
 
 Finished tasks are kept for 30 days by default (see "mw master --history").
 
-The table shows the newest 50 matches. Its filters search only the newest 5,000
-tasks and the assigned tasks. With --name, --handler or --parent, or if --state
-lists only failure states, they search the whole history. The table has an OWNER
-column if the listed tasks have different owners.
-
-The formats json, jsonl and id search all tasks and list every match, even with
-filters. With --limit, they search the same tasks as the table.
+The table shows the newest 50 matches. It has an OWNER column if the listed
+tasks have different owners. The formats json, jsonl and id list every match.
 In JSON, a running task has "state": "assigned" and "running": true.
 
 Examples:
@@ -132,15 +127,12 @@ Examples:
 	}
 }
 
-// truncationNotice describes which tasks a listing omits, and how to list them if that is possible.
+// truncationNotice describes which tasks a listing omits, and how to list them.
 func truncationNotice(q submit.Query, l ops.TaskList) string {
-	switch {
-	case len(q.States)+len(q.Labels) == 0 && q.Name+q.Handler+q.Queue+q.Owner+string(q.Parent) == "" && !q.HasPeriod():
+	if len(q.States)+len(q.Labels) == 0 && q.Name+q.Handler+q.Queue+q.Owner+string(q.Parent) == "" && !q.HasPeriod() {
 		return fmt.Sprintf("%d listed: the newest of %d tasks, plus assigned tasks; use -n to list more", len(l.Tasks), l.Total)
-	case len(l.Tasks) >= q.Limit:
-		return fmt.Sprintf("%d listed: the newest matches; use -n to list more", len(l.Tasks))
 	}
-	return fmt.Sprintf("%d listed: all matches among the newest %d of %d tasks; older tasks were not searched (-o id or -o json without -n searches all)", len(l.Tasks), l.Read, l.Total)
+	return fmt.Sprintf("%d listed: the newest matches; use -n to list more", len(l.Tasks))
 }
 
 func taskListing(tasks []ops.Task, env bool) cmdline.Listing[ops.Task] {

@@ -23,10 +23,6 @@ func TestTruncationNotice(t *testing.T) {
 			name: "more match", query: submit.Query{Limit: 10, States: []string{"failed"}}, listing: ops.TaskList{Tasks: tasks(10), Total: 9000, Read: 256},
 			want: "10 listed: the newest matches; use -n to list more",
 		},
-		{
-			name: "older ones may match", query: submit.Query{Limit: 100_000, Name: "n"}, listing: ops.TaskList{Tasks: tasks(3), Total: 9000, Read: 5000},
-			want: "3 listed: all matches among the newest 5000 of 9000 tasks; older tasks were not searched (-o id or -o json without -n searches all)",
-		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
