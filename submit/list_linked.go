@@ -18,7 +18,7 @@ const (
 )
 
 // downstream returns the tasks outside workflows that depend on the given tasks or retry them, directly or indirectly,
-// newest first. A retry also stands for the first run of its family. The result may include other tasks with
+// newest first; see [inputsOf]. A retry also stands for the first run of its family. The result may include other tasks with
 // dependencies, and other retries. The tasks have neither workers nor last attempts.
 //
 // With the master's index, each level of dependents takes one search. Otherwise, all newer tasks are read once.
@@ -49,7 +49,8 @@ func (c *Client) downstream(ctx context.Context, ids []task.ID) ([]Task, error) 
 			}
 			level = nil
 			for _, t := range tasks {
-				if slices.ContainsFunc(taskindex.Links(&t.Spec), func(id task.ID) bool { return reached[id] }) {
+				hasInput := slices.ContainsFunc(inputsOf(t.Spec), func(a task.After) bool { return reached[a.Task] })
+				if hasInput || reached[t.Spec.RetryOf] || reached[t.Spec.RetryRoot] {
 					found[t.ID] = t
 					reach(t.ID, retries.LinkOf(t.ID, t.Spec).FamilyRoot())
 				}

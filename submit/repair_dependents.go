@@ -10,28 +10,23 @@ import (
 
 // addDependents adds the lineages downstream of the selected unsuccessful work to byRun, by the ID of each run.
 func (c *Repairer) addDependents(ctx context.Context, byRun map[task.ID]*lineage) error {
-	var first task.ID
-	for _, l := range byRun {
-		if root := l.member.FamilyRoot(); l.isRepaired && (first == "" || task.CompareIDs(root, first) < 0) {
-			first = root
+	var runs []task.ID
+	for id, l := range byRun {
+		if l.isRepaired {
+			runs = append(runs, id, l.member.FamilyRoot())
 		}
 	}
-	if first == "" {
-		return nil
+	downstream, err := c.client.downstream(ctx, runs)
+	if err != nil {
+		return err
 	}
 	type candidate struct {
 		*work
 		skipped bool
 	}
 	var later []candidate
-	for t, err := range c.client.All(ctx, Query{NoControl: true, Workflows: true, Brief: true}) {
-		if err != nil {
-			return err
-		}
-		if task.CompareIDs(t.ID, first) < 0 {
-			break
-		}
-		if t.Spec.StepOf == "" && len(t.Spec.After) > 0 {
+	for _, t := range downstream {
+		if len(t.Spec.After) > 0 {
 			later = append(later, candidate{newWork(t), wasSkipped(t)})
 		}
 	}

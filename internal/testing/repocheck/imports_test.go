@@ -16,8 +16,8 @@ const sharedByRoles = "internal/policy/journal internal/store/durable internal/s
 var importRules = []struct{ packages, mayImport, reason string }{
 	// The library, the master, the worker and the client.
 	{". internal/library", "internal/library submit worker internal/policy/journal internal/store/durable coordinator internal/security/access task/... internal/policy/condition internal/store/attempts internal/policy/workflow internal/policy/retries internal/store/lookup internal/launch/parent internal/ops/outbox internal/ops internal/api internal/api/client internal/security/auth", "the library is built on the client and the worker"},
-	{"master/...", "master/... internal/policy/condition internal/policy/placement internal/security/auth " + sharedByRoles, "roles import neither each other nor the server"},
-	{"submit/...", "submit/... internal/data/output internal/security/audit internal/policy/placement " + sharedByRoles, "roles import neither each other nor the server"},
+	{"master/...", "master/... internal/policy/taskindex internal/policy/condition internal/policy/placement internal/security/auth " + sharedByRoles, "roles import neither each other nor the server"},
+	{"submit/...", "submit/... internal/policy/taskindex internal/data/output internal/security/audit internal/policy/placement " + sharedByRoles, "roles import neither each other nor the server"},
 	{"worker/...", "worker/... internal/policy/placement internal/launch/container internal/launch/step " + sharedByRoles, "roles import neither each other nor the server"},
 	{"worker/guard", "worker/account", "the task supervisor needs only the clock and Unix accounts"},
 	{"coordinator/...", "coordinator/... task zkserver/wire", "the coordinator shares only the wire format with the server"},
@@ -32,8 +32,8 @@ var importRules = []struct{ packages, mayImport, reason string }{
 	// Pure packages, which do no I/O.
 	{"internal/policy/workflow", "task/...", "the rules of workflows are pure"},
 	{"internal/policy/retries", "task/...", "the definition of success and the planner of repairs are pure"},
-	{"master/board", "task task/array master/internal/arrays internal/policy/placement", "the scheduler is pure"},
-	{"internal/policy/placement master/internal/arrays master/internal/schedule internal/policy/values", "task/...", "a pure package needs only the task types"},
+	{"master/board", "task task/array master/internal/arrays internal/policy/placement internal/policy/taskindex", "the scheduler is pure"},
+	{"internal/policy/placement internal/policy/taskindex master/internal/arrays master/internal/schedule internal/policy/values", "task/...", "a pure package needs only the task types"},
 	{"internal/security/seal", "task coordinator", "seals need only the task types and a session"},
 	{"internal/policy/journal", "task", "the rules of a journal do no I/O"},
 	{"internal/launch/parent", "task internal/policy/journal", "workers and clients share the state of a parent"},
@@ -107,7 +107,7 @@ func TestImportRules(t *testing.T) {
 const libraryLinks = ". internal/library internal/api internal/api/client internal/ops internal/ops/outbox " +
 	"submit/... worker/... internal/launch/container internal/launch/parent internal/launch/passenv internal/launch/step " +
 	"internal/policy/condition internal/policy/journal internal/policy/placement " +
-	"internal/policy/retries internal/policy/stream internal/policy/warning internal/policy/workflow " +
+	"internal/policy/retries internal/policy/stream internal/policy/taskindex internal/policy/warning internal/policy/workflow " +
 	"internal/data/blob internal/data/blobstore internal/data/dependency internal/data/output " +
 	"internal/store/... internal/security/... internal/records/... internal/syntax/... internal/sys/... internal/zkretry " +
 	"task/... coordinator/... zkserver/wire"
