@@ -97,7 +97,7 @@
 //   - Batches and job arrays: [Kind.SubmitMany], [Kind.SubmitArray]
 //   - Delayed and recurring tasks: [In], [At], [Kind.Schedule]
 //   - Dependencies and resource requirements: [Spec]
-//   - Progress and status: [Report], [Task.Status], [Kind.Tasks]
+//   - Progress and status: [Report], [Task.Status], [Kind.Tasks], [Kind.TasksMatching]
 //   - Finding a task by its ID or its idempotency key: [Kind.Task]
 //   - Middleware and submit hooks: [Mux.Use], [Client.BeforeSubmit]
 //   - OpenTelemetry: package [github.com/mwqueue/mw/mwotel]

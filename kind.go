@@ -3,7 +3,6 @@ package mw
 import (
 	"context"
 	"fmt"
-	"iter"
 	"reflect"
 	"strconv"
 
@@ -176,54 +175,6 @@ func (k *Kind[A, R]) Task(c *Client, id string) (*Task[A, R], error) {
 		return nil, fmt.Errorf("mw: %w", err)
 	}
 	return &Task[A, R]{kind: k, c: c, ref: c.conn.RefOf(parsed), fromID: true}, nil
-}
-
-// Tasks yields the tasks of this kind that are in one of the given states, newest first. Without
-// states, it yields all tasks of the kind, including arrays and workflow steps. Finished tasks are
-// included while they are in the history, 30 days by default. A token with the role user lists only
-// its owner's tasks. An error ends the iteration.
-func (k *Kind[A, R]) Tasks(ctx context.Context, c *Client, states ...State) iter.Seq2[*Task[A, R], error] {
-	return k.list(ctx, c, "", states)
-}
-
-// ChildrenOf is like [Kind.Tasks], but yields only the tasks that the task with the given ID has submitted.
-func (k *Kind[A, R]) ChildrenOf(ctx context.Context, c *Client, parent string, states ...State) iter.Seq2[*Task[A, R], error] {
-	id, err := task.ParseID(parent)
-	if err != nil {
-		return func(yield func(*Task[A, R], error) bool) { yield(nil, fmt.Errorf("mw: %w", err)) }
-	}
-	return k.list(ctx, c, id, states)
-}
-
-func (k *Kind[A, R]) list(ctx context.Context, c *Client, parent task.ID, states []State) iter.Seq2[*Task[A, R], error] {
-	q := submit.Query{Handler: k.name, Parent: parent, NoControl: true}
-	for _, s := range states {
-		if s == Running {
-			s = submit.StateAssigned
-		}
-		q.States = append(q.States, string(s))
-	}
-	return func(yield func(*Task[A, R], error) bool) {
-		via, q := c.conn.Lookups(ctx), q
-		var err error
-		if q.Owner, err = library.ListedOwner(ctx, via); err != nil {
-			yield(nil, fmt.Errorf("mw: tasks of %s: %w", k.name, err))
-			return
-		}
-		for t, err := range via.All(ctx, q) {
-			if err != nil {
-				yield(nil, fmt.Errorf("mw: tasks of %s: %w", k.name, err))
-				return
-			}
-			found := &Task[A, R]{kind: k, c: c, ref: c.conn.RefOf(t.ID)}
-			if !t.Ended.IsZero() {
-				found.final = &t
-			}
-			if !yield(found, nil) {
-				return
-			}
-		}
-	}
 }
 
 // MaxResult is the maximum size of an encoded result, in bytes. The limit for an [Array] element is

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"reflect"
 	"time"
@@ -260,6 +261,12 @@ func (t *Task[A, R]) Args(ctx context.Context) (args A, err error) {
 		return args, fmt.Errorf("mw: %s %s: %w", t.kind.name, t.ID(), err)
 	}
 	return args, nil
+}
+
+// Labels returns the task's labels; see [Label].
+func (t *Task[A, R]) Labels(ctx context.Context) (map[string]string, error) {
+	current, err := t.read(ctx)
+	return maps.Clone(current.Spec.Labels), err
 }
 
 // read fetches the task from the server, unless its final record is cached.

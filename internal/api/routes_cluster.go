@@ -163,7 +163,7 @@ type Master struct {
 
 // An EventQuery selects a part of the event stream.
 type EventQuery struct {
-	Since  string `query:"since" doc:"An event's ID, or a duration such as 10m. Default: now."`
+	Since  string `query:"since" doc:"An event's ID, an RFC 3339 time, or a duration before now such as 10m. Default: now."`
 	Follow *bool  `query:"follow" doc:"If false, the stream ends with the event \"end\" after the past events. Default: true."`
 	LastID string `header:"Last-Event-ID" doc:"The ID of the last event that the client received. It overrides since."`
 }

@@ -70,8 +70,9 @@ func (q PeriodQuery) Times(now time.Time) (from, to time.Time, err error) {
 	return from, to, err
 }
 
-// A SearchQuery filters tasks. Its period applies to the time of submission.
+// A SearchQuery filters tasks. Its PeriodQuery is the period of a chart, and applies to the time of submission.
 type SearchQuery struct {
+	Period
 	PeriodQuery
 	Text           string   `query:"q" doc:"Words that the name, command or error must contain, in any case, or an ID."`
 	States         []string `query:"state" doc:"States or groups, such as waiting, active, done or failed."`
@@ -89,7 +90,7 @@ type SearchQuery struct {
 	FailedLike     task.ID  `query:"failed_like" doc:"Select the unresolved failures that the list of problems groups with this task."`
 	ByEnd          bool     `query:"ended" doc:"Return only finished tasks, and apply from and to to their end instead of their submission."`
 	Limit          int      `query:"limit" doc:"The size of a page, up to 500, or up to 10,000 with ids. Default: 50."`
-	Cursor         task.ID  `query:"cursor" doc:"The field next of the previous page."`
+	Cursor         string   `query:"cursor" doc:"The field next of the previous page."`
 	OnlyIDs        bool     `query:"ids" doc:"Return only the IDs."`
 }
 

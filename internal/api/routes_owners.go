@@ -1,8 +1,6 @@
 package api
 
 import (
-	"time"
-
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/internal/security/audit"
@@ -42,10 +40,10 @@ type Owners struct {
 
 // An AuditQuery filters the audit log.
 type AuditQuery struct {
-	User  string        `query:"user" doc:"Return only the entries of this user."`
-	Task  task.ID       `query:"task" doc:"Return only the entries about this task."`
-	Since time.Duration `query:"since" doc:"Return only the entries of this recent period, such as 24h."`
-	Limit int           `query:"limit" doc:"Return only this many of the newest matches. Default: all."`
+	User  string  `query:"user" doc:"Return only the entries of this user."`
+	Task  task.ID `query:"task" doc:"Return only the entries about this task."`
+	Since *string `query:"since" doc:"Return only the entries since an RFC 3339 time, or of a recent period such as 24h."`
+	Limit int     `query:"limit" doc:"Return only this many of the newest matches. Default: all."`
 }
 
 // AuditEntries lists entries of the audit log, oldest first.

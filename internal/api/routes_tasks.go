@@ -170,11 +170,11 @@ type ListQuery struct {
 	Owner   string   `query:"owner" doc:"Return only the tasks of this owner."`
 	Labels  []string `query:"label" split:"no" doc:"K=V for a label with that value, or K for any value. A task must match all."`
 	Period
-	Limit     int     `query:"limit" doc:"The size of a page, up to 10,000. Default: 50."`
-	Cursor    task.ID `query:"cursor" doc:"The \"next\" field of the previous page."`
-	Requests  bool    `query:"requests" doc:"Include control requests, such as a request to cancel a task."`
-	Brief     bool    `query:"brief" doc:"Omit each task's last attempt from a stream."`
-	Workflows bool    `query:"workflows" doc:"Include workflows. A filter by name always includes them."`
+	Limit     int    `query:"limit" doc:"The size of a page, up to 10,000. Default: 50."`
+	Cursor    string `query:"cursor" doc:"The \"next\" field of the previous page."`
+	Requests  bool   `query:"requests" doc:"Include control requests, such as a request to cancel a task."`
+	Brief     bool   `query:"brief" doc:"Omit each task's last attempt from a stream."`
+	Workflows bool   `query:"workflows" doc:"Include workflows. A filter by name always includes them."`
 }
 
 // NewListQuery converts a query to its HTTP form.
@@ -182,25 +182,28 @@ func NewListQuery(q submit.Query) ListQuery {
 	return ListQuery{
 		States: q.States, Name: q.Name, Handler: q.Handler, Parent: q.Parent, Queue: q.Queue, Owner: q.Owner, Labels: q.Labels,
 		Period: NewPeriod(q.Since, q.Until),
-		Limit:  q.Limit, Cursor: q.Before, Requests: !q.NoControl, Workflows: q.Workflows, Brief: q.Brief,
+		Limit:  q.Limit, Cursor: string(q.Before), Requests: !q.NoControl, Workflows: q.Workflows, Brief: q.Brief,
 	}
 }
 
 // Query is the inverse of [NewListQuery].
-func (q ListQuery) Query() (submit.Query, error) {
+func (q ListQuery) Query() (submit.Query, error) { return q.QueryAt(time.Now()) }
+
+// QueryAt is like [ListQuery.Query]. A relative period counts from now, unless the cursor has its origin.
+func (q ListQuery) QueryAt(now time.Time) (submit.Query, error) {
 	for _, state := range q.States {
 		if !slices.Contains(states, state) {
 			return submit.Query{}, fmt.Errorf("unknown state %.40q: want %s", state, strings.Join(states, ", "))
 		}
 	}
-	since, until, err := q.Period.Bounds(time.Now())
+	page, err := q.Page(q.Cursor, now)
 	if err != nil {
 		return submit.Query{}, err
 	}
 	return submit.Query{
 		States: q.States, Name: q.Name, Handler: q.Handler, Parent: q.Parent, Queue: q.Queue, Owner: q.Owner, Labels: q.Labels,
-		Since: since, Until: until,
-		Limit: min(q.Limit, MaxBatch), Before: q.Cursor, NoControl: !q.Requests, Workflows: q.Workflows, Brief: q.Brief,
+		Since: page.Since, Until: page.Until,
+		Limit: min(q.Limit, MaxBatch), Before: page.Before, NoControl: !q.Requests, Workflows: q.Workflows, Brief: q.Brief,
 	}, nil
 }
 

@@ -3,6 +3,7 @@ export { Client, type ClientOptions, type SubmitOptions } from "./client/client.
 export type { Schedule, ScheduleOptions, Schedules } from "./client/schedules.js";
 export type { StreamItem } from "./client/stream_reader.js";
 export type { Progress, TaskHandle, TaskStatus } from "./client/task_handle.js";
+export type { ListOptions } from "./client/task_listing.js";
 export type { Child, DurableJob } from "./durable/durable_job.js";
 export type { Step, StepOptions } from "./durable/effects.js";
 export type { SelectCase } from "./durable/waits.js";

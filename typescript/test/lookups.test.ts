@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { test } from "node:test";
-import { Client, declareTask, defineTask, type StepError, type TaskHandle } from "mwqueue";
+import { Client, declareTask, defineTask, type ListOptions, type StepError, type TaskHandle } from "mwqueue";
 import { cluster, mw, serve } from "./support/dev_cluster.js";
 import { eventually } from "./support/processes.js";
 import { startProxy } from "./support/proxy.js";
@@ -102,22 +102,50 @@ test("a client lists its owner's tasks of a definition", async (t) => {
   }, { message: done.id });
 });
 
-test("a listing that is cut off continues after its last task", async (t) => {
-  const task = declareTask<number>("interrupted", { hold: true });
-  const ids = (await cluster.client.submitMany(task, [1, 2, 3])).map(({ id }) => id);
+test("a listing filters by label and time", async (t) => {
+  const { client } = cluster;
+  const task = defineTask("filtered", {}, (n: number) => n);
+  serve(t, [task]);
+  const first = await client.submit(task, 1, { labels: { tenant: "a,b=c" }, hold: true });
+  const second = await client.submit(task, 2, { labels: { tenant: "other" } });
+  await second.result();
+  await first.release();
+  await first.result();
+  const { ended, labels } = await first.status();
+
+  assert.deepEqual(labels, { tenant: "a,b=c" });
+  assert.deepEqual(await idsOf(client.tasks(task, { labels })), [first.id]);
+  assert.deepEqual(await idsOf(client.tasks(task, { since: ended })), [first.id]);
+  assert.deepEqual(await idsOf(client.tasks(task, { since: "1h", until: ended })), [second.id]);
+  assert.deepEqual(await idsOf(client.tasks(task, { until: "1h" })), []);
+  await assert.rejects(idsOf(client.tasks(task, { since: "1h", until: "2h" })), /is not before until/);
+  const invalidTimes = [{ since: "" }, { since: null }, { since: 5 }, { until: new Date(NaN) }];
+  const invalid = [...invalidTimes, { labels: new Map() }, { labels: { tenant: undefined } }];
+  for (const options of invalid) await assert.rejects(idsOf(client.tasks(task, options as ListOptions)), TypeError);
+});
+
+test("a listing reads pages on demand, and a loop can cancel its tasks", async (t) => {
+  const task = declareTask<number>("paged", { hold: true });
+  const ids = (await cluster.client.submitMany(task, Array<number>(60).fill(1))).map(({ id }) => id).reverse();
   const headers = { authorization: `Bearer ${cluster.env.MW_TOKEN}` };
-  let cuts = 2;
+  let pages = 0;
   const proxy = createServer(({ url = "" }, outgoing) => {
+    if (url.includes("/tasks?")) pages++;
     void fetch(cluster.env.MW_URL + url, { headers }).then(async (response) => {
-      const text = await response.text();
       for (const name of ["content-type", "mw-master"]) outgoing.setHeader(name, response.headers.get(name) ?? "");
-      outgoing.end(url.includes("/tasks/all") && cuts-- > 0 ? `${text.trim().split("\n")[0]}\n` : text);
+      outgoing.end(await response.text());
     });
   });
   await once(proxy.listen(0, "127.0.0.1"), "listening");
   t.after(() => proxy.close().closeAllConnections());
   const client = new Client({ url: `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`, token: cluster.env.MW_TOKEN });
-  assert.deepEqual(await idsOf(client.tasks(task)), ids.reverse());
+  const cancelled: string[] = [];
+  for await (const { id } of client.tasks(task, { states: ["held"] })) {
+    assert.equal(pages, cancelled.length < 50 ? 1 : 2);
+    await Promise.all([cluster.client.task(id).cancel(), cluster.client.submit(task, 2)]);
+    cancelled.push(id);
+  }
+  assert.deepEqual(cancelled, ids);
 });
 
 test("setLimit has the effect of mw limit set", async () => {

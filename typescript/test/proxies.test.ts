@@ -78,7 +78,8 @@ test("a handler gets the errors that a proxy replaces", async (t) => {
   const calls: [string, (client: Client) => Promise<unknown>][] = [
     ["404 no_task", (client) => client.task(missing).status()],
     ["404 no_task", (client) => client.task(missing).cancel()],
-    ["400 invalid", (client) => client.tasks(listed, { states: ["no such state"] })[Symbol.asyncIterator]().next()], // a stream
+    ["400 invalid", (client) => client.tasks(listed, { states: ["no such state"] })[Symbol.asyncIterator]().next()],
+    ["404 no_task", (client) => client.task(missing).stream().next()],
   ];
   for (const [i, [want, call]] of calls.entries()) {
     await t.test(`call ${i}`, async (each) => {

@@ -25,7 +25,7 @@ func (c *Client) SetOwnerLimits(ctx context.Context, name string, l limits.Owner
 func (c *Client) Audit(ctx context.Context, q audit.Query) ([]audit.Entry, error) {
 	in := api.AuditQuery{User: q.User, Task: q.Task, Limit: q.Limit}
 	if !q.Since.IsZero() {
-		in.Since = max(time.Since(q.Since), time.Nanosecond)
+		in.Since = new(max(time.Since(q.Since), time.Nanosecond).String()) // A master of 1.6.0 accepts only a duration.
 	}
 	out, err := call(ctx, c, api.ListAudit, in)
 	return out.Entries, err

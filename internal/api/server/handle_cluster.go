@@ -85,11 +85,11 @@ func (s *Server) routeCluster() {
 		return a, nil
 	})
 	handle(s, api.ListAudit, func(c *call, ctx context.Context, in api.AuditQuery) (api.AuditEntries, error) {
-		q := audit.Query{User: in.User, Task: in.Task, Limit: in.Limit}
-		if in.Since != 0 {
-			q.Since = time.Now().Add(-in.Since)
+		page, err := api.Period{Since: in.Since}.Page("", time.Now())
+		if err != nil {
+			return api.AuditEntries{}, invalid(err)
 		}
-		entries, err := c.queue.Audit(ctx, q)
+		entries, err := c.queue.Audit(ctx, audit.Query{User: in.User, Task: in.Task, Since: page.Since, Limit: in.Limit})
 		return api.AuditEntries{Entries: entries}, err
 	})
 }

@@ -57,11 +57,14 @@ var (
 
 func (s *Server) routeDashboard() {
 	handle(s, searchTasksRoute, func(c *call, ctx context.Context, in api.SearchQuery) (dashboard.SearchResult, error) {
-		filter, err := parseFilter(in, time.Now())
+		now := time.Now()
+		filter, err := parseFilter(in, now)
 		if err != nil {
 			return dashboard.SearchResult{}, err
 		}
-		return c.dashboard.Search(ctx, filter, c.mayRead)
+		result, err := c.dashboard.Search(ctx, filter, c.mayRead)
+		result.Next = in.NextCursor(result.Next, in.Cursor, now)
+		return result, err
 	})
 	handle(s, getMetricsRoute, func(c *call, ctx context.Context, in api.MetricsQuery) (dashboard.Metrics, error) {
 		period, err := parsePeriod(in.PeriodQuery, time.Now())
@@ -171,10 +174,14 @@ func parsePeriod(q api.PeriodQuery, now time.Time) (p dashboard.Period, err erro
 
 // parseFilter converts a query to a filter.
 func parseFilter(q api.SearchQuery, now time.Time) (dashboard.Filter, error) {
+	page, err := q.Page(q.Cursor, now)
+	if err != nil {
+		return dashboard.Filter{}, invalid(err)
+	}
 	from, to, err := q.Times(now)
 	return dashboard.Filter{
 		Text: q.Text, States: q.States, Labels: q.Labels, Kind: q.Kind, Owner: q.Owner, Queue: q.Queue, Schedule: q.Schedule, Worker: q.Worker, FailedOn: q.FailedOn,
-		DependentsOf: q.DependentsOf, DependenciesOf: q.DependenciesOf, RetryRoot: q.RetryRoot, From: from, To: to, ByEnd: q.ByEnd, Cursor: q.Cursor, Limit: q.Limit, OnlyIDs: q.OnlyIDs,
-		Handler: q.Handler, FailedLike: q.FailedLike,
+		DependentsOf: q.DependentsOf, DependenciesOf: q.DependenciesOf, RetryRoot: q.RetryRoot, From: from, To: to, ByEnd: q.ByEnd, Cursor: page.Before, Limit: q.Limit, OnlyIDs: q.OnlyIDs,
+		Handler: q.Handler, FailedLike: q.FailedLike, Since: page.Since, Until: page.Until,
 	}, err
 }

@@ -58,9 +58,9 @@ func parseSince(text string) (submit.Cursor, error) {
 	if cursor, err := submit.ParseCursor(text); err == nil {
 		return cursor, nil
 	}
-	ago, err := notation.ParseDuration(cmp.Or(text, "0"))
-	if err != nil || ago < 0 {
-		return submit.Cursor{}, invalidf("%.60q is neither an event's ID nor a duration such as 10m", text)
+	at, err := notation.FilterTime(cmp.Or(text, "0"), time.Now().UTC())
+	if err != nil {
+		return submit.Cursor{}, invalidf("%.60q is neither an event's ID, a time nor a duration such as 10m", text)
 	}
-	return submit.CursorAt(time.Now().Add(-ago)), nil
+	return submit.CursorAt(at), nil
 }

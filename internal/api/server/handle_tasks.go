@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
@@ -14,7 +15,8 @@ import (
 
 func (s *Server) routeTasks() {
 	handle(s, api.ListTasks, func(c *call, ctx context.Context, in api.ListQuery) (ops.TaskList, error) {
-		q, err := in.Query()
+		now := time.Now()
+		q, err := in.QueryAt(now)
 		if err != nil {
 			return ops.TaskList{}, invalid(err)
 		}
@@ -25,7 +27,7 @@ func (s *Server) routeTasks() {
 		defer end()
 		q.MaxBytes = maxListBytes
 		l, err := c.queue.List(ctx, q)
-		l.Tasks = c.redactTasks(l.Tasks)
+		l.Tasks, l.Next = c.redactTasks(l.Tasks), in.NextCursor(l.Next, in.Cursor, now)
 		return l, err
 	})
 	handleStream(s, api.AllTasks, (*call).allTasks)

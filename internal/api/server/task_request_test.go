@@ -117,6 +117,8 @@ func TestListQueryCarriesEveryFilter(t *testing.T) {
 	for f, v := range reflect.ValueOf(&q).Elem().Fields() {
 		switch {
 		case !f.IsExported() || f.Name == "MaxBytes": // The server sets the size of a page.
+		case f.Name == "Before":
+			v.SetString("task-0000000007")
 		case v.Kind() == reflect.String:
 			v.SetString(f.Name)
 		case v.Kind() == reflect.Bool:

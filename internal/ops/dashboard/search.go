@@ -32,6 +32,8 @@ type Filter struct {
 	From, To                     time.Time
 	ByEnd                        bool // From and To apply to the end of a task instead of its submission.
 
+	Since, Until time.Time // as in [submit.Query]
+
 	Cursor  task.ID // Only older tasks are returned.
 	Limit   int
 	OnlyIDs bool
@@ -184,6 +186,7 @@ func (x *index) matches(e *entry, f *Filter) bool {
 		(f.DependentsOf == "" || slices.Contains(e.after, f.DependentsOf)) && (f.DependenciesOf == "" || f.dependencies[e.id]) &&
 		(f.RetryRoot == "" || f.RetryRoot == e.id || f.RetryRoot == cmp.Or(e.retryRoot, e.retryOf)) &&
 		(f.FailedLike == "" || f.failures[e.id]) && f.spans(e) &&
+		submit.Query{Since: f.Since, Until: f.Until}.MatchesPeriod(e.submitted.time(), e.ended.time()) &&
 		(f.Worker == "" || x.ranOn(e, f.Worker)) &&
 		(f.FailedOn == "" || slices.ContainsFunc(e.attempts, func(a attempt) bool {
 			return (a.failed() || a.outcome == task.OutcomeLost) && isWorker(a.worker, f.FailedOn)

@@ -76,7 +76,7 @@ func FilterTime(text string, now time.Time) (time.Time, error) {
 		return hostinfo.Instant(wall.AddDate(0, 0, -1), now.Location()), nil
 	}
 	at, err := PeriodStart(text, now.Location())
-	if err != nil || at.Unix() < 0 { // The zero time would mean that there is no filter.
+	if err != nil || at.IsZero() { // The zero time would mean that there is no filter.
 		return time.Time{}, fmt.Errorf("got %.60q, want a duration such as 2h, or a time such as 2027-01-05 or 2027-01-05T14:30:00Z", text)
 	}
 	return at, nil

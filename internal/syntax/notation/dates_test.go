@@ -42,3 +42,27 @@ func FuzzPeriod(f *testing.F) {
 		}
 	})
 }
+
+func TestFilterTime(t *testing.T) {
+	now := time.Date(2027, 1, 5, 14, 30, 0, 0, berlin(t))
+	for text, want := range map[string]string{
+		"2h":                        "2027-01-05T11:30:00Z",
+		"1d12h":                     "2027-01-04T01:30:00Z",
+		"600":                       "2027-01-05T13:20:00Z",
+		"14:30":                     "2027-01-05T13:30:00Z",
+		"14:31":                     "2027-01-04T13:31:00Z",
+		"2027-01-05":                "2027-01-04T23:00:00Z",
+		"2026-07-01 12:00":          "2026-07-01T10:00:00Z",
+		"2027-01-05T03:00:00.25Z":   "2027-01-05T03:00:00.25Z",
+		"2027-01-05 03:00:00 +0900": "2027-01-04T18:00:00Z",
+	} {
+		if got, err := FilterTime(text, now); err != nil || got.UTC().Format(time.RFC3339Nano) != want {
+			t.Errorf("FilterTime(%q) = %v, %v, want %s", text, got, err, want)
+		}
+	}
+	for _, text := range []string{"", " ", "-1h", "yesterday", "1799000000", "20270105", "2027-13-01", "0001-01-01T00:00:00Z"} {
+		if got, err := FilterTime(text, now); err == nil {
+			t.Errorf("FilterTime(%q) = %v, want an error", text, got)
+		}
+	}
+}

@@ -22,6 +22,7 @@ var expected = map[string]string{
 	"Idempotency keys":                    `{"otherArgumentsRejected":true,"sameTask":true}`,
 	"Find a task by its key":              `{"other":"cancelled","published":"pending","result":"approved by ada","sameID":true}`,
 	"List tasks":                          `[2,4]`,
+	"List tasks by label and time":        `{"earlier":0,"recent":1}`,
 	"Edit a waiting task":                 `42`,
 	"Progress and cancellation":           `[0.5,"halfway","cancelled"]`,
 	"Cancel unless running":               `[false,true]`,

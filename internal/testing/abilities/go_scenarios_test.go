@@ -136,6 +136,21 @@ var goScenarios = map[string]func(context.Context, application) any{
 		}
 	},
 
+	"List tasks by label and time": func(ctx context.Context, app application) any {
+		must(listed.Submit(ctx, app.client, 5, mw.In(time.Hour), mw.Label("tenant", "acme")))
+		must(listed.Submit(ctx, app.client, 6, mw.In(time.Hour), mw.Label("tenant", "other")))
+		count := func(filter mw.Filter) (n int) {
+			filter.Labels = map[string]string{"tenant": "acme"}
+			for _, err := range listed.TasksMatching(ctx, app.client, filter) {
+				check(err)
+				n++
+			}
+			return n
+		}
+		hourAgo := time.Now().Add(-time.Hour)
+		return map[string]int{"earlier": count(mw.Filter{Until: hourAgo}), "recent": count(mw.Filter{Since: hourAgo})}
+	},
+
 	"List tasks": func(ctx context.Context, app application) any {
 		call(ctx, app.client, listed, 1)
 		call(ctx, app.client, listed, 2)

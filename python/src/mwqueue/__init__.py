@@ -32,6 +32,7 @@ from ._api.durable import (
 )
 from ._api.executor import Executor
 from ._api.handle import Handle, Progress, Status, StreamItem, agather, as_completed, gather
+from ._api.listing import Listing
 from ._api.schedules import Schedule, Schedules
 from ._api.task import AsyncTask, Call, Task, submit_all, task
 from ._api.workflow import ArrayStep, Step, Workflow, WorkflowHandle
@@ -91,6 +92,7 @@ __all__ = [
     "IncompatibleCall",
     "Job",
     "KeyUsed",
+    "Listing",
     "NotFound",
     "Options",
     "PendingSubmit",

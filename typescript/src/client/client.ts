@@ -11,7 +11,7 @@ import { Connection } from "./connection.js";
 import { Schedules } from "./schedules.js";
 import { TaskHandle } from "./task_handle.js";
 import { parseId, resolveRef } from "./task_ids.js";
-import { listTaskIds } from "./task_listing.js";
+import { type ListOptions, listTaskIds, toListQuery } from "./task_listing.js";
 
 export interface ClientOptions extends ConnectionOptions {
   /** How long a call retries before it throws `UnavailableError`. Default: "30s", or "3s" until a master has responded. */
@@ -84,22 +84,20 @@ export class Client {
   }
 
   /**
-   * Yields the tasks of a handler that are in one of the states, or in any state, newest first. It includes the
-   * history. A token with the role user lists only its owner's tasks. With `parent`, it yields only the tasks that
-   * the task with this ID has submitted.
+   * Yields the tasks of a handler that match all filters, newest first. It includes the history. A token with the
+   * role user lists only its owner's tasks.
+   *
+   * The tasks are read page by page, so a loop that ends early is cheap. The loop can cancel or retry its tasks: no
+   * task is yielded twice, and tasks that are submitted during the loop are omitted.
    */
-  async *tasks<Result>(
-    task: Submittable<unknown, Result>,
-    options: WaitOptions & { states?: readonly string[] | undefined; parent?: string | undefined } = {},
-  ): AsyncIterable<TaskHandle<Result>> {
+  async *tasks<Result>(task: Submittable<unknown, Result>, options: ListOptions = {}): AsyncIterable<TaskHandle<Result>> {
     checkDeclared(task);
-    checkNames(options, ["states", "parent", "signal"]);
-    const { states = [], parent, signal } = options;
-    if (!Array.isArray(states)) throw new TypeError('states must be an array, such as ["failed"]');
+    checkNames(options, ["states", "parent", "labels", "since", "until", "signal"]);
+    const { parent, signal } = options;
+    const query = toListQuery(task.name, options);
     const { transport } = this.#connect();
-    const parentRef = parent === undefined ? undefined : await resolveRef(transport, { id: parseId(parent) }, signal);
-    const filter = { handler: task.name, states, parent: parentRef?.id };
-    for await (const id of listTaskIds(transport, filter, signal)) yield new TaskHandle(this.#connect, { id });
+    if (parent !== undefined) query.set("parent", (await resolveRef(transport, { id: parseId(parent) }, signal)).id);
+    for await (const id of listTaskIds(transport, query, signal)) yield new TaskHandle(this.#connect, { id });
   }
 
   /**

@@ -22,6 +22,10 @@ export interface TaskStatus {
   /** The number of finished attempts. */
   attempts: number;
   submitted: Date;
+  /** When the task finished. */
+  ended?: Date | undefined;
+  /** The task's labels. `status` always sets them, but a test double can omit them. */
+  labels?: Record<string, string>;
   /** The error of the last finished attempt. */
   error: string | undefined;
 }
@@ -87,7 +91,9 @@ export class TaskHandle<Result = unknown> {
   async status({ signal }: WaitOptions = {}): Promise<TaskStatus> {
     const task = await this.#connect().transport.json<wire.OpsDetails>(await this.#get("", signal));
     const { id, phase: state, suspended = false, attempts, last } = task;
-    return { id, state, finished: "ended" in task, suspended, attempts, submitted: new Date(task.submitted), error: last?.error };
+    const times = { submitted: new Date(task.submitted), ended: task.ended === undefined ? undefined : new Date(task.ended) };
+    const { labels = {} } = task.spec;
+    return { id, state, finished: "ended" in task, suspended, attempts, ...times, labels, error: last?.error };
   }
 
   /** Returns the last progress report, or undefined if the task is not running or has sent none. */

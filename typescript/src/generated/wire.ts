@@ -694,6 +694,14 @@ export interface OpsTask {
   "worker"?: string;
 }
 
+export interface OpsTaskList {
+  "more": boolean;
+  "next": string;
+  "read": number;
+  "tasks": Array<OpsTask> | null;
+  "total": number;
+}
+
 export interface OutboxStatus {
   "attempts": number;
   "ended": string;

@@ -37,7 +37,7 @@ Examples:
    mw audit --user alice --since 24h -o json`,
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "user", Aliases: []string{"u"}, Usage: "show only the operations of the user `NAME`"},
-			&cli.DurationFlag{Name: "since", Usage: "show only the operations of the last `DURATION`", DefaultText: "all"},
+			&cli.StringFlag{Name: "since", Usage: "show only the operations since `TIME`, such as 24h, 14:30 or 2027-01-05", DefaultText: "all"},
 			&cli.IntFlag{Name: "limit", Aliases: []string{"n"}, Usage: "show only the last `N` entries", DefaultText: "50 for the table, otherwise all"},
 		}, cmdline.GlobalFlags()...),
 		Action: func(c *cli.Context) error {
@@ -57,10 +57,9 @@ func parseAuditQuery(c *cli.Context) (q audit.Query, err error) {
 		return q, cmdline.Usagef(c, "audit takes one ID, got extra argument %q", c.Args().Get(1))
 	case c.IsSet("limit") && q.Limit < 1:
 		return q, cmdline.Usagef(c, "--limit is %d, must be at least 1", q.Limit)
-	case c.IsSet("since") && c.Duration("since") <= 0:
-		return q, cmdline.Usagef(c, "--since is %s, must be positive", c.Duration("since"))
-	case c.IsSet("since"):
-		q.Since = time.Now().Add(-c.Duration("since"))
+	}
+	if q.Since, err = cmdline.FilterTime(c, "since", time.Now()); err != nil {
+		return q, err
 	}
 	if err := task.CheckOwner(q.User); err != nil && c.IsSet("user") {
 		return q, cmdline.Usagef(c, "--user: %v", err)

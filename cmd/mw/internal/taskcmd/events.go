@@ -45,7 +45,7 @@ Examples:
    mw events --follow -o jsonl | jq -c 'select(.status == "failed")'`,
 		Flags: slices.Concat([]cli.Flag{
 			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, Usage: "stream new events as they happen"},
-			&cli.StringFlag{Name: "since", Usage: "show events after `CURSOR`, or from a recent period such as 10m", DefaultText: "1h, or now with --follow"},
+			&cli.StringFlag{Name: "since", Usage: "show events after `CURSOR`, or since a time such as 10m or 14:30", DefaultText: "1h, or now with --follow"},
 			&cli.IntFlag{Name: "limit", Aliases: []string{"n"}, Usage: "show only the last `N` events", DefaultText: "all"},
 		}, cmdline.GlobalFlags()),
 		Action: cmdline.WithoutArguments(printEvents),
@@ -67,9 +67,9 @@ func printEvents(c *cli.Context) error {
 	case limited && follow:
 		return cmdline.Usagef(c, "--limit cannot be used with --follow; to include recent events, use --since, such as --since 10m")
 	}
-	since, err := readSince(c.String("since"), follow, time.Now())
+	since, err := readSince(c, time.Now())
 	if err != nil {
-		return cmdline.Usagef(c, "--since: %v", err)
+		return err
 	}
 	client, err := connect.OpenClient(c)
 	if err != nil {
@@ -127,21 +127,19 @@ func lastEvents(events iter.Seq2[submit.Event, error], n int) iter.Seq2[submit.E
 }
 
 // readSince converts the value of --since to a cursor.
-func readSince(text string, follow bool, now time.Time) (submit.Cursor, error) {
+func readSince(c *cli.Context, now time.Time) (submit.Cursor, error) {
+	text := c.String("since")
 	switch {
-	case text == "" && follow:
+	case text == "" && c.Bool("follow"):
 		return submit.CursorAt(now), nil
 	case text == "":
 		return submit.CursorAt(now.Add(-defaultEventWindow)), nil
 	}
-	if d, err := cmdline.ParseDuration(text); err == nil && d >= 0 {
-		return submit.CursorAt(now.Add(-d)), nil
+	if cursor, err := submit.ParseCursor(text); err == nil {
+		return cursor, nil
 	}
-	since, err := submit.ParseCursor(text)
-	if err != nil {
-		err = fmt.Errorf("got %q, want an event cursor or a duration such as 10m", text)
-	}
-	return since, err
+	at, err := cmdline.FilterTime(c, "since", now)
+	return submit.CursorAt(at), err
 }
 
 // eventSubject returns the task ID or worker that an event refers to.

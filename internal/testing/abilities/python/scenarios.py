@@ -143,6 +143,15 @@ def list_tasks() -> object:
     return [task.result() for task in reversed(tasks.listed.tasks("done"))]
 
 
+@scenario("List tasks by label and time")
+def list_tasks_by_label_and_time() -> object:
+    labels = {"tenant": "acme"}
+    tasks.listed.options(delay="1h", labels=labels).submit(5)
+    tasks.listed.options(delay="1h", labels={"tenant": "other"}).submit(6)
+    earlier, recent = tasks.listed.tasks(labels=labels, until="1h"), tasks.listed.tasks(labels=labels, since="1h")
+    return {"earlier": len(earlier), "recent": len(recent)}
+
+
 @scenario("Progress and cancellation")
 def progress_and_cancellation() -> object:
     task = tasks.block.submit()

@@ -91,6 +91,16 @@ class Status:
         """Whether the task is a durable function that sleeps or waits. Its state is then "waiting"."""
         return self.details.get("display_state") == "suspended"
 
+    @property
+    def ended(self) -> datetime | None:
+        """When the task finished, or None."""
+        return datetime.fromisoformat(self.details["ended"]) if "ended" in self.details else None
+
+    @property
+    def labels(self) -> dict[str, str]:
+        """The task's labels."""
+        return dict(self.details["spec"].get("labels", {}))
+
 
 class Handle(Generic[R]):
     """A submitted task. Call `result`, or await the handle.

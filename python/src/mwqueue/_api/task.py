@@ -5,8 +5,9 @@ from __future__ import annotations
 import copy
 import functools
 import inspect
-from collections.abc import Callable, Coroutine, Iterable
+from collections.abc import Callable, Coroutine, Iterable, Mapping
 from dataclasses import dataclass
+from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, Generic, ParamSpec, Protocol, Self, TypeVar, Unpack, overload
 
 from .._base.errors import IncompatibleCall
@@ -15,7 +16,7 @@ from .._base.options import CALL_NAME, Duration, Options, reject_call_name, to_f
 from .._context.job import Handler, Job
 from .._context.parent import check_reuse_option
 from .._context.registry import Definition, HandlerName, register, resolve_names
-from .._remote.listing import list_tasks
+from .._remote.listing import TaskFilter, parse_labels, parse_period
 from .._running import soft_timeout as soft_timeouts
 from .._running.signature import Signature
 from .._values.classes import qualified_name
@@ -24,6 +25,7 @@ from .aio import in_thread
 from .array import ArrayHandle
 from .client import Client, default_client, installed_client, json_decoder, task_ref
 from .handle import Decoder, Handle
+from .listing import Listing
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -188,23 +190,43 @@ class Task(Generic[P, R]):
         """Return the handle of a call of this function, given its ID or "key=K". It makes no request."""
         return Handle(self._target()._backend, task_ref(task_id), self._decoder)
 
-    def tasks(self, *states: str, parent: str | int | None = None) -> list[Handle[R] | ArrayHandle[R]]:
-        """Return the tasks of this function that are in one of the states, or in any state, newest first.
+    def tasks(
+        self,
+        *states: str,
+        parent: str | int | None = None,
+        labels: Mapping[str, str] | None = None,
+        since: datetime | timedelta | str | None = None,
+        until: datetime | timedelta | str | None = None,
+    ) -> Listing[Handle[R] | ArrayHandle[R]]:
+        """Return the tasks of this function that match all filters, newest first.
 
-        The states are those of `mw ps --state`, such as "failed". The list includes job arrays, workflow steps and
-        the history. A token with the role user lists only its owner's tasks. The inline mode has no listings.
-        With `parent`, the list has only the tasks that the task with this ID has submitted.
+        The states are those of `mw ps --state`, such as "failed". `parent` is the ID of the task that has submitted
+        the tasks. `since` and `until` are like `mw ps --since` and `--until`. Each is a datetime with a time zone, or
+        a duration ago such as "2h".
+
+        The listing includes job arrays, workflow steps and the history. A token with the role user lists only its
+        owner's tasks. A loop can cancel or retry its tasks, because tasks that are submitted later are omitted.
         """
         backend = self._target()._backend
         parent_id = None if parent is None else self.attach(parent)._current().id
-        return [
-            (ArrayHandle if is_array else Handle)(backend, {"id": task_id}, self._decoder)
-            for task_id, is_array in list_tasks(backend.http, self.handler, states, parent_id).items()
-        ]
+        wanted = TaskFilter(self.handler, states, parent_id, parse_labels(labels), *parse_period(since, until))
 
-    async def atasks(self, *states: str, parent: str | int | None = None) -> list[Handle[R] | ArrayHandle[R]]:
+        def to_handle(task: Document) -> Handle[R] | ArrayHandle[R]:
+            is_array = "array" in task["spec"] or "elements" in task
+            return (ArrayHandle if is_array else Handle)(backend, {"id": task["id"]}, self._decoder)
+
+        return Listing._open(backend.pager(wanted), to_handle)
+
+    async def atasks(
+        self,
+        *states: str,
+        parent: str | int | None = None,
+        labels: Mapping[str, str] | None = None,
+        since: datetime | timedelta | str | None = None,
+        until: datetime | timedelta | str | None = None,
+    ) -> Listing[Handle[R] | ArrayHandle[R]]:
         """Like `tasks`, for asyncio."""
-        return await in_thread(self.tasks)(*states, parent=parent)
+        return await in_thread(self.tasks)(*states, parent=parent, labels=labels, since=since, until=until)
 
     def _run(self, job: Job) -> Any:
         args, kwargs = self._signature.from_payload(job)

@@ -374,6 +374,14 @@ OpsTask = TypedDict("OpsTask", {
     "worker": NotRequired['str'],
 })
 
+OpsTaskList = TypedDict("OpsTaskList", {
+    "more": 'bool',
+    "next": 'str',
+    "read": 'int',
+    "tasks": 'list[OpsTask] | None',
+    "total": 'int',
+})
+
 OutboxStatus = TypedDict("OutboxStatus", {
     "attempts": 'int',
     "ended": 'str',

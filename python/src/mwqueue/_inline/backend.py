@@ -18,6 +18,7 @@ from .._context.journal import running_step
 from .._context.monitoring import without_trace
 from .._context.parent import TimestampedRequest, reuses_children
 from .._remote.backend import key_in
+from .._remote.listing import Pager, TaskFilter
 from .._remote.submit_hooks import run_hooks
 from .._remote.workflow_request import to_version2
 from .._running import empty_list, pickled
@@ -26,6 +27,7 @@ from .._values.codec import encode
 from .._values.outcome import task_error
 from .details import attempt_record, describe, element_counts, now
 from .journal import InlineJournal, Timeline
+from .listing import inline_pager
 from .loops import run_attempt
 from .output import capturing_output
 from .stream import InlineStream
@@ -188,6 +190,10 @@ class InlineBackend:
         if key not in self._holders:
             raise NotFound(f"no task has the key {key!r}", "no_task", 404)
         return self._holders[key]
+
+    def pager(self, wanted: TaskFilter) -> Pager:
+        refs = [ref for ref in reversed(self._tasks.values()) if wanted.parent in (None, ref["parent"])]
+        return inline_pager(map(self.details, refs), wanted)
 
     def steps(self, ref: Document) -> Document:
         return dict(self._find(ref["id"])["tasks"])

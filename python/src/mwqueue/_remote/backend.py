@@ -26,6 +26,7 @@ from .._values.codec import encode
 from .._values.released import without_defaults, without_envelopes
 from .cancellation import cancel_tree, cancel_unstarted
 from .key_conflicts import is_held_by_version1, resubmit
+from .listing import Pager, TaskFilter, remote_pager
 from .stream_reader import read_stream
 from .submit_hooks import run_hooks
 from .submitter import Submission, Submitter
@@ -104,6 +105,9 @@ class Backend(Protocol):
 
     def look_up(self, key: str) -> Document:
         """Return the reference of the task that has an idempotency key."""
+
+    def pager(self, wanted: TaskFilter) -> Pager:
+        """Return a function that reads the matching tasks page by page, newest first."""
 
     def steps(self, ref: Document) -> Document:
         """Return the references of a workflow's steps, by name."""
@@ -387,6 +391,9 @@ class HTTPBackend:
     def look_up(self, key: str) -> Document:
         ref: Document = self.http.call("GET", "/keys?key=" + quote(key, safe=""))
         return ref
+
+    def pager(self, wanted: TaskFilter) -> Pager:
+        return remote_pager(self.http, wanted)
 
     def steps(self, ref: Document) -> Document:
         steps = self.http.call("GET", f"/tasks/{ref['id']}/steps")["steps"]

@@ -111,6 +111,18 @@ const scenarios: Record<string, () => Promise<unknown>> = {
     return results.sort();
   },
 
+  "List tasks by label and time": async () => {
+    const labels = { tenant: "acme" };
+    await client.submit(tasks.listed, 5, { delay: "1h", labels });
+    await client.submit(tasks.listed, 6, { delay: "1h", labels: { tenant: "other" } });
+    const count = async (period: { since?: string; until?: string }): Promise<number> => {
+      const ids: string[] = [];
+      for await (const { id } of client.tasks(tasks.listed, { labels, ...period })) ids.push(id);
+      return ids.length;
+    };
+    return { earlier: await count({ until: "1h" }), recent: await count({ since: "1h" }) };
+  },
+
   "Progress and cancellation": async () => {
     const task = await client.submit(tasks.block);
     const progress = await poll(() => task.progress());

@@ -4,12 +4,13 @@ import {get, owns, session, viewedOwners} from '../lib/api.js';
 import {Card, Choice, Coverage, Filter, Header, Pager, Pending, Tabs} from '../lib/components.js';
 import {notify} from '../lib/dialogs.js';
 import {capitalize, count, plural, sum, words} from '../lib/format.js';
+import {PeriodFilter} from '../lib/period.js';
 import {useGet} from '../lib/poll.js';
 import {withParams} from '../lib/router.js';
 import {confirmAction, confirmResumeAll} from '../lib/task_actions.js';
 import {TaskTable} from '../lib/task_table.js';
 
-const filterNames = ['q', 'state', 'handler', 'owner', 'queue', 'worker', 'label', 'from', 'to', 'ended', 'schedule', 'failed_on', 'failed_like', 'dependents_of', 'dependencies_of', 'retry_root'];
+const filterNames = ['q', 'state', 'handler', 'owner', 'queue', 'worker', 'label', 'since', 'until', 'from', 'to', 'ended', 'schedule', 'failed_on', 'failed_like', 'dependents_of', 'dependencies_of', 'retry_root'];
 const groups = [['waiting', 'Waiting'], ['active', 'Running'], ['failed', 'Failed'], ['done', 'Done'], ['closed', 'Cancelled or skipped'], ['retried', 'Retried']];
 const states = ['held', 'scheduled', 'suspended', 'blocked', 'timed_out', 'cancelled', 'skipped', 'expired', 'lost', 'dead'];
 const maxSelection = 10000;
@@ -65,10 +66,10 @@ export function Tasks({kind, params}) {
       ${kind !== 'workflow' && html`<${Filter} name="handler" label="Handler" />`}
       <${Filter} name="owner" label="Owner" /><${Filter} name="queue" label="Queue" /><${Filter} name="worker" label="Worker" /><${Filter} name="label" label="Label" />
       <${Choice} name="state" label="State" options=${[['', 'Any state'], ...groups, ...states.map(state => [state, state === 'scheduled' ? 'Scheduled or suspended' : capitalize(words(state))]), ['failed,retried', 'Failed or retried']]} />
-      <${Choice} name="from" label=${params.ended ? 'Finished' : 'Submitted'} options=${[['', 'Any time'], ['15m', 'Last 15 minutes'], ['1h', 'Last hour'], ['24h', 'Last 24 hours'], ['7d', 'Last 7 days']]} />
+      <${PeriodFilter} />
       ${params.ended && html`<span class="chip">finished tasks</span>`}
       ${params.failed_like && html`<a class="chip" href=${withParams({failed_like: '', cursor: ''})} title="Remove this filter">failed like ${params.failed_like} ×</a>`}
-      ${['to', 'schedule', 'failed_on', 'dependents_of', 'dependencies_of', 'retry_root'].filter(name => params[name]).map(name => html`<span class="chip">${words(name)} ${params[name]}</span>`)}
+      ${['from', 'to', 'schedule', 'failed_on', 'dependents_of', 'dependencies_of', 'retry_root'].filter(name => params[name]).map(name => html`<span class="chip">${words(name)} ${params[name]}</span>`)}
     </div>
     <${Coverage} data=${data} />
     <${Card}>
