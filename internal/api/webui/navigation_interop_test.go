@@ -1,6 +1,9 @@
 package webui_test
 
-import "fmt"
+import (
+	"fmt"
+	"testing"
+)
 
 // The functions in this file are parts of TestInteropBrowserUI that change nothing, so every role runs them.
 
