@@ -20,6 +20,7 @@ func TestUsageCountsEveryAttemptOnce(t *testing.T) {
 		start := end.AddDate(0, 0, -days)
 		attempt := task.Attempt{Worker: "w", Started: start, Ended: end, Allocation: &task.Allocation{CPUs: 4, MilliGPUs: 500}}
 		for round := 1; round <= 3; round++ {
+			var ids []task.ID
 			for owner := range owners {
 				id := q.submit(1, string(task.Spec{Shell: "true", Owner: fmt.Sprint("user", owner)}.Encode()))[0]
 				_, err := q.s.Multi(ctx,
@@ -27,10 +28,11 @@ func TestUsageCountsEveryAttemptOnce(t *testing.T) {
 					coordinator.CreateOp(task.AttemptPath(id, 2), attempt.Encode(), coordinator.Persistent),
 					coordinator.CreateOp(task.StatusPath(id), []byte(task.StatusDone), coordinator.Persistent))
 				q.must(err)
+				ids = append(ids, id)
 			}
 			m := q.master(inMemory, retainOneMinute, func(c *master.Config) { c.History = time.Hour })
 			for range 3 {
-				rows, err := taskstore.ReadUsage(ctx, q.s, start, end)
+				rows, err := taskstore.ReadUsage(ctx, q.s, ids, start, end)
 				if q.must(err); len(rows) != days*owners {
 					q.t.Fatalf("round %d has %d rows, want %d", round, len(rows), days*owners)
 				}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/records"
-	"github.com/mwqueue/mw/internal/store/taskstore"
 )
 
 // A UsageQuery selects and groups usage.
@@ -60,13 +59,9 @@ func (d Direct) Usage(ctx context.Context, q UsageQuery) ([]UsageTotal, error) {
 	if err != nil {
 		return nil, err
 	}
-	s, err := d.client.Session(ctx)
+	rows, err := d.client.Usage(ctx, first, first.AddDate(0, 1, 0))
 	if err != nil {
 		return nil, err
-	}
-	rows, err := taskstore.ReadUsage(ctx, s, first, first.AddDate(0, 1, 0))
-	if err != nil {
-		return nil, fmt.Errorf("read the usage: %w", err)
 	}
 	for i := range rows {
 		r := &rows[i]

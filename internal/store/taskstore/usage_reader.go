@@ -1,9 +1,9 @@
 package taskstore
 
 import (
-	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -16,44 +16,71 @@ import (
 const (
 	readBatch = 256 // the number of tasks in memory
 	maxReads  = 50  // how often the totals are read if the master changes them concurrently
+
+	// namesPerRead is about the number of listed names that cost as much as one request.
+	namesPerRead = 20
 )
 
 var errTotalsChanged = errors.New("the totals keep changing while they are read: try again")
 
 // ReadUsage returns the daily totals of all finished attempts, from the first day up to but excluding the end.
-func ReadUsage(ctx context.Context, s *coordinator.Session, first, end time.Time) ([]records.UsageRow, error) {
+// The ids parameter must include every task in /tasks that has run, and must have no duplicates.
+func ReadUsage(ctx context.Context, s *coordinator.Session, ids []task.ID, first, end time.Time) ([]records.UsageRow, error) {
 	var days []string
 	for t := first; t.Before(end); t = t.AddDate(0, 0, 1) {
 		days = append(days, records.UsageDay(t))
 	}
-	live, err := readLive(ctx, s)
+	live, err := readLive(ctx, s, ids)
 	if err != nil {
 		return nil, err
 	}
+	charged := slices.Sorted(maps.Keys(live))
 	for range maxReads {
-		rows, uncounted, err := readStored(ctx, s, days)
+		rows, uncounted, err := readStored(ctx, s, days, charged)
 		if errors.Is(err, errTotalsChanged) {
 			continue
 		}
 		for _, id := range uncounted {
-			rows = append(rows, live[task.ID(id)]...)
+			rows = append(rows, live[id]...)
 		}
 		return slices.DeleteFunc(records.SumUsage(rows), func(r records.UsageRow) bool { return !slices.Contains(days, r.Day) }), err
 	}
 	return nil, errTotalsChanged
 }
 
-// readStored returns the stored totals, and the tasks that were in /tasks at the same moment.
-func readStored(ctx context.Context, s *coordinator.Session, days []string) (rows []records.UsageRow, tasks []string, err error) {
-	got := s.ReadEach(ctx, []coordinator.Read{
-		coordinator.ReadData(records.UsagePath), coordinator.ReadChildren(task.TasksPath), coordinator.ReadData(records.UsagePath),
-	})
-	recent, listing, after := got[0], got[1], got[2]
-	if err := cmp.Or(ignoreMissing(recent.Err), ignoreMissing(listing.Err), ignoreMissing(after.Err)); err != nil {
+// readStored returns the stored totals, and those of the sorted tasks that were in /tasks at the same moment.
+func readStored(ctx context.Context, s *coordinator.Session, days []string, ids []task.ID) (rows []records.UsageRow, tasks []task.ID, err error) {
+	_, root, err := Counter(ctx, s)
+	if err != nil {
 		return nil, nil, err
 	}
+	reads := []coordinator.Read{coordinator.ReadData(records.UsagePath), coordinator.ReadChildren(task.TasksPath)}
+	isListed := root.NumChildren <= namesPerRead*len(ids)
+	if !isListed {
+		reads = reads[:1]
+		for _, id := range ids {
+			reads = append(reads, coordinator.ReadExists(task.Path(id)))
+		}
+	}
+	got := s.ReadEach(ctx, append(reads, reads[0]))
+	for _, g := range got {
+		if err := ignoreMissing(g.Err); err != nil {
+			return nil, nil, err
+		}
+	}
+	recent, present, after := got[0], got[1:len(got)-1], got[len(got)-1]
 	if after.Stat.Mzxid != recent.Stat.Mzxid {
 		return nil, nil, errTotalsChanged
+	}
+	for i, g := range present {
+		if !isListed && g.Err == nil {
+			tasks = append(tasks, ids[i])
+		}
+		for _, name := range g.Names {
+			if _, ok := slices.BinarySearch(ids, task.ID(name)); ok {
+				tasks = append(tasks, task.ID(name))
+			}
+		}
 	}
 	rows = records.ParseUsage(recent.Bytes)
 	for _, day := range days {
@@ -66,21 +93,13 @@ func readStored(ctx context.Context, s *coordinator.Session, days []string) (row
 		}
 		rows = append(rows, records.ParseUsage(data)...)
 	}
-	return rows, listing.Names, nil
+	return rows, tasks, nil
 }
 
-// readLive returns the usage of the tasks in /tasks.
-func readLive(ctx context.Context, s *coordinator.Session) (map[task.ID][]records.UsageRow, error) {
-	names, _, err := s.Children(ctx, task.TasksPath)
-	if err != nil {
-		return nil, ignoreMissing(err)
-	}
+// readLive returns the usage of the given tasks, for those that have run.
+func readLive(ctx context.Context, s *coordinator.Session, all []task.ID) (map[task.ID][]records.UsageRow, error) {
 	live := make(map[task.ID][]records.UsageRow)
-	for batch := range slices.Chunk(names, readBatch) {
-		ids := make([]task.ID, len(batch))
-		for i, name := range batch {
-			ids[i] = task.ID(name)
-		}
+	for ids := range slices.Chunk(all, readBatch) {
 		tasks, err := LoadEach(ctx, s, ids, Parts{Attempts: AllAttempts})
 		if err != nil {
 			return nil, err
