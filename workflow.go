@@ -294,11 +294,11 @@ func (r *WorkflowRun) Resume(ctx context.Context) (*WorkflowRun, error) {
 // StepID returns the task ID of the named step, for use with [Kind.Task] or [Kind.Array]. The error
 // wraps [ErrNoTask] if the workflow has no such step.
 func (r *WorkflowRun) StepID(ctx context.Context, name string) (string, error) {
-	steps, err := r.c.conn.QueueOf(ctx, r.ref).Steps(ctx, r.ref.ID)
+	named, err := r.c.conn.QueueOf(ctx, r.ref).FindSteps(ctx, r.ref.ID, ops.StepQuery{Name: name})
 	if err != nil {
 		return "", fmt.Errorf("mw: %w", err)
 	}
-	for _, s := range steps {
+	for _, s := range named.Steps {
 		if s.Task.Spec.Step == name && name != "" {
 			return string(s.Task.ID), nil
 		}

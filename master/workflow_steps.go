@@ -76,13 +76,17 @@ func (c *stepCreator) createAll(ctx context.Context) (m workflow.Manifest, err e
 		}
 	}
 	var ids []task.ID
+	names := make(map[task.ID]string)
 	for _, step := range c.spec.Workflow.Plan {
-		ids = append(ids, c.created[step.Name])
+		ids, names[c.created[step.Name]] = append(ids, c.created[step.Name]), step.Name
 		if err := c.storeElements(ctx, step); err != nil {
 			return m, err
 		}
 	}
 	m = workflow.NewManifest(ids, nil)
+	if len(ids) > workflow.MaxUnindexed {
+		m = m.WithNames(names)
+	}
 	return m, c.term.Write(ctx, coordinator.DeleteOp(c.markerPath(), c.version), createOp(workflow.ManifestPath(c.id), m.Encode()))
 }
 

@@ -88,6 +88,11 @@ func (j jobRunner) conclude(ctx context.Context, job board.Job, spec task.Spec, 
 			return err
 		}
 	}
+	if m.IsIndexed() {
+		if m, err = taskstore.SurveySteps(ctx, j.s, m); err != nil {
+			return err
+		}
+	}
 	attempt.Steps = m.Encode()
 	result.Status, result.Attempt = status, &attempt
 	return nil

@@ -471,7 +471,7 @@ func (c diagnoser) readWorkflow(ctx context.Context, s *coordinator.Session, t t
 		if err == nil {
 			o.upstream, err = readUpstream(ctx, s, o.After[0])
 		}
-		if o.incomplete = o.After[0].ID; len(m.IDs()) > 0 || len(o.After[0].Spec.Workflow.Plan) > 0 {
+		if o.incomplete = o.After[0].ID; m.Len() > 0 || len(o.After[0].Spec.Workflow.Plan) > 0 {
 			o.incomplete = ""
 			gate := Outlook{Task: o.After[0]}
 			err = cmp.Or(err, c.readDependencies(ctx, s, &gate))
@@ -485,7 +485,7 @@ func (c diagnoser) readWorkflow(ctx context.Context, s *coordinator.Session, t t
 		return nil
 	}
 	m, err := manifestOf(t)
-	if len(m.IDs()) == 0 && len(o.Task.Spec.Workflow.Plan) == 0 {
+	if m.Len() == 0 && len(o.Task.Spec.Workflow.Plan) == 0 {
 		o.incomplete = o.Task.ID
 	}
 	if err == nil {
@@ -494,7 +494,12 @@ func (c diagnoser) readWorkflow(ctx context.Context, s *coordinator.Session, t t
 	if err != nil || o.upstream != nil {
 		return err
 	}
-	return c.readUnfinished(ctx, s, o, m.IDs())
+	for some := range slices.Chunk(m.OpenIDs(), 4*readsInFlight) {
+		if err := c.readUnfinished(ctx, s, o, taskstore.WithoutFinished(ctx, s, some)); err != nil || len(o.After) > 0 {
+			return err
+		}
+	}
+	return nil
 }
 
 // awaited returns the unfinished dependencies, and the unfinished retries of the dependencies that must succeed.

@@ -194,12 +194,12 @@ func (c *Repairer) counterpart(ctx context.Context, id task.ID) (task.ID, error)
 		return id, nil
 	}
 	for i := len(family) - 1; i > 0 && err == nil; i-- {
-		var steps []Task
-		if steps, err = c.client.Steps(ctx, family[i].ID); len(steps) > 0 && workflow == id {
+		var named StepSelection
+		if named, err = c.client.StepsNamed(ctx, family[i].ID, spec.Step); named.Total > 0 && workflow == id {
 			return family[i].ID, nil
 		}
-		if k := slices.IndexFunc(steps, func(s Task) bool { return s.Spec.Step == spec.Step }); k >= 0 {
-			return c.fullRunOf(ctx, steps[k])
+		if k := slices.IndexFunc(named.Steps, func(s Task) bool { return s.Spec.Step == spec.Step }); k >= 0 {
+			return c.fullRunOf(ctx, named.Steps[k])
 		}
 	}
 	return id, err

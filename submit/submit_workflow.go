@@ -15,6 +15,7 @@ import (
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/security/caller"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -259,11 +260,31 @@ func (t *workflowSubmit) completeWorkflow(ctx context.Context, reused []task.ID)
 			reused = append(slices.Clip(reused), h.id)
 		}
 	}
-	manifest := coordinator.CreateOp(workflow.ManifestPath(t.start.id), workflow.NewManifest(own, reused).Encode(), coordinator.Persistent)
+	m, err := t.withIndex(ctx, workflow.NewManifest(own, reused))
+	if err != nil {
+		return t.rollBack(ctx, err)
+	}
+	manifest := coordinator.CreateOp(workflow.ManifestPath(t.start.id), m.Encode(), coordinator.Persistent)
 	if err := t.start.createChildrenWithGrace(ctx, lastWrite(t.start.id, *t.workflow, manifest)); err != nil {
 		return t.rollBack(ctx, fmt.Errorf("submit: start %s: %w", t.start.id, err))
 	}
 	return nil
+}
+
+// withIndex adds the index to the manifest of a large workflow.
+func (t *workflowSubmit) withIndex(ctx context.Context, m workflow.Manifest) (workflow.Manifest, error) {
+	if m.Len() <= workflow.MaxUnindexed {
+		return m, nil
+	}
+	created := make(map[task.ID]string)
+	for i, h := range t.handles {
+		if !h.joined {
+			created[h.id] = t.steps[i].name
+		}
+	}
+	return fetch(ctx, t.c, "index the steps of "+string(t.start.id), func(s *coordinator.Session) (workflow.Manifest, error) {
+		return taskstore.IndexSteps(ctx, s, m, created)
+	})
 }
 
 // findSteps fills in the handles of a workflow that an earlier submit has completed. It returns false

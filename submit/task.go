@@ -289,27 +289,6 @@ func manifestOf(t taskstore.Snapshot) (workflow.Manifest, error) {
 	return workflow.ParseManifest(t.Manifest)
 }
 
-// Steps returns the steps of a workflow with their last attempts, oldest first. A step that has been
-// deleted has only an ID. The list is empty if the steps have not all been created. The error wraps
-// [ErrNoWorkflow] if the task is not a workflow.
-func (c *Client) Steps(ctx context.Context, id task.ID) (steps []Task, err error) {
-	return fetch(ctx, c, string(id), func(s *coordinator.Session) ([]Task, error) {
-		m, err := readManifest(ctx, s, id)
-		if err != nil {
-			return nil, err
-		}
-		ids := m.IDs()
-		found, err := locateTasks(ctx, s, c.master, ids)
-		steps := make([]Task, len(ids))
-		for i, id := range ids {
-			if steps[i].ID = id; len(found) > 0 && found[0].ID == id {
-				steps[i], found = found[0], found[1:]
-			}
-		}
-		return steps, err
-	})
-}
-
 // Specs returns the given tasks with their specs, in the order of ids, without reading their
 // attempts. It omits tasks that do not exist.
 func (c *Client) Specs(ctx context.Context, ids []task.ID) ([]Task, error) {

@@ -27,7 +27,7 @@ var (
 		Name: "resumeTasks", Method: "POST", Path: "/v1/tasks/resume", Role: auth.User, Once: true, Receipt: true, MaxBody: MaxArrayBody, Bulk: true,
 		Summary: "Resume workflows, arrays and tasks, or stream the plan for doing so",
 	}
-	ListSteps = Call[TaskPath, Steps]{
+	ListSteps = Call[StepsQuery, Steps]{
 		Name: "listSteps", Method: "GET", Path: "/v1/tasks/{id}/steps", Role: auth.Viewer,
 		Summary: "List the steps of a workflow with their states and durations",
 	}
@@ -137,7 +137,11 @@ type ResumeReport struct {
 	Error *Problem `json:"error,omitempty" doc:"Why the task was not resumed."`
 }
 
-// Steps lists the steps of a workflow, each after its dependencies.
-type Steps struct {
-	Steps []ops.Step `json:"steps"` // The steps, each after its dependencies.
+// A StepsQuery names a workflow, and selects its steps.
+type StepsQuery struct {
+	TaskPath
+	ops.StepQuery
 }
+
+// Steps lists the steps of a workflow, each after its dependencies.
+type Steps struct{ ops.StepList }

@@ -35,11 +35,11 @@ func NewestRun(ctx context.Context, q Queue, id task.ID) (task.ID, error) {
 		if workflow == id {
 			return run, nil
 		}
-		steps, err := q.Steps(ctx, run)
+		named, err := q.FindSteps(ctx, run, StepQuery{Name: spec.Step})
 		if err != nil && !errors.Is(err, submit.ErrNoTask) {
 			return id, err
 		}
-		for _, s := range steps {
+		for _, s := range named.Steps {
 			if s.Name == spec.Step && s.Task.Spec.StepOf == run && retries.Earlier(s.Task.ID, s.Task.Spec) == "" {
 				return s.Task.ID, nil
 			}

@@ -122,6 +122,7 @@ type Arrays interface {
 type Workflows interface {
 	SubmitWorkflow(ctx context.Context, spec task.Spec) (WorkflowRef, error)
 	Steps(ctx context.Context, id task.ID) ([]Step, error)
+	FindSteps(ctx context.Context, id task.ID, q StepQuery) (StepList, error)
 }
 
 // Cluster manages workers, queues, owners and limits, and reads the audit log.

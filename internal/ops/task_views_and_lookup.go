@@ -86,7 +86,7 @@ const (
 
 // NewTask returns the view of t at the given time.
 func NewTask(t submit.Task, now time.Time) Task {
-	t.Spec.Key = caller.UnscopedKey(t.Spec.Key)
+	t.Spec.Key, t.Last.Steps = caller.UnscopedKey(t.Spec.Key), workflow.WithoutIndex(t.Last.Steps)
 	v := Task{
 		TaskStatus: TaskStatus{
 			ID: t.ID, State: t.State, Running: t.Running, Owner: t.Spec.Owner, Worker: t.Worker, Attempts: t.Attempts, RetriedAs: t.RetriedAs,
@@ -235,7 +235,10 @@ type Run struct {
 }
 
 // NewRun returns the view of a.
-func NewRun(a submit.Attempt) Run { return Run{a.Number, a.Attempt, exitCode(a.Attempt)} }
+func NewRun(a submit.Attempt) Run {
+	a.Steps = workflow.WithoutIndex(a.Steps)
+	return Run{a.Number, a.Attempt, exitCode(a.Attempt)}
+}
 
 // A CurrentRun is an attempt that is assigned to a worker.
 type CurrentRun struct {

@@ -47,15 +47,54 @@ const StateDeleted = "deleted"
 // maxTimedSteps limits the running steps whose start times are read.
 const maxTimedSteps = 100
 
+// NotableSteps is the number of steps in the overview of a workflow.
+const NotableSteps = 100
+
+// A StepQuery selects steps of a workflow. The zero value selects all steps.
+type StepQuery struct {
+	Name    string `query:"name" doc:"Return only the step with this name."`
+	Notable bool   `query:"notable" doc:"Return only 100 steps, preferring failed, running and waiting steps, and the first 100 steps with a warning."`
+}
+
+// A StepList holds the selected steps of a workflow.
+type StepList struct {
+	Steps []Step `json:"steps"` // The steps, each after its dependencies.
+	Total int    `json:"total"` // The number of the workflow's steps, including those that were not selected.
+
+	OmittedWarnings int `json:"omitted_warnings,omitempty"` // With "notable", the number of other steps that have a warning.
+}
+
 // Steps returns a workflow's steps, each after its dependencies. See [submit.Client.Steps].
 func (d Direct) Steps(ctx context.Context, id task.ID) ([]Step, error) {
-	tasks, err := d.client.Steps(ctx, id)
+	list, err := d.FindSteps(ctx, id, StepQuery{})
+	return list.Steps, err
+}
+
+// FindSteps is like [Direct.Steps], but reads only the selected steps.
+func (d Direct) FindSteps(ctx context.Context, id task.ID, q StepQuery) (_ StepList, err error) {
+	var found submit.StepSelection
+	switch {
+	case q.Name != "" && q.Notable:
+		err = InvalidError(`use either "name" or "notable"`)
+	case q.Name != "":
+		found, err = d.client.StepsNamed(ctx, id, q.Name)
+	case q.Notable:
+		found, err = d.client.NotableSteps(ctx, id, NotableSteps)
+	default:
+		found.Steps, err = d.client.Steps(ctx, id)
+		found.Total = len(found.Steps)
+	}
 	if err == nil {
-		err = d.client.Repairer().MarkRetried(ctx, tasks)
+		err = d.client.Repairer().MarkRetried(ctx, found.Steps)
 	}
 	if err != nil {
-		return nil, err
+		return StepList{}, err
 	}
+	return StepList{d.newSteps(ctx, id, found.Steps), found.Total, found.OmittedWarnings}, nil
+}
+
+// newSteps returns the views of the steps of the workflow with the given ID.
+func (d Direct) newSteps(ctx context.Context, id task.ID, tasks []submit.Task) []Step {
 	now, timed := time.Now(), 0
 	ended := make(map[task.ID]time.Time, len(tasks))
 	steps := make([]Step, len(tasks))
@@ -86,20 +125,20 @@ func (d Direct) Steps(ctx context.Context, id task.ID) ([]Step, error) {
 		s.Task.Last.Stdout, s.Task.Last.Stderr, s.Task.Last.Result = nil, failureTail(t.Last), nil // They can add up to hundreds of megabytes.
 		steps[i] = s
 	}
-	return steps, nil
+	return steps
 }
 
 // FindStep returns the task of the step with the given name.
 func FindStep(ctx context.Context, q Workflows, id task.ID, name string) (task.ID, error) {
-	steps, err := q.Steps(ctx, id)
+	list, err := q.FindSteps(ctx, id, StepQuery{Name: name})
 	if err != nil {
 		return "", err
 	}
-	i := slices.IndexFunc(steps, func(s Step) bool { return s.Name == name })
+	i := slices.IndexFunc(list.Steps, func(s Step) bool { return s.Name == name && name != "" })
 	if i < 0 {
 		return "", fmt.Errorf("%s has no step %.60q: %w", id, name, submit.ErrNoTask)
 	}
-	return steps[i].Task.ID, nil
+	return list.Steps[i].Task.ID, nil
 }
 
 // GraphOf returns the graph of a workflow's steps. A dependency on an earlier run of a step counts as

@@ -51,6 +51,12 @@ func (c *Client) Repair(ctx context.Context, ids []task.ID, how retries.PlanRequ
 
 // Steps implements [ops.Workflows].
 func (c *Client) Steps(ctx context.Context, id task.ID) ([]ops.Step, error) {
-	out, err := call(ctx, c, api.ListSteps, api.TaskPath{ID: id})
-	return out.Steps, err
+	list, err := c.FindSteps(ctx, id, ops.StepQuery{})
+	return list.Steps, err
+}
+
+// FindSteps implements [ops.Workflows].
+func (c *Client) FindSteps(ctx context.Context, id task.ID, q ops.StepQuery) (ops.StepList, error) {
+	out, err := call(ctx, c, api.ListSteps, api.StepsQuery{TaskPath: api.TaskPath{ID: id}, StepQuery: q})
+	return out.StepList, err
 }

@@ -31,12 +31,12 @@ func (s *Server) routeWorkflows() {
 		return out, err
 	})
 	handle(s, api.SubmitWorkflowSpec, (*call).submitWorkflow)
-	handle(s, api.ListSteps, func(c *call, ctx context.Context, in api.TaskPath) (api.Steps, error) {
-		steps, err := c.queue.Steps(ctx, in.ID)
-		for i := range steps {
-			steps[i].Task = c.redactTask(steps[i].Task)
+	handle(s, api.ListSteps, func(c *call, ctx context.Context, in api.StepsQuery) (api.Steps, error) {
+		list, err := c.queue.FindSteps(ctx, in.ID, in.StepQuery)
+		for i := range list.Steps {
+			list.Steps[i].Task = c.redactTask(list.Steps[i].Task)
 		}
-		return api.Steps{Steps: steps}, err
+		return api.Steps{StepList: list}, err
 	})
 }
 

@@ -35,14 +35,23 @@ type Manifest struct {
 	// Started is set only in the copy in the final record of a workflow that was cancelled or has expired, if one of
 	// its own steps had started. Finally steps do not count.
 	Started bool `json:"started,omitempty"`
+
+	// Names is the index of a workflow with more than 100 steps. For each step, oldest first, it has the last two bytes of the
+	// CRC-32 of its name, big-endian and at least 1. The value 0 marks a task that may have any name.
+	Names []byte `json:"names,omitempty"`
+
+	Open   records.TaskSet `json:"open,omitempty"`   // with an index, the steps that were unfinished when the record was written
+	Failed records.TaskSet `json:"failed,omitempty"` // with an index, the steps that had failed by then
+	Warned records.TaskSet `json:"warned,omitempty"` // with an index, the steps whose last attempt had a warning
 }
 
 // NewManifest returns the manifest for the given tasks.
 func NewManifest(own, reused []task.ID) Manifest {
-	return Manifest{Own: setOf(own), Reused: setOf(reused)}
+	return Manifest{Own: SetOf(own), Reused: SetOf(reused)}
 }
 
-func setOf(ids []task.ID) records.TaskSet {
+// SetOf returns the set of the given tasks.
+func SetOf(ids []task.ID) records.TaskSet {
 	numbers := make([]uint32, len(ids))
 	for i, id := range ids {
 		n, _ := id.Seq()
@@ -59,6 +68,9 @@ func ParseManifest(data []byte) (m Manifest, err error) {
 	if n := m.Own.Len() + m.Reused.Len(); n == 0 || n > task.MaxSteps {
 		return Manifest{}, fmt.Errorf("the workflow lists %d steps, must be from 1 to %d", n, task.MaxSteps)
 	}
+	if max(m.Open.Len(), m.Failed.Len(), m.Warned.Len()) > task.MaxSteps {
+		return Manifest{}, fmt.Errorf("the index of the workflow lists more than %d steps", task.MaxSteps)
+	}
 	return m, nil
 }
 
@@ -69,14 +81,32 @@ func (m Manifest) Encode() []byte {
 }
 
 // IDs returns all steps, oldest first. A step is newer than its dependencies.
-func (m Manifest) IDs() (ids []task.ID) {
-	for _, set := range []records.TaskSet{m.Own, m.Reused} {
+func (m Manifest) IDs() []task.ID { return idsOf(m.numbers()) }
+
+// Len returns the number of steps.
+func (m Manifest) Len() int { return len(m.numbers()) }
+
+func (m Manifest) numbers() []task.Seq { return oldestFirst(m.Reused, m.Own) }
+
+// IDsOf returns the tasks of a set, oldest first.
+func IDsOf(set records.TaskSet) []task.ID { return idsOf(oldestFirst(set)) }
+
+func oldestFirst(sets ...records.TaskSet) (numbers []task.Seq) {
+	for _, set := range sets {
 		for n := range set.All() {
-			ids = append(ids, task.Seq(n).TaskID())
+			numbers = append(numbers, task.Seq(n))
 		}
 	}
-	slices.SortFunc(ids, task.CompareIDs)
-	return slices.Compact(ids)
+	slices.SortFunc(numbers, task.Seq.Compare)
+	return slices.Compact(numbers)
+}
+
+func idsOf(numbers []task.Seq) (ids []task.ID) {
+	ids = slices.Grow(ids, len(numbers))
+	for _, n := range numbers {
+		ids = append(ids, n.TaskID())
+	}
+	return ids
 }
 
 // Owns reports whether the task was created for this workflow.

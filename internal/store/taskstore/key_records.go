@@ -9,6 +9,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/warning"
+	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/sys/lazyregexp"
@@ -88,10 +89,10 @@ func NewKeyRecord(t *Snapshot) KeyRecord {
 	if s.Workflow != nil {
 		r.Spec.Workflow = new(task.Workflow)
 	}
-	if len(t.Manifest) <= maxManifest {
-		r.Last.Steps = t.Manifest
+	if manifest := workflow.WithoutIndex(t.Manifest); len(manifest) <= maxManifest {
+		r.Last.Steps = manifest
 	} else {
-		r.Last.ResultBytes = len(t.Manifest)
+		r.Last.ResultBytes = len(manifest)
 	}
 	return r
 }

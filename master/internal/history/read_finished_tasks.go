@@ -11,6 +11,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/policy/taskindex"
+	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/store/taskstore"
@@ -42,7 +43,7 @@ type finished struct {
 	mailbox task.ID // the ID under which the task's messages are stored; see [journal.Of]
 
 	losesResult   bool // the record lacks the task's result
-	losesManifest bool // the record lacks the list of a workflow's steps
+	losesManifest bool // the record lacks the list of a workflow's steps, or its index
 	bytes         int  // the estimated size of the task's znodes
 
 	interruptions records.Interruptions // of an array
@@ -230,6 +231,7 @@ func (h *History) readTask(ctx context.Context, f *finished, spec, attempt coord
 	f.bytes = stat.DataLength + f.record.Attempts*len(data) + (1+len(f.children))*znodeBytes
 	last := f.record.Last
 	f.indexEntry = newIndexEntry(id, r.Status, &parsed, &last)
+	f.record.Last.Steps = workflow.WithoutIndex(last.Steps)
 	f.record = f.record.Short()
 	if f.terms = taskindex.AppendTerms(f.termBuffer[:0], &parsed); r.SpecBytes > 0 {
 		f.terms = taskindex.AppendShortened(f.terms, &parsed)

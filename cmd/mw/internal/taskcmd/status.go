@@ -104,7 +104,8 @@ func showStatus(c *cli.Context, client ops.Queue, selected selection, id task.ID
 	if err != nil {
 		return err
 	}
-	steps, err := stepsOf(c, client, t.Task)
+	isJSON := strings.HasPrefix(cmdline.Global(c, "output"), "json")
+	steps, err := stepsOf(c, client, t.Task, ops.StepQuery{Notable: !isJSON})
 	if err != nil {
 		return err
 	}
@@ -120,7 +121,7 @@ func showStatus(c *cli.Context, client ops.Queue, selected selection, id task.ID
 	case "json", "jsonl":
 		return json.NewEncoder(c.App.Writer).Encode(statusJSON{
 			view.NewTaskJSON(t.Task, c.Bool("env")), t.Runs, t.Current, failures, mainReason(t), t.Hook, hookState(t), t.Delivery,
-			newStepsJSON(steps, c.Bool("env")), entries, published, t.Interruptions, t.InterruptionsOmitted,
+			newStepsJSON(steps.Steps, c.Bool("env")), entries, published, t.Interruptions, t.InterruptionsOmitted,
 		})
 	case "id":
 		_, err := fmt.Fprintln(c.App.Writer, t.ID)

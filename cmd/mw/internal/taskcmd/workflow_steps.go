@@ -25,12 +25,12 @@ func cutStep(arg string) (workflow task.ID, step string, ok bool) {
 	return workflow, step, err == nil && step != "" && !strings.HasPrefix(arg, "-")
 }
 
-// stepsOf returns the steps of t, or nil if t is not a workflow.
-func stepsOf(c *cli.Context, client ops.Queue, t ops.Task) ([]ops.Step, error) {
+// stepsOf returns the selected steps of t, or none if t is not a workflow.
+func stepsOf(c *cli.Context, client ops.Queue, t ops.Task, q ops.StepQuery) (ops.StepList, error) {
 	if t.Spec.Workflow == nil {
-		return nil, nil
+		return ops.StepList{}, nil
 	}
-	return client.Steps(c.Context, t.ID)
+	return client.FindSteps(c.Context, t.ID, q)
 }
 
 // stepText names the workflow and step that a task belongs to, or returns "".
@@ -59,20 +59,20 @@ func newStepsJSON(steps []ops.Step, env bool) (all []stepJSON) {
 }
 
 // maxStepRows is the number of steps that the table of "mw status" shows.
-const maxStepRows = 100
+const maxStepRows = ops.NotableSteps
 
 // printSteps prints a table of a workflow's steps. If there are too many, it prefers the steps that
 // are running or have failed.
-func printSteps(c *cli.Context, client ops.Queue, workflow ops.Task, steps []ops.Step) error {
-	if len(steps) == 0 {
+func printSteps(c *cli.Context, client ops.Queue, workflow ops.Task, steps ops.StepList) error {
+	if len(steps.Steps) == 0 {
 		return nil
 	}
-	rows := slices.Clone(steps)
-	if len(rows) > maxStepRows {
+	rows := slices.Clone(steps.Steps)
+	if steps.Total > maxStepRows {
 		rank := map[ops.Group]int{ops.GroupFailed: -3, ops.GroupActive: -2, ops.GroupWaiting: -1}
 		slices.SortStableFunc(rows, func(a, b ops.Step) int { return rank[a.Task.Group] - rank[b.Task.Group] })
-		rows = rows[:maxStepRows]
-		defer console.Notef("%d of %d steps listed; -o json lists all", len(rows), len(steps))
+		rows = rows[:min(len(rows), maxStepRows)]
+		defer console.Notef("%d of %d steps listed; -o json lists all", len(rows), steps.Total)
 	}
 	tw, now := console.NewTable(c.App.Writer), time.Now()
 	fmt.Fprintln(tw, "\nSTEP\tID\tSTATE\tTOOK\tDETAILS")
@@ -94,8 +94,8 @@ func printSteps(c *cli.Context, client ops.Queue, workflow ops.Task, steps []ops
 }
 
 // printStepWarnings prints the steps' warnings in full, because the table shortens or omits them.
-func printStepWarnings(w io.Writer, steps []ops.Step) {
-	warned := slices.DeleteFunc(slices.Clone(steps), func(s ops.Step) bool { return s.Task.Last.Warning == "" })
+func printStepWarnings(w io.Writer, steps ops.StepList) {
+	warned := slices.DeleteFunc(slices.Clone(steps.Steps), func(s ops.Step) bool { return s.Task.Last.Warning == "" })
 	if len(warned) > 0 {
 		fmt.Fprintln(w)
 	}
@@ -103,8 +103,8 @@ func printStepWarnings(w io.Writer, steps []ops.Step) {
 		text := fmt.Sprintf("warning: %s (%s): %s", s.Name, s.Task.ID.Short(), s.Task.Last.Warning)
 		fmt.Fprintln(w, console.Sanitize(console.Abbreviate(text, maxWarningText)))
 	}
-	if len(warned) > maxStepRows {
-		fmt.Fprintf(w, "%d more steps have warnings\n", len(warned)-maxStepRows)
+	if more := max(0, len(warned)-maxStepRows) + steps.OmittedWarnings; more > 0 {
+		fmt.Fprintf(w, "%d more steps have warnings\n", more)
 	}
 }
 
@@ -154,12 +154,12 @@ func showManagedLogs(c *cli.Context, client ops.Queue, id task.ID, out *logOutpu
 			return false, err
 		}
 		t := found[0]
-		steps, err := stepsOf(c, client, t)
+		list, err := stepsOf(c, client, t, ops.StepQuery{})
 		switch {
 		case err != nil:
 			return true, err
-		case len(steps) > 0:
-			return true, showStepLogs(c, client, steps, out)
+		case len(list.Steps) > 0:
+			return true, showStepLogs(c, client, list.Steps, out)
 		case t.Spec.Workflow != nil && t.Group == ops.GroupDone:
 			return true, fmt.Errorf("the history has not kept the list of steps of %s: %w", id, submit.ErrNoTask)
 		case t.Spec.Workflow == nil && !t.Spec.AwaitsItems() || !t.Ended.IsZero() || !c.Bool("follow"):
