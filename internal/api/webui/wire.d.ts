@@ -594,7 +594,9 @@ export interface Specs {
 }
 
 export interface Steps {
+  "omitted_warnings"?: number;
   "steps": Array<OpsStep> | null;
+  "total": number;
 }
 
 export interface StreamItem {

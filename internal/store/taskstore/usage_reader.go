@@ -100,7 +100,7 @@ func readStored(ctx context.Context, s *coordinator.Session, days []string, ids 
 func readLive(ctx context.Context, s *coordinator.Session, all []task.ID) (map[task.ID][]records.UsageRow, error) {
 	live := make(map[task.ID][]records.UsageRow)
 	for ids := range slices.Chunk(all, readBatch) {
-		tasks, err := LoadEach(ctx, s, ids, Parts{Attempts: AllAttempts})
+		tasks, err := LoadEach(ctx, s, readFirstSuccesses(ctx, s, ids, live), Parts{Attempts: AllAttempts})
 		if err != nil {
 			return nil, err
 		}
@@ -118,4 +118,33 @@ func readLive(ctx context.Context, s *coordinator.Session, all []task.ID) (map[t
 		}
 	}
 	return live, nil
+}
+
+// readFirstSuccesses adds the usage of the tasks whose only attempt has succeeded, and returns the other tasks that
+// may have usage. It takes half of the requests of a snapshot, and most retained tasks are of this kind.
+func readFirstSuccesses(ctx context.Context, s *coordinator.Session, ids []task.ID, live map[task.ID][]records.UsageRow) (others []task.ID) {
+	const attemptAndStatus = 2
+	var finished []AttemptID
+	specs := make(map[task.ID][]byte)
+	for i, got := range Specs(ctx, s, ids...) {
+		switch {
+		case errors.Is(got.Err, coordinator.ErrNoNode): // The stored totals include the task.
+		case got.Err == nil && got.Stat.NumChildren == 0:
+		case got.Err == nil && got.Stat.NumChildren == attemptAndStatus:
+			finished, specs[ids[i]] = append(finished, AttemptID{ids[i], 1}), got.Bytes
+		default:
+			others = append(others, ids[i])
+		}
+	}
+	read := func(id AttemptID) coordinator.Read { return coordinator.ReadData(task.AttemptPath(id.Task, id.Number)) }
+	for i, got := range readEach(ctx, s, finished, read) {
+		id, attempt := finished[i].Task, task.ParseAttempt(got.Bytes)
+		spec, err := task.ParseSpec(specs[id])
+		if got.Err == nil && err == nil && attempt.Outcome == task.OutcomeDone && spec.Array == nil {
+			live[id] = UsageOfAttempt(&spec, 1, &attempt)
+		} else {
+			others = append(others, id)
+		}
+	}
+	return others
 }
