@@ -164,6 +164,5 @@
 //	GET /place?task=N               a task's position in its queue, and why it waits
 //	GET /extension?task=ID&timeout=N  the reserved task that a longer time limit would delay
 //	GET /ends?since=MS              the tasks that have finished since a time
-//	GET /started?below=N            the tasks that may have run
 //	GET /board                      the same as /api/board, for clients
 package master

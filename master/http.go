@@ -124,7 +124,6 @@ func (c *candidate) serveQueries(l *direct.Listener) (stop func()) {
 	mux.HandleFunc("GET /holders", c.findHolders)
 	mux.HandleFunc("GET /retries", c.retryCoverage)
 	mux.HandleFunc("GET /ends", c.findEnds)
-	mux.HandleFunc("GET /started", c.findStarted)
 	mux.HandleFunc("GET /match", c.matchTasks)
 	mux.HandleFunc("GET /board", c.m.apiBoard)
 	mux.HandleFunc("GET "+machine.Path, func(w http.ResponseWriter, _ *http.Request) {
@@ -249,16 +248,6 @@ func (c *candidate) findEnds(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	c.serveFromBoard(w, r, func(b *board.Board) any { return b.Ends(time.UnixMilli(since)) })
-}
-
-// findStarted serves GET /started?below=N and responds with [board.Board.Started].
-func (c *candidate) findStarted(w http.ResponseWriter, r *http.Request) {
-	below, err := strconv.ParseUint(r.FormValue("below"), 10, 32)
-	if err != nil {
-		http.Error(w, "below must be a task number", http.StatusBadRequest)
-		return
-	}
-	c.serveFromBoard(w, r, func(b *board.Board) any { return b.Started(task.Seq(below)) })
 }
 
 // serveFromBoard runs the find function on the event loop that owns the scheduler, and writes its

@@ -2,11 +2,11 @@ package submit
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/policy/taskindex"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
@@ -15,10 +15,7 @@ import (
 // Usage returns the daily totals of all finished attempts, from the first day up to but excluding the end.
 func (c *Client) Usage(ctx context.Context, first, end time.Time) ([]records.UsageRow, error) {
 	return fetch(ctx, c, "read the usage", func(s *coordinator.Session) ([]records.UsageRow, error) {
-		ids, err := c.master.findStarted(ctx, s)
-		if err == nil { // The totals must include the tasks that the master has already archived.
-			err = s.Sync(ctx, records.UsagePath)
-		}
+		ids, err := c.findStarted(ctx, s)
 		if err != nil {
 			return nil, err
 		}
@@ -26,35 +23,28 @@ func (c *Client) Usage(ctx context.Context, first, end time.Time) ([]records.Usa
 	})
 }
 
-// findStarted returns the tasks in /tasks that may have run. It returns all tasks if they are few, or if the active
-// master does not respond.
-func (m *masterClient) findStarted(ctx context.Context, s *coordinator.Session) ([]task.ID, error) {
-	const few = 200
-	next, stat, err := taskstore.Counter(ctx, s)
+// findStarted returns the tasks in /tasks that may have run. Without the master's index, it returns all tasks.
+func (c *Client) findStarted(ctx context.Context, s *coordinator.Session) (ids []task.ID, _ error) {
+	next, tasks, err := taskstore.Counter(ctx, s)
 	if err != nil {
 		return nil, err
 	}
-	var known task.Named
-	isAnswered := stat.NumChildren > few && m.shortcut(ctx, s, fmt.Sprint("/started?below=", uint32(next)), &known) && known.Tree == stat.Czxid
-	var ids []task.ID
-	if isAnswered && next-known.Next <= few {
-		ids = idsFrom(known.Next, int(next-known.Next))
-	} else if ids, err = listTaskIDs(ctx, s); err != nil || !isAnswered {
+	var found *taskindex.Result
+	if tasks.NumChildren > fewTasks {
+		x := search{master: c.master, filter: taskindex.Query{HasRun: true}}
+		if found, err = x.askIndex(ctx, s, next, tasks); err != nil {
+			return nil, err
+		}
+	}
+	if found == nil {
+		names, err := listChildren(ctx, s, task.TasksPath)
+		for _, name := range names {
+			ids = append(ids, task.ID(name))
+		}
 		return ids, err
 	}
-	ids = slices.DeleteFunc(ids, func(id task.ID) bool { return task.CompareIDs(id, known.Next.TaskID()) < 0 })
-	for _, n := range known.Tasks {
+	for _, n := range slices.Concat(numbersOf(found.Live), numbersBetween(found.Next, next)) {
 		ids = append(ids, n.TaskID())
 	}
-	slices.Sort(ids)
-	return slices.Compact(ids), nil
-}
-
-func listTaskIDs(ctx context.Context, s *coordinator.Session) ([]task.ID, error) {
-	names, err := listChildren(ctx, s, task.TasksPath)
-	ids := make([]task.ID, len(names))
-	for i, name := range names {
-		ids[i] = task.ID(name)
-	}
-	return ids, err
+	return ids, nil
 }

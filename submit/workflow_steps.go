@@ -107,13 +107,14 @@ func (c *Client) selectNotable(ctx context.Context, s *coordinator.Session, m wo
 	if err != nil {
 		return nil, 0, err
 	}
+	assigned := slices.DeleteFunc(slices.Clone(open), func(id task.ID) bool { return assignments[id].Instance == "" })
 	isSelected := make(map[task.ID]bool)
 	add := func(id task.ID) {
 		if !isSelected[id] {
 			isSelected[id], ids = true, append(ids, id)
 		}
 	}
-	for _, id := range slices.Concat(failed, assignedOf(open, assignments, n), open, m.IDs()) {
+	for _, id := range slices.Concat(failed, assigned, open, m.IDs()) {
 		if len(ids) == n {
 			break
 		}

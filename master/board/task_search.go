@@ -143,6 +143,9 @@ func (b *Board) Search(f *taskindex.Filter) taskindex.Result {
 
 // acceptsPending reports whether the state of a pending task may match a filter.
 func (b *Board) acceptsPending(f *taskindex.Filter, u Unit, r *record) bool {
+	if f.HasRun && b.hasNeverRun(u, r) {
+		return false
+	}
 	if c := b.classes.of(r); (c.isArray || c.isManaged) && f.Accepts(taskindex.Assigned) { // its elements or steps may run
 		return true
 	}
@@ -150,6 +153,11 @@ func (b *Board) acceptsPending(f *taskindex.Filter, u Unit, r *record) bool {
 		return f.Accepts(taskindex.Held)
 	}
 	return f.Accepts(taskindex.Waiting)
+}
+
+// hasNeverRun reports whether a pending task had not run when this term read it, and has not been assigned since.
+func (b *Board) hasNeverRun(u Unit, r *record) bool {
+	return r.readAt != 0 && r.attempts == 0 && r.holders == 0 && b.arrays.byTask[u.Task] == nil
 }
 
 // firstUnseen returns a number such that the board has seen all older tasks. The below parameter is a recent value of

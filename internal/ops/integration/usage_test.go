@@ -20,7 +20,7 @@ import (
 
 // The master rules out the backlog, but no waiting task that has already run.
 func TestUsageBesideBacklogIncludesUnfinishedTasks(t *testing.T) {
-	const backlog = 1000
+	const backlog = 1500
 	ctx, stop := context.WithTimeout(t.Context(), 5*time.Minute)
 	work := func(_ context.Context, t worker.Task) ([]byte, error) {
 		time.Sleep(20 * time.Millisecond)

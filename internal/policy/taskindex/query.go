@@ -31,6 +31,9 @@ type Query struct {
 	LinksTo  []task.ID `json:"links_to,omitempty"`  // alternatives; see [Links]
 	HasLinks bool      `json:"has_links,omitempty"` // the task has any link
 
+	// HasRun rules out the tasks in /tasks that have no attempt and no finished element, and therefore no usage.
+	HasRun bool `json:"has_run,omitempty"`
+
 	// Since and Until apply to the end of a finished task, and to the submission of any other task.
 	Since time.Time `json:"since,omitzero"`
 	Until time.Time `json:"until,omitzero"`

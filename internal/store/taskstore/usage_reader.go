@@ -24,13 +24,13 @@ const (
 var errTotalsChanged = errors.New("the totals keep changing while they are read: try again")
 
 // ReadUsage returns the daily totals of all finished attempts, from the first day up to but excluding the end.
-// The ids parameter must include every task in /tasks that has run, and must have no duplicates.
+// The ids parameter must include every task in /tasks that has run.
 func ReadUsage(ctx context.Context, s *coordinator.Session, ids []task.ID, first, end time.Time) ([]records.UsageRow, error) {
 	var days []string
 	for t := first; t.Before(end); t = t.AddDate(0, 0, 1) {
 		days = append(days, records.UsageDay(t))
 	}
-	live, err := readLive(ctx, s, ids)
+	live, err := readLive(ctx, s, slices.Compact(slices.Sorted(slices.Values(ids))))
 	if err != nil {
 		return nil, err
 	}
