@@ -26,9 +26,6 @@ func (r reader) orderBlock(ctx context.Context, id task.ID, spec coordinator.Got
 	if released, err := lookup.Exists(ctx, r.s, orderReleasedPath(id)); err != nil || released {
 		return board.Answer{Err: err}
 	}
-	if a.Spec.StepOf != "" {
-		a.HasJournal, a.Err = durable.HasJournal(ctx, r.s, id, &a.Spec)
-	}
 	return a
 }
 

@@ -154,9 +154,6 @@ func (o *Outlook) orderReasons() []Reason {
 		if w.InWorkflow {
 			r.Text += records.OrderInWorkflowSuffix
 		}
-		if w.CancelFirst != "" {
-			r.Text += "; to resume that task, first cancel its workflow " + w.CancelFirst
-		}
 	case w.Deadlock != "":
 		r.Text = fmt.Sprintf("the order key %q is blocked by a %s; cancel one of them", spec.OrderKey, w.Deadlock)
 	case r.Task == spec.Parent:

@@ -68,14 +68,6 @@ func (c *repairCall) recordRun(schedule string, h *Handle) {
 	}
 }
 
-// idOf returns the ID of a new task, or "" for a nil handle.
-func idOf(h *Handle) task.ID {
-	if h == nil {
-		return ""
-	}
-	return h.ID()
-}
-
 // all yields tasks newest first, without attempts. An empty name or owner matches every task.
 func (c *Repairer) all(ctx context.Context, name, owner string) iter.Seq2[Task, error] {
 	return c.client.All(ctx, Query{Name: name, Owner: owner, NoControl: true, Brief: true})

@@ -17,8 +17,7 @@ type OrderWait struct {
 	Task   string `json:"task,omitempty"`   // the full ID of the task that has the key; empty while the master loads tasks
 	Status string `json:"status,omitempty"` // the final state of that task, if it has failed
 
-	InWorkflow  bool   `json:"in_workflow,omitempty"`  // that task is a step of an unfinished workflow, and has no journal
-	CancelFirst string `json:"cancel_first,omitempty"` // the workflow that must be cancelled before its blocking step can be resumed
+	InWorkflow bool `json:"in_workflow,omitempty"` // that task is a step of an unfinished workflow
 
 	Deadlock string `json:"deadlock,omitempty"` // describes the [Deadlock] of the task that has the key, if any
 }
@@ -39,17 +38,13 @@ type OrderBlocker struct {
 	Task    string `json:"task"`    // the short ID
 	Waiting int    `json:"waiting"` // the number of later tasks with the key
 
-	// InWorkflow is set if the task is a step of an unfinished workflow, and has no journal. For such a step with a
-	// journal, CancelFirst is the workflow's short ID: a retry would repeat the journal's steps, and a resume needs a
-	// finished workflow.
-	InWorkflow  bool   `json:"in_workflow,omitempty"`
-	CancelFirst string `json:"cancel_first,omitempty"`
+	InWorkflow bool `json:"in_workflow,omitempty"` // the task is a step of an unfinished workflow
 }
 
 // OrderInWorkflowSuffix ends the pending reason of a task whose blocker is a step of an unfinished workflow.
 const OrderInWorkflowSuffix = " in an unfinished workflow"
 
-// OrderRemedy returns the commands that unblock a key. An unfinished workflow cannot be resumed.
+// OrderRemedy returns the commands that unblock a key. A step of an unfinished workflow cannot be removed.
 func OrderRemedy(blocker string, inWorkflow bool) string {
 	if inWorkflow {
 		return "mw retry " + blocker
@@ -67,11 +62,7 @@ func (r OrderReport) Problems() (problems []OrderProblem) {
 		if i == len(r.Oldest)-1 && r.Blocked > len(r.Oldest) {
 			text += fmt.Sprintf(", one of %d blocked keys", r.Blocked)
 		}
-		remedy := OrderRemedy(b.Task, b.InWorkflow)
-		if b.CancelFirst != "" {
-			remedy = fmt.Sprintf("mw cancel %s, then %s", b.CancelFirst, remedy)
-		}
-		problems = append(problems, OrderProblem{b.Task, text, remedy})
+		problems = append(problems, OrderProblem{b.Task, text, OrderRemedy(b.Task, b.InWorkflow)})
 	}
 	for _, d := range r.Deadlocks[:min(len(r.Deadlocks), MaxOrderListed)] {
 		problems = append(problems, OrderProblem{d.Victim(), d.String(), "mw cancel " + d.Victim()})

@@ -116,7 +116,6 @@ func (b *Board) failureRead(q Question, a *Answer) {
 	default:
 		e := b.joinOrder(u, a)
 		e.fail()
-		e.hasJournal = a.HasJournal
 		delete(f.unverified, u)
 		f.blockers[u] = false
 		b.orderChanged(e.group)
@@ -172,11 +171,7 @@ func (b *Board) BlockedOrderKeys() (r records.OrderReport) {
 
 // blocker describes a failed task that blocks its key.
 func (b *Board) blocker(e *orderedTask) records.OrderBlocker {
-	v := records.OrderBlocker{Task: e.unit.ID().Short(), Waiting: len(e.group.tasks) - 1, InWorkflow: b.inUnfinishedWorkflow(e)}
-	if v.InWorkflow && e.hasJournal {
-		v.InWorkflow, v.CancelFirst = false, e.stepOf.Short()
-	}
-	return v
+	return records.OrderBlocker{Task: e.unit.ID().Short(), Waiting: len(e.group.tasks) - 1, InWorkflow: b.inUnfinishedWorkflow(e)}
 }
 
 func (b *Board) inUnfinishedWorkflow(e *orderedTask) bool {
@@ -201,7 +196,7 @@ func (b *Board) orderWait(u Unit) *records.OrderWait {
 		return &records.OrderWait{}
 	case first.failed:
 		v, status := b.blocker(first), b.units.get(first.unit).status.String()
-		return &records.OrderWait{Task: string(first.unit.ID()), Status: status, InWorkflow: v.InWorkflow, CancelFirst: v.CancelFirst}
+		return &records.OrderWait{Task: string(first.unit.ID()), Status: status, InWorkflow: v.InWorkflow}
 	default:
 		return &records.OrderWait{Task: string(first.unit.ID())}
 	}

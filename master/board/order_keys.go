@@ -51,8 +51,7 @@ type orderedTask struct {
 	mustRead  bool // the barrier waits for a read in this term
 	failed    bool
 
-	isNested   bool // the task has a parent, or is a step of a workflow
-	hasJournal bool // set only for a failed step
+	isNested bool // the task has a parent, or is a step of a workflow
 }
 
 // Before puts a started task first, because it keeps its key between attempts.

@@ -92,7 +92,6 @@ type Answer struct {
 	Failed     bool        // the last attempt failed or was declined
 	Held       bool        // the task is held until it is released
 	Suspended  bool        // the task sleeps or waits for a message, so NotBefore can change without a new attempt
-	HasJournal bool        // the task is a step with a journal; set only by an OrderBlock read
 	HoldSaid   bool        // the task has a hold znode
 	Paused     bool        // that znode records the pause of a workflow
 	Begun      bool        // the task is an array, and some elements have run or were cancelled

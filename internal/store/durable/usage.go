@@ -100,12 +100,6 @@ func FindUnread(ctx context.Context, s *coordinator.Session, now time.Time) (fou
 	return found, nil
 }
 
-// HasJournal reports whether a task has a journal, which only a resume continues.
-func HasJournal(ctx context.Context, s *coordinator.Session, id task.ID, spec *task.Spec) (bool, error) {
-	_, exists, err := s.Exists(ctx, journal.Path(journal.Of(id, spec)))
-	return exists, err
-}
-
 // IsInFunction reports whether a task is a declared function, or a descendant of one with the same owner. Any client
 // can name a parent.
 func IsInFunction(ctx context.Context, s *coordinator.Session, id task.ID) (bool, error) {

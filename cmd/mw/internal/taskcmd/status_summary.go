@@ -31,9 +31,6 @@ const (
 
 	// maxExampleTasks is the number of task IDs listed per failure group.
 	maxExampleTasks = 3
-
-	// maxJournalsRead is the number of failed tasks that a summary checks for a journal.
-	maxJournalsRead = 100
 )
 
 // A statusSummary counts tasks by state and groups their failures by cause.
@@ -49,9 +46,6 @@ type statusSummary struct {
 
 	warned       int    // successful tasks with a warning
 	firstWarning string // names its task
-
-	firstFailed []ops.Task // at most maxJournalsRead
-	hasJournal  bool       // one of these tasks is a durable function
 }
 
 func newStatusSummary() *statusSummary {
@@ -72,13 +66,6 @@ func summarize(c *cli.Context, client ops.Queue, owner string) error {
 		}
 		d.add(t)
 	}
-	for i := 0; i < len(d.firstFailed) && !d.hasJournal; i++ {
-		entries, err := journalOf(c, client, d.firstFailed[i])
-		if err != nil {
-			return err
-		}
-		d.hasJournal = entries != nil
-	}
 	return d.print(c)
 }
 
@@ -96,9 +83,6 @@ func (d *statusSummary) add(t ops.Task) {
 		return
 	}
 	d.failed++
-	if len(d.firstFailed) < maxJournalsRead {
-		d.firstFailed = append(d.firstFailed, t)
-	}
 	how, text := t.State, ops.LastLine(string(t.Last.Stderr))
 	if string(t.Last.Outcome) == t.State {
 		how = t.Last.How()
@@ -167,17 +151,13 @@ func (d *statusSummary) print(c *cli.Context) error {
 	if d.others > 0 {
 		fmt.Fprintf(out, "%d more failed for other reasons\n", d.others)
 	}
-	if d.hasJournal || d.failed > len(d.firstFailed) { // An unchecked task may have a journal, whose steps a retry would repeat.
-		_, err := fmt.Fprintln(out, `"mw resume ID…" continues failed tasks without repeating their finished steps`)
-		return err
-	}
-	_, err := fmt.Fprintf(out, "\"mw resume ID…\" reruns failed tasks and their dependents\n\"mw retry%s\" retries the failed tasks\n", typedFilters(c))
+	_, err := fmt.Fprintf(out, "\"mw retry%s\" retries the failed tasks\n", typedFilters(c))
 	return err
 }
 
 // typedFilters returns the command's filters except --state as shell arguments, or " --all" if it has none.
 func typedFilters(c *cli.Context) (text string) {
-	for _, name := range []string{"name", "handler", "queue", "user"} {
+	for _, name := range []string{"name", "handler", "queue", "user", "since", "until"} {
 		if c.IsSet(name) {
 			text += fmt.Sprintf(" --%s %s", name, quoteFilter(c.String(name)))
 		}
