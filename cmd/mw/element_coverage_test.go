@@ -34,7 +34,7 @@ func TestEveryCommandHandlesElements(t *testing.T) {
 			switch {
 			case takesTask.MatchString(cmdline.FlagHelp(f)), acceptsElements && isFilter(f): // All commands share these flags' code.
 				tested = lines
-			case !acceptsElements, name == "help":
+			case !acceptsElements, name == "help", c.Name == "resume": // Resume has the flags and the action of retry.
 				continue
 			case c.Name == "retry" && cmdline.FlagByName(submitcmd.ChangeFlags(), name) != nil: // They form one value.
 				name = "timeout"

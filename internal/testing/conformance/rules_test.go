@@ -75,21 +75,8 @@ var rules = map[operation][]rule{
 	},
 	opSignal:  signalRules(receivesSignal),
 	opRequeue: signalRules(startsAgain),
-	opRetry: {
-		{nil, unfinished, refused("not_finished")},
-		{of(workflow), in(skipped), refused("not_retryable")}, // The code is stable, although it differs from a task's code.
-		{nil, in(skipped), refused("would_skip")},             // Its dependency is still failed.
-		{nil, finished, succeeds(returnsRerun)},
-	},
-	opResume: {
-		{of(element), anyState, refused("invalid")},
-		{nil, unfinished, refused("not_finished")},
-		{nil, in(done), refused("succeeded")},
-		{of(step), in(skipped), succeeds(returnsRerun)}, // Its dependency belongs to the same workflow.
-		{of(workflow), in(skipped), refused("not_retryable")},
-		{nil, in(skipped), refused("would_skip")},
-		{nil, broken, succeeds(returnsRerun)},
-	},
+	opRetry:   repairRules(succeeds(returnsRerun)),
+	opResume:  repairRules(refused("succeeded")),
 	opWait: {
 		{nil, unfinished, answers(pending)},
 		{nil, in(failed, archived), answers("failed")},
@@ -123,6 +110,18 @@ func signalRules(e effect) []rule {
 		{nil, in(running), succeeds(e)},
 		{nil, in(disconnected), refused("signal_refused")},
 		{nil, unfinished, refused("not_running")},
+	}
+}
+
+// repairRules returns the rules of a retry or a resume, which differ only for successful work.
+func repairRules(afterSuccess outcome) []rule {
+	return []rule{
+		{nil, unfinished, refused("not_finished")},
+		{nil, in(done), afterSuccess},
+		{of(step), in(skipped), succeeds(returnsRerun)},       // Its dependency belongs to the same workflow.
+		{of(workflow), in(skipped), refused("not_retryable")}, // The code is stable, although it differs from a task's code.
+		{nil, in(skipped), refused("would_skip")},             // Its dependency is still failed.
+		{nil, broken, succeeds(returnsRerun)},
 	}
 }
 

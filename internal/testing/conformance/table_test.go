@@ -156,7 +156,7 @@ var coveredOperations = map[string]operation{
 	"Control": opCancel, "Cancel": opCancel, "RequestCancel": opCancel, "RequestCancelUnlessRunning": opCancel, "AwaitCancel": opCancel,
 	"CancelTrees": opTree, "Hold": opHold, "Release": opRelease, "Remove": opRemove, "Edit": opEdit,
 	"Signal": opSignal, "Join": opSignal, // Both send a request to the workers of a running task.
-	"Retry": opRetry, "Resume": opResume, "ResumeMany": opResume,
+	"Repair": opRetry, // opResume calls it too.
 }
 
 func TestEveryOperationIsInTheTable(t *testing.T) {
