@@ -169,8 +169,13 @@ func TestArchivedArrayIsResumed(t *testing.T) {
 		if want := []array.Range{{First: 1, Last: 1}}; !slices.Equal(failed.Ranges, want) {
 			t.Errorf("the failed elements are %v, want %v", failed.Ranges, want)
 		}
-		c.resume(id, retries.PlanRequest{})
+		resumed := must(ops.ResumeOne(t.Context(), c.queue, id))
 		c.wantCalls(`"y"`, `"all" "x" "y" "z"`)
+
+		// The successful run has only one element, but its retry has all of them.
+		c.archive()
+		must(ops.RetryOne(t.Context(), c.queue, resumed.ID))
+		c.wantCalls(`"x"`, `"y"`, `"z"`)
 	})
 }
 

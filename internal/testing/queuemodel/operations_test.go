@@ -215,13 +215,25 @@ func (w *world) retryElements(j *job) {
 		if s, ok := w.selectElements(j, "retry", which...); ok {
 			if ref, err := w.queue.RetryElements(w.ctx, s, retries.PlanRequest{}); w.accepted(err) {
 				w.addRun(j, ref.ID)
+				w.addRunsAfter(ref.ID)
 			}
 			return
 		}
 	}
 }
 
-// retryRuns is "mw retry ID ID".
+// addRunsAfter records the runs that follow the given task. A retry of elements does not return those of its dependents.
+func (w *world) addRunsAfter(id task.ID) {
+	for _, j := range w.jobs {
+		for _, run := range must(w.queue.Matching(w.ctx, submit.Query{Name: j.name})) {
+			if task.CompareIDs(run, id) > 0 && !slices.Contains(j.runs, run) {
+				w.addRun(j, run)
+			}
+		}
+	}
+}
+
+// retryRuns is "mw retry ID ID". It may also create runs of the dependents.
 func (w *world) retryRuns(j *job) {
 	ids := []task.ID{pick(w, j.runs)}
 	if other := w.recentJob(); other != j {
@@ -251,7 +263,7 @@ func (w *world) resume(j *job) {
 	w.logf("resume %s", run.Short())
 	reruns, err := ops.RepairTask(w.ctx, w.queue, run, retries.PlanRequest{})
 	for _, r := range reruns {
-		w.addRun(w.jobs[slices.IndexFunc(w.jobs, func(j *job) bool { return slices.Contains(j.runs, r.Of) })], r.As.ID)
+		w.addRun(w.jobWithRun(r.Of), r.As.ID)
 	}
 	if errors.Is(err, submit.ErrSucceeded) {
 		w.requireSuccess(j, "there is nothing to resume")
@@ -266,16 +278,24 @@ func (w *world) retry(targets ops.Targets, check func(of, as task.ID)) (refused 
 	w.logf("retry %+v", targets)
 	w.accepted(w.queue.Repair(w.ctx, targets.IDs, retries.PlanRequest{Retry: true, Matched: targets.Matched}, func(r ops.Rerun, err error) {
 		of, as := r.Of, r.As
+		if errors.Is(err, submit.ErrSucceeded) {
+			w.requireSuccess(w.jobWithRun(of), "there is nothing to retry")
+			return
+		}
 		if !w.accepted(err) {
 			refused = append(refused, err)
 			return
 		}
-		w.addRun(w.jobs[slices.IndexFunc(w.jobs, func(j *job) bool { return slices.Contains(j.runs, of) })], as.ID)
+		w.addRun(w.jobWithRun(of), as.ID)
 		if check != nil {
 			check(of, as.ID)
 		}
 	}))
 	return refused
+}
+
+func (w *world) jobWithRun(id task.ID) *job {
+	return w.jobs[slices.IndexFunc(w.jobs, func(j *job) bool { return slices.Contains(j.runs, id) })]
 }
 
 func (w *world) addRun(j *job, id task.ID) {

@@ -43,7 +43,7 @@ Examples:
    mw retry --wait --mem 16G --timeout 2h 42
    mw retry --fetch out 42               also download the files of all runs
    mw retry --file fixed.yaml 42
-   mw retry --current 42                 after "mw cron apply" has corrected a step
+   mw retry --current 42                 after "mw cron apply" has fixed a step
    mw retry 42.7                         one element of an array`,
 	})
 }
