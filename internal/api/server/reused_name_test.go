@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strings"
@@ -145,9 +146,11 @@ func TestDirectRetryStaysWithRemovedOwner(t *testing.T) {
 		t.Cleanup(func() { c.Close() })
 		return c
 	}
-	retry := func(c *submit.Client, id task.ID, isBatch bool) (as task.ID, err error) {
-		ref, err := ops.RepairOne(ctx, ops.Wrap(c), id, retries.PlanRequest{Retry: true, FromStart: true, Matched: isBatch})
-		return ref.ID, err
+	retry := func(c *submit.Client, ids ...task.ID) (first task.ID, refusal error) {
+		err := ops.Wrap(c).Repair(ctx, ids, retries.PlanRequest{Retry: true}, func(r ops.Rerun, err error) {
+			first, refusal = cmp.Or(first, r.As.ID), cmp.Or(refusal, err)
+		})
+		return first, cmp.Or(err, refusal)
 	}
 	expect := func(id task.ID, part string) {
 		t.Helper()
@@ -157,7 +160,7 @@ func TestDirectRetryStaysWithRemovedOwner(t *testing.T) {
 
 	const withSecret, removed = `{"handler":"fail","run":"it ran","secret":{"DB":"DB"}}`, "owner bob was removed"
 	f.expect(204, "", "bob", "PUT /v1/secrets/DB", `{"value":"old password"}`)
-	old := f.run("bob", withSecret)
+	old, batched, unretried := f.run("bob", withSecret), f.run("bob", withSecret), f.run("bob", withSecret)
 	secrets := map[string]string{"DB": "DB"}
 	workflow := must(f.client("bob").SubmitWorkflow(ctx, task.Spec{
 		Workflow:  &task.Workflow{Plan: []task.Step{{Name: "a", Spec: task.Spec{Handler: "fail", Secrets: secrets}}}},
@@ -171,12 +174,12 @@ func TestDirectRetryStaysWithRemovedOwner(t *testing.T) {
 	f.expect(204, "", "bob", "PUT /v1/secrets/DB", `{"value":"new password"}`)
 
 	last := old
-	for _, isBatch := range []bool{true, false} { // The second is the retry of a retry.
-		last = must(retry(direct, last, isBatch))
+	for _, others := range [][]task.ID{{batched}, nil} { // The first is in a batch, and the second is the retry of a retry.
+		last = must(retry(direct, append(others, last)...))
 		expect(last, removed)
 		f.expect(403, "removed owner", "bob", "POST /v1/tasks/"+last.Short()+"/retry", "")
 	}
-	expect(must(retry(direct, old, false)), removed)
+	expect(must(retry(direct, old)), removed)
 
 	resumed := must(ops.RepairTask(ctx, ops.Wrap(direct), workflow, retries.PlanRequest{}))[0].As.ID
 	expect(must(direct.Steps(ctx, resumed))[0].ID, removed)
@@ -188,7 +191,7 @@ func TestDirectRetryStaysWithRemovedOwner(t *testing.T) {
 	expect(hook, removed)
 
 	own := f.run("bob", withSecret)
-	again := must(retry(direct, own, false))
+	again := must(retry(direct, own))
 	expect(again, `"state":"failed"`)
 	if got := must(f.client("bob").Describe(ctx, again, ops.Lookups{})).Last.Error; !strings.Contains(got, "it ran") {
 		t.Errorf("the retry of the new owner's task failed with %q, want the handler's error", got)
@@ -205,11 +208,11 @@ func TestDirectRetryStaysWithRemovedOwner(t *testing.T) {
 	defer must(conn, err).Close()
 	must(conn.SetACL(secret.KeyPath, zk.DigestACL(zk.PermAll, "master", "secret"), coordinator.AnyVersion))
 	keyless := open(f.queue.Coordinator())
-	if _, err := retry(keyless, old, false); !errors.Is(err, submit.ErrNotAgain) || !strings.Contains(err.Error(), removed) {
+	if _, err := retry(keyless, unretried); !errors.Is(err, submit.ErrNotAgain) || !strings.Contains(err.Error(), removed) {
 		t.Errorf("a retry without the seal key: got %v, want a refusal", err)
 	}
 	for _, id := range []task.ID{own, last} { // Their seals need no change.
-		must(retry(keyless, id, false))
+		must(retry(keyless, id))
 	}
 }
 

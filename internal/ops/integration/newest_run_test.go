@@ -63,10 +63,14 @@ func TestScheduleShowsTheNewestRun(t *testing.T) {
 func TestStepsShowTheirRetries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, ctx := startSteppedCluster(t), t.Context()
-		w := must(c.queue.SubmitWorkflow(ctx, twoSteps()))
+		spec := twoSteps()
+		spec.Workflow.Plan[1].Spec.Held = true // A failed step runs alone only in an unfinished workflow.
+		w := must(c.queue.SubmitWorkflow(ctx, spec))
 		c.finishAll(errors.New("broken"))
 		retry := must(ops.RetryOne(ctx, c.queue, w.Steps[0].ID))
 		c.finishAll(nil)
+		c.control(ops.Release, w.Steps[1].ID)
+		c.finishAll(errors.New("broken"))
 		must(ops.ResumeOne(ctx, c.queue, w.ID))
 		steps := must(c.queue.Steps(ctx, w.ID))
 		if a := steps[0].Task; a.RetriedAs != retry.ID || a.Group != ops.GroupRetried {
