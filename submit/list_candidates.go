@@ -2,7 +2,6 @@ package submit
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -10,6 +9,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/taskindex"
 	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 )
@@ -72,7 +72,7 @@ func (x search) open(ctx context.Context, s *coordinator.Session) (w *taskIterat
 		return nil, 0, err
 	}
 	data, history, err := s.Get(ctx, task.HistoryPath)
-	if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
+	if err = lookup.UnlessMissing(err); err != nil {
 		return nil, 0, err
 	}
 	w = &taskIterator{search: x}

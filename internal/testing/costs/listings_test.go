@@ -31,6 +31,7 @@ func testListings(t *testing.T, few, many int) {
 	b.checkListings(old)
 	b.growTo(many)
 	b.checkListings(old)
+	b.wantPage(b.client, submit.Query{Limit: 1}, slices.MaxFunc(b.unrelated, task.CompareIDs))
 
 	night := submit.Query{Queue: "night"}
 	b.must(b.client.EditMany(t.Context(), []task.ID{old.edited}, task.Edit{Queue: "night"}, b.mustSucceed))
