@@ -14,7 +14,7 @@ import (
 var sessionRoutes = []string{
 	"GET /v1/whoami", "GET /v1/tasks/", "GET /v1/cluster/", "GET /v1/queues", "GET /v1/limits", "GET /v1/owners", "GET /v1/audit",
 	"GET /v1/schedules", "GET /v1/schedules/",
-	"POST /v1/tasks/control", "POST /v1/tasks/retry", "POST /v1/tasks/{id}/resume",
+	"POST /v1/tasks/control", "POST /v1/tasks/retry", "POST /v1/tasks/resume", "POST /v1/tasks/{id}/resume",
 	"POST /v1/tasks/{id}/elements/results", "POST /v1/tasks/{id}/elements/cancel", "POST /v1/tasks/{id}/elements/retry",
 	"PUT /v1/workers/{name}/drain", "PATCH /v1/queues/{name}", "PUT /v1/limits/{name}", "DELETE /v1/limits/{name}",
 	"POST /v1/schedules/{name}/pause", "POST /v1/schedules/{name}/resume", "POST /v1/schedules/{name}/run",

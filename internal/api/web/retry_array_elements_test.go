@@ -3,6 +3,7 @@ package web_test
 import (
 	"context"
 	"encoding/json"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -52,6 +53,14 @@ func TestRetryRunsOnlySelectedElements(t *testing.T) {
 	}
 	defer page.Close()
 	cookies := serve(page, httptest.NewRequest(http.MethodGet, key, nil), nil).Cookies()
+	for _, route := range []string{"/v1/tasks/retry", "/v1/tasks/resume"} { // A cookie must not be able to submit commands.
+		body := `{"ids": ["` + string(a.ID()) + `"], "workflow": {"tasks": {"a": {"run": "true"}}}}`
+		r := httptest.NewRequest(http.MethodPost, route, strings.NewReader(body))
+		r.Header.Set("Content-Type", "application/json")
+		if text, _ := io.ReadAll(serve(page, r, cookies).Body); !strings.Contains(string(text), "a corrected workflow requires a token") {
+			t.Errorf("%s responded to a corrected workflow with %s", route, text)
+		}
+	}
 	r := httptest.NewRequest(http.MethodPost, "/v1/tasks/retry", strings.NewReader(`{"ids": ["`+string(a.ID())+`"]}`))
 	r.Header.Set("Content-Type", "application/json")
 	var reply api.Frame[api.TaskReport, api.None]
