@@ -27,7 +27,7 @@ type Rerun struct {
 	Dependent bool `json:"dependent,omitempty"`
 
 	// Selected holds the IDs in the request that stand for the original, such as the steps of a workflow.
-	Selected []task.ID `json:"-"`
+	Selected []task.ID `json:"selected,omitempty"`
 
 	// In a dry run, Plan has every step. Otherwise it has up to 20 steps that wait or repeat successful work, and
 	// up to 100 steps that are reused across a teardown.

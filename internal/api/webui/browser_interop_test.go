@@ -91,7 +91,7 @@ func TestInteropBrowserUI(t *testing.T) {
 			}
 			waiting, s := c.newBacklog(), c.newScene("first")
 			for _, user := range []string{"viewer", "alice", "admin"} {
-				if user == "admin" { // Alice has resumed the first scene.
+				if user == "admin" { // Alice has retried the first scene.
 					s = c.newScene("second")
 				}
 				passed := t.Run(user, func(t *testing.T) {
@@ -104,7 +104,7 @@ func TestInteropBrowserUI(t *testing.T) {
 					if user != "viewer" {
 						testTaskPage(c, p, s)
 						testArrayFiles(c, p, s.word)
-						testResume(c, p, s)
+						testRetry(c, p, s)
 						testTaskActions(c, p, user)
 						testBulkActions(c, p, user)
 						testScheduleActions(c, p, s)
@@ -135,7 +135,7 @@ func newClusterWithWorkers(t *testing.T) *cluster {
 
 // privileged lists the controls that a viewer must not get.
 var privileged = []string{
-	"New task", "Submit", "Resume", "Resume workflow", "Retry", "Rerun all", "Delete", "Cancel", "Hold", "Release", "Release step", "Edit", "Edit a copy", "Run now", "Pause", "Drain",
+	"New task", "Submit", "Resume", "Retry", "Rerun", "Rerun all", "Delete", "Cancel", "Hold", "Release", "Release step", "Edit", "Edit a copy", "Run now", "Pause", "Drain",
 	"Add a limit", "Export CSV", "Download", "Download stdout", "All as tar", "Select all tasks on this page",
 }
 
@@ -236,24 +236,6 @@ func TestInteropBrowserCancelsDescendants(t *testing.T) {
 	p.checkFaults()
 }
 
-func TestInteropBrowserResumeAcrossTeardown(t *testing.T) {
-	t.Parallel()
-	c, b := newClusterWithWorkers(t), newBrowser(t)
-	run := c.as("alice", "submit", "--id-only", "--file", c.file("stage.yaml", `
-version: 2
-tasks:
-  stage: "true"
-  schema: {after: stage, run: "true"}
-  extract: {after: schema, each: [orders, users], run: test $MW_ITEM = orders}
-  clean: {finally: true, undoes: stage, run: "true"}`))
-	c.wait(run)
-	p := b.signIn(c.urls[0], c.tokens["alice"])
-	p.visit("tasks/" + run)
-	p.use("Resume")
-	p.shows("between stage and its teardown clean", "schema, extract (1 of 2 elements)", "mw resume --from STEP "+run, "undoes")
-	p.checkFaults()
-}
-
 func TestInteropBrowserReleasesOneGate(t *testing.T) {
 	t.Parallel()
 	c, b := newClusterWithWorkers(t), newBrowser(t)
@@ -278,8 +260,8 @@ tasks:
 	p.checkFaults()
 }
 
-// testResume starts from the list of problems.
-func testResume(c *cluster, p *tab, s scene) {
+// testRetry starts from the list of problems.
+func testRetry(c *cluster, p *tab, s scene) {
 	c.file(filepath.Base(s.fixed), "")
 	p.visit("?problems=all", "2 of 12 elements failed: loss is NaN")
 	for _, tt := range []struct{ id, kind, plan, result string }{
@@ -289,18 +271,19 @@ func testResume(c *cluster, p *tab, s scene) {
 	} {
 		p.visit("?problems=all")
 		p.follow(`#problems a[href="#/tasks/` + tt.id + `"]`)
-		p.use("Resume")
+		p.use("Retry")
 		p.until("the dialog shows the plan", `$('.resume-plan li')`)
 		p.shows(tt.plan)
-		p.confirm("Resumed " + tt.kind + " " + tt.id)
+		p.confirm("Retried " + tt.kind + " " + tt.id)
 		p.shows(tt.result, "Original and retries")
 		p.until("it has succeeded", `textOf($('.heading .state')) === 'done'`)
 	}
 	p.use("Rerun all")
-	p.confirm("Retried array")
+	p.confirm("Reran array")
+	p.until("all elements have run", `textOf($('main')).includes('12 elements 12 done') && !textOf($('main')).includes('This page merges')`)
 	p.visit("tasks/" + s.sweep + ".1")
-	p.use("Retry")
-	p.confirm("Retried element " + s.sweep + ".1.")
+	p.use("Rerun")
+	p.confirm("Reran element " + s.sweep + ".1.")
 }
 
 func testTaskActions(c *cluster, p *tab, word string) {
@@ -334,7 +317,7 @@ func testTaskActions(c *cluster, p *tab, word string) {
 	p.shows("copied", "Priority 7", "mem 1 MiB")
 	state("done")
 	p.press("r")
-	p.confirm("Retried task")
+	p.confirm("Reran task")
 	p.shows("Retry of")
 	state("done")
 	p.use("Delete")
@@ -397,7 +380,7 @@ func testBulkActions(c *cluster, p *tab, word string) {
 	p.confirm("Deleted 1 task.")
 	check("Select task " + first)
 	p.use("Retry")
-	p.confirm("Retried 1 task.")
+	p.confirm("Retried 1 task as")
 	p.shows("Retried 1 No tasks match")
 }
 
@@ -438,12 +421,13 @@ func testWorkflowActions(c *cluster, p *tab, word string) {
 	p.until("the graph is live", `$$('.node.closed').length === 2`)
 
 	// A step and the list of runs also offer the workflow's actions.
-	p.until("the workflow has finished", `control('Resume')`)
+	p.until("the workflow has finished", `control('Retry')`)
 	p.follow(".node")
-	p.use("Resume workflow")
-	p.confirm("Resumed workflow " + slow)
+	p.shows("2 elements")
+	p.use("Retry")
+	p.confirm("Retried array")
 	for _, step := range []struct{ runs, action, message string }{
-		{"2", "Cancel", "Cancelled workflow"}, {"2", "Resume", "Resumed workflow"}, {"3", "Cancel", "Cancelled workflow"},
+		{"2", "Cancel", "Cancelled workflow"}, {"2", "Retry", "Retried workflow"}, {"3", "Cancel", "Cancelled workflow"},
 	} {
 		p.visit("schedules/" + name)
 		p.until("the latest run is listed", `$$('#runs tbody tr').length === `+step.runs)

@@ -512,6 +512,7 @@ export interface ResumeReport {
   "of": string;
   "plan"?: Array<RerunDecision>;
   "reuses_uploads"?: boolean;
+  "selected"?: Array<string>;
 }
 
 export interface SchedulePage {
@@ -1691,6 +1692,7 @@ export interface OpsRerun {
   "of": string;
   "plan"?: Array<RerunDecision>;
   "reuses_uploads"?: boolean;
+  "selected"?: Array<string>;
 }
 
 export interface OpsRun {

@@ -9,23 +9,34 @@ import {Interruptions} from '../lib/interruptions.js';
 import {prettyJSON} from '../lib/json.js';
 import {Output} from '../lib/output.js';
 import {useGet, usePoll} from '../lib/poll.js';
+import {continuing, planDialog, questionCodes, requestFor} from '../lib/retry_dialog.js';
 import {href, navigate} from '../lib/router.js';
 import {exitOf, Failure, MaskedResult, Private, usageFacts} from '../lib/task_parts.js';
 import {loadElements, runOf} from './array.js';
 
-function Action({id, number, isFinished}) {
-  const name = `element ${id}.${number}`, body = {select: [number]};
-  const retry = () => ask({title: `Retry ${name}?`, body: 'The element runs again, as a new array.', verb: 'Retry ' + name, run: async () => {
-    const created = await call('POST', `tasks/${id}/elements/retry`, {body});
-    navigate(taskHref(short(created.id) + '.' + number));
-    return `Retried ${name}.`;
+/** @param {{id: string, number: string, element: wire.OpsElement, shape: wire.TaskArray, isFinished: boolean}} props */
+function Action({id, number, element, shape, isFinished}) {
+  const name = `element ${id}.${number}`, body = {select: [number]}, isDone = element.state === 'done', verb = isDone ? 'Rerun' : 'Retry';
+  // A selection by state keeps a second browser from retrying the element again.
+  const position = (Number(number) - (shape?.first ?? 0)) / (shape?.step || 1);
+  const selection = isDone || !shape ? body : {positions: [[position, position]], by_state: true};
+  const effect = `The element runs again, as a new array.${isDone ? '' : ' If all other elements have succeeded, the array’s dependents run too.'}`;
+  const retry = () => ask({title: `${verb} ${name}?`, body: effect, verb: `${verb} ${name}`, run: async () => {
+    try {
+      const created = await call('POST', `tasks/${id}/elements/retry`, {body: selection});
+      navigate(taskHref(short(created.id) + '.' + number));
+      return `${isDone ? 'Reran' : 'Retried'} ${name}.`;
+    } catch (error) {
+      if (!questionCodes.includes(error.code)) throw error;
+      return planDialog(requestFor(id, 'array', continuing));
+    }
   }});
   const cancel = () => ask({title: `Cancel ${name}?`, body: 'The other elements continue.', verb: 'Cancel ' + name, danger: true, run: async () => {
     const failed = (await collect('POST', `tasks/${id}/elements/cancel`, {body})).find(report => report.error);
     if (failed) throw new Error(failed.error.detail);
     return `Cancelled ${name}.`;
   }});
-  return isFinished ? html`<button data-key="r" onClick=${retry}>Retry</button>` : html`<button data-key="c" onClick=${cancel}>Cancel</button>`;
+  return isFinished ? html`<button data-key="r" onClick=${retry}>${verb}</button>` : html`<button data-key="c" onClick=${cancel}>Cancel</button>`;
 }
 
 export function Element({id, element: number}) {
@@ -34,7 +45,7 @@ export function Element({id, element: number}) {
   const element = poll.data?.elements[0], isFinished = element && !['waiting', 'running'].includes(element.state), record = element?.record;
   const repaired = useGet(isFinished && element.state !== 'done' ? `tasks/${task.id}/elements` : null, {select: number, retries: true}, 0).data?.elements?.[0];
   const header = html`<${Header} title=${`Element ${short(id)}.${number}`} parents=${[['Arrays', href('arrays')], [task?.spec.name || 'Array ' + short(id), taskHref(id)]]} badge=${element && html`<${State} state=${element.state} />`}>
-    ${element && owns(task.owner) && html`<${Action} id=${runOf(element)} number=${number} isFinished=${isFinished} />`}
+    ${element && owns(task.owner) && html`<${Action} id=${runOf(element)} number=${number} element=${element} shape=${task.spec.array} isFinished=${isFinished} />`}
   <//>`;
   if (!element) {
     return html`<>${header}${task && !mayRead ? html`<${Private} owner=${task.owner} />` : poll.data ? html`<${Notice} tone="failed">The array has no element ${number}.<//>` : html`<${Pending} poll=${task ? poll : array} />`}<//>`;

@@ -6,9 +6,10 @@ import {Card, Chips, Coverage, Empty, Facts, Header, Notice, Pager, Pending, Sta
 import {duration, elapsed, relative, short, excerpt, words} from '../lib/format.js';
 import {Icon} from '../lib/icons.js';
 import {useGet} from '../lib/poll.js';
+import {confirmRetry, continuing} from '../lib/retry_dialog.js';
 import {href} from '../lib/router.js';
 import {zoneClock} from '../lib/schedule_time.js';
-import {confirmAction, confirmResume} from '../lib/task_actions.js';
+import {confirmAction} from '../lib/task_actions.js';
 import {callOf} from '../lib/task_parts.js';
 import {ScheduleActions, ScheduleState} from './schedules.js';
 
@@ -50,7 +51,7 @@ function Grid({runs, steps, zone}) {
 function RunAction({run}) {
   if (!owns(run.owner) || run.repaired_by) return null;
   if (!run.ended) return html`<button onClick=${() => confirmAction('cancel', [run.id], `${run.kind} ${short(run.id)}`)}>Cancel</button>`;
-  return ['failed', 'closed'].includes(run.group) && html`<button onClick=${() => confirmResume(run.id, run.kind)}>Resume</button>`;
+  return ['failed', 'closed'].includes(run.group) && html`<button onClick=${() => confirmRetry(run.id, run.kind, continuing)}>Retry</button>`;
 }
 
 const hasFailed = run => run.group === 'failed' && !run.repaired_by;

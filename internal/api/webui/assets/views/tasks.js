@@ -6,8 +6,9 @@ import {notify} from '../lib/dialogs.js';
 import {capitalize, count, plural, sum, words} from '../lib/format.js';
 import {PeriodFilter} from '../lib/period.js';
 import {useGet} from '../lib/poll.js';
+import {confirmRetryAll, continuing, startingOver} from '../lib/retry_dialog.js';
 import {withParams} from '../lib/router.js';
-import {confirmAction, confirmResumeAll} from '../lib/task_actions.js';
+import {confirmAction} from '../lib/task_actions.js';
 import {TaskTable} from '../lib/task_table.js';
 
 const filterNames = ['q', 'state', 'handler', 'owner', 'queue', 'worker', 'label', 'since', 'until', 'from', 'to', 'ended', 'schedule', 'failed_on', 'failed_like', 'dependents_of', 'dependencies_of', 'retry_root'];
@@ -31,13 +32,13 @@ function useSelection(filter) {
 
 function BulkActions({selection, onSelect, selectAll, total}) {
   const button = (action, text, key) => html`<button data-key=${key} onClick=${() => confirmAction(action, [...selection], plural(selection.size, 'task'), () => onSelect(new Set()))}>${text}</button>`;
-  const resume = () => confirmResumeAll([...selection], plural(selection.size, 'task'), () => onSelect(new Set()));
+  const retry = options => () => confirmRetryAll([...selection], plural(selection.size, 'task'), options, () => onSelect(new Set()));
   return html`<div class="bulk">
     <span><strong>${count(selection.size)} selected</strong>
       ${selection.size < Math.min(total, maxSelection) && html`<button class="plain" onClick=${selectAll}>${total > maxSelection ? `Select the newest ${count(maxSelection)}` : `Select all ${count(total)}`}</button>`}
       <button class="plain" onClick=${() => onSelect(new Set())}>Clear</button>
     </span>
-    <span class="actions"><button onClick=${resume}>Resume</button>${button('retry', 'Retry', 'r')}${button('hold', 'Hold')}${button('release', 'Release')}${button('cancel', 'Cancel', 'c')}${button('remove', 'Delete')}</span>
+    <span class="actions"><button data-key="r" onClick=${retry(continuing)}>Retry</button><button onClick=${retry(startingOver)}>Rerun all</button>${button('hold', 'Hold')}${button('release', 'Release')}${button('cancel', 'Cancel', 'c')}${button('remove', 'Delete')}</span>
   </div>`;
 }
 
