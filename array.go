@@ -90,12 +90,27 @@ func (a *Array[A, R]) ID() string { return string(a.ref.ID) }
 // Progress returns the number of finished elements and the total number of elements. It returns
 // an error if the array has been removed, or is in the history without its elements.
 func (a *Array[A, R]) Progress(ctx context.Context) (ended, all int, err error) {
+	if a, err = a.withShape(ctx); errors.Is(err, submit.ErrNoArray) {
+		return 0, 0, nil
+	} else if err != nil {
+		return 0, 0, fmt.Errorf("mw: %w", err)
+	}
 	all = a.ref.Shape.Count
 	counts, err := a.c.conn.QueueOf(ctx, a.ref.Ref).ElementCounts(ctx, *a.ref)
 	if err != nil {
 		return 0, all, fmt.Errorf("mw: %w", err)
 	}
 	return all - counts.Left, all, nil
+}
+
+// withShape returns a handle that has the array's shape, which the handle of a retry lacks. The error wraps
+// [submit.ErrNoArray] if the retry is a fan-out without items.
+func (a *Array[A, R]) withShape(ctx context.Context) (*Array[A, R], error) {
+	if a.ref.Shape.Count > 0 {
+		return a, nil
+	}
+	found, err := a.c.conn.QueueOf(ctx, a.ref.Ref).Select(ctx, a.ref.ID)
+	return &Array[A, R]{a.kind, a.c, &ops.Selection{Ref: a.ref.Ref, Shape: found.Shape}}, err
 }
 
 // Cancel cancels all unfinished elements and waits until the cancellation is recorded. The error
@@ -133,11 +148,23 @@ func (a *Array[A, R]) Results(ctx context.Context) iter.Seq2[R, error] {
 			return
 		}
 		via := a.c.conn.QueueOf(ctx, a.ref.Ref)
-		if _, err := via.Wait(ctx, a.ref.Ref); err != nil {
+		outcome, err := via.Wait(ctx, a.ref.Ref)
+		if err != nil {
 			fail(err)
 			return
 		}
-		err := library.ReadRows(ctx, via, *a.ref, func(r submit.Row) error {
+		a, err := a.withShape(ctx)
+		if errors.Is(err, submit.ErrNoArray) {
+			if outcome.Status != task.StatusDone {
+				yield(none, &TaskError{Kind: a.kind.name, ID: a.ID(), Status: State(outcome.Status), Message: outcome.Last.Error})
+			}
+			return
+		}
+		if err != nil {
+			fail(err)
+			return
+		}
+		err = library.ReadRows(ctx, via, *a.ref, func(r submit.Row) error {
 			if !yield(a.result(r)) {
 				return errStopIteration
 			}

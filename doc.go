@@ -90,7 +90,7 @@
 //
 // A [Workflow] is a set of steps with dependencies (a DAG), which is submitted as a whole. Steps can
 // have different kinds, fan out over a result, and read the results of their dependencies.
-// [WorkflowRun.Resume] repeats only the steps that did not succeed.
+// [WorkflowRun.Retry] repeats only the steps that did not succeed.
 //
 // # More features
 //

@@ -354,6 +354,99 @@ func ExampleWorkflow() {
 	// 6 letters, 4 counts
 }
 
+// A retry refuses to guess. This function answers each refusal with an option.
+func ExampleRepairOption() {
+	retry := func(run *mw.WorkflowRun, isFixed, keepsFiles bool) (*mw.WorkflowRun, error) {
+		var options []mw.RepairOption
+		for {
+			next, err := run.Retry(ctx, options...)
+			switch {
+			case errors.Is(err, mw.ErrDefinitionChanged) && isFixed:
+				options = append(options, mw.Current())
+			case errors.Is(err, mw.ErrDefinitionChanged):
+				options = append(options, mw.Original())
+			case errors.Is(err, mw.ErrCleanedWork) && keepsFiles:
+				options = append(options, mw.Reuse())
+			case errors.Is(err, mw.ErrCleanedWork):
+				options = append(options, mw.FromSteps("download"))
+			default:
+				return next, err
+			}
+		}
+	}
+
+	stage := mw.Define[string, mw.None]("stage")
+	var fixed atomic.Bool
+	mux := mw.NewMux()
+	stage.Do(mux, func(_ context.Context, name string) error {
+		if fmt.Println(name); name == "publish" && !fixed.Swap(true) {
+			return errors.New("the site is down")
+		}
+		return nil
+	})
+	defer serve(mux)()
+	w := mw.NewWorkflow("release")
+	stage.Step(w, "download", "download")
+	stage.Step(w, "publish", "publish", mw.After("download"))
+	stage.Step(w, "clean", "clean", mw.Finally())
+	run, err := w.Submit(ctx, client)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("failed:", run.Wait(ctx) != nil)
+	if run, err = retry(run, true, false); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("failed:", run.Wait(ctx) != nil)
+	if _, err = run.Resume(ctx); errors.Is(err, mw.ErrSucceeded) {
+		fmt.Println("nothing is left to run")
+	}
+	// Output:
+	// download
+	// publish
+	// clean
+	// failed: true
+	// download
+	// publish
+	// clean
+	// failed: false
+	// nothing is left to run
+}
+
+// FromStart also repeats the elements that have succeeded.
+func ExampleFromStart() {
+	invert := mw.Define[int, int]("invert")
+	var calls atomic.Int32
+	mux := mw.NewMux()
+	invert.Handle(mux, func(_ context.Context, n int) (int, error) {
+		if calls.Add(1); n == 0 {
+			return 0, errors.New("division by zero")
+		}
+		return 100 / n, nil
+	})
+	defer serve(mux)()
+	array, err := invert.SubmitArray(ctx, client, []int{0, 1, 2})
+	for _, options := range [][]mw.RepairOption{nil, {mw.FromStart()}} {
+		if err != nil {
+			log.Fatal(err)
+		}
+		for range array.Results(ctx) {
+		}
+		fmt.Println(calls.Swap(0), "calls")
+		array, err = array.Retry(ctx, options...)
+	}
+	if err != nil {
+		log.Fatal(err)
+	}
+	for range array.Results(ctx) {
+	}
+	fmt.Println(calls.Load(), "calls")
+	// Output:
+	// 3 calls
+	// 1 calls
+	// 3 calls
+}
+
 // A step reads the result of an earlier step by name. The cleanup step runs only after a failure.
 func ExampleKind_StepResult() {
 	square := mw.Define[int, int]("square")

@@ -314,38 +314,6 @@ func (t *Task[A, R]) checked(ctx context.Context) (*Task[A, R], error) {
 	return t, err
 }
 
-// Resume continues a task that did not succeed, and returns the new task. Unlike [Task.Retry], it keeps the journal
-// of a durable function, so completed steps do not run again. Skipped dependents run again too. Resuming a step
-// resumes its workflow. The error wraps [ErrNotEnded] if the task has not finished. It is an error if nothing
-// is left to run.
-func (t *Task[A, R]) Resume(ctx context.Context) (*Task[A, R], error) {
-	t, err := t.checked(ctx)
-	if err != nil {
-		return nil, err
-	}
-	ref, err := ops.ResumeOne(ctx, t.c.conn.QueueOf(ctx, t.ref), t.ref.ID)
-	if err != nil {
-		return nil, fmt.Errorf("mw: resume %s %s: %w", t.kind.name, t.ID(), err)
-	}
-	return &Task[A, R]{kind: t.kind, c: t.c, ref: ref}, nil
-}
-
-// Retry submits a finished task again and returns the new task. The new task has the same arguments
-// and options, but no [Key]. It keeps a [Unique] key. The retry of a skipped task keeps its hold and its
-// start time. The error wraps [ErrNotEnded] if the task has not finished, or if a unique key or a schedule's
-// overlap policy excludes another run.
-func (t *Task[A, R]) Retry(ctx context.Context) (*Task[A, R], error) {
-	t, err := t.checked(ctx)
-	if err != nil {
-		return nil, err
-	}
-	ref, err := ops.RetryOne(ctx, t.c.conn.QueueOf(ctx, t.ref), t.ref.ID)
-	if err != nil {
-		return nil, fmt.Errorf("mw: retry %s %s: %w", t.kind.name, t.ID(), err)
-	}
-	return &Task[A, R]{kind: t.kind, c: t.c, ref: ref}, nil
-}
-
 // ErrStarted means that a task was not edited, because it had already started.
 var ErrStarted = submit.ErrStarted
 

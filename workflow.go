@@ -280,17 +280,6 @@ func (r *WorkflowRun) Cancel(ctx context.Context) error {
 // CancelTree cancels the workflow and the descendants of its steps; see [Task.CancelTree].
 func (r *WorkflowRun) CancelTree(ctx context.Context) error { return r.c.cancelTree(ctx, r.ref) }
 
-// Resume submits a new run that repeats the steps and array elements that did not succeed, and reuses
-// the results of the others. The error wraps [ErrNotEnded] if the workflow has not finished. Resuming a
-// workflow that has succeeded is an error.
-func (r *WorkflowRun) Resume(ctx context.Context) (*WorkflowRun, error) {
-	ref, err := ops.ResumeOne(ctx, r.c.conn.QueueOf(ctx, r.ref), r.ref.ID)
-	if err != nil {
-		return nil, fmt.Errorf("mw: resume %s: %w", r.ID(), err)
-	}
-	return &WorkflowRun{r.c, ref}, nil
-}
-
 // StepID returns the task ID of the named step, for use with [Kind.Task] or [Kind.Array]. The error
 // wraps [ErrNoTask] if the workflow has no such step.
 func (r *WorkflowRun) StepID(ctx context.Context, name string) (string, error) {

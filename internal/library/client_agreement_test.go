@@ -87,7 +87,11 @@ func TestRetryOfSkippedTaskKeepsItsHold(t *testing.T) {
 		})))
 		c.expect("skipped")(deploy.Wait(ctx))
 		c.expect("<nil>")(orPanic(build.Retry(ctx)).Wait(ctx))
-		c.expect("held")(orPanic(orPanic(deploy.Retry(ctx)).Status(ctx)).State)
+		held := 0
+		for _, err := range kind.Tasks(ctx, user, mw.Held) {
+			held += orPanic(1, err)
+		}
+		c.expect("1")(held)
 	})
 }
 

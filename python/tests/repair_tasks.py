@@ -20,6 +20,18 @@ def note(directory: Path, text: str) -> str:
 
 
 @mw.task(queue="repairs")
+def traced_load(table: str, directory: Path) -> str:
+    note(directory, table)
+    return load(table, directory)
+
+
+@mw.task(queue="repairs", durable=True)
+def order(directory: Path) -> str:
+    mw.step("charge", note, directory, "$")
+    return traced_load.submit("b", directory).result()
+
+
+@mw.task(queue="repairs")
 def gather(step: str) -> list[object]:
     job = mw.current_job()
     return [job.result_of(step), list(job.results_by_index(step))]

@@ -1,8 +1,10 @@
 """Resumed arrays, the rules of workflow steps, and alerts."""
 
+import asyncio
+
 import pytest
 import tasks
-from repair_tasks import alert, gather, load, note
+from repair_tasks import alert, gather, load, note, order, traced_load
 from support import PATIENCE, eventually, run
 
 import mwqueue as mw
@@ -109,6 +111,110 @@ def test_handles_resume(cluster, tmp_path):
     assert array.result(PATIENCE) == run[step].result(PATIENCE) == ["A", "B"]
     with pytest.raises(mw.APIError, match="succeeded"):
         task.resume()
+
+
+@pytest.fixture(params=["cluster", "inline"])
+def broken(request, tmp_path):
+    """Yield a directory in which the table b is corrupt, with a cluster and in the inline mode."""
+    (tmp_path / "b").touch()
+    if request.param == "cluster":
+        request.getfixturevalue("cluster")
+        yield tmp_path
+    else:
+        with mw.inline(raise_errors=False):
+            yield tmp_path
+
+
+def take_notes(directory):
+    """Return and delete the notes, and repair the table b."""
+    text = notes(directory)
+    (directory / "notes").unlink()
+    (directory / "b").unlink(missing_ok=True)
+    return text
+
+
+def refusal(call, **options):
+    with pytest.raises(mw.APIError) as caught:
+        call(**options)
+    return caught.value
+
+
+def test_retry_continues_a_function_and_its_child(broken):
+    first = order.submit(broken)
+    assert (first.exception(PATIENCE).state, take_notes(broken)) == ("failed", "$b")
+    second = asyncio.run(first.aretry())
+    assert (second.result(PATIENCE), second.status().details["spec"]["handler"]) == ("B", order.handler)
+    assert take_notes(broken) == "b"
+    assert refusal(first.retry).code == refusal(second.resume).code == "succeeded"
+    assert first.id in [each.id for each in order.tasks("retried")]
+    assert first.id not in [each.id for each in order.tasks("failed")]
+    third = first.resume(from_start=True)
+    assert (third.result(PATIENCE), take_notes(broken)) == ("B", "$b")
+
+
+def test_retry_runs_the_skipped_dependents(broken):
+    first = traced_load.submit("b", broken)
+    dependent = traced_load.options(after=first).submit("c", broken)
+    assert (dependent.exception(PATIENCE).state, take_notes(broken)) == ("skipped", "b")
+    assert refusal(dependent.retry).code == "would_skip"
+    assert first.retry().result(PATIENCE) == "B"
+    eventually(lambda: notes(broken) == "bc")
+
+
+def test_retry_of_an_array_has_all_elements(broken):
+    first = traced_load.map("abc", directory=broken)
+    assert (first.exception(PATIENCE).state, take_notes(broken)) == ("failed", "abc")
+    second = first.retry()
+    assert (second.result(PATIENCE), len(second), take_notes(broken)) == (list("ABC"), 3, "b")
+    assert (second.retry().result(PATIENCE), take_notes(broken)) == (list("ABC"), "abc")
+
+
+def test_retry_of_a_step_returns_the_step(broken):
+    flow = mw.Workflow()
+    first = flow.add(traced_load.options(name="first"), "a", broken)
+    middle = flow.map(traced_load.options(after=first), "bc", directory=broken)
+    last = flow.add(traced_load.options(after=middle), "d", broken)
+    failed = flow.submit()
+    assert (failed.exception(PATIENCE).state, take_notes(broken)) == ("failed", "abc")
+    assert (failed[last].retry().result(PATIENCE), take_notes(broken)) == ("D", "bd")
+    eventually(lambda: refusal(failed.resume).code == "succeeded")
+    again = failed.resume(from_steps=[middle.id])
+    assert (again.result(PATIENCE), again[middle].result(PATIENCE), take_notes(broken)) == (None, ["B", "C"], "bcd")
+    assert (again.retry().result(PATIENCE), take_notes(broken)) == (None, "abcd")
+
+
+@pytest.mark.parametrize(("answer", "calls"), [({"reuse": True}, "bz"), ({"from_steps": "first"}, "abz")])
+def test_repair_after_a_cleanup_needs_an_answer(cluster, tmp_path, answer, calls):
+    (tmp_path / "b").touch()
+    flow = mw.Workflow()
+    first = flow.add(note.options(name="first"), tmp_path, "a")
+    flow.add(traced_load.options(after=first), "b", tmp_path)
+    flow.add(note.options(finally_=True), tmp_path, "z")
+    failed = flow.submit()
+    assert (failed.exception(PATIENCE).state, take_notes(tmp_path)) == ("failed", "abz")
+    error = refusal(failed.retry)
+    assert error.code == "cleaned_work" and "reuse=True" in str(error)
+    assert (failed.retry(**answer).result(PATIENCE), take_notes(tmp_path)) == (None, calls)
+
+
+@pytest.mark.parametrize(("answer", "state"), [("current", "done"), ("original", "failed")])
+def test_repair_after_a_deploy_needs_an_answer(cluster, mw_dev, queue, answer, state):
+    cluster.schedules.put(queue, "@yearly", "false")
+    failed = cluster.attach_command(run(find_mw(), "cron", "run", queue, env=mw_dev.env).strip())
+    assert failed.exception(PATIENCE)
+    cluster.schedules.put(queue, "@yearly", "true")
+    error = refusal(failed.resume)
+    assert error.code == "definition_changed" and "current=True" in str(error)
+    resumed = failed.resume(**{answer: True})
+    resumed.exception(PATIENCE)
+    assert resumed.status().state == state
+    cluster.schedules.delete(queue)
+
+
+@pytest.mark.parametrize("options", [{"form_start": True}, {"reuse": "no"}, {"from_steps": [1]}])
+def test_invalid_repair_options(options):
+    with mw.inline(), pytest.raises(TypeError, match=next(iter(options))):
+        tasks.echo.submit(1).retry(**options)
 
 
 def test_join_returns_the_holder_of_a_unique_key(cluster, queue):

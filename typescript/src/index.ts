@@ -1,5 +1,6 @@
 // The public interface of the package. Released names keep working, so add few.
 export { Client, type ClientOptions, type SubmitOptions } from "./client/client.js";
+export type { RepairOptions } from "./client/repair.js";
 export type { Schedule, ScheduleOptions, Schedules } from "./client/schedules.js";
 export type { StreamItem } from "./client/stream_reader.js";
 export type { Progress, TaskHandle, TaskStatus } from "./client/task_handle.js";

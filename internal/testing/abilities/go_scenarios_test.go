@@ -212,11 +212,20 @@ var goScenarios = map[string]func(context.Context, application) any{
 		return object{"attempts": status.Attempts, "state": status.State}
 	},
 
-	"Resume a failed task": func(ctx context.Context, app application) any {
+	"Continue a failed task": func(ctx context.Context, app application) any {
+		tasks := must(failOnce.SubmitMany(ctx, app.client, []mw.None{{}, {}}))
+		tasks[0].Wait(ctx)
+		tasks[1].Wait(ctx)
+		retried, resumed := must(tasks[0].Retry(ctx)), must(tasks[1].Resume(ctx))
+		return []string{must(retried.Wait(ctx)), must(resumed.Wait(ctx))}
+	},
+
+	"Start a task over": func(ctx context.Context, app application) any {
 		task := must(failOnce.Submit(ctx, app.client, mw.None{}))
 		task.Wait(ctx)
-		resumed := must(task.Resume(ctx))
-		return must(resumed.Wait(ctx))
+		again := must(task.Retry(ctx, mw.FromStart()))
+		again.Wait(ctx)
+		return must(again.Status(ctx)).State
 	},
 
 	"Automatic child reuse": func(ctx context.Context, app application) any {

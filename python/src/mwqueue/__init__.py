@@ -64,6 +64,7 @@ from ._base.options import CommandOptions, FailureHook, Options
 from ._context.job import Job, current_job, emit, middleware, progress
 from ._context.parent import without_reuse
 from ._inline import inline
+from ._remote.repair import RepairOptions
 from ._remote.submit_hooks import PendingSubmit, before_submit
 from ._replay.declared.matching import match_by_arguments, match_by_order
 from ._replay.declared.retries import retrying
@@ -100,6 +101,7 @@ __all__ = [
     "Progress",
     "ReceiveTimeout",
     "RemoteTraceback",
+    "RepairOptions",
     "ResultError",
     "Retry",
     "Schedule",

@@ -7,6 +7,7 @@ import { decode, encode, type JsonOnly } from "../values/json.js";
 import { checkNames } from "../values/options.js";
 import { type Connection, taskPath } from "./connection.js";
 import { enclosingJob } from "./enclosing_job.js";
+import { repair, type RepairFields, repairFields, type RepairOptions } from "./repair.js";
 import { type StreamItem, StreamReader } from "./stream_reader.js";
 import { resolveRef } from "./task_ids.js";
 
@@ -186,16 +187,25 @@ export class TaskHandle<Result = unknown> {
     await this.#connect().send(this.id, message, options.signal);
   }
 
-  /** Continues a task that did not succeed, and returns the handle of the new run. Completed steps do not run again. */
-  async resume({ signal }: WaitOptions = {}): Promise<TaskHandle<Result>> {
-    const connection = this.#connect();
+  /**
+   * Continues a task that did not succeed, and returns the handle of the new run. Completed steps do not run again.
+   * Skipped dependents run too, and a step continues its workflow. If the task has succeeded, all of it runs again.
+   *
+   * Throws `ApiError` with the code "not_finished" while the task or its retry is unfinished, and "succeeded" if that
+   * retry has succeeded. The codes "definition_changed" and "cleaned_work" ask for one of the options.
+   */
+  async retry(options: RepairOptions = {}): Promise<TaskHandle<Result>> {
+    return this.#repair({ ...repairFields(options), retry: true }, options.signal);
+  }
+
+  /** Like `retry`, but a successful task throws `ApiError` with the code "succeeded" instead of running again. */
+  async resume(options: RepairOptions = {}): Promise<TaskHandle<Result>> {
+    return this.#repair(repairFields(options), options.signal);
+  }
+
+  async #repair(fields: RepairFields, signal: AbortSignal | undefined): Promise<TaskHandle<Result>> {
     const { id } = await this.#resolve(signal);
-    const path = `${taskPath(id)}/resume`;
-    const request = { method: "POST", path, body: "{}", signal } as const;
-    const reruns: wire.OpsRerun[] = [];
-    await connection.transport.stream(request, (item) => reruns.push(item as wire.OpsRerun));
-    const ref = reruns.find(({ of }) => of === id)?.as ?? { id: await connection.latestRun(id, signal) };
-    return new TaskHandle(this.#connect, ref);
+    return new TaskHandle(this.#connect, await repair(this.#connect().transport, id, fields, signal));
   }
 
   #resolve(signal: AbortSignal | undefined): Promise<wire.OpsRef> {

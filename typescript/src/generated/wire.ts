@@ -237,6 +237,18 @@ export interface Reports {
   "reports": Array<JobReport> | null;
 }
 
+export interface ResumeReport {
+  "as": OpsRef;
+  "changed_schedule"?: string;
+  "dependent"?: boolean;
+  "error"?: Problem;
+  "kept_params"?: Array<string>;
+  "of": string;
+  "plan"?: Array<RerunDecision>;
+  "reuses_uploads"?: boolean;
+  "selected"?: Array<string>;
+}
+
 export interface ScheduleRequest {
   "cron": string;
   "jitter"?: string | number;
@@ -250,6 +262,10 @@ export interface ScheduleRequest {
 
 export interface Schedules {
   "schedules": Array<OpsSchedule> | null;
+}
+
+export interface Steps {
+  "steps": Array<OpsStep> | null;
 }
 
 export interface Submitted {
@@ -578,16 +594,6 @@ export interface OpsRef {
   "stamp"?: string;
 }
 
-export interface OpsRerun {
-  "as": OpsRef;
-  "changed_schedule"?: string;
-  "dependent"?: boolean;
-  "kept_params"?: Array<string>;
-  "of": string;
-  "plan"?: Array<RerunDecision>;
-  "reuses_uploads"?: boolean;
-}
-
 export interface OpsRun {
   "addr"?: string;
   "again"?: string | number;
@@ -649,6 +655,14 @@ export interface OpsSchedule {
   "steps"?: Array<OpsStoredStep>;
   "task"?: OpsTask;
   "zone"?: string;
+}
+
+export interface OpsStep {
+  "name": string;
+  "reused"?: boolean;
+  "reused_elements"?: number;
+  "task": OpsTask;
+  "took"?: string | number;
 }
 
 export interface OpsStoredStep {

@@ -38,11 +38,10 @@ func AttachResumed(c *cli.Context, client ops.Queue, signals chan os.Signal, res
 	ctx, cancel := context.WithCancel(context.WithoutCancel(c.Context))
 	defer cancel()
 	defer context.AfterFunc(c.Context, func() { time.AfterFunc(foreground.ShutdownTimeout, cancel) })()
-	var ref ops.Ref
+	ref := ops.OwnRerun(reruns).As
 	var own ops.Details
 	var err error
-	if len(reruns) > 0 && !reruns[0].Dependent { // A task is submitted before its dependents.
-		ref = reruns[0].As
+	if ref.ID != "" {
 		own, err = client.Describe(ctx, ref.ID, ops.Lookups{})
 	}
 	spec := own.Spec

@@ -100,7 +100,7 @@ func (w *dashboard) cancel(ctx context.Context, row top.Row, to io.Writer) error
 	return err
 }
 
-// retry resubmits the task as a new task.
+// retry continues an unsuccessful task, or runs a successful task again, like "mw retry".
 func (w *dashboard) retry(ctx context.Context, row top.Row, to io.Writer) error {
 	retry, err := ops.RetryOne(ctx, w.client, task.ID(row.ID))
 	if err != nil {

@@ -204,9 +204,14 @@ func (w *dashboard) resumeOpened(ctx context.Context, _ top.Row, to io.Writer) e
 	if len(reruns) == 0 {
 		return cmp.Or(err, fmt.Errorf("nothing was submitted, because a retry of %s is running or has succeeded", id.Short()))
 	}
+	own := ops.OwnRerun(reruns)
+	if own.As.ID == "" {
+		fmt.Fprintf(to, "the dependents of task %s were resumed", id.Short())
+		return err
+	}
 	w.mu.Lock()
-	w.opened = reruns[0].As.ID
+	w.opened = own.As.ID
 	w.mu.Unlock()
-	fmt.Fprintf(to, "task %s was resumed as task %s", reruns[0].Of.Short(), reruns[0].As.ID.Short())
+	fmt.Fprintf(to, "task %s was resumed as task %s", own.Of.Short(), own.As.ID.Short())
 	return err
 }

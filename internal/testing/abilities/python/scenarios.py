@@ -201,11 +201,21 @@ def retries() -> object:
     return {"attempts": status.attempts, "state": status.state}
 
 
-@scenario("Resume a failed task")
-def resume() -> object:
+@scenario("Continue a failed task")
+def continue_task() -> object:
+    first, second = tasks.fail_once.submit(), tasks.fail_once.submit()
+    first.exception()
+    second.exception()
+    return [first.retry().result(), second.resume().result()]
+
+
+@scenario("Start a task over")
+def start_over() -> object:
     task = tasks.fail_once.submit()
     task.exception()
-    return task.resume().result()
+    again = task.retry(from_start=True)
+    again.exception()
+    return again.status().state
 
 
 @scenario("Automatic child reuse")

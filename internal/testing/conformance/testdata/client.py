@@ -52,7 +52,7 @@ def perform(request: dict[str, Any]) -> tuple[str, str]:
         case "edit-start":
             client.request("POST", path + "/edit", {"delay": "0s"})
         case "retry":
-            return "ok", client.request("POST", path + "/retry")["id"]
+            return "ok", handle.retry().id
         case "resume":
             return "ok", handle.resume().id
         case "wait":

@@ -100,9 +100,13 @@ class ArrayHandle(Handle[list[R]]):
         finished = total - self._backend.element_counts(self._ref).get("left", 0)
         return Progress(finished / total, f"{finished} of {total}")
 
-    def resume(self) -> ArrayHandle[R]:
-        """Run the elements again that did not succeed. The new handle has all elements of the array."""
-        return AttachedArray(self._backend, self._resume(), self._decode_element, with_retries=False)
+    def _repair(self, name: str, fields: Document) -> Document:
+        if not self.id:
+            raise APIError("an empty array has no task, so there is nothing to run", "succeeded", 409)
+        return super()._repair(name, fields)
+
+    def _for_run(self, ref: Document) -> Self:
+        return cast(Self, AttachedArray(self._backend, ref, self._decode_element, with_retries=False))
 
     def _result_needs_requests(self) -> bool:
         return True

@@ -222,7 +222,7 @@ class Client:
     def attach_array(self, task_id: str | int, returns: Any = Any, *, with_retries: bool = False) -> ArrayHandle[Any]:
         """Like `attach`, for a job array. `returns` is the type of one element's result.
 
-        A key, or the ID that `mw resume` prints, stands for the whole repaired array.
+        A key, or the ID that `mw retry` or `mw resume` prints, stands for the whole repaired array.
         With `with_retries`, so does the first ID.
         """
         return AttachedArray(self._backend, task_ref(task_id), json_decoder(returns), with_retries)

@@ -11,7 +11,7 @@ import os
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Generator, Iterable, Iterator
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Generic, Literal, Self, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Generic, Literal, Self, TypeVar, Unpack, cast
 from urllib.parse import quote
 
 from .._base.errors import APIError, Error, NotFound, ResultError, TaskError, Unavailable
@@ -22,6 +22,7 @@ from .._context.job import running_job
 from .._context.journal import check_name
 from .._context.parent import current_parent, lend_slot, lending, reuses_children
 from .._remote.backend import Backend, key_in, task_path
+from .._remote.repair import RepairOptions, repair_fields
 from .._replay.declared import children, timeouts
 from .._replay.declared.drivers import arun, run
 from .._replay.declared.journal import DeclaredJournal, recording, recording_effects
@@ -353,29 +354,41 @@ class Handle(Generic[R]):
         else:
             self._backend.http.call("POST", f"/tasks/{self.id}/release")
 
-    def resume(self) -> Handle[R]:
-        """Continue a task that did not succeed, like `mw resume`, and return the new task.
+    def retry(self, **options: Unpack[RepairOptions]) -> Self:
+        """Continue a task that did not succeed, like `mw retry`, and return the handle of the new run.
 
-        The completed steps of a durable function do not run again. Skipped dependents run again too.
-        Resuming a step resumes its workflow. Raises `APIError` if the task is unfinished or nothing is left to run.
+        Completed steps and elements do not run again, and the new handle includes their results. Skipped dependents
+        run too, and a step continues its workflow. If the task has succeeded, all of it runs again.
+        Raises `APIError` with the code "not_finished" while the task or its retry is unfinished, and "succeeded" if
+        that retry has succeeded. The codes "definition_changed" and "cleaned_work" ask for one of the options.
         """
-        return Handle(self._backend, self._resume(), self._decoder)
+        return self._for_run(self._repair("retry", {**repair_fields(options), "retry": True}))
 
-    async def aresume(self) -> Handle[R]:
+    def resume(self, **options: Unpack[RepairOptions]) -> Self:
+        """Like `retry`, but a successful task raises `APIError` with the code "succeeded" instead of running again."""
+        return self._for_run(self._repair("resume", repair_fields(options)))
+
+    async def aretry(self, **options: Unpack[RepairOptions]) -> Self:
+        """Like `retry`, for asyncio."""
+        return await in_thread(self.retry, is_recorded=True)(**options)
+
+    async def aresume(self, **options: Unpack[RepairOptions]) -> Self:
         """Like `resume`, for asyncio."""
-        return await in_thread(self.resume, is_recorded=True)()
+        return await in_thread(self.resume, is_recorded=True)(**options)
 
-    def _resume(self) -> Document:
-        """Resume the task, and return a reference to the run that continues it."""
+    def _repair(self, name: str, fields: Document) -> Document:
+        """Retry or resume the task, and return a reference to the run that continues it."""
         if self._key:
-            return self._pinned()._resume()
+            return self._pinned()._repair(name, fields)
         if journal := self._recording():
-            return dict(self._control(journal, "resume", self._resume))
-        frames = self._backend.http.stream("POST", f"/tasks/{self.id}/resume", {})
-        for rerun in [frame["item"] for frame in frames if "item" in frame]:
-            if rerun["of"] == self.id:
-                return dict(rerun["as"])
-        return {"id": self._backend.http.call("GET", f"/tasks/{self.id}/retries")["decider"]}
+            return dict(self._control(journal, name, lambda: self._repair(name, fields)))
+        return self._backend.repair(self._ref, fields)
+
+    def _for_run(self, ref: Document) -> Self:
+        """Return the handle of a run that continues the task."""
+        handle = self._with_ref(ref)
+        handle._outcome = None
+        return handle
 
     def send(self, topic: str, value: object = None, *, key: str | None = None) -> None:
         """Store a message for the task's `receive`. Messages with the same topic and `key` are delivered once.

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import copy
 import functools
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from types import GenericAlias
-from typing import Any, Generic, Literal, ParamSpec, TypeVar, Unpack, cast, overload
+from typing import Any, Generic, Literal, ParamSpec, Self, TypeVar, Unpack, cast, overload
 
 from .._base.http import Document
 from .._base.options import CommandOptions, WorkflowOptions, reject_call_name, to_fields
@@ -220,10 +219,8 @@ class WorkflowHandle(Handle[None]):
         self._is_resumed = False
         self._counts = {name: len(task["values"]) for name, task in workflow._tasks.items() if "values" in task}
 
-    def resume(self) -> WorkflowHandle:
-        """Run the steps again that did not succeed, and return the new run. It reuses the other steps."""
-        resumed = copy.copy(self)
-        resumed._ref, resumed._outcome = self._resume(), None
+    def _for_run(self, ref: Document) -> Self:
+        resumed = super()._for_run(ref)
         read = functools.partial(self._backend.steps, resumed._ref)
         journal = self._recording()
         resumed._steps = resumed._control(journal, "steps of", read) if journal else read()

@@ -30,6 +30,7 @@ from .journal import InlineJournal, Timeline
 from .listing import inline_pager
 from .loops import run_attempt
 from .output import capturing_output
+from .repair import DEPENDENCY_FIELDS, InlineRepair
 from .stream import InlineStream
 from .validation import check_task, check_workflow
 
@@ -95,7 +96,6 @@ class InlineBackend:
         return ref
 
     def _run_workflow(self, request: Document) -> Document:
-        steps: dict[str, Document] = {}
         labels = run_hooks(request).get("label", {})
         tasks = request["tasks"]  # Dependencies come first.
         check_workflow({**request, "label": labels, "tasks": tasks})
@@ -104,17 +104,30 @@ class InlineBackend:
             raise Error("the inline mode cannot evaluate the option if_; use the mw_client fixture")
         scheduled_at = (job._job.get("scheduled_at") if (job := running_job.get()) else None) or now()
         ordinary = [name for name, step in tasks.items() if not step.get("finally")]
+        plan: dict[str, Document] = {}
         for name, step in sorted(tasks.items(), key=lambda entry: bool(entry[1].get("finally"))):
             if step.get("finally"):
                 step["after-any"] = [*step.get("after-any", ()), *ordinary]
             inherited = {"label": labels | step.get("label", {}), "scheduled_at": scheduled_at}
-            steps[name] = self._run(step | inherited, steps, name)
+            plan[name] = step | inherited
+        settings = {name: value for name, value in request.items() if name != "tasks"} | {"label": labels}
+        return self._run_steps(settings, plan, lambda name, steps: self._run(plan[name], steps, name))
+
+    def _run_steps(
+        self, request: Document, plan: dict[str, Document], run: Callable[[str, dict[str, Document]], Document]
+    ) -> Document:
+        """Run a workflow. `run` receives a step's name and the earlier steps, and returns the step's task."""
+        steps: dict[str, Document] = {}
+        for name in plan:
+            steps[name] = run(name, steps)
             self._finish(steps[name]["id"])
         failed = [step for step in steps.values() if step["outcome"]["state"] == "failed" and not step["may_fail"]]
         ref = self._store(request, failed[0]["outcome"] if failed else {"state": "done"})
         if failed:
-            self._run_failure_hook({**request, "label": labels}, ref, failed[0])
-        ref["tasks"] = steps
+            self._run_failure_hook(request, ref, failed[0])
+        ref |= {"tasks": steps, "plan": plan, "settings": request}
+        for step in steps.values():
+            step["workflow"] = ref["id"]
         return ref
 
     def watch(self, refs: Sequence[Document]) -> list[Future[Document]]:
@@ -129,7 +142,12 @@ class InlineBackend:
         yield from self._find(ref["id"])["rows"]
 
     def repaired(self, ref: Document) -> Document | None:
-        return None
+        run = self._find(self.latest_run(ref))
+        if run["id"] == ref["id"] or not run.get("count"):
+            return None
+        span = {"First": 0, "Last": run["count"] - 1, "run": run["id"]}  # A run has the rows that it reuses.
+        merged = {"array": ref["id"], "runs": [run["id"]], "decider": run["id"], "spans": [span]}
+        return merged | {"state": run["outcome"]["state"], "counts": element_counts(run)}
 
     def poll(self, ref: Document) -> Document | None:
         return self._find(ref["id"]).get("outcome")
@@ -199,7 +217,15 @@ class InlineBackend:
         return dict(self._find(ref["id"])["tasks"])
 
     def latest_run(self, ref: Document) -> str:
-        return str(ref["id"])
+        run = self._find(ref["id"])
+        while "retried_as" in run and run["outcome"]["state"] != "done":  # A success is final.
+            run = self._find(run["retried_as"])
+        return str(run["id"])
+
+    def repair(self, ref: Document, fields: Document) -> Document:
+        run = InlineRepair(self, fields).run(self._find(ref["id"]))
+        self.raise_pending()
+        return {"id": run["id"]}
 
     def cancel(self, ref: Document, *, unless_running: bool = False) -> bool:
         if "outcome" in self._find(ref["id"]):
@@ -365,8 +391,10 @@ class InlineBackend:
             raise KeyUsed(f"the key {request['key']!r} belongs to {ref['id']}, which differs", "key_used", 409)
         return ref
 
-    def _run(self, request: Document, steps: dict[str, Document], name: str | None = None) -> Document:
-        ref = self._run_task(request, steps)
+    def _run(
+        self, request: Document, steps: dict[str, Document], name: str | None = None, earlier: Document | None = None
+    ) -> Document:
+        ref = self._run_task(request, steps, earlier)
         ref |= {"name": name, "handler": request["handler"], "may_fail": bool(request.get("allow-failure"))}
         if "outcome" not in ref:
             self._runs[ref["id"]].on_failure = lambda: self._run_failure_hook(request, ref, ref)
@@ -392,7 +420,8 @@ class InlineBackend:
         hook_request = {"handler": hook, "env": env, "label": request.get("label", {}), "ended": ended}
         self._finish(self._run_task(hook_request, {})["id"])
 
-    def _run_task(self, request: Document, steps: dict[str, Document]) -> Document:
+    def _run_task(self, request: Document, steps: dict[str, Document], earlier: Document | None = None) -> Document:
+        """Run a task or an array. It continues the journal and keeps the successful elements of an `earlier` run."""
         if request.get("handler") == pickled.HANDLER:
             pickled.register()
         if request.get("handler") == empty_list.HANDLER:
@@ -400,7 +429,7 @@ class InlineBackend:
         if request.get("handler") not in handlers:
             raise Error("the inline mode runs only the Python functions that this process has imported")
         after, runs = [], True
-        for field in "after", "after-any", "after-failed", "each-from":
+        for field in DEPENDENCY_FIELDS:
             for name in request.get(field, ()):
                 source = steps.get(name) or self._finish(self._id_of(name))
                 state = source["outcome"]["state"]
@@ -409,7 +438,7 @@ class InlineBackend:
                 runs &= field == "after-any" or state == ("failed" if field == "after-failed" else "done")
                 after.append(_dependency(source))
         ref = self._store(request, {"state": "skipped"})
-        ref["request"] = request
+        ref["request"], ref["name"] = request, None
         job: Document = {
             "task": ref["id"],
             "handler": request["handler"],
@@ -433,10 +462,16 @@ class InlineBackend:
             if runs:
                 del ref["outcome"], self._timeline.ends[ref["id"]]
                 self._runs[ref["id"]] = self._new_run(ref, {**job, "payload": request.get("run")}, request)
+                if earlier and earlier["id"] in self._runs:
+                    self._runs[ref["id"]].journal.continue_from(self._runs[earlier["id"]].journal)
                 self._advance(ref["id"])
             return ref
         ref["rows"], ref["count"] = [], len(values)
+        reused = {row["position"]: row for row in (earlier or {}).get("rows", ()) if row["state"] == "done"}
         for position, value in enumerate(values):
+            if position in reused:
+                ref["rows"].append(reused[position])
+                continue
             element: Document = {"outcome": {"state": "skipped", "last": {}}}
             if runs:
                 self._new_run(element, {**job, "payload": value, "index": position + 1}, request).advance()

@@ -39,6 +39,8 @@ def describe(ref: Document, runs: Sequence[Document], running_since: str) -> Doc
         return details | {"state": "assigned", "phase": "running", "current": current}
     if "outcome" not in ref:
         return details | {"state": "waiting", "phase": "waiting", "display_state": "suspended"}
+    if "retried_as" in ref and ref["outcome"]["state"] != "done":
+        details["retried_as"] = ref["retried_as"]
     return details | {"state": ref["outcome"]["state"], "phase": ref["outcome"]["state"], "ended": ref["ended"]}
 
 

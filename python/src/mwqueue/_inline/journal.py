@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import itertools
 import threading
 import uuid
@@ -167,6 +168,26 @@ class InlineJournal:
         """Make each unfinished wait report the task's cancellation."""
         for entry in self.entries.values():
             entry["is_cancelled"] = not entry["done"] and not entry.get("failed")
+
+    def continue_from(self, earlier: InlineJournal) -> None:
+        """Take over the journal and the mailbox of the run that this run resumes."""
+        self.entries, self._open_failures = copy.deepcopy((earlier.entries, earlier._open_failures))
+        self._unread, self._sent = copy.deepcopy((earlier._unread, earlier._sent))
+        self._origin, self._input, self.published_state = earlier._origin, earlier._input, earlier.published_state
+
+    def failed_children(self) -> list[str]:
+        """Return the tasks whose failures have ended the function."""
+        failures = *self._open_failures, *(each for each in self.entries.values() if each.get("rerun"))
+        return [each["name"] for each in failures if each["kind"] == "result"]
+
+    def rerun_failed_steps(self, names: list[str]) -> None:
+        """Make failed steps run again, although the function has handled their errors."""
+        failed = [each for each in self.entries.values() if each["kind"] == "step" and each.get("failed")]
+        if unknown := set(names) - {each["name"] for each in failed}:
+            raise APIError(f"the function has no failed step {min(unknown)!r}", "invalid", 400)
+        for entry in failed:
+            if entry["name"] in names:
+                entry["rerun"] = True
 
     def is_duplicate(self, message: Document) -> bool:
         """Report whether the message was already sent with its idempotency key."""

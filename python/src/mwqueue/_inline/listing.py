@@ -24,9 +24,10 @@ def inline_pager(tasks: Iterable[Document], wanted: TaskFilter) -> Pager:
 
 def _matches(task: Document, wanted: TaskFilter) -> bool:
     at = datetime.fromisoformat(task.get("ended") or task["submitted"])
+    states = {"retried"} if "retried_as" in task else {task["state"], task["phase"]}
     return (
         task["spec"].get("handler") == wanted.handler
-        and (not wanted.states or task["state"] in wanted.states or task["phase"] in wanted.states)
+        and (not wanted.states or not states.isdisjoint(wanted.states))
         and wanted.labels.items() <= task["spec"].get("labels", {}).items()
         and (wanted.since is None or wanted.since <= at)
         and (wanted.until is None or at < wanted.until)

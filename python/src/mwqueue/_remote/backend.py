@@ -27,6 +27,7 @@ from .._values.released import without_defaults, without_envelopes
 from .cancellation import cancel_tree, cancel_unstarted
 from .key_conflicts import is_held_by_version1, resubmit
 from .listing import Pager, TaskFilter, remote_pager
+from .repair import repair
 from .stream_reader import read_stream
 from .submit_hooks import run_hooks
 from .submitter import Submission, Submitter
@@ -114,6 +115,9 @@ class Backend(Protocol):
 
     def latest_run(self, ref: Document) -> str:
         """Return the ID of the retry that determines a task's state, or the task's own ID."""
+
+    def repair(self, ref: Document, fields: Document) -> Document:
+        """Retry or resume a task with the fields of `POST /v1/tasks/resume`, and return the run that continues it."""
 
     def cancel(self, ref: Document, *, unless_running: bool = False) -> bool:
         """Cancel a task, and report whether this call has cancelled it."""
@@ -404,6 +408,9 @@ class HTTPBackend:
 
     def latest_run(self, ref: Document) -> str:
         return str(self.http.call("GET", f"/tasks/{ref['id']}/retries")["decider"])
+
+    def repair(self, ref: Document, fields: Document) -> Document:
+        return repair(self.http, ref["id"], fields)
 
     def cancel(self, ref: Document, *, unless_running: bool = False) -> bool:
         lost: list[Interrupted] = []

@@ -171,10 +171,18 @@ const scenarios: Record<string, () => Promise<unknown>> = {
     return { attempts, state };
   },
 
-  "Resume a failed task": async () => {
+  "Continue a failed task": async () => {
+    const [first, second] = [await client.submit(tasks.failOnce), await client.submit(tasks.failOnce)];
+    await Promise.allSettled([first.result(), second.result()]);
+    return [await resultOf(first.retry()), await resultOf(second.resume())];
+  },
+
+  "Start a task over": async () => {
     const task = await client.submit(tasks.failOnce);
     await Promise.allSettled([task.result()]);
-    return resultOf(task.resume());
+    const again = await task.retry({ fromStart: true });
+    await Promise.allSettled([again.result()]);
+    return (await again.status()).state;
   },
 
   "Automatic child reuse": () => resultOf(client.submit(tasks.parent)),
