@@ -110,6 +110,30 @@ func ExampleKind_Submit() {
 	// {small-cat.png 64 48} <nil>
 }
 
+// This example lists one tenant's tasks of the last hour.
+func ExampleKind_TasksMatching() {
+	defer serve(resizer())()
+	for _, tenant := range []string{"acme", "globex"} {
+		t, err := Resize.Submit(ctx, client, Image{"logo.png"}, mw.Label("tenant", tenant))
+		if err == nil {
+			_, err = t.Wait(ctx)
+		}
+		if err != nil {
+			fmt.Println(err)
+			return
+		}
+	}
+	filter := mw.Filter{Labels: map[string]string{"tenant": "acme"}, Since: time.Now().Add(-time.Hour)}
+	for t, err := range Resize.TasksMatching(ctx, client, filter) {
+		if err != nil {
+			fmt.Println(err)
+			return
+		}
+		fmt.Println(t.Labels(ctx))
+	}
+	// Output: map[tenant:acme] <nil>
+}
+
 // This example lists the failed tasks and retries them.
 func ExampleKind_Tasks() {
 	defer serve(resizer())()
