@@ -295,23 +295,39 @@ type storedElement struct {
 	Failure *TaskError `json:"failure,omitempty"`
 }
 
+// readOutcomes returns the outcomes of all elements in the array's deciding run. If an element has not succeeded, the
+// outcome is also a failure, so that a resume of the function resumes the array.
+func (a *Array[A, R]) readOutcomes(ctx context.Context, run ops.Ref) (o journal.Outcome) {
+	kind, capture := a.kind.capturing()
+	source := &Array[A, R]{kind, a.c, a.ref}
+	if run.ID != a.ref.ID {
+		resumed, err := a.c.conn.QueueOf(ctx, run).Select(ctx, run.ID)
+		if err != nil {
+			return journal.Outcome{Err: err}
+		}
+		source.ref = &resumed
+	}
+	var all []storedElement
+	for _, err := range source.Results(ctx) {
+		failure, isOutcome := errors.AsType[*TaskError](err)
+		if err != nil && !isOutcome {
+			return journal.Outcome{Err: err}
+		}
+		if failure != nil && failure.Status != Done && !o.Failed {
+			o = outcomeOf(nil, new(*failure))
+		}
+		all, capture.data = append(all, storedElement{capture.data, failure}), nil
+	}
+	o.Value, o.Err = json.Marshal(all)
+	return o
+}
+
 // yieldDurably implements [Array.Results] in a [Durable] function. One entry holds the outcomes of all elements.
 func (a *Array[A, R]) yieldDurably(ctx context.Context, f *library.Function, yield func(R, error) bool) error {
-	value, err := awaitResult(ctx, f, a.c, a.ref.Ref, func(ctx context.Context, _ ops.Ref) ([]byte, error) {
-		var all []storedElement
-		kind, capture := a.kind.capturing()
-		for _, err := range (&Array[A, R]{kind, a.c, a.ref}).Results(ctx) {
-			failure, isOutcome := errors.AsType[*TaskError](err)
-			if err != nil && !isOutcome {
-				return nil, err
-			}
-			all, capture.data = append(all, storedElement{capture.data, failure}), nil
-		}
-		return json.Marshal(all)
-	})
+	e, err := f.AwaitResult(ctx, &a.c.conn, a.ref.Ref, a.readOutcomes)
 	var all []storedElement
-	if err == nil {
-		err = json.Unmarshal(value, &all)
+	if err == nil || e.Failed {
+		err = json.Unmarshal(e.Value, &all)
 	}
 	for position, element := range all {
 		var result R

@@ -179,6 +179,9 @@ func (c *creator) newSubmission(b *batch, o submitOptions, search *singletonSear
 	if len(b.singletons) > 0 {
 		b.guards = append(b.guards, &singletonGuard{search: search})
 	}
+	if slices.ContainsFunc(b.retryRoots, func(root task.ID) bool { return o.LastPlanned[root] != "" }) {
+		b.guards = append(b.guards, &familyGuard{planned: o.LastPlanned})
+	}
 	b.guards = append(b.guards, o.Guards...)
 	return &submission{c: c, b: b, requiredGen: o.generation, discarded: o.discarded}
 }
@@ -349,6 +352,8 @@ func (sub *submission) send(ctx context.Context, s *coordinator.Session, at snap
 	switch {
 	case errors.Is(err, coordinator.ErrUnknownOutcome):
 		sub.lost, sub.b.sent = at, true
+	case isClaimConflict(err):
+		return nil, errStaleSnapshot
 	case isKeyConflict(err):
 		return nil, handleKeyConflict(ctx, s, err)
 	case errors.Is(err, coordinator.ErrBadVersion), errors.Is(err, coordinator.ErrNoNode):

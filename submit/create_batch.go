@@ -25,7 +25,7 @@ const (
 // skips twice as many numbers.
 const (
 	maxSkips      = 150 // maximum sequence numbers skipped in one transaction
-	maxKeyedSkips = 95  // like maxSkips, but leaves room in the transaction for creating key znodes
+	maxKeyedSkips = 95  // like maxSkips, but leaves room in the transaction for key znodes or retry claims
 	maxCollisions = 16  // collisions after which a batch fails
 )
 
@@ -52,6 +52,7 @@ type batch struct {
 
 	debounced *task.Spec // the spec of the batch's only task, if that task is debounced
 
+	retryRoots []task.ID // the [task.Spec].RetryRoot of each task before the first that is no retry
 	singletons []batchSingleton
 	guards     []guard // their operations end the transaction
 
@@ -115,6 +116,9 @@ func newBatches(specs []task.Spec) ([]*batch, error) {
 		}
 		if keyed {
 			b.setForms(workflow.KeyForms(given))
+		}
+		if spec.RetryRoot != "" && len(b.retryRoots) == len(b.keys) {
+			b.retryRoots = append(b.retryRoots, spec.RetryRoot)
 		}
 		b.keys = append(b.keys, spec.Key)
 		b.isCallerKey = append(b.isCallerKey, keyed)
@@ -277,7 +281,7 @@ func (b *batch) skipNumber(index int) bool {
 		b.skips = make([]int, len(b.ops))
 	}
 	room := maxSkips
-	if b.keyed {
+	if b.keyed || len(b.retryRoots) > 0 {
 		room = maxKeyedSkips
 	}
 	for _, n := range b.skips {

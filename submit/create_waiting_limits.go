@@ -110,6 +110,7 @@ func (sub *submission) admit(ctx context.Context, s *coordinator.Session) (limit
 // truncate keeps the first n tasks of a batch without idempotency keys.
 func (b *batch) truncate(n int) {
 	b.keys, b.isCallerKey, b.specs, b.ops, b.admission = b.keys[:n], b.isCallerKey[:n], b.specs[:n], b.ops[:n], b.admission[:n]
+	b.retryRoots = b.retryRoots[:min(n, len(b.retryRoots))]
 	b.skips = b.skips[:min(n, len(b.skips))]
 	b.singletons = slices.DeleteFunc(b.singletons, func(one batchSingleton) bool { return one.index >= n })
 }

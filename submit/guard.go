@@ -24,7 +24,7 @@ import (
 //	singleton                              singletonGuard  the version of /schedules
 //	a schedule's overlap policy            [runClaim]      the version of the schedule
 //	a retry's array limit or key-for       [condition]     the version of /schedules
-//	the resume of an array                 [condition]     the version of /schedules
+//	one new run per repair plan            [familyGuard]   the claim of the family's newest run
 //
 // The first two guards follow from the spec, so every way of submitting has them. Callers pass the other guards
 // in [submitOptions]. Masters use the same znodes; see docs/internals/znodes.md.

@@ -47,6 +47,8 @@ type repairCall struct {
 	// lastPlanned maps the first run of each resumed family to the newest run that the plan has considered.
 	lastPlanned map[task.ID]task.ID
 
+	children childRepairs
+
 	// ordered caches the result of [Repairer.orderedTasks].
 	ordered map[task.ID][]Task
 
@@ -57,6 +59,7 @@ type repairCall struct {
 func (c *Repairer) newCall(onlyMissing bool) *repairCall {
 	return &repairCall{
 		Repairer: c, onlyMissing: onlyMissing, ordered: make(map[task.ID][]Task),
+		children:     newChildRepairs(),
 		scheduleRuns: make(map[string][]task.ID), submitted: make(map[task.ID]bool), lastPlanned: make(map[task.ID]task.ID),
 	}
 }

@@ -29,6 +29,11 @@ type lineage struct {
 	isRepaired bool     // the dependents run again too; false if successful work is repeated
 	from       []string // the selected steps of a workflow that run again in any case
 
+	inputs     []*lineage // the lineages on which a run depends
+	lastRetry  task.ID    // the newest retry that was submitted completely, if any
+	retriedAs  task.ID    // the new run, if another repair has submitted it
+	hasNewTask bool       // this repair has submitted the lineage, or a dependent of which it is the origin
+
 	runs     lookup.Family
 	node     int // the position in the plan, plus 1; 0 if the lineage is refused
 	decision retries.Decision
@@ -78,17 +83,21 @@ func (c *repairCall) repair(ctx context.Context, selected []*lineage, how retrie
 	plan := retries.Plan(nodes)
 	for _, l := range all {
 		isOwnPlanner := l.isSelected() && l.member.isWorkflow // The plan of its steps decides whether anything runs.
-		if l.node > 0 && l.origin.node > 0 && (plan[l.node-1].Runs() || isOwnPlanner) {
+		if l.retriedAs == "" && l.node > 0 && l.origin.node > 0 && (plan[l.node-1].Runs() || isOwnPlanner) {
 			l.decision, l.origin.answered, planned = plan[l.node-1], true, append(planned, l)
-			c.lastPlanned[l.member.FamilyRoot()] = l.runs[len(l.runs)-1].ID
+			c.lastPlanned[l.member.FamilyRoot()] = l.newestRun()
 		}
 	}
 	for _, l := range all {
-		if l.isSelected() && !l.answered {
+		if l.isSelected() && !l.answered && l.retriedAs == "" {
 			report(Rerun{Of: l.member.ID, Selected: l.selectedBy}, fmt.Errorf("%s %w", l.member.ID, ErrSucceeded))
 		}
 	}
-	return c.submitPlanned(ctx, planned, how, report)
+	if err := c.submitPlanned(ctx, planned, how, report); err != nil {
+		return err
+	}
+	c.reportRetried(ctx, all, how, report)
+	return nil
 }
 
 // byFirstRun orders lineages such that dependencies come first, because a task can depend only on older families.
@@ -194,6 +203,10 @@ func (c *Repairer) readNode(ctx context.Context, l *lineage, byRun map[task.ID]*
 		if err := c.readRuns(ctx, l, how.DryRun); err != nil {
 			return n, err
 		}
+	}
+	if err := c.findOtherRepair(ctx, l, byRun, how); err != nil || l.retriedAs != "" {
+		l.isReported = true
+		return retries.Node{State: retries.NodeAccepted}, err
 	}
 	current := l.currentRuns()
 	o := current.Outcome()

@@ -17,6 +17,11 @@ type Rerun struct {
 	// Selected holds the IDs in the request that stand for this work. It is empty for a dependent of the selected work.
 	Selected []task.ID
 
+	// RetriedAs is set after a refusal if another repair has submitted the new task.
+	RetriedAs task.ID
+
+	root task.ID // the first run of the family
+
 	ChangedSchedule string   // the run's schedule, if it has changed and the new task keeps the old definition
 	KeptParams      []string // the parameters whose old values replace those of the schedule's present definition
 }
@@ -28,6 +33,10 @@ type Rerun struct {
 // A workflow gets one new run; see [Repairer.Workflow]. An unsuccessful step stands for its workflow. For the keys of a
 // new task, see [Repairer.Resubmit].
 //
+// The children whose failures have ended a durable function are repaired before it, but reported after it. If how.Matched
+// is set, a child that has failed with its parent stands for that parent, and work that has been retried is skipped.
+// Concurrent repairs create one new run of each task.
+//
 // The new tasks keep their owners. A verified caller repairs only the dependents that have the task's
 // owner, because the API has checked the caller's permission only for that owner.
 func (c *Repairer) Repair(ctx context.Context, ids []task.ID, how retries.PlanRequest, report func(Rerun, error)) error {
@@ -36,7 +45,11 @@ func (c *Repairer) Repair(ctx context.Context, ids []task.ID, how retries.PlanRe
 	}
 	ctx = caller.Inheriting(ctx)
 	call := c.newCall(!how.FromStart)
+	call.children.request = how
 	selected, err := call.selectLineages(ctx, ids, how, report)
+	for _, l := range selected {
+		call.children.requested[l.member.FamilyRoot()] = l.selectedBy
+	}
 	switch {
 	case err != nil:
 	case len(how.From) > 0:
@@ -79,6 +92,6 @@ func (c *Repairer) NewSeries() ResumeSeries { return ResumeSeries{c.newCall(true
 // isNewest function, which is atomic with the submit and may be called several times. See [Repairer.Workflow] for
 // the other errors.
 func (s ResumeSeries) Resume(ctx context.Context, id task.ID, how retries.PlanRequest, isNewest func(context.Context) error) (Rerun, error) {
-	s.call.isNewest = isNewest
+	s.call.isNewest, s.call.children.request = isNewest, how
 	return s.call.rerunWorkflow(ctx, id, how)
 }

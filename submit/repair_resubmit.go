@@ -45,9 +45,6 @@ func (c *repairCall) resubmitSpec(ctx context.Context, original, spec task.Spec,
 	if spec.Array != nil && concurrencyLimit(spec) > 0 && spec.RetryRoot != "" {
 		guards = append(guards, newCondition(func(ctx context.Context) error { return c.checkNoOtherRun(ctx, spec) }))
 	}
-	if spec.Array != nil && c.lastPlanned[spec.RetryRoot] != "" {
-		guards = append(guards, newCondition(func(ctx context.Context) error { return c.checkPlanIsCurrent(ctx, spec.RetryRoot) }))
-	}
 	if spec.Singleton {
 		spec.After, err = c.afterNamesakes(ctx, spec)
 	}
@@ -60,7 +57,8 @@ func (c *repairCall) resubmitSpec(ctx context.Context, original, spec task.Spec,
 	if original.Unique && original.KeyFor == 0 && task.HasKeyNode(original.Key) {
 		spec.Key, spec.Unique = original.Key, true
 	}
-	h, err := c.submit(ctx, spec, e, submitOptions{Guards: guards})
+	o := submitOptions{Guards: guards, LastPlanned: c.lastPlanned}
+	h, err := c.submit(ctx, spec, e, o)
 	for finished := task.ID(""); ; {
 		used, ok := errors.AsType[*KeyUsedError](err)
 		if !ok {
@@ -74,7 +72,7 @@ func (c *repairCall) resubmitSpec(ctx context.Context, original, spec task.Spec,
 			spec.Key, spec.Unique = "", false
 		}
 		finished = used.Task
-		h, err = c.submit(ctx, spec, e, submitOptions{Guards: guards})
+		h, err = c.submit(ctx, spec, e, o)
 	}
 	if err == nil && h.Joined() && spec.Unique {
 		return nil, keyConflict(h.ID(), spec.Key)
@@ -98,10 +96,9 @@ func (c *Repairer) submit(ctx context.Context, spec task.Spec, e Elements, o sub
 // resubmitWorkflow submits a new run of the workflow "original". The plan of the spec holds the steps that run
 // again, unless the master is to create the steps.
 func (c *repairCall) resubmitWorkflow(ctx context.Context, original, spec task.Spec, reused []task.ID, hasSteps bool, o submitOptions) (h *Handle, err error) {
-	// A unique key prevents two concurrent reruns.
-	spec.Key, spec.Unique = "mw:rerun:"+string(spec.RetryRoot), true
+	o.LastPlanned = c.lastPlanned
 	if original.Unique {
-		spec.Key = original.Key
+		spec.Key, spec.Unique = original.Key, true
 	}
 	if hasSteps {
 		h, _, err = c.client.submitWorkflowWith(ctx, spec, reused, o)
@@ -206,17 +203,6 @@ func (c *Repairer) checkNoOtherRun(ctx context.Context, retry task.Spec) error {
 		return conflictError(fmt.Sprintf(format, runs[i].ID, concurrencyLimit(retry)))
 	}
 	return nil
-}
-
-// checkPlanIsCurrent refuses the resume of an array if another client has added a run since the plan was made.
-func (c *repairCall) checkPlanIsCurrent(ctx context.Context, root task.ID) error {
-	runs, err := c.families.Runs(ctx, root)
-	for _, run := range runs {
-		if task.CompareIDs(run.ID, c.lastPlanned[root]) > 0 {
-			return conflictError(fmt.Sprintf("%s, another run of this array, was submitted concurrently; wait for it instead", run.ID))
-		}
-	}
-	return err
 }
 
 // checkKeyHolder returns an error if an unfinished task holds the idempotency key.

@@ -36,7 +36,8 @@ func RangeName(id task.ID, shape task.Array, r array.Range) string {
 
 // RetryElements submits the selected elements as a new array, with the same numbers and values. A
 // selection by state omits the elements that a retry has completed or is still running. If retries
-// have included all of its elements, and none was cancelled, the error is a [RetriedError].
+// have included all of its elements, and none was cancelled, the error is a [RetriedError]. A selection by number omits
+// the elements that a retry has repaired, and is refused while a retry is running one of them.
 //
 // If the selection consists of all unsuccessful elements, the array's dependents run too, as in [Repairer.Repair].
 //
@@ -45,6 +46,16 @@ func (c *Repairer) RetryElements(ctx context.Context, s *ElementSelection, how r
 	if err := validateRepair(how); err != nil {
 		return nil, err
 	}
+	for requested := *s; ; *s = requested {
+		h, err := c.newCall(false).retryElements(ctx, s, how)
+		if _, isOutdated := errors.AsType[outdatedPlanError](err); !isOutdated || h != nil {
+			return h, err
+		}
+	}
+}
+
+// retryElements implements [Repairer.RetryElements], unless another client adds a run to the array's family.
+func (c *repairCall) retryElements(ctx context.Context, s *ElementSelection, how retries.PlanRequest) (*Handle, error) {
 	a, err := c.client.Array(ctx, s.ID)
 	if err != nil {
 		return nil, err
@@ -53,6 +64,7 @@ func (c *Repairer) RetryElements(ctx context.Context, s *ElementSelection, how r
 	if err != nil {
 		return nil, fmt.Errorf("retry %s: %w", s.ID, err)
 	}
+	c.lastPlanned[family[0].FamilyRoot()] = family[len(family)-1].ID
 	selected := func(spans []retries.Span, wanted func(retries.Span) bool) []array.Range {
 		return retries.Intersect(s.Ranges, retries.Ranges(spans, wanted))
 	}
@@ -75,6 +87,11 @@ func (c *Repairer) RetryElements(ctx context.Context, s *ElementSelection, how r
 		}
 		s.Ranges = retries.Merge(append(done, retries.Intersect(s.Ranges, o.Unsuccessful())...))
 	}
+	if !s.ByState {
+		if err := s.omitRepaired(family, *a.Spec.Array); err != nil {
+			return nil, err
+		}
+	}
 	if s.ByState || a.Spec.StepOf == "" {
 		if h, err := c.completeArray(ctx, *s, family[0], how); h != nil || err != nil {
 			return h, err
@@ -83,18 +100,37 @@ func (c *Repairer) RetryElements(ctx context.Context, s *ElementSelection, how r
 	spec, err := Task{ID: s.ID, Spec: a.Spec}.Repeat()
 	spec = how.Changes.Apply(spec)
 	if err == nil {
-		err = newStepResolver(c).checkCurrent(ctx, Task{ID: s.ID, Spec: a.Spec})
+		err = newStepResolver(c.Repairer).checkCurrent(ctx, Task{ID: s.ID, Spec: a.Spec})
 	}
 	if err == nil {
 		spec, err = c.withNewestInputs(ctx, spec, true)
 	}
 	if err == nil {
-		spec, err = c.newCall(false).renewDependencies(ctx, spec, make(map[task.ID]task.ID))
+		spec, err = c.renewDependencies(ctx, spec, make(map[task.ID]task.ID))
 	}
 	if err != nil {
 		return nil, err
 	}
-	return c.newCall(false).resubmitElements(ctx, a, s.Ranges, spec, family[0])
+	return c.resubmitElements(ctx, a, s.Ranges, spec, family[0])
+}
+
+// omitRepaired removes the elements whose failures a retry has repaired. It refuses the elements of an unfinished retry.
+func (s *ElementSelection) omitRepaired(family lookup.Family, shape task.Array) error {
+	var rest []array.Range
+	for _, span := range family.Outcome().Elements {
+		ranges := retries.Intersect(s.Ranges, []array.Range{span.Range})
+		switch {
+		case len(ranges) > 0 && span.Status == "":
+			return NotEndedError(RangeName(span.Run, shape, ranges[0]))
+		case span.Status != task.StatusDone:
+			rest = append(rest, ranges...)
+		}
+	}
+	done := retries.Ranges(family[0].Elements, func(x retries.Span) bool { return x.Status == task.StatusDone })
+	if s.Ranges = retries.Merge(append(rest, retries.Intersect(s.Ranges, done)...)); len(s.Ranges) == 0 {
+		return fmt.Errorf("a retry of the selected elements of %s %w", s.ID, ErrSucceeded)
+	}
+	return nil
 }
 
 // completeArray repairs an array if s selects exactly its unsuccessful elements, and returns the array's new run. It

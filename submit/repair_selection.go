@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
@@ -34,6 +35,10 @@ type work struct {
 	workflow    *work // the workflow of a step; nil if that workflow is not stored
 	isTolerated bool  // The step is allowed to fail, and has failed.
 	isOrdered   bool  // The task has an order key.
+
+	parent   task.ID
+	journal  task.ID // see [journal.Of]
+	keepsKey bool    // see [keepsKey]
 }
 
 func newWork(t Task) *work {
@@ -42,6 +47,7 @@ func newWork(t Task) *work {
 		submitted: t.Submitted, ended: t.Ended, inputs: inputsOf(t.Spec), step: t.Spec.Step,
 		isArray: t.Spec.Array != nil || t.Spec.AwaitsItems() || t.SpecGone, isWorkflow: t.Spec.Workflow != nil,
 		isOrdered: t.Spec.OrderKey != "",
+		parent:    t.Spec.Parent, journal: journal.Of(t.ID, &t.Spec), keepsKey: keepsKey(t.Spec),
 	}
 	w.isTolerated = w.state != task.StatusDone && t.Spec.Tolerates(w.state)
 	if t.Spec.Array != nil {
@@ -105,6 +111,9 @@ type selectedStep struct {
 // selectLineages returns the lineages that the IDs stand for. It reports the IDs that stand for none.
 func (c *repairCall) selectLineages(ctx context.Context, ids []task.ID, how retries.PlanRequest, report func(Rerun, error)) ([]*lineage, error) {
 	found, err := c.readWork(ctx, ids)
+	if err == nil {
+		err = c.redirectToParents(ctx, found, how)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -194,6 +203,9 @@ func (s *selection) addStep(ctx context.Context, step selectedStep) error {
 
 // inNewestRun returns the finished task with which a later run of the workflow has repeated a step, or else the step.
 func (s *selection) inNewestRun(ctx context.Context, step *work) (*work, error) {
+	if s.how.Matched { // A listed step that has been repeated does not run again.
+		return step, nil
+	}
 	t, err := s.steps.replacement(ctx, step.workflow.ID, step.step, step.owner)
 	if err != nil || t.Ended.IsZero() {
 		return step, err

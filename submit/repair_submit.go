@@ -76,8 +76,12 @@ func (c *repairCall) submitPlanned(ctx context.Context, planned []*lineage, how 
 
 // report reports the new task of a planned run, or the refusal.
 func (r *retrier) report(of task.ID, as *Handle, err error) {
-	l := r.planned[of]
-	r.reportRerun(l, Rerun{Of: of, As: as, Plan: []retries.Decision{l.decision}, ChangedSchedule: l.changedSchedule}, err)
+	r.reportRerun(r.planned[of], r.planned[of].rerun(as), err)
+}
+
+// rerun describes the new task of a planned lineage that is no workflow.
+func (l *lineage) rerun(as *Handle) Rerun {
+	return Rerun{Of: l.decision.Task, As: as, Plan: []retries.Decision{l.decision}, ChangedSchedule: l.changedSchedule}
 }
 
 func (r *retrier) reportRerun(l *lineage, rerun Rerun, err error) {
@@ -87,6 +91,7 @@ func (r *retrier) reportRerun(l *lineage, rerun Rerun, err error) {
 		return
 	}
 	if as := rerun.As; as != nil {
+		l.hasNewTask, l.origin.hasNewTask = true, true
 		for _, run := range l.runs {
 			r.partial[run.ID] = as.ID()
 			if r.retries[l.decision.Task] == as.ID() {
@@ -94,7 +99,12 @@ func (r *retrier) reportRerun(l *lineage, rerun Rerun, err error) {
 			}
 		}
 	}
-	l.isReported, rerun.Selected = true, l.selectedBy
+	l.isReported, rerun.Selected, rerun.root = true, l.selectedBy, l.member.FamilyRoot()
+	if err == nil && rerun.As != nil {
+		r.children.repaired[rerun.root] = rerun.As.ID()
+	} else if err == nil {
+		r.children.repaired[rerun.root] = l.decision.Task
+	}
 	r.reports(rerun, err)
 }
 
@@ -125,8 +135,8 @@ func (r *retrier) resubmit(ctx context.Context, t Task) (*Handle, error) {
 	return h, nil
 }
 
-// repairWorkflow submits the new run of a workflow, and reports it.
-func (r *retrier) repairWorkflow(ctx context.Context, l *lineage) {
+// repairWorkflow submits the new run of a workflow.
+func (r *retrier) repairWorkflow(ctx context.Context, l *lineage) (Rerun, error) {
 	how := retries.PlanRequest{DryRun: r.how.DryRun}
 	if l.isSelected() {
 		how = r.how
@@ -142,7 +152,7 @@ func (r *retrier) repairWorkflow(ctx context.Context, l *lineage) {
 	case err == nil:
 		r.recordRetry(l.decision.Task, rerun.As)
 	}
-	r.reportRerun(l, rerun, err)
+	return rerun, err
 }
 
 func (r *retrier) resubmitArray(ctx context.Context, id task.ID, spec task.Spec) (*Handle, error) {
@@ -260,9 +270,16 @@ func (r *retrier) repeats(id task.ID) bool {
 
 // submitBatch submits the new tasks of the given planned runs, or only reports them in a dry run.
 func (r *retrier) submitBatch(ctx context.Context, ids []task.ID) error {
+	defer r.children.flushReports(r.reports)
 	tasks, err := r.client.SpecsByID(ctx, ids...)
+	var refusals map[task.ID]error
+	if err == nil {
+		refusals, err = r.repairChildrenOf(ctx, ids, tasks)
+	}
 	for i := 0; i < len(ids) && err == nil; i++ {
-		if t := tasks[ids[i]]; t.ID != "" {
+		if t := tasks[ids[i]]; refusals[t.ID] != nil {
+			r.report(t.ID, nil, refusals[t.ID])
+		} else if t.ID != "" {
 			err = r.enqueue(ctx, t)
 		} else {
 			r.report(ids[i], nil, fmt.Errorf("submit: %s: %w", ids[i], taskstore.ErrNoTask))
@@ -288,17 +305,23 @@ func (r *retrier) enqueue(ctx context.Context, t Task) error {
 	}
 	// A batch can neither carry an array's values nor check the rules against concurrent runs.
 	needsOwnSubmit := t.Spec.Array != nil || t.Spec.Unique || t.Spec.KeyFor != 0 || t.Spec.Singleton || t.Spec.Schedule != ""
-	switch {
+	switch l := r.planned[t.ID]; {
+	case r.children.repaired[l.member.FamilyRoot()] != "": // It has preceded its parent.
+		r.useRun(l, r.children.repaired[l.member.FamilyRoot()])
+	case l.followsOtherRepair():
+		r.leaveToOtherRepair(l, l.lastRetry)
 	case t.Spec.Workflow != nil:
-		r.repairWorkflow(ctx, r.planned[t.ID])
+		r.submitUnlessRetried(ctx, l, func() (Rerun, error) { return r.repairWorkflow(ctx, l) })
 	case r.how.DryRun:
 		spec, refusal := RetrySpec(t)
 		r.change(t, spec)
 		r.submitted[t.ID] = refusal == nil
 		r.report(t.ID, nil, refusal)
 	case needsOwnSubmit || len(r.planned) == 1:
-		h, err := r.resubmit(ctx, t)
-		r.report(t.ID, h, err)
+		r.submitUnlessRetried(ctx, l, func() (Rerun, error) {
+			h, err := r.resubmit(ctx, t)
+			return l.rerun(h), err
+		})
 	default:
 		spec, err := r.prepare(ctx, t)
 		if err == nil {
@@ -314,18 +337,6 @@ func (r *retrier) enqueue(ctx context.Context, t Task) error {
 
 func (r *retrier) flush(ctx context.Context) error {
 	specs := r.pending
-	if r.pending = nil; len(specs) == 0 {
-		return nil
-	}
-	handles, err := r.client.SubmitMany(ctx, specs)
-	for i, h := range handles {
-		if h != nil {
-			r.recordRetry(specs[i].RetryOf, h)
-			r.report(specs[i].RetryOf, h, nil)
-		}
-	}
-	if err != nil {
-		return fmt.Errorf("retry: %w", err)
-	}
-	return nil
+	r.pending = nil
+	return r.submitRetries(ctx, specs)
 }

@@ -16,7 +16,8 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// ErrSucceeded reports that there is nothing to resume.
+// ErrSucceeded reports that there is nothing to resume. For a task that a filter or a listing has selected, it also
+// reports that the task has been retried since, or that its parent has handled the failure.
 var ErrSucceeded = errors.New("has succeeded, so there is nothing to resume")
 
 // Workflow submits a new run of a finished workflow, and returns it with the plan. The run has a new task for each step
@@ -56,6 +57,9 @@ func (c *repairCall) rerunWorkflow(ctx context.Context, id task.ID, how retries.
 	}
 	rerun.Plan, rerun.ChangedSchedule, rerun.KeptParams = plan, r.changedSchedule, r.keptParams
 	guards, err := c.scheduleGuards(ctx, &spec, reusesData)
+	if err == nil {
+		err = r.repairChildren(ctx, spec)
+	}
 	if err != nil || r.DryRun {
 		return rerun, err
 	}
@@ -263,6 +267,9 @@ func (r *workflowRepair) findRun(ctx context.Context, id task.ID) ([]Task, error
 	}
 	if i := slices.IndexFunc(family, func(run retries.Run) bool { return run.Status == "" }); i >= 0 {
 		return nil, r.c.unfinishedRunError(ctx, family[i].ID)
+	}
+	if root := family[0].FamilyRoot(); r.call.lastPlanned[root] == "" {
+		r.call.lastPlanned[root] = family[len(family)-1].ID
 	}
 	if slices.Reverse(family); r.FromStart {
 		family = slices.Insert(family, 0, retries.Run{Link: retries.Link{ID: id}})

@@ -14,6 +14,10 @@ type submitOptions struct {
 	// Guards apply in addition to the guards that follow from the spec. They require a submit of one task or workflow.
 	Guards []guard
 
+	// LastPlanned maps the first run of a family to the newest run that a repair has considered. If a retry's family has
+	// a later run, the error is an [outdatedPlanError].
+	LastPlanned map[task.ID]task.ID
+
 	// StepKey, if set, seals new steps although they are retries. A caller sets it after it has checked that the user
 	// may replace the commands of a sealed workflow.
 	StepKey seal.Key

@@ -50,7 +50,7 @@ func testDeclared(t *testing.T, function declaredFunc, test func(*declaredTest),
 	})
 }
 
-// start starts a worker. A child returns its argument, except for "fail", which fails once, and "wait".
+// start starts a worker. A child returns its argument, except for "wait", and for "fail…", which fails once.
 func (d *declaredTest) start(function declaredFunc, options ...mw.Option) {
 	mux := mw.NewMux()
 	d.kind, d.child = mw.Define[string, string]("function", options...), mw.Define[string, string]("child", mw.Durable())
@@ -59,13 +59,13 @@ func (d *declaredTest) start(function declaredFunc, options ...mw.Option) {
 		if arg == "wait" {
 			return mw.Receive[string](ctx, "go", mw.Forever)
 		}
-		if d.note("child "+arg) == 1 && arg == "fail" {
+		if d.note("child "+arg) == 1 && strings.HasPrefix(arg, "fail") {
 			return "", errors.New("declined")
 		}
 		return arg, nil
 	})
 	plainChild.Handle(mux, func(_ context.Context, arg string) (string, error) {
-		if d.note("child "+arg) == 1 && arg == "fail" {
+		if d.note("child "+arg) == 1 && strings.HasPrefix(arg, "fail") {
 			return "", errors.New("declined")
 		}
 		return arg, nil

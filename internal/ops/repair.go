@@ -29,6 +29,9 @@ type Rerun struct {
 	// Selected holds the IDs in the request that stand for the original, such as the steps of a workflow.
 	Selected []task.ID `json:"selected,omitempty"`
 
+	// RetriedAs is set together with an error if another request has submitted the new task.
+	RetriedAs task.ID `json:"retried_as,omitempty"`
+
 	// In a dry run, Plan has every step. Otherwise it has up to 20 steps that wait or repeat successful work, and
 	// up to 100 steps that are reused across a teardown.
 	Plan []retries.Decision `json:"plan,omitempty"`
@@ -50,7 +53,7 @@ func newRerun(r submit.Rerun) Rerun {
 		plan = notableDecisions(plan)
 	}
 	return Rerun{
-		Of: r.Of, As: NewRef(r.As), Dependent: len(r.Selected) == 0, Selected: r.Selected, Plan: plan,
+		Of: r.Of, As: NewRef(r.As), Dependent: len(r.Selected) == 0, Selected: r.Selected, RetriedAs: r.RetriedAs, Plan: plan,
 		ChangedSchedule: r.ChangedSchedule, KeptParams: r.KeptParams,
 	}
 }

@@ -244,6 +244,29 @@ def arrays_and_workflows():
 
 
 @mw.task
+def flaky_item(item: tuple[Path, str]):
+    path, name = item
+    (note if name == "good" else fail_once)(path, name)
+    return name
+
+
+@durable
+def wait_for_flaky_children(kind: str, path: Path):
+    items = [(path, name) for name in ("a", "good", "b")]
+    if kind == "gather":
+        return mw.gather([flaky_item.submit(item) for item in items])
+    if kind == "array":
+        return flaky_item.map(items).result()
+    if kind == "iteration":
+        return [name for name in flaky_item.map(items)]
+    flow = mw.Workflow()
+    steps = [flow.add(flaky_item, item) for item in items]
+    submitted = flow.submit()
+    submitted.result()
+    return [submitted[step].result() for step in steps]
+
+
+@mw.task
 def flaky_child(path: Path):
     fail_once(path, "child")
     return "repaired"

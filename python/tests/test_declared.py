@@ -217,6 +217,14 @@ def test_a_resumed_parent_gets_the_result_of_a_resumed_child(client, path):
 
 
 @on_one_worker
+@pytest.mark.parametrize("kind", ["gather", "array", "iteration", "workflow"])
+def test_a_resume_repairs_the_children_that_have_failed_the_parent(kind, path):
+    assert (parent := tasks.wait_for_flaky_children.submit(kind, path)).exception(PATIENCE)
+    assert parent.resume().result(PATIENCE) == ["a", "good", "b"]
+    assert sorted(effects(path)) == ["a", "a", "b", "b", "good"]
+
+
+@on_one_worker
 def test_a_parent_waits_for_a_child_that_was_resumed_before_the_wait(path, suspended):
     child = tasks.repairable_child.submit(path)
     parent = tasks.read_a_child_later.submit(child.id)

@@ -7,7 +7,6 @@ import (
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -37,16 +36,6 @@ func (c *Client) SubmitWorkflow(ctx context.Context, spec task.Spec) (ops.Workfl
 		w.Steps[i] = claim(w.Steps[i], spec.Key+plan[i].Spec.Key)
 	}
 	return w, nil
-}
-
-// Repair implements [ops.Controller].
-func (c *Client) Repair(ctx context.Context, ids []task.ID, how retries.PlanRequest, report func(ops.Rerun, error)) error {
-	in := api.Body[api.Repair]{Body: api.NewRepair(ids, how)}
-	_, err := stream(ctx, c, api.ResumeTasks, fixed(in), func(r api.ResumeReport) error {
-		report(r.Rerun, r.Error.Err())
-		return nil
-	})
-	return err
 }
 
 // Steps implements [ops.Workflows].

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/mwqueue/mw/task"
 )
 
 // A command connects to its attempt by sending one end of a socket pair to its progress socket. The worker
@@ -23,6 +25,10 @@ type request struct {
 
 	Lend    *bool    `json:"lend,omitempty"`
 	Digests []string `json:"digests,omitempty"`
+
+	// FailedTask is an unsuccessful task for which a command has waited in the step with the key Step.
+	FailedTask task.ID `json:"failed_task,omitempty"`
+	Step       string  `json:"step,omitempty"`
 }
 
 const (
@@ -121,6 +127,9 @@ func (s *server) respond(line []byte) error {
 	}
 	if r.Lend != nil {
 		s.setLending(*r.Lend)
+	}
+	if r.FailedTask != "" {
+		s.attempt.noteFailedTask(r.Step, r.FailedTask)
 	}
 	adoption, err := s.attempt.Adopt(s.attempt.lifetime(), r.Digests)
 	if err == nil && len(r.Digests) > 0 && !adoption.Woken {

@@ -4,10 +4,12 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/mwqueue/mw/internal/policy/journal"
+	"github.com/mwqueue/mw/task"
 )
 
 // A JournalHost is a [Host] that supports durable functions.
@@ -31,6 +33,8 @@ type durableState struct {
 	stop    context.CancelCauseFunc           // ends the function's context
 
 	isCancelling bool // see [Attempt.IsCancelledScript]
+
+	failedTasks map[string][]task.ID // see [Conn.NoteFailedTask]; by the key of a running step
 }
 
 // Journal returns the attempt's journal. The host must be a [JournalHost].
@@ -131,7 +135,7 @@ func (s *server) answer(c *JournalCall) JournalAnswer {
 	var origin string
 	f, err := a.functionFor(c)
 	if err == nil {
-		origin = f.Origin
+		origin, c.Detail = f.Origin, journal.FailedTasksDetail(a.takeFailedTasks(c.Key))
 		e, err = c.perform(ctx, f, digest)
 	}
 	answer := JournalAnswer{Entry: &e, Origin: origin}
@@ -212,7 +216,7 @@ func (c *JournalCall) perform(ctx context.Context, f *journal.Function, digest s
 		}
 	}
 	if c.Error != "" {
-		failure := journal.Failure{Failed: true, Error: c.Error}
+		failure := journal.Failure{Failed: true, Error: c.Error, Detail: c.Detail}
 		return f.Settle(ctx, c.Key, c.Attempts, journal.Outcome{Failure: failure, Command: digest, Backoff: c.Backoff})
 	}
 	return f.Settle(ctx, c.Key, c.Attempts, journal.Outcome{Value: c.Value, Command: digest})
@@ -222,6 +226,35 @@ func (s *server) setInStep(inStep bool) {
 	s.attempt.mu.Lock()
 	defer s.attempt.mu.Unlock()
 	s.inStep = inStep
+}
+
+// NoteFailedTask reports that a command in the given step has waited for an unsuccessful task. If the step fails, its entry
+// lists the task, so that a repair can resume it. A broken connection is ignored, because the attempt has then ended.
+func (c *Conn) NoteFailedTask(step string, id task.ID) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	_, _ = c.sendLocked(request{Step: step, FailedTask: id})
+}
+
+func (a *Attempt) noteFailedTask(step string, id task.ID) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	d := &a.durable
+	if d.failedTasks == nil {
+		d.failedTasks = make(map[string][]task.ID)
+	}
+	if ids := d.failedTasks[step]; len(ids) < journal.MaxFailedTasks && !slices.Contains(ids, id) {
+		d.failedTasks[step] = append(ids, id)
+	}
+}
+
+// takeFailedTasks returns and forgets the unsuccessful tasks for which a try of a step has waited.
+func (a *Attempt) takeFailedTasks(step journal.Key) []task.ID {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	ids := a.durable.failedTasks[step.String()]
+	delete(a.durable.failedTasks, step.String())
+	return ids
 }
 
 // CallJournal performs a call on the worker.

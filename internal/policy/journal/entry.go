@@ -181,7 +181,8 @@ type Content struct {
 	Masked bool      `json:"masked,omitempty"` // Release 1.6.0 or an older release replaced the value of a secret, so the value is unusable.
 }
 
-// A Failure describes a step that has failed. Its entry is not done, so a result can replace it.
+// A Failure describes a step that has failed. Its entry is not done, so a result can replace it. The failure of a job array
+// can have a value too, with the outcomes of the elements.
 type Failure struct {
 	Failed bool   `json:"failed,omitempty"` // The step has failed. A replay repeats the error instead of running the step.
 	Error  string `json:"error,omitempty"`  // The error of the failed step.
@@ -351,7 +352,7 @@ func (r *Request) Check() error {
 		return Refusef("a sleep needs a duration in seconds")
 	case r.Seconds != nil && *r.Seconds > MaxWait.Seconds():
 		return Refusef("a sleep or a timeout can be at most 100 years")
-	case r.Rerun && !r.Failed, r.Failed && len(r.Value) > 0:
+	case r.Rerun && !r.Failed, r.Failed && len(r.Value) > 0 && r.Kind != Result:
 		return Refusef("a step has either a value or failed, and rerun needs failed")
 	case r.IsWait() && (len(r.Value) > 0 || r.Failed):
 		return Refusef("a wait has neither a value nor a failure")

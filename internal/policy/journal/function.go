@@ -308,6 +308,9 @@ func (f *Function) store(key Key, o Outcome) (Reply, error) {
 		return Reply{}, err
 	}
 	request := Request{Key: key, Failure: o.Failure, Command: o.Command, Took: took}
+	if key.Kind == Result {
+		request.Value = o.Value
+	}
 	if o.Backoff > 0 {
 		request.Failed, request.Detail, request.Seconds = false, "", new(min(o.Backoff, MaxWait).Seconds())
 		if o.Snoozes > 0 {

@@ -80,7 +80,7 @@ func (w *Writer) reopenFailures(ctx context.Context, s *coordinator.Session, h *
 }
 
 // FindFailures returns the failed entries with the given names. A name selects its last failure, unless it has the
-// form NAME#N.
+// form NAME#N. The failure of a child has the child's ID as its name.
 func FindFailures(entries []journal.Entry, names []string) (keys []journal.Key, _ error) {
 	var failed []string
 	byName := make(map[string]journal.Key)
@@ -88,6 +88,9 @@ func FindFailures(entries []journal.Entry, names []string) (keys []journal.Key, 
 		if e.Failed {
 			_, numbered, _ := strings.Cut(e.Key.String(), ":")
 			byName[e.Name], byName[numbered] = e.Key, e.Key
+			if e.Kind == journal.Result {
+				byName[task.ID(e.Name).Short()] = e.Key
+			}
 			failed = append(failed, strings.TrimSuffix(numbered, "#1"))
 		}
 	}

@@ -236,7 +236,7 @@ func (w *Writer) Apply(ctx context.Context, s *coordinator.Session, r journal.Re
 	default:
 		reply, err = w.storeOutcome(ctx, s, r)
 	}
-	if err == nil && reply.Blob != "" && reply.Value == nil && reply.Done {
+	if err == nil && reply.Blob != "" && reply.Value == nil && reply.IsFinal() {
 		reply.Value, err = w.Blobs.GetValue(ctx, reply.Blob)
 	}
 	return reply, err

@@ -3,6 +3,7 @@ package lookup
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"maps"
 	"math"
 	"slices"
@@ -100,7 +101,7 @@ func (x *Indexer) follow(ctx context.Context) error {
 			return context.Cause(ctx)
 		case <-sweeps.C:
 			sweeps.Reset(sweepInterval)
-			err = x.sweep(ctx)
+			err = errors.Join(x.sweep(ctx), x.sweepClaims(ctx))
 		case <-gap:
 			gap, err = nil, x.catchUp(ctx, x.Coverage())
 		case <-x.wake:

@@ -49,8 +49,12 @@ func NeedsKeyRecord(spec *task.Spec) bool {
 	if spec.Unique || spec.KeyFor > 0 || !task.HasKeyNode(spec.Key) || caller.IsCallKey(spec.Key) {
 		return false
 	}
-	key, hasParent := caller.UnscopedKey(spec.Key), spec.Parent != "" || spec.StepOf != ""
-	return !(hasParent && childKey().MatchString(key)) && !formKey().MatchString(key)
+	return !HasChildKey(spec) && !formKey().MatchString(caller.UnscopedKey(spec.Key))
+}
+
+// HasChildKey reports whether mw has derived the task's key from its parent.
+func HasChildKey(spec *task.Spec) bool {
+	return (spec.Parent != "" || spec.StepOf != "") && childKey().MatchString(caller.UnscopedKey(spec.Key))
 }
 
 // DigestBytes is the length of a record's digests. A digest is compared only among submits with the same key.

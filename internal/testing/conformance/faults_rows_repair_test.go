@@ -22,14 +22,10 @@ func init() {
 	firstUse := retryRow("task-first-use", failing(plain, noOption))
 	firstUse.isFirstUse = true
 
-	// If a resume is interrupted between a task and its dependents, the repeat is refused until the task's new run has
-	// ended. It then submits the dependents. A repeat cannot distinguish this state from a concurrent resume.
-	runningChain := taskRow("resume-dependents-running", "Repair", failingChain("block"), resumeMany).checkedFirst()
-	runningChain.exceptions = []exception{{points: "/zk-(outage|kill)@", violation: "has not ended"}}
 	addRows(
 		elements,
 		firstUse,
-		runningChain,
+		taskRow("resume-dependents-running", "Repair", failingChain("block"), resumeMany).checkedFirst(),
 		retryRow("array-limited", failLimitedArray),
 		resumeRow("array-unique", failing(array, withUnique)),
 		resumeRow("workflow-with-array", failing(workflow, withArrayStep)),

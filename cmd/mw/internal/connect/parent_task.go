@@ -87,7 +87,9 @@ func (q parentQueue) Wait(ctx context.Context, ref ops.Ref) (submit.Result, erro
 		return submit.Result{}, err
 	}
 	defer q.parent.Lend()()
-	return q.Queue.Wait(ctx, ref)
+	r, err := q.Queue.Wait(ctx, ref)
+	q.noteOutcome(ref.ID, r)
+	return r, err
 }
 
 func (q parentQueue) WaitWithRetries(ctx context.Context, ref ops.Ref) (submit.Result, error) {
@@ -95,7 +97,9 @@ func (q parentQueue) WaitWithRetries(ctx context.Context, ref ops.Ref) (submit.R
 		return submit.Result{}, err
 	}
 	defer q.parent.Lend()()
-	return q.Queue.WaitWithRetries(ctx, ref)
+	r, err := q.Queue.WaitWithRetries(ctx, ref)
+	q.noteOutcome(ref.ID, r)
+	return r, err
 }
 
 func (q parentQueue) Follow(ctx context.Context, ref ops.Ref, f submit.Follower) (submit.Result, error) {
@@ -103,7 +107,16 @@ func (q parentQueue) Follow(ctx context.Context, ref ops.Ref, f submit.Follower)
 		return submit.Result{}, err
 	}
 	defer q.parent.Lend()()
-	return q.Queue.Follow(ctx, ref, f)
+	r, err := q.Queue.Follow(ctx, ref, f)
+	q.noteOutcome(ref.ID, r)
+	return r, err
+}
+
+// noteOutcome lets the enclosing step of a script record that it has waited for an unsuccessful task.
+func (q parentQueue) noteOutcome(id task.ID, r submit.Result) {
+	if step := os.Getenv(parent.StepVariable); step != "" && r.Status != "" && r.Status != task.StatusDone {
+		q.parent.NoteFailedTask(step, id)
+	}
 }
 
 func (q parentQueue) FollowElements(ctx context.Context, s ops.Selection, ordered bool, finished func(ops.Selection) error) (submit.Result, error) {

@@ -190,7 +190,7 @@ func submitRepair(c *cli.Context, client ops.Queue, ids []task.ID, how retries.P
 		}
 		if err == nil {
 			planned = append(planned, r)
-		} else {
+		} else if !r.Dependent || r.RetriedAs == "" {
 			refusals = append(refusals, err)
 		}
 	})
@@ -232,7 +232,7 @@ func reportRefusals(c *cli.Context, how retries.PlanRequest, refusals []error, e
 		}
 	}
 	if needless > 0 {
-		console.Notef("%d need no repair, because their work has succeeded", needless)
+		console.Notef("%d need no repair: they have succeeded or were already retried, or their parents have handled them", needless)
 	}
 	if blocked > 0 {
 		console.Notef("%d not retried because their dependencies would cause them to be skipped again", blocked)

@@ -3,7 +3,6 @@ package taskcmd
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
@@ -43,8 +42,10 @@ func (e elementSelection) repair(c *cli.Context, how retries.PlanRequest) error 
 	as, err := e.client.RetryElements(c.Context, e.Selection, how)
 	switch retried, ok := errors.AsType[*ops.RetriedError](err); {
 	case ok:
-		hint := fmt.Sprintf("%s; elements given by number can be retried repeatedly", view.ResumeHint(retried.As))
-		return &cmdline.Failure{Err: err, Code: 1, Hint: hint}
+		return &cmdline.Failure{Err: err, Code: 1, Hint: view.ResumeHint(retried.As)}
+	case errors.Is(err, submit.ErrSucceeded):
+		console.Notef("%s", cmdline.ErrorText(err))
+		return nil
 	case errors.Is(err, submit.ErrNotEnded), errors.Is(err, ops.ErrNoElements):
 		return &cmdline.Failure{Err: err, Code: 1}
 	case err != nil:

@@ -100,6 +100,8 @@ func tookText(e journal.Entry) string {
 
 func entryText(e journal.Entry) string {
 	switch {
+	case e.Rerun && e.Kind == journal.Result:
+		return "failed; a resume runs this child again"
 	case e.Rerun:
 		return "failed; the next attempt or a resume runs it again"
 	case e.Failed:

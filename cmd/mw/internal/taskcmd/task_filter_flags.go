@@ -17,6 +17,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
+	"github.com/mwqueue/mw/internal/launch/parent"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/security/caller"
@@ -234,7 +235,8 @@ func firstMatch(ctx context.Context, client ops.Queue, q submit.Query) (ops.Task
 
 // withRetriesFlag returns the flag that makes a task ID count retries.
 func withRetriesFlag() cli.Flag {
-	return &cli.BoolFlag{Name: "with-retries", Usage: "count the retries of a task that is given by ID"}
+	isInStep := os.Getenv(parent.StepVariable) != "" // A resumed script still has the IDs of its resumed children.
+	return &cli.BoolFlag{Name: "with-retries", Value: isInStep, Usage: "count the retries of a task that is given by ID"}
 }
 
 // countsRetries reports whether argument i, or the filter, stands for a task together with its retries.

@@ -39,6 +39,7 @@ class ArrayHandle(Handle[list[R]]):
     def __init__(self, backend: Backend, ref: Document, decoder: Decoder[R], count: int | None = None) -> None:
         super().__init__(backend, ref, lambda *_: list(self), {"state": "done"} if count == 0 else None)
         self._decode_element, self._count = decoder, count
+        self._stores_rows = False
 
     def __len__(self) -> int:
         return self._own_count()
@@ -66,7 +67,7 @@ class ArrayHandle(Handle[list[R]]):
 
         async def recorded() -> AsyncIterator[T]:
             array = await self._apinned()
-            await arun(journal, children.result, array)
+            await arun(journal, children.result, array._with_stored_rows())
             for item in items_of(array):
                 yield item
 
@@ -146,17 +147,29 @@ class ArrayHandle(Handle[list[R]]):
         rows = json.loads(wire_bytes(journal.unwrap(entry).get("value")))
         return [self._decode_element(f"{self.id}.{n + 1}", wire_bytes(row)) for n, row in enumerate(rows)]
 
+    def _with_stored_rows(self) -> Self:
+        """Return a handle whose recorded failure includes the elements. A further entry would make it final."""
+        storing = copy.copy(self)
+        storing._stores_rows = True
+        return storing
+
+    def _failure_fields(self, journal: DeclaredJournal, run_id: str) -> Document:
+        return {"value": encode(self._read_rows(journal, run_id))} if self._stores_rows else {}
+
+    def _read_rows(self, journal: DeclaredJournal, run_id: str) -> list[tuple[int, Any]]:
+        return [(position, _stored_row(journal, row)) for position, row in self._raw(run_id)._results(True)]
+
     def _recorded_rows(self, journal: DeclaredJournal) -> Generator[tuple[int, R | TaskError], None, None]:
-        """Yield the elements when all have finished. The elements of an unsuccessful array need another entry."""
-        entry = run(journal, children.result, self)
+        """Yield the elements when all have finished. If another wait has recorded a failure, they need an entry."""
+        entry = run(journal, children.result, self._with_stored_rows())
         if not entry.get("failed"):
             yield from enumerate(self._recorded_result(journal, entry))
             return
-
-        def read() -> list[tuple[int, Any]]:
-            return [(position, _stored_row(journal, row)) for position, row in self._raw(self.id)._results(True)]
-
-        for position, row in self._control(journal, "elements of", read):
+        if entry.get("value"):
+            rows = json.loads(wire_bytes(entry["value"]))
+        else:
+            rows = self._control(journal, "elements of", lambda: self._read_rows(journal, self._latest_run()))
+        for position, row in rows:
             if isinstance(row, dict) and "detail" in row:
                 yield position, cast(TaskError, error_in(row))
             else:

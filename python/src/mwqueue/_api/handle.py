@@ -178,6 +178,9 @@ class Handle(Generic[R]):
             raise error
         return handle._result_bytes()
 
+    def _failure_fields(self, journal: DeclaredJournal, run_id: str) -> Document:
+        return {}
+
     def _recorded_result(self, journal: DeclaredJournal, entry: Document) -> R:
         return self._decoder(self.id, wire_bytes(journal.unwrap(entry).get("value")))
 

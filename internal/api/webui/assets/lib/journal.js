@@ -47,7 +47,8 @@ const tookText = entry => entry.took && (entry.done || entry.failed) && !entry.c
 /** @param {wire.JournalEntry} entry */
 function summaryOf(entry) {
   if (entry.failed) {
-    const outlook = entry.rerun ? 'the next attempt or a retry runs it again' : 'the task continued';
+    const rerun = entry.kind === 'result' ? 'a retry runs this child again' : 'the next attempt or a retry runs it again';
+    const outlook = entry.rerun ? rerun : 'the task continued';
     const error = entry.error && html`; error: <span class="mono">${excerpt(entry.error)}</span>`;
     return html`<span title=${entry.error}>${outlook}${error}</span>`;
   }

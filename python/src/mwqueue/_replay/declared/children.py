@@ -51,6 +51,9 @@ class Awaited(Protocol):
     def _read_result(self, run_id: str) -> bytes:
         """Return the result of a finished run, or raise its `TaskError`."""
 
+    def _failure_fields(self, journal: DeclaredJournal, run_id: str) -> Document:
+        """Return the further fields of the entry that records the failure of a run."""
+
 
 class IdentifiedRequest(dict[str, Any]):
     """A request whose payload also holds options or a timestamp. A replay compares only `arguments`."""
@@ -260,7 +263,9 @@ async def _await_result(driver: Driver, key: Key, task: Awaited, run: str) -> Do
     except TaskError as error:
         latest = await _read(driver, task, task._latest_run)
         if latest == run:
-            return await calls.store_failure(driver, key, error, {})
+            with driver.journal.running(key):
+                fields = await _read(driver, task, lambda: task._failure_fields(driver.journal, run))
+            return await calls.store_failure(driver, key, error, fields)
     else:
         return await calls.store(driver, key, {"value": to_wire(data)})
     reply = await calls.poll(driver, key, {"task": latest})  # The task was resumed before the function saw its failure.
