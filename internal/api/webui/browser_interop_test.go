@@ -265,7 +265,7 @@ func testRetry(c *cluster, p *tab, s scene) {
 	c.file(filepath.Base(s.fixed), "")
 	p.visit("?problems=all", "2 of 12 elements failed: loss is NaN")
 	for _, tt := range []struct{ id, kind, plan, result string }{
-		{s.flaky, "task", "1 task to run, nothing reused.", "try 1"},
+		{s.flaky, "task", "1 task to run.", "try 1"},
 		{s.run, "workflow", "2 tasks to run, 1 task reused.", "done reused"},
 		{s.sweep, "array", "2 elements to run, 10 elements reused.", "12 elements 12 done"},
 	} {

@@ -47,7 +47,7 @@ tasks:
   clean: {finally: true, run: "`+s.logged("z")+`"}`)
 	for _, tt := range []struct{ answer, plan, calls string }{
 		{"Reuse the work", "2 tasks to run, 1 task reused.", "bz"},
-		{"Run from this step", "3 tasks to run, nothing reused.", "abz"},
+		{"Run from this step", "3 tasks to run.", "abz"},
 	} {
 		s.file("broken-b", "")
 		run := s.as("alice", "submit", "--id-only", "--file", file)
@@ -78,7 +78,7 @@ func TestInteropBrowserRetryKeepsTheJournal(t *testing.T) {
 	s.file("broken-b", "")
 	s.p.confirm("Retried task " + id)
 	s.expectCalls("b", id)
-	other.confirm("Nothing was submitted: " + id + " was already retried as")
+	other.confirm("Nothing was submitted: task " + id + " was already retried as")
 
 	s.p.until("the retry has failed", `textOf($('.heading .state')) === 'failed'`)
 	s.p.use("Rerun all")

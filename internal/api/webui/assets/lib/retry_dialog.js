@@ -3,7 +3,7 @@ import {html, useRef} from './html.js';
 import {collect} from './api.js';
 import {Notice, taskHref} from './components.js';
 import {ask, notify} from './dialogs.js';
-import {capitalize, count, dateTime, distinct, excerpt, plural, short, sum, words} from './format.js';
+import {capitalize, count, dateTime, distinct, plural, short, sum, words} from './format.js';
 import {refresh} from './poll.js';
 import {navigate} from './router.js';
 
@@ -35,7 +35,8 @@ const codeOf = report => report.error?.code ?? '';
 /** @param {wire.ResumeReport} report */
 function reasonOf(report) {
   const detail = report.error?.detail ?? '';
-  return excerpt(questionCodes.includes(codeOf(report)) ? detail.replace(/; [^;]*--.*/s, '') : detail);
+  const text = questionCodes.includes(codeOf(report)) ? detail.replace(/; [^;]*--.*/s, '') : detail;
+  return text.replace(/\btask-\d{10}\b/g, id => `task ${short(id)}`);
 }
 
 /** @param {wire.ResumeReport} report */
@@ -73,20 +74,24 @@ function planSummary(rows) {
   const reusedTasks = rows.filter(row => row.action === 'reuse').length;
   const newTasks = rows.filter(row => row.action === 'run' || row.action === 'complete').length - inPart.length;
   const running = amount(newTasks, sum(inPart.map(row => row.elements)));
-  return capitalize(`${running} to run, ${amount(reusedTasks, sum(inPart.map(row => row.reused_elements)))} reused.`);
+  const reused = amount(reusedTasks, sum(inPart.map(row => row.reused_elements)));
+  return `${running || 'Nothing'} to run${reused && `, ${reused} reused`}.`;
 }
 
 /** @param {number} tasks @param {number} elements */
 function amount(tasks, elements) {
-  return [tasks > 0 && plural(tasks, 'task'), elements > 0 && plural(elements, 'element')].filter(Boolean).join(' and ') || 'nothing';
+  return [tasks > 0 && plural(tasks, 'task'), elements > 0 && plural(elements, 'element')].filter(Boolean).join(' and ');
 }
 
 // Plan lists what a retry would run and reuse.
 /** @param {{reports: wire.ResumeReport[]}} props */
 function Plan({reports}) {
-  const rows = reports.flatMap(({of, plan}) => (plan ?? []).map(row => ({
-    ...row, name: reports.length > 1 && row.task !== of ? `${short(of)}/${row.name}` : row.name,
-  })));
+  /** @param {string} of @param {wire.RerunDecision} row */
+  const nameOf = (of, row) => {
+    if (row.task && row.name === String(short(row.task))) return `task ${row.name}`;
+    return reports.length > 1 && row.task !== of ? `${short(of)}/${row.name}` : row.name;
+  };
+  const rows = reports.flatMap(({of, plan}) => (plan ?? []).map(row => ({...row, name: nameOf(of, row)})));
   const running = rows.filter(row => row.action !== 'reuse'), reused = rows.filter(row => row.action === 'reuse');
   /** @param {wire.RerunDecision} row */
   const notes = row => [words(row.reason), row.conditional && 'a condition may skip it',
@@ -101,7 +106,7 @@ function Plan({reports}) {
 
 /** @param {{reports: wire.ResumeReport[]}} props */
 const Reasons = ({reports}) => html`<>
-  ${reports.slice(0, maxReasons).map(report => html`<p>${reasonOf(report)}</p>`)}
+  ${reports.slice(0, maxReasons).map(report => html`<p>${capitalize(reasonOf(report))}.</p>`)}
   ${reports.length > maxReasons && html`<p>And ${count(reports.length - maxReasons)} more.</p>`}
 <//>`;
 
@@ -185,6 +190,11 @@ export async function planDialog(request, back) {
   const [changed, cleaned] = questionCodes.map(code => refused.filter(report => codeOf(report) === code));
   if (accepted.length === 0 && refused.length === 0) throw new Error(nothingText(request, reports));
   const steps = await reusedSteps(body, cleaned), needless = body.ids.length > 1 && needlessText(body.ids, reports);
+  const undecided = changed.length + cleaned.length;
+  const notes = [
+    body.from_start ? 'Durable functions repeat all their steps.' : 'Durable functions keep their completed steps.',
+    undecided > 0 && `Without a choice, the plan omits ${plural(undecided, 'run')}.`, needless,
+  ];
   /** @type {Choose} */
   const choose = answer => show({...request, body: {...body, ...answer}}, dialog);
   /** @type {import('./dialogs.js').DialogOptions} */
@@ -197,8 +207,7 @@ export async function planDialog(request, back) {
       <${CleanupQuestion} reports=${cleaned} steps=${steps} from=${body.from} choose=${choose} />
       <${Refusals} reports=${refused.filter(report => !questionCodes.includes(codeOf(report)))} />
       ${accepted.length > 0 && html`<${Plan} reports=${accepted} />`}
-      ${accepted.length > 0 && refused.length > 0 && html`<p class="muted">The plan omits the ${count(refused.length)} refused.</p>`}
-      ${needless && html`<p class="muted">${needless}</p>`}
+      ${accepted.length > 0 && html`<p class="muted">${notes.filter(Boolean).join(' ')}</p>`}
     <//>`,
   };
   return dialog;
