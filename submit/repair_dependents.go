@@ -1,49 +1,74 @@
 package submit
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/mwqueue/mw/internal/security/caller"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 )
 
 // addDependents adds the lineages downstream of the selected unsuccessful work to byRun, by the ID of each run.
 func (c *Repairer) addDependents(ctx context.Context, byRun map[task.ID]*lineage) error {
-	var runs []task.ID
+	var runs, workflows []task.ID
 	for id, l := range byRun {
 		if l.isRepaired {
 			runs = append(runs, id, l.member.FamilyRoot())
 		}
-	}
-	downstream, err := c.client.downstream(ctx, runs)
-	if err != nil {
-		return err
-	}
-	type candidate struct {
-		*work
-		skipped bool
-	}
-	var later []candidate
-	for _, t := range downstream {
-		if len(t.Spec.After) > 0 {
-			later = append(later, candidate{newWork(t), wasSkipped(t)})
+		if l.isRepaired && l.member.isWorkflow {
+			workflows = append(workflows, id)
 		}
 	}
-	for _, c := range slices.Backward(later) {
-		l := byRun[c.FamilyRoot()]
-		for _, a := range c.inputs {
-			if input := byRun[a.Task]; l == nil && input != nil && input.takesAlong(ctx, a.Task, c.work, c.skipped) {
-				l = newLineage(c.work)
+	byStep := make(map[task.ID]*lineage)
+	for len(runs)+len(workflows) > 0 {
+		for _, id := range workflows { // A task can depend on a single step.
+			steps, err := c.client.Steps(ctx, id)
+			if err != nil && !errors.Is(err, taskstore.ErrNoTask) {
+				return err
+			}
+			for _, step := range steps {
+				if isUnsuccessful(step) && !step.Spec.Tolerates(task.Status(step.State)) {
+					runs, byStep[step.ID] = append(runs, step.ID), byRun[id]
+				}
+			}
+		}
+		downstream, err := c.client.downstream(ctx, runs)
+		if err != nil {
+			return err
+		}
+		runs, workflows = nil, addLineages(ctx, downstream, byRun, byStep)
+	}
+	return nil
+}
+
+// addLineages adds those downstream tasks, which are sorted newest first, that the lineages in byRun take along. The
+// byStep map holds the workflow of each unsuccessful step. It returns the runs of workflows that it has added.
+func addLineages(ctx context.Context, downstream []Task, byRun, byStep map[task.ID]*lineage) (workflows []task.ID) {
+	for _, t := range slices.Backward(downstream) {
+		if len(t.Spec.After) == 0 {
+			continue
+		}
+		w, isSkipped := newWork(t), wasSkipped(t)
+		l := byRun[w.FamilyRoot()]
+		for _, a := range w.inputs {
+			if input := cmp.Or(byRun[a.Task], byStep[a.Task]); l == nil && input != nil && input.takesAlong(ctx, a.Task, w, isSkipped) {
+				l = newLineage(w)
 				l.origin, l.isRepaired = input.origin, true
 			}
 		}
-		if l != nil {
-			byRun[c.ID], byRun[c.FamilyRoot()], l.after[c.ID] = l, l, c.inputs
-			l.wasSkipped = l.wasSkipped || c.skipped && slices.ContainsFunc(c.inputs, needsSuccess)
+		if l == nil {
+			continue
 		}
+		if w.isWorkflow && byRun[w.ID] == nil {
+			workflows = append(workflows, w.ID)
+		}
+		byRun[w.ID], byRun[w.FamilyRoot()], l.after[w.ID] = l, l, w.inputs
+		l.wasSkipped = l.wasSkipped || isSkipped && slices.ContainsFunc(w.inputs, needsSuccess)
 	}
-	return nil
+	return workflows
 }
 
 // takesAlong reports whether a repair of l includes a dependent of the given run. Work that was not skipped runs again
