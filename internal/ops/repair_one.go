@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -20,6 +21,9 @@ func RepairTask(ctx context.Context, c Controller, id task.ID, how retries.PlanR
 			reruns = append(reruns, r)
 		}
 	})
+	if errors.Is(refused, coordinator.ErrUnknownOutcome) { // The end of ctx must not look like a definite failure.
+		return reruns, refused
+	}
 	return reruns, cmp.Or(err, refused)
 }
 
