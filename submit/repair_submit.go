@@ -217,8 +217,9 @@ func (r *retrier) prepare(ctx context.Context, t Task) (task.Spec, error) {
 		if as := r.partial[a.Task]; as != "" && cmp.Or(a.If, task.IfDone) != task.IfDone {
 			spec.After[i].Task = as
 		}
-		if a.Each == task.EachItem && !r.planned[t.ID].startsOver && r.retries[a.Task] != "" {
-			spec = workflow.WithArray(spec, nil) // The items may change.
+		mayChangeItems := t.Spec.StepOf == "" && !r.planned[t.ID].startsOver // A step needs a new run of its workflow for that.
+		if a.Each == task.EachItem && mayChangeItems && r.retries[a.Task] != "" {
+			spec = workflow.WithArray(spec, nil)
 			spec.RetryFresh = true
 		}
 	}
