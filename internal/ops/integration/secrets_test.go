@@ -146,8 +146,9 @@ func TestDerivedTasksStayVerified(t *testing.T) {
 	second.After = []task.After{{Task: ref.ID}}
 	skipped := must(q.SubmitMany(q.ann, []task.Spec{second}))[0]
 	q.expect("a skipped task", skipped)
-	q.expect("a direct retry", must(ops.RetryOne(q.direct, q, ref.ID)), private)
-	q.expect("an administrator's retry with a new dependency", must(ops.RetryOne(q.admin, q, skipped.ID)), private)
+	reruns := must(ops.RepairTask(q.admin, q, ref.ID, retries.PlanRequest{Retry: true}))
+	q.expect("an administrator's retry, and its dependent with a new dependency", reruns[len(reruns)-1].As, private, private)
+	q.expect("a direct retry", must(ops.RetryOne(q.direct, q, reruns[0].As.ID)), private)
 
 	plan := []task.Step{{Name: "a", Spec: useSecret}, {Name: "b", Spec: useSecret, After: []task.StepAfter{{Step: 0}}}}
 	flow := task.Spec{Key: "flow", Workflow: &task.Workflow{Plan: plan}}

@@ -138,8 +138,8 @@ func TestRefusalOfSkippedWorkflowNamesTheRemedy(t *testing.T) {
 		s.expectProblem(err, "not_retryable", http.StatusConflict, "retry the dependency first")
 
 		s.set("")
-		s.expect(must(ops.RetryOne(s.ctx, s.queue, first.ID)).ID, "done", "extract")
-		s.expect(must(ops.RetryOne(s.ctx, s.queue, second.ID)).ID, "done", "load")
+		reruns := must(ops.RepairTask(s.ctx, s.queue, first.ID, retries.PlanRequest{Retry: true}))
+		s.expect(reruns[len(reruns)-1].As.ID, "done", "extract load")
 	})
 }
 

@@ -25,14 +25,14 @@ func TestRetryOfAnOldStepUsesTheNewestRun(t *testing.T) {
 		s.set(`"old"`)
 		w := s.submit(task.Spec{}, step("extract", task.Spec{}), step("load", task.Spec{}, task.StepAfter{}))
 		s.expect(w.ID, "done", "extract load")
-		expectRefusal := func(when string) {
-			if _, err := ops.RetryOne(s.ctx, s.queue, w.Steps[1].ID); !errors.Is(err, submit.ErrNotAgain) {
-				t.Errorf("the retry returned %v %s, want a refusal", err, when)
+		expectRefusal := func(when string, want error) {
+			if _, err := ops.RetryOne(s.ctx, s.queue, w.Steps[1].ID); !errors.Is(err, want) {
+				t.Errorf("the retry returned %v %s, want %v", err, when, want)
 			}
 		}
 		s.set(`"new"`)
 		next := must(s.resumeWith(w.ID, retries.PlanRequest{From: []string{"extract"}}))
-		expectRefusal("during the resume")
+		expectRefusal("during the resume", submit.ErrNotEnded)
 		s.expect(next, "done", "extract load")
 		retry := must(ops.RetryOne(s.ctx, s.queue, w.Steps[1].ID)).ID
 		s.expect(retry, "done", "load")
@@ -44,7 +44,7 @@ func TestRetryOfAnOldStepUsesTheNewestRun(t *testing.T) {
 		s.set(`"newest"`)
 		renamed := fileOf(step("extract", task.Spec{}), step("store", task.Spec{}, task.StepAfter{}))
 		s.expect(must(s.resumeWith(w.ID, retries.PlanRequest{From: []string{"extract"}, File: renamed})), "done", "extract store")
-		expectRefusal("after the step was dropped")
+		expectRefusal("after the step was dropped", submit.ErrNotAgain)
 	})
 }
 

@@ -312,15 +312,14 @@ func TestTwoListsAreNeverMerged(t *testing.T) {
 	})
 }
 
-func TestResumeLeavesOutsideDependentsSkipped(t *testing.T) {
+func TestResumeRunsSkippedOutsideDependents(t *testing.T) {
 	inScene(t, func(s *scene) {
 		s.set("", "load")
 		w := s.submit(task.Spec{}, step("load", task.Spec{}))
 		outside := must(s.queue.Submit(s.ctx, task.Spec{Name: "report", Handler: "work", After: []task.After{{Task: w.ID}}}))
 		s.expect(outside.ID, "skipped", "load")
 		s.set("")
-		s.resume(w.ID)
-		advance(5 * time.Second)
-		s.expect(s.resume(outside.ID), "done", "load report")
+		reruns := must(ops.RepairTask(s.ctx, s.queue, w.ID, retries.PlanRequest{}))
+		s.expect(reruns[len(reruns)-1].As.ID, "done", "load report")
 	})
 }

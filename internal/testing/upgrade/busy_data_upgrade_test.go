@@ -82,8 +82,7 @@ func testKeptFailures(t *testing.T, q busyQueue) {
 	if got := strings.TrimSpace(alice("ps", "--state", "failed", "-o", "id")); got != failure {
 		t.Errorf("failed tasks: got %q, want %s", got, failure)
 	}
-	alice("wait", "--timeout", "50s", strings.TrimSpace(alice("retry", failure)))
-	alice("resume", failure)
+	alice("retry", failure)
 	alice("wait", "--timeout", "50s", "key=dependent")
 	if got := alice("logs", "key=dependent"); got != "dependent\n" {
 		t.Errorf("output of the skipped dependent: got %q, want dependent", got)

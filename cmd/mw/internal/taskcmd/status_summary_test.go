@@ -1,16 +1,13 @@
 package taskcmd
 
 import (
-	"flag"
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
-	"github.com/urfave/cli/v2"
 )
 
 func TestSummaryGroupsSimilarFailures(t *testing.T) {
@@ -66,22 +63,6 @@ func TestSummaryShowsTheRealLineOfASingleFailure(t *testing.T) {
 	for _, group := range d.groups {
 		if want := "a.png: bad header"; group.text != want {
 			t.Errorf("got %q, want %q", group.text, want)
-		}
-	}
-}
-
-func TestSummaryAdvisesARetryOnlyIfItHasCheckedEveryTask(t *testing.T) {
-	for failed, want := range map[int]string{maxJournalsRead: `"mw retry --all"`, maxJournalsRead + 1: `"mw resume ID…" continues`} {
-		d, out := newStatusSummary(), new(strings.Builder)
-		for range failed {
-			d.add(ops.Task{Group: ops.GroupFailed})
-		}
-		if err := d.print(cli.NewContext(&cli.App{Writer: out}, new(flag.FlagSet), nil)); err != nil {
-			t.Fatal(err)
-		}
-		advisesRetry := strings.Contains(out.String(), "mw retry")
-		if !strings.Contains(out.String(), want) || advisesRetry != (len(d.firstFailed) == failed) {
-			t.Errorf("%d failed tasks, of which %d are checked:\n%s", failed, len(d.firstFailed), out)
 		}
 	}
 }
