@@ -118,7 +118,7 @@ func (c *childRepairs) addReport(r Rerun, err error) {
 	if err == nil {
 		r.Selected = c.requested[r.root]
 	}
-	if err == nil || r.As != nil || r.RetriedAs != "" && c.request.Matched {
+	if err == nil || r.As != nil || r.RetriedAs != "" && c.request.Matched || c.request.HasSubmitted(r.RetriedAs) {
 		c.reports = append(c.reports, func(report func(Rerun, error)) { report(r, err) })
 	}
 }

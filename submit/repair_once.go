@@ -47,7 +47,7 @@ func (c *Repairer) findOtherRepair(ctx context.Context, l *lineage, byRun map[ta
 	}
 	onlyContinues := !l.startsOver && len(how.From) == 0 && len(l.from) == 0 && how.File == nil && !how.Current
 	isBeingRepaired := onlyContinues && l.isRepaired && newest.Status == ""
-	if l.isSelected() && (how.Matched || isBeingRepaired) && l.isReplacedIn(runs) || l.followsOtherRepair() {
+	if l.isSelected() && (how.Matched || isBeingRepaired) && l.isReplacedIn(runs) || l.followsOtherRepair() || how.HasSubmitted(l.lastRetry) {
 		l.retriedAs = newest.ID
 	}
 	return nil
@@ -101,7 +101,7 @@ func (c *Repairer) reportRetried(ctx context.Context, all []*lineage, how retrie
 		rerun := Rerun{Of: l.member.ID, Selected: l.selectedBy, RetriedAs: l.retriedAs}
 		switch {
 		case l.retriedAs == "":
-		case how.Matched:
+		case how.Matched, how.HasSubmitted(l.retriedAs):
 			report(rerun, needlessError(fmt.Sprintf("%s was already retried as %s", l.member.ID, l.retriedAs)))
 		case !l.isSelected() || l.hasNewTask:
 		case l.member.isWorkflow:

@@ -144,6 +144,23 @@ func TestRepeatedRepairSubmitsTheMissingDependents(t *testing.T) {
 	}
 }
 
+func TestContinuedRepairSkipsTheRetriesOfTheInterruptedRequest(t *testing.T) {
+	withCluster(t, func(t *testing.T, q *queue) {
+		q.fail("failure", "other")
+		ids := []task.ID{q.submit(job("failure")), q.submit(job("success")), q.submit(job("other"))}
+		q.wantRuns("failure", "success", "other")
+		must(q.retry(ids[:2]...))
+		q.wantRuns("failure", "success")
+
+		as, _ := q.repair(retries.PlanRequest{Retry: true, ContinuesAfter: ids[2]}, ids...)
+
+		if len(as) != 1 {
+			t.Errorf("the repair has submitted %v, want one task", as)
+		}
+		q.wantRuns("other")
+	})
+}
+
 func TestRemovedRetryLeavesNoLock(t *testing.T) {
 	withCluster(t, func(t *testing.T, q *queue) {
 		q.fail("a")

@@ -203,7 +203,7 @@ func (s *selection) addStep(ctx context.Context, step selectedStep) error {
 
 // inNewestRun returns the finished task with which a later run of the workflow has repeated a step, or else the step.
 func (s *selection) inNewestRun(ctx context.Context, step *work) (*work, error) {
-	if s.how.Matched { // A listed step that has been repeated does not run again.
+	if s.how.Matched || s.how.ContinuesAfter != "" { // A step that has been repeated since does not run again.
 		return step, nil
 	}
 	t, err := s.steps.replacement(ctx, step.workflow.ID, step.step, step.owner)

@@ -111,8 +111,10 @@ type Repair struct {
 	Retry     bool `json:"retry,omitempty" doc:"Run successful work again from the start. The route for retries implies this."`
 
 	// Matched is true if the IDs come from a list. Tasks of other owners, and tasks that have been retried since, are then
-	// skipped without a report. If all tasks belong to others, the status is 403.
+	// skipped, and a child that has failed with its parent stands for that parent. If all tasks belong to others, the status is 403.
 	Matched bool `json:"matched,omitempty"`
+
+	ContinuesAfter task.ID `json:"continues_after,omitempty" doc:"Complete an interrupted request, before which this task was the newest. Work with a later retry is skipped."`
 }
 
 // NewRepair returns the request for the given tasks and options.
@@ -126,7 +128,8 @@ func NewRepair(ids []task.ID, how retries.PlanRequest) Repair {
 // PlanRequest returns the options of the request, given its corrected workflow.
 func (r Repair) PlanRequest(file *task.Spec) retries.PlanRequest {
 	return retries.PlanRequest{
-		Changes: r.Changes, From: r.From, DryRun: r.DryRun, File: file, Current: r.Current,
+		ContinuesAfter: r.ContinuesAfter,
+		Changes:        r.Changes, From: r.From, DryRun: r.DryRun, File: file, Current: r.Current,
 		Original: r.Original, Reuse: r.Reuse, FromStart: r.FromStart, Retry: r.Retry, Matched: r.Matched,
 	}
 }

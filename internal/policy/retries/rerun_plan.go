@@ -33,6 +33,10 @@ type PlanRequest struct {
 	// Matched is true if a filter or a listing has selected the tasks, as opposed to a user who has named them.
 	Matched bool
 
+	// ContinuesAfter is set if the request repeats an interrupted request. It is the task that was the newest before that
+	// request, so the later retries count as the request's own.
+	ContinuesAfter task.ID
+
 	// Renewed maps tasks outside the workflow to the retries that the same repair has submitted.
 	Renewed map[task.ID]task.ID
 }
@@ -40,6 +44,11 @@ type PlanRequest struct {
 // StartsOver reports whether all of the work runs again.
 func (r PlanRequest) StartsOver(hasSucceeded bool) bool {
 	return r.FromStart || r.Retry && hasSucceeded && len(r.From) == 0
+}
+
+// HasSubmitted reports whether a retry may be the work of the interrupted request that r completes.
+func (r PlanRequest) HasSubmitted(retry task.ID) bool {
+	return r.ContinuesAfter != "" && retry != "" && task.CompareIDs(retry, r.ContinuesAfter) > 0
 }
 
 // Requested is the [Decision].Reason of work that the request itself runs again.

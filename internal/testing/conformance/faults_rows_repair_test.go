@@ -30,6 +30,7 @@ func init() {
 		resumeRow("array-unique", failing(array, withUnique)),
 		resumeRow("workflow-with-array", failing(workflow, withArrayStep)),
 		taskRow("retry-matched", "Repair", inOrder(failing(plain, noOption), failing(array, noOption)), retryAllFailed),
+		taskRow("retry-matched-dependents", "Repair", failingChain("succeed"), retryListed),
 		taskRow("resume-dependents", "Repair", failingChain("succeed"), resumeMany, submit.ErrSucceeded),
 
 		elements.repeatedLate(),
@@ -99,6 +100,16 @@ func failingChain(behavior string) action {
 func resumeMany(ctx context.Context, c *caller) (refusals error) {
 	ids := []task.ID{c.id, c.id} // A request for one ID completes even if its connection breaks.
 	err := c.queue.Repair(ctx, ids, retries.PlanRequest{}, func(_ ops.Rerun, err error) { refusals = errors.Join(refusals, err) })
+	return errors.Join(err, refusals)
+}
+
+// retryListed is a request of the web UI, whose repeat has the same IDs.
+func retryListed(ctx context.Context, c *caller) (refusals error) {
+	err := c.queue.Repair(ctx, []task.ID{c.id}, retries.PlanRequest{Retry: true, Matched: true}, func(_ ops.Rerun, err error) {
+		if !errors.Is(err, submit.ErrSucceeded) {
+			refusals = errors.Join(refusals, err)
+		}
+	})
 	return errors.Join(err, refusals)
 }
 
