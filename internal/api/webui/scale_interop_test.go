@@ -60,7 +60,7 @@ func TestInteropBrowserScale(t *testing.T) {
 	views := [][]string{
 		{"", "Throughput per", "Workflow large"},
 		{"timeline?from=24h", "joined", "joined"},
-		{"tasks", "job-", fmt.Sprintf("All %d,30", *batches+1)},
+		{"tasks", "job-", "Next"},
 		{"tasks?q=job-424+true", "Any state", "job-424"},
 		{"tasks?state=failed", "Any state", "step-999"},
 		{"tasks/2000", "Why this task is waiting", "job-"},

@@ -95,7 +95,7 @@ func TestSearch(t *testing.T) {
 		{Filter{Cursor: id(3), Limit: 2}, "", "2 1 next 1"},
 		{Filter{Cursor: id(2), Limit: 2}, "", "1 0"},
 	} {
-		r := x.search(tt.filter, func(owner string, _ time.Time, _ seal.Origin) bool { return owner == tt.reader }, second(10))
+		r := x.search(tt.filter, "", func(owner string, _ time.Time, _ seal.Origin) bool { return owner == tt.reader }, second(10))
 		var got []string
 		for _, row := range r.Tasks {
 			got = append(got, row.ID.Short())
@@ -107,11 +107,11 @@ func TestSearch(t *testing.T) {
 			t.Errorf("%+v as %q: got %q, want %q", tt.filter, tt.reader, got, tt.want)
 		}
 	}
-	if got := x.search(states("failed"), everything, second(10)).Tasks[0].Error; got != "password rejected" {
+	if got := x.search(states("failed"), "", everything, second(10)).Tasks[0].Error; got != "password rejected" {
 		t.Errorf("error = %q, want the last line of stderr without colors", got)
 	}
 	x.remove(id(3))
-	if got := x.search(states("failed"), everything, second(10)).Total; got != 2 {
+	if got := x.search(states("failed"), "", everything, second(10)).Total; got != 2 {
 		t.Errorf("after the retry was deleted: %d failed tasks, want 2", got)
 	}
 }
@@ -127,7 +127,7 @@ func TestSuspendedTasksHaveTheirOwnWord(t *testing.T) {
 		"scheduled": "scheduled/scheduled scheduled/suspended",
 	} {
 		var got []string
-		for _, row := range x.search(Filter{States: []string{filter}}, everything, second(10)).Tasks {
+		for _, row := range x.search(Filter{States: []string{filter}}, "", everything, second(10)).Tasks {
 			got = append(got, row.State+"/"+row.DisplayState)
 		}
 		if strings.Join(got, " ") != want {
@@ -373,7 +373,7 @@ func TestReassignedTaskHasNoError(t *testing.T) {
 	retrying := ran(2, task.Spec{Shell: "flaky"}, w1, 0, 5, "no route")
 	retrying.State, retrying.Ended = submit.StateWaiting, time.Time{}
 	var got []string
-	for _, row := range indexOf(moved, lost, retrying).search(Filter{}, everything, second(10)).Tasks {
+	for _, row := range indexOf(moved, lost, retrying).search(Filter{}, "", everything, second(10)).Tasks {
 		got = append(got, row.Error)
 	}
 	if diff := cmp.Diff([]string{"no route", "lost", ""}, got); diff != "" {
@@ -399,7 +399,7 @@ func TestOverviewCountsLikeTheList(t *testing.T) {
 		"mail": {ops.GroupFailed: 1},
 	} {
 		overview := x.metrics(queue, period, second(60)).Groups
-		list := x.search(Filter{Queue: queue, From: period.From, To: period.To, ByEnd: true}, everything, second(60)).Groups
+		list := x.search(Filter{Queue: queue, From: period.From, To: period.To, ByEnd: true}, "", everything, second(60)).Groups
 		if !maps.Equal(overview, want) || !maps.Equal(list, want) {
 			t.Errorf("queue %q: the overview counts %v and the list %v, want %v", queue, overview, list, want)
 		}
@@ -448,7 +448,7 @@ func TestOnlyTheOwnerSeesArguments(t *testing.T) {
 		{"other user", call, nobody, ""},
 		{"large arguments", inBlobStore, everything, "…"},
 	} {
-		row := indexOf(waiting(0, tt.spec)).search(Filter{}, tt.mayRead, start).Tasks[0]
+		row := indexOf(waiting(0, tt.spec)).search(Filter{}, "", tt.mayRead, start).Tasks[0]
 		if row.Handler != "shop.invoice" || row.Arguments != tt.want {
 			t.Errorf("%s: got %s(%s), want shop.invoice(%s)", tt.name, row.Handler, row.Arguments, tt.want)
 		}
@@ -469,7 +469,7 @@ func TestGroupOfFailuresCanBeListed(t *testing.T) {
 	)
 	list := func(like int, mayRead MayRead) string {
 		var ids []string
-		for _, row := range x.search(Filter{FailedLike: id(like)}, mayRead, second(10)).Tasks {
+		for _, row := range x.search(Filter{FailedLike: id(like)}, "", mayRead, second(10)).Tasks {
 			ids = append(ids, row.ID.Short())
 		}
 		return strings.Join(ids, " ")

@@ -94,6 +94,7 @@ func (f *follower) load(ctx context.Context) error {
 			return err
 		}
 		if n++; n > maxIndexed {
+			f.with(func(x *index) { x.omit(t.ID) })
 			break
 		}
 		f.with(func(x *index) { x.put(t, nil, time.Now()) })
@@ -104,9 +105,19 @@ func (f *follower) load(ctx context.Context) error {
 	if err := f.reread(ctx, retried); err != nil {
 		return err
 	}
-	f.with(func(x *index) { x.loading, x.truncated = false, n > maxIndexed })
+	f.with(func(x *index) { x.loading = false })
 	close(f.loaded)
 	return nil
+}
+
+// awaitLoad waits until the first load is complete.
+func (f *follower) awaitLoad(ctx context.Context) error {
+	select {
+	case <-f.loaded:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
 }
 
 func (f *follower) loadDeaths(ctx context.Context) error {

@@ -42,7 +42,9 @@ type index struct {
 	retriedAs  map[task.ID]task.ID // the newest retry that replaces each task
 	marks      []Mark              // worker events, in order of arrival
 
-	loading, truncated bool
+	limit   int // the number of tasks for which the index has room
+	loading bool
+	cutOff  task.ID // the newest task for which the index had no room, or ""
 
 	overview ops.Overview          // the last poll
 	active   map[task.ID]*ops.Task // the assigned tasks of the last poll
@@ -124,10 +126,10 @@ type sample struct {
 }
 
 func newIndex() *index {
-	return &index{byID: make(map[task.ID]*entry), retriedAs: make(map[task.ID]task.ID), loading: true}
+	return &index{byID: make(map[task.ID]*entry), retriedAs: make(map[task.ID]task.ID), limit: maxIndexed, loading: true}
 }
 
-func (x *index) coverage() Coverage { return Coverage{len(x.byID), x.loading, x.truncated} }
+func (x *index) coverage() Coverage { return Coverage{len(x.byID), x.loading, x.cutOff != ""} }
 
 // intern makes equal strings share their memory.
 func intern[S ~string](s S) S { return unique.Make(s).Value() }
@@ -288,7 +290,7 @@ func (x *index) remove(id task.ID) {
 func (x *index) entries() []*entry {
 	x.mergeAdded()
 	x.dropRemoved()
-	x.evictBeyond(maxIndexed)
+	x.evictBeyond(x.limit)
 	return x.order
 }
 
@@ -313,10 +315,17 @@ func (x *index) evictBeyond(limit int) {
 			e, spared = spared[0], spared[1:]
 		}
 		x.remove(e.id)
-		x.truncated = true
+		x.omit(e.id)
 		extra--
 	}
 	x.dropRemoved()
+}
+
+// omit records that the index has no room for a task.
+func (x *index) omit(id task.ID) {
+	if x.cutOff == "" || task.CompareIDs(id, x.cutOff) > 0 {
+		x.cutOff = id
+	}
 }
 
 // mergeAdded moves the added entries to their places. It sorts only those entries, because queries

@@ -80,8 +80,10 @@ type SearchResult struct {
 	Tasks  []TaskRow         `json:"tasks"`         // One page of matches.
 	IDs    []task.ID         `json:"ids,omitempty"` // Replaces the tasks if only IDs were requested.
 	Total  int               `json:"total" doc:"The number of matches on all pages."`
-	Groups map[ops.Group]int `json:"groups" doc:"The number of tasks in each group that match the filters other than the state."`
+	Groups map[ops.Group]int `json:"groups,omitzero" doc:"The number of tasks in each group that match the filters other than the state. Absent if the search has not counted them."`
 	Next   task.ID           `json:"next,omitempty" doc:"The cursor of the next page."`
+
+	Partial bool `json:"partial,omitempty" doc:"The search has not read the other pages, so total is a lower bound."`
 }
 
 // These are the limits on the size of a page.
@@ -114,34 +116,69 @@ func (f Filter) validate() error {
 	return nil
 }
 
-// Search returns one page of the matching tasks, newest first.
+// smallQueue is the number of tasks up to which every search loads the index, in order to count all matches.
+const smallQueue = 5000
+
+// Search returns one page of the matching tasks, newest first. It searches until the page is full.
+//
+// A complete index answers with exact counts. Without it, the search tries one listing, and loads the index only if
+// that listing leaves the page open.
 func (s *Service) Search(ctx context.Context, filter Filter, mayRead MayRead) (r SearchResult, err error) {
 	if err := filter.validate(); err != nil {
 		return r, err
 	}
+	if !filter.needsIndex() && !s.hasCompleteIndex() {
+		p := newSearchPage(filter, mayRead, time.Now())
+		l, err := s.searchListing(ctx, p, filter.Cursor, max(firstListing, filter.Limit+1))
+		if err != nil || l.Total > smallQueue && (p.Next != "" || !l.More) {
+			return p.listedResult(l.More), err
+		}
+	}
 	f, err := s.follow(ctx)
+	if err == nil && !filter.needsIndex() {
+		err = f.awaitLoad(ctx)
+	}
 	if err != nil {
 		return r, err
 	}
-	f.with(func(x *index) { r = x.search(filter, mayRead, time.Now()) })
+	p, cutOff, err := f.search(ctx, filter, mayRead)
+	if err != nil || cutOff == "" {
+		return p.SearchResult, err
+	}
+	n, _ := cutOff.Seq()
+	before := (n + 1).TaskID()
+	if filter.Cursor != "" && task.CompareIDs(filter.Cursor, before) < 0 {
+		before = filter.Cursor
+	}
+	err = s.searchOlder(ctx, p, before)
+	return p.listedResult(p.Next != ""), err
+}
+
+// search returns the matches in the index. If the caller must search the older tasks, it also returns the newest of them.
+func (f *follower) search(ctx context.Context, filter Filter, mayRead MayRead) (p *searchPage, cutOff task.ID, err error) {
+	searchIndex := func(x *index) {
+		if !filter.needsIndex() {
+			cutOff = x.cutOff
+		}
+		p = x.search(filter, cutOff, mayRead, time.Now())
+	}
+	f.with(searchIndex)
 	// Reread the unfinished rows, so that a list shows the effect of an action immediately.
 	var unfinished []task.ID
-	for _, row := range r.Tasks {
+	for _, row := range p.Tasks {
 		if row.Group == ops.GroupWaiting {
 			unfinished = append(unfinished, row.ID)
 		}
 	}
 	if err = f.reread(ctx, unfinished); len(unfinished) > 0 {
-		f.with(func(x *index) { r = x.search(filter, mayRead, time.Now()) })
+		f.with(searchIndex)
 	}
-	return r, err
+	return p, cutOff, err
 }
 
-func (x *index) search(f Filter, mayRead MayRead, now time.Time) SearchResult {
+// search returns the matches among the tasks that are newer than cutOff, which may be empty.
+func (x *index) search(f Filter, cutOff task.ID, mayRead MayRead, now time.Time) *searchPage {
 	all := x.entries()
-	r := SearchResult{Coverage: x.coverage(), Tasks: []TaskRow{}, Groups: make(map[ops.Group]int)}
-	words, left, at := strings.Fields(strings.ToLower(f.Text)), cmp.Or(f.Limit, defaultRows), millisOf(now)
-	var last task.ID
 	if e := x.byID[f.DependenciesOf]; e != nil {
 		f.dependencies = make(map[task.ID]bool)
 		for _, id := range e.after {
@@ -149,25 +186,65 @@ func (x *index) search(f Filter, mayRead MayRead, now time.Time) SearchResult {
 		}
 	}
 	f.failures = x.failedLike(f.FailedLike, mayRead, now)
+	p := newSearchPage(f, mayRead, now)
+	p.Coverage = x.coverage()
 	for _, e := range slices.Backward(all) {
-		if !x.matches(e, &f) || !e.contains(words, mayRead) {
-			continue
+		if cutOff != "" && task.CompareIDs(e.id, cutOff) <= 0 {
+			break
 		}
-		state, group := x.stateOf(e, at)
-		r.Groups[group]++
-		selects := func(s string) bool { return s == state || s == listedState(state) || s == string(group) }
-		if len(f.States) > 0 && !slices.ContainsFunc(f.States, selects) {
-			continue
-		}
-		switch r.Total++; {
-		case left == 0:
-			r.Next = last
-		case f.Cursor != "" && task.CompareIDs(e.id, f.Cursor) >= 0:
-		case f.OnlyIDs:
-			r.IDs, last, left = append(r.IDs, e.id), e.id, left-1
-		default:
-			r.Tasks, last, left = append(r.Tasks, x.row(e, mayRead, at)), e.id, left-1
-		}
+		p.add(x, e)
+	}
+	return p
+}
+
+// A searchPage collects the matches among tasks that arrive newest first. It is full when Next is set.
+type searchPage struct {
+	SearchResult
+	filter  Filter
+	words   []string
+	mayRead MayRead
+	now     millis
+
+	room int
+	last task.ID // the oldest task on the page
+}
+
+func newSearchPage(f Filter, mayRead MayRead, now time.Time) *searchPage {
+	return &searchPage{
+		SearchResult: SearchResult{Tasks: []TaskRow{}, Groups: make(map[ops.Group]int)},
+		filter:       f, words: strings.Fields(strings.ToLower(f.Text)), mayRead: mayRead, now: millisOf(now), room: cmp.Or(f.Limit, defaultRows),
+	}
+}
+
+// add counts an entry of the index x if it matches, and lists it if it belongs on the page.
+func (p *searchPage) add(x *index, e *entry) {
+	f := &p.filter
+	if !x.matches(e, f) || !e.contains(p.words, p.mayRead) {
+		return
+	}
+	state, group := x.stateOf(e, p.now)
+	p.Groups[group]++
+	selects := func(s string) bool { return s == state || s == listedState(state) || s == string(group) }
+	if len(f.States) > 0 && !slices.ContainsFunc(f.States, selects) {
+		return
+	}
+	switch p.Total++; {
+	case p.room == 0:
+		p.Next = p.last
+	case f.Cursor != "" && task.CompareIDs(e.id, f.Cursor) >= 0:
+	case f.OnlyIDs:
+		p.IDs, p.last, p.room = append(p.IDs, e.id), e.id, p.room-1
+	default:
+		p.Tasks, p.last, p.room = append(p.Tasks, x.row(e, p.mayRead, p.now)), e.id, p.room-1
+	}
+}
+
+// listedResult returns the result of a search that has used listings. Those omit the other states and the earlier pages.
+func (p *searchPage) listedResult(hasUnreadTasks bool) SearchResult {
+	r := p.SearchResult
+	r.Truncated, r.Partial = false, hasUnreadTasks || p.filter.Cursor != ""
+	if r.Partial || len(p.filter.States) > 0 {
+		r.Groups = nil
 	}
 	return r
 }

@@ -9,7 +9,7 @@
 // # The index
 //
 // A [Service] keeps a compact copy of the newest tasks in memory. It builds that index when the first
-// query arrives, and discards it after ten minutes without queries. The index is derived from the
+// query needs it, and discards it after ten minutes without queries. The index is derived from the
 // stored tasks, so every master gives the same answers, and a failover loses nothing.
 //
 //	all tasks, newest first ──────────────┐
@@ -17,7 +17,8 @@
 //	a slow sweep over all IDs ────────────┘      ▲
 //	assigned tasks and workers, per query ───────┘
 //
-// Queries do not wait for a large queue to load. Their [Coverage] reports that tasks are missing.
+// Most queries do not wait for a large queue to load. Their [Coverage] reports that tasks are missing.
+// [Service.Search] reads listings instead, so a search in a large queue usually does not start the load.
 package dashboard
 
 import (
@@ -121,6 +122,17 @@ func (s *Service) follow(ctx context.Context) (*follower, error) {
 	case <-time.After(time.Until(f.started.Add(loadWait))):
 	}
 	return f, nil
+}
+
+// hasCompleteIndex reports whether an index is loaded, and holds all tasks.
+func (s *Service) hasCompleteIndex() (isComplete bool) {
+	s.mu.Lock()
+	f := s.current
+	s.mu.Unlock()
+	if f != nil {
+		f.with(func(x *index) { isComplete = !x.loading && x.cutOff == "" })
+	}
+	return isComplete
 }
 
 func (s *Service) isIdle() bool {

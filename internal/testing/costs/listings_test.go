@@ -27,10 +27,15 @@ func testListings(t *testing.T, few, many int) {
 	b := startBacklog(t)
 	stop := b.startMaster()
 	old := b.submitOldTasks()
-	b.growTo(few)
-	b.checkListings(old)
-	b.growTo(many)
-	b.checkListings(old)
+	for _, n := range []int{few, many} {
+		b.growTo(n)
+		b.checkListings(old)
+		b.checkUsage()
+		if n > 4000 { // In a small queue, a search counts all tasks.
+			b.checkFirstSearches(old)
+		}
+		b.checkWorkflow(n / 10)
+	}
 	b.wantPage(b.client, submit.Query{Limit: 1}, slices.MaxFunc(b.unrelated, task.CompareIDs))
 
 	night := submit.Query{Queue: "night"}

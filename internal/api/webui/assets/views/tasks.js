@@ -33,9 +33,10 @@ function useSelection(filter) {
 function BulkActions({selection, onSelect, selectAll, total}) {
   const button = (action, text, key) => html`<button data-key=${key} onClick=${() => confirmAction(action, [...selection], plural(selection.size, 'task'), () => onSelect(new Set()))}>${text}</button>`;
   const retry = options => () => confirmRetryAll([...selection], plural(selection.size, 'task'), options, () => onSelect(new Set()));
+  const selectText = total === undefined ? `Select up to ${count(maxSelection)}` : total > maxSelection ? `Select the newest ${count(maxSelection)}` : `Select all ${count(total)}`;
   return html`<div class="bulk">
     <span><strong>${count(selection.size)} selected</strong>
-      ${selection.size < Math.min(total, maxSelection) && html`<button class="plain" onClick=${selectAll}>${total > maxSelection ? `Select the newest ${count(maxSelection)}` : `Select all ${count(total)}`}</button>`}
+      ${selection.size < Math.min(total ?? Infinity, maxSelection) && html`<button class="plain" onClick=${selectAll}>${selectText}</button>`}
       <button class="plain" onClick=${() => onSelect(new Set())}>Clear</button>
     </span>
     <span class="actions"><button data-key="r" onClick=${retry(continuing)}>Retry</button><button onClick=${retry(startingOver)}>Rerun all</button>${button('hold', 'Hold')}${button('release', 'Release')}${button('cancel', 'Cancel', 'c')}${button('remove', 'Delete')}</span>
@@ -56,7 +57,7 @@ export function Tasks({kind, params}) {
     selectedGroup.current = filter.failed_like;
     if (filter.failed_like && data.tasks.every(task => owns(task.owner))) selectAll();
   });
-  const tally = n => data && (n ?? 0);
+  const tally = n => data?.groups && (n ?? 0);
   return html`<>
     <${Header} title=${capitalize(noun)}>
       ${isFiltered && html`<a href=${'#/' + noun}>Clear filters</a>`}
@@ -79,10 +80,10 @@ export function Tasks({kind, params}) {
       </div>
       ${!data ? html`<${Pending} poll=${poll} />` : html`<>
         <${TaskTable} label=${capitalize(noun)} tasks=${data.tasks} stale=${poll.stale} selection=${owns(session.user.owner) && selection} onSelect=${setSelection}
-          empty=${data.loading ? `No ${noun} so far.` : isFiltered ? `No ${noun} match the filters.` : html`<>No ${noun} yet. Submit one with <code>${{workflow: 'mw submit --file FILE', array: 'mw each'}[kind] ?? 'mw submit'}</code>.<//>`} />
-        <${Pager} shown=${data.tasks.length} total=${data.total} next=${data.next} />
+          empty=${data.loading || data.next ? `No ${noun} so far.` : isFiltered ? `No ${noun} match the filters.` : html`<>No ${noun} yet. Submit one with <code>${{workflow: 'mw submit --file FILE', array: 'mw each'}[kind] ?? 'mw submit'}</code>.<//>`} />
+        <${Pager} shown=${data.tasks.length} total=${data.partial ? undefined : data.total} next=${data.next} />
       <//>`}
     <//>
-    ${selection.size > 0 && html`<${BulkActions} selection=${selection} onSelect=${setSelection} selectAll=${selectAll} total=${data?.total ?? 0} />`}
+    ${selection.size > 0 && html`<${BulkActions} selection=${selection} onSelect=${setSelection} selectAll=${selectAll} total=${data?.partial ? undefined : data?.total ?? 0} />`}
   <//>`;
 }
