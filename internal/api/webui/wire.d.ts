@@ -511,6 +511,7 @@ export interface ResumeReport {
   "kept_params"?: Array<string>;
   "of": string;
   "plan"?: Array<RerunDecision>;
+  "retried_as"?: string;
   "reuses_uploads"?: boolean;
   "selected"?: Array<string>;
 }
@@ -1097,11 +1098,12 @@ export interface DashboardScheduleRun {
 }
 
 export interface DashboardSearchResult {
-  "groups": Record<string, number> | null;
+  "groups"?: Record<string, number>;
   "ids"?: Array<string>;
   "indexed": number;
   "loading"?: boolean;
   "next"?: string;
+  "partial"?: boolean;
   "tasks": Array<DashboardTaskRow> | null;
   "total": number;
   "truncated"?: boolean;
@@ -1691,6 +1693,7 @@ export interface OpsRerun {
   "kept_params"?: Array<string>;
   "of": string;
   "plan"?: Array<RerunDecision>;
+  "retried_as"?: string;
   "reuses_uploads"?: boolean;
   "selected"?: Array<string>;
 }

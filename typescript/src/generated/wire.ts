@@ -245,6 +245,7 @@ export interface ResumeReport {
   "kept_params"?: Array<string>;
   "of": string;
   "plan"?: Array<RerunDecision>;
+  "retried_as"?: string;
   "reuses_uploads"?: boolean;
   "selected"?: Array<string>;
 }
@@ -265,7 +266,9 @@ export interface Schedules {
 }
 
 export interface Steps {
+  "omitted_warnings"?: number;
   "steps": Array<OpsStep> | null;
+  "total": number;
 }
 
 export interface Submitted {

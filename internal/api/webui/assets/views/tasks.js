@@ -76,7 +76,7 @@ export function Tasks({kind, params}) {
     <${Coverage} data=${data} />
     <${Card}>
       <div class="card-header">
-        <${Tabs} label="States" name="state" value=${params.state} options=${[['', 'All', tally(sum(Object.values(data?.groups ?? {})))], ...groups.map(([group, text]) => [group, text, tally(data?.groups[group])])]} />
+        <${Tabs} label="States" name="state" value=${params.state} options=${[['', 'All', tally(sum(Object.values(data?.groups ?? {})))], ...groups.map(([group, text]) => [group, text, tally(data?.groups?.[group])])]} />
       </div>
       ${!data ? html`<${Pending} poll=${poll} />` : html`<>
         <${TaskTable} label=${capitalize(noun)} tasks=${data.tasks} stale=${poll.stale} selection=${owns(session.user.owner) && selection} onSelect=${setSelection}
