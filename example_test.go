@@ -1011,7 +1011,7 @@ func ExampleIf() {
 	stage.Step(w, "count", "count", mw.After("lint"))
 	stage.Step(w, "reindex", "reindex", mw.After("count"), mw.If("int(steps.count.result) > 1000"))
 	stage.Step(w, "publish", "publish", mw.AfterAny("reindex"))
-	stage.Step(w, "clean", "clean", mw.Finally())
+	stage.Step(w, "clean", "clean", mw.Finally(), mw.Undoes("count"))
 
 	mux := mw.NewMux()
 	stage.Handle(mux, func(_ context.Context, name string) (int, error) {

@@ -90,6 +90,19 @@ func Finally() Option {
 	return stepOption("Finally", func(s *settings) { s.spec.Finally = true })
 }
 
+// Undoes lists the steps whose work a [Finally] step removes, instead of the steps under [After]. The step runs only if
+// one of them has succeeded, for at least one element. Undoes without arguments marks a step that removes nothing, such as
+// a notification. Without such a list, a repair that would reuse a step fails with [ErrCleanedWork].
+func Undoes(steps ...string) Option {
+	return stepOption("Undoes", func(s *settings) {
+		s.spec.Undoes = slices.Clone(steps)
+		s.spec.Teardown = nil
+		if len(steps) == 0 {
+			s.spec.Teardown = &task.Teardown{UndoesNothing: true}
+		}
+	})
+}
+
 func dependOn(option string, ends task.Ending, each task.Each, steps []string) Option {
 	return stepOption(option, func(s *settings) {
 		for _, name := range steps {

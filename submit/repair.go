@@ -33,6 +33,7 @@ func (c *Client) Repairer() *Repairer { return &Repairer{c, c.Retries()} }
 // A repairCall holds what all new tasks of one repair share. It submits them one at a time.
 type repairCall struct {
 	*Repairer
+	choices
 
 	// onlyMissing is true if the call is meant to run only work that has not succeeded.
 	onlyMissing bool

@@ -202,6 +202,9 @@ func (r *retrier) repairChildrenOf(ctx context.Context, ids []task.ID, tasks map
 		if t.ID == "" || err != nil || t.Spec.Workflow != nil || r.children.repaired[l.member.FamilyRoot()] != "" {
 			continue
 		}
+		if r.checkChoices(ctx, t) != nil { // The parent reports its refusal later.
+			continue
+		}
 		p := resumedParent{id: id, root: l.member.FamilyRoot(), journal: r.change(t, spec).Journal, owner: t.Spec.Owner, ended: t.Ended}
 		if l.isSelected() {
 			p.from = r.how.From

@@ -35,7 +35,7 @@ func (c *repairCall) repairFromSteps(ctx context.Context, selected []*lineage, h
 }
 
 // markFailedSteps adds each run whose journal it has changed to the marked set.
-func (c *Repairer) markFailedSteps(ctx context.Context, selected []*lineage, how retries.PlanRequest, marked map[task.ID]bool) error {
+func (c *repairCall) markFailedSteps(ctx context.Context, selected []*lineage, how retries.PlanRequest, marked map[task.ID]bool) error {
 	for _, l := range selected {
 		w := l.member
 		if w.isWorkflow {
@@ -52,12 +52,15 @@ func (c *Repairer) markFailedSteps(ctx context.Context, selected []*lineage, how
 				return err
 			}
 			keys, err := durable.FindFailures(listing.Entries, how.From)
+			if !c.reuse && o.Failed() {
+				l.refusal = checkLaterEffects(w.ID, listing.Entries, keys)
+			}
 			switch {
 			case len(listing.Entries) == 0:
 				invalid = errNoSteps(w.ID)
 			case err != nil:
 				invalid = InvalidError(fmt.Sprintf("%s: %v", w.ID, err))
-			case o.Failed() && !how.DryRun:
+			case o.Failed() && !how.DryRun && l.refusal == nil:
 				marked[t.ID] = true
 				return durable.SetReruns(ctx, s, t.ID, &t.Spec, keys)
 			}

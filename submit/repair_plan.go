@@ -38,9 +38,11 @@ type lineage struct {
 	node     int // the position in the plan, plus 1; 0 if the lineage is refused
 	decision retries.Decision
 
-	// These fields apply to a selected run of a schedule; see [Repairer.compareTask].
-	changedSchedule string
-	replacement     *task.Spec
+	refusal     error      // the refusal of the new task, if the plan needs that task; see [choices]
+	replacement *task.Spec // the present definition of a selected run of a schedule; see [repairCall.compareTask]
+
+	hasPresentFiles bool // the new task receives a new upload
+	hasNewInputs    bool // that upload outdates the successful elements
 }
 
 func newLineage(member *work) *lineage {
@@ -77,6 +79,14 @@ func (c *repairCall) repair(ctx context.Context, selected []*lineage, how retrie
 			l.node = len(nodes)
 		} else if err := refuse(l, err); err != nil {
 			return err
+		}
+	}
+	if err := c.checkCompared(); err != nil {
+		return err
+	}
+	if how.Current && !c.isBulk && len(selected) == 1 && selected[0].node > 0 {
+		if err := c.checkHasPresent(ctx, selected[0].member); err != nil {
+			return refuse(selected[0], err)
 		}
 	}
 	var planned []*lineage
@@ -198,7 +208,7 @@ func (l *lineage) currentRuns() lookup.Family {
 }
 
 // readNode returns the planner's input for a lineage. The lineages upstream of it must have been read.
-func (c *Repairer) readNode(ctx context.Context, l *lineage, byRun map[task.ID]*lineage, how retries.PlanRequest) (n retries.Node, err error) {
+func (c *repairCall) readNode(ctx context.Context, l *lineage, byRun map[task.ID]*lineage, how retries.PlanRequest) (n retries.Node, err error) {
 	if l.runs == nil {
 		if err := c.readRuns(ctx, l, how.DryRun); err != nil {
 			return n, err
@@ -234,8 +244,11 @@ func (c *Repairer) readNode(ctx context.Context, l *lineage, byRun map[task.ID]*
 		}
 	}
 	if l.isSelected() && l.member.schedule != "" && !l.member.isWorkflow && l.member.step == "" {
-		err = c.compareTask(ctx, l, &n, how.Current)
+		if err := c.compareTask(ctx, l, &n); err != nil {
+			return n, err
+		}
 	}
+	err = c.compareUploads(ctx, l, &n, how)
 	return n, err
 }
 

@@ -22,8 +22,7 @@ type Rerun struct {
 
 	root task.ID // the first run of the family
 
-	ChangedSchedule string   // the run's schedule, if it has changed and the new task keeps the old definition
-	KeptParams      []string // the parameters whose old values replace those of the schedule's present definition
+	KeptParams []string // the parameters whose old values replace those of the schedule's present definition
 }
 
 // Repair retries or resumes finished tasks, arrays and workflows, together with their dependents, as [retries.Plan]
@@ -45,7 +44,7 @@ func (c *Repairer) Repair(ctx context.Context, ids []task.ID, how retries.PlanRe
 	}
 	ctx = caller.Inheriting(ctx)
 	call := c.newCall(!how.FromStart)
-	call.children.request = how
+	call.children.request, call.choices = how, newChoices(ids, how)
 	selected, err := call.selectLineages(ctx, ids, how, report)
 	for _, l := range selected {
 		call.children.requested[l.member.FamilyRoot()] = l.selectedBy
@@ -92,6 +91,6 @@ func (c *Repairer) NewSeries() ResumeSeries { return ResumeSeries{c.newCall(true
 // isNewest function, which is atomic with the submit and may be called several times. See [Repairer.Workflow] for
 // the other errors.
 func (s ResumeSeries) Resume(ctx context.Context, id task.ID, how retries.PlanRequest, isNewest func(context.Context) error) (Rerun, error) {
-	s.call.isNewest, s.call.children.request = isNewest, how
+	s.call.isNewest, s.call.children.request, s.call.choices = isNewest, how, newChoices(nil, how)
 	return s.call.rerunWorkflow(ctx, id, how)
 }

@@ -51,6 +51,9 @@ func (c *repairCall) resubmitSpec(ctx context.Context, original, spec task.Spec,
 	if err == nil { // a submit cannot find the original of a partial retry
 		spec, err = c.client.renewSeal(ctx, spec, original)
 	}
+	if err == nil {
+		spec, err = c.withPresentInputs(ctx, spec)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -97,6 +97,10 @@ func (c *repairCall) retryElements(ctx context.Context, s *ElementSelection, how
 			return h, err
 		}
 	}
+	c.choices = newChoices(nil, how)
+	if err := c.checkElements(ctx, Task{ID: s.ID, Spec: a.Spec}); err != nil {
+		return nil, err
+	}
 	spec, err := Task{ID: s.ID, Spec: a.Spec}.Repeat()
 	spec = how.Changes.Apply(spec)
 	if err == nil {

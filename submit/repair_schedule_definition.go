@@ -16,8 +16,8 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// This file compares the run of a schedule with that schedule's present definition. A resume either reports a
-// difference, or uses the present definition as a correction; see [retries.PlanRequest].Current.
+// This file compares the run of a schedule with that schedule's present definition. If they differ, a repair is refused
+// until the request chooses one of them. The present definition acts as a correction; see [retries.PlanRequest].Current.
 
 // A presentDefinition is the spec that the schedule of a run would submit for the run's time.
 type presentDefinition struct {
@@ -30,7 +30,7 @@ type presentDefinition struct {
 func (c *Repairer) readDefinition(ctx context.Context, run Task) (d presentDefinition, err error) {
 	name := run.Spec.Schedule
 	if name == "" {
-		return d, errNotScheduled(run.ID)
+		return d, errNoPresent(run.ID)
 	}
 	s, err := c.client.scheduleRecord(ctx, name)
 	d.run, d.isManual = run, !lookup.IsScheduled(s, run.Spec.ScheduledAt)
@@ -52,8 +52,30 @@ func (c *Repairer) readDefinition(ctx context.Context, run Task) (d presentDefin
 	return d, err
 }
 
-func errNotScheduled(id task.ID) error {
-	return fmt.Errorf("%s %w with --current: no schedule has submitted it; omit the flag, or correct a workflow with --file", id, ErrNotAgain)
+func errNoPresent(id task.ID) error {
+	const format = "%s %w with --current: no schedule has submitted it, and it has no recorded input files on this machine; " +
+		"omit the flag, or correct a workflow with --file"
+	return fmt.Errorf(format, id, ErrNotAgain)
+}
+
+func errChangedSchedule(id task.ID, schedule string) error {
+	const format = "%s %w: the schedule %s has changed since that run; pass --current to use its present definition, or --original to use the old one"
+	return fmt.Errorf(format, id, ErrDefinitionChanged, schedule)
+}
+
+// refuseChange returns the error for a request that has not chosen between the run's definition and d.
+func (d presentDefinition) refuseChange() error {
+	if d.canContinue() {
+		return errChangedSchedule(d.run.ID, d.Schedule)
+	}
+	const format = `%s %w: the schedule %s has changed since that run, so much that --current could reuse nothing; ` +
+		`run "%s" to use its present definition, or pass --original to use the old one`
+	return fmt.Errorf(format, d.run.ID, ErrDefinitionChanged, d.Schedule, d.rerunCommand())
+}
+
+// canContinue reports whether the definition and the run are both workflows, or both single tasks.
+func (d presentDefinition) canContinue() bool {
+	return (d.Workflow != nil) == (d.run.Spec.Workflow != nil) && d.Array == nil && d.run.Spec.Array == nil
 }
 
 func (d presentDefinition) refuse(problem string) error {
@@ -62,11 +84,15 @@ func (d presentDefinition) refuse(problem string) error {
 
 // refuseReuse returns the error for a definition that cannot continue the run.
 func (d presentDefinition) refuseReuse() error {
-	command := fmt.Sprintf("mw cron backfill %s --all --from %s --to %[2]s", d.Schedule, d.ScheduledAt.Format(time.RFC3339))
+	return d.refuse(`has changed so that nothing can be reused; run "` + d.rerunCommand() + `" instead`)
+}
+
+// rerunCommand returns the command that starts a new run for the run's time.
+func (d presentDefinition) rerunCommand() string {
 	if d.isManual {
-		command = "mw cron run " + d.Schedule
+		return "mw cron run " + d.Schedule
 	}
-	return d.refuse(`has changed so that nothing can be reused; run "` + command + `" instead`)
+	return fmt.Sprintf("mw cron backfill %s --all --from %s --to %[2]s", d.Schedule, d.ScheduledAt.Format(time.RFC3339))
 }
 
 // asRetry returns the definition as the retry of the run.
@@ -90,29 +116,36 @@ func (d presentDefinition) hasOwnParams() bool {
 	return d.isManual || workflow.HasOwnParams(d.run.Spec)
 }
 
-// compareWithSchedule sets r.File if the request asks for the present definition. It sets r.changedSchedule if the
-// request ignores a change.
+// compareWithSchedule sets r.hasChangedSchedule, and r.File if the request asks for the present definition. It clears r.Current if
+// that does not concern the run's schedule.
 func (r *workflowRepair) compareWithSchedule(ctx context.Context) (err error) {
-	if r.old.Spec.Schedule == "" && !r.Current {
+	if r.old.Spec.Schedule == "" {
+		r.Current = false
 		return nil
 	}
 	if r.digest, err = r.c.definitionOf(ctx, r.old.Spec); err != nil {
 		return err
 	}
 	r.present, err = r.c.readDefinition(ctx, r.old)
-	switch d := r.present; {
-	case isRefusal(err) && !r.Current:
+	if isRefusal(err) && (!r.Current || r.call.isBulk) {
+		r.Current = false
 		return nil
-	case err != nil:
+	}
+	if err != nil {
 		return err
+	}
+	d := r.present
+	r.hasChangedSchedule = d.Workflow == nil || r.digest != "" && r.digest != definitionDigest(d.Spec) ||
+		!d.hasOwnParams() && len(d.changedParams()) > 0
+	switch {
+	case r.Current && r.call.isBulk && !r.hasChangedSchedule && r.digest != "":
+		r.Current = false
 	case r.Current && d.Workflow == nil:
 		return d.refuseReuse()
 	case r.Current:
 		r.File, r.digest = &d.Spec, definitionDigest(d.Spec)
 	case r.File != nil: // The user has chosen between the file and the present definition.
 		r.digest = definitionDigest(d.Spec)
-	case d.Workflow == nil, r.digest != "" && r.digest != definitionDigest(d.Spec), !d.hasOwnParams() && len(d.changedParams()) > 0:
-		r.changedSchedule = d.Schedule
 	}
 	return nil
 }
@@ -183,7 +216,10 @@ func (r *workflowRepair) comparedParams(s *repairStep) map[string]string {
 }
 
 // compareTask is like [workflowRepair.compareWithSchedule] for a task or array, whose node it updates.
-func (c *Repairer) compareTask(ctx context.Context, l *lineage, n *retries.Node, useCurrent bool) error {
+func (c *repairCall) compareTask(ctx context.Context, l *lineage, n *retries.Node) error {
+	if c.original {
+		return nil
+	}
 	found, err := c.client.SpecsByID(ctx, l.member.FamilyRoot(), n.Task)
 	first, newest := found[l.member.FamilyRoot()], found[n.Task]
 	if err != nil || newest.ID == "" || newest.SpecGone { // The retry reports that the run is missing.
@@ -192,16 +228,16 @@ func (c *Repairer) compareTask(ctx context.Context, l *lineage, n *retries.Node,
 	present, err := c.readDefinition(ctx, newest)
 	hasSameWork := func(t Task) bool { return workDigest(t.Spec) == workDigest(present.Spec) }
 	switch {
-	case isRefusal(err) && !useCurrent:
+	case isRefusal(err) && (!c.current || c.isBulk):
 		return nil
 	case err != nil:
 		return err
 	case isBasedOn(newest, present.Spec):
-	case !useCurrent: // A resume may have changed the resources, so the first run shows whether the schedule has.
+	case !c.current: // A repair may have changed the resources, so the first run shows whether the schedule has.
 		if !hasSameWork(newest) || hasSameWork(first) && !isBasedOn(first, present.Spec) {
-			l.changedSchedule = l.member.schedule
+			l.refusal = present.refuseChange()
 		}
-	case present.Workflow != nil || present.Array != nil || newest.Spec.Array != nil:
+	case !present.canContinue():
 		return present.refuseReuse()
 	default:
 		if l.replacement = new(present.asRetry()); !hasSameWork(newest) {

@@ -30,6 +30,7 @@ type work struct {
 
 	isArray    bool // The task is an array, or may be an array.
 	isWorkflow bool
+	hasUploads bool
 
 	step        string
 	workflow    *work // the workflow of a step; nil if that workflow is not stored
@@ -46,8 +47,8 @@ func newWork(t Task) *work {
 		Link: retries.LinkOf(t.ID, t.Spec), owner: t.Spec.Owner, schedule: t.Spec.Schedule, state: task.Status(t.State),
 		submitted: t.Submitted, ended: t.Ended, inputs: inputsOf(t.Spec), step: t.Spec.Step,
 		isArray: t.Spec.Array != nil || t.Spec.AwaitsItems() || t.SpecGone, isWorkflow: t.Spec.Workflow != nil,
-		isOrdered: t.Spec.OrderKey != "",
-		parent:    t.Spec.Parent, journal: journal.Of(t.ID, &t.Spec), keepsKey: keepsKey(t.Spec),
+		isOrdered: t.Spec.OrderKey != "", hasUploads: t.Spec.Uploads != nil,
+		parent: t.Spec.Parent, journal: journal.Of(t.ID, &t.Spec), keepsKey: keepsKey(t.Spec),
 	}
 	w.isTolerated = w.state != task.StatusDone && t.Spec.Tolerates(w.state)
 	if t.Spec.Array != nil {
@@ -138,8 +139,6 @@ func (c *repairCall) selectLineages(ctx context.Context, ids []task.ID, how retr
 			}
 		case how.File != nil:
 			return nil, errNoSteps(id)
-		case how.Current && w.schedule == "":
-			refusal = errNotScheduled(id)
 		default:
 			s.add(w, id)
 		}
@@ -171,9 +170,17 @@ func (s *selection) add(w *work, by task.ID) *lineage {
 
 // addStep selects a step's workflow, unless the step runs alone. The error may be a refusal.
 func (s *selection) addStep(ctx context.Context, step selectedStep) error {
-	changesWorkflow := len(s.how.From) > 0 || s.how.File != nil || s.how.Current
-	if changesWorkflow {
+	if len(s.how.From) > 0 || s.how.File != nil {
 		s.add(step.workflow, step.by)
+		return nil
+	}
+	if adopts, err := s.adoptsSchedule(ctx, step.workflow); err != nil {
+		return err
+	} else if adopts {
+		l := s.add(step.workflow, step.by)
+		if s.how.StartsOver(step.state == task.StatusDone) {
+			l.from = append(l.from, step.step)
+		}
 		return nil
 	}
 	if step.state == task.StatusDone && s.how.StartsOver(true) {
@@ -269,7 +276,9 @@ func (s *selection) addRepeatedSteps(ctx context.Context, steps []selectedStep) 
 		for _, step := range steps {
 			names = append(names, step.step)
 		}
-		preview, err := s.newCall(false).rerunWorkflow(ctx, workflow.ID, retries.PlanRequest{DryRun: true, From: names})
+		call := s.newCall(false)
+		call.original, call.reuse = true, true // The repair itself reports these refusals.
+		preview, err := call.rerunWorkflow(ctx, workflow.ID, retries.PlanRequest{DryRun: true, From: names})
 		isMoot := errors.Is(err, taskstore.ErrNoTask) || errors.Is(err, retries.ErrNoStep)
 		if err != nil && !isRefusal(err) && !isMoot {
 			return err

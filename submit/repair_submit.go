@@ -51,6 +51,8 @@ type retrier struct {
 	steps   *stepResolver
 	planned map[task.ID]*lineage // by the run to repeat
 
+	undecided map[task.ID]bool // the runs whose repair needs a choice of the user
+
 	retries map[task.ID]task.ID // Maps each task to its retry, if that includes all elements.
 	partial map[task.ID]task.ID // Maps each task to its retry, even if that has only the unsuccessful elements.
 	pending []task.Spec         // The next batch.
@@ -59,7 +61,7 @@ type retrier struct {
 // submitPlanned submits the new tasks of the given lineages, in order.
 func (c *repairCall) submitPlanned(ctx context.Context, planned []*lineage, how retries.PlanRequest, report func(Rerun, error)) error {
 	r := retrier{
-		repairCall: c, how: how, reports: report, steps: newStepResolver(c.Repairer),
+		repairCall: c, how: how, reports: report, steps: newStepResolver(c.Repairer), undecided: make(map[task.ID]bool),
 		planned: make(map[task.ID]*lineage), retries: make(map[task.ID]task.ID), partial: make(map[task.ID]task.ID),
 	}
 	var ids []task.ID
@@ -81,10 +83,15 @@ func (r *retrier) report(of task.ID, as *Handle, err error) {
 
 // rerun describes the new task of a planned lineage that is no workflow.
 func (l *lineage) rerun(as *Handle) Rerun {
-	return Rerun{Of: l.decision.Task, As: as, Plan: []retries.Decision{l.decision}, ChangedSchedule: l.changedSchedule}
+	return Rerun{Of: l.decision.Task, As: as, Plan: []retries.Decision{l.decision}}
 }
 
 func (r *retrier) reportRerun(l *lineage, rerun Rerun, err error) {
+	if _, isUncompared := errors.AsType[*UncomparedError](err); isUncompared { // It ends the repair; see submitBatch.
+		return
+	}
+	r.hasSubmitted = r.hasSubmitted || rerun.As != nil
+	r.recordUndecided(l, err)
 	// A dependent may also need another task that has failed.
 	wouldSkip := errors.Is(err, ErrWouldSkip) || errors.Is(err, errUnmetDependency)
 	if wouldSkip && !l.isSelected() && l.origin.isReported {
@@ -137,11 +144,7 @@ func (r *retrier) resubmit(ctx context.Context, t Task) (*Handle, error) {
 
 // repairWorkflow submits the new run of a workflow.
 func (r *retrier) repairWorkflow(ctx context.Context, l *lineage) (Rerun, error) {
-	how := retries.PlanRequest{DryRun: r.how.DryRun}
-	if l.isSelected() {
-		how = r.how
-		how.FromStart, how.From = l.startsOver, slices.Concat(r.how.From, l.from)
-	}
+	how := l.workflowRequest(r.how)
 	how.Renewed = r.retries
 	rerun, err := r.rerunWorkflow(ctx, l.decision.Task, how)
 	switch {
@@ -153,6 +156,15 @@ func (r *retrier) repairWorkflow(ctx context.Context, l *lineage) (Rerun, error)
 		r.recordRetry(l.decision.Task, rerun.As)
 	}
 	return rerun, err
+}
+
+// workflowRequest returns the part of a request that applies to the lineage of a workflow.
+func (l *lineage) workflowRequest(how retries.PlanRequest) retries.PlanRequest {
+	if !l.isSelected() {
+		return retries.PlanRequest{DryRun: how.DryRun}
+	}
+	how.FromStart, how.From = l.startsOver, slices.Concat(how.From, l.from)
+	return how
 }
 
 func (r *retrier) resubmitArray(ctx context.Context, id task.ID, spec task.Spec) (*Handle, error) {
@@ -253,6 +265,7 @@ func (r *retrier) change(t Task, spec task.Spec) task.Spec {
 	if skipped || !l.isSelected() || t.State == string(task.StatusCancelled) && !l.startsOver {
 		spec = retries.KeepGates(spec, t.Spec, t.Submitted, time.Now())
 	}
+	spec.RetryFresh = spec.RetryFresh || l.hasNewInputs && spec.Array != nil
 	l.decision.Held, l.decision.At = spec.Held, spec.At
 	spec.Journal = l.decision.Journal(t.ID, &t.Spec)
 	if l.startsOver || l.replacement != nil && !isSameCall(spec, t.Spec) {
@@ -281,7 +294,7 @@ func (r *retrier) submitBatch(ctx context.Context, ids []task.ID) error {
 		if t := tasks[ids[i]]; refusals[t.ID] != nil {
 			r.report(t.ID, nil, refusals[t.ID])
 		} else if t.ID != "" {
-			err = r.enqueue(ctx, t)
+			err = cmp.Or(r.enqueue(ctx, t), r.checkCompared()) // The children of a step may have uploads.
 		} else {
 			r.report(ids[i], nil, fmt.Errorf("submit: %s: %w", ids[i], taskstore.ErrNoTask))
 		}
@@ -304,6 +317,12 @@ func (r *retrier) enqueue(ctx context.Context, t Task) error {
 			return err
 		}
 	}
+	if err := r.checkChoices(ctx, t); isRefusal(err) {
+		r.report(t.ID, nil, err)
+		return nil
+	} else if err != nil {
+		return err
+	}
 	// A batch can neither carry an array's values nor check the rules against concurrent runs.
 	needsOwnSubmit := t.Spec.Array != nil || t.Spec.Unique || t.Spec.KeyFor != 0 || t.Spec.Singleton || t.Spec.Schedule != ""
 	switch l := r.planned[t.ID]; {
@@ -318,7 +337,7 @@ func (r *retrier) enqueue(ctx context.Context, t Task) error {
 		r.change(t, spec)
 		r.submitted[t.ID] = refusal == nil
 		r.report(t.ID, nil, refusal)
-	case needsOwnSubmit || len(r.planned) == 1:
+	case needsOwnSubmit || l.hasPresentFiles || len(r.planned) == 1:
 		r.submitUnlessRetried(ctx, l, func() (Rerun, error) {
 			h, err := r.resubmit(ctx, t)
 			return l.rerun(h), err

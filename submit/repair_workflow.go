@@ -26,7 +26,9 @@ var ErrSucceeded = errors.New("has succeeded, so there is nothing to resume")
 // The error wraps [ErrNotEnded] while any run is unfinished, [ErrSucceeded] if nothing is left to run,
 // and [ErrNotAgain] if a step's spec or values are not stored.
 func (c *Repairer) Workflow(ctx context.Context, id task.ID, how retries.PlanRequest) (*Handle, []retries.Decision, error) {
-	rerun, err := c.newCall(false).rerunWorkflow(ctx, id, how)
+	call := c.newCall(false)
+	call.choices = newChoices(nil, how)
+	rerun, err := call.rerunWorkflow(ctx, id, how)
 	return rerun.As, rerun.Plan, err
 }
 
@@ -55,7 +57,7 @@ func (c *repairCall) rerunWorkflow(ctx context.Context, id task.ID, how retries.
 			return rerun, err
 		}
 	}
-	rerun.Plan, rerun.ChangedSchedule, rerun.KeptParams = plan, r.changedSchedule, r.keptParams
+	rerun.Plan, rerun.KeptParams = plan, r.keptParams
 	guards, err := c.scheduleGuards(ctx, &spec, reusesData)
 	if err == nil {
 		err = r.repairChildren(ctx, spec)
@@ -82,10 +84,10 @@ type workflowRepair struct {
 	wasPaused bool // "mw hold" of the workflow was in effect when a step ended
 
 	// These fields apply to a run of a schedule; see [workflowRepair.compareWithSchedule].
-	present         presentDefinition
-	digest          string // the digest of the schedule's definition or the unique plan on which the new run is based, if known
-	changedSchedule string
-	keptParams      []string
+	present            presentDefinition
+	digest             string // the digest of the schedule's definition or the unique plan on which the new run is based, if known
+	hasChangedSchedule bool
+	keptParams         []string
 }
 
 // decide returns one decision for each of r.steps, followed by the dropped steps.
@@ -100,8 +102,16 @@ func (r *workflowRepair) decide(ctx context.Context, id task.ID) (plan []retries
 	if err := r.compareWithSchedule(ctx); err != nil {
 		return nil, err
 	}
+	if r.hasChangedSchedule && r.File == nil && !r.call.original {
+		return nil, r.present.refuseChange()
+	}
+	ran := r.steps
 	var dropped []retries.Decision
-	if r.File != nil {
+	if r.File == nil {
+		if err := r.compareUploads(ctx); err != nil {
+			return nil, err
+		}
+	} else {
 		if err := cmp.Or(r.File.Validate(), r.authorizeFile(ctx), r.checkSecrets()); err != nil {
 			return nil, err
 		}
@@ -120,12 +130,13 @@ func (r *workflowRepair) decide(ctx context.Context, id task.ID) (plan []retries
 	if err := r.readRepetitions(ctx); err != nil {
 		return nil, err
 	}
-	plan = retries.Plan(r.nodes())
+	nodes := r.nodes()
+	plan = retries.Plan(nodes)
 	r.markUnrequested(plan)
 	if r.old.State == string(task.StatusDone) && !slices.ContainsFunc(plan, retries.Decision.Runs) {
 		return nil, fmt.Errorf("%s %w", r.old.ID, ErrSucceeded)
 	}
-	return append(plan, dropped...), nil
+	return append(plan, dropped...), r.checkReuse(ctx, ran, retries.Reuses(nodes, plan))
 }
 
 // forceRequested marks the steps that the request names.

@@ -49,8 +49,11 @@ func (r *workflowRepair) authorizeFile(ctx context.Context) (err error) {
 
 // correction names the source of the corrected workflow.
 func (r *workflowRepair) correction() string {
-	if r.Current {
+	switch {
+	case r.Current:
 		return "its schedule's present definition"
+	case r.File == nil:
+		return "other input files"
 	}
 	return "a file"
 }
@@ -272,21 +275,24 @@ func (r *workflowRepair) correctWorkflow(ctx context.Context, spec task.Spec) ta
 	spec.Webhook, spec.Queue = cmp.Or(file.Webhook, spec.Webhook), cmp.Or(file.Queue, spec.Queue)
 	spec.WorkflowTimeout, spec.Overrides = cmp.Or(file.WorkflowTimeout, spec.WorkflowTimeout), cmp.Or(spec.Overrides, file.Overrides)
 	spec.Requires = slices.Compact(slices.Sorted(slices.Values(slices.Concat(spec.Requires, file.Requires))))
+	spec.Uploads = file.Uploads
 	spec.Version, spec.AfterSchedules, spec.WaitTimeout = file.Version, file.AfterSchedules, file.WaitTimeout
 	spec.Workflow, spec.Labels = file.Workflow, file.WithLabels(spec.Labels).Labels
 	if spec = seal.Remove(spec).WithParams(file.Workflow.Params); r.key == nil {
 		return spec
 	}
-	wasSealed := func(status task.Status) bool {
-		hook, _ := task.ParseSpec(r.old.Spec.Hook(r.old.ID, status, 0, task.Attempt{})) // a missing hook has no seal
-		return r.key.Verify(hook) == nil
-	}
 	sealed := r.key.Seal(spec, nil, seal.SubmitterFrom(ctx).Token)
-	if file.OnSuccess != nil || wasSealed(task.StatusDone) {
+	if file.OnSuccess != nil || r.hasSealedHook(r.old, task.StatusDone) {
 		spec.OnSuccess = sealed.OnSuccess
 	}
-	if file.OnFailure != nil || wasSealed(task.StatusFailed) {
+	if file.OnFailure != nil || r.hasSealedHook(r.old, task.StatusFailed) {
 		spec.OnFailure = sealed.OnFailure
 	}
 	return spec
+}
+
+// hasSealedHook reports whether a task has a hook for the given status, with a seal that r.key verifies.
+func (r *workflowRepair) hasSealedHook(t Task, status task.Status) bool {
+	hook, _ := task.ParseSpec(t.Spec.Hook(t.ID, status, 0, task.Attempt{})) // a missing hook has no seal
+	return r.key.Verify(hook) == nil
 }

@@ -20,13 +20,14 @@ import (
 
 // A repairStep is a step of the workflow that is being repaired.
 type repairStep struct {
-	node     retries.Node
-	old      Task            // zero for a new step
-	outcome  retries.Outcome // counts manual retries
-	wasHeld  bool            // "mw hold" of the step itself was in effect when the step ended
-	file     *task.Step      // the corrected definition, if any
-	after    []repairEdge
-	external []task.After
+	node       retries.Node
+	old        Task            // zero for a new step
+	outcome    retries.Outcome // counts manual retries
+	wasHeld    bool            // "mw hold" of the step itself was in effect when the step ended
+	file       *task.Step      // the corrected definition, if any
+	inputFiles *task.Inputs    // the present files, if they replace the upload
+	after      []repairEdge
+	external   []task.After
 
 	repeatedAs Task // the manual retry that has repeated the step after its success, if any
 
@@ -238,6 +239,9 @@ func (r *workflowRepair) newStep(ctx context.Context, s *repairStep) (step task.
 		step.Spec = retries.KeepGates(step.Spec, s.old.Spec, s.old.Submitted, time.Now())
 		if s.old.Spec.Unique && s.old.Spec.KeyFor == 0 {
 			step.Spec.Key, step.Spec.Unique = s.old.Spec.Key, true
+		}
+		if err := r.replaceInputs(s, &step.Spec); err != nil {
+			return step, err
 		}
 	}
 	step.Name, step.Spec.RetryPartial, step.Spec.Held = s.node.Name, false, step.Spec.Held || s.wasHeld

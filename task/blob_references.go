@@ -51,6 +51,16 @@ type Inputs struct {
 	ElementFilesDigest string `json:"element_files_digest,omitempty"`
 }
 
+// Uploads holds the local paths from which "mw submit" has uploaded files. A workflow has only Dir, and only if one of
+// its steps has such a record.
+type Uploads struct {
+	Dir   Tail   `json:"dir"`             // the submitter's working directory
+	Paths []Tail `json:"paths,omitempty"` // the paths of [Inputs].Files, as they were given
+
+	Transfer bool `json:"transfer,omitempty"` // the files of the elements were uploaded with --transfer
+	Scratch  bool `json:"scratch,omitempty"`  // --scratch has allowed entries that a worker cannot use
+}
+
 // wordFileMetadata is the capability for [Inputs].Metadata and the digests.
 const wordFileMetadata = "file_metadata"
 

@@ -10,6 +10,7 @@ import (
 // isSimple reports whether the spec sets only these fields: Key, Shell, Argv, Handler, Payload, Name, Owner, Seal.
 func (s *Spec) isSimple() bool {
 	return s.Inputs == nil &&
+		s.Uploads == nil &&
 		s.PathPrefix == "" &&
 		s.AttachKey == "" &&
 		s.EncryptedEnv == "" &&
@@ -120,6 +121,7 @@ func (s *Spec) clearFirstRun() {
 
 // clearAmbient clears the fields that the digest of an idempotency key omits.
 func (s *Spec) clearAmbient() {
+	s.Uploads = nil
 	s.PathPrefix = ""
 	s.DirID = ""
 	s.Owner = ""

@@ -35,6 +35,14 @@ type Teardown struct {
 
 	// OptionalSecrets lists the variables in [Spec].Secrets that stay unset if their secret does not exist.
 	OptionalSecrets []string `json:"optional_secrets,omitempty"`
+
+	// UndoesNothing is true if a step of version 2 has an empty list under undoes, so it removes no step's work.
+	UndoesNothing bool `json:"undoes_nothing,omitempty"`
+}
+
+// StatesUndoes reports whether a finally step states which work it removes, even if that is none.
+func (s Spec) StatesUndoes() bool {
+	return len(s.Undoes) > 0 || s.Teardown != nil && s.Teardown.UndoesNothing
 }
 
 // Overrides holds the settings that a workflow was given in addition to its file. They also apply to a
@@ -65,6 +73,7 @@ func (s Step) DigestedSpec() Spec {
 	if s.Spec.Version >= 2 && s.Spec.ItemFormat == "" && s.AwaitsItems() {
 		s.Spec.ItemFormat = "lines"
 	}
+	s.Spec.Uploads = nil
 	return s.Spec
 }
 

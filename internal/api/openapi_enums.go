@@ -86,7 +86,7 @@ func fieldEnum(key, description string) []string {
 }
 
 func problemCodes() []string {
-	codes := []string{codeInvalid, codeRetried, codeRunning, codePartial, codeUnreachable, codeRejected}
+	codes := []string{codeInvalid, codeRetried, codeRunning, codePartial, codeUnreachable, codeUncompared, codeRejected}
 	for _, row := range sentinels {
 		codes = append(codes, row.code)
 	}

@@ -43,6 +43,8 @@ type Problem struct {
 	Partial     *Partial          `json:"partial,omitempty"`     // Set if a part of the output is lost.
 	Unreachable *Unreachable      `json:"unreachable,omitempty"` // Set if a worker did not respond.
 
+	Uploads map[string]task.ID `json:"uploads,omitempty" doc:"The uploads that the mw command must compare with its local files, each with a task that has it."`
+
 	// Created holds the tasks that a failed submit created anyway, in the order of the request. The
 	// ID of a task that was not created is empty.
 	Created []ops.Ref `json:"created,omitempty"`
@@ -173,6 +175,7 @@ const (
 	codeRunning     = "still_running"
 	codePartial     = "partial_output"
 	codeUnreachable = "worker_unreachable"
+	codeUncompared  = "uncompared_uploads"
 	codeRejected    = "rejected" // any other refusal; the detail explains it
 )
 
@@ -244,6 +247,10 @@ func (p *Problem) addTyped(err error) {
 		p.Schedule, p.Task = e.Schedule, e.Task
 		p.add(codeRunning, http.StatusConflict)
 	}
+	if e, ok := errors.AsType[*submit.UncomparedError](err); ok {
+		p.Uploads = e.Uploads
+		p.add(codeUncompared, http.StatusConflict)
+	}
 	if e, ok := errors.AsType[*submit.PartialError](err); ok {
 		p.Partial = &Partial{e.Stream, e.Got, e.Total, e.Err.Error()}
 		p.add(codePartial, http.StatusBadGateway)
@@ -294,6 +301,9 @@ func (p *Problem) described() (errs []error) {
 	}
 	if p.Has(codeRunning) {
 		errs = append(errs, &submit.RunningError{Schedule: p.Schedule, Task: p.Task})
+	}
+	if p.Has(codeUncompared) {
+		errs = append(errs, &submit.UncomparedError{Uploads: p.Uploads})
 	}
 	if e := p.Partial; e != nil {
 		errs = append(errs, &submit.PartialError{Stream: e.Stream, Got: e.Got, Total: e.Total, Err: errors.New(e.Reason)})

@@ -97,6 +97,11 @@ type ElementFilter struct {
 
 	Changes []retries.Changes `json:"changes,omitempty" doc:"New settings, only for a retry."`
 
+	Current  bool                `json:"current,omitempty" doc:"Only for a retry: use the present definition of the array's schedule."`
+	Original bool                `json:"original,omitempty" doc:"Only for a retry: use the original definition, although the schedule has changed."`
+	Reuse    bool                `json:"reuse,omitempty" doc:"Only for a retry: run the elements, although a cleanup may have removed the work of earlier steps."`
+	Local    retries.LocalInputs `json:"local,omitzero" doc:"Only for a retry by the mw command, which compares its local files with their uploads."`
+
 	ConfirmWithin Duration `json:"confirm_within,omitempty" doc:"Only for a cancellation: the longest time to wait after the requests are stored. Default: no limit."`
 }
 

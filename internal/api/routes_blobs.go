@@ -5,6 +5,7 @@ import (
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/security/auth"
+	"github.com/mwqueue/mw/submit"
 )
 
 // These routes manage the blob store and upload inputs. No route downloads a blob by its hash:
@@ -42,6 +43,10 @@ var (
 	PutInput = Upload[InputPath]{
 		Name: "putInput", Method: "PUT", Path: "/v1/inputs/blobs/{ref}", Role: auth.User, Media: MediaBytes,
 		Summary: "Upload a blob",
+	}
+	ListUploads = Call[TaskPath, submit.UploadListing]{
+		Name: "listUploads", Method: "GET", Path: "/v1/tasks/{id}/uploads", Role: auth.User, Own: true, Audience: ForCLI,
+		Summary: "List the files that were uploaded for a task",
 	}
 	ReadElementFiles = Stream[ElementFilesQuery, FileEntry, None]{
 		Name: "readElementFiles", Method: "POST", Path: "/v1/tasks/{id}/elements/files", Role: auth.User, Own: true, MaxBody: MaxBatchBody,

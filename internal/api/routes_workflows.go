@@ -115,13 +115,15 @@ type Repair struct {
 	Matched bool `json:"matched,omitempty"`
 
 	ContinuesAfter task.ID `json:"continues_after,omitempty" doc:"Complete an interrupted request, before which this task was the newest. Work with a later retry is skipped."`
+
+	Local retries.LocalInputs `json:"local,omitzero" doc:"Only for the mw command, which compares its local files with their uploads."`
 }
 
 // NewRepair returns the request for the given tasks and options.
 func NewRepair(ids []task.ID, how retries.PlanRequest) Repair {
 	return Repair{
 		IDs: ids, Changes: how.Changes, From: how.From, DryRun: how.DryRun, Spec: how.File, Current: how.Current,
-		Original: how.Original, Reuse: how.Reuse, FromStart: how.FromStart, Retry: how.Retry, Matched: how.Matched,
+		Original: how.Original, Reuse: how.Reuse, FromStart: how.FromStart, Retry: how.Retry, Matched: how.Matched, Local: how.Local,
 	}
 }
 
@@ -130,7 +132,7 @@ func (r Repair) PlanRequest(file *task.Spec) retries.PlanRequest {
 	return retries.PlanRequest{
 		ContinuesAfter: r.ContinuesAfter,
 		Changes:        r.Changes, From: r.From, DryRun: r.DryRun, File: file, Current: r.Current,
-		Original: r.Original, Reuse: r.Reuse, FromStart: r.FromStart, Retry: r.Retry, Matched: r.Matched,
+		Original: r.Original, Reuse: r.Reuse, FromStart: r.FromStart, Retry: r.Retry, Matched: r.Matched, Local: r.Local,
 	}
 }
 

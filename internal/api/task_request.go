@@ -53,7 +53,7 @@ type TaskRequest struct {
 	SkipOn       List   `json:"skip-on,omitempty" doc:"In a workflow, skip the step if its command exits with one of these codes."`
 	AllowFailure bool   `json:"allow-failure,omitempty" doc:"In a workflow, a failure of this step neither skips its dependents nor fails the workflow."`
 	Finally      bool   `json:"finally,omitempty" doc:"In a workflow, run the step after all other steps, even after a failure, a cancellation or a timeout."`
-	Undoes       List   `json:"undoes,omitempty" doc:"In a workflow, the steps whose work this finally step reverses. It runs only if one of them has succeeded."`
+	Undoes       *List  `json:"undoes,omitempty" doc:"In a workflow, the steps whose work this finally step reverses. It runs only if one of them has succeeded. An empty list marks a step that removes nothing, and always runs."`
 
 	Nodes  int             `json:"nodes,omitempty" doc:"The number of workers, each of which provides the requested resources."`
 	CPUs   Text            `json:"cpus,omitempty" doc:"The number of worker slots."`

@@ -12,6 +12,7 @@ import (
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
 )
 
 // Blobs manages the blob store, and transfers inputs and files. An [Uploader] combines the operations on
@@ -27,6 +28,7 @@ type Blobs interface {
 	PinInput(ctx context.Context, ref blob.Ref, isManifest bool) (namespace string, err error)
 	MissingInputs(ctx context.Context, refs []blob.Ref) ([]blob.Ref, error)
 	PutInput(ctx context.Context, ref blob.Ref, source blob.Source) error
+	Uploads(ctx context.Context, id task.ID) (submit.UploadListing, error)
 
 	ReadFiles(ctx context.Context, r submit.Result, read func(submit.File, io.Reader) error) error
 	ElementFiles(ctx context.Context, s Selection, how FileOptions, read func(submit.File, io.Reader) error) error

@@ -2,7 +2,6 @@ package ops
 
 import (
 	"context"
-	"slices"
 
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/zkretry"
@@ -32,15 +31,8 @@ type Rerun struct {
 	// RetriedAs is set together with an error if another request has submitted the new task.
 	RetriedAs task.ID `json:"retried_as,omitempty"`
 
-	// In a dry run, Plan has every step. Otherwise it has up to 20 steps that wait or repeat successful work, and
-	// up to 100 steps that are reused across a teardown.
+	// In a dry run, Plan has every step. Otherwise it has up to 20 steps that wait or repeat successful work.
 	Plan []retries.Decision `json:"plan,omitempty"`
-
-	// ReusesUploads is true if a resumed task receives the files that were uploaded for the original.
-	ReusesUploads bool `json:"reuses_uploads,omitempty"`
-
-	// ChangedSchedule names the original's schedule, if that has changed and the resume keeps the old definition.
-	ChangedSchedule string `json:"changed_schedule,omitempty"`
 
 	// KeptParams names the parameters that keep the original's value, although the resume uses the present definition of
 	// a schedule that has another value.
@@ -54,25 +46,18 @@ func newRerun(r submit.Rerun) Rerun {
 	}
 	return Rerun{
 		Of: r.Of, As: NewRef(r.As), Dependent: len(r.Selected) == 0, Selected: r.Selected, RetriedAs: r.RetriedAs, Plan: plan,
-		ChangedSchedule: r.ChangedSchedule, KeptParams: r.KeptParams,
+		KeptParams: r.KeptParams,
 	}
 }
 
-// These constants limit [Rerun].Plan, which must fit into a receipt.
-const (
-	maxNotable        = 20
-	MaxAcrossTeardown = 100
-)
+// maxNotable limits [Rerun].Plan, which must fit into a receipt.
+const maxNotable = 20
 
 // notableDecisions returns the parts of a plan that the user may not expect.
 func notableDecisions(plan []retries.Decision) (notable []retries.Decision) {
-	across := 0
 	for _, d := range plan {
 		isUnexpected := d.Repeats || d.Held || !d.At.IsZero() || d.Action == retries.ActionDrop
-		if d.Setup != "" && across < MaxAcrossTeardown {
-			notable = append(notable, d)
-			across++
-		} else if d.Setup == "" && isUnexpected && len(notable)-across < maxNotable {
+		if isUnexpected && len(notable) < maxNotable {
 			notable = append(notable, d)
 		}
 	}
@@ -88,9 +73,7 @@ func (d Direct) Repair(ctx context.Context, ids []task.ID, how retries.PlanReque
 		if r.As != nil {
 			resumed = append(resumed, r.Of)
 		}
-		rerun := newRerun(r)
-		rerun.ReusesUploads = err == nil && how.File == nil && !how.Current && d.hasUploads(ctx, r.Plan)
-		report(rerun, unfinishedIf(hasBegun, err))
+		report(newRerun(r), unfinishedIf(hasBegun, err))
 		hasBegun = hasBegun || r.As != nil || zkretry.IsOutage(err) && !how.DryRun
 	})
 	command := "resume"
@@ -112,23 +95,7 @@ func (d Direct) RetryElements(ctx context.Context, s Selection, how retries.Plan
 	return NewRef(h), d.auditTasks(ctx, unfinishedIf(h != nil, err), "retry", elementsText(s), s.ID)
 }
 
-// hasUploads reports whether a plan runs a task that has uploaded files. The answer only causes a notice, so it
-// is false for tasks that cannot be read.
-func (d Direct) hasUploads(ctx context.Context, plan []retries.Decision) bool {
-	var ids []task.ID
-	for _, decision := range plan {
-		if decision.Runs() && decision.Task != "" {
-			ids = append(ids, decision.Task)
-		}
-	}
-	const batch = 100 // Specs can be large.
-	for some := range slices.Chunk(ids, batch) {
-		tasks, _ := d.client.Specs(ctx, some)
-		for _, t := range tasks {
-			if in := t.Spec.Inputs; in != nil && in.Files+in.ElementFiles != "" {
-				return true
-			}
-		}
-	}
-	return false
+// Uploads lists the files that were uploaded for a task.
+func (d Direct) Uploads(ctx context.Context, id task.ID) (submit.UploadListing, error) {
+	return d.client.Repairer().Uploads(ctx, id)
 }

@@ -57,6 +57,9 @@ func (r stepRerun) run(ctx context.Context, b Backfill, search *runSearch, at ti
 		run.KeptParams = firstNames(rerun.KeptParams)
 	case errors.Is(err, submit.ErrNoTask), errors.Is(err, submit.ErrNoWorkflow):
 		run.Resumes, run.Refused = "", noStoredRun
+	case errors.Is(err, submit.ErrCleanedWork):
+		const format = `%v; a backfill takes further steps with --step, and "mw retry --current --reuse --from %s %s" reuses the work`
+		run.Refused = fmt.Sprintf(format, err, strings.Join(b.Steps, " --from "), stored.Short())
 	case errors.Is(err, submit.ErrNotAgain), errors.Is(err, submit.ErrNotEnded), errors.Is(err, errRunExists):
 		run.Refused = err.Error()
 	default:

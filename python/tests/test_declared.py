@@ -84,7 +84,7 @@ def test_only_an_operator_repeats_a_compensated_step(path):
     assert "declined" in str((second := resume(first)).exception(PATIENCE))
     assert effects(path) == ["ship", "refund"]
     assert "warning" not in second.status().details["last"]
-    assert resume(second, "--from=ship").exception(PATIENCE) is None
+    assert resume(second, "--from=ship", "--reuse").exception(PATIENCE) is None
 
 
 def test_an_error_looks_the_same_in_a_replay(path):

@@ -214,5 +214,6 @@ func (c *Client) CancelElements(ctx context.Context, s ops.Selection, report fun
 func (c *Client) RetryElements(ctx context.Context, s ops.Selection, how retries.PlanRequest) (ops.Ref, error) {
 	in := elementQuery(s)
 	in.Body.Changes = []retries.Changes{how.Changes}
+	in.Body.Current, in.Body.Original, in.Body.Reuse, in.Body.Local = how.Current, how.Original, how.Reuse, how.Local
 	return call(ctx, c, api.RetryElements, in)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/mwqueue/mw/internal/data/output"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
 )
 
 // BlobStore implements [ops.Blobs].
@@ -128,6 +129,11 @@ func (b *uploadBody) Read(p []byte) (int, error) {
 		b.response.cancel(&blob.SourceError{Err: err})
 	}
 	return n, err
+}
+
+// Uploads implements [ops.Blobs].
+func (c *Client) Uploads(ctx context.Context, id task.ID) (submit.UploadListing, error) {
+	return call(ctx, c, api.ListUploads, api.TaskPath{ID: id})
 }
 
 // ReadFiles implements [ops.Blobs].

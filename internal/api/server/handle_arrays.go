@@ -48,7 +48,7 @@ func (s *Server) routeArrays() {
 	})
 	handle(s, api.RetryElements, func(c *call, ctx context.Context, in api.ElementQuery) (ops.Ref, error) {
 		return withElements(func(c *call, ctx context.Context, s ops.Selection) (ops.Ref, error) {
-			var how retries.PlanRequest
+			how := retries.PlanRequest{Current: in.Body.Current, Original: in.Body.Original, Reuse: in.Body.Reuse, Local: in.Body.Local}
 			for _, changes := range in.Body.Changes {
 				how.Changes = how.Changes.Then(changes)
 			}

@@ -24,6 +24,9 @@ func (s *Server) routeRepairs() {
 		}
 		return acknowledge(err)
 	})
+	handle(s, api.ListUploads, func(c *call, ctx context.Context, in api.TaskPath) (submit.UploadListing, error) {
+		return c.queue.Uploads(ctx, in.ID)
+	})
 	handleStream(s, api.RetryTasks, (*call).retryTasks)
 	handleStream(s, api.ResumeTasks, func(c *call, ctx context.Context, in api.Body[api.Repair], send func(api.ResumeReport) error) (api.None, error) {
 		return acknowledge(c.repair(ctx, in.Body, func(r ops.Rerun, err error) {

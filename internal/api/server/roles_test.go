@@ -43,7 +43,7 @@ func contains(response, canary string) bool {
 }
 
 // withheld lists the routes that only read a task, but that a viewer token for its owner cannot use.
-var withheld = []string{"listFiles", "getFile", "getArchive", "readElementFiles", "getElementFile", "getElementArchive", "awaitCancel"}
+var withheld = []string{"listFiles", "getFile", "getArchive", "readElementFiles", "getElementFile", "getElementArchive", "awaitCancel", "listUploads"}
 
 // A sample is a valid request for a route. In its fields, ID stands for the target's ID.
 type sample struct {

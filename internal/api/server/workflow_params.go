@@ -77,6 +77,8 @@ func insertIntoFields(in *option.Inserter, request reflect.Value) {
 			field.SetString(in.Text(name, field.String()))
 		case api.List:
 			copy(value, in.List(name, value))
+		case *api.List:
+			copy(*value, in.List(name, *value))
 		case api.ItemSource:
 			copy(value.Tasks, in.List(name, value.Tasks))
 		case map[string]api.Text:

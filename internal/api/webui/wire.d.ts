@@ -86,7 +86,11 @@ export interface ElementFilter {
   "by_state"?: boolean;
   "changes"?: Array<RetriesChanges>;
   "confirm_within"?: string | number;
+  "current"?: boolean;
+  "local"?: RetriesLocalInputs;
+  "original"?: boolean;
   "positions"?: Array<Array<number>>;
+  "reuse"?: boolean;
   "select"?: string | number | boolean | Array<string | number | boolean>;
 }
 
@@ -448,7 +452,7 @@ export interface Pinned {
 
 export interface Problem {
   "causes"?: Array<string>;
-  "code": "already_retried" | "bad_range" | "cleaned_work" | "collection_suspended" | "content_changed" | "definition_changed" | "elements_gone" | "files_conflict" | "files_incomplete" | "finished" | "forbidden" | "full" | "gate" | "gone" | "has_dependents" | "hash_mismatch" | "host_not_allowed" | "internal" | "invalid" | "is_workflow" | "journal_refused" | "key_used" | "lease_expired" | "method_not_allowed" | "no_attempt" | "no_blob" | "no_delivery" | "no_elements" | "no_file" | "no_files" | "no_limit" | "no_progress" | "no_queue" | "no_records" | "no_route" | "no_schedule" | "no_secret" | "no_store" | "no_task" | "no_token" | "no_value" | "no_worker" | "not_a_workflow" | "not_an_array" | "not_finished" | "not_ready" | "not_replaceable" | "not_retryable" | "not_running" | "not_started" | "not_suspended" | "over_budget" | "overloaded" | "partial_output" | "precondition_failed" | "provider_unavailable" | "rejected" | "running" | "sign_in_expired" | "sign_in_refused" | "signal_refused" | "stale_attempt" | "started" | "still_running" | "store_denied" | "store_full" | "store_refused" | "store_unavailable" | "succeeded" | "token_exists" | "too_large" | "too_many" | "unauthenticated" | "unavailable" | "unconfirmed" | "unknown_outcome" | "unresolved" | "unsuccessful" | "unsupported" | "worker_unreachable" | "would_skip";
+  "code": "already_retried" | "bad_range" | "cleaned_work" | "collection_suspended" | "content_changed" | "definition_changed" | "elements_gone" | "files_conflict" | "files_incomplete" | "finished" | "forbidden" | "full" | "gate" | "gone" | "has_dependents" | "hash_mismatch" | "host_not_allowed" | "internal" | "invalid" | "is_workflow" | "journal_refused" | "key_used" | "lease_expired" | "method_not_allowed" | "no_attempt" | "no_blob" | "no_delivery" | "no_elements" | "no_file" | "no_files" | "no_limit" | "no_progress" | "no_queue" | "no_records" | "no_route" | "no_schedule" | "no_secret" | "no_store" | "no_task" | "no_token" | "no_value" | "no_worker" | "not_a_workflow" | "not_an_array" | "not_finished" | "not_ready" | "not_replaceable" | "not_retryable" | "not_running" | "not_started" | "not_suspended" | "over_budget" | "overloaded" | "partial_output" | "precondition_failed" | "provider_unavailable" | "rejected" | "running" | "sign_in_expired" | "sign_in_refused" | "signal_refused" | "stale_attempt" | "started" | "still_running" | "store_denied" | "store_full" | "store_refused" | "store_unavailable" | "succeeded" | "token_exists" | "too_large" | "too_many" | "unauthenticated" | "unavailable" | "uncompared_uploads" | "unconfirmed" | "unknown_outcome" | "unresolved" | "unsuccessful" | "unsupported" | "worker_unreachable" | "would_skip";
   "created"?: Array<OpsRef>;
   "detail": string;
   "full"?: SubmitFullError;
@@ -461,6 +465,7 @@ export interface Problem {
   "title": string;
   "type": string;
   "unreachable"?: Unreachable;
+  "uploads"?: Record<string, string>;
 }
 
 export interface Queues {
@@ -479,6 +484,7 @@ export interface Repair {
   "from"?: Array<string>;
   "from_start"?: boolean;
   "ids": Array<string | number> | null | null;
+  "local"?: RetriesLocalInputs;
   "matched"?: boolean;
   "original"?: boolean;
   "retry"?: boolean;
@@ -505,14 +511,12 @@ export interface ResolvedDependencies {
 
 export interface ResumeReport {
   "as": OpsRef;
-  "changed_schedule"?: string;
   "dependent"?: boolean;
   "error"?: Problem;
   "kept_params"?: Array<string>;
   "of": string;
   "plan"?: Array<RerunDecision>;
   "retried_as"?: string;
-  "reuses_uploads"?: boolean;
   "selected"?: Array<string>;
 }
 
@@ -1688,13 +1692,11 @@ export interface OpsRepairedArray {
 
 export interface OpsRerun {
   "as": OpsRef;
-  "changed_schedule"?: string;
   "dependent"?: boolean;
   "kept_params"?: Array<string>;
   "of": string;
   "plan"?: Array<RerunDecision>;
   "retried_as"?: string;
-  "reuses_uploads"?: boolean;
   "selected"?: Array<string>;
 }
 
@@ -1994,15 +1996,25 @@ export interface RerunDecision {
   "reason": string;
   "repeats"?: boolean;
   "reused_elements"?: number;
-  "setup"?: string;
   "task"?: string;
-  "teardown"?: string;
 }
 
 export interface RetriesChanges {
   "needs"?: Record<string, number>;
   "on"?: Record<string, string>;
   "timeout"?: string | number;
+}
+
+export interface RetriesComparison {
+  "changed"?: string;
+  "found"?: boolean;
+  "outdates"?: boolean;
+  "present"?: TaskInputs;
+}
+
+export interface RetriesLocalInputs {
+  "can_compare"?: boolean;
+  "compared"?: Record<string, RetriesComparison>;
 }
 
 export interface RetriesOutcome {
@@ -2062,6 +2074,11 @@ export interface StreamEmitted {
   "steps"?: Array<string>;
 }
 
+export interface SubmitElementPath {
+  "path": string | Record<string, any> | null;
+  "position": number;
+}
+
 export interface SubmitFullError {
   "bytes"?: boolean;
   "limit": number;
@@ -2083,6 +2100,12 @@ export interface SubmitSecret {
   "name": string;
   "owner"?: string;
   "updated"?: string;
+}
+
+export interface SubmitUploadListing {
+  "element_files"?: string;
+  "element_paths"?: Array<SubmitElementPath>;
+  "files"?: string;
 }
 
 export interface TaskAfter {
@@ -2343,6 +2366,7 @@ export interface TaskSpec {
   "timeout"?: string | number;
   "undoes"?: Array<string>;
   "unique"?: boolean;
+  "uploads"?: TaskUploads;
   "version"?: number;
   "wait_timeout"?: string | number;
   "webhook"?: string;
@@ -2368,6 +2392,14 @@ export interface TaskStepAfter {
 export interface TaskTeardown {
   "after_any"?: Array<string>;
   "optional_secrets"?: Array<string>;
+  "undoes_nothing"?: boolean;
+}
+
+export interface TaskUploads {
+  "dir": string | Record<string, any> | null;
+  "paths"?: Array<string | Record<string, any>>;
+  "scratch"?: boolean;
+  "transfer"?: boolean;
 }
 
 export interface TaskWarning {
@@ -2410,6 +2442,7 @@ export type Get<Path> =
   Path extends `tasks/${string}/journal` ? JournalListing :
   Path extends `tasks/${string}/outcome` ? Outcome :
   Path extends `tasks/${string}/retries` ? RetriesOutcome :
+  Path extends `tasks/${string}/uploads` ? SubmitUploadListing :
   Path extends `webhooks/hosts` ? WebhookHosts :
   Path extends `store/health` ? BlobstoreStoreHealth :
   Path extends `tasks/search` ? DashboardSearchResult :

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/mwqueue/mw/internal/data/blob"
@@ -28,6 +29,7 @@ import (
 type InputSet struct {
 	Root       InputBlob
 	IsManifest bool
+	Manifest   blob.Manifest
 	Files      []InputBlob // without duplicates
 	Digest     blob.Ref    // see [blob.Manifest.Digest]
 }
@@ -47,6 +49,9 @@ type InputScanner struct {
 
 	// AllowsUnusable suppresses [ErrUnusable]. The manifest then has every link, but no special file.
 	AllowsUnusable bool
+
+	// Dir is the directory in which relative paths start. The default is the working directory.
+	Dir string
 
 	entries []blob.Entry
 	sources map[blob.Ref]string            // local paths
@@ -90,12 +95,12 @@ func transferDestination(local string) (string, error) {
 
 // Add adds a file or a directory. If the path itself is a symbolic link, Add follows it.
 func (s *InputScanner) Add(ctx context.Context, local string) error {
-	return s.add(ctx, ".", local, InputDestination)
+	return s.add(ctx, ".", local, s.Destination)
 }
 
 // AddForElement is like [InputScanner.Add], for a path that only some elements of an array receive.
 func (s *InputScanner) AddForElement(ctx context.Context, local string) error {
-	return s.add(ctx, ElementGroup(local), local, InputDestination)
+	return s.add(ctx, ElementGroup(local), local, s.Destination)
 }
 
 // AddTransferred is like [InputScanner.AddForElement], but places the copy at [records.TransferPath].
@@ -112,7 +117,7 @@ func (s *InputScanner) add(ctx context.Context, group, local string, destination
 		return nil
 	}
 	s.added[[2]string{group, local}] = true
-	info, err := os.Stat(local)
+	info, err := os.Stat(s.Resolve(local))
 	if err != nil {
 		return err
 	}
@@ -133,7 +138,7 @@ func (s *InputScanner) add(ctx context.Context, group, local string, destination
 	keepsPath := name == path.Clean(local)
 	for dir, rest := ".", name; name != "."; { // visits the parents
 		if info.IsDir() && (keepsPath || dir == ".") {
-			if err := w.rules.load(dir, dir); err != nil {
+			if err := w.rules.load(s.Resolve(dir), dir); err != nil {
 				return err
 			}
 		}
@@ -148,7 +153,44 @@ func (s *InputScanner) add(ctx context.Context, group, local string, destination
 			return err
 		}
 	}
-	return w.visit(ctx, local, name, info)
+	return w.visit(ctx, s.Resolve(local), name, info)
+}
+
+// Resolve returns the path under which this process finds a local path.
+func (s *InputScanner) Resolve(local string) string {
+	if s.Dir == "" || filepath.IsAbs(local) {
+		return local
+	}
+	return s.Dir + "/" + local // Cleaning the path would change the meaning of ".." after a link.
+}
+
+// Destination is like [InputDestination], for a path that is relative to s.Dir.
+func (s *InputScanner) Destination(local string) (string, error) {
+	if filepath.IsLocal(local) {
+		return InputDestination(local)
+	}
+	return InputDestination(s.Resolve(local))
+}
+
+// Keep adds an entry of an earlier manifest, with its parents and its contents. The store must already have their blobs.
+func (s *InputScanner) Keep(earlier blob.Manifest, name string) {
+	find := func(name string) int {
+		i, _ := slices.BinarySearchFunc(earlier, name, func(e blob.Entry, p string) int { return strings.Compare(string(e.Path), p) })
+		return i
+	}
+	kept := slices.Clone(earlier[find(name+"/"):find(name+"0")]) // "0" follows "/".
+	if name == "." {
+		kept = slices.Clone(earlier)
+	}
+	for ; name != "."; name = path.Dir(name) {
+		if i := find(name); i < len(earlier) && string(earlier[i].Path) == name {
+			kept = append(kept, earlier[i])
+		}
+	}
+	for _, e := range kept {
+		e.HardLink = "" // The other name may have new content.
+		s.entries = append(s.entries, e)
+	}
 }
 
 // A walk adds entries to one top-level directory of the manifest, or to its root.
@@ -309,7 +351,8 @@ func (s *InputScanner) Finish() (InputSet, error) {
 		return InputSet{}, errTooMany
 	}
 	set := InputSet{Root: InputBlob{blob.Sum(data), "the list of inputs", blob.Bytes(data)}, IsManifest: true}
-	set.Digest = blob.Manifest(s.entries).Digest()
+	set.Manifest = s.entries
+	set.Digest = set.Manifest.Digest()
 	for _, e := range s.entries {
 		if local, ok := s.sources[e.Blob]; ok {
 			delete(s.sources, e.Blob)

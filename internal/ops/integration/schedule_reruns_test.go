@@ -11,6 +11,7 @@ import (
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/master"
+	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -184,8 +185,8 @@ func TestResumeWithThePresentDefinitionReplacesTheWorkflowSettings(t *testing.T)
 			must(0, c.queue.Repair(t.Context(), []task.ID{expired}, how, func(r ops.Rerun, err error) { rerun = must(r, err) }))
 			return rerun
 		}
-		if got := resume(retries.PlanRequest{DryRun: true}).ChangedSchedule; got != "s" {
-			t.Errorf("the plan names the changed schedule %q, want s", got)
+		if _, err := ops.RepairTask(t.Context(), c.queue, expired, retries.PlanRequest{}); !errors.Is(err, submit.ErrDefinitionChanged) {
+			t.Errorf("a resume without a choice: got %v, want ErrDefinitionChanged", err)
 		}
 		got := must(c.queue.Describe(t.Context(), resume(retries.PlanRequest{Current: true}).As.ID, ops.Lookups{})).Spec
 		if got.WorkflowTimeout != 0 || got.OnFailure != nil || got.RetryOf != expired || !got.ScheduledAt.Equal(newYear(1990)) {

@@ -269,7 +269,8 @@ func pythonName(o Option) string {
 
 func pythonType(o Option) string {
 	byName := map[string]string{
-		"gpus": "float", "need": "Mapping[str, int]", "backoff": "Duration", "on-failure": "str | FailureHook",
+		"gpus": "float", "need": "Mapping[str, int]", "backoff": "Duration", "undoes": "Dependencies",
+		"on-failure": "str | FailureHook",
 	}
 	byType := map[Type]string{
 		Text: "str", Size: "str | int", Ranges: "int | str | Sequence[int | str]", Number: "int", Switch: "bool",

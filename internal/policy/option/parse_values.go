@@ -213,3 +213,12 @@ func parseOrderKey(p *parser, value any) error {
 	p.store(value)
 	return nil
 }
+
+func parseUndoes(p *parser, value any) error {
+	if steps := value.([]string); len(steps) > 0 {
+		p.spec.Undoes = steps
+	} else if p.spec.Finally {
+		p.spec.Teardown = &task.Teardown{UndoesNothing: true}
+	}
+	return nil
+}

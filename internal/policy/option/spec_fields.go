@@ -53,6 +53,7 @@ var otherFields = []Field{
 	{"Argv", Public},
 	{"Payload", Private},
 	{"Inputs", Private},
+	{"Uploads", Unsealed | Ambient},
 	{"PathPrefix", RawText | Ambient},
 	{"AttachKey", RawText},
 	{"EncryptedEnv", Private}, // It decrypts only for the owner and the command that it was made for.

@@ -137,8 +137,8 @@ var Table = []Option{{
 	Field: Field{"Finally", Public}, Use: NoFlag, Python: "finally_",
 }, {
 	Name: "undoes", Type: List, Group: Dependencies, Example: "lock",
-	Help:  "run the finally step only if one of these `STEPS` has succeeded; a resume that needs them runs them again",
-	Field: Field{"Undoes", Public | Unsealed}, Use: NoFlag | NoPython | WorkflowOnly, Requires: []string{"finally"},
+	Help:  "run the finally step only if one of these `STEPS` has succeeded; a repair that needs them runs them again; an empty list marks a step that removes nothing",
+	Field: Field{"Undoes", Public | Unsealed}, Use: NoFlag | WorkflowOnly, Requires: []string{"finally"}, parse: parseUndoes,
 }, {
 	Name: "cpus", Type: Number, Group: Resources, Example: "10", Default: "1",
 	Help: "reserve `N` of the worker's slots",

@@ -37,6 +37,8 @@ type PlanRequest struct {
 	// request, so the later retries count as the request's own.
 	ContinuesAfter task.ID
 
+	Local LocalInputs
+
 	// Renewed maps tasks outside the workflow to the retries that the same repair has submitted.
 	Renewed map[task.ID]task.ID
 }
@@ -127,11 +129,6 @@ type Decision struct {
 	// ReusedElements counts the elements that do not run again, if the action is "complete".
 	ReusedElements int `json:"reused_elements,omitempty"`
 
-	// Setup names a step that runs again after its teardown, if the plan reuses successful work that depends on that
-	// step. The teardown may have removed the reused work.
-	Setup    string `json:"setup,omitempty"`
-	Teardown string `json:"teardown,omitempty"` // The finally step that undoes the setup.
-
 	// StaleInput is true if the node is downstream of successful work that runs again.
 	StaleInput bool `json:"-"`
 
@@ -168,26 +165,7 @@ func Plan(nodes []Node) []Decision {
 			plan[i] = decideAction(n, repeats[i], plan)
 		}
 	}
-	markReuseAcrossTeardown(nodes, plan)
 	return plan
-}
-
-// markReuseAcrossTeardown sets [Decision].Setup and Teardown. It omits a node that a teardown lists itself, because
-// the plan repeats that node whenever its work is needed.
-func markReuseAcrossTeardown(nodes []Node, plan []Decision) {
-	setups := make([]*Node, len(nodes)) // the repeated setup that each node is, or depends on
-	for i, n := range nodes {
-		for _, e := range n.After {
-			setups[i] = cmp.Or(setups[i], setups[e.Node])
-		}
-		isReused := plan[i].Action != ActionRun && n.hasSuccess() && n.OutlivesSetup
-		switch setup := setups[i]; {
-		case plan[i].Restores && n.Teardown != "":
-			setups[i] = &nodes[i]
-		case setup != nil && isReused && n.UndoneBy == "":
-			plan[i].Setup, plan[i].Teardown = setup.Name, cmp.Or(setup.UndoneBy, setup.Teardown)
-		}
-	}
 }
 
 // A setupRepeat is the reason why a setup runs again after its teardown.

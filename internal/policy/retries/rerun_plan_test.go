@@ -1,6 +1,9 @@
 package retries
 
-import "testing"
+import (
+	"slices"
+	"testing"
+)
 
 func TestPlanFollowsDependencies(t *testing.T) {
 	done, failed, partly := Node{State: NodeSucceeded}, Node{}, Node{Elements: 3, Undone: 1}
@@ -80,7 +83,7 @@ func TestPlanKeepsSuccessesIfTheRepeatedSetupHasFailed(t *testing.T) {
 	}
 }
 
-func TestPlanNamesReuseAcrossTeardown(t *testing.T) {
+func TestReusesNameTheUndoneSetup(t *testing.T) {
 	stage := Node{Name: "stage", State: NodeSucceeded, UndoneBy: "clean", Teardown: "clean"}
 	done := Node{State: NodeSucceeded, OutlivesSetup: true}
 	for _, tt := range []struct {
@@ -99,18 +102,22 @@ func TestPlanNamesReuseAcrossTeardown(t *testing.T) {
 		{"version 1", stage, Node{State: NodeSucceeded}, false},
 	} {
 		tt.work.After = []Edge{{Node: 0}}
-		plan := Plan([]Node{tt.setup, tt.work, {OutlivesSetup: true, After: []Edge{{Node: 1}}}, done})
-		if d := plan[1]; (d.Setup == "stage" && d.Teardown == "clean") != tt.isNamed {
-			t.Errorf("%s: got %+v, want it named: %v", tt.name, d, tt.isNamed)
+		nodes := []Node{tt.setup, tt.work, {OutlivesSetup: true, After: []Edge{{Node: 1}}}, done}
+		want := []Reuse{{1, "stage", "clean"}}
+		if !tt.isNamed {
+			want = nil
 		}
-		if plan[0].Setup+plan[2].Setup+plan[3].Setup != "" {
-			t.Errorf("%s: the plan names the setup, a failed step or an unrelated step: %+v", tt.name, plan)
+		got := slices.DeleteFunc(Reuses(nodes, Plan(nodes)), func(r Reuse) bool { return r.Setup == "" })
+		if !slices.Equal(got, want) {
+			t.Errorf("%s: got %+v, want %+v", tt.name, got, want)
 		}
 	}
 
 	indirect := done
 	done.After, indirect.After = []Edge{{Node: 0}}, []Edge{{Node: 1}}
-	if d := Plan([]Node{stage, done, indirect, {OutlivesSetup: true, After: []Edge{{Node: 2}}}})[2]; d.Setup != "stage" {
-		t.Errorf("an indirect dependent: got %+v, want the setup stage", d)
+	nodes := []Node{stage, done, indirect, {OutlivesSetup: true, After: []Edge{{Node: 2}}}, {State: NodeSucceeded}}
+	want := []Reuse{{1, "stage", "clean"}, {2, "stage", "clean"}, {Node: 4}}
+	if got := Reuses(nodes, Plan(nodes)); !slices.Equal(got, want) {
+		t.Errorf("an indirect dependent and an unrelated step: got %+v, want %+v", got, want)
 	}
 }

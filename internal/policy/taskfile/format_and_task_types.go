@@ -37,6 +37,9 @@ type Field struct {
 
 	// Items is true if the entries of a [List] can also be maps and lists; see [Value].IsJSON.
 	Items bool
+
+	// KeepsEmpty is true if an empty [List] is a value of its own, whose Texts are empty but not nil.
+	KeepsEmpty bool
 }
 
 // Kind is the type of a field's value.

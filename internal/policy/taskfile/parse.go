@@ -244,6 +244,8 @@ func (r *parser) rawTask(n *yaml.Node, what string) (*rawTask, error) {
 		}
 		v := Value{Field: f.Name, At: placeOf(p.value), IsJSON: f.Items && hasStructuredItems(p.value)}
 		switch {
+		case clearsDefault(f, p.value) && f.KeepsEmpty:
+			v.Texts = []string{}
 		case clearsDefault(f, p.value):
 		case v.IsJSON:
 			v.Texts, err = r.items(p.value)

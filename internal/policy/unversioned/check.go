@@ -54,7 +54,7 @@ func Check(spec task.Spec, defaults workflow.HookDefaults, here string) error {
 // checkFinally accepts "after" beside "undoes", because only version 2 has that field.
 func checkFinally(step task.Step, plan []task.Step) error {
 	i := slices.IndexFunc(step.After, func(a task.StepAfter) bool { return a.If == task.IfDone && a.Each == "" })
-	if !step.Spec.Finally || len(step.Spec.Undoes) > 0 || i < 0 {
+	if !step.Spec.Finally || step.Spec.StatesUndoes() || i < 0 {
 		return nil
 	}
 	const format = "with after, a finally step runs even if %.60s has not succeeded: write undoes to require its success, or after-any"

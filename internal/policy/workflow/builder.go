@@ -66,13 +66,13 @@ func withSparedSecrets(spec task.Spec, shared map[string]string) task.Spec {
 	return withSecrets(spec, shared, spared...)
 }
 
-// requireSetups makes a finally step undo the steps that it lists under "after", and run only if all have succeeded.
-// Undoes alone is met by one step or element, so the other cases get a condition. Package task recognizes its form,
-// and does not limit the number of tests.
+// requireSetups makes a finally step undo the steps that it lists under "after", unless it has its own list, and run only
+// if all have succeeded. Undoes alone is met by one step or element, so the other cases get a condition. Package task
+// recognizes its form, and does not limit the number of tests.
 func requireSetups(step *task.Step, plan []task.Step) error {
 	var tests []string
 	var setup *task.Step
-	needsSuccess := false
+	needsSuccess, hasOwnList := false, step.Spec.StatesUndoes()
 	for _, a := range step.After {
 		if a.If != task.IfDone || a.Each != "" {
 			continue
@@ -83,7 +83,7 @@ func requireSetups(step *task.Step, plan []task.Step) error {
 			test = ` in ["done", "failed"]`
 		}
 		tests = append(tests, "steps["+strconv.Quote(before.Name)+"].state"+test)
-		if !before.Spec.Finally && !slices.Contains(step.Spec.Undoes, before.Name) {
+		if !hasOwnList && !before.Spec.Finally && !slices.Contains(step.Spec.Undoes, before.Name) {
 			setup, needsSuccess = before, needsSuccess || !before.Spec.AllowFailure
 			step.Spec.Undoes = append(slices.Clip(step.Spec.Undoes), before.Name)
 		}

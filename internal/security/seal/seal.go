@@ -142,6 +142,16 @@ func (k Key) Amend(changed, original task.Spec) task.Spec {
 	return changed
 }
 
+// Reseal returns a changed copy of a task with a new seal, if the original's seal is valid. The copy must have the original's
+// array values, and its hooks keep their seals. The caller must have authorized the change.
+func (k Key) Reseal(changed, original task.Spec) task.Spec {
+	if k.Verify(original) == nil {
+		_, _, values := split(original.Seal)
+		changed.Seal = k.sealOf(changed, values)
+	}
+	return changed
+}
+
 // SealFanOut seals the array that a fan-out has become, if the fan-out's own seal is valid. The hooks
 // keep their seals, because a task's seal does not vouch for its hooks.
 func (k Key) SealFanOut(fanOut, array task.Spec, values [][]byte) task.Spec {

@@ -10,6 +10,7 @@ import (
 
 // clearUnsealed clears the fields that the option table marks as unsealed.
 func clearUnsealed(s *task.Spec) {
+	s.Uploads = nil
 	s.DirID = ""
 	s.Ancestors = ""
 	s.Needs = nil

@@ -24,6 +24,7 @@ func WorkOf(s task.Spec) task.Spec {
 	if s.ItemFormat == "lines" { // Release 1.6.0 has stored it for a fan-out without a format.
 		s.ItemFormat = ""
 	}
+	s.Uploads = nil
 	s.Teardown = nil // A step from version 1.2.0 has none.
 	if s.Version >= 2 {
 		s.ScheduledAt, s.IfMet = time.Time{}, false

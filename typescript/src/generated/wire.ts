@@ -218,7 +218,7 @@ export interface Partial {
 
 export interface Problem {
   "causes"?: Array<string>;
-  "code": "already_retried" | "bad_range" | "cleaned_work" | "collection_suspended" | "content_changed" | "definition_changed" | "elements_gone" | "files_conflict" | "files_incomplete" | "finished" | "forbidden" | "full" | "gate" | "gone" | "has_dependents" | "hash_mismatch" | "host_not_allowed" | "internal" | "invalid" | "is_workflow" | "journal_refused" | "key_used" | "lease_expired" | "method_not_allowed" | "no_attempt" | "no_blob" | "no_delivery" | "no_elements" | "no_file" | "no_files" | "no_limit" | "no_progress" | "no_queue" | "no_records" | "no_route" | "no_schedule" | "no_secret" | "no_store" | "no_task" | "no_token" | "no_value" | "no_worker" | "not_a_workflow" | "not_an_array" | "not_finished" | "not_ready" | "not_replaceable" | "not_retryable" | "not_running" | "not_started" | "not_suspended" | "over_budget" | "overloaded" | "partial_output" | "precondition_failed" | "provider_unavailable" | "rejected" | "running" | "sign_in_expired" | "sign_in_refused" | "signal_refused" | "stale_attempt" | "started" | "still_running" | "store_denied" | "store_full" | "store_refused" | "store_unavailable" | "succeeded" | "token_exists" | "too_large" | "too_many" | "unauthenticated" | "unavailable" | "unconfirmed" | "unknown_outcome" | "unresolved" | "unsuccessful" | "unsupported" | "worker_unreachable" | "would_skip";
+  "code": "already_retried" | "bad_range" | "cleaned_work" | "collection_suspended" | "content_changed" | "definition_changed" | "elements_gone" | "files_conflict" | "files_incomplete" | "finished" | "forbidden" | "full" | "gate" | "gone" | "has_dependents" | "hash_mismatch" | "host_not_allowed" | "internal" | "invalid" | "is_workflow" | "journal_refused" | "key_used" | "lease_expired" | "method_not_allowed" | "no_attempt" | "no_blob" | "no_delivery" | "no_elements" | "no_file" | "no_files" | "no_limit" | "no_progress" | "no_queue" | "no_records" | "no_route" | "no_schedule" | "no_secret" | "no_store" | "no_task" | "no_token" | "no_value" | "no_worker" | "not_a_workflow" | "not_an_array" | "not_finished" | "not_ready" | "not_replaceable" | "not_retryable" | "not_running" | "not_started" | "not_suspended" | "over_budget" | "overloaded" | "partial_output" | "precondition_failed" | "provider_unavailable" | "rejected" | "running" | "sign_in_expired" | "sign_in_refused" | "signal_refused" | "stale_attempt" | "started" | "still_running" | "store_denied" | "store_full" | "store_refused" | "store_unavailable" | "succeeded" | "token_exists" | "too_large" | "too_many" | "unauthenticated" | "unavailable" | "uncompared_uploads" | "unconfirmed" | "unknown_outcome" | "unresolved" | "unsuccessful" | "unsupported" | "worker_unreachable" | "would_skip";
   "created"?: Array<OpsRef>;
   "detail": string;
   "full"?: SubmitFullError;
@@ -231,6 +231,7 @@ export interface Problem {
   "title": string;
   "type": string;
   "unreachable"?: Unreachable;
+  "uploads"?: Record<string, string>;
 }
 
 export interface Reports {
@@ -239,14 +240,12 @@ export interface Reports {
 
 export interface ResumeReport {
   "as": OpsRef;
-  "changed_schedule"?: string;
   "dependent"?: boolean;
   "error"?: Problem;
   "kept_params"?: Array<string>;
   "of": string;
   "plan"?: Array<RerunDecision>;
   "retried_as"?: string;
-  "reuses_uploads"?: boolean;
   "selected"?: Array<string>;
 }
 
@@ -741,9 +740,7 @@ export interface RerunDecision {
   "reason": string;
   "repeats"?: boolean;
   "reused_elements"?: number;
-  "setup"?: string;
   "task"?: string;
-  "teardown"?: string;
 }
 
 export interface RetriesOutcome {
@@ -1010,6 +1007,7 @@ export interface TaskSpec {
   "timeout"?: string | number;
   "undoes"?: Array<string>;
   "unique"?: boolean;
+  "uploads"?: TaskUploads;
   "version"?: number;
   "wait_timeout"?: string | number;
   "webhook"?: string;
@@ -1035,6 +1033,14 @@ export interface TaskStepAfter {
 export interface TaskTeardown {
   "after_any"?: Array<string>;
   "optional_secrets"?: Array<string>;
+  "undoes_nothing"?: boolean;
+}
+
+export interface TaskUploads {
+  "dir": string | Record<string, unknown> | null;
+  "paths"?: Array<string | Record<string, unknown>>;
+  "scratch"?: boolean;
+  "transfer"?: boolean;
 }
 
 export interface TaskWarning {

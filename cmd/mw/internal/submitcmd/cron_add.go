@@ -213,6 +213,7 @@ func scheduledTask(c *cli.Context, withClient connector) (task.Spec, error) {
 		if err := withClient(c, func(client ops.Queue) error { return uploadInputs(c, client, &spec, elements) }); err != nil {
 			return spec, err
 		}
+		spec.Uploads = nil // A repair compares the runs with their schedule instead.
 	}
 	return workflow.Recurring(spec, elements.Values, elements.Chosen), nil
 }

@@ -131,7 +131,9 @@ func ruleFields(spec task.Spec, field func(name, value string)) task.Spec {
 	if spec.Finally {
 		field("finally", "true")
 	}
-	field("undoes", strings.Join(spec.Undoes, ", "))
+	if spec.StatesUndoes() {
+		field("undoes", cmp.Or(strings.Join(spec.Undoes, ", "), "[]"))
+	}
 	spec.ItemFormat, spec.RunWith, spec.If, spec.DelayAfter, spec.Inputs = "", nil, "", 0, nil
 	spec.Outputs, spec.Finally, spec.Undoes, spec.ItemIn, spec.Teardown = nil, false, nil, nil, nil
 	spec.ResultRequired = false

@@ -43,6 +43,7 @@ func scheduledWorkflow(c *cli.Context, withClient connector) (task.Spec, error) 
 
 // makeRecurring checks the workflow, and turns w.spec into the spec that a schedule stores.
 func (w *workflowFile) makeRecurring(c *cli.Context) error {
+	w.isRecurring = true
 	i := slices.IndexFunc(w.tasks, func(t fileTask) bool { return hasDependencies(t.Values) })
 	switch {
 	case w.spec.Key != "":

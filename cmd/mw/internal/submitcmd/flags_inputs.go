@@ -92,6 +92,8 @@ type uploader struct {
 	stored  map[blob.Ref]string // the namespace of each input that has been uploaded
 
 	hashOnly bool // paths get their digests, but are not uploaded
+
+	isRecurring bool // a repair compares the runs with their schedule, so the local paths are not recorded
 }
 
 func newUploader(client ops.Queue, allowsUnusable bool) *uploader {
@@ -112,7 +114,7 @@ func uploadInputs(c *cli.Context, client ops.Queue, spec *task.Spec, e submit.El
 func (w *workflowFile) uploadInputs(c *cli.Context, client ops.Queue) error {
 	u := newUploader(client, c.Bool("scratch"))
 	defer u.blobs.Close()
-	u.hashOnly = w.hashOnly
+	u.hashOnly, u.isRecurring = w.hashOnly, w.isRecurring
 	for i, t := range w.tasks {
 		step := &w.spec.Workflow.Plan[i]
 		err := checkInheritance(t.flags, step.Spec, step.After)
@@ -121,6 +123,9 @@ func (w *workflowFile) uploadInputs(c *cli.Context, client ops.Queue) error {
 		}
 		if err != nil {
 			return fileError(c, w.name, t.Task, err)
+		}
+		if record := step.Spec.Uploads; record != nil {
+			w.spec.Uploads = &task.Uploads{Dir: record.Dir}
 		}
 	}
 	return nil
@@ -175,8 +180,23 @@ func (u *uploader) upload(c *cli.Context, spec *task.Spec, e submit.Elements) (e
 	if err == nil && len(in.ElementPaths) > 0 {
 		in.ElementFiles, in.ElementFilesDigest, err = u.uploadPaths(c, in, scratchFlag(c), expanded, addForElement)
 	}
-	spec.Inputs = in
+	if spec.Inputs = in; err == nil && len(paths) > 0 && !u.isRecurring {
+		spec.Uploads = uploadsOf(c, shared, u.scanner.AllowsUnusable)
+	}
 	return err
+}
+
+// uploadsOf returns the record of the uploaded paths, or nil if the working directory has no path.
+func uploadsOf(c *cli.Context, shared []string, allowsUnusable bool) *task.Uploads {
+	dir, err := os.Getwd()
+	if err != nil {
+		return nil
+	}
+	record := &task.Uploads{Dir: task.Tail(dir), Transfer: c.Bool("transfer"), Scratch: allowsUnusable}
+	for _, path := range shared {
+		record.Paths = append(record.Paths, task.Tail(path))
+	}
+	return record
 }
 
 // splitInputs returns the paths that all elements receive, and the paths that only some elements

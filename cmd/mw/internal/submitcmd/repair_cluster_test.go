@@ -190,6 +190,7 @@ func (c *repairCluster) spec(id task.ID) task.Spec {
 }
 
 func (c *repairCluster) resume(id task.ID, how retries.PlanRequest) (result ops.Rerun, refusal error) {
+	how.Reuse = true // The finally steps of these tests remove only what they list.
 	must(0, c.queue.Repair(c.ctx, []task.ID{id}, how, func(r ops.Rerun, err error) { result, refusal = r, err }))
 	return result, refusal
 }

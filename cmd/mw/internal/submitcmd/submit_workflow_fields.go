@@ -40,7 +40,7 @@ func taskFormat() taskfile.Format {
 	for _, o := range option.Table {
 		field := taskfile.Field{
 			Name: o.Name, Kind: fieldKinds[o.Type], About: strings.ReplaceAll(o.Help, "`", ""),
-			Unless: o.Unless, Calls: o.Name == "handler", Items: o.Name == "each",
+			Unless: o.Unless, Calls: o.Name == "handler", Items: o.Name == "each", KeepsEmpty: o.Name == "undoes",
 		}
 		if len(o.Requires) == 1 {
 			field.With = o.Requires[0]

@@ -37,7 +37,8 @@ type workflowFile struct {
 	key   string       // the workflow's idempotency key, with the parameters inserted
 	flags *cli.Context // the flags that apply to the whole workflow
 
-	hashOnly bool // the inputs get their digests, but are not uploaded
+	hashOnly    bool // the inputs get their digests, but are not uploaded
+	isRecurring bool // the spec is for a schedule
 
 	params option.ParamExpander
 }

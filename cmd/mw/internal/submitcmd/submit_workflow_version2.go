@@ -42,6 +42,9 @@ func (w *workflowFile) compileStep(c *cli.Context, t taskfile.Task, cache flagCa
 		return ft, err
 	}
 	ft.complete(stdin)
+	if undoes, isSet := t.Value("undoes"); isSet && len(undoes.Texts) == 0 && ft.spec.Finally { // No flag stands for an empty list.
+		ft.spec.Teardown = &task.Teardown{UndoesNothing: true}
+	}
 	each, _ := t.Value("each")
 	options, err := readArrayOptions(ft.flags, each.IsJSON)
 	if err != nil {

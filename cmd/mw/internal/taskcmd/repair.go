@@ -145,9 +145,6 @@ func repair(c *cli.Context, client ops.Queue, ids []task.ID, how retries.PlanReq
 			return err
 		}
 	}
-	for _, id := range ids {
-		noteLaterEffects(c.Context, client, id, how.From)
-	}
 	if waitsForRepair(c) {
 		return repairAndWait(c, client, ids[0], how)
 	}
@@ -182,7 +179,7 @@ func repairAndWait(c *cli.Context, client ops.Queue, id task.ID, how retries.Pla
 func submitRepair(c *cli.Context, client ops.Queue, ids []task.ID, how retries.PlanRequest, announce func(ops.Rerun) error) error {
 	var planned []ops.Rerun
 	var refusals []error
-	err := client.Repair(c.Context, ids, how, func(r ops.Rerun, err error) {
+	collect := func(r ops.Rerun, err error) {
 		r.As, err = foreground.ResolveInterrupted(c.Context, client, r.As, err)
 		if r.As.ID != "" {
 			err = cmp.Or(err, announce(r)) // The ID is printed even after an error.
@@ -193,22 +190,20 @@ func submitRepair(c *cli.Context, client ops.Queue, ids []task.ID, how retries.P
 		} else if !r.Dependent || r.RetriedAs == "" {
 			refusals = append(refusals, err)
 		}
+	}
+	err := submitcmd.WithLocalInputs(c, client, how, ops.Selection{}, func(how retries.PlanRequest) error {
+		planned, refusals = nil, nil // A request that asks for comparisons submits nothing.
+		return client.Repair(c.Context, ids, how, collect)
 	})
 	var plan []retries.Decision
-	reusesUploads := false
+	var keptParams []string
 	for _, r := range planned {
-		plan, reusesUploads = append(plan, r.Plan...), reusesUploads || r.ReusesUploads
-	}
-	if reusesUploads {
-		console.Notef("reusing the files that were uploaded for the original; if you have changed them, submit again instead")
+		plan, keptParams = append(plan, r.Plan...), append(keptParams, r.KeptParams...)
 	}
 	if how.DryRun && len(plan) > 0 {
 		err = cmp.Or(err, planListing(plan).Print(c))
-		for _, r := range planned {
-			noteReuseAcrossTeardown(r)
-		}
 	}
-	noteScheduleChanges(planned)
+	submitcmd.NoteKeptParams(keptParams)
 	return reportRefusals(c, how, refusals, err)
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
+	"github.com/mwqueue/mw/cmd/mw/internal/submitcmd"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/retries"
@@ -18,7 +19,7 @@ import (
 
 // checkElementFlags refuses the flags of a repair that apply only to whole tasks.
 func checkElementFlags(c *cli.Context) error {
-	for _, name := range []string{"wait", "fetch", "dry-run", "from-start", "from", "file", "current", "param", "scratch"} {
+	for _, name := range []string{"wait", "fetch", "dry-run", "from-start", "from", "file", "param", "scratch"} {
 		if c.IsSet(name) {
 			return cmdline.Usagef(c, "--%s does not apply to elements; name the whole array instead", name)
 		}
@@ -39,7 +40,11 @@ func (e elementSelection) repair(c *cli.Context, how retries.PlanRequest) error 
 			return nil
 		}
 	}
-	as, err := e.client.RetryElements(c.Context, e.Selection, how)
+	var as ops.Ref
+	err := submitcmd.WithLocalInputs(c, e.client, how, e.Selection, func(how retries.PlanRequest) (err error) {
+		as, err = e.client.RetryElements(c.Context, e.Selection, how)
+		return err
+	})
 	switch retried, ok := errors.AsType[*ops.RetriedError](err); {
 	case ok:
 		return &cmdline.Failure{Err: err, Code: 1, Hint: view.ResumeHint(retried.As)}

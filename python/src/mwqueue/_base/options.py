@@ -62,6 +62,7 @@ class Options(TypedDict, total=False):
     if_: str
     allow_failure: bool
     finally_: bool
+    undoes: Dependencies
     cpus: int
     mem: str | int
     gpus: float
@@ -145,6 +146,7 @@ _DEPENDENCIES = {
     "after",
     "after_any",
     "after_failed",
+    "undoes",
 }
 # End of the generated code.
 
@@ -184,7 +186,7 @@ def to_fields(options: Mapping[str, Any], allowed: type = Options) -> Document:
             value = _format_backoff(value)
         elif name in _DURATIONS:
             value = format_duration(value, name)
-        elif name in _DEPENDENCIES:
+        elif name in _DEPENDENCIES or name == "undoes":
             value = _task_ids(value)
         elif name == "at":
             if not isinstance(value, datetime) or value.utcoffset() is None:

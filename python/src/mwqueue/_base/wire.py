@@ -137,7 +137,7 @@ Partial = TypedDict("Partial", {
 
 Problem = TypedDict("Problem", {
     "causes": NotRequired['list[str]'],
-    "code": 'Literal["already_retried", "bad_range", "cleaned_work", "collection_suspended", "content_changed", "definition_changed", "elements_gone", "files_conflict", "files_incomplete", "finished", "forbidden", "full", "gate", "gone", "has_dependents", "hash_mismatch", "host_not_allowed", "internal", "invalid", "is_workflow", "journal_refused", "key_used", "lease_expired", "method_not_allowed", "no_attempt", "no_blob", "no_delivery", "no_elements", "no_file", "no_files", "no_limit", "no_progress", "no_queue", "no_records", "no_route", "no_schedule", "no_secret", "no_store", "no_task", "no_token", "no_value", "no_worker", "not_a_workflow", "not_an_array", "not_finished", "not_ready", "not_replaceable", "not_retryable", "not_running", "not_started", "not_suspended", "over_budget", "overloaded", "partial_output", "precondition_failed", "provider_unavailable", "rejected", "running", "sign_in_expired", "sign_in_refused", "signal_refused", "stale_attempt", "started", "still_running", "store_denied", "store_full", "store_refused", "store_unavailable", "succeeded", "token_exists", "too_large", "too_many", "unauthenticated", "unavailable", "unconfirmed", "unknown_outcome", "unresolved", "unsuccessful", "unsupported", "worker_unreachable", "would_skip"]',
+    "code": 'Literal["already_retried", "bad_range", "cleaned_work", "collection_suspended", "content_changed", "definition_changed", "elements_gone", "files_conflict", "files_incomplete", "finished", "forbidden", "full", "gate", "gone", "has_dependents", "hash_mismatch", "host_not_allowed", "internal", "invalid", "is_workflow", "journal_refused", "key_used", "lease_expired", "method_not_allowed", "no_attempt", "no_blob", "no_delivery", "no_elements", "no_file", "no_files", "no_limit", "no_progress", "no_queue", "no_records", "no_route", "no_schedule", "no_secret", "no_store", "no_task", "no_token", "no_value", "no_worker", "not_a_workflow", "not_an_array", "not_finished", "not_ready", "not_replaceable", "not_retryable", "not_running", "not_started", "not_suspended", "over_budget", "overloaded", "partial_output", "precondition_failed", "provider_unavailable", "rejected", "running", "sign_in_expired", "sign_in_refused", "signal_refused", "stale_attempt", "started", "still_running", "store_denied", "store_full", "store_refused", "store_unavailable", "succeeded", "token_exists", "too_large", "too_many", "unauthenticated", "unavailable", "uncompared_uploads", "unconfirmed", "unknown_outcome", "unresolved", "unsuccessful", "unsupported", "worker_unreachable", "would_skip"]',
     "created": NotRequired['list[OpsRef]'],
     "detail": 'str',
     "full": NotRequired['SubmitFullError'],
@@ -150,6 +150,7 @@ Problem = TypedDict("Problem", {
     "title": 'str',
     "type": 'str',
     "unreachable": NotRequired['Unreachable'],
+    "uploads": NotRequired['dict[str, str]'],
 })
 
 Schedules = TypedDict("Schedules", {
@@ -641,6 +642,7 @@ TaskSpec = TypedDict("TaskSpec", {
     "timeout": NotRequired['str | float'],
     "undoes": NotRequired['list[str]'],
     "unique": NotRequired['bool'],
+    "uploads": NotRequired['TaskUploads'],
     "version": NotRequired['int'],
     "wait_timeout": NotRequired['str | float'],
     "webhook": NotRequired['str'],
@@ -666,6 +668,14 @@ TaskStepAfter = TypedDict("TaskStepAfter", {
 TaskTeardown = TypedDict("TaskTeardown", {
     "after_any": NotRequired['list[str]'],
     "optional_secrets": NotRequired['list[str]'],
+    "undoes_nothing": NotRequired['bool'],
+})
+
+TaskUploads = TypedDict("TaskUploads", {
+    "dir": 'str | dict[str, Any] | None',
+    "paths": NotRequired['list[str | dict[str, Any]]'],
+    "scratch": NotRequired['bool'],
+    "transfer": NotRequired['bool'],
 })
 
 TaskWarning = TypedDict("TaskWarning", {

@@ -437,6 +437,8 @@ class InlineBackend:
                     state = "done"
                 runs &= field == "after-any" or state == ("failed" if field == "after-failed" else "done")
                 after.append(_dependency(source))
+        if setups := [steps[name] for name in request.get("undoes", ())]:
+            runs &= any(row["state"] == "done" for each in setups for row in (each["outcome"], *each.get("rows", ())))
         ref = self._store(request, {"state": "skipped"})
         ref["request"], ref["name"] = request, None
         job: Document = {

@@ -40,10 +40,11 @@ _REQUIREMENTS = {
     "join": ["unique"],
     "max-delay": ["debounce"],
     "order-continue": ["order-key"],
+    "undoes": ["finally"],
     "jobs": ["values", "each-from"],
     "max-fails": ["values", "each-from"],
 }
-_ONLY_FOR_STEPS = ("if", "allow-failure", "finally")
+_ONLY_FOR_STEPS = ("if", "allow-failure", "finally", "undoes")
 
 
 def check_task(request: Document) -> None:

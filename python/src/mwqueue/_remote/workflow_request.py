@@ -38,6 +38,9 @@ def to_version2(built: Document, *, is_scheduled: bool = False) -> Document:
                 f"step {name!r} tests whether `scheduled` is nil, but every run has a time; "
                 "decide in the program whether to add the step"
             )
+        for setup in step.get("undoes", ()):
+            if setup not in steps or steps[setup].get("finally"):
+                raise ValueError(f"step {name!r} undoes {setup!r}, which must be a step of this workflow without finally_")
         if step.get("finally"):
             _require_setups(name, step, steps)
         if "each-from" in step:
@@ -79,11 +82,12 @@ def _check_failed_outputs(name: str, steps: Steps) -> None:
 def _require_setups(name: str, step: Document, steps: Steps) -> None:
     """Make a finally step undo the steps under `after`, and run only if all of them have succeeded.
 
+    A step with its own `undoes` keeps that list.
     The field "undoes" alone is met by one step or element, so the other cases get a condition. The master recognizes
     its form, and does not limit the number of tests.
     """
     required = [source for source in dict.fromkeys(step.get("after", ())) if source in steps]
-    setups = [source for source in required if not steps[source].get("finally")]
+    setups = [source for source in required if "undoes" not in step and not steps[source].get("finally")]
     if setups and all(steps[setup].get("allow-failure") for setup in setups):
         raise ValueError(
             f"step {name!r} has finally_, so it undoes a successful {setups[0]!r}, but that step has allow_failure; "

@@ -1,0 +1,172 @@
+package submit
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/mwqueue/mw/internal/data/blobstore"
+	"github.com/mwqueue/mw/internal/policy/retries"
+	"github.com/mwqueue/mw/internal/security/seal"
+	"github.com/mwqueue/mw/internal/store/taskstore"
+	"github.com/mwqueue/mw/task"
+)
+
+// This file applies a client's comparisons of its local files with their uploads.
+//
+// The planner may run on a master, and only the planner knows all work of a repair. A repair that has uploads therefore
+// takes two requests. The first submits nothing, and fails with an [UncomparedError]. The second has the comparisons.
+
+// An UncomparedError asks a client to compare its local files with uploads, and to repeat the request; see
+// [retries.LocalInputs]. Nothing was submitted.
+type UncomparedError struct {
+	Uploads map[string]task.ID // a task with each upload, by the name of the comparison
+}
+
+func (e *UncomparedError) Error() string {
+	return fmt.Sprintf("%d uploads have not been compared with the local files", len(e.Uploads))
+}
+
+// maxUncompared limits the size of an [UncomparedError], which must fit into a receipt.
+const maxUncompared = 5000
+
+// comparisonOf returns the comparison of a task's upload. If the client has yet to make it, it is added to c.uncompared.
+func (c *choices) comparisonOf(t Task) retries.Comparison {
+	name := retries.UploadName(t.ID, t.Spec)
+	if name == "" || !c.local.CanCompare || c.original {
+		return retries.Comparison{}
+	}
+	found, isCompared := c.local.Compared[name]
+	if !isCompared && len(c.uncompared) < maxUncompared {
+		if c.uncompared == nil {
+			c.uncompared = make(map[string]task.ID)
+		}
+		c.uncompared[name] = t.ID
+	}
+	c.hasPresent = c.hasPresent || found.Found
+	return found
+}
+
+// checkCompared returns an error unless the client has made all comparisons that the repair has needed so far.
+func (c *choices) checkCompared() error {
+	if len(c.uncompared) > 0 && !c.hasSubmitted {
+		return &UncomparedError{c.uncompared}
+	}
+	return nil
+}
+
+// presentInputs returns the inputs with which a task runs again, or nil if they stay the same. The error is a refusal.
+func (c *choices) presentInputs(ctx context.Context, t Task) (_ *task.Inputs, outdates bool, _ error) {
+	found := c.comparisonOf(t)
+	what := "its input"
+	if t.Spec.Step != "" {
+		what = "the input of the step " + t.Spec.Step
+	}
+	switch {
+	case found.Changed == "":
+		return nil, false, nil
+	case !c.current || found.Present == nil:
+		const format = "%s %w: %s has changed since the upload: %.300s; pass --current to upload the present files, or --original to use the old upload"
+		return nil, false, fmt.Errorf(format, t.ID, ErrDefinitionChanged, what, found.Changed)
+	case t.Spec.Inputs.Namespace != blobstore.NamespaceOf(ctx):
+		const format = "%s %w with --current: only its owner can replace its inputs, with the kind of credentials that has submitted it"
+		return nil, false, fmt.Errorf(format, t.ID, ErrNotAgain)
+	case t.Spec.EncryptedEnv != "":
+		return nil, false, fmt.Errorf("%s %w with --current: its exported variables are valid only with its old inputs; submit it again", t.ID, ErrNotAgain)
+	}
+	in, present := *t.Spec.Inputs, found.Present
+	in.Files, in.FilesDigest = present.Files, present.FilesDigest
+	in.ElementFiles, in.ElementFilesDigest = present.ElementFiles, present.ElementFilesDigest
+	return &in, found.Outdates, nil
+}
+
+// compareUploads applies the comparisons to a lineage and its node.
+func (c *repairCall) compareUploads(ctx context.Context, l *lineage, n *retries.Node, how retries.PlanRequest) error {
+	isIdle := n.State == retries.NodeSucceeded && n.Forced == "" && len(n.After) == 0 && !c.current && !l.member.isWorkflow
+	mayHaveUploads := l.member.hasUploads || !l.isSelected() || l.member.isWorkflow && len(l.runs) > 1
+	if !c.local.CanCompare || c.original || isIdle || !mayHaveUploads || l.isSelected() && how.File != nil {
+		return nil
+	}
+	if l.member.isWorkflow {
+		return c.collectStepUploads(ctx, l, n.Task, how)
+	}
+	found, err := c.client.SpecsByID(ctx, n.Task)
+	if err != nil {
+		return err
+	}
+	present, outdates, refusal := c.presentInputs(ctx, found[n.Task])
+	if refusal != nil {
+		l.refusal = refusal
+	}
+	l.hasPresentFiles = present != nil
+	if present != nil && outdates && (l.isSelected() || n.State == retries.NodeUnsuccessful) {
+		n.Forced, l.hasNewInputs = "inputs changed", true
+	}
+	return nil
+}
+
+// collectStepUploads asks for the comparisons that the repair of a workflow needs. That repair reports any refusal.
+func (c *repairCall) collectStepUploads(ctx context.Context, l *lineage, id task.ID, how retries.PlanRequest) error {
+	found, err := c.client.SpecsByID(ctx, id, l.runs[len(l.runs)-1].ID)
+	if err != nil || found[id].Spec.Uploads == nil && found[l.runs[len(l.runs)-1].ID].Spec.Uploads == nil {
+		return err
+	}
+	r := workflowRepair{c: c.Repairer, call: c, PlanRequest: l.workflowRequest(how)}
+	r.DryRun = true
+	steps, err := r.findRun(ctx, id)
+	for _, t := range steps {
+		c.comparisonOf(t)
+	}
+	if isRefusal(err) || errors.Is(err, ErrSucceeded) || errors.Is(err, taskstore.ErrNoTask) {
+		return nil
+	}
+	return err
+}
+
+// compareUploads applies the comparisons to the steps of a workflow that has no correction.
+func (r *workflowRepair) compareUploads(ctx context.Context) error {
+	isReplaced := false
+	for _, s := range r.steps {
+		present, outdates, err := r.call.presentInputs(ctx, s.old)
+		if err != nil {
+			return err
+		}
+		if s.inputFiles = present; present != nil && outdates {
+			s.node.Forced = "inputs changed"
+		}
+		isReplaced = isReplaced || present != nil
+	}
+	if !isReplaced {
+		return nil
+	}
+	return r.authorizeFile(ctx)
+}
+
+// replaceInputs gives a new step its present files. The submit then seals the step and its hooks with r.key.
+func (r *workflowRepair) replaceInputs(s *repairStep, spec *task.Spec) error {
+	if s.inputFiles == nil {
+		return nil
+	}
+	for status, hook := range map[task.Status]*task.Spec{task.StatusDone: spec.OnSuccess, task.StatusFailed: spec.OnFailure} {
+		if r.key != nil && hook != nil && !r.hasSealedHook(s.old, status) {
+			return fmt.Errorf("%s %w: %w", s.old.ID, ErrNotAgain, seal.ErrInvalid)
+		}
+	}
+	*spec = seal.Remove(*spec)
+	spec.Inputs = s.inputFiles
+	return nil
+}
+
+// withPresentInputs gives the retry of a task the files that the request has chosen, and renews a valid seal.
+func (c *repairCall) withPresentInputs(ctx context.Context, retry task.Spec) (task.Spec, error) {
+	present, _, err := c.presentInputs(ctx, Task{ID: retry.RetryRoot, Spec: retry})
+	if present == nil {
+		return retry, err
+	}
+	changed := retry
+	if changed.Inputs = present; retry.Seal == "" {
+		return changed, nil
+	}
+	key, err := c.client.sealKey(ctx)
+	return key.Reseal(changed, retry), err
+}
