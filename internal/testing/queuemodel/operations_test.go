@@ -68,7 +68,9 @@ func (w *world) recentJob() *job {
 }
 
 // refusals lists the errors with which the queue may reject a valid operation.
-var refusals = []error{submit.ErrNoTask, submit.ErrNotEnded, submit.ErrNotAgain, submit.ErrFinal, submit.ErrKeyUsed, ops.ErrNoElements}
+var refusals = []error{
+	submit.ErrNoTask, submit.ErrNotEnded, submit.ErrSucceeded, submit.ErrNotAgain, submit.ErrFinal, submit.ErrKeyUsed, ops.ErrNoElements,
+}
 
 // accepted reports whether an operation took effect. An unexpected error is a violation.
 func (w *world) accepted(err error) bool {
