@@ -67,7 +67,7 @@ func TestRecordSize(t *testing.T) {
 	if size := unsafe.Sizeof(record{}); size > 32 {
 		t.Errorf("a task takes %d bytes", size)
 	}
-	const sizeClass, header = 12 << 10, 8 // of Go's allocator
+	const sizeClass, header = 10880, 8 // of Go's allocator
 	if size := unsafe.Sizeof(page{}); size+header > sizeClass {
 		t.Errorf("a page takes %d bytes", size)
 	}

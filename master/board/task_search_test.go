@@ -66,3 +66,31 @@ func TestSearchTrustsOnlyReadsOfThisTerm(t *testing.T) {
 	want(failed, 2, 3, 4)
 	want(night, 1, 2, 4)
 }
+
+// A waiting task may take a tenth more than the 52 bytes that it would take with hashes of only its name and handler.
+func TestLongSearchIndexMemory(t *testing.T) {
+	const tasks, budget = 100_000, 57
+	now := time.Now()
+	before := liveHeap()
+	b := New(Limits{MaxLost: 5}, now)
+	b.RootListed(task.TasksPath, 7)
+	names := make([]string, tasks)
+	for n := range task.Seq(tasks) {
+		names[n] = string(n.TaskID())
+	}
+	b.TasksListed(names, 9)
+	b.Lead(now, nil)
+	for questions := b.Questions(); len(questions) > 0; questions = b.Questions() {
+		for _, q := range questions {
+			labels := map[string]string{"app": "shop", "order": string(q.Unit.ID())}
+			b.Answered(q, Answer{Spec: task.Spec{Handler: "work", Name: "work", Owner: "ann", Labels: labels}, Submitted: now})
+		}
+	}
+	perTask := float64(liveHeap()-before) / tasks
+	if t.Logf("%.1f bytes per task", perTask); perTask > budget {
+		t.Errorf("a task with a distinct label takes %.1f bytes, want at most %d", perTask, budget)
+	}
+	if found := b.Named("other", tasks); len(found.Tasks) > 0 {
+		t.Errorf("%d tasks have not been read", len(found.Tasks))
+	}
+}
