@@ -297,7 +297,7 @@ func TestBlockedOrderKeyDelaysNothingElse(t *testing.T) {
 	if wanted := b.SlotsWanted(); s.assigned != 2 || len(wanted) > 0 {
 		t.Errorf("%d tasks ran, and %v slots are wanted; want 2 and none", s.assigned, wanted)
 	}
-	if got := fmt.Sprint(b.BlockedOrderKeys(), b.Report(Unit{Task: 500}).Order); got != "{1 [{0 1000 false }] []} &{task-0000000000 failed false  }" {
+	if got := fmt.Sprint(b.BlockedOrderKeys(), b.Report(Unit{Task: 500}).Order); got != "{1 [{0 1000 false}] []} &{task-0000000000 failed false }" {
 		t.Errorf("reports: %s", got)
 	}
 }

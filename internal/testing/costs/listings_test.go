@@ -18,6 +18,22 @@ func TestListingsSkipUnrelatedTasks(t *testing.T) { testListings(t, 3000, 5000) 
 
 func TestLongListingsDoNotGrowWithUnrelatedTasks(t *testing.T) { testListings(t, 10_000, 100_000) }
 
+// A deep chain takes one search for all tasks with dependencies, instead of one search per level.
+func TestRepairFindsDeepChainInBacklog(t *testing.T) {
+	b := startBacklog(t)
+	b.startMaster()
+	last := b.submit(task.Spec{Handler: "fail"})
+	chain := []task.ID{last.ID()}
+	for range 40 {
+		last = b.submit(task.Spec{Handler: "next", After: []task.After{{Task: last.ID()}}})
+		chain = append(chain, last.ID())
+	}
+	_, err := last.Wait(t.Context())
+	b.must(err)
+	b.growTo(3000)
+	b.awaitBudget("a repair of a chain", 5*listingBudget, func(c *submit.Client) { b.wantRepair(c, chain...) })
+}
+
 // oldTasks are the tasks to find, all of which are older than the unrelated tasks.
 type oldTasks struct {
 	failed, skipped, skippedInTurn, retried, child, held, edited task.ID
@@ -95,14 +111,7 @@ func (b *backlog) awaitHistory() {
 
 func (b *backlog) checkListings(old oldTasks) {
 	b.awaitBudget("a repair of an old failure", listingBudget, func(c *submit.Client) {
-		var planned []task.ID
-		b.must(c.Repairer().Repair(b.t.Context(), []task.ID{old.failed}, retries.PlanRequest{DryRun: true}, func(r submit.Rerun, err error) {
-			b.mustSucceed(r.Of, err)
-			planned = append(planned, r.Of)
-		}))
-		if want := []task.ID{old.failed, old.skipped, old.skippedInTurn}; !slices.Equal(planned, want) {
-			b.t.Fatalf("the repair runs %v, want %v", planned, want)
-		}
+		b.wantRepair(c, old.failed, old.skipped, old.skippedInTurn)
 	})
 	unsuccessful := []string{"failed", "timed_out", "dead", "lost", "expired", "skipped"}
 	for _, tt := range []struct {
@@ -140,6 +149,18 @@ func (b *backlog) checkListings(old oldTasks) {
 		q.Before = b.wantPage(c, q, newest[:20]...).Next
 		b.wantPage(c, q, newest[20:40]...)
 	})
+}
+
+// wantRepair checks that a repair of the first task would run exactly the given tasks.
+func (b *backlog) wantRepair(c *submit.Client, want ...task.ID) {
+	var planned []task.ID
+	b.must(c.Repairer().Repair(b.t.Context(), want[:1], retries.PlanRequest{DryRun: true}, func(r submit.Rerun, err error) {
+		b.mustSucceed(r.Of, err)
+		planned = append(planned, r.Of)
+	}))
+	if !slices.Equal(planned, want) {
+		b.t.Fatalf("the repair runs %v, want %v", planned, want)
+	}
 }
 
 func (b *backlog) wantPage(c *submit.Client, q submit.Query, want ...task.ID) submit.Listing {
