@@ -156,9 +156,12 @@ func TestConcurrentSingletonsWaitForEachOther(t *testing.T) {
 func TestConcurrentRetriesOfSingletonWaitForEachOther(t *testing.T) {
 	t.Parallel()
 	ctx, q, _ := startQueue(t)
-	first := must(q.Submit(ctx, task.Spec{Handler: "unserved", Name: "solo", Singleton: true}))
-	cancelTask(ctx, t, q, first)
-	ids := concurrently(t, 8, func(int) (ops.Ref, error) { return ops.RetryOne(ctx, q, first.ID) })
+	originals := make([]ops.Ref, 8)
+	for i := range originals {
+		originals[i] = must(q.Submit(ctx, task.Spec{Handler: "unserved", Name: "solo", Singleton: true}))
+		cancelTask(ctx, t, q, originals[i])
+	}
+	ids := concurrently(t, 8, func(i int) (ops.Ref, error) { return ops.RetryOne(ctx, q, originals[i].ID) })
 	if len(ids) != 8 {
 		t.Fatalf("%d retries were submitted, want 8", len(ids))
 	}
