@@ -21,7 +21,7 @@ var faultedTypes = []struct {
 		List All Matching Lookup TaskWithKey Describe Payload Outcome Distinct Explain PendingReason Running Events
 		Wait WaitWithRetries Result ResultValue Progress Follow Output Peek AttemptOutput Files SaveFiles
 		Select Elements ElementCounts ElementFailures ElementValue ElementResults ElementRows MergedResults
-		ElementOutputs LiveOutput FollowElements WaitElements Steps FindSteps Journal JournalValue PublishedState Stream
+		ElementOutputs LiveOutput FollowElements WaitElements Steps FindSteps Uploads Journal JournalValue PublishedState Stream
 		StoreHealth BlobStore VerifyStore MissingInputs ReadFiles ElementFiles
 		Summary Servers Leads Monitor Workers Nodes Usage Queues Limits Owners Audit
 		Schedules Schedule Secrets AllSecrets WebhookHosts WebhookDeliveries`},
