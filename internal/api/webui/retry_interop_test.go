@@ -117,3 +117,21 @@ func TestInteropBrowserBulkRetry(t *testing.T) {
 	s.expectCalls("a", done)
 	s.p.checkFaults()
 }
+
+func TestInteropBrowserRetriesAnElementOnce(t *testing.T) {
+	s := newRetryScene(t)
+	s.file("broken-5", "")
+	id := s.as("alice", "submit", "-d", "--array", "3-7:2", s.logged("{}"))
+	s.expectCalls("357", id)
+	other := s.b.signIn(s.urls[0], s.tokens["alice"])
+	for _, p := range []*tab{other, s.p} {
+		p.visit("tasks/"+id+".5", "Element "+id+".5")
+		p.use("Retry")
+		p.shows("The element runs again")
+	}
+	s.p.confirm("Retried element " + id + ".5.")
+	s.expectCalls("5", id)
+	other.press("Enter")
+	other.shows("already retried")
+	s.p.checkFaults()
+}

@@ -27,7 +27,7 @@ function Action({id, number, element, shape, isFinished}) {
       navigate(taskHref(short(created.id) + '.' + number));
       return `${isDone ? 'Reran' : 'Retried'} ${name}.`;
     } catch (error) {
-      if (!questionCodes.includes(error.code)) throw error;
+      if (isDone || !questionCodes.includes(error.code)) throw error;
       return planDialog(requestFor(id, 'array', continuing));
     }
   }});
