@@ -18,8 +18,8 @@ var (
 	// ErrDefinitionChanged means that the run's schedule has changed. Pass [Current] or [Original].
 	ErrDefinitionChanged = submit.ErrDefinitionChanged
 
-	// ErrCleanedWork means that a [Finally] step may have removed work that the new run would reuse. Pass [FromSteps] or
-	// [Reuse].
+	// ErrCleanedWork means that a cleanup, such as a [Finally] step, may have removed work that the new run would reuse.
+	// Pass [FromSteps], [FromStart] or [Reuse].
 	ErrCleanedWork = submit.ErrCleanedWork
 )
 
@@ -43,7 +43,7 @@ func Current() RepairOption { return RepairOption{func(r *retries.PlanRequest) {
 // Original uses the run's own definition, although its schedule has changed.
 func Original() RepairOption { return RepairOption{func(r *retries.PlanRequest) { r.Original = true }} }
 
-// Reuse keeps the successful steps, although a [Finally] step may have removed their work.
+// Reuse keeps the successful steps, although a cleanup may have removed their work.
 func Reuse() RepairOption { return RepairOption{func(r *retries.PlanRequest) { r.Reuse = true }} }
 
 // Retry continues a finished task that did not succeed, and returns the new task. The completed steps of a durable
@@ -140,7 +140,7 @@ func optionsFor(refusal error) string {
 	case errors.Is(refusal, ErrDefinitionChanged):
 		return " (in Go, pass mw.Current() or mw.Original())"
 	case errors.Is(refusal, ErrCleanedWork):
-		return " (in Go, pass mw.FromSteps(name) or mw.Reuse())"
+		return " (in Go, pass mw.FromSteps(name), mw.FromStart() or mw.Reuse())"
 	}
 	return ""
 }

@@ -41,7 +41,7 @@ for (const [answer, expected] of [[{ reuse: true }, "bz"], [{ fromSteps: ["a"] }
     await assert.rejects(cluster.client.task(run.id).result(), /corrupt|failed/);
     [calls, broken] = ["", ""];
     const failed = cluster.client.task(run.tasks.b.id);
-    await assert.rejects(failed.retry(), { code: "cleaned_work", message: /fromSteps or reuse/ });
+    await assert.rejects(failed.retry(), { code: "cleaned_work", message: /fromStart or reuse/ });
     assert.equal(await (await failed.retry(answer)).result(), "B");
     await mw(["wait", "--with-retries", run.id]);
     assert.equal(calls, expected);

@@ -48,6 +48,7 @@ tasks:
 	for _, tt := range []struct{ answer, plan, calls string }{
 		{"Reuse the work", "2 tasks to run, 1 task reused.", "bz"},
 		{"Run from this step", "3 tasks to run.", "abz"},
+		{"Start over", "Everything runs from the start", "abz"},
 	} {
 		s.file("broken-b", "")
 		run := s.as("alice", "submit", "--id-only", "--file", file)
@@ -58,7 +59,7 @@ tasks:
 		s.p.checkAccessibility()
 		s.p.use(tt.answer)
 		s.p.shows(tt.plan)
-		s.p.confirm("Retried workflow " + run)
+		s.p.confirm("workflow " + run + " as")
 		s.expectCalls(tt.calls, run)
 	}
 	s.p.checkFaults()

@@ -28,7 +28,7 @@ export type RepairFields = Partial<Record<"retry" | "from_start" | "current" | "
 const switches = [["fromStart", "from_start"], ["current", "current"], ["original", "original"], ["reuse", "reuse"]] as const;
 
 /** The options that answer a refusal, whose own text names the flags of the mw command. */
-const answers = new Map([["definition_changed", "current or original"], ["cleaned_work", "fromSteps or reuse"]]);
+const answers = new Map([["definition_changed", "current or original"], ["cleaned_work", "fromSteps, fromStart or reuse"]]);
 
 /** Returns the fields of a request, without those that have their default value. */
 export function repairFields(options: RepairOptions): RepairFields {

@@ -27,7 +27,7 @@ class RepairOptions(TypedDict, total=False):
 # A refusal's own text names the flags of the mw command.
 _ANSWERS = {
     "definition_changed": "current=True or original=True",
-    "cleaned_work": "from_steps=[name] or reuse=True",
+    "cleaned_work": "from_steps=[name], from_start=True or reuse=True",
 }
 
 

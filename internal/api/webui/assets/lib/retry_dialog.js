@@ -126,9 +126,9 @@ const DefinitionQuestion = ({reports, choose}) => reports.length > 0 && html`<${
   </p>
 <//>`;
 
-// CleanupQuestion offers to reuse the steps that a cleanup has followed, or to run one of the given steps again.
-/** @param {{reports: wire.ResumeReport[], steps: string[], from?: string[], choose: Choose}} props */
-function CleanupQuestion({reports, steps, from = [], choose}) {
+// CleanupQuestion offers to reuse the steps that a cleanup has followed, to run one of the given steps again, or to start over.
+/** @param {{reports: wire.ResumeReport[], steps: string[], from?: string[], canStartOver: boolean, choose: Choose}} props */
+function CleanupQuestion({reports, steps, from = [], canStartOver, choose}) {
   const menu = useRef();
   return reports.length > 0 && html`<${Notice} title="A cleanup may have removed earlier work">
     <${Reasons} reports=${reports} />
@@ -136,7 +136,10 @@ function CleanupQuestion({reports, steps, from = [], choose}) {
       <select ref=${menu} aria-label="Step">${steps.map(name => html`<option value=${name}>${name}</option>`)}</select>
       <button type="button" onClick=${() => choose({from: [...from, menu.current.value]})}>Run from this step</button>
     </p>`}
-    <p class="answers"><button type="button" onClick=${() => choose({reuse: true})}>Reuse the work</button></p>
+    <p class="answers">
+      <button type="button" onClick=${() => choose({reuse: true})}>Reuse the work</button>
+      ${canStartOver && html`<button type="button" onClick=${() => choose({...startingOver, from: undefined})}>Start over</button>`}
+    </p>
   <//>`;
 }
 
@@ -204,7 +207,8 @@ export async function planDialog(request, back) {
     body: html`<>
       <${Answers} body=${body} reports=${accepted} />
       <${DefinitionQuestion} reports=${changed} choose=${choose} />
-      <${CleanupQuestion} reports=${cleaned} steps=${steps} from=${body.from} choose=${choose} />
+      <${CleanupQuestion} reports=${cleaned} steps=${steps} from=${body.from} canStartOver=${body.ids.length === 1 && !body.from_start}
+        choose=${choose} />
       <${Refusals} reports=${refused.filter(report => !questionCodes.includes(codeOf(report)))} />
       ${accepted.length > 0 && html`<${Plan} reports=${accepted} />`}
       ${accepted.length > 0 && html`<p class="muted">${notes.filter(Boolean).join(' ')}</p>`}
