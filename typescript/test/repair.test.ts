@@ -32,7 +32,7 @@ for (const [answer, expected] of [[{ reuse: true }, "bz"], [{ fromSteps: ["a"] }
       if (table === broken) throw new PermanentError("corrupt");
       return table.toUpperCase();
     })]);
-    const step = (table: string) => ({ handler: "load", run: JSON.stringify(table) });
+    const step = (table: string) => ({ handler: "load", run: table });
     const tasks = { a: step("a"), b: { ...step("b"), after: "a" }, z: { ...step("z"), finally: true } };
     const headers = { authorization: `Bearer ${cluster.env.MW_TOKEN}` };
     const body = JSON.stringify({ tasks });
