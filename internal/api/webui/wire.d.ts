@@ -479,6 +479,7 @@ export interface Refs {
 
 export interface Repair {
   "changes"?: RetriesChanges;
+  "continues_after"?: string;
   "current"?: boolean;
   "dry_run"?: boolean;
   "from"?: Array<string>;
