@@ -41,7 +41,8 @@ type choices struct {
 }
 
 func newChoices(ids []task.ID, how retries.PlanRequest) choices {
-	return choices{current: how.Current, original: how.Original, reuse: how.Reuse, isBulk: how.Matched || len(ids) > 1, local: how.Local}
+	isBulk := how.Matched || len(ids) > 1 || how.Local.NamesOthers
+	return choices{current: how.Current, original: how.Original, reuse: how.Reuse, isBulk: isBulk, local: how.Local}
 }
 
 // checkHasPresent refuses the choice of the present definition if that choice cannot affect the named work.
@@ -140,6 +141,9 @@ func (c *repairCall) checkElements(ctx context.Context, t Task) error {
 	_, _, refusal := c.presentInputs(ctx, t)
 	if err := cmp.Or(c.checkCompared(), refusal); err != nil {
 		return err
+	}
+	if c.current && !c.isBulk && !c.hasPresent && t.Spec.Schedule == "" && t.Spec.StepOf == "" {
+		return errNoPresent(t.ID)
 	}
 	if t.Spec.StepOf != "" || t.Spec.Schedule == "" {
 		return c.checkLoneStep(ctx, t)

@@ -142,6 +142,22 @@ func TestRepairAfterCleanup(t *testing.T) {
 	}
 }
 
+func TestRepairFollowsUndoes(t *testing.T) {
+	for want, undoes := range map[string]mw.Option{"bz": mw.Undoes(), "abz": mw.Undoes("first", "second")} {
+		withRepairScene(t, func(s *repairScene) {
+			w := mw.NewWorkflow("cleaned")
+			s.load.Step(w, "first", "a")
+			s.load.Step(w, "second", "b", mw.After("first"))
+			s.load.Step(w, "clean", "z", mw.Finally(), mw.After("first"), undoes)
+			run := orPanic(w.Submit(ctx, s.user))
+			s.expect("second")(run.Wait(ctx))
+			s.expectCalls("abz")
+			s.expect("<nil>")(orPanic(run.Retry(ctx)).Wait(ctx))
+			s.expectCalls(want)
+		})
+	}
+}
+
 func TestRepairAfterScheduleChange(t *testing.T) {
 	for want, option := range map[int]mw.RepairOption{1: mw.Original(), 2: mw.Current()} {
 		inBubble(t, func(b bubble) {

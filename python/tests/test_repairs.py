@@ -197,6 +197,29 @@ def test_repair_after_a_cleanup_needs_an_answer(cluster, tmp_path, answer, calls
     assert (failed.retry(**answer).result(PATIENCE), take_notes(tmp_path)) == (None, calls)
 
 
+@pytest.mark.parametrize(("undoes", "calls"), [([], "bz"), (["first"], "abz")])
+def test_repair_follows_undoes(cluster, tmp_path, undoes, calls):
+    (tmp_path / "b").touch()
+    flow = mw.Workflow()
+    first = flow.add(note.options(name="first"), tmp_path, "a")
+    flow.add(traced_load.options(after=first), "b", tmp_path)
+    flow.add(note.options(finally_=True, after=first, undoes=undoes), tmp_path, "z")
+    failed = flow.submit()
+    assert (failed.exception(PATIENCE).state, take_notes(tmp_path)) == ("failed", "abz")
+    assert (failed.retry().result(PATIENCE), take_notes(tmp_path)) == (None, calls)
+
+
+def test_cleanup_runs_if_it_has_work_to_undo(anywhere, tmp_path):
+    (tmp_path / "b").touch()
+    flow = mw.Workflow()
+    failed = flow.add(load, "b", tmp_path)
+    partly = flow.map(load, ["a", "b"], directory=tmp_path)
+    flow.add(note.options(finally_=True, undoes=failed), tmp_path, "unneeded")
+    flow.add(note.options(finally_=True, undoes=[failed, partly]), tmp_path, "cleaned")
+    assert flow.submit().exception(PATIENCE).state == "failed"
+    assert notes(tmp_path) == "cleaned"
+
+
 @pytest.mark.parametrize(("answer", "state"), [("current", "done"), ("original", "failed")])
 def test_repair_after_a_deploy_needs_an_answer(cluster, mw_dev, queue, answer, state):
     cluster.schedules.put(queue, "@yearly", "false")

@@ -2016,6 +2016,7 @@ export interface RetriesComparison {
 export interface RetriesLocalInputs {
   "can_compare"?: boolean;
   "compared"?: Record<string, RetriesComparison>;
+  "names_others"?: boolean;
 }
 
 export interface RetriesOutcome {

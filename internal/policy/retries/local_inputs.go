@@ -12,6 +12,9 @@ type LocalInputs struct {
 	// CanCompare is true if the client has local files. The repair then submits nothing until Compared is complete.
 	CanCompare bool `json:"can_compare,omitempty"`
 
+	// NamesOthers is true if the client's command names further work, to which a choice of the present files may apply.
+	NamesOthers bool `json:"names_others,omitempty"`
+
 	// Compared holds the comparisons, by the names under which the repair has asked for them.
 	Compared map[string]Comparison `json:"compared,omitempty"`
 }

@@ -9,7 +9,14 @@ import (
 
 // BuiltKeyForm returns the spec that the Go library of release 1.6.0 submits for the argument of [PrepareBuilt]. Stored
 // idempotency keys have its digest, and the key of a child derives from it, so the result must never change.
-func BuiltKeyForm(built task.Spec) (task.Spec, error) { return Prepare(withOwnPlan(built)) }
+func BuiltKeyForm(built task.Spec) (task.Spec, error) {
+	form := withOwnPlan(built)
+	for i := range form.Workflow.Plan { // That release has no option for these fields.
+		step := &form.Workflow.Plan[i].Spec
+		step.Undoes, step.Teardown = nil, nil
+	}
+	return Prepare(form)
+}
 
 // Version1Step returns the spec that version 1 has for a prepared step. An idempotency key that such a spec holds
 // stands for the same work.

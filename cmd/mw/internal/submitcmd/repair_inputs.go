@@ -32,7 +32,7 @@ func WithLocalInputs(c *cli.Context, client ops.Queue, how retries.PlanRequest, 
 	u := newUploader(client, false)
 	defer u.blobs.Close()
 	u.stored = make(map[blob.Ref]string)
-	how.Local.CanCompare = !how.Original
+	how.Local.CanCompare, how.Local.NamesOthers = !how.Original, how.Current && c.NArg() > 1
 	for {
 		err := repair(how)
 		asked, ok := errors.AsType[*submit.UncomparedError](err)

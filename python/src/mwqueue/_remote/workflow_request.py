@@ -40,7 +40,9 @@ def to_version2(built: Document, *, is_scheduled: bool = False) -> Document:
             )
         for setup in step.get("undoes", ()):
             if setup not in steps or steps[setup].get("finally"):
-                raise ValueError(f"step {name!r} undoes {setup!r}, which must be a step of this workflow without finally_")
+                raise ValueError(
+                    f"step {name!r} undoes {setup!r}, which must be a step of this workflow without finally_"
+                )
         if step.get("finally"):
             _require_setups(name, step, steps)
         if "each-from" in step:
