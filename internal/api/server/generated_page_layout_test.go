@@ -13,7 +13,7 @@ var pageSections = []pageSection{
 	{"Output and files", "guides/files.md", `tasks/{id}/(output|log|result|payload|files.*|archive)|download-tickets`},
 	{"Job arrays", "guides/arrays.md", `tasks/{id}/elements.*`},
 	{"Workflows", "guides/workflows.md", `workflows|tasks/{id}/steps`},
-	{"Retries and resumes", "guides/retries.md", `tasks/({id}/)?(retry|resume|retries.*)`},
+	{"Retries and resumes", "guides/repair.md", `tasks/({id}/)?(retry|resume|retries.*)`},
 	{"Durable functions", "guides/durable-functions.md", `tasks/{id}/(journal|journal/value|messages|wake|published-state)`},
 	{"Schedules", "guides/recurring-tasks.md", `schedules.*`},
 	{"Events", "guides/http-api.md#events", `events`},
