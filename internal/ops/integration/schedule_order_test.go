@@ -66,7 +66,9 @@ func TestLongScheduledRunWaitsForTheRepairOfAnEarlierRun(t *testing.T) {
 		"plain task":            {task.Spec{Name: "load", Handler: "step", OrderKey: "k"}, func(c *steppedCluster) { c.finishAttempts(broken) }},
 	}
 	repairs := map[string]func(*steppedCluster, task.ID){
-		"resume":   func(c *steppedCluster, id task.ID) { must(ops.RepairTask(c.t.Context(), c.queue, id, retries.PlanRequest{})) },
+		"resume": func(c *steppedCluster, id task.ID) {
+			must(ops.RepairTask(c.t.Context(), c.queue, id, retries.PlanRequest{}))
+		},
 		"backfill": func(c *steppedCluster, _ task.ID) { backfillYears(c.t.Context(), c.queue, 1990, 1992, false) },
 	}
 	for failure, tt := range failures {
