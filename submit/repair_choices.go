@@ -34,6 +34,7 @@ type choices struct {
 
 	local        retries.LocalInputs
 	uncompared   map[string]task.ID // the uploads that the client has yet to compare
+	laterUploads map[task.ID]Task   // by the first run of an array; see [repairCall.findLaterUpload]
 	hasPresent   bool               // some of the work has local files
 	hasSubmitted bool               // the client cannot repeat the request, so the repair asks for no further comparisons
 
@@ -42,7 +43,10 @@ type choices struct {
 
 func newChoices(ids []task.ID, how retries.PlanRequest) choices {
 	isBulk := how.Matched || len(ids) > 1 || how.Local.NamesOthers
-	return choices{current: how.Current, original: how.Original, reuse: how.Reuse, isBulk: isBulk, local: how.Local}
+	return choices{
+		current: how.Current, original: how.Original, reuse: how.Reuse, isBulk: isBulk,
+		local: how.Local, laterUploads: make(map[task.ID]Task),
+	}
 }
 
 // checkHasPresent refuses the choice of the present definition if that choice cannot affect the named work.

@@ -4,10 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
+	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/policy/retries"
+	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/security/seal"
+	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 )
@@ -55,22 +59,48 @@ func (c *choices) checkCompared() error {
 	return nil
 }
 
+// findLaterUpload records in c.laterUploads the run that has replaced the files of an array, if any. The retry of an array
+// is derived from its first run, and would otherwise return to the old files. A retry of only some of the unsuccessful
+// elements does not count, and neither do the runs of a step, whose workflow holds its files.
+func (c *repairCall) findLaterUpload(ctx context.Context, id task.ID, runs lookup.Family) error {
+	for _, run := range slices.Backward(runs) {
+		if run.Partial || !run.IsArray || task.CompareIDs(run.ID, id) <= 0 {
+			continue
+		}
+		found, err := c.client.SpecsByID(ctx, id, run.ID)
+		first, later := found[id].Spec, found[run.ID].Spec
+		if first.StepOf != "" || first.Uploads == nil || first.Inputs == nil || later.Inputs == nil || later.Owner != first.Owner {
+			return err
+		}
+		if later.Inputs.Files != first.Inputs.Files || later.Inputs.ElementFiles != first.Inputs.ElementFiles {
+			c.laterUploads[run.FamilyRoot()] = found[run.ID]
+		}
+		return err
+	}
+	return nil
+}
+
 // presentInputs returns the inputs with which a task runs again, or nil if they stay the same. The error is a refusal.
 func (c *choices) presentInputs(ctx context.Context, t Task) (_ *task.Inputs, outdates bool, _ error) {
+	var kept *task.Inputs
+	if later, ok := c.laterUploads[retries.LinkOf(t.ID, t.Spec).FamilyRoot()]; ok {
+		t, kept = later, later.Spec.Inputs
+	}
 	found := c.comparisonOf(t)
+	isForeign := found.Present == nil && t.Spec.Owner != caller.From(ctx).Name // The client has uploaded nothing.
 	what := "its input"
 	if t.Spec.Step != "" {
 		what = "the input of the step " + t.Spec.Step
 	}
 	switch {
 	case found.Changed == "":
-		return nil, false, nil
+		return kept, false, nil
+	case c.current && (isForeign || t.Spec.Inputs.Namespace != blobstore.NamespaceOf(ctx)):
+		const format = "%s %w with --current: only its owner can replace its inputs, with the kind of credentials that has submitted it"
+		return nil, false, fmt.Errorf(format, t.ID, ErrNotAgain)
 	case !c.current || found.Present == nil:
 		const format = "%s %w: %s has changed since the upload: %.300s; pass --current to upload the present files, or --original to use the old upload"
 		return nil, false, fmt.Errorf(format, t.ID, ErrDefinitionChanged, what, found.Changed)
-	case t.Spec.Inputs.Namespace != blobstore.NamespaceOf(ctx):
-		const format = "%s %w with --current: only its owner can replace its inputs, with the kind of credentials that has submitted it"
-		return nil, false, fmt.Errorf(format, t.ID, ErrNotAgain)
 	case t.Spec.EncryptedEnv != "":
 		return nil, false, fmt.Errorf("%s %w with --current: its exported variables are valid only with its old inputs; submit it again", t.ID, ErrNotAgain)
 	}
@@ -82,6 +112,9 @@ func (c *choices) presentInputs(ctx context.Context, t Task) (_ *task.Inputs, ou
 
 // compareUploads applies the comparisons to a lineage and its node.
 func (c *repairCall) compareUploads(ctx context.Context, l *lineage, n *retries.Node, how retries.PlanRequest) error {
+	if err := c.findLaterUpload(ctx, n.Task, l.runs); err != nil {
+		return err
+	}
 	isIdle := n.State == retries.NodeSucceeded && n.Forced == "" && len(n.After) == 0 && !c.current && !l.member.isWorkflow
 	mayHaveUploads := l.member.hasUploads || !l.isSelected() || l.member.isWorkflow && len(l.runs) > 1
 	if !c.local.CanCompare || c.original || isIdle || !mayHaveUploads || l.isSelected() && how.File != nil {
@@ -168,5 +201,12 @@ func (c *repairCall) withPresentInputs(ctx context.Context, retry task.Spec) (ta
 		return changed, nil
 	}
 	key, err := c.client.sealKey(ctx)
+	if errors.Is(err, coordinator.ErrNoAuth) {
+		const format = "%s %w: it has a verified owner and its inputs were replaced, so retry it with a token or a master's access file"
+		return retry, fmt.Errorf(format, retry.RetryRoot, ErrNotAgain)
+	}
+	if later, ok := c.laterUploads[retry.RetryRoot]; ok && err == nil && key.Verify(later.Spec) != nil {
+		return retry, fmt.Errorf("%s %w: %w", later.ID, ErrNotAgain, seal.ErrInvalid)
+	}
 	return key.Reseal(changed, retry), err
 }

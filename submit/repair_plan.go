@@ -204,7 +204,11 @@ func (l *lineage) currentRuns() lookup.Family {
 			current = current[i:]
 		}
 	}
-	return retries.SinceStart(current, l.member.ID)
+	current = retries.SinceStart(current, l.member.ID)
+	if fresh := current.Outcome().Current; fresh != "" && l.member.step == "" { // The array has started over with new inputs.
+		current = current[slices.IndexFunc(current, func(run retries.Run) bool { return run.ID == fresh }):]
+	}
+	return current
 }
 
 // readNode returns the planner's input for a lineage. The lineages upstream of it must have been read.

@@ -98,6 +98,9 @@ func (c *repairCall) retryElements(ctx context.Context, s *ElementSelection, how
 		}
 	}
 	c.choices = newChoices(nil, how)
+	if err := c.findLaterUpload(ctx, s.ID, family); err != nil {
+		return nil, err
+	}
 	if err := c.checkElements(ctx, Task{ID: s.ID, Spec: a.Spec}); err != nil {
 		return nil, err
 	}

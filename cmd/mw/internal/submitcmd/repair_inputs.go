@@ -15,6 +15,7 @@ import (
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/retries"
+	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -86,7 +87,9 @@ func (x *comparer) compare(ctx context.Context) (retries.Comparison, error) {
 		x.scanner = blobstore.InputScanner{}
 		return retries.Comparison{Found: true, Changed: unreadable.Error()}, nil
 	}
-	if err != nil || x.result.Changed == "" || !x.how.Current {
+	// The task names the paths, so only its owner's files may be uploaded.
+	isOwn := x.spec.Owner == "" || x.spec.Owner == caller.From(ctx).Name
+	if err != nil || x.result.Changed == "" || !x.how.Current || !isOwn {
 		return x.result, err
 	}
 	return x.result, x.uploadPresent(ctx, shared, own)
