@@ -7,8 +7,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/security/caller"
+	"github.com/mwqueue/mw/internal/store/durable"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -63,7 +66,7 @@ func (c *repairCall) repairChildren(ctx context.Context, parents []resumedParent
 	for _, p := range parents {
 		var causes, others []task.ID
 		if hasJournal[p.journal] {
-			if causes, others, err = c.failedChildren(ctx, p); isRefusal(err) {
+			if causes, others, err = c.reopenChildren(ctx, p, isDryRun); isRefusal(err) {
 				refusals[p.id] = err
 				continue
 			} else if err != nil {
@@ -134,13 +137,24 @@ func (c *childRepairs) flushReports(report func(Rerun, error)) {
 	c.reports = nil
 }
 
-// failedChildren returns the runs to repair for the children whose failures have ended a function. If there are any, it
-// also returns the failed children that the function has yet to read, such as the others of a gather.
-func (c *repairCall) failedChildren(ctx context.Context, p resumedParent) (causes, unread []task.ID, _ error) {
-	j, err := c.readChildJournal(ctx, p.journal, p.from)
+// reopenChildren makes the next run of a function read the outcomes of its [repairCall.failedChildren] again, and
+// returns those children.
+func (c *repairCall) reopenChildren(ctx context.Context, p resumedParent, isDryRun bool) (causes, unread []task.ID, _ error) {
+	j, err := c.readChildJournal(ctx, p.journal, p.id, p.from)
+	if err == nil && len(j.reopened) > len(p.from) && !isDryRun { // The request has marked p.from.
+		err = c.withSnapshot(ctx, p.id, func(s *coordinator.Session, t *taskstore.Snapshot) error {
+			return durable.SetReruns(ctx, s, t.ID, &t.Spec, j.reopened)
+		})
+	}
 	if err != nil || len(j.awaited) == 0 {
 		return nil, nil, err
 	}
+	return c.failedChildren(ctx, p, j)
+}
+
+// failedChildren returns the runs to repair for the children whose failures have ended a function. It also returns the
+// failed children that the function has yet to read, such as the others of a gather.
+func (c *repairCall) failedChildren(ctx context.Context, p resumedParent, j *childJournal) (causes, unread []task.ID, _ error) {
 	var ids []task.ID
 	awaited := make(map[task.ID]awaitedFailure)
 	for _, f := range j.awaited {

@@ -3,8 +3,11 @@ package submit
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
@@ -21,6 +24,7 @@ type childJournal struct {
 	children []task.ID               // the tasks that the function has submitted outside steps, oldest first
 	effects  map[task.ID]childEffect // of the children, of their steps, and of the other tasks that the function has awaited
 	awaited  []awaitedFailure        // the failures that a resume reads again
+	reopened []journal.Key           // the final failures that a resume must mark, so that the function reads them again
 }
 
 // A childEffect is what the failure of a task has done to the function that has submitted or awaited it.
@@ -49,7 +53,7 @@ type recordedChild struct {
 // newChildJournal interprets entries that have their values. The failures with the given keys run again, although the
 // function has handled them.
 func newChildJournal(entries []journal.Entry, reopened []journal.Key) *childJournal {
-	j := &childJournal{effects: make(map[task.ID]childEffect)}
+	j := &childJournal{effects: make(map[task.ID]childEffect), reopened: reopened}
 	var submitted []recordedChild
 	for _, e := range entries {
 		e.Rerun = e.Rerun || slices.Contains(reopened, e.Key)
@@ -129,8 +133,8 @@ func (c *Repairer) withJournals(ctx context.Context, ids []task.ID) (map[task.ID
 	})
 }
 
-// readChildJournal reads a journal, in which the failures with the given names run again. The error may be a refusal.
-func (c *Repairer) readChildJournal(ctx context.Context, id task.ID, from []string) (*childJournal, error) {
+// readChildJournal reads the journal of the given run. The failures with the given names run again. The error may be a refusal.
+func (c *Repairer) readChildJournal(ctx context.Context, id, run task.ID, from []string) (*childJournal, error) {
 	l, err := fetch(ctx, c.client, "read the journal of "+string(id), func(s *coordinator.Session) (journal.Listing, error) {
 		return durable.List(ctx, s, id)
 	})
@@ -146,5 +150,43 @@ func (c *Repairer) readChildJournal(ctx context.Context, id task.ID, from []stri
 		}
 	}
 	reopened, _ := durable.FindFailures(l.Entries, from) // The request has been validated.
+	if collected := collectedFailures(l.Entries); len(collected) > 0 {
+		t, err := c.client.Handle(run).load(ctx, taskstore.Parts{Attempts: 1})
+		if err != nil && !errors.Is(err, taskstore.ErrNoTask) {
+			return nil, err
+		}
+		reopened = append(reopened, raisedFailures(collected, t.Last().Attempt.Error)...)
+	}
 	return newChildJournal(l.Entries, reopened), nil
+}
+
+// collectedFailures returns the final failures of tasks after which the function has only waited for further outcomes.
+// No call has compensated for them, so the function can safely read them again.
+func collectedFailures(entries []journal.Entry) (collected []journal.Entry) {
+	for _, e := range entries {
+		switch isWait := e.Kind == journal.Result || e.Kind == journal.Select; {
+		case e.Cancelled:
+			return nil
+		case !isWait && e.Kind != journal.Publish:
+			collected = nil
+		case e.Failed && !e.Rerun:
+			collected = append(collected, e)
+		}
+	}
+	return collected
+}
+
+var taskIDPattern = regexp.MustCompile(`task-\d{10,}`)
+
+// raisedFailures returns the collected failures that have ended a function with the given error: the first failure that
+// the error names, and the later failures. The function has handled the earlier failures.
+func raisedFailures(collected []journal.Entry, errorText string) (keys []journal.Key) {
+	named := taskIDPattern.FindAllString(errorText, -1)
+	for _, e := range collected {
+		isNamed := func(id string) bool { return id == e.Name || strings.Contains(e.Error, id) } // The error may name a retry.
+		if len(keys) > 0 || slices.ContainsFunc(named, isNamed) {
+			keys = append(keys, e.Key)
+		}
+	}
+	return keys
 }

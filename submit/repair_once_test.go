@@ -161,6 +161,20 @@ func TestContinuedRepairSkipsTheRetriesOfTheInterruptedRequest(t *testing.T) {
 	})
 }
 
+func TestFilterNeedsNoRepairOfAnUnneededFailureHandler(t *testing.T) {
+	withCluster(t, func(t *testing.T, q *queue) {
+		alert := job("alert")
+		alert.After = []task.After{{Task: q.submit(job("success")), If: task.IfFailed}}
+		skipped := q.submit(alert)
+		q.wantRuns("success")
+
+		if _, err := q.repair(byFilter, skipped); !errors.Is(err, submit.ErrSucceeded) {
+			t.Errorf("the filter fails with %v, want ErrSucceeded", err)
+		}
+		q.wantRuns()
+	})
+}
+
 func TestRemovedRetryLeavesNoLock(t *testing.T) {
 	withCluster(t, func(t *testing.T, q *queue) {
 		q.fail("a")

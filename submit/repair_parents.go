@@ -166,13 +166,13 @@ func (x parentResolver) roleOf(ctx context.Context, w, child *work, p *parentRun
 	if !p.hasJournal {
 		return p.ordinaryRole(child, p.state), p.work, nil
 	}
-	if p.entries == nil {
-		if p.entries, err = x.readChildJournal(ctx, p.journal, nil); err != nil {
-			return 0, nil, err
-		}
-	}
 	if run, err = x.waitingRun(ctx, p, child); err != nil {
 		return 0, nil, err
+	}
+	if p.entries == nil {
+		if p.entries, err = x.readChildJournal(ctx, p.journal, run.ID, nil); err != nil {
+			return 0, nil, err
+		}
 	}
 	effect := p.entries.effectOf(w)
 	if step := p.entries.stepAt(child.submitted); effect == notRecorded && step != nil && !child.keepsKey {
@@ -186,8 +186,10 @@ func (x parentResolver) roleOf(ctx context.Context, w, child *work, p *parentRun
 	} else if effect == notRecorded && run.state.IsFailure() {
 		return p.ordinaryRole(child, run.state), run, nil
 	}
+	// The child of a failed gather must not run alone, because an ancestor may submit the whole function again.
+	isGathered := effect == notRead && len(p.entries.awaited) > 0 && (child.state.IsFailure() || child.state == task.StatusSkipped)
 	switch {
-	case effect == endedParent && run.state.IsFailure():
+	case (effect == endedParent || isGathered) && run.state.IsFailure():
 		return repairedByParent, run, nil
 	case effect == wasHandled, effect == endedParent && run.state == task.StatusDone:
 		return leftToParent, run, nil

@@ -97,6 +97,9 @@ func (r *retrier) reportRerun(l *lineage, rerun Rerun, err error) {
 	if wouldSkip && !l.isSelected() && l.origin.isReported {
 		return
 	}
+	if wouldSkip && r.how.Matched && len(l.member.inputs) > 0 && !slices.ContainsFunc(l.member.inputs, needsSuccess) {
+		err = needlessError(fmt.Sprintf("%s needs no repair, because it runs only after a failure", l.member.ID))
+	}
 	if as := rerun.As; as != nil {
 		l.hasNewTask, l.origin.hasNewTask = true, true
 		for _, run := range l.runs {

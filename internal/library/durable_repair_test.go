@@ -1,15 +1,20 @@
 package library_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/mwqueue/mw"
+	planner "github.com/mwqueue/mw/internal/policy/retries"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
 )
 
 // resume waits for the function's failure, and resumes it. It returns after everything has run.
@@ -78,6 +83,31 @@ func TestResumeRepairsAllFailedChildrenOfAGather(t *testing.T) {
 	})
 }
 
+func TestResumeRepairsTheCollectedFailuresThatHaveEndedTheFunction(t *testing.T) {
+	reports := map[string]func([]error) error{
+		"joined": func(errs []error) error { return errors.Join(errs...) },
+		"first":  func(errs []error) error { return cmp.Or(errs...) },
+	}
+	for name, report := range reports {
+		t.Run(name, func(t *testing.T) {
+			testDeclared(t, func(d *declaredTest, ctx context.Context) (string, error) {
+				var errs []error
+				for _, child := range orPanic(d.child.SubmitMany(ctx, d.Client(), []string{"fail optional", "fail 1", "fail 2", "a"})) {
+					_, err := child.Wait(ctx)
+					if errors.Is(err, mw.ErrSuspended) {
+						return "", err
+					}
+					errs = append(errs, err)
+				}
+				return "finished", report(errs[1:])
+			}, func(d *declaredTest) {
+				d.resume()
+				d.expectSorted("finished <nil>", "child a", "child fail 1", "child fail 1", "child fail 2", "child fail 2", "child fail optional")
+			})
+		})
+	}
+}
+
 func TestResumeLeavesAHandledChildFailed(t *testing.T) {
 	testDeclared(t, func(d *declaredTest, ctx context.Context) (string, error) {
 		_, handled := orPanic(d.child.Submit(ctx, d.Client(), "fail 1")).Wait(ctx)
@@ -137,6 +167,49 @@ func TestResumeOfAWorkflowRepairsTheChildOfItsStep(t *testing.T) {
 
 		if want := []string{"child fail", "child fail"}; err != nil || !slices.Equal(d.logged(), want) {
 			t.Errorf("the new run ends with %v and the log %q, want success and %q", err, d.logged(), want)
+		}
+	})
+}
+
+func TestFilterRepairsAGatherOnceBelowAnOrdinaryParent(t *testing.T) {
+	inBubble(t, func(b bubble) {
+		var isFixed atomic.Bool
+		var sent atomic.Int32
+		mail, gather, mux := mw.Define[int, int]("mail"), mw.Define[int, int]("gather", mw.Durable()), mw.NewMux()
+		mail.Handle(mux, func(context.Context, int) (int, error) {
+			if !isFixed.Load() {
+				return 0, errors.New("declined")
+			}
+			return int(sent.Add(1)), nil
+		})
+		gather.Handle(mux, func(ctx context.Context, _ int) (int, error) {
+			children, err := mail.SubmitMany(ctx, b.client, []int{1, 2})
+			for i := 0; i < len(children) && err == nil; i++ {
+				_, err = children[i].Wait(ctx)
+			}
+			return 0, err
+		})
+		b.runWorker(b.ctx, mw.WorkerConfig{Mux: mux})
+		b.runFunction("parent", func(ctx context.Context) error {
+			_, err := orPanic(gather.Submit(ctx, b.client, 0)).Wait(ctx)
+			return err
+		})
+		time.Sleep(10 * time.Second)
+		isFixed.Store(true)
+		var failed []task.ID
+		for t, err := range b.admin.All(b.ctx, submit.Query{NoControl: true}) {
+			failed = append(failed, orPanic(t, err).ID)
+		}
+
+		err := b.admin.Repairer().Repair(b.ctx, failed, planner.PlanRequest{Retry: true, Matched: true}, func(r submit.Rerun, err error) {
+			if err != nil {
+				b.Errorf("%s is refused: %v", r.Of, err)
+			}
+		})
+
+		time.Sleep(time.Minute)
+		if err != nil || len(failed) != 4 || sent.Load() != 2 {
+			b.Errorf("the repair of %v returns %v and sends %d mails, want 4 tasks and 2 mails", failed, err, sent.Load())
 		}
 	})
 }

@@ -255,6 +255,11 @@ def wait_for_flaky_children(kind: str, path: Path):
     items = [(path, name) for name in ("a", "good", "b")]
     if kind == "gather":
         return mw.gather([flaky_item.submit(item) for item in items])
+    if kind == "collected":
+        handles = [flaky_item.submit(item) for item in items]
+        if errors := [error for handle in handles if (error := handle.exception())]:
+            raise errors[0]
+        return [handle.result() for handle in handles]
     if kind == "array":
         return flaky_item.map(items).result()
     if kind == "iteration":

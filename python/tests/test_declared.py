@@ -217,7 +217,7 @@ def test_a_resumed_parent_gets_the_result_of_a_resumed_child(client, path):
 
 
 @on_one_worker
-@pytest.mark.parametrize("kind", ["gather", "array", "iteration", "workflow"])
+@pytest.mark.parametrize("kind", ["gather", "collected", "array", "iteration", "workflow"])
 def test_a_resume_repairs_the_children_that_have_failed_the_parent(kind, path):
     assert (parent := tasks.wait_for_flaky_children.submit(kind, path)).exception(PATIENCE)
     assert parent.resume().result(PATIENCE) == ["a", "good", "b"]

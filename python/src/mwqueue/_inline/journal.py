@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import copy
 import itertools
+import re
 import threading
 import uuid
 from collections import defaultdict, deque
@@ -174,6 +175,20 @@ class InlineJournal:
         self.entries, self._open_failures = copy.deepcopy((earlier.entries, earlier._open_failures))
         self._unread, self._sent = copy.deepcopy((earlier._unread, earlier._sent))
         self._origin, self._input, self.published_state = earlier._origin, earlier._input, earlier.published_state
+
+    def rerun_raised_children(self, error: str) -> None:
+        """Make the function read again the failures that it has collected, from the first that its error names."""
+        collected: list[Document] = []
+        for entry in self.entries.values():
+            if entry["kind"] not in ("result", "select"):
+                collected.clear()
+            elif entry.get("failed") and not entry.get("rerun") and entry not in self._open_failures:
+                collected.append(entry)
+        named, is_raised = re.findall(r"task-\d{10,}", error), False
+        for entry in collected:
+            is_raised |= any(each == entry["name"] or each in entry.get("error", "") for each in named)
+            if is_raised:
+                entry["rerun"] = True
 
     def failed_children(self) -> list[str]:
         """Return the tasks whose failures have ended the function."""

@@ -86,6 +86,7 @@ class InlineRepair:
         if earlier and (run := self._backend._runs.get(earlier["id"])):
             if _state(earlier) == "cancelled" and run.journal.entries:
                 raise Error("the inline mode cannot continue a cancelled durable function; use mw_client")
+            run.journal.rerun_raised_children(earlier["outcome"].get("last", {}).get("error", ""))
             for child in map(self._backend._find, run.journal.failed_children()):
                 if _state(self._newest(child)) == "failed":
                     InlineRepair(self._backend, {}).run(child)
