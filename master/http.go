@@ -253,17 +253,26 @@ func (c *candidate) findEnds(w http.ResponseWriter, r *http.Request) {
 // serveFromBoard runs the find function on the event loop that owns the scheduler, and writes its
 // result as JSON.
 func (c *candidate) serveFromBoard(w http.ResponseWriter, r *http.Request, find func(*board.Board) any) {
+	c.serveInStages(w, r, func(b *board.Board) func() any {
+		found := find(b)
+		return func() any { return found }
+	})
+}
+
+// serveInStages is like serveFromBoard, but find returns a function that completes the response outside the event loop.
+func (c *candidate) serveInStages(w http.ResponseWriter, r *http.Request, find func(*board.Board) func() any) {
 	ctx, cancel := context.WithTimeout(r.Context(), viewTimeout)
 	defer cancel()
-	reply := make(chan any, 1)
+	reply := make(chan func() any, 1)
 	select {
 	case c.updates <- func(b *board.Board) { reply <- find(b) }:
 	case <-ctx.Done():
 		http.Error(w, "busy", http.StatusServiceUnavailable)
 		return
 	}
+	complete := <-reply
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(<-reply) // an error means that the client has disconnected
+	_ = json.NewEncoder(w).Encode(complete()) // an error means that the client has disconnected
 }
 
 // boardQuery returns the handler of a query without parameters.

@@ -23,14 +23,16 @@ func (c *candidate) searchTasks(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	f := q.Filter()
-	c.serveFromBoard(w, r, func(b *board.Board) any {
+	c.serveInStages(w, r, func(b *board.Board) func() any {
 		if c.reader.term == nil {
-			return taskindex.Result{}
+			return func() any { return taskindex.Result{} }
 		}
-		found := b.Search(f)
+		found, archive := b.Search(f), c.reader.archive
 		found.Term = c.reader.term.Number()
-		c.reader.archive.Search(f, &found)
-		return found
+		return func() any { // Tasks move to the history, so it is searched last.
+			archive.Search(f, &found)
+			return found
+		}
 	})
 }
 

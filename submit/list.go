@@ -57,6 +57,10 @@ type Query struct {
 	// any other task by its submission. Since is inclusive, and Until is exclusive.
 	Since, Until time.Time
 
+	// Words is a hint from a caller that searches for lowercase words itself. The listing may omit a task that has not
+	// run, and whose name, command and ID lack one of them. Only a direct connection uses the hint.
+	Words []string
+
 	// NoControl omits control requests, such as a request to cancel a task. It also omits workflows,
 	// whose steps represent the same work, unless Workflows, Name or Parent is set.
 	NoControl bool
@@ -71,7 +75,7 @@ type Query struct {
 }
 
 func (q Query) hasFilter() bool {
-	return q.Name != "" || q.Handler != "" || q.Parent != "" || q.Queue != "" || q.Owner != "" || len(q.States)+len(q.Labels) > 0 || q.HasPeriod()
+	return q.Name != "" || q.Handler != "" || q.Parent != "" || q.Queue != "" || q.Owner != "" || len(q.States)+len(q.Labels)+len(q.Words) > 0 || q.HasPeriod()
 }
 
 // matchesFinished reports whether q can match finished tasks, and therefore has to search the

@@ -27,7 +27,7 @@ type search struct {
 func (c *Client) newSearch(q Query) search {
 	filter := taskindex.Query{
 		Name: q.Name, Handler: q.Handler, Owner: q.Owner, Queue: q.Queue, Labels: q.Labels, Parent: q.Parent,
-		States: indexStates(q.States), Since: q.Since, Until: q.Until,
+		States: indexStates(q.States), Since: q.Since, Until: q.Until, Words: q.Words,
 	}
 	return search{Query: q, master: c.master, filter: filter, oldest: q.Parent}
 }

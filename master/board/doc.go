@@ -155,7 +155,7 @@
 //
 // # Cost
 //
-// A unit takes 43 pointer-free bytes, and 4 more in its class's ready queue. The search index adds about 1 byte, and
+// A unit takes 43 pointer-free bytes, and 4 more in its class's ready queue. The search index adds about 2 bytes, and
 // 4 for each name, label value, parent or dependency that few neighboring tasks share. A newly read unit
 // also keeps a stale 4-byte entry in the queue of unread units until that entry reaches the head.
 // A class takes about 500 bytes plus 32 for each of its pools, and there can be 65,535 classes at a

@@ -127,6 +127,9 @@ type unitTable struct {
 	listing uint32 // sequence number of the latest listing of /tasks
 	zxid    int64  // zxid of that listing
 	foreign int    // children of /tasks that are not task IDs
+
+	newestListed task.Seq // the newest task that any listing has contained, if hasListed is set
+	hasListed    bool
 }
 
 // markRead records that the unit has just been read, and moves it to the given class.
@@ -287,14 +290,15 @@ func (rs *recordStore) pagesByAge() []task.Seq {
 	return slices.SortedFunc(maps.Keys(rs.pages), func(a, b task.Seq) int { return (a * pageSize).Compare(b * pageSize) })
 }
 
-// lastBelow returns the newest task number that is older than the given number.
+// lastBelow returns the newest listed task that is older than the given number, so the board has seen all older tasks.
+// A request, a dependency or an assignment can add a record ahead of the listing.
 func (rs *recordStore) lastBelow(below task.Seq) (last task.Seq, ok bool) {
 	for at, p := range rs.pages {
 		if first := at * pageSize; first.Compare(below) >= 0 || ok && first.Compare(last) < 0 {
 			continue
 		}
 		for n := range task.Seq(pageSize) {
-			if seq := at*pageSize + n; seq.Compare(below) < 0 && p.has[n/64]&(1<<(n%64)) != 0 {
+			if seq := at*pageSize + n; seq.Compare(below) < 0 && p.has[n/64]&(1<<(n%64)) != 0 && p.records[n].listing != 0 {
 				last, ok = seq, true
 			}
 		}

@@ -19,6 +19,7 @@ type pageIndex struct {
 	current taskindex.Bits
 
 	submitted, ended taskindex.Span
+	text             taskindex.Text // of the tasks that were read before they finished
 }
 
 // endTimeError bounds the error of an end time that the board has estimated instead of read.
@@ -46,6 +47,7 @@ func (b *Board) indexUnfinished(u Unit, a *Answer) {
 	if !a.Invalid {
 		x.add(u.Task, &a.Spec)
 		x.submitted.Add(a.Submitted)
+		x.text.Add(&a.Spec)
 	}
 }
 
@@ -122,7 +124,7 @@ func (b *Board) Search(f *taskindex.Filter) taskindex.Result {
 	for _, at := range b.units.pagesByAge() {
 		p := b.units.pages[at]
 		x := &p.index
-		matchesEnd, matchesSubmission := f.Overlaps(x.ended), f.Overlaps(x.submitted)
+		matchesEnd, matchesSubmission, hasWords := f.Overlaps(x.ended), f.Overlaps(x.submitted), x.text.Select(f, at)
 		for n := range x.Select(f, x.current.Not()).And(p.has).Numbers(at) {
 			mayMatch := true // the task's state is unknown, or is about to change
 			switch r := &p.records[n%pageSize]; {
@@ -131,7 +133,8 @@ func (b *Board) Search(f *taskindex.Filter) taskindex.Result {
 			case r.state == ended:
 				mayMatch = matchesEnd && acceptsStatus[r.status]
 			case r.isPending() && x.current.Has(n):
-				mayMatch = matchesSubmission && b.acceptsPending(f, Unit{Task: n}, r)
+				u := Unit{Task: n}
+				mayMatch = matchesSubmission && (hasWords.Has(n) || b.mayHaveOtherText(u, r)) && b.acceptsPending(f, u, r)
 			}
 			if mayMatch {
 				found.Live.Add(uint32(n))
@@ -155,6 +158,12 @@ func (b *Board) acceptsPending(f *taskindex.Filter, u Unit, r *record) bool {
 	return f.Accepts(taskindex.Waiting)
 }
 
+// mayHaveOtherText reports whether a pending task may have text that the index lacks, such as an error.
+func (b *Board) mayHaveOtherText(u Unit, r *record) bool {
+	c := b.classes.of(r)
+	return c.isArray || c.isManaged || !b.hasNeverRun(u, r)
+}
+
 // hasNeverRun reports whether a pending task had not run when this term read it, and has not been assigned since.
 func (b *Board) hasNeverRun(u Unit, r *record) bool {
 	return r.readAt != 0 && r.attempts == 0 && r.holders == 0 && b.arrays.byTask[u.Task] == nil
@@ -163,7 +172,7 @@ func (b *Board) hasNeverRun(u Unit, r *record) bool {
 // firstUnseen returns a number such that the board has seen all older tasks. The below parameter is a recent value of
 // the task counter, which only tasks that were created by hand may exceed.
 func (b *Board) firstUnseen(below task.Seq) (next task.Seq) {
-	last, hasTasks := b.units.newest, b.units.added > 0
+	last, hasTasks := b.units.newestListed, b.units.hasListed
 	if hasTasks && last.Compare(below) >= 0 {
 		last, hasTasks = b.units.lastBelow(below)
 	}

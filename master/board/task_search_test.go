@@ -53,6 +53,9 @@ func TestSearchTrustsOnlyReadsOfThisTerm(t *testing.T) {
 	want(taskindex.Query{States: []string{taskindex.Held}}, 2, 4)
 	want(taskindex.Query{States: []string{taskindex.Waiting}}, 1, 4)
 	want(taskindex.Query{Since: now.Add(time.Hour)}, 4)
+	want(taskindex.Query{Words: []string{"ru"}}, 1, 2, 3, 4)
+	want(taskindex.Query{Words: []string{"broken"}}, 3, 4)
+	want(taskindex.Query{Words: []string{"2"}}, 2, 3, 4)
 
 	b.StandBy() // Another master edits task 1, and ends task 2.
 	answers[1] = Answer{Spec: task.Spec{Shell: "true", Name: "a", Queue: "night"}, Submitted: now}
@@ -65,6 +68,25 @@ func TestSearchTrustsOnlyReadsOfThisTerm(t *testing.T) {
 	b.SpecsRead(map[task.Seq]*task.Spec{3: {Shell: "false"}})
 	want(failed, 2, 3, 4)
 	want(night, 1, 2, 4)
+}
+
+func TestSearchCoversOnlyListedTasks(t *testing.T) {
+	now := time.Now()
+	b := New(Limits{MaxLost: 5}, now)
+	b.RootListed(task.TasksPath, 7)
+	b.TasksListed([]string{"task-0000000001"}, 9)
+	b.Lead(now, nil)
+	b.TaskCounterRead(2, 9)
+	b.AssignmentsListed("w", []string{"task-0000000003"}, 12) // the listing of the tasks 2 and 3 is late
+	if b.units.get(Unit{Task: 3}) == nil {
+		t.Fatal("the assignment has added no record")
+	}
+	if got := b.Search(taskindex.Query{Below: 4}.Filter()).Next; got != 2 {
+		t.Errorf("the search covers the tasks below %d, want 2", got)
+	}
+	if got := b.Match(4, "", "", true, true).Next; got != 2 {
+		t.Errorf("the match covers the tasks below %d, want 2", got)
+	}
 }
 
 // A waiting task may take a tenth more than the 52 bytes that it would take with hashes of only its name and handler.

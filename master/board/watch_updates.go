@@ -90,6 +90,9 @@ func (b *Board) addTasks(names []string, isNew bool) (tasks int) {
 			added++
 		}
 		r.listing = b.units.listing
+		if !b.units.hasListed || s.Compare(b.units.newestListed) > 0 {
+			b.units.newestListed, b.units.hasListed = s, true
+		}
 		tasks++
 	}
 	if added > 0 {

@@ -33,6 +33,7 @@ type follower struct {
 	sessions *coordinator.Client
 	started  time.Time
 	loaded   chan struct{} // closed when the first load is complete
+	stopped  chan struct{} // closed when run returns
 
 	polling  chan struct{} // a lock that a context can interrupt; protects the next three fields
 	monitor  ops.Monitor
@@ -46,7 +47,7 @@ type follower struct {
 
 func newFollower(queue ops.Direct, sessions *coordinator.Client) *follower {
 	return &follower{
-		queue: queue, sessions: sessions, started: time.Now(), loaded: make(chan struct{}),
+		queue: queue, sessions: sessions, started: time.Now(), loaded: make(chan struct{}), stopped: make(chan struct{}),
 		polling: make(chan struct{}, 1), monitor: queue.Monitor(), index: newIndex(), dirty: make(map[task.ID]bool),
 	}
 }
@@ -61,6 +62,7 @@ func (f *follower) with(use func(x *index)) {
 // run returns when ctx is done, when the index is unused, or when a restore has invalidated it. Its
 // loops repeat a failed read, and queries report the outage.
 func (f *follower) run(ctx context.Context, isIdle func() bool) {
+	defer close(f.stopped)
 	ctx, stop := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -110,10 +112,12 @@ func (f *follower) load(ctx context.Context) error {
 	return nil
 }
 
-// awaitLoad waits until the first load is complete.
+// awaitLoad waits until the first load is complete or abandoned. An abandoned index reports that it is loading.
 func (f *follower) awaitLoad(ctx context.Context) error {
 	select {
 	case <-f.loaded:
+		return nil
+	case <-f.stopped:
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)

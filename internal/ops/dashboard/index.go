@@ -20,7 +20,7 @@ import (
 
 const (
 	maxIndexed  = 250_000 // tasks; each takes about 500 bytes
-	maxText     = 240     // bytes of a command, of arguments or of an error
+	maxText     = 240     // bytes of a command, of arguments or of an error; see also taskindex.Text
 	maxAttempts = 20      // attempts per task
 	maxSamples  = 240     // progress samples per array
 	maxMarks    = 5000    // worker events

@@ -121,8 +121,8 @@ const smallQueue = 5000
 
 // Search returns one page of the matching tasks, newest first. It searches until the page is full.
 //
-// A complete index answers with exact counts. Without it, the search tries one listing, and loads the index only if
-// that listing leaves the page open.
+// A complete index answers with exact counts. Without it, the search tries short listings, and loads the index only if
+// they leave the page open.
 func (s *Service) Search(ctx context.Context, filter Filter, mayRead MayRead) (r SearchResult, err error) {
 	if err := filter.validate(); err != nil {
 		return r, err
@@ -130,6 +130,9 @@ func (s *Service) Search(ctx context.Context, filter Filter, mayRead MayRead) (r
 	if !filter.needsIndex() && !s.hasCompleteIndex() {
 		p := newSearchPage(filter, mayRead, time.Now())
 		l, err := s.searchListing(ctx, p, filter.Cursor, max(firstListing, filter.Limit+1))
+		if err == nil && l.Total > smallQueue && p.Next == "" && l.More && len(p.words) > 0 {
+			l, err = s.searchListing(ctx, p, l.Next, textListing)
+		}
 		if err != nil || l.Total > smallQueue && (p.Next != "" || !l.More) {
 			return p.listedResult(l.More), err
 		}
@@ -212,7 +215,7 @@ type searchPage struct {
 func newSearchPage(f Filter, mayRead MayRead, now time.Time) *searchPage {
 	return &searchPage{
 		SearchResult: SearchResult{Tasks: []TaskRow{}, Groups: make(map[ops.Group]int)},
-		filter:       f, words: strings.Fields(strings.ToLower(f.Text)), mayRead: mayRead, now: millisOf(now), room: cmp.Or(f.Limit, defaultRows),
+		filter:       f, words: f.words(), mayRead: mayRead, now: millisOf(now), room: cmp.Or(f.Limit, defaultRows),
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/mwqueue/mw/internal/ops"
@@ -17,6 +18,7 @@ import (
 
 const (
 	firstListing = 500    // the tasks that a search reads before it decides whether it needs the index
+	textListing  = 5000   // the further tasks that it reads for a text, because every task that has run is a candidate
 	laterListing = 10_000 // the tasks per listing beyond a full index
 	listingBytes = 16 << 20
 
@@ -29,10 +31,13 @@ func (f *Filter) needsIndex() bool {
 	return f.Worker != "" || f.FailedOn != "" || f.DependentsOf != "" || f.DependenciesOf != "" || f.RetryRoot != "" || f.FailedLike != ""
 }
 
+// words returns the words of the filter's text, in lower case.
+func (f *Filter) words() []string { return strings.Fields(strings.ToLower(f.Text)) }
+
 // query returns a query that matches at least the tasks that the filter matches.
 func (f *Filter) query() submit.Query {
 	q := submit.Query{
-		Handler: f.Handler, Owner: f.Owner, Labels: f.Labels, Since: f.Since, Until: f.Until,
+		Handler: f.Handler, Owner: f.Owner, Labels: f.Labels, Since: f.Since, Until: f.Until, Words: f.words(),
 		NoControl: true, Workflows: f.Kind == "" || f.Kind == KindWorkflow, MaxBytes: listingBytes,
 	}
 	if !q.Workflows || f.Queue != task.DefaultQueue { // In a listing, a workflow has no queue.

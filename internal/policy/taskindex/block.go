@@ -15,7 +15,8 @@
 //
 // # Cost
 //
-// A value that at least eight tasks of a block share takes 36 bytes. Any other value takes 4 bytes per task.
+// A value that at least eight tasks of a block share takes 36 bytes. Any other value takes 4 bytes per task. A [Text]
+// takes 256 bytes per block.
 package taskindex
 
 import (
@@ -131,6 +132,15 @@ func (b *Block) having(terms []Term) (tasks Bits) {
 		if _, found := slices.BinarySearch(terms, b.common[i].term); found {
 			tasks = tasks.Or(b.common[i].tasks)
 		}
+	}
+	if len(terms) < len(b.rare) {
+		for _, t := range terms {
+			i, _ := slices.BinarySearch(b.rare, posting(t)<<8)
+			for ; i < len(b.rare) && b.rare[i].term() == t; i++ {
+				tasks.Add(task.Seq(b.rare[i]))
+			}
+		}
+		return tasks
 	}
 	for _, p := range b.rare {
 		if _, found := slices.BinarySearch(terms, p.term()); found {

@@ -34,6 +34,9 @@ type Query struct {
 	// HasRun rules out the tasks in /tasks that have no attempt and no finished element, and therefore no usage.
 	HasRun bool `json:"has_run,omitempty"`
 
+	// Words rules out tasks in /tasks that have not run, and whose name, command and ID lack one of these lowercase words.
+	Words []string `json:"words,omitempty"`
+
 	// Since and Until apply to the end of a finished task, and to the submission of any other task.
 	Since time.Time `json:"since,omitzero"`
 	Until time.Time `json:"until,omitzero"`
@@ -57,6 +60,7 @@ type Filter struct {
 
 	required        [][]Term // a task needs one term of each list; the lists are sorted
 	queue, statuses []Term
+	words           []word
 }
 
 // Filter computes the terms of a query.
@@ -84,8 +88,14 @@ func (q Query) Filter() *Filter {
 	if q.Queue != "" {
 		f.queue = []Term{termOf(queueField, q.Queue)}
 	}
+	for _, text := range q.Words[:min(len(q.Words), maxWords)] {
+		f.words = append(f.words, newWord(text))
+	}
 	return f
 }
+
+// maxWords bounds the cost of a search. Further words rule out no tasks.
+const maxWords = 8
 
 func termsOf[T ~string](f field, values []T) (terms []Term) {
 	for _, v := range values {

@@ -75,6 +75,9 @@ func (b *backlog) checkFirstSearches(old oldTasks) {
 		{dashboard.Filter{}, slices.MaxFunc(b.unrelated, task.CompareIDs)},
 		{dashboard.Filter{Text: "bulk", States: []string{"waiting"}}, slices.MaxFunc(b.unrelated, task.CompareIDs)},
 		{dashboard.Filter{States: []string{"failed"}}, old.failed},
+		{dashboard.Filter{Text: "MAIL chil"}, old.child},
+		{dashboard.Filter{Text: "broken"}, old.retried},
+		{dashboard.Filter{Text: old.held.Short()}, old.held},
 		{dashboard.Filter{Handler: "child", States: []string{"waiting"}}, old.child},
 	} {
 		b.awaitBudget(fmt.Sprintf("the first search for %q %v %q", tt.filter.Text, tt.filter.States, tt.filter.Handler), searchBudget, func(c *submit.Client) {
