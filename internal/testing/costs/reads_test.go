@@ -77,7 +77,7 @@ func (b *backlog) checkFirstSearches(old oldTasks) {
 		{dashboard.Filter{States: []string{"failed"}}, old.failed},
 		{dashboard.Filter{Text: "MAIL chil"}, old.child},
 		{dashboard.Filter{Text: "broken"}, old.retried},
-		{dashboard.Filter{Text: old.held.Short()}, old.held},
+		{dashboard.Filter{Text: string(old.held)}, old.held},
 		{dashboard.Filter{Handler: "child", States: []string{"waiting"}}, old.child},
 	} {
 		b.awaitBudget(fmt.Sprintf("the first search for %q %v %q", tt.filter.Text, tt.filter.States, tt.filter.Handler), searchBudget, func(c *submit.Client) {
