@@ -1,6 +1,8 @@
 package submit
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -69,10 +71,12 @@ func (c *repairCall) findLaterUpload(ctx context.Context, id task.ID, runs looku
 		}
 		found, err := c.client.SpecsByID(ctx, id, run.ID)
 		first, later := found[id].Spec, found[run.ID].Spec
-		if first.StepOf != "" || first.Uploads == nil || first.Inputs == nil || later.Inputs == nil || later.Owner != first.Owner {
+		if first.StepOf != "" || first.Uploads == nil || later.Uploads == nil || later.Owner != first.Owner {
 			return err
 		}
-		if later.Inputs.Files != first.Inputs.Files || later.Inputs.ElementFiles != first.Inputs.ElementFiles {
+		hasOtherInputs := first.Inputs != nil && later.Inputs != nil &&
+			(later.Inputs.Files != first.Inputs.Files || later.Inputs.ElementFiles != first.Inputs.ElementFiles)
+		if hasOtherInputs || len(first.Uploads.Script) > 0 && !bytes.Equal(later.Stdin, first.Stdin) {
 			c.laterUploads[run.FamilyRoot()] = found[run.ID]
 		}
 		return err
@@ -80,14 +84,45 @@ func (c *repairCall) findLaterUpload(ctx context.Context, id task.ID, runs looku
 	return nil
 }
 
-// presentInputs returns the inputs with which a task runs again, or nil if they stay the same. The error is a refusal.
-func (c *choices) presentInputs(ctx context.Context, t Task) (_ *task.Inputs, outdates bool, _ error) {
-	var kept *task.Inputs
+// presentFiles holds what replaces the uploads of a task. A nil field replaces nothing.
+type presentFiles struct {
+	inputs *task.Inputs
+	script task.Stdin
+}
+
+func (f *presentFiles) apply(spec task.Spec) task.Spec {
+	if f.inputs != nil {
+		spec.Inputs = f.inputs
+	}
+	if f.script != nil {
+		spec.Stdin = f.script
+	}
+	return spec
+}
+
+// mayReplace reports whether the caller may apply a comparison to a task: only its owner may, with the kind of credentials
+// that has submitted it.
+func mayReplace(ctx context.Context, spec task.Spec, found retries.Comparison) bool {
+	who := caller.From(ctx)
+	switch {
+	case spec.Inputs != nil && found.Present != nil && spec.Inputs.Namespace != blobstore.NamespaceOf(ctx):
+		return false
+	case found.Script != nil:
+		return who.Verified == (spec.Seal != "") && (spec.Owner == who.Name || spec.Owner == "" && !who.Verified)
+	}
+	return found.Present != nil || spec.Owner == who.Name // A client uploads nothing for another owner.
+}
+
+// presentInputs returns the files with which a task runs again, or nil if they stay the same. The error is a refusal.
+func (c *choices) presentInputs(ctx context.Context, t Task) (_ *presentFiles, outdates bool, _ error) {
+	var kept *presentFiles
 	if later, ok := c.laterUploads[retries.LinkOf(t.ID, t.Spec).FamilyRoot()]; ok {
-		t, kept = later, later.Spec.Inputs
+		t, kept = later, &presentFiles{inputs: later.Spec.Inputs}
+		if len(later.Spec.Uploads.Script) > 0 {
+			kept.script = later.Spec.Stdin
+		}
 	}
 	found := c.comparisonOf(t)
-	isForeign := found.Present == nil && t.Spec.Owner != caller.From(ctx).Name // The client has uploaded nothing.
 	what := "its input"
 	if t.Spec.Step != "" {
 		what = "the input of the step " + t.Spec.Step
@@ -95,19 +130,29 @@ func (c *choices) presentInputs(ctx context.Context, t Task) (_ *task.Inputs, ou
 	switch {
 	case found.Changed == "":
 		return kept, false, nil
-	case c.current && (isForeign || t.Spec.Inputs.Namespace != blobstore.NamespaceOf(ctx)):
+	case found.NeedsSubmit != "":
+		const format = "%s %w: its script %.300s has changed since the upload, and %.300s; submit the script again, or pass --original to run the old text"
+		return nil, false, fmt.Errorf(format, t.ID, ErrDefinitionChanged, found.Changed, found.NeedsSubmit)
+	case c.current && !mayReplace(ctx, t.Spec, found):
 		const format = "%s %w with --current: only its owner can replace its inputs, with the kind of credentials that has submitted it"
 		return nil, false, fmt.Errorf(format, t.ID, ErrNotAgain)
-	case !c.current || found.Present == nil:
+	case !c.current || found.Present == nil && found.Script == nil:
 		const format = "%s %w: %s has changed since the upload: %.300s; pass --current to upload the present files, or --original to use the old upload"
 		return nil, false, fmt.Errorf(format, t.ID, ErrDefinitionChanged, what, found.Changed)
 	case t.Spec.EncryptedEnv != "":
 		return nil, false, fmt.Errorf("%s %w with --current: its exported variables are valid only with its old inputs; submit it again", t.ID, ErrNotAgain)
 	}
-	in, present := *t.Spec.Inputs, found.Present
-	in.Files, in.FilesDigest = present.Files, present.FilesDigest
-	in.ElementFiles, in.ElementFilesDigest = present.ElementFiles, present.ElementFilesDigest
-	return &in, found.Outdates, nil
+	files := cmp.Or(kept, &presentFiles{})
+	if found.Script != nil {
+		files.script = found.Script
+	}
+	if present := found.Present; present != nil && t.Spec.Inputs != nil {
+		in := *t.Spec.Inputs
+		in.Files, in.FilesDigest = present.Files, present.FilesDigest
+		in.ElementFiles, in.ElementFilesDigest = present.ElementFiles, present.ElementFilesDigest
+		files.inputs = &in
+	}
+	return files, found.Outdates, nil
 }
 
 // compareUploads applies the comparisons to a lineage and its node.
@@ -185,8 +230,7 @@ func (r *workflowRepair) replaceInputs(s *repairStep, spec *task.Spec) error {
 			return fmt.Errorf("%s %w: %w", s.old.ID, ErrNotAgain, seal.ErrInvalid)
 		}
 	}
-	*spec = seal.Remove(*spec)
-	spec.Inputs = s.inputFiles
+	*spec = s.inputFiles.apply(seal.Remove(*spec))
 	return nil
 }
 
@@ -196,8 +240,8 @@ func (c *repairCall) withPresentInputs(ctx context.Context, retry task.Spec) (ta
 	if present == nil {
 		return retry, err
 	}
-	changed := retry
-	if changed.Inputs = present; retry.Seal == "" {
+	changed := present.apply(retry)
+	if retry.Seal == "" {
 		return changed, nil
 	}
 	key, err := c.client.sealKey(ctx)

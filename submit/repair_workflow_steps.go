@@ -25,7 +25,7 @@ type repairStep struct {
 	outcome    retries.Outcome // counts manual retries
 	wasHeld    bool            // "mw hold" of the step itself was in effect when the step ended
 	file       *task.Step      // the corrected definition, if any
-	inputFiles *task.Inputs    // the present files, if they replace the upload
+	inputFiles *presentFiles   // the present files, if they replace the upload
 	after      []repairEdge
 	external   []task.After
 

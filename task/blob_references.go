@@ -57,6 +57,9 @@ type Uploads struct {
 	Dir   Tail   `json:"dir"`             // the submitter's working directory
 	Paths []Tail `json:"paths,omitempty"` // the paths of [Inputs].Files, as they were given
 
+	// Script is the path of --script, as it was given. The task's stdin holds the script's text.
+	Script Tail `json:"script,omitempty"`
+
 	Transfer bool `json:"transfer,omitempty"` // the files of the elements were uploaded with --transfer
 	Scratch  bool `json:"scratch,omitempty"`  // --scratch has allowed entries that a worker cannot use
 }

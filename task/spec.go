@@ -86,7 +86,7 @@ type Spec struct {
 	// Inputs refers to files, stdin and arguments in the cluster's blob store.
 	Inputs *Inputs `json:"inputs,omitempty"`
 
-	// Uploads records where the files of Inputs were on the submitter's machine, so that a repair can compare them.
+	// Uploads records where the files of Inputs and a job script were on the submitter's machine, so that a repair can compare them.
 	Uploads *Uploads `json:"uploads,omitempty"`
 
 	// Interpreter is the shell that runs Shell with -c, as a program name or path. By default, the

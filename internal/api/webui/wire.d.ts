@@ -2009,8 +2009,10 @@ export interface RetriesChanges {
 export interface RetriesComparison {
   "changed"?: string;
   "found"?: boolean;
+  "needs_submit"?: string;
   "outdates"?: boolean;
   "present"?: TaskInputs;
+  "script"?: string | Record<string, any>;
 }
 
 export interface RetriesLocalInputs {
@@ -2401,6 +2403,7 @@ export interface TaskUploads {
   "dir": string | Record<string, any> | null;
   "paths"?: Array<string | Record<string, any>>;
   "scratch"?: boolean;
+  "script"?: string | Record<string, any>;
   "transfer"?: boolean;
 }
 

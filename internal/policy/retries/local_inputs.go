@@ -1,6 +1,7 @@
 package retries
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 
@@ -29,16 +30,26 @@ type Comparison struct {
 
 	// Present refers to the upload of the present files, for a request that chooses them.
 	Present *task.Inputs `json:"present,omitempty"`
+
+	// Script is the present text of a job script that differs, for a request that chooses it.
+	Script task.Stdin `json:"script,omitempty"`
+
+	// NeedsSubmit is the reason why the present job script cannot replace the old text, if any.
+	NeedsSubmit string `json:"needs_submit,omitempty"`
 }
 
 // UploadName returns the name of a task's [Comparison], or "" if the task has no record of local files. Tasks with the
 // same upload share a name, unless their elements have files of their own.
 func UploadName(id task.ID, spec task.Spec) string {
-	if spec.Uploads == nil || spec.Inputs == nil {
+	if spec.Uploads == nil || spec.Inputs == nil && len(spec.Uploads.Script) == 0 {
 		return ""
 	}
-	upload := task.Spec{Uploads: spec.Uploads, Argv: []string{spec.Inputs.Namespace, spec.Inputs.Files, spec.Inputs.ElementFiles}}
-	if spec.Inputs.ElementFiles != "" {
+	in := cmp.Or(spec.Inputs, &task.Inputs{})
+	upload := task.Spec{Uploads: spec.Uploads, Argv: []string{in.Namespace, in.Files, in.ElementFiles}}
+	if len(spec.Uploads.Script) > 0 {
+		upload.Stdin, upload.Owner = spec.Stdin, spec.Owner
+	}
+	if in.ElementFiles != "" {
 		upload.Name = string(LinkOf(id, spec).FamilyRoot())
 	}
 	sum := sha256.Sum256(upload.Encode())

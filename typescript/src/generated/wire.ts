@@ -1040,6 +1040,7 @@ export interface TaskUploads {
   "dir": string | Record<string, unknown> | null;
   "paths"?: Array<string | Record<string, unknown>>;
   "scratch"?: boolean;
+  "script"?: string | Record<string, unknown>;
   "transfer"?: boolean;
 }
 

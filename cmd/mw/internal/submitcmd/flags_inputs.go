@@ -107,7 +107,15 @@ func uploadInputs(c *cli.Context, client ops.Queue, spec *task.Spec, e submit.El
 	}
 	u := newUploader(client, c.Bool("scratch"))
 	defer u.blobs.Close()
-	return u.upload(c, spec, e)
+	if err := u.upload(c, spec, e); err != nil {
+		return err
+	}
+	if path := c.String("script"); scriptOf(c) != nil && isLastingFile(path) {
+		if spec.Uploads = cmp.Or(spec.Uploads, uploadsOf(c, nil, false)); spec.Uploads != nil {
+			spec.Uploads.Script = task.Tail(path)
+		}
+	}
+	return nil
 }
 
 // uploadInputs uploads the inputs of the workflow's steps, and refers to them in its plan.

@@ -67,9 +67,24 @@ type comparer struct {
 
 func (x *comparer) compare(ctx context.Context) (retries.Comparison, error) {
 	t, err := x.client.Describe(ctx, x.id, ops.Lookups{})
-	if x.spec = t.Spec; err != nil || t.Spec.Uploads == nil || t.Spec.Inputs == nil {
+	if x.spec = t.Spec; err != nil || t.Spec.Uploads == nil {
 		return x.result, err
 	}
+	if x.spec.Inputs != nil {
+		x.result, err = x.compareInputs(ctx)
+	}
+	if err == nil && len(x.spec.Uploads.Script) > 0 {
+		x.compareScript(ctx)
+	}
+	return x.result, err
+}
+
+// choosesPresent reports whether the present files may be uploaded. The task names their paths, so the caller must own it.
+func (x *comparer) choosesPresent(ctx context.Context) bool {
+	return x.how.Current && (x.spec.Owner == "" || x.spec.Owner == caller.From(ctx).Name)
+}
+
+func (x *comparer) compareInputs(ctx context.Context) (retries.Comparison, error) {
 	bar := console.ShowTransfer("hashing")
 	defer bar.Hide()
 	record := x.spec.Uploads
@@ -87,9 +102,7 @@ func (x *comparer) compare(ctx context.Context) (retries.Comparison, error) {
 		x.scanner = blobstore.InputScanner{}
 		return retries.Comparison{Found: true, Changed: unreadable.Error()}, nil
 	}
-	// The task names the paths, so only its owner's files may be uploaded.
-	isOwn := x.spec.Owner == "" || x.spec.Owner == caller.From(ctx).Name
-	if err != nil || x.result.Changed == "" || !x.how.Current || !isOwn {
+	if err != nil || x.result.Changed == "" || !x.choosesPresent(ctx) {
 		return x.result, err
 	}
 	return x.result, x.uploadPresent(ctx, shared, own)

@@ -675,6 +675,7 @@ TaskUploads = TypedDict("TaskUploads", {
     "dir": 'str | dict[str, Any] | None',
     "paths": NotRequired['list[str | dict[str, Any]]'],
     "scratch": NotRequired['bool'],
+    "script": NotRequired['str | dict[str, Any]'],
     "transfer": NotRequired['bool'],
 })
 
