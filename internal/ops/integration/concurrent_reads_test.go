@@ -226,6 +226,13 @@ var reads = map[string]read{
 		}
 		return fmt.Sprint(len(steps), " steps: ", describeTask(steps[0].Task)), err
 	},
+	"FindSteps": func(ctx context.Context, q ops.Queue, id task.ID) (any, error) {
+		list, err := q.FindSteps(ctx, id, ops.StepQuery{Notable: true})
+		if len(list.Steps) == 0 {
+			return nil, err
+		}
+		return fmt.Sprint(list.Total, " steps: ", describeTask(list.Steps[0].Task)), err
+	},
 	"Select": selecting(func(ctx context.Context, q ops.Queue, s ops.Selection) (any, error) {
 		return s.Ranges, nil
 	}),

@@ -334,12 +334,7 @@ func (c *cluster) operate(rng *rand.Rand, tasks []submit.Task) {
 	case op <= 7 && old.ID != "":
 		_ = c.client.RemoveMany(c.ctx, []task.ID{old.ID}, func(task.ID, error) {}) // refused for an unfinished task
 	case op <= 9 && old.ID != "":
-		var refused error
-		if op == 8 {
-			_, refused = c.Resume(c.ctx, old.ID, retries.Changes{})
-		} else {
-			_ = c.Retry(c.ctx, ops.Targets{IDs: []task.ID{old.ID}}, func(_ ops.Rerun, err error) error { refused = err; return nil })
-		}
+		_, refused := ops.RepairTask(c.ctx, c, old.ID, retries.PlanRequest{Retry: op == 9})
 		if errors.Is(refused, blob.ErrNotFound) {
 			err = refused
 		}
