@@ -103,7 +103,7 @@ func (x contest) retries(h *submit.Handle) func(*submit.Client) error {
 	original := must(x.setUp.Specs(x.ctx, []task.ID{h.ID()}))[0]
 	return func(c *submit.Client) error {
 		if original.Spec.Workflow != nil {
-			_, _, err := c.Repairer().Workflow(x.ctx, h.ID(), retries.PlanRequest{FromStart: true})
+			_, _, err := c.Repairer().Workflow(x.ctx, h.ID(), retries.PlanRequest{FromStart: true, Original: true})
 			return err
 		}
 		return errorOf(c.Repairer().Resubmit(x.ctx, original.Spec, must(original.Repeat()), submit.Elements{}))
