@@ -154,7 +154,7 @@ func (c *repairCall) selectLineages(ctx context.Context, ids []task.ID, how retr
 	return slices.Collect(maps.Values(s.byRoot)), nil
 }
 
-// add selects the family of a run. Of several runs of one family, the newest stands for the others.
+// add selects the family of a run. The newest selected run stands for the family.
 func (s *selection) add(w *work, by task.ID) *lineage {
 	l := s.byRoot[w.FamilyRoot()]
 	if l == nil {
