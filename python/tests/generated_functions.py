@@ -61,8 +61,13 @@ def effect(directory: Path, name: str, failures: int = 0) -> str:
 
 @mw.task
 def child(directory: Path, name: str, fails: bool) -> str:
-    is_first = f"{name} child" not in lines(directory / "effects")
-    append(directory / "effects", f"{name} child")
+    """Fail in the first run. A resume may repeat that failure, but only until the parent has reacted with a step."""
+    effects, own = lines(directory / "effects"), f"{name} child"
+    is_first = own not in effects
+    is_unhandled = not is_first and all(line.endswith("child") for line in effects[effects.index(own) :])
+    if fails and is_unhandled and (directory / "resumed").exists():
+        raise mw.Permanent(name)
+    append(directory / "effects", own)
     if fails and is_first:
         raise mw.Permanent(name)
     return name

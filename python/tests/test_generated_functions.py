@@ -26,6 +26,7 @@ def finish(tmp_path):
         (directory := tmp_path / str(next(numbers))).mkdir()
         task = function.options(labels={"directory": str(directory), **labels}).submit(directory, seed, 0, [])
         while labels["interruption"] == "resume" and "injected" in str(task.exception(PATIENCE)):
+            (directory / "resumed").touch()
             task = task.resume()
         decisions = task.result(PATIENCE)
         for attempt in map(json.loads, generated.lines(directory / "decisions")):

@@ -2,21 +2,46 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Mapping
+from typing import Protocol
 
 from .._base.errors import APIError, Error
 from .._base.http import Document
-
-if TYPE_CHECKING:
-    from .backend import InlineBackend
+from .journal import InlineJournal
 
 DEPENDENCY_FIELDS = "after", "after-any", "after-failed", "each-from"
+
+
+class _DurableRun(Protocol):
+    @property
+    def journal(self) -> InlineJournal: ...
+
+
+class _Backend(Protocol):
+    """The part of the inline backend that a repair uses."""
+
+    _tasks: dict[str, Document]
+
+    @property
+    def _runs(self) -> Mapping[str, _DurableRun]: ...
+
+    def latest_run(self, ref: Document) -> str: ...
+
+    def _find(self, task_id: str) -> Document: ...
+
+    def _id_of(self, dependency: str) -> str: ...
+
+    def _run(self, request: Document, steps: dict[str, Document], name: str, earlier: Document | None) -> Document: ...
+
+    def _run_steps(
+        self, request: Document, plan: dict[str, Document], run: Callable[[str, dict[str, Document]], Document]
+    ) -> Document: ...
 
 
 class InlineRepair:
     """One retry or resume, with the fields of its request."""
 
-    def __init__(self, backend: InlineBackend, fields: Document) -> None:
+    def __init__(self, backend: _Backend, fields: Document) -> None:
         self._backend, self._fields = backend, fields
         self._from: list[str] = fields.get("from", [])
 
