@@ -133,9 +133,6 @@ func (t Task) Repeat() (task.Spec, error) {
 // isGone reports whether the task is neither in /tasks nor in the history.
 func isGone(t Task) bool { return t.source == taskstore.Gone }
 
-// isLive reports whether the task is in /tasks.
-func isLive(t Task) bool { return t.source == taskstore.Live }
-
 // isUnsuccessful reports whether the task has finished in a state other than done.
 func isUnsuccessful(t Task) bool { return !t.Ended.IsZero() && t.State != string(task.StatusDone) }
 

@@ -56,15 +56,15 @@ func PeriodEnd(text string, zone *time.Location) (time.Time, error) {
 	return PeriodStart(text, zone)
 }
 
-// maxPlainSeconds is the longest duration that [FilterTime] accepts without a unit. A larger number is probably a Unix
+// maxPlainNumber is the longest duration that [FilterTime] accepts without a unit. A larger number is probably a Unix
 // time or a date such as 20270105, and would match far too much.
-const maxPlainSeconds = 9_999_999 * time.Second
+const maxPlainNumber = 9_999_999 * time.Second
 
 // FilterTime parses the value of a filter such as --since: a duration before now, a date, a date with a time, or the
 // last occurrence of a time of day. A date means the start of that day. The zone of now applies unless the text has a
 // UTC offset.
 func FilterTime(text string, now time.Time) (time.Time, error) {
-	if ago, err := ParseDuration(text); err == nil && ago >= 0 && (ago <= maxPlainSeconds || !plainNumber().MatchString(text)) {
+	if ago, err := ParseDuration(text); err == nil && ago >= 0 && (ago <= maxPlainNumber || !plainNumber().MatchString(text)) {
 		return now.Add(-ago), nil
 	}
 	if clock, ok := TimeOfDay(text); ok {
