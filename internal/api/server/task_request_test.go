@@ -117,6 +117,7 @@ func TestListQueryCarriesEveryFilter(t *testing.T) {
 	for f, v := range reflect.ValueOf(&q).Elem().Fields() {
 		switch {
 		case !f.IsExported() || f.Name == "MaxBytes": // The server sets the size of a page.
+		case f.Name == "Words": // It only narrows the dashboard's own reads.
 		case f.Name == "Before":
 			v.SetString("task-0000000007")
 		case v.Kind() == reflect.String:
