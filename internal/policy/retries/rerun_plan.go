@@ -30,7 +30,7 @@ type PlanRequest struct {
 	// Retry makes successful work start over, unless From is set. It is the only difference between a retry and a resume.
 	Retry bool
 
-	// Matched is true if a filter or a listing has selected the tasks, as opposed to a user who has named them.
+	// Matched is true if the IDs come from a filter or a listing. It is false if a user has typed them.
 	Matched bool
 
 	// ContinuesAfter is set if the request repeats an interrupted request. It is the task that was the newest before that
