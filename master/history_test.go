@@ -16,7 +16,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// end writes an attempt and a status for each task, as a worker would.
+// end writes an attempt and a status for each task, as a worker would. Call it before a master starts, because a master
+// does not watch the status of a task that it has not assigned.
 func (q *cluster) end(s task.Status, ids ...task.ID) {
 	q.t.Helper()
 	for _, id := range ids {

@@ -48,7 +48,6 @@ func TestKeyOutlastsTheHistoryForADay(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(q *cluster, _ *faultyLink) {
 				ctx, c := q.t.Context(), q.submitter()
-				m := q.master(inMemory, limit)
 				specs := map[task.Status]task.Spec{
 					task.StatusDone:      {Key: "invoice", Shell: strings.Repeat("x", 5000), Labels: map[string]string{"trace/id": "1"}},
 					task.StatusCancelled: {Key: "886313e1-3b8a-4372-9b90-0c9aee199e5d", Shell: "true"},
@@ -60,6 +59,7 @@ func TestKeyOutlastsTheHistoryForADay(t *testing.T) {
 				}
 				q.end(task.StatusDone, q.submitWith(c, task.Spec{Shell: "true"}).ID())
 				q.end(task.StatusDone, q.submitWith(c, task.Spec{Shell: "true", Key: "sync", Unique: true}).ID())
+				m := q.master(inMemory, limit)
 				time.Sleep(65 * time.Minute) // The master applies the age limit once an hour.
 				q.children(task.HistoryPath, 0)
 				q.children(task.KeysPath, 2)
@@ -109,10 +109,10 @@ func TestFullBudgetRefusesOnlyNewKeys(t *testing.T) {
 	inBubble(t, func(q *cluster, _ *faultyLink) {
 		ctx, c := q.t.Context(), q.submitter()
 		small := func(c *master.Config) { c.ReserveBytes = 1000 }
-		m := q.master(inMemory, historyLimits["full"], small)
 		old, next := task.Spec{Key: "a", Shell: "true"}, task.Spec{Key: "b", Shell: "true"}
 		id := q.submitWith(c, old).ID()
 		q.end(task.StatusDone, id)
+		m := q.master(inMemory, historyLimits["full"], small)
 		time.Sleep(2 * time.Minute)
 		m.stop()
 		q.master(inMemory, historyLimits["full"], small)
@@ -140,9 +140,9 @@ func TestFullBudgetRefusesOnlyNewKeys(t *testing.T) {
 func TestKeyRecordFollowsARetry(t *testing.T) {
 	inBubble(t, func(q *cluster, _ *faultyLink) {
 		ctx, c := q.t.Context(), q.submitter()
-		m := q.master(inMemory)
 		first := q.submitWith(c, task.Spec{Key: "invoice", Shell: "true"}).ID()
 		q.end(task.StatusFailed, first)
+		m := q.master(inMemory)
 		retry := q.submitWith(c, task.Spec{Shell: "true", RetryOf: first, RetryRoot: first}).ID()
 		time.Sleep(time.Minute)
 		m.stop()
@@ -168,10 +168,10 @@ func TestKeyRecordFollowsARetry(t *testing.T) {
 func TestWorkflowRecognizesTheRecordOfAStep(t *testing.T) {
 	inBubble(t, func(q *cluster, _ *faultyLink) {
 		ctx, c := q.t.Context(), q.submitter()
-		q.master(inMemory, historyLimits["full"])
 		step := task.Spec{Key: "invoice", Shell: "true"}
 		id := q.submitWith(c, step).ID()
 		q.end(task.StatusDone, id)
+		q.master(inMemory, historyLimits["full"])
 		time.Sleep(2 * time.Minute)
 		q.children(records.KeyRecordsPath, 1)
 		flow := task.Spec{Workflow: &task.Workflow{Plan: []task.Step{{Name: "send", Spec: step}}}}
