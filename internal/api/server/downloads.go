@@ -50,16 +50,22 @@ func attemptTag(r submit.Result, what ...any) string {
 //
 // In HTTP/1.0, which nginx uses by default, closing the connection is the regular end of a body. An abort must
 // therefore be a TCP reset. The reset is set up in advance, so that it also happens if the master is killed.
+// A response that can be parked must mark its end in the body instead.
 func (c *call) sendLive(keepAlive string, write func(*liveWriter) error) error {
-	conn, resets := c.r.Context().Value(connectionKey{}).(*socket.RawTCPConn)
-	if resets = resets && !c.r.ProtoAtLeast(1, 1); resets {
+	var conn *socket.RawTCPConn
+	var resets bool
+	if c.parked == nil && !c.r.ProtoAtLeast(1, 1) {
+		conn, resets = c.r.Context().Value(connectionKey{}).(*socket.RawTCPConn)
+	}
+	if resets {
 		_ = conn.SetLinger(0) // It fails only if the connection is closed.
 		defer conn.SetLinger(-1)
 	}
 	out := newLiveWriter(c.w, c.w.Header().Get("Content-Type"), keepAlive)
 	defer out.close()
 	err := write(out)
-	if began := out.close(); err == nil || !began {
+	_, parks := err.(*parkRequest)
+	if began := out.close(); err == nil || !began || parks || c.parked != nil {
 		return err
 	}
 	if resets {

@@ -13,7 +13,7 @@ import (
 
 func (s *Server) routeEvents() {
 	handleDownload(s, api.ListEvents, func(c *call, ctx context.Context, in api.EventQuery) error {
-		return c.sendLive(":\n\n", func(w *liveWriter) error { return c.listEvents(ctx, in, w) })
+		return c.sendLive(eventKeepAlive, func(w *liveWriter) error { return c.listEvents(ctx, in, w) })
 	})
 }
 

@@ -120,7 +120,7 @@ func (c *call) waitTasks(ctx context.Context, in api.Body[api.WaitRequest], send
 		r, err := c.queue.Result(ctx, c.wait.ref)
 		again, err := w.report(ctx, &awaitedTask{waitState: c.wait, positions: []int{0}}, r, err)
 		if again {
-			err = &parkRequest{task: refs[0].ID, deadline: c.wait.deadline, isStream: true}
+			err = &parkRequest{task: refs[0].ID, deadline: c.wait.deadline, keepAlive: frameKeepAlive}
 		}
 		return api.Unfinished{Unfinished: w.unfinished}, err
 	}

@@ -11,6 +11,12 @@ import (
 // flushDelay is how long written data may wait for more data before it is sent.
 const flushDelay = 2 * time.Millisecond
 
+// These texts keep a silent response alive.
+const (
+	frameKeepAlive = "\n"    // between JSON frames
+	eventKeepAlive = ":\n\n" // between server-sent events
+)
+
 // A liveWriter writes a response that is produced over time. It sends the header with the first
 // data, so an earlier error can still set the status. It is safe for concurrent use.
 type liveWriter struct {

@@ -14,15 +14,16 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/mwqueue/mw/task"
 )
 
 // A request that waits inside net/http takes about 60 KB: two goroutines, their stacks and two buffers. A busy
-// server therefore parks each wait for a single task: it takes the connection from net/http. When the task may
-// have finished, the handler runs again, and either responds or parks again. The connection is closed after the
-// response. The file parking_wakeups.go decides when the handler runs.
+// server therefore parks each wait for a single task, and each idle reader of a task's stream: it takes the connection
+// from net/http. When the task may have finished or emitted an item, the handler runs again, and either responds or parks
+// again. The connection is closed after the response. The file parking_wakeups.go decides when the handler runs.
 
 const (
 	// defaultParkAbove is the number of requests in progress above which waits are parked.
@@ -38,8 +39,10 @@ const (
 // A parkRequest is the error with which a handler parks its request.
 type parkRequest struct {
 	task     task.ID
-	deadline time.Time // zero if the wait has no limit
-	isStream bool      // the response has begun, and needs keep-alive lines
+	deadline time.Time         // zero if the wait has no limit
+	reader   *ops.StreamReader // if set, a new item also wakes the request
+
+	keepAlive string // if set, the response has begun, and needs this text while it is silent
 }
 
 func (*parkRequest) Error() string { return "the request is parked" }
@@ -101,7 +104,7 @@ func (c *call) park(p *parkRequest, serve func(context.Context) error) bool {
 		return false
 	}
 	ctx, cancel := context.WithCancelCause(lot.ctx)
-	c.parked = &parkedWriter{conn: conn, cancel: cancel, timeout: c.cfg.writeTimeout, chunked: c.r.ProtoAtLeast(1, 1), streams: p.isStream, began: p.isStream}
+	c.parked = &parkedWriter{conn: conn, cancel: cancel, timeout: c.cfg.writeTimeout, chunked: c.r.ProtoAtLeast(1, 1), filler: p.keepAlive, began: p.keepAlive != ""}
 	c.w, c.r = c.parked, nil
 	c.active.Add(1)
 	c.connections.Add(1)
@@ -117,6 +120,7 @@ func (c *call) park(p *parkRequest, serve func(context.Context) error) bool {
 func (c *call) resume(ctx context.Context, serve func(context.Context) error) (again *parkRequest) {
 	release := sync.OnceFunc(func() { <-c.parking.resuming })
 	defer release()
+	c.parked.endTurn = release
 	defer time.AfterFunc(time.Second, release).Stop() // A client that reads slowly must not delay the others.
 	defer func() {
 		if v := recover(); v != nil { // The unterminated response shows the client that it is incomplete.
@@ -177,9 +181,10 @@ type parkedWriter struct {
 	conn    net.Conn
 	cancel  context.CancelCauseFunc
 	timeout time.Duration
-	chunked bool // false for HTTP/1.0, where closing the connection ends the body
-	streams bool // the body is a stream, which may get empty lines
+	chunked bool   // false for HTTP/1.0, where closing the connection ends the body
+	filler  string // see [parkRequest].keepAlive
 	header  http.Header
+	endTurn func() // lets another parked request resume, although this handler continues
 
 	mu       sync.Mutex // is held during writes, and protects the fields below
 	began    bool       // the header has been sent
@@ -249,11 +254,11 @@ func (w *parkedWriter) sendLocked(data []byte, timeout time.Duration) error {
 	return err
 }
 
-// keepAlive sends an empty line if the response is a stream. It does not wait for a client that stopped reading.
+// keepAlive sends the filler, if the response has one. It does not wait for a client that stopped reading.
 func (w *parkedWriter) keepAlive() {
-	if w.streams && w.mu.TryLock() {
+	if w.filler != "" && w.mu.TryLock() {
 		defer w.mu.Unlock()
-		_ = w.sendLocked(w.frame([]byte("\n")), time.Second)
+		_ = w.sendLocked(w.frame([]byte(w.filler)), time.Second)
 	}
 }
 

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// defaultMaxWatched is the number of parked requests that wake immediately. Each takes a goroutine and a
-	// watch. One goroutine polls the tasks of all further requests.
+	// defaultMaxWatched is the number of parked requests that wake immediately. Each takes a goroutine and one or two
+	// watches. One goroutine polls the tasks of all further requests.
 	defaultMaxWatched = 1000
 
 	// pollSpacing is the pause after a round of polling, per task.
@@ -42,7 +42,7 @@ func (l *parkingLot) sleepLocked(s *sleeper) {
 		l.watched++
 		go func() {
 			waiting, cancel := context.WithDeadline(s.ctx, nextRecheck(s.request.deadline))
-			s.awaitStatus(waiting, s.request.task)
+			s.await(waiting)
 			cancel()
 			l.mu.Lock()
 			l.watched--
@@ -55,6 +55,35 @@ func (l *parkingLot) sleepLocked(s *sleeper) {
 	if !l.polling {
 		l.polling = true
 		l.wg.Go(func() { l.poll(s.Server) })
+	}
+}
+
+// await blocks until the request may have something to send, or until ctx is done.
+func (s *sleeper) await(ctx context.Context) {
+	if s.request.reader == nil {
+		s.awaitStatus(ctx, s.request.task)
+		return
+	}
+	session, err := s.queue.Session(ctx)
+	if err != nil {
+		_ = async.Sleep(ctx, 100*time.Millisecond) // The handler's read reports a lasting error.
+		return
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	path, seen := s.request.reader.Head()
+	statuses, heads := session.FollowData(ctx, task.StatusPath(s.request.task)), session.FollowData(ctx, path)
+	for {
+		select {
+		case status, ok := <-statuses:
+			if !ok || status.Exists {
+				return
+			}
+		case head, ok := <-heads:
+			if !ok || head.Stat.Mzxid > seen {
+				return
+			}
+		}
 	}
 }
 
@@ -84,7 +113,7 @@ func (l *parkingLot) wake(s *sleeper) {
 	}()
 }
 
-// poll wakes the polled requests whose tasks may have finished, until none is left.
+// poll wakes the polled requests that may have something to send, until none is left.
 func (l *parkingLot) poll(server *Server) {
 	defer limitGarbage()()
 	var sleepers []*sleeper
@@ -98,13 +127,13 @@ func (l *parkingLot) poll(server *Server) {
 		_ = async.Sleep(sleepers[0].ctx, max(minPollPause, time.Duration(len(sleepers))*pollSpacing))
 		reachable := true // An outage must delay a round only once.
 		for batch := range slices.Chunk(sleepers, pollBatch) {
-			var got []coordinator.Got
+			var hasNews []bool
 			if reachable {
-				got = server.readStatuses(batch)
-				reachable = got != nil
+				hasNews = server.checkForNews(batch)
+				reachable = hasNews != nil
 			}
 			for i, s := range batch {
-				if got != nil && got[i].Err == nil || s.ctx.Err() != nil || !time.Now().Before(s.due) {
+				if reachable && hasNews[i] || s.ctx.Err() != nil || !time.Now().Before(s.due) {
 					l.wake(s)
 					batch[i] = nil
 				}
@@ -114,22 +143,36 @@ func (l *parkingLot) poll(server *Server) {
 	}
 }
 
-// readStatuses checks which tasks have a status. It returns nil if ZooKeeper does not respond in time.
-func (s *Server) readStatuses(batch []*sleeper) []coordinator.Got {
+// checkForNews reports for each request whether its task has a status or new items. It returns nil if ZooKeeper does not
+// respond in time.
+func (s *Server) checkForNews(batch []*sleeper) []bool {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
 	session, err := s.queue.Session(ctx)
 	if err != nil {
 		return nil
 	}
-	reads := make([]coordinator.Read, len(batch))
+	var reads []coordinator.Read
+	for _, sleeper := range batch {
+		reads = append(reads, coordinator.ReadExists(task.StatusPath(sleeper.request.task)))
+		if reader := sleeper.request.reader; reader != nil {
+			path, _ := reader.Head()
+			reads = append(reads, coordinator.ReadExists(path))
+		}
+	}
+	got := session.ReadEach(ctx, reads)
+	if ctx.Err() != nil {
+		return nil
+	}
+	hasNews := make([]bool, len(batch))
 	for i, sleeper := range batch {
-		reads[i] = coordinator.ReadExists(task.StatusPath(sleeper.request.task))
+		hasNews[i], got = got[0].Err == nil, got[1:]
+		if reader := sleeper.request.reader; reader != nil {
+			_, seen := reader.Head()
+			hasNews[i], got = hasNews[i] || got[0].Stat.Mzxid > seen, got[1:]
+		}
 	}
-	if got := session.ReadEach(ctx, reads); ctx.Err() == nil {
-		return got
-	}
-	return nil
+	return hasNews
 }
 
 // limitGarbage lowers the process's GOGC until the returned function is called. It keeps a lower value, and a

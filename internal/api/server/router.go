@@ -50,9 +50,10 @@ type call struct {
 	responseCost     int64 // the estimated memory of the response
 	responseReserved int64 // the request's share of the response budget
 
-	stream *liveWriter   // set if the response is a stream
-	wait   *waitState    // set by a wait for one task
-	parked *parkedWriter // nil unless the request has been parked
+	stream *liveWriter       // set if the response is a stream
+	wait   *waitState        // set by a wait for one task
+	reader *ops.StreamReader // set by a read of a task's stream
+	parked *parkedWriter     // nil unless the request has been parked
 }
 
 // These are the handlers of an [api.Call] and an [api.Stream].
@@ -101,7 +102,7 @@ func handleStream[In, Item, End any](s *Server, route api.Stream[In, Item, End],
 	}
 	op := api.Operation{Route: api.Route(route), Response: reflect.TypeFor[End](), Item: reflect.TypeFor[Item]()}
 	register(s, op, func(ctx context.Context, c *call, in In) error {
-		out := newLiveWriter(c.w, api.MediaStream, "\n")
+		out := newLiveWriter(c.w, api.MediaStream, frameKeepAlive)
 		defer out.close()
 		c.stream = out
 		if c.parked != nil {

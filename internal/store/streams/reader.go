@@ -27,8 +27,13 @@ type Reader struct {
 	LastAttempt int // the number of the finished task's last attempt, for [Reader.Finish]
 
 	lastHead int64 // the offset of the block that was in the head at the last read
+	headZxid int64 // the head's last change at that read
 	hadGap   bool
 }
+
+// Head returns the path of the znode that changes with each new item, and the zxid of the last change that the reader
+// has delivered.
+func (r *Reader) Head() (path string, zxid int64) { return headPath(r.Task), r.headZxid }
 
 // HasDeliveredGap reports whether the callback has received a gap.
 func (r *Reader) HasDeliveredGap() bool { return r.hadGap }
@@ -57,11 +62,31 @@ func (r *Reader) Follow(ctx context.Context, s *coordinator.Session, finished <-
 			if !head.Exists { // If the sweeper has deleted the stream, Finish delivers a gap.
 				continue
 			}
-			if err := r.deliverUpTo(ctx, s, stream.ParseHead(head.Bytes).Block); err != nil {
+			if err := r.deliverHead(ctx, s, head.Bytes, head.Stat); err != nil {
 				return err
 			}
 		}
 	}
+}
+
+// ReadStored delivers the items that an unfinished task has emitted so far.
+func (r *Reader) ReadStored(ctx context.Context, s *coordinator.Session) error {
+	got := s.ReadEach(ctx, []coordinator.Read{coordinator.ReadSync("/"), coordinator.ReadData(headPath(r.Task))})
+	if err := readError(got...); err != nil || got[1].Err != nil {
+		return err
+	}
+	return r.deliverHead(ctx, s, got[1].Bytes, got[1].Stat)
+}
+
+func (r *Reader) deliverHead(ctx context.Context, s *coordinator.Session, head []byte, stat coordinator.Stat) error {
+	if stat.Mzxid <= r.headZxid { // A watch that other readers share can lag behind ReadStored.
+		return nil
+	}
+	err := r.deliverUpTo(ctx, s, stream.ParseHead(head).Block)
+	if err == nil {
+		r.headZxid = stat.Mzxid
+	}
+	return err
 }
 
 // Finish delivers the remaining items of a finished task. If the task has no stream, and hadNone is false, the sweeper
