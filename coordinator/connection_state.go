@@ -12,6 +12,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator/internal/zkconn"
 	"github.com/mwqueue/mw/internal/sys/async"
+	"github.com/mwqueue/mw/internal/sys/socket"
 )
 
 // A transport carries the requests of one session across reconnects. It limits the requests in flight, renews the
@@ -41,7 +42,7 @@ func openTransport(ctx context.Context, cfg Config, life *lifetime, lease *sessi
 	deadline, _ := ctx.Deadline()
 	t.dialer = zkconn.New(zkconn.Config{
 		Servers: cfg.Servers, Timeout: cfg.SessionTimeout, Dial: cfg.Dial, Log: cfg.Log, Deadline: deadline, Auth: cfg.Auth, OnHandshake: t.onHandshake,
-		CurrentServers: cfg.CurrentServers,
+		CurrentServers: cfg.CurrentServers, OnRefused: t.onRefused,
 	})
 	lib, events, err := zk.Connect(cfg.Servers, cfg.SessionTimeout,
 		zk.WithDialer(t.dialer.Dial), zk.WithHostProvider(t.dialer), zk.WithEventCallback(t.onEvent),
@@ -52,7 +53,9 @@ func openTransport(ctx context.Context, cfg Config, life *lifetime, lease *sessi
 	t.lib = lib
 	go t.shutdown(events)
 	if err := t.awaitConnection(ctx); err != nil {
-		err = t.notConnected(ctx) // Build the error before calling Kill, which would overwrite the dialer's last error.
+		if !errors.Is(err, socket.ErrPeerRefused) {
+			err = t.notConnected(ctx) // Build the error before calling Kill, which would overwrite the dialer's last error.
+		}
 		t.life.cancel(ErrClosed)
 		t.dialer.Kill()
 		<-t.done
@@ -82,6 +85,12 @@ func (t *transport) onHandshake(h zkconn.Handshake) {
 	case known != 0 && known != h.Session:
 		t.lose(errOtherSession)
 	}
+}
+
+// onRefused ends the attempt to open the session, because waiting cannot help.
+func (t *transport) onRefused(err error) {
+	t.dialer.Kill()
+	t.life.cancel(fmt.Errorf("%w: %w", ErrNoServer, err))
 }
 
 // onEvent runs on the client library's goroutines, sometimes with the library's locks held. It must

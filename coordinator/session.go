@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/sys/async"
+	"github.com/mwqueue/mw/internal/sys/socket"
 )
 
 // Session is one ZooKeeper session. Its ephemeral znodes live as long as the session, across any
@@ -34,7 +35,7 @@ type Session struct {
 // Connect opens a session. It blocks until a server grants the session, ctx ends, or ConnectTimeout
 // expires. On failure the error wraps [ErrNoServer], and names the servers and the last connection
 // error. Connect leaves no goroutines behind, so it can return up to two seconds late if
-// Config.Dial ignores its context.
+// Config.Dial ignores its context. It fails immediately if the server is private to another account.
 func Connect(ctx context.Context, cfg Config) (*Session, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -50,6 +51,9 @@ func Connect(ctx context.Context, cfg Config) (*Session, error) {
 		s, err := open(ctx, cfg)
 		if err == nil {
 			return s, nil
+		}
+		if errors.Is(err, socket.ErrPeerRefused) {
+			return nil, err
 		}
 		if ctx.Err() != nil {
 			return nil, fmt.Errorf("connect to %s: %w", strings.Join(cfg.Servers, ","), err)

@@ -15,7 +15,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"path/filepath"
 	"sync"
 	"time"
@@ -38,9 +37,8 @@ type Config struct {
 	// Listen is the server's address. Default: 127.0.0.1:0, which picks a free port.
 	Listen string
 
-	// WrapListener, if not nil, is applied to the listener of the server, and to the HTTP listener of each
-	// master and worker. It can reject connections.
-	WrapListener func(net.Listener) net.Listener
+	// Shared lets every account on this machine connect; see zkserver.Config.
+	Shared bool
 
 	// Masters and Workers are the numbers of masters and workers; both default to 1. Slots is the
 	// number of slots per worker; its default comes from worker.Config.
@@ -80,7 +78,7 @@ func (c Config) withDefaults() (Config, error) {
 	if c.Masters < 0 || c.Workers < 0 || c.Slots < 0 {
 		return c, fmt.Errorf("local: %d masters, %d workers, %d slots: none may be negative", c.Masters, c.Workers, c.Slots)
 	}
-	c.Listen = cmp.Or(c.Listen, freePort)
+	c.Listen = cmp.Or(c.Listen, "127.0.0.1:0")
 	c.Masters = cmp.Or(c.Masters, 1)
 	c.Workers = cmp.Or(c.Workers, 1)
 	c.SessionTimeout = cmp.Or(c.SessionTimeout, 5*time.Second)
@@ -95,8 +93,6 @@ type Queue struct {
 	masters []*master.Master
 	workers []*worker.Worker
 	page    *web.Page // nil if the web UI is disabled
-
-	listeners []net.Listener // closed if Open fails
 }
 
 // Open locks the directories and binds the ports. The caller must call Run, which releases them.
@@ -106,61 +102,30 @@ func Open(cfg Config) (*Queue, error) {
 		return nil, err
 	}
 	q := &Queue{cfg: cfg}
-	listener, err := q.listen(cfg.Listen)
-	if err != nil {
-		return nil, err
-	}
 	q.server, err = zkserver.Open(zkserver.Config{
-		Listen:   cfg.Listen,
-		Listener: listener,
-		Dir:      filepath.Join(cfg.Dir, "server"),
-		Words:    []string{"srvr", "mntr"}, // used by the web UI and by "mw server status"
-		Log:      cfg.Log.With().Str("role", "server").Logger(),
+		Listen: cfg.Listen,
+		Shared: cfg.Shared,
+		Dir:    filepath.Join(cfg.Dir, "server"),
+		Words:  []string{"srvr", "mntr"}, // used by the web UI and by "mw server status"
+		Log:    cfg.Log.With().Str("role", "server").Logger(),
 	})
 	if err != nil {
-		q.closeListeners()
 		return nil, err
 	}
 	if err := q.openRoles(); err != nil {
-		defer q.closeListeners()
 		return nil, errors.Join(err, q.abandon())
 	}
 	return q, nil
 }
 
-const freePort = "127.0.0.1:0"
-
-// listen opens a port for a component. Without WrapListener, it returns nil, and the component opens the port.
-func (q *Queue) listen(addr string) (net.Listener, error) {
-	if q.cfg.WrapListener == nil {
-		return nil, nil
-	}
-	l, err := net.Listen("tcp", addr)
-	if err != nil {
-		return nil, fmt.Errorf("local: %w", err)
-	}
-	q.listeners = append(q.listeners, l)
-	return q.cfg.WrapListener(l), nil
-}
-
 // TaskMetrics returns the task counters that the first master serves. It is for mw's own packages.
 func (q *Queue) TaskMetrics() *taskmetrics.Counters { return q.masters[0].TaskMetrics() }
-
-func (q *Queue) closeListeners() {
-	for _, l := range q.listeners {
-		_ = l.Close() // Its component may have closed it.
-	}
-}
 
 func (q *Queue) openRoles() error {
 	for i := range q.cfg.Masters {
 		name := fmt.Sprintf("m%d", i+1)
 		log := q.cfg.Log.With().Str("role", "master").Str("member", name).Logger()
-		listener, err := q.listen(freePort)
-		if err != nil {
-			return err
-		}
-		m, err := master.New(master.Config{Listener: listener, Coordinator: q.coordinator(log), RetainTasks: q.cfg.RetainTasks, DefaultStore: q.cfg.Store, Log: log})
+		m, err := master.New(master.Config{Shared: q.cfg.Shared, Coordinator: q.coordinator(log), RetainTasks: q.cfg.RetainTasks, DefaultStore: q.cfg.Store, Log: log})
 		if err != nil {
 			return err
 		}
@@ -172,12 +137,8 @@ func (q *Queue) openRoles() error {
 	for i := range q.cfg.Workers {
 		name := fmt.Sprintf("w%d", i+1)
 		log := q.cfg.Log.With().Str("role", "worker").Str("member", name).Logger()
-		listener, err := q.listen(freePort)
-		if err != nil {
-			return err
-		}
 		w, err := worker.New(worker.Config{
-			Listener:         listener,
+			Shared:           q.cfg.Shared,
 			Coordinator:      q.coordinator(log),
 			Name:             name,
 			Slots:            q.cfg.Slots,

@@ -66,10 +66,11 @@ func New(cfg Config) (*Master, error) {
 			return nil, fmt.Errorf("master: %w", err)
 		}
 	}
+	gate := socket.NewGate(cfg.Shared || cfg.Coordinator.Identities != nil, cfg.SharedGroup, cfg.Log)
 	return &Master{
 		cfg:        cfg,
 		log:        cfg.Log.With().Str("role", "master").Logger(),
-		listener:   l,
+		listener:   gate.Restrict(l),
 		created:    time.Now().UTC().Truncate(time.Second),
 		advertised: coordinator.Advertise(l.Addr()),
 		views:      make(chan chan<- View),
@@ -154,6 +155,11 @@ type Config struct {
 	// Listen is the address of the HTTP server. The active master publishes it in /master. Default:
 	// 127.0.0.1:0, a free port.
 	Listen string
+
+	// Shared lets every account on this machine connect to the HTTP server. By default, on Linux, a port on loopback
+	// admits only this process's account, root and the members of the Unix group SharedGroup. An access file implies Shared.
+	Shared      bool
+	SharedGroup string
 
 	// Advertise is the host name or IP address at which other machines reach the port for direct
 	// connections. Default: the local address of the connection to ZooKeeper.

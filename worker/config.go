@@ -85,10 +85,15 @@ type Config struct {
 	// them. All those workers must run as the same user. Default: none.
 	Keep string
 
-	// Listen is the address of the HTTP server. Anyone who can connect to it can read task output.
+	// Listen is the address of the HTTP server. Anyone who is admitted to it can read task output.
 	// Default: 127.0.0.1:0. If RunAs or Coordinator.Identities is set, the default address does not
-	// serve output, because every local user could read it.
+	// serve output, because other users or their tasks could read it.
 	Listen string
+
+	// Shared lets every account on this machine connect to the HTTP server. By default, on Linux, a port on loopback
+	// admits only this process's account, root and the members of the Unix group SharedGroup. An access file implies Shared.
+	Shared      bool
+	SharedGroup string
 
 	// Advertise is the host name or IP address at which other machines reach the port for direct
 	// connections. Default: the local address of the connection to ZooKeeper.

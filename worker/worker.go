@@ -243,7 +243,10 @@ func (w *Worker) runUntilStopped(ctx context.Context, drain <-chan struct{}) err
 	}
 	defer w.containers.Close()
 	wg.Go(func() { w.dir.outputs.Prune(background) })
-	wg.Go(func() { w.dir.outputs.Serve(background, w.listener, false, w.routes(), w.advertised, w.cfg.Listen) })
+	gate := socket.NewGate(w.cfg.Shared || w.cfg.Coordinator.Identities != nil, w.cfg.SharedGroup, w.cfg.Log)
+	wg.Go(func() {
+		w.dir.outputs.Serve(background, gate.Restrict(w.listener), false, w.routes(), w.advertised, w.cfg.Listen)
+	})
 	wg.Go(func() { certexpiry.Watch(background, w.cfg.Log, w.cfg.KeyFile, w.cfg.CertFile, w.cfg.CAFile) })
 	if w.traces != nil {
 		wg.Go(func() { w.traces.Run(background) })

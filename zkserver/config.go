@@ -29,6 +29,11 @@ type Config struct {
 	// Listener is used instead of Listen unless it is nil. The Server closes it.
 	Listener net.Listener
 
+	// Shared lets every account on this machine connect. By default, on Linux, a port on loopback admits only this
+	// process's account, root and the members of the Unix group SharedGroup, unless the port requires a certificate.
+	Shared      bool
+	SharedGroup string
+
 	// Dir is the data directory. It is created if it does not exist. Only one
 	// server at a time may use it. Must be set.
 	Dir string

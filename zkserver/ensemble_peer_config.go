@@ -232,6 +232,9 @@ func (s *Server) openTransport() (ensemble.Transport, error) {
 		}
 	}
 	cfg := tcp.Config{Number: e.Number, Members: e.list(), Listener: s.peers, Log: s.log}
+	if !e.TLS.On() || e.TLS.TakePlain {
+		cfg.Listener = s.gate.Restrict(s.peers)
+	}
 	if e.Dial != nil {
 		cfg.Dial = func(ctx context.Context, to ensemble.Member) (net.Conn, error) {
 			return e.Dial(ctx, Member{Number: to.Number, Address: to.Address})

@@ -12,6 +12,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/mwqueue/mw/zkserver/certs"
 	"github.com/mwqueue/mw/zkserver/ensemble"
 	"github.com/mwqueue/mw/zkserver/internal/command"
@@ -38,6 +39,7 @@ type Server struct {
 	listener    net.Listener    // nil with TLS.Only
 	tlsListener net.Listener    // nil without a dedicated TLS port
 	certs       *certs.Reloader // nil without TLS
+	gate        *socket.Gate    // nil with Config.Shared
 	peers       net.Listener    // accepts the other members; nil on a standalone server
 	endpoints   *operators.Endpoints
 
@@ -159,6 +161,7 @@ func open(cfg Config, gc *gctune.Tuner) (*Server, error) {
 		connLog:      rateLimited(cfg.Log),
 		expiryLog:    rateLimited(cfg.Log),
 		listener:     l,
+		gate:         socket.NewGate(cfg.Shared, cfg.SharedGroup, cfg.Log),
 		connLimit:    newConnLimit(cfg.MaxConns, cfg.MaxConnsPerAddr),
 		syncs:        newSyncBatcher(),
 		linearizable: cfg.LinearizableReads && !cfg.Ensemble.standalone(),

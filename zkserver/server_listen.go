@@ -53,6 +53,7 @@ func (s *Server) openListeners() (err error) {
 	}
 	s.cfg.Operators.CertFile, s.cfg.Operators.PeerCertFile = t.Cert, s.cfg.Ensemble.TLS.Cert
 	s.cfg.Operators.CAFile, s.cfg.Operators.PeerCAFile = t.CA, s.cfg.Ensemble.TLS.CA
+	s.cfg.Operators.Gate = s.gate
 	if s.endpoints, err = operators.Listen(s.cfg.Operators, s, s.log, rateLimited(s.cfg.Log)); err != nil {
 		return fmt.Errorf("zkserver: %w", err)
 	}
@@ -78,10 +79,14 @@ func (s *Server) acceptLoop(ctx context.Context) error {
 		if s.cfg.TLS.Unify {
 			p = unifiedPort
 		}
-		ports.Go(func() { s.accept(ctx, s.listener, p, &conns) })
+		ports.Go(func() { s.accept(ctx, s.gate.Restrict(s.listener), p, &conns) })
 	}
 	if s.tlsListener != nil {
-		ports.Go(func() { s.accept(ctx, s.tlsListener, tlsPort, &conns) })
+		l := s.tlsListener
+		if s.cfg.TLS.ClientAuth != tls.RequireAndVerifyClientCert {
+			l = s.gate.Restrict(l)
+		}
+		ports.Go(func() { s.accept(ctx, l, tlsPort, &conns) })
 	}
 	ports.Wait()
 	conns.Wait()

@@ -28,12 +28,11 @@ import (
 const apacheVariable = "MW_TEST_APACHE"
 
 // notOnApache lists the single-server scripts that cannot run on a shared Apache ZooKeeper, because
-// they stop their server or need it exclusively, need a blob store or the token of "mw dev", or need a worker
-// without credentials.
+// they stop their server or need it exclusively, or need a blob store or the token of "mw dev".
 var notOnApache = []string{
 	"api_sso.txt", "cancel_tree.txt", "chroot.txt", "cron_apply.txt", "cron_apply_directory.txt", "cron_rerun.txt", "each_transfer.txt",
 	"elements.txt", "file_conflicts.txt", "inputs_artifacts.txt", "lock.txt", "outputs.txt", "resume_wait.txt", "submit_sigterm.txt",
-	"worker_without_credentials.txt", "workflow_version2.txt", "zk.txt",
+	"workflow_version2.txt", "zk.txt",
 }
 
 // filesVariable names the directory that holds one access file per role for these scripts.

@@ -14,6 +14,8 @@ import (
 
 	"github.com/rs/zerolog"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/mwqueue/mw/internal/sys/socket"
 )
 
 // Config configures the HTTP endpoints for administration and monitoring. An empty address disables
@@ -39,6 +41,9 @@ type Config struct {
 
 	// TLS is used on non-loopback addresses. If it is nil, all addresses serve plain HTTP.
 	TLS *tls.Config
+
+	// Gate keeps other accounts from the endpoints. The server sets it.
+	Gate *socket.Gate
 
 	// CertFile and PeerCertFile are the paths of the server's certificates, whose expiry is exported
 	// as a metric. The server sets them from its TLS configuration.
@@ -140,7 +145,7 @@ func (e *Endpoints) listen(addr string, h http.Handler, errorLog *log.Logger) (n
 	if err != nil {
 		return nil, err
 	}
-	l = limitConns(l, maxConns)
+	l = limitConns(e.cfg.Gate.Restrict(l), maxConns)
 	if e.cfg.secure(l.Addr()) {
 		l = tls.NewListener(l, e.cfg.TLS)
 	}

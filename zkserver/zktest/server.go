@@ -46,7 +46,7 @@ func NewServer(t testing.TB, options ...func(*zkserver.Config)) *Server {
 // newServer returns a server that is not started yet.
 func newServer(t testing.TB, options []func(*zkserver.Config)) *Server {
 	t.Helper()
-	s := &Server{t: t}
+	s := &Server{t: t, cfg: zkserver.Config{Shared: true}} // Some clients under test run in their own accounts.
 	for _, o := range options {
 		o(&s.cfg)
 	}

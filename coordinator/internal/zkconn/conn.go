@@ -180,6 +180,9 @@ func (c *conn) Close() error {
 // parseHandshake appends b to the handshake, and decodes the handshake once it is complete.
 func (c *conn) parseHandshake(b []byte) (h Handshake, complete bool, err error) {
 	c.handshake = append(c.handshake, b...)
+	if string(c.handshake) == socket.ZooKeeperRefusal {
+		return h, false, socket.ErrPeerRefused
+	}
 	if len(c.handshake) < 4 {
 		return h, false, nil
 	}

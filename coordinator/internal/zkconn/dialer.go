@@ -17,6 +17,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/internal/sys/async"
+	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
@@ -49,7 +50,7 @@ var errSessionOver = errors.New("session is over")
 var errShortConnection = errors.New("the connection ended soon after its handshake")
 
 // Config lists a session's servers and describes how to connect to them. All fields except Log,
-// CurrentServers, Deadline and Auth are required.
+// CurrentServers, Deadline, Auth and OnRefused are required.
 type Config struct {
 	Servers []string      // "host:port"; tried in random order
 	Timeout time.Duration // the requested session timeout
@@ -69,6 +70,9 @@ type Config struct {
 	// OnHandshake is called when a server replies to the handshake, before the library processes
 	// the reply.
 	OnHandshake func(Handshake)
+
+	// OnRefused is called if no server has granted the first session, and one has refused this process's account.
+	OnRefused func(error)
 }
 
 // A Dialer opens the connections of one session, one at a time, and can permanently disconnect the
@@ -98,6 +102,7 @@ type Dialer struct {
 	current   *conn      // the latest connection, perhaps closed; may be nil
 	closed    bool       // the library is closed and has returned from its last dial
 	lastErr   error      // error of the last failed dial or handshake
+	refusal   error      // the last error that wraps socket.ErrPeerRefused
 
 	warned          bool      // the current outage has been logged
 	hadSession      bool      // a handshake has succeeded
@@ -181,8 +186,13 @@ func (d *Dialer) backoff() error {
 	isStarting := !d.hadSession && time.Since(d.created) < startupGrace
 	warn := round > 0 && first && !isStarting && !d.warned
 	d.warned = d.warned || warn
+	refusal := d.refusal
+	isRefused := refusal != nil && first && !d.hadSession
 	d.mu.Unlock()
 
+	if isRefused && d.cfg.OnRefused != nil {
+		d.cfg.OnRefused(refusal)
+	}
 	if d.Killed() {
 		return errSessionOver
 	}
@@ -326,6 +336,9 @@ func explain(nc net.Conn, err error) error {
 func (d *Dialer) failLocked(err error) {
 	if d.lastErr = err; isTimeout(err) {
 		d.timeouts++
+	}
+	if errors.Is(err, socket.ErrPeerRefused) {
+		d.refusal = err
 	}
 	if !isTimeout(err) && !isHangUp(err) {
 		d.overloadedSince = time.Time{}

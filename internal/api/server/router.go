@@ -268,7 +268,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer s.recoverPanic(w, r)
 	w = deadlineWriter{w, s.cfg.writeTimeout}
 	setCommonHeaders(w.Header())
-	if s.serveProbe(w, r) {
+	if s.refuseOtherAccount(w, r) || s.serveProbe(w, r) {
 		return
 	}
 	defer s.active.Add(-1)

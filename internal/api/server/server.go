@@ -34,6 +34,7 @@ import (
 	"github.com/mwqueue/mw/internal/store/taskmetrics"
 	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/internal/sys/metrics"
+	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/mwqueue/mw/submit"
 	"github.com/rs/zerolog"
 	"golang.org/x/sync/singleflight"
@@ -46,6 +47,9 @@ type Config struct {
 
 	// Listener accepts the connections. [Server.Run] closes it.
 	Listener net.Listener
+
+	// Gate, if set, selects the accounts that may send requests without a token to a Listener on loopback.
+	Gate *socket.Gate
 
 	// TLS, if set, makes the server speak HTTPS.
 	TLS *tls.Config
@@ -206,7 +210,7 @@ func (s *Server) Run(ctx context.Context) error {
 		IdleTimeout:       2 * time.Minute,
 		MaxHeaderBytes:    64 << 10,
 		BaseContext:       func(net.Listener) context.Context { return requests },
-		ConnContext:       withConnection,
+		ConnContext:       s.connectionContext(),
 		ErrorLog:          stdlog.New(debugWriter{s.cfg.Log}, "", 0),
 		ConnState: func(conn net.Conn, state http.ConnState) {
 			recheck.Do(func() { // An unused API needs no timers.

@@ -102,10 +102,15 @@ func (f *Fetcher) Ask(ctx context.Context, at Place, method, path string, from i
 	if err == nil || at.Addr == "" || strings.HasPrefix(path, filesPath) || ctx.Err() != nil || !direct.IsHere(at.Addr, s.LocalAddr()) {
 		return resp, err
 	}
-	if resp, plainErr := send(f.HTTP, at.Addr, at.Addr); plainErr == nil {
-		return resp, nil
+	resp, plainErr := send(f.HTTP, at.Addr, at.Addr)
+	if plainErr != nil {
+		return nil, err
 	}
-	return nil, err
+	if resp.StatusCode == http.StatusForbidden { // The plain port is private to the worker's account.
+		resp.Body.Close()
+		return nil, err
+	}
+	return resp, nil
 }
 
 // Fetch downloads the given URL path from a worker and writes it to the [Copy], starting at offset

@@ -112,7 +112,7 @@ func RejectedHint() string {
 	if path := access.Hidden(); path != "" {
 		return fmt.Sprintf(`the server requires an access file, and you cannot read %s; use sudo, or ask an administrator for a token from "mw token create", and run "mw login"`, path)
 	}
-	return `the server closed the connection: it is not ready, it is the "mw dev" of another account, or it requires an access file (see "mw access --help"); run "mw doctor" for a diagnosis`
+	return `the server closed the connection: it is not ready, or it requires an access file (see "mw access --help"); run "mw doctor" for a diagnosis`
 }
 
 // AccessHint returns the remedy for a connection that failed because of an access file, or "".

@@ -19,6 +19,15 @@ func InsecureFlag() cli.Flag {
 	return &cli.BoolFlag{Name: "insecure", Usage: "allow listening on non-loopback addresses without TLS"}
 }
 
+// SharedFlag returns --shared. The effect parameter states what other accounts can then do.
+func SharedFlag(effect string) cli.Flag {
+	return &cli.BoolFlag{Name: "shared", Usage: "let every account on this machine connect, and thereby " + effect}
+}
+
+func SharedGroupFlag() cli.Flag {
+	return &cli.StringFlag{Name: "shared-group", Usage: "like --shared, but only for the members of the Unix group `GROUP`"}
+}
+
 // CheckListen rejects a non-loopback listen address. With --insecure, it prints a warning instead.
 // The danger parameter describes what an unauthenticated client could do.
 func CheckListen(c *cli.Context, addr, danger string) error {

@@ -36,7 +36,7 @@ func TestErrorsAreOneLineWithAHintAndACode(t *testing.T) {
 		},
 		{
 			name: "a server that hangs up", err: fmt.Errorf("submit: %w: %w", coordinator.ErrNoServer, io.EOF), code: 69,
-			want: "mw: no server: EOF\nmw: hint: the server closed the connection: it is not ready, it is the \"mw dev\" of another account, or it requires an access file (see \"mw access --help\"); run \"mw doctor\" for a diagnosis\n",
+			want: "mw: no server: EOF\nmw: hint: the server closed the connection: it is not ready, or it requires an access file (see \"mw access --help\"); run \"mw doctor\" for a diagnosis\n",
 		},
 		{
 			name: "a server that is silent", err: fmt.Errorf("submit: %w: %w", coordinator.ErrNoServer, &net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}), code: 69,

@@ -92,8 +92,8 @@ func WithTimeout(c *cli.Context, connect func(context.Context) error) error {
 		defer context.AfterFunc(r.hopeless, func() { giveUp(errors.New("retrying cannot succeed")) })()
 	}
 	err = connect(ctx)
-	if err != nil && c.Context.Err() == nil && deadline.refused.Load() {
-		return fmt.Errorf("%w: %s: %w", coordinator.ErrNoServer, Servers(c), socket.ErrPeerRefused)
+	if errors.Is(err, socket.ErrPeerRefused) {
+		return err
 	}
 	if err != nil && c.Context.Err() == nil && ctx.Err() != nil && !errors.Is(err, coordinator.ErrNoServer) {
 		err = fmt.Errorf("%w: %w", coordinator.ErrNoServer, err)

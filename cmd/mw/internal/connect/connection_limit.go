@@ -16,15 +16,13 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/sys/async"
-	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/urfave/cli/v2"
 )
 
 // A server at its connection limit closes a new connection without reading from it. A server that
 // is not ready, or that requires TLS, waits for the client's first bytes. A connection that sends
 // nothing therefore distinguishes these cases. Apache ZooKeeper's default limit is 60 connections per
-// client address, and each waiting command holds one. A private "mw dev" answers such a connection
-// from another account with a refusal.
+// client address, and each waiting command holds one.
 
 const (
 	// probeInterval is the delay before each probe, and the time that a probe waits to be closed.
@@ -47,7 +45,6 @@ type connectDeadline struct {
 	notef             func(format string, args ...any)
 
 	atLimit atomic.Bool // a probe has found a server at its limit
-	refused atomic.Bool // a probe has found another account's "mw dev"
 }
 
 func newConnectDeadline(c *cli.Context, timeout time.Duration) *connectDeadline {
@@ -68,10 +65,7 @@ func (d *connectDeadline) start(ctx context.Context) (_ context.Context, stop fu
 	timer := giveUp(d.timeout)
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		switch atLimit := d.awaitLimit(ctx); {
-		case d.refused.Load():
-			cancel(socket.ErrPeerRefused)
-		case atLimit && d.extended > d.timeout && timer.Stop():
+		if d.awaitLimit(ctx) && d.extended > d.timeout && timer.Stop() {
 			timer = giveUp(d.extended)
 			d.notef("waiting up to %s for a connection: %s", d.extended, limitHint)
 		}
@@ -83,9 +77,9 @@ func (d *connectDeadline) start(ctx context.Context) (_ context.Context, stop fu
 	}
 }
 
-// awaitLimit probes the servers until one is at its connection limit, the only server refuses this account, or ctx is done.
+// awaitLimit probes the servers until one is at its connection limit, or ctx is done.
 func (d *connectDeadline) awaitLimit(ctx context.Context) bool {
-	for !d.atLimit.Load() && !d.refused.Load() && async.Sleep(ctx, probeInterval) == nil {
+	for !d.atLimit.Load() && async.Sleep(ctx, probeInterval) == nil {
 		var wg sync.WaitGroup
 		for _, addr := range d.servers {
 			wg.Go(func() { d.probe(ctx, addr) })
@@ -101,9 +95,7 @@ func (d *connectDeadline) probe(ctx context.Context, addr string) {
 	nc, err := d.dial(ctx, "tcp", addr)
 	if err == nil {
 		context.AfterFunc(ctx, func() { nc.Close() })
-		var isRefusal bool
-		isRefusal, err = socket.IsPeerRefusal(nc)
-		d.refused.Store(isRefusal && len(d.servers) == 1)
+		_, err = nc.Read(make([]byte, 1))
 	}
 	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
 		d.atLimit.Store(true)

@@ -22,6 +22,7 @@ import (
 	"github.com/mwqueue/mw/internal/security/access"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/store/taskmetrics"
+	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/mwqueue/mw/local"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/task"
@@ -47,10 +48,10 @@ func apiFlags() []cli.Flag {
 }
 
 // serveAPI starts the HTTP API and returns its URL, which is empty if the API is disabled.
-// The master, unless it is nil, serves the metrics of the API's spool. The wrap function, unless it is nil, is applied to the listener.
+// The master, unless it is nil, serves the metrics of the API's spool.
 func serveAPI(
 	c *cli.Context, m *master.Master, counters *taskmetrics.Counters, servers coordinator.Config, dataDir string,
-	wrap func(net.Listener) net.Listener, log zerolog.Logger,
+	gate *socket.Gate, log zerolog.Logger,
 ) (url string, stop func(), err error) {
 	addr := c.String("api-listen")
 	if addr == "none" {
@@ -64,7 +65,7 @@ func serveAPI(
 		host = strings.Trim(addr, "[]")
 	}
 	servers.Log = log.Level(max(log.GetLevel(), zerolog.ErrorLevel)) // The master's own session reports outages.
-	cfg := server.Config{Coordinator: servers, TaskMetrics: counters, Version: cmdline.Version(c), Log: log}
+	cfg := server.Config{Coordinator: servers, Gate: gate, TaskMetrics: counters, Version: cmdline.Version(c), Log: log}
 	if dataDir != "" {
 		cfg.SpoolDir = filepath.Join(dataDir, "master-spool")
 	}
@@ -81,9 +82,6 @@ func serveAPI(
 	}
 	if cfg.Listener, err = listenAPI(host, port); err != nil {
 		return "", nil, cmdline.WithHint(fmt.Errorf("--api-listen: %w", err), "give an address of this machine; without a port, mw chooses a free one")
-	}
-	if wrap != nil {
-		cfg.Listener = wrap(cfg.Listener)
 	}
 	s, err := server.New(cfg)
 	if err != nil {
@@ -173,7 +171,7 @@ func serveDevAPI(ctx context.Context, c *cli.Context, q *local.Queue, dev local.
 	if login.Token, err = devToken(ctx, servers, c.String("data")); err != nil {
 		return login, nil, err
 	}
-	url, stopAPI, err := serveAPI(c, nil, q.TaskMetrics(), servers, dev.Dir, dev.WrapListener, dev.Log)
+	url, stopAPI, err := serveAPI(c, nil, q.TaskMetrics(), servers, dev.Dir, socket.NewGate(dev.Shared, "", dev.Log), dev.Log)
 	if err != nil {
 		return login, nil, err
 	}

@@ -95,7 +95,7 @@ func runAutoscaler(c *cli.Context) error {
 	defer client.Close()
 	cfg.Startable = client.Startable
 	a := autoscale.New(cfg)
-	stopMetrics, err := serveMetrics(c, a.Metrics())
+	stopMetrics, err := serveMetrics(c, a.Metrics(), nil)
 	if err != nil {
 		return err
 	}

@@ -1,11 +1,9 @@
 package daemoncmd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net"
-	"os"
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
@@ -26,9 +24,6 @@ func checkConnectivity(c *cli.Context, cfg coordinator.Config) error {
 		return withSession(ctx, cfg, func(s *coordinator.Session) error {
 			certified := cmdline.Global(c, "tls-cert") != ""
 			open = warnIfOpen(ctx, s, cfg.Role, certified, cfg.Log)
-			if !open && !certified && cfg.Role == 0 && c.Command.Name == "worker" {
-				noteLocalAccess(ctx, s, cmp.Or(c.String("run-as"), accountName(os.Geteuid())), cfg.Log)
-			}
 			return s.Admits(connect.RequiredRole[c.Command.Name])
 		})
 	}
@@ -55,15 +50,6 @@ func withSession(ctx context.Context, cfg coordinator.Config, check func(*coordi
 		return err
 	}
 	return checkErr
-}
-
-// noteLocalAccess logs who can submit to a worker that has no credentials and whose server is on loopback. The
-// account parameter is the one that runs the commands.
-func noteLocalAccess(ctx context.Context, s *coordinator.Session, account string, log zerolog.Logger) {
-	if open, err := s.OpenToAll(ctx, task.TasksPath); open && err == nil {
-		log.Warn().Str("account", account).Msg(`this worker has no credentials: every account on this machine can submit commands to it, ` +
-			`unless its server is a private "mw dev"; see "mw access --help"`)
-	}
 }
 
 // warnIfOpen logs a warning and returns true if any client may write to /tasks, and thereby run

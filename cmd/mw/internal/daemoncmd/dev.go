@@ -46,7 +46,7 @@ Examples:
 			&cli.IntFlag{Name: "slots", Value: 2, Usage: "give each worker `N` slots"},
 			&cli.StringFlag{Name: "data", Usage: "store data in `DIR`", DefaultText: "a temporary directory, removed on exit"},
 			&cli.StringFlag{Name: "listen", Value: "127.0.0.1:2181", Usage: "listen on `ADDR`; port 0 picks a free port"},
-			&cli.BoolFlag{Name: "shared", Usage: "let every account on this machine connect, and thereby run commands as you"},
+			cmdline.SharedFlag("run commands as you"),
 			apiListenFlag(),
 			containerRuntimeFlag(),
 			cmdline.InsecureFlag(),
@@ -58,8 +58,9 @@ Examples:
 			}
 			ctx, stop := interrupt.ServiceContext(c.Context)
 			defer stop()
-			who, isTemporary := newDevAccess(c, cfg.Log), cfg.Dir == ""
-			cfg.WrapListener = who.restrict
+			var who string
+			cfg.Shared, who = devAccess(c)
+			isTemporary := cfg.Dir == ""
 			if isTemporary {
 				if cfg.Dir, err = os.MkdirTemp("", "mw-dev-"); err != nil {
 					return err
@@ -102,7 +103,7 @@ Examples:
 				return interrupt.IgnoreCancellation(ctx, err)
 			}
 			defer stopAPI()
-			printDev(c.App.Writer, cfg, devSummary{addr: q.Coordinator().Servers[0], page: page, accessFile: file, who: who.summary, api: api, isTemporary: isTemporary})
+			printDev(c.App.Writer, cfg, devSummary{addr: q.Coordinator().Servers[0], page: page, accessFile: file, who: who, api: api, isTemporary: isTemporary})
 			select {
 			case err := <-ran:
 				return interrupt.IgnoreCancellation(ctx, err)

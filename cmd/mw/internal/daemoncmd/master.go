@@ -64,6 +64,8 @@ Examples:
 			portsFlag(),
 			metricsFlag(),
 			cmdline.InsecureFlag(),
+			cmdline.SharedFlag("read the status and metrics, and load the web UI"),
+			cmdline.SharedGroupFlag(),
 		}, apiFlags(), cmdline.ServiceFlags()),
 		Action: func(c *cli.Context) error {
 			cfg, err := MasterConfig(c)
@@ -80,12 +82,13 @@ Examples:
 			machine.ShareProcessors()
 			go adaptProcessors(ctx, nextCollection, processCPUTime) // ends with ctx
 			addGCHeadroom()
-			stopMetrics, err := serveMetrics(c, m.Metrics())
+			gate := newGate(c, cfg.Coordinator, cfg.Log)
+			stopMetrics, err := serveMetrics(c, m.Metrics(), gate)
 			if err != nil {
 				return err
 			}
 			defer stopMetrics()
-			url, stopAPI, err := serveAPI(c, m, m.TaskMetrics(), cfg.Coordinator, cmdline.StateDir(), nil, cfg.Log)
+			url, stopAPI, err := serveAPI(c, m, m.TaskMetrics(), cfg.Coordinator, cmdline.StateDir(), gate, cfg.Log)
 			if err != nil {
 				return err
 			}
@@ -112,6 +115,8 @@ Examples:
 func MasterConfig(c *cli.Context) (master.Config, error) {
 	cfg := master.Config{
 		Listen:       c.String("listen"),
+		Shared:       c.Bool("shared"),
+		SharedGroup:  c.String("shared-group"),
 		Version:      cmdline.Version(c),
 		Retention:    c.Duration("retention"),
 		RetainTasks:  c.Int("retain-tasks"),

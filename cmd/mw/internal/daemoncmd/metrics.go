@@ -9,6 +9,7 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/internal/sys/httpguard"
+	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/urfave/cli/v2"
 )
 
@@ -21,7 +22,7 @@ const metricsRequests = 10
 
 // serveMetrics serves metrics on the --metrics address, if it is set, until stop is called. The
 // metrics expose the names of queues and tasks, but nothing more sensitive.
-func serveMetrics(c *cli.Context, metrics http.Handler) (stop func(), err error) {
+func serveMetrics(c *cli.Context, metrics http.Handler, gate *socket.Gate) (stop func(), err error) {
 	addr := c.String("metrics")
 	if addr == "" {
 		return func() {}, nil
@@ -47,6 +48,6 @@ func serveMetrics(c *cli.Context, metrics http.Handler) (stop func(), err error)
 		Handler:     httpguard.LimitRequests(metricsRequests, httpguard.CheckHost(mux, addr)),
 		ReadTimeout: 5 * time.Second, WriteTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 16 << 10,
 	}
-	go func() { _ = server.Serve(l) }() // returns after Close
+	go func() { _ = server.Serve(gate.Restrict(l)) }() // returns after Close
 	return func() { server.Close() }, nil
 }

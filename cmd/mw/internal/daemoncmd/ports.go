@@ -4,8 +4,10 @@ import (
 	"net"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/security/access"
 	"github.com/mwqueue/mw/internal/sys/socket"
+	"github.com/rs/zerolog"
 	"github.com/urfave/cli/v2"
 )
 
@@ -35,4 +37,9 @@ func readHost(c *cli.Context, flag string) (string, error) {
 		return "", cmdline.Usagef(c, "--%s: %q is not a host name or IP address without a port", flag, host)
 	}
 	return host, nil
+}
+
+// newGate returns the gate for the ports that a master or worker has in addition to --listen. It is nil with an access file.
+func newGate(c *cli.Context, servers coordinator.Config, log zerolog.Logger) *socket.Gate {
+	return socket.NewGate(c.Bool("shared") || servers.Identities != nil, c.String("shared-group"), log)
 }

@@ -93,6 +93,8 @@ Examples:
 			metricsFlag(),
 			&cli.StringFlag{Name: "traces", Usage: "export spans of traced tasks to the OpenTelemetry collector at `URL`, such as http://127.0.0.1:4318"},
 			cmdline.InsecureFlag(),
+			cmdline.SharedFlag("read task output and metrics"),
+			cmdline.SharedGroupFlag(),
 		}, cmdline.ServiceFlags()...),
 		Action: func(c *cli.Context) error {
 			if c.Args().First() == reloadCheck {
@@ -125,7 +127,7 @@ Examples:
 			}
 			machine.ShareProcessors() // This call lowers GOMAXPROCS, so it must come after the default for --slots is computed.
 			addGCHeadroom()
-			stopMetrics, err := serveMetrics(c, w.Metrics())
+			stopMetrics, err := serveMetrics(c, w.Metrics(), newGate(c, cfg.Coordinator, cfg.Log))
 			if err != nil {
 				return err
 			}
@@ -149,6 +151,8 @@ func WorkerConfig(c *cli.Context) (worker.Config, error) {
 		Name:        c.String("name"),
 		Slots:       c.Int("slots"),
 		Listen:      c.String("listen"),
+		Shared:      c.Bool("shared"),
+		SharedGroup: c.String("shared-group"),
 		OutputLimit: c.Int64("output-limit"),
 		OutputTotal: c.Int64("output-total"),
 		OutputAge:   c.Duration("output-age"),

@@ -68,6 +68,8 @@ func (s *settings) load(c *cli.Context) (cfg zkserver.Config, err error) {
 		return cfg, err
 	}
 	cfg = s.baseConfig()
+	// Access files replace the check of the account, and a zoo.cfg keeps ZooKeeper's rules.
+	cfg.Shared, cfg.SharedGroup = c.Bool("shared") || s.access != nil || s.name != "", c.String("shared-group")
 	if cfg.TLS, err = s.tlsConfig(c); err != nil {
 		return cfg, err
 	}

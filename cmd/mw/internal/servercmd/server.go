@@ -22,6 +22,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/cluster/host"
 	"github.com/mwqueue/mw/internal/security/access"
+	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/mwqueue/mw/zkserver"
 	"github.com/rs/zerolog"
 	"github.com/urfave/cli/v2"
@@ -59,14 +60,16 @@ Replacing Apache ZooKeeper:
 
 Security:
    Any client of the server can run commands on every worker, so by default the
-   server listens only on loopback. With a server access file (see "mw access"),
-   it needs no flags: the file lists the members, all connections use mTLS, and
-   clients need their own access files. While you migrate a running cluster,
-   --insecure also accepts clients without a file.
+   server listens only on loopback, and on Linux admits only your own account and
+   root. --shared and --shared-group admit other accounts.
+   With a server access file (see "mw access"), the server needs no flags: the
+   file lists the members, all connections use mTLS, and clients need their own
+   access files. While you migrate a running cluster, --insecure also accepts
+   clients without a file.
    Without an access file, listening on a non-loopback address requires client
    certificates (--tls-listen with --tls-ca), or --insecure on a trusted
-   network. With a zoo.cfg, the server listens on the same addresses as Apache
-   ZooKeeper would, and logs a warning if they are unprotected.
+   network. With a zoo.cfg, the server follows Apache ZooKeeper: it admits every
+   account, listens on the same addresses, and warns if they are unprotected.
 
 Ensembles:
    An ensemble of three, five or seven servers is available while a majority is
@@ -122,6 +125,8 @@ func serverFlags() []cli.Flag {
 		&cli.StringFlag{Name: "metrics", Category: operatorFlags, Usage: "serve Prometheus /metrics on `ADDR`"},
 		cmdline.AccessFlag(),
 		cmdline.InsecureFlag(),
+		cmdline.SharedFlag("run commands on every worker"),
+		cmdline.SharedGroupFlag(),
 	}, cmdline.LogFlags()...)
 }
 
@@ -135,6 +140,9 @@ func runServer(c *cli.Context) error {
 		return err
 	}
 	cfg.Log = log
+	if !cfg.Shared {
+		warnIfNotPrivate(log)
+	}
 	running, stop := interrupt.ServiceContext(c.Context)
 	defer stop()
 	s, err := cmdline.RetryBindFor(clientGrace+cmdline.BindRetryTimeout, zkserver.Open, cfg)
@@ -198,6 +206,13 @@ func outlastClients(ctx context.Context, connections func() int) (_ context.Cont
 		end(context.Cause(ctx))
 	})
 	return longer, func() { end(nil) }
+}
+
+// warnIfNotPrivate logs a warning if this system cannot keep other accounts from the server's ports.
+func warnIfNotPrivate(log zerolog.Logger) {
+	if err := socket.CheckPeer(); err != nil {
+		log.Warn().Err(err).Msg("every account on this machine can connect; use access files to keep them out")
+	}
 }
 
 // portHint adds a remedy if a port is in use.
