@@ -16,10 +16,10 @@ type Option struct{ set func(*settings) error }
 // settings holds the values that options modify.
 type settings struct {
 	spec     task.Spec
-	codec    Codec          // the kind's codec; nil in the settings of a single task
-	schedule *task.Schedule // the schedule that submits the task, or nil
-	step     *workflowStep  // the step that the task belongs to, or nil
-	join     bool           // the [Join] option is set
+	codec    Codec             // the kind's codec; nil in the settings of a single task
+	schedule *scheduleSettings // the schedule that submits the task, or nil
+	step     *workflowStep     // the step that the task belongs to, or nil
+	join     bool              // the [Join] option is set
 
 	// joins receives the join field if the caller implements that option, and is nil otherwise.
 	joins *bool

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/sys/hostinfo"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -22,6 +23,12 @@ type Times struct {
 // use time.UTC or a result of time.LoadLocation, not time.Local. A time.FixedZone must be a whole
 // number of hours from UTC.
 func Cron(expression string, zone *time.Location) Times { return Times{expression, zone} }
+
+// scheduleSettings holds the values that the options of a schedule modify.
+type scheduleSettings struct {
+	task.Schedule
+	anyOwner bool
+}
 
 // NoOverlap makes a schedule skip a run while its previous task is unfinished. It is valid only in
 // [Kind.Schedule] and [Workflow.Schedule].
@@ -48,6 +55,19 @@ func RunMissed() Option {
 	}}
 }
 
+// AnyOwner lets a client that is connected directly replace the schedule of another owner. The schedule then belongs to
+// the client's owner. With a token, only an administrator can replace such a schedule, even with this option. It is valid
+// only in [Kind.Schedule] and [Workflow.Schedule].
+func AnyOwner() Option {
+	return Option{func(s *settings) error {
+		if s.schedule == nil {
+			return errors.New("AnyOwner is valid only in Schedule")
+		}
+		s.schedule.anyOwner = true
+		return nil
+	}}
+}
+
 // ErrNoSchedule means that no schedule has the given name.
 var ErrNoSchedule = submit.ErrNoSchedule
 
@@ -55,9 +75,10 @@ var ErrNoSchedule = submit.ErrNoSchedule
 // tasks, so the calling program does not have to keep running.
 //
 // If a schedule is replaced and its times are unchanged, its next run stays the same, so a program
-// can call Schedule at every start. Use "mw cron" to list, pause and delete schedules.
+// can call Schedule at every start. Use "mw cron" to list, pause and delete schedules. Another owner's
+// schedule is not replaced; see [AnyOwner].
 func (k *Kind[A, R]) Schedule(ctx context.Context, c *Client, name string, times Times, args A, options ...Option) error {
-	schedule := task.Schedule{Cron: times.cron}
+	var schedule scheduleSettings
 	spec, err := k.specOf(args, options, settings{schedule: &schedule})
 	if err != nil {
 		return err
@@ -65,7 +86,9 @@ func (k *Kind[A, R]) Schedule(ctx context.Context, c *Client, name string, times
 	return c.setSchedule(ctx, name, times, schedule, spec)
 }
 
-func (c *Client) setSchedule(ctx context.Context, name string, times Times, schedule task.Schedule, spec task.Spec) (err error) {
+func (c *Client) setSchedule(ctx context.Context, name string, times Times, s scheduleSettings, spec task.Spec) (err error) {
+	schedule := s.Schedule
+	schedule.Cron = times.cron
 	if times.zone == time.Local && times.zone != time.UTC {
 		return fmt.Errorf("mw: schedule %s: time.Local differs between machines: use time.LoadLocation to name a time zone", name)
 	}
@@ -78,7 +101,12 @@ func (c *Client) setSchedule(ctx context.Context, name string, times Times, sche
 		schedule.Overlap = task.OverlapQueue
 	}
 	schedule.Spec = task.Inline(spec.WithRequires().Encode())
-	if _, err := c.conn.Queue(ctx).PutSchedule(ctx, name, schedule); err != nil {
+	if s.anyOwner {
+		ctx = ops.WithAnyOwner(ctx)
+	}
+	if _, err := c.conn.Queue(ctx).PutSchedule(ctx, name, schedule); errors.Is(err, ops.ErrOtherOwner) {
+		return fmt.Errorf("mw: %w: pass the option AnyOwner to replace it, or choose another name", err)
+	} else if err != nil {
 		return fmt.Errorf("mw: %w", err)
 	}
 	return nil

@@ -224,7 +224,7 @@ func (w *Workflow) Submit(ctx context.Context, c *Client, options ...Option) (*W
 // Schedule is like [Kind.Schedule], but the master submits the whole workflow at each time. With
 // [NoOverlap], it skips a run while any step of the previous run is unfinished.
 func (w *Workflow) Schedule(ctx context.Context, c *Client, name string, times Times, options ...Option) error {
-	schedule := task.Schedule{Cron: times.cron}
+	var schedule scheduleSettings
 	spec, err := w.build(settings{schedule: &schedule}, options)
 	if err == nil {
 		spec, err = w.prepare(spec)

@@ -73,3 +73,13 @@ func TestDirectScheduleWritesNoAuditEntry(t *testing.T) {
 	}
 	c.expect("[cron pause]")(actions)
 }
+
+func TestScheduleOfAnotherOwnerNeedsAnOption(t *testing.T) {
+	c, kind, yearly := newAPICluster(t), mw.Define[string, mw.None]("report"), mw.Cron("@yearly", time.UTC)
+	alice, direct := c.login("alice", auth.User), c.open(mw.ClientConfig{Coordinator: c.servers})
+	c.expect("<nil>")(kind.Schedule(ctx, alice, "s", yearly, "first"))
+	c.expect("another owner, alice: pass the option AnyOwner")(kind.Schedule(ctx, direct, "s", yearly, "second"))
+	c.expect("<nil>")(kind.Schedule(ctx, alice, "s", yearly, "first"))
+	c.expect("<nil>")(kind.Schedule(ctx, direct, "s", yearly, "second", mw.AnyOwner()))
+	c.expect("<nil>")(kind.Schedule(ctx, direct, "s", yearly, "third"))
+}

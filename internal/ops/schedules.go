@@ -127,7 +127,7 @@ func ScheduleView(name string, s task.Schedule) Schedule {
 }
 
 // PutSchedule creates or replaces a schedule. If the schedule is paused, it stays paused.
-// PutSchedule returns the previous schedule if its times or its spec were different.
+// PutSchedule returns the previous schedule if its times or its spec were different. See also [CheckScheduleOwner].
 func (d Direct) PutSchedule(ctx context.Context, name string, s task.Schedule) (replaced *Schedule, err error) {
 	replaced, err = d.storeSchedule(ctx, name, s)
 	return replaced, d.audit(ctx, err, "cron add", name, strings.TrimSpace(s.Cron+" "+s.Zone))
@@ -146,6 +146,9 @@ func (d Direct) storeSchedule(ctx context.Context, name string, s task.Schedule)
 		return nil, err
 	}
 	before, existed, err := d.client.SetSchedule(ctx, name, func(stored *task.Schedule, _ bool) error {
+		if err := CheckScheduleOwner(ctx, stored.Owner(), spec.Owner); err != nil {
+			return err
+		}
 		retime(stored, s.Cron, s.Zone)
 		s.Last, s.Paused, s.Task, s.Earlier, s.Log = stored.Last, stored.Paused, stored.Task, stored.Earlier, stored.Log
 		*stored = s
@@ -191,6 +194,9 @@ type Timing struct {
 // Reschedule changes the timing of an existing schedule and keeps its spec.
 func (d Direct) Reschedule(ctx context.Context, name string, t Timing) error {
 	err := d.updateSchedule(ctx, name, func(s *task.Schedule) error {
+		if err := CheckScheduleOwner(ctx, s.Owner(), d.client.Caller(ctx).Name); err != nil {
+			return err
+		}
 		retime(s, t.Cron, t.Zone)
 		setIf(&s.Overlap, t.Overlap)
 		setIf(&s.Missed, t.Missed)

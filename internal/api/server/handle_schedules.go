@@ -35,7 +35,7 @@ func (s *Server) routeSchedules() {
 		if _, err := timetable.Parse(in.Body.Cron, in.Body.Zone); err != nil {
 			return acknowledge(invalid(err))
 		}
-		return acknowledge(c.queue.Reschedule(ctx, in.Name, in.Body))
+		return acknowledge(forbidOtherOwner(c.queue.Reschedule(ctx, in.Name, in.Body)))
 	})
 	handle(s, api.PauseSchedule, func(c *call, ctx context.Context, in api.Named[api.Pause]) (api.None, error) {
 		return acknowledge(c.queue.PauseSchedule(ctx, in.Name, time.Duration(in.Body.For)))
@@ -146,5 +146,13 @@ func (c *call) putSchedule(ctx context.Context, in api.Named[api.ScheduleRequest
 	if out.Replaced, err = c.queue.PutSchedule(ctx, in.Name, s); out.Replaced != nil {
 		*out.Replaced = c.redactSchedule(*out.Replaced)
 	}
-	return out, err
+	return out, forbidOtherOwner(err)
+}
+
+// forbidOtherOwner converts the error of a write whose name another owner has taken since [call.checkScheduleOwner].
+func forbidOtherOwner(err error) error {
+	if errors.Is(err, ops.ErrOtherOwner) {
+		return forbidden(err)
+	}
+	return err
 }

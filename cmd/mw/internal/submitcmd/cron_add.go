@@ -38,9 +38,9 @@ Daylight saving time is handled as in cron(8). A run in the skipped hour starts
 right after the change, and a run in the repeated hour happens only once.
 Expressions with * in the minute or hour field simply follow the clock.
 
-If a schedule named NAME exists, it is replaced and a notice is printed. If you
-give no command, only the times change; the command and its flags are kept. The
-flags of "mw submit" that apply to a recurring task are accepted too,
+If you have a schedule named NAME, it is replaced and a notice is printed. If
+you give no command, only the times change; the command and its flags are kept.
+The flags of "mw submit" that apply to a recurring task are accepted too,
 including --file, --array and --script. Each run receives its scheduled time in
 MW_SCHEDULED_TIME.
 
@@ -50,7 +50,7 @@ Examples:
    mw cron add nightly '30 4 * * *'       move the same schedule to 4:30
    mw cron add report '30 7 * * MON' --zone Europe/Berlin 'make | mail boss'
    mw cron add poll '@every 90s' --expire 80s --here ./poll`,
-		Flags:  append(timingFlags(), scheduleFlags()...),
+		Flags:  slices.Concat([]cli.Flag{anyOwnerFlag()}, timingFlags(), scheduleFlags()),
 		Action: addSchedule,
 	}
 }
@@ -102,9 +102,9 @@ func addSchedule(c *cli.Context) error {
 		return err
 	}
 	defer client.Close()
-	before, err := client.PutSchedule(c.Context, first.name, schedule)
+	before, err := client.PutSchedule(storingContext(c), first.name, schedule)
 	if err != nil {
-		return err
+		return suggestAnyOwner(err)
 	}
 	if before != nil {
 		console.Notef("replaced the existing schedule: %s %s", timesText(*before), before.Command)
@@ -308,7 +308,7 @@ func reschedule(c *cli.Context, first cronArgs) error {
 	if c.IsSet("jitter") {
 		timing.Jitter = &times.Jitter
 	}
-	err = client.Reschedule(c.Context, first.name, timing)
+	err = suggestAnyOwner(client.Reschedule(storingContext(c), first.name, timing))
 	if _, invalid := errors.AsType[ops.InvalidError](err); invalid {
 		return cmdline.Usagef(c, "%s", cmdline.ErrorText(err))
 	} else if err != nil {

@@ -38,6 +38,7 @@ Example:
 		Flags: append([]cli.Flag{
 			&cli.BoolFlag{Name: "dry-run", Usage: "print the changes without making them"},
 			&cli.BoolFlag{Name: "prune", Usage: "remove your schedules from DIR that no file defines"},
+			anyOwnerFlag(),
 			ScratchFlag(),
 		}, cmdline.ServiceFlags()...),
 		Action: applySchedules,
@@ -188,6 +189,9 @@ func completeSources(files []*scheduleFile) {
 
 // compare completes the file's schedule with its inputs and its source, and compares it with the stored schedule.
 func (f *scheduleFile) compare(c *cli.Context, client ops.Queue) error {
+	if err := checkOwner(c, f.stored); err != nil {
+		return err
+	}
 	f.hashOnly = c.Bool("dry-run")
 	if err := f.uploadInputs(c, client); err != nil {
 		return err
@@ -239,8 +243,8 @@ func (f *scheduleFile) apply(c *cli.Context, client ops.Queue) error {
 	if len(f.changes) == 0 {
 		f.changes = []string{"unchanged"}
 	} else if !c.Bool("dry-run") {
-		if _, err := client.PutSchedule(c.Context, f.scheduleName, f.schedule); err != nil {
-			return cmdline.WithHint(fmt.Errorf("%s: %w", f.name, err), partlyApplied)
+		if _, err := client.PutSchedule(storingContext(c), f.scheduleName, f.schedule); err != nil {
+			return cmdline.WithHint(suggestAnyOwner(fmt.Errorf("%s: %w", f.name, err)), partlyApplied)
 		}
 	}
 	if other := f.otherSource(); other != "" {

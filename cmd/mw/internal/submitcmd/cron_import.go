@@ -48,6 +48,7 @@ Examples:
 			&cli.BoolFlag{Name: "system", Usage: "expect a user name after the times", DefaultText: "true for /etc/crontab and /etc/cron.d"},
 			&cli.StringFlag{Name: "prefix", Usage: "start the schedules' names with `PREFIX`", DefaultText: "the file's name, or cron for stdin"},
 			&cli.BoolFlag{Name: "dry-run", Usage: "print the differences and the schedules without changing anything"},
+			anyOwnerFlag(),
 		}, timingFlags(), slices.DeleteFunc(scheduleFlags(), func(f cli.Flag) bool { return slices.Contains(commandFlags, f.Names()[0]) })),
 		Action: importCrontab,
 	}
@@ -99,6 +100,13 @@ func importCrontab(c *cli.Context) error {
 	}
 	m.owner = caller.From(c.Context).Name
 	steps, kept, err := m.plan(existing)
+	for _, step := range steps {
+		if step.before != nil && !step.isForeign {
+			if err := checkOwner(c, *step.before); err != nil {
+				return err
+			}
+		}
+	}
 	warnDuplicates(steps, existing)
 	for _, s := range kept {
 		console.Notef(`warning: kept %s, which may belong to another crontab; if it is obsolete, run "mw cron rm %[1]s"`, s.Name)
@@ -232,8 +240,8 @@ func (s importStep) apply(c *cli.Context, client ops.Queue) (stored ops.Schedule
 		}
 		return stored, err
 	}
-	if _, err := client.PutSchedule(c.Context, s.name, *s.after); err != nil {
-		return stored, err
+	if _, err := client.PutSchedule(storingContext(c), s.name, *s.after); err != nil {
+		return stored, suggestAnyOwner(err)
 	}
 	return client.Schedule(c.Context, s.name)
 }

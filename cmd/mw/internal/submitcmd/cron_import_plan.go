@@ -70,6 +70,10 @@ func (m crontabImport) plan(existing []ops.Schedule) (steps []importStep, kept [
 			return nil, nil, err
 		}
 		s.isForeign = !m.hasPrefix && slices.Contains(byOrigin[otherCrontab], s.before)
+		if s.isForeign && s.action() != "keep" && m.isOfOtherOwner(s.before) {
+			return nil, nil, fmt.Errorf("the schedule %s belongs to another owner, %s: "+
+				"pass --prefix %s and --any-owner to replace it, or another prefix to keep both", s.name, s.before.Owner, m.prefix)
+		}
 		if s.isForeign && s.action() != "keep" {
 			return nil, nil, fmt.Errorf("the schedule %s comes from another file, host or user: "+
 				"pass --prefix %s to replace it, or another prefix to keep both", s.name, m.prefix)
@@ -79,6 +83,10 @@ func (m crontabImport) plan(existing []ops.Schedule) (steps []importStep, kept [
 		steps = append(steps, importStep{name: s.Name, before: s})
 	}
 	return steps, kept, nil
+}
+
+func (m crontabImport) isOfOtherOwner(s *ops.Schedule) bool {
+	return s.Owner != "" && s.Owner != m.owner
 }
 
 // matchSteps assigns schedules to the steps that have none, and returns the remaining schedules.
@@ -91,7 +99,7 @@ func matchSteps(steps []importStep, entries []cronJob, schedules []*ops.Schedule
 		}
 	}
 	for _, s := range schedules {
-		jobs = append(jobs, jobOf(s.Cron, s.Spec))
+		jobs = append(jobs, storedJob(s, wanted))
 	}
 	left := slices.Clone(schedules)
 	for i, match := range matchJobs(wanted, jobs) {
@@ -100,6 +108,18 @@ func matchSteps(steps []importStep, entries []cronJob, schedules []*ops.Schedule
 		}
 	}
 	return slices.DeleteFunc(left, func(s *ops.Schedule) bool { return s == nil })
+}
+
+// storedJob returns the job of an imported schedule. A token cannot read the command of another owner's schedule. That
+// job gets the command of an entry after which it is named, so that the import refuses the entry instead of doubling it.
+func storedJob(s *ops.Schedule, entries []cronJob) cronJob {
+	job := jobOf(s.Cron, s.Spec)
+	for _, e := range entries {
+		if job.Command == "" && isScheduleNameOf(s.Spec.Labels[prefixLabel], e.Command, s.Name) {
+			job.Command = e.Command
+		}
+	}
+	return job
 }
 
 // specOf returns the spec of a valid schedule.

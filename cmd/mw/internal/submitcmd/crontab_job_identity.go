@@ -88,11 +88,26 @@ func nameWord(text string) string {
 	return strings.Trim(word[:min(len(word), 24)], "-_")
 }
 
-// baseName names an entry after the first word of its command that is not a variable assignment. The
+// firstWord returns the first word of a command that is not a plain variable assignment. The
 // rule must not change, because [isScheduleNameOf] recognizes stored schedules by it.
+func firstWord(command string) string {
+	return append(slices.DeleteFunc(strings.Fields(command), plainAssignment().MatchString), "")[0]
+}
+
+// baseName names an entry after its program. Names are public, so it never uses a part of an assignment.
 func baseName(prefix, command string) string {
-	words := slices.DeleteFunc(strings.Fields(command), plainAssignment().MatchString)
-	return prefix + "-" + cmp.Or(nameWord(path.Base(append(words, "")[0])), "job")
+	program := firstWord(command)
+	if strings.Contains(program, "=") {
+		program = ""
+		if calls := shellsyntax.Calls(command); len(calls) > 0 {
+			program = calls[0][0]
+		}
+	}
+	return nameAfter(prefix, program)
+}
+
+func nameAfter(prefix, program string) string {
+	return prefix + "-" + cmp.Or(nameWord(path.Base(program)), "job")
 }
 
 // newScheduleName returns a name for an entry's schedule, and adds it to the taken names. If necessary, the name
@@ -107,8 +122,10 @@ func newScheduleName(prefix, command string, taken map[string]bool) string {
 	return name
 }
 
-// isScheduleNameOf reports whether [newScheduleName] could have returned the name for the command.
+// isScheduleNameOf reports whether an import of any release could have chosen the name for the command.
 func isScheduleNameOf(prefix, command, name string) bool {
-	suffix, ok := strings.CutPrefix(name, baseName(prefix, command))
-	return ok && numberSuffix().MatchString(suffix)
+	return slices.ContainsFunc([]string{baseName(prefix, command), nameAfter(prefix, firstWord(command))}, func(base string) bool {
+		suffix, ok := strings.CutPrefix(name, base)
+		return ok && numberSuffix().MatchString(suffix)
+	})
 }
