@@ -157,14 +157,14 @@ func (c diagnoser) diagnose(ctx context.Context, s *coordinator.Session, id task
 // loadInto loads a task with its assignment and attempts, and makes it the subject of o.
 func (c diagnoser) loadInto(ctx context.Context, s *coordinator.Session, id task.ID, o *Outlook) (taskstore.Snapshot, error) {
 	t, err := taskstore.LoadAssigned(ctx, s, c.client.master.holders, id, taskstore.Parts{Attempts: taskstore.AllAttempts})
-	o.setTask(t)
+	o.setTask(ctx, t)
 	return t, err
 }
 
 // setTask makes a task the subject of o. It keeps only the cluster state.
-func (o *Outlook) setTask(t taskstore.Snapshot) {
+func (o *Outlook) setTask(ctx context.Context, t taskstore.Snapshot) {
 	*o = Outlook{Task: fromSnapshot(t), Leads: o.Leads, Workers: o.Workers, Others: o.Others, occupants: o.occupants, Running: -1, Before: -1}
-	o.declined = declinesOf(t.Attempts)
+	o.declined = declinesOf(t.Attempts, mayRead(ctx, &o.Task))
 	o.lacksElements = t.Spec.Array != nil && isPartlySubmitted(t)
 }
 
@@ -362,7 +362,7 @@ func (c diagnoser) firstReason(ctx context.Context, s *coordinator.Session, ids 
 			continue
 		}
 		t, err := taskstore.Load(ctx, s, id, taskstore.Parts{Attempts: maxDeclines})
-		o.setTask(t)
+		o.setTask(ctx, t)
 		if o.waits() && o.Workers == nil {
 			err = c.readCluster(ctx, s, briefDiagnosis, &o)
 		}

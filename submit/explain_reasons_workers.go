@@ -180,12 +180,15 @@ func healthText(w Worker) string { return "is " + w.Health + ": " + w.HealthReas
 // maxDeclines is how many of a task's newest attempts the master searches for declines.
 const maxDeclines = 100
 
-// declinesOf returns the workers that have declined a task, with their reasons.
-func declinesOf(attempts []taskstore.Attempt) map[string]string {
+// declinesOf returns the workers that have declined a task, with their reasons. A reason is the error of an attempt,
+// which can quote the command, so it is empty unless isReadable is true.
+func declinesOf(attempts []taskstore.Attempt, isReadable bool) map[string]string {
 	declined := make(map[string]string)
 	for _, a := range attempts[max(0, len(attempts)-maxDeclines):] {
-		if a.Declined {
+		if a.Declined && isReadable {
 			declined[a.Worker] = workerhealth.CleanReason(a.Error)
+		} else if a.Declined {
+			declined[a.Worker] = ""
 		}
 	}
 	return declined
@@ -221,7 +224,7 @@ func (o *Outlook) avoidanceText(w Worker) string {
 	case rank == rankTrusted || rank != rankUnhealthy && !slices.ContainsFunc(o.Workers, isBetter):
 		return ""
 	case rank == rankDeclined:
-		return "has declined the task: " + o.declined[w.Instance]
+		return strings.TrimSuffix("has declined the task: "+o.declined[w.Instance], ": ")
 	}
 	return healthText(w)
 }

@@ -22,6 +22,21 @@ func (c *Client) Caller(ctx context.Context) caller.Identity {
 	return caller.Identity{Name: c.cfg.Owner}
 }
 
+// A ReadCheck reports whether the caller may read the private data of a task.
+type ReadCheck func(id task.ID, spec *task.Spec, submitted time.Time) bool
+
+type readCheckKey struct{}
+
+// WithReadCheck returns a context in which pending reasons do not quote the tasks that fail the check.
+func WithReadCheck(ctx context.Context, check ReadCheck) context.Context {
+	return context.WithValue(ctx, readCheckKey{}, check)
+}
+
+func mayRead(ctx context.Context, t *Task) bool {
+	check, isLimited := ctx.Value(readCheckKey{}).(ReadCheck)
+	return !isLimited || check(t.ID, &t.Spec, t.Submitted)
+}
+
 // owned returns the spec with its owner set and its idempotency key in stored form. It must be called exactly
 // once for a new task.
 func (c *Client) owned(ctx context.Context, spec task.Spec) task.Spec {

@@ -540,14 +540,15 @@ func classifyStartError(e guard.End, path string) error {
 	if e.Unstarted {
 		return errors.New("the worker's supervisor process, which starts commands, is not running")
 	}
-	err := fmt.Errorf("exec %s: %w", path, e.Errno)
+	fault := fmt.Errorf("exec: %w", e.Errno) // Every viewer can read a worker's fault, so it omits the program.
 	if e.GuardFault {
-		return err
+		return fault
 	}
+	err := fmt.Errorf("exec %s: %w", path, e.Errno)
 	switch e.Errno {
 	// The machine is out of resources, or broken.
 	case syscall.EAGAIN, syscall.ENOMEM, syscall.EMFILE, syscall.ENFILE, syscall.EIO:
-		return err
+		return fault
 	case syscall.ENOENT: // the file exists, so its interpreter is missing
 		return cannotStartHere(exitNotFound, fmt.Errorf("exec %s: %w", path, guard.ErrNoInterpreter))
 	case syscall.E2BIG, syscall.EINVAL: // the arguments are too long or invalid

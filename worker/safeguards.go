@@ -88,7 +88,8 @@ func (h *healthTracker) observe(a *attempt, r *task.Attempt) {
 	case r.Outcome == task.OutcomeDone:
 		h.passed()
 	case a.assigned.Brake && isWorkersFailure(a, r):
-		h.update(func() { h.streak.Fail(failureText(r)) })
+		// Every viewer can read a worker's health, so the reason names the task instead of quoting its error.
+		h.update(func() { h.streak.Fail(r.How() + " in task " + a.id().Short()) })
 	}
 }
 

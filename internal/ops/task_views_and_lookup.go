@@ -47,7 +47,7 @@ type TaskStatus struct {
 type Task struct {
 	TaskStatus
 	Spec    task.Spec `json:"spec"`    // Includes the values of environment variables, which may be secret.
-	Command string    `json:"command"` // The task's name and command in one line.
+	Command string    `json:"command"` // The task's name and command in one line. Other owners see (private) instead of a command line.
 
 	// Phase equals the field "state", except that a running task has the phase "running".
 	Phase string `json:"phase"`
@@ -70,6 +70,9 @@ type Task struct {
 	// Earlier holds the times, outcomes and resources of the attempts before the last, for a task in the history.
 	Earlier []task.Attempt `json:"earlier,omitempty"`
 }
+
+// PrivateCommand is displayed instead of a command line that the caller may not read.
+const PrivateCommand = "(private)"
 
 // A Group is a coarse state, which front ends use to choose a color or a table.
 type Group string

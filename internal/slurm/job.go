@@ -280,7 +280,10 @@ func (j Job) command() string {
 	}
 	spec := j.Task.Spec
 	spec.Name = ""
-	return jobscript.Text(spec)
+	if text := jobscript.Text(spec); text != "" || j.Task.SpecGone {
+		return text
+	}
+	return ops.PrivateCommand
 }
 
 // file returns the path that the file name pattern in a variable stands for, or "".

@@ -68,8 +68,8 @@ func TestProblemOfAnArrayHasItsCommandAndCause(t *testing.T) {
 	f := newFixture(t)
 	f.run("alice", `{"run":"test {} = 1 || echo $A {} >&2; exit 1","array":"1-3","env":{"A":"private"}}`)
 	const title = `"title":"Array test {} = 1 || echo $A {} >&2; exit 1 (0) failed",`
-	f.eventually(`"detail":"3 of 3 elements failed, most often with: private {}"`, "alice", "GET /v1/cluster/problems")
-	f.expect(200, title+`"detail":"3 of 3 elements failed",`, "bob", "GET /v1/cluster/problems", "")
+	f.eventually(title+`"detail":"3 of 3 elements failed, most often with: private {}"`, "alice", "GET /v1/cluster/problems")
+	f.expect(200, `"title":"Array 0 failed","detail":"3 of 3 elements failed",`, "bob", "GET /v1/cluster/problems", "")
 }
 
 func TestInterruptedElementOfARemoteWorker(t *testing.T) {

@@ -78,7 +78,8 @@ func (s *Server) routeDashboard() {
 		if err != nil {
 			return dashboard.Timeline{}, err
 		}
-		return c.dashboard.Timeline(ctx, dashboard.TimelineFilter{Period: period, Worker: in.Worker, Exact: in.Exact, Queue: in.Queue, Offset: in.Offset})
+		filter := dashboard.TimelineFilter{Period: period, Worker: in.Worker, Exact: in.Exact, Queue: in.Queue, Offset: in.Offset}
+		return c.dashboard.Timeline(ctx, filter, c.mayRead)
 	})
 	handle(s, listProblemsRoute, func(c *call, ctx context.Context, _ api.None) (dashboard.ClusterProblems, error) {
 		return c.dashboard.Problems(ctx, c.mayRead)

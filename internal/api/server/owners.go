@@ -153,7 +153,7 @@ func (c *call) notOwner(what, owner string) error {
 	return fmt.Errorf("%w: %s belongs to %s, not to %s", api.ErrForbidden, what, owner, c.caller.Owner)
 }
 
-// mayRead reports whether the caller may read the arguments, output, errors and results of a task.
+// mayRead reports whether the caller may read the command line, arguments, output, errors and results of a task.
 func (c *call) mayRead(owner string, submitted time.Time, origin seal.Origin) bool {
 	return c.caller.Role.Includes(auth.User) && c.grant.OwnsTask(owner, submitted, origin) ||
 		c.grant.ViewsTask(owner, submitted, origin)
@@ -170,17 +170,33 @@ func (c *call) isOwner(owner string) bool {
 }
 
 // publicSpec returns the spec without its private fields.
-func publicSpec(spec task.Spec) task.Spec {
+func publicSpec(spec task.Spec) task.Spec { return specWithOnly(option.Public, spec) }
+
+// specWithOnly returns the fields of a spec that have one of the traits.
+func specWithOnly(traits option.Traits, spec task.Spec) task.Spec {
 	v := reflect.ValueOf(&spec).Elem()
 	for i, rule := range specRules() {
-		if !rule.Is(option.Public) && v.Field(i).CanSet() {
+		if !rule.Is(traits) && v.Field(i).CanSet() {
 			v.Field(i).SetZero()
 		}
 	}
 	if spec.Workflow != nil {
 		spec.Workflow = &task.Workflow{}
 	}
+	if spec.Array != nil {
+		shape := *spec.Array
+		shape.Digest = "" // It would confirm a guess of the values.
+		spec.Array = &shape
+	}
 	return spec
+}
+
+// visibleCommand formats the command of a redacted spec. It marks a command line that the spec has lost.
+func visibleCommand(spec task.Spec) string {
+	if len(spec.Argv) == 0 {
+		spec.Shell = cmp.Or(spec.Shell, ops.PrivateCommand) // Handlers, workflows and requests ignore the field.
+	}
+	return jobscript.Text(spec)
 }
 
 // publicAttempt returns the attempt without the data that the task produced. The sizes remain, so
@@ -214,7 +230,7 @@ func (c *call) redactTask(t ops.Task) ops.Task {
 		t.Spec = viewedSpec(t.Spec)
 	}
 	if !t.SpecGone {
-		t.Command = jobscript.Text(t.Spec)
+		t.Command = visibleCommand(t.Spec)
 	}
 	return t
 }
@@ -272,7 +288,7 @@ func (c *call) redactSchedule(s ops.Schedule) ops.Schedule {
 	default:
 		s.Spec, s.Steps = publicSpec(s.Spec), nil
 	}
-	s.Command = jobscript.Text(s.Spec)
+	s.Command = visibleCommand(s.Spec)
 	return s
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/sys/httpguard"
+	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -172,6 +173,9 @@ func (c *call) withCaller(ctx context.Context) context.Context {
 	id := caller.Identity{Name: c.caller.Owner, Holder: c.grant.Holder(), Verified: true, Restricted: c.caller.Role != auth.Admin}
 	if c.cfg.Identity == nil { // A fixed identity is not a stored token.
 		id.Token, id.Task = c.caller.Name, string(c.grant.RunningTask())
+	}
+	if id.Restricted {
+		ctx = submit.WithReadCheck(ctx, c.mayReadSpec)
 	}
 	return caller.With(ctx, id)
 }

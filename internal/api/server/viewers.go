@@ -9,6 +9,7 @@ import (
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/jobscript"
+	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/submit"
@@ -50,11 +51,10 @@ func (c *call) checkViewed(t *submit.Task) error {
 	}
 }
 
-// viewedSpec returns the public fields of a spec, and its arguments. It omits a workflow's parameters, because they
+// viewedSpec returns the public fields of a spec, and its command line or arguments. It omits a workflow's parameters, because they
 // are environment variables.
 func viewedSpec(spec task.Spec) task.Spec {
-	visible := publicSpec(spec)
-	visible.Payload = spec.Payload
+	visible := specWithOnly(option.Public|option.Argument, spec)
 	if in := spec.Inputs; in != nil && in.Arguments != "" {
 		visible.Inputs = &task.Inputs{Namespace: in.Namespace, Arguments: in.Arguments}
 	}

@@ -26,7 +26,7 @@ type scene struct {
 	fixed                                    string // The workflow, the sweep and the flaky task fail until this file exists.
 }
 
-// newScene submits tasks whose names contain the given word. Commands are public, so they do not contain
+// newScene submits tasks whose names contain the given word. The owner sees the commands, so they do not contain
 // their error messages literally.
 func (c *cluster) newScene(word string) scene {
 	s := scene{word: word, schedule: "nightly-" + word, fixed: filepath.Join(c.dir, "fixed-"+word)}

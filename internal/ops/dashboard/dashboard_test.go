@@ -70,7 +70,9 @@ func TestSearch(t *testing.T) {
 		reader, want string
 	}{
 		{Filter{}, "", "7 6 5 4 3 2 1 0"},
-		{Filter{Text: "NDER-1 blend"}, "", "0"},
+		{Filter{Text: "NDER-1 blend"}, "alice", "0"},
+		{Filter{Text: "NDER-1"}, "bob", "0"},
+		{Filter{Text: "blend"}, "bob", ""},
 		{Filter{Text: "5"}, "", "5"},
 		{Filter{Text: "password"}, "alice", "1"},
 		{Filter{Text: "password"}, "bob", ""}, // A search must not reveal private text.
@@ -191,7 +193,7 @@ func TestTimelineKeepsMovedTasks(t *testing.T) {
 	x.put(ran(1, task.Spec{}, w2, 12, 30, ""), nil, start)
 	x.addMark(Mark{At: second(9), Instance: w1, Kind: markDied})
 	var got []string
-	for _, l := range x.timeline(TimelineFilter{Period: Period{start, second(60)}}, nil, second(60)).Lanes {
+	for _, l := range x.timeline(TimelineFilter{Period: Period{start, second(60)}}, nil, nobody, second(60)).Lanes {
 		for _, b := range l.Bars {
 			got = append(got, fmt.Sprint(l.Worker, " row ", b.Row, ": ", b.ID, "#", b.Attempt, " ", b.Outcome, ", marks ", len(l.Marks)))
 		}
@@ -207,7 +209,7 @@ func TestLaneIsDisconnectedUnlessItsWorkerHasReturned(t *testing.T) {
 	for _, workers := range [][]ops.Worker{{lost}, {lost, back}, {back, lost}} {
 		x := indexOf(ran(0, task.Spec{}, w1, 10, 20, ""))
 		x.overview.Workers = workers
-		lanes := x.timeline(TimelineFilter{Period: Period{start, second(60)}}, nil, second(60)).Lanes
+		lanes := x.timeline(TimelineFilter{Period: Period{start, second(60)}}, nil, nobody, second(60)).Lanes
 		if want := len(workers) == 1; len(lanes) != 1 || lanes[0].Disconnected != want {
 			t.Errorf("%+v: the lanes are %+v, want one lane with Disconnected %t", workers, lanes, want)
 		}
@@ -221,7 +223,7 @@ func TestTimelineMergesShortAttempts(t *testing.T) {
 		x.put(ran(i, task.Spec{}, fmt.Sprint("w", i%10), i/10, i/10+1, map[int]string{12_345: "failed"}[i]), nil, start)
 	}
 	bars, attempts, failed := 0, 0, ""
-	for _, l := range x.timeline(TimelineFilter{Period: Period{start, second(n / 10)}}, nil, second(n)).Lanes {
+	for _, l := range x.timeline(TimelineFilter{Period: Period{start, second(n / 10)}}, nil, nobody, second(n)).Lanes {
 		for _, b := range l.Bars {
 			if bars, attempts = bars+1, attempts+max(1, b.Count); b.Outcome == "failed" {
 				failed += b.ID

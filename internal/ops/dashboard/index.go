@@ -70,7 +70,8 @@ func (m millis) time() time.Time {
 // An entry holds what the index keeps of one task.
 type entry struct {
 	id                        task.ID
-	name, command, handler    string
+	name, handler             string
+	command                   string // see entry.commandFor
 	arguments                 string // of the handler; private
 	kind, owner, queue, state string // The state of an assigned task is "waiting"; see index.active.
 	how                       string // how the last attempt failed; public

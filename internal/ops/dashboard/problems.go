@@ -256,7 +256,7 @@ func (x *index) failures(mayRead MayRead, now time.Time) []ClusterProblem {
 	for _, e := range x.unrepaired(now) {
 		title := titleOf(e.kind, cmp.Or(e.name, e.handler), e.id)
 		if e.kind == KindArray {
-			title = titleOf(e.kind, cmp.Or(e.name, e.handler, abbreviate(e.command)), e.id)
+			title = titleOf(e.kind, cmp.Or(e.name, e.handler, abbreviate(e.commandFor(mayRead))), e.id)
 		}
 		p := ClusterProblem{Severity: severityError, Subject: "task", Name: e.id.Short(), Title: title + " failed", Detail: e.errorFor(mayRead), At: e.ended.time()}
 		if e.ended == 0 {

@@ -47,7 +47,7 @@ type TaskRow struct {
 	ID        task.ID           `json:"id"` // The task's ID.
 	Kind      string            `json:"kind" doc:"One of task, array and workflow."`
 	Name      string            `json:"name,omitempty"` // The task's display name.
-	Command   string            `json:"command,omitempty" doc:"The start of the command, without a handler's argument."`
+	Command   string            `json:"command,omitempty" doc:"The start of the command, without a handler's argument. Other owners see (private) instead of a command line."`
 	Handler   string            `json:"handler,omitempty"` // The handler that the task calls.
 	Arguments string            `json:"arguments,omitempty" doc:"The start of the handler's arguments, for display. Other owners do not see it."`
 	State     string            `json:"state" doc:"A task's state, or one of running, scheduled, blocked and retried."`
@@ -300,11 +300,19 @@ func (x *index) ranOn(e *entry, worker string) bool {
 func (e *entry) contains(words []string, mayRead MayRead) bool {
 	for _, word := range words {
 		has := func(text string) bool { return strings.Contains(strings.ToLower(text), word) }
-		if !has(e.name) && !has(e.command) && !has(e.errorFor(mayRead)) && word != string(e.id) && (word[0] > '9' || word != e.id.Short()) {
+		if !has(e.name) && !has(e.commandFor(mayRead)) && !has(e.errorFor(mayRead)) && word != string(e.id) && (word[0] > '9' || word != e.id.Short()) {
 			return false
 		}
 	}
 	return true
+}
+
+// commandFor returns the command, or "" if it is a command line that the caller may not read.
+func (e *entry) commandFor(mayRead MayRead) string {
+	if e.handler != "" || mayRead(e.owner, e.submitted.time(), e.origin) {
+		return e.command
+	}
+	return ""
 }
 
 func (e *entry) errorFor(mayRead MayRead) string {
@@ -320,11 +328,14 @@ func (e *entry) errorFor(mayRead MayRead) string {
 func (x *index) row(e *entry, mayRead MayRead, now millis) TaskRow {
 	last := e.lastAttempt()
 	r := TaskRow{
-		ID: e.id, Kind: e.kind, Name: e.name, Command: e.command, Owner: e.owner, Queue: e.queue, Labels: e.labels,
+		ID: e.id, Kind: e.kind, Name: e.name, Command: e.commandFor(mayRead), Owner: e.owner, Queue: e.queue, Labels: e.labels,
 		Worker: last.worker, Attempts: last.number, Submitted: e.submitted.time(), Ended: e.ended.time(),
 		Error: e.errorFor(mayRead), RetriedAs: x.retriedAs[e.id], StepOf: e.stepOf, Schedule: e.schedule, origin: e.origin,
 	}
 	r.Handler = e.handler
+	if r.Command != e.command {
+		r.Command = ops.PrivateCommand
+	}
 	if e.arguments != "" && mayRead(e.owner, r.Submitted, e.origin) {
 		r.Arguments = e.arguments
 	}

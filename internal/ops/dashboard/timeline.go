@@ -106,7 +106,7 @@ type TimelineFilter struct {
 }
 
 // Timeline returns one page of lanes, sorted by worker name.
-func (s *Service) Timeline(ctx context.Context, filter TimelineFilter) (t Timeline, err error) {
+func (s *Service) Timeline(ctx context.Context, filter TimelineFilter, mayRead MayRead) (t Timeline, err error) {
 	f, err := s.follow(ctx)
 	if err != nil {
 		return t, err
@@ -114,7 +114,7 @@ func (s *Service) Timeline(ctx context.Context, filter TimelineFilter) (t Timeli
 	var arrays []TaskRow
 	f.with(func(x *index) { arrays = x.arraysDuring(filter, millisOf(time.Now())) })
 	elements, partial := s.elementBars(ctx, arrays)
-	f.with(func(x *index) { t = x.timeline(filter, elements, time.Now()) })
+	f.with(func(x *index) { t = x.timeline(filter, elements, mayRead, time.Now()) })
 	t.Partial = page(partial, 0, maxPartial)
 	return t, nil
 }
@@ -237,7 +237,7 @@ func (s *Service) readElementBars(ctx context.Context, row TaskRow) (bars []Bar,
 	return bars, err
 }
 
-func (x *index) timeline(f TimelineFilter, elements []Bar, now time.Time) Timeline {
+func (x *index) timeline(f TimelineFilter, elements []Bar, mayRead MayRead, now time.Time) Timeline {
 	from, to := int64(millisOf(f.From)), int64(millisOf(f.To))
 	lanes, laneOf := make(map[string]*Lane), make(map[string]*Lane) // by name, and by instance
 	lane := func(instance string) *Lane {
@@ -282,11 +282,12 @@ func (x *index) timeline(f TimelineFilter, elements []Bar, now time.Time) Timeli
 		if e.kind != KindTask || f.Queue != "" && f.Queue != e.queue || e.ended != 0 && int64(e.ended) < from {
 			continue
 		}
+		name := cmp.Or(e.name, e.handler, e.commandFor(mayRead))
 		for _, a := range e.attempts {
-			add(Bar{ID: e.id.Short(), Name: cmp.Or(e.name, e.handler, e.command), Attempt: a.number, Outcome: string(a.outcome), Start: int64(a.started), End: int64(a.ended), instance: a.worker})
+			add(Bar{ID: e.id.Short(), Name: name, Attempt: a.number, Outcome: string(a.outcome), Start: int64(a.started), End: int64(a.ended), instance: a.worker})
 		}
 		if t := x.assigned(e); t != nil && t.Phase != submit.StateAssigned {
-			add(Bar{ID: e.id.Short(), Name: cmp.Or(e.name, e.handler, e.command), Attempt: e.lastAttempt().number + 1, Outcome: submit.StateRunning, Start: int64(startOf(t)), instance: t.Worker})
+			add(Bar{ID: e.id.Short(), Name: name, Attempt: e.lastAttempt().number + 1, Outcome: submit.StateRunning, Start: int64(startOf(t)), instance: t.Worker})
 		}
 	}
 	for _, b := range elements {

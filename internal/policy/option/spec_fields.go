@@ -23,6 +23,7 @@ const Private Traits = 0
 // The exceptions from the default.
 const (
 	Public   Traits = 1 << iota // Every viewer may read the field.
+	Argument                    // The field states what the task runs, so a viewer token for the owner may read it.
 	Managed                     // Only mw sets the field, so the API rejects a spec that has it.
 	Unsealed                    // The first part of a seal does not cover the field.
 	FirstRun                    // A rerun or a copy of the task does not keep the field.
@@ -49,9 +50,9 @@ func Fields() []Field {
 
 // otherFields lists the fields that belong to several options, or to none.
 var otherFields = []Field{
-	{"Shell", Public},
-	{"Argv", Public},
-	{"Payload", Private},
+	{"Shell", Argument},
+	{"Argv", Argument},
+	{"Payload", Argument},
 	{"Inputs", Private},
 	{"Uploads", Unsealed | Ambient},
 	{"PathPrefix", RawText | Ambient},
@@ -77,7 +78,7 @@ var otherFields = []Field{
 	{"Teardown", Public | Unsealed | Ambient},
 	{"Overrides", Unsealed | Ambient},
 	{"Version", Public},
-	{"RunWith", Public},
+	{"RunWith", Argument},
 	{"ItemFormat", Public},
 	{"ResultRequired", Public | Unsealed},
 	{"ItemIn", Private},

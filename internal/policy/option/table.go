@@ -26,7 +26,7 @@ var Table = []Option{{
 }, {
 	Name: "dir", Type: Text, Example: "/srv",
 	Help:  "use `DIR`, an absolute path on the worker, as the working directory (default: a scratch directory)",
-	Field: Field{"Dir", Public}, Use: Command, Python: "cwd", Unless: []string{"here"}, parse: parseDir,
+	Field: Field{"Dir", Argument}, Use: Command, Python: "cwd", Unless: []string{"here"}, parse: parseDir,
 }, {
 	Name: "here", Type: Switch, Example: "true",
 	Help: "use the current directory as the working directory; it must also exist on the worker",
@@ -78,7 +78,7 @@ var Table = []Option{{
 }, {
 	Name: "shell", Type: Text, Example: "bash", Default: "sh, or bash for bash syntax", Capability: "shell",
 	Help:  "run the command line and its hooks with `PROGRAM` -c, such as bash or /bin/zsh",
-	Field: Field{"Interpreter", Public | RawText}, Use: Command, parse: parseShell,
+	Field: Field{"Interpreter", Argument | RawText}, Use: Command, parse: parseShell,
 }, {
 	Name: "export", Type: Text, Example: "ALL", Default: "NONE",
 	Help: "send this shell's environment variables: `WHICH` is ALL or NONE; ALL omits secrets and variables of the login session",
@@ -94,7 +94,7 @@ var Table = []Option{{
 }, {
 	Name: "outputs", Type: List, Group: Inputs, Example: "*.csv", Capability: "outputs",
 	Help:  "after a success, keep and pass on only the files that match `PATTERN`; a pattern that matches nothing fails the attempt; repeatable",
-	Field: Field{"Outputs", Public}, Use: Command | Verbatim,
+	Field: Field{"Outputs", Argument}, Use: Command | Verbatim,
 }, {
 	Name: "after", Type: Tasks, Group: Dependencies, Example: "41", Capability: "after",
 	Help: "start after these `TASKS` have succeeded; give comma-separated IDs, or key=K; repeatable",
@@ -166,7 +166,7 @@ var Table = []Option{{
 }, {
 	Name: "image", Type: Text, Group: Resources, Example: "python:3.13", Capability: "image",
 	Help:  "run the command in a container from `IMAGE`, such as python:3.13; only workers with Podman, Docker or Apptainer get the task",
-	Field: Field{"Image", Public | RawText}, Use: Command, Unless: []string{"handler"},
+	Field: Field{"Image", Argument | RawText}, Use: Command, Unless: []string{"handler"},
 }, {
 	Name: "on", Type: Pairs, Group: Resources, Example: "arch=arm64", Capability: "needs",
 	Help:  "run only on workers with the label `K=V`, such as arch=arm64; repeatable",

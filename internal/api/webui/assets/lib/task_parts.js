@@ -48,7 +48,7 @@ export function Failure({attempt, task}) {
   <//>`;
 }
 
-export const Private = ({owner}) => html`<${Card}><${Empty}>Only ${owner ? `${owner}, administrators and viewers for ${owner}` : 'administrators'} can read the output, values and results.<//><//>`;
+export const Private = ({owner}) => html`<${Card}><${Empty}>Only ${owner ? `${owner}, administrators and viewers for ${owner}` : 'administrators'} can read the command line, output, values and results.<//><//>`;
 
 // usageFacts describes the duration and the resource usage of an attempt.
 /** @param {wire.TaskAttempt} attempt */
