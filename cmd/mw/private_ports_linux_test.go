@@ -177,7 +177,7 @@ func TestAnotherAccountLearnsWhyItIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, line := range []string{
-		"submit true", "doctor", "server status", "master --api-listen none", "worker",
+		"submit true", "doctor", "server status", "server members", "zk ls /", "master --api-listen none", "worker",
 		"worker --servers " + server + "," + reference.FreeAddr(t),
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -271,8 +271,9 @@ func listeningAddresses(t *testing.T, pid int) (addrs []string) {
 	return addrs
 }
 
-// anyRequest is a four-letter word for a server, and a request for an HTTP server.
-const anyRequest = "srvr / HTTP/1.0\r\n\r\n"
+// anyRequest is a four-letter word for a server, and a request for an HTTP server. It is longer than a member's
+// greeting, so that the port for members does not wait for more.
+var anyRequest = "srvr / HTTP/1.0\r\nPadding: " + strings.Repeat("x", 200) + "\r\n\r\n"
 
 // responds reports whether a port answers an account in plain text, other than with a refusal.
 func responds(t *testing.T, addr string, uid int) bool {

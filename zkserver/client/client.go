@@ -101,8 +101,8 @@ func (c *Client) Wait(ctx context.Context) error {
 
 // Run keeps the session alive until ctx is done, [Client.Close] is called, or the session ends. It
 // returns context.Cause(ctx), [ErrClosed], [ErrSessionExpired] or [ErrAuthFailed]. Cancelling ctx
-// does not close the session: it stays on the server until it expires. Run must be called exactly
-// once.
+// does not close the session: it stays on the server until it expires. Run also returns if the server
+// is private to another account. It must be called exactly once.
 func (c *Client) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var wg sync.WaitGroup

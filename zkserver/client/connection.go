@@ -87,7 +87,13 @@ func (cn *connection) handshake() (wire.ConnectResponse, error) {
 	if _, err := cn.nc.Write(wire.EndFrame(q.Append(b), start)); err != nil {
 		return wire.ConnectResponse{}, err
 	}
-	frame, err := wire.ReadFrame(cn.br, nil, cn.c.cfg.MaxReply)
+	frame, err := cn.br.Peek(len(socket.ZooKeeperRefusal))
+	if string(frame) == socket.ZooKeeperRefusal {
+		return wire.ConnectResponse{}, socket.ErrPeerRefused
+	}
+	if err == nil {
+		frame, err = wire.ReadFrame(cn.br, nil, cn.c.cfg.MaxReply)
+	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return wire.ConnectResponse{}, fmt.Errorf("server did not answer the handshake: %w", err)
 	}

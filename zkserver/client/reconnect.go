@@ -24,8 +24,12 @@ func (c *Client) stayConnected(ctx context.Context) error {
 	servers := append([]string(nil), c.cfg.Servers...)
 	rand.Shuffle(len(servers), func(i, j int) { servers[i], servers[j] = servers[j], servers[i] })
 	backoff := minBackoff
+	var refusal error // from a server that is private to another account
 	for i := 0; ; i++ {
 		if i > 0 && i%len(servers) == 0 {
+			if refusal != nil && c.Session().ID == 0 {
+				return refusal
+			}
 			_ = async.Sleep(ctx, backoff/2+rand.N(backoff/2)) // ctx is checked below
 			backoff = min(2*backoff, maxBackoff)
 		}
@@ -49,6 +53,8 @@ func (c *Client) stayConnected(ctx context.Context) error {
 			return ErrAuthFailed
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
+		case errors.Is(err, socket.ErrPeerRefused):
+			refusal = err
 		}
 		c.setConn(nil, err)
 		c.cfg.Log.Debug().Err(err).Str("addr", servers[max(i, 0)%len(servers)]).Msg("no connection")

@@ -15,6 +15,7 @@ import (
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/security/access"
 	"github.com/mwqueue/mw/internal/security/auth"
+	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker"
@@ -172,6 +173,7 @@ func ExitCode(err error) int {
 		{submit.ErrGone, ExitUnknown},
 		{access.ErrRefused, ExitDenied},
 		{coordinator.ErrNoServer, ExitNoServer},
+		{socket.ErrPeerRefused, ExitNoServer},
 		{submit.ErrNoQueue, ExitNoServer},
 		{coordinator.ErrNoAuth, ExitDenied},
 		{auth.ErrUnauthenticated, ExitDenied},
