@@ -503,7 +503,7 @@ func ExampleKind_StepResult() {
 	}
 	fmt.Println(run.Wait(ctx))
 	fmt.Println(errors.Is(run.Cancel(ctx), mw.ErrEnded))
-	fmt.Println(w.Schedule(ctx, client, "squares", mw.Cron("0 3 1 1 *", time.UTC), mw.NoOverlap(), mw.RunMissed()))
+	fmt.Println(w.Schedule(ctx, client, "squares", mw.Cron("0 3 1 1 *", time.UTC), mw.NoOverlap(), mw.RunMissed(), mw.AnyOwner()))
 	fmt.Println(client.DeleteSchedule(ctx, "squares"))
 	// Output:
 	// squares: 81 [1 4 9]
