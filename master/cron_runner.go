@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/syntax/jsonfields"
 	"github.com/mwqueue/mw/master/internal/schedule"
@@ -47,7 +48,7 @@ func (c *cronRunner) run() {
 	ctx := c.term.Context()
 	var group sync.WaitGroup
 	defer group.Wait()
-	group.Go(func() { c.watch(ctx) })
+	group.Go(func() { c.watchRestore(ctx, sync.OnceFunc(func() { group.Go(func() { c.watch(ctx) }) })) })
 	running := 0
 	for {
 		if !c.book.Wake().IsZero() {
@@ -299,6 +300,23 @@ func (c *cronRunner) set(b *schedule.Book, name string, s schedule.State) {
 
 func stateOf(data []byte, stat coordinator.Stat) *schedule.State {
 	return &schedule.State{Data: data, Version: stat.Version, Zxid: stat.Mzxid, Changed: stat.Mtime}
+}
+
+// watchRestore reports the latest restore to the [schedule.Book], until its pause has ended. It calls the reported
+// function after each report.
+func (c *cronRunner) watchRestore(ctx context.Context, reported func()) {
+	var restoredAt time.Time
+	data, stat, _ := c.s.Get(ctx, records.RestoreLogPath) // The read retries temporary errors.
+	if len(records.ParseRestoreLog(data)) > 0 {
+		restoredAt = stat.Mtime
+	}
+	if began := c.term.Began(); restoredAt.After(began) { // The clock of the restore was ahead.
+		restoredAt = began
+	}
+	for pause := range lookup.FollowRestorePause(ctx, c.s) {
+		c.send(ctx, func(b *schedule.Book) { b.SetRestore(schedule.Restore{At: restoredAt, Pause: pause}) })
+		reported()
+	}
 }
 
 // watch keeps the [schedule.Book] up to date until ctx is done. The book holds at most

@@ -8,6 +8,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/records/limits"
+	"github.com/mwqueue/mw/internal/records/restorepause"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/master/board"
@@ -221,6 +222,10 @@ type settings struct {
 
 var (
 	queueSettings = settings{task.QueuesPath, (*board.Board).QueuesListed, func(b *board.Board, name string, data []byte, zxid int64) {
+		if name == restorepause.Name {
+			b.RestorePauseSet(restorepause.Parse(data), zxid)
+			return
+		}
 		b.QueueSet(name, task.ParseQueue(data), zxid)
 	}}
 	limitSettings = settings{task.LimitsPath, (*board.Board).LimitsListed, func(b *board.Board, name string, data []byte, zxid int64) {

@@ -26,6 +26,8 @@ type Outlook struct {
 	Queue   task.Queue // the settings of the task's queue
 	After   []Task     // a subset of the unfinished dependencies
 
+	PausedByRestore bool // a restore pauses the task's queue
+
 	// Others holds the assigned tasks that affect whether a worker has capacity for this task.
 	Others map[task.ID]Task
 
@@ -279,6 +281,11 @@ func (c diagnoser) readQueue(ctx context.Context, s *coordinator.Session, o *Out
 		return err
 	}
 	o.Queue, o.Running = task.ParseQueue(data), -1
+	pause, err := lookup.RestorePause(ctx, s)
+	if err != nil {
+		return err
+	}
+	o.PausedByRestore = pause.Pauses(name)
 	if o.Queue.Most > 0 {
 		for _, q := range c.client.master.countQueues(ctx, s) {
 			if q.Name == name {

@@ -46,7 +46,7 @@ type Reason struct {
 	Text   string  // explanation for users: what is missing, which tasks hold it, and until when
 	Task   task.ID // the related task: a held task, a waiting dependency, or the task for which capacity is reserved
 	Worker string  // the worker that is drained or sick, or is reserved for the related task
-	Queue  string  // the queue that is paused, or that no worker serves
+	Queue  string  // the queue that a user has paused, or that no worker serves
 }
 
 func (o *Outlook) waits() bool {

@@ -82,12 +82,15 @@ func (o *Outlook) ifReported(details []Reason, causes ...placement.Cause) []Reas
 	return details
 }
 
-func (o *Outlook) queuePausedReasons() []Reason {
-	if !o.Queue.Paused {
-		return nil
-	}
+func (o *Outlook) queuePausedReasons() (reasons []Reason) {
 	queue := o.Task.Spec.QueueName()
-	return []Reason{{Obstacle: QueuePaused, Text: "queue " + queue + " is paused", Queue: queue}}
+	if o.PausedByRestore {
+		reasons = append(reasons, Reason{Obstacle: QueuePaused, Text: "queue " + queue + " is paused by a restore, because its tasks may already have run"})
+	}
+	if o.Queue.Paused {
+		reasons = append(reasons, Reason{Obstacle: QueuePaused, Text: "queue " + queue + " is paused", Queue: queue})
+	}
+	return reasons
 }
 
 func (o *Outlook) limitReasons(now time.Time) (reasons []Reason) {

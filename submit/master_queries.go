@@ -18,6 +18,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/placement"
+	"github.com/mwqueue/mw/internal/records/restorepause"
 	"github.com/mwqueue/mw/internal/security/direct"
 	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/internal/store/lookup"
@@ -194,16 +195,27 @@ func (m *masterClient) readLimits(ctx context.Context, s *coordinator.Session, n
 	return limits, true, nil
 }
 
+// queueSettings holds the content of /queues.
+type queueSettings struct {
+	byName       map[string]task.Queue
+	restorePause *restorepause.Record
+}
+
 // readQueues returns the stored settings of all queues.
-func readQueues(ctx context.Context, s *coordinator.Session) (map[string]task.Queue, error) {
-	return readRecords(ctx, s, task.QueuesPath, task.ParseQueue)
+func readQueues(ctx context.Context, s *coordinator.Session) (q queueSettings, err error) {
+	q.byName, err = readRecords(ctx, s, task.QueuesPath, task.ParseQueue)
+	if _, isPaused := q.byName[restorepause.Name]; isPaused && err == nil {
+		delete(q.byName, restorepause.Name)
+		q.restorePause, err = lookup.RestorePause(ctx, s)
+	}
+	return q, err
 }
 
 // mergeQueues combines the stored settings with the master's task counts, and sorts the queues by
 // name. The result always includes the default queue.
-func mergeQueues(settings map[string]task.Queue, states []task.QueueState) (queues []task.QueueState) {
+func mergeQueues(settings queueSettings, states []task.QueueState) (queues []task.QueueState) {
 	all := map[string]task.QueueState{task.DefaultQueue: {}}
-	for name := range settings {
+	for name := range settings.byName {
 		all[name] = task.QueueState{}
 	}
 	for _, q := range states {
@@ -211,7 +223,8 @@ func mergeQueues(settings map[string]task.Queue, states []task.QueueState) (queu
 	}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		q := all[name]
-		q.Name, q.Queue = name, settings[name] // the master's copy of the settings may be stale
+		q.Name, q.Queue = name, settings.byName[name] // the master's copy of the settings may be stale
+		q.Paused = q.Paused || settings.restorePause.Pauses(name)
 		queues = append(queues, q)
 	}
 	return queues

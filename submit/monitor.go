@@ -24,6 +24,8 @@ type Overview struct {
 	Queues  []task.QueueState // sorted by name
 	Leads   bool              // there is an active master
 
+	PausedByRestore bool // see [Client.ResumeRestored]
+
 	// Counted is true if a master responded. Otherwise the Queues have no task counts, the Ended
 	// and Failed fields are 0, and finished tasks may be noticed late.
 	Counted bool
@@ -135,6 +137,7 @@ func (m *Monitor) countQueues(ctx context.Context, s *coordinator.Session, o *Ov
 		states = m.c.master.countQueues(ctx, s)
 	}
 	o.Queues, o.Counted = mergeQueues(settings, states), states != nil
+	o.PausedByRestore = settings.restorePause != nil
 	return nil
 }
 

@@ -29,6 +29,9 @@ type Schedule struct {
 	// Err is the reason why the schedule cannot create tasks, or nil.
 	Err error
 
+	// PausedByRestore is true while a restore pauses the queue of the schedule's tasks.
+	PausedByRestore bool
+
 	// Next lists the upcoming run times, by the service's clock. The first may already be due. Next
 	// is empty if the schedule is paused, invalid, or has no future runs.
 	Next []time.Time
@@ -120,6 +123,14 @@ func readSchedules(ctx context.Context, s *coordinator.Session, names []string, 
 		case !errors.Is(got.Err, coordinator.ErrNoNode):
 			return nil, got.Err
 		}
+	}
+	pause, err := lookup.RestorePause(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	for i := 0; pause != nil && i < len(all); i++ {
+		spec, _ := task.ParseSpec([]byte(all[i].Spec)) // An invalid spec is reported by Err.
+		all[i].PausedByRestore = pause.Pauses(spec.QueueName())
 	}
 	var ids []task.ID
 	for _, s := range all {

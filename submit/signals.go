@@ -203,7 +203,7 @@ func (c *Client) ExtendTimeout(ctx context.Context, id task.ID, timeout task.Dur
 	if err != nil {
 		return err
 	}
-	var queues map[string]task.Queue
+	var queues queueSettings
 	if err := c.withSession(ctx, func(s *coordinator.Session) (err error) {
 		queues, err = readQueues(ctx, s)
 		return err
@@ -211,7 +211,7 @@ func (c *Client) ExtendTimeout(ctx context.Context, id task.ID, timeout task.Dur
 		return fmt.Errorf("submit: edit %s: %w", id, err)
 	}
 	name := tasks[id].Spec.QueueName()
-	queue, limit := queues[name], timeout
+	queue, limit := queues.byName[name], timeout
 	if timeout == 0 {
 		limit = placement.ImposedTimeout(&queue, 0)
 	} else if queue.MaxTimeout > 0 && timeout > queue.MaxTimeout {

@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/records/restorepause"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/task"
 )
@@ -43,6 +45,11 @@ func (i *instance) tryRejoin(ctx context.Context, registration []byte) error {
 	if !hasList || i.tree != i.w.suspended.tree || !isRegistered && len(claims) == 0 {
 		return errTooLate
 	}
+	if !isRegistered {
+		if err := i.checkRestoredAssignments(ctx); err != nil {
+			return err
+		}
+	}
 	for ; len(claims) > maxClaims && err == nil; claims = claims[maxClaims:] {
 		_, err = i.s.Multi(ctx, claims[:maxClaims]...)
 	}
@@ -57,6 +64,34 @@ func (i *instance) tryRejoin(ctx context.Context, registration []byte) error {
 		return fmt.Errorf("%w: %w", coordinator.ErrTryLater, err)
 	}
 	return err
+}
+
+// checkRestoredAssignments returns errTooLate if a restore has brought back an assignment that the instance is not
+// running. The instance would start that task again, although the restore has paused its queue.
+func (i *instance) checkRestoredAssignments(ctx context.Context) error {
+	pause, isPaused, err := i.s.Exists(ctx, restorepause.Path)
+	if err != nil || !isPaused {
+		return err
+	}
+	names, _, err := i.s.Children(ctx, task.AssignmentsPath(i.name))
+	if err != nil {
+		return lookup.UnlessMissing(err)
+	}
+	isRunning := make(map[string]bool)
+	for a := range i.runs {
+		isRunning[string(a.task)] = true
+	}
+	names = slices.DeleteFunc(names, func(name string) bool { return isRunning[name] || strings.HasSuffix(name, task.CancelSuffix) })
+	pathOf := func(name string) string { return task.AssignmentPath(i.name, task.ID(name)) }
+	for _, got := range lookup.GetEach(ctx, i.s, names, pathOf) {
+		if err := lookup.UnlessMissing(got.Err); err != nil {
+			return err
+		}
+		if got.Err == nil && got.Stat.Czxid <= pause.Czxid {
+			return errTooLate
+		}
+	}
+	return nil
 }
 
 // readClaims returns the operations that adopt the running attempts. It kills the attempts whose assignments are gone.

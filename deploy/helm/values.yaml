@@ -71,7 +71,7 @@ backup:
 recovery:
   server: null # 0, 1 or 2: the server whose volume has survived; default: a new volume for server 0
   backup: "" # "latest", or a name from the backup's log, such as 20270105-030000; default: the surviving volume's own data
-  args: [] # further flags of "mw cluster restore", such as --paused
+  args: [] # further flags of "mw cluster restore", such as --skip-ids
 
 # Each pool is a Deployment. To remove the pool "default", set it to null. Helm 4.2 ignores null in a parent chart's
 # values.yaml, so set its replicas to 0 there. A pool has these optional fields:

@@ -61,6 +61,10 @@ var (
 		Name: "updateQueue", Method: "PATCH", Path: "/v1/queues/{name}", Role: auth.Admin,
 		Summary: "Pause or resume a queue, or change its settings",
 	}
+	ResumeRestored = Call[None, None]{
+		Name: "resumeRestored", Method: "DELETE", Path: "/v1/restore-pause", Role: auth.Admin,
+		Summary: "Resume the queues and schedules that a restore has paused",
+	}
 
 	ListLimits = Call[None, Limits]{
 		Name: "listLimits", Method: "GET", Path: "/v1/limits", Role: auth.Viewer,

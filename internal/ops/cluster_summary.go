@@ -12,6 +12,7 @@ import (
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/records/restorepause"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -116,6 +117,10 @@ func (d Direct) Summary(ctx context.Context) (Summary, error) {
 		if w.State == WorkerAlive {
 			s.Workers.Slots += w.Slots
 		}
+	}
+	if o.PausedByRestore {
+		s.warnf(`the cluster is paused by a restore; cancel the tasks that must not run again, and then run "%s"`, restorepause.Remedy)
+		o.Queues = nil // The warning replaces one for each queue.
 	}
 	s.addWarnings(o.Workers, o.Queues)
 	s.addStore(d.StoreHealth(ctx))

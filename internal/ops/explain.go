@@ -8,6 +8,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/records/restorepause"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -77,6 +78,8 @@ func NewReason(r submit.Reason) Reason {
 		v.Remedy += " " + r.Task.Short()
 	case r.Obstacle == submit.OrderBlocked:
 		v.Remedy = records.OrderRemedy(r.Task.Short(), strings.HasSuffix(r.Text, records.OrderInWorkflowSuffix))
+	case r.Obstacle == submit.QueuePaused && r.Queue == "":
+		v.Remedy = restorepause.Remedy
 	case r.Queue != "":
 		v.Remedy += " " + r.Queue
 	case r.Task != "":

@@ -139,6 +139,7 @@ type Cluster interface {
 	Drain(ctx context.Context, worker string, d task.Drain) ([]DrainResult, error)
 	Queues(ctx context.Context) (queues []QueueInfo, counted bool, err error)
 	UpdateQueue(ctx context.Context, name string, u QueueUpdate) (QueueInfo, error)
+	ResumeRestored(ctx context.Context) error
 	Limits(ctx context.Context) (limits []Limit, counted bool, err error)
 	SetLimit(ctx context.Context, name string, l task.Limit) error
 	RemoveLimit(ctx context.Context, name string) error

@@ -45,9 +45,11 @@ type Schedule struct {
 	State string `json:"state"` // Whether the schedule submits tasks. With "never", it has no future run.
 	// The end of a timed pause. The Next field lists the runs after that time.
 	PausedUntil time.Time `json:"paused_until,omitzero"`
-	Spec        task.Spec `json:"spec"`           // The task that each run submits.
-	Command     string    `json:"command"`        // The task's name and command in one line.
-	Task        *Task     `json:"task,omitempty"` // The most recent task, or the run that has resumed or retried it.
+	// A restore pauses the schedule, until its queue or the restored cluster is resumed.
+	PausedByRestore bool      `json:"paused_by_restore,omitempty"`
+	Spec            task.Spec `json:"spec"`           // The task that each run submits.
+	Command         string    `json:"command"`        // The task's name and command in one line.
+	Task            *Task     `json:"task,omitempty"` // The most recent task, or the run that has resumed or retried it.
 	// The steps of the stored workflow. Lists omit them, and only callers who can read the owner's data receive them.
 	Steps []StoredStep `json:"steps,omitempty"`
 	// The latest 100 scheduled times for which the master submitted no task, newest first. Lists omit them.
@@ -70,8 +72,8 @@ func newSchedule(s submit.Schedule) Schedule {
 	switch {
 	case s.Err != nil:
 		v.State, v.Broken = ScheduleBroken, s.Err.Error()
-	case s.Paused:
-		v.State = SchedulePaused
+	case s.Paused || s.PausedByRestore:
+		v.State, v.PausedByRestore = SchedulePaused, s.PausedByRestore
 	case len(s.Next) == 0:
 		v.State = ScheduleNever
 	case v.Last.After(now.Add(time.Minute)): // The margin allows for a server clock that is slightly ahead.

@@ -237,7 +237,15 @@ func (d Direct) UpdateQueue(ctx context.Context, name string, u QueueUpdate) (Qu
 			q.Weight = 0 // The default weight is stored as 0.
 		}
 	})
+	if err == nil && u.Paused != nil && !*u.Paused {
+		err = d.client.ResumeRestoredQueue(ctx, name)
+	}
 	return newQueueInfo(task.QueueState{Name: name, Queue: settings}), d.audit(ctx, err, "queue set", name, settingsText(u))
+}
+
+// ResumeRestored resumes the queues and schedules that a restore has paused. See [submit.Client.ResumeRestored].
+func (d Direct) ResumeRestored(ctx context.Context) error {
+	return d.audit(ctx, d.client.ResumeRestored(ctx), "queue resume", "", "after a restore")
 }
 
 // setIf sets *field to *value, unless value is nil.
@@ -290,11 +298,13 @@ type Overview struct {
 	Backlog Backlog     `json:"backlog"` // The unassigned tasks. It may be unset.
 
 	LastDeath *WorkerDeath `json:"last_death,omitempty"` // The latest recorded death of a worker.
+
+	PausedByRestore bool `json:"paused_by_restore,omitempty"` // A restore pauses the queues and schedules that were not resumed one by one.
 }
 
 // NewOverview returns the view of o at the given time.
 func NewOverview(o submit.Overview, now time.Time) Overview {
-	return Overview{newTasks(o.Tasks, now), views(o.Workers, NewWorker), views(o.Queues, newQueueInfo), o.Leads, o.Counted, o.Ended, o.Failed, o.Unread, Backlog{}, nil}
+	return Overview{newTasks(o.Tasks, now), views(o.Workers, NewWorker), views(o.Queues, newQueueInfo), o.Leads, o.Counted, o.Ended, o.Failed, o.Unread, Backlog{}, nil, o.PausedByRestore}
 }
 
 // A Monitor polls the cluster. It may cache tasks between calls, and is not safe for concurrent use.

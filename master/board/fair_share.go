@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/policy/placement"
+	"github.com/mwqueue/mw/internal/records/restorepause"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -17,6 +18,8 @@ type queue struct {
 	task.Queue
 	zxid   int64 // zxid of the settings; 0 if the queue has none
 	listed bool  // the queue was in the last listing of /queues
+
+	isPausedBySettings bool // The Paused field is also set while a restore pauses the queue.
 
 	assigned    int           // assignments, including those being created
 	recent      float64       // exponential moving average of the assigned field, as of updatedAt
@@ -85,6 +88,9 @@ type queueTable struct {
 	grouper grouper
 
 	preemptible indexedSet[*queue]
+
+	restorePause *restorepause.Record // nil unless a restore pauses the cluster
+	restoreZxid  int64                // zxid of that record's data
 }
 
 func newQueueTable(c *clock) queueTable {
@@ -98,9 +104,17 @@ func (t *queueTable) get(name string) *queue {
 	q := t.byName[name]
 	if q == nil {
 		q = &queue{name: name, unknown: t.unknown}
+		q.Paused = t.restorePause.Pauses(name)
 		t.byName[name] = q
 	}
 	return q
+}
+
+func (t *queueTable) setRestorePause(pause *restorepause.Record, zxid int64) {
+	t.restorePause, t.restoreZxid = pause, zxid
+	for name, q := range t.byName {
+		q.Paused = q != t.unknown && (q.isPausedBySettings || pause.Pauses(name))
+	}
 }
 
 // resetUsage clears the usage of all queues.
@@ -129,6 +143,13 @@ func (b *Board) QueuesListed(names []string, zxid int64) {
 	}
 	t.zxid = max(t.zxid, zxid)
 	present := setOf(names)
+	switch isPaused := present[restorepause.Name]; {
+	case isPaused && t.restorePause == nil: // The data follows.
+		t.setRestorePause(new(restorepause.Record), 0)
+	case !isPaused && t.restorePause != nil:
+		t.setRestorePause(nil, 0)
+	}
+	delete(present, restorepause.Name)
 	for name := range present {
 		t.get(name).listed = true
 	}
@@ -151,6 +172,15 @@ func (b *Board) QueueSet(name string, settings task.Queue, zxid int64) {
 	b.applySettings(q, settings)
 }
 
+// RestorePauseSet reports the record with which a restore pauses the queues, as written at zxid.
+func (b *Board) RestorePauseSet(pause *restorepause.Record, zxid int64) {
+	t := &b.queues
+	isDeleted := t.restorePause == nil && zxid <= t.zxid
+	if zxid >= t.restoreZxid && !isDeleted {
+		t.setRestorePause(pause, zxid)
+	}
+}
+
 func (b *Board) applySettings(q *queue, s task.Queue) {
 	if s.HalfLife != q.HalfLife {
 		b.owners.halfLifeChanging(q)
@@ -158,7 +188,8 @@ func (b *Board) applySettings(q *queue, s task.Queue) {
 	if s.DefaultTimeout != q.DefaultTimeout || s.MaxTimeout != q.MaxTimeout || s.Preemptible != q.Preemptible {
 		b.workers.demandsChanged()
 	}
-	q.Queue = s
+	q.Queue, q.isPausedBySettings = s, s.Paused
+	q.Paused = s.Paused || b.queues.restorePause.Pauses(q.name)
 	b.queues.preemptible.set(q, s.Preemptible)
 }
 

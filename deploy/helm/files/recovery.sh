@@ -65,3 +65,9 @@ The recovery has succeeded. Run these commands, but omit "mw store adopt" if the
 END
 # The backup lacks the hosts and tokens of newer pods.
 [ -z "$BACKUP" ] || echo "  $kubectl rollout restart deployment --selector $POOLS"
+cat << END
+
+All queues and schedules are paused. Cancel the tasks that must not run again, and then run:
+
+  $kubectl exec $server -- mw queue resume --restored
+END

@@ -60,6 +60,11 @@ func (c *Client) UpdateQueue(ctx context.Context, name string, u ops.QueueUpdate
 	return call(ctx, c, api.UpdateQueue, named(name, u))
 }
 
+// ResumeRestored implements [ops.Cluster].
+func (c *Client) ResumeRestored(ctx context.Context) error {
+	return do(ctx, c, api.ResumeRestored, api.None{})
+}
+
 // Limits implements [ops.Cluster].
 func (c *Client) Limits(ctx context.Context) (limits []ops.Limit, counted bool, err error) {
 	out, err := call(ctx, c, api.ListLimits, api.None{})

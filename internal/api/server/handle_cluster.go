@@ -57,6 +57,9 @@ func (s *Server) routeCluster() {
 	handle(s, api.UpdateQueue, func(c *call, ctx context.Context, in api.Named[ops.QueueUpdate]) (ops.QueueInfo, error) {
 		return c.queue.UpdateQueue(ctx, in.Name, in.Body)
 	})
+	handle(s, api.ResumeRestored, func(c *call, ctx context.Context, _ api.None) (api.None, error) {
+		return acknowledge(c.queue.ResumeRestored(ctx))
+	})
 	handle(s, api.ListLimits, func(c *call, ctx context.Context, _ api.None) (api.Limits, error) {
 		limits, counted, err := c.queue.Limits(ctx)
 		return api.Limits{Limits: limits, Counted: counted}, err

@@ -107,6 +107,7 @@ var samples = map[string]sample{
 	"declareNodeDead":      {name: "w1", body: `{"connected":true}`},
 	"drainWorker":          {name: "w1", body: `{}`},
 	"updateQueue":          {name: "other", body: `{"weight":2}`},
+	"resumeRestored":       {},
 	"setLimit":             {name: "license", body: `{"most":2}`},
 	"removeLimit":          {name: "license", before: `PUT /v1/limits/license {"most":2}`},
 	"putSchedule":          {body: `{"cron":"@every 48h","task":{"run":"true"}}`},

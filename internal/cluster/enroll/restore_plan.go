@@ -179,7 +179,7 @@ func (p *RestorePlan) Effects(name, address string) (effects []RestoreEffect) {
 	kept, before := p.Credentials.names(p.Cluster), p.Tasks.names(p.Tasks.registry.Cluster)
 	asOf := p.Credentials.Time.Local().Format(time.DateTime)
 
-	add("tasks", "from %s, as of %s; later tasks are lost, and unfinished tasks run again", p.Tasks.Name, p.Tasks.Time.Local().Format(time.DateTime))
+	add("tasks", "from %s, as of %s; later tasks are lost, and unfinished tasks run again once their queues are resumed", p.Tasks.Name, p.Tasks.Time.Local().Format(time.DateTime))
 	add("credentials", "from %s, as of %s; revocations and removals up to that time are kept, and any later ones are undone", p.Credentials.Name, asOf)
 	switch {
 	case !p.isAuthorityKnown:
@@ -213,15 +213,15 @@ func (p *RestorePlan) Effects(name, address string) (effects []RestoreEffect) {
 	}
 	list("workers", "in the backup, but stay removed", missing(before.workers, kept.workers))
 	add("workers", "any that joined after %s keep their credentials, but must join again to renew them", asOf)
-	list("API tokens", "valid", kept.apiTokens)
+	list("API tokens", `valid, including sign-ins; to revoke one, run "mw token revoke"`, kept.apiTokens)
 	list("API tokens", "in the backup, but stay revoked", missing(before.apiTokens, kept.apiTokens))
-	list("join tokens", "valid", kept.joinTokens)
+	list("join tokens", `valid; to revoke one, run "mw cluster token revoke"`, kept.joinTokens)
 	list("join tokens", "in the backup, but stay revoked", missing(before.joinTokens, kept.joinTokens))
 	list("credentials", "valid, although they were revoked before the backup; revoke them again", p.undoneRevocations())
 	effects = append(effects, p.stopped.effects()...)
 	list("schedules", "deleted after the backup, and run again", p.revivedSchedules())
 	if p.Credentials == p.Tasks {
-		add("stopped work", `runs again if it was stopped after %s; pass --paused, and repeat "mw token revoke --stop-work" and "mw owner rm"`, asOf)
+		add("stopped work", `runs again if it was stopped after %s; before you resume the queues, repeat "mw token revoke --stop-work" and "mw owner rm"`, asOf)
 		add("secrets", "as of %s; repeat any later change of a secret, the seal key, the environment keys or the account mode", asOf)
 	}
 	add("settings", "as of %s; repeat any later change of a limit, a drain, a webhook rule, or a pause of a queue or schedule",

@@ -46,7 +46,7 @@ func TestCredentialsComeFromTheNewestSource(t *testing.T) {
 		{"backup beside newer data", backup, newer, &rotated, "h1.test", rotated, "/mw-cluster/hosts/added /tasks/old /tokens/fresh", []string{
 			"stay removed: stolen", "stay revoked: leaked", "automatically: added", "must join again: h2", "is not restored",
 		}},
-		{"backup beside older data", backup, source("own data", 1, first), &first, "h1.test", first, ofBackup, []string{"valid: leaked"}},
+		{"backup beside older data", backup, source("own data", 1, first), &first, "h1.test", first, ofBackup, []string{`"mw token revoke": leaked`}},
 		{"lost data", backup, nil, &rotated, "h1.test", rotated, ofBackup, []string{"from the backup, as of", "is not restored"}},
 		{"empty host", backup, nil, nil, "h9.test", first, ofBackup, []string{"revoked CA is valid again", "--server h9.test: stolen"}},
 		{"lost quorum", nil, newer, &rotated, "h1.test", rotated, "/mw-cluster/hosts/added /tasks/new /tokens/fresh", []string{"must join again: h2"}},

@@ -161,7 +161,7 @@ func TestInteropBedRotationAndRecovery(t *testing.T) {
 	rejoined := start(h1, "join --no-worker "+server) // still has its old directory
 	start(h3, "join --no-worker "+server)
 	awaitServers(h3, 3)
-	h3.Run("mw ps | grep before; mw submit true")
+	h3.Run("mw ps | grep before; mw queue resume --restored; mw submit true")
 
 	// A server is replaced by a host with another address.
 	h4 := bed.AddHost("h4")

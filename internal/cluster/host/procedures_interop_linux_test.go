@@ -275,6 +275,9 @@ func restoreCluster(t *testing.T, m *manual) {
 	for _, line := range recovery.commands("Restore the blob store", 3) {
 		h1.Await(line)
 	}
+	resume := recovery.commands("Resume the cluster", 1)[0]
+	mustContain(t, printed, resume)
+	h1.Await(resume)
 	h1.Run("mw ps | grep kept; test -z \"$(mw ps | grep lost; mw token ls | grep leaked; mw cluster ls | grep w1)\"; mw cluster ls | grep w2")
 	awaitTaskOn(h3, "w2")
 
@@ -290,6 +293,7 @@ func restoreCluster(t *testing.T, m *manual) {
 	awaitUninstalled(h2, h3)
 	rejoin(lines[2], h2, h3)
 	h1.Await("mw store adopt")
+	h1.Await(resume)
 	h2.Run("mw ps | grep latest")
 	awaitTaskOn(h2, "w2")
 
@@ -314,6 +318,7 @@ func restoreCluster(t *testing.T, m *manual) {
 	h1.WriteFile("backup.base64", backup)
 	mustContain(t, h1.Run("base64 -d backup.base64 > backup; mw cluster restore --systemd --yes backup"), "revoked CA is valid again")
 	w1.Await("grep 'no record of this host' " + testbed.Journal)
+	h1.Await(resume)
 	awaitTaskOn(h1, "w1")
 	w1.Run("mw cluster join --systemd " + h1.Run("mw cluster token create"))
 	h1.Run("mw cluster ls | grep w1")
@@ -330,18 +335,19 @@ func restoreDamagedServer(t *testing.T, m *manual) {
 	h1.Run(recovery.commands("Back up", 1)[0] + "\nmw token revoke leaked")
 
 	recovery.step("Restore", "A server whose data is lost or damaged")
-	lines, pause := recovery.commands("Restore", 3), recovery.step("Restore", "If running a task twice would cause harm")
+	lines, pause := recovery.commands("Restore", 3), recovery.step("Resume the cluster", "one queue at a time")
 	runOn(lines[0], servers...)
 	h1.Run("rm -r /var/lib/mw-cluster/server /var/lib/mw-cluster/blobs/*")
-	printed := h1.Run(strings.Replace(lines[1], "restore", "restore --yes "+pause.command("--paused"), 1))
+	printed := h1.Run(strings.Replace(lines[1], "restore", "restore --yes --paused", 1))
 	for _, h := range servers[1:] {
 		h.With("SERVER_TOKEN=" + tokenIn(printed, "server")).Run(lines[2])
 	}
 	awaitServers(h1, 3)
 	h1.Run("mw token revoke leaked; mw queue ls | grep 'default.*paused'")
 	h1.Run("mw cluster init --systemd -- --label late=yes")
-	h1.Run("mw cancel " + harmful + "; " + pause.command("mw queue resume") + " default")
+	h1.Run("mw cancel " + harmful + "; " + pause.command("mw queue resume", "NAME", "default"))
 	h1.Run("mw wait " + harmless + "; mw status " + harmful + " | grep cancelled")
+	h1.Run(recovery.commands("Resume the cluster", 1)[0])
 
 	t.Log("the blob store has no backup")
 	h1.Await("(mw store || true) | grep missing")

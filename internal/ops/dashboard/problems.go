@@ -12,6 +12,7 @@ import (
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/records/restorepause"
 	"github.com/mwqueue/mw/internal/syntax/textwidth"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -240,8 +241,12 @@ func (x *index) clusterProblems(now time.Time) (all []ClusterProblem) {
 			add(severityWarning, "worker", name, "Worker "+name+" died", fmt.Sprintf("Cause: %s. Tasks taken from it: %d.", m.Text, m.Tasks), m.At)
 		}
 	}
+	if x.overview.PausedByRestore {
+		advice := `Cancel the tasks that must not run again, and then run "` + restorepause.Remedy + `".`
+		add(severityWarning, "queue", "", "The cluster is paused by a restore", advice, time.Time{})
+	}
 	for _, q := range x.overview.Queues {
-		if q.Paused {
+		if q.Paused && !x.overview.PausedByRestore {
 			add(severityWarning, "queue", q.Name, "Queue "+q.Name+" is paused", fmt.Sprintf("Waiting tasks: %d.", q.Waiting), time.Time{})
 		}
 	}

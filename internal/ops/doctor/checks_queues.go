@@ -3,6 +3,8 @@ package doctor
 import (
 	"fmt"
 	"time"
+
+	"github.com/mwqueue/mw/internal/records/restorepause"
 )
 
 func findUnmetNeeds(f *Facts) (found []Finding, known bool) {
@@ -21,6 +23,10 @@ func findUnmetNeeds(f *Facts) (found []Finding, known bool) {
 const forgottenAfter = 24 * time.Hour
 
 func findPausedQueues(f *Facts) (found []Finding, known bool) {
+	if at := f.Queue.restoredAt; !at.IsZero() {
+		text := fmt.Sprintf("the cluster has been paused by a restore for %s; its unfinished tasks may already have run", roughDuration(f.Now.Sub(at)))
+		found = append(found, Finding{Text: text, Do: restorepause.Remedy})
+	}
 	for _, q := range f.Queue.Queues {
 		since := f.Now.Sub(q.Since)
 		if !q.Paused || q.Waiting == 0 && since < forgottenAfter {

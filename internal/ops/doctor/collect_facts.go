@@ -19,6 +19,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/autoscale"
+	"github.com/mwqueue/mw/internal/records/restorepause"
 	"github.com/mwqueue/mw/internal/sys/machine"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -203,6 +204,13 @@ func (q *Queue) collectQueueSettings(ctx context.Context, s *coordinator.Session
 		}
 		state.Queue = task.ParseQueue(data)
 		q.Queues = append(q.Queues, QueueState{state, stat.Mtime})
+	}
+	pause, isPaused, err := s.Exists(ctx, restorepause.Path)
+	if err != nil {
+		return err
+	}
+	if isPaused {
+		q.restoredAt = pause.Ctime
 	}
 	q.Schedules, err = client.Schedules(ctx)
 	return err

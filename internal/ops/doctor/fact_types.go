@@ -85,6 +85,8 @@ type Queue struct {
 	Recent    []submit.Task // a sample of the newest tasks
 	Stuck     []Stuck
 
+	restoredAt time.Time // zero unless a restore pauses the cluster
+
 	hooks     *records.HookHealth  // from the active master
 	masters   []masterProcess      // from the active master
 	orderKeys records.OrderReport  // from the active master

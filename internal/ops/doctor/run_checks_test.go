@@ -235,6 +235,7 @@ var problemCases = []problemCase{
 		f.Queue.tokens = []auth.Token{{Name: "ci", Role: auth.User, Created: noon.AddDate(0, 0, -350), Expires: noon.AddDate(0, 0, 7)}}
 	}, "the user token ci expires in 7 days"},
 	{"sso", func(f *Facts) { f.Queue.providerProblem = errors.New("connection refused") }, "people cannot sign in: connection refused"},
+	{"paused", func(f *Facts) { f.Queue.restoredAt = f.Now.Add(-time.Hour) }, "the cluster has been paused by a restore"},
 	{"paused", func(f *Facts) { f.Queue.Queues[0].Paused = true }, "queue default has been paused for 4 days, and 3 tasks are waiting"},
 	{"drained", func(f *Facts) {
 		f.Queue.Workers[0].Drained, f.Queue.Workers[0].DrainedSince = true, noon.Add(-30*time.Hour)

@@ -1,6 +1,7 @@
 package webhooks
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/sys/async"
 )
 
@@ -43,6 +45,8 @@ type sender struct {
 
 	retrying atomic.Int64 // deliveries that wait for their next attempt
 	moved    atomic.Int64
+
+	isResumed atomic.Bool // no restore pauses the cluster
 
 	mu    sync.Mutex
 	slots map[string]chan struct{} // one semaphore per host
@@ -107,6 +111,9 @@ func (d *sender) attempt(ctx context.Context, path string) error {
 			return err
 		}
 	}
+	if err := d.awaitResume(ctx, r.Event.Queue); err != nil {
+		return err
+	}
 	outcome, err := d.post(ctx, r.Delivery)
 	if err != nil {
 		return err
@@ -123,6 +130,20 @@ func (d *sender) attempt(ctx context.Context, path string) error {
 		return d.term.Write(ctx, coordinator.SetOp(path, r.Encode(), stat.Version))
 	}
 	return d.finish(r, state)
+}
+
+// awaitResume blocks while a restore pauses the queue, because the message may have been sent after the backup.
+func (d *sender) awaitResume(ctx context.Context, queue string) error {
+	if d.isResumed.Load() {
+		return nil
+	}
+	for pause := range lookup.FollowRestorePause(ctx, d.s) {
+		if !pause.Pauses(queue) {
+			d.isResumed.Store(pause == nil)
+			return nil
+		}
+	}
+	return cmp.Or(ctx.Err(), coordinator.ErrSessionLost)
 }
 
 // finish moves a delivery to its final state. It uses the term's context, because the move cancels the

@@ -12,6 +12,7 @@ import (
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/records/limits"
+	"github.com/mwqueue/mw/internal/records/restorepause"
 	"github.com/mwqueue/mw/internal/records/secret"
 	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/internal/store/webhooks"
@@ -85,6 +86,17 @@ func scheduleSettingRows() []row {
 	}
 }
 
+// pauseAsRestore creates the record of a restore that pauses only the unused queues.
+func pauseAsRestore(ctx context.Context, c *caller) error {
+	s, err := coordinator.Connect(ctx, c.coordinator)
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	pause := restorepause.Record{Resumed: []string{task.DefaultQueue}}
+	return errorOf(s.Create(ctx, restorepause.Path, pause.Encode(), coordinator.Persistent))
+}
+
 func limitRows() []row {
 	setLimit := func(ctx context.Context, c *caller) error { return c.queue.SetLimit(ctx, "db", task.Limit{Most: 3}) }
 	setPaused := func(isPaused bool) action {
@@ -101,6 +113,10 @@ func limitRows() []row {
 	return []row{
 		{name: "queue-pause", covers: []string{"Queue.UpdateQueue"}, do: setPaused(true), observe: queue},
 		{name: "queue-resume", prepare: setPaused(true), do: setPaused(false), observe: queue},
+		{
+			name: "queue-resume-restored", covers: []string{"Queue.ResumeRestored"}, prepare: pauseAsRestore, observe: observeZnode(restorepause.Path),
+			do: func(ctx context.Context, c *caller) error { return c.queue.ResumeRestored(ctx) },
+		},
 		{name: "owner-set", covers: []string{"Queue.SetOwnerLimits"}, do: setOwner(new(3)), observe: bob},
 		{name: "owner-reset", prepare: setOwner(new(3)), do: setOwner(nil), observe: bob},
 		{name: "limit-set", covers: []string{"Queue.SetLimit"}, do: setLimit, observe: limit},

@@ -45,7 +45,7 @@ type Step struct {
 func (b *Book) Steps(now time.Time, most int) (steps []Step) {
 	for len(steps) < most && len(b.queue) > 0 && !b.queue[0].at.After(now) {
 		e := b.queue[0]
-		s, ok := e.step(now)
+		s, ok := e.step(now, b.restore)
 		if ok {
 			s.Name, s.Old, s.Version = e.name, e.Data, e.Version
 			e.busy = true
@@ -57,7 +57,7 @@ func (b *Book) Steps(now time.Time, most int) (steps []Step) {
 }
 
 // step plans the next step for a schedule that has a due occurrence or lacks its last task's ID.
-func (e *entry) step(now time.Time) (Step, bool) {
+func (e *entry) step(now time.Time, restore Restore) (Step, bool) {
 	r := e.record
 	if e.lacksTaskID() {
 		if r.Earlier != "" { // a client has created the run
@@ -75,6 +75,15 @@ func (e *entry) step(now time.Time) (Step, bool) {
 	until := r.Log.OpenUntil(e.next, now)
 	latest := e.table.Last(e.base, until) // the last due occurrence that directly follows the next one
 	due := e.next                         // the earliest time at which the occurrence could have been handled
+	if restore.pauses(r) {
+		return e.pass(latest), true
+	}
+	if !e.next.After(restore.At) {
+		if latest.After(restore.At) {
+			latest = e.table.Last(e.base, restore.At)
+		}
+		return e.pass(latest), true
+	}
 	if r.Overlap != "" && r.Task != "" {
 		switch {
 		case !e.looked:
@@ -108,6 +117,14 @@ func (e *entry) step(now time.Time) (Step, bool) {
 		return e.submit(latest), true // one task covers all due occurrences
 	}
 	return e.submit(e.next), true
+}
+
+func (r Restore) pauses(s task.Schedule) bool {
+	if r.Pause == nil {
+		return false
+	}
+	spec, _ := task.ParseSpec([]byte(s.Spec)) // the schedule has been validated
+	return r.Pause.Pauses(spec.QueueName())
 }
 
 // before returns the unhandled occurrence before the given one, or the zero time if there is none.

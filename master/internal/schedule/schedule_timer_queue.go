@@ -26,6 +26,11 @@
 // enough for a failover. After a longer outage, all due occurrences are handled together, and
 // create at most one task, unless the policy is [task.MissedAll].
 //
+// # Restores
+//
+// An occurrence before a restore may have run in the data that was lost. It is passed as missed, whatever the policy.
+// So is each occurrence that falls due while the restore pauses the schedule's queue.
+//
 // # Clock steps
 //
 // A forward step of the clock looks like an outage. After a step back, the schedule's position
@@ -37,6 +42,7 @@ import (
 	"container/heap"
 	"time"
 
+	"github.com/mwqueue/mw/internal/records/restorepause"
 	"github.com/mwqueue/mw/internal/sys/minheap"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/timetable"
@@ -61,7 +67,17 @@ const (
 type Book struct {
 	entries map[string]*entry
 	queue   wakeQueue
+	restore Restore
 }
+
+// A Restore describes the cluster's latest restore. It is zero if there was none.
+type Restore struct {
+	At    time.Time
+	Pause *restorepause.Record
+}
+
+// SetRestore reports the latest restore. The first call must precede [Book.Set].
+func (b *Book) SetRestore(r Restore) { b.restore = r }
 
 // New returns an empty [Book].
 func New() *Book { return &Book{entries: make(map[string]*entry)} }

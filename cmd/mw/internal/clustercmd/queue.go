@@ -21,7 +21,7 @@ func QueueCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "queue",
 		Usage:     "list, configure, pause and resume queues",
-		UsageText: "mw queue [ls]\n   mw queue set NAME [--weight W] [--limit N] [--max-waiting N]\n   mw queue pause|resume NAME",
+		UsageText: "mw queue [ls]\n   mw queue set NAME [--weight W] [--limit N] [--max-waiting N]\n   mw queue pause|resume NAME\n   mw queue resume --restored",
 		Description: `A queue exists as soon as a task, a worker or one of these commands names it.
 Tasks without a queue go to "default". A worker serves all queues, unless it was
 started with --queue.
@@ -69,20 +69,40 @@ Examples:
 				}, cmdline.GlobalFlags()...),
 				Action: setQueue,
 			},
-			queuePauseCommand("pause", "stop starting new tasks from a queue", true),
-			queuePauseCommand("resume", "resume a paused queue", false),
+			queuePauseCommand(),
+			queueResumeCommand(),
 		},
 		Action: connect.ListAction(printQueues),
 	}
 }
 
-func queuePauseCommand(name, usage string, paused bool) *cli.Command {
+func queuePauseCommand() *cli.Command {
 	return &cli.Command{
-		Name: name, Usage: usage, UsageText: "mw queue " + name + " [flags] NAME",
+		Name: "pause", Usage: "stop starting new tasks from a queue", UsageText: "mw queue pause [flags] NAME",
 		Description: "Changes the queue's state, then lists all queues. See \"mw help queue\".",
 		Flags:       cmdline.GlobalFlags(),
+		Action:      func(c *cli.Context) error { return changeQueue(c, ops.QueueUpdate{Paused: new(true)}) },
+	}
+}
+
+func queueResumeCommand() *cli.Command {
+	return &cli.Command{
+		Name: "resume", Usage: "resume a paused queue", UsageText: "mw queue resume [flags] NAME\n   mw queue resume [flags] --restored",
+		Description: `Changes the queue's state, then lists all queues. See "mw help queue".
+
+A restore pauses all queues and schedules. --restored ends that pause, and keeps
+the pauses that users have set. NAME ends it for one queue and its schedules.`,
+		Flags: append([]cli.Flag{
+			&cli.BoolFlag{Name: "restored", Usage: "resume all queues and schedules that a restore has paused"},
+		}, cmdline.GlobalFlags()...),
 		Action: func(c *cli.Context) error {
-			return changeQueue(c, ops.QueueUpdate{Paused: &paused})
+			if !c.Bool("restored") {
+				return changeQueue(c, ops.QueueUpdate{Paused: new(false)})
+			}
+			if c.Args().Present() {
+				return cmdline.Usagef(c, "--restored resumes all queues; to resume only %.64q, omit the flag", c.Args().First())
+			}
+			return changeAndList(c, printQueues, func(client ops.Queue) error { return client.ResumeRestored(c.Context) })
 		},
 	}
 }

@@ -34,7 +34,8 @@ BACKUP, or else from this server's own data. Stop all servers first.
 
 The command first lists the hosts and credentials that it affects, and asks for
 confirmation. Hosts, tokens and the CA keep their newest known state, even if
-the backup is older. The earlier data directory is kept.
+the backup is older. The earlier data directory is kept. If writes may be lost,
+all queues and schedules are paused until you run "mw queue resume --restored".
 
 A server keeps its settings. On an empty host, pass the flags that you would
 pass to "mw cluster init".
@@ -48,7 +49,7 @@ Examples:
    sudo mw cluster restore --drill /backup/today`,
 		Flags: append([]cli.Flag{
 			&cli.BoolFlag{Name: "drill", Usage: "rehearse: run a temporary copy of the backup beside the live cluster"},
-			&cli.BoolFlag{Name: "paused", Usage: "pause all queues, so that you can cancel tasks that must not run again"},
+			servercmd.PausedFlag("; false if the only server keeps its own data"),
 			servercmd.SkipIDsFlag("0 if the only server keeps its own data"),
 			yesFlag(),
 		}, hostFlags()...),
@@ -268,7 +269,11 @@ func (m *machine) applyRestore(c *cli.Context, r restoration, address string) er
 	}
 	var report string
 	if !r.isComplete || c.IsSet("paused") || c.IsSet("skip-ids") {
-		if report, err = servercmd.PrepareQueues(r.data, servercmd.IDsToSkip(c, r.data, !r.isComplete), c.Bool("paused")); err != nil {
+		change := servercmd.QueueChange{
+			Skip:  servercmd.IDsToSkip(c, r.data, !r.isComplete),
+			Pause: c.Bool("paused") && (!r.isComplete || c.IsSet("paused")), // Complete data repeats no work.
+		}
+		if report, err = servercmd.PrepareQueues(r.data, change); err != nil {
 			return err
 		}
 	}

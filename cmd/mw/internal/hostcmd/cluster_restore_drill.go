@@ -34,7 +34,7 @@ func (m *machine) drill(c *cli.Context, file string, workerFlags []string) error
 	if b.Tree, err = enroll.DrillTree(b.Tree, b.Zxid); err != nil {
 		return err
 	}
-	if _, err := servercmd.PrepareQueues(b, servercmd.IDsToSkip(c, b, true), true); err != nil {
+	if _, err := servercmd.PrepareQueues(b, servercmd.QueueChange{Skip: servercmd.IDsToSkip(c, b, true), Pause: true}); err != nil {
 		return err
 	}
 	console.Notef("a restore of this backup without any surviving data would have these effects:")

@@ -3,15 +3,16 @@ package servercmd
 import (
 	"crypto/rand"
 	"encoding/json"
-	"fmt"
 	"maps"
 	"path"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/mwqueue/mw/internal/cluster/enroll"
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/records/restorepause"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver/tree"
 )
@@ -28,12 +29,13 @@ func defaultSkip(age time.Duration) int {
 }
 
 // A queueEditor changes the task queues in a copy of a tree while no server is running. It advances their task
-// counters, so that IDs issued after a backup are not issued again. It also pauses queues and records the restore.
+// counters, so that IDs issued after a backup are not issued again. It also pauses the cluster and records the restore.
 type queueEditor struct {
 	original *tree.Tree
 	zxid     int64
 	clusters []*storedCluster
 	changed  map[string]tree.Record // new and replaced znodes, by path
+	deleted  map[string]bool
 }
 
 // A storedCluster is one task queue in the tree. Several clusters can share a tree through chroots.
@@ -48,7 +50,7 @@ type storedCluster struct {
 
 // newQueueEditor finds the clusters in a tree whose last transaction has the given zxid.
 func newQueueEditor(t *tree.Tree, zxid int64) *queueEditor {
-	e := &queueEditor{original: t, zxid: zxid, changed: make(map[string]tree.Record)}
+	e := &queueEditor{original: t, zxid: zxid, changed: make(map[string]tree.Record), deleted: make(map[string]bool)}
 	byPath := make(map[string]*storedCluster)
 	for r := range t.Records() {
 		if root, ok := strings.CutSuffix(r.Path, task.TasksPath); ok {
@@ -109,49 +111,39 @@ func (e *queueEditor) Wrap(c *storedCluster) bool {
 	return true
 }
 
-// Pause pauses the default queue and every queue that has settings, unfinished tasks or a schedule.
-// It returns the names of the queues that were not paused before.
-func (e *queueEditor) Pause(c *storedCluster) (paused []string, err error) {
-	var parent tree.Record
-	settings := make(map[string]tree.Record)
-	inUse := map[string]bool{task.DefaultQueue: true}
-	for r := range e.original.Records() {
-		switch dir, name := path.Dir(r.Path), path.Base(r.Path); {
-		case r.Path == c.root+task.QueuesPath:
-			parent = r
-		case dir == c.root+task.QueuesPath:
-			settings[name], inUse[name] = r, true
-		case dir == c.Tasks && !e.exists(r.Path+"/"+task.StatusName):
-			spec, _ := task.ParseSpec(r.Data) // an invalid spec never runs
-			inUse[spec.QueueName()] = true
-		case dir == c.root+task.SchedulesPath:
-			var schedule struct{ Spec struct{ Queue string } }
-			_ = json.Unmarshal(r.Data, &schedule) // a plain-text spec uses the default queue
-			inUse[schedule.Spec.Queue] = true
-		}
-	}
-	if parent.Path == "" {
-		return nil, fmt.Errorf("cannot pause the queues of %s: no master that supports pausing has run there; stop the masters instead", c.Tasks)
-	}
+// Pause writes the record that pauses all queues and schedules of a cluster. It returns false and changes nothing if
+// the cluster has neither tasks nor queues, because its znodes then belong to another program.
+func (e *queueEditor) Pause(c *storedCluster) bool {
 	now := time.Now().UnixMilli()
-	for _, name := range slices.Sorted(maps.Keys(inUse)) {
-		r, exists := settings[name]
-		q := task.ParseQueue(r.Data)
-		if q.Paused || task.CheckQueue(name) != nil {
-			continue
-		}
-		if exists {
-			r.Version++
-		} else {
-			r = tree.Record{Path: parent.Path + "/" + name, ACL: childACL(parent.ACL), Czxid: e.zxid, Pzxid: e.zxid, Ctime: now}
-			parent.Creates, parent.Pzxid = parent.Creates+1, e.zxid
-		}
-		q.Paused = true
-		r.Data, r.Mzxid, r.Mtime = q.Update(r.Data), e.zxid, now
-		e.changed[r.Path], e.changed[parent.Path] = r, parent
-		paused = append(paused, name)
+	created := func(path string, acl []tree.ACL) tree.Record {
+		return tree.Record{Path: path, ACL: acl, Czxid: e.zxid, Mzxid: e.zxid, Pzxid: e.zxid, Ctime: now, Mtime: now}
 	}
-	return paused, nil
+	if !e.exists(c.root+task.QueuesPath) && len(c.names) == 0 {
+		return false
+	}
+	parent := created(c.root+task.QueuesPath, c.tasks.ACL)
+	for r := range e.original.Records() {
+		if r.Path == parent.Path {
+			parent = r
+		}
+	}
+	pause := created(c.root+restorepause.Path, childACL(parent.ACL))
+	pause.Data = new(restorepause.Record).Encode()
+	if !e.exists(pause.Path) {
+		parent.Creates, parent.Pzxid = parent.Creates+1, e.zxid
+	}
+	e.changed[pause.Path], e.changed[parent.Path] = pause, parent
+	return true
+}
+
+// EndLeases removes a cluster's remote workers, as the end of their sessions removes other workers. They would
+// otherwise fetch their assignments of the time of the backup, and run those tasks again.
+func (e *queueEditor) EndLeases(c *storedCluster) {
+	for r := range e.original.Records() {
+		if instance, ok := strings.CutPrefix(r.Path, c.root+records.LeaseDir+"/"); ok && e.exists(c.root+task.AssignmentsPath(instance)) {
+			e.deleted[r.Path], e.deleted[c.root+task.WorkerPath(instance)] = true, true
+		}
+	}
 }
 
 // childACL returns the ACL for a queue's settings, given the ACL of /queues. Identities that may
@@ -195,6 +187,23 @@ func (e *queueEditor) Tokens(c *storedCluster) (names []string) {
 	return names
 }
 
+// JoinTokens returns the IDs of the unexpired join tokens of a cluster that "mw cluster" manages.
+func (e *queueEditor) JoinTokens() (ids []string) {
+	znodes := make(map[string][]byte)
+	for r := range e.original.Records() {
+		if strings.HasPrefix(r.Path, enroll.Path) {
+			znodes[r.Path] = r.Data
+		}
+	}
+	stored, _ := enroll.ParseStored(znodes) // A cluster that was set up manually has no join tokens.
+	for _, t := range stored.Tokens(stored.Cluster) {
+		if !t.Expired(time.Now()) {
+			ids = append(ids, t.ID)
+		}
+	}
+	return ids
+}
+
 // Tree returns the edited tree. It returns the original tree if nothing was changed.
 func (e *queueEditor) Tree() (*tree.Tree, error) {
 	if len(e.changed) == 0 {
@@ -202,7 +211,7 @@ func (e *queueEditor) Tree() (*tree.Tree, error) {
 	}
 	return tree.Load(e.zxid, func(yield func(tree.Record) bool) {
 		for r := range e.original.Records() {
-			if _, replaced := e.changed[r.Path]; !replaced && !yield(r) {
+			if _, replaced := e.changed[r.Path]; !replaced && !e.deleted[r.Path] && !yield(r) {
 				return
 			}
 		}

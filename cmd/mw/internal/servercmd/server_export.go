@@ -21,7 +21,8 @@ dataDir. The source is the running or stopped server in --data, or a backup.
 Znodes keep their data, ACLs, versions, timestamps, zxids and sequence counters.
 Sessions and ephemeral znodes are omitted. TTL znodes require
 extendedTypesEnabled=true in Apache ZooKeeper. Copy the same snapshot to every
-member of an ensemble. With --backup, task IDs are skipped as in a restore.
+member of an ensemble. As in a restore, --backup skips task IDs and pauses all
+queues and schedules.
 
 If zoo.cfg sets dataLogDir, move the file DATADIR/version-2/log.* into a
 version-2 directory there.
@@ -48,7 +49,7 @@ Examples:
 			}
 			t, report, isBackup := b.Tree, "", c.String("backup") != ""
 			if skip := IDsToSkip(c, b, isBackup); isBackup || skip > 0 {
-				if t, report, err = editQueues(t, b.Zxid, skip, false); err != nil {
+				if t, report, err = editQueues(t, b.Zxid, QueueChange{Skip: skip, Pause: isBackup}); err != nil {
 					return err
 				}
 			}

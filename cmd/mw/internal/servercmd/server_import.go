@@ -69,7 +69,7 @@ Examples:
 			}
 			var report string
 			if c.Bool("no-log") {
-				if t, report, err = editQueues(t, t.LastZxid(), defaultSkip(0), false); err != nil {
+				if t, report, err = editQueues(t, t.LastZxid(), QueueChange{Skip: defaultSkip(0), Pause: true}); err != nil {
 					return err
 				}
 			}

@@ -25,9 +25,10 @@ A server that starts on the directory continues from the time of the backup. All
 sessions are expired; masters and workers reconnect automatically. --sessions
 keeps the sessions; use it only for a backup of a stopped server.
 
-Later tasks are lost, and their IDs are skipped. Unfinished tasks can run again,
-even at-most-once tasks. Use --paused to review them first. The cluster deletes
-nothing from its blob store until you run "mw store adopt".
+Later tasks are lost, and their IDs are skipped. Unfinished tasks may already
+have run, so all queues and schedules are paused until you run
+"mw queue resume --restored". The cluster deletes nothing from its blob store
+until you run "mw store adopt".
 
 For an ensemble, restore the member with the lowest ID, give the other members
 empty directories, and start all of them. Never restore one member while others
@@ -40,7 +41,7 @@ Examples:
 		Flags: append([]cli.Flag{
 			cmdline.DataFlag("server", "store data in `DIR`"),
 			&cli.BoolFlag{Name: "sessions", Usage: "keep the backup's client sessions; safe only if no client has seen a write that is newer than the backup"},
-			&cli.BoolFlag{Name: "paused", Usage: "pause all queues, so that you can cancel tasks that must not run again"},
+			PausedFlag(""),
 			SkipIDsFlag("0 with --sessions"),
 		}, cmdline.LogFlags()...),
 		Action: func(c *cli.Context) error {
@@ -59,8 +60,8 @@ Examples:
 				b.EndSessions()
 			}
 			var report string
-			skip := IDsToSkip(c, b, !c.Bool("sessions"))
-			if b.Tree, report, err = editQueues(b.Tree, b.Zxid, skip, c.Bool("paused")); err != nil {
+			change := QueueChange{Skip: IDsToSkip(c, b, !c.Bool("sessions")), Pause: c.Bool("paused"), KeepsSessions: c.Bool("sessions")}
+			if b.Tree, report, err = editQueues(b.Tree, b.Zxid, change); err != nil {
 				return err
 			}
 			if err := b.Restore(dir); err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/internal/cluster/enroll"
+	"github.com/mwqueue/mw/internal/records/restorepause"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver"
 	"github.com/mwqueue/mw/zkserver/tree"
@@ -37,50 +38,66 @@ func IDsToSkip(c *cli.Context, b *zkserver.Backup, mayLackWrites bool) int {
 	return defaultSkip(time.Since(b.Time))
 }
 
+// PausedFlag returns the --paused flag. The exception describes when a restore does not pause by default.
+func PausedFlag(exception string) cli.Flag {
+	return &cli.BoolFlag{
+		Name: "paused", Usage: "pause all queues and schedules, so that you can cancel tasks that must not run again",
+		Value: true, DefaultText: "true" + exception,
+	}
+}
+
+// A QueueChange lists what a restore changes in each cluster of a tree that may lack the latest writes.
+type QueueChange struct {
+	Skip          int  // the number of task IDs to skip
+	Pause         bool // whether to pause the queues and schedules
+	KeepsSessions bool // the workers stay registered
+}
+
 // PrepareQueues is like [editQueues] for a backup's tree, but leaves warnings about credentials to the caller.
-func PrepareQueues(b *zkserver.Backup, skip int, pause bool) (report string, err error) {
-	b.Tree, report, err = applyRestore(newQueueEditor(b.Tree, b.Zxid), skip, pause)
+func PrepareQueues(b *zkserver.Backup, change QueueChange) (report string, err error) {
+	b.Tree, report, err = applyRestore(newQueueEditor(b.Tree, b.Zxid), change)
 	return report, err
 }
 
-// editQueues prepares a tree that may lack the latest writes. It skips the given number of task
-// IDs in every cluster, suspends the garbage collection of blobs, and pauses all queues if pause is
-// true. It returns the new tree and a report for the user.
-func editQueues(t *tree.Tree, zxid int64, skip int, pause bool) (*tree.Tree, string, error) {
+// editQueues applies a change, and suspends the garbage collection of blobs. It returns the new tree and a report for
+// the user.
+func editQueues(t *tree.Tree, zxid int64, change QueueChange) (*tree.Tree, string, error) {
 	e := newQueueEditor(t, zxid)
-	t, report, err := applyRestore(e, skip, pause)
-	for _, c := range e.Clusters() {
-		if names := e.Tokens(c); len(names) > 0 {
-			report += fmt.Sprintf("%s: warning: later revocations are lost; repeat any \"mw token revoke\" of these tokens: %s\n",
-				c.root+task.TokensPath, strings.Join(names, ", "))
+	t, report, err := applyRestore(e, change)
+	warn := func(path, command, kind string, names []string) {
+		if len(names) > 0 {
+			report += fmt.Sprintf("%s: warning: later revocations are lost; repeat any %q of these %s, which are valid again: %s\n",
+				path, command, kind, strings.Join(names, ", "))
 		}
 	}
+	for _, c := range e.Clusters() {
+		warn(c.root+task.TokensPath, "mw token revoke", "tokens and sign-ins", e.Tokens(c))
+	}
 	if e.exists(enroll.Path) {
+		warn(enroll.Path, "mw cluster token revoke", "join tokens", e.JoinTokens())
 		report += enroll.Path + ": warning: later joins and removals of hosts are lost; \"mw cluster restore\" lists and keeps them\n"
 	}
 	return t, report, err
 }
 
-func applyRestore(e *queueEditor, skip int, pause bool) (*tree.Tree, string, error) {
+func applyRestore(e *queueEditor, change QueueChange) (*tree.Tree, string, error) {
 	var report strings.Builder
 	for _, c := range e.Clusters() {
-		if skip > 0 {
-			e.Skip(c, uint32(skip))
+		if change.Skip > 0 {
+			e.Skip(c, uint32(change.Skip))
 			report.WriteString(describeCounter(c))
 		}
 		if e.MarkRestored(c) {
 			fmt.Fprintf(&report, "%s: no blobs are deleted until you run \"mw store adopt\"; do not run it in a drill\n", c.Tasks)
 		}
-		if !pause {
+		if !change.Pause || !e.Pause(c) {
 			continue
 		}
-		paused, err := e.Pause(c)
-		if err != nil {
-			return nil, "", err
+		if !change.KeepsSessions {
+			e.EndLeases(c)
 		}
-		for _, name := range paused {
-			fmt.Fprintf(&report, "%s: paused the queue %s; \"mw queue resume %[2]s\" resumes it\n", c.Tasks, name)
-		}
+		fmt.Fprintf(&report, "%s: all queues and schedules are paused; cancel the tasks that must not run again, and then run %q\n",
+			c.Tasks, restorepause.Remedy)
 	}
 	t, err := e.Tree()
 	return t, report.String(), err

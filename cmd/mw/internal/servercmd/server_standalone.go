@@ -16,8 +16,8 @@ func serverStandaloneCommand() *cli.Command {
 		UsageText: "mw server standalone [--data DIR]",
 		Description: `Converts the data directory of a stopped member for use by a standalone server.
 It keeps every write on this member's disk; writes that only other members had
-are lost, and task IDs are skipped as in a restore. The original directory is
-saved as DIR.member.
+are lost. As in a restore, task IDs are skipped, and all queues and schedules
+are paused. The original directory is saved as DIR.member.
 
 Use this command only if the other members are permanently gone. If they keep
 running, you get two services with different data. While a majority is running,
@@ -34,7 +34,7 @@ Example:
 			}
 			var report string
 			b, kept, err := zkserver.MakeStandalone(c.Context, dir, func(b *zkserver.Backup) (err error) {
-				b.Tree, report, err = editQueues(b.Tree, b.Zxid, defaultSkip(time.Since(b.Time)), false)
+				b.Tree, report, err = editQueues(b.Tree, b.Zxid, QueueChange{Skip: defaultSkip(time.Since(b.Time)), Pause: true})
 				return err
 			})
 			if err != nil {

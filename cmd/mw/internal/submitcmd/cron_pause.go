@@ -61,7 +61,7 @@ func updateSchedule(c *cli.Context, change func(client ops.Queue, name string) e
 func warnAboutPauses(orphans []ops.Schedule, removed, created []string) {
 	var paused []string
 	for _, s := range orphans {
-		if s.State != ops.SchedulePaused {
+		if s.State != ops.SchedulePaused || s.PausedByRestore && !s.Paused {
 			continue
 		}
 		until := ""

@@ -16,6 +16,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/jobscript"
+	"github.com/mwqueue/mw/internal/records/restorepause"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )
@@ -52,6 +53,8 @@ func showSchedule(c *cli.Context, s ops.Schedule, now time.Time) error {
 	switch {
 	case s.Paused:
 		field("state", "paused")
+	case s.PausedByRestore:
+		field("state", "paused by a restore; resume it with \""+restorepause.Remedy+"\"")
 	case !s.PausedUntil.IsZero():
 		field("state", "paused until "+zonedText(s, s.PausedUntil))
 	}

@@ -111,7 +111,7 @@ export function Schedule({name, params}) {
   const path = 'schedules/' + encodeURIComponent(name), poll = useGet(path, {}, 3000), schedule = poll.data;
   const grid = useGet(path + '/runs', {by_time: true, cursor: params.cursor, offset: params.offset}), {data} = grid;
   const zone = zoneClock(schedule?.zone);
-  const about = schedule && [`${schedule.cron} ${schedule.zone ?? ''}`, schedule.owner && 'owned by ' + schedule.owner, !schedule.paused && schedule.next[0] && `next run ${relative(schedule.next[0])} (${zone.text(schedule.next[0])})`];
+  const about = schedule && [`${schedule.cron} ${schedule.zone ?? ''}`, schedule.owner && 'owned by ' + schedule.owner, !schedule.paused && !schedule.paused_by_restore && schedule.next[0] && `next run ${relative(schedule.next[0])} (${zone.text(schedule.next[0])})`];
   return html`<>
     <${Header} title=${name} parents=${[['Schedules', href('schedules')]]} badge=${schedule && html`<${ScheduleState} state=${schedule.state} />`} about=${about?.filter(Boolean).join(' · ')}>
       ${schedule && owns(schedule.owner) && html`<button onClick=${() => askBackfill(schedule)}>Backfill</button>`}

@@ -42,7 +42,7 @@ export function Schedules({params}) {
         ['Schedule', s => html`<div class="title"><a class="row-link" href=${scheduleHref(s.name)}>${s.name}</a><span class="mono muted">${s.cron} ${s.zone}</span></div>`, 'grow'],
         ['State', s => html`<${ScheduleState} state=${s.state} />`, 'optional'],
         ['Last run', s => s.task && html`<a class="quiet" href=${taskHref(s.task.id)}><${State} state=${s.task.display_state} /> <span class="muted"><${Time} at=${s.task.submitted} /></span></a>`],
-        ['Next run', s => !s.paused && html`<${Time} at=${s.next[0]} />`, 'optional'],
+        ['Next run', s => !s.paused && !s.paused_by_restore && html`<${Time} at=${s.next[0]} />`, 'optional'],
         ['Owner', s => s.owner, 'optional clip'],
         data.schedules.some(s => owns(s.owner)) && ['', s => html`<span class="actions"><${ScheduleActions} schedule=${s} /></span>`, 'optional'],
       ]} />
