@@ -25,7 +25,7 @@ var ErrStarted = errors.New("the task has already started")
 // task. An array with running elements accepts only a new priority. A workflow accepts only a new start
 // time. EditMany returns an error that wraps [ErrFull] if the new queue has no room for the tasks.
 func (c *Client) EditMany(ctx context.Context, ids []task.ID, e task.Edit, answered func(task.ID, error)) error {
-	if err := e.Validate(); err != nil {
+	if err := cmp.Or(e.Validate(), checkSizes(&e)); err != nil {
 		return fmt.Errorf("submit: %w", err)
 	}
 	b := bulkCall{c: c, control: task.ControlEdit, answered: answered}

@@ -1,6 +1,7 @@
 package submit
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/mwqueue/mw/internal/policy/retries"
@@ -63,7 +64,8 @@ func (c *Repairer) Repair(ctx context.Context, ids []task.ID, how retries.PlanRe
 }
 
 func validateRepair(how retries.PlanRequest) error {
-	switch err := how.Changes.Validate(); {
+	changed := how.Changes.Apply(task.Spec{})
+	switch err := cmp.Or(how.Changes.Validate(), checkSizes(&changed), checkSizes(how.File)); {
 	case err != nil:
 		return InvalidError(err.Error())
 	case how.File != nil && (how.File.Workflow == nil || len(how.File.Workflow.Plan) == 0):

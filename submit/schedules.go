@@ -187,6 +187,11 @@ func (c *Client) SetSchedule(ctx context.Context, name string, change func(s *ta
 			return err
 		}
 		spec, _ := task.ParseSpec([]byte(now.Spec))
+		if now.Spec != before.Spec {
+			if err := checkSizes(&spec); err != nil {
+				return err
+			}
+		}
 		if !now.Paused && now.Spec != before.Spec { // A master that lacks a capability would fail every run.
 			if _, err := c.checkMasterSupports(ctx, s, spec.Requires); err != nil {
 				return err

@@ -98,6 +98,9 @@ func validate(spec task.Spec) error {
 // [ErrNotUnderstood] if the active master lacks a capability that the spec requires, and [ErrFull]
 // if too many tasks are waiting.
 func (c *Client) Submit(ctx context.Context, spec task.Spec) (*Handle, error) {
+	if err := checkSizes(&spec); err != nil {
+		return nil, err
+	}
 	return c.submitOne(ctx, spec, submitOptions{})
 }
 
@@ -115,6 +118,11 @@ func (c *Client) Submit(ctx context.Context, spec task.Spec) (*Handle, error) {
 // A limit on waiting tasks can split a transaction that has no idempotency keys.
 // A handle is nil if its task was not created or its outcome is unknown.
 func (c *Client) SubmitMany(ctx context.Context, specs []task.Spec) ([]*Handle, error) {
+	for i := range specs {
+		if err := checkSizes(&specs[i]); err != nil {
+			return nil, err
+		}
+	}
 	return c.submit(ctx, slices.Clone(specs), submitOptions{})
 }
 

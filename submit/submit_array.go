@@ -35,6 +35,9 @@ type Elements struct {
 // Two arrays with the same Key are duplicates only if their values and chosen elements are equal
 // too.
 func (c *Client) SubmitArray(ctx context.Context, spec task.Spec, e Elements) (*Array, error) {
+	if err := checkSizes(&spec); err != nil {
+		return nil, err
+	}
 	return c.submitArrayWith(ctx, spec, e, submitOptions{})
 }
 

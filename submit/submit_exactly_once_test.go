@@ -397,7 +397,7 @@ func fillDisk(t *testing.T, c *submit.Client) int {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	large := task.Spec{Shell: "true", Name: strings.Repeat("x", 400<<10)}
+	large := task.Spec{Shell: strings.Repeat("x", 400<<10)}
 	for n := 0; ; n++ {
 		// Wait for the server to try allocating its next log segment, so that the allocation fails
 		// before the current segment is full.

@@ -38,6 +38,9 @@ var ErrNotStarted = errors.New("submit: an earlier submit with this idempotency 
 // After an error, no task runs unless the error wraps [coordinator.ErrUnknownOutcome]. Without a key, the tasks
 // already submitted are cancelled.
 func (c *Client) SubmitWorkflow(ctx context.Context, spec task.Spec, reused ...task.ID) (w *Handle, steps []*Handle, err error) {
+	if err := checkSizes(&spec); err != nil {
+		return nil, nil, err
+	}
 	return c.submitWorkflowWith(ctx, spec, reused, submitOptions{})
 }
 

@@ -10,11 +10,13 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/launch/passenv"
+	"github.com/mwqueue/mw/internal/policy/fieldsize"
 	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/internal/sys/hostinfo"
 	"github.com/mwqueue/mw/task"
@@ -283,6 +285,10 @@ func (c Config) withDefaults() (Config, error) {
 	c.Offers = offers
 	if err := cmp.Or(c.checkPrograms(), c.checkTicket()); err != nil {
 		return c, err
+	}
+	handlers := slices.AppendSeq(slices.Collect(maps.Keys(c.Handlers)), maps.Keys(c.Programs))
+	if err := fieldsize.Check(&fieldsize.Worker{Name: c.Name, Version: c.Version, Handlers: handlers, Labels: c.Labels}); err != nil {
+		return c, fmt.Errorf("worker: %w", err)
 	}
 	for _, name := range c.Queues {
 		if err := task.CheckQueue(name); err != nil {

@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/data/blobstore"
+	"github.com/mwqueue/mw/internal/policy/fieldsize"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -61,7 +63,7 @@ func (d Direct) BlobStore(ctx context.Context) (StoreInfo, error) {
 // ConfigureStore sets the store's location or budget. See [blobstore.Client.Configure].
 func (d Direct) ConfigureStore(ctx context.Context, change blobstore.Change) (StoreInfo, error) {
 	if l := change.Location; l != nil && *l != (blobstore.Location{}) {
-		if err := l.Check(); err != nil {
+		if err := cmp.Or(fieldsize.Check(l), l.Check()); err != nil {
 			return StoreInfo{}, InvalidError(err.Error())
 		}
 	} else if change.New {

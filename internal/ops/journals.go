@@ -10,6 +10,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/blobstore"
+	"github.com/mwqueue/mw/internal/policy/fieldsize"
 	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/records/secret"
@@ -126,6 +127,9 @@ func (d Direct) PublishedState(ctx context.Context, id task.ID) (state journal.P
 func (d Direct) Send(ctx context.Context, id task.ID, m durable.Message) error {
 	if err := cmp.Or(journal.CheckName(m.Topic), journal.CheckSize(len(m.Value))); err != nil {
 		return err
+	}
+	if err := fieldsize.Check(&fieldsize.Message{Key: m.Key}); err != nil {
+		return InvalidError(err.Error())
 	}
 	m.Key = cmp.Or(m.Key, rand.Text())
 	err := d.sendTo(ctx, id, m)

@@ -12,6 +12,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/fieldsize"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -175,6 +176,9 @@ func (c *Client) SubmitMany(ctx context.Context, specs []task.Spec) ([]ops.Ref, 
 	for _, spec := range specs {
 		if err := spec.Validate(); err != nil { // JSON encoding would replace invalid text.
 			return all, err
+		}
+		if err := fieldsize.Check(&spec); err != nil { // The request may be shared with other callers.
+			return all, ops.InvalidError(err.Error())
 		}
 	}
 	for first, end := 0, 0; first < len(specs); first = end {

@@ -18,6 +18,7 @@ import (
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/fieldsize"
 	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/internal/policy/workflow"
@@ -95,6 +96,9 @@ func newRegistration(in api.WorkerRequest) (task.Registration, error) {
 		return r, invalidf("ttl is %v, but must be from 1s to 1h", ttl)
 	case len(r.Encode()) > maxRegistration:
 		return r, invalidf("the registration exceeds %d bytes; list fewer handlers or labels", maxRegistration)
+	}
+	if err := fieldsize.Check(&fieldsize.Worker{Host: in.Host, Version: in.Version, Handlers: in.Handlers, Labels: in.Labels}); err != nil {
+		return r, invalidf("%v", err)
 	}
 	for _, name := range in.Queues {
 		if err := task.CheckQueue(name); err != nil {

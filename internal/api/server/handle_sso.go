@@ -1,12 +1,14 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/url"
 	"sync/atomic"
 
 	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/policy/fieldsize"
 	"github.com/mwqueue/mw/internal/security/openid"
 	"github.com/mwqueue/mw/internal/security/sso"
 	"github.com/mwqueue/mw/internal/sys/metrics"
@@ -33,7 +35,7 @@ func (s *Server) sso() sso.Store { return sso.Store{Sessions: s.sessions, Log: s
 func (s *Server) routeSSO() {
 	handle(s, api.GetSSO, withoutInput(s.sso().SSO))
 	handle(s, api.SetSSO, func(c *call, ctx context.Context, in api.Body[sso.Settings]) (api.None, error) {
-		if err := in.Body.Validate(); err != nil {
+		if err := cmp.Or(fieldsize.Check(&in.Body), in.Body.Validate()); err != nil {
 			return api.None{}, invalid(err)
 		}
 		err := c.sso().SetSSO(ctx, in.Body)

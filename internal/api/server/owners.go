@@ -12,6 +12,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/fieldsize"
 	"github.com/mwqueue/mw/internal/policy/jobscript"
 	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/internal/security/auth"
@@ -36,7 +37,7 @@ var specRules = sync.OnceValue(func() []option.Field {
 // admitSpec returns an error unless the caller may submit the spec. A task receives the results of
 // its dependencies, so a user's task may depend only on that user's tasks. It also applies [call.verifyParent].
 func (c *call) admitSpec(ctx context.Context, spec *task.Spec) error {
-	if err := spec.Validate(); err != nil {
+	if err := cmp.Or(spec.Validate(), fieldsize.Check(spec)); err != nil { // A batch is refused before any of its tasks exists.
 		return invalid(err)
 	}
 	if err := c.permitsSpec(*spec); err != nil {

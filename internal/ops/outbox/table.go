@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"database/sql"
@@ -11,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/mwqueue/mw/internal/policy/fieldsize"
 	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/task"
 )
@@ -170,7 +172,7 @@ func (t *Table) Insert(ctx context.Context, tx Execer, spec Task) (key string, _
 	if !task.HasKeyNode(spec.Key) {
 		return "", fmt.Errorf("the key %s is a bare UUID, which a relay cannot look up; add a prefix", spec.Key)
 	}
-	if err := spec.Validate(); err != nil {
+	if err := cmp.Or(spec.Validate(), fieldsize.Check(&spec)); err != nil {
 		return "", err
 	}
 	if _, err := tx.ExecContext(ctx, t.dialect.Replace(insertRow), spec.encode(), orderKey); err != nil {

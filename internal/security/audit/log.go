@@ -85,7 +85,7 @@ func (l Log) Warn(err error) {
 func (l Log) Append(ctx context.Context, e Entry) error {
 	id := caller.From(ctx)
 	e.User, e.Token, e.ByTask, e.Verified = cmp.Or(id.Name, l.User), id.Token, task.ID(id.Task), id.Verified
-	e.Target, e.Detail = shorten(e.Target), shorten(e.Detail)
+	e.User, e.Target, e.Detail = shorten(e.User), shorten(e.Target), shorten(e.Detail)
 	data, err := json.Marshal(record{e, rand.Text()[:16]})
 	if err != nil {
 		return err

@@ -2,12 +2,14 @@ package sso
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/policy/fieldsize"
 	"github.com/mwqueue/mw/internal/security/audit"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/security/caller"
@@ -81,7 +83,7 @@ func (st Store) SSO(ctx context.Context) (Settings, error) {
 
 // SetSSO replaces the settings. It writes nothing if they are unchanged, and does not contact the provider.
 func (st Store) SetSSO(ctx context.Context, settings Settings) error {
-	if err := settings.Validate(); err != nil {
+	if err := cmp.Or(fieldsize.Check(&settings), settings.Validate()); err != nil {
 		return err
 	}
 	detail := fmt.Sprintf("client %s, redirect URL %s", settings.ClientID, settings.RedirectURL)

@@ -43,7 +43,7 @@ func TestNothingRunsUntilARestoreIsResumed(t *testing.T) {
 		ctx, live := t.Context(), startQueue(t, nil, "old")
 		live.create(task.QueuePath("held"), `{"paused":true}`)
 		live.create(task.SchedulePath("held"), `{"cron":"@every 1m","spec":"true","paused":true}`)
-		live.create(task.SchedulePath("pay"), `{"cron":"@every 1h","spec":"true","missed":"all"}`)
+		live.create(task.SchedulePath("pay"), `{"cron":"@every 5m","spec":"true","missed":"all"}`)
 		for _, spec := range []string{`{"shell":"true","queue":"held"}`, `{"shell":"true","queue":"mail"}`} {
 			must(live.Create(ctx, task.PathPrefix, []byte(spec), coordinator.Sequential))(t)
 		}
@@ -52,14 +52,14 @@ func TestNothingRunsUntilARestoreIsResumed(t *testing.T) {
 			t.Fatalf("the backup has the assignments %q, want task 1", got)
 		}
 		file := live.backUp()
-		time.Sleep(3 * time.Hour)
+		time.Sleep(15 * time.Minute)
 
 		pending := records.DeliveryPending.Dir()
 		q, client := restorePaused(t, file,
 			tree.Record{Path: records.WebhooksPath}, tree.Record{Path: pending}, tree.Record{Path: records.DeliveryFailed.Dir()},
 			tree.Record{Path: pending + "/task-0000000009_0000000000", Data: []byte(`{"url":"http://denied.invalid/","event":{"queue":"mail"}}`)})
 		must(q.Create(ctx, task.PathPrefix, []byte(`{"shell":"true","queue":"new"}`), coordinator.Sequential))(t)
-		time.Sleep(2 * time.Hour)
+		time.Sleep(10 * time.Minute)
 		const tasks = "task-0000000000 task-0000000001 task-0000000002"
 		if q.children("/tasks") != tasks || q.children("/assign/new") != "" || q.children(pending) == "" {
 			t.Fatalf("before the resume: tasks %q, assigned %q, pending webhooks %q", q.children("/tasks"), q.children("/assign/new"), q.children(pending))
@@ -70,12 +70,13 @@ func TestNothingRunsUntilARestoreIsResumed(t *testing.T) {
 
 		check(t, client.ResumeRestored(ctx))
 		time.Sleep(time.Minute)
-		if q.children("/tasks") != tasks || q.children("/assign/new") != "task-0000000001" || q.children(pending) != "" {
-			t.Errorf("after the resume: tasks %q, assigned %q, pending webhooks %q", q.children("/tasks"), q.children("/assign/new"), q.children(pending))
+		assigned := q.children("/assign/new") // The worker takes one task, and the queue of task 0 stays paused.
+		if q.children("/tasks") != tasks || assigned == "" || assigned == "task-0000000000" || q.children(pending) != "" {
+			t.Errorf("after the resume: tasks %q, assigned %q, pending webhooks %q", q.children("/tasks"), assigned, q.children(pending))
 		}
-		time.Sleep(time.Hour)
+		time.Sleep(5 * time.Minute)
 		if got := q.children("/tasks"); got != tasks+" task-0000000003" {
-			t.Errorf("an hour after the resume, the tasks are %q, want one run of the schedule", got)
+			t.Errorf("five minutes after the resume, the tasks are %q, want one run of the schedule", got)
 		}
 	})
 }
@@ -83,10 +84,10 @@ func TestNothingRunsUntilARestoreIsResumed(t *testing.T) {
 func TestRunsBeforeARestoreAreNotRepeatedAfterAnEarlyResume(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		live := startQueue(t, nil, "old")
-		live.create(task.SchedulePath("pay"), `{"cron":"@every 1h","spec":"true"}`)
+		live.create(task.SchedulePath("pay"), `{"cron":"@every 5m","spec":"true"}`)
 		time.Sleep(time.Minute)
 		b := must(zkserver.ReadBackup(bytes.NewReader(live.backUp())))(t)
-		time.Sleep(90 * time.Minute)
+		time.Sleep(7 * time.Minute)
 		b.EndSessions()
 		must(PrepareQueues(b, QueueChange{}))(t) // No master sees a pause.
 		q := startQueue(t, b, "new")

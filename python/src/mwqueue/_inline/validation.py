@@ -24,6 +24,7 @@ _FORMATS = {
     **dict.fromkeys(("key", "unique", "name", "order-key"), (r"(?s).*", "a string")),
 }
 _RANGES = {"retries": (0, 1000), "priority": (-100, 100), "jobs": (0, None), "max-fails": (0, None), "cpus": (0, None)}
+_MAX_BYTES = {"key": 8192, "unique": 8192, "name": 4096, "handler": 4096, "order-key": 200}
 _SWITCHES = ("hold", "join", "successor", "order-continue", "allow-failure", "finally", "exclusive", "at-most-once")
 _CONFLICTS = [
     ("key", "unique"),
@@ -67,6 +68,7 @@ def _refuse(*problems: str) -> None:
 
 
 def _problems(request: Document) -> Iterator[str]:
+    yield from _size_problems(request)
     for name, value in request.items():
         if wanted := _wanted(name, value):
             yield f'"{name}": got {value!r}, want {wanted}'
@@ -80,6 +82,16 @@ def _problems(request: Document) -> Iterator[str]:
         if not name or "=" in name:
             yield f"{name!r} is not a valid environment variable name"
     yield from _label_problems(request.get("label", {}))
+
+
+def _size_problems(request: Document) -> Iterator[str]:
+    texts = [(name, request.get(name), limit) for name, limit in _MAX_BYTES.items()]
+    texts += [
+        (f"{field}: a name", name, _MAX_BYTES["name"]) for field in ("env", "tasks") for name in request.get(field, ())
+    ]
+    for field, text, limit in texts:
+        if isinstance(text, str) and (size := len(text.encode(errors="replace"))) > limit:
+            yield f"{field} has {size} bytes, but at most {limit} are allowed: shorten it, or use its hash"
 
 
 def _is_on(request: Document, name: str) -> bool:
