@@ -170,6 +170,7 @@ INVALID_OPTIONS = [
     {"priority": 101},
     {"key": "a", "unique": "a"},
     {"key": 5},
+    *({name: "x" * 9000} for name in ("key", "unique", "name")),
     {"delay": "1s", "at": datetime(2030, 1, 1, tzinfo=UTC)},
     {"env": {"A=B": "c"}},
     {"cpus": -1},
@@ -184,6 +185,7 @@ VALID_OPTIONS = [
     *({"retries": 1, "backoff": value} for value in (0, 0.0001, "0s", timedelta(0))),
     {"priority": -100, "name": "a b", "key_for": "1h", "delay": 0, "hold": False},
     {"labels": {"a/b.c": "ü"}},
+    {"name": "x" * 4096, "key": "x" * 8192},
     {"unique": "modes", "debounce": "1ms", "max_delay": "1s"},
 ]
 

@@ -19,7 +19,7 @@ var pageSections = []pageSection{
 	{"Events", "guides/http-api.md#events", `events`},
 	{"Webhooks", "guides/retries.md#webhooks", `webhooks/.*|tasks/{id}/webhook/.*`},
 	{"Secrets", "guides/owners.md#secrets", `(shared-|cluster/)?secrets.*`},
-	{"Queues and limits", "guides/scheduling.md", `(queues|limits).*`},
+	{"Queues and limits", "guides/scheduling.md", `(queues|limits|restore-pause).*`},
 	{"Owners and usage", "guides/owners.md", `owners.*|usage`},
 	{"Workers and nodes", "operations/workers.md", `(workers|nodes).*`},
 	{"Cluster", "operations/monitoring.md", `cluster(/diagnosis|/masters|/servers)?`},

@@ -1617,6 +1617,7 @@ export interface OpsOverview {
   "failed": number;
   "last_death"?: OpsWorkerDeath;
   "leads": boolean;
+  "paused_by_restore"?: boolean;
   "queues": Array<OpsQueueInfo> | null;
   "tasks": Array<OpsTask> | null;
   "unread": number;
@@ -1755,6 +1756,7 @@ export interface OpsSchedule {
   "overlap"?: "" | "skip" | "queue" | "replace";
   "owner"?: string;
   "paused": boolean;
+  "paused_by_restore"?: boolean;
   "paused_until"?: string;
   "skipped"?: string;
   "spec": TaskSpec;

@@ -650,6 +650,7 @@ export interface OpsSchedule {
   "overlap"?: "" | "skip" | "queue" | "replace";
   "owner"?: string;
   "paused": boolean;
+  "paused_by_restore"?: boolean;
   "paused_until"?: string;
   "skipped"?: string;
   "spec": TaskSpec;

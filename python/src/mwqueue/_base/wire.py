@@ -323,6 +323,7 @@ OpsSchedule = TypedDict("OpsSchedule", {
     "overlap": NotRequired['Literal["", "skip", "queue", "replace"]'],
     "owner": NotRequired['str'],
     "paused": 'bool',
+    "paused_by_restore": NotRequired['bool'],
     "paused_until": NotRequired['str'],
     "skipped": NotRequired['str'],
     "spec": 'TaskSpec',
