@@ -34,13 +34,13 @@ var importRules = []struct{ packages, mayImport, reason string }{
 	{"internal/policy/retries", "task/...", "the definition of success and the planner of repairs are pure"},
 	{"master/board", "task task/array master/internal/arrays internal/policy/placement internal/policy/taskindex", "the scheduler is pure"},
 	{"internal/policy/taskindex", "task internal/policy/workflow", "the search index is pure"},
-	{"internal/policy/placement master/internal/arrays master/internal/schedule internal/policy/values", "task/...", "a pure package needs only the task types"},
+	{"internal/policy/placement master/internal/arrays master/internal/schedule internal/policy/values internal/policy/fieldsize", "task/...", "a pure package needs only the task types"},
 	{"internal/security/seal", "task coordinator", "seals need only the task types and a session"},
 	{"internal/policy/journal", "task", "the rules of a journal do no I/O"},
 	{"internal/launch/parent", "task internal/policy/journal", "workers and clients share the state of a parent"},
 	{"internal/records/...", "", "records and their rules are pure"},
 	{"internal/zkretry", "coordinator", "the retry loop needs only a session"},
-	{"internal/store/webhooks", "coordinator", "webhook delivery needs only a session"},
+	{"internal/store/webhooks", "coordinator internal/store/lookup", "webhook delivery needs only a session and the pause of a restore"},
 	{"internal/store/taskmetrics", "task/...", "all roles share the task metrics"},
 	{"internal/security/audit", "coordinator task", "the audit log needs only a session"},
 	{"task/array internal/security/access internal/security/direct", "task", "a data format needs only the task types"},
@@ -86,6 +86,9 @@ func TestImportRules(t *testing.T) {
 				if imp == "internal/policy/warning" { // It only reads and writes a field of task.Attempt.
 					imp = "task"
 				}
+				if imp == "internal/policy/fieldsize" { // It only adds limits to the validation of task's types.
+					imp = "task"
+				}
 				if imp == "internal/zkretry" { // It only repeats calls of a session.
 					imp = "coordinator"
 				}
@@ -107,7 +110,7 @@ func TestImportRules(t *testing.T) {
 // libraryLinks lists the packages of this module that a program links if it imports only package mw.
 const libraryLinks = ". internal/library internal/api internal/api/client internal/ops internal/ops/outbox " +
 	"submit/... worker/... internal/launch/container internal/launch/parent internal/launch/passenv internal/launch/step " +
-	"internal/policy/condition internal/policy/journal internal/policy/placement " +
+	"internal/policy/condition internal/policy/fieldsize internal/policy/journal internal/policy/placement " +
 	"internal/policy/retries internal/policy/stream internal/policy/taskindex internal/policy/warning internal/policy/workflow " +
 	"internal/data/blob internal/data/blobstore internal/data/dependency internal/data/output " +
 	"internal/store/... internal/security/... internal/records/... internal/syntax/... internal/sys/... internal/zkretry " +
