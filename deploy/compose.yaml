@@ -30,7 +30,7 @@ services:
   mw1:
     <<: *server
     hostname: mw1
-    command: cluster init --address mw1 --host localhost --no-worker --reserve-mem auto --store /blobs --token-dir /tokens --token-expires 0
+    command: cluster init --address mw1 --host localhost --no-worker --store /blobs --token-dir /tokens --token-expires 0
     ports: ["127.0.0.1:7181:7181"]
     volumes: ["mw1:/var/lib/mw", "blobs:/blobs", "tokens:/tokens"]
   mw2:

@@ -89,7 +89,7 @@ spec:
               set -- --address $POD.mw-server --no-worker --wait 1h --host localhost --host mw-api \
                 --host mw-api.$NAMESPACE --host mw-api.$NAMESPACE.svc --host mw-api.${domain#*.}
               if [ $POD = mw-server-0 ] && [ ! -e /join/token ]; then
-                exec mw cluster init --reserve-mem auto --token-dir /tmp/tokens "$@"
+                exec mw cluster init --token-dir /tmp/tokens "$@"
               elif [ ! -e /var/lib/mw/cluster/grant.json ]; then
                 set -- --token-file /join/token --server mw-server "$@"
               fi

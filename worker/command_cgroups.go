@@ -118,10 +118,10 @@ func (w *Worker) takeCgroup(a *attempt, req *guard.Request) (*proc.CommandCgroup
 	return group, nil
 }
 
-// killsDaemons reports whether all processes in an attempt's cgroup end with its command. That is not the default,
+// killsDaemons reports whether all processes in an attempt's cgroup end with its command. That is optional,
 // because other commands may be using a daemon that this command has started, such as a shared SSH connection.
 func (w *Worker) killsDaemons(a *attempt) bool {
-	return w.cfg.KillDaemons || a.spec.Needs[task.Memory] > 0
+	return w.cfg.KillDaemons || w.cfg.KillDaemonsIfPossible || a.spec.Needs[task.Memory] > 0
 }
 
 // raisesOOMScores reports whether the OOM killer prefers commands without a memory limit to all other processes.

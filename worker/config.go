@@ -73,6 +73,9 @@ type Config struct {
 	// until the worker is idle, unless its command declares its memory.
 	KillDaemons bool
 
+	// KillDaemonsIfPossible has the effect of KillDaemons if the worker has cgroups, and otherwise no effect.
+	KillDaemonsIfPossible bool
+
 	// ReserveMemory is the number of bytes of the machine's memory that are left to the system. The rest is
 	// the default of [task.Memory] in Offers. With a reserve and LimitMemory, all commands together are limited
 	// to that rest, and cannot use up the worker's limit on processes. Default: no reserve.
@@ -197,8 +200,9 @@ type Config struct {
 	// These processes get that user's groups and home directory and none of the worker's
 	// privileges, so they cannot read the worker's keys or its files in Dir. RunAs requires Linux
 	// and a worker that runs as root. It does not apply to Go handlers, which run in the worker's
-	// process. If "mw cluster accounts" separates the cluster's owners, RunAs runs only the commands
-	// without a verified owner. Default: the worker's own user.
+	// process. Unless the mode of "mw cluster accounts" is shared, RunAs runs only the commands
+	// without a verified owner. Default: the worker's own user, which then runs the commands of only
+	// one verified owner.
 	RunAs string
 
 	// RunAsOwner runs commands and handler programs as the local account that has the name of the

@@ -122,6 +122,13 @@ func TestANewUnitAloneDoesNotRestartTheWorker(t *testing.T) {
 	expect("worker", worker, restart, false)
 }
 
+func TestWorkerKillsDaemonsByDefault(t *testing.T) {
+	u := Units{Host: newServerHost(t), Dir: t.TempDir()}
+	if _, env, err := u.Command("worker", zerolog.Nop()); err != nil || !slices.Contains(env, KillDaemonsVariable+"=true") {
+		t.Errorf("the worker does not get %s (error: %v)", KillDaemonsVariable, err)
+	}
+}
+
 func TestWorkerInheritsTheReserveAtItsNextStart(t *testing.T) {
 	u := Units{Host: newServerHost(t), Dir: t.TempDir()}
 	before, err := u.wanted("worker")

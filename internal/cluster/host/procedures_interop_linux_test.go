@@ -420,7 +420,7 @@ func upgradeCluster(t *testing.T, m *manual) {
 func changeReserve(t *testing.T, m *manual) {
 	bed, cluster, _ := m.open(t, testbed.Config{})
 	h1, initialize := bed.AddHost("h1"), "MW_WORKER_DRAIN_TIMEOUT=1s mw cluster init --systemd"
-	h1.Run(initialize)
+	h1.Run(initialize + " --reserve-mem 0")
 	id := h1.Run("mw submit --detach --at-most-once 'touch /tmp/started; until test -e /tmp/end; do sleep 0.1; done'")
 	h1.Await("test -e /tmp/started")
 	mustContain(t, h1.Run(initialize+" --reserve-mem 1G 2>&1"), "new reserve after their next restart")

@@ -19,6 +19,9 @@ const SignInFileVariable = "MW_HOST_SIGN_IN_FILE"
 // TemporaryVariable is set for the worker of a temporary host.
 const TemporaryVariable = "MW_HOST_TEMPORARY"
 
+// KillDaemonsVariable makes --kill-daemons the default of a host's worker, provided that the worker has cgroups.
+const KillDaemonsVariable = "MW_HOST_KILL_DAEMONS"
+
 // Processes returns the names of the mw commands that the host runs, in starting order.
 func (h *Host) Processes() (names []string) {
 	if h.Role == enroll.Server {
@@ -39,6 +42,7 @@ func (h *Host) Command(program, process string, log zerolog.Logger) (argv, env [
 	}
 	dropBlockedMetrics(defaults, process, log)
 	if process == "worker" {
+		defaults[KillDaemonsVariable] = "true" // In Host.settings, it would make an upgrade restart the worker.
 		err = h.inheritReserve(defaults)
 	}
 	return append([]string{program, process}, flags...), withDefaults(os.Environ(), defaults), err

@@ -32,7 +32,7 @@ func TestInteropVM(t *testing.T) {
 		name string
 		run  func(*testing.T, *VM)
 	}{
-		{"settings", testSettings}, {"CPU shares", testCPUShares}, {"no reserve", testNoReserve}, {"reserve", testReserve},
+		{"settings", testSettings}, {"CPU shares", testCPUShares}, {"defaults", testHostDefaults}, {"no reserve", testNoReserve}, {"reserve", testReserve},
 		{"shared daemon", testSharedDaemon}, {"kill daemons", testKillDaemons},
 		{"power cut", testPowerCut}, {"hung mount", testHungMount}, {"clock step", testClockStep},
 	} {
@@ -135,7 +135,15 @@ func testCPUShares(t *testing.T, vm *VM) {
 	}
 }
 
-// By default, a task can use most of the machine's memory.
+// By default, a task's daemon ends with the task, even on a busy worker.
+func testHostDefaults(t *testing.T, vm *VM) {
+	other := start(vm, "", "")
+	expect(t, vm.Run("mw submit "+Quote(daemon)), "killed 1 process")
+	expect(t, vm.Try(countDaemons).Stdout, "^0")
+	other()
+}
+
+// Without a reserve, a task can use most of the machine's memory.
 func testNoReserve(t *testing.T, vm *VM) {
 	expect(t, vm.Run("cd /sys/fs/cgroup/system.slice/mw-worker.service/mw-*-tasks; cat memory.max pids.max"), `^max\s+max$`)
 	vm.Run("mw submit " + Quote(`perl -e 'vec($x, 1150 << 20, 8) = 1'`))
@@ -178,6 +186,7 @@ func testForkLoop(t *testing.T, vm *VM) {
 
 // Concurrent tasks can share a daemon, as they share an SSH connection with ControlPersist.
 func testSharedDaemon(t *testing.T, vm *VM) {
+	vm.Run(initVM + " --kill-daemons=false")
 	other := start(vm, "", "")
 	vm.Run("mw submit " + Quote(daemon))
 	expect(t, vm.Run("mw submit --mem 64M "+Quote(daemon)), "killed 1 process")

@@ -67,7 +67,7 @@ Examples:
 			&cli.StringSliceFlag{Name: "label", Usage: "set the label `K=V`, which tasks select with --on; repeatable. arch and os are set automatically"},
 			&cli.StringSliceFlag{Name: "offer", Usage: "offer the resource `NAME=N`, such as license=2; list specific GPUs as gpus=0,1,3; repeatable", DefaultText: "the detected mem and gpus"},
 			&cli.StringFlag{Name: "reserve-mem", Usage: "keep `SIZE` of the host's memory from tasks; with cgroups, this protects the host from memory leaks and fork loops"},
-			&cli.BoolFlag{Name: "kill-daemons", Usage: "when a command ends, kill every process in its cgroup, even a daemon that other tasks use"},
+			&cli.BoolFlag{Name: "kill-daemons", Usage: "when a command ends, kill every process in its cgroup, even a daemon that other tasks use", DefaultText: "only under mw cluster"},
 			&cli.BoolFlag{Name: "hide-gpus", Usage: "hide all GPUs from tasks that do not request one with --gpus"},
 			&cli.StringSliceFlag{Name: "handler", Usage: "register a handler as `NAME=PROGRAM`; the program reads the task's arguments from stdin and prints the result; repeatable"},
 			&cli.StringSliceFlag{Name: "pass-env", Usage: "pass the worker's environment variable `NAME` to all commands, but never MW_ variables or mw's credentials; * matches any text; repeatable or comma-separated"},
@@ -169,6 +169,8 @@ func WorkerConfig(c *cli.Context) (worker.Config, error) {
 		Ticket:      c.String("ticket"),
 		IdleTimeout: c.Duration("idle-timeout"),
 		TimeLimit:   c.Duration("time-limit"),
+
+		KillDaemonsIfPossible: !c.IsSet("kill-daemons") && os.Getenv(host.KillDaemonsVariable) != "",
 
 		HealthCheck:    c.String("health-check"),
 		HealthInterval: c.Duration("health-interval"),

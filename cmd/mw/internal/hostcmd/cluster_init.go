@@ -32,8 +32,11 @@ commands that add servers and workers.
 Flags after -- are passed to "mw worker". Repeating the command applies the
 new flags, and keeps the cluster, its store and its authority.
 
+With cgroups, a worker ends a task's daemons with the task, unless its flags
+include --kill-daemons=false.
+
 Examples:
-   sudo mw cluster init --systemd --reserve-mem auto
+   sudo mw cluster init --systemd
    sudo mw cluster init --systemd -- --slots 8
    sudo mw cluster init --store s3://my-bucket/mw --accounts existing`,
 		Flags: append([]cli.Flag{
@@ -42,7 +45,7 @@ Examples:
 			&cli.StringFlag{Name: "region", Usage: "use the S3 region `NAME`", DefaultText: "$AWS_REGION, or the bucket's region"},
 			&cli.StringFlag{Name: "token-dir", Usage: "write the join tokens to server.token and worker.token in `DIR` instead of printing them"},
 			&cli.StringFlag{Name: "accounts", Usage: "set the account `MODE` to isolated, existing or shared; see \"mw cluster accounts\"", DefaultText: "isolated for a new cluster"},
-			&cli.StringFlag{Name: "reserve-mem", Usage: "protect every host from memory leaks and fork loops by keeping `SIZE` of its memory from tasks; auto chooses a size per host", DefaultText: "none for a new cluster"},
+			&cli.StringFlag{Name: "reserve-mem", Usage: "protect every host from memory leaks and fork loops by keeping `SIZE` of its memory from tasks; auto chooses a size per host, and 0 keeps none", DefaultText: "auto for a new cluster"},
 			expiryFlag("token-expires"),
 			&cli.DurationFlag{Name: "cert-lifetime", Value: 90 * 24 * time.Hour, DefaultText: "90d", Usage: "issue certificates that are valid for `D`; hosts renew them after a third of that time"},
 			&cli.BoolFlag{Name: "recover", Usage: `make this host the only server, after "mw server standalone" or "mw server restore"; prefer "mw cluster restore"`},
@@ -141,6 +144,7 @@ func (m *machine) firstGrant(c *cli.Context) (g enroll.Grant, err error) {
 		return g, err
 	}
 	if g.Cluster, err = enroll.NewCluster(m.Name, address, c.Duration("cert-lifetime")); err == nil {
+		g.Reserve.Auto = true
 		m.TokenCA, err = g.CAHash()
 	}
 	return g, err
