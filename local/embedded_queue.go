@@ -22,7 +22,9 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api/web"
 	"github.com/mwqueue/mw/internal/data/blobstore"
+	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/internal/store/taskmetrics"
+	"github.com/mwqueue/mw/internal/zkretry"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/worker"
 	"github.com/mwqueue/mw/zkserver"
@@ -44,7 +46,8 @@ type Config struct {
 	// number of slots per worker; its default comes from worker.Config.
 	Masters, Workers, Slots int
 
-	// Handlers and Guard are passed to each worker; see worker.Config.
+	// Handlers and Guard are passed to each worker; see worker.Config. The commands of all owners
+	// run in this process's Unix account.
 	Handlers map[string]worker.Handler
 	Guard    []string
 
@@ -120,6 +123,21 @@ func Open(cfg Config) (*Queue, error) {
 
 // TaskMetrics returns the task counters that the first master serves. It is for mw's own packages.
 func (q *Queue) TaskMetrics() *taskmetrics.Counters { return q.masters[0].TaskMetrics() }
+
+// shareAccount lets all owners run commands in this process's account, unless the queue has an account mode.
+func (q *Queue) shareAccount(ctx context.Context) error {
+	if len(q.cfg.Guard) == 0 || ctx.Err() != nil {
+		return nil
+	}
+	sessions := coordinator.NewClient(q.Coordinator())
+	defer sessions.Close()
+	return zkretry.Reconnecting(sessions.Session).Do(ctx, func(s *coordinator.Session) error {
+		if mode, err := inventory.ReadAccountMode(ctx, s); err != nil || mode != inventory.AccountsUnset {
+			return err
+		}
+		return inventory.WriteAccounts(ctx, s, inventory.AccountSettings{Mode: inventory.AccountsShared})
+	})
+}
 
 func (q *Queue) openRoles() error {
 	for i := range q.cfg.Masters {
@@ -198,6 +216,9 @@ func (q *Queue) Run(ctx context.Context) error {
 	server.run(q.server.Run)
 	if err := q.replaceMissingStore(ctx); err != nil && ctx.Err() == nil {
 		q.cfg.Log.Warn().Err(err).Msg("cannot create the blob store")
+	}
+	if err := q.shareAccount(ctx); err != nil {
+		fail(fmt.Errorf("local: store the account mode: %w", err))
 	}
 	masters := newComponentGroup(fail)
 	for _, m := range q.masters {

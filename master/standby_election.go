@@ -89,6 +89,9 @@ func (m *Master) campaign(ctx context.Context, s *coordinator.Session) error {
 	if err := s.EnsureTree(ctx); err != nil {
 		return err
 	}
+	if err := m.prepareAccounts(ctx, s); err != nil {
+		return err
+	}
 	if m.cfg.Coordinator.Identities != nil { // Without access files, the first client creates the key.
 		if _, err := seal.EnsureEnvironmentKey(ctx, s); err != nil && ctx.Err() == nil {
 			m.log.Warn().Err(err).Msg("cannot create the environment key")

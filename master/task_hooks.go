@@ -208,7 +208,9 @@ func (r hookRouter) route(ctx context.Context, m board.Move, spec task.Spec) tas
 
 // canRun reports whether the hook's queue is open and has an eligible worker.
 func (r hookRouter) canRun(ctx context.Context, hook task.Spec) bool {
-	needs := placement.Requirements{Queue: hook.Queue, Owner: hook.Owner, Demand: hook.Demand(), Capabilities: hook.WithRequires().Requires}
+	needs := placement.Requirements{
+		Queue: hook.Queue, Owner: hook.Owner, Demand: hook.Demand(), Capabilities: hook.WithRequires().Requires, IsSealed: hook.Seal != "",
+	}
 	if !slices.ContainsFunc(r.workers(), func(w task.Registration) bool { return needs.MetBy(&w) }) {
 		return false
 	}

@@ -123,6 +123,9 @@ func (o *Outlook) workerReasons(now time.Time) (unfit, full []Reason) {
 		return one(NotMet, missing+o.definitionAdvice(missing)), nil
 	}
 	workers = slices.DeleteFunc(workers, func(w Worker) bool { return !demand.MetBy(&w.Registration) })
+	if workers, unfit = o.dropBoundWorkers(workers); len(unfit) > 0 {
+		return unfit, nil
+	}
 	if text := o.unsupportedText(workers); text != "" {
 		return one(NotMet, text), nil
 	}
@@ -209,13 +212,14 @@ func (o *Outlook) drainedCandidates() []Worker {
 }
 
 // canRun reports whether the worker meets the task's requirements, regardless of its free capacity.
-func (o *Outlook) canRun(w Worker) bool {
+func (o *Outlook) canRun(w Worker) bool { return o.requirements().MetBy(&w.Registration) }
+
+func (o *Outlook) requirements() *placement.Requirements {
 	spec := o.Task.Spec
-	r := placement.Requirements{
+	return &placement.Requirements{
 		Queue: spec.QueueName(), Owner: spec.Owner, Demand: o.demand(), Capabilities: o.capabilities(), IsArray: spec.Array != nil,
-		HoldsLimit: slices.ContainsFunc(o.Limits, func(l task.LimitState) bool { return l.Starts == 0 }),
+		IsSealed: spec.Seal != "", HoldsLimit: slices.ContainsFunc(o.Limits, func(l task.LimitState) bool { return l.Starts == 0 }),
 	}
-	return r.MetBy(&w.Registration)
 }
 
 // unsupported returns the capabilities that the task needs and the worker lacks.

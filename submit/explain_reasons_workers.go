@@ -98,6 +98,8 @@ func (o *Outlook) unsuitableText(w Worker) string {
 		return "it serves only these owners: " + strings.Join(w.Owners, ", ")
 	case missing != "":
 		return strings.NewReplacer("no worker has ", "it lacks ", "no worker offers ", "it does not offer ", "no worker runs ", "it does not run ").Replace(missing)
+	case o.isBoundToOther(w):
+		return "it " + bindingText(w)
 	case o.canRun(w):
 		return ""
 	}
@@ -272,6 +274,30 @@ func (o *Outlook) multiNodeReasons(workers []Worker, sick []Reason) (unfit, full
 		return nil, []Reason{{Obstacle: Reserved, Text: text, Task: o.ReservedFor, Worker: o.Reserved}}
 	}
 	return nil, nil
+}
+
+// isBoundToOther reports whether the worker's Unix account belongs to another owner.
+func (o *Outlook) isBoundToOther(w Worker) bool {
+	return o.requirements().IsBoundToOther(&w.Registration)
+}
+
+func bindingText(w Worker) string {
+	return fmt.Sprintf("cannot isolate owners, and its Unix account %s belongs to the owner %s", w.BoundAccount, w.BoundOwner)
+}
+
+// dropBoundWorkers removes the workers whose accounts belong to other owners. If it removes the last worker, it returns
+// the reason.
+func (o *Outlook) dropBoundWorkers(workers []Worker) ([]Worker, []Reason) {
+	rest := slices.DeleteFunc(slices.Clone(workers), o.isBoundToOther)
+	if len(rest) > 0 || len(workers) == 0 {
+		return rest, nil
+	}
+	const remedy = `start a worker as root with --run-as USER; if all owners trust each other, run "mw cluster accounts shared"`
+	text := fmt.Sprintf("%s %s: %s", workers[0].Instance, bindingText(workers[0]), remedy)
+	if len(workers) > 1 {
+		text = fmt.Sprintf("%d workers cannot run the task; %s", len(workers), text)
+	}
+	return nil, []Reason{{Obstacle: NotMet, Text: text}}
 }
 
 // waitsForStore reports whether an outage of the blob store keeps the worker from taking the task.

@@ -28,8 +28,9 @@ var otherCapabilities = [...]string{
 	records.PauseCapability, records.CancelTree, ControlCancelUnlessRunning,
 	records.MissedAllCapability,
 	"messages", "durable", // see package journal
-	"behind_older", // see Spec.BehindOlder; only masters need it, so no spec lists it
-	"mark_start",   // see Assignment.MarkStart
+	"behind_older",  // see Spec.BehindOlder; only masters need it, so no spec lists it
+	"mark_start",    // see Assignment.MarkStart
+	"bound_account", // see Registration.BoundOwner
 }
 
 const (

@@ -49,6 +49,16 @@ type Registration struct {
 	// Commands reports whether the worker runs commands. If it is absent, commands are assigned.
 	Commands *bool `json:"commands,omitempty"`
 
+	// BoundOwner is set if the worker cannot isolate owners, and its Unix account belongs to a verified owner. The
+	// worker is assigned no commands of other verified owners. The name of a removed owner ends in " (removed)".
+	BoundOwner string `json:"bound_owner,omitempty"`
+
+	// BoundAccount identifies the account that belongs to BoundOwner.
+	BoundAccount string `json:"bound_account,omitempty"`
+
+	// Programs lists the handlers that run as commands in the account of BoundOwner.
+	Programs []string `json:"programs,omitempty"`
+
 	// Marks is true if the worker writes [Assignment].Started when an assignment requires it.
 	Marks bool `json:"marks,omitempty"`
 

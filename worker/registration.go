@@ -71,6 +71,7 @@ func (i *instance) registration(c liveState) []byte {
 	r.Deadline, r.Ticket, r.Temporary = i.w.lifetime.deadline.UTC(), i.w.cfg.Ticket, i.w.cfg.Temporary
 	r.Lent, r.Offers, r.Finished = c.lent, withoutGPUs(r.Offers, c.foreignGPUs), i.claims.ordinals
 	c.store.addTo(&r)
+	i.w.addBinding(&r, c.boundOwner)
 	r.Unhealthy, r.Fault, r.Failing = c.unhealthy, c.fault, c.failing
 	r.Handlers = slices.AppendSeq(slices.AppendSeq([]string{}, maps.Keys(i.w.cfg.Handlers)), maps.Keys(i.w.cfg.Programs))
 	slices.Sort(r.Handlers)
@@ -169,7 +170,8 @@ type liveState struct {
 	foreignGPUs int  // the GPUs that other workers on the host have locked
 	claims      int  // the number of entries in [task.Registration].Finished
 	condition
-	store storeState
+	store      storeState
+	boundOwner string // see [task.Registration].BoundOwner
 }
 
 // stateUpdater decides when to write the liveState to the registration. It reads no clock, and is
@@ -219,7 +221,7 @@ func (i *instance) updateRegistration(live context.Context, now time.Time) (at t
 	write, at := i.updater.update(liveState{
 		stopping: i.slots.stopping, lent: i.lent, draining: i.slots.draining, hasProgress: i.hasProgress,
 		foreignGPUs: i.foreignGPUs.busy, claims: len(i.claims.ordinals),
-		condition: i.w.healthTracker.condition(), store: i.store.storeState,
+		condition: i.w.healthTracker.condition(), store: i.store.storeState, boundOwner: i.w.sole.current().owner,
 	}, now)
 	if !write {
 		return at

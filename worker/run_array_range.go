@@ -90,7 +90,7 @@ func (w *Worker) runUnit(ctx context.Context, u *attempt, values *turns.Values) 
 		if ctx.Err() != nil {
 			return nil
 		}
-		return err
+		return ignoreNeverRan(err)
 	}
 	done, err := w.prepareResults(ctx, u)
 	defer done()

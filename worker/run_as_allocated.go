@@ -27,16 +27,19 @@ const (
 )
 
 // accountMode returns the mode that selects the account of the attempt's command. It reads the cluster's mode for
-// each attempt, so that a change needs no restart.
+// each attempt, so that a change needs no restart. The result is [inventory.AccountsUnset] if the worker cannot
+// isolate owners.
 func (w *Worker) accountMode(ctx context.Context, a *attempt) (inventory.AccountMode, error) {
 	switch {
 	case w.cfg.RunAsOwner:
 		return inventory.AccountsExisting, nil
-	case w.cfg.RunAs == "" || a.spec.Seal == "":
+	case a.spec.Seal == "":
 		return inventory.AccountsShared, nil
+	case w.cfg.RunAs == "":
+		return inventory.AccountsUnset, nil
 	}
 	mode, err := inventory.ReadAccountMode(ctx, a.session)
-	if mode = cmp.Or(mode, inventory.AccountsShared); err != nil {
+	if mode = cmp.Or(mode, inventory.AccountsIsolated); err != nil {
 		return mode, err
 	}
 	if mode.Check() != nil {
@@ -45,6 +48,9 @@ func (w *Worker) accountMode(ctx context.Context, a *attempt) (inventory.Account
 	}
 	if mode.SeparatesOwners() {
 		w.dir.outputs.MakePrivate()
+	}
+	if mode == inventory.AccountsIsolated && w.sole.name != "" {
+		return inventory.AccountsUnset, nil
 	}
 	return mode, nil
 }

@@ -58,7 +58,7 @@ func TestWorkerFollowsTheAccountMode(t *testing.T) {
 	const who = "echo $USER $(id -G) $(umask)"
 	const guest = "guest 54003 54100 0022"
 	anns := sealed(task.Spec{Owner: "ann", Shell: who})
-	expect(anns, guest)
+	expect(sealed(task.Spec{Owner: "ann", Shell: "echo $USER"}), "mw-ann") // The default mode is isolated.
 	setMode(inventory.AccountsExisting)
 	expect(anns, "ann 54001 54100 0022")
 

@@ -31,7 +31,7 @@ type grant struct {
 type refusal = attempts.Refusal
 
 // authorize sets a.grant, or a.fault if the task is refused. An array is authorized once per unit.
-// An error means that this worker could not decide.
+// An error means that this worker could not decide, or is errNeverRan if the task must wait for another worker.
 func (w *Worker) authorize(ctx context.Context, a *attempt) error {
 	a.user = &w.users.fixed
 	needsOwner := len(a.spec.Secrets)+len(a.spec.EncryptedEnv) > 0 || w.cfg.RunAsOwner
@@ -40,6 +40,9 @@ func (w *Worker) authorize(ctx context.Context, a *attempt) error {
 	}
 	err := attempts.RetryTemporary(ctx, func() error {
 		mode, err := w.accountMode(ctx, a)
+		if err == nil && mode == inventory.AccountsUnset && !w.isFunction(&a.spec) {
+			err = w.enterSoleAccount(ctx, a)
+		}
 		if err == nil {
 			err = w.grantAPI(ctx, a)
 		}

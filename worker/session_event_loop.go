@@ -171,6 +171,7 @@ func (w *Worker) serve(ctx context.Context, drain <-chan struct{}, s *coordinato
 	i.log.Info().Stringer("peer", s.ServerAddr()).Str("addr", w.advertised).Int("slots", w.cfg.Slots).Msg("worker joined")
 	wg.Go(func() { i.watchRegistration(live, end) })
 	wg.Go(func() { i.watchRemovals(live) })
+	wg.Go(func() { i.followBinding(live) })
 	if w.origin != (origin{}) && !w.hasReleasedEarlier.Load() {
 		own := slices.Clone(w.dir.instances)
 		wg.Go(func() { i.releaseEarlier(live, own) })
@@ -284,6 +285,7 @@ func (i *instance) loop(live, stop context.Context, drain <-chan struct{}) error
 		case <-evict:
 			i.evictTasks()
 		case <-i.w.healthTracker.changed:
+		case <-i.w.sole.changed:
 		case <-i.w.reloads:
 			i.w.reloadSince = time.Now()
 			i.log.Info().Msg("reload requested; waiting for tasks that are starting or finishing")

@@ -67,6 +67,7 @@ type Worker struct {
 	blobs    *blobAccess
 	progress *progress.Board
 	users    *userTable
+	sole     *soleAccount
 	sealKey  seal.KeyCache
 	streams  *stream.Sender[streamSource]
 
@@ -184,7 +185,7 @@ func New(cfg Config) (*Worker, error) {
 	w.lifetime.begin(&cfg)
 	w.reloads, w.commands.workerDeadline = make(chan struct{}, 1), w.lifetime.deadline
 	w.commands.defaultGrace = cfg.StopGrace
-	w.users = newUserTable(&w.cfg, dir)
+	w.users, w.sole = newUserTable(&w.cfg, dir), newSoleAccount(&w.cfg, runAs)
 	w.turns, w.blobs = turns.New(cfg.Log, w.keepElements), blobs
 	w.turns.Upload, w.turns.Recorded = w.blobs.uploadElements, w.lateResults.elementsRecorded
 	w.gpuLocks.node, w.gpuLocks.isNamed = cfg.declaredNode(), cfg.hasOwnName()

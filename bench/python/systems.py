@@ -67,6 +67,8 @@ class MW(System):
         binary = os.environ.get("MW_BINARY", REPOSITORY / "bin/mw")
         self.env["MW_SERVERS"] = self.spawn(binary, "server", "--listen=127.0.0.1:0", ready=r"127\.0\.0\.1:\d+")[0]
         url = self.spawn(binary, "master", "--api-listen=127.0.0.1:0", ready=r"API.*(http://\S+)")[1]
+        share = [binary, "cluster", "accounts", "shared"]  # for --allow-pickle
+        subprocess.check_call(share, env=self.env, stderr=subprocess.DEVNULL)
         create = [binary, "token", "create", "bench", "--role=admin"]
         token = subprocess.check_output(create, env=self.env, text=True, stderr=subprocess.DEVNULL).strip()
         self.env |= {"MW_URL": url, "MW_TOKEN": token}

@@ -17,6 +17,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api/server"
 	"github.com/mwqueue/mw/internal/security/auth"
+	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
@@ -98,6 +99,13 @@ func startAPI(servers string) (err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	secret, err := auth.Store{Sessions: sessions}.CreateToken(ctx, auth.Token{Name: rand.Text(), Owner: os.Getenv("MW_USER"), Role: auth.Admin})
+	if err != nil {
+		return err
+	}
+	session, err := sessions.Session(ctx)
+	if err == nil { // The script's owners become verified owners, and share its workers.
+		err = inventory.WriteAccounts(ctx, session, inventory.AccountSettings{Mode: inventory.AccountsShared})
+	}
 	if err != nil {
 		return err
 	}

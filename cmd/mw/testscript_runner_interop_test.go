@@ -129,6 +129,8 @@ func roleOf(args []string) task.Role {
 		return task.RoleMaster
 	case strings.HasPrefix(command, "worker "):
 		return task.RoleWorker
+	case strings.HasPrefix(command, "cluster accounts "):
+		return task.RoleServer
 	case strings.HasPrefix(command, "zk "):
 		return task.RoleServer // Scripts use "mw zk" to imitate any role, so it needs the highest role.
 	case viewing().MatchString(command) && !strings.HasPrefix(command, "workers rm ") && !strings.HasPrefix(command, "workers dead "):
@@ -156,6 +158,7 @@ func rolesOfDev(ctx context.Context, args []string) error {
 	}
 	if args[0] == "dev" {
 		role("master")
+		role("cluster", "accounts", "shared")
 		var workers int
 		if _, err := fmt.Sscan(value("--workers", "3"), &workers); err != nil {
 			return err

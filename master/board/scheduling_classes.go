@@ -24,6 +24,7 @@ type classKey struct {
 	undecided  bool // the condition has not been evaluated, or the delay has not started
 	isHook     bool // see [Board.Hooks]
 	isOrdered  bool // the units have order keys
+	isSealed   bool // the units have a verified owner
 	queueName  string
 	ownerName  string
 	needs      string // see [task.Demand.Key]
@@ -37,7 +38,7 @@ type classKey struct {
 
 func classKeyOf(s task.Spec) classKey {
 	k := classKey{priority: int8(s.Urgency()), isArray: s.Array != nil, isHook: s.HookOf != "", queueName: s.QueueName(), ownerName: ownerOf(&s), needs: s.Demand().Key()}
-	k.isOrdered = s.OrderKey != ""
+	k.isOrdered, k.isSealed = s.OrderKey != "", s.Seal != ""
 	k.undecided = s.AwaitsCondition() || s.AwaitsDelay()
 	k.isWorkflow, k.isManaged = s.Workflow != nil, s.Workflow != nil || s.AwaitsItems() || k.undecided
 	k.depth = int8(min(max(0, s.Depth), task.MaxDepth))

@@ -77,7 +77,10 @@ func (c *capacity) hasMoreThan(d *capacity) bool {
 }
 
 func (c *class) requirements() placement.Requirements {
-	return placement.Requirements{Queue: c.queueName, Owner: c.ownerName, Demand: c.demand, Capabilities: c.requires, IsArray: c.isArray, HoldsLimit: c.holdsLimit()}
+	return placement.Requirements{
+		Queue: c.queueName, Owner: c.ownerName, Demand: c.demand, Capabilities: c.requires,
+		IsSealed: c.isSealed, IsArray: c.isArray, HoldsLimit: c.holdsLimit(),
+	}
 }
 
 func (c *capacity) order() placementOrder {

@@ -117,7 +117,7 @@ type poolTable struct {
 func (t *poolTable) poolFor(r *task.Registration) *pool {
 	p := profile{onlyChildren: placement.TakesOnlyChildren(r), reg: task.Registration{
 		Slots: r.Slots, Queues: r.Queues, Owners: r.Owners, Knows: r.Knows, Offers: maps.Clone(r.Offers),
-		Runtime: r.Runtime, Handlers: r.Handlers, Commands: r.Commands, Cancels: r.Cancels,
+		Runtime: r.Runtime, Handlers: r.Handlers, Commands: r.Commands, Cancels: r.Cancels, BoundOwner: r.BoundOwner, Programs: r.Programs,
 	}}
 	p.reg.Labels, p.constraints = t.selected.match(r)
 	for name, n := range r.Offers {

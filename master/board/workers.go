@@ -123,6 +123,9 @@ func (w *worker) register(data []byte) {
 	if (w.reg.Stopping < before.Stopping || w.reg.Lent > before.Lent || w.reg.Failing != before.Failing || w.reg.Unhealthy != before.Unhealthy) && w.handedBack > 0 {
 		w.pausedUntil, w.handedBack = time.Time{}, 0
 	}
+	if w.reg.BoundOwner != before.BoundOwner && w.handedBack > 0 { // The worker has handed back the units of other owners.
+		w.pausedUntil, w.handedBack = time.Time{}, 0
+	}
 	if before.Blocked && !w.reg.Blocked { // A completion may have reset handedBack during the block.
 		w.pausedUntil, w.handedBack = time.Time{}, 0
 	}

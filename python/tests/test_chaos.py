@@ -57,6 +57,7 @@ def daemons(tmp_path):
         command = [binary, "master", "--session-timeout=4s", "--max-lost=100", "--api-listen"]
         masters = [start(f"master{n}", [*command, free_address()], f"(?i)api.*http://{address}") for n in range(2)]
         env["MW_URL"] = ",".join(f"http://{master.wait()}" for master in masters)
+        run(binary, "cluster", "accounts", "shared", env={**env, "MW_URL": ""})  # for --allow-pickle
         env["MW_TOKEN"] = run(binary, "token", "create", "test", "--role=admin", env={**env, "MW_URL": ""}).strip()
         command = [sys.executable, "-m", "mwqueue", "worker", "tasks", "-c2", "--allow-pickle", "--lease=4"]
         workers = [start(f"worker{n}", [*command, f"--name=w{n}"], r"ready as (\S+)") for n in range(2)]

@@ -62,6 +62,19 @@ update_join_token() {
 	fi
 }
 
+# Under the Pod Security level "restricted", no worker can isolate owners. update_accounts returns to the mode isolated
+# only if the chart has selected the mode shared.
+update_accounts() {
+	is_managed=$(read_secret join accounts)
+	if [ "$POD_SECURITY" = restricted ] && [ -z "$is_managed" ]; then
+		on_server mw cluster accounts shared
+		write_secret join accounts shared
+	elif [ "$POD_SECURITY" != restricted ] && [ -n "$is_managed" ]; then
+		on_server mw cluster accounts isolated
+		write_secret join accounts ""
+	fi
+}
+
 # update_sso applies the script's arguments. It turns single sign-on off only if the chart has turned it on.
 update_sso() {
 	is_managed=$(read_secret join sso)
@@ -98,6 +111,7 @@ reconcile() {
 
 	update_ca
 	for pod in $empty; do admit_server "$pod"; done
+	update_accounts
 	update_join_token
 	update_api_tokens
 	update_sso "$@"

@@ -49,6 +49,7 @@ containers:
       - {name: HOME, value: /tools} # for kubectl's cache
       - {name: NAME, value: {{ include "mw.name" . }}}
       - {name: URL, value: "https://{{ include "mw.apiHost" . }}:7181"}
+      - {name: POD_SECURITY, value: {{ toString .Values.podSecurity | quote }}}
       {{- with $sso }}
       - {name: SSO_SECRET, value: {{ quote .secret }}}
       - {name: SSO_KEY, value: {{ quote .key }}}

@@ -169,11 +169,11 @@ func checkIsolation(ctx context.Context, s *coordinator.Session, r task.Registra
 		return nil
 	}
 	mode, err := inventory.ReadAccountMode(ctx, s)
-	if err != nil || !mode.SeparatesOwners() {
+	if err != nil || mode == inventory.AccountsShared {
 		return err
 	}
 	return fmt.Errorf(`%w: this cluster isolates owners, so a worker with --allow-pickle must serve only one owner; `+
-		`create its token with "mw token create NAME --role worker --for OWNER"`, api.ErrForbidden)
+		`create its token with "mw token create NAME --role worker --for OWNER"; if all owners trust each other, run "mw cluster accounts shared"`, api.ErrForbidden)
 }
 
 // Register creates a worker instance that only the caller's token can act for.

@@ -356,6 +356,10 @@ func TestIsolationConfinesPickleWorkersToOneOwner(t *testing.T) {
 			return err
 		}
 		const pickle = "python3.12-pickle"
+		if err := register(pickle); !errors.Is(err, api.ErrForbidden) {
+			f.Errorf("without an account mode: got %v, want a refusal", err)
+		}
+		f.check(inventory.WriteAccounts(f.Context(), f.s, inventory.AccountSettings{Mode: inventory.AccountsShared}))
 		f.check(register(pickle))
 		f.check(inventory.WriteAccounts(f.Context(), f.s, inventory.AccountSettings{Mode: inventory.AccountsIsolated}))
 		f.check(register("resize"))

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/worker"
 	"github.com/mwqueue/mw/zkserver"
@@ -30,6 +31,11 @@ func startQueue(t testing.TB, store string, cfg worker.Config) testQueue {
 	cfg.Coordinator, cfg.HookEnv = q.Coordinator(), []string{"MW_SERVERS=" + q.addr, "MW_ACCESS=none"}
 	m, w := must(master.New(master.Config{Coordinator: q.Coordinator(), DefaultStore: store})), must(worker.New(cfg))
 	background(t, s.Run)
+	session := must(coordinator.Connect(t.Context(), q.Coordinator()))
+	defer session.Close()
+	if err := inventory.WriteAccounts(t.Context(), session, inventory.AccountSettings{Mode: inventory.AccountsShared}); err != nil { // as in mw dev
+		t.Fatal(err)
+	}
 	background(t, m.Run)
 	background(t, func(ctx context.Context) error { return w.Run(ctx, nil) })
 	return q

@@ -69,6 +69,7 @@ func newClusterOf(t *testing.T, flags map[string]string, masters ...string) *clu
 		c.awaitLog(c.masters[len(c.masters)-1], "sign-in link")
 		c.eventually(`"active": ?true`, "status", "-o", "json")
 	}
+	c.mw("cluster", "accounts", "shared")
 	for name, role := range map[string]string{"admin": "admin", "alice": "user", "bob": "user", "viewer": "viewer"} {
 		c.tokens[name] = c.mw("token", "create", name, "--role", role)
 	}

@@ -28,7 +28,7 @@ func (r *Registry) SetAccounts(ctx context.Context, settings inventory.AccountSe
 		return err
 	}
 	err = inventory.WriteAccounts(ctx, s, settings)
-	entry := audit.Entry{Action: "cluster accounts", Target: string(cmp.Or(settings.Mode, inventory.AccountsShared))}
+	entry := audit.Entry{Action: "cluster accounts", Target: string(cmp.Or(settings.Mode, inventory.AccountsIsolated))}
 	audit.Log{Sessions: r.sessions, Log: r.log}.RecordOutcome(ctx, err, entry)
 	return err
 }

@@ -45,7 +45,7 @@ func TestInteropBedOwnersAreIsolatedByDefault(t *testing.T) {
 
 	h1.Run("mw cluster accounts shared")
 	ann.Run(who + ` | grep '^uid=[0-9]*(mw) '`)
-	h1.Run("mw zk deleteall /accounts") // as in release 1.2.0
+	h1.Run("mw zk set /accounts {}; mw zk create /accounts/inherited-sharing") // as after an upgrade from release 1.2.0
 	h1.Await("(mw doctor || true) | grep 'mw cluster accounts isolated'")
 	h1.Run("mw cluster accounts isolated; ! (mw doctor -o id || true) | grep isolation")
 	ann.Run(who + " | grep mw-ann")

@@ -94,6 +94,7 @@ type Queue struct {
 
 	hosts           []inventory.HostStatus
 	accountMode     inventory.AccountMode
+	inheritsSharing bool // see [inventory.InheritedSharingPath]
 	store           blobstore.StoreHealth
 	pools           []autoscale.Status
 	shortages       []durable.Shortage

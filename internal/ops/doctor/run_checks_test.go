@@ -131,8 +131,12 @@ var problemCases = []problemCase{
 	}, "the certificate of 10.0.0.2:2181 expires in 4 hours"},
 	{"run-as", func(f *Facts) { f.Queue.Workers[1].Answer.RunAs = "" }, "commands can read their worker's private key and use it to act as a worker: e-01234567"},
 	{"isolation", func(f *Facts) {
-		f.Queue.accountMode, f.Queue.tokens = inventory.AccountsUnset, []auth.Token{{Name: "ann"}}
+		f.Queue.inheritsSharing, f.Queue.tokens = true, []auth.Token{{Name: "ann"}}
 	}, "all owners share one Unix account.*: d-01234567, e-01234567$"},
+	{"isolation", func(f *Facts) {
+		f.Queue.accountMode, f.Queue.tokens = inventory.AccountsUnset, []auth.Token{{Name: "ann"}}
+		f.Queue.Workers[1].Knows = slices.DeleteFunc(task.Words(), func(c string) bool { return c == "bound_account" })
+	}, "all owners share one Unix account.*: e-01234567$"},
 	{"isolation", func(f *Facts) {
 		f.Queue.accountMode, f.Queue.Workers[1].Answer.LacksPrivateUmask = inventory.AccountsIsolated, true
 	}, "lack the private umask.*: e-01234567$"},

@@ -19,13 +19,14 @@ type Requirements struct {
 	Owner        string      // the worker must serve this owner
 	Demand       task.Demand // handler, labels and resources, excluding cluster-wide limits
 	Capabilities []string    // the Requires field of the task's spec
+	IsSealed     bool        // the spec has a seal, which verifies the owner
 	IsArray      bool        // the task is a job array
 	HoldsLimit   bool        // the task holds part of a concurrency limit while it runs
 }
 
 // MetBy reports whether the worker is eligible: it can run the task once it has free capacity.
 func (r *Requirements) MetBy(w *task.Registration) bool {
-	if !w.Serves(r.Queue) || !ServesOwner(w, r.Owner) || !r.Demand.MetBy(w) || r.HoldsLimit && !w.HonoursLimits() {
+	if !w.Serves(r.Queue) || !ServesOwner(w, r.Owner) || r.IsBoundToOther(w) || !r.Demand.MetBy(w) || r.HoldsLimit && !w.HonoursLimits() {
 		return false
 	}
 	supported := w.Understands()

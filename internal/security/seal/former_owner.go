@@ -189,6 +189,12 @@ func holder(name string, predecessors int) string {
 	return name + "#" + strconv.Itoa(predecessors+1)
 }
 
+// NameOfHolder returns the owner's name within a result of [OwnerHistory.Holder].
+func NameOfHolder(holder string) string {
+	name, _, _ := strings.Cut(holder, "#")
+	return name
+}
+
 // TokenForCopy returns a token ID that keeps a new copy of a task with the task's removed owner. The result is false
 // if the owner has not been removed. A record does not list tokens that were revoked long before the removal, so each
 // record also has a stand-in ID, which belongs to no token.

@@ -22,7 +22,7 @@ import (
 //	/accounts/seed    a random text, which makes the Unix IDs differ from those of other clusters
 //	/accounts/<uid>   the name of the owner that has this Unix ID
 //
-// Package seal records removed owners in the same directory. A later owner with such a name is stored as NAME#2, and so on.
+// bound_accounts.go has the other records. Package seal records removed owners in the same directory. A later owner with such a name is stored as NAME#2, and so on.
 
 // AccountsPath is the znode that holds the settings.
 const AccountsPath = "/accounts"
@@ -32,12 +32,12 @@ const seedPath = AccountsPath + "/seed"
 // An AccountMode determines the Unix account of a command that has a verified owner.
 type AccountMode string
 
-// These are the modes. A cluster that has never chosen a mode has [AccountsUnset], which workers treat as [AccountsShared].
+// These are the modes. A cluster that has never chosen a mode has [AccountsUnset], which has the effect of [AccountsIsolated].
 const (
 	AccountsUnset    AccountMode = ""
 	AccountsIsolated AccountMode = "isolated" // an account per owner, which the cluster allocates
 	AccountsExisting AccountMode = "existing" // the host's account with the owner's name
-	AccountsShared   AccountMode = "shared"   // the worker's --run-as user
+	AccountsShared   AccountMode = "shared"   // the worker's own account, or its --run-as user
 )
 
 // Check returns an error unless the mode can be stored.
@@ -58,7 +58,7 @@ const AdminOwner = "admin"
 //
 //mw:record Account mode: The data of /accounts.
 type AccountSettings struct {
-	Mode AccountMode `json:"mode"` // "isolated", "existing" or "shared"; default: "shared"
+	Mode AccountMode `json:"mode"` // "isolated", "existing" or "shared"; default: "isolated"
 
 	// AdminAccount, if set, is the name under which workers look up the existing account of [AdminOwner].
 	AdminAccount string `json:"admin_account,omitempty"`
@@ -79,13 +79,20 @@ func ReadAccounts(ctx context.Context, s *coordinator.Session) (settings Account
 	return settings, nil
 }
 
-// ReadAccountMode returns the mode of the cluster's settings.
+// ReadAccountMode returns the mode of the cluster's settings. An upgraded cluster without a mode has [AccountsShared]
+// if it has inherited the sharing of accounts.
 func ReadAccountMode(ctx context.Context, s *coordinator.Session) (AccountMode, error) {
 	settings, err := ReadAccounts(ctx, s)
-	return settings.Mode, err
+	if err != nil || settings.Mode != AccountsUnset {
+		return settings.Mode, err
+	}
+	if isShared, err := HasInheritedSharing(ctx, s); err != nil || !isShared {
+		return AccountsUnset, err
+	}
+	return AccountsShared, nil
 }
 
-// WriteAccounts replaces the cluster's settings. It requires the server role.
+// WriteAccounts replaces the cluster's settings. A mode ends any inherited sharing. It requires the server role.
 func WriteAccounts(ctx context.Context, s *coordinator.Session, settings AccountSettings) error {
 	if err := cmp.Or(settings.Mode, AccountsShared).Check(); err != nil {
 		return err
@@ -100,6 +107,11 @@ func WriteAccounts(ctx context.Context, s *coordinator.Session, settings Account
 			return err
 		}
 		_, err = claim(ctx, s, seedPath, rand.Text()) // Every backup that has the settings must have the seed too.
+		if err == nil && settings.Mode != AccountsUnset {
+			if err = s.Delete(ctx, InheritedSharingPath, coordinator.AnyVersion); errors.Is(err, coordinator.ErrNoNode) {
+				return nil
+			}
+		}
 		return zkretry.Unfinished(err)
 	})
 }
@@ -150,6 +162,17 @@ func firstChoice(seed, owner string) uint32 {
 	return FirstAccountID + uint32(binary.BigEndian.Uint64(sum[:])%AccountIDs)
 }
 
+// EnsureAccounts creates the parent of all records, unless it exists. With access files, it requires the master role.
+func EnsureAccounts(ctx context.Context, s *coordinator.Session) error {
+	return zkretry.InSession(s, coordinator.ErrNodeExists).Do(ctx, func(s *coordinator.Session) error {
+		_, exists, err := s.Exists(ctx, AccountsPath)
+		if err == nil && !exists {
+			_, err = s.Create(ctx, AccountsPath, nil, coordinator.Persistent)
+		}
+		return err
+	})
+}
+
 // claim creates a znode with the given text unless it exists, and returns the znode's text.
 func claim(ctx context.Context, s *coordinator.Session, path, text string) (stored string, err error) {
 	data, _, err := s.Get(ctx, path)
@@ -157,6 +180,11 @@ func claim(ctx context.Context, s *coordinator.Session, path, text string) (stor
 		return string(data), err
 	}
 	_, err = s.Create(ctx, path, []byte(text), coordinator.Persistent)
+	if errors.Is(err, coordinator.ErrNoNode) {
+		if err = EnsureAccounts(ctx, s); err == nil {
+			_, err = s.Create(ctx, path, []byte(text), coordinator.Persistent)
+		}
+	}
 	if !errors.Is(err, coordinator.ErrNodeExists) {
 		return text, err
 	}

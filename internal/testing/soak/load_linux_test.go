@@ -63,6 +63,7 @@ func newLoad(ctx context.Context, t *testing.T, c *cluster) *load {
 	run("", "queue", "set", "spare", "--preemptible")
 	run("", "owner", "set", "bob", "--max-running", "12")
 	run(secretValue, "secret", "set", "--shared", "PASSWORD")
+	run("", "cluster", "accounts", "shared")
 	l.tokens["admin"] = run("", "token", "create", "admin", "--role", "admin")
 	for _, owner := range []string{"alice", "bob"} {
 		l.tokens[owner] = run("", "token", "create", owner)

@@ -33,7 +33,7 @@ Servers listen on the TCP ports 2181, 2888, 7181 and 7182. All hosts listen on
 the ports 7200 to 7299. Run ls, token, remove and rotate on any server.
 
 Examples:
-   sudo mw cluster init --systemd --reserve-mem auto
+   sudo mw cluster init --systemd
    sudo mw cluster join --systemd TOKEN
    sudo mw cluster ls`,
 		Flags: cmdline.GlobalFlags(),
@@ -76,12 +76,21 @@ Old certificates and join tokens stay valid until you run it with --finish.`,
 
 // withRegistry connects with this machine's access file, and calls the do function.
 func withRegistry(c *cli.Context, do func(*enroll.Registry) error) error {
+	return useRegistry(c, true, do)
+}
+
+// withAnyRegistry is like withRegistry, but also accepts a cluster without access files.
+func withAnyRegistry(c *cli.Context, do func(*enroll.Registry) error) error {
+	return useRegistry(c, false, do)
+}
+
+func useRegistry(c *cli.Context, needsAccessFile bool, do func(*enroll.Registry) error) error {
 	const hint = `run this command on a server, as the user who ran "mw cluster init" or "mw cluster join"`
 	cfg, connected, err := connect.QuietConfig(c)
 	if err != nil {
 		return err
 	}
-	if cfg.Dial == nil {
+	if needsAccessFile && cfg.Dial == nil {
 		return &cmdline.Failure{Err: errors.New("managing hosts requires a server's access file"), Code: cmdline.ExitDenied, Hint: hint}
 	}
 	registry := enroll.Open(cfg, cfg.Log)

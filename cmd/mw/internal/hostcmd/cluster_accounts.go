@@ -28,12 +28,15 @@ func accountsCommand() *cli.Command {
 		UsageText: "mw cluster accounts [flags] [isolated|existing|shared]",
 		Description: `Without an argument, prints the cluster's account mode. The modes are:
 
-   isolated   an account per owner, which the cluster allocates
+   isolated   an account per owner, which the cluster allocates (the default)
    existing   the worker's Unix account that has the owner's name
    shared     one account for all owners, normally mw
 
-A change applies to the attempts that start afterwards, on every worker that has
---run-as. It needs no restart, and does not change the owner of any file.`,
+Only a worker with --run-as can switch accounts. Unless the mode is shared, any
+other worker runs the commands of only one verified owner.
+
+A change applies to the attempts that start afterwards. It needs no restart, and
+does not change the owner of any file.`,
 		Flags:  cmdline.ServiceFlags(),
 		Action: chooseAccounts,
 	}
@@ -44,10 +47,10 @@ func chooseAccounts(c *cli.Context) error {
 		return cmdline.Usagef(c, "cluster accounts takes at most one mode")
 	}
 	if c.NArg() == 0 {
-		return withRegistry(c, func(r *enroll.Registry) error {
+		return withAnyRegistry(c, func(r *enroll.Registry) error {
 			mode, err := r.AccountMode(c.Context)
 			if err == nil {
-				_, err = fmt.Fprintln(c.App.Writer, cmp.Or(mode, inventory.AccountsShared))
+				_, err = fmt.Fprintln(c.App.Writer, cmp.Or(mode, inventory.AccountsIsolated))
 			}
 			return err
 		})
@@ -56,13 +59,13 @@ func chooseAccounts(c *cli.Context) error {
 	if err := mode.Check(); err != nil {
 		return cmdline.Usagef(c, "%v", err)
 	}
-	return withRegistry(c, func(r *enroll.Registry) error {
+	return withAnyRegistry(c, func(r *enroll.Registry) error {
 		if err := r.SetAccounts(c.Context, inventory.AccountSettings{Mode: mode}); err != nil {
 			return err
 		}
 		console.Notef("%s", modeEffects[mode])
 		if mode.SeparatesOwners() {
-			console.Notef(`running tasks keep their account; "mw doctor" lists the workers that do not follow this setting`)
+			console.Notef(`running tasks keep their account; "mw doctor" lists the workers that cannot follow this setting`)
 		}
 		return nil
 	})
@@ -125,15 +128,5 @@ func (m *machine) defaultAccounts(ctx context.Context, registry *enroll.Registry
 		return settings, err
 	}
 	settings.Mode = cmp.Or(m.workerMode, inventory.AccountsIsolated)
-	if settings.Mode == inventory.AccountsIsolated && !m.NoWorker && isRoot() && !canUseAllocatedIDs() {
-		console.Notef("warning: this container cannot use the Unix IDs that isolate owners")
-		settings.Mode = inventory.AccountsShared
-	}
 	return settings, nil
-}
-
-// canUseAllocatedIDs reports whether this process's user namespace maps the IDs that the cluster allocates.
-func canUseAllocatedIDs() bool {
-	idMap, err := os.ReadFile("/proc/self/uid_map")
-	return err != nil || inventory.AreIDsMapped(string(idMap))
 }

@@ -215,8 +215,6 @@ func (m *machine) configureWorker(c *cli.Context, parse WorkerParser) error {
 	m.inheritsReserve, m.passEnv = cfg.ReserveMemory == 0, cfg.PassEnv
 	if cfg.RunAsOwner {
 		m.workerMode = inventory.AccountsExisting
-	} else if cfg.RunAs != "" {
-		m.workerMode = inventory.AccountsShared
 	}
 	switch {
 	case err != nil:
@@ -231,7 +229,7 @@ func (m *machine) configureWorker(c *cli.Context, parse WorkerParser) error {
 	case cfg.RunAsOwner:
 		return cmdline.Usagef(c, "--run-as-owner requires root on Linux")
 	default:
-		console.Notef("warning: without root, all owners' commands run as your user, and can read this worker's key")
+		console.Notef("warning: without root, commands run as your user, and can read this worker's key; the worker serves only one owner unless the account mode is shared")
 	}
 	return nil
 }
