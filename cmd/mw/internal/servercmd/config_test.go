@@ -87,7 +87,7 @@ metricsProvider.className=PrometheusMetricsProvider
 		Listen: "127.0.0.1:2182", Dir: filepath.Join(dir, "mw"), File: strings.Replace(text, " : super:x", "=*****", 1), Tick: time.Second, MinSessionTimeout: 2 * time.Second, MaxSessionTimeout: 20 * time.Second,
 		MaxConns: 7, MaxConnsPerAddr: 1<<31 - 1, MaxFrame: 2_000_000, SnapshotEntries: 1000, SegmentBytes: 5 << 20,
 		Words: []string{"ruok", "stat"}, SlowSync: time.Second, Control: true, OwnProcess: true, NoTTL: true, EnforceQuotas: true,
-		SuperDigest: "super:x", SuperX509: "CN=admin", X509: true, SweepInterval: 500 * time.Millisecond,
+		Shared: true, SuperDigest: "super:x", SuperX509: "CN=admin", X509: true, SweepInterval: 500 * time.Millisecond,
 		TLS: zkserver.TLS{
 			Listen: ":2281", Cert: "/etc/server.pem", Key: "/etc/server.pem", CA: "/etc/ca.pem", ClientAuth: tls.RequireAndVerifyClientCert,
 			MinVersion: tls.VersionTLS12, MaxVersion: tls.VersionTLS12, CipherSuites: []uint16{tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256},
