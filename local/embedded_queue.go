@@ -20,7 +20,6 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/api/web"
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/internal/store/taskmetrics"
@@ -61,11 +60,6 @@ type Config struct {
 	// RetainTasks is passed to each master; see master.Config.
 	RetainTasks int
 
-	// Page, if not nil, enables the web UI on the first master. The function receives the UI's
-	// one-time sign-in URL. [Open] calls it first, and it is called again with a new URL after each
-	// sign-in; see web.Config.
-	Page func(address string)
-
 	// SessionTimeout is the session timeout of masters, workers and clients. Default: 5s. All
 	// components stop together, so a longer timeout would only delay the restart after a crash.
 	SessionTimeout time.Duration
@@ -95,7 +89,6 @@ type Queue struct {
 	server  *zkserver.Server
 	masters []*master.Master
 	workers []*worker.Worker
-	page    *web.Page // nil if the web UI is disabled
 }
 
 // Open locks the directories and binds the ports. The caller must call Run, which releases them.
@@ -149,9 +142,6 @@ func (q *Queue) openRoles() error {
 		}
 		q.masters = append(q.masters, m)
 	}
-	if err := q.openPage(); err != nil {
-		return err
-	}
 	for i := range q.cfg.Workers {
 		name := fmt.Sprintf("w%d", i+1)
 		log := q.cfg.Log.With().Str("role", "worker").Str("member", name).Logger()
@@ -173,18 +163,6 @@ func (q *Queue) openRoles() error {
 		q.workers = append(q.workers, w)
 	}
 	return nil
-}
-
-func (q *Queue) openPage() (err error) {
-	if q.cfg.Page == nil {
-		return nil
-	}
-	m, log := q.masters[0], q.cfg.Log.With().Str("role", "master").Str("member", "m1").Logger()
-	q.page, err = web.New(web.Config{Coordinator: q.coordinator(log), Addr: m.Addr().String(), Tell: q.cfg.Page, Log: log})
-	if err == nil {
-		m.ServePage(q.page)
-	}
-	return err
 }
 
 // abandon releases directories and ports by calling Run with a cancelled context.
@@ -231,9 +209,6 @@ func (q *Queue) Run(ctx context.Context) error {
 	<-ctx.Done()
 	workers.stopAndWait()
 	masters.stopAndWait()
-	if q.page != nil {
-		_ = q.page.Close() // if Close fails, the session expires on its own
-	}
 	server.stopAndWait()
 	return context.Cause(ctx)
 }

@@ -151,7 +151,7 @@
 //
 //	GET /healthz      200 and the role; 503 without a session
 //	GET /api/board    a [View] as JSON: role, term, counts, workers, recent moves
-//	everything else   the web UI, if there is one; see [Master.ServePage]
+//	everything else   the sign-in link, if there is one; see [Master.ServePage]
 //
 // The Host header must be an IP address, localhost, the machine's host name, or the name on which the
 // server listens or is advertised. Other requests get status 421.

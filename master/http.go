@@ -32,7 +32,7 @@ func (m *Master) serve(wg *sync.WaitGroup, stop context.CancelCauseFunc) *http.S
 	own.HandleFunc("GET /api/board", m.apiBoard)
 	own.Handle("GET /metrics", m.Metrics())
 	limited := httpguard.LimitRequests(maxRequests, own)
-	mux := http.NewServeMux() // the web UI has its own request limit, so that it cannot starve these endpoints
+	mux := http.NewServeMux() // the page is not limited, so that it cannot starve these endpoints
 	mux.Handle("/healthz", limited)
 	mux.Handle("/api/board", limited)
 	mux.Handle("/metrics", limited)

@@ -127,11 +127,12 @@ func dialing(pipe string, lines ...string) (rows []signalRow) {
 // withoutSignalRow lists the commands that have no row, by the reason.
 var withoutSignalRow = map[string][]string{
 	"it works on local files and never waits": {
-		"help", "version", "completion", "logout", "slurm", "slurm install", "bench", "server standalone", "server import", "server wrap-counter", "server backup",
+		"help", "version", "completion", "slurm", "slurm install", "bench", "server standalone", "server import", "server wrap-counter", "server backup",
 		"access", "access show", "access new", "access issue", "access ls", "access renew",
 	},
 	"it runs under a worker, which decides when it stops": {"guard", "report", "step", "sleep", "receive"},
 	`it shares its handling with "cluster init"`:          {"cluster join", "cluster run", "cluster restore"},
+	`it needs a sign-in, and connects like "login"`:       {"logout"},
 	"it needs a secured cluster": {
 		"access rotate", "access enforce", "cluster", "cluster rotate", "cluster ls", "cluster remove", "cluster accounts",
 		"cluster token", "cluster token ls", "cluster token create", "cluster token revoke",

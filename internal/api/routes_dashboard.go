@@ -31,6 +31,11 @@ var (
 	}
 )
 
+// A ZnodeQuery names a znode.
+type ZnodeQuery struct {
+	Path string `query:"path" doc:"The znode's path, relative to the chroot. Default: the root."`
+}
+
 // TicketParameter is the query parameter that holds a [Ticket].
 const TicketParameter = "ticket"
 

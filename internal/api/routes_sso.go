@@ -1,6 +1,8 @@
 package api
 
 import (
+	"net/http"
+
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/security/sso"
 )
@@ -21,7 +23,7 @@ var (
 	}
 )
 
-// These routes sign a person in.
+// These routes sign a person in and out.
 var (
 	// Clients also use GetSignIn to recognize a master of 1.6.0 or later.
 	GetSignIn = Call[None, SignInPage]{
@@ -35,6 +37,14 @@ var (
 	FinishSignIn = Call[Body[SignInResponse], SignedIn]{
 		Name: "finishSignIn", Method: "POST", Path: "/v1/sign-in/finish", Public: true, Audience: ForUI, MaxBody: maxSignInBody, Once: true,
 		Summary: "Exchange the identity provider's response for a token",
+	}
+	CreateSignIn = Call[None, NewToken]{
+		Name: "createSignIn", Method: "POST", Path: "/v1/sign-ins", Role: auth.Viewer, Audience: ForCLI, Status: http.StatusCreated,
+		Summary: "Get another secret of the caller's token, which is valid for up to 12 hours",
+	}
+	SignOut = Call[None, SignedOut]{
+		Name: "signOut", Method: "POST", Path: "/v1/sign-out",
+		Summary: "Revoke the caller's secret if it comes from a sign-in; tasks and schedules continue",
 	}
 )
 
@@ -66,4 +76,9 @@ type SignInResponse struct {
 type SignedIn struct {
 	Token  string `json:"token"`  // A secret that is valid for 12 hours.
 	Return string `json:"return"` // The view to open.
+}
+
+// SignedOut is the result of a sign-out.
+type SignedOut struct {
+	Revoked bool `json:"revoked"` // False if the secret is a token's own secret, which stays valid.
 }

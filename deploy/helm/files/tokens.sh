@@ -70,10 +70,13 @@ replaces_flag() { # FLAGS
 	owner=$(echo "$1" | sed -nE 's/^--role (user|admin) --owner ([^ ]+).*/\2/p')
 	latest=$(echo "$earlier" | grep -F "\"owner\":\"$owner\"" | grep -E '"role":"(user|admin)"' |
 		sed -E 's/.*"created":"([^"]*)".*/\1 &/' | sort | tail -n 1 | cut -d' ' -f2-)
-	case "$1 $latest" in
-	"--role user --owner $owner helm"*'"scope":'*) ;; # With --replaces, the new token would keep the scope.
-	*) [ -z "$latest" ] || echo "--replaces ${latest%% *}" ;;
-	esac
+	for list in queue handler; do # With --replaces, the new token would keep a list that its flags lack.
+		case "$1 $latest" in
+		*" --$list "*) ;;
+		"--role user "*"\"${list}s\":"*) return 0 ;;
+		esac
+	done
+	[ -z "$latest" ] || echo "--replaces ${latest%% *}"
 }
 
 # secrets_of_pods prints the UID of each unfinished pod in the namespace, and the names of the Secrets that it refers to.

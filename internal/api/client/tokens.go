@@ -34,3 +34,14 @@ func (c *Client) RevokeToken(ctx context.Context, name string) error {
 func (c *Client) RevokeWithWork(ctx context.Context, token string) (ops.StoppedWork, error) {
 	return stream(ctx, c, api.RevokeWithWork, fixed(api.Name{Name: token}), func(api.None) error { return nil })
 }
+
+// CreateSignIn returns another secret of the client's token, for a browser.
+func (c *Client) CreateSignIn(ctx context.Context) (secret string, err error) {
+	out, err := call(ctx, c, api.CreateSignIn, api.None{})
+	return out.Token, err
+}
+
+// SignOut revokes the client's secret if it comes from a sign-in.
+func (c *Client) SignOut(ctx context.Context) (api.SignedOut, error) {
+	return call(ctx, c, api.SignOut, api.None{})
+}

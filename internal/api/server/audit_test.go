@@ -53,17 +53,13 @@ func TestAuditLogNamesTheToken(t *testing.T) {
 	r.expect(204, "", "attempt", "POST /v1/tasks/"+r.submit("app", held).Short()+"/cancel", "")
 	r.expect(204, "", "admin", "PUT /v1/shared-secrets/db", `{"value":"long enough"}`)
 
-	// A browser with a session cookie has an identity, but no token.
-	_, r.url, _ = r.serve(Config{Identity: &auth.Token{Name: "web-ui", Owner: "web-ui", Role: auth.Admin}})
-	r.expect(204, "", "", "POST /v1/schedules/s/pause", "{}")
-
 	var got []string
-	for _, e := range must(r.client("admin").Audit(t.Context(), audit.Query{Limit: 8})) {
+	for _, e := range must(r.client("admin").Audit(t.Context(), audit.Query{Limit: 7})) {
 		got = append(got, fmt.Sprintf("%s: %s/%s/%s", e.Action, e.User, e.Token, e.ByTask))
 	}
 	want := []string{
 		"token create: admin/admin/", "cancel: shop/support/", "retry: shop/support/", "secret set: shop/support/", "cron add: shop/support/",
-		"cancel: shop/app/" + string(running), "secret set: admin/admin/", "cron pause: web-ui//",
+		"cancel: shop/app/" + string(running), "secret set: admin/admin/",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("the audit log has %q, want %q", got, want)

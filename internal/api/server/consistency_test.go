@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"io"
 	"net"
@@ -22,8 +23,8 @@ func (c slowConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// startLaggingEnsemble starts three members, and returns the URL of one API server on each member.
-func startLaggingEnsemble(t *testing.T) (urls []string) {
+// startLaggingEnsemble starts three members, and returns the URL of one API server on each member, and a token.
+func startLaggingEnsemble(t *testing.T) (urls []string, token string) {
 	var peers []net.Listener
 	var members []zkserver.Member
 	for i := range 3 {
@@ -45,23 +46,31 @@ func startLaggingEnsemble(t *testing.T) (urls []string) {
 		background(t, s.Run)
 		queues = append(queues, testQueue{addr: s.Addr().String()})
 	}
+	var tokens auth.Store
 	for _, q := range queues {
 		f := &fixture{t: t, queue: q}
-		_, url, _ := f.serve(Config{Identity: &auth.Token{Name: "alice", Owner: "alice", Role: auth.User}})
-		urls = append(urls, url)
+		s, url, _ := f.serve(Config{})
+		urls, tokens = append(urls, url), s.tokens
 	}
-	return urls
+	f := &fixture{t: t}
+	f.await("a leader", func() bool {
+		token, _ = tokens.CreateToken(t.Context(), auth.Token{Name: rand.Text(), Owner: "alice", Role: auth.User})
+		return token != ""
+	})
+	return urls, token
 }
 
 // A master responded with 404 for a task that another master had just accepted.
 func TestEveryMasterFindsANewTask(t *testing.T) {
 	t.Parallel()
-	urls := startLaggingEnsemble(t)
+	urls, token := startLaggingEnsemble(t)
 	// send repeats a request while the ensemble has no leader.
 	send := func(url, line, body string) (status int, text string) {
 		method, path, _ := strings.Cut(line, " ")
 		for {
-			r := must(http.DefaultClient.Do(must(http.NewRequestWithContext(t.Context(), method, url+path, strings.NewReader(body)))))
+			request := must(http.NewRequestWithContext(t.Context(), method, url+path, strings.NewReader(body)))
+			request.Header.Set("Authorization", "Bearer "+token)
+			r := must(http.DefaultClient.Do(request))
 			data := must(io.ReadAll(r.Body))
 			r.Body.Close()
 			if r.StatusCode != http.StatusServiceUnavailable {

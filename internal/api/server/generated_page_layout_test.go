@@ -23,7 +23,7 @@ var pageSections = []pageSection{
 	{"Owners and usage", "guides/owners.md", `owners.*|usage`},
 	{"Workers and nodes", "operations/workers.md", `(workers|nodes).*`},
 	{"Cluster", "operations/monitoring.md", `cluster(/diagnosis|/masters|/servers)?`},
-	{"Tokens and audit log", "operations/security.md#tokens", `tokens.*|whoami|authority|audit`},
+	{"Tokens and audit log", "operations/security.md#tokens", `tokens.*|whoami|sign-out|authority|audit`},
 	{"Single sign-on", "operations/single-sign-on.md", `sso`},
 	{"Blob store", "operations/blob-store.md", `(store|inputs).*`},
 	{"Remote workers", "reference/remote-workers.md", `remote-workers.*`},

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
@@ -79,8 +78,6 @@ func (c *call) admitCorrection(ctx context.Context, b api.Repair) (*task.Spec, e
 	switch {
 	case b.Workflow == nil && b.Spec == nil:
 		return nil, nil
-	case c.cfg.Identity != nil: // A browser's cookie must not be able to submit commands.
-		return nil, fmt.Errorf("%w: a corrected workflow requires a token", api.ErrForbidden)
 	case b.Workflow != nil && b.Spec != nil || len(b.IDs) > 1:
 		return nil, invalidf(`a correction needs one ID, and either "workflow" or "spec"`)
 	case b.Workflow != nil:

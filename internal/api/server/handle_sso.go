@@ -9,17 +9,12 @@ import (
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/policy/fieldsize"
-	"github.com/mwqueue/mw/internal/security/openid"
 	"github.com/mwqueue/mw/internal/security/sso"
 	"github.com/mwqueue/mw/internal/sys/metrics"
 )
 
-// maxSignIns limits the concurrent requests to the identity provider, which anybody can cause.
-const maxSignIns = 64
-
 // signIns counts a master's sign-ins.
 type signIns struct {
-	active                     atomic.Int64
 	succeeded, refused, failed atomic.Int64
 }
 
@@ -57,7 +52,7 @@ func (s *Server) routeSSO() {
 
 func (c *call) startSignIn(ctx context.Context, in api.Body[api.SignInStart]) (out api.SignInFlow, _ error) {
 	err := c.signInStep(ctx, func(settings sso.Settings) (err error) {
-		out.URL, out.Flow, err = openid.Start(ctx, settings, in.Body.Return)
+		out.URL, out.Flow, err = c.openID.Start(ctx, settings, in.Body.Return)
 		return err
 	})
 	return out, err
@@ -70,7 +65,7 @@ func (c *call) finishSignIn(ctx context.Context, in api.Body[api.SignInResponse]
 		return out, invalidf("invalid query: %v", err)
 	}
 	err = c.signInStep(ctx, func(settings sso.Settings) error {
-		id, view, err := openid.Finish(ctx, settings, in.Body.Flow, query)
+		id, view, err := c.openID.Finish(ctx, settings, in.Body.Flow, query)
 		if err != nil {
 			return err
 		}
@@ -85,10 +80,6 @@ func (c *call) finishSignIn(ctx context.Context, in api.Body[api.SignInResponse]
 
 // signInStep calls a step with the current settings, and counts and logs its failure.
 func (s *Server) signInStep(ctx context.Context, step func(sso.Settings) error) error {
-	defer s.signIns.active.Add(-1)
-	if s.signIns.active.Add(1) > maxSignIns {
-		return api.ErrOverloaded
-	}
 	session, err := s.sessions.Session(ctx)
 	if err != nil {
 		return err

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
@@ -21,6 +22,8 @@ func (s *Server) routeTokens() {
 		secret, err := c.tokens.CreateToken(ctx, in.Body)
 		return api.NewToken{Token: secret}, err
 	})
+	handle(s, api.CreateSignIn, (*call).createSignIn)
+	handle(s, api.SignOut, (*call).signOut)
 	handle(s, api.RevokeToken, byName(s.tokens.RevokeToken))
 	handleStream(s, api.RevokeWithWork, func(c *call, ctx context.Context, in api.Name, _ func(api.None) error) (ops.StoppedWork, error) {
 		if in.Name == c.caller.Name { // The revocation would end this request before it has stopped the work.
@@ -31,4 +34,26 @@ func (s *Server) routeTokens() {
 		}
 		return c.queue.RevokeWithWork(ctx, in.Name)
 	})
+}
+
+func (c *call) createSignIn(ctx context.Context, _ api.None) (api.NewToken, error) {
+	if c.grant.Attempt != nil { // The sign-in would outlive the attempt.
+		return api.NewToken{}, fmt.Errorf("%w: a running task cannot sign in", api.ErrForbidden)
+	}
+	secret, err := c.tokens.SignIn(ctx, c.grant)
+	return api.NewToken{Token: secret}, err
+}
+
+func (c *call) signOut(ctx context.Context, _ api.None) (api.SignedOut, error) {
+	if !c.grant.IsSignIn() {
+		return api.SignedOut{}, nil
+	}
+	// The revocation cancels this request's context, and so does a browser that closes.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
+	defer cancel()
+	if err := c.tokens.SignOut(ctx, c.grant); err != nil {
+		return api.SignedOut{}, err
+	}
+	_ = c.verifier.Refresh(ctx) // After an error, the cache expires like that of the other masters.
+	return api.SignedOut{Revoked: true}, nil
 }

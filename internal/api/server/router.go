@@ -171,9 +171,7 @@ func register[In any](s *Server, op api.Operation, serve func(context.Context, *
 func (c *call) withCaller(ctx context.Context) context.Context {
 	ctx = seal.WithSubmitter(ctx, seal.Submitter{Token: c.grant.ID, Permits: c.permitsSpec})
 	id := caller.Identity{Name: c.caller.Owner, Holder: c.grant.Holder(), Verified: true, Restricted: c.caller.Role != auth.Admin}
-	if c.cfg.Identity == nil { // A fixed identity is not a stored token.
-		id.Token, id.Task = c.caller.Name, string(c.grant.RunningTask())
-	}
+	id.Token, id.Task = c.caller.Name, string(c.grant.RunningTask())
 	if id.Restricted {
 		ctx = submit.WithReadCheck(ctx, c.mayReadSpec)
 	}
@@ -189,9 +187,6 @@ func (c *call) release() {
 }
 
 func (s *Server) authenticate(ctx context.Context, r *http.Request, route api.Route) (grant *auth.Grant, err error) {
-	if s.cfg.Identity != nil {
-		return auth.NewGrant(*s.cfg.Identity), nil
-	}
 	if route.Public {
 		return auth.NewGrant(auth.Token{}), nil
 	}

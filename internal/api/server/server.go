@@ -29,6 +29,7 @@ import (
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/ops/dashboard"
 	"github.com/mwqueue/mw/internal/security/auth"
+	"github.com/mwqueue/mw/internal/security/openid"
 	"github.com/mwqueue/mw/internal/store/durable"
 	"github.com/mwqueue/mw/internal/store/receipts"
 	"github.com/mwqueue/mw/internal/store/taskmetrics"
@@ -65,10 +66,6 @@ type Config struct {
 	// more than MaxRequests. Default: 20,000.
 	MaxRequests int
 
-	// Identity, if set, is the caller of all requests, which then need no token. The code that mounts the
-	// server as a handler must authenticate the requests.
-	Identity *auth.Token
-
 	// SpoolDir holds the output of remote workers during an outage of the blob store. Several servers may share
 	// it. Without it, jobs with output wait for the store.
 	SpoolDir string
@@ -96,6 +93,7 @@ type Server struct {
 	tokens   auth.Store
 	verifier *auth.Verifier
 	signIns  signIns
+	openID   *openid.Client
 
 	dashboard     *dashboard.Service
 	recent        recentSubmits
@@ -136,6 +134,7 @@ func New(cfg Config) (*Server, error) {
 		sessions:  sessions,
 		tokens:    auth.Store{Sessions: sessions, Log: cfg.Log},
 		verifier:  auth.NewVerifier(sessions),
+		openID:    openid.NewClient(),
 		mux:       http.NewServeMux(),
 		bodies:    newQuota(bodyBudget+bodyBudget/3, bodyBudget),
 		responses: newQuota(responseBudget+responseBudget/3, responseBudget),
@@ -166,6 +165,7 @@ func New(cfg Config) (*Server, error) {
 	s.routeSchedules()
 	s.routeTokens()
 	s.routeSSO()
+	s.routeZnodes()
 	s.routeSecrets()
 	s.routeWebhooks()
 	s.routeRemoteWorkers()

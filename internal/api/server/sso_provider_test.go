@@ -36,6 +36,7 @@ type mockProvider struct {
 	mu       sync.Mutex // protects the fields below
 	key      *ecdsa.PrivateKey
 	metadata object
+	requests map[string]int       // by path
 	codes    map[string]*exchange // deleted on use
 	tokens   map[string]*exchange // by access token
 }
@@ -55,7 +56,7 @@ type exchange struct {
 func newKey() *ecdsa.PrivateKey { return must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader)) }
 
 func newMockProvider(t testing.TB) *mockProvider {
-	p := &mockProvider{key: newKey(), codes: make(map[string]*exchange), tokens: make(map[string]*exchange)}
+	p := &mockProvider{key: newKey(), requests: make(map[string]int), codes: make(map[string]*exchange), tokens: make(map[string]*exchange)}
 	p.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -80,6 +81,7 @@ func (p *mockProvider) change(edit func()) {
 }
 
 func (p *mockProvider) respond(r *http.Request) (status int, body object) {
+	p.requests[r.URL.Path]++
 	switch r.URL.Path {
 	case "/.well-known/openid-configuration":
 		return 200, p.metadata

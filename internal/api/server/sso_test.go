@@ -470,12 +470,19 @@ func TestProviderIsNeededOnlyToSignIn(t *testing.T) {
 	wrong.ClientSecret += "2"
 	must(0, f.client("admin").SetSSO(t.Context(), wrong))
 	f.finish(f.begin(person("ann", "users")), 502, "check the client ID and secret")
+	clearCache := func() {
+		wrong.ClientSecret += "2"
+		must(0, f.client("admin").SetSSO(t.Context(), wrong))
+	}
 	f.provider.change(func() { f.provider.metadata["authorization_endpoint"] = "javascript:0" })
+	clearCache()
 	f.expect(502, "is not a URL", "", start, view)
 	f.provider.change(func() { f.provider.metadata["issuer"] = "https://example.org" })
+	clearCache()
 	f.expect(502, "did not match the issuer", "", start, view)
 
 	f.provider.Close()
+	clearCache()
 	f.expect(502, "provider_unavailable", "", start, view)
 	f.expect(200, "people cannot sign in", "admin", "GET /v1/cluster/diagnosis", "")
 	f.expect(200, redirectURL, "", "GET /v1/sign-in", "")
@@ -506,5 +513,41 @@ func TestClientSecretStaysOnTheMasters(t *testing.T) {
 	link := f.expect(200, "", "", "POST /v1/sign-in/start", `{"return":"#/"}`, "X-Forwarded-Host", "example.org", "Forwarded", "host=example.org").text
 	if !strings.Contains(link, "redirect_uri="+url.QueryEscape(redirectURL)) || strings.Contains(link, canary) {
 		t.Errorf("the sign-in starts with %s", link)
+	}
+}
+
+func TestAnonymousRequestsShareOneDiscovery(t *testing.T) {
+	f := newSSOFixture(t)
+	var wg sync.WaitGroup
+	for range 100 {
+		wg.Go(func() {
+			x := f.begin(person("stranger"))
+			x.query.Set("code", "invented")
+			f.finish(x, 403, "rejected the code")
+		})
+	}
+	f.signIn("ann", person("ann", "users"))
+	wg.Wait()
+	f.signIn("ann", person("ann", "users"))
+	f.provider.change(func() {
+		if n := f.provider.requests; n["/.well-known/openid-configuration"] != 2 || n["/keys"] != 1 {
+			t.Errorf("the provider has received %v, want one discovery per master and one request for the keys", n)
+		}
+	})
+}
+
+func TestSignOutEndsOneOfAPersonsSignIns(t *testing.T) {
+	f := newSSOFixture(t)
+	f.signIn("laptop", person("ann", "users"))
+	f.signIn("phone", person("ann", "users"))
+	f.signInWith("browser", "laptop")
+	f.start("job", "laptop", remoteCall, false)
+	f.signOut("laptop")
+	f.wantAccess(200, "", "phone", "browser", "job")
+	f.signOut("phone")
+	f.signOut("browser")
+	f.wantAccess(200, "", "job")
+	if until := f.people()[0].Person.SignedInUntil; until.After(time.Now()) {
+		t.Errorf("the person is listed as signed in until %v", until)
 	}
 }

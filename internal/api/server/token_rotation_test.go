@@ -40,14 +40,16 @@ func (r rotation) revoke(name string) {
 	must(0, r.server.verifier.Refresh(r.t.Context()))
 }
 
-// setExpiry changes when a token expires. The verifier reads a token only once, so the token is absent for a moment.
-func (r rotation) setExpiry(name string, at time.Time) {
+func (r rotation) setExpiry(name string, at time.Time) { r.setTime(name, "expires", at) }
+
+// setTime changes a time in a token's record. The verifier reads a token only once, so the token is absent for a moment.
+func (r rotation) setTime(name, field string, at time.Time) {
 	ctx, path := r.t.Context(), task.TokensPath+"/"+name
 	s := must(r.server.sessions.Session(ctx))
 	data, _, err := s.Get(ctx, path)
 	var record map[string]any
 	must(0, json.Unmarshal(must(data, err), &record))
-	record["expires"] = at
+	record[field] = at
 	must(0, s.Delete(ctx, path, coordinator.AnyVersion))
 	must(0, r.server.verifier.Refresh(ctx))
 	must(s.Create(ctx, path, must(json.Marshal(record)), coordinator.Persistent))
@@ -107,6 +109,46 @@ func TestReplacementTakesOverTheTasks(t *testing.T) {
 	}
 	r.create(auth.Token{Name: "q3", Replaces: "q2"})
 	r.wantAccess(200, `"name":"q3"`, "job")
+}
+
+func TestReplacementInheritsEveryRestriction(t *testing.T) {
+	r := newRotation(t)
+	const day = 24 * time.Hour
+	scope := auth.Scope{Queues: []string{"a"}, Handlers: []string{"h"}, Owners: []string{"shop"}}
+	r.tokens["w1"] = must(r.server.tokens.CreateToken(t.Context(), auth.Token{Name: "w1", Role: auth.Worker, Scope: scope, Expires: time.Now().Add(90 * day)}))
+	r.tokens["v1"] = must(r.server.tokens.CreateToken(t.Context(), auth.Token{Name: "v1", Role: auth.Viewer, Scope: auth.Scope{Owners: scope.Owners}}))
+	r.create(auth.Token{Name: "expired"})
+	r.setTime("expired", "created", time.Now().Add(-30*day))
+	r.setExpiry("expired", time.Now().Add(-20*day))
+	r.revoke("w1")
+	for i, tt := range []struct {
+		request  auth.Token
+		rights   string
+		lifetime time.Duration
+	}{
+		{auth.Token{Replaces: "w1"}, "role worker, owner w1, queues=a handlers=h owners=shop", 90 * day},
+		{auth.Token{Replaces: "w1", Scope: auth.Scope{Queues: []string{"b"}}}, "role worker, owner w1, queues=b handlers=h owners=shop", 90 * day},
+		{auth.Token{Replaces: "w1", Role: auth.User, NeverExpires: true}, "role user, owner w1, queues=a handlers=h", 0},
+		{auth.Token{Replaces: "w1", Role: auth.Viewer, Expires: time.Now().Add(day)}, "role viewer, owner w1", day},
+		{auth.Token{Replaces: "v1"}, "role viewer, owner v1, owners=shop", 0},
+		{auth.Token{Replaces: "admin"}, "role admin, owner admin", 0},
+		{auth.Token{Replaces: "expired"}, "role user, owner shop", 10 * day},
+	} {
+		tt.request.Name = fmt.Sprint("new", i)
+		r.tokens["new"] = must(r.client("admin").CreateToken(t.Context(), tt.request))
+		got := must(r.client("new").WhoAmI(t.Context()))
+		if lifetime := max(0, time.Until(got.Expires)).Round(time.Hour); got.Rights() != tt.rights || lifetime != tt.lifetime {
+			t.Errorf("%+v: got %s for %v, want %s for %v", tt.request, got.Rights(), lifetime, tt.rights, tt.lifetime)
+		}
+	}
+	r.expect(409, "scope of queues", "admin", "POST /v1/tokens", `{"name":"x","replaces":"admin","scope":{"queues":["a"]}}`)
+	r.expect(400, "unknown role", "admin", "POST /v1/tokens", `{"name":"x"}`)
+
+	r.create(auth.Token{Name: "q1"})
+	r.start("job", "q1", remoteCall, false)
+	r.expect(201, "", "admin", "POST /v1/tokens", `{"name":"q2","role":"worker","replaces":"q1"}`)
+	r.revoke("q1")
+	r.wantAccess(401, "revoked", "job")
 }
 
 func TestOnlyDeclaredHandlersOutliveTheirToken(t *testing.T) {

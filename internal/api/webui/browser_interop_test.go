@@ -567,7 +567,7 @@ func TestInteropBrowserFailures(t *testing.T) {
 func TestInteropBrowserSignIn(t *testing.T) {
 	t.Parallel()
 	// The second master uses the self-signed certificate of package httptest.
-	site := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<title>other</title>") }))
+	site := httptest.NewTLSServer(http.NotFoundHandler())
 	site.Close()
 	c := newCluster(t, map[string]string{"m2": "--api-cert " + writeCertificate(t, site.TLS.Certificates[0])})
 	c.urls = []string{c.urls[0], strings.Replace(c.urls[1], "http:", "https:", 1)}
@@ -592,28 +592,39 @@ func TestInteropBrowserSignIn(t *testing.T) {
 		b.open("file://"+c.awaitFile(argument, `/.*\.html`)).shows(user, "Overview")
 	}
 
-	// The master's own port has the same UI. Its cookie cannot submit tasks, and other origins cannot use it.
-	link := c.awaitLog(c.masters[0], `http://[0-9.:]+/\?key=\w+`)
-	p = b.open(link)
-	p.shows("Overview")
-	p.lacks("New task")
+	// A sign-out revokes the sign-in of "mw ui", but not a pasted token.
+	status := func(token string) int {
+		r := must(http.NewRequest(http.MethodGet, c.urls[0]+"/v1/whoami", nil))
+		r.Header.Set("Authorization", "Bearer "+token)
+		response := must(http.DefaultClient.Do(r))
+		defer response.Body.Close()
+		return response.StatusCode
+	}
+	_, secret, _ := strings.Cut(c.output(c.command([]string{"MW_URL=" + c.urls[0], "MW_TOKEN=" + c.tokens["alice"]}, "ui", "--print")), "#token=")
+	p = b.signIn(c.urls[0], secret)
+	p.visit("tree", "Page not found")
+	p.eval(`(window.working = fetch, window.fetch = () => Promise.reject(new TypeError()), true)`)
+	p.use("body: Sign out")
+	p.shows("its revocation failed")
+	p.eval(`(window.fetch = working, true)`)
+	p.use("Sign out again")
+	p.until("the sign-out has succeeded", `!$('.error')`)
+	p.fill("Token", c.tokens["alice"])
+	p.press("Enter")
+	p.shows("alice user")
+	p.use("body: Sign out")
+	p.shows("Sign in to mw")
+	if got := [2]int{status(secret), status(c.tokens["alice"])}; got != [2]int{401, 200} {
+		t.Errorf("the sign-in and the token get the statuses %v, want 401 and 200", got)
+	}
+
+	// The link in the master's log signs in an administrator, who can browse znodes.
+	p = b.open(c.awaitLog(c.masters[0], `http://[0-9.:]+/\?key=\w+`))
+	p.shows("Overview", "New task")
+	p.visit("cluster", "Browse znodes")
 	p.visit("tree?path=/tasks", "task-0")
-	if got := p.eval(`Promise.all(['tasks', 'tokens'].map(path => fetch('v1/' + path, {method: 'POST', body: '{"run":"true"}'}).then(r => r.status))).then(String)`); got != "403,403" {
-		t.Errorf("with the cookie, submitting and creating a token got the statuses %s, want 403", got)
-	}
-	base, _, _ := strings.Cut(link, "?")
-	other := httptest.NewServer(site.Config.Handler)
-	defer other.Close()
-	p.navigate(other.URL)
-	p.until("the other site is open", `document.title === 'other'`)
-	for _, path := range []string{"page/tree", "v1/tasks/search"} {
-		if got := p.eval(`fetch('` + base + path + `', {credentials: 'include'}).then(() => 'read', () => 'refused')`); got != "refused" {
-			t.Errorf("cross-origin fetch of %s: got %s, want refused", path, got)
-		}
-	}
-	p.eval(`fetch('` + base + `v1/tasks/control', {method: 'POST', mode: 'no-cors', credentials: 'include', body: '{"action":"cancel","ids":[` + held + `]}'})`)
-	p.navigate(base + "#/task?id=" + held)
-	p.shows("Task " + held + " held")
+	p.visit("tree?path=/tokens/alice", "Masked")
+	p.visit("tasks/"+held, "Task "+held+" held")
 	p.use("Cancel")
 	p.confirm("Cancelled task " + held)
 	p.checkFaults()

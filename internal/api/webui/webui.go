@@ -48,9 +48,6 @@ var mediaTypes = map[string]string{
 	".txt":  "text/plain; charset=utf-8",
 }
 
-// IsAsset reports whether a URL's path refers to a script, a style sheet or an image of the UI.
-func IsAsset(urlPath string) bool { return strings.Contains(urlPath, assetPrefix) }
-
 // Serve responds to a request for the page or one of its files, under any path prefix. Every path that
 // ends in a slash is the page. For other requests, Serve does nothing and returns false.
 func Serve(w http.ResponseWriter, r *http.Request) bool {
@@ -62,7 +59,7 @@ func Serve(w http.ResponseWriter, r *http.Request) bool {
 	if err != nil || r.Method != http.MethodGet && r.Method != http.MethodHead {
 		return false
 	}
-	SetHeaders(w.Header())
+	setHeaders(w.Header())
 	sum := sha256.Sum256(data)
 	w.Header().Set("Content-Type", mediaTypes[path.Ext(name)])
 	w.Header().Set("Cache-Control", "no-cache")
@@ -71,8 +68,8 @@ func Serve(w http.ResponseWriter, r *http.Request) bool {
 	return true
 }
 
-// SetHeaders sets the security headers of a page.
-func SetHeaders(h http.Header) {
+// setHeaders sets the security headers of a page.
+func setHeaders(h http.Header) {
 	h.Set("Content-Security-Policy", ContentSecurityPolicy)
 	h.Set("Cross-Origin-Opener-Policy", "same-origin")
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")

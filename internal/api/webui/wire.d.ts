@@ -586,6 +586,10 @@ export interface SignedIn {
   "token": string;
 }
 
+export interface SignedOut {
+  "revoked": boolean;
+}
+
 export interface Span {
   "first": number;
   "last": number;
@@ -872,11 +876,13 @@ export interface AuthToken {
   "created"?: string;
   "expires"?: string;
   "name": string;
+  "never_expires"?: boolean;
   "owner"?: string;
   "person"?: AuthPerson;
   "replaces"?: string;
-  "role": "viewer" | "user" | "worker" | "admin";
+  "role"?: "viewer" | "user" | "worker" | "admin";
   "scope"?: AuthScope;
+  "signed_in_until"?: string;
 }
 
 export interface BlobstoreChange {
@@ -2421,6 +2427,19 @@ export interface TaskWorkflow {
   "plan"?: Array<TaskStep>;
 }
 
+export interface ZnodesZnode {
+  "bytes": number;
+  "changed": string;
+  "children": Array<string> | null;
+  "created": string;
+  "ephemeral"?: string;
+  "masked"?: boolean;
+  "path": string;
+  "text": string;
+  "total": number;
+  "version": number;
+}
+
 export type Get<Path> =
   Path extends `tasks/${string}/elements/failures` ? ElementFailures :
   Path extends `tasks/${string}/retries/elements` ? OpsRepairedArray :
@@ -2468,6 +2487,7 @@ export type Get<Path> =
   Path extends `tasks/${string}` ? OpsDetails :
   Path extends `tokens` ? Tokens :
   Path extends `whoami` ? AuthToken :
+  Path extends `znodes` ? ZnodesZnode :
   Path extends `audit` ? AuditEntries :
   Path extends `nodes` ? Workers :
   Path extends `store` ? OpsStoreInfo :

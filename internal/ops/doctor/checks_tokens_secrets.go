@@ -34,13 +34,9 @@ func findExpiringTokens(f *Facts) (found []Finding, known bool) {
 		if !t.NeedsRenewal(f.Now) || !certexpiry.Due(t.Created, t.Expires, f.Now) {
 			continue
 		}
-		create := "mw token create"
-		if t.Role.Includes(auth.User) {
-			create += " NEW --replaces " + t.Name
-		}
 		found = append(found, Finding{
 			About: t.Name, Text: fmt.Sprintf("the %s token %s %s", t.Role, t.Name, expiryText(left)),
-			Do: "replace it with " + create + ", then run mw token revoke " + t.Name,
+			Do: "replace it with mw token create NEW --replaces " + t.Name + ", then run mw token revoke " + t.Name,
 		})
 	}
 	return found, true

@@ -50,14 +50,18 @@ const (
 	TemporaryLeave = "cluster leave"
 )
 
-// SignIn is the action of a person who signs in with single sign-on.
-const SignIn = "sign-in"
+// These are the actions of a person who signs in or out.
+const (
+	SignIn  = "sign-in"
+	SignOut = "sign-out"
+)
 
 // isFrequent reports whether the entry is routine, and must therefore not displace the changes of settings.
 func (e Entry) isFrequent() bool {
 	isPrivateSecret := strings.HasPrefix(e.Action, "secret ") && e.Target == ""
 	isTemporaryHost := e.Action == TemporaryJoin || e.Action == TemporaryLeave
-	return e.Count > 0 || isPrivateSecret || isTemporaryHost || e.Action == SignIn || strings.HasPrefix(e.Action, "cron ")
+	isSignIn := e.Action == SignIn || e.Action == SignOut
+	return e.Count > 0 || isPrivateSecret || isTemporaryHost || isSignIn || strings.HasPrefix(e.Action, "cron ")
 }
 
 // ForTasks returns the entry for an action on the given tasks.

@@ -20,14 +20,6 @@ import (
 // A person has one token, which never expires, so the person's tasks keep their rights. Each sign-in adds a secret that
 // does expire. The record's own hash belongs to no secret.
 
-const (
-	// SignInLifetime is how long the secret of a sign-in is valid.
-	SignInLifetime = 12 * time.Hour
-
-	// maxSignIns limits a person's valid secrets. A further sign-in replaces the oldest secret.
-	maxSignIns = 20
-)
-
 // A Person is the holder of a token from single sign-on.
 type Person struct {
 	Issuer  string `json:"issuer"`          // The identity provider.
@@ -54,18 +46,6 @@ func (p Person) tokenName(nickname string) string {
 	return fmt.Sprintf("%.32s@sso-%.12s", cmp.Or(local, "user"), strings.ToLower(base32.StdEncoding.EncodeToString(sum[:])))
 }
 
-// A signIn is one of a person's secrets.
-//
-//mw:record Sign-in: One secret in the token of a person who uses single sign-on.
-type signIn struct {
-	SHA256  string    `json:"sha256"`  // the hash of the secret, in hexadecimal
-	Expires time.Time `json:"expires"` // 12 hours after the sign-in
-
-	// Stored is the time of the sign-in on the servers' clock. For the newest secret, it is absent, and the znode's
-	// creation time applies.
-	Stored time.Time `json:"stored,omitzero"`
-}
-
 // A SignInPlan is the result of a sign-in, and the writes that make it valid.
 type SignInPlan struct {
 	Token  Token
@@ -74,8 +54,7 @@ type SignInPlan struct {
 	// IsNewGrant is true if the person had no token, or a token with other rights.
 	IsNewGrant bool
 
-	// Ops must be one transaction. A token's znode is replaced and so keeps its version, which means that the caller
-	// must add an operation that conflicts with concurrent sign-ins.
+	// Ops must be one transaction, to which the caller must add a write of [SignInGuardPath].
 	Ops []coordinator.Op
 }
 
@@ -108,7 +87,7 @@ func PlanSignIn(ctx context.Context, s *coordinator.Session, wanted Token, nickn
 		valid := slices.DeleteFunc(old.SignIns, func(in signIn) bool { return !now.Before(in.Expires) })
 		r.SHA256, r.SignIns = old.SHA256, valid[max(0, len(valid)+1-maxSignIns):]
 		for i, in := range r.SignIns {
-			r.SignIns[i].Stored = cmp.Or(in.Stored, old.stored.UTC())
+			r.SignIns[i].Stored = cmp.Or(in.Stored, old.Stored.UTC())
 		}
 	}
 	plan.Secret, r.Person.SignedInUntil = newSecret(), now.Add(SignInLifetime)
@@ -157,12 +136,8 @@ func (t Token) hasRightsOf(other Token) bool {
 	return t.Role == other.Role && t.Owner == other.Owner && t.Scope.String() == other.Scope.String()
 }
 
-// writeOps returns the operations that store a record. They delete and create its znode, because masters may not write
-// to it, and because verifiers notice only changes to the list of tokens.
-func (r record) writeOps(exists bool) (ops []coordinator.Op) {
-	if exists {
-		ops = append(ops, coordinator.DeleteOp(tokenPath(r.Name), coordinator.AnyVersion))
-	}
+// writeOps returns the operations that store a record.
+func (r record) writeOps(exists bool) []coordinator.Op {
 	data, _ := json.Marshal(r.encodable()) // A record always encodes.
-	return append(ops, coordinator.CreateOp(tokenPath(r.Name), data, coordinator.Persistent))
+	return replaceToken(r.Name, data, exists)
 }

@@ -64,7 +64,7 @@ func (st Store) revoke(ctx context.Context, name string, stopsWork bool) (ids []
 			return err
 		}
 		id, r.Stopped, r.Moved = r.ID, stopsWork, false
-		if r.Role.Includes(User) || r.Person != (Person{}) { // A person may have had another role.
+		if r.Role != "" { // A malformed token has nothing to pass on.
 			if err = writeRevocation(ctx, s, r); zkretry.IsOutage(err) {
 				return err
 			}

@@ -47,6 +47,7 @@ func checkHandler(name string) error {
 
 func (s Scope) validate(role Role) error {
 	switch {
+	case role == "": // The role is inherited later.
 	case len(s.Queues)+len(s.Handlers) > 0 && role != Worker && role != User:
 		return errors.New("only a token with the role user or worker can have a scope of queues or handlers")
 	case len(s.Owners) > 0 && role != Worker && role != Viewer:

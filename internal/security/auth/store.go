@@ -39,7 +39,7 @@ type Store struct {
 	Secret string
 }
 
-// A record is the data of a token's znode. Only a sign-in replaces it.
+// A record is the data of a token's znode. Only a sign-in or a sign-out replaces it.
 //
 //mw:record Token: The data of /tokens/<name>.
 type record struct {
@@ -53,10 +53,11 @@ type record struct {
 	// Inherits has the IDs of the token that this token replaces, and of that token's predecessors.
 	Inherits []string `json:"inherits,omitempty"`
 
-	// SignIns has the secrets of a person's token, oldest first. SHA256 then belongs to no secret.
+	// SignIns has the secrets that sign-ins have added, oldest first.
 	SignIns []signIn `json:"sign_ins,omitempty"`
 
-	stored time.Time // when the znode was created, on the clock that also dates tasks and removed owners
+	// Stored is when the token was created, on the servers' clock. If it is absent, the znode's creation time applies.
+	Stored time.Time `json:"stored,omitzero"`
 }
 
 // encodable returns the record in the form of its znode. [parseRecord] is its inverse.
@@ -124,51 +125,17 @@ func (st Store) CreateToken(ctx context.Context, t Token) (secret string, err er
 
 // newRecord completes a new token, and returns the data of its znode.
 func (st Store) newRecord(ctx context.Context, s *coordinator.Session, t Token, secret string) (_ Token, data []byte, err error) {
+	t.Created = time.Now().UTC().Truncate(time.Second)
 	var inherits []string
 	if t.Replaces != "" {
 		if t, inherits, err = succeed(ctx, s, t); err != nil {
 			return t, nil, err
 		}
 	}
-	t.Owner, t.Created, t.Expires = cmp.Or(t.Owner, t.Name), time.Now().UTC().Truncate(time.Second), t.Expires.UTC()
+	t.Owner, t.Expires, t.NeverExpires = cmp.Or(t.Owner, t.Name), t.Expires.UTC(), false
 	r := record{Token: t, SHA256: hashOf(secret), Series: st.Series, Inherits: inherits}
 	data, err = json.Marshal(r.encodable())
 	return t, data, err
-}
-
-// succeed completes a token that replaces another token, and returns the IDs of the tokens whose tasks it takes over.
-// The owner and the scope default to those of the replaced token, so that a rotation never widens rights by accident.
-//
-// A sign-in reuses a person's name, so that name stands for all tokens that the person has had with the owner.
-func succeed(ctx context.Context, s *coordinator.Session, t Token) (_ Token, inherits []string, _ error) {
-	old, _, err := findToken(ctx, s, t.Replaces)
-	if err != nil {
-		return t, nil, fmt.Errorf("replace %.70q: %w", t.Replaces, err)
-	}
-	t.Owner = cmp.Or(t.Owner, old.Owner)
-	earlier, err := earlierTokens(ctx, s, old)
-	if err != nil {
-		return t, nil, fmt.Errorf("replace %.70q: %w", t.Replaces, err)
-	}
-	for _, r := range slices.Backward(earlier) {
-		switch {
-		case r.Owner != t.Owner:
-		case old.Owner != t.Owner:
-			old = r.revocation
-		default:
-			inherits = append(inherits, r.ID)
-		}
-	}
-	switch {
-	case !old.Role.Includes(User):
-		return t, nil, fmt.Errorf("%w: %s has the role %s, so it has no tasks", ErrNotReplaceable, old.Name, old.Role)
-	case t.Owner != old.Owner:
-		return t, nil, fmt.Errorf("%w: %s belongs to %s, not to %s", ErrNotReplaceable, old.Name, old.Owner, t.Owner)
-	}
-	if t.Role == User && t.Scope.IsZero() {
-		t.Scope = old.Scope
-	}
-	return t, slices.Concat(inherits, old.Inherits, []string{old.ID}), nil
 }
 
 // Tokens lists the tokens by name, including expired tokens.
@@ -217,7 +184,7 @@ func readRecords(ctx context.Context, s *coordinator.Session) (records []record,
 			return nil, 0, fmt.Errorf("read token %s: %w", names[i], got.Err)
 		}
 		r := parseRecord(names[i], got.Bytes)
-		r.stored = got.Stat.Ctime
+		r.Stored = cmp.Or(r.Stored, got.Stat.Ctime)
 		records = append(records, r)
 	}
 	return records, stat.Pzxid, nil

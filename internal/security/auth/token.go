@@ -46,17 +46,24 @@ func (r Role) Includes(other Role) bool {
 type Token struct {
 	Name    string    `json:"name"`             // The token's unique name.
 	Owner   string    `json:"owner,omitempty"`  // The owner of the tasks that the token submits. It defaults to the name.
-	Role    Role      `json:"role"`             // The token's permissions.
+	Role    Role      `json:"role,omitempty"`   // The token's permissions. Only a request with replaces can omit it.
 	Scope   Scope     `json:"scope,omitzero"`   // Restricts a user or worker token, or lets a viewer token read the data of some owners.
 	Created time.Time `json:"created,omitzero"` // When the token was created.
 	Expires time.Time `json:"expires,omitzero"` // Absent if the token never expires.
 
-	// Replaces names an earlier token of the same owner. If that token expires or is revoked, its tasks and schedules
-	// continue with the rights of this token.
+	// NeverExpires, in a request with Replaces, creates a token that does not expire.
+	NeverExpires bool `json:"never_expires,omitempty"`
+
+	// Replaces names an earlier token, which supplies the default owner, role, lifetime and lists of the scope. If that
+	// token expires or is revoked, its tasks and schedules continue with the rights of this token.
 	Replaces string `json:"replaces,omitempty"`
 
 	// Person is set if the token comes from single sign-on. It cannot be set in a request.
 	Person Person `json:"person,omitzero"`
+
+	// SignedInUntil is when the caller's sign-in expires. In a list or a record, it marks a token of the web UI that has
+	// only sign-ins, and is when the last of them ends. It cannot be set in a request.
+	SignedInUntil time.Time `json:"signed_in_until,omitzero"`
 }
 
 // These errors are returned by a [Store].
@@ -70,10 +77,10 @@ var (
 // ErrUnauthenticated is returned for a secret that is unknown, revoked or expired.
 var ErrUnauthenticated = errors.New("not authenticated")
 
-// ErrSignInExpired accompanies [ErrUnauthenticated] for an expired secret from single sign-on.
+// ErrSignInExpired accompanies [ErrUnauthenticated] for the expired secret of a sign-in.
 var ErrSignInExpired = errors.New("sign in again")
 
-// Validate returns an error if the token cannot be created.
+// Validate returns an error if the token cannot be created. A [Store] checks an inherited role later.
 func (t Token) Validate() error {
 	if err := task.CheckOwner(t.Name); err != nil {
 		return fmt.Errorf("token name: %w", err)
@@ -81,14 +88,18 @@ func (t Token) Validate() error {
 	if err := task.CheckOwner(cmp.Or(t.Owner, t.Name)); err != nil {
 		return fmt.Errorf("owner: %w", err)
 	}
-	if !slices.Contains(Roles(), t.Role) {
+	inheritsRole := t.Role == "" && t.Replaces != ""
+	if !inheritsRole && !slices.Contains(Roles(), t.Role) {
 		return fmt.Errorf("unknown role %.40q: want viewer, user, worker or admin", t.Role)
-	}
-	if t.Replaces != "" && !t.Role.Includes(User) {
-		return errors.New("only a token with the role user or admin can take over the tasks of another token")
 	}
 	if t.Person != (Person{}) {
 		return errors.New("only a sign-in can create a token for a person")
+	}
+	if !t.SignedInUntil.IsZero() {
+		return errors.New("only a sign-in can set signed_in_until")
+	}
+	if t.NeverExpires && !t.Expires.IsZero() {
+		return errors.New("give either expires or never_expires")
 	}
 	if t.Expired(time.Now()) {
 		return errors.New("the expiry time is in the past")

@@ -54,7 +54,7 @@ type Grant struct {
 	inherits []string          // see [record]
 	stored   time.Time         // see [record]
 	hash     string            // of the secret; the key of the token's tickets
-	isSignIn bool              // the grant is one of a person's secrets; attempts use the grant of the token itself
+	isSignIn bool              // the grant is that of a sign-in's secret; attempts use the grant of the token itself
 	revoked  context.Context
 	revoke   context.CancelCauseFunc
 }
@@ -113,6 +113,13 @@ func (g *Grant) expiredError() error {
 		return fmt.Errorf("%w: the sign-in of %s expired at %s; %w", ErrUnauthenticated, g.Name, g.Expires.Format(time.RFC3339), ErrSignInExpired)
 	}
 	return fmt.Errorf("%w: the token %s expired at %s", ErrUnauthenticated, g.Name, g.Expires.Format(time.RFC3339))
+}
+
+func (g *Grant) revokedError() error {
+	if g.isSignIn {
+		return fmt.Errorf("%w: the sign-in of %s has been revoked", ErrUnauthenticated, g.Name)
+	}
+	return fmt.Errorf("%w: the token %s has been revoked", ErrUnauthenticated, g.Name)
 }
 
 func (v *Verifier) lookup(find func(map[string]*Grant) *Grant) (*Grant, time.Time) {
@@ -190,17 +197,17 @@ func (v *Verifier) replaceGrants(records []record, removals map[string]seal.Owne
 	}
 	for _, r := range records {
 		g := Grant{Token: r.Token, ID: r.id(), removals: removals[r.Owner], inherits: r.Inherits, hash: r.SHA256}
-		g.verifier, g.stored = v, r.stored
+		g.verifier, g.stored = v, r.Stored
 		add(g)
 		for _, in := range r.SignIns {
 			g.hash, g.Created, g.Expires, g.isSignIn = in.SHA256, in.Expires.Add(-SignInLifetime), in.Expires, true
-			g.stored = cmp.Or(in.Stored, r.stored)
+			g.stored, g.SignedInUntil = cmp.Or(in.Stored, r.Stored), in.Expires
 			add(g)
 		}
 	}
 	for hash, g := range v.grants {
 		if grants[hash] == nil {
-			g.revoke(fmt.Errorf("%w: the token %s has been revoked", ErrUnauthenticated, g.Name))
+			g.revoke(g.revokedError())
 		}
 	}
 	return grants

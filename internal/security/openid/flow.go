@@ -1,10 +1,9 @@
 // Package openid is a client of OpenID Connect's authorization code flow, with PKCE.
 //
-//	link, flow, err := openid.Start(ctx, settings, "#/tasks")  // The browser stores flow, and opens link.
-//	identity, view, err := openid.Finish(ctx, settings, flow, query)  // The provider has redirected with query.
+//	link, flow, err := client.Start(ctx, settings, "#/tasks")  // The browser stores flow, and opens link.
+//	identity, view, err := client.Finish(ctx, settings, flow, query)  // The provider has redirected with query.
 //
-// The package keeps no state, so a flow can start on one master and end on another. It reads the provider's metadata
-// and keys for each call, so a rotation of the keys takes effect immediately.
+// A [Client] keeps no state of a flow, so a flow can start on one master and end on another.
 //
 // A flow is a text with a random secret, which only the browser stores. The state, the nonce and the PKCE verifier are
 // derived from the whole text. A response from the provider is therefore useless in another browser, and a changed text
@@ -76,14 +75,14 @@ func (f flow) state() string    { return f.derive("state") }
 func (f flow) nonce() string    { return f.derive("nonce") }
 func (f flow) verifier() string { return f.derive("verifier") }
 
-// Start returns the provider's sign-in page, and the text that [Finish] needs. The view is the fragment of the web UI's
+// Start returns the provider's sign-in page, and the text that [Client.Finish] needs. The view is the fragment of the web UI's
 // URL to which the person returns.
-func Start(ctx context.Context, settings sso.Settings, view string) (link, flowText string, _ error) {
+func (c *Client) Start(ctx context.Context, settings sso.Settings, view string) (link, flowText string, _ error) {
 	f, err := parseFlow(settings, fmt.Sprintf("%s.%d.%s", rand.Text(), time.Now().Unix(), view))
 	if err != nil {
 		return "", "", err
 	}
-	p, err := discover(ctx, settings)
+	p, err := c.provider(ctx, settings)
 	if err != nil {
 		return "", "", err
 	}
@@ -91,8 +90,8 @@ func Start(ctx context.Context, settings sso.Settings, view string) (link, flowT
 }
 
 // Finish verifies the query with which the provider has redirected the browser. It returns the person, and the view that
-// was passed to [Start]. Every error wraps [sso.ErrRefused] or [sso.ErrProvider].
-func Finish(ctx context.Context, settings sso.Settings, flowText string, query url.Values) (_ sso.Identity, view string, _ error) {
+// was passed to [Client.Start]. Every error, except that of ctx, wraps [sso.ErrRefused] or [sso.ErrProvider].
+func (c *Client) Finish(ctx context.Context, settings sso.Settings, flowText string, query url.Values) (_ sso.Identity, view string, _ error) {
 	f, err := parseFlow(settings, flowText)
 	if err != nil {
 		return sso.Identity{}, "", err
@@ -100,11 +99,18 @@ func Finish(ctx context.Context, settings sso.Settings, flowText string, query u
 	if !hmac.Equal([]byte(query.Get("state")), []byte(f.state())) {
 		return sso.Identity{}, "", refusef("the response's state belongs to another sign-in; sign in again")
 	}
-	p, err := discover(ctx, settings)
+	p, err := c.provider(ctx, settings)
 	if err != nil {
 		return sso.Identity{}, "", err
 	}
-	token, err := p.redeem(ctx, f, query)
+	if err := p.checkResponse(query); err != nil {
+		return sso.Identity{}, "", err
+	}
+	var token *oauth2.Token
+	err = c.limitExchange(ctx, func() (err error) {
+		token, err = p.redeem(ctx, f, query.Get("code"))
+		return err
+	})
 	if err != nil {
 		return sso.Identity{}, "", err
 	}
@@ -116,17 +122,22 @@ func Finish(ctx context.Context, settings sso.Settings, flowText string, query u
 	return id, f.view, err
 }
 
-// redeem checks the authorization response (OpenID Connect Core 3.1.2.7, RFC 9207), and exchanges its code.
-func (p *provider) redeem(ctx context.Context, f flow, query url.Values) (*oauth2.Token, error) {
+// checkResponse checks the authorization response, as in OpenID Connect Core 3.1.2.7 and RFC 9207.
+func (p *provider) checkResponse(query url.Values) error {
 	switch {
 	case query.Has("error"):
-		return nil, refusef("the provider reports %.400q", strings.TrimSuffix(query.Get("error")+": "+query.Get("error_description"), ": "))
+		return refusef("the provider reports %.400q", strings.TrimSuffix(query.Get("error")+": "+query.Get("error_description"), ": "))
 	case (query.Has("iss") || p.SendsIssuer) && query.Get("iss") != p.settings.Issuer:
-		return nil, refusef("the response names the issuer %.200q, want %q", query.Get("iss"), p.settings.Issuer)
+		return refusef("the response names the issuer %.200q, want %q", query.Get("iss"), p.settings.Issuer)
 	case query.Get("code") == "":
-		return nil, refusef("the response has no code")
+		return refusef("the response has no code")
 	}
-	token, err := p.client().Exchange(withHTTPClient(ctx), query.Get("code"), oauth2.VerifierOption(f.verifier()))
+	return nil
+}
+
+// redeem exchanges a code for the provider's tokens.
+func (p *provider) redeem(ctx context.Context, f flow, code string) (*oauth2.Token, error) {
+	token, err := p.client().Exchange(withHTTPClient(ctx), code, oauth2.VerifierOption(f.verifier()))
 	// The body of a rejection can quote the request, which has the client secret.
 	switch rejection, isRejected := errors.AsType[*oauth2.RetrieveError](err); {
 	case isRejected && rejection.ErrorCode == "invalid_grant":

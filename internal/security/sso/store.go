@@ -20,7 +20,7 @@ import (
 
 // Path is the znode with the [Settings]. Every sign-in increments its version, so concurrent sign-ins lose no secret,
 // and no sign-in applies rules that have been replaced.
-const Path = "/sso"
+const Path = auth.SignInGuardPath
 
 // ErrNoSecret means that new settings lack a client secret, and that no stored secret applies.
 var ErrNoSecret = errors.New("a new issuer or client ID needs its client secret")

@@ -48,6 +48,7 @@ type cluster struct {
 	t       *testing.T
 	client  *submit.Client
 	api     *apiserver.Server // connects on its first request
+	token   string            // for api
 	library *mw.Client        // is set instead of client and api, if the client and the worker have tokens
 
 	requests     zktest.Tally
@@ -85,8 +86,9 @@ func direct(c *cluster, service coordinator.Config) {
 	c.client, err = submit.Open(submit.Config{Coordinator: service})
 	c.must(err)
 	t.Cleanup(func() { _ = c.client.Close() })
-	c.api, err = apiserver.New(apiserver.Config{Coordinator: service, Identity: &auth.Token{Name: "ann", Owner: "ann", Role: auth.User}})
+	c.api, err = apiserver.New(apiserver.Config{Coordinator: service})
 	c.must(err)
+	c.token = c.createToken(service, "http", auth.User)
 	t.Cleanup(func() { _ = c.api.Close() })
 }
 
@@ -145,12 +147,17 @@ func offlineClient() *http.Client {
 	return &http.Client{Transport: &http.Transport{DialContext: closed.Dial}}
 }
 
-// openWithToken creates a token, and returns a client of the Go library that sends it to the given API server.
-func (c *cluster) openWithToken(service coordinator.Config, api *zktest.Listener, name string, role auth.Role) *mw.Client {
+func (c *cluster) createToken(service coordinator.Config, name string, role auth.Role) string {
 	tokens := auth.Store{Sessions: coordinator.NewClient(service)}
 	defer tokens.Sessions.Close()
 	token, err := tokens.CreateToken(c.t.Context(), auth.Token{Name: name, Role: role})
 	c.must(err)
+	return token
+}
+
+// openWithToken creates a token, and returns a client of the Go library that sends it to the given API server.
+func (c *cluster) openWithToken(service coordinator.Config, api *zktest.Listener, name string, role auth.Role) *mw.Client {
+	token := c.createToken(service, name, role)
 	transport := library.MemoryTransport{Transport: &http.Transport{
 		DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
 			conn, err := api.Dial(ctx, network, addr)
@@ -167,7 +174,9 @@ func (c *cluster) openWithToken(service coordinator.Config, api *zktest.Listener
 func (c *cluster) post(path string, body []byte) []byte {
 	c.httpRequests.Add(1)
 	response := httptest.NewRecorder()
-	c.api.ServeHTTP(response, httptest.NewRequestWithContext(c.t.Context(), http.MethodPost, path, bytes.NewReader(body)))
+	request := httptest.NewRequestWithContext(c.t.Context(), http.MethodPost, path, bytes.NewReader(body))
+	request.Header.Set("Authorization", "Bearer "+c.token)
+	c.api.ServeHTTP(response, request)
 	if response.Code >= http.StatusMultipleChoices {
 		c.t.Fatalf("POST %s: status %d: %s", path, response.Code, response.Body)
 	}

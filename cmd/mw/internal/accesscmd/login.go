@@ -19,6 +19,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/internal/api/client"
 	"github.com/mwqueue/mw/internal/api/webui"
+	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/security/sso"
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
@@ -68,6 +69,7 @@ func logIn(c *cli.Context) (err error) {
 		return err
 	}
 	defer api.Close()
+	login.SignedInUntil = token.SignedInUntil
 	if err := login.Save(connect.LoginPath()); err != nil {
 		return err
 	}
@@ -152,18 +154,54 @@ func readToken(c *cli.Context, login connect.Login) (string, error) {
 // LogoutCommand returns the "mw logout" command.
 func LogoutCommand() *cli.Command {
 	return &cli.Command{
-		Name:        "logout",
-		Usage:       "delete the token that \"mw login\" stored",
-		UsageText:   "mw logout",
-		Description: "The token stays valid until it expires or an administrator revokes it.\n\nExample:\n   mw logout",
-		Action: cmdline.WithoutArguments(func(c *cli.Context) error {
-			os.Remove(signInPagePath()) // The page from "mw ui" contains the token too. It rarely exists.
-			err := os.Remove(connect.LoginPath())
-			if errors.Is(err, fs.ErrNotExist) {
-				console.Notef("not logged in")
-				return nil
-			}
-			return err
-		}),
+		Name:      "logout",
+		Usage:     "sign out, and delete the token that \"mw login\" stored",
+		UsageText: "mw logout [flags]",
+		Description: `Revokes the stored token if it comes from single sign-on or "mw ui". If the
+revocation fails, the login is kept, so that you can try again. Your tasks,
+schedules and other sign-ins continue.
+
+A token from "mw token create" stays valid until it expires or is revoked.
+
+Example:
+   mw logout`,
+		Flags:  cmdline.ServiceFlags(),
+		Action: cmdline.WithoutArguments(logOut),
 	}
+}
+
+func logOut(c *cli.Context) error {
+	os.Remove(signInPagePath()) // The page from "mw ui" contains a secret too. It rarely exists.
+	path := connect.LoginPath()
+	login, _ := connect.ReadLogin(path) // A damaged file is deleted too.
+	if !login.SignedInUntil.IsZero() {
+		if err := signOut(c, login); err != nil && time.Now().Before(login.SignedInUntil) {
+			return cmdline.WithHint(fmt.Errorf("cannot revoke the sign-in, so you are still logged in: %w", err),
+				fmt.Sprintf("try again; deleting %s leaves the sign-in valid until %s", path, login.SignedInUntil.Local().Format(time.DateTime)))
+		}
+	}
+	switch err := os.Remove(path); {
+	case errors.Is(err, fs.ErrNotExist):
+		console.Notef("not logged in")
+	case err != nil:
+		return err
+	case login.SignedInUntil.IsZero():
+		console.Notef("deleted the login; its token stays valid until it expires or an administrator revokes it")
+	default:
+		console.Notef("signed out of %s", login.URL)
+	}
+	return nil
+}
+
+// signOut revokes the login's secret. It succeeds if the secret is already invalid.
+func signOut(c *cli.Context, login connect.Login) error {
+	api, _, err := connect.OpenAPI(c, login)
+	if err == nil {
+		defer api.Close()
+		_, err = api.SignOut(c.Context)
+	}
+	if errors.Is(err, auth.ErrUnauthenticated) {
+		return nil
+	}
+	return err
 }

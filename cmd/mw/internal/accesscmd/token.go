@@ -54,8 +54,8 @@ Examples:
 					&cli.StringSliceFlag{Name: "queue", Usage: "restrict the token to the queue `QUEUE`; repeatable"},
 					&cli.StringSliceFlag{Name: "handler", Usage: "restrict the token to the handler `NAME`; repeatable"},
 					&cli.StringSliceFlag{Name: "for", Usage: "let a viewer token read the data of `OWNER`, or restrict a worker token to that owner's tasks; repeatable"},
-					&cli.DurationFlag{Name: "expires", Usage: "let the token expire after `D`", DefaultText: "never"},
-					&cli.StringFlag{Name: "replaces", Usage: "take over the tasks and schedules of the token `NAME` once it is invalid; the owner and the scope default to that token's"},
+					&cli.DurationFlag{Name: "expires", Usage: "let the token expire after `D`; 0 means never", DefaultText: "never"},
+					&cli.StringFlag{Name: "replaces", Usage: "take over the tasks and schedules of the token `NAME` once it is invalid; every other flag defaults to that token's value"},
 				}, cmdline.ServiceFlags()...),
 				Action: createToken,
 			},
@@ -85,12 +85,15 @@ func withTokens(c *cli.Context, do func(auth.Tokens) error) error {
 	return withAPIOrServers(c,
 		func(api *client.Client) error { return do(api) },
 		func(sessions *coordinator.Client, log zerolog.Logger) error {
-			err := do(auth.Store{Sessions: sessions, Log: log})
-			if errors.Is(err, coordinator.ErrNoAuth) {
-				return cmdline.WithHint(err, accessHint)
-			}
-			return err
+			return withAccessHint(do(auth.Store{Sessions: sessions, Log: log}))
 		})
+}
+
+func withAccessHint(err error) error {
+	if errors.Is(err, coordinator.ErrNoAuth) {
+		return cmdline.WithHint(err, accessHint)
+	}
+	return err
 }
 
 // withAPIOrServers calls the function for the kind of connection that the command's settings select.
@@ -106,6 +109,11 @@ func withAPIOrServers(c *cli.Context, viaAPI func(*client.Client) error, direct 
 		defer client.Close()
 		return viaAPI(client)
 	}
+	return withServers(c, direct)
+}
+
+// withServers connects directly to the servers, and calls a function.
+func withServers(c *cli.Context, direct func(*coordinator.Client, zerolog.Logger) error) error {
 	cfg, connected, err := connect.QuietConfig(c)
 	if err != nil {
 		return err
@@ -136,8 +144,13 @@ func createToken(c *cli.Context) error {
 	}
 	t := auth.Token{Name: name, Owner: c.String("owner"), Role: auth.Role(c.String("role")), Replaces: c.String("replaces")}
 	t.Scope = auth.Scope{Queues: c.StringSlice("queue"), Handlers: c.StringSlice("handler"), Owners: c.StringSlice("for")}
-	if c.IsSet("expires") {
-		t.Expires = time.Now().Add(c.Duration("expires"))
+	if t.Replaces != "" && !c.IsSet("role") {
+		t.Role = ""
+	}
+	if lifetime := c.Duration("expires"); lifetime != 0 {
+		t.Expires = time.Now().Add(lifetime)
+	} else {
+		t.NeverExpires = t.Replaces != "" && c.IsSet("expires")
 	}
 	if err := t.Validate(); err != nil {
 		return cmdline.Usagef(c, "%v", err)
@@ -147,6 +160,9 @@ func createToken(c *cli.Context) error {
 		if errors.Is(err, auth.ErrTokenExists) {
 			return &cmdline.Failure{Err: err, Code: cmdline.ExitUsage, Hint: fmt.Sprintf("revoke it first, or choose another name and add --owner %s", cmp.Or(t.Owner, name))}
 		}
+		if err == nil && t.Replaces != "" {
+			t = noteInheritance(c.Context, tokens, t)
+		}
 		if err == nil && t.Role == auth.Worker && t.Scope.IsZero() {
 			console.Notef("this token can receive every owner's payloads and secrets; restrict a worker token with --for, --queue or --handler")
 		}
@@ -155,6 +171,18 @@ func createToken(c *cli.Context) error {
 		}
 		return err
 	})
+}
+
+// noteInheritance prints the rights and the expiry of a new replacement, and returns the stored token.
+func noteInheritance(ctx context.Context, tokens auth.Tokens, requested auth.Token) auth.Token {
+	all, _ := tokens.Tokens(ctx) // An error must not withhold the new secret.
+	for _, t := range all {
+		if t.Name == requested.Name {
+			console.Notef("the token %s has the %s; expires: %s", t.Name, t.Rights(), expiryText(t))
+			return t
+		}
+	}
+	return requested
 }
 
 func revokeToken(c *cli.Context) error {
@@ -235,8 +263,8 @@ func listTokens(c *cli.Context) error {
 }
 
 func expiryText(t auth.Token) string {
-	if t.Person != (auth.Person{}) {
-		if t.Expires = t.Person.SignedInUntil; !time.Now().Before(t.Expires) {
+	if t.Person != (auth.Person{}) || !t.SignedInUntil.IsZero() {
+		if t.Expires = cmp.Or(t.SignedInUntil, t.Person.SignedInUntil); !time.Now().Before(t.Expires) {
 			return "signed out"
 		}
 	}

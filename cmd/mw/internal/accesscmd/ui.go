@@ -10,15 +10,16 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
-	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api/webui"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/security/caller"
+	"github.com/rs/zerolog"
 	"github.com/urfave/cli/v2"
 )
 
@@ -28,9 +29,10 @@ func UICommand() *cli.Command {
 		Name:      "ui",
 		Usage:     "open the web UI in a browser, signed in",
 		UsageText: "mw ui [flags]",
-		Description: `Signs in with the token from "mw login" or MW_TOKEN. With a direct connection
-to the servers, it creates an admin token named ui-USER that expires after 12
-hours, and opens the active master's UI.
+		Description: `Creates a sign-in that is valid for 12 hours, or until you sign out in the UI.
+It has the rights of the token from "mw login" or MW_TOKEN. With a direct
+connection to the servers, it belongs to the admin token ui-USER, and opens the
+active master's UI.
 
 The browser is $BROWSER, or the desktop's default. Without a desktop, the
 command prints the sign-in link. Treat that link like a password.
@@ -93,14 +95,14 @@ func browserCommand() []string {
 	return nil
 }
 
-// uiLogin returns the UI's address and a valid token.
+// uiLogin returns the UI's address and the secret of a new sign-in.
 func uiLogin(c *cli.Context) (connect.Login, error) {
 	login, err := connect.SelectedLogin(c)
 	if err != nil {
 		return login, err
 	}
 	if login.URL != "" {
-		return verify(c, login)
+		return signInWithToken(c, login)
 	}
 	var masters ops.Masters
 	err = connect.WithClient(c, func(q ops.Queue) (err error) {
@@ -121,26 +123,27 @@ func uiLogin(c *cli.Context) (connect.Login, error) {
 	if login.URL == "" {
 		return login, cmdline.WithHint(errors.New(cmp.Or(masters.Error, "the active master does not serve the HTTP API")), `start "mw master" without --api-listen none, or run "mw login URL"`)
 	}
-	owner := cmp.Or(caller.From(c.Context).Name, "admin")
-	token := auth.Token{Name: "ui-" + owner, Owner: owner, Role: auth.Admin, Expires: time.Now().Add(12 * time.Hour)}
-	err = withTokens(c, func(tokens auth.Tokens) (err error) {
-		if err = tokens.RevokeToken(c.Context, token.Name); err == nil || errors.Is(err, auth.ErrNoToken) {
-			login.Token, err = tokens.CreateToken(c.Context, token)
-		}
-		return err
+	err = withServers(c, func(sessions *coordinator.Client, log zerolog.Logger) (err error) {
+		login.Token, err = auth.Store{Sessions: sessions, Log: log}.SignInAs(c.Context, auth.UIToken(caller.From(c.Context).Name))
+		return withAccessHint(err)
 	})
-	if err == nil && isDev {
-		return verify(c, login)
+	if err != nil || !isDev {
+		return login, err
 	}
-	return login, err
+	client, _, err := connect.OpenAPI(c, login) // The API may be that of another "mw dev".
+	if err != nil {
+		return login, err
+	}
+	return login, client.Close()
 }
 
-// verify checks the login's token, and reduces its URLs to one that responds.
-func verify(c *cli.Context, login connect.Login) (connect.Login, error) {
+// signInWithToken returns a new sign-in of the login's token, with the URL that has responded.
+func signInWithToken(c *cli.Context, login connect.Login) (connect.Login, error) {
 	client, _, err := connect.OpenAPI(c, login)
 	if err != nil {
 		return login, err
 	}
-	login.URL = client.CurrentURL()
-	return login, client.Close()
+	defer client.Close()
+	secret, err := client.CreateSignIn(c.Context)
+	return connect.Login{URL: client.CurrentURL(), Token: secret}, err
 }

@@ -30,6 +30,9 @@ type Login struct {
 	Token string `json:"token"`
 	CA    string `json:"ca,omitempty"` // PEM certificates that replace the system's CAs
 
+	// SignedInUntil is set if the token comes from a sign-in, which "mw logout" must revoke.
+	SignedInUntil time.Time `json:"signed_in_until,omitzero"`
+
 	attemptCA string // trusted in addition
 	isAttempt bool
 }

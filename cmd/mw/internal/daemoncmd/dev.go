@@ -11,7 +11,6 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
-	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api/webui"
@@ -70,14 +69,6 @@ Examples:
 			if cfg.Store, err = filepath.Abs(filepath.Join(cfg.Dir, "blobs")); err != nil {
 				return err
 			}
-			var page string
-			cfg.Page = func(address string) {
-				if page == "" {
-					page = address
-					return
-				}
-				console.Notef("next web UI sign-in link: %s", address)
-			}
 			started := sync.OnceFunc(connect.AnnounceDevStartup())
 			defer started()
 			q, err := cmdline.RetryBind(local.Open, cfg)
@@ -103,7 +94,7 @@ Examples:
 				return interrupt.IgnoreCancellation(ctx, err)
 			}
 			defer stopAPI()
-			printDev(c.App.Writer, cfg, devSummary{addr: q.Coordinator().Servers[0], page: page, accessFile: file, who: who, api: api, isTemporary: isTemporary})
+			printDev(c.App.Writer, cfg, devSummary{addr: q.Coordinator().Servers[0], accessFile: file, who: who, api: api, isTemporary: isTemporary})
 			select {
 			case err := <-ran:
 				return interrupt.IgnoreCancellation(ctx, err)
@@ -175,7 +166,7 @@ func devConfig(c *cli.Context) (local.Config, error) {
 
 // A devSummary holds the facts that "mw dev" prints at start-up, apart from its configuration.
 type devSummary struct {
-	addr, page  string
+	addr        string
 	accessFile  string // this machine's access file, if any; clients of "mw dev" must ignore it
 	who         string // who can submit
 	api         connect.Login
@@ -194,9 +185,9 @@ func printDev(w io.Writer, cfg local.Config, s devSummary) {
 	fmt.Fprintf(w, "access    %s\n", s.who)
 	if s.api.URL != "" {
 		fmt.Fprintf(w, "API       %s\ntoken     %s\n", s.api.URL, s.api.Token)
-		s.page = webui.SignInLink(s.api.URL, s.api.Token)
+		fmt.Fprintf(w, "web UI    %s\n", webui.SignInLink(s.api.URL, s.api.Token))
 	}
-	fmt.Fprintf(w, "web UI    %s\n\nIn another terminal:\n", s.page)
+	fmt.Fprint(w, "\nIn another terminal:\n")
 	if saved, _ := connect.ReadLogin(connect.LoginPath()); s.addr != "127.0.0.1:2181" || saved.URL != "" {
 		fmt.Fprintf(w, "   export MW_SERVERS=%s\n", s.addr)
 	}

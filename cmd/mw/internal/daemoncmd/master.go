@@ -4,16 +4,12 @@ package daemoncmd
 
 import (
 	"cmp"
-	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
-	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/api/web"
 	"github.com/mwqueue/mw/internal/cluster/host"
 	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/internal/sys/machine"
@@ -38,8 +34,8 @@ takes over when the leader stops or dies, or within five seconds if its machine
 goes silent.
 
 Each master serves the HTTP API and the web UI on --api-listen. Both require a
-token from "mw token"; "mw ui" opens the UI. The UI is also available on
---listen, with a one-time sign-in link from the master's log.
+token from "mw token"; "mw ui" opens the UI. The master also logs a sign-in
+link that works once.
 
 During an outage of the blob store, a master spools the output of remote workers
 below $MW_DATA. On SIGTERM, SIGHUP or Ctrl-C it hands over to a standby and
@@ -49,7 +45,7 @@ Examples:
    mw master & mw master &
    mw master --retention 24h --retain-tasks 50000`,
 		Flags: slices.Concat([]cli.Flag{
-			&cli.StringFlag{Name: "listen", Value: "127.0.0.1:0", Usage: "serve the web UI, health check and metrics on `ADDR`; port 0 picks a free port"},
+			&cli.StringFlag{Name: "listen", Value: "127.0.0.1:0", Usage: "serve the health check, metrics and sign-in link on `ADDR`; port 0 picks a free port"},
 			&cli.IntFlag{Name: "max-waiting", Value: limits.DefaultBacklogTasks, Usage: "reject submits while `N` tasks are waiting in the cluster"},
 			&cli.StringFlag{Name: "max-waiting-bytes", Value: task.SizeText(limits.DefaultBacklogBytes), Usage: "reject submits while the waiting tasks take `SIZE` in total"},
 			&cli.DurationFlag{Name: "retention", Value: time.Hour, Usage: "move finished tasks to the history after `D`"},
@@ -96,12 +92,8 @@ Examples:
 			if url != "" {
 				m.AdvertiseAPI(url)
 				cfg.Log.Info().Str("url", url).Msg("serving the HTTP API and the web UI")
+				serveSignInLink(m, cfg, url)
 			}
-			page, err := servePage(m, cfg) // Start the web UI last, because servePage logs the sign-in link.
-			if err != nil {
-				return err
-			}
-			defer page.Close()
 			host.NotifyStarted(cfg.Log)
 			c.Context = ctx
 			if err := checkConnectivity(c, cfg.Coordinator); err != nil {
@@ -164,32 +156,4 @@ func MasterConfig(c *cli.Context) (master.Config, error) {
 	cfg.CertFile, cfg.APICertFile = cmdline.Global(c, "tls-cert"), c.String("api-cert")
 	cfg.Coordinator, err = connect.Config(c, cfg.Log)
 	return cfg, err
-}
-
-// servePage enables the master's web UI and announces its one-time sign-in link.
-func servePage(m *master.Master, cfg master.Config) (*web.Page, error) {
-	page, err := web.New(web.Config{
-		Coordinator: cfg.Coordinator,
-		Addr:        coordinator.Advertise(m.Addr()),
-		Tell:        func(link string) { announceSignIn(cfg.Log, link) },
-		Log:         cfg.Log,
-	})
-	if err == nil {
-		m.ServePage(page)
-	}
-	return page, err
-}
-
-// announceSignIn logs a sign-in link. On a host of "mw cluster", it stores the link in a private file instead.
-func announceSignIn(log zerolog.Logger, link string) {
-	file := os.Getenv(host.SignInFileVariable)
-	if file == "" {
-		log.Info().Str("addr", link).Msg("web UI sign-in link")
-		return
-	}
-	if err := cmp.Or(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, []byte(link+"\n"), 0o600)); err != nil {
-		log.Warn().Err(err).Msg("cannot store the web UI sign-in link")
-		return
-	}
-	log.Info().Str("path", file).Msg("web UI sign-in link stored")
 }

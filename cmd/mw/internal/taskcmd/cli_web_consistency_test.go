@@ -16,8 +16,9 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/api/web"
+	"github.com/mwqueue/mw/internal/api/server"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/tools/top"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -30,8 +31,8 @@ type frontEnds struct {
 	t       *testing.T
 	cfg     coordinator.Config
 	session *coordinator.Session
-	page    *web.Page
-	cookie  *http.Cookie
+	api     *server.Server
+	token   string
 }
 
 func newFrontEnds(t *testing.T) *frontEnds {
@@ -43,13 +44,13 @@ func newFrontEnds(t *testing.T) *frontEnds {
 	for _, path := range []string{task.TasksPath, task.WorkersPath, task.AssignPath} {
 		f.create(path, "")
 	}
-	var login string
-	f.page, err = web.New(web.Config{Coordinator: f.cfg, Addr: "127.0.0.1:80", Tell: func(url string) { login = url }})
+	f.api, err = server.New(server.Config{Coordinator: f.cfg})
 	f.check(err)
-	t.Cleanup(func() { f.page.Close() })
-	w := httptest.NewRecorder()
-	f.page.ServeHTTP(w, httptest.NewRequest(http.MethodGet, login, nil))
-	f.cookie = w.Result().Cookies()[0]
+	t.Cleanup(func() { f.api.Close() })
+	sessions := coordinator.NewClient(f.cfg)
+	defer sessions.Close()
+	f.token, err = auth.Store{Sessions: sessions}.SignInAs(t.Context(), auth.UIToken("admin"))
+	f.check(err)
 	return f
 }
 
@@ -98,8 +99,8 @@ func (f *frontEnds) table(args ...string) map[string]map[string]string {
 func (f *frontEnds) web(path string, v any) {
 	f.t.Helper()
 	r, w := httptest.NewRequest(http.MethodGet, path, nil), httptest.NewRecorder()
-	r.AddCookie(f.cookie)
-	if f.page.ServeHTTP(w, r); w.Code != http.StatusOK {
+	r.Header.Set("Authorization", "Bearer "+f.token)
+	if f.api.ServeHTTP(w, r); w.Code != http.StatusOK {
 		f.t.Fatalf("GET %s: %d %s", path, w.Code, w.Body)
 	}
 	f.check(json.Unmarshal(w.Body.Bytes(), v))

@@ -1,6 +1,6 @@
 // The entry point: signs in, draws the navigation, and selects the view for the current URL.
 import {html, render, useEffect, useErrorBoundary, useLayoutEffect, useRef, useState} from './lib/html.js';
-import {canSubmit, get, session, viewedOwners} from './lib/api.js';
+import {call, canSubmit, get, isAdmin, session, viewedOwners} from './lib/api.js';
 import {Header, Notice, Table} from './lib/components.js';
 import {ask, Dialogs} from './lib/dialogs.js';
 import {Icon} from './lib/icons.js';
@@ -47,7 +47,7 @@ function viewOf({parts: [first, name], params}) {
     case 'queues': return [Queues];
     case 'cluster': case 'service': return [Cluster];
     case 'audit': return [Audit];
-    case 'tree': return [session.token ? NotFound : Znodes];
+    case 'tree': return [isAdmin() ? Znodes : NotFound];
     default: return [NotFound];
   }
 }
@@ -114,7 +114,7 @@ function Shell({onSignOut}) {
         <span><strong title=${user.person && 'Owner: ' + user.owner}>${user.person ? user.person.email ?? user.name : user.owner}</strong> <span class="chip">${[user.role, viewedOwners().join(', ')].filter(Boolean).join(' for ')}</span></span>
         <span>
           <button class="plain optional" onClick=${showShortcuts}>Shortcuts</button>
-          ${session.token && html`<button class="plain" onClick=${onSignOut}>Sign out</button>`}
+          <button class="plain" onClick=${onSignOut}>Sign out</button>
         </span>
       </div>
     </header>
@@ -134,10 +134,25 @@ function Shell({onSignOut}) {
 
 function App() {
   useEvent('hashchange');
-  const [{status, error}, setState] = useState({status: 'connecting'}), retry = useRef(), [terminalToken, setTerminalToken] = useState('');
+  const [{status, error, onRetry}, setState] = useState({status: 'connecting'}), retry = useRef(), [terminalToken, setTerminalToken] = useState('');
   const signOut = error => {
     session.token = '';
     setState({status: 'signed out', error});
+  };
+  // The browser forgets the token first, so that it keeps no access even if the revocation fails.
+  const revoke = async token => {
+    session.token = '';
+    try {
+      await call('POST', 'sign-out', {headers: {Authorization: 'Bearer ' + token}, signal: AbortSignal.timeout(10000), keepalive: true});
+    } catch (cause) {
+      const error = new Error('Your sign-in may still be valid, because its revocation failed. This browser no longer stores it. ' + cause.message);
+      if (cause.status !== 401) return setState({status: 'signed out', error, onRetry: () => revoke(token)});
+    }
+    setState({status: 'signed out'});
+  };
+  const onSignOut = () => {
+    setState({status: 'signing out'});
+    revoke(session.token);
   };
   const signIn = async () => {
     clearTimeout(retry.current);
@@ -177,14 +192,15 @@ function App() {
   }, [linkToken]);
   useEffect(() => {
     // Several requests can be rejected together. The later ones must not erase the reason.
-    addEventListener('mw-signed-out', (/** @type {CustomEvent} */ event) => session.token ? signOut(event.detail) : setState(old => old.status === 'signed out' ? old : {status: 'signed out'}));
+    addEventListener('mw-signed-out', (/** @type {CustomEvent} */ event) => session.token ? signOut(event.detail) : setState(old => ['signing out', 'signed out'].includes(old.status) ? old : {status: 'signed out'}));
     addEventListener('storage', signIn); // Another tab has signed in or out.
     if (isProviderResponse()) acceptProviderResponse();
     else if (linkToken === undefined) signIn();
   }, []);
   if (status === 'connecting' || linkToken !== undefined) return html`<main class="sign-in"><p class="loading">${error ? error.message + ' Reconnecting…' : 'Loading…'}</p></main>`;
+  if (status === 'signing out') return html`<main class="sign-in"><p class="loading">Signing out…</p></main>`;
   if (location.hash === terminalView) return html`<${TerminalSignIn} token=${terminalToken} />`;
-  return status === 'signed in' ? html`<${Shell} onSignOut=${() => signOut()} />` : html`<${SignIn} error=${error} onToken=${acceptToken} />`;
+  return status === 'signed in' ? html`<${Shell} onSignOut=${onSignOut} />` : html`<${SignIn} error=${error} onRetry=${onRetry} onToken=${acceptToken} />`;
 }
 
 document.querySelector('#starting').remove();

@@ -27,8 +27,7 @@ export const viewedOwners = () => session.user.role === 'viewer' && session.user
 // reads reports whether the user may read the arguments, output, results and journals of an owner's tasks.
 export const reads = owner => owns(owner) || viewedOwners().includes(owner);
 
-// A browser that signed in with a one-time key has no token, and cannot submit or edit tasks.
-export const canSubmit = () => Boolean(session.token) && ['user', 'admin'].includes(session.user.role);
+export const canSubmit = () => ['user', 'admin'].includes(session.user.role);
 
 export class APIError extends Error {
   constructor({status = 0, code = '', detail}) {
@@ -51,11 +50,11 @@ const isFromMaster = headers => headers.has('Mw-Master') || (headers.get('Conten
 
 // send returns a successful response, or throws an APIError. The path is relative to /v1/.
 /** @type {(method: string, path: string, options?: Record<string, any>) => Promise<Response>} */
-export async function send(method, path, {params, body, signal, headers, base = 'v1/'} = {}) {
+export async function send(method, path, {params, body, signal, headers, keepalive} = {}) {
   let response;
   try {
-    response = await fetch(base + path + queryString(params), {
-      method, signal, body: body === undefined ? undefined : encodeRequest(body),
+    response = await fetch('v1/' + path + queryString(params), {
+      method, signal, keepalive, body: body === undefined ? undefined : encodeRequest(body),
       headers: {...session.token && {Authorization: 'Bearer ' + session.token}, ...body !== undefined && {'Content-Type': 'application/json'}, ...headers},
     });
   } catch (error) {
@@ -68,7 +67,7 @@ export async function send(method, path, {params, body, signal, headers, base = 
   }
   if (response.ok) return response;
   const problem = await response.json().catch(() => ({}));
-  const error = new APIError({status: response.status, code: problem.code ?? (problem.error && 'invalid'), detail: problem.detail ?? problem.error ?? `The server responded with status ${response.status}.`});
+  const error = new APIError({status: response.status, code: problem.code, detail: problem.detail ?? `The server responded with status ${response.status}.`});
   if (response.status === 401) dispatchEvent(new CustomEvent('mw-signed-out', {detail: error}));
   throw error;
 }

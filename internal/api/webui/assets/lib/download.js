@@ -1,13 +1,13 @@
 // Saves a response of the API as a file.
-import {call, session} from './api.js';
+import {call} from './api.js';
 import {notify} from './dialogs.js';
 import {queryString} from './router.js';
 
 // download starts a download. A link cannot carry a header, so it carries a ticket for this URL instead
-// of the token. A browser without a token has a session cookie.
+// of the token.
 export async function download(path, params, name) {
   try {
-    const {ticket} = session.token ? await call('POST', 'download-tickets', {body: {url: '/v1/' + path + queryString(params)}}) : {};
+    const {ticket} = await call('POST', 'download-tickets', {body: {url: '/v1/' + path + queryString(params)}});
     Object.assign(document.createElement('a'), {href: 'v1/' + path + queryString({...params, ticket}), download: name}).click();
   } catch (error) {
     notify(`Cannot download ${name}: ${error.message}`, 'failed');

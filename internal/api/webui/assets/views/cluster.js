@@ -1,6 +1,6 @@
 // The masters, the coordination servers, the blob store and single sign-on.
 import {html} from '../lib/html.js';
-import {isAdmin, session} from '../lib/api.js';
+import {isAdmin} from '../lib/api.js';
 import {Card, Header, Notice, Pending, State, Table, Time, WorkerLink} from '../lib/components.js';
 import {bytes, count} from '../lib/format.js';
 import {useGet} from '../lib/poll.js';
@@ -49,7 +49,7 @@ export function Cluster() {
   const masters = useGet('cluster/masters'), servers = useGet('cluster/servers', {}, 3000), number = text => text && count(Number(text));
   const has = field => servers.data.servers.some(server => server[field] !== undefined);
   return html`<>
-    <${Header} title="Cluster">${!session.token && html`<a class="button" href=${href('tree')}>Browse znodes</a>`}<//>
+    <${Header} title="Cluster">${isAdmin() && html`<a class="button" href=${href('tree')}>Browse znodes</a>`}<//>
     <${Card} id="masters" title="Masters" tools=${masters.data?.term && html`<span class="muted">Term ${masters.data.term}</span>`}>
       ${!masters.data ? html`<${Pending} poll=${masters} />` : masters.data.error ? html`<${Notice} tone="failed">The masters are unknown, because ${masters.data.error}.<//>` : html`<${Table} label="Masters" rows=${masters.data.masters} columns=${[
         ['Master', m => m.host ?? m.addr, 'grow mono'], shareHost(masters.data.masters) && ['Address', m => m.addr, 'mono'],
@@ -63,6 +63,6 @@ export function Cluster() {
       has('bytes') && ['Data', s => s.bytes && bytes(Number(s.bytes)), 'number optional'], ['Version', s => s.version?.split(',')[0], 'optional clip'],
     ]} />`}<//>
     <${BlobStore} />
-    ${session.token && isAdmin() && html`<${SingleSignOn} />`}
+    ${isAdmin() && html`<${SingleSignOn} />`}
   <//>`;
 }

@@ -17,7 +17,7 @@ function SingleSignOn({url}) {
   <//>`;
 }
 
-export function SignIn({error, onToken}) {
+export function SignIn({error, onRetry, onToken}) {
   const url = useGet('sign-in', {}, 0).data?.url;
   const submit = event => {
     event.preventDefault();
@@ -27,6 +27,7 @@ export function SignIn({error, onToken}) {
   return html`<main class="sign-in"><form class="card padded" onSubmit=${submit}>
     <${Title}>Sign in to mw<//>
     <${Problem} error=${error} />
+    ${onRetry && html`<button type="button" onClick=${onRetry}>Sign out again</button>`}
     ${url && html`<${SingleSignOn} url=${url} />`}
     <${Field} label=${url ? 'Or paste a token' : 'Token'} name="token" type="password" required autofocus />
     <button class=${url ? undefined : 'primary'}>Sign in</button>

@@ -61,7 +61,7 @@ export function Tasks({kind, params}) {
   return html`<>
     <${Header} title=${capitalize(noun)}>
       ${isFiltered && html`<a href=${'#/' + noun}>Clear filters</a>`}
-      ${session.token && !params.owner && viewedOwners().length === 0 && html`<a class="button" href=${withParams({owner: session.user.owner, cursor: ''})}>Mine</a>`}
+      ${!params.owner && viewedOwners().length === 0 && html`<a class="button" href=${withParams({owner: session.user.owner, cursor: ''})}>Mine</a>`}
     <//>
     <div class="filters">
       <${Filter} name="q" label="Name, command or error" wide />
