@@ -62,7 +62,7 @@ var (
 		Summary: "Pause or resume a queue, or change its settings",
 	}
 	ResumeRestored = Call[None, None]{
-		Name: "resumeRestored", Method: "DELETE", Path: "/v1/restore-pause", Role: auth.Admin,
+		Name: "resumeRestored", Method: "DELETE", Path: "/v1/restore-pause", Role: auth.Admin, Writes: true,
 		Summary: "Resume the queues and schedules that a restore has paused",
 	}
 

@@ -28,10 +28,12 @@ mw cluster restore --yes --address "$server.$NAME-server.$NAMESPACE.svc" "$@" > 
 restore=$!
 trap 'kill $restore; exit 1' TERM
 is_restored=false
+is_paused=false
 while IFS= read -r line; do
 	case $line in
 	"mw cluster join "* | *"to add a server, run"*) ;;
 	"$server is ready") is_restored=true; kill $restore ;;
+	*"mw queue resume --restored"*) is_paused=true ;;
 	"mw: hint: "*systemctl*) echo "scale $NAME-server to 0, wait until its pods are gone, and create this pod again" ;;
 	*) echo "$line" ;;
 	esac
@@ -65,7 +67,7 @@ The recovery has succeeded. Run these commands, but omit "mw store adopt" if the
 END
 # The backup lacks the hosts and tokens of newer pods.
 [ -z "$BACKUP" ] || echo "  $kubectl rollout restart deployment --selector $POOLS"
-cat << END
+! $is_paused || cat << END
 
 All queues and schedules are paused. Cancel the tasks that must not run again, and then run:
 
