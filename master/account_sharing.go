@@ -30,7 +30,7 @@ func (m *Master) prepareAccounts(ctx context.Context, s *coordinator.Session) er
 // inheritSharing lets the owners of an upgraded cluster keep their accounts, so that none of their schedules is stranded.
 func (m *Master) inheritSharing(ctx context.Context, s *coordinator.Session) error {
 	data, _, err := s.Get(ctx, task.AssignPath)
-	if err != nil {
+	if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
 		return fmt.Errorf("read the master's term: %w", err)
 	}
 	term := task.ParseTerm(data)
