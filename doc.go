@@ -2,7 +2,7 @@
 // Go functions as background tasks, with retries, timeouts, priorities and schedules.
 //
 // Connect with the cluster's URL and a token from "mw token create". The defaults are the environment
-// variables MW_URL and MW_TOKEN, or else a local "mw dev":
+// variables MW_URL and MW_TOKEN, or else a local queue:
 //
 //	c, err := mw.Open(mw.ClientConfig{URL: "https://mw.example.com:7181", Token: token})
 //

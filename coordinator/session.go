@@ -114,6 +114,9 @@ func (s *Session) ServerAddr() net.Addr { return s.tr.dialer.RemoteAddr() }
 // can most likely reach this address too.
 func (s *Session) LocalAddr() net.Addr { return s.tr.dialer.LocalAddr() }
 
+// Reconnected returns a channel that is closed after the session's next reconnect.
+func (s *Session) Reconnected() <-chan struct{} { return s.tr.conns.refreshed() }
+
 // Lease returns the earliest time at which the service could expire the session. Every successful
 // probe extends the lease. When the lease expires, the session ends with [ErrSessionLost].
 func (s *Session) Lease() time.Time { return s.lease.expiry() }

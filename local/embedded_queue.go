@@ -32,7 +32,7 @@ import (
 
 // Config configures a [Queue]. The zero value of a field selects its default.
 type Config struct {
-	// Dir is the directory for the server's log and the workers' output. It is required.
+	// Dir is the directory for the server's log, the blob store and the workers' output. It is required.
 	Dir string
 
 	// Listen is the server's address. Default: 127.0.0.1:0, which picks a free port.
@@ -50,8 +50,8 @@ type Config struct {
 	Handlers map[string]worker.Handler
 	Guard    []string
 
-	// Store is passed to each master as master.Config.DefaultStore. If the store has been deleted,
-	// [Queue.Run] creates an empty store.
+	// Store is the directory of the blob store. If the store has been deleted, [Queue.Run] creates an empty store.
+	// Default: "blobs" in Dir.
 	Store string
 
 	// ContainerRuntime is passed to each worker; see worker.Config.
@@ -79,7 +79,9 @@ func (c Config) withDefaults() (Config, error) {
 	c.Masters = cmp.Or(c.Masters, 1)
 	c.Workers = cmp.Or(c.Workers, 1)
 	c.SessionTimeout = cmp.Or(c.SessionTimeout, 5*time.Second)
-	return c, nil
+	store, err := filepath.Abs(cmp.Or(c.Store, filepath.Join(c.Dir, "blobs")))
+	c.Store = store
+	return c, err
 }
 
 // A Queue is a server, masters and workers in one process. They hold their directories and ports
@@ -215,7 +217,7 @@ func (q *Queue) Run(ctx context.Context) error {
 
 // replaceMissingStore keeps tasks from waiting for a deleted store. No other machine can have it.
 func (q *Queue) replaceMissingStore(ctx context.Context) error {
-	if q.cfg.Store == "" || ctx.Err() != nil {
+	if ctx.Err() != nil {
 		return nil
 	}
 	s, err := coordinator.Connect(ctx, q.Coordinator())

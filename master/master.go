@@ -229,9 +229,13 @@ type Config struct {
 	// expiry like that of CertFile.
 	APICertFile string
 
-	// DefaultStore is a directory, as an absolute path, that becomes the cluster's blob store unless
-	// "mw store" has configured the store. Default: none.
+	// DefaultStore is a directory, as an absolute path, in which the master creates the cluster's blob store, unless
+	// the cluster has ever had a store. Default: none.
 	DefaultStore string
+
+	// PassiveStore turns off the periodic probes and the garbage collection of the blob store. It is for tests in virtual
+	// time, in which a simulated month would otherwise take a million file operations.
+	PassiveStore bool
 
 	// Version is the program version to display. Default: none.
 	Version string

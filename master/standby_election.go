@@ -83,7 +83,7 @@ func (m *Master) campaign(ctx context.Context, s *coordinator.Session) error {
 	c.alarm.Stop()
 	defer c.pool.Close()
 	defer c.alarm.Stop()
-	defer c.listen()() // closes the port last, after all goroutines of this candidate have exited
+	defer c.listen(following)() // closes the port last, after all goroutines of this candidate have exited
 	defer c.wg.Wait()
 	defer cancel()
 	if err := s.EnsureTree(ctx); err != nil {
@@ -99,10 +99,10 @@ func (m *Master) campaign(ctx context.Context, s *coordinator.Session) error {
 	}
 	if m.cfg.DefaultStore != "" {
 		if err := c.blobs.UseDefault(ctx, m.cfg.DefaultStore); err != nil && ctx.Err() == nil {
-			m.log.Warn().Err(err).Msg("cannot create the blob store")
+			m.log.Warn().Err(err).Msg(`cannot create the blob store; set a writable MW_DATA, or run "mw store set"`)
 		}
 	}
-	c.blobs.Servers = m.cfg.Coordinator.Servers
+	c.blobs.Servers, c.blobs.Passive = m.cfg.Coordinator.Servers, m.cfg.PassiveStore
 	m.blobs.Store(c.blobs)
 	c.wg.Go(func() { c.blobs.Run(following, c.direct) })
 	c.wg.Go(func() {
@@ -260,7 +260,7 @@ func (c *candidate) logStandingBy(ctx context.Context) {
 // listen opens the port for direct connections, through which standbys detect this master's death.
 // A closed port signals death, so call closePort only after all of the candidate's goroutines have
 // exited.
-func (c *candidate) listen() (closePort func()) {
+func (c *candidate) listen(ctx context.Context) (closePort func()) {
 	l, err := direct.ListenAs(c.m.cfg.Advertise, c.s.LocalAddr(), c.s.ServerAddr(), c.m.cfg.Ports)
 	if err != nil {
 		c.m.log.Info().Err(err).Msg("cannot listen for direct connections: standbys detect this master's death only when its session expires")
@@ -268,6 +268,9 @@ func (c *candidate) listen() (closePort func()) {
 	}
 	l.SetInstance(c.s.Name())
 	c.direct = l.Record()
+	if c.m.cfg.Advertise == "" {
+		c.wg.Go(func() { l.FollowServer(ctx, c.s) })
+	}
 	stop := c.serveQueries(l)
 	return func() {
 		stop()

@@ -19,7 +19,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// A Queue is a server, a master and workers that run inside the test process. Only the test's
+// A Queue is a server, a master, a blob store and workers inside the test process. Only the test's
 // goroutine may call its methods. The methods fail the test instead of returning errors.
 type Queue struct {
 	t       testing.TB
@@ -49,7 +49,7 @@ const sessionTimeout = 24 * time.Hour
 func New(t testing.TB, mux *mw.Mux, options ...func(*mw.WorkerConfig)) *Queue {
 	t.Helper()
 	checkBubble(t)
-	t.TempDir() // The first call registers the removal of all directories, which must follow the workers' shutdown.
+	store := t.TempDir() // The first call registers the removal of all directories, which must follow the workers' shutdown.
 	// This cleanup runs last; it gives handlers that ignore their context time to finish.
 	t.Cleanup(func() { time.Sleep(24 * time.Hour) })
 	listener := zktest.NewListener()
@@ -61,9 +61,13 @@ func New(t testing.TB, mux *mw.Mux, options ...func(*mw.WorkerConfig)) *Queue {
 	q.must(err)
 	q.inBackground(q.server.Run)
 	const ever = 100 * 365 * 24 * time.Hour // finished tasks never move to the history
-	m, err := master.New(master.Config{Coordinator: q.service, Listener: zktest.NewListener(), Retention: ever, RetainTasks: 1 << 30})
+	m, err := master.New(master.Config{
+		Coordinator: q.service, Listener: zktest.NewListener(), Retention: ever, RetainTasks: 1 << 30,
+		DefaultStore: store, PassiveStore: true,
+	})
 	q.must(err)
 	q.inBackground(m.Run)
+	synctest.Wait() // The master creates the blob store.
 	q.client, err = mw.Open(mw.ClientConfig{Coordinator: q.service, HTTP: q.network.client()})
 	q.must(err)
 	t.Cleanup(func() { _ = q.client.Close() })

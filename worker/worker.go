@@ -293,8 +293,13 @@ func (w *Worker) runSessions(ctx context.Context, drain <-chan struct{}) error {
 			}
 		}
 		began := time.Now()
+		var following sync.WaitGroup
+		if w.direct != nil && w.cfg.Advertise == "" {
+			following.Go(func() { w.direct.FollowServer(s.Context(), s) })
+		}
 		err = w.serve(ctx, drain, s)
 		_ = s.Close()
+		following.Wait()
 		switch {
 		case errors.Is(err, errDrained) || ctx.Err() != nil:
 			return context.Cause(ctx)

@@ -34,6 +34,7 @@ func TestCIRunsTheFirstCommandsOfTheReadme(t *testing.T) {
 }
 
 // TestInteropReadme follows the README from the quick start to the end, in one shell and without changing a command.
+// It therefore runs on a server, a master and workers. TestInteropPreviousReleaseManual runs the examples on "mw dev".
 // The libraries come from a clone of the last commit. The test needs Python with venv, Node.js and the npm registry.
 func TestInteropReadme(t *testing.T) {
 	reference.Interop(t)

@@ -21,7 +21,7 @@ mkdir $DISK
 mount -t tmpfs -o size=16m,nr_inodes=400 tmpfs $DISK
 await() { until eval "$1"; do sleep 0.05; done; }
 mw server --listen $MW_SERVERS --data server 2> server.log &
-mw master 2> master.log &
+MW_HOST_STORE=none mw master 2> master.log &
 mw worker --name small --label disk=small --slots 4 --data $DISK/data 2> small.log &
 await "grep -q 'worker joined' small.log"
 `

@@ -78,7 +78,7 @@ must "a task runs as mw" booted '[ "$(mw submit "id -un")" = mw ]'
 must "another account is refused" booted 'useradd -m ann; su - ann -c "mw submit true" 2>&1 | grep "belongs to another account"'
 must "a member of the group mw is admitted" booted 'usermod -aG mw ann; sleep 1; [ "$(su - ann -c "mw submit echo hello")" = hello ]'
 must "a task can submit" booted 'mw submit "mw submit --detach true"'
-must "the master can keep a blob store" booted 'mw store set /var/lib/mw-master/blobs; cd /etc; mw submit --input passwd "test -s passwd"'
+must "the master has a blob store" booted 'mw store | grep /var/lib/mw-master/blobs; cd /etc; mw submit --input passwd "test -s passwd"'
 must "a running task survives reinstalling the package" booted 'id=$(mw submit --detach "sleep 5; echo went on")
 	dpkg -i /root/mw.deb; mw wait $id; mw logs $id | grep "went on"; mw status $id | grep "attempt 1  *done"'
 must "the package has reloaded the worker" booted 'test "/proc/$(systemctl show --value -p MainPID mw-worker)/exe" -ef "$(command -v mw)"'

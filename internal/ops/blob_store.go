@@ -48,7 +48,7 @@ func newStoreInfo(s blobstore.Settings, err error) (StoreInfo, error) {
 	return StoreInfo{s.Location, s.ID, s.Budget, s.Usage}, err
 }
 
-// firstMasterWait is how long "mw dev" may take to elect a master on a busy machine.
+// firstMasterWait is how long a new queue may take to elect a master on a busy machine.
 const firstMasterWait = 15 * time.Second
 
 // BlobStore returns the store's settings, and its usage at the latest garbage collection.

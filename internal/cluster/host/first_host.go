@@ -13,7 +13,7 @@ import (
 	"github.com/mwqueue/mw/submit"
 )
 
-// EnsureStore creates a blob store at the location, unless the cluster has a store.
+// EnsureStore moves the blob store that the host's master has created to the location. Any other store stays.
 func (h *Host) EnsureStore(ctx context.Context, location blobstore.Location) error {
 	cfg, err := h.Coordinator()
 	if err != nil {
@@ -25,7 +25,8 @@ func (h *Host) EnsureStore(ctx context.Context, location blobstore.Location) err
 	}
 	defer queue.Close()
 	info, err := queue.BlobStore(ctx)
-	if err == nil && info.URL == "" {
+	isUnchosen := info.URL == "" || info.URL == h.Path("blobs")
+	if err == nil && isUnchosen && info.Location != location {
 		_, err = queue.ConfigureStore(ctx, blobstore.Change{Location: &location})
 	}
 	if err != nil {

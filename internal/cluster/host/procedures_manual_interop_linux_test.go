@@ -155,11 +155,12 @@ func recoverManualLosses(t *testing.T, m *manual) {
 	recovery.step(table, "A worker's disk is lost | Start the worker with an empty `--data`")
 	id := zk1.Run("mw submit --detach --name kept 'seq 100000'")
 	zk1.Run("mw wait " + id + " > /dev/null; test $(mw logs " + id + " | wc -l) = 100000")
+	zk1.Await("mw store verify") // waits for spooled uploads
 	w1.Reinstall()
 	installAccess(zk1, ".", w1)
 	startUnit("mw-worker", w1)
 	awaitTaskOn(zk1, "w1")
-	mustFail(t, zk1, "mw logs "+id+" > /dev/null", 125, "available")
+	zk1.Run("test $(mw logs " + id + " | wc -l) = 100000")
 
 	t.Log("a member's data")
 	recovery.step(table, "One ensemble member's data is lost | Start the member with an empty directory")

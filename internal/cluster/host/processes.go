@@ -16,6 +16,9 @@ import (
 // because more users can read the journal than the host's directory.
 const SignInFileVariable = "MW_HOST_SIGN_IN_FILE"
 
+// StoreVariable passes a host's master the directory of the default blob store. Tests set it to "none".
+const StoreVariable = "MW_HOST_STORE"
+
 // TemporaryVariable is set for the worker of a temporary host.
 const TemporaryVariable = "MW_HOST_TEMPORARY"
 
@@ -76,6 +79,7 @@ func (h *Host) settings(process string) (flags []string, defaults map[string]str
 		flags = []string{"--access", h.Path(masterAccessFile), "--api-listen", listenAddress(self.Address, enroll.APIPort)}
 		defaults["MW_DATA"] = h.Path("master")
 		defaults[SignInFileVariable] = filepath.Join(h.Path("master"), "sign-in-link")
+		defaults[StoreVariable] = h.Path("blobs")
 		defaults["MW_MASTER_PORTS"] = enroll.DirectPorts
 		defaults["MW_MASTER_ADVERTISE"] = self.Address
 		defaults["MW_MASTER_API_ADVERTISE"] = self.Address

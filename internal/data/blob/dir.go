@@ -52,6 +52,15 @@ func OpenDir(root string) (*Dir, error) {
 	return &Dir{root}, nil
 }
 
+// RemoveIfEmpty removes a store to which nothing has been written since [CreateDir].
+func (d *Dir) RemoveIfEmpty() error {
+	const initialEntries = 2 // Marker and tempDir
+	if entries, err := os.ReadDir(d.root); err != nil || len(entries) > initialEntries {
+		return err
+	}
+	return os.RemoveAll(d.root)
+}
+
 func (d *Dir) path(key string) string { return filepath.Join(d.root, key) }
 
 // explain distinguishes a missing object from a missing store.

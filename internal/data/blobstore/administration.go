@@ -31,9 +31,9 @@ var ErrSuspended = errors.New("no blob was deleted")
 // garbage collection.
 const answerTimeout = 30 * time.Second
 
-// ensureZnodes creates the store's znodes with the given settings, unless they exist.
-func ensureZnodes(ctx context.Context, s *coordinator.Session, settings Settings) error {
-	settings.ID, settings.Budget = newStoreID(), DefaultBudget
+// ensureZnodes creates the store's znodes, unless they exist.
+func ensureZnodes(ctx context.Context, s *coordinator.Session) error {
+	settings := Settings{ID: newStoreID(), Budget: DefaultBudget}
 	return zkretry.InSession(s, coordinator.ErrNodeExists).Do(ctx, func(s *coordinator.Session) error {
 		if _, exists, err := s.Exists(ctx, Path); exists || err != nil {
 			return err
@@ -56,7 +56,7 @@ func (c *Client) Configure(ctx context.Context, change Change) (settings Setting
 		request = locationRequest{location: *change.Location, isNew: change.New}
 	}
 	err = zkretry.Reconnecting(c.session).Do(ctx, func(s *coordinator.Session) error {
-		err := ensureZnodes(ctx, s, Settings{})
+		err := ensureZnodes(ctx, s)
 		if err == nil && request.location.URL != "" {
 			err = request.send(ctx, s)
 		}

@@ -92,7 +92,7 @@ func TestStoreWithoutAClaimNeedsNoAdoption(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openSite(t, waltest.New(1))
 		Must(0, c.s.EnsureTree(c.ctx))
-		Must(0, ensureZnodes(c.ctx, c.s, Settings{Location: Location{URL: t.TempDir()}}))
+		setLocation(c.ctx, c.s, t.TempDir())
 		Must(openBackend(c.ctx, Must(c.Settings(c.ctx)).root(), true))
 		defer c.stop()
 		removed, kept := Must(c.run("a", "a")), Must(c.run("b", "b"))

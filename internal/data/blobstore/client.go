@@ -39,6 +39,7 @@ type Client struct {
 type route struct {
 	blob.Backend
 	root      Location
+	isDefault bool            // the store can move at any time
 	transport *http.Transport // nil for direct access
 	expires   time.Time       // when direct access is tried again; zero if the route does not expire
 }
@@ -102,7 +103,7 @@ func (c *Client) Require(ctx context.Context) (Settings, error) {
 }
 
 // RequireWithin is like [Client.Require]. If the cluster has neither a store nor an active master, it
-// waits up to the given time for a master, because "mw dev" creates its store before the election.
+// waits up to the given time for a master, because the first master creates the store before the election.
 func (c *Client) RequireWithin(ctx context.Context, wait time.Duration) (Settings, error) {
 	settings, err := c.Settings(ctx)
 	if err != nil || settings.URL != "" {
@@ -148,7 +149,11 @@ func (c *Client) do(ctx context.Context, request func(blob.Backend) error) error
 	if err != nil {
 		return err
 	}
-	err = blob.Classify(request(r.Backend))
+	return c.doVia(ctx, r, request)
+}
+
+func (c *Client) doVia(ctx context.Context, r *route, request func(blob.Backend) error) error {
+	err := blob.Classify(request(r.Backend))
 	if err == nil || errors.Is(err, blob.ErrNotFound) || ctx.Err() != nil {
 		return err
 	}
@@ -191,13 +196,13 @@ func (c *Client) currentRoute(ctx context.Context) (*route, error) {
 		return r, nil
 	}
 	if at := c.refused.Load(); at != nil && time.Since(*at) < detourTime {
-		r := &route{root: root, expires: at.Add(detourTime)}
+		r := &route{root: root, isDefault: settings.Default, expires: at.Add(detourTime)}
 		if c.withSession(ctx, func(s *coordinator.Session) error { return c.routeThroughMaster(ctx, s, r) }) == nil {
 			c.route.Swap(r).close()
 			return r, nil
 		}
 	}
-	r := &route{root: root}
+	r := &route{root: root, isDefault: settings.Default}
 	var directErr error
 	if r.Backend, directErr = openBackend(ctx, root, false); directErr == nil && !root.isS3() {
 		r.expires = time.Now().Add(recheckInterval)
@@ -262,9 +267,25 @@ const Concurrency = 8
 
 // Put implements [blob.Backend].
 func (c *Client) Put(ctx context.Context, key string, size int64, r io.Reader) error {
-	err := c.do(ctx, func(b blob.Backend) error { return b.Put(ctx, key, size, r) })
+	via, err := c.currentRoute(ctx)
+	if err != nil {
+		return err
+	}
+	err = c.doVia(ctx, via, func(b blob.Backend) error { return b.Put(ctx, key, size, r) })
+	if err == nil && via.isDefault {
+		err = c.checkNotMoved(ctx, via.root)
+	}
 	if err == nil {
 		c.countUpload(ctx, size)
+	}
+	return err
+}
+
+// checkNotMoved makes the caller repeat an upload that may have missed the move of the store at root.
+func (c *Client) checkNotMoved(ctx context.Context, root Location) error {
+	settings, err := c.Settings(ctx)
+	if err == nil && settings.root() != root {
+		return blob.ErrRerouted
 	}
 	return err
 }

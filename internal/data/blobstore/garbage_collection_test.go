@@ -49,7 +49,7 @@ func newFixtureOn(t *testing.T, server *zktest.Server, chroot string) *fixture {
 	for _, path := range []string{task.TasksPath, task.SchedulesPath, task.HistoryPath} {
 		f.create(path, nil)
 	}
-	Must(0, ensureZnodes(f.ctx, f.s, Settings{Location: Location{URL: "s3://bucket"}}))
+	setLocation(f.ctx, f.s, "s3://bucket")
 	Must(0, f.backend.Put(f.ctx, blob.Marker, 0, strings.NewReader("")))
 	Must(newClaimant(f.s).confirm(f.ctx, f.opened()))
 	m := blob.Manifest{{Path: "a", Blob: blob.Sum([]byte("a"))}, {Path: "b", Blob: blob.Sum([]byte("b"))}}

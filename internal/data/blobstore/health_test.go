@@ -67,7 +67,7 @@ func TestHealthFollowsTheStore(t *testing.T) {
 		})
 		v, c := NewService(s, zerolog.Nop()), NewClient(func(context.Context) (*coordinator.Session, error) { return s, nil }, nil)
 		Must(0, s.EnsureTree(ctx))
-		Must(0, v.UseDefault(ctx, "s3://bucket"))
+		Must(0, createStore(ctx, s, setLocation(ctx, s, "s3://bucket").root()))
 		running.Go(func() { v.Run(ctx, task.Direct{}) })
 
 		want := func(state, text string) {

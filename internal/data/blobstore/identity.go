@@ -39,72 +39,6 @@ func (c *claim) noteLocation(root Location) {
 	}
 }
 
-// UseDefault makes dir the cluster's store, unless an administrator has configured the store.
-func (v *Service) UseDefault(ctx context.Context, dir string) error {
-	if err := ensureZnodes(ctx, v.s, Settings{Location: Location{URL: dir}, Default: true}); err != nil {
-		return err
-	}
-	settings, err := update(ctx, v.s, func(s *Settings) bool {
-		moved := s.Default && s.URL != dir
-		if moved {
-			s.URL = dir
-		}
-		return moved
-	})
-	if err != nil || !settings.Default {
-		return err
-	}
-	c, err := readClaim(ctx, v.s, settings.ID) // first, because another master may be creating the store
-	if err != nil {
-		return err
-	}
-	if _, err = openBackend(ctx, settings.root(), false); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	// The store is created only once. Afterward, a missing directory is a fault that an operator must see.
-	if _, existed := c.Generations[settings.root().place()]; existed {
-		return missingStoreError(settings.root(), fs.ErrNotExist)
-	}
-	return createStore(ctx, v.s, settings.root())
-}
-
-// ReplaceMissingDefault gives the cluster another store if its default store is missing from dir: an
-// earlier store that dir has, or else an empty store with a new ID. It reports whether it has done so.
-// Only a cluster on a single machine may call it, because another master might have the store.
-func ReplaceMissingDefault(ctx context.Context, s *coordinator.Session, dir string) (replaced bool, err error) {
-	settings, err := loadSettings(ctx, s)
-	if !settings.Default {
-		return false, err
-	}
-	ids, err := storeIDs(ctx, s, settings.ID)
-	if err != nil {
-		return false, err
-	}
-	rootOf := func(id string) Location { return Settings{Location: Location{URL: dir}, ID: id}.root() }
-	found := slices.IndexFunc(ids, func(id string) bool {
-		_, err := openBackend(ctx, rootOf(id), false)
-		return !errors.Is(err, fs.ErrNotExist)
-	})
-	if found == 0 {
-		return false, nil
-	}
-	if err := noteCurrentStore(ctx, s, settings); err != nil {
-		return false, err
-	}
-	id := newStoreID()
-	if found > 0 {
-		id = ids[found]
-	} else if err := createStore(ctx, s, rootOf(id)); err != nil {
-		return false, err
-	}
-	uploaded, _, _ := readUploaded(ctx, s)
-	_, err = update(ctx, s, func(s *Settings) bool {
-		s.URL, s.ID, s.Usage, s.Counted = dir, id, Usage{}, uploaded
-		return true
-	})
-	return err == nil, err
-}
-
 // answer accepts or refuses the requested location, if this master is active.
 func (v *Service) answer(ctx context.Context, settings Settings) {
 	if stat, _, err := v.s.Exists(ctx, task.MasterPath); err != nil || stat.EphemeralOwner != v.s.ID() {
@@ -114,7 +48,7 @@ func (v *Service) answer(ctx context.Context, settings Settings) {
 	if err != nil || parseSettings(data).Requested != settings.Requested { // a second answer would create another store
 		return
 	}
-	id, refusal := chooseStore(ctx, v.s, settings)
+	id, refusal := v.chooseStore(ctx, settings)
 	uploaded, _, _ := readUploaded(ctx, v.s)
 	_, _ = update(ctx, v.s, func(s *Settings) bool { // Run calls answer again after an error
 		if s.Requested != settings.Requested {
@@ -125,7 +59,7 @@ func (v *Service) answer(ctx context.Context, settings Settings) {
 			s.Refused = refusal.Error()
 			return true
 		}
-		// The replacement of a lost default store still moves with the master's directory.
+		// The replacement of a lost default store is a default store too.
 		s.Default = s.Default && settings.RequestedNew && s.Location == settings.Requested
 		if s.Location != settings.Requested || s.ID != id {
 			s.Location, s.ID, s.Usage, s.Counted = settings.Requested, id, Usage{}, uploaded
@@ -135,21 +69,28 @@ func (v *Service) answer(ctx context.Context, settings Settings) {
 }
 
 // chooseStore returns the ID of the store at the requested location. It creates a store if the
-// cluster has never had one there, or if the request asks for a new store.
-func chooseStore(ctx context.Context, s *coordinator.Session, settings Settings) (id string, err error) {
+// cluster has never had one there, or if the request asks for a new store. A default store moves instead.
+func (v *Service) chooseStore(ctx context.Context, settings Settings) (id string, err error) {
 	if err := settings.Requested.Check(); err != nil {
 		return "", err
 	}
-	if err := noteCurrentStore(ctx, s, settings); err != nil {
+	if err := noteCurrentStore(ctx, v.s, settings); err != nil {
 		return "", err
 	}
 	if !settings.RequestedNew {
-		if id, err := findStore(ctx, s, settings); id != "" || err != nil {
-			return id, err
+		id, err := findStore(ctx, v.s, settings)
+		leavesDefault := settings.Default && settings.Requested != settings.Location
+		switch {
+		case err != nil:
+			return "", err
+		case leavesDefault && (id == "" || id == settings.ID):
+			return settings.ID, v.moveDefault(ctx, settings, id != "")
+		case id != "":
+			return id, nil
 		}
 	}
 	root := Settings{Location: settings.Requested, ID: newStoreID()}.root()
-	return root.storeID(), createStore(ctx, s, root)
+	return root.storeID(), createStore(ctx, v.s, root)
 }
 
 // noteCurrentStore lets the cluster find its store again later. A store from 1.1.0 may have no claim yet.

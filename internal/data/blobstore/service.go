@@ -20,6 +20,9 @@ type Service struct {
 	// Servers are the addresses of ZooKeeper, which help to reach other masters. Set them before Run.
 	Servers []string
 
+	// Passive makes Run probe the store only when its settings change, and collect no garbage. Set it before Run.
+	Passive bool
+
 	s   *coordinator.Session
 	log zerolog.Logger
 
@@ -66,7 +69,11 @@ func (v *Service) Run(ctx context.Context, at task.Direct) {
 			if !ok {
 				return
 			}
+			earlier, old := settings, v.store.Load()
 			settings = parseSettings(data.Bytes)
+			if old != nil && settings.isMoveOf(earlier) {
+				wg.Go(func() { v.finishMove(ctx, old) })
+			}
 		case <-retry:
 		case <-v.failures:
 			if !m.hurry() {
@@ -74,10 +81,10 @@ func (v *Service) Run(ctx context.Context, at task.Direct) {
 			}
 		}
 		retry = nil
-		if wait := m.step(ctx, settings); wait > 0 {
+		if wait := m.step(ctx, settings); wait > 0 && !v.Passive {
 			retry = time.After(wait)
 		}
-		if v.store.Load() != nil {
+		if v.store.Load() != nil && !v.Passive {
 			if startCollector(); settings.Collect > settings.Collected {
 				v.requestCollection()
 			}

@@ -99,7 +99,7 @@ type Settings struct {
 	Location        // zero if the cluster has no store
 	ID       string `json:"id"`                // the cluster's subdirectory of the location
 	Budget   int64  `json:"budget,omitempty"`  // in bytes; 0 means no limit
-	Default  bool   `json:"default,omitempty"` // the location comes from a master's configuration
+	Default  bool   `json:"default,omitempty"` // a master has chosen the location
 	Usage
 
 	// Counted is the value that the counter of uploaded bytes had before the usage was measured. The current usage
@@ -132,7 +132,7 @@ type Usage struct {
 }
 
 // ErrNoStore reports that the cluster has no blob store.
-var ErrNoStore = errors.New(`the cluster has no blob store; an administrator can create one with "mw store set DIR"`)
+var ErrNoStore = errors.New(`the cluster has no blob store; the first "mw master" creates one, and an administrator can set one with "mw store set DIR"`)
 
 // loadSettings reads the settings, which are zero if the cluster has never had a store.
 func loadSettings(ctx context.Context, s *coordinator.Session) (Settings, error) {

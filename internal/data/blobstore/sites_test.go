@@ -69,6 +69,15 @@ func connectSite(t *testing.T, at coordinator.Config) *site {
 
 func (c *site) connect() *coordinator.Session { return Must(coordinator.Connect(c.ctx, c.at)) }
 
+// setLocation changes the settings without a master, and creates no store.
+func setLocation(ctx context.Context, s *coordinator.Session, url string) Settings {
+	Must(0, ensureZnodes(ctx, s))
+	return Must(update(ctx, s, func(s *Settings) bool {
+		s.URL = url
+		return true
+	}))
+}
+
 // markRestored does what "mw server restore" adds to a plain copy.
 func (c *site) markRestored() *site {
 	data, _, err := c.s.Get(c.ctx, records.RestoreLogPath)

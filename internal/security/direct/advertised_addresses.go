@@ -1,43 +1,10 @@
 package direct
 
 import (
-	"errors"
 	"net"
-	"syscall"
 
 	"github.com/mwqueue/mw/task"
 )
-
-// maxInterfaceAddrs limits how many local addresses listensExternally checks.
-const maxInterfaceAddrs = 16
-
-// listensExternally reports whether a service that this process reaches over loopback is also
-// reachable from other machines. It checks whether the service's port is in use on this machine's
-// other addresses.
-func listensExternally(service net.Addr) bool {
-	at, ok := service.(*net.TCPAddr)
-	if !ok {
-		return false
-	}
-	own, err := net.InterfaceAddrs()
-	if err != nil {
-		return false
-	}
-	for _, addr := range own[:min(len(own), maxInterfaceAddrs)] {
-		ip, _, err := net.ParseCIDR(addr.String())
-		if err != nil || !ip.IsGlobalUnicast() {
-			continue
-		}
-		ln, err := net.ListenTCP("tcp", &net.TCPAddr{IP: ip, Port: at.Port})
-		if errors.Is(err, syscall.EADDRINUSE) {
-			return true
-		}
-		if err == nil {
-			_ = ln.Close()
-		}
-	}
-	return false
-}
 
 // Addrs returns the addresses at which the process that wrote the record may be reachable. The
 // local parameter is the caller's own address on its connection to ZooKeeper, and servers lists

@@ -58,6 +58,11 @@ type Listener struct {
 	ctx  context.Context // cancelled by Close
 	stop context.CancelFunc
 	wg   sync.WaitGroup
+
+	isConfined atomic.Bool // only connections to a loopback address are served
+
+	mu    sync.Mutex        // protects the field below
+	extra map[string]func() // closes the port on a further IP address; see FollowServer
 }
 
 // Listen generates a key and a secret, and listens on a free port. The listener replies to
@@ -77,7 +82,7 @@ func Listen(local, service net.Addr, ports string) (*Listener, error) {
 		return nil, fmt.Errorf("direct: %v is not a TCP address", local)
 	}
 	at := &net.TCPAddr{IP: addr.IP, Zone: addr.Zone}
-	if addr.IP.IsLoopback() && listensExternally(service) {
+	if addr.IP.IsLoopback() && len(externalIPs(service)) > 0 {
 		at = &net.TCPAddr{}
 	}
 	ln, err := socket.ListenInRange(at.String(), ports)
@@ -117,11 +122,11 @@ func NewListener(ln *net.TCPListener, addr string) (*Listener, error) {
 	}
 	secret := make([]byte, secretBytes)
 	_, _ = rand.Read(secret) // never fails
-	l := &Listener{ln: ln, tls: config, record: task.Direct{
+	l := &Listener{ln: ln, tls: config, extra: map[string]func(){}, record: task.Direct{
 		Addr: addr, Key: fingerprint, Secret: hex.EncodeToString(secret), Stack: stack(),
 	}}
 	l.ctx, l.stop = context.WithCancel(context.Background())
-	l.wg.Go(l.accept)
+	l.wg.Go(func() { l.accept(ln) })
 	return l, nil
 }
 
@@ -185,15 +190,19 @@ func (l *Listener) File() (*os.File, error) {
 // kernel keeps accepting connections, but they get no reply.
 func (l *Listener) Close() {
 	l.stop()
+	l.expose(nil)
 	_ = l.ln.Close()
 	l.wg.Wait()
 }
 
-// accept accepts connections until Close.
-func (l *Listener) accept() {
+// accept accepts connections until ln is closed.
+func (l *Listener) accept(ln net.Listener) {
 	slots := make(chan struct{}, maxConns)
 	for l.ctx.Err() == nil {
-		nc, err := l.ln.Accept()
+		nc, err := ln.Accept()
+		if errors.Is(err, net.ErrClosed) {
+			return
+		}
 		if err != nil {
 			_ = async.Sleep(l.ctx, acceptRetryDelay) // for example, the process is out of file descriptors
 			continue
@@ -232,6 +241,9 @@ func (l *Listener) serve(nc net.Conn) {
 
 // authenticate verifies the secret on a new connection and replies with the instance's name.
 func (l *Listener) authenticate(nc net.Conn) (*tls.Conn, error) {
+	if !l.admits(nc) {
+		return nil, errConfined
+	}
 	_ = nc.SetDeadline(time.Now().Add(greetingTimeout))
 	c := tls.Server(nc, l.tls)
 	secret := make([]byte, len(l.record.Secret))
@@ -248,4 +260,7 @@ func (l *Listener) authenticate(nc net.Conn) (*tls.Conn, error) {
 	return c, nc.SetDeadline(time.Time{})
 }
 
-var errRejected = errors.New("direct: wrong secret, or no instance yet")
+var (
+	errRejected = errors.New("direct: wrong secret, or no instance yet")
+	errConfined = errors.New("direct: the server listens only on loopback")
+)

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import argparse
 import asyncio
+import logging
 import os
 import re
+import signal
 import socket
 import sys
 
 from . import __version__
-from ._base.config import find_login
+from ._base.config import await_queue, find_login
 from ._base.errors import APIError, Error
 from ._base.http import Transport
 from ._worker import reload, solo
@@ -57,7 +59,7 @@ def _parser() -> argparse.ArgumentParser:
         "worker",
         help="run the tasks of Python modules",
         description="Run the tasks of Python modules. SIGTERM or Ctrl-C drains the worker; a second signal stops its "
-        "tasks. The worker connects with MW_URL and MW_TOKEN, the credentials of mw login, or a running mw dev. "
+        "tasks. The worker connects with MW_URL and MW_TOKEN, the credentials of mw login, or a local queue. "
         "MW_WORKER_TOKEN overrides the token for the worker, but not for its tasks.",
     )
     add = worker.add_argument
@@ -111,6 +113,14 @@ def _parser() -> argparse.ArgumentParser:
     return parser
 
 
+def _await_queue() -> None:
+    """Wait until there is a queue. A signal ends the wait like a drain, because the worker has no tasks yet."""
+    previous = {name: signal.signal(name, lambda *_: sys.exit(0)) for name in (signal.SIGINT, signal.SIGTERM)}
+    await_queue(logging.getLogger("mwqueue.worker"))
+    for name, handler in previous.items():
+        signal.signal(name, handler)
+
+
 def main() -> None:
     """Run the command line."""
     parser, environment = _parser(), dict(os.environ)
@@ -135,6 +145,7 @@ def main() -> None:
         await Supervisor(settings, transport).run()
 
     try:
+        _await_queue()
         # Tasks use their attempt tokens or MW_TOKEN, so they do not need to inherit the worker's token.
         transport = Transport(find_login(token=os.environ.pop("MW_WORKER_TOKEN", None)), retry_for=0)
         if is_solo:

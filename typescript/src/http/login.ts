@@ -6,7 +6,7 @@ import { rootCertificates } from "node:tls";
 import { ConfigError } from "../errors.js";
 import { toError } from "../values/thrown.js";
 
-/** Where to find the queue. Missing settings come from the environment, `mw login` and `mw dev`, in that order. */
+/** Where to find the queue. Missing settings come from the environment, `mw login` and a local queue, in that order. */
 export interface ConnectionOptions {
   /** The URLs of the masters, separated by commas. Default: MW_URL. */
   url?: string | undefined;
@@ -25,11 +25,18 @@ export interface Login {
   ca?: string[] | undefined;
 }
 
+export const noQueue = 'no queue found: run "npx mwqueue dev", "mw master" or "mw login URL", or set MW_URL and MW_TOKEN';
+
+/** Reports whether the options, the environment, `mw login` or a local queue provide an address. */
+export function hasQueue(options: ConnectionOptions): boolean {
+  return Boolean(options.url || process.env.MW_URL || storedLogin(""));
+}
+
 export function findLogin(options: ConnectionOptions): Login {
   const env = process.env;
   const url = options.url || env.MW_URL || "";
   const login = storedLogin(url) ?? { url, token: "" };
-  if (!login.url) throw new ConfigError('no queue found: run "npx mwqueue dev" or "mw login URL", or set MW_URL and MW_TOKEN');
+  if (!login.url) throw new ConfigError(noQueue);
   login.token = (options.token || env.MW_TOKEN || login.token).trim();
   if (!login.token) throw new ConfigError(`there is no token for ${url}: run "mw login ${url}", or set MW_TOKEN`);
   if (!/^[ -~]+$/.test(login.token)) throw new ConfigError("the token contains invalid characters");
@@ -66,7 +73,7 @@ function storedLogin(url: string): Login | undefined {
   return undefined;
 }
 
-/** Reads a file that `mw login` or `mw dev` has written, if it exists. */
+/** Reads a file that `mw login` or a local queue has written, if it exists. */
 export function readLogin(path: string): Login | undefined {
   try {
     const { url, token, ca } = JSON.parse(readText(path)) as Record<string, unknown>;

@@ -1,8 +1,8 @@
 import { version } from "../embedded.js";
 import type * as wire from "../generated/wire.js";
 import { flush } from "../hooks/flush.js";
-import { onAbort } from "../http/abort.js";
-import { findLogin, type Login } from "../http/login.js";
+import { onAbort, sleep } from "../http/abort.js";
+import { findLogin, hasQueue, type Login, noQueue } from "../http/login.js";
 import { Transport } from "../http/transport.js";
 import type { AnyTask } from "../task_definition.js";
 import { after, now } from "../values/durations.js";
@@ -83,15 +83,22 @@ export class Worker {
   async #serve(): Promise<void> {
     const { connection } = this.#settings;
     const workerToken = connection.token ? undefined : process.env.MW_WORKER_TOKEN;
-    const login = findLogin({ ...connection, token: connection.token || workerToken });
     const userToken = workerToken && process.env.MW_TOKEN?.trim();
-    const transport = new Transport(login);
     const { signal } = this.#closing;
     try {
+      if (!hasQueue(connection)) await this.#awaitQueue();
+      const login = findLogin({ ...connection, token: connection.token || workerToken });
+      const transport = new Transport(login);
       while (!signal.aborted) await this.#serveLease(login, transport, userToken);
     } catch (error) {
       if (!signal.aborted || error !== signal.reason) throw error;
     }
+  }
+
+  async #awaitQueue(): Promise<void> {
+    const pollSeconds = 0.2;
+    this.#settings.logger.warn(`mwqueue: ${noQueue}; waiting`);
+    while (!hasQueue(this.#settings.connection)) await sleep(pollSeconds, this.#closing.signal);
   }
 
   async #serveLease(login: Login, transport: Transport, userToken: string | undefined): Promise<void> {

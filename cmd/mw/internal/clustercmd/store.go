@@ -23,8 +23,9 @@ func StoreCommand() *cli.Command {
 		Usage:     "manage the blob store for inputs and artifacts",
 		UsageText: "mw store\n   mw store set [flags] DIR|s3://BUCKET/PREFIX\n   mw store gc\n   mw store verify\n   mw store adopt\n   mw store unset",
 		Description: `The blob store holds the inputs of tasks (mw submit --input), and their output,
-results and files (artifacts). With a store, workers need no shared file system,
-and artifacts outlive their workers. "mw dev" has a store by default.
+results and files (artifacts). Workers need no shared file system, and artifacts
+outlive their workers. The first master creates a default store in its data
+directory.
 
 Without a subcommand, mw store prints the location, state, budget, and usage at
 the last garbage collection. Masters collect garbage every 10 minutes.
@@ -42,7 +43,8 @@ Examples:
 to. DIR is a path on that master's machine. Machines that do not have the
 directory, or have no S3 credentials, transfer blobs through a master.
 
-Existing blobs are not moved. To keep them, copy the old location first.
+The blobs of the default store are copied to the new location. To keep the blobs
+of any other store, copy the old location first.
 A location is refused if the cluster's store is missing from it.`,
 				Flags: append([]cli.Flag{
 					&cli.StringFlag{Name: "budget", Usage: "accept no more blobs once the store holds `SIZE`, such as 500G; 0 means no limit", DefaultText: "100G"},
@@ -138,7 +140,11 @@ func changeStore(c *cli.Context, client ops.Queue, change blobstore.Change) erro
 	if before.URL != "" && info.URL != "" && before.ID != info.ID {
 		console.Notef("the cluster uses a different store, %s/%s", info.URL, info.ID)
 	}
-	if before.URL != "" && (before.URL != info.URL || before.ID != info.ID) {
+	switch {
+	case before.URL == "" || before.URL == info.URL && before.ID == info.ID:
+	case info.URL != "" && before.ID == info.ID:
+		console.Notef(`the store has moved; once "mw store verify" succeeds, you can delete %s/%s`, before.URL, before.ID)
+	default:
 		console.Notef("the existing blobs were not moved or deleted; the previous store is %s/%s", before.URL, before.ID)
 	}
 	return printStore(c, client, info)

@@ -28,6 +28,9 @@ func SharedGroupFlag() cli.Flag {
 	return &cli.StringFlag{Name: "shared-group", Usage: "like --shared, but only for the members of the Unix group `GROUP`"}
 }
 
+// ClusterHint starts the remedy for a refused network address.
+const ClusterHint = `for several machines, use "mw cluster init", which sets up TLS; otherwise `
+
 // CheckListen rejects a non-loopback listen address. With --insecure, it prints a warning instead.
 // The danger parameter describes what an unauthenticated client could do.
 func CheckListen(c *cli.Context, addr, danger string) error {
@@ -39,7 +42,7 @@ func CheckListen(c *cli.Context, addr, danger string) error {
 		return nil
 	}
 	risk := addr + " is reachable from other machines without TLS or authentication: " + danger
-	return RequireInsecure(c, "--listen ", risk, "listen on 127.0.0.1, or add --insecure on a trusted network")
+	return RequireInsecure(c, "--listen ", risk, ClusterHint+"listen on 127.0.0.1, or add --insecure on a trusted network")
 }
 
 // RequireInsecure prints a warning about a risk if --insecure is set. Otherwise it returns a usage error

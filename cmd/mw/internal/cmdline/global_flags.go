@@ -24,7 +24,7 @@ func ServiceFlags() []cli.Flag {
 		AccessFlag(),
 		&cli.StringFlag{Name: "url", Usage: "use the HTTP API at `URL` instead of the servers, with the token from MW_TOKEN or \"mw login\" [$MW_URL]", DefaultText: "from \"mw login\""},
 		&cli.StringFlag{Name: "session-timeout", Usage: "ZooKeeper session timeout: this process is considered dead after `D` without contact [$MW_SESSION_TIMEOUT]", DefaultText: "40s for master, worker, submit and wait; otherwise 5s"},
-		&cli.StringFlag{Name: "connect-timeout", Usage: "fail if the first connection takes longer than `D`; 0 waits forever [$MW_CONNECT_TIMEOUT]", DefaultText: "4s; 20s with several URLs; 1m for a master or worker with several servers"},
+		&cli.StringFlag{Name: "connect-timeout", Usage: "fail if the first connection takes longer than `D`; 0 waits forever [$MW_CONNECT_TIMEOUT]", DefaultText: "4s; 20s with several URLs; none for a master, worker or autoscaler"},
 	}, TLSFlags(), LogFlags())
 }
 

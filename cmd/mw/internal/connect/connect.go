@@ -61,9 +61,9 @@ func defaultTimeout(c *cli.Context) time.Duration {
 	return 5 * time.Second
 }
 
-// DefaultConnectTimeout returns the default time limit for the first connection. The limit is
-// longer for a master or worker that is given several servers. Such processes are often started
-// together with a new ensemble, which needs time to form.
+// DefaultConnectTimeout returns the default time limit for the first connection, or for the first round of
+// [AwaitServer]. It is longer for a master or worker that is given several servers. Such processes are often
+// started together with a new ensemble, which needs time to form.
 func DefaultConnectTimeout(c *cli.Context) time.Duration {
 	if RequiredRole[c.Command.Name] != 0 && strings.Contains(Servers(c), ",") {
 		return time.Minute
@@ -75,7 +75,11 @@ func DefaultConnectTimeout(c *cli.Context) time.Duration {
 // the deadline if the TLS handshake with every server has failed because of a certificate. A
 // server's connection limit can extend the default deadline; see connection_limit.go.
 func WithTimeout(c *cli.Context, connect func(context.Context) error) error {
-	timeout, done, err := startConnecting(c, DefaultConnectTimeout(c))
+	return withDefaultTimeout(c, DefaultConnectTimeout(c), connect)
+}
+
+func withDefaultTimeout(c *cli.Context, usual time.Duration, connect func(context.Context) error) error {
+	timeout, done, err := startConnecting(c, usual)
 	if err != nil {
 		return err
 	}

@@ -45,7 +45,7 @@ func LoginPath() string {
 	return ""
 }
 
-// DevLoginPath returns the login file of a running "mw dev", or "" if there is no home directory.
+// DevLoginPath returns the login file of a running "mw dev" or local master, or "" if there is no home directory.
 func DevLoginPath() string {
 	if dir := cmdline.StateDir(); dir != "" {
 		return filepath.Join(dir, "dev-login.json")

@@ -115,8 +115,14 @@ func ExplainMissingTLS(c *cli.Context, err error) error {
 	if parseErr != nil || !slices.ContainsFunc(servers, func(addr string) bool { return doctor.SpeaksTLS(ctx, addr) }) {
 		return err
 	}
+	err = missingTLSError{err}
 	if access.Hidden() != "" {
 		return cmdline.WithHint(err, "%s", cmdline.RejectedHint())
 	}
 	return cmdline.WithHint(err, `the servers accept only TLS connections; get an access file for this machine from "mw access issue" on the machine that has the certificate authority`)
 }
+
+// A missingTLSError marks the error of a plaintext connection to a server that accepts only TLS.
+type missingTLSError struct{ error }
+
+func (e missingTLSError) Unwrap() error { return e.error }

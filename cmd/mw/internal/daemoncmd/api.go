@@ -7,8 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
-	"os/user"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -20,12 +18,10 @@ import (
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/api/server"
 	"github.com/mwqueue/mw/internal/security/access"
-	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/store/taskmetrics"
 	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/mwqueue/mw/local"
 	"github.com/mwqueue/mw/master"
-	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver/certs"
 	"github.com/rs/zerolog"
 	"github.com/urfave/cli/v2"
@@ -139,7 +135,8 @@ func apiTLS(c *cli.Context, host string, log zerolog.Logger) (*tls.Config, error
 	case cmdline.IsLoopback(host):
 		return nil, nil
 	}
-	hint := "give a certificate with --api-cert, or add --insecure on a trusted network"
+	const remedy = "give a certificate with --api-cert, or add --insecure on a trusted network"
+	hint := cmdline.ClusterHint + remedy
 	if _, file, _ := connect.AccessFile(c); file != nil && file.Identity == access.X509 {
 		if _, ok := file.APICertificate(); ok {
 			current := file.Follow()
@@ -148,7 +145,7 @@ func apiTLS(c *cli.Context, host string, log zerolog.Logger) (*tls.Config, error
 				return &cert, nil
 			}}, nil
 		}
-		hint = `the access file has no certificate for the API; create a new file with "mw access issue", or ` + hint
+		hint = `the access file has no certificate for the API; create a new file with "mw access issue", or ` + remedy
 	}
 	if !c.Bool("insecure") {
 		return nil, &cmdline.Failure{
@@ -176,51 +173,11 @@ func serveDevAPI(ctx context.Context, c *cli.Context, q *local.Queue, dev local.
 		return login, nil, err
 	}
 	login.URL = url
-	path := connect.DevLoginPath()
-	if err := login.Save(path); err != nil {
-		console.Notef("warning: the API token was not stored: %v", err)
-	}
+	unlock, _ := lockLocalLogin(syscall.LOCK_NB) // It only keeps masters from replacing the file.
+	withdraw := storeLocalLogin(login)
 	return login, func() {
-		if stored, _ := connect.ReadLogin(path); stored == login { // Another "mw dev" may have replaced the file.
-			os.Remove(path)
-		}
+		withdraw()
+		unlock()
 		stopAPI()
 	}, nil
-}
-
-// devToken returns the administrator token of "mw dev", which stays the same so that running workers and clients
-// survive a restart. The token is kept with the data, or in the state directory if dataDir is empty because the data
-// is temporary. A missing token is replaced, and so is a token that the data records as revoked.
-func devToken(ctx context.Context, servers coordinator.Config, dataDir string) (string, error) {
-	sessions := coordinator.NewClient(servers)
-	defer sessions.Close()
-	tokens, token := auth.Store{Sessions: sessions, Series: "dev"}, auth.Token{Name: "dev", Role: auth.Admin}
-	var path string
-	if dir := cmp.Or(dataDir, cmdline.StateDir()); dir != "" {
-		path = filepath.Join(dir, "dev-token.json")
-	}
-	if kept, _ := connect.ReadLogin(path); dataDir == "" {
-		tokens.Secret = kept.Token
-	} else if kept.Token != "" {
-		if _, err := sessions.Session(ctx); err != nil { // The server may still be starting.
-			return "", err
-		}
-		if _, err := auth.NewVerifier(sessions).Verify(ctx, kept.Token); err == nil {
-			return kept.Token, nil
-		}
-	}
-	if u, err := user.Current(); err == nil && task.CheckOwner(u.Username) == nil {
-		token.Owner = u.Username
-	}
-	if err := tokens.RevokeToken(ctx, token.Name); err != nil && !errors.Is(err, auth.ErrNoToken) {
-		return "", err
-	}
-	secret, err := tokens.CreateToken(ctx, token)
-	if err != nil {
-		return "", err
-	}
-	if err := (connect.Login{Token: secret}).Save(path); err != nil {
-		console.Notef("warning: the API token will change after a restart: %v", err)
-	}
-	return secret, nil
 }

@@ -85,7 +85,7 @@ func runAutoscaler(c *cli.Context) error {
 	ctx, stop := interrupt.ServiceContext(c.Context)
 	defer stop()
 	c.Context = ctx
-	if err := checkConnectivity(c, cfg.Coordinator); err != nil {
+	if err := checkConnectivity(c, cfg.Coordinator, 0); err != nil {
 		return cmp.Or(interrupt.IgnoreCancellation(ctx, err), interrupt.Hangup(ctx))
 	}
 	client, err := submit.Open(submit.Config{Coordinator: cfg.Coordinator})

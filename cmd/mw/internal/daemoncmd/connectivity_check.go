@@ -15,23 +15,25 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// checkConnectivity returns an error if no server is reachable at start-up, so that a master or
-// worker exits instead of appearing to run. Later outages are tolerated. As long as the queue has
+// checkConnectivity waits for a server at start-up; see [connect.AwaitServer]. It returns an error if the server
+// rejects this process, so that a master or worker exits instead of appearing to run. As long as the queue has
 // no access control, checkConnectivity also logs a warning once a day.
-func checkConnectivity(c *cli.Context, cfg coordinator.Config) error {
+func checkConnectivity(c *cli.Context, cfg coordinator.Config, patience time.Duration) error {
 	open := false
-	check := func(ctx context.Context) error {
-		return withSession(ctx, cfg, func(s *coordinator.Session) error {
+	check := func(ctx context.Context, log zerolog.Logger) error {
+		waiting := cfg
+		waiting.Log = log
+		return withSession(ctx, waiting, func(s *coordinator.Session) error {
 			certified := cmdline.Global(c, "tls-cert") != ""
 			open = warnIfOpen(ctx, s, cfg.Role, certified, cfg.Log)
 			return s.Admits(connect.RequiredRole[c.Command.Name])
 		})
 	}
-	err := connect.WithTimeout(c, check)
+	err := connect.AwaitServer(c, patience, cfg.Log, check)
 	if err == nil && open {
 		go func() {
 			for open && async.Sleep(c.Context, 24*time.Hour) == nil {
-				_ = check(c.Context)
+				_ = check(c.Context, cfg.Log)
 			}
 		}()
 	}

@@ -66,9 +66,6 @@ Examples:
 				}
 				defer removeLiveDir(cfg.Dir)
 			}
-			if cfg.Store, err = filepath.Abs(filepath.Join(cfg.Dir, "blobs")); err != nil {
-				return err
-			}
 			started := sync.OnceFunc(connect.AnnounceDevStartup())
 			defer started()
 			q, err := cmdline.RetryBind(local.Open, cfg)

@@ -4,6 +4,8 @@ package daemoncmd
 
 import (
 	"cmp"
+	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -37,9 +39,12 @@ Each master serves the HTTP API and the web UI on --api-listen. Both require a
 token from "mw token"; "mw ui" opens the UI. The master also logs a sign-in
 link that works once.
 
-During an outage of the blob store, a master spools the output of remote workers
-below $MW_DATA. On SIGTERM, SIGHUP or Ctrl-C it hands over to a standby and
-exits.
+Without an access file, a master on loopback stores a token in $MW_DATA, which
+your Python and TypeScript programs use by default.
+
+The first master creates the cluster's blob store in $MW_DATA/blobs. During an
+outage of the store, a master spools the output of remote workers below
+$MW_DATA. On SIGTERM, SIGHUP or Ctrl-C it hands over to a standby and exits.
 
 Examples:
    mw master & mw master &
@@ -96,8 +101,11 @@ Examples:
 			}
 			host.NotifyStarted(cfg.Log)
 			c.Context = ctx
-			if err := checkConnectivity(c, cfg.Coordinator); err != nil {
+			if err := checkConnectivity(c, cfg.Coordinator, 0); err != nil {
 				return interrupt.IgnoreCancellation(ctx, err)
+			}
+			if needsLocalLogin(c, cfg.Coordinator, url) {
+				defer offerLocalLogin(ctx, cfg.Coordinator, url, cfg.Log)()
 			}
 			return interrupt.IgnoreCancellation(ctx, m.Run(ctx))
 		},
@@ -151,9 +159,26 @@ func MasterConfig(c *cli.Context) (master.Config, error) {
 	if cfg.Ports, err = readPorts(c); err != nil {
 		return cfg, err
 	}
+	if cfg.DefaultStore, err = defaultStore(cfg.Log); err != nil {
+		return cfg, err
+	}
 	cfg.KeyFile, _ = connect.KeyFile(c)
 	cfg.CAFile = cmdline.Global(c, "tls-ca")
 	cfg.CertFile, cfg.APICertFile = cmdline.Global(c, "tls-cert"), c.String("api-cert")
 	cfg.Coordinator, err = connect.Config(c, cfg.Log)
 	return cfg, err
+}
+
+// defaultStore returns the directory in which the first master creates the blob store, or "" if there is none.
+func defaultStore(log zerolog.Logger) (string, error) {
+	switch dir := os.Getenv(host.StoreVariable); {
+	case dir == "none":
+		return "", nil
+	case dir != "":
+		return filepath.Abs(dir)
+	case cmdline.StateDir() == "":
+		log.Warn().Msg("this master has no data directory, so it cannot create a blob store; set MW_DATA")
+		return "", nil
+	}
+	return filepath.Abs(filepath.Join(cmdline.StateDir(), "blobs"))
 }

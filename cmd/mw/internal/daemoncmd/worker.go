@@ -134,7 +134,8 @@ Examples:
 			defer stopMetrics()
 			host.NotifyStarted(cfg.Log)
 			if !isReloaded { // Adopted commands must not depend on the servers.
-				if err := checkConnectivity(c, cfg.Coordinator); err != nil {
+				patience := cmp.Or(cfg.IdleTimeout, cfg.TimeLimit) // A temporary worker must not hold its machine forever.
+				if err := checkConnectivity(c, cfg.Coordinator, patience); err != nil {
 					return interrupt.IgnoreCancellation(c.Context, err)
 				}
 			}

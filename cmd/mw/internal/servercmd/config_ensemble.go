@@ -221,6 +221,6 @@ func (s *settings) checkPeerSecurity(c *cli.Context, who, host string) error {
 	return &cmdline.Failure{
 		Err:  fmt.Errorf("%s: %s is reachable from other machines, and members would communicate without TLS: anyone who reaches that port can modify all data", who, cmp.Or(host, "all addresses")),
 		Code: cmdline.ExitUsage,
-		Hint: "give each member a certificate with --peer-cert and --peer-ca (or sslQuorum=true, ssl.quorum.keyStore.location and ssl.quorum.trustStore.location), or add --insecure on a trusted network",
+		Hint: cmdline.ClusterHint + "give each member a certificate with --peer-cert and --peer-ca (or sslQuorum=true, ssl.quorum.keyStore.location and ssl.quorum.trustStore.location), or add --insecure on a trusted network",
 	}
 }

@@ -76,7 +76,7 @@ func (s *settings) checkConfiguredAddr(c *cli.Context, host, key string, port in
 		return nil
 	}
 	risk := what + " is reachable from other machines without TLS or authentication: " + danger
-	return cmdline.RequireInsecure(c, s.from()+": ", risk, "set "+closed+", or add --insecure on a trusted network")
+	return cmdline.RequireInsecure(c, s.from()+": ", risk, cmdline.ClusterHint+"set "+closed+", or add --insecure on a trusted network")
 }
 
 func joinPort(host string, port int) string { return net.JoinHostPort(host, strconv.Itoa(port)) }

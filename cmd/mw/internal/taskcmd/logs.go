@@ -40,7 +40,7 @@ the last attempt, unless you add --live. For a whole array or several elements,
 each output is printed only after its attempt has finished. Only an element's
 last attempt is kept, so --attempt exits 125 for any other attempt.
 
-Without a blob store, the output stays on the worker, which by default keeps up
+After "mw store unset", output stays on the worker, which by default keeps up
 to 1 GiB for one day. The last 16 KiB are also stored with the task. If part of
 the output is no longer available, mw logs reports that on stderr and exits 125.
 It also exits 125 if a file or pipe receives stdout in which a secret is masked.

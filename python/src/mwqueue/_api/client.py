@@ -76,7 +76,7 @@ class Client:
     """A connection to a cluster. It is safe to use from threads, from asyncio and after `fork`.
 
     Without arguments, the client uses MW_URL and MW_TOKEN, the credentials of `mw login`, or a
-    running `mw dev`, in that order. `url` can list several masters, separated by commas. Requests
+    local queue, in that order. `url` can list several masters, separated by commas. Requests
     are retried during an outage, and raise `Unavailable` after `retry_for` seconds. The masters always have
     2 seconds to respond, and a wait without a timeout can take about 20 seconds longer to detect a frozen master.
 

@@ -4,11 +4,16 @@ from __future__ import annotations
 
 import hashlib
 import json
+import logging
 import os
+import time
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from .errors import ConfigError
+
+_NO_QUEUE = 'no queue found: start "mw dev" or "mw master", run "mw login URL", or set MW_URL and MW_TOKEN'
+_LOGIN_POLL = 0.2
 
 
 @dataclass(frozen=True)
@@ -39,12 +44,12 @@ def attempt_login() -> Login | None:
 def find_login(
     url: str | None = None, token: str | None = None, ca_file: str | None = None, fallback_token: str = ""
 ) -> Login:
-    """Complete the arguments from the environment, `mw login` and `mw dev`, in that order."""
+    """Complete the arguments from the environment, `mw login` and a local queue, in that order."""
     url = url or os.environ.get("MW_URL", "")
     token = (token or os.environ.get("MW_TOKEN", "")).strip()
     login = _stored_login(url) or Login(url, "")
     if not login.url:
-        raise ConfigError('no queue found: start "mw dev", run "mw login URL", or set MW_URL and MW_TOKEN')
+        raise ConfigError(_NO_QUEUE)
     login = replace(login, token=token or login.token or fallback_token)
     if not login.token:
         raise ConfigError(f'there is no token for {login.url}: run "mw login {login.url}", or set MW_TOKEN')
@@ -56,6 +61,16 @@ def find_login(
         except (OSError, ValueError) as error:
             raise ConfigError(f"cannot read the CA certificate: {error}") from None
     return login
+
+
+def await_queue(log: logging.Logger) -> None:
+    """Block until the environment, `mw login` or a local queue provides an address."""
+    is_logged = False
+    while not os.environ.get("MW_URL") and not _stored_login(""):
+        if not is_logged:
+            log.warning("%s; waiting", _NO_QUEUE)
+            is_logged = True
+        time.sleep(_LOGIN_POLL)
 
 
 def is_default_url(url: str) -> bool:
