@@ -39,7 +39,7 @@ func TestExtremeOptionValues(t *testing.T) {
 		{name: "longest RetryAfter", options: retry(mw.Backoff{}), returns: mw.RetryAfter(forever, failure), runs: 1, want: mw.Waiting},
 		{name: "negative RetryAfter", options: retry(mw.Backoff{}), returns: mw.RetryAfter(math.MinInt64, failure), runs: 3, want: mw.Failed},
 		{name: "longest snooze", returns: mw.Snooze(forever), runs: 1, want: mw.Waiting},
-		{name: "long key", options: []mw.Option{mw.Key(strings.Repeat("k/", 10_000))}, runs: 1, want: mw.Done},
+		{name: "longest key", options: []mw.Option{mw.Key(strings.Repeat("k/", 4096))}, runs: 1, want: mw.Done},
 
 		{name: "negative timeout", options: []mw.Option{mw.Timeout(math.MinInt64)}, refusal: "timeout is negative"},
 		{name: "negative expiry", options: []mw.Option{mw.Expire(-1)}, refusal: "expire is negative"},
@@ -50,6 +50,7 @@ func TestExtremeOptionValues(t *testing.T) {
 		{name: "most retries", options: []mw.Option{mw.Retry(math.MaxInt, mw.Backoff{})}, refusal: "from 0 to 1000"},
 		{name: "lowest priority", options: []mw.Option{mw.Priority(math.MinInt)}, refusal: "from -100 to 100"},
 		{name: "long queue name", options: []mw.Option{mw.Queue(strings.Repeat("q", 10_000))}, refusal: "queue"},
+		{name: "long key", options: []mw.Option{mw.Key(strings.Repeat("k", 400_000))}, refusal: "key has 400000 bytes, but at most 8192"},
 		{name: "binary key", options: []mw.Option{mw.Key("\xff")}, refusal: "not UTF-8"},
 		{name: "nil function", options: []mw.Option{mw.Spec(nil)}, refusal: "needs a function"},
 	}
