@@ -38,6 +38,7 @@ create_cluster() {
 		return
 	fi
 	echo "creating the cluster on $NAME-server-0"
+	write_secret join accounts "" # see update_accounts
 	kube exec "$NAME-server-0" --container server -- mv /tmp/waiting /tmp/create
 }
 
