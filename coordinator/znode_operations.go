@@ -12,6 +12,7 @@ import (
 	"github.com/go-zookeeper/zk"
 
 	"github.com/mwqueue/mw/coordinator/internal/zkconn"
+	"github.com/mwqueue/mw/internal/sys/memoryreport"
 )
 
 // AnyVersion matches every version.
@@ -164,8 +165,11 @@ func countVoters(config string) (n int) {
 // A chrootPath is the prefix of all of a session's paths on the server. It is empty or has no trailing slash.
 type chrootPath string
 
-// abs prepends the chroot to a path.
+// abs prepends the chroot to a path, except to the server's report on its memory.
 func (c chrootPath) abs(path string) string {
+	if path == memoryreport.Path {
+		return path
+	}
 	if path == "/" && c != "" {
 		return string(c)
 	}

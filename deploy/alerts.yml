@@ -94,6 +94,22 @@ groups:
           summary: A task in the queue {{ $labels.queue }} has waited for {{ $value | humanizeDuration }}. "mw ps --queue {{ $labels.queue }} --state waiting" lists the waiting tasks, and "mw explain ID" shows the reason.
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#long-queue-wait
 
+      - alert: MwMemoryBudgetHigh
+        expr: max(mw_memory_budget_ratio or last_over_time(mw_memory_budget_ratio[2m]) unless on () mw_workers) > 0.75
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The servers hold over 75% of their memory budget. "mw status" shows the usage.
+          runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#memory-budget
+
+      - alert: MwMemoryBudgetFull
+        expr: max(mw_memory_budget_ratio or last_over_time(mw_memory_budget_ratio[1m]) unless on () mw_workers) > 0.98
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Submits are refused because the servers' memory budget is full. "mw status" shows the usage.
+          runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#memory-budget
+
       - alert: MwBacklogHigh
         expr: max by (scope, name) (mw_backlog_high or last_over_time(mw_backlog_high[2m]) unless on () mw_workers) == 1
         for: 5m

@@ -23,6 +23,7 @@ import (
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/internal/store/taskmetrics"
+	"github.com/mwqueue/mw/internal/sys/hostinfo"
 	"github.com/mwqueue/mw/internal/zkretry"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/worker"
@@ -106,6 +107,8 @@ func Open(cfg Config) (*Queue, error) {
 		Dir:    filepath.Join(cfg.Dir, "server"),
 		Words:  []string{"srvr", "mntr"}, // used by the web UI and by "mw server status"
 		Log:    cfg.Log.With().Str("role", "server").Logger(),
+
+		MemoryLimit: hostinfo.MemoryLimit() / 2, // The masters and workers need the other half.
 	})
 	if err != nil {
 		return nil, err

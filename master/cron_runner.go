@@ -138,7 +138,7 @@ func (c *cronRunner) submit(ctx context.Context, step schedule.Step) (*schedule.
 		return c.refuse(ctx, step, err)
 	}
 	spec, _ := task.ParseSpec(step.Spec) // the schedule has been validated
-	if err := checkRoom(ctx, c.s, spec); errors.Is(err, errNoRoom) {
+	if err := checkRoom(ctx, c.s, spec, false); errors.Is(err, errNoRoom) {
 		return c.refuse(ctx, step, err)
 	} else if err != nil {
 		return nil, "", err

@@ -122,7 +122,7 @@
 // finished tasks ([Config.RetainTasks]), the oldest stay for only five seconds. While over 200
 // tasks finish per second, up to 10,000 more stay, so that the cleanup does not compete with the
 // burst for ZooKeeper's capacity. A task whose result is too long for the history stays for the
-// whole hour, within a byte budget ([Config.RetainBytes]).
+// whole hour, within a share of [Config.MemoryBudget].
 //
 // Finished tasks then move to the history, where 256 tasks share a znode. They move in batches, so each
 // history znode is written two or three times. One multi writes the history and deletes the tasks' own

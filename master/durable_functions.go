@@ -11,13 +11,15 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/store/durable"
-	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/internal/sys/metrics"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
 )
 
-const journalSweepInterval = time.Minute
+const (
+	journalSweepInterval = time.Minute
+	journalSweepHaste    = 5 * time.Second // the interval while memory is scarce
+)
 
 // withWait returns the answer about a suspended task, with the events after which the task can continue.
 func (r reader) withWait(ctx context.Context, id task.ID, awaits string, a board.Answer) board.Answer {
@@ -39,6 +41,7 @@ func (r reader) withWait(ctx context.Context, id task.ID, awaits string, a board
 	if wait.IsDeclared || awaits == journal.NextRun.String() {
 		requireCapability(&a.Spec, journal.DeclaredCapability)
 	}
+	a.JournalBytes = wait.Bytes
 	a.Suspended, a.Awaited, a.Compensates = true, wait.Tasks, a.Compensates || wait.IsDeclared
 	return a
 }
@@ -99,8 +102,9 @@ func (l *leader) takeWakeups(ctx context.Context) error {
 // sweepJournals deletes the journals of removed tasks until the term ends.
 func (l *leader) sweepJournals() {
 	defer l.m.counters.endedUnread.Store(0) // A later term must not report this term's tasks.
-	sweeper := durable.Sweeper{Session: l.s, Term: l.term, MaxBytes: l.m.cfg.HistoryBytes}
-	for ctx := l.term.Context(); ctx.Err() == nil; _ = async.Sleep(ctx, journalSweepInterval) {
+	sweeper := durable.Sweeper{Session: l.s, Term: l.term}
+	for ctx := l.term.Context(); ctx.Err() == nil; _ = l.memory.pauseSweeps(ctx, l.memory.journals, journalSweepInterval, journalSweepHaste) {
+		sweeper.MaxBytes = l.memory.usage().Share(l.m.cfg.HistoryBytes)
 		n, err := sweeper.Sweep(ctx)
 		if l.m.counters.journals.Store(int64(n)); err != nil && ctx.Err() == nil {
 			l.m.counters.failedSweeps.Add(1)

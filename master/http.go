@@ -14,6 +14,7 @@ import (
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/internal/security/direct"
 	"github.com/mwqueue/mw/internal/sys/httpguard"
 	"github.com/mwqueue/mw/internal/sys/machine"
@@ -302,6 +303,8 @@ type View struct {
 
 	Unserved []placement.Unserved `json:"unserved,omitempty"` // waiting tasks that no live worker can run
 
+	Memory limits.MemoryUsage `json:"memory,omitzero"` // the usage of the servers' memory budget
+
 	// Members lists this master first. The active master adds the standbys that can reach it directly.
 	Members []Member `json:"members,omitempty"`
 }
@@ -337,7 +340,7 @@ func (c *candidate) view(role string, term int32) View {
 		Role: role, Addr: c.m.advertised, Term: term,
 		Tasks: c.b.Counts(), Workers: c.b.Workers(), Queues: c.b.Queues(), Limits: c.b.Limits(), Moves: c.recent.views(), Deaths: c.deaths.views(), Minutes: c.b.Minutes(),
 		Suspended: c.b.Suspended(), Hooks: c.b.Hooks(), OrderKeys: c.b.BlockedOrderKeys(), Members: c.standbys.after(c.m.member()),
-		Unserved: c.b.Unserved(),
+		Unserved: c.b.Unserved(), Memory: c.b.Memory(),
 	}
 }
 

@@ -2,6 +2,7 @@ package master_test
 
 import (
 	"errors"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -108,10 +109,14 @@ func TestKeyOutlastsTheHistoryForADay(t *testing.T) {
 func TestFullBudgetRefusesOnlyNewKeys(t *testing.T) {
 	inBubble(t, func(q *cluster, _ *faultyLink) {
 		ctx, c := q.t.Context(), q.submitter()
-		small := func(c *master.Config) { c.ReserveBytes = 1000 }
+		small := func(c *master.Config) { c.MemoryBudget = 200_000 }
 		old, next := task.Spec{Key: "a", Shell: "true"}, task.Spec{Key: "b", Shell: "true"}
 		id := q.submitWith(c, old).ID()
-		q.end(task.StatusDone, id)
+		ids := []task.ID{id}
+		for n := range 200 {
+			ids = append(ids, q.submitWith(c, task.Spec{Key: strconv.Itoa(n), Shell: "true"}).ID())
+		}
+		q.end(task.StatusDone, ids...)
 		m := q.master(inMemory, historyLimits["full"], small)
 		time.Sleep(2 * time.Minute)
 		m.stop()
@@ -128,7 +133,7 @@ func TestFullBudgetRefusesOnlyNewKeys(t *testing.T) {
 		q.submitWith(c, task.Spec{Shell: "true"})
 		q.submitWith(c, task.Spec{Shell: "true", Key: "c", KeyFor: task.Duration(time.Minute)})
 
-		q.must(c.RemoveMany(ctx, []task.ID{id}, func(_ task.ID, err error) { q.must(err) }))
+		q.must(c.RemoveMany(ctx, ids, func(_ task.ID, err error) { q.must(err) }))
 		time.Sleep(time.Second)
 		q.submitWith(c, next)
 		if q.submitWith(c, old).Joined() {

@@ -64,6 +64,7 @@ type leader struct {
 
 	departures departures
 	backlog    *backlogPublisher
+	memory     *memoryTracker
 	health     healthPublisher
 	keyJournal *keyJournal
 	usages     chan []byte // from offerSuccessorRecords to saveRecord; capacity 1
@@ -101,6 +102,7 @@ func (c *candidate) lead(ctx context.Context, term *coordinator.Term) error {
 		upstreams:  newUpstreamCache(c.s, c.updates),
 		lineages:   newLineageCache(),
 		departures: make(departures),
+		memory:     newMemoryTracker(),
 		usages:     make(chan []byte, 1),
 		hooks:      make(chan []byte, 1),
 		keyJournal: newKeyJournal(c.s, term, log),
@@ -124,6 +126,8 @@ func (c *candidate) lead(ctx context.Context, term *coordinator.Term) error {
 	c.wg.Go(func() { l.history.SearchIndex().Load(term.Context()) })
 	l.backlog = newBacklogPublisher(c.s, term, log)
 	c.wg.Go(l.backlog.run)
+	l.trackMemory()
+	c.wg.Go(l.followServerMemory)
 	c.wg.Go(func() { watchCounter(term.Context(), c.s, &c.m.counters, log) })
 	c.wg.Go(l.clock.run)
 	c.wg.Go(newCronRunner(c.s, term, l.clock, log).run)
@@ -168,6 +172,7 @@ func (c *candidate) lead(ctx context.Context, term *coordinator.Term) error {
 // runRound runs one scheduling round: it starts the writes, reads and watches that the scheduler
 // requests.
 func (l *leader) runRound(writing context.Context) {
+	l.trackMemory()
 	for l.writing < maxMultis {
 		if len(l.ready) == 0 {
 			l.ready = l.b.Moves(batchCost)
@@ -240,6 +245,7 @@ func (l *leader) retire(writing context.Context, moves []board.Move) {
 			l.written <- writeResult{err: err, retired: true}
 			return
 		}
+		l.history.Fit(l.m.cfg.history(), l.memory.usage())
 		outcomes, err := l.history.CarryOut(writing, moves)
 		l.written <- writeResult{outcomes: outcomes, err: err, retired: true}
 	})
@@ -296,7 +302,7 @@ func (l *leader) drainEvents() error {
 // applyResult reports the results of a batch of moves to the board, the metrics and the journals.
 func (l *leader) applyResult(w writeResult) error {
 	if w.retired {
-		l.retiring = false
+		l.retiring, l.memory.historyBytes = false, l.history.Bytes()
 		if usage, ok := l.history.DueKeyRecordUsage(); ok {
 			l.b.KeyRecordsCounted(usage)
 		}

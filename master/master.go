@@ -183,16 +183,10 @@ type Config struct {
 	// up to 10,000 extra tasks keep their znodes. Default: 10,000.
 	RetainTasks int
 
-	// RetainBytes is the budget for results that are too long for the history. A task with such a
-	// result keeps its znodes for the whole Retention, in spite of RetainTasks. If these tasks
-	// exceed the budget, the oldest move to the history early. Default: 256 MiB.
-	RetainBytes int
-
-	// ReserveBytes is the budget for finished tasks whose [task.Spec].KeyFor has not passed, and separately for the
-	// finished descendants of unfinished tasks. Such tasks keep their znodes in spite of all other limits. The records of
-	// idempotency keys that outlast the history have an equal budget. At a budget, clients refuse to submit more tasks
-	// of that kind. Default: 1 GiB.
-	ReserveBytes int
+	// MemoryBudget limits everything that the servers hold, in bytes. Clients reject submits that would exceed it. It
+	// can only lower the default of mw's servers, which is a quarter of the smallest server's memory limit. Default on
+	// other servers: 2 GiB.
+	MemoryBudget int64
 
 	// History is how long finished tasks stay in the history. A negative value disables the
 	// history, so that finished tasks are deleted instead. Default: 30 days.
@@ -205,7 +199,7 @@ type Config struct {
 	HistoryBytes int
 
 	// MaxWaiting and MaxWaitingBytes limit the number and the total size of the waiting tasks in the
-	// cluster. Clients reject submits that would exceed them. Default: 2,000,000 tasks and 2 GiB.
+	// cluster. Clients reject submits that would exceed them. Default: 2,000,000 tasks of any size.
 	MaxWaiting      int64
 	MaxWaitingBytes int64
 
@@ -250,10 +244,8 @@ func (c Config) withDefaults() (Config, error) {
 		return Config{}, fmt.Errorf("master: retention is %v, must not be negative", c.Retention)
 	case c.RetainTasks < 0:
 		return Config{}, fmt.Errorf("master: Config.RetainTasks is %d, must not be negative", c.RetainTasks)
-	case c.ReserveBytes < 0:
-		return Config{}, fmt.Errorf("master: Config.ReserveBytes is %d, must not be negative", c.ReserveBytes)
-	case c.RetainBytes < 0:
-		return Config{}, fmt.Errorf("master: Config.RetainBytes is %d, must not be negative", c.RetainBytes)
+	case c.MemoryBudget < 0:
+		return Config{}, fmt.Errorf("master: Config.MemoryBudget is %d, must not be negative", c.MemoryBudget)
 	case c.HistoryTasks < 0:
 		return Config{}, fmt.Errorf("master: Config.HistoryTasks is %d, must not be negative", c.HistoryTasks)
 	case c.HistoryBytes < 0:
@@ -269,13 +261,10 @@ func (c Config) withDefaults() (Config, error) {
 	c.Listen = cmp.Or(c.Listen, "127.0.0.1:0")
 	c.Retention = cmp.Or(c.Retention, time.Hour)
 	c.RetainTasks = cmp.Or(c.RetainTasks, 10_000)
-	c.ReserveBytes = cmp.Or(c.ReserveBytes, 1<<30)
-	c.RetainBytes = cmp.Or(c.RetainBytes, 256<<20)
 	c.History = cmp.Or(c.History, 30*24*time.Hour)
 	c.HistoryTasks = cmp.Or(c.HistoryTasks, 100_000)
 	c.HistoryBytes = cmp.Or(c.HistoryBytes, 64<<20)
 	c.MaxWaiting = cmp.Or(c.MaxWaiting, limits.DefaultBacklogTasks)
-	c.MaxWaitingBytes = cmp.Or(c.MaxWaitingBytes, limits.DefaultBacklogBytes)
 	c.MaxLost = cmp.Or(c.MaxLost, 5)
 	return c, nil
 }

@@ -135,6 +135,7 @@ type load struct {
 	blockedWaits     int
 	unserved         []placement.Unserved
 	slots            slotCounts
+	memory           limits.MemoryUsage
 }
 
 type slotCounts struct{ busy, free, drained int }
@@ -145,7 +146,7 @@ func (l *leader) load() load {
 	workers, drained := l.b.Alive()
 	dropped := cmp.Or(l.history.LastDroppedFailure(), l.droppedBeforeTerm)
 	return load{l.b.Loads(), workers, drained, l.b.Sick(), l.b.Counts(), l.b.Hooks(), l.b.BlockedOrderKeys(), l.b.Suspended(), l.b.Backlog(), l.b.SlotsWanted(), l.b.Disconnected(),
-		dropped, l.waits.countBlocked(l.clock.now()), l.b.Unserved(), slots}
+		dropped, l.waits.countBlocked(l.clock.now()), l.b.Unserved(), slots, l.b.Memory()}
 }
 
 // TaskMetrics returns the task counters that [Master.Metrics] serves. It is for mw's own packages.
@@ -265,6 +266,7 @@ func writeLoad(p *metrics.Page, l load) {
 		p.Value(float64(u.Count), "queue", u.Queue, "handler", u.Handler)
 	}
 	writeBacklog(p, l.backlog)
+	writeMemory(p, l.memory)
 	var queues metrics.Series[board.Load]
 	wanted := make(map[*board.Load]int)
 	for _, q := range l.queues {

@@ -12,7 +12,7 @@ import (
 )
 
 func retainAlmostNothing(c *master.Config) {
-	c.RetainTasks, c.RetainBytes, c.ReserveBytes, c.Retention, c.History = 1, 1, 1000, 10*time.Second, time.Second
+	c.RetainTasks, c.MemoryBudget, c.Retention, c.History = 1, 100_000, 10*time.Second, time.Second
 }
 
 // finished creates a task that is done.
@@ -60,12 +60,11 @@ func TestDescendantsStayUntilTheirAncestorEnds(t *testing.T) {
 						m.stop()
 					}
 				}
-				q.admits(limits.BacklogTask{IsChild: true}, false)
+				q.admits(limits.BacklogTask{IsChild: true}, true)
 				q.admits(limits.BacklogTask{ReservesKey: true}, true)
 				q.submit(1, fmt.Sprintf(`{"control":"cancel","task":%q}`, root))
 				time.Sleep(time.Minute)
 				q.keeps("after the ancestor has ended")
-				q.admits(limits.BacklogTask{IsChild: true}, true)
 			})
 		})
 	}
@@ -73,7 +72,7 @@ func TestDescendantsStayUntilTheirAncestorEnds(t *testing.T) {
 
 func TestKeysLastForTheirRequestedLifetime(t *testing.T) {
 	inBubble(t, func(q *cluster, _ *faultyLink) {
-		single := q.finished(`{"shell":"true","key":"a","key_for":"3m"}`)
+		single := q.finished(`{"shell":%q,"key":"a","key_for":"3m"}`, strings.Repeat("x", 30_000))
 		workflow := q.finished(`{"workflow":{},"key":"b","key_for":"2m"}`)
 		step := q.finished(`{"shell":"true","step_of":%q}`, workflow)
 		q.finished(`{"shell":"true","key":"c"}`)
@@ -96,7 +95,7 @@ func TestKeysLastForTheirRequestedLifetime(t *testing.T) {
 func TestOneOwnerCannotUseTheWholeBudget(t *testing.T) {
 	inBubble(t, func(q *cluster, _ *faultyLink) {
 		q.finished(`{"shell":%q,"owner":"alice","key":"a","key_for":"2m"}`, strings.Repeat("x", 32_000))
-		q.master(inMemory, retainAlmostNothing, func(c *master.Config) { c.ReserveBytes = 40_000 })
+		q.master(inMemory, retainAlmostNothing, func(c *master.Config) { c.MemoryBudget = 160_000 })
 		time.Sleep(time.Minute)
 		q.admits(limits.BacklogTask{Owner: "alice", ReservesKey: true}, false)
 		q.admits(limits.BacklogTask{Owner: "alice", IsChild: true}, true)

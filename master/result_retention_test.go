@@ -60,12 +60,12 @@ func TestLongResultsOutliveTheCountLimit(t *testing.T) {
 
 func TestOldestLongResultsLeaveWhenTheBudgetIsExceeded(t *testing.T) {
 	inBubble(t, func(q *cluster, _ *faultyLink) {
-		ids := q.submit(6, "true")
+		ids := q.submit(5, "true")
 		dependent := q.submit(1, `{"shell":"true","after":[{"task":"`+string(ids[0])+`"}]}`)[0]
-		q.endWith(task.Attempt{Result: longText}, ids...)
-		q.master(inMemory, func(c *master.Config) { c.RetainTasks, c.RetainBytes = 1, 25_000 })
+		q.endWith(task.Attempt{Result: bytes.Repeat(longText, 6)}, ids...)
+		q.master(inMemory, func(c *master.Config) { c.RetainTasks, c.MemoryBudget = 1, 720_000 })
 		time.Sleep(time.Minute)
-		q.keeps("with a budget for two results", ids[0], ids[3], ids[4], ids[5], dependent)
+		q.keeps("with a budget for two results", ids[0], ids[2], ids[3], ids[4], dependent)
 	})
 }
 

@@ -314,7 +314,7 @@ func parseTask(got *coordinator.Got, a *board.Answer) (key string) {
 		*spec, a.Invalid = task.Spec{}, true
 		return key
 	}
-	a.Held = spec.Held
+	a.Held, a.RecordsKey = spec.Held, taskstore.NeedsKeyRecord(spec)
 	if starts := spec.Starts(created); starts.After(created) {
 		a.NotBefore = starts
 	}

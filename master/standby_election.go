@@ -68,7 +68,7 @@ func (m *Master) campaign(ctx context.Context, s *coordinator.Session) error {
 		m: m, s: s, blobs: blobstore.NewService(s, m.log),
 		b: board.New(board.Limits{
 			MaxWaiting: m.cfg.MaxWaiting, MaxWaitingBytes: m.cfg.MaxWaitingBytes, NoHistory: m.cfg.history().Age == 0,
-			Retention: m.cfg.Retention, Retain: m.cfg.RetainTasks, RetainBytes: m.cfg.RetainBytes, ReserveBytes: m.cfg.ReserveBytes,
+			Retention: m.cfg.Retention, Retain: m.cfg.RetainTasks,
 			MaxLost: m.cfg.MaxLost, Knows: task.Words(),
 		}, time.Now()),
 		updates: make(chan update),

@@ -10,14 +10,15 @@ import (
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/internal/sys/async"
+	"github.com/mwqueue/mw/internal/sys/memoryreport"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
 )
 
 // readSuccessorRecords reads the owners' usage, the failed hooks, the dropped failures and the usage of the key records
-// that an earlier term saved.
+// that an earlier term saved. It also reads the servers' memory.
 func (l *leader) readSuccessorRecords(ctx context.Context) (update, error) {
-	stored := l.s.GetEach(ctx, []string{limits.OwnerUsagePath, records.HookHealthPath, task.HistoryPath, limits.BacklogPath})
+	stored := l.s.GetEach(ctx, []string{limits.OwnerUsagePath, records.HookHealthPath, task.HistoryPath, limits.BacklogPath, memoryreport.Path})
 	for _, got := range stored {
 		if err := got.Err; err != nil && !errors.Is(err, coordinator.ErrNoNode) && !errors.Is(err, coordinator.ErrNoAuth) {
 			return nil, err
@@ -25,12 +26,15 @@ func (l *leader) readSuccessorRecords(ctx context.Context) (update, error) {
 	}
 	usages, hooks := stored[0], stored[1]
 	l.droppedBeforeTerm = records.ParseDroppedFailures(stored[2].Bytes).At
+	backlog := limits.ParseBacklog(stored[3].Bytes)
+	l.memory.ensembleLimit = backlog.ServerMemory
+	l.memory.reported(memoryreport.Parse(stored[4].Bytes))
 	var failures []records.HookFailure
 	_ = json.Unmarshal(hooks.Bytes, &failures) // malformed data has no entries
 	return func(b *board.Board) {
 		b.UsagesRead(limits.ParseOwnerUsages(usages.Bytes), usages.Stat.Mtime)
 		b.HookFailuresRead(failures)
-		b.KeyRecordsCounted(limits.ParseBacklog(stored[3].Bytes).KeyRecordUsage()) // until the history has read the records
+		b.KeyRecordsCounted(backlog.KeyRecordUsage()) // until the history has read the records
 	}, nil
 }
 

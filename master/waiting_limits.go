@@ -1,9 +1,11 @@
 package master
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -23,6 +25,7 @@ type backlogPublisher struct {
 	log  zerolog.Logger
 
 	latest chan limits.Backlog       // holds the newest record that has not been written
+	memory chan memoryState          // like latest; bypasses the scans of the scheduler, which would delay a refusal
 	logged map[limits.Scope]fullness // the highest level logged since the scope last had room
 }
 
@@ -38,40 +41,61 @@ const (
 const publishRetry = 5 * time.Second
 
 func newBacklogPublisher(s *coordinator.Session, term *coordinator.Term, log zerolog.Logger) *backlogPublisher {
-	return &backlogPublisher{s: s, term: term, log: log, latest: make(chan limits.Backlog, 1), logged: make(map[limits.Scope]fullness)}
+	return &backlogPublisher{
+		s: s, term: term, log: log,
+		latest: make(chan limits.Backlog, 1), memory: make(chan memoryState, 1), logged: make(map[limits.Scope]fullness),
+	}
 }
 
 // run writes the offered records until the term ends.
 func (p *backlogPublisher) run() {
 	ctx := p.term.Context()
-	var r limits.Backlog
+	var scanned *limits.Backlog
+	var memory memoryState
+	select {
+	case memory = <-p.memory:
+	case <-ctx.Done():
+		return
+	}
 	var retry <-chan time.Time
 	for {
+		err := p.write(ctx, scanned, memory)
+		if err != nil && ctx.Err() == nil {
+			if retry == nil && !errors.Is(err, coordinator.ErrSessionLost) && !errors.Is(err, coordinator.ErrTermEnded) {
+				p.log.Warn().Err(err).Msg("cannot publish the limits on waiting tasks; retrying")
+			}
+			retry = time.After(publishRetry)
+		} else {
+			retry = nil
+		}
 		select {
-		case r = <-p.latest:
-			p.logChanges(r)
+		case r := <-p.latest:
+			scanned = &r
+		case memory = <-p.memory:
 		case <-retry:
 		case <-ctx.Done():
 			return
 		}
-		err := p.write(ctx, r)
-		if err == nil || ctx.Err() != nil {
-			retry = nil
-			continue
-		}
-		if retry == nil && !errors.Is(err, coordinator.ErrSessionLost) && !errors.Is(err, coordinator.ErrTermEnded) {
-			p.log.Warn().Err(err).Msg("cannot publish the limits on waiting tasks; retrying")
-		}
-		retry = time.After(publishRetry)
 	}
 }
 
-// write stores r unless the stored record has the same effect. If r restricts clients further, write
+// withMemory returns a record with the current entries of the memory budget.
+func withMemory(r limits.Backlog, m memoryState) limits.Backlog {
+	r.Scopes, r.ServerMemory = slices.DeleteFunc(slices.Clone(r.Scopes), limits.BacklogEntry.IsMemory), m.ensembleLimit
+	if m.IsWithinReach() {
+		r.Scopes = append(r.Scopes, m.Entries()...)
+	}
+	return r
+}
+
+// write stores a record unless the stored record has the same effect. Before the first scan, it keeps the previous
+// master's entries. If the record restricts clients further, write
 // also increments the version of /keys. Every submit checks that version or reads the record,
 // so each client reads the new record before it creates another task.
-func (p *backlogPublisher) write(ctx context.Context, r limits.Backlog) error {
+func (p *backlogPublisher) write(ctx context.Context, scanned *limits.Backlog, memory memoryState) error {
 	data, stat, err := p.s.Get(ctx, limits.BacklogPath)
 	old := limits.ParseBacklog(data)
+	r := withMemory(*cmp.Or(scanned, &old), memory)
 	if r.Next == 0 { // this master has seen no task yet
 		r.Next = old.Next
 	}
@@ -81,6 +105,7 @@ func (p *backlogPublisher) write(ctx context.Context, r limits.Backlog) error {
 	} else if err != nil {
 		return err
 	}
+	p.logChanges(r)
 	switch {
 	case r.Equal(old):
 		return nil
@@ -96,16 +121,21 @@ func (p *backlogPublisher) logChanges(r limits.Backlog) {
 	for scope := range p.logged {
 		if e, _ := r.Find(scope); e.IsLow() {
 			delete(p.logged, scope)
-			p.log.Info().Stringer("scope", scope).Msg("the number of waiting tasks is back to normal")
+			p.log.Info().Stringer("scope", scope).Msg("the usage is back to normal")
 		}
 	}
 	for _, e := range r.Scopes {
 		level, text := hasRoom, ""
 		switch {
+		case e.Kind == limits.KindChildren && !e.IsFull():
+		case e.IsMemory() && e.IsFull():
+			level, text = full, "memory budget reached; submits are rejected"
+		case e.IsMemory() && e.IsHigh():
+			level, text = highUsage, "the servers hold much data; submits will be rejected at the memory budget"
 		case e.IsReservation() && e.IsFull():
-			level, text = full, "budget for reserved tasks reached; submits that need it are rejected"
+			level, text = full, "budget for idempotency keys reached; new keys are rejected"
 		case e.IsReservation() && e.IsHigh():
-			level, text = highUsage, "many finished tasks are reserved; submits will be rejected at the budget"
+			level, text = highUsage, "many idempotency keys are in use; new keys will be rejected at the budget"
 		case e.IsFull():
 			level, text = full, "limit on waiting tasks reached; submits are rejected"
 		case e.IsHigh():
@@ -148,8 +178,8 @@ var errNoRoom = errors.New("too many waiting tasks")
 
 // checkRoom applies the limits on waiting tasks to the tasks that the master is about to create for a
 // sealed spec. Otherwise a token's user could bypass every limit with a schedule or a workflow's plan.
-// It counts the spec's steps if it has a plan, and else the spec itself.
-func checkRoom(ctx context.Context, s *coordinator.Session, spec task.Spec) error {
+// It counts the spec's steps if it has a plan, and else the spec itself. Accepted work may exceed the memory budget.
+func checkRoom(ctx context.Context, s *coordinator.Session, spec task.Spec, isAccepted bool) error {
 	if spec.Seal == "" {
 		return nil
 	}
@@ -164,7 +194,7 @@ func checkRoom(ctx context.Context, s *coordinator.Session, spec task.Spec) erro
 	tasks := make([]limits.BacklogTask, len(plan))
 	for i, step := range plan {
 		size := len(step.Spec.WithParams(params).Encode())
-		tasks[i] = limits.BacklogTask{Queue: step.Spec.QueueName(), Owner: spec.Owner, Bytes: limits.BacklogSize(size, len(step.Values))}
+		tasks[i] = limits.BacklogTask{Queue: step.Spec.QueueName(), Owner: spec.Owner, Bytes: limits.BacklogSize(size, len(step.Values)), IsChild: isAccepted}
 	}
 	var ledger limits.Ledger
 	ledger.Update(limits.ParseBacklog(data))

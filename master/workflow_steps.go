@@ -65,7 +65,7 @@ func (c *stepCreator) createAll(ctx context.Context) (m workflow.Manifest, err e
 		return m, err
 	}
 	if len(c.created) == 0 { // otherwise an earlier creator has admitted the steps
-		if err := checkRoom(ctx, c.s, c.spec); err != nil {
+		if err := checkRoom(ctx, c.s, c.spec, true); err != nil {
 			return m, err
 		}
 	}

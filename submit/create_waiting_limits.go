@@ -14,13 +14,13 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// ErrFull reports that tasks were not submitted, because too many tasks are waiting. The error
-// that wraps it is a [FullError]. See also [Config].WaitIfFull.
+// ErrFull reports that tasks were not submitted, because too many tasks are waiting or the servers' memory
+// budget is full. The error that wraps it is a [FullError]. See also [Config].WaitIfFull.
 var ErrFull = errors.New("submit: too many waiting tasks")
 
 // A FullError reports that a submit would exceed a limit on waiting tasks. It wraps [ErrFull].
 type FullError struct {
-	Scope   string `json:"scope"`           // one of cluster, queue, owner, keys, key_records and children
+	Scope   string `json:"scope"`           // one of cluster, queue, owner, memory, children, keys and key_records
 	Name    string `json:"name,omitempty"`  // the name of the queue or owner
 	Bytes   bool   `json:"bytes,omitempty"` // the amounts are bytes instead of tasks
 	Limit   int64  `json:"limit"`           // the limit that was reached
@@ -41,10 +41,12 @@ func (e *FullError) Error() string {
 		unit = "bytes of waiting tasks"
 	}
 	switch {
-	case scope.Kind == limits.KindKeyRecords:
-		return fmt.Sprintf("submit: %s is full at %d bytes; give the key a lifetime of less than 24 hours with --key-for", scope, e.Limit)
-	case scope.IsReservation():
-		return fmt.Sprintf("submit: %s is full: finished tasks use %d of %d bytes", scope, e.Waiting, e.Limit)
+	case scope.IsMemory() && e.Wanted > e.Limit:
+		return fmt.Sprintf("submit: %s is %s, but this submit alone needs %s; submit less at a time, or give the servers more memory",
+			scope, limits.MemoryText(e.Limit), limits.MemoryText(e.Wanted))
+	case scope.IsMemory(), scope.IsReservation():
+		return fmt.Sprintf("submit: %s is full: %s of %s are in use, and this request needs %d bytes; %s",
+			scope, limits.MemoryText(e.Waiting), limits.MemoryText(e.Limit), e.Wanted, scope.Remedy())
 	case e.Wanted > e.Limit:
 		return fmt.Sprintf("submit: %s allows %d %s, but this submit alone has %d", scope, e.Limit, unit, e.Wanted)
 	case e.Waiting < e.Limit:

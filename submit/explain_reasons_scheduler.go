@@ -24,6 +24,7 @@ var causeSummaries = map[placement.Cause]Reason{
 	placement.OwnerQuota:   {Obstacle: OwnerLimited, Text: "waits for its owner's quota"},
 	placement.QueueTimeout: {Obstacle: QueueFull, Text: "the task's timeout exceeds the maximum of its queue"},
 	placement.ClusterLimit: {Obstacle: Limited, Text: "waits for its turn at a cluster-wide limit"},
+	placement.ServerMemory: {Obstacle: NoRoom, Text: "waits until started tasks finish, because the servers' memory budget is exceeded"},
 	placement.NoWorker:     {Obstacle: SickWorker, Text: "the suitable workers are not ready: they have just joined, or have recently rejected tasks"},
 	placement.NoCapacity:   {Obstacle: NoRoom, Text: "waits for free capacity on a suitable worker"},
 	placement.Isolation:    {Obstacle: RunsAlone, Text: "the task must run alone, and waits for its turn on an idle worker"},
@@ -49,6 +50,7 @@ func (o *Outlook) placementReasons(now time.Time) []Reason {
 	}
 	return slices.Concat(
 		o.ifReported(nil, placement.Parked, placement.Unsupported),
+		o.ifReported(nil, placement.ServerMemory),
 		unfit,
 		o.queuePausedReasons(),
 		o.ifReported(o.maxTimeoutReasons(), placement.QueueTimeout),

@@ -190,6 +190,11 @@ type Config struct {
 	SnapshotEntries int64
 	FS              wal.FS
 
+	// MemoryLimit is the memory that the server may use. It lowers the defaults of MaxOutput, MaxInput and
+	// MaxWatchMemory, and a task queue derives its budget from it. Default: the lower of GOMEMLIMIT and the cgroup's
+	// limit, or else half of the host's memory.
+	MemoryLimit int64
+
 	// OwnProcess declares that the process runs only this server. The server then tunes the garbage
 	// collector to the size of its tree.
 	OwnProcess bool
@@ -223,10 +228,10 @@ func (c Config) withDefaults() (Config, error) {
 	setDefault(&c.MaxConnsPerAddr, max(1, c.MaxConns/2))
 	setDefault(&c.MaxSessions, 100_000)
 	setDefault(&c.MaxSessionsPerAddr, max(c.MaxSessions/2, min(c.MaxSessions, 1000)))
-	setDefault(&c.MaxOutput, 256<<20)
-	setDefault(&c.MaxInput, 128<<20)
+	setDefault(&c.MaxOutput, defaultMaxOutput)
+	setDefault(&c.MaxInput, defaultMaxInput)
 	setDefault(&c.MaxFrame, wire.MaxFrame)
-	setDefault(&c.MaxWatchMemory, 2<<30)
+	setDefault(&c.MaxWatchMemory, defaultMaxWatchMemory)
 	setDefault(&c.MaxWatchMemoryPerConn, c.MaxWatchMemory/2)
 	setDefault(&c.MaxWatchesPerConn, math.MaxInt)
 	setDefault(&c.MaxWatches, math.MaxInt)

@@ -133,11 +133,11 @@ func (q *queue) step(limit int) step {
 
 // full reports whether the server must stop reading requests from this connection. The onServer
 // result is true if the server is the bottleneck, and false if the client is not reading its
-// replies. The held parameter is the size of the pending requests across all connections, and the
+// replies. isCrowded is true if the pending requests of all connections have reached their limit. The
 // limit parameter is this connection's output limit.
-func (q *queue) full(held int64, limit int) (full, onServer bool) {
+func (q *queue) full(isCrowded bool, limit int) (full, onServer bool) {
 	switch {
-	case q.len() >= maxPending, q.bytes >= maxPendingBytes, held >= maxTotalPendingBytes && q.len() > 0:
+	case q.len() >= maxPending, q.bytes >= maxPendingBytes, isCrowded && q.len() > 0:
 		return true, len(q.out) < limit
 	case len(q.out) >= limit:
 		return true, len(q.out) == 0 && q.sending == 0

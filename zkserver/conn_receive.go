@@ -122,7 +122,7 @@ func (c *conn) awaitQueue() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for !c.closed {
-		full, onServer := c.queue.full(c.srv.pendingBytes.Load(), c.srv.outLimit())
+		full, onServer := c.queue.full(c.srv.pendingBytes.Load() >= c.srv.cfg.pendingLimit(), c.srv.outLimit())
 		if !full {
 			return nil
 		}

@@ -29,6 +29,11 @@ const (
 	// connection may have only one pending request.
 	maxTotalPendingBytes = 256 << 20
 
+	// These are the defaults of the fields of [Config] with the same names, unless its MemoryLimit is small.
+	defaultMaxOutput      = 256 << 20
+	defaultMaxInput       = 128 << 20
+	defaultMaxWatchMemory = 2 << 30
+
 	// outputLimit is the number of buffered output bytes at which the server stops serving a
 	// connection's reads. reducedOutputLimit applies instead while the total output exceeds
 	// Config.MaxOutput.

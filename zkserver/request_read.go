@@ -172,7 +172,7 @@ func readData(v *view, d *wire.Decoder, b []byte) ([]byte, wire.Code) {
 	if d.Err() != nil {
 		return b, wire.MarshallingError
 	}
-	data, stat, err := v.tree.Get(q.Path, v.conn.ids)
+	data, stat, err := v.get(q.Path)
 	if err != nil {
 		return b, txn.Code(err)
 	}

@@ -128,7 +128,7 @@ func (s *lockedSampler) Sample(level zerolog.Level) bool {
 // until [Server.Run] is called. Open fails if the directory is in use or damaged, or if an address
 // is in use. A Server that is never run must be closed.
 func Open(cfg Config) (*Server, error) {
-	cfg, err := cfg.withDefaults()
+	cfg, err := cfg.fitMemory().withDefaults()
 	if err != nil {
 		return nil, err
 	}
@@ -136,6 +136,7 @@ func Open(cfg Config) (*Server, error) {
 	if !cfg.OwnProcess {
 		return open(cfg, nil)
 	}
+	collectBelowCgroupLimit()
 	gc := gctune.Pause()
 	s, err := open(cfg, gc)
 	if err != nil {
@@ -221,6 +222,7 @@ func (s *Server) openState() error {
 		SnapshotBytes:   cfg.SnapshotBytes,
 		SnapshotEntries: cfg.SnapshotEntries,
 		InlineBytes:     inlineBytes,
+		MemoryLimit:     cfg.MemoryLimit,
 		MaxCommandBytes: int64(cfg.MaxFrame + commandOverhead),
 		FS:              instrumentedFS{FS: cmp.Or(cfg.FS, wal.OS), stats: &s.stats, slow: cfg.SlowSync, log: s.floodLog},
 	})
@@ -228,6 +230,7 @@ func (s *Server) openState() error {
 		return fmt.Errorf("zkserver: %w", err)
 	}
 	s.writes, s.member = s.node, s.node
+	s.replica.memoryLimits = s.node.MemoryLimits
 	s.replica.origin, s.replica.origins = s.node.Origin(), s.node.Origin
 	return nil
 }

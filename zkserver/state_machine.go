@@ -11,6 +11,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/mwqueue/mw/internal/sys/memoryreport"
 	"github.com/mwqueue/mw/zkserver/ensemble"
 	"github.com/mwqueue/mw/zkserver/internal/await"
 	"github.com/mwqueue/mw/zkserver/internal/command"
@@ -35,6 +36,8 @@ type replica struct {
 	onExpiry     func(session.ID) // called for sessions that this member expired; may be nil
 	connChanges  lockBatcher      // acquires mu for connections that open or close
 
+	memoryLimits func() ensemble.MemoryLimits // nil for a [Memory] server
+
 	// mu protects the fields below. Apply holds it exclusively for a few commands at a time.
 	// Reads hold it shared.
 	mu        sync.RWMutex
@@ -44,6 +47,8 @@ type replica struct {
 	zxid      int64  // zxid of the last write; the high half is the epoch
 	term      uint64 // Raft term of the last batch
 	secretSet bool   // the session table has the secret from which passwords are derived
+
+	notifiedMemory memoryreport.Report // the report when its watches last fired
 
 	// conns holds this member's connections by number. The owners field maps each session to the
 	// connection that it is attached to.
@@ -131,6 +136,7 @@ func (r *replica) applySome(cmds []ensemble.Command, ms int64) (rest []ensemble.
 	for i := range run {
 		r.apply(&run[i], ms, now)
 	}
+	r.notifyOfMemory()
 	return cmds[len(run):]
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/internal/records/restorepause"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -24,6 +25,8 @@ type Summary struct {
 	Workers  WorkerSummary `json:"workers"`  // Counts of workers, slots and assignments.
 	Backlog  Backlog       `json:"backlog"`  // Counts of unassigned tasks.
 	Warnings []string      `json:"warnings"` // Conditions that need an operator's attention.
+
+	Memory limits.MemoryUsage `json:"memory,omitzero"` // The usage of the servers' memory budget. Absent without a master.
 
 	Store *blobstore.StoreHealth `json:"store,omitempty"` // Nil if the cluster has no blob store.
 }
@@ -159,6 +162,7 @@ func (d Direct) readBacklog(ctx context.Context, s *Summary) records.HookHealth 
 		OrderKeys  records.OrderReport `json:"order_keys"`
 		Unserved   []placement.Unserved
 		Suspended  int
+		Memory     limits.MemoryUsage
 		Tasks      boardCounts
 	}
 	if err := d.client.ReadBoard(ctx, &view); err != nil || view.Role != "leading" {
@@ -174,6 +178,10 @@ func (d Direct) readBacklog(ctx context.Context, s *Summary) records.HookHealth 
 	s.Backlog = Backlog{Counted: true, Waiting: t.waiting(), Scheduled: t.Delayed, Blocked: t.Behind, Held: t.Held, Suspended: view.Suspended}
 	for _, p := range view.OrderKeys.Problems() {
 		s.warnf("%s; run %s", p.Text, p.Remedy)
+	}
+	s.Memory = view.Memory
+	if problem := s.Memory.Problem(); problem != "" {
+		s.warnf("%s; %s", problem, limits.MemoryRemedy)
 	}
 	s.addUnserved(view.Unserved)
 	return view.Hooks

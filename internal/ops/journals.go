@@ -177,6 +177,11 @@ func (d Direct) sendTo(ctx context.Context, id task.ID, m durable.Message) error
 		if err = durable.Send(ctx, s, blobstore.Sender{Client: d.client.Blobs()}, t.ID, &t.Spec, m); errors.Is(err, durable.ErrFinished) {
 			return submit.ErrFinal
 		}
+		if full, ok := errors.AsType[*durable.FullError](err); ok {
+			return &submit.FullError{
+				Scope: full.Kind, Name: full.Name, Bytes: true, Limit: full.Limit.Bytes, Waiting: full.Used.Bytes, Wanted: full.Wanted.Bytes,
+			}
+		}
 		return err
 	})
 }

@@ -40,6 +40,7 @@ func init() {
 	admission.settings = rules[*class]{
 		{placement.Unsupported, func(c *class) bool { return len(c.unsupported) > 0 }},
 		{placement.QueuePaused, func(c *class) bool { return c.queue.Paused }},
+		{placement.ServerMemory, func(c *class) bool { return c.awaitsMemory }},
 		{placement.QueueTimeout, (*class).exceedsMaxTimeout},
 		{placement.OwnerQuota, func(c *class) bool { return !c.fitsEmptyQuota() }},
 		{placement.ClusterLimit, func(c *class) bool { return c.keyed.isUnknown() }},

@@ -17,6 +17,7 @@ func (b *Board) Moves(cost int) []Move {
 	b.unblockSingletons()
 	b.ready.sort()
 	b.workers.refresh(b.quarantine.emptying)
+	b.holdForMemory()
 	b.reconsiderBlocked()
 	p := &b.planner
 	*p = planner{b: b, budget: cost, moves: p.moves[:0]}

@@ -10,6 +10,7 @@ var placementStages = [...]struct {
 	cause placement.Cause
 }{
 	{run: (*planner).checkKeyLimit},
+	{run: (*planner).checkMemory},
 	{run: (*planner).awaitOlderUnits},
 	{run: (*planner).awaitElements},
 	{run: (*planner).placeMultiNode, cause: placement.NoCapacity},

@@ -100,6 +100,9 @@ type Answer struct {
 	// singletons. If it is empty, Spec.Owner is used.
 	Holder string
 
+	RecordsKey   bool // the task needs a key record after it has left the history
+	JournalBytes int  // the size of the journal and the unread messages of a suspended task
+
 	Awaited     []task.Seq // the tasks whose end wakes a suspended task
 	Compensates bool       // a cancellation makes the task run again, instead of ending it
 	CancelAt    time.Time  // when the compensation of a cancelled task is stopped, on ZooKeeper's clock; zero if none has begun

@@ -16,7 +16,9 @@ type retention struct {
 	deps     *dependencies
 	blockers *orderFailures
 	maxAge   time.Duration // see Limits.Retention
-	maxCount int           // see Limits.Retain
+	maxCount int           // usualCount, or less while memory is scarce
+
+	usualCount int // see Limits.Retain
 
 	hasHistory bool // see Limits.NoHistory
 	early      earlyArchival
@@ -327,7 +329,7 @@ func (b *Board) retireFailed(m Move, r *record, result Result) {
 // the history would drop their results. Such a task stays until the age limit, unless the tasks
 // together exceed the byte budget. The oldest tasks then move to the history first.
 type keptResults struct {
-	maxBytes int // see Limits.RetainBytes
+	maxBytes int // a share of the memory budget
 
 	order []endedUnit  // by end time; entries may be stale
 	sizes map[Unit]int // the bytes that each task occupies in ZooKeeper

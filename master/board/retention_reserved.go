@@ -11,15 +11,15 @@ import (
 )
 
 // reservedTasks tracks the finished tasks that exceed the retention limits, but keep their znodes because a
-// guarantee depends on them. They are never evicted: at the byte budget, clients refuse to submit more of them.
+// guarantee depends on them. They are never evicted: at their share of the memory budget, clients refuse new keys.
 //
 // The history decides which tasks are reserved whenever it executes a Retire move. A task that is released too
 // early, or that a new master has not seen, is therefore only reserved again.
 type reservedTasks struct {
-	maxBytes int64 // per scope; see Limits.ReserveBytes
-	used     reservedUsage
-	byOwner  map[limits.Scope]limits.BacklogUsage
-	tasks    map[Unit]reservedTask
+	memory  limits.MemoryUsage
+	used    reservedUsage
+	byOwner map[limits.Scope]limits.BacklogUsage
+	tasks   map[Unit]reservedTask
 
 	keyRecords limits.KeyRecordUsage // The history counts them, because their tasks have left /tasks.
 
@@ -32,7 +32,14 @@ type reservedTasks struct {
 	nextRelease time.Time
 }
 
-type reservedUsage struct{ children, keys, keyRecords limits.BacklogUsage }
+type reservedUsage struct{ keys, keyRecords limits.BacklogUsage }
+
+func (u *reservedUsage) of(kind string) *limits.BacklogUsage {
+	if kind == limits.KindKeys {
+		return &u.keys
+	}
+	return &u.keyRecords
+}
 
 type reservedTask struct {
 	since   int64 // see endedUnit
@@ -70,10 +77,10 @@ func (rt *retention) reserve(m Move) {
 }
 
 func (s *reservedTasks) count(t reservedTask, sign int64) {
-	used, share := &s.used.keys, limits.Scope{Kind: limits.KindKeys, Name: t.owner.Value()}
-	if t.isChild {
-		used, share.Kind = &s.used.children, limits.KindChildren
+	if t.isChild { // Children have no share of their own.
+		return
 	}
+	used, share := &s.used.keys, limits.Scope{Kind: limits.KindKeys, Name: t.owner.Value()}
 	change := limits.BacklogUsage{Tasks: sign, Bytes: sign * int64(t.bytes)}
 	*used = used.Plus(change)
 	if s.byOwner[share] = s.byOwner[share].Plus(change); s.byOwner[share].Tasks == 0 {
@@ -126,35 +133,59 @@ func (b *Board) KeyRecordsCounted(usage limits.KeyRecordUsage) {
 	s.keyRecords, s.used.keyRecords = usage, usage[""]
 }
 
-// ownerLimit returns the part of each budget that one owner can use.
-func (s *reservedTasks) ownerLimit() limits.BacklogUsage {
-	return limits.BacklogUsage{Bytes: s.maxBytes - s.maxBytes/4}
+// addFutureKey adds what a task will use of its owner's share for keys, unless it is reserved already. A key counts from
+// its submit, because an accepted task cannot be refused when it finishes.
+func (b *Board) addFutureKey(usage map[limits.Scope]limits.BacklogUsage, u Unit, r *record) {
+	kind, bytes := b.units.size(u).key()
+	if kind == "" {
+		return
+	}
+	if t, isReserved := b.retention.reserved.tasks[u]; !isReserved || t.isChild || kind != limits.KindKeys {
+		share := limits.Scope{Kind: kind, Name: b.classes.of(r).ownerName}
+		usage[share] = usage[share].Plus(limits.BacklogUsage{Tasks: 1, Bytes: bytes})
+	}
 }
 
-// scopes returns the usage and the limit of each kind of reservation, and of the owners that are near their limit.
-func (s *reservedTasks) scopes() []limits.BacklogEntry {
-	limit := limits.BacklogUsage{Bytes: s.maxBytes}
-	all := []limits.BacklogEntry{
-		{Scope: limits.Scope{Kind: limits.KindChildren}, Limit: limit, Used: s.used.children},
-		{Scope: limits.Scope{Kind: limits.KindKeys}, Limit: limit, Used: s.used.keys},
-		{Scope: limits.Scope{Kind: limits.KindKeyRecords}, Limit: limit, Used: s.used.keyRecords},
+// ownerLimit returns the part of a share that one owner can use.
+func (s *reservedTasks) ownerLimit(kind string) limits.BacklogUsage {
+	share := s.memory.KeyLimit(kind)
+	return limits.BacklogUsage{Bytes: share - share/4}
+}
+
+// scopes returns the usage and the limit of each share, and of the owners that are near their limit. It takes the usage
+// from [Board.addFutureKey], and modifies that map.
+func (s *reservedTasks) scopes(byOwner map[limits.Scope]limits.BacklogUsage) (all []limits.BacklogEntry) {
+	total := s.used
+	for share, used := range byOwner {
+		*total.of(share.Kind) = total.of(share.Kind).Plus(used)
 	}
-	addShare := func(share limits.Scope, used limits.BacklogUsage) {
-		if e := (limits.BacklogEntry{Scope: share, Limit: s.ownerLimit(), Used: used}); share.Name != "" && e.IsHigh() {
-			all = append(all, e)
-		}
+	for _, kind := range keyKinds {
+		limit := limits.BacklogUsage{Bytes: s.memory.KeyLimit(kind)}
+		all = append(all, limits.BacklogEntry{Scope: limits.Scope{Kind: kind}, Limit: limit, Used: *total.of(kind)})
 	}
 	for share, used := range s.byOwner {
-		addShare(share, used)
+		byOwner[share] = byOwner[share].Plus(used)
 	}
 	for owner, used := range s.keyRecords {
-		addShare(limits.Scope{Kind: limits.KindKeyRecords, Name: owner}, used)
+		share := limits.Scope{Kind: limits.KindKeyRecords, Name: owner}
+		byOwner[share] = byOwner[share].Plus(used)
+	}
+	for share, used := range byOwner {
+		if e := (limits.BacklogEntry{Scope: share, Limit: s.ownerLimit(share.Kind), Used: used}); share.Name != "" && e.IsHigh() {
+			all = append(all, e)
+		}
 	}
 	return all
 }
 
-// isHigh reports whether clients may need the usage of any scope.
-func (s *reservedTasks) isHigh() bool {
-	most := max(s.used.children.Bytes, s.used.keys.Bytes, s.used.keyRecords.Bytes)
-	return limits.BacklogEntry{Limit: s.ownerLimit(), Used: limits.BacklogUsage{Bytes: most}}.IsHigh()
+var keyKinds = []string{limits.KindKeys, limits.KindKeyRecords}
+
+// isHigh reports whether clients may need the usage of any share, given an upper bound on the future keys.
+func (s *reservedTasks) isHigh(future reservedUsage) bool {
+	for _, kind := range keyKinds {
+		if (limits.BacklogEntry{Limit: s.ownerLimit(kind), Used: s.used.of(kind).Plus(*future.of(kind))}).IsHigh() {
+			return true
+		}
+	}
+	return false
 }

@@ -55,6 +55,7 @@ type Board struct {
 	hasMail      map[Unit]bool // see [Board.MessagesSent]
 	suspended    map[Unit]bool // the tasks whose last attempt has suspended them
 	waits        functionWaits
+	memory       memoryBudget
 
 	planner planner // reused between rounds to avoid allocations
 }
@@ -66,13 +67,6 @@ type Limits struct {
 	NoHistory bool          // finished tasks are deleted instead of archived
 	MaxLost   int           // how many workers may die with a task before the task is declared dead
 	Knows     []string      // the capabilities that this master supports; see task.Spec.Requires
-
-	// RetainBytes limits the total size of the tasks that keep their znodes in spite of the Retain limit,
-	// because the history would drop their results.
-	RetainBytes int
-
-	// ReserveBytes is the budget for each kind of reserved task; see Move.Reserved. 0 means no limit.
-	ReserveBytes int
 
 	// MaxWaiting and MaxWaitingBytes are the cluster's limits on waiting tasks. 0 means no limit.
 	MaxWaiting, MaxWaitingBytes int64
@@ -101,8 +95,7 @@ func New(l Limits, now time.Time) *Board {
 	b.recovery = lossRecovery{diedOn: make(map[Unit][]string)}
 	b.unrunnable = unrunnableUnits{classes: &b.classes, maxLost: l.MaxLost}
 	b.retention = retention{clock: c, events: &b.events, units: units, deps: &b.deps, maxAge: l.Retention, maxCount: l.Retain, hasHistory: !l.NoHistory}
-	b.retention.results.maxBytes = l.RetainBytes
-	b.retention.reserved.maxBytes = int64(l.ReserveBytes)
+	b.retention.usualCount = l.Retain
 	b.order, b.retention.blockers = newOrderTable(), &b.order.failures
 	b.singletons = newSingletonTable()
 	b.runs = newRunTable()

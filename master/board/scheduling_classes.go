@@ -85,6 +85,8 @@ type class struct {
 	durations   durationSample
 	isActive    bool // the class is in readySet.active
 
+	awaitsMemory bool // the first waiting unit must not start; see memoryBudget
+
 	footprint   footprint     // the resources of one unit
 	reservation *reservation  // for the first waiting unit; may be nil
 	lastActive  time.Duration // clock.elapsed when a unit last started or ended

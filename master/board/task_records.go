@@ -203,9 +203,11 @@ type recordStore struct {
 	n      int              // number of records in pages
 	ranges map[Unit]*record // records of element ranges
 
-	bytes  int64    // sum of the sizes of all tasks
-	added  uint32   // counts the tasks that were ever added
-	newest task.Seq // the most recently created task among them
+	bytes int64 // sum of the sizes of all tasks
+
+	keys   reservedUsage // what all tasks will use of the shares for keys
+	added  uint32        // counts the tasks that were ever added
+	newest task.Seq      // the most recently created task among them
 }
 
 const pageSize = task.HistoryBlock
@@ -213,7 +215,7 @@ const pageSize = task.HistoryBlock
 type page struct {
 	records   [pageSize]record
 	submitted [pageSize]uint32       // see recordStore.submitted
-	sizes     [pageSize]uint32       // see recordStore.size
+	sizes     [pageSize]taskSize     // see recordStore.size
 	keys      *[pageSize]*limitKey   // nil until a task in the page needs a key
 	amounts   *[pageSize]unitAmounts // nil until a task in the page has amounts of its own
 	has       [pageSize / 64]uint64  // bitmap of the records in use
@@ -276,7 +278,7 @@ func (rs *recordStore) delete(u Unit) {
 	}
 	p := rs.pages[u.Task/pageSize]
 	p.has[u.Task%pageSize/64] &^= 1 << (u.Task % 64)
-	rs.bytes -= int64(p.sizes[u.Task%pageSize])
+	rs.countSize(p.sizes[u.Task%pageSize], -1)
 	p.sizes[u.Task%pageSize] = 0
 	p.n--
 	rs.n--

@@ -178,7 +178,7 @@ func (b *Board) updateRecord(u Unit, r *record, a *Answer) bool {
 		b.workers.noteParent(a.Spec.Parent)
 		b.bulk.noteChild(u, a.Spec.Parent)
 	}
-	b.units.setSize(u, &a.Spec, a.Bytes)
+	b.units.setSize(u, a)
 	b.indexUnfinished(u, a)
 	*b.units.submitted(u) = uint32(min(max(0, a.Spec.Starts(a.Submitted).Unix()), math.MaxUint32))
 	if isFirst && len(b.classes.all[id].demand.Needs) > 0 && b.units.isStarving(u) {

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/records/limits"
-	"github.com/mwqueue/mw/task"
 )
 
 // waitingLimits paces the scans that measure the waiting tasks against their limits. A scan takes
@@ -29,6 +28,7 @@ type usageSummary struct {
 	bytes    int64
 	added    uint32
 	reserved reservedUsage
+	budget   int64
 	settings int64 // the sum of the zxids of the queues and owners with limits
 }
 
@@ -58,9 +58,9 @@ func (b *Board) DueBacklog() (record limits.Backlog, ok bool) {
 	}
 	now := usageSummary{added: 1, settings: w.settings} // differs from the zero summary, so that each term reports a record
 	upperBound := limits.BacklogEntry{Limit: w.cluster, Used: limits.BacklogUsage{Tasks: int64(t.n), Bytes: t.bytes}}
-	needsScan := now.settings != 0 || upperBound.IsWithinReach() || b.retention.reserved.isHigh()
+	needsScan := now.settings != 0 || upperBound.IsWithinReach() || b.memory.usage.IsWithinReach() || b.retention.reserved.isHigh(t.keys)
 	if needsScan {
-		now.reserved = b.retention.reserved.used
+		now.reserved, now.budget = b.retention.reserved.used, b.memory.usage.Budget
 		now.count, now.unread, now.bytes, now.added = t.count, b.classes.all[unread].pending, t.bytes, t.added
 	}
 	switch {
@@ -93,12 +93,16 @@ func (b *Board) isLoaded() bool {
 func (b *Board) Backlog() limits.Backlog {
 	var record limits.Backlog
 	byClass, anyUnread := make([]limits.BacklogUsage, len(b.classes.all)), false
+	futureKeys := make(map[limits.Scope]limits.BacklogUsage)
 	for u, r := range b.units.all() {
 		if !anyUnread && r.class == unread && r.state == waiting {
 			record.Next, anyUnread = uint32(u.Task), true
 		}
 		if r.isBacklog() {
-			byClass[r.class] = byClass[r.class].Plus(limits.BacklogUsage{Tasks: 1, Bytes: int64(*b.units.size(u))})
+			byClass[r.class] = byClass[r.class].Plus(limits.BacklogUsage{Tasks: 1, Bytes: b.units.size(u).bytes()})
+		}
+		if b.units.keys != (reservedUsage{}) {
+			b.addFutureKey(futureKeys, u, r)
 		}
 	}
 	if !anyUnread && b.units.added > 0 {
@@ -120,7 +124,7 @@ func (b *Board) Backlog() limits.Backlog {
 	for i, e := range record.Scopes {
 		record.Scopes[i].Used = used[e.Scope]
 	}
-	for _, e := range b.retention.reserved.scopes() {
+	for _, e := range b.retention.reserved.scopes(futureKeys) {
 		if e.Used.Tasks > 0 {
 			record.Scopes = append(record.Scopes, e)
 		}
@@ -131,17 +135,56 @@ func (b *Board) Backlog() limits.Backlog {
 	return record
 }
 
-// size returns a pointer to the bytes that the task counts for, which are 0 until its spec is read.
-// The task must have a record.
-func (rs *recordStore) size(u Unit) *uint32 { return &rs.pages[u.Task/pageSize].sizes[u.Task%pageSize] }
+// A taskSize holds the bytes that a task counts for, and the kind of its idempotency key.
+type taskSize uint32
 
-// setSize records a task's size, given its spec and the length of its znode.
-func (rs *recordStore) setSize(u Unit, spec *task.Spec, specBytes int) {
-	blocks := 0
-	if spec.Array != nil {
-		blocks = len(spec.Array.Values)
+const (
+	reservesKey taskSize = 1 << 31
+	recordsKey  taskSize = 1 << 30
+	maxTaskSize          = recordsKey - 1
+)
+
+func (s taskSize) bytes() int64 { return int64(s & maxTaskSize) }
+
+// key returns what the task will use of a share for keys, once it has finished. The kind is "" if it needs no share.
+func (s taskSize) key() (kind string, bytes int64) {
+	switch {
+	case s&reservesKey != 0:
+		kind = limits.KindKeys
+	case s&recordsKey != 0:
+		kind = limits.KindKeyRecords
+	default:
+		return "", 0
 	}
-	size, n := rs.size(u), limits.BacklogSize(specBytes, blocks)
-	rs.bytes += n - int64(*size)
-	*size = uint32(n)
+	return kind, limits.KeyMemory(kind, s.bytes())
+}
+
+// size returns a pointer to the task's size, which is 0 until its spec is read. The task must have a record.
+func (rs *recordStore) size(u Unit) *taskSize {
+	return &rs.pages[u.Task/pageSize].sizes[u.Task%pageSize]
+}
+
+// setSize records the size of a task that has been read.
+func (rs *recordStore) setSize(u Unit, a *Answer) {
+	blocks := 0
+	if a.Spec.Array != nil {
+		blocks = len(a.Spec.Array.Values)
+	}
+	size := taskSize(min(limits.BacklogSize(a.Bytes+a.JournalBytes, blocks), int64(maxTaskSize)))
+	if a.Spec.KeyFor > 0 {
+		size |= reservesKey
+	} else if a.RecordsKey {
+		size |= recordsKey
+	}
+	rs.countSize(*rs.size(u), -1)
+	rs.countSize(size, 1)
+	*rs.size(u) = size
+}
+
+func (rs *recordStore) countSize(size taskSize, sign int64) {
+	rs.bytes += sign * size.bytes()
+	if kind, bytes := size.key(); kind != "" {
+		used := rs.keys.of(kind)
+		*used = used.Plus(limits.BacklogUsage{Tasks: sign, Bytes: sign * bytes})
+	}
 }

@@ -107,6 +107,10 @@ type Config struct {
 	// (the group commit delay). Default: 0, which disables both inline applying and the delay.
 	InlineBytes int
 
+	// MemoryLimit is the memory that this member may use: see [Node.MemoryLimits]. A small limit also reduces the
+	// entries in flight. Default: unknown.
+	MemoryLimit int64
+
 	// FS is the file system. Default: the operating system's.
 	FS wal.FS
 }

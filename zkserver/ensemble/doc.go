@@ -64,6 +64,7 @@
 //	early_election.go            early election after the leader's process exits
 //	leader_transfer.go           leadership transfer before a stop, or when the disk stalls
 //	diskspace.go                 full disks
+//	memory_limits.go             the exchange of the members' memory limits
 //	stale_directory.go           detects a member that has lost acknowledged entries
 //
 // Snapshots, with package snapshot:

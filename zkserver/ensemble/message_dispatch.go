@@ -86,6 +86,7 @@ const (
 	frameVersion        = 12 // see version_negotiation.go
 	frameSpace          = 13 // see diskspace.go
 	frameList           = 15 // see edited_member_list.go
+	frameMemory         = 16 // see memory_limits.go
 )
 
 // receiveFrame handles a frame that has passed Node.acceptsFrame. It drops a frame of an unknown
@@ -122,6 +123,8 @@ func (l *loop) receiveFrame(from int, b []byte) {
 		l.receiveApplicant(b)
 	case frameList:
 		l.receiveList(from, b)
+	case frameMemory:
+		l.receiveMemory(from, b)
 	case frameVersion:
 		l.receiveVersion(from, b)
 	}

@@ -29,6 +29,7 @@ type Node struct {
 	roster         *roster
 	roles          *roles
 	unlogged       *unlogged
+	memory         *memoryTable
 	leaderTransfer *leaderTransfer
 	disk           *diskhang.Watch
 	segments       segments        // owned by the allocateSegments goroutine

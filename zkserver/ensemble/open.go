@@ -31,7 +31,7 @@ func Open(cfg Config) (*Node, error) {
 		return nil, err
 	}
 	n := &Node{
-		cfg: cfg, wal: log,
+		cfg: cfg, wal: log, memory: &memoryTable{number: cfg.Number, own: cfg.MemoryLimit},
 		reads: newReadIndexQueue(), net: newInbox(), roster: newRoster(cfg),
 		roles: newRoles(), unlogged: newUnlogged(), leaderTransfer: newLeaderTransfer(), disk: &diskhang.Watch{},
 		list:   fileList{FileList: membership.FileList{Members: cfg.Members}, compared: make(chan struct{})},
@@ -163,6 +163,9 @@ func (n *Node) makeRaft(start snapshot.Position) error {
 	n.storage.Initial = &pb.HardState{Term: new(hard.Term), Vote: new(hard.Vote), Commit: new(commit)}
 
 	cfg := raftConfig()
+	if limit := n.cfg.MemoryLimit; limit > 0 { // A slow follower and its leader both hold the entries in flight.
+		cfg.MaxInflightBytes = min(cfg.MaxInflightBytes, max(cfg.MaxSizePerMsg, uint64(limit/32)))
+	}
 	cfg.ID, cfg.Storage, cfg.Applied, cfg.Logger = n.id.RaftID, n.storage, start.Index, raftlog.Logger{Log: n.cfg.Log}
 	rn, err := raft.NewRawNode(cfg)
 	if err != nil {
@@ -190,7 +193,7 @@ func (n *Node) makeLoop(rn *raft.RawNode, term, commit uint64) {
 		lastContact: make(map[uint64]uint64), term: term, startCommit: commit,
 		onlyVoter: m.OnlyVoter(n.id.RaftID), member: membership.InConf(m.Conf, n.id.RaftID),
 		planner: membership.Planner{ID: n.id, Configured: n.cfg.Members, Log: n.cfg.Log}, version: n.cfg.Version, raiseTo: n.cfg.RaiseTo, list: &n.list,
-		leaderTransfer: n.leaderTransfer, unlogged: n.unlogged, onUnlogged: n.cfg.Hear,
+		leaderTransfer: n.leaderTransfer, unlogged: n.unlogged, onUnlogged: n.cfg.Hear, memory: n.memory,
 		transfers: n.transfers, releaseSnapshot: n.snaps.Unused, markStale: n.markStale, roles: n.roles,
 	}
 	n.loop.space.own = n.ownSpace

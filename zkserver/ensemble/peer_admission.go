@@ -131,7 +131,7 @@ func (n *Node) acceptsFrame(c Credentials, frame []byte) bool {
 	// The leader that sends these may not be in this member's roster yet.
 	case commands.FrameAccepted, commands.FrameRefused, frameUnloggedAnswer:
 		return n.acceptsRaft(c)
-	case commands.FrameForward, frameUnlogged, frameApplicant, frameVersion, frameSpace, frameList:
+	case commands.FrameForward, frameUnlogged, frameApplicant, frameVersion, frameSpace, frameList, frameMemory:
 		return n.isMember(c)
 	}
 	return false

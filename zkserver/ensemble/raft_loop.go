@@ -94,6 +94,7 @@ type loop struct {
 	leaderTransfer *leaderTransfer
 	space          ensembleSpace
 	stall          diskStall
+	memory         *memoryTable
 	unlogged       *unlogged
 	onUnlogged     func(from int, term uint64, b []byte) bool // see Config.Hear; may be nil
 
@@ -259,6 +260,7 @@ func (l *loop) tick() {
 	l.tickRaft()
 	l.changeMembers()
 	l.sendVersion()
+	l.sendMemory()
 	l.sendList()
 	l.reads.tick()
 	l.stall.tick()

@@ -56,6 +56,10 @@ type Counts struct {
 	Bytes      int64 // total length of paths and data
 }
 
+// Memory estimates the heap that the znodes occupy. The allocator rounds sizes up by about an eighth. An unpacked znode
+// also has its node, and an entry in its shard and in its parent's list.
+func (c Counts) Memory() int64 { return c.Bytes + c.Bytes/8 + int64(c.Znodes)*256 }
+
 // An undoEntry holds the node that was at a path before a write. The old field is nil if the znode
 // did not exist. If the write has changed only the node's child list in place, the entry holds the old list instead.
 type undoEntry struct {

@@ -1,6 +1,8 @@
 package host
 
 import (
+	"cmp"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -44,11 +46,23 @@ func (h *Host) Command(program, process string, log zerolog.Logger) (argv, env [
 		return nil, nil, err
 	}
 	dropBlockedMetrics(defaults, process, log)
+	if memory := h.serverMemory(); process == "server" && memory > 0 {
+		defaults["GOMEMLIMIT"] = strconv.FormatInt(memory, 10)
+	}
 	if process == "worker" {
 		defaults[KillDaemonsVariable] = "true" // In Host.settings, it would make an upgrade restart the worker.
 		err = h.inheritReserve(defaults)
 	}
 	return append([]string{program, process}, flags...), withDefaults(os.Environ(), defaults), err
+}
+
+// serverMemory returns the server's part of the host's memory. The master and any worker need the rest.
+func (h *Host) serverMemory() int64 {
+	memory := min(hostinfo.Memory(), cmp.Or(hostinfo.CgroupMemory(), math.MaxInt64))
+	if h.NoWorker {
+		return memory / 2
+	}
+	return memory / 4
 }
 
 // inheritReserve makes the cluster's reserve the default of the worker's --reserve-mem. It is not part of

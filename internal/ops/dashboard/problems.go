@@ -12,6 +12,7 @@ import (
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/internal/records/restorepause"
 	"github.com/mwqueue/mw/internal/syntax/textwidth"
 	"github.com/mwqueue/mw/submit"
@@ -82,6 +83,10 @@ func (s *Service) Problems(ctx context.Context, mayRead MayRead) (p ClusterProbl
 	if err != nil {
 		return p, err
 	}
+	memory, err := s.memoryProblems(ctx)
+	if err != nil {
+		return p, err
+	}
 	var cluster, failures []ClusterProblem
 	var oldest []TaskRow
 	var waiters []task.ID
@@ -94,7 +99,7 @@ func (s *Service) Problems(ctx context.Context, mayRead MayRead) (p ClusterProbl
 	if err != nil {
 		return p, err
 	}
-	cluster = slices.Concat(storeProblems(store), cluster, historyProblems(dropped, now))
+	cluster = slices.Concat(memory, storeProblems(store), cluster, historyProblems(dropped, now))
 	for _, server := range servers {
 		if server.Error != "" {
 			cluster = append(cluster, ClusterProblem{Severity: severityError, Subject: "cluster", Title: "Server " + server.Server + " is down", Detail: server.Error})
@@ -184,6 +189,24 @@ func (s *Service) droppedFailures(ctx context.Context) (records.DroppedFailures,
 	}
 	data, _, _ := session.Get(ctx, task.HistoryPath) // A cluster may have no history.
 	return records.ParseDroppedFailures(data), nil
+}
+
+// memoryProblems reports that the servers' memory budget is full or nearly full.
+func (s *Service) memoryProblems(ctx context.Context) ([]ClusterProblem, error) {
+	session, err := s.sessions.Session(ctx)
+	if err != nil {
+		return nil, err
+	}
+	data, _, _ := session.Get(ctx, limits.BacklogPath) // The record is missing while no limit is near.
+	m := limits.ParseBacklog(data).Memory()
+	p := ClusterProblem{Severity: severityWarning, Subject: "cluster", Title: "The servers' memory budget is nearly full", Detail: m.String() + "; " + limits.MemoryRemedy}
+	switch {
+	case m.Problem() == "":
+		return nil, nil
+	case m.IsFull():
+		p.Severity, p.Title = severityError, "The servers' memory budget is full, so submits are refused"
+	}
+	return []ClusterProblem{p}, nil
 }
 
 // historyProblems reports that the history has recently deleted failures early, so the list of failures is incomplete.

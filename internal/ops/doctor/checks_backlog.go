@@ -19,17 +19,27 @@ func (q *Queue) collectBacklog(ctx context.Context, s *coordinator.Session, _ *s
 	return nil
 }
 
+func findFullMemory(f *Facts) (found []Finding, known bool) {
+	if f.Queue == nil {
+		return nil, false
+	}
+	if text := (limits.Backlog{Scopes: f.Queue.Backlog}).Memory().Problem(); text != "" {
+		found = append(found, Finding{Text: text, Do: limits.MemoryRemedy})
+	}
+	return found, true
+}
+
 func findFullBacklogs(f *Facts) (found []Finding, known bool) {
 	if f.Queue == nil {
 		return nil, false
 	}
 	for _, e := range f.Queue.Backlog {
-		if !e.IsHigh() {
+		if !e.IsHigh() || e.IsMemory() {
 			continue
 		}
 		if e.IsReservation() {
-			text := fmt.Sprintf("%s rejects submits at %d bytes, and finished tasks use %d", e.Scope, e.Limit.Bytes, e.Used.Bytes)
-			found = append(found, Finding{About: e.Kind, Text: text, Do: e.ReservationRemedy()})
+			text := fmt.Sprintf("%s rejects submits at %s, and keys use %s", e.Scope, limits.MemoryText(e.Limit.Bytes), limits.MemoryText(e.Used.Bytes))
+			found = append(found, Finding{About: e.Kind, Text: text, Do: e.Remedy()})
 			continue
 		}
 		state, flag := "has a large backlog", "--max-waiting"

@@ -91,6 +91,7 @@ var checks = []check{
 	{Check{"memory", "--mem is enforced where tasks ask for it"}, ifQueueKnown(findUnenforcedMemory)},
 	{Check{"alike", "all workers have the same time zone and LANG"}, findEnvironmentDifferences},
 	{Check{"needs", "the workers meet the requirements of waiting tasks"}, ifQueueKnown(findUnmetNeeds)},
+	{Check{"memory-budget", "the servers hold less than 75% of their memory budget"}, findFullMemory},
 	{Check{"backlog", "waiting tasks and idempotency keys are well within their limits"}, findFullBacklogs},
 	{Check{"garbage", "garbage collection works"}, findStoreProblems(blobstore.ProblemCollection)},
 	{Check{"paused", "no queue with tasks is paused"}, ifQueueKnown(findPausedQueues)},

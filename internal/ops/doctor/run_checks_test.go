@@ -201,6 +201,7 @@ var problemCases = []problemCase{
 	{"alike", func(f *Facts) { f.Queue.Workers[0].Answer.Lang = "C" }, "different LANG settings"},
 	{"counter", func(f *Facts) { f.Queue.counter = counterFacts{1 << 30, f.Now} }, "the task counter is at 1073741824; after 1063741824 more tasks"},
 	{"needs", func(f *Facts) { f.Queue.Stuck = []Stuck{{"task-0000000042", 2, "no worker has gpus"}} }, "task 42 and 2 more like it cannot start: no worker has gpus"},
+	{"memory-budget", func(f *Facts) { f.Queue.Backlog = limits.MemoryUsage{Used: 100 << 20, Budget: 128 << 20}.Entries() }, "nearly full: 100 MiB of 128 MiB"},
 	{"backlog", func(f *Facts) {
 		f.Queue.Backlog = []limits.BacklogEntry{{Scope: limits.Scope{Kind: limits.KindCluster}, Limit: limits.BacklogUsage{Tasks: limits.DefaultBacklogTasks}, Used: limits.BacklogUsage{Tasks: 854_000}}}
 	}, "the cluster has a large backlog: it has 854000 of at most 2000000 waiting tasks"},

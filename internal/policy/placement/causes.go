@@ -20,6 +20,7 @@ const (
 	OwnerQuota   Cause = "owner-quota"
 	QueueTimeout Cause = "queue-timeout"
 	ClusterLimit Cause = "cluster-limit"
+	ServerMemory Cause = "server-memory"
 	NoWorker     Cause = "no-worker"
 	NoCapacity   Cause = "no-capacity"
 	Isolation    Cause = "isolation"

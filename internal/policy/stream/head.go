@@ -38,6 +38,15 @@ type Part struct {
 	Mask    func([]byte) []byte // removes the task's secrets; may be nil
 }
 
+// WithoutValues returns a copy of the part whose values are stored as gaps.
+func (p Part) WithoutValues() Part {
+	p.Items = slices.Clone(p.Items)
+	for i := range p.Items {
+		p.Items[i].Value = nil
+	}
+	return p
+}
+
 const (
 	// Every write replaces the whole head, so a write begins a new block if the head has sealSize bytes. The newest
 	// items stay in the head, where a watch delivers them. A large write is divided into blocks of splitSize.

@@ -20,16 +20,16 @@ const (
 	// BacklogCapability is the capability of masters to maintain the [Backlog]. No task requires it.
 	BacklogCapability = "backlog"
 
-	// DefaultBacklogTasks and DefaultBacklogBytes are the default limits of a cluster.
+	// DefaultBacklogTasks is the default limit of a cluster.
 	DefaultBacklogTasks = 2_000_000
-	DefaultBacklogBytes = 2 << 30
 )
 
 // A Scope is a set of tasks that share a limit.
 type Scope struct {
-	// Kind is "cluster", or else "queue" or "owner" with a Name. The kinds "keys" and "children" count reserved tasks,
-	// and apply to specs with "key_for" and "parent". The kind "key_records" applies to specs with another key that a
-	// user has chosen, unless it is unique. With a Name, these three apply to that owner. Clients ignore other kinds.
+	// Kind is "cluster", or else "queue" or "owner" with a Name. The kind "memory" is the servers' memory budget, and
+	// "children" replaces it for specs with "parent". The kind "keys" applies to specs with "key_for", and "key_records"
+	// to specs with another key that a user has chosen, unless it is unique. With a Name, these two apply to that
+	// owner. Clients ignore other kinds.
 	Kind string `json:"scope"`
 
 	// Name is the queue or the owner. The limit of the owner "*" applies to each owner without an entry.
@@ -42,28 +42,33 @@ const (
 	KindQueue   = "queue"
 	KindOwner   = "owner"
 
-	// These scopes count finished tasks that the master must not evict. With a name, they are one owner's share.
-	KindChildren = "children" // the descendants of unfinished tasks
-	KindKeys     = "keys"     // tasks whose idempotency keys have a requested lifetime
+	// These scopes count everything that the servers hold; see [MemoryUsage].
+	KindMemory   = "memory"
+	KindChildren = "children" // has a higher limit, for the tasks that running tasks submit
 
-	KindKeyRecords = "key_records" // tasks that have left the history before their idempotency keys have expired
+	// These scopes are the shares of that budget that the master must not evict. With a name, they are one owner's part.
+	KindKeys       = "keys"        // tasks whose idempotency keys have a requested lifetime
+	KindKeyRecords = "key_records" // tasks that leave the history before their idempotency keys expire
 )
 
-// IsReservation reports whether the scope counts finished tasks instead of waiting tasks.
-func (s Scope) IsReservation() bool {
-	return s.Kind == KindChildren || s.Kind == KindKeys || s.Kind == KindKeyRecords
-}
+// IsMemory reports whether the scope counts everything that the servers hold.
+func (s Scope) IsMemory() bool { return s.Kind == KindMemory || s.Kind == KindChildren }
 
-// ReservationRemedy returns advice for a full scope of finished tasks.
-func (s Scope) ReservationRemedy() string {
-	const raise = `, or raise the budget with "mw master --reserve-bytes"`
+// IsReservation reports whether the scope counts idempotency keys instead of waiting tasks.
+func (s Scope) IsReservation() bool { return s.Kind == KindKeys || s.Kind == KindKeyRecords }
+
+// Remedy returns advice for a full memory budget, or for a full share of it. It returns "" for other scopes.
+func (s Scope) Remedy() string {
+	const raise = ", wait until keys expire, or give the servers more memory"
 	switch s.Kind {
+	case KindMemory, KindChildren:
+		return MemoryRemedy
 	case KindKeys:
-		return "wait until keys expire, use a shorter --key-for" + raise
+		return "use a shorter --key-for" + raise
 	case KindKeyRecords:
-		return "keep keys for less than 24 hours with a shorter --key-for, wait until keys expire" + raise
+		return "keep keys for less than 24 hours with --key-for" + raise
 	}
-	return "finish or cancel the parents, delete finished children with mw rm" + raise
+	return ""
 }
 
 // String returns the scope as a noun phrase, such as "queue nightly".
@@ -74,8 +79,10 @@ func (s Scope) String() string {
 	switch s.Kind {
 	case KindCluster:
 		return "the cluster"
+	case KindMemory:
+		return "the servers' memory budget"
 	case KindChildren:
-		return "the budget for children of unfinished tasks"
+		return "the servers' memory for running work"
 	case KindKeys:
 		return "the budget for reserved idempotency keys"
 	case KindKeyRecords:
@@ -90,7 +97,7 @@ type BacklogTask struct {
 	Owner string
 	Bytes int64 // see [BacklogSize]
 
-	IsChild, ReservesKey bool // the task needs room in [KindChildren] or [KindKeys]
+	IsChild, ReservesKey bool // the task needs room in [KindChildren] instead of [KindMemory], or in [KindKeys]
 	RecordsKey           bool // the task needs room in [KindKeyRecords]
 }
 
@@ -127,7 +134,7 @@ func BacklogSize(specBytes, valueBlocks int) int64 {
 // BacklogUsage is an amount of waiting tasks. In a limit, a zero field means no limit.
 type BacklogUsage struct {
 	Tasks int64 `json:"tasks"` // the number of tasks
-	Bytes int64 `json:"bytes"` // the size of their specs, plus 128 KiB for each znode of array values after the first
+	Bytes int64 `json:"bytes"` // the size of their specs, journals and unread messages, plus 128 KiB for each znode of array values after the first
 }
 
 // Plus returns the sum of two amounts.
@@ -181,6 +188,9 @@ func (e BacklogEntry) IsWithinReach() bool { return e.IsHigh() || e.Used.Plus(ma
 type Backlog struct {
 	Next   uint32         `json:"next"`   // the usage includes all lower task numbers; a client adds its own later tasks
 	Scopes []BacklogEntry `json:"scopes"` // one entry for each scope that clients must check
+
+	// ServerMemory is the smallest memory limit of an ensemble's members, when all of them were last known.
+	ServerMemory int64 `json:"server_memory,omitempty"`
 }
 
 // ParseBacklog parses a record. Invalid data gives a record without limits.
@@ -223,9 +233,9 @@ func (r Backlog) KeyRecordUsage() KeyRecordUsage {
 	return usage
 }
 
-// Equal reports whether two records have the same effect on clients.
+// Equal reports whether two records have the same effect.
 func (r Backlog) Equal(other Backlog) bool {
-	return slices.Equal(r.Scopes, other.Scopes) && (r.Next == other.Next || len(r.Scopes) == 0)
+	return r.ServerMemory == other.ServerMemory && slices.Equal(r.Scopes, other.Scopes) && (r.Next == other.Next || len(r.Scopes) == 0)
 }
 
 // Restricts reports whether r has a new limit or a newly full scope, compared with an older record.

@@ -103,17 +103,20 @@ func usageByScope(tasks []BacklogTask) map[Scope]BacklogUsage {
 }
 
 func addUsage(usage map[Scope]BacklogUsage, t BacklogTask) {
-	add := func(scope Scope) { usage[scope] = usage[scope].Plus(BacklogUsage{1, t.Bytes}) }
+	add := func(scope Scope, bytes int64) { usage[scope] = usage[scope].Plus(BacklogUsage{1, bytes}) }
 	for _, scope := range ScopesOf(t) {
-		add(scope)
+		add(scope, t.Bytes)
 	}
-	reserve := func(kind string) {
-		if add(Scope{Kind: kind}); t.Owner != "" {
-			add(Scope{kind, t.Owner})
-		}
-	}
+	memory := Scope{Kind: KindMemory}
 	if t.IsChild {
-		reserve(KindChildren)
+		memory.Kind = KindChildren
+	}
+	add(memory, TaskMemory(BacklogUsage{1, t.Bytes}))
+	reserve := func(kind string) {
+		add(Scope{Kind: kind}, KeyMemory(kind, t.Bytes))
+		if t.Owner != "" {
+			add(Scope{kind, t.Owner}, KeyMemory(kind, t.Bytes))
+		}
 	}
 	if t.ReservesKey {
 		reserve(KindKeys)

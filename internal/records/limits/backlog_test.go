@@ -4,7 +4,7 @@ import "testing"
 
 func TestLevels(t *testing.T) {
 	cluster := func(tasks, bytes int64) BacklogEntry {
-		return BacklogEntry{Scope{Kind: KindCluster}, BacklogUsage{DefaultBacklogTasks, DefaultBacklogBytes}, BacklogUsage{tasks, bytes}}
+		return BacklogEntry{Scope{Kind: KindCluster}, BacklogUsage{DefaultBacklogTasks, 2 << 30}, BacklogUsage{tasks, bytes}}
 	}
 	queue := func(tasks int64) BacklogEntry {
 		return BacklogEntry{Scope{KindQueue, "q"}, BacklogUsage{Tasks: 100}, BacklogUsage{Tasks: tasks}}

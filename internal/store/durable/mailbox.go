@@ -10,6 +10,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/journal"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 )
@@ -49,13 +50,13 @@ func Send(ctx context.Context, s *coordinator.Session, blobs Blobs, to task.ID, 
 	mailbox, sent := journal.MailboxPath(id), journal.SentPath+"/"+string(id)
 	receipt, digest := sent+"/"+journal.Hash(m.Topic+"\n"+m.Key), journal.Hash(string(m.Value))
 	return retryConflicts(func() error {
-		// The receipt is read last, because the task may finish as soon as it has the message.
+		// The receipt is read after the status, because the task may finish as soon as it has the message.
 		got := s.ReadEach(ctx, []coordinator.Read{
 			coordinator.ReadExists(task.StatusPath(to)), coordinator.ReadExists(task.Path(to)),
-			coordinator.ReadExists(mailbox), coordinator.ReadExists(sent), coordinator.ReadData(receipt),
+			coordinator.ReadExists(mailbox), coordinator.ReadExists(sent), coordinator.ReadData(receipt), coordinator.ReadData(limits.BacklogPath),
 		})
 		isFinished, unread, all, earlier := got[0].Err == nil || got[1].Err != nil, got[2], got[3], got[4]
-		switch err := readError(got...); {
+		switch err := readError(got[:5]...); {
 		case err != nil:
 			return err
 		case earlier.Err == nil && string(earlier.Bytes) == digest:
@@ -69,7 +70,11 @@ func Send(ctx context.Context, s *coordinator.Session, blobs Blobs, to task.ID, 
 		case all.Stat.NumChildren >= journal.MaxMessages:
 			return journal.Refusef("the task has reached its limit of %d messages: continue the work in a new task", journal.MaxMessages)
 		}
-		content, err := newContent(ctx, blobs, id, m.Value)
+		backlog := limits.ParseBacklog(got[5].Bytes)
+		if err := admitMessage(ctx, s, backlog, to, spec, m); err != nil {
+			return err
+		}
+		content, err := newContent(ctx, blobs, id, m.Value, inlineLimit(backlog))
 		if err != nil {
 			return err
 		}

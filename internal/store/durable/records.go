@@ -131,14 +131,15 @@ func parseRecord(got coordinator.Got) (r record, err error) {
 }
 
 // newContent returns the stored form of a value, and uploads the value if it is large.
-func newContent(ctx context.Context, blobs Blobs, id task.ID, value []byte) (c journal.Content, err error) {
+func newContent(ctx context.Context, blobs Blobs, id task.ID, value []byte, maxInline int) (c journal.Content, err error) {
 	c = journal.Content{Value: value, Bytes: len(value)}
-	if err := journal.CheckSize(c.Bytes); err != nil || c.Bytes <= journal.MaxInline {
+	if err := journal.CheckSize(c.Bytes); err != nil || c.Bytes <= maxInline {
 		return c, err
 	}
 	switch c.Blob, err = blobs.PutValue(ctx, id, value); {
 	case err == nil && c.Blob != "":
 		c.Value = nil
+	case errors.Is(err, errSlow): // The caller repeats the call without a batch.
 	case c.Bytes <= task.MaxResult: // Such a value need not wait for a store that is full or unavailable.
 		c.Blob, err = "", nil
 	case err == nil:

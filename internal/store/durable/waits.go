@@ -18,8 +18,10 @@ type Wait struct {
 	Tasks      []task.Seq // the end of any of these tasks ends the wait
 	HasTopic   bool       // a message can end the wait
 	IsDeclared bool       // the task is a declared function
+	Bytes      int        // the size of the journal, plus the largest size of each unread message
 
 	canSkip bool
+	topics  map[string]bool // a message on any of these topics ends the wait
 }
 
 // ReadWait reads the state of the entry in a task's [task.Attempt].Awaits. It is zero if there is no such entry.
@@ -29,14 +31,18 @@ func ReadWait(ctx context.Context, s *coordinator.Session, id task.ID, spec *tas
 		return Wait{IsOver: true}, nil
 	}
 	of := journal.Of(id, spec)
-	got := s.ReadEach(ctx, []coordinator.Read{coordinator.ReadChildren(journal.MailboxPath(of)), coordinator.ReadData(journal.EntryPath(of, key))})
+	got := s.ReadEach(ctx, []coordinator.Read{
+		coordinator.ReadChildren(journal.MailboxPath(of)), coordinator.ReadData(journal.EntryPath(of, key)), coordinator.ReadData(journal.Path(of)),
+	})
 	if err := readError(got...); err != nil {
 		return Wait{}, err
 	}
 	r, _ := parseRecord(got[1]) // The next attempt reports a damaged record.
 	message, isSkipped := journal.Mail(got[0].Names, key)
 	w := Wait{IsOver: r.IsFinal() || isSkipped || message != "", Until: r.Until, IsDeclared: r.Declared}
-	w.HasTopic = key.Kind == journal.Receive || slices.ContainsFunc(r.Cases, func(c journal.Case) bool { return c.Topic != "" })
+	h := parseHead(got[2])
+	w.Bytes, w.topics = h.Bytes+h.StateBytes+len(got[0].Names)*journal.MaxInline, r.topics(key)
+	w.HasTopic = len(w.topics) > 0
 	w.canSkip = key.Kind == journal.Sleep || key.Kind == journal.Receive || !r.Until.IsZero()
 	if w.IsOver || !r.Declared {
 		return w, nil
@@ -53,6 +59,20 @@ func ReadWait(ctx context.Context, s *coordinator.Session, id task.ID, spec *tas
 		w.Tasks = nil
 	}
 	return w, err
+}
+
+// topics returns the topics that the entry with the given key waits for.
+func (r *record) topics(key journal.Key) map[string]bool {
+	topics := make(map[string]bool)
+	if key.Kind == journal.Receive {
+		topics[key.Name] = true
+	}
+	for _, c := range r.Cases {
+		if c.Topic != "" {
+			topics[c.Topic] = true
+		}
+	}
+	return topics
 }
 
 // cases returns the events that a select or a result waits for. A result's own task comes first.

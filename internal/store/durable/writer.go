@@ -286,7 +286,7 @@ func (w *Writer) announce(ctx context.Context, s *coordinator.Session, key journ
 
 // storeOutcome stores a result, a failure, a backoff or the end of a run, unless the entry has its outcome already.
 func (w *Writer) storeOutcome(ctx context.Context, s *coordinator.Session, r journal.Request) (reply journal.Reply, _ error) {
-	content, err := newContent(ctx, w.Blobs, w.id, r.Value)
+	content, err := newContent(ctx, w.Blobs, w.id, r.Value, inlineLimitFor(ctx, s, r.Value))
 	if err != nil {
 		return reply, err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/policy/stream"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -61,7 +62,11 @@ const maxConflicts = 50
 func Append(ctx context.Context, s *coordinator.Session, r stream.Request, writes []Write) error {
 	var updates []*update
 	byTask := make(map[task.ID]*update, len(writes))
+	isDropping := lacksMemory(ctx, s, writes)
 	for _, w := range writes {
+		if isDropping {
+			w.Part = w.WithoutValues()
+		}
 		if byTask[w.Task] == nil {
 			byTask[w.Task] = &update{id: w.Task}
 			updates = append(updates, byTask[w.Task])
@@ -85,6 +90,25 @@ func Append(ctx context.Context, s *coordinator.Session, r stream.Request, write
 		}
 	}
 	return fmt.Errorf("%w: concurrent writes to the stream of %s", coordinator.ErrTryLater, updates[0].id)
+}
+
+// checkedBytes is the size from which a request costs a read of the memory budget. The sweeper keeps up with smaller
+// requests.
+const checkedBytes = 16 << 10
+
+// lacksMemory reports whether the values of a request must be dropped, because the servers have no room.
+func lacksMemory(ctx context.Context, s *coordinator.Session, writes []Write) bool {
+	size := 0
+	for _, w := range writes {
+		for i := range w.Items {
+			size += len(w.Items[i].Value)
+		}
+	}
+	if size < checkedBytes {
+		return false
+	}
+	data, _, _ := s.Get(ctx, limits.BacklogPath) // The record is usually missing, and the write reports an outage.
+	return limits.ParseBacklog(data).Memory().DropsStreams()
 }
 
 // prepare reads the heads, and sets the operations of each update.

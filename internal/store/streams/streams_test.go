@@ -14,6 +14,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/stream"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
@@ -240,5 +241,17 @@ func TestFollowerThatOutlastsItsStreamGetsAGap(t *testing.T) {
 		if must(0, reader.Finish(f.Context(), f.s, false)); !slices.Equal(got, []int{1, -1}) {
 			t.Errorf("got %v", got)
 		}
+	})
+}
+
+func TestItemsBecomeGapsAboveTheMemoryBudget(t *testing.T) {
+	withTasks(t, func(f *fixture) {
+		f.send(writeOf(first, 1, checkedBytes))
+		record := limits.Backlog{Scopes: limits.MemoryUsage{Used: 120 << 20, Budget: 100 << 20}.Entries()}
+		must(f.s.Create(f.Context(), limits.BacklogPath, record.Encode(), coordinator.Persistent))
+		f.send(writeOf(first, 2, checkedBytes))
+		must(0, f.s.Delete(f.Context(), limits.BacklogPath, coordinator.AnyVersion))
+		f.send(writeOf(first, 3, checkedBytes))
+		f.expect(first, 1, -1, 3)
 	})
 }

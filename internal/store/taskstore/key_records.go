@@ -54,8 +54,11 @@ func NeedsKeyRecord(spec *task.Spec) bool {
 
 // HasChildKey reports whether mw has derived the task's key from its parent.
 func HasChildKey(spec *task.Spec) bool {
-	return (spec.Parent != "" || spec.StepOf != "") && childKey().MatchString(caller.UnscopedKey(spec.Key))
+	return (spec.Parent != "" || spec.StepOf != "") && IsDerivedKey(spec.Key)
 }
+
+// IsDerivedKey reports whether a key has the form that mw derives for the children and the messages of a running task.
+func IsDerivedKey(key string) bool { return childKey().MatchString(caller.UnscopedKey(key)) }
 
 // DigestBytes is the length of a record's digests. A digest is compared only among submits with the same key.
 const DigestBytes = 8

@@ -76,6 +76,8 @@ var alertCases = []alertCase{
 	{"MwWorkerBroken", "a worker loses a mount", series{`mw_workers{state="quarantined"}`, "0x10 1x70"}, 15, 16},
 	{"MwTasksDisconnected", "a node loses power", series{`mw_tasks_disconnected{instance="m1"}`, "0x10 1x70"}, 20, 21},
 	{"MwTaskWaitsTooLong", "no worker meets a task's requirements", series{`mw_queue_oldest_waiting_seconds{queue="night"}`, "0+60x80"}, 65, 66},
+	{"MwMemoryBudgetHigh", "journals fill the servers", series{`mw_memory_budget_ratio{instance="m1"}`, "0x10 0.8x70"}, 15, 16},
+	{"MwMemoryBudgetFull", "a flood fills the servers", series{`mw_memory_budget_ratio{instance="m1"}`, "0x10 1x70"}, 11, 12},
 	{"MwBacklogHigh", "a client submits in a loop", series{`mw_backlog_high{scope="cluster"}`, "0x10 1x70"}, 15, 16},
 	{"MwBacklogFull", "a queue reaches its limit", series{`mw_backlog_full{scope="queue",name="night"}`, "0x10 1x70"}, 11, 12},
 	{"MwFailuresRise", "a shared dependency is broken", series{`mw_tasks_ended_total{queue="night",status="failed"}`, "0x10 0+40x70"}, 11, 17},

@@ -27,6 +27,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/taskindex"
 	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/master/board"
@@ -57,9 +58,10 @@ type History struct {
 	keyRecords  *keys.Recorder
 	dropped     atomic.Pointer[records.DroppedFailures] // is never nil
 
-	arrays    []keptArray // sorted by end time
-	protected protectedBlocks
-	summaries map[task.Seq]*blockSummary // of listed blocks only
+	arrays     []keptArray // sorted by end time
+	arrayBytes int         // the limit on their size
+	protected  protectedBlocks
+	summaries  map[task.Seq]*blockSummary // of listed blocks only
 
 	// lastKeptSize is the size of the kept tasks after the last [sizeTrim]. It saves a pass after every write.
 	lastKeptSize task.HistoryTotal
@@ -77,10 +79,18 @@ type Limits struct {
 	Bytes int // total size of the stored blocks and definitions
 }
 
+// Fit lowers the limits to what the memory budget allows, or restores them.
+func (h *History) Fit(usual Limits, m limits.MemoryUsage) {
+	h.limits.Tasks, h.limits.Bytes, h.arrayBytes = m.HistoryTasks(usual.Tasks), m.Share(usual.Bytes), m.Share(maxArrayBytes)
+}
+
+// Bytes returns the size of the blocks and definitions. It is 0 until the history has been loaded.
+func (h *History) Bytes() int64 { return int64(h.total.Bytes + h.definitions.bytes) }
+
 // New returns the History for a term that has just begun on session s.
 func New(s *coordinator.Session, term *coordinator.Term, log zerolog.Logger, keep Limits) *History {
 	h := &History{
-		s: s, term: term, log: log, limits: keep, ledger: taskstore.UsageWriter{Session: s, Term: term},
+		s: s, term: term, log: log, limits: keep, arrayBytes: maxArrayBytes, ledger: taskstore.UsageWriter{Session: s, Term: term},
 		began: time.Now(), service: term.Began(), protected: make(protectedBlocks), definitions: newDefinitionIndex(),
 		failures: newFailureIndex(), summaries: make(map[task.Seq]*blockSummary), keyRecords: keys.NewRecorder(s, term),
 		search: &SearchIndex{s: s, blocks: make(map[task.Seq]*taskindex.ArchivedBlock)},

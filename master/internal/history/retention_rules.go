@@ -65,7 +65,7 @@ func (h *History) sizeOf(ctx context.Context, t *finished) (bytes int) {
 func (h *History) trimArrays(ctx context.Context, needed map[board.Unit]bool) error {
 	var skipped []keptArray
 	defer func() { h.arrays = slices.Insert(h.arrays, 0, skipped...) }()
-	for range surplus(h.arrays, h.oldest()) {
+	for range surplus(h.arrays, h.oldest(), h.arrayBytes) {
 		oldest := h.arrays[0]
 		h.arrays = h.arrays[1:]
 		if needed[oldest.move.Unit] {
@@ -87,11 +87,11 @@ func (h *History) trimArrays(ctx context.Context, needed map[board.Unit]bool) er
 
 // surplus returns how many arrays must be removed from the front of the list. An array is removed
 // if it ended before the cutoff time (oldest), or if it and all newer arrays together exceed
-// maxArrayBytes.
-func surplus(arrays []keptArray, oldest time.Time) int {
+// maxBytes.
+func surplus(arrays []keptArray, oldest time.Time, maxBytes int) int {
 	bytes := 0
 	for i, a := range slices.Backward(arrays) {
-		if bytes += a.bytes; a.ended.Before(oldest) || bytes > maxArrayBytes && i < len(arrays)-1 {
+		if bytes += a.bytes; a.ended.Before(oldest) || bytes > maxBytes && i < len(arrays)-1 {
 			return i + 1
 		}
 	}

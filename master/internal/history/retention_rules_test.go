@@ -19,7 +19,7 @@ func TestSurplusArrays(t *testing.T) {
 		{"too large together", []keptArray{array(3*time.Hour, 1), array(2*time.Hour, maxArrayBytes/2), array(time.Hour, maxArrayBytes/2), array(0, 1)}, 2},
 		{"the newest stays", []keptArray{array(time.Hour, 1), array(0, 2*maxArrayBytes)}, 1},
 	} {
-		if got := surplus(tt.arrays, now.Add(-24*time.Hour)); got != tt.want {
+		if got := surplus(tt.arrays, now.Add(-24*time.Hour), maxArrayBytes); got != tt.want {
 			t.Errorf("%s: surplus = %d, want %d", tt.name, got, tt.want)
 		}
 	}

@@ -34,8 +34,8 @@ func SizeFlag(c *cli.Context, name string) (int64, error) {
 
 // fullHint returns the remedies for a submit that exceeds a limit on waiting tasks.
 func fullHint(e *submit.FullError) string {
-	if scope := (limits.Scope{Kind: e.Scope}); scope.IsReservation() {
-		return scope.ReservationRemedy()
+	if scope := (limits.Scope{Kind: e.Scope}); scope.Remedy() != "" { // The error includes that remedy.
+		return `"mw doctor" shows the usage of the memory budget`
 	}
 	command := "mw master --max-waiting"
 	if e.Scope != limits.KindCluster {

@@ -52,11 +52,12 @@ Examples:
 		Flags: slices.Concat([]cli.Flag{
 			&cli.StringFlag{Name: "listen", Value: "127.0.0.1:0", Usage: "serve the health check, metrics and sign-in link on `ADDR`; port 0 picks a free port"},
 			&cli.IntFlag{Name: "max-waiting", Value: limits.DefaultBacklogTasks, Usage: "reject submits while `N` tasks are waiting in the cluster"},
-			&cli.StringFlag{Name: "max-waiting-bytes", Value: task.SizeText(limits.DefaultBacklogBytes), Usage: "reject submits while the waiting tasks take `SIZE` in total"},
+			&cli.StringFlag{Name: "max-waiting-bytes", Usage: "reject submits while the waiting tasks take `SIZE` in total, with their journals and messages", DefaultText: "no limit"},
+			&cli.StringFlag{Name: "memory-budget", Usage: "reject submits while the servers hold `SIZE`; it cannot raise the default of mw's servers", DefaultText: "a quarter of the smallest server's memory limit, or 2G on Apache ZooKeeper"},
 			&cli.DurationFlag{Name: "retention", Value: time.Hour, Usage: "move finished tasks to the history after `D`"},
 			&cli.IntFlag{Name: "retain-tasks", Value: 10_000, Usage: "move the oldest finished tasks to the history early if there are more than `N`"},
-			&cli.IntFlag{Name: "retain-bytes", Value: 256 << 20, Usage: "exempt up to `N` bytes of tasks with results over 1 KiB from --retain-tasks; servers keep them in memory"},
-			&cli.IntFlag{Name: "reserve-bytes", Value: 1 << 30, Usage: "reject submits with --key-for while `N` bytes of finished tasks are kept for their keys; child tasks and the records of other keys each have an equal budget"},
+			&cli.StringFlag{Name: "retain-bytes", Hidden: true}, // MasterConfig names the upgrade step.
+			&cli.StringFlag{Name: "reserve-bytes", Hidden: true},
 			&cli.DurationFlag{Name: "history", Value: 30 * 24 * time.Hour, Usage: "keep tasks in the history for `D`; 0 disables the history", DefaultText: "30d"},
 			&cli.IntFlag{Name: "history-tasks", Value: 100_000, Usage: "keep the newest `N` tasks in the history, and up to half as many older failures"},
 			&cli.IntFlag{Name: "history-bytes", Value: 64 << 20, Usage: "limit the history to `N` bytes, plus half as much for older failures; servers keep it in memory"},
@@ -114,16 +115,14 @@ Examples:
 
 func MasterConfig(c *cli.Context) (master.Config, error) {
 	cfg := master.Config{
-		Listen:       c.String("listen"),
-		Shared:       c.Bool("shared"),
-		SharedGroup:  c.String("shared-group"),
-		Version:      cmdline.Version(c),
-		Retention:    c.Duration("retention"),
-		RetainTasks:  c.Int("retain-tasks"),
-		RetainBytes:  c.Int("retain-bytes"),
-		ReserveBytes: c.Int("reserve-bytes"),
-		MaxLost:      c.Int("max-lost"),
-		MaxWaiting:   int64(c.Int("max-waiting")),
+		Listen:      c.String("listen"),
+		Shared:      c.Bool("shared"),
+		SharedGroup: c.String("shared-group"),
+		Version:     cmdline.Version(c),
+		Retention:   c.Duration("retention"),
+		RetainTasks: c.Int("retain-tasks"),
+		MaxLost:     c.Int("max-lost"),
+		MaxWaiting:  int64(c.Int("max-waiting")),
 
 		History:      c.Duration("history"),
 		HistoryTasks: c.Int("history-tasks"),
@@ -135,16 +134,21 @@ func MasterConfig(c *cli.Context) (master.Config, error) {
 	if err := cmdline.CheckListen(c, cfg.Listen, "anyone who connects can see the master's status"); err != nil {
 		return cfg, err
 	}
-	counts := []string{"retain-tasks", "retain-bytes", "reserve-bytes", "history-tasks", "history-bytes", "max-lost", "max-waiting"}
+	counts := []string{"retain-tasks", "history-tasks", "history-bytes", "max-lost", "max-waiting"}
 	if err := cmdline.Positive(c, counts...); err != nil {
 		return cfg, err
 	}
-	size, err := cmdline.SizeFlag(c, "max-waiting-bytes")
-	if err != nil {
+	for _, name := range []string{"retain-bytes", "reserve-bytes"} {
+		if c.IsSet(name) {
+			return cfg, cmdline.Usagef(c, "--%s is replaced by a share of the memory budget: remove it, and on Apache ZooKeeper set --memory-budget", name)
+		}
+	}
+	var err error
+	if cfg.MaxWaitingBytes, err = optionalSize(c, "max-waiting-bytes", 1); err != nil {
 		return cfg, err
 	}
-	if cfg.MaxWaitingBytes = size; size == 0 {
-		return cfg, cmdline.Usagef(c, "--max-waiting-bytes is 0, must be at least 1")
+	if cfg.MemoryBudget, err = optionalSize(c, "memory-budget", minMemoryBudget); err != nil {
+		return cfg, err
 	}
 	if err := cmp.Or(cmdline.Positive(c, "retention"), cmdline.NotNegative(c, "history")); err != nil {
 		return cfg, err
@@ -181,4 +185,19 @@ func defaultStore(log zerolog.Logger) (string, error) {
 		return "", nil
 	}
 	return filepath.Abs(filepath.Join(cmdline.StateDir(), "blobs"))
+}
+
+// minMemoryBudget has room for a few of the largest tasks.
+const minMemoryBudget = 4 << 20
+
+// optionalSize returns the value of a size flag, or 0 if the flag is not set.
+func optionalSize(c *cli.Context, name string, least int64) (int64, error) {
+	if c.String(name) == "" {
+		return 0, nil
+	}
+	size, err := cmdline.SizeFlag(c, name)
+	if err == nil && size < least {
+		err = cmdline.Usagef(c, "--%s is %d, must be at least %s", name, size, task.SizeText(least))
+	}
+	return size, err
 }

@@ -70,6 +70,11 @@ func showCluster(c *cli.Context, client ops.Queue) error {
 	if b.MinElements > 0 {
 		field("arrays", fmt.Sprintf("at least %d elements left", b.MinElements))
 	}
+	if m := s.Memory; m.Estimated {
+		field("memory", "about "+m.String())
+	} else if m.Budget > 0 {
+		field("memory", m.String())
+	}
 	if h := s.Store; h != nil {
 		field("store", strings.TrimSuffix(fmt.Sprintf("%s %s; %s", h.URL, h.State, h.PendingText()), "; "))
 	}

@@ -1,0 +1,113 @@
+package master
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/mwqueue/mw/internal/records/limits"
+	"github.com/mwqueue/mw/internal/sys/async"
+	"github.com/mwqueue/mw/internal/sys/memoryreport"
+	"github.com/mwqueue/mw/internal/sys/metrics"
+	"github.com/mwqueue/mw/master/board"
+)
+
+// A memoryTracker holds the usage of the memory budget during one term. Only the leader's loop changes it.
+type memoryTracker struct {
+	report        memoryreport.Report // zero if the server does not report its memory
+	ensembleLimit int64               // see [limits.Backlog].ServerMemory
+	historyBytes  int64               // for the estimate
+
+	latest atomic.Pointer[memoryState] // nil before the first round
+
+	// The loop signals these channels when the pressure rises, and the sweepers receive. Their capacity is 1.
+	journals, streams chan struct{}
+}
+
+// A memoryState is what clients and the next master need to know about the memory budget.
+type memoryState struct {
+	limits.MemoryUsage
+	ensembleLimit int64
+}
+
+func newMemoryTracker() *memoryTracker {
+	return &memoryTracker{journals: make(chan struct{}, 1), streams: make(chan struct{}, 1)}
+}
+
+// usage returns the latest usage. Any goroutine may call it.
+func (t *memoryTracker) usage() limits.MemoryUsage {
+	if s := t.latest.Load(); s != nil {
+		return s.MemoryUsage
+	}
+	return limits.MemoryUsage{}
+}
+
+// reported stores a server's report. A member that is down must not raise the budget, even if all other members have
+// restarted and forgotten its limit.
+func (t *memoryTracker) reported(r memoryreport.Report) {
+	switch {
+	case r.Limit == 0:
+	case r.Members == 1:
+		t.ensembleLimit = 0
+	case r.Unknown == 0:
+		t.ensembleLimit = r.Limit
+	case t.ensembleLimit > 0:
+		r.Limit = min(r.Limit, t.ensembleLimit)
+	}
+	t.report = r
+}
+
+// followServerMemory passes the server's reports to the loop until the term ends.
+func (l *leader) followServerMemory() {
+	ctx, f := l.term.Context(), watcher{updates: l.updates}
+	for d := range l.s.FollowData(ctx, memoryreport.Path) {
+		f.send(ctx, func(*board.Board) { l.memory.reported(memoryreport.Parse(d.Bytes)) })
+	}
+}
+
+// trackMemory passes a changed usage to the scheduler, the clients and the sweepers.
+func (l *leader) trackMemory() {
+	t, old := l.memory, l.memory.latest.Load()
+	u := limits.MemoryUsage{Used: t.report.Used, Budget: limits.MemoryBudget(t.report.Limit, l.m.cfg.MemoryBudget)}
+	if t.report.Limit == 0 {
+		u.Used, u.Estimated = l.b.EstimateMemory()+t.historyBytes+l.m.counters.streams.bytes.Load(), true
+		u.Used -= u.Used % max(1, u.Budget/256) // Each change can cost a write.
+	}
+	if old != nil && *old == (memoryState{u, t.ensembleLimit}) {
+		return
+	}
+	now := memoryState{u, t.ensembleLimit}
+	t.latest.Store(&now)
+	l.b.MemoryMeasured(u, old == nil)
+	if old == nil || u.IsWithinReach() || old.IsWithinReach() || old.ensembleLimit != now.ensembleLimit {
+		async.Replace(l.backlog.memory, now)
+	}
+	if u.Pressure() > 0 && (old == nil || u.Pressure() > old.Pressure()) {
+		async.Wake(t.journals)
+		async.Wake(t.streams)
+	}
+}
+
+// pauseSweeps waits between two sweeps: for the usual time, or for the short time while memory is scarce.
+func (t *memoryTracker) pauseSweeps(ctx context.Context, wake <-chan struct{}, usual, short time.Duration) error {
+	if t.usage().Pressure() == 0 {
+		timer := time.NewTimer(usual)
+		defer timer.Stop()
+		select {
+		case <-timer.C:
+			return nil
+		case <-ctx.Done():
+		case <-wake:
+		}
+	}
+	return async.Sleep(ctx, short)
+}
+
+func writeMemory(p *metrics.Page, u limits.MemoryUsage) {
+	p.Metric("mw_memory_used_bytes", metrics.Gauge, "Memory of everything that each server holds.")
+	p.Value(float64(u.Used))
+	p.Metric("mw_memory_budget_bytes", metrics.Gauge, "The usage at which submits are refused.")
+	p.Value(float64(u.Budget))
+	p.Metric("mw_memory_budget_ratio", metrics.Gauge, "The usage divided by the budget.")
+	p.Value(float64(u.Used) / float64(max(u.Budget, 1)))
+}
