@@ -28,7 +28,7 @@ func TestOnlyViewersAndWorkersListOwners(t *testing.T) {
 		{`"role":"admin","scope":{"owners":["alice"]}`, 400, "worker or viewer"},
 		{`"role":"viewer","scope":{"owners":["alice"],"queues":["a"]}`, 400, "user or worker"},
 		{`"role":"viewer","scope":{"owners":[""]}`, 400, "owners"},
-		{`"role":"viewer","scope":{"owners":["alice"]},"replaces":"alice"`, 400, "user or admin"},
+		{`"scope":{"owners":["alice"]},"replaces":"alice"`, 409, "worker or viewer"},
 		{`"role":"viewer","scope":{"owners":["alice","future"]}`, 201, "mwt_"},
 	} {
 		f.expect(tt.status, tt.want, "admin", "POST /v1/tokens", `{"name":"support",`+tt.fields+`}`)

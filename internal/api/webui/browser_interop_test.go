@@ -98,7 +98,7 @@ func TestInteropBrowserUI(t *testing.T) {
 					c, p := c.in(t), b.in(t).signIn(url, c.tokens[user])
 					testViews(p, s, user)
 					testTaskFilters(p, s, user)
-					testListFilters(p, s)
+					testListFilters(p, s, user)
 					testCharts(p)
 					testGraphsAndMaps(p, s, waiting, user)
 					if user != "viewer" {

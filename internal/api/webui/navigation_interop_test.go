@@ -41,7 +41,7 @@ func testTaskFilters(p *tab, s scene, user string) {
 	p.shows("Peak memory")
 }
 
-func testListFilters(p *tab, s scene) {
+func testListFilters(p *tab, s scene, user string) {
 	p.visit("workers")
 	p.fill("Name or label", "sick")
 	p.rows("Workers", 1)
@@ -60,7 +60,11 @@ func testListFilters(p *tab, s scene) {
 	p.chooseLast("Time range")
 	p.hasInURL("user=nobody", "task="+s.run, "since=7d")
 	p.shows("No entries.")
-	p.visit("tree", "Page not found") // A token cannot browse znodes.
+	if user == "admin" {
+		p.visit("tree", "Children", "tasks")
+	} else {
+		p.visit("tree", "Page not found")
+	}
 }
 
 func testCharts(p *tab) {

@@ -145,7 +145,7 @@ function App() {
     try {
       await call('POST', 'sign-out', {headers: {Authorization: 'Bearer ' + token}, signal: AbortSignal.timeout(10000), keepalive: true});
     } catch (cause) {
-      const error = new Error('Your sign-in may still be valid, because its revocation failed. This browser no longer stores it. ' + cause.message);
+      const error = new Error('Your sign-in may still be valid, because its revocation failed. It is deleted from this browser. ' + cause.message);
       if (cause.status !== 401) return setState({status: 'signed out', error, onRetry: () => revoke(token)});
     }
     setState({status: 'signed out'});
