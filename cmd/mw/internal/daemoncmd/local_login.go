@@ -109,7 +109,7 @@ func masterToken(ctx context.Context, servers coordinator.Config) (string, error
 	if err != nil {
 		return "", err
 	}
-	// The first master must find a new cluster empty, or it would take it for an upgraded cluster that has owners.
+	// After an upgrade, a master counts the owners before its election. The owner of this token must not be among them.
 	sessions := coordinator.NewClient(servers)
 	defer sessions.Close()
 	awaitElection := func(s *coordinator.Session) error { return s.AwaitExists(ctx, task.MasterPath) }
