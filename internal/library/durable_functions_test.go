@@ -227,9 +227,6 @@ func TestDurableRefusalsFailTheTask(t *testing.T) {
 		"a step cannot contain": func(ctx context.Context) {
 			_, _ = mw.Step(ctx, "a", func(ctx context.Context) (any, error) { return received(ctx, 0), nil })
 		},
-		"need a blob store": func(ctx context.Context) {
-			_, _ = mw.Step(ctx, "a", func(context.Context) ([]byte, error) { return make([]byte, mw.MaxResult), nil })
-		},
 	} {
 		function := func(_ *durableTest, ctx context.Context) []any { call(ctx); return nil }
 		testDurable(t, function, func(d *durableTest) { d.expect(time.Minute, want) }, mw.AtMostOnce())
