@@ -1335,6 +1335,12 @@ export interface JournalReply {
   "winner"?: number;
 }
 
+export interface LimitsMemoryUsage {
+  "budget": number;
+  "estimated"?: boolean;
+  "used": number;
+}
+
 export interface OpsBackfill {
   "all"?: boolean;
   "dry_run"?: boolean;
@@ -1831,6 +1837,7 @@ export interface OpsStoredStep {
 export interface OpsSummary {
   "backlog": OpsBacklog;
   "master": OpsMasterSummary;
+  "memory"?: LimitsMemoryUsage;
   "servers": Array<OpsServer> | null;
   "store"?: BlobstoreStoreHealth;
   "warnings": Array<string> | null;
@@ -2095,7 +2102,7 @@ export interface SubmitFullError {
   "bytes"?: boolean;
   "limit": number;
   "name"?: string;
-  "scope": "cluster" | "queue" | "owner" | "keys" | "key_records" | "children";
+  "scope": "cluster" | "queue" | "owner" | "memory" | "children" | "keys" | "key_records";
   "waiting": number;
   "wanted": number;
 }

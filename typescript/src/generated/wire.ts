@@ -773,7 +773,7 @@ export interface SubmitFullError {
   "bytes"?: boolean;
   "limit": number;
   "name"?: string;
-  "scope": "cluster" | "queue" | "owner" | "keys" | "key_records" | "children";
+  "scope": "cluster" | "queue" | "owner" | "memory" | "children" | "keys" | "key_records";
   "waiting": number;
   "wanted": number;
 }

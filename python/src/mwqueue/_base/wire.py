@@ -400,7 +400,7 @@ SubmitFullError = TypedDict("SubmitFullError", {
     "bytes": NotRequired['bool'],
     "limit": 'int',
     "name": NotRequired['str'],
-    "scope": 'Literal["cluster", "queue", "owner", "keys", "key_records", "children"]',
+    "scope": 'Literal["cluster", "queue", "owner", "memory", "children", "keys", "key_records"]',
     "waiting": 'int',
     "wanted": 'int',
 })
