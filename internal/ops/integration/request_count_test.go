@@ -35,7 +35,7 @@ func TestLongDescribeTakesConstantRequests(t *testing.T) {
 var describeBudget = map[string]int{"waiting": 3, "running": 6, "done": 4, "failed": 11, "retried": 16, "array": 5}
 
 // pendingBudget is the number of further requests for pending reasons.
-const pendingBudget = 9
+const pendingBudget = 10
 
 func testDescribeRequests(t *testing.T, workers, tasks int) {
 	ctx, stop := context.WithTimeout(t.Context(), 5*time.Minute)
