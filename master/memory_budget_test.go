@@ -1,6 +1,7 @@
 package master_test
 
 import (
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -213,5 +214,43 @@ func TestSmallestMemberSetsTheBudget(t *testing.T) {
 		}
 		time.Sleep(5 * time.Second)
 		wantBudget("after a restart without the smallest member")
+	})
+}
+
+func TestSchedulesStopAtTheCeiling(t *testing.T) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
+		q.leads(q.master(inMemory))
+		release := q.occupy(160)
+		q.schedule("often", `{"cron":"* * * * *","spec":"true"}`)
+		time.Sleep(90 * time.Second)
+		if got := q.scheduled("often").Error; !strings.Contains(got, "memory") {
+			t.Errorf("the schedule's error is %q, want a lack of memory", got)
+		}
+		q.children(task.TasksPath, 0)
+		release()
+		time.Sleep(time.Minute)
+		q.children(task.TasksPath, 1)
+	}, smallServer)
+}
+
+// A server without a memory limit has no report, like Apache ZooKeeper.
+func TestSettingIsTheBudgetWithoutAReport(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		listener := zktest.NewListener()
+		server, err := zkserver.NewMemory(zkserver.Config{Listener: listener})
+		q := &cluster{t: t, cfg: coordinator.Config{Servers: []string{listener.Addr().String()}, Dial: listener.Dial, SessionTimeout: virtualTimeout}}
+		q.must(err)
+		q.background(func(ctx context.Context) { _ = server.Run(ctx) })
+		q.s = q.connect(q.cfg)
+		q.must(q.s.EnsureTree(t.Context()))
+		q.leads(q.master(inMemory, func(c *master.Config) { c.MemoryBudget = testBudget }))
+		c := q.openClient()
+		ids := q.flood(limits.KindMemory, func(int) task.Spec { return largeSpec() }, c)
+		if size := len(ids) * 50_000; size < testBudget*3/4 || size > testBudget {
+			t.Errorf("%d bytes of tasks were accepted, want nearly %d", size, testBudget)
+		}
+		q.control(c.CancelMany, ids, nil)
+		time.Sleep(time.Minute)
+		q.wantAccepted(c, largeSpec(), 20, 20)
 	})
 }

@@ -180,12 +180,17 @@ var errNoRoom = errors.New("too many waiting tasks")
 // sealed spec. Otherwise a token's user could bypass every limit with a schedule or a workflow's plan.
 // It counts the spec's steps if it has a plan, and else the spec itself. Accepted work may exceed the memory budget.
 func checkRoom(ctx context.Context, s *coordinator.Session, spec task.Spec, isAccepted bool) error {
-	if spec.Seal == "" {
+	if spec.Seal == "" && isAccepted {
 		return nil
 	}
 	data, _, err := s.Get(ctx, limits.BacklogPath)
 	if err != nil {
 		return lookup.UnlessMissing(err)
+	}
+	record := limits.ParseBacklog(data)
+	if spec.Seal == "" { // The schedule of a direct client is exempt from all limits but the ceiling.
+		record.Scopes = slices.DeleteFunc(record.Scopes, func(e limits.BacklogEntry) bool { return e.Kind != limits.KindChildren })
+		isAccepted = true
 	}
 	plan, params := []task.Step{{Spec: spec}}, map[string]string(nil)
 	if w := spec.Workflow; w != nil {
@@ -197,7 +202,7 @@ func checkRoom(ctx context.Context, s *coordinator.Session, spec task.Spec, isAc
 		tasks[i] = limits.BacklogTask{Queue: step.Spec.QueueName(), Owner: spec.Owner, Bytes: limits.BacklogSize(size, len(step.Values)), IsChild: isAccepted}
 	}
 	var ledger limits.Ledger
-	ledger.Update(limits.ParseBacklog(data))
+	ledger.Update(record)
 	if _, refusal := ledger.Reserve(tasks, false); refusal != nil {
 		return fmt.Errorf("%w: %s has no room for %d more", errNoRoom, refusal.Scope, refusal.Wanted.Tasks)
 	}

@@ -34,6 +34,7 @@
 // The files, in reading order:
 //
 //	config.go limits.go         settings, and fixed resource limits
+//	memory_report.go            the memory limit, and the report on the tree's memory
 //	file_limit_*.go             the process's file descriptor limit
 //	server.go server_run.go     opening, running and stopping a server
 //	server_listen.go            listeners and TLS
