@@ -6,7 +6,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
@@ -35,42 +34,21 @@ type spokenWord struct {
 // speak emits the given number of words.
 var speak = mw.Define[int, mw.None]("speak")
 
-// A streamCluster has three servers, three masters, and workers and readers with tokens. Each client prefers another master.
+// A streamCluster has workers and readers with tokens. Each client prefers another master.
 type streamCluster struct {
-	*clustertest.Cluster
-	masters []*clustertest.Process
+	*tokenCluster
 	readers []*mw.Client
 }
 
 func startStreamCluster(t testing.TB, workers, slots int) *streamCluster {
-	apis := make(map[string]string)
-	c := &streamCluster{Cluster: must(clustertest.Start(clustertest.Config{
-		Dir: t.TempDir(), Members: 3, SessionTimeout: 20 * time.Second,
-		Via: func(name string) []string { return []string{"env", "MW_MASTER_API_LISTEN=" + apis[name]} },
-	}))(t)}
-	t.Cleanup(func() { c.Close() })
-	var urls []string
-	for _, name := range []string{"m1", "m2", "m3"} {
-		held := must(clustertest.HoldAddress())(t)
-		t.Cleanup(held.Release)
-		apis[name], urls = held.String(), append(urls, "http://"+held.String())
-		c.masters = append(c.masters, must(c.StartMaster(name))(t))
-	}
-	open := func(n int, tokenArgs ...string) *mw.Client {
-		cmd := exec.Command(c.Binary(), append([]string{"token", "create"}, tokenArgs...)...)
-		cmd.Env = c.Environ()
-		token, first := strings.TrimSpace(string(must(cmd.Output())(t))), n%len(urls)
-		client := must(mw.Open(mw.ClientConfig{URL: strings.Join(slices.Concat(urls[first:], urls[:first]), ","), Token: token}))(t)
-		t.Cleanup(func() { client.Close() })
-		return client
-	}
-	for n := range urls {
-		c.readers = append(c.readers, open(n, fmt.Sprint("tenant", n)))
+	c := &streamCluster{tokenCluster: startTokenCluster(t)}
+	for n := range c.urls {
+		c.readers = append(c.readers, c.open(t, n, fmt.Sprint("tenant", n)))
 	}
 	mux := mw.NewMux()
 	speak.Handle(mux, emitWords)
 	for n := range workers {
-		worker := mw.NewWorker(mw.WorkerConfig{Client: open(n, "--role", "worker", fmt.Sprint("pool", n)), Mux: mux, Slots: slots})
+		worker := mw.NewWorker(mw.WorkerConfig{Client: c.open(t, n, "--role", "worker", fmt.Sprint("pool", n)), Mux: mux, Slots: slots})
 		var running sync.WaitGroup
 		running.Go(func() { _ = worker.Run(t.Context()) })
 		t.Cleanup(running.Wait)
