@@ -21,7 +21,7 @@ import (
 	"github.com/mwqueue/mw/submit"
 )
 
-var floodMemory = flag.Int("floods.memory", 128, "the memory of each server in TestLongFloods, in MiB")
+var floodMemory = flag.Int("floods.memory", 160, "the memory of each server in TestLongFloods, in MiB")
 
 const (
 	floodSteps     = 40

@@ -246,7 +246,6 @@ func (c *Cluster) Environ() []string {
 		"MW_ACCESS=none",
 		"MW_SESSION_TIMEOUT=" + c.cfg.SessionTimeout.String(),
 		"MW_CONNECT_TIMEOUT=1m", // a restarted server may be slow to come up
-		"MW_HOST_STORE=none",    // a test that needs a blob store sets its location
 		"PATH=" + os.Getenv("PATH"),
 		"HOME=" + c.cfg.Dir,
 	}
