@@ -1,6 +1,7 @@
 package master
 
 import (
+	"cmp"
 	"context"
 	"sync/atomic"
 	"time"
@@ -17,6 +18,9 @@ type memoryTracker struct {
 	report        memoryreport.Report // zero if the server does not report its memory
 	ensembleLimit int64               // see [limits.Backlog].ServerMemory
 	historyBytes  int64               // for the estimate
+	wasComplete   bool                // the previous estimate included the tasks from before the term
+
+	inherited memoryState // what the previous master has published; zero if the budget was out of reach
 
 	latest atomic.Pointer[memoryState] // nil before the first round
 
@@ -28,6 +32,27 @@ type memoryTracker struct {
 type memoryState struct {
 	limits.MemoryUsage
 	ensembleLimit int64
+
+	// excess raises the ceiling by the amount that the usage was above the budget when that budget took effect, for
+	// example after an upgrade. The work that was accepted before then needs room for its children.
+	excess int64
+}
+
+// publishedMemory returns the state that [withMemory] has put into a record.
+func publishedMemory(r limits.Backlog) memoryState {
+	s := memoryState{MemoryUsage: r.Memory(), ensembleLimit: r.ServerMemory}
+	ceiling, _ := r.Find(limits.Scope{Kind: limits.KindChildren})
+	s.excess = max(0, ceiling.Limit.Bytes-s.Ceiling())
+	return s
+}
+
+// excessOf returns the excess for the usage that follows s. It can only fall while the budget stays the same.
+func (s memoryState) excessOf(u limits.MemoryUsage) int64 {
+	excess := max(0, u.Used-u.Budget)
+	if u.Budget != s.Budget {
+		return excess
+	}
+	return min(excess, s.excess)
 }
 
 func newMemoryTracker() *memoryTracker {
@@ -69,15 +94,24 @@ func (l *leader) followServerMemory() {
 func (l *leader) trackMemory() {
 	t, old := l.memory, l.memory.latest.Load()
 	u := limits.MemoryUsage{Used: t.report.Used, Budget: limits.MemoryBudget(t.report.Limit, l.m.cfg.MemoryBudget)}
+	before := *cmp.Or(old, &t.inherited)
 	if t.report.Limit == 0 {
-		u.Used, u.Estimated = l.b.EstimateMemory()+t.historyBytes+l.m.counters.streams.bytes.Load(), true
+		tasks, isComplete := l.b.EstimateMemory()
+		u.Used, u.Estimated = tasks+t.historyBytes+l.m.counters.streams.bytes.Load(), true
 		u.Used -= u.Used % max(1, u.Budget/256) // Each change can cost a write.
+		if !isComplete {
+			u.Used = max(u.Used, t.inherited.Used)
+		}
+		if !t.wasComplete {
+			before = t.inherited
+		}
+		t.wasComplete = isComplete
 	}
-	if old != nil && *old == (memoryState{u, t.ensembleLimit}) {
+	now := memoryState{u, t.ensembleLimit, before.excessOf(u)}
+	if old != nil && *old == now {
 		return
 	}
-	now := memoryState{u, t.ensembleLimit}
-	t.latest.Store(&now)
+	t.latest.Store(new(now))
 	l.b.MemoryMeasured(u, old == nil)
 	if old == nil || u.IsWithinReach() || old.IsWithinReach() || old.ensembleLimit != now.ensembleLimit {
 		async.Replace(l.backlog.memory, now)

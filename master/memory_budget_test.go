@@ -137,6 +137,56 @@ func TestOnlyStartedWorkContinuesAboveTheBudget(t *testing.T) {
 	}, smallServer)
 }
 
+func TestStartedTaskContinuesBehindAnOlderTask(t *testing.T) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
+		ctx := q.t.Context()
+		q.leads(q.master(inMemory))
+		w := q.worker("w", 1)
+		older, started := q.submit(1, `{"shell":"true","delay":"1m"}`)[0], q.submit(1, "true")[0]
+		w.hasOnly(started)
+		q.occupy(160)
+		newer := q.submit(1, "true")[0]
+		time.Sleep(2 * time.Minute)
+		q.must(w.report(ctx, started, task.OutcomeFailed, ""))
+		w.work()
+		time.Sleep(5 * time.Minute)
+		c := q.openClient()
+		q.wantStates(c, []task.ID{newer}, "waiting")
+		q.wantStates(c, []task.ID{older, started}, string(task.StatusDone))
+	}, smallServer)
+}
+
+func TestStartedArrayFinishesAboveTheCeiling(t *testing.T) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
+		q.leads(q.master(inMemory))
+		w := q.elementWorker("w", 1, 10*time.Second)
+		q.background(w.work)
+		id := q.array(`{"shell":"true","array":{"count":10}}`)
+		time.Sleep(15 * time.Second)
+		q.occupy(160)
+		time.Sleep(5 * time.Minute)
+		q.wantStates(q.openClient(), []task.ID{id}, string(task.StatusDone))
+	}, smallServer)
+}
+
+func TestChildrenHaveRoomIfTheBudgetBeginsExceeded(t *testing.T) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
+		child := limits.BacklogTask{IsChild: true}
+		q.occupy(200)
+		first := q.master(inMemory)
+		q.leads(first)
+		time.Sleep(time.Second)
+		q.admits(limits.BacklogTask{}, false)
+		q.admits(child, true)
+		q.occupy(260)
+		q.admits(child, false)
+		first.stop()
+		q.leads(q.master(inMemory))
+		time.Sleep(time.Second)
+		q.admits(child, false)
+	}, smallServer)
+}
+
 func TestTasksStartIfWaitingReleasesNoMemory(t *testing.T) {
 	for name, fill := range map[string]func(*cluster){
 		"below the ceiling": func(q *cluster) { q.occupy(135) },

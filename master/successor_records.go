@@ -27,7 +27,7 @@ func (l *leader) readSuccessorRecords(ctx context.Context) (update, error) {
 	usages, hooks := stored[0], stored[1]
 	l.droppedBeforeTerm = records.ParseDroppedFailures(stored[2].Bytes).At
 	backlog := limits.ParseBacklog(stored[3].Bytes)
-	l.memory.ensembleLimit = backlog.ServerMemory
+	l.memory.inherited, l.memory.ensembleLimit = publishedMemory(backlog), backlog.ServerMemory
 	l.memory.reported(memoryreport.Parse(stored[4].Bytes))
 	var failures []records.HookFailure
 	_ = json.Unmarshal(hooks.Bytes, &failures) // malformed data has no entries

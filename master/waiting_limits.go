@@ -83,7 +83,12 @@ func (p *backlogPublisher) run() {
 func withMemory(r limits.Backlog, m memoryState) limits.Backlog {
 	r.Scopes, r.ServerMemory = slices.DeleteFunc(slices.Clone(r.Scopes), limits.BacklogEntry.IsMemory), m.ensembleLimit
 	if m.IsWithinReach() {
-		r.Scopes = append(r.Scopes, m.Entries()...)
+		for _, e := range m.Entries() {
+			if e.Kind == limits.KindChildren {
+				e.Limit.Bytes += m.excess
+			}
+			r.Scopes = append(r.Scopes, e)
+		}
 	}
 	return r
 }

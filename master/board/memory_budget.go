@@ -18,6 +18,10 @@ type memoryBudget struct {
 
 	holds      bool
 	reviewedAt time.Time // when the base may rise; valid while holds is true
+
+	// stranded holds a started unit for each class in which a hold keeps such a unit waiting. The class is exempt until
+	// that unit runs, because a unit cannot overtake the others of its class.
+	stranded map[*class]Unit
 }
 
 // memoryPatience is longer than finished tasks and their journals need to leave the servers.
@@ -42,10 +46,11 @@ func (b *Board) MemoryMeasured(u limits.MemoryUsage, isFirst bool) {
 func (b *Board) Memory() limits.MemoryUsage { return b.memory.usage }
 
 // EstimateMemory estimates the servers' memory for the tasks in /tasks and for the key records.
-func (b *Board) EstimateMemory() int64 {
+// The estimate is incomplete until the tasks from before the term have been read.
+func (b *Board) EstimateMemory() (bytes int64, isComplete bool) {
 	t, rt := &b.units, &b.retention
 	attempts := limits.BacklogUsage{Tasks: int64(t.count[ended]), Bytes: int64(rt.results.bytes)}
-	return limits.TaskMemory(attempts.Plus(limits.BacklogUsage{Tasks: int64(t.n), Bytes: t.bytes})) + rt.reserved.used.keyRecords.Bytes
+	return limits.TaskMemory(attempts.Plus(limits.BacklogUsage{Tasks: int64(t.n), Bytes: t.bytes})) + rt.reserved.used.keyRecords.Bytes, b.isLoaded()
 }
 
 // holdForMemory marks the classes whose next unit must not start in this round.
@@ -56,10 +61,15 @@ func (b *Board) holdForMemory() {
 	if !held && !m.holds {
 		return
 	}
+	if !held {
+		m.stranded = nil
+	}
 	if held && m.holds && !b.clock.now.Before(m.reviewedAt) {
 		held = false
 		if m.usage.Used < m.usage.Ceiling() || b.unstartedMemory() >= m.usage.Used-m.usage.Used/4 {
 			m.base, m.holds = m.usage.Used, false
+		} else {
+			m.stranded = b.strandedUnits()
 		}
 	}
 	if !held {
@@ -73,10 +83,32 @@ func (b *Board) holdForMemory() {
 	}
 }
 
-// continuesWork reports whether a unit belongs to work that has started. Such a unit is older than the other units of
-// its class, or has a class of its own.
+// continuesWork reports whether a unit belongs to work that has started, or must start before such work can continue.
 func (b *Board) continuesWork(u Unit, of *class) bool {
-	return of.depth > 0 || of.isHook || b.units.get(u).attempts > 0 || b.deps.successors[u] != nil
+	if started, ok := b.memory.stranded[of]; ok {
+		if r := b.units.get(started); r != nil && r.state == waiting {
+			return true
+		}
+	}
+	return of.depth > 0 || of.isHook || b.units.get(u).attempts > 0 || b.deps.successors[u] != nil || len(b.waits.waiters[u.Task]) > 0
+}
+
+// strandedUnits returns the newest unit of each class that has started and is ready to continue. Of the arrays, it
+// returns only the oldest, because an array's results grow until it finishes. It scans all tasks.
+func (b *Board) strandedUnits() map[*class]Unit {
+	stranded, hasArray := make(map[*class]Unit), false
+	for u, r := range b.units.all() {
+		c := b.classes.of(r)
+		if r.state != waiting || r.class == unread || !b.ready.keyAdmits(u, c) {
+			continue
+		}
+		if a := b.arrays.byTask[u.Task]; a != nil && a.hasBegun && !hasArray {
+			stranded[c], hasArray = u, true
+		} else if r.attempts > 0 {
+			stranded[c] = u
+		}
+	}
+	return stranded
 }
 
 // checkMemory keeps a new unit from following a unit of its class that continues work.
