@@ -283,6 +283,28 @@ func TestSchedulesStopAtTheCeiling(t *testing.T) {
 	}, smallServer)
 }
 
+func TestLargeSchedulesAreRefusedAtTheBudget(t *testing.T) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
+		q.leads(q.master(inMemory))
+		c, large := q.openClient(), largeSpec()
+		want := func(want error, name string, spec task.Spec) {
+			t.Helper()
+			_, _, err := c.SetSchedule(q.t.Context(), name, func(s *task.Schedule, _ bool) error {
+				s.Cron, s.Spec = "0 0 1 1 *", task.Inline(spec.Encode())
+				return nil
+			})
+			if !errors.Is(err, want) {
+				t.Errorf("setting the schedule %s returns %v, want %v", name, err, want)
+			}
+		}
+		want(nil, "old", large)
+		q.occupy(105)
+		want(nil, "old", large)
+		want(nil, "small", task.Spec{Shell: "true"})
+		want(submit.ErrFull, "new", large)
+	}, smallServer)
+}
+
 // A server without a memory limit has no report, like Apache ZooKeeper.
 func TestSettingIsTheBudgetWithoutAReport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

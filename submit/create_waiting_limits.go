@@ -145,6 +145,16 @@ func (c *creator) waitsForRoom(err error) bool {
 	return true
 }
 
+// checkMemory returns a [FullError] if the memory budget has no room for a znode to grow by the given bytes.
+func (c *creator) checkMemory(ctx context.Context, s *coordinator.Session, bytes int) error {
+	record, err := c.readBacklog(ctx, s)
+	entry, wanted := record.Memory().Entry(), limits.BacklogUsage{Bytes: int64(bytes)}
+	if err != nil || bytes <= 0 || !entry.Used.Plus(wanted).Exceeds(entry.Limit) {
+		return err
+	}
+	return newFullError(&limits.Refusal{BacklogEntry: entry, Wanted: wanted})
+}
+
 // checkRoomIn returns a [FullError] if moving the tasks to a queue would exceed its limits on waiting tasks.
 func (c *creator) checkRoomIn(ctx context.Context, s *coordinator.Session, queue string, ids []task.ID) error {
 	record, err := c.readBacklog(ctx, s)

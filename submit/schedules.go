@@ -202,13 +202,23 @@ func (c *Client) SetSchedule(ctx context.Context, name string, change func(s *ta
 				return err
 			}
 		}
-		return writeSchedule(ctx, s, name, now.Update(data), stat.Version, existing)
+		updated := now.Update(data)
+		if len(now.Spec) > max(smallSchedule, len(before.Spec)) {
+			if err := c.creator.checkMemory(ctx, s, len(updated)-len(data)); err != nil {
+				return err
+			}
+		}
+		return writeSchedule(ctx, s, name, updated, stat.Version, existing)
 	})
 	if err != nil {
 		err = fmt.Errorf("submit: schedule %s: %w", name, err)
 	}
 	return before, exists, err
 }
+
+// smallSchedule is the size of a spec that is stored even if the memory budget is full. [task.MaxSchedules] bounds
+// the total of such specs.
+const smallSchedule = 4 << 10
 
 // errScheduleChanged reports that the master or another client changed the schedule after it was
 // read.
