@@ -65,6 +65,11 @@ func TestStateRoundTripsThroughTree(t *testing.T) {
 	if want := filepath.Join(dir, "version-2", "snapshot.b"); name != want {
 		t.Errorf("wrote %s, want %s", name, want)
 	}
+	for _, path := range []string{name, filepath.Dir(name)} {
+		if info, err := os.Stat(path); err != nil || info.Mode().Perm()&0o077 != 0 {
+			t.Errorf("%s is not private: %v, %v", path, info, err)
+		}
+	}
 	if _, err := apache.Write(dir, s); err == nil {
 		t.Error("Write succeeded in a directory that already has a snapshot")
 	}

@@ -19,10 +19,10 @@ import (
 // Write creates a data directory from which Apache ZooKeeper can start, and returns the name of the
 // snapshot file. It also writes an empty log to show that no transactions are missing; see
 // [ErrNoLog]. dir must not contain snapshots or logs yet. Each file is written atomically and
-// durably, and the snapshot is written last.
+// durably, and the snapshot is written last. Only this process's account can read the files, because they contain secrets.
 func Write(dir string, s *State) (name string, err error) {
 	dir = filepath.Join(dir, versionDir)
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return "", err
 	}
 	for _, prefix := range []string{"snapshot.", "log."} {
@@ -47,7 +47,7 @@ func Write(dir string, s *State) (name string, err error) {
 
 // writeFile atomically and durably creates a file with the content that fill writes.
 func writeFile(name string, fill func(io.Writer) error) error {
-	f, err := os.Create(name + ".tmp")
+	f, err := os.OpenFile(name+".tmp", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}
