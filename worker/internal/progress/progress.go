@@ -142,6 +142,9 @@ func (s *Sockets) Adopt(fd handover.FD, path string, of *Attempt) (*Socket, erro
 	if socket.raw, err = socket.conn.SyscallConn(); err != nil {
 		return nil, err
 	}
+	if isOurs(filepath.Dir(path)) {
+		_ = os.Chmod(path, socketMode) // Version 1.6.0 let every account send. Take replaces a socket whose file is gone.
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	number, _ := strconv.Atoi(filepath.Base(path))

@@ -127,7 +127,7 @@ func TestDeletedSocketsAreRecreated(t *testing.T) {
 	if info, err := os.Stat(s.dir); err != nil || info.Mode().Perm() != 0o711 {
 		t.Errorf("the directory is %v, %v", info.Mode(), err)
 	}
-	if info, err := os.Stat(again.Path); err != nil || info.Mode().Perm() != 0o666 {
+	if info, err := os.Stat(again.Path); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("the socket is %v, %v", info.Mode(), err)
 	}
 	next := newSockets(t) // the successor of a killed worker

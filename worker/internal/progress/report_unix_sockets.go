@@ -33,15 +33,16 @@ const (
 	// readPause is the delay after each read, so that a command that reports constantly cannot take
 	// CPU time from other commands. The kernel buffers ten datagrams and then blocks the sender.
 	readPause = time.Millisecond
+
+	socketMode = 0o600
 )
 
 // Sockets is a pool of Unix datagram sockets to which commands report progress. Each running
 // command has its own socket. Sockets are reused, because creating one is a large part of a short
 // command's cost. The methods are safe for concurrent use.
 //
-// Each datagram is one line in the format of [task.ParseProgress]. Any local user may send, because
-// a command may switch users or run in a container. If a run-as user is configured, only that user
-// may send.
+// Each datagram is one line in the format of [task.ParseProgress]. Only the command's account and root may
+// send, because a datagram can also open a connection that acts for the attempt.
 type Sockets struct {
 	name string           // name of the socket directory
 	own  string           // the worker's directory, used if no temporary directory works
@@ -125,12 +126,8 @@ func (s *Sockets) makeLocked() (*Socket, error) {
 	if err != nil {
 		return nil, err
 	}
-	mode := os.FileMode(0o666)
-	if s.user != nil {
-		mode = 0o600
-	}
 	raw, err := conn.SyscallConn()
-	if err = errors.Join(err, os.Chmod(path, mode), s.user.Own(path)); err != nil {
+	if err = errors.Join(err, os.Chmod(path, socketMode), s.user.Own(path)); err != nil {
 		return nil, errors.Join(err, conn.Close())
 	}
 	made := &Socket{Path: path, pool: s, conn: conn, raw: raw, line: make([]byte, maxLine)}
