@@ -113,6 +113,22 @@ func TestRestoreRemovesRemoteWorkers(t *testing.T) {
 	})
 }
 
+func TestStandaloneEndsTheSessionsOfWorkers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		live := startQueue(t, nil, "old")
+		must(live.Create(t.Context(), task.PathPrefix, []byte("true"), coordinator.Sequential))(t)
+		time.Sleep(time.Minute)
+		if got := live.children(task.WorkersPath); got != "old" {
+			t.Fatalf("the backup has the workers %q", got)
+		}
+		b := must(zkserver.ReadBackup(bytes.NewReader(live.backUp())))(t)
+		must(prepareStandalone(b))(t)
+		if got := startQueue(t, b, "new").children(task.WorkersPath); got != "new" {
+			t.Errorf("the workers are %q, want only the new worker", got)
+		}
+	})
+}
+
 func TestRestoreKeepsTheDataOfOtherPrograms(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		listener := zktest.NewListener()

@@ -16,8 +16,9 @@ func serverStandaloneCommand() *cli.Command {
 		UsageText: "mw server standalone [--data DIR]",
 		Description: `Converts the data directory of a stopped member for use by a standalone server.
 It keeps every write on this member's disk; writes that only other members had
-are lost. As in a restore, task IDs are skipped, and all queues and schedules
-are paused. The original directory is saved as DIR.member.
+are lost. If the data has a task queue, task IDs are skipped, all sessions
+expire, and all queues and schedules are paused, as in a restore.
+The original directory is saved as DIR.member.
 
 Use this command only if the other members are permanently gone. If they keep
 running, you get two services with different data. While a majority is running,
@@ -34,7 +35,7 @@ Example:
 			}
 			var report string
 			b, kept, err := zkserver.MakeStandalone(c.Context, dir, func(b *zkserver.Backup) (err error) {
-				b.Tree, report, err = editQueues(b.Tree, b.Zxid, QueueChange{Skip: defaultSkip(time.Since(b.Time)), Pause: true})
+				report, err = prepareStandalone(b)
 				return err
 			})
 			if err != nil {
@@ -44,4 +45,15 @@ Example:
 			return err
 		}),
 	}
+}
+
+// prepareStandalone treats a member's data as a restored backup, if it has a task queue. A worker that kept its
+// session would start the assignments whose completion was lost.
+func prepareStandalone(b *zkserver.Backup) (report string, err error) {
+	edited, report, err := editQueues(b.Tree, b.Zxid, QueueChange{Skip: defaultSkip(time.Since(b.Time)), Pause: true})
+	if err == nil && edited != b.Tree {
+		b.Tree = edited
+		b.EndSessions()
+	}
+	return report, err
 }
