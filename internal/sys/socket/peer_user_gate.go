@@ -151,15 +151,16 @@ func AccountName(uid int) string {
 }
 
 // CheckPeer returns an error if this system cannot identify the peer of a connection. A [Gate] then admits everyone.
+// It returns nil if it cannot open its test connection, so that a shortage of ports does not disable a gate.
 func CheckPeer() error {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
-		return err
+		return nil
 	}
 	defer l.Close()
 	client, err := net.Dial("tcp", l.Addr().String())
 	if err != nil {
-		return err
+		return nil
 	}
 	defer client.Close()
 	uid, err := PeerUser(reversed{client}) // An accepted connection could be another account's, and fail the check.

@@ -72,6 +72,8 @@ Examples:
 			cmdline.DataFlag("autoscale-POOL", "store the workers' logs in `DIR`"),
 			metricsFlag(),
 			cmdline.InsecureFlag(),
+			cmdline.SharedFlag("read the metrics"),
+			cmdline.SharedGroupFlag(),
 		}, cmdline.ServiceFlags()...),
 		Action: runAutoscaler,
 	}
@@ -95,7 +97,7 @@ func runAutoscaler(c *cli.Context) error {
 	defer client.Close()
 	cfg.Startable = client.Startable
 	a := autoscale.New(cfg)
-	stopMetrics, err := serveMetrics(c, a.Metrics(), nil)
+	stopMetrics, err := serveMetrics(c, a.Metrics(), newGate(c, cfg.Coordinator, cfg.Log))
 	if err != nil {
 		return err
 	}

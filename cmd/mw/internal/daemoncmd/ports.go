@@ -39,7 +39,7 @@ func readHost(c *cli.Context, flag string) (string, error) {
 	return host, nil
 }
 
-// newGate returns the gate for the ports that a master or worker has in addition to --listen. It is nil with an access file.
+// newGate returns the gate for the ports of the API and of --metrics. It is nil with an access file.
 func newGate(c *cli.Context, servers coordinator.Config, log zerolog.Logger) *socket.Gate {
 	return socket.NewGate(c.Bool("shared") || servers.Identities != nil, c.String("shared-group"), log)
 }
