@@ -2,6 +2,7 @@ package server
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -49,6 +50,48 @@ func TestSignOutRevokesOnlyItsSignIn(t *testing.T) {
 	r.wantAccess(401, "revoked", "phone")
 }
 
+func TestSignInEndsWithTheSignInThatCreatedIt(t *testing.T) {
+	r := newRotation(t)
+	r.create(auth.Token{Name: "app"})
+	r.signInWith("oldest", "app")
+	r.signInWith("heir", "oldest")
+	r.signInWith("parent", "app")
+	r.signInWith("child", "parent")
+	r.signInWith("grandchild", "child")
+	r.signOut("parent")
+	r.wantAccess(401, "revoked", "child", "grandchild")
+	r.wantAccess(200, "", "app", "oldest", "heir")
+
+	// A flood cannot displace its own ancestors, which would put it beyond their sign-out.
+	for range 21 {
+		r.signInWith("flood", "heir")
+	}
+	r.wantAccess(200, "", "oldest", "heir", "flood")
+	r.tokens["last"] = r.tokens["heir"]
+	for range 18 {
+		r.signInWith("last", "last")
+	}
+	r.expect(401, "chain of 20", "last", "POST /v1/sign-ins", "")
+
+	r.signInWith("newest", "app") // It displaces the oldest sign-in.
+	r.wantAccess(200, "", "newest")
+	r.wantAccess(401, "revoked", "oldest", "heir", "last")
+}
+
+// A sign-in that has read a token before its revocation must fail, although another token has taken the name.
+func TestRevocationAbortsSignInsInProgress(t *testing.T) {
+	r := newRotation(t)
+	r.create(auth.Token{Name: "app"})
+	r.signInWith("browser", "app")
+	s := must(r.server.sessions.Session(t.Context()))
+	data, before, err := s.Get(t.Context(), auth.SignInGuardPath)
+	must(0, err)
+	r.revoke("app")
+	if _, err := s.Set(t.Context(), auth.SignInGuardPath, data, before.Version); !errors.Is(err, coordinator.ErrBadVersion) {
+		t.Errorf("the write of an earlier sign-in: got %v, want a conflict", err)
+	}
+}
+
 func TestDirectSignInsShareOneToken(t *testing.T) {
 	r := newRotation(t)
 	signIn := func() string { return must(r.server.tokens.SignInAs(t.Context(), auth.UIToken("ann"))) }
@@ -94,11 +137,12 @@ func TestZnodeBrowserMasksSecrets(t *testing.T) {
 	f.expect(204, "", "alice", "PUT /v1/secrets/a", `{"value":"`+canary+` private"}`)
 	f.expect(204, "", "admin", "PUT /v1/shared-secrets/a", `{"value":"`+canary+` shared"}`)
 	f.send("admin", "PUT /v1/webhooks/hosts/localhost:1", "")
-	f.run("alice", `{"run":"echo visible"}`)
+	f.run("alice", `{"run":"echo visible","env":{"A":"\"},","B":"`+canary+`"},"webhook":"http://localhost:1/`+canary+`"}`)
 	s := must(f.server.sessions.Session(t.Context()))
 	for _, path := range []string{"/tasks-of-another-application", "/mw-cluster", "/mw-cluster/" + canary} {
 		must(s.Create(t.Context(), path, []byte(canary), coordinator.Persistent))
 	}
+	must(s.Create(t.Context(), "/tasks/compressed", []byte("\x1f\x8b"+canary), coordinator.Persistent))
 	var all strings.Builder
 	var walk func(path string)
 	walk = func(path string) {
@@ -111,7 +155,8 @@ func TestZnodeBrowserMasksSecrets(t *testing.T) {
 	}
 	walk("/")
 	walk("/tasks/../secrets/a")
-	for _, want := range []string{"echo visible", "/seal-key true \n", "/tokens/alice true \n", "/sso true \n", `"secret":"***"`} {
+	for _, want := range []string{"echo visible", "/seal-key true \n", "/tokens/alice true \n", "/sso true \n", `"secret":"***"`,
+		`"env":{"A":"***","B":"***"}`, `"webhook":"***"`, "/tasks/compressed true \n"} {
 		if !strings.Contains(all.String(), want) {
 			t.Errorf("the znodes lack %q:\n%s", want, &all)
 		}

@@ -543,9 +543,9 @@ func TestSignOutEndsOneOfAPersonsSignIns(t *testing.T) {
 	f.signInWith("browser", "laptop")
 	f.start("job", "laptop", remoteCall, false)
 	f.signOut("laptop")
-	f.wantAccess(200, "", "phone", "browser", "job")
+	f.wantAccess(200, "", "phone", "job")
+	f.wantAccess(401, "revoked", "browser")
 	f.signOut("phone")
-	f.signOut("browser")
 	f.wantAccess(200, "", "job")
 	if until := f.people()[0].Person.SignedInUntil; until.After(time.Now()) {
 		t.Errorf("the person is listed as signed in until %v", until)

@@ -21,9 +21,8 @@ const (
 	maxListable = 20_000
 
 	// These limit how much of a znode is returned.
-	maxChildNames  = 500
-	maxTextBytes   = 64 << 10
-	maxBinaryBytes = 512
+	maxChildNames = 500
+	maxTextBytes  = 64 << 10
 )
 
 // shownTrees lists the znodes whose data is shown, including their descendants. The data of all other znodes is masked,
@@ -38,13 +37,20 @@ var shownTrees = []string{
 // unlistedTree has znodes that are named after the hashes of secrets.
 const unlistedTree = "/mw-cluster"
 
-// secretField matches the credentials within the records of shownTrees, such as the secret of a worker's direct endpoint.
-var secretField = lazyregexp.New(`("(?:secret|proof|seal)"\s*:\s*)"(?:[^"\\]|\\.)*"`)
+const jsonString = `"(?:[^"\\]|\\.)*"`
+
+// These match the credentials within the records of shownTrees, such as the secret of a worker's direct endpoint. The URL
+// of a webhook and the values of environment variables often contain credentials too.
+var (
+	secretField = lazyregexp.New(`("(?:secret|proof|seal|webhook|encrypted_env)"\s*:\s*)` + jsonString)
+	envField    = lazyregexp.New(`"env"\s*:\s*\{(?:[^"}]|` + jsonString + `)*\}`)
+	envVariable = lazyregexp.New(`([{,]\s*` + jsonString + `\s*:\s*)` + jsonString)
+)
 
 // A Znode is one znode, without its secrets.
 type Znode struct {
 	Path      string    `json:"path"`                // The path, relative to the chroot.
-	Text      string    `json:"text"`                // The first 64 KiB of the data. Binary data is shortened, and in hexadecimal.
+	Text      string    `json:"text"`                // The first 64 KiB of the data. Binary data is masked.
 	Bytes     int       `json:"bytes"`               // The size of the data, or 0 if it is masked.
 	Masked    bool      `json:"masked,omitempty"`    // The data or the children's names are omitted, because they can contain secrets.
 	Created   time.Time `json:"created"`             // When the znode was created.
@@ -71,7 +77,7 @@ func Read(ctx context.Context, s *coordinator.Session, name string) (Znode, erro
 	if stat.EphemeralOwner != 0 {
 		z.Ephemeral = fmt.Sprintf("0x%x", uint64(stat.EphemeralOwner))
 	}
-	if slices.ContainsFunc(shownTrees, z.isIn) {
+	if slices.ContainsFunc(shownTrees, z.isIn) && utf8.Valid(data) { // Binary data can be a compressed spec.
 		z.Text, z.Bytes = textOf(data), len(data)
 	} else {
 		z.Masked = len(data) > 0
@@ -93,9 +99,8 @@ func Read(ctx context.Context, s *coordinator.Session, name string) (Znode, erro
 func (z Znode) isIn(tree string) bool { return strings.HasPrefix(z.Path+"/", tree+"/") }
 
 func textOf(data []byte) string {
-	data = secretField().ReplaceAll(data, []byte(`$1"***"`))
-	if !utf8.Valid(data) {
-		return fmt.Sprintf("% x", data[:min(len(data), maxBinaryBytes)])
-	}
+	masked := []byte(`$1"***"`)
+	data = secretField().ReplaceAll(data, masked)
+	data = envField().ReplaceAllFunc(data, func(env []byte) []byte { return envVariable().ReplaceAll(env, masked) })
 	return string(data[:min(len(data), maxTextBytes)])
 }

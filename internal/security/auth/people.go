@@ -84,14 +84,15 @@ func PlanSignIn(ctx context.Context, s *coordinator.Session, wanted Token, nickn
 		}
 	}
 	if !plan.IsNewGrant {
-		valid := slices.DeleteFunc(old.SignIns, func(in signIn) bool { return !now.Before(in.Expires) })
-		r.SHA256, r.SignIns = old.SHA256, valid[max(0, len(valid)+1-maxSignIns):]
+		r.SHA256, r.SignIns = old.SHA256, old.SignIns
 		for i, in := range r.SignIns {
 			r.SignIns[i].Stored = cmp.Or(in.Stored, old.Stored.UTC())
 		}
 	}
 	plan.Secret, r.Person.SignedInUntil = newSecret(), now.Add(SignInLifetime)
-	r.SignIns = append(r.SignIns, signIn{SHA256: hashOf(plan.Secret), Expires: r.Person.SignedInUntil})
+	if err := r.addSignIn(signIn{SHA256: hashOf(plan.Secret), Expires: r.Person.SignedInUntil}); err != nil {
+		return plan, err
+	}
 	plan.Token, plan.Ops = r.Token, r.writeOps(exists)
 	return plan, nil
 }

@@ -94,6 +94,9 @@ func (st Store) revoke(ctx context.Context, name string, stopsWork bool) (ids []
 	if err != nil {
 		return nil, fmt.Errorf("revoke token %.70s: %w", name, err)
 	}
+	if err := abortSignIns(ctx, session); err != nil {
+		st.Log.Warn().Err(err).Msg("cannot abort the token's sign-ins in progress; wait a minute before you reuse its name")
+	}
 	if err := pruneRevocations(ctx, session); err != nil {
 		st.Log.Warn().Err(err).Msg("cannot delete old revocation records")
 	}

@@ -39,6 +39,9 @@ type signIn struct {
 
 	// Stored is when the secret's rights were granted, on the servers' clock. If it is absent, the token's time applies.
 	Stored time.Time `json:"stored,omitzero"`
+
+	// Parent is the hash of the sign-in that has created this sign-in. Removing the parent also removes this sign-in.
+	Parent string `json:"parent,omitempty"`
 }
 
 // IsSignIn reports whether the grant's secret comes from a sign-in.
@@ -50,19 +53,21 @@ func UIToken(owner string) Token {
 	return Token{Name: "ui-" + owner, Owner: owner, Role: Admin}
 }
 
-// SignIn returns a new secret of the grant's token. The secret expires no later than the grant's secret.
+// SignIn returns a new secret of the grant's token. The secret is valid no longer than the grant's secret.
 func (st Store) SignIn(ctx context.Context, g *Grant) (secret string, _ error) {
 	secret = newSecret()
 	in := signIn{SHA256: hashOf(secret), Expires: signInExpiry(), Stored: g.stored.UTC()}
 	if !g.Expires.IsZero() && g.Expires.Before(in.Expires) {
 		in.Expires = g.Expires
 	}
+	if g.isSignIn {
+		in.Parent = g.hash
+	}
 	err := st.changeSignIns(ctx, g.Name, func(r *record, exists bool) error {
 		if !exists || g.hash == "" || g.hash != r.SHA256 && !r.hasSignIn(g.hash) {
 			return errUnknownToken
 		}
-		r.addSignIn(in, g.hash)
-		return nil
+		return r.addSignIn(in)
 	})
 	st.audit(ctx, err, audit.Entry{Action: audit.SignIn, Target: g.Name})
 	if err != nil {
@@ -89,8 +94,7 @@ func (st Store) SignInAs(ctx context.Context, t Token) (secret string, _ error) 
 			return ErrTokenExists
 		}
 		isNew = r.SHA256 == fresh.SHA256
-		r.addSignIn(in, "")
-		return nil
+		return r.addSignIn(in)
 	}
 	err := st.changeSignIns(ctx, t.Name, add)
 	if errors.Is(err, ErrTokenExists) {
@@ -108,13 +112,13 @@ func (st Store) SignInAs(ctx context.Context, t Token) (secret string, _ error) 
 	return secret, nil
 }
 
-// SignOut revokes the secret of a sign-in. The token and its other secrets stay valid.
+// SignOut revokes the secret of a sign-in, and the sign-ins that descend from it. The token and its other secrets stay valid.
 func (st Store) SignOut(ctx context.Context, g *Grant) error {
 	err := st.changeSignIns(ctx, g.Name, func(r *record, _ bool) error {
 		if !r.hasSignIn(g.hash) {
 			return errUnknownToken
 		}
-		r.SignIns = slices.DeleteFunc(r.SignIns, func(in signIn) bool { return in.SHA256 == g.hash })
+		r.removeSignIns(func(in signIn) bool { return in.SHA256 == g.hash })
 		return nil
 	})
 	if errors.Is(err, errUnknownToken) { // An earlier try or another request has revoked the secret.
@@ -134,15 +138,37 @@ func (r record) hasSignIn(hash string) bool {
 }
 
 // addSignIn adds a sign-in, unless the record has it. To make room, it removes the expired sign-ins, and then the oldest
-// sign-in whose hash is not the given hash.
-func (r *record) addSignIn(added signIn, keep string) {
+// sign-in from which the added sign-in does not descend.
+func (r *record) addSignIn(added signIn) error {
 	now := time.Now()
-	r.SignIns = slices.DeleteFunc(r.SignIns, func(in signIn) bool { return in.SHA256 == added.SHA256 || !now.Before(in.Expires) })
+	r.removeSignIns(func(in signIn) bool { return in.SHA256 == added.SHA256 || !now.Before(in.Expires) })
 	if len(r.SignIns) >= maxSignIns {
-		oldest := slices.IndexFunc(r.SignIns, func(in signIn) bool { return in.SHA256 != keep })
-		r.SignIns = slices.Delete(r.SignIns, oldest, oldest+1)
+		oldest, ancestor := "", added.Parent
+		for _, in := range slices.Backward(r.SignIns) {
+			if in.SHA256 == ancestor {
+				ancestor = in.Parent
+			} else {
+				oldest = in.SHA256
+			}
+		}
+		if oldest == "" {
+			return fmt.Errorf("%w: this sign-in is the last of a chain of %d; %w", ErrUnauthenticated, maxSignIns, ErrSignInExpired)
+		}
+		r.removeSignIns(func(in signIn) bool { return in.SHA256 == oldest })
 	}
 	r.SignIns = append(r.SignIns, added)
+	return nil
+}
+
+// removeSignIns removes the matching sign-ins, and all sign-ins that descend from them.
+func (r *record) removeSignIns(matches func(signIn) bool) {
+	all := r.SignIns
+	r.SignIns = nil
+	for _, in := range all { // A parent comes before its children.
+		if !matches(in) && (in.Parent == "" || r.hasSignIn(in.Parent)) {
+			r.SignIns = append(r.SignIns, in)
+		}
+	}
 }
 
 // noteLastSignIn updates when the last secret expires, for a token that has only sign-ins.
@@ -207,6 +233,20 @@ func readGuard(ctx context.Context, s *coordinator.Session) (op coordinator.Op, 
 		return op, err
 	}
 	return op, nil
+}
+
+// abortSignIns makes the sign-ins in progress read their tokens again. Otherwise a sign-in could write a deleted token
+// over a new token with the same name.
+func abortSignIns(ctx context.Context, s *coordinator.Session) error {
+	guard, err := readGuard(ctx, s)
+	if err != nil {
+		return err
+	}
+	_, err = s.Multi(ctx, guard)
+	if errors.Is(err, coordinator.ErrBadVersion) || errors.Is(err, coordinator.ErrNodeExists) {
+		return nil // The concurrent write has the same effect.
+	}
+	return err
 }
 
 // encodeOver returns the data of the record's znode, with the unknown fields of its earlier data.

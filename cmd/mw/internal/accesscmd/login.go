@@ -157,9 +157,10 @@ func LogoutCommand() *cli.Command {
 		Name:      "logout",
 		Usage:     "sign out, and delete the token that \"mw login\" stored",
 		UsageText: "mw logout [flags]",
-		Description: `Revokes the stored token if it comes from single sign-on or "mw ui". If the
-revocation fails, the login is kept, so that you can try again. Your tasks,
-schedules and other sign-ins continue.
+		Description: `Revokes the stored token if it comes from single sign-on or "mw ui", and the
+sign-ins that "mw ui" has created from it. If the revocation fails, the login is
+kept, so that you can try again. Your tasks, schedules and other sign-ins
+continue.
 
 A token from "mw token create" stays valid until it expires or is revoked.
 

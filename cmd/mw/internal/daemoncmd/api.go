@@ -17,6 +17,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/api/server"
+	"github.com/mwqueue/mw/internal/api/webui"
 	"github.com/mwqueue/mw/internal/security/access"
 	"github.com/mwqueue/mw/internal/store/taskmetrics"
 	"github.com/mwqueue/mw/internal/sys/socket"
@@ -158,24 +159,28 @@ func apiTLS(c *cli.Context, host string, log zerolog.Logger) (*tls.Config, error
 }
 
 // serveDevAPI starts the HTTP API of "mw dev" with an administrator token, and stores that token
-// for the local user until the API stops.
-func serveDevAPI(ctx context.Context, c *cli.Context, q *local.Queue, dev local.Config) (login connect.Login, stop func(), err error) {
+// for the local user until the API stops. The link opens the web UI.
+func serveDevAPI(ctx context.Context, c *cli.Context, q *local.Queue, dev local.Config) (login connect.Login, link string, stop func(), err error) {
 	servers := q.Coordinator()
 	if c.String("api-listen") == "none" {
-		return login, func() {}, nil
+		return login, "", func() {}, nil
 	}
 	// The token comes first. Otherwise the API would reject the workers that have been waiting for a restart.
 	if login.Token, err = devToken(ctx, servers, c.String("data")); err != nil {
-		return login, nil, err
+		return login, "", nil, err
 	}
+	signIn := devSignIn(ctx, servers, login.Token, dev.Log)
 	url, stopAPI, err := serveAPI(c, nil, q.TaskMetrics(), servers, dev.Dir, socket.NewGate(dev.Shared, "", dev.Log), dev.Log)
 	if err != nil {
-		return login, nil, err
+		return login, "", nil, err
 	}
-	login.URL = url
+	login.URL, link = url, url
+	if signIn != "" {
+		link = webui.SignInLink(url, signIn)
+	}
 	unlock, _ := lockLocalLogin(syscall.LOCK_NB) // It only keeps masters from replacing the file.
 	withdraw := storeLocalLogin(login)
-	return login, func() {
+	return login, link, func() {
 		withdraw()
 		unlock()
 		stopAPI()

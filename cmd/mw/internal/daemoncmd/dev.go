@@ -13,7 +13,6 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/api/webui"
 	"github.com/mwqueue/mw/internal/security/access"
 	"github.com/mwqueue/mw/local"
 	"github.com/mwqueue/mw/task"
@@ -84,14 +83,14 @@ Examples:
 			}()
 			ran := make(chan error, 1)
 			go func() { ran <- q.Run(running) }() // returns when its context is done
-			api, stopAPI, err := serveDevAPI(ctx, c, q, cfg)
+			api, link, stopAPI, err := serveDevAPI(ctx, c, q, cfg)
 			if err != nil {
 				abort()
 				<-ran
 				return interrupt.IgnoreCancellation(ctx, err)
 			}
 			defer stopAPI()
-			printDev(c.App.Writer, cfg, devSummary{addr: q.Coordinator().Servers[0], accessFile: file, who: who, api: api, isTemporary: isTemporary})
+			printDev(c.App.Writer, cfg, devSummary{addr: q.Coordinator().Servers[0], accessFile: file, who: who, api: api, link: link, isTemporary: isTemporary})
 			select {
 			case err := <-ran:
 				return interrupt.IgnoreCancellation(ctx, err)
@@ -167,6 +166,7 @@ type devSummary struct {
 	accessFile  string // this machine's access file, if any; clients of "mw dev" must ignore it
 	who         string // who can submit
 	api         connect.Login
+	link        string // opens the web UI
 	isTemporary bool
 }
 
@@ -182,7 +182,7 @@ func printDev(w io.Writer, cfg local.Config, s devSummary) {
 	fmt.Fprintf(w, "access    %s\n", s.who)
 	if s.api.URL != "" {
 		fmt.Fprintf(w, "API       %s\ntoken     %s\n", s.api.URL, s.api.Token)
-		fmt.Fprintf(w, "web UI    %s\n", webui.SignInLink(s.api.URL, s.api.Token))
+		fmt.Fprintf(w, "web UI    %s\n", s.link)
 	}
 	fmt.Fprint(w, "\nIn another terminal:\n")
 	if saved, _ := connect.ReadLogin(connect.LoginPath()); s.addr != "127.0.0.1:2181" || saved.URL != "" {

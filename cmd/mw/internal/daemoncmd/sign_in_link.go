@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/coordinator"
@@ -40,10 +41,27 @@ func linkToken(cfg master.Config) auth.Token {
 	switch {
 	case os.Getenv(host.SignInFileVariable) != "":
 		return auth.Token{Name: "web-ui@admin", Owner: "web-ui", Role: auth.Admin}
-	case hasCredentials || cfg.Shared || !cmdline.IsLoopback(listenHost):
+	case hasCredentials || cfg.Shared || cfg.SharedGroup != "" || !cmdline.IsLoopback(listenHost):
 		return auth.Token{Name: "web-ui@viewer", Owner: "web-ui", Role: auth.Viewer}
 	}
 	return auth.UIToken(caller.LocalUser(task.CheckOwner))
+}
+
+// devSignIn returns the secret of a new sign-in of a token, so that a sign-out revokes the link of "mw dev". It returns
+// "" if the sign-in cannot be stored, because "mw dev" must also start with a full disk.
+func devSignIn(ctx context.Context, servers coordinator.Config, token string, log zerolog.Logger) (secret string) {
+	signingIn, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	sessions := coordinator.NewClient(servers)
+	defer sessions.Close()
+	grant, err := auth.NewVerifier(sessions).Verify(signingIn, token)
+	if err == nil {
+		secret, err = auth.Store{Sessions: sessions, Log: log}.SignIn(signingIn, grant)
+	}
+	if err != nil && ctx.Err() == nil {
+		log.Warn().Err(err).Msg("cannot create a sign-in link; paste the token into the web UI")
+	}
+	return secret
 }
 
 // announceSignIn logs a sign-in link. On a host of "mw cluster", it stores the link in a private file instead.

@@ -41,6 +41,7 @@ func TestLoggedLinkIsAnAdministratorsOnlyOnAPrivatePort(t *testing.T) {
 	}{
 		{name: "default", cfg: master.Config{Listen: loopback}, want: auth.Admin},
 		{name: "shared", cfg: master.Config{Listen: loopback, Shared: true}, want: auth.Viewer},
+		{name: "group", cfg: master.Config{Listen: loopback, SharedGroup: "mw"}, want: auth.Viewer},
 		{name: "network", cfg: master.Config{Listen: ":0"}, want: auth.Viewer},
 		{name: "password", cfg: master.Config{Listen: loopback, Coordinator: password}, want: auth.Viewer},
 		{name: "certificate", cfg: master.Config{Listen: loopback, Coordinator: certificate}, want: auth.Viewer},
