@@ -71,6 +71,8 @@ type Autoscaler struct {
 	hasUnfit bool   // the last round found tasks that the pool cannot run
 	failure  string // why the last worker failed
 	failedAt time.Time
+	basis    bindingBasis // of the binding in cfg.Worker
+	boundAt  time.Time    // when a worker last had that binding
 
 	mu       sync.Mutex // protects the fields below
 	size     poolSize
@@ -168,6 +170,9 @@ func (a *Autoscaler) report(err error) {
 // round reads the pool's state and executes one plan.
 func (a *Autoscaler) round(ctx context.Context, s *coordinator.Session, lock *coordinator.Lock) error {
 	members, err := a.readMembers(ctx, s)
+	if err == nil {
+		err = a.followBinding(ctx, s, members, time.Now())
+	}
 	if err != nil {
 		return err
 	}
@@ -257,7 +262,7 @@ func (a *Autoscaler) readMembers(ctx context.Context, s *coordinator.Session) ([
 			position[t], members = len(members), append(members, member{Ticket: t})
 		}
 		m := &members[position[t]]
-		m.joined, m.registered, m.deadline = true, true, w.Deadline
+		m.joined, m.registered, m.deadline, m.binding = true, true, w.Deadline, bindingOf(&w)
 		m.idle = assignments.Stat.NumChildren == 0 && !w.Draining && !task.ParseDrain(assignments.Bytes).Draining
 	}
 	return members, nil

@@ -14,6 +14,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/records"
+	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker"
 	"github.com/mwqueue/mw/zkserver/zktest"
@@ -195,6 +196,41 @@ func TestMinimumIsReleasedOnStop(t *testing.T) {
 		if err := <-exited; err != nil {
 			t.Error(err)
 		}
+	})
+}
+
+func TestCommandsOfAnotherOwnerStartNoFurtherWorkers(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		ctx, must := f.t.Context(), func(_ string, err error) {
+			if err != nil {
+				f.t.Fatal(err)
+			}
+		}
+		f.cfg.Startable = func(_ context.Context, w task.Registration) (s placement.Startable, _ error) {
+			if bobs := (placement.Requirements{Owner: "bob", IsSealed: true}); !bobs.IsBoundToOther(&w) {
+				s.Groups = []placement.Group{{Count: 1}}
+			}
+			return s, nil
+		}
+		s, err := coordinator.Connect(ctx, f.cfg.Coordinator)
+		must("", err)
+		defer s.Close()
+		must("", s.EnsureTree(ctx))
+		must(inventory.BindAccount(ctx, s, "mw-1000", "ann"))
+		f.run()
+
+		ticket := f.after(3, "[1]")[0]
+		instance := ticket.WorkerName() + "-0123abcd"
+		w := task.Registration{Ticket: ticket.String(), BoundAccount: "mw-1000", BoundOwner: "ann"}
+		must(s.Create(ctx, task.AssignmentsPath(instance), nil, coordinator.Persistent))
+		must(s.Create(ctx, task.WorkerPath(instance), w.Encode(), coordinator.Ephemeral))
+		f.after(3, "[1]")
+		must("", s.Delete(ctx, task.WorkerPath(instance), coordinator.AnyVersion))
+		must("", s.Delete(ctx, ticket.Path(), coordinator.AnyVersion))
+		f.after(60, "[1]")
+
+		must("", inventory.WriteAccounts(ctx, s, inventory.AccountSettings{Mode: inventory.AccountsShared}))
+		f.after(5, "[1 1]")
 	})
 }
 

@@ -33,6 +33,7 @@ type member struct {
 	registered bool
 	idle       bool      // the worker accepts tasks and has none
 	deadline   time.Time // see [task.Registration].Deadline
+	binding    *binding  // nil without a registration
 }
 
 // isCancellable reports whether the job must be cancelled together with the ticket. The job of a restored

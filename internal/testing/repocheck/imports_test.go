@@ -23,7 +23,7 @@ var importRules = []struct{ packages, mayImport, reason string }{
 	{"coordinator/...", "coordinator/... task zkserver/wire", "the coordinator shares only the wire format with the server"},
 	{"internal/ops/...", "internal/ops/... internal/autoscale internal/security/openid internal/security/sso internal/data/output internal/security/audit internal/security/auth internal/policy/placement submit/... internal/policy/jobscript internal/policy/taskfile internal/policy/values " + sharedByRoles, "operations are built on the client"},
 
-	{"internal/autoscale", "internal/policy/placement coordinator task", "the autoscaler needs only a session and the placement rules"},
+	{"internal/autoscale", "internal/policy/placement internal/store/inventory coordinator task", "the autoscaler needs only a session, the placement rules and the bindings of accounts"},
 	{"internal/store/taskstore", "internal/policy/journal internal/policy/placement internal/policy/workflow coordinator task/...", "all roles share the task store"},
 	{"internal/store/lookup", "internal/store/taskstore internal/policy/retries internal/policy/workflow internal/security/seal coordinator task/...", "all roles share the search for retries and past runs"},
 
