@@ -20,6 +20,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/security/auth"
+	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/zkretry"
 	"github.com/mwqueue/mw/task"
 	"github.com/rs/zerolog"
@@ -119,6 +120,7 @@ func masterToken(ctx context.Context, servers coordinator.Config) (string, error
 	hostname, _ := os.Hostname()
 	place := sha256.Sum256([]byte(hostname + ":" + dir))
 	t := keptToken{name: fmt.Sprintf("local-%x", place[:3]), path: filepath.Join(dir, "master-token.json")}
+	t.owner = auth.UIToken(caller.LocalUser(task.CheckOwner)).Owner // A worker would decline a second owner's commands.
 	return t.load(ctx, servers)
 }
 
@@ -126,6 +128,9 @@ func masterToken(ctx context.Context, servers coordinator.Config) (string, error
 // because the data is temporary.
 func devToken(ctx context.Context, servers coordinator.Config, dataDir string) (string, error) {
 	t := keptToken{name: "dev", outlastsData: dataDir == ""}
+	if u, err := user.Current(); err == nil && task.CheckOwner(u.Username) == nil {
+		t.owner = u.Username
+	}
 	if dir := cmp.Or(dataDir, cmdline.StateDir()); dir != "" {
 		t.path = filepath.Join(dir, "dev-token.json")
 	}
@@ -135,6 +140,7 @@ func devToken(ctx context.Context, servers coordinator.Config, dataDir string) (
 // A keptToken is an administrator token that stays the same, so that running workers and clients survive a restart.
 type keptToken struct {
 	name         string
+	owner        string // the default is the name
 	path         string // the file with the secret; may be empty
 	outlastsData bool   // the servers start empty, so the token is created again with the same secret
 }
@@ -143,7 +149,7 @@ type keptToken struct {
 func (t keptToken) load(ctx context.Context, servers coordinator.Config) (string, error) {
 	sessions := coordinator.NewClient(servers)
 	defer sessions.Close()
-	tokens, token := auth.Store{Sessions: sessions, Series: t.name}, auth.Token{Name: t.name, Role: auth.Admin}
+	tokens, token := auth.Store{Sessions: sessions, Series: t.name}, auth.Token{Name: t.name, Owner: t.owner, Role: auth.Admin}
 	if kept, _ := connect.ReadLogin(t.path); t.outlastsData {
 		tokens.Secret = kept.Token
 	} else if kept.Token != "" {
@@ -153,9 +159,6 @@ func (t keptToken) load(ctx context.Context, servers coordinator.Config) (string
 		if _, err := auth.NewVerifier(sessions).Verify(ctx, kept.Token); err == nil {
 			return kept.Token, nil
 		}
-	}
-	if u, err := user.Current(); err == nil && task.CheckOwner(u.Username) == nil {
-		token.Owner = u.Username
 	}
 	if err := tokens.RevokeToken(ctx, token.Name); err != nil && !errors.Is(err, auth.ErrNoToken) {
 		return "", err
