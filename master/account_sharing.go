@@ -8,6 +8,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/placement"
+	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/task"
@@ -45,8 +46,32 @@ func (m *Master) inheritSharing(ctx context.Context, s *coordinator.Session) err
 	if err != nil || !sharedAccounts(mode, len(owners)) {
 		return err
 	}
+	var heirs inventory.Heirs
+	if mode.SeparatesOwners() { // The operator has chosen that, so a later worker must not share its account.
+		if heirs, err = readKnownWorkers(ctx, s); err != nil {
+			return err
+		}
+	}
 	m.log.Info().Msg(`owners keep the Unix accounts that they had before the upgrade; see "mw cluster accounts"`)
-	return inventory.InheritSharing(ctx, s)
+	return inventory.InheritSharing(ctx, s, heirs)
+}
+
+// readKnownWorkers lists the running workers, the hosts of "mw cluster", and the pools of autoscalers.
+func readKnownWorkers(ctx context.Context, s *coordinator.Session) (known inventory.Heirs, err error) {
+	if known.Workers, err = inventory.HostNames(ctx, s); err != nil {
+		return known, err
+	}
+	instances, _, err := s.Children(ctx, task.AssignPath)
+	if err != nil {
+		return known, fmt.Errorf("list the workers: %w", err)
+	}
+	for _, instance := range instances {
+		known.Workers = append(known.Workers, task.InstanceName(instance))
+	}
+	if known.Pools, _, err = s.Children(ctx, records.TicketRoot); err != nil && !errors.Is(err, coordinator.ErrNoNode) {
+		return known, fmt.Errorf("list the pools of autoscalers: %w", err)
+	}
+	return known, nil
 }
 
 // sharedAccounts reports whether the owners of an earlier release may depend on an account that is not their own. Without a

@@ -39,19 +39,24 @@ func TestOnlyAnUpgradedClusterInheritsSharedAccounts(t *testing.T) {
 				_, err := auth.Store{Sessions: sessions}.CreateToken(ctx, auth.Token{Name: owner, Owner: owner, Role: auth.User})
 				q.must(err)
 			}
+			_, err := s.Create(ctx, task.AssignmentsPath("old-0123abcd"), nil, coordinator.Persistent)
+			q.must(err)
 			q.leads(q.master())
 
 			q.must(s.Sync(ctx, "/"))
 			mode, err := inventory.ReadAccountMode(ctx, s)
 			q.must(err)
-			isSharing, err := inventory.PermitsSharing(ctx, s)
+			isSharing, err := inventory.PermitsSharing(ctx, s, "old", "")
 			q.must(err)
 			if mode != tt.wantMode || isSharing != tt.wantSharing {
 				t.Errorf("got the mode %q and sharing %t, want %q and %t", mode, isSharing, tt.wantMode, tt.wantSharing)
 			}
+			if isSharing, err := inventory.PermitsSharing(ctx, s, "later", ""); err != nil || isSharing != (mode == inventory.AccountsShared) {
+				t.Errorf("a later worker shares its account: %t (error: %v)", isSharing, err)
+			}
 
 			q.must(inventory.WriteAccounts(ctx, s, inventory.AccountSettings{Mode: inventory.AccountsIsolated}))
-			if isSharing, err := inventory.PermitsSharing(ctx, s); err != nil || isSharing {
+			if isSharing, err := inventory.PermitsSharing(ctx, s, "old", ""); err != nil || isSharing {
 				t.Errorf("owners still share accounts after the choice of a mode (error: %v)", err)
 			}
 		})

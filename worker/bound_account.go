@@ -135,7 +135,7 @@ func (w *Worker) readBinding(ctx context.Context, s *coordinator.Session) (b bin
 // isExempt reports whether the cluster's settings let the worker run the commands of all owners.
 func (w *Worker) isExempt(ctx context.Context, s *coordinator.Session) (bool, error) {
 	if w.cfg.RunAs == "" {
-		return inventory.PermitsSharing(ctx, s)
+		return inventory.PermitsSharing(ctx, s, w.cfg.Name, w.cfg.Ticket)
 	}
 	mode, err := inventory.ReadAccountMode(ctx, s)
 	return mode == inventory.AccountsShared || mode == inventory.AccountsExisting, err // These modes need no allocated IDs.

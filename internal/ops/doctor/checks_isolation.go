@@ -13,7 +13,7 @@ import (
 
 func (q *Queue) collectAccountMode(ctx context.Context, s *coordinator.Session, _ *submit.Client) (err error) {
 	if q.accountMode, err = inventory.ReadAccountMode(ctx, s); err == nil {
-		q.inheritsSharing, err = inventory.HasInheritedSharing(ctx, s)
+		q.heirs, q.inheritsSharing, err = inventory.ReadHeirs(ctx, s)
 	}
 	return err
 }
@@ -44,7 +44,7 @@ func findSharedAccounts(f *Facts) (found []Finding, known bool) {
 			if q.accountMode == inventory.AccountsIsolated && w.Answer.LacksPrivateUmask {
 				reloaded = append(reloaded, w.Instance)
 			}
-		case q.inheritsSharing:
+		case q.inheritsSharing && q.heirs.Includes(w.Registration.Name, w.Registration.Ticket):
 			shared = append(shared, w.Instance)
 		case !slices.Contains(w.Knows, placement.BindingCapability):
 			old = append(old, w.Instance)

@@ -95,6 +95,7 @@ type Queue struct {
 	hosts           []inventory.HostStatus
 	accountMode     inventory.AccountMode
 	inheritsSharing bool // see [inventory.InheritedSharingPath]
+	heirs           inventory.Heirs
 	store           blobstore.StoreHealth
 	pools           []autoscale.Status
 	shortages       []durable.Shortage

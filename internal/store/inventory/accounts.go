@@ -86,7 +86,7 @@ func ReadAccountMode(ctx context.Context, s *coordinator.Session) (AccountMode, 
 	if err != nil || settings.Mode != AccountsUnset {
 		return settings.Mode, err
 	}
-	if isShared, err := HasInheritedSharing(ctx, s); err != nil || !isShared {
+	if _, isShared, err := ReadHeirs(ctx, s); err != nil || !isShared {
 		return AccountsUnset, err
 	}
 	return AccountsShared, nil

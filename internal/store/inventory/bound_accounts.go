@@ -2,9 +2,12 @@ package inventory
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
+	"strings"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/zkretry"
@@ -43,28 +46,57 @@ func ReadBinding(ctx context.Context, s *coordinator.Session, account string) (s
 // bindings, and no mode has been chosen since. It is not part of the settings, because masters cannot write those.
 const InheritedSharingPath = AccountsPath + "/inherited-sharing"
 
+// Heirs lists the workers that keep sharing their account after an upgrade. The zero value stands for all workers.
+type Heirs struct {
+	Workers []string `json:"workers,omitempty"` // by name
+	Pools   []string `json:"pools,omitempty"`   // the pools of autoscalers
+}
+
+// IsAll reports whether the list stands for all workers.
+func (h Heirs) IsAll() bool { return len(h.Workers)+len(h.Pools) == 0 }
+
+// Includes reports whether a worker is an heir. The ticket is empty unless an autoscaler has started the worker.
+func (h Heirs) Includes(name, ticket string) bool {
+	pool, _, _ := strings.Cut(ticket, "/")
+	return h.IsAll() || slices.Contains(h.Workers, name) || slices.Contains(h.Pools, pool)
+}
+
+// maxHeirsBytes keeps the list well within the size limit of a znode.
+const maxHeirsBytes = 512 << 10
+
 // InheritSharing records that the owners of an upgraded cluster keep sharing the accounts that they have shared.
-func InheritSharing(ctx context.Context, s *coordinator.Session) error {
+func InheritSharing(ctx context.Context, s *coordinator.Session, heirs Heirs) error {
+	data, _ := json.Marshal(heirs) // cannot fail for this type
+	if len(data) > maxHeirsBytes {
+		data = nil
+	}
 	return zkretry.InSession(s).Do(ctx, func(s *coordinator.Session) error {
-		_, err := claim(ctx, s, InheritedSharingPath, "")
+		_, err := claim(ctx, s, InheritedSharingPath, string(data))
 		return err
 	})
 }
 
-// HasInheritedSharing reports whether [InheritedSharingPath] exists.
-func HasInheritedSharing(ctx context.Context, s *coordinator.Session) (bool, error) {
-	_, exists, err := s.Exists(ctx, InheritedSharingPath)
-	if err != nil {
-		return false, fmt.Errorf("read %s: %w", InheritedSharingPath, err)
+// ReadHeirs returns the data of [InheritedSharingPath], and reports whether the znode exists.
+func ReadHeirs(ctx context.Context, s *coordinator.Session) (heirs Heirs, exists bool, _ error) {
+	data, _, err := s.Get(ctx, InheritedSharingPath)
+	if errors.Is(err, coordinator.ErrNoNode) {
+		return heirs, false, nil
 	}
-	return exists, nil
+	if err == nil && len(data) > 0 {
+		err = json.Unmarshal(data, &heirs)
+	}
+	if err != nil {
+		return heirs, false, fmt.Errorf("read %s: %w", InheritedSharingPath, err)
+	}
+	return heirs, true, nil
 }
 
 // PermitsSharing reports whether a worker that cannot isolate owners may run the commands of all owners.
-func PermitsSharing(ctx context.Context, s *coordinator.Session) (bool, error) {
+func PermitsSharing(ctx context.Context, s *coordinator.Session, name, ticket string) (bool, error) {
 	settings, err := ReadAccounts(ctx, s)
 	if err != nil || settings.Mode == AccountsShared {
 		return err == nil, err
 	}
-	return HasInheritedSharing(ctx, s)
+	heirs, exists, err := ReadHeirs(ctx, s)
+	return exists && heirs.Includes(name, ticket), err
 }
