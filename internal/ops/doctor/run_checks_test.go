@@ -136,6 +136,7 @@ var problemCases = []problemCase{
 	{"isolation", func(f *Facts) {
 		f.Queue.accountMode, f.Queue.tokens = inventory.AccountsUnset, []auth.Token{{Name: "ann"}}
 		f.Queue.Workers[1].Knows = slices.DeleteFunc(task.Words(), func(c string) bool { return c == "bound_account" })
+		f.Queue.Workers[1].Version = "" // The check "versions" would report the worker too.
 	}, "all owners share one Unix account.*: e-01234567$"},
 	{"isolation", func(f *Facts) {
 		f.Queue.accountMode, f.Queue.Workers[1].Answer.LacksPrivateUmask = inventory.AccountsIsolated, true
