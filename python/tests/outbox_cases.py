@@ -296,6 +296,16 @@ def test_late_relay_does_not_duplicate(rows, queue, mw_client):
     assert numbers(queue) == [1, 2]
 
 
+@pytest.mark.parametrize(("option", "limit"), [("key", 8192), ("unique", 8192), ("name", 4096), ("order_key", 200)])
+def test_oversized_fields_are_refused_before_the_commit(rows, queue, option, limit):
+    longest = queue.ljust(limit, "x")
+    with pytest.raises(ValueError, match=f"has {limit + 1} bytes, but at most {limit}"):
+        outbox.enqueue(note.options(queue=queue, **{option: longest + "x"}).prepare(1))
+    outbox.enqueue(note.options(queue=queue, **{option: longest}).prepare(2))
+    outbox.flush()
+    assert numbers(queue) == [2] and not rows.exists()
+
+
 def test_poison_row_blocks_only_its_order_key(rows, queue):
     good, bad = note.options(queue=queue), note.options(queue="no spaces")
     rows.filter(key=outbox.enqueue(good.prepare(0))).update(task="[")

@@ -22,6 +22,8 @@ export interface Spec {
   [field: string]: unknown;
 }
 
+const maxKeyBytes = 8192;
+const maxNameBytes = 4096;
 const maxOrderKeyBytes = 200;
 const queueName = /^[\p{L}\p{Nd}][\p{L}\p{Nd}._-]{0,63}$/u;
 
@@ -33,13 +35,13 @@ export function toSpec(request: wire.TaskRequest): Spec {
   checkLabels(labels ?? {});
   const keyFor = seconds(request["key-for"]);
   return {
-    key: text(request.unique, "unique") ?? text(request.key, "key"),
+    key: text(request.unique, "unique", maxKeyBytes) ?? text(request.key, "key", maxKeyBytes),
     unique: Boolean(request.unique || (request.key && keyFor === 0)) || undefined,
     key_for: keyFor || undefined,
     debounce: debounceOf(request),
-    handler: text(request.handler, "the task's name"),
+    handler: text(request.handler, "the task's name", maxNameBytes),
     payload: request.run,
-    name: text(request.name, "name"),
+    name: text(request.name, "name", maxNameBytes),
     env: texts(request.env, "env"),
     secrets,
     labels,
@@ -50,7 +52,7 @@ export function toSpec(request: wire.TaskRequest): Spec {
     order_key: orderKeyOf(request),
     order_continue: flag(request["order-continue"], "orderContinue"),
     needs: needsOf(request),
-    on: texts(request.on, "on"),
+    on: texts(request.on, "on", maxNameBytes),
     constraint: text(request.constraint, "constraint"),
     exclusive: flag(request.exclusive, "exclusive"),
     at: request.at,
@@ -167,18 +169,23 @@ function seconds(duration: unknown): number | undefined {
 }
 
 /** Returns undefined for an empty string. PostgreSQL cannot store a NUL, and Go would replace half of a surrogate pair. */
-function text(value: unknown, name: string): string | undefined {
+function text(value: unknown, name: string, maxBytes = Infinity): string | undefined {
   if (value === undefined || value === null) return undefined;
   if (typeof value !== "string" || /[\0\p{Cs}]/u.test(value)) throw new TypeError(`${name} must be Unicode text without NUL`);
+  const size = Buffer.byteLength(value);
+  if (size > maxBytes) {
+    throw new RangeError(`${name} has ${size} bytes, but at most ${maxBytes} are allowed: shorten it, or use its hash`);
+  }
   return value || undefined;
 }
 
-function texts(map: unknown, name: string): Texts | undefined {
+function texts(map: unknown, name: string, maxValueBytes = Infinity): Texts | undefined {
   if (map === undefined || map === null) return undefined;
   if (typeof map !== "object" || Array.isArray(map)) throw new TypeError(`${name} must be an object`);
   const entries = Object.entries(map).filter(([, value]) => value !== undefined).map(([key, value]) => {
     const isScalar = typeof value === "number" || typeof value === "boolean" || value === "";
-    return [text(key, `a name in ${name}`) ?? "", isScalar ? String(value) : text(value ?? {}, `${name}.${key}`)];
+    const checkedKey = text(key, `a name in ${name}`, maxNameBytes) ?? "";
+    return [checkedKey, isScalar ? String(value) : text(value ?? {}, `${name}.${key}`, maxValueBytes)];
   });
   return Object.fromEntries(entries) as Texts;
 }

@@ -68,7 +68,7 @@ def _refuse(*problems: str) -> None:
 
 
 def _problems(request: Document) -> Iterator[str]:
-    yield from _size_problems(request)
+    yield from size_problems(request)
     for name, value in request.items():
         if wanted := _wanted(name, value):
             yield f'"{name}": got {value!r}, want {wanted}'
@@ -84,7 +84,8 @@ def _problems(request: Document) -> Iterator[str]:
     yield from _label_problems(request.get("label", {}))
 
 
-def _size_problems(request: Document) -> Iterator[str]:
+def size_problems(request: Document) -> Iterator[str]:
+    """Describe each name or key that exceeds its size limit."""
     texts = [(name, request.get(name), limit) for name, limit in _MAX_BYTES.items()]
     texts += [
         (f"{field}: a name", name, _MAX_BYTES["name"]) for field in ("env", "tasks") for name in request.get(field, ())

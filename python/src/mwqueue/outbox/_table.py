@@ -20,6 +20,7 @@ from .._api.client import installed_client
 from .._base.http import Document
 from .._base.options import format_duration
 from .._context.registry import resolve_names
+from .._inline.validation import size_problems
 from .._remote.submit_hooks import run_hooks
 from .._replay.declared.journal import recording
 from .._values.codec import encode
@@ -83,6 +84,8 @@ def insert(request: Document, using: str, backend: str = "") -> str:
         if lifetime(request) < 4 * LEASE:
             raise ValueError(f'key_for or MW_OUTBOX_KEY_FOR is {request["key-for"]!r}, must be at least "2m"')
     final = run_hooks(request)
+    if problem := next(size_problems(final), None):  # The row would fail after the commit.
+        raise ValueError(problem)
     Row.objects.using(using).create(
         task=encode(final),
         key=key_of(final)[:200],
