@@ -42,7 +42,7 @@ func (c *Client) copyOutput(ctx context.Context, a task.Attempt, stream Stream, 
 	if ref == "" {
 		return fromWorker()
 	}
-	if c.mayBeSpooled(ctx, a.Artifacts, string(ref)) {
+	if c.mayBeSpooled(ctx, a.Artifacts, string(ref)) || !c.blobs.HasRoute(ctx) {
 		if err := fromWorker(); err == nil || out.Err != nil {
 			return err
 		}

@@ -177,6 +177,17 @@ func (c *Client) doVia(ctx context.Context, r *route, request func(blob.Backend)
 	return err
 }
 
+// HasRoute reports whether this process or a running master has the store. It sends no request if the route is known.
+func (c *Client) HasRoute(ctx context.Context) bool {
+	if c.route.Load() != nil {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, readStallLimit)
+	defer cancel()
+	_, err := c.currentRoute(ctx)
+	return err == nil
+}
+
 // detourTime is how long a process uses a master after the store has refused a direct request.
 const detourTime = 10 * time.Minute
 
