@@ -54,8 +54,8 @@ func (f *fixture) plantCommands() (finished, unfinished []task.ID, schedules []s
 // declinedTask returns a held task of alice that one of two suitable workers has declined.
 func (f *fixture) declinedTask(reason string) task.ID {
 	ctx, id := f.t.Context(), f.submit("alice", `{"handler":"remote","hold":true}`)
-	f.register(`{"name":"willing","handlers":["remote"]}`)
-	a := task.Attempt{Worker: f.register(`{"name":"unwilling","handlers":["remote"]}`).instance, Outcome: task.OutcomeInterrupted, Declined: true, Error: reason}
+	f.register(`{"name":"willing","handlers":["remote"],"ttl":"1h"}`)
+	a := task.Attempt{Worker: f.register(`{"name":"unwilling","handlers":["remote"],"ttl":"1h"}`).instance, Outcome: task.OutcomeInterrupted, Declined: true, Error: reason}
 	must(must(f.server.sessions.Session(ctx)).Multi(ctx, coordinator.CreateOp(task.AttemptPath(id, 1), a.Encode(), coordinator.Persistent)))
 	return id
 }

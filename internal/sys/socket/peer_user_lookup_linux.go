@@ -52,6 +52,19 @@ func PeerUser(conn net.Conn) (uid int, err error) {
 	return int(r.UID), nil
 }
 
+// listenerUser returns the account that listens on a TCP address of this machine.
+func listenerUser(addr net.Addr) (uid int, err error) {
+	port, isTCP := addr.(*net.TCPAddr)
+	if !isTCP {
+		return 0, errNoPeer
+	}
+	r, err := query(requestFor(port, &net.TCPAddr{IP: port.IP})) // No connection has port 0, so the kernel finds the listener.
+	if err != nil || r.Inode == 0 {
+		return 0, errNoPeer
+	}
+	return int(r.UID), nil
+}
+
 // requestFor returns the request for the socket that is bound to source and connected to destination.
 func requestFor(source, destination *net.TCPAddr) request {
 	const anyState, noCookie = ^uint32(0), ^uint32(0)

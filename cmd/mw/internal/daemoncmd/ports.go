@@ -43,3 +43,12 @@ func readHost(c *cli.Context, flag string) (string, error) {
 func newGate(c *cli.Context, servers coordinator.Config, log zerolog.Logger) *socket.Gate {
 	return socket.NewGate(c.Bool("shared") || servers.Identities != nil, c.String("shared-group"), log)
 }
+
+// distrustOtherAccounts keeps a worker with default settings away from a server of another account, which could
+// otherwise take the default port and run commands as this account.
+func distrustOtherAccounts(c *cli.Context, servers *coordinator.Config) {
+	isShared := c.Bool("shared") || c.String("shared-group") != ""
+	if !isShared && cmdline.Global(c, "servers") == "" && servers.Identities == nil && servers.Dial == nil {
+		servers.Dial = socket.DialOwnAccount
+	}
+}

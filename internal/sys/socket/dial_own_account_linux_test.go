@@ -1,0 +1,47 @@
+package socket
+
+import (
+	"errors"
+	"net"
+	"os"
+	"runtime"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+// listenAs opens a port for an account, and accepts no connection.
+func listenAs(t *testing.T, uid int, addr string) (port string) {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	_ = unix.Setfsuid(uid) // A new socket belongs to the thread's file system user.
+	l, err := net.Listen("tcp", addr)
+	_ = unix.Setfsuid(os.Geteuid())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { l.Close() })
+	_, port, _ = net.SplitHostPort(l.Addr().String())
+	return "127.0.0.1:" + port
+}
+
+func TestDialOwnAccountAcceptsThisAccount(t *testing.T) {
+	for _, addr := range []string{"127.0.0.1:0", ":0"} {
+		conn, err := DialOwnAccount(t.Context(), "tcp", listenAs(t, os.Geteuid(), addr))
+		if err != nil {
+			t.Fatalf("%s: %v", addr, err)
+		}
+		conn.Close()
+	}
+}
+
+func TestDialOwnAccountRefusesAnotherAccount(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("only root can listen as another account")
+	}
+	for _, addr := range []string{"127.0.0.1:0", ":0"} {
+		if _, err := DialOwnAccount(t.Context(), "tcp", listenAs(t, 4102, addr)); !errors.Is(err, ErrForeignServer) {
+			t.Errorf("%s: got %v, want ErrForeignServer", addr, err)
+		}
+	}
+}
