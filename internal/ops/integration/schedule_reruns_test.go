@@ -62,7 +62,7 @@ func TestDependentRunWaitsForARerunThatHasExpired(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, spec := startSteppedCluster(t), incrementalLoad()
 		c.putYearly()
-		spec.WorkflowTimeout = task.Duration(time.Minute)
+		spec.Owner, spec.WorkflowTimeout = "alice", task.Duration(time.Minute)
 		c.schedule("@yearly", "", spec)
 		c.backfill(1990, 1990, ops.Backfill{})
 		c.succeed()

@@ -52,15 +52,21 @@ func checkValue(v reflect.Value, r rule) *Error {
 			}
 		}
 	case v.Kind() == reflect.Map:
-		for k, item := range v.Seq2() {
-			if err := checkText(k, r.key); err != nil {
-				err.field = ": a name"
-				return err
-			}
-			if err := checkValue(item, r); err != nil {
-				err.field = fmt.Sprintf("[%.64q]%s", k.String(), err.field)
-				return err
-			}
+		return checkMap(v, r)
+	}
+	return nil
+}
+
+func checkMap(v reflect.Value, r rule) *Error {
+	for entry := v.MapRange(); entry.Next(); {
+		key := entry.Key()
+		if err := checkText(key, r.key); err != nil {
+			err.field = ": a name"
+			return err
+		}
+		if err := checkValue(entry.Value(), r); err != nil {
+			err.field = fmt.Sprintf("[%.64q]%s", key.String(), err.field)
+			return err
 		}
 	}
 	return nil

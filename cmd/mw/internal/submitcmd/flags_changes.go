@@ -1,9 +1,11 @@
 package submitcmd
 
 import (
+	"cmp"
 	"maps"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/internal/policy/fieldsize"
 	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/task"
@@ -79,5 +81,5 @@ func ReadEdit(c *cli.Context) (task.Edit, error) {
 	if e.Priority == nil && !e.ChangesStart() && !e.ChangesPlacement() {
 		return e, cmdline.Usagef(c, "give a new value, such as --priority, --in, --to-queue or --mem")
 	}
-	return e, cmdline.AsUsage(c, e.Validate())
+	return e, cmdline.AsUsage(c, cmp.Or(e.Validate(), fieldsize.Check(&e)))
 }

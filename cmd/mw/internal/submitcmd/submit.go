@@ -20,6 +20,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/fieldsize"
 	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
@@ -273,7 +274,7 @@ func parseSpecArgs(c *cli.Context, argv, args []string) (task.Spec, error) {
 		return spec, cmdline.Usagef(c, "the command line is not valid UTF-8: write other bytes as $'\\xe9'")
 	}
 	escapeInvalidUTF8(&spec)
-	return spec, cmdline.AsUsage(c, spec.Validate())
+	return spec, cmdline.AsUsage(c, cmp.Or(spec.Validate(), fieldsize.Check(&spec)))
 }
 
 // applyFlags adds the flags of c to a command.

@@ -8,6 +8,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/fieldsize"
 	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/store/durable"
 	"github.com/urfave/cli/v2"
@@ -43,6 +44,9 @@ Examples:
 			}
 			if c.IsSet("key") && m.Key == "" {
 				return cmdline.Usagef(c, "--key is empty")
+			}
+			if err := fieldsize.Check(&fieldsize.Message{Key: m.Key}); err != nil {
+				return cmdline.AsUsage(c, err)
 			}
 			if string(m.Value) == "-" {
 				if m.Value, err = interrupt.ReadAll(c.Context, os.Stdin, journal.MaxValue+1); err != nil {
