@@ -54,8 +54,8 @@ test: build-dev ## run every test except TestLong… and TestInterop…; needs o
 # The SQLite driver compiles much faster without optimization.
 QUICK_SQLITE := -gcflags='modernc.org/...=-N -l -dwarf=false'
 
-long: build ## run the slow tests, TestLong…, except the whole fault axis, which "make test" samples
-	$(TEST) -run '^TestLong' -skip '^TestLongFaults$$' $(call matching,^func TestLong)
+long: build ## run the slow tests, TestLong…, except the floods and the whole fault axis, which "make test" samples
+	$(TEST) -run '^TestLong' -skip '^TestLong(Faults|Floods)$$' $(call matching,^func TestLong)
 	cd internal/testing/outboxtest/databases && MW_BINARY=$(CURDIR)/bin/mw $(TEST) -count=1 $(QUICK_SQLITE) -run '^TestReleasedTable' .
 
 # The subject of these packages is concurrency: sessions, connections, event loops, batching and process supervision.
@@ -89,9 +89,10 @@ test-abilities: build-dev ## test docs/reference/libraries.md, and traces with t
 	cd internal/testing/abilities && $(TEST) -count=1 $(QUICK_SQLITE) $(FLAGS) .
 	cd internal/testing/oldotel && $(TEST) -count=1 $(FLAGS) .
 
-nightly: build-dev ## run the oldest Python, the whole fault axis, the race detector on all packages, and the previous release
+nightly: build-dev ## run the oldest Python, the whole fault axis, the floods, the race detector on all packages, and the previous release
 	python/test.sh --oldest
 	$(TEST) -run '^TestLongFaults$$' ./internal/testing/conformance
+	$(TEST) -run '^TestLongFloods$$' -timeout 60m ./internal/testing/clustertest
 	$(MAKE) race PKG=./...
 	$(MAKE) interop AREA=PreviousRelease
 

@@ -21,7 +21,7 @@ import (
 	"github.com/mwqueue/mw/submit"
 )
 
-var floodMemory = flag.Int("floods.memory", 160, "the memory of each server in TestLongFloods, in MiB")
+var floodMemory = flag.Int("floods.memory", 512, "the memory of each server in TestLongFloods, in MiB")
 
 const (
 	floodSteps     = 40
@@ -37,7 +37,7 @@ var (
 )
 
 // Each flood tries to store more than the servers' memory. The floods share a cluster, so that each also meets what the
-// earlier floods have left behind.
+// earlier floods have left behind. The test takes many minutes, so only "make nightly" runs it.
 func TestLongFloods(t *testing.T) {
 	f := startFloodCluster(t)
 	for _, flood := range []struct {
