@@ -32,8 +32,9 @@ var directScripts = map[string]string{
 	"access": administers, "backup": administers, "certificate_expiry": administers, "doctor": administers, "ensemble": administers,
 	"restore": administers, "server": administers, "status_servers": administers, "tls": administers, "bench_ensemble": administers,
 	"chroot": connects, "lock": connects, "no_server": connects, "zk": connects,
-	"owners": "it tests claimed owners and tasks without an owner, which only direct clients have",
-	"help":   noQueue, "install": noQueue, "pid1": noQueue, "startup_allocations": noQueue, "usage": noQueue,
+	"owners":      "it tests claimed owners and tasks without an owner, which only direct clients have",
+	"cron_owners": "it tests the claimed owners of direct clients",
+	"help":        noQueue, "install": noQueue, "pid1": noQueue, "startup_allocations": noQueue, "usage": noQueue,
 	"api": usesAPI, "remote_worker": usesAPI, "secrets": usesAPI, "store_health": usesAPI,
 }
 

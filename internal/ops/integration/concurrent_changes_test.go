@@ -59,6 +59,7 @@ var between = map[string]map[string]string{
 	// Steps are removed before their workflow, and a removal interrupts the transfer of files.
 	"is removed": {
 		"Steps":        "2 steps: 1 deleted finished=false attempts=0 last= counts=<nil>",
+		"FindSteps":    "2 steps: 1 deleted finished=false attempts=0 last= counts=<nil>",
 		"ElementFiles": submit.ErrFilesIncomplete.Error(),
 	},
 }
