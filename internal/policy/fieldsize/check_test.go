@@ -60,7 +60,7 @@ func placesIn(t reflect.Type, field string, seen map[reflect.Type]bool) (places 
 }
 
 // contentFields are the only fields without a limit of their own.
-const contentFields = "Spec.shell Spec.argv Spec.payload Spec.stdin Spec.run_with Spec.behind Spec.env Workflow.params Step.values"
+const contentFields = "Spec.shell Spec.argv Spec.payload Spec.stdin Spec.run_with Spec.behind Spec.if Spec.env Workflow.params Step.values"
 
 // checkEveryText checks each text of T at its limit and beyond it, and returns the fields.
 func checkEveryText[T any](t *testing.T) (fields []string) {
@@ -124,7 +124,7 @@ func TestReferenceStatesTheLimits(t *testing.T) {
 	}
 	for row, field := range map[string]string{
 		"Idempotency key": "Spec.key", "Task name": "Spec.name", "Path": "Spec.dir", "Queue": "Spec.queue", "Order key": "Spec.order_key",
-		"Image": "Spec.image", "Webhook URL": "Spec.webhook", "Condition": "Spec.if", "Constraint": "Spec.constraint",
+		"Image": "Spec.image", "Webhook URL": "Spec.webhook", "Constraint": "Spec.constraint",
 		"`path_prefix`": "Spec.path_prefix", "Worker name": "Worker.name", "Handlers": "Worker.handlers",
 	} {
 		limit, _, _ := fieldsize.LimitsOf(field)

@@ -42,6 +42,7 @@ var table = sync.OnceValue(func() map[string]rule {
 		fields("Spec", name, "name handler step undoes"),
 		fields("Spec", path, "dir interpreter outputs"),
 		fields("Spec", content, "shell argv payload stdin run_with behind"),
+		fields("Spec", content, "if"), // Validate limits the part that the user has written.
 		fields("Spec", code, "parent held_with control task step_of retry_of retry_root journal hook_of"),
 		fields("Spec", code, "retry_on fail_on skip_on item_format attach_key"),
 		fields("Spec", setting, "ancestors seal dir_id item_in optional_secrets"),
@@ -49,7 +50,6 @@ var table = sync.OnceValue(func() map[string]rule {
 		fields("Spec", upTo(200), "order_key"),
 		fields("Spec", upTo(512), "image"),
 		fields("Spec", upTo(1<<10), "webhook"),
-		fields("Spec", upTo(2<<10), "if"),
 		fields("Spec", upTo(notation.MaxConstraintLength), "constraint"),
 		fields("Spec", upTo(128<<10), "path_prefix"),
 		fields("Spec", upTo(task.MaxEncryptedEnv), "encrypted_env"),

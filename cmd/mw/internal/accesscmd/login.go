@@ -178,7 +178,7 @@ func logOut(c *cli.Context) error {
 	if !login.SignedInUntil.IsZero() {
 		if err := signOut(c, login); err != nil && time.Now().Before(login.SignedInUntil) {
 			return cmdline.WithHint(fmt.Errorf("cannot revoke the sign-in, so you are still logged in: %w", err),
-				fmt.Sprintf("try again; deleting %s leaves the sign-in valid until %s", path, login.SignedInUntil.Local().Format(time.DateTime)))
+				"try again; deleting %s leaves the sign-in valid until %s", path, login.SignedInUntil.Local().Format(time.DateTime))
 		}
 	}
 	switch err := os.Remove(path); {
