@@ -90,7 +90,7 @@ type Config struct {
 	// them. All those workers must run as the same user. Default: none.
 	Keep string
 
-	// Listen is the address of the HTTP server. Anyone who is admitted to it can read task output.
+	// Listen is the address of the HTTP server. It serves task output to every admitted client.
 	// Default: 127.0.0.1:0. If RunAs or Coordinator.Identities is set, the default address does not
 	// serve output, because other users or their tasks could read it.
 	Listen string

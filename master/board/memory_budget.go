@@ -93,8 +93,8 @@ func (b *Board) continuesWork(u Unit, of *class) bool {
 	return of.depth > 0 || of.isHook || b.units.get(u).attempts > 0 || b.deps.successors[u] != nil || len(b.waits.waiters[u.Task]) > 0
 }
 
-// strandedUnits returns the newest unit of each class that has started and is ready to continue. Of the arrays, it
-// returns only the oldest, because an array's results grow until it finishes. It scans all tasks.
+// strandedUnits returns each class's newest unit that has started and is ready to continue. It includes only the
+// oldest array, because an array's results grow until it finishes. It scans all tasks.
 func (b *Board) strandedUnits() map[*class]Unit {
 	stranded, hasArray := make(map[*class]Unit), false
 	for u, r := range b.units.all() {

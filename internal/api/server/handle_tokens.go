@@ -54,6 +54,6 @@ func (c *call) signOut(ctx context.Context, _ api.None) (api.SignedOut, error) {
 	if err := c.tokens.SignOut(ctx, c.grant); err != nil {
 		return api.SignedOut{}, err
 	}
-	_ = c.verifier.Refresh(ctx) // After an error, the cache expires like that of the other masters.
+	_ = c.verifier.Refresh(ctx) // If this fails, the cached secret still expires within seconds.
 	return api.SignedOut{Revoked: true}, nil
 }

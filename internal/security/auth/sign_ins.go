@@ -47,7 +47,7 @@ type signIn struct {
 // IsSignIn reports whether the grant's secret comes from a sign-in.
 func (g *Grant) IsSignIn() bool { return g.isSignIn }
 
-// UIToken describes the token with which the web UI signs in an administrator who has a direct connection.
+// UIToken returns the admin token that holds a direct client's sign-ins to the web UI.
 func UIToken(owner string) Token {
 	owner = cmp.Or(owner, "admin")
 	return Token{Name: "ui-" + owner, Owner: owner, Role: Admin}

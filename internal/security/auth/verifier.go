@@ -54,7 +54,7 @@ type Grant struct {
 	inherits []string          // see [record]
 	stored   time.Time         // see [record]
 	hash     string            // of the secret; the key of the token's tickets
-	isSignIn bool              // the grant is that of a sign-in's secret; attempts use the grant of the token itself
+	isSignIn bool              // the caller has presented a sign-in's secret; never set for an attempt
 	revoked  context.Context
 	revoke   context.CancelCauseFunc
 }
