@@ -176,5 +176,5 @@
 //
 // # Differences from Apache ZooKeeper
 //
-// See "Differences" in docs/operations/from-zookeeper.md.
+// See "Differences" in docs/reference/zookeeper.md.
 package zkserver

@@ -18,6 +18,9 @@ type Config struct {
 	// NoCreate makes a missing data directory an error.
 	NoCreate bool
 
+	// NoEmptyDatabase keeps a server without data from creating an empty tree.
+	NoEmptyDatabase bool
+
 	// ClientPort is 0 if the server only has a SecureClientPort. ClientAddress is a host without a
 	// port. If it is empty, the server listens on all addresses.
 	ClientPort          int

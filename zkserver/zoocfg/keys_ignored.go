@@ -151,7 +151,6 @@ var ignoredKeys = []key{
 
 	{name: "forceSync", instead: "every write is synced before it is acknowledged", equivalent: on},
 	{name: "jute.maxbuffer.extrasize", instead: "the log accepts any request that jute.maxbuffer allows"},
-	{name: "db.autocreate", instead: "a server without data starts with an empty tree", equivalent: on},
 
 	{name: "nio.numSelectorThreads", instead: noThreads},
 	{name: "nio.numWorkerThreads", instead: noThreads},

@@ -33,6 +33,9 @@ var supportedKeys = []key{
 	{name: "datadir.autocreate", set: func(c *Config, v string) error {
 		return boolean(func(c *Config) *bool { return &c.NoCreate })(c, negate(v))
 	}},
+	{name: "db.autocreate", set: func(c *Config, v string) error {
+		return boolean(func(c *Config) *bool { return &c.NoEmptyDatabase })(c, negate(v))
+	}},
 	{name: "tickTime", set: millis(func(c *Config) *time.Duration { return &c.TickTime }, 1)},
 	{name: "preAllocSize", set: scaled(func(c *Config) *int64 { return &c.PreAllocBytes }, 1<<10, 1, 1<<21, "a number of KiB")},
 	{name: "snapCount", set: number(func(c *Config) *int64 { return &c.SnapCount }, 2, 1<<40, "a number")},

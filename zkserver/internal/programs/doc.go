@@ -1,5 +1,5 @@
 // Package programs tests third-party applications that depend on ZooKeeper against mw's server,
-// using the configurations in docs/operations/from-zookeeper.md.
+// using the configurations in docs/reference/zookeeper.md.
 //
 //	patroni      a PostgreSQL cluster with leader election
 //	clickhouse   a table replicated across two servers

@@ -101,11 +101,11 @@ func writeFile(t *testing.T, dir, name, text string) string {
 	return path
 }
 
-// documentedConfig returns a program's configuration from docs/operations/from-zookeeper.md.
+// documentedConfig returns a program's configuration from docs/reference/zookeeper.md.
 // It replaces the example addresses with the given server addresses.
 func documentedConfig(t *testing.T, program, servers string) string {
 	t.Helper()
-	page, err := os.ReadFile("../../../docs/operations/from-zookeeper.md")
+	page, err := os.ReadFile("../../../docs/reference/zookeeper.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -114,7 +114,7 @@ func documentedConfig(t *testing.T, program, servers string) string {
 	_, code, _ = strings.Cut(code, "\n") // skip the code block's language tag
 	code, _, found := strings.Cut(code, "```")
 	if !found {
-		t.Fatalf("docs/operations/from-zookeeper.md has no configuration of %s", program)
+		t.Fatalf("docs/reference/zookeeper.md has no configuration of %s", program)
 	}
 	addrs := strings.Split(servers, ",")
 	for i := range 3 {
