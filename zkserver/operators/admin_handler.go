@@ -55,13 +55,13 @@ func writeObject(w http.ResponseWriter, status int, o object) {
 }
 
 // mayReset reports whether a request may reset statistics, and writes an error response if it may
-// not. Cross-origin requests are rejected. HEAD requests are rejected too, because health checks
-// send them and HEAD must have no side effects (RFC 9110, section 9.2.1). Apache ZooKeeper differs:
-// it resets on HEAD.
+// not. Requests that a foreign web page may have caused are rejected. HEAD requests are rejected too,
+// because health checks send them and HEAD must have no side effects (RFC 9110, section 9.2.1).
+// Apache ZooKeeper differs: it resets on HEAD.
 func mayReset(w http.ResponseWriter, q *http.Request) bool {
 	switch {
-	case isCrossOrigin(q):
-		http.Error(w, "cross-origin requests may not reset statistics", http.StatusForbidden)
+	case isFromBrowser(q) && !isFromOwnPage(q):
+		http.Error(w, "this request has a web browser's headers, so another site may have caused it: reset statistics with curl", http.StatusForbidden)
 	case q.Method != http.MethodGet:
 		w.Header().Set("Allow", "GET")
 		http.Error(w, "a reset requires GET", http.StatusMethodNotAllowed)
@@ -79,31 +79,39 @@ func writeIndex(w http.ResponseWriter, path string) {
 	}
 }
 
-// CheckHost rejects requests with status 421 unless their Host header names this machine. It
+// checkHost rejects requests with status 421 unless their Host header names this machine. It
 // accepts IP addresses, localhost, the machine's host name, and the host of the listen address
 // addr.
 //
 // This prevents DNS rebinding. A web page can make its own domain resolve to this server in order
 // to read the responses, but the browser still sends that domain in the Host header.
-func CheckHost(to http.Handler, addr string) http.Handler {
+func checkHost(to http.Handler, addr string) http.Handler {
 	host, _, _ := net.SplitHostPort(addr)
 	machine, _ := os.Hostname()
 	return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
 		if !httpguard.IsHost(q.Host, machine, host) {
-			http.Error(w, fmt.Sprintf("unknown host name %.100q: use the server's IP address, or set that name in admin.serverAddress or --admin", q.Host), http.StatusMisdirectedRequest)
+			http.Error(w, fmt.Sprintf("unknown host name %.100q: this AdminServer listens on loopback, so use localhost, or set that name in admin.serverAddress or --admin", q.Host), http.StatusMisdirectedRequest)
 			return
 		}
 		to.ServeHTTP(w, q)
 	})
 }
 
-// isCrossOrigin reports whether a browser sent the request for a page from another origin. It
-// relies on the Sec-Fetch-Site header, which browsers send even over plain HTTP if the server is on
-// localhost.
-func isCrossOrigin(q *http.Request) bool {
-	switch q.Header.Get("Sec-Fetch-Site") {
-	case "", "none", "same-origin":
-		return false
+// isFromBrowser reports whether a request has headers that browsers send. Over plain HTTP, a browser
+// sends Sec-Fetch-Site only to loopback addresses, and a page can suppress Origin and Referer. A page
+// can change the value of Accept-Language, but cannot remove that header.
+func isFromBrowser(q *http.Request) bool {
+	for _, name := range []string{"Sec-Fetch-Site", "Origin", "Referer", "Accept-Language"} {
+		if _, ok := q.Header[name]; ok {
+			return true
+		}
 	}
-	return true
+	return strings.HasPrefix(q.UserAgent(), "Mozilla/")
+}
+
+// isFromOwnPage reports whether a browser's request provably comes from the address bar or from this
+// server's index page. Under a DNS name, the origin proves nothing, because of DNS rebinding.
+func isFromOwnPage(q *http.Request) bool {
+	site := q.Header.Get("Sec-Fetch-Site")
+	return (site == "none" || site == "same-origin") && httpguard.IsHost(q.Host)
 }

@@ -54,9 +54,12 @@ type Config struct {
 }
 
 // secure reports whether an address is served over TLS.
-func (c Config) secure(addr net.Addr) bool {
+func (c Config) secure(addr net.Addr) bool { return c.TLS != nil && onNetwork(addr) }
+
+// onNetwork reports whether other machines can reach a bound address.
+func onNetwork(addr net.Addr) bool {
 	tcp, ok := addr.(*net.TCPAddr)
-	return c.TLS != nil && ok && !tcp.IP.IsLoopback()
+	return ok && !tcp.IP.IsLoopback()
 }
 
 // WithDefaults fills in the defaults.
@@ -112,7 +115,7 @@ func Listen(c Config, src Source, log, noisy zerolog.Logger) (*Endpoints, error)
 	var err error
 	if c.Admin != "" {
 		mux.Handle("/", Handler(src, c.AdminPath))
-		if e.Admin, err = e.listen(c.Admin, CheckHost(mux, c.Admin), errorLog); err != nil && !c.AdminMayFail {
+		if e.Admin, err = e.listen(c.Admin, e.guardLoopback(mux), errorLog); err != nil && !c.AdminMayFail {
 			return nil, fmt.Errorf("AdminServer: %w", err)
 		}
 		e.warnIfUnavailable(err, "no AdminServer: choose another port with admin.serverPort, or disable it with admin.enableServer=false")
@@ -131,6 +134,19 @@ func Listen(c Config, src Source, log, noisy zerolog.Logger) (*Endpoints, error)
 	}
 	e.warnIfUnavailable(err, "no metrics: choose another port with metricsProvider.httpPort")
 	return e, nil
+}
+
+// guardLoopback applies checkHost if the AdminServer listens on loopback. On a network address it
+// answers under any name, because a server cannot list the DNS names and proxies that lead to it.
+func (e *Endpoints) guardLoopback(h http.Handler) http.Handler {
+	checked := checkHost(h, e.cfg.Admin)
+	return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+		if onNetwork(e.Admin) {
+			h.ServeHTTP(w, q)
+		} else {
+			checked.ServeHTTP(w, q)
+		}
+	})
 }
 
 // warnIfUnavailable logs a warning if an optional endpoint could not be bound.

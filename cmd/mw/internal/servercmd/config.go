@@ -54,7 +54,7 @@ func settingsAndConfig(c *cli.Context) (*settings, zkserver.Config, error) {
 		console.Notef("%s", notice)
 	}
 	s.warn()
-	s.warnExposures()
+	s.printExposures()
 	if err == nil {
 		s.printAccessSummary(&cfg)
 	}
@@ -243,7 +243,7 @@ func (s *settings) operators(c *cli.Context) (zkserver.Operators, error) {
 	// Failing to bind one of these addresses is fatal only if a flag requested that address.
 	o.AdminMayFail, o.MetricsMayFail = o.Admin == "", o.Metrics == ""
 	if o.Admin == "" && s.Admin.Enabled {
-		o.Admin, err = s.operatorAddr(c, "AdminServer", "admin.serverAddress", s.Admin.Address, s.Admin.Port)
+		o.Admin, err = s.operatorAddr(c, "AdminServer", "admin.serverAddress", s.adminHost(), s.Admin.Port)
 	}
 	if err == nil && o.Metrics == "" && s.Metrics.Prometheus {
 		o.Metrics, err = s.operatorAddr(c, "metrics", "metricsProvider.httpHost", s.Metrics.Address, s.Metrics.Port)

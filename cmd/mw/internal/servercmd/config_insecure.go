@@ -15,8 +15,8 @@ import (
 )
 
 // When the server is configured by flags, it never exposes an address to other machines without
-// TLS, unless --insecure is set. When it is configured by a zoo.cfg, it exposes the same addresses
-// as Apache ZooKeeper would, and prints one warning that lists them.
+// TLS, unless --insecure is set. When it is configured by a zoo.cfg, it follows Apache ZooKeeper's
+// rules, and lists the exposed addresses in one line at startup.
 
 // danger describes the risk of an unauthenticated address.
 const danger = "anyone who connects can run commands on every worker"
@@ -28,7 +28,7 @@ type exposure struct {
 }
 
 // allowExposure reports whether an unauthenticated address is permitted, which is the case if a
-// zoo.cfg is in use. If so, it records the address for warnExposures.
+// zoo.cfg is in use. If so, it records the address for printExposures.
 func (s *settings) allowExposure(what string, writes bool) bool {
 	if s.name == "" {
 		return false
@@ -42,8 +42,8 @@ func (s *settings) openToClients() bool {
 	return slices.ContainsFunc(s.exposures, func(o exposure) bool { return o.writes })
 }
 
-// warnExposures prints a warning that lists the unauthenticated addresses, if there are any.
-func (s *settings) warnExposures() {
+// printExposures lists the unauthenticated addresses, if there are any.
+func (s *settings) printExposures() {
 	if len(s.exposures) == 0 {
 		return
 	}
@@ -51,11 +51,7 @@ func (s *settings) warnExposures() {
 	for _, o := range s.exposures {
 		all = append(all, o.what)
 	}
-	then := "anyone who connects can read all znodes"
-	if s.openToClients() {
-		then = "anyone who connects can read and write the znodes that no ACL protects"
-	}
-	console.Notef("warning: %s: other machines can connect without a certificate to %s: %s", s.name, strings.Join(all, ", "), then)
+	console.Notef("%s: other machines can connect without a certificate to %s", s.name, strings.Join(all, ", "))
 }
 
 // checkListen checks whether --listen may expose its address to other machines; see the rules at
@@ -80,6 +76,16 @@ func (s *settings) checkConfiguredAddr(c *cli.Context, host, key string, port in
 }
 
 func joinPort(host string, port int) string { return net.JoinHostPort(host, strconv.Itoa(port)) }
+
+// adminHost returns the AdminServer's host for operatorAddr. The AdminServer is enabled by default,
+// but Debian's ZooKeeper has none, so it stays on loopback unless a key requests it. Keys that only
+// tune the AdminServer, such as admin.idleTimeout, are no request.
+func (s *settings) adminHost() string {
+	if s.Given("admin.enableServer") || s.Given("admin.serverPort") {
+		return s.Admin.Address
+	}
+	return cmp.Or(s.Admin.Address, "127.0.0.1")
+}
 
 // operatorAddr returns the address of the AdminServer or the metrics endpoint. If no host is
 // configured, Apache ZooKeeper listens on all interfaces. mw does the same only with --insecure or

@@ -229,21 +229,28 @@ func TestObserverConfig(t *testing.T) {
 	}
 }
 
-func TestZooCfgExposesSameAddressesAsApache(t *testing.T) {
+func TestZooCfgListenAddresses(t *testing.T) {
 	tests := []struct {
 		name, text             string
 		args                   []string
 		listen, admin, metrics string
 	}{
-		{"no addresses", "clientPort=2181", nil, ":2181", ":8080", ":7000"},
-		{"one address", "clientPort=2181\nclientPortAddress=10.0.0.5", nil, "10.0.0.5:2181", ":8080", ":7000"},
+		{"no addresses", "clientPort=2181", nil, ":2181", "127.0.0.1:8080", ":7000"},
+		{"AdminServer enabled", "clientPort=2181\nadmin.enableServer=true", nil, ":2181", ":8080", ":7000"},
+		{"AdminServer's port", "clientPort=2181\nadmin.serverPort=8081", nil, ":2181", ":8081", ":7000"},
+		{"AdminServer's address", "clientPort=2181\nadmin.serverAddress=10.0.0.5", nil, ":2181", "10.0.0.5:8080", ":7000"},
+		{"AdminServer by --set", "clientPort=2181", []string{"--set", "zookeeper.admin.enableServer=true"}, ":2181", ":8080", ":7000"},
+		{"AdminServer only tuned", "clientPort=2181\nadmin.idleTimeout=1000\nadmin.commandURL=/c", nil, ":2181", "127.0.0.1:8080", ":7000"},
+		{"AdminServer with local clients", "clientPort=2181\nclientPortAddress=127.0.0.1\nadmin.serverPort=8081", nil, "127.0.0.1:2181", "127.0.0.1:8081", "127.0.0.1:7000"},
+		{"--insecure", "clientPort=2181", []string{"--insecure"}, ":2181", "127.0.0.1:8080", ":7000"},
+		{"one address", "clientPort=2181\nclientPortAddress=10.0.0.5", nil, "10.0.0.5:2181", "127.0.0.1:8080", ":7000"},
 		{"this machine", "clientPort=2181\nclientPortAddress=127.0.0.1", nil, "127.0.0.1:2181", "127.0.0.1:8080", "127.0.0.1:7000"},
 		{"operators elsewhere", "clientPort=2181\nclientPortAddress=localhost\nadmin.serverAddress=0.0.0.0\nmetricsProvider.httpHost=10.0.0.5", nil, "localhost:2181", "0.0.0.0:8080", "10.0.0.5:7000"},
 		{"a flag", "clientPort=2181", []string{"--listen", "127.0.0.1:2182"}, "127.0.0.1:2182", "127.0.0.1:8080", "127.0.0.1:7000"},
-		{"an open flag", "clientPort=2181\nclientPortAddress=127.0.0.1", []string{"--listen", ":2182"}, ":2182", ":8080", ":7000"},
+		{"an open flag", "clientPort=2181\nclientPortAddress=127.0.0.1", []string{"--listen", ":2182"}, ":2182", "127.0.0.1:8080", ":7000"},
 		{"certificates", "secureClientPort=2281\nssl.keyStore.location=s.pem\nssl.trustStore.location=ca.pem", nil, "", "127.0.0.1:8080", "127.0.0.1:7000"},
-		{"TLS without them", "secureClientPort=2281\nssl.keyStore.location=s.pem\nssl.clientAuth=none", nil, "", ":8080", ":7000"},
-		{"members", "clientPort=2181\nserver.1=zk1:2888:3888\nserver.2=zk2:2888:3888\nserver.3=zk3:2888:3888", []string{"--id", "1"}, ":2181", ":8080", ":7000"},
+		{"TLS without them", "secureClientPort=2281\nssl.keyStore.location=s.pem\nssl.clientAuth=none", nil, "", "127.0.0.1:8080", ":7000"},
+		{"members", "clientPort=2181\nserver.1=zk1:2888:3888\nserver.2=zk2:2888:3888\nserver.3=zk3:2888:3888", []string{"--id", "1"}, ":2181", "127.0.0.1:8080", ":7000"},
 	}
 	for _, tt := range tests {
 		dir := t.TempDir()
