@@ -60,6 +60,7 @@
 //	znode_expiry.go             removal of containers and TTL znodes
 //	ensemble_peer_config.go     the member list and the peer transport
 //	ensemble_leader_loss.go     disconnecting clients while there is no leader
+//	ensemble_sync_limit.go      keeping clients and sessions through a silence between members
 //	admin_monitoring.go         data for four-letter words, the AdminServer and metrics
 //	admin_backup.go             backups; converting a member to a standalone server
 //	swap_dirs_linux.go swap_dirs_other.go
@@ -140,6 +141,9 @@
 // is pending at the disconnect may still be applied, but not after the client has reconnected
 // (ensemble_leader_loss.go). With [Config].ReadOnlyMode, clients that accept stale reads are served
 // from the member's local state.
+//
+// [Ensemble].SyncLimit replaces these times. The leader then also delays expiries until a silent
+// member has disconnected its clients, and pings overtake stuck requests (ensemble_sync_limit.go).
 //
 // A member that installs a snapshot from the leader closes all connections, because the outcomes of
 // their requests and the events of their watches are unknown.

@@ -3,6 +3,8 @@ package zkserver
 import (
 	"context"
 	"time"
+
+	"github.com/mwqueue/mw/internal/sys/async"
 )
 
 // A serviceMode determines which clients this member serves. It depends on whether the member is in
@@ -13,8 +15,8 @@ const (
 	serveAll serviceMode = iota
 
 	// serveNone means that no clients are served. It applies once the member has had no contact
-	// with a leader for noLeaderTimeout, or its disk has hung for that long. Clients are
-	// disconnected so that they can try another member.
+	// with a leader for noLeaderTimeout or silenceLimit, or its disk has hung for that long. Clients
+	// are disconnected so that they can try another member.
 	serveNone
 
 	// serveReadOnly replaces serveNone if Config.ReadOnlyMode is set. Only clients that accept
@@ -60,12 +62,15 @@ func (s *Server) contactLoop(ctx context.Context) error {
 		case <-timer.C:
 		}
 		now := time.Now()
-		if late := now.Sub(last) - due; late > s.cfg.Tick {
-			s.leaderContact = now // this process was suspended, so the missing contact does not mean that the leader is gone
+		// If this process was suspended, the missing contact does not mean that the leader is gone.
+		// With a SyncLimit that time counts anyway, because the leader counts it.
+		if late := now.Sub(last) - due; late > s.cfg.Tick && !s.hasSyncLimit() {
+			s.leaderContact = now
 		}
 		last = now
 		s.checkContact(now)
 		s.sendHeartbeats()
+		async.Wake(s.confirmQuorum)
 	}
 }
 
@@ -74,41 +79,54 @@ func (s *Server) contactLoop(ctx context.Context) error {
 // and no client has a short session. A short session that connects during a long period is reported
 // within half of its timeout.
 func (s *Server) contactPeriod(now time.Time) time.Duration {
-	short := min(s.cfg.Tick/2, max(s.cfg.MinSessionTimeout/reportsPerTimeout, 5*time.Millisecond))
+	short := min(s.cfg.Tick/2, maxContactPeriod, max(s.cfg.MinSessionTimeout/reportsPerTimeout, 5*time.Millisecond))
 	long := max(short, min(short*reportsPerTimeout/2, maxContactPeriod))
 	inContact := s.serves() && s.member.Role().HasLeader && now.Sub(s.leaderContact) < long+short
 	if inContact && len(s.replica.ownersUpTo(reportsPerTimeout*long-1)) == 0 {
 		return long
+	}
+	if !inContact && s.hasSyncLimit() {
+		return min(short, silentContactPeriod)
 	}
 	return short
 }
 
 // checkContact updates the service mode from the time since the last contact with a leader.
 func (s *Server) checkContact(now time.Time) {
-	switch role := s.member.Role(); {
-	// A hung disk counts as no contact, because this member cannot acknowledge writes.
-	case s.member.DiskHangs() >= diskHangTimeout:
-	case role.Leading:
-		s.leaderContact = now
-	case role.HasLeader:
-		if heard := s.member.Heard(); heard.After(s.leaderContact) {
-			s.leaderContact = heard
-		}
+	if contact := s.confirmedContact(s.lastContact(now)); contact.After(s.leaderContact) {
+		s.leaderContact = contact
 	}
 	withoutLeader := now.Sub(s.leaderContact)
+	limit, tolerant := noLeaderTimeout, s.toleratesSilence()
+	if tolerant {
+		limit = s.silenceLimit()
+	}
 	was := serviceMode(s.service.Load())
 	switch {
-	case was == serveAll && withoutLeader >= noLeaderTimeout:
+	case was == serveAll && withoutLeader >= limit:
 		s.stopService(withoutLeader)
 	case was == serveNone && s.cfg.ReadOnlyMode && s.replica.hasSecret():
 		s.service.Store(int32(serveReadOnly))
 	case was != serveAll && withoutLeader < minNoLeaderTimeout:
 		s.resumeService()
-	case was == serveAll && withoutLeader >= minNoLeaderTimeout:
+	case was == serveAll && withoutLeader >= minNoLeaderTimeout && !tolerant:
 		s.closeShortSessions(withoutLeader)
 	case was == serveReadOnly:
 		s.closeSilentReadOnly(now)
 	}
+}
+
+// lastContact returns the time of the last contact with the current leader, or the zero time.
+func (s *Server) lastContact(now time.Time) time.Time {
+	switch role := s.member.Role(); {
+	// A hung disk counts as no contact, because this member cannot acknowledge writes.
+	case s.member.DiskHangs() >= diskHangTimeout:
+	case role.Leading:
+		return now
+	case role.HasLeader:
+		return s.member.Heard()
+	}
+	return time.Time{}
 }
 
 // serves reports whether the server accepts all clients.

@@ -42,8 +42,13 @@ type Ensemble struct {
 	// TLS configures mutual authentication between members. Default: none.
 	TLS peers.TLS
 
-	// InitLimit and SyncLimit appear in monitoring output and have no other effect.
-	InitLimit, SyncLimit int
+	// SyncLimit is the longest silence between members, in ticks, that disconnects no client and
+	// expires no session. All members should have the same value. Default: a member disconnects its
+	// clients after 3 s, and the leader does not wait for silent members.
+	SyncLimit int
+
+	// InitLimit only appears in monitoring output, because a member may take any time to catch up.
+	InitLimit int
 }
 
 // standalone reports whether no members are configured.
@@ -249,5 +254,6 @@ func (s *Server) openTransport() (ensemble.Transport, error) {
 	if err != nil {
 		return nil, fmt.Errorf("zkserver: %w", err)
 	}
+	s.transport = t
 	return t, nil
 }

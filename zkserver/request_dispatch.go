@@ -96,7 +96,7 @@ var ops = map[wire.Op]*op{
 	wire.OpGetNewChildren:       {tag: "GETC", read: readNewChildren, readsTree: true},
 	wire.OpAwait:                {tag: "AWAI", kind: isAwait, readsTree: true},
 	wire.OpWhoAmI:               {tag: "HOMI", read: readWhoAmI},
-	wire.OpPing:                 {tag: "PING", read: readNothing, xid: wire.XidPing},
+	wire.OpPing:                 pingOp,
 
 	wire.OpSetWatches:    {tag: "SETW", read: setWatches, eventsOnly: true},
 	wire.OpSetWatches2:   {tag: "STW2", read: setWatches2, eventsOnly: true},
@@ -109,6 +109,8 @@ var ops = map[wire.Op]*op{
 	wire.OpCloseSession: {tag: "CLOS", kind: isClose},
 	wire.OpSASL:         {tag: "SASL", kind: isSASL, read: sendSASLToken, zxid: zeroZxid, noKeepalive: true},
 }
+
+var pingOp = &op{tag: "PING", read: readNothing, xid: wire.XidPing}
 
 // These ops answer requests with an unknown opcode or a malformed body.
 var (

@@ -19,11 +19,9 @@ import (
 // alias the receive buffer.
 func (c *conn) serve(xid int32, o *op, body []byte) error {
 	c.mu.Lock()
-	idle := c.queue.len() == 0
+	idle := c.queue.len() == 0 || c.overtakes(o)
 	c.mu.Unlock()
 	if idle {
-		// The queue is still empty, because only readLoop adds to it, and this code runs on
-		// readLoop.
 		return c.srv.replica.read(c, xid, o, body, false)
 	}
 	return c.enqueue(request{xid: xid, stage: ready, op: o, body: slices.Clone(body), size: len(body), since: c.srv.clock()})
@@ -62,7 +60,7 @@ func (r *replica) read(c *conn, xid int32, o *op, body []byte, queued bool) erro
 	if c.closed {
 		return c.cause
 	}
-	if !queued && c.queue.len() > 0 {
+	if !queued && c.queue.len() > 0 && !c.overtakes(o) {
 		// The caller found the queue empty, but an await has fired since then and queued its
 		// remaining reads. This request must follow them.
 		return c.enqueueLocked(request{xid: xid, stage: ready, op: o, body: slices.Clone(body), size: len(body), since: c.srv.clock()})

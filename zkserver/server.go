@@ -17,6 +17,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/ensemble"
 	"github.com/mwqueue/mw/zkserver/internal/command"
 	"github.com/mwqueue/mw/zkserver/internal/gctune"
+	"github.com/mwqueue/mw/zkserver/internal/tcp"
 	"github.com/mwqueue/mw/zkserver/operators"
 	"github.com/mwqueue/mw/zkserver/tree"
 	"github.com/mwqueue/mw/zkserver/wal"
@@ -49,6 +50,8 @@ type Server struct {
 	member  member   // the node field, unless a test or a Memory server replaces it
 	replica *replica
 
+	transport *tcp.Transport // nil on a standalone server
+
 	// State shared by all connections.
 	connLimit    *connLimit
 	syncs        *syncBatcher
@@ -61,6 +64,8 @@ type Server struct {
 	// The fields below track contact with the leader or, on the leader, with the followers.
 	service       atomic.Int32      // a serviceMode
 	leaderContact time.Time         // time of the last contact with a leader; owned by contactLoop
+	quorumContact atomic.Int64      // server clock time at which a quorum last confirmed the leader
+	confirmQuorum chan struct{}     // capacity 1; contactLoop sends, quorumLoop receives
 	reporter      heartbeatReporter // owned by contactLoop
 	slowConfirmed bool              // the last leadership confirmation succeeded, but slowly; owned by expireLoop
 
@@ -171,6 +176,7 @@ func open(cfg Config, gc *gctune.Tuner) (*Server, error) {
 		nodeEnded:    make(chan struct{}),
 		words:        operators.NewWords(cfg.Words),
 	}
+	s.confirmQuorum = make(chan struct{}, 1)
 	s.recovering.Store(true)
 	if err := s.openState(); err != nil {
 		s.closeListeners()

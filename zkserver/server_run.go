@@ -26,6 +26,7 @@ import (
 //	inventory.Serve  serves the HTTP monitoring endpoints
 //	acceptLoop       starts two goroutines per connection
 //	contactLoop      sends heartbeat reports; disconnects clients without a leader
+//	quorumLoop       confirms the contact with a quorum, if there is a SyncLimit
 //	watchRole        measures periods without a leader
 //	expireLoop       expires sessions
 //	expireNodesLoop  removes containers and TTL znodes
@@ -53,6 +54,9 @@ func (s *Server) Run(ctx context.Context) error {
 		start(s.acceptLoop)
 		start(s.contactLoop)
 		start(s.serveControl)
+	}
+	if s.hasSyncLimit() {
+		start(s.quorumLoop)
 	}
 	start(func(ctx context.Context) error {
 		if err := s.awaitRecovery(ctx); err != nil {

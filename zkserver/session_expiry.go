@@ -114,6 +114,7 @@ func (r *replica) lead(term uint64, from time.Time) bool {
 
 // expireOverdue proposes to expire the sessions that have timed out on all members.
 func (s *Server) expireOverdue(ctx context.Context, now time.Time) error {
+	s.waitForSilentMembers()
 	r := s.replica
 	r.mu.RLock()
 	overdue := r.live.Overdue(now, r.sessions, s.ownerActiveAt)
@@ -266,8 +267,13 @@ func (s *Server) sendReport(list []session.Heard) (parts []*ensemble.UnloggedMes
 
 // receiveReport processes a follower's heartbeat report. It returns false if the follower must send
 // the report again. It runs on the Raft loop.
-func (s *Server) receiveReport(_ int, term uint64, b []byte) bool {
-	return s.replica.live.Report(term, b, time.Now())
+func (s *Server) receiveReport(from int, term uint64, b []byte) bool {
+	now := time.Now()
+	if !s.replica.live.Report(term, b, now) {
+		return false
+	}
+	s.replica.live.Reported(from, term, now)
+	return true
 }
 
 // activeSince returns the sessions that were active on this member at or after the given time,

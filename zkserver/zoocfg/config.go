@@ -112,7 +112,7 @@ type Config struct {
 	DynamicFile string
 
 	// The following fields apply only to an ensemble.
-	InitLimit, SyncLimit int               // in ticks; reported by the "conf" command but otherwise unused
+	InitLimit, SyncLimit int               // in ticks; InitLimit is only reported by the "conf" command
 	PeerType             string            // "participant", "observer", or empty if not set
 	Standalone           bool              // run standalone if there is only one server.N line; default: true
 	ListenOnAll          bool              // listen for members on all addresses

@@ -34,6 +34,11 @@ type Liveness struct {
 	// them. reportBytes is their total size.
 	reports     []report
 	reportBytes int
+
+	// The others field tracks the other members' reports in this term. If an overdue session is
+	// waiting for a member, recheckAt is the time of the next check. Otherwise it is zero.
+	others    memberWatch
+	recheckAt time.Time
 }
 
 type report struct {
@@ -68,6 +73,7 @@ func (l *Liveness) Lead(term uint64, t *Table, from time.Time) {
 		return
 	}
 	l.term, l.tracker = term, NewTracker()
+	l.others = memberWatch{start: from, streams: make(map[int]reportStream)}
 	clear(l.expiring)
 	clear(l.disconnected)
 	for s := range t.All() {
@@ -80,7 +86,7 @@ func (l *Liveness) Follow() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.term != 0 {
-		l.term, l.tracker = 0, NewTracker()
+		l.term, l.tracker, l.recheckAt = 0, NewTracker(), time.Time{}
 		clear(l.expiring)
 	}
 }
@@ -197,14 +203,20 @@ func (l *Liveness) Expire(now time.Time, t *Table, lastHeard func(ID) (at time.T
 
 func (l *Liveness) overdueLocked(now time.Time, t *Table, lastHeard func(ID) (time.Time, bool)) (sessions []Session) {
 	l.readReportsLocked()
+	l.recheckAt = time.Time{}
 	for id := range l.tracker.Expired(now) {
 		s, exists := t.Get(id)
 		if !exists {
 			l.tracker.Remove(id)
 			continue
 		}
-		if at, ok := lastHeard(id); ok && now.Sub(at) < s.Timeout {
+		at, local := lastHeard(id)
+		if local && now.Sub(at) < s.Timeout {
 			l.tracker.Touch(id, at)
+			continue
+		}
+		if deadline, _ := l.tracker.Deadline(id); !local && l.others.delaysExpiry(deadline, s.Timeout, now) {
+			l.recheckAt = now.Add(recheckPeriod)
 			continue
 		}
 		sessions = append(sessions, s)
@@ -233,11 +245,15 @@ func (l *Liveness) Deadline(id ID) (time.Time, bool) {
 	return l.tracker.Deadline(id)
 }
 
-// Next returns the earliest deadline of any session that [Liveness.Overdue] has not returned yet.
+// Next returns the earliest time at which [Liveness.Overdue] may return a further session.
 func (l *Liveness) Next() (time.Time, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.tracker.Next()
+	next, ok := l.tracker.Next()
+	if !l.recheckAt.IsZero() && (!ok || l.recheckAt.Before(next)) {
+		return l.recheckAt, true
+	}
+	return next, ok
 }
 
 // CreditStall extends every session by the length of a stall that has just ended, during which this

@@ -32,6 +32,9 @@ func (t *Transport) send(ctx context.Context, r ensemble.Receiver, m *member, s 
 	for wait := redialMin; ctx.Err() == nil; {
 		q.take(nil)
 		c, err := t.dial(ctx, r, m.Member, s)
+		if s == streamRaft {
+			m.exited.Store(errors.Is(err, syscall.ECONNREFUSED))
+		}
 		if err == nil {
 			if first {
 				log.Info().Msg("member reached")

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -83,6 +84,7 @@ type member struct {
 	ensemble.Member
 	raft, frames *queue
 	stop         context.CancelFunc // nil before Run
+	exited       atomic.Bool        // the member's host refused the latest connection for Raft messages
 }
 
 // New returns a Transport. It sends nothing until Run is called.
@@ -127,6 +129,13 @@ func (t *Transport) member(number int) *member {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	return t.members[number]
+}
+
+// HasExited reports whether a member's process is not running, because its host has refused the
+// latest connection.
+func (t *Transport) HasExited(number int) bool {
+	m := t.member(number)
+	return m != nil && m.exited.Load()
 }
 
 // address returns a member's address, or "" if the member is unknown.
