@@ -139,6 +139,13 @@ type Admin struct {
 	Idle    time.Duration
 }
 
+// RequestsAdmin reports whether a key explicitly enables the AdminServer or sets its port. Keys that
+// only tune it, such as admin.idleTimeout, are no request.
+func (c *Config) RequestsAdmin() bool {
+	enabled, _ := parseBool(c.values["admin.enableServer"])
+	return enabled || c.Given("admin.serverPort")
+}
+
 // Metrics configures the Prometheus endpoint.
 type Metrics struct {
 	Prometheus bool   // default: false

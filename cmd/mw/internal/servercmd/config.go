@@ -178,6 +178,12 @@ func (s *settings) tlsConfig(c *cli.Context) (zkserver.TLS, error) {
 		return t, configError(fmt.Errorf("%s: ssl.ciphersuites: %w", s.from(), err))
 	}
 	t.MinVersion, t.MaxVersion = tlsVersionRange(s.TLS.Protocols)
+	if len(s.TLS.CipherSuites) > 0 && len(t.CipherSuites) == 0 { // TLS 1.2 would use Go's default suites
+		if t.MaxVersion == tls.VersionTLS12 {
+			return t, configError(fmt.Errorf("%s: ssl.ciphersuites lists only TLS 1.3 suites, but that version is disabled: add TLSv1.3 to ssl.enabledProtocols", s.from()))
+		}
+		t.MinVersion = tls.VersionTLS13
+	}
 	if t.Listen == "" || t.ClientAuth == tls.RequireAndVerifyClientCert {
 		return t, nil
 	}

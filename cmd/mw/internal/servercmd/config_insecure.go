@@ -78,10 +78,9 @@ func (s *settings) checkConfiguredAddr(c *cli.Context, host, key string, port in
 func joinPort(host string, port int) string { return net.JoinHostPort(host, strconv.Itoa(port)) }
 
 // adminHost returns the AdminServer's host for operatorAddr. The AdminServer is enabled by default,
-// but Debian's ZooKeeper has none, so it stays on loopback unless a key requests it. Keys that only
-// tune the AdminServer, such as admin.idleTimeout, are no request.
+// but Debian's ZooKeeper has none, so it stays on loopback unless a key requests it.
 func (s *settings) adminHost() string {
-	if s.Given("admin.enableServer") || s.Given("admin.serverPort") {
+	if s.RequestsAdmin() {
 		return s.Admin.Address
 	}
 	return cmp.Or(s.Admin.Address, "127.0.0.1")
