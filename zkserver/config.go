@@ -118,12 +118,14 @@ type Config struct {
 	// extendedTypesEnabled is set.
 	NoTTL bool
 
-	// DigestHash is a hash function for the digest ACL scheme, in addition to SHA-1. A password matches
-	// the digests of both functions, and the ACL scheme "auth" stores both. Use the same value on all
-	// members. Default: only SHA-1.
+	// DigestHash is the hash function of the digest ACL scheme. Use the same value on all members.
+	// Default: SHA-1.
 	DigestHash crypto.Hash
 
-	// SuperDigest names the super user, as "user:base64(SHA-1(user:password))" or with DigestHash. A client that
+	// NoDigest makes every authentication by password fail.
+	NoDigest bool
+
+	// SuperDigest names the super user, as "user:base64(DigestHash(user:password))". A client that
 	// authenticates with this password bypasses all ACLs. Default: no super user.
 	SuperDigest string
 

@@ -81,7 +81,7 @@ func (c *conn) auth(xid int32, o *op, body []byte) (more bool, err error) {
 func (c *conn) authenticate(q *wire.AuthRequest) bool {
 	switch q.Scheme {
 	case schemeDigest:
-		return q.Auth != nil && c.authenticateDigest(string(q.Auth))
+		return q.Auth != nil && !c.srv.cfg.NoDigest && c.authenticateDigest(string(q.Auth))
 	case schemeIP:
 		return c.addr.IsValid() // newConn has added the identity
 	case schemeX509:
@@ -94,21 +94,13 @@ func (c *conn) authenticate(q *wire.AuthRequest) bool {
 
 // authenticateDigest accepts any user and password, up to the connection's identity limits. The
 // resulting identity grants access only to znodes whose ACL lists it.
-//
-// A password always has its SHA-1 identity too. Release 1.2.0 and mw's access files use only SHA-1, so
-// stored ACLs may have that digest, and a member that runs 1.2.0 can match no other.
 func (c *conn) authenticateDigest(secret string) bool {
-	for _, hash := range slices.Compact([]crypto.Hash{c.srv.cfg.DigestHash, crypto.SHA1}) {
-		id := digestID(hash, secret)
-		isSuper := hmac.Equal([]byte(id), []byte(c.srv.cfg.SuperDigest))
-		if isSuper && !c.addIdentity(tree.ID{Scheme: schemeSuper}) {
-			return false
-		}
-		if !c.addIdentity(tree.ID{Scheme: schemeDigest, ID: id}) {
-			return false
-		}
+	id := digestID(c.srv.cfg.DigestHash, secret)
+	isSuper := hmac.Equal([]byte(id), []byte(c.srv.cfg.SuperDigest))
+	if isSuper && !c.addIdentity(tree.ID{Scheme: schemeSuper}) {
+		return false
 	}
-	return true
+	return c.addIdentity(tree.ID{Scheme: schemeDigest, ID: id})
 }
 
 // addCertIdentity adds the identity of the client's certificate, if there is one. If it returns

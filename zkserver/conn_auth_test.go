@@ -64,19 +64,22 @@ func TestDigestIdentityGrantsAccess(t *testing.T) {
 	}
 }
 
-func TestPasswordMatchesSHA1AndDigestHash(t *testing.T) {
+func TestPasswordMatchesOnlyTheDigestHash(t *testing.T) {
 	t.Parallel()
 	// The digests come from: printf alice:secret | openssl sha256 -binary | base64
-	digests := []struct{ alice, super string }{
-		{"alice:PRHcR5wI47NodzED1kdmwuQgzjlyeTL88tj02dWZvlk=", "super:WTA5ucCHTdJq645xIMibj8HviTPeB5mMuJ4/+v1dIEw="},
-		{"alice:aYXlLOpEooaV1cRAvUL1fp9Qt7E=", "super:lK75jTNcA+U9vtVEw5vB51mj/w4="}, // SHA-1
-	}
-	for _, d := range digests {
+	const strong = "alice:PRHcR5wI47NodzED1kdmwuQgzjlyeTL88tj02dWZvlk="
+	for _, d := range []struct {
+		alice, super string
+		want         wire.Code
+	}{
+		{strong, "super:WTA5ucCHTdJq645xIMibj8HviTPeB5mMuJ4/+v1dIEw=", wire.OK},
+		{"alice:aYXlLOpEooaV1cRAvUL1fp9Qt7E=", "super:lK75jTNcA+U9vtVEw5vB51mj/w4=", wire.NoAuth}, // SHA-1
+	} {
 		s := zktest.NewServer(t, func(c *zkserver.Config) { c.DigestHash, c.SuperDigest = crypto.SHA256, d.super })
 		owner := connect(t, s)
 		owner.create("/a", "", 0)
 		owner.setACL("/a", wire.ACL{Perms: wire.PermAll, Scheme: "digest", ID: d.alice})
-		for secret, want := range map[string]wire.Code{"alice:secret": wire.OK, "super:secret": wire.OK, "alice:wrong": wire.NoAuth, "super:wrong": wire.NoAuth} {
+		for secret, want := range map[string]wire.Code{"alice:secret": d.want, "super:secret": d.want, "alice:wrong": wire.NoAuth, "super:wrong": wire.NoAuth} {
 			c := connect(t, s)
 			c.auth("digest", secret)
 			if _, _, code := c.get("/a", false); code != want {
@@ -84,18 +87,28 @@ func TestPasswordMatchesSHA1AndDigestHash(t *testing.T) {
 			}
 		}
 
-		// A new ACL must also work on a server that has only one of the two functions.
 		owner.auth("digest", "alice:secret")
-		owner.setACL("/a", wire.ACL{Perms: wire.PermAll, Scheme: "auth"})
+		owner.create("/b", "", 0)
+		owner.setACL("/b", wire.ACL{Perms: wire.PermAll, Scheme: "auth"})
 		var stored wire.GetACLResponse
-		owner.do(wire.OpGetACL, &wire.PathRequest{Path: "/a"}, &stored)
-		if len(stored.ACL) != 2 || stored.ACL[0].ID != digests[0].alice || stored.ACL[1].ID != digests[1].alice {
-			t.Errorf("the scheme auth has stored %v, want both digests", stored.ACL)
+		owner.do(wire.OpGetACL, &wire.PathRequest{Path: "/b"}, &stored)
+		if len(stored.ACL) != 1 || stored.ACL[0].ID != strong {
+			t.Errorf("the scheme auth has stored %v, want %s", stored.ACL, strong)
 		}
 		var who wire.WhoAmIResponse
 		owner.do(wire.OpWhoAmI, &wire.Empty{}, &who)
 		if n := strings.Count(fmt.Sprint(who.IDs), "alice"); n != 1 {
 			t.Errorf("whoAmI lists %v, want alice once", who.IDs)
+		}
+	}
+}
+
+func TestNoDigestRejectsEveryPassword(t *testing.T) {
+	t.Parallel()
+	s := zktest.NewServer(t, func(c *zkserver.Config) { c.NoDigest, c.SuperDigest = true, "super:lK75jTNcA+U9vtVEw5vB51mj/w4=" })
+	for _, secret := range []string{"alice:secret", "super:secret"} {
+		if code := connect(t, s).auth("digest", secret).Err; code != wire.AuthFailed {
+			t.Errorf("auth as %s: %v, want %v", secret, code, wire.AuthFailed)
 		}
 	}
 }

@@ -2,8 +2,6 @@ package zkserver
 
 import (
 	"cmp"
-	"crypto/sha1"
-	"encoding/base64"
 	"path"
 	"slices"
 	"strings"
@@ -371,11 +369,7 @@ func readWhoAmI(v *view, _ *wire.Decoder, b []byte) ([]byte, wire.Code) {
 		}
 		switch id.Scheme {
 		case schemeDigest:
-			name, digest, _ := strings.Cut(user, ":")
-			if len(digest) != base64.StdEncoding.EncodedLen(sha1.Size) {
-				continue // list a password once, although Config.DigestHash gives it a second identity
-			}
-			user = name
+			user, _, _ = strings.Cut(user, ":")
 		case schemeSuper:
 			user = ""
 		}

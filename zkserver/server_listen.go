@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -186,7 +187,7 @@ type TLS struct {
 	ClientAuth tls.ClientAuthType
 
 	// MinVersion and MaxVersion are the range of TLS versions, as in package tls. CipherSuites
-	// lists the suites allowed with TLS 1.2. Zero values select the defaults of package tls.
+	// lists the allowed suites of both versions. Zero values select the defaults of package tls.
 	MinVersion, MaxVersion uint16
 	CipherSuites           []uint16
 }
@@ -213,7 +214,16 @@ func (t *TLS) check() error {
 func (t *TLS) open(log zerolog.Logger) (*certs.Reloader, error) {
 	return certs.Open(certs.Files{Cert: t.Cert, Key: t.Key, CA: t.CA}, &tls.Config{
 		ClientAuth: t.ClientAuth, MinVersion: t.MinVersion, MaxVersion: t.MaxVersion, CipherSuites: t.CipherSuites,
+		VerifyConnection: t.checkSuite,
 	}, log)
+}
+
+// checkSuite rejects a suite that is not in CipherSuites. Package tls applies that list only to TLS 1.2.
+func (t *TLS) checkSuite(state tls.ConnectionState) error {
+	if len(t.CipherSuites) > 0 && !slices.Contains(t.CipherSuites, state.CipherSuite) {
+		return fmt.Errorf("the cipher suite %s is not allowed", tls.CipherSuiteName(state.CipherSuite))
+	}
+	return nil
 }
 
 // TLSAddr returns the address of the TLS-only client port, or nil if there is none.

@@ -217,3 +217,26 @@ func TestRemovingCADisconnectsItsClients(t *testing.T) {
 	}
 	kept.do(wire.OpWhoAmI, &wire.Empty{}, nil)
 }
+
+func TestOnlyListedCipherSuitesAreAccepted(t *testing.T) {
+	t.Parallel()
+	ca := certstest.NewIssuer(t, "ca")
+	for _, tt := range []struct {
+		suites []uint16
+		want   bool
+	}{
+		{[]uint16{tls.TLS_AES_128_GCM_SHA256, tls.TLS_CHACHA20_POLY1305_SHA256}, true},
+		{[]uint16{tls.TLS_AES_256_GCM_SHA384}, false}, // Package tls selects one of the other two.
+	} {
+		cfg := tlsConfig(t, ca)
+		cfg.TLS.CipherSuites = tt.suites
+		c, err := dialTLS(t, run(t, cfg).TLSAddr(), ca, issue(t, ca, pkix.Name{CommonName: "ann"}))
+		if err == nil {
+			c.nc.Write([]byte("srvr")) // With TLS 1.3, the rejection arrives at the first read.
+			_, err = c.br.ReadByte()
+		}
+		if (err == nil) != tt.want {
+			t.Errorf("suites %x: got the error %v", tt.suites, err)
+		}
+	}
+}

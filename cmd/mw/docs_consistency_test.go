@@ -69,7 +69,7 @@ func TestEveryDocumentedFlagExists(t *testing.T) {
 		}
 	}
 	flag := regexp.MustCompile("[ `(]--[a-z-]*")
-	foreign := regexp.MustCompile("(?m)^(#SBATCH|sudo|sha256sum|docker|\\$ kubectl|pip|flask|python manage.py|curl -s --retry| *make bench-python| *make bench-typescript) .*$|NODE_OPTIONS=.*|`esbuild .*|make test-python FLAGS='[^']*'|jq --unbuffered|npm ci --omit|Slurm's --[a-z-]+|systemctl [a-z]+ --now")
+	foreign := regexp.MustCompile("(?m)^(#SBATCH|sudo|sha256sum|docker|\\$ kubectl|pip|flask|python manage.py|curl -s --retry| *make bench-python| *make bench-typescript) .*$|NODE_OPTIONS=.*|`esbuild .*|make test-python FLAGS='[^']*'|jq --unbuffered|npm ci --omit|Slurm's --[a-z-]+|systemctl [a-z]+ --now|bash --posix")
 	pythonWorker, err := os.ReadFile("../../python/src/mwqueue/__main__.py")
 	if err != nil {
 		t.Fatal(err)

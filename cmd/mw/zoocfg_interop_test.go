@@ -24,6 +24,8 @@ var zooCfgs = []struct {
 	name, text, myid string
 	// refused is mw's error message if both mw and Apache ZooKeeper reject the file.
 	refused string
+	// mistakes is true if the file should cause warnings.
+	mistakes bool
 }{
 	{name: "the sample", text: `# The number of milliseconds of each tick
 tickTime=2000
@@ -54,7 +56,7 @@ server.1=localhost:2888:3888;2181
 	{name: "with a byte-order mark", text: "\ufeff# ZooKeeper\ndataDir=DATA\nclientPort=2181\n"},
 	{name: "with tabs and colons", text: "\tdataDir\t=\tDATA\n  clientPort :\t2181\t\ntickTime 2000\nmaxClientCnxns\t0\n"},
 	{name: "with a comment behind a port", text: "dataDir=DATA\nclientPort=2181 # for clients\n", refused: "a comment needs a line of its own"},
-	{name: "with a comment behind a switch", text: "dataDir=DATA\nclientPort=2181\nadmin.enableServer=false # nobody asks\nsnapCount=10000 # or so\n"},
+	{name: "with a comment behind a switch", mistakes: true, text: "dataDir=DATA\nclientPort=2181\nextendedTypesEnabled=false # nobody asks\nsnapCount=10000 # or so\n"},
 	{name: "of a template without values", text: `dataDir=DATA
 clientPort=2181
 clientPortAddress=
@@ -70,7 +72,7 @@ jute.maxbuffer=
 `},
 	{name: "of a template without a needed value", text: "dataDir=DATA\nclientPort=2181\ntickTime=\n", refused: `tickTime is "", must be a number of milliseconds`},
 	{name: "with an address in brackets", text: "dataDir=DATA\nclientPort=2181\nclientPortAddress=[::1]\nadmin.serverAddress=[::1]\n"},
-	{name: "that grew for ten years", myid: "1", text: `dataDir=DATA
+	{name: "that grew for ten years", mistakes: true, myid: "1", text: `dataDir=DATA
 clientPort=2182
 clientPort=2181
 maxClientCnxns=-1
@@ -244,6 +246,9 @@ func TestLongRealisticZooCfgsStart(t *testing.T) {
 			s.stop()
 			if serves != (tt.refused == "") || !strings.Contains(s.log.String(), tt.refused) {
 				t.Errorf("serves = %v, log = %q; want %q", serves, s.log, tt.refused)
+			}
+			if warns := strings.Contains(s.log.String(), "warning"); warns != tt.mistakes {
+				t.Errorf("warns = %v, log = %q", warns, s.log)
 			}
 		})
 	}

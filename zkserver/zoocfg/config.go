@@ -77,6 +77,9 @@ type Config struct {
 	// DigestHash is the hash function that digestAlg names, or zero.
 	DigestHash crypto.Hash
 
+	// NoDigest disables authentication by password.
+	NoDigest bool
+
 	// EnforceAuth rejects clients that have not authenticated with one of AuthSchemes.
 	EnforceAuth bool
 	AuthSchemes []string
@@ -112,22 +115,26 @@ type Config struct {
 	DynamicFile string
 
 	// The following fields apply only to an ensemble.
-	InitLimit, SyncLimit int               // in ticks; InitLimit is only reported by the "conf" command
-	PeerType             string            // "participant", "observer", or empty if not set
-	Standalone           bool              // run standalone if there is only one server.N line; default: true
-	ListenOnAll          bool              // listen for members on all addresses
-	ReadOnly             bool              // serve read-only clients while there is no quorum
-	Linearizable         bool              // linearizable reads
-	PeerTLS              PeerTLS           // TLS between members
-	Groups               map[string]string // values of keys such as "group.1" and "weight.1"
+	InitLimit, SyncLimit int     // in ticks; InitLimit is only reported by the "conf" command
+	PeerType             string  // "participant", "observer", or empty if not set
+	Standalone           bool    // run standalone if there is only one server.N line; default: true
+	ListenOnAll          bool    // listen for members on all addresses
+	ReadOnly             bool    // serve read-only clients while there is no quorum
+	Linearizable         bool    // linearizable reads
+	PeerTLS              PeerTLS // TLS between members
 
 	// Properties lists the names of the JVM's system properties that [Config.LoadSASL] has applied.
 	Properties []string
 
+	// Ignored lists the harmless keys that were set.
+	Ignored []string
+
 	Warnings []Warning
 
-	seen   map[string]int    // line number of each key that was set
-	values map[string]string // value of each key that was set
+	groups   map[string]string  // values of keys such as "group.1" and "weight.1"
+	requests map[string]request // by the name of the key
+	seen     map[string]int     // line number of each key that was set
+	values   map[string]string  // value of each key that was set
 }
 
 // Admin configures the AdminServer, which serves commands over HTTP.
@@ -183,7 +190,7 @@ type PeerTLS struct {
 	AnyName bool
 }
 
-// A Warning reports a key that has no effect, or a different effect than in Apache ZooKeeper.
+// A Warning reports a likely mistake that drops no restriction of Apache ZooKeeper.
 type Warning struct {
 	File string
 	Line int // 0 when the key is not from a file
@@ -219,6 +226,7 @@ func defaults() Config {
 		Metrics:        Metrics{Port: 7000, Process: true},
 		TLS:            TLS{ClientAuth: "need"},
 		Standalone:     true,
+		requests:       make(map[string]request),
 		seen:           make(map[string]int),
 		values:         make(map[string]string),
 	}

@@ -10,8 +10,7 @@ import (
 const jvmFlags = "JVM flags"
 
 // Apache ZooKeeper turns most keys of zoo.cfg into the system property "zookeeper." + key, and then
-// reads that property. The two tables below list the exceptions among the keys that take effect or
-// are rejected here.
+// reads that property. The two tables below list the exceptions among the keys that take effect here.
 
 // bareKeys lists the keys whose system property has no prefix.
 var bareKeys = []string{
@@ -25,7 +24,7 @@ var fileOnlyKeys = []string{
 	"dataDir", "dataLogDir", "clientPort", "clientPortAddress", "secureClientPort", "secureClientPortAddress",
 	"tickTime", "maxClientCnxns", "minSessionTimeout", "maxSessionTimeout", "initLimit", "syncLimit", "electionAlg",
 	"quorumListenOnAllIPs", "peerType", "dynamicConfigFile", "standaloneEnabled", "reconfigEnabled",
-	"sslQuorum", "portUnification", "server.", "group.", "weight.", "quorum.auth.", "metricsProvider.",
+	"sslQuorum", "portUnification", "server.", "group.", "weight.", "metricsProvider.",
 }
 
 // propertyOf returns the system property from which Apache ZooKeeper reads a key, or "" if there is
@@ -39,7 +38,7 @@ func propertyOf(k *key, name string) string {
 		return ""
 	case slices.Contains(bareKeys, k.name):
 		return k.name
-	case k.repeatable, k.set == nil:
+	case k.repeatable:
 		return "zookeeper." + name
 	}
 	return "zookeeper." + k.name
@@ -66,20 +65,23 @@ func (c *Config) setProperties(properties map[string]string) error {
 			// Apache ZooKeeper ignores these keys in zoo.cfg, so it would use the flag's value.
 			warn("is " + value + ", but zoo.cfg or --set overrides it with " + c.values[k.name])
 		case overridden, superUserGiven, c.isUnusedTLSKey(k.name, given):
-		case property != right && k.set == nil && !k.rejected:
+		case k.set == nil:
+			// A refused key counts under any name, because its author expects the restriction.
+			if err := c.Set(jvmFlags, property, value); err != nil {
+				return err
+			}
+		case k.name == "sslQuorum" && !isOff(value) && hasMembers(c):
+			// The Administrator's Guide lists this property, but Apache ZooKeeper does not read it.
+			return &Error{File: jvmFlags, Text: property + " has no effect, so members would not use TLS: set sslQuorum in zoo.cfg"}
 		case right == "":
 			warn("has no effect, as in Apache ZooKeeper: set it in zoo.cfg")
 		case property != right:
 			warn("has no effect, as in Apache ZooKeeper: the property is named " + right)
-		case c.saslTurnedOff() && requestsSASL(name, properties):
-			warn("has no effect, because " + jaasKey + " is empty")
 		default:
 			if err := c.Set(jvmFlags, property, value); err != nil {
 				return err
 			}
-			if k.set != nil {
-				c.Properties = append(c.Properties, property)
-			}
+			c.Properties = append(c.Properties, property)
 		}
 	}
 	return nil
@@ -94,18 +96,8 @@ func (c *Config) isUnusedTLSKey(name string, given map[string]int) bool {
 		}
 	}
 	if strings.HasPrefix(name, "ssl.quorum.") {
-		return !c.PeerTLS.On && !c.PeerTLS.Unify
+		return !usesPeerTLS(c)
 	}
-	return strings.HasPrefix(name, "ssl.") && c.SecureClientPort == 0 && !c.PortUnification
-}
-
-// saslTurnedOff reports whether zoo.cfg or Set has cleared the location of the JAAS file.
-func (c *Config) saslTurnedOff() bool { return c.Given(jaasKey) && c.sasl.file == "" }
-
-// requestsSASL reports whether the named property only makes sense with SASL.
-func requestsSASL(name string, properties map[string]string) bool {
-	if strings.HasPrefix(name, "enforce.auth.") {
-		return strings.Contains(properties["zookeeper.enforce.auth.schemes"], "sasl")
-	}
-	return strings.HasPrefix(name, "superUser.") || slices.ContainsFunc(saslKeys, func(k key) bool { return k.name == name })
+	_, hasCertificate := given["ssl.keyStore.location"]
+	return strings.HasPrefix(name, "ssl.") && c.SecureClientPort == 0 && !c.PortUnification && !hasCertificate
 }

@@ -21,7 +21,7 @@ func TestJVMFlags(t *testing.T) {
 		want         string // the field and the warnings, or the error
 	}{
 		{"", "jute.maxbuffer=0x800000", maxBuffer, "8388608 []"},
-		{"", digest, func(c Config) any { return c.SuperDigest }, "super:x []"},
+		{"", digest, func(c Config) any { return c.SuperDigest }, "super:x [zoo.cfg: DigestAuthenticationProvider.superDigest matches no password"},
 		{"", "zookeeper.4lw.commands.whitelist=*", func(c Config) any { return c.Words }, "[*] []"},
 		{"", "readonlymode.enabled=true", func(c Config) any { return c.ReadOnly }, "true []"},
 		{"", "znode.container.maxPerMinute=7", func(c Config) any { return c.ContainersPerMinute }, "7 []"},
@@ -38,11 +38,12 @@ func TestJVMFlags(t *testing.T) {
 
 		{"", "skipACL=yes", skipACL, "false [JVM flags: skipACL has no effect, as in Apache ZooKeeper: the property is named zookeeper.skipACL]"},
 		{"", "zookeeper.tickTime=1", func(c Config) any { return c.TickTime }, "3s [JVM flags: zookeeper.tickTime has no effect"},
-		{"", "zookeeper.forceSync=no zookeeper.log.dir=/l", skipACL, "false [JVM flags: zookeeper.forceSync has no effect: every write is synced before it is acknowledged]"},
+		{"", "zookeeper.forceSync=no zookeeper.log.dir=/l", skipACL, "false []"},
 		{"", "jute.maxbuffer=8m", maxBuffer, `0 [JVM flags: jute.maxbuffer is "8m", must be`},
 
 		{tls, jks, keyStore, `JVM flags: zookeeper.ssl.keyStore.type is "JKS"`},
-		{tls, "zookeeper.ssl.crl=true", keyStore, "JVM flags: zookeeper.ssl.crl=true cannot be honoured"},
+		{"ssl.keyStore.location=a.pem", "zookeeper.ssl.crl=true", keyStore, "JVM flags: zookeeper.ssl.crl=true cannot be enforced"},
+		{"server.1=a:1:2\nserver.2=b:1:2", "zookeeper.sslQuorum=true", keyStore, "JVM flags: zookeeper.sslQuorum has no effect, so members"},
 		{"", "zookeeper.sessionRequireClientSASLAuth=true", skipACL, "zoo.cfg: sessionRequireClientSASLAuth or"},
 		{"maxMultiMemory=lots", "", skipACL, `zoo.cfg:3: maxMultiMemory is "lots", must be a size`},
 	}

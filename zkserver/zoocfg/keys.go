@@ -23,16 +23,10 @@ type key struct {
 	// a warning, and its text is printed after the key alone.
 	set func(*Config, string) error
 
-	// These two fields apply to keys without a set function. The instead field describes what the
-	// server does, and is printed after "has no effect:" in the warning. The equivalent field lists
-	// the values that match the server's behavior and therefore cause no warning.
-	instead     string
-	equivalent  []string
-	anyPositive bool // every positive number is equivalent
+	// The refusal field is set if some values ask for a restriction that the server cannot enforce.
+	// A key with neither set nor refusal is harmless.
+	refusal *refusal
 
-	// If rejected is true, the key causes an error rather than a warning. The text in the instead
-	// field must then include the remedy.
-	rejected   bool
 	repeatable bool // the key may appear more than once
 	members    bool // the key is handled by setMember
 }
@@ -48,31 +42,43 @@ type malformed string
 
 func (m malformed) Error() string { return string(m) }
 
-// strictKeys lists the keys for which a malformed or empty value prevents Apache ZooKeeper from
-// starting. For other keys, Apache ZooKeeper falls back to the default. See
-// QuorumPeerConfig.parseProperties.
-var strictKeys = []string{
+// requiredValueKeys lists the keys for which an empty value prevents Apache ZooKeeper from starting.
+// For other keys, an empty value selects the default. See QuorumPeerConfig.parseProperties.
+var requiredValueKeys = []string{
 	"dataDir", "dataLogDir", "electionAlg", "peerType", "metricsProvider.className",
 	"clientPort", "secureClientPort", "tickTime", "maxClientCnxns", "minSessionTimeout", "maxSessionTimeout", "initLimit", "syncLimit",
 	"standaloneEnabled", "reconfigEnabled", "quorumListenOnAllIPs", "sslQuorum", "portUnification",
 }
 
-// matchesBehavior reports whether the value of an ignored key matches what the server does anyway.
-func (k *key) matchesBehavior(value string) bool {
-	if n, err := strconv.Atoi(value); k.anyPositive && err == nil && n > 0 {
-		return true
-	}
-	return slices.ContainsFunc(k.equivalent, func(s string) bool { return strings.EqualFold(s, value) })
+// lenientKeys lists the keys for which a malformed value selects the default, as in Apache ZooKeeper.
+// Their defaults are safe. For other keys, the default could drop the intended restriction.
+var lenientKeys = []string{
+	"preAllocSize", "snapCount", "snapSizeLimitInKb", "fsync.warningthresholdms", "jute.maxbuffer", "extendedTypesEnabled",
+	"znode.container.checkIntervalMs", "znode.container.maxPerMinute", "znode.container.maxNeverUsedIntervalMs",
+	"readonlymode.enabled", "client.portUnification", "ssl.quorum.hostnameVerification", "admin.idleTimeout", "metricsProvider.exportJvmInfo",
+}
+
+// looseningValues lists the values that lift a restriction of the default configuration. In zoo.cfg, Apache ZooKeeper
+// ignores their keys if they have the prefix "zookeeper.", so it keeps the restriction.
+var looseningValues = map[string]func(string) bool{
+	"skipACL":                         isOneOf("yes"),
+	"ssl.clientAuth":                  isOneOf("none", "want"),
+	"ssl.quorum.hostnameVerification": isOneOf("false", "no", "off", "0"),
+	"portUnification":                 isOneOf("true", "yes", "on", "1"),
+}
+
+// tables returns all keys that have a fixed name.
+func tables() []key {
+	return slices.Concat(supportedKeys, saslKeys, extensionKeys, refusedKeys, refusedJavaKeys, mistakenKeys, harmlessKeys())
 }
 
 // keys returns an index of all keys by name and alias.
 var keys = sync.OnceValue(func() map[string]*key {
 	all := make(map[string]*key)
-	for _, rows := range [][]key{supportedKeys, saslKeys, extensionKeys, ignoredKeys, ignoredQuorumKeys()} {
-		for i := range rows {
-			for _, name := range append([]string{rows[i].name}, rows[i].aliases...) {
-				all[name] = &rows[i]
-			}
+	rows := tables()
+	for i := range rows {
+		for _, name := range append([]string{rows[i].name}, rows[i].aliases...) {
+			all[name] = &rows[i]
 		}
 	}
 	return all
@@ -83,11 +89,17 @@ var prefixKeys = []key{
 	{name: "server.", repeatable: true, members: true, set: setNothing},
 	{name: "group.", repeatable: true, members: true, set: setNothing},
 	{name: "weight.", repeatable: true, members: true, set: setNothing},
-	{name: "authProvider.", repeatable: true, set: setAuthProvider},
+	{name: "authProvider.", repeatable: true, set: setAuthProvider, refusal: providerRefusal},
 	{name: "superUser.", repeatable: true, set: setNothing},
 }
 
 func setNothing(*Config, string) error { return nil }
+
+// IsKey reports whether name is a known key or system property.
+func IsKey(name string) bool {
+	_, ok := findKey(name)
+	return ok
+}
 
 func findKey(name string) (*key, bool) {
 	name = strings.TrimPrefix(name, "zookeeper.")
@@ -201,14 +213,18 @@ func parseBool(v string) (bool, error) {
 // list returns a setter for a comma-separated list.
 func list(field func(*Config) *[]string) func(*Config, string) error {
 	return func(c *Config, v string) error {
-		*field(c) = nil
-		for word := range strings.SplitSeq(v, ",") {
-			if word = strings.TrimSpace(word); word != "" {
-				*field(c) = append(*field(c), word)
-			}
-		}
+		*field(c) = splitList(v)
 		return nil
 	}
+}
+
+func splitList(v string) (words []string) {
+	for word := range strings.SplitSeq(v, ",") {
+		if word = strings.TrimSpace(word); word != "" {
+			words = append(words, word)
+		}
+	}
+	return words
 }
 
 // oneOf returns a setter that accepts only the given values, ignoring case.

@@ -30,12 +30,8 @@ var supportedKeys = []key{
 	{name: "secureClientPort", set: number(func(c *Config) *int { return &c.SecureClientPort }, 0, 65535, "a port")},
 	{name: "dataDir", set: directory(func(c *Config) *string { return &c.DataDir })},
 	{name: "dataLogDir", set: directory(func(c *Config) *string { return &c.DataLogDir })},
-	{name: "datadir.autocreate", set: func(c *Config, v string) error {
-		return boolean(func(c *Config) *bool { return &c.NoCreate })(c, negate(v))
-	}},
-	{name: "db.autocreate", set: func(c *Config, v string) error {
-		return boolean(func(c *Config) *bool { return &c.NoEmptyDatabase })(c, negate(v))
-	}},
+	{name: "datadir.autocreate", set: negated(func(c *Config) *bool { return &c.NoCreate })},
+	{name: "db.autocreate", set: negated(func(c *Config) *bool { return &c.NoEmptyDatabase })},
 	{name: "tickTime", set: millis(func(c *Config) *time.Duration { return &c.TickTime }, 1)},
 	{name: "preAllocSize", set: scaled(func(c *Config) *int64 { return &c.PreAllocBytes }, 1<<10, 1, 1<<21, "a number of KiB")},
 	{name: "snapCount", set: number(func(c *Config) *int64 { return &c.SnapCount }, 2, 1<<40, "a number")},
@@ -76,15 +72,14 @@ var supportedKeys = []key{
 	{name: "ssl.quorum.keyStore.type", set: storeType},
 	{name: "ssl.quorum.trustStore.location", set: text(func(c *Config) *string { return &c.PeerTLS.TrustStore })},
 	{name: "ssl.quorum.trustStore.type", set: storeType},
-	{name: "ssl.quorum.hostnameVerification", set: func(c *Config, v string) error {
-		return boolean(func(c *Config) *bool { return &c.PeerTLS.AnyName })(c, negate(v))
-	}},
+	{name: "ssl.quorum.hostnameVerification", set: negated(func(c *Config) *bool { return &c.PeerTLS.AnyName })},
 	{name: "dynamicConfigFile", set: text(func(c *Config) *string { return &c.DynamicFile })},
 	{name: "enforceQuota", set: boolean(func(c *Config) *bool { return &c.EnforceQuota })},
 	{name: "reconfigEnabled", set: boolean(func(c *Config) *bool { return &c.Reconfig })},
 	{name: "4lw.commands.whitelist", set: list(func(c *Config) *[]string { return &c.Words })},
 
 	{name: "DigestAuthenticationProvider.superDigest", aliases: []string{"superDigest"}, set: setSuperDigest},
+	{name: "DigestAuthenticationProvider.enabled", set: negated(func(c *Config) *bool { return &c.NoDigest })},
 	{name: "DigestAuthenticationProvider.digestAlg", set: setDigestHash},
 	{name: "X509AuthenticationProvider.superUser", set: text(func(c *Config) *string { return &c.X509SuperUser })},
 	{name: "enforce.auth.enabled", set: boolean(func(c *Config) *bool { return &c.EnforceAuth })},
@@ -142,13 +137,15 @@ var supportedKeys = []key{
 	{name: "metricsProvider.exportJvmInfo", set: boolean(func(c *Config) *bool { return &c.Metrics.Process })},
 }
 
-// negate inverts a boolean value. It returns other values unchanged.
-func negate(v string) string {
-	on, err := parseBool(v)
-	if err != nil {
-		return v
+// negated returns a setter for a field that is true if its key is false.
+func negated(field func(*Config) *bool) func(*Config, string) error {
+	return func(c *Config, v string) error {
+		on, err := parseBool(v)
+		if err == nil {
+			*field(c) = !on
+		}
+		return err
 	}
-	return strconv.FormatBool(!on)
 }
 
 func directory(field func(*Config) *string) func(*Config, string) error {
@@ -177,8 +174,12 @@ func sessionTimeout(field func(*Config) *time.Duration) func(*Config, string) er
 // clamps a value above maxBuffer and returns an adjustedValue warning.
 func setMaxBuffer(c *Config, v string) error {
 	n, err := decodeInt(v)
-	if err != nil || n < 1<<10 {
-		return malformed(fmt.Sprintf("must be a number of bytes from %d to %d", 1<<10, maxBuffer))
+	expected := fmt.Sprintf("must be a number of bytes from %d to %d", 1<<10, maxBuffer)
+	if err != nil {
+		return malformed(expected)
+	}
+	if n < 1<<10 {
+		return errors.New(expected) // Apache ZooKeeper applies this limit, so the default is no substitute.
 	}
 	c.MaxBuffer = int(min(n, maxBuffer))
 	if n > maxBuffer {
@@ -216,7 +217,7 @@ func setDigestHash(c *Config, v string) error {
 			return nil
 		}
 	}
-	return adjustedValue("has no effect, so only SHA-1 digests grant access: use MD5, or a SHA-2 or SHA-3 algorithm such as SHA-256 or SHA3-256")
+	return errors.New("must be MD5, SHA1, or a SHA-2 or SHA-3 algorithm such as SHA-256 or SHA3-256")
 }
 
 func setSuperDigest(c *Config, v string) error {
@@ -255,6 +256,8 @@ func protocols(c *Config, v string) error {
 	for name := range strings.SplitSeq(v, ",") {
 		name = strings.TrimSpace(name)
 		switch name {
+		case "TLS": // Java's name for its default versions
+			names = append(names, "TLSv1.2", "TLSv1.3")
 		case "TLSv1.2", "TLSv1.3":
 			names = append(names, name)
 		case "TLSv1", "TLSv1.1":

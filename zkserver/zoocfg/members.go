@@ -39,10 +39,10 @@ func (c *Config) setMember(file string, line int, name, value string) error {
 		return &Error{File: file, Line: line, Text: fmt.Sprintf("%s must have a number after the dot, as %s.1", name, kind)}
 	}
 	if kind != "server" {
-		if c.Groups == nil {
-			c.Groups = make(map[string]string)
+		if c.groups == nil {
+			c.groups = make(map[string]string)
 		}
-		c.Groups[kind+"."+strconv.Itoa(id)] = value
+		c.groups[kind+"."+strconv.Itoa(id)] = value
 		return nil
 	}
 	if id > 255 {

@@ -1,9 +1,11 @@
 package zoocfg
 
 import (
+	"cmp"
+	"crypto"
+	"encoding/base64"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 )
@@ -52,12 +54,15 @@ func (c *Config) Set(from, key, value string) error {
 }
 
 // Check validates the complete configuration and fills in derived defaults. Call it after all keys
-// are set.
+// are set. If several keys are refused, it joins their errors.
 func (c *Config) Check(name string) error {
 	if s := c.Servers; len(s) == 1 && c.ClientPort == 0 && s[0].ClientPort != 0 {
 		c.ClientPort, c.ClientAddress = s[0].ClientPort, s[0].ClientAddress
 	}
-	c.dropUnusable(name)
+	if err := c.checkRefusals(name); err != nil {
+		return err
+	}
+	c.warnAboutUnusable(name)
 	fail := func(format string, args ...any) error { return &Error{File: name, Text: fmt.Sprintf(format, args...)} }
 	switch {
 	case c.EnforceAuth && len(c.AuthSchemes) == 0:
@@ -93,14 +98,14 @@ func (c *Config) Check(name string) error {
 
 func unknownScheme(s string) bool { return s != "digest" && s != "ip" && s != "sasl" && s != "x509" }
 
-// dropUnusable clears settings that cannot take effect, and adds a warning for each.
-func (c *Config) dropUnusable(name string) {
+// warnAboutUnusable adds a warning for each setting that cannot take effect in Apache ZooKeeper either.
+func (c *Config) warnAboutUnusable(name string) {
 	warn := func(key, text string) {
 		c.Warnings = append(c.Warnings, Warning{File: name, Key: key, Text: text})
 	}
-	if len(c.Groups) > 0 {
-		warn(slices.Min(slices.Collect(maps.Keys(c.Groups))), "has no effect, like all group and weight lines: every server except an observer has one vote, even with weight 0, and a majority must be running")
-		c.Groups = nil
+	hash := cmp.Or(c.DigestHash, crypto.SHA1)
+	if digest, ok := strings.CutPrefix(c.SuperDigest, "super:"); ok && len(digest) != base64.StdEncoding.EncodedLen(hash.Size()) {
+		warn("DigestAuthenticationProvider.superDigest", fmt.Sprintf("matches no password, because it is not a %v digest: generate it again", hash))
 	}
 	if c.PortUnification && c.TLS.KeyStore == "" {
 		warn("client.portUnification", "has no effect without a certificate: add ssl.keyStore.location=/path/to/server.pem to serve TLS on the client port, too")
@@ -129,28 +134,33 @@ func (c *Config) set(file string, line int, name, value string) error {
 	if !k.repeatable {
 		c.seen[k.name], c.values[k.name] = line, value
 	}
-	switch {
-	case k.set != nil:
+	bare, prefixed := strings.CutPrefix(name, "zookeeper.")
+	if loosens := looseningValues[k.name]; line > 0 && prefixed && loosens != nil && loosens(value) {
+		return &Error{File: file, Line: line, Text: fmt.Sprintf(
+			"%s lifts a restriction, but Apache ZooKeeper ignores it because of its prefix: remove the line, or write %s=%s", name, bare, value)}
+	}
+	if k.refusal != nil {
+		c.requests[bare] = request{k.refusal, file, line, name, value}
+	}
+	if k.set == nil && k.refusal == nil && !slices.Contains(c.Ignored, bare) {
+		c.Ignored = append(c.Ignored, bare)
+	}
+	if k.set != nil {
 		err := k.set(c, value)
 		if err != nil && strings.Contains(value, "#") {
 			err = fmt.Errorf("%w; a comment needs a line of its own", err)
 		}
 		remark, remarked := errors.AsType[adjustedValue](err)
 		_, wrong := errors.AsType[malformed](err)
-		switch lenient := (line > 0 || file == jvmFlags) && !slices.Contains(strictKeys, k.name); {
-		case err == nil, lenient && value == "":
+		switch fromApache := line > 0 || file == jvmFlags; {
+		case err == nil, fromApache && value == "" && !slices.Contains(requiredValueKeys, k.name):
 		case remarked:
 			warn("%s", string(remark))
-		case lenient && wrong:
+		case fromApache && wrong && slices.Contains(lenientKeys, k.name):
 			warn("is %q, %v: using the default", value, err)
 		default:
 			return &Error{File: file, Line: line, Text: fmt.Sprintf("%s is %q, %v", name, value, err)}
 		}
-	case k.matchesBehavior(value), value == "":
-	case k.rejected:
-		return &Error{File: file, Line: line, Text: fmt.Sprintf("%s=%s cannot be honoured: %s", name, value, k.instead)}
-	default:
-		warn("has no effect: %s", k.instead)
 	}
 	if strings.HasPrefix(k.name, "superUser") {
 		c.sasl.setSuperUser(name, value)

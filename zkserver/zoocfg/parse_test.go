@@ -93,23 +93,16 @@ authProvider.1=org.apache.zookeeper.server.auth.X509AuthenticationProvider
 
 func TestWarnings(t *testing.T) {
 	tests := []struct{ text, want string }{
-		{"maxResponseCacheSize=400", "zoo.cfg:1: maxResponseCacheSize has no effect: replies are not cached, because encoding them is just as fast"},
 		{"zookeeper.skipACL=true", "zoo.cfg:1: zookeeper.skipACL is true, but ACLs are still checked: only the value yes disables them"},
-		{"skipACL=yes", ""},
+		{"skipACL=yes\nmaxResponseCacheSize=400\nautopurge.purgeInterval=0\nforceSync=no", ""},
+		{"requireClientAuthScheme=sasl", "zoo.cfg:1: requireClientAuthScheme has no effect, as in Apache ZooKeeper: to require SASL, set sessionRequireClientSASLAuth=true"},
 		{"autopurge.snapRetainCount=3\nautopurge.purgeInterval=24", ""},
-		{"autopurge.purgeInterval=0", "zoo.cfg:1: autopurge.purgeInterval has no effect: snapshots and log files are removed as soon as they are obsolete"},
 		{"skipACL=no\nforceSync=yes\nclientPortListenBacklog=-1\nleaderServes=yes", ""},
 		{"\n\nclientPrt=2181", "zoo.cfg:3: clientPrt is not known and has no effect: check its spelling"},
 		{"tickTime=1\ntickTime=2", "zoo.cfg:2: tickTime was already set on line 1: the last value is used"},
-		{"authProvider.1=com.acme.Provider", "zoo.cfg:1: authProvider.1 has no effect: its checks do not run, its clients cannot authenticate, and its ACL entries grant no access, because Java classes cannot be run here"},
-		{"DigestAuthenticationProvider.digestAlg=MD2", "zoo.cfg:1: DigestAuthenticationProvider.digestAlg has no effect, so only SHA-1 digests grant access: use MD5, or a SHA-2 or SHA-3 algorithm such as SHA-256 or SHA3-256"},
-		{"DigestAuthenticationProvider.enabled=false", "zoo.cfg:1: DigestAuthenticationProvider.enabled has no effect: passwords still grant access through digest ACL entries and superDigest: remove those to disable passwords"},
-		{"ssl.authProvider=acme", "zoo.cfg:1: ssl.authProvider has no effect: the provider's checks do not run, so every certificate from a trusted CA is admitted, with its subject as an x509 identity"},
 		{"server.1=a:1:2\nserver.1=b:1:2", "zoo.cfg:2: server.1 was already set: the last value is used. Each server needs its own number"},
-		{"admin.enableServer=maybe", `zoo.cfg:1: admin.enableServer is "maybe", must be true or false: using the default`},
 		{"snapCount=100k", `zoo.cfg:1: snapCount is "100k", must be a number from 2 to 1099511627776: using the default`},
 		{"snapCount=\nmaxCnxns=\nssl.clientAuth=\nsuperDigest=\nadmin.commandURL=\nautopurge.snapRetainCount=\nadmin.serverPort=", ""},
-		{"connection_throttle_tokens=9", "zoo.cfg:1: connection_throttle_tokens has no effect: connections are limited by maxCnxns and maxClientCnxns, and are not throttled"},
 	}
 	for _, tt := range tests {
 		c := parse(t, tt.text)
@@ -132,8 +125,11 @@ func TestErrorsIncludeLineAndRemedy(t *testing.T) {
 		{"tickTime=", `zoo.cfg:1: tickTime is "", must be a number of milliseconds`},
 		{"peerType=", `zoo.cfg:1: peerType is "", must be one of`},
 		{"ssl.keyStore.type=JKS", `zoo.cfg:1: ssl.keyStore.type is "JKS", and only PEM files can be read: convert it: keytool`},
-		{"ssl.crl=true", "zoo.cfg:1: ssl.crl=true cannot be honoured: revocation lists are not checked: remove the line"},
 		{"ssl.protocol=TLSv1.1", `zoo.cfg:1: ssl.protocol is "TLSv1.1", but TLS 1.0 and 1.1 are broken: use TLSv1.2`},
+		{"admin.enableServer=false # unused", "must be true or false; a comment needs a line of its own"},
+		{"maxCnxns=1k", `zoo.cfg:1: maxCnxns is "1k", must be a number`},
+		{"jute.maxbuffer=512", "must be a number of bytes from 1024"},
+		{"DigestAuthenticationProvider.digestAlg=MD2", "must be MD5, SHA1, or"},
 		{"electionAlg=1", `zoo.cfg:1: electionAlg is "1", must be 3`},
 		{"server.x=a:1:2", "zoo.cfg:1: server.x must have a number after the dot, as server.1"},
 		{"server.1=a:1", `zoo.cfg:1: server.1 is "a:1", must be HOST:PORT:ELECTIONPORT`},
@@ -161,7 +157,6 @@ func TestCheckReportsMissingKeys(t *testing.T) {
 		{"dataDir=/d\nclientPort=1\nminSessionTimeout=5\nmaxSessionTimeout=4", "the first must not be above the second"},
 		{"dataDir=/d\nclientPort=1\nserver.1=a:1:2", ""},
 		{"dataDir=/d\nserver.1=a:1:2;2181", ""},
-		{"dataDir=/d\nclientPort=1\nserver.1=a:1:2\nserver.2=b:1:2\ngroup.1=1:2\nweight.1=3", ""},
 		{"dataDir=/d\nclientPort=1\nclient.portUnification=true", ""},
 		{"dataDir=/d\nclientPort=1\nenforce.auth.enabled=true", "enforce.auth.schemes is not set"},
 		{"dataDir=/d\nclientPort=1\nenforce.auth.enabled=true\nenforce.auth.schemes=digest,acme", "enforce.auth.schemes is digest,acme, must list only digest, ip, sasl and x509"},
@@ -256,13 +251,9 @@ func TestPropertiesMatchJava(t *testing.T) {
 	}
 }
 
-// Every key has either a setter or an explanation, and no name appears twice.
-func TestTablesAreComplete(t *testing.T) {
+func TestNoKeyIsInTheTablesTwice(t *testing.T) {
 	names := make(map[string]bool)
-	for _, k := range append(append([]key(nil), supportedKeys...), ignoredKeys...) {
-		if (k.set == nil) == (k.instead == "") {
-			t.Errorf("%s must have exactly one of set and instead", k.name)
-		}
+	for _, k := range tables() {
 		for _, name := range append([]string{k.name}, k.aliases...) {
 			if names[name] {
 				t.Errorf("%s is in the tables twice", name)
@@ -320,7 +311,7 @@ func TestMaxBufferFormats(t *testing.T) {
 			t.Errorf("%q warns %v, want %q", tt.value, c.Warnings, tt.warns)
 		}
 	}
-	for _, bad := range []string{"512", "-0x200000", "0b1111111111111", "1_000_000", "0x", "0xffffffff"} {
+	for _, bad := range []string{"8m", "-0x200000", "0b1111111111111", "1_000_000", "0x", "0xffffffff"} {
 		c := parse(t, "jute.maxbuffer="+bad)
 		if c.MaxBuffer != 0 || len(c.Warnings) != 1 || !strings.Contains(c.Warnings[0].String(), "must be a number of bytes from 1024 to 67108864: using the default") {
 			t.Errorf("%s is %d, and warns %v", bad, c.MaxBuffer, c.Warnings)
@@ -346,7 +337,7 @@ server.1=a:1:2
 server.2=a:3:4
 server.1=b:5:6
 group.1=1:2
-weight.1=0
+weight.1=1
 client.portUnification=true
 `)
 	if err := c.Check("zoo.cfg"); err != nil {
@@ -365,7 +356,7 @@ client.portUnification=true
 	for _, w := range c.Warnings {
 		warned = append(warned, w.Key)
 	}
-	if diff := cmp.Diff([]string{"server.1", "group.1", "client.portUnification"}, warned); diff != "" {
+	if diff := cmp.Diff([]string{"server.1", "client.portUnification"}, warned); diff != "" {
 		t.Error(diff)
 	}
 }

@@ -41,21 +41,12 @@ var saslKeys = []key{
 		c.sasl.allowFailed = strings.EqualFold(v, "true") // like Java's Boolean.getBoolean
 		return nil
 	}},
-	{name: "sessionRequireClientSASLAuth", set: func(c *Config, v string) (err error) {
-		if c.sasl.required, err = parseBool(v); err != nil && !slices.Contains(off, v) {
-			return errors.New("must be true or false") // falling back to the default would admit all clients
-		}
-		return nil
-	}},
+	{name: "sessionRequireClientSASLAuth", set: boolean(func(c *Config) *bool { return &c.sasl.required })},
 }
 
 func setAuthProvider(c *Config, class string) error {
-	switch strings.TrimPrefix(class, "org.apache.zookeeper.server.auth.") {
-	case "SASLAuthenticationProvider":
+	if strings.TrimPrefix(class, providerPackage) == "SASLAuthenticationProvider" {
 		c.sasl.provider = true
-	case "", "DigestAuthenticationProvider", "IPAuthenticationProvider", "X509AuthenticationProvider":
-	default:
-		return adjustedValue("has no effect: its checks do not run, its clients cannot authenticate, and its ACL entries grant no access, because " + noClass)
 	}
 	return nil
 }
@@ -71,15 +62,14 @@ func (c *Config) requiresSASL() bool {
 	return c.sasl.required || c.EnforceAuth && slices.Contains(c.AuthSchemes, "sasl")
 }
 
-// errNoUsers marks a JAAS file that is unreadable or is not meant for a server.
+// errNoUsers marks a JAAS file that is not meant for a server.
 var errNoUsers = errors.New("provides no users")
 
 // LoadSASL applies the JVM's system properties, reads the JAAS file with readFile and sets c.SASL.
 // Call it after all keys are set, and before [Config.Check]. As in Apache ZooKeeper, keys that are
 // already set override the properties.
 //
-// The JAAS file may be left over from Apache ZooKeeper, or belong to another program. An unusable
-// file is therefore an error only if the configuration asks for SASL, and a warning otherwise.
+// As in Apache ZooKeeper, SASL stays off if the JAAS file has only sections for clients.
 func (c *Config) LoadSASL(name string, properties map[string]string, readFile func(string) ([]byte, error)) error {
 	explicit := c.Given(jaasKey) && c.seen[jaasKey] == 0 // by Set
 	if !c.Given(jaasKey) && properties[jaasKey] != "" {
@@ -101,10 +91,12 @@ func (c *Config) LoadSASL(name string, properties map[string]string, readFile fu
 	passwords, err := c.sasl.readPasswords(properties, readFile)
 	if err != nil {
 		problem := fmt.Sprintf("the JAAS file %s %v", c.sasl.file, err)
-		if explicit || c.requiresSASL() || c.sasl.provider && !errors.Is(err, errNoUsers) {
+		if explicit || c.requiresSASL() || !errors.Is(err, errNoUsers) {
 			return &Error{File: name, Text: problem}
 		}
-		c.Warnings = append(c.Warnings, Warning{File: name, Key: "SASL", Text: "is off, because " + problem})
+		if c.sasl.provider {
+			c.Warnings = append(c.Warnings, Warning{File: name, Key: "SASL", Text: "is off, because " + problem})
+		}
 		return nil
 	}
 	c.SASL = SASL{Passwords: passwords, SuperUsers: slices.Sorted(maps.Values(c.sasl.superUsers)), AllowFailed: c.sasl.allowFailed}
@@ -116,7 +108,7 @@ func (c *Config) LoadSASL(name string, properties map[string]string, readFile fu
 func (s *saslSettings) readPasswords(properties map[string]string, readFile func(string) ([]byte, error)) (map[string]string, error) {
 	text, err := readFile(jaasPath(s.file, properties))
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", errNoUsers, err)
+		return nil, fmt.Errorf("is unreadable: %w", err)
 	}
 	sections, err := sasl.ParseJAAS(string(text))
 	if err != nil {

@@ -57,14 +57,13 @@ func TestLoadSASL(t *testing.T) {
 		{"enforce.auth.schemes=ip", file + "digest zookeeper." + required, "{map[a:p] [] false} [sasl] []"},
 		{"enforce.auth.enabled=true\nenforce.auth.schemes=sasl,x509", file + "digest", "{map[a:p] [] false} [sasl x509] []"},
 
-		// These configurations started release 1.1.0, which has no SASL.
-		{"sessionRequireClientSASLAuth=-1", "", disabled + "[]"},
 		{provider, "", disabled + "[zoo.cfg: SASL is off, so"},
-		{provider + file, file + "kerberos zookeeper." + required, disabled + "[JVM flags: zookeeper.sessionRequire"},
-		{provider, file + "missing", disabled + "[zoo.cfg: SASL is off, because the JAAS file missing provides no users: open"},
 		{provider, file + "client", disabled + "[zoo.cfg: SASL is off, because the JAAS file client provides no users: add"},
-		{"", file + "kerberos", disabled + "[zoo.cfg: SASL is off, because the JAAS file kerberos uses Kerberos"},
+		{"", file + "client", disabled + "[]"},
 
+		{provider + file, file + "kerberos zookeeper." + required, "error: zoo.cfg: sessionRequireClientSASLAuth or"},
+		{provider, file + "missing", "error: zoo.cfg: the JAAS file missing is unreadable"},
+		{"", file + "kerberos", "error: zoo.cfg: the JAAS file kerberos uses Kerberos"},
 		{provider, file + "kerberos", "error: zoo.cfg: the JAAS file kerberos uses Kerberos"},
 		{provider, file + "invalid", "error: zoo.cfg: the JAAS file invalid is invalid: line 1"},
 		{provider + "sasl.serverconfig=Other", file + "digest", `error: zoo.cfg: the JAAS file digest has an invalid password for "b"`},

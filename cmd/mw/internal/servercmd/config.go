@@ -3,6 +3,7 @@ package servercmd
 import (
 	"cmp"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"math"
 	"net"
@@ -18,9 +19,8 @@ import (
 )
 
 const (
-	minSegment     = 5 << 20  // the minimum size of a log segment
-	defaultSegment = 16 << 20 // the size of a log segment without preAllocSize
-	segmentReserve = 1 << 20  // the space that a segment needs in addition to the largest request
+	minSegment     = 5 << 20 // the minimum size of a log segment
+	segmentReserve = 1 << 20 // the space that a segment needs in addition to the largest request
 )
 
 // Config builds the server's configuration from the flags, the zoo.cfg and the access file.
@@ -31,12 +31,8 @@ func Config(c *cli.Context) (zkserver.Config, error) {
 
 // settingsAndConfig is like [Config], and also returns the settings.
 func settingsAndConfig(c *cli.Context) (*settings, zkserver.Config, error) {
-	s, cfg, err := configWithUsableJVMFlags(c)
-	if err == nil {
-		err = s.checkRestrictions(cfg)
-	}
+	s, cfg, err := loadSettings(c)
 	if err != nil {
-		s.warn() // Print the warnings before the error: they may reveal that a missing key is only misspelled.
 		return s, cfg, err
 	}
 	if s.ownData(c) {
@@ -48,17 +44,45 @@ func settingsAndConfig(c *cli.Context) (*settings, zkserver.Config, error) {
 	} else {
 		cfg.Dir, err = s.zooData()
 	}
-	s.warnDebianRestrictions(cfg)
-	s.warnUnknownWords(c)
-	for _, notice := range s.jvmNotices() {
-		console.Notef("%s", notice)
-	}
-	s.warn()
+	s.report(c)
 	s.printExposures()
 	if err == nil {
 		s.printAccessSummary(&cfg)
 	}
 	return s, cfg, err
+}
+
+// loadSettings is like [settings.load]. If the configuration has several errors, it prints all but the last.
+func loadSettings(c *cli.Context) (*settings, zkserver.Config, error) {
+	s := new(settings)
+	cfg, err := s.load(c)
+	if err == nil {
+		return s, cfg, nil
+	}
+	s.warn() // Print the warnings before the error: they may reveal that a missing key is only misspelled.
+	if joined, ok := errors.Unwrap(err).(interface{ Unwrap() []error }); ok {
+		all := joined.Unwrap()
+		for _, one := range all[:len(all)-1] {
+			console.Notef("%s", cmdline.ErrorText(one))
+		}
+		err = configError(all[len(all)-1])
+	}
+	return s, cfg, err
+}
+
+// report prints where the settings come from, and the likely mistakes in them.
+func (s *settings) report(c *cli.Context) {
+	for _, notice := range s.jvmNotices() {
+		console.Notef("%s", notice)
+	}
+	if len(s.Ignored) > 0 {
+		console.Notef("these settings have no effect here, and no safety depends on them: %s", strings.Join(s.Ignored, ", "))
+	}
+	if s.SkipACL {
+		console.Notef("skipACL is yes, so every client can read and change every znode")
+	}
+	s.warnUnknownWords(c)
+	s.warn()
 }
 
 // load reads the settings, and builds the configuration except for the data directory. It writes no
@@ -94,7 +118,7 @@ func (s *settings) baseConfig() zkserver.Config {
 		MaxMultiMemory: s.MaxMultiMemory, MaxOutput: s.MaxOutputMemory,
 		Words: s.Words, File: zoocfg.Mask(s.text), SlowSync: s.FsyncWarning,
 		SnapshotEntries: s.SnapCount, SnapshotBytes: s.SnapBytes,
-		DigestHash:  s.DigestHash,
+		DigestHash: s.DigestHash, NoDigest: s.NoDigest,
 		SuperDigest: s.SuperDigest, SkipACL: s.SkipACL, SuperX509: s.X509SuperUser,
 		NoTTL: !s.TTLNodes, EnforceQuotas: s.EnforceQuota, ReconfigEnabled: s.Reconfig, OneVoter: !s.Standalone,
 		SweepInterval: s.ContainerCheck, SweepPerMinute: s.ContainersPerMinute, UnusedContainers: s.NeverUsedContainer,
@@ -102,16 +126,12 @@ func (s *settings) baseConfig() zkserver.Config {
 		SASL:    zkserver.SASL(s.SASL),
 		Control: true, OwnProcess: true,
 	}
-	if s.SkipACL {
-		s.warnf("skipACL", "is yes, so every client can read and change every znode; remove the setting to enforce ACLs")
-	}
 	if s.EnforceAuth {
 		cfg.EnforceAuth = s.AuthSchemes
 	}
 	least := max(minSegment, int64(s.MaxBuffer)+segmentReserve) // a segment must hold the largest request
 	if cfg.SegmentBytes = s.PreAllocBytes; s.PreAllocBytes > 0 && s.PreAllocBytes < least {
 		cfg.SegmentBytes = least
-		s.warnf("preAllocSize", "is too small for the largest request; using log segments of %d KiB", least>>10)
 	}
 	if s.Given("maxCnxns") && s.MaxConns == 0 {
 		cfg.MaxConns = math.MaxInt32
@@ -173,16 +193,9 @@ func (s *settings) tlsConfig(c *cli.Context) (zkserver.TLS, error) {
 	t.ClientAuth = map[string]tls.ClientAuthType{
 		"none": tls.NoClientCert, "want": tls.VerifyClientCertIfGiven, "need": tls.RequireAndVerifyClientCert,
 	}[s.TLS.ClientAuth]
-	var err error
-	if t.CipherSuites, err = cipherSuites(s.TLS.CipherSuites); err != nil {
-		return t, configError(fmt.Errorf("%s: ssl.ciphersuites: %w", s.from(), err))
-	}
 	t.MinVersion, t.MaxVersion = tlsVersionRange(s.TLS.Protocols)
-	if len(s.TLS.CipherSuites) > 0 && len(t.CipherSuites) == 0 { // TLS 1.2 would use Go's default suites
-		if t.MaxVersion == tls.VersionTLS12 {
-			return t, configError(fmt.Errorf("%s: ssl.ciphersuites lists only TLS 1.3 suites, but that version is disabled: add TLSv1.3 to ssl.enabledProtocols", s.from()))
-		}
-		t.MinVersion = tls.VersionTLS13
+	if err := restrictSuites(&t, s.TLS.CipherSuites); err != nil {
+		return t, configError(fmt.Errorf("%s: ssl.ciphersuites: %w", s.from(), err))
 	}
 	if t.Listen == "" || t.ClientAuth == tls.RequireAndVerifyClientCert {
 		return t, nil
@@ -212,9 +225,12 @@ func tlsVersionRange(names []string) (low, high uint16) {
 	return low, high
 }
 
-// cipherSuites maps cipher suite names to IDs. TLS 1.3 suites are accepted but omitted, because Go
-// always enables them.
-func cipherSuites(names []string) (ids []uint16, err error) {
+// restrictSuites allows only the named cipher suites, and the TLS versions that can negotiate one of them.
+func restrictSuites(t *zkserver.TLS, names []string) error {
+	if len(names) == 0 {
+		return nil
+	}
+	hasTLS12 := false
 	for _, name := range names {
 		i := slices.IndexFunc(tls.CipherSuites(), func(s *tls.CipherSuite) bool { return s.Name == name })
 		if i < 0 {
@@ -222,13 +238,24 @@ func cipherSuites(names []string) (ids []uint16, err error) {
 			for _, s := range tls.CipherSuites() {
 				known = append(known, s.Name)
 			}
-			return nil, fmt.Errorf("%q is unknown or insecure; supported suites are %s", name, strings.Join(known, ", "))
+			return fmt.Errorf("%q is unknown or insecure; supported suites are %s", name, strings.Join(known, ", "))
 		}
-		if s := tls.CipherSuites()[i]; slices.Contains(s.SupportedVersions, tls.VersionTLS12) {
-			ids = append(ids, s.ID)
-		}
+		suite := tls.CipherSuites()[i]
+		t.CipherSuites = append(t.CipherSuites, suite.ID)
+		hasTLS12 = hasTLS12 || slices.Contains(suite.SupportedVersions, tls.VersionTLS12)
 	}
-	return ids, nil
+	t.MinVersion, t.MaxVersion = cmp.Or(t.MinVersion, tls.VersionTLS12), cmp.Or(t.MaxVersion, tls.VersionTLS13)
+	if !hasTLS12 {
+		t.MinVersion = tls.VersionTLS13
+	}
+	// With TLS 1.3, Go selects this suite whatever the list has, unless a peer lacks AES instructions.
+	if !slices.Contains(t.CipherSuites, tls.TLS_AES_128_GCM_SHA256) {
+		t.MaxVersion = tls.VersionTLS12
+	}
+	if t.MinVersion > t.MaxVersion {
+		return errors.New("no enabled protocol can use these suites: add TLS_AES_128_GCM_SHA256 for TLSv1.3, or a suite for TLSv1.2")
+	}
+	return nil
 }
 
 // operators returns the HTTP addresses of the AdminServer and the metrics endpoint.
@@ -257,13 +284,16 @@ func (s *settings) operators(c *cli.Context) (zkserver.Operators, error) {
 	return o, err
 }
 
-// warnUnknownWords warns about whitelisted four-letter words that the server does not implement.
+// warnUnknownWords warns about whitelisted entries that are not four-letter words.
 func (s *settings) warnUnknownWords(c *cli.Context) {
 	key := "4lw.commands.whitelist"
 	if c.IsSet("words") {
 		key = "--words"
 	}
-	if _, unknown := operators.NewWhitelist(s.Words); len(unknown) > 0 {
+	_, unknown := operators.NewWhitelist(s.Words)
+	// These two words control Apache ZooKeeper's trace log.
+	unknown = slices.DeleteFunc(unknown, func(word string) bool { return word == "gtmk" || word == "stmk" })
+	if len(unknown) > 0 {
 		console.Notef("warning: %s: this server does not implement %s", key, strings.Join(unknown, ", "))
 	}
 }

@@ -126,7 +126,7 @@ func (s *settings) ensemble(c *cli.Context) (e zkserver.Ensemble, err error) {
 	for _, m := range s.Servers {
 		a := m.Addresses[0]
 		if len(m.Addresses) > 1 {
-			s.warnf(fmt.Sprintf("server.%d", m.ID), "has several addresses; only the first is used")
+			s.Ignored = append(s.Ignored, fmt.Sprintf("the further addresses of server.%d", m.ID))
 		}
 		member := zkserver.Member{Number: m.ID, Address: joinPort(a.Host, a.Port), ElectionPort: a.ElectionPort, Observer: m.Observer}
 		if m.ClientPort != 0 {

@@ -4,169 +4,168 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 	"mvdan.cc/sh/v3/expand"
 	"mvdan.cc/sh/v3/syntax"
-
-	"github.com/mwqueue/mw/internal/sys/lazyregexp"
 )
 
-// jvmScriptNames lists the files next to zoo.cfg that set JVM flags, in the order in which Debian's
-// service and zkEnv.sh read them.
-var jvmScriptNames = []string{"environment", "zookeeper-env.sh", "java.env"}
-
-// unevaluated replaces a command substitution, so that the other flags of the variable stay usable.
-const unevaluated = "$(…)"
-
-// The jvmScripts type holds what can be learned from those files without running a command.
-type jvmScripts struct {
-	vars     shellVariables // the result of the plain, top-level assignments, which alone take effect
-	possible []string       // lists of flags that a shell might pass to the JVM
-}
-
-// readJVMScripts reads the scripts in a directory. It calls warnf with a script's name if a relevant
-// flag may be missing or wrong.
-func readJVMScripts(dir string, warnf func(name, format string, args ...any)) *jvmScripts {
-	j := &jvmScripts{vars: shellVariables{"ZOOCFGDIR": dir}}
-	var paths []string
-	for _, name := range jvmScriptNames {
-		path := filepath.Join(dir, name)
+// jvmScripts returns the scripts that set JVM flags for the zoo.cfg in dir, in the order in which Debian's
+// service and zkEnv.sh read them. An unreadable script is included.
+func jvmScripts(dir string) []string {
+	paths := []string{filepath.Join(dir, "environment")}
+	if path, ok := debianDefaults(dir); ok {
 		paths = append(paths, path)
-		unset, err := j.read(path)
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			warnf(name, "was not fully read (%v): move its settings to zoo.cfg", err)
-		}
-		for _, variable := range unset {
-			warnf(name, "uses $%s in a JVM flag, but that variable is empty: export it, or move the setting to zoo.cfg", variable)
-		}
 	}
-	j.possible = possibleJVMFlags(dir, paths)
-	return j
-}
-
-// read adds the assignments of a script, and returns the empty variables that relevant flags use. It
-// returns an error if it has skipped a statement that may set a relevant property.
-func (j *jvmScripts) read(path string) (unset []string, err error) {
-	text, file, err := parseScript(path)
-	if err != nil {
-		return nil, err
-	}
-	for _, stmt := range file.Stmts {
-		source := text[stmt.Pos().Offset():stmt.End().Offset()]
-		list := assignments(stmt)
-		if len(list) == 0 && (includesFile(stmt) || serverProperty().MatchString(source)) {
-			err = fmt.Errorf("line %d is not a plain assignment", stmt.Pos().Line())
-		}
-		for _, a := range list {
-			if a.Array == nil {
-				unset = append(unset, j.vars.emptyInFlags(text[a.Pos().Offset():a.End().Offset()])...)
-				err = cmp.Or(err, j.vars.assign(a))
-			}
-		}
-	}
-	slices.Sort(unset)
-	return slices.Compact(unset), err
-}
-
-// parseScript reads a script. It returns the text even if the script has a syntax error.
-func parseScript(path string) (text string, file *syntax.File, err error) {
-	b, err := os.ReadFile(path)
-	if err != nil {
-		return "", nil, err
-	}
-	text = strings.ReplaceAll(strings.TrimPrefix(string(b), "\ufeff"), "\r\n", "\n")
-	file, err = syntax.NewParser().Parse(strings.NewReader(text), "")
-	return text, file, err
-}
-
-// includesFile reports whether a statement includes another script, also inside a loop or behind a condition.
-func includesFile(stmt *syntax.Stmt) (found bool) {
-	syntax.Walk(stmt, func(node syntax.Node) bool {
-		if call, ok := node.(*syntax.CallExpr); ok && len(call.Args) > 1 && isInclude(call.Args[0].Lit()) {
-			found = true
-		}
-		return !found
+	paths = append(paths, filepath.Join(dir, "zookeeper-env.sh"), filepath.Join(dir, "java.env"))
+	return slices.DeleteFunc(paths, func(path string) bool {
+		info, err := os.Stat(path)
+		return errors.Is(err, fs.ErrNotExist) || err == nil && info.IsDir()
 	})
-	return found
 }
 
-// assignments returns the assignments of a statement such as "A=1" or "export A=1".
-func assignments(stmt *syntax.Stmt) []*syntax.Assign {
-	switch cmd := stmt.Cmd.(type) {
-	case *syntax.DeclClause:
-		return cmd.Args
-	case *syntax.CallExpr:
-		if len(cmd.Args) == 0 {
-			return cmd.Assigns
-		}
+// debianDefaults returns the path of /etc/default/zookeeper, if dir is the directory that Debian's service
+// uses: /etc/zookeeper/conf, or the target of that link.
+func debianDefaults(dir string) (path string, ok bool) {
+	root, inEtc := strings.CutSuffix(filepath.Dir(dir), "/etc/zookeeper")
+	if !inEtc {
+		return "", false
 	}
-	return nil
+	given, _ := os.Stat(dir)
+	used, _ := os.Stat(root + "/etc/zookeeper/conf")
+	return root + "/etc/default/zookeeper", os.SameFile(given, used)
 }
 
 // The shellVariables type holds the assignments of shell scripts, which override the environment.
 type shellVariables map[string]string
 
-func (v shellVariables) get(name string) string {
+func (v shellVariables) lookup(name string) (string, bool) {
 	if value, ok := v[name]; ok {
-		return value
+		return value, true
 	}
-	return os.Getenv(name)
+	return os.LookupEnv(name)
 }
 
-// assign applies one assignment.
-func (v shellVariables) assign(a *syntax.Assign) error {
-	if a.Naked || a.Name == nil {
-		return nil
-	}
-	value, err := v.expand(a.Value)
+func (v shellVariables) get(name string) string {
+	value, _ := v.lookup(name)
+	return value
+}
+
+// read adds the assignments of a script. It fails if the script has any other statement.
+func (v shellVariables) read(path string) error {
+	text, err := os.ReadFile(path)
 	if err != nil {
-		return fmt.Errorf("line %d: %w", a.Pos().Line(), err)
+		return fmt.Errorf("%w, and that file may restrict access", err)
 	}
-	if a.Append {
-		value = v.get(a.Name.Value) + value
+	return v.parse(path, string(text))
+}
+
+func (v shellVariables) parse(name, text string) error {
+	text = strings.ReplaceAll(strings.TrimPrefix(text, "\ufeff"), "\r\n", "\n")
+	file, err := syntax.NewParser().Parse(strings.NewReader(text), name)
+	if err != nil {
+		return err
 	}
-	v[a.Name.Value] = value
+	for _, stmt := range file.Stmts {
+		list, ok := plainAssignments(stmt)
+		if !ok {
+			return fmt.Errorf("%s:%d: this is not a plain assignment, so only a shell can tell whether it restricts access", name, stmt.Pos().Line())
+		}
+		// The command export expands all of its arguments before it assigns the first.
+		target := v
+		if _, isExport := stmt.Cmd.(*syntax.DeclClause); isExport {
+			target = shellVariables{}
+		}
+		for _, a := range list {
+			if a.Naked {
+				continue
+			}
+			value, err := v.expand(a.Value)
+			if err != nil {
+				return fmt.Errorf("%s:%d: %w", name, a.Pos().Line(), err)
+			}
+			if a.Append {
+				value = cmp.Or(target[a.Name.Value], v.get(a.Name.Value)) + value
+			}
+			target[a.Name.Value] = value
+		}
+		maps.Copy(v, target)
+	}
 	return nil
 }
 
-// expand returns the value of a word, and runs no command.
-func (v shellVariables) expand(word *syntax.Word) (string, error) {
-	return expandWith(expand.FuncEnviron(v.get), func(cfg *expand.Config) (string, error) { return expand.Literal(cfg, word) })
-}
-
-// expandWith calls a function of package expand with the given variables, and runs no command.
-func expandWith[T any](env expand.Environ, f func(*expand.Config) (T, error)) (value T, err error) {
-	defer func() {
-		if r := recover(); r != nil { // package expand panics on some expansions that it does not implement
-			err = fmt.Errorf("unsupported expansion: %v", r)
-		}
-	}()
-	return f(&expand.Config{
-		Env: env,
-		CmdSubst: func(w io.Writer, _ *syntax.CmdSubst) error {
-			_, err := io.WriteString(w, unevaluated)
-			return err
-		},
-		ProcSubst: func(*syntax.ProcSubst) (string, error) { return unevaluated, nil },
-	})
-}
-
-// variableInFlag matches a relevant flag up to the first variable in its value, if that variable has
-// no default.
-var variableInFlag = lazyregexp.New(serverPropertyPattern + `[^\s$]*\$(\w+|\{\w+\})`)
-
-// emptyInFlags returns the empty variables that the relevant flags of an assignment use.
-func (v shellVariables) emptyInFlags(source string) (names []string) {
-	for _, match := range variableInFlag().FindAllStringSubmatch(source, -1) {
-		if name := strings.Trim(match[len(match)-1], "{}"); v.get(name) == "" {
-			names = append(names, name)
-		}
+// plainAssignments returns the assignments of a statement such as A=1 or export A="$B ${C:-2}". It fails for any
+// other statement.
+func plainAssignments(stmt *syntax.Stmt) (list []*syntax.Assign, ok bool) {
+	switch cmd := stmt.Cmd.(type) {
+	case *syntax.DeclClause:
+		list, ok = cmd.Args, cmd.Variant.Value == "export"
+	case *syntax.CallExpr:
+		list, ok = cmd.Assigns, len(cmd.Args) == 0
 	}
-	return names
+	ok = ok && !stmt.Background && len(stmt.Redirs) == 0
+	for _, a := range list {
+		ok = ok && a.Name != nil && a.Index == nil && a.Array == nil && isPlainValue(a.Value)
+	}
+	return list, ok
+}
+
+// isPlainValue reports whether a word has only text, variables, and variables with a default.
+func isPlainValue(word *syntax.Word) bool {
+	return word == nil || !slices.ContainsFunc(word.Parts, func(part syntax.WordPart) bool { return !isPlainPart(part, false) })
+}
+
+func isPlainPart(part syntax.WordPart, quoted bool) bool {
+	switch part := part.(type) {
+	case *syntax.Lit:
+		return quoted || !strings.Contains(part.Value, `\`) // Package expand removes escapes only inside quotes.
+	case *syntax.SglQuoted:
+		return true
+	case *syntax.DblQuoted:
+		return !slices.ContainsFunc(part.Parts, func(part syntax.WordPart) bool { return !isPlainPart(part, true) })
+	case *syntax.ParamExp:
+		hasOperator := part.Excl || part.Length || part.Index != nil || part.Slice != nil || part.Repl != nil || part.Names != 0
+		if hasOperator || part.Param == nil || !syntax.ValidName(part.Param.Value) {
+			return false
+		}
+		return part.Exp == nil || part.Exp.Op == syntax.DefaultUnsetOrNull && isPlainValue(part.Exp.Word)
+	}
+	return false
+}
+
+// expand returns the value of a plain word. A start script may have defined a variable that is not set here, so the
+// value has a marker in its place: see [cutUnset]. The variables for flags are empty by default.
+func (v shellVariables) expand(word *syntax.Word) (string, error) {
+	if word == nil {
+		return "", nil
+	}
+	markers := map[string]string{}
+	syntax.Walk(word, func(node syntax.Node) bool {
+		if p, ok := node.(*syntax.ParamExp); ok && p.Exp == nil {
+			if _, set := v.lookup(p.Param.Value); !set && !slices.Contains(jvmVariables, p.Param.Value) {
+				markers[p.Param.Value] = "\ufff9" + p.Param.Value + "\ufffb"
+			}
+		}
+		return true
+	})
+	env := expand.FuncEnviron(func(name string) string { return cmp.Or(markers[name], v.get(name)) })
+	return expand.Literal(&expand.Config{Env: env}, word)
+}
+
+// unsetMarker matches the name of a variable between two of Unicode's annotation characters.
+var unsetMarker = lazyregexp.New("\ufff9(\\w+)\ufffb")
+
+// cutUnset returns the text before the first marker of an unset variable, and the name of that variable.
+func cutUnset(text string) (before, variable string, found bool) {
+	at := unsetMarker().FindStringSubmatchIndex(text)
+	if at == nil {
+		return text, "", false
+	}
+	return text[:at[0]], text[at[2]:at[3]], true
 }

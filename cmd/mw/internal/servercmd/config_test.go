@@ -20,6 +20,13 @@ import (
 // configure returns the configuration that "mw server" builds from args.
 func configure(t *testing.T, args ...string) (cfg zkserver.Config, err error) {
 	t.Helper()
+	runAsServer(t, args, func(c *cli.Context) { cfg, err = Config(c) })
+	return cfg, err
+}
+
+// runAsServer calls action with the flags of "mw server".
+func runAsServer(t *testing.T, args []string, action func(*cli.Context)) {
+	t.Helper()
 	if os.Getenv("MW_ACCESS") == "" {
 		t.Setenv("MW_ACCESS", "none") // ignore the developer's own access file
 	}
@@ -27,7 +34,7 @@ func configure(t *testing.T, args ...string) (cfg zkserver.Config, err error) {
 	for _, c := range app.Commands {
 		if c.Name == "server" {
 			c.Action = func(c *cli.Context) error {
-				cfg, err = Config(c)
+				action(c)
 				return nil
 			}
 		}
@@ -35,7 +42,6 @@ func configure(t *testing.T, args ...string) (cfg zkserver.Config, err error) {
 	if e := app.Run(append([]string{"mw", "server"}, args...)); e != nil {
 		t.Fatal(e)
 	}
-	return cfg, err
 }
 
 func TestDefaultConfig(t *testing.T) {
@@ -90,7 +96,7 @@ metricsProvider.className=PrometheusMetricsProvider
 		Shared: true, SuperDigest: "super:x", SuperX509: "CN=admin", X509: true, SweepInterval: 500 * time.Millisecond,
 		TLS: zkserver.TLS{
 			Listen: ":2281", Cert: "/etc/server.pem", Key: "/etc/server.pem", CA: "/etc/ca.pem", ClientAuth: tls.RequireAndVerifyClientCert,
-			MinVersion: tls.VersionTLS12, MaxVersion: tls.VersionTLS12, CipherSuites: []uint16{tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256},
+			MinVersion: tls.VersionTLS12, MaxVersion: tls.VersionTLS12, CipherSuites: []uint16{tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256, tls.TLS_AES_128_GCM_SHA256},
 		},
 		Operators: zkserver.Operators{Admin: "127.0.0.1:8080", AdminPath: "/commands", Metrics: "127.0.0.1:7000", ProcessMetrics: true, Idle: 30 * time.Second, AdminMayFail: true, MetricsMayFail: true},
 	}
@@ -300,7 +306,7 @@ func TestOnlyTLS13SuitesDisableTLS12(t *testing.T) {
 
 func TestDigestAlgorithmNames(t *testing.T) {
 	for name, want := range map[string]crypto.Hash{
-		"SHA-256": crypto.SHA256, "sha3-256": crypto.SHA3_256, "SHA1": crypto.SHA1, "SHA-512/256": crypto.SHA512_256, "MD2": 0,
+		"SHA-256": crypto.SHA256, "sha3-256": crypto.SHA3_256, "SHA1": crypto.SHA1, "SHA-512/256": crypto.SHA512_256,
 	} {
 		cfg, err := configure(t, "--data", t.TempDir(), "--set", "DigestAuthenticationProvider.digestAlg="+name)
 		if err != nil || cfg.DigestHash != want {

@@ -28,12 +28,7 @@ type settings struct {
 
 	startsEmpty bool // true if the data directory is in dataDir and has no data yet
 
-	sources  map[string]string // the variable that sets each system property
-	optional []string          // the system properties that the server may start without
-	skipped  map[string]error  // the optional properties to ignore, with the reason
-
-	// unapplied holds the keys that a JVM flag enables or may enable without effect, with the reason.
-	unapplied map[string]error
+	sources map[string]string // the variable that sets each system property
 
 	access *serverAccess // nil if there is no access file or a zoo.cfg is used
 }
@@ -128,12 +123,16 @@ func (s *settings) check(c *cli.Context) error {
 	if s.ownData(c) && s.DataDir == "" {
 		s.DataDir = "-" // a placeholder that passes validation and is never used
 	}
-	if err := s.LoadSASL(s.from(), s.usedJVMProperties(), os.ReadFile); err != nil {
+	properties, err := s.jvmProperties(c)
+	if err != nil {
+		return err
+	}
+	if err := s.LoadSASL(s.from(), properties, os.ReadFile); err != nil {
 		return configError(err)
 	}
-	if s.isEnsemble(c) {
-		s.limitMaxBufferFlag()
-	}
+	// These flags start the endpoints, so the keys that restrict them apply.
+	s.Admin.Enabled = s.Admin.Enabled || c.String("admin") != ""
+	s.Metrics.Prometheus = s.Metrics.Prometheus || c.String("metrics") != ""
 	if err := s.Check(s.from()); err != nil {
 		return configError(err)
 	}
@@ -165,7 +164,7 @@ func (s *settings) warnf(key, format string, args ...any) {
 	s.Warnings = append(s.Warnings, zoocfg.Warning{File: s.from(), Key: key, Text: fmt.Sprintf(format, args...)})
 }
 
-// warn prints the collected warnings, such as keys that have no effect.
+// warn prints the collected warnings, such as misspelled keys.
 func (s *settings) warn() {
 	for _, w := range s.Warnings {
 		console.Notef("warning: %s", w)

@@ -53,9 +53,11 @@ const serverDescription = `Serves mw and any ZooKeeper client, and prints its ad
 Every acknowledged write is on disk under --data, so the server is safe to kill.
 
 Replacing Apache ZooKeeper:
-   --config reads a zoo.cfg and your JVM flags, and warns about settings that
-   have no effect. Flags and --set override both; --set also accepts Java system
-   property names. Data is stored in the subdirectory mw of dataDir (or
+   --config reads a zoo.cfg and your JVM flags. The server refuses to start if
+   it cannot enforce a setting that protects data or restricts access; --check
+   reports those settings while the old server still runs.
+   Flags and --set override the file and the JVM flags; --set also accepts Java
+   system property names. Data is stored in the subdirectory mw of dataDir (or
    dataLogDir). Use "mw server import" to convert Apache ZooKeeper's data.
 
 Security:
@@ -106,6 +108,8 @@ func serverFlags() []cli.Flag {
 	return append([]cli.Flag{
 		&cli.StringFlag{Name: "config", Usage: "read the configuration from `FILE`, in Apache ZooKeeper's zoo.cfg format"},
 		&cli.StringSliceFlag{Name: "set", Aliases: []string{"D"}, Usage: "set a zoo.cfg key as `KEY=VALUE`; repeatable"},
+		&cli.BoolFlag{Name: "jvm-env-sourced", Usage: "take the JVM flags only from the environment, because a shell has sourced java.env"},
+		&cli.BoolFlag{Name: "check", Usage: "check the configuration and exit, without changing anything"},
 		&cli.StringFlag{Name: "listen", Usage: "listen on `ADDR`; port 0 picks a free port", DefaultText: "127.0.0.1:2181"},
 		cmdline.DataFlag("server", "store data in `DIR`"),
 		&cli.StringSliceFlag{Name: "member", Category: ensembleFlags, Usage: "an ensemble member as `N=HOST:PORT`; repeatable or comma-separated"},
@@ -131,6 +135,9 @@ func serverFlags() []cli.Flag {
 }
 
 func runServer(c *cli.Context) error {
+	if c.Bool("check") {
+		return checkServer(c)
+	}
 	log, err := cmdline.NewLogger(c, zerolog.InfoLevel)
 	if err != nil {
 		return err
