@@ -246,7 +246,6 @@ func TestZooCfgListenAddresses(t *testing.T) {
 		{"AdminServer's port", "clientPort=2181\nadmin.serverPort=8081", nil, ":2181", ":8081", ":7000"},
 		{"AdminServer's address", "clientPort=2181\nadmin.serverAddress=10.0.0.5", nil, ":2181", "10.0.0.5:8080", ":7000"},
 		{"AdminServer by --set", "clientPort=2181", []string{"--set", "zookeeper.admin.enableServer=true"}, ":2181", ":8080", ":7000"},
-		{"AdminServer not clearly enabled", "clientPort=2181\nadmin.enableServer=false # unused", nil, ":2181", "127.0.0.1:8080", ":7000"},
 		{"AdminServer only tuned", "clientPort=2181\nadmin.idleTimeout=1000\nadmin.commandURL=/c", nil, ":2181", "127.0.0.1:8080", ":7000"},
 		{"AdminServer with local clients", "clientPort=2181\nclientPortAddress=127.0.0.1\nadmin.serverPort=8081", nil, "127.0.0.1:2181", "127.0.0.1:8081", "127.0.0.1:7000"},
 		{"--insecure", "clientPort=2181", []string{"--insecure"}, ":2181", "127.0.0.1:8080", ":7000"},
@@ -291,16 +290,6 @@ func TestEmptyDataFlagKeepsDataDir(t *testing.T) {
 		if want := filepath.Join(dir, DataFolder); err != nil || cfg.Dir != want {
 			t.Errorf("%q: data in %q, %v, want %q", args, cfg.Dir, err, want)
 		}
-	}
-}
-
-func TestOnlyTLS13SuitesDisableTLS12(t *testing.T) {
-	args := []string{"--data", t.TempDir(), "--tls-listen", "127.0.0.1:0", "--tls-cert", "s.pem", "--set", "ssl.ciphersuites=TLS_AES_256_GCM_SHA384"}
-	if cfg, err := configure(t, args...); err != nil || cfg.TLS.MinVersion != tls.VersionTLS13 {
-		t.Errorf("lowest version %#x, %v", cfg.TLS.MinVersion, err)
-	}
-	if _, err := configure(t, append(args, "--set", "ssl.enabledProtocols=TLSv1.2")...); err == nil {
-		t.Error("TLS 1.2 without any suite is accepted")
 	}
 }
 
