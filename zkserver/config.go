@@ -29,6 +29,9 @@ type Config struct {
 	// Listener is used instead of Listen unless it is nil. The Server closes it.
 	Listener net.Listener
 
+	// IPv4Only keeps all of the server's ports off IPv6. By default, a port on all addresses accepts both versions.
+	IPv4Only bool
+
 	// Shared lets every account on this machine connect. By default, on Linux, a port on loopback admits only this
 	// process's account, root and the members of the Unix group SharedGroup, unless the port requires a certificate.
 	Shared      bool

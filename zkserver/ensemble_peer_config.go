@@ -227,7 +227,7 @@ func (s *Server) openTransport() (ensemble.Transport, error) {
 		if e.Listen != "" {
 			addr = e.Listen
 		}
-		l, err := peers.Listen(addr, s.log.With().Int("member", e.Number).Logger())
+		l, err := peers.Listen(s.cfg.network(), addr, s.log.With().Int("member", e.Number).Logger())
 		if err != nil {
 			return nil, fmt.Errorf("zkserver: member %d: %w", e.Number, err)
 		}

@@ -18,6 +18,14 @@ import (
 	"github.com/mwqueue/mw/zkserver/operators"
 )
 
+// network returns the first argument of net.Listen for every port.
+func (c *Config) network() string {
+	if c.IPv4Only {
+		return "tcp4"
+	}
+	return "tcp"
+}
+
 // listen opens the plaintext client listener. It returns nil if TLS.Only is set.
 func listen(cfg Config) (net.Listener, error) {
 	if cfg.TLS.Only {
@@ -26,7 +34,7 @@ func listen(cfg Config) (net.Listener, error) {
 	if cfg.Listener != nil {
 		return cfg.Listener, nil
 	}
-	l, err := net.Listen("tcp", cfg.Listen)
+	l, err := net.Listen(cfg.network(), cfg.Listen)
 	if err != nil {
 		return nil, fmt.Errorf("zkserver: %w", err)
 	}
@@ -48,13 +56,13 @@ func (s *Server) openListeners() (err error) {
 	case t.Listener != nil:
 		s.tlsListener = t.Listener
 	case t.Listen != "":
-		if s.tlsListener, err = net.Listen("tcp", t.Listen); err != nil {
+		if s.tlsListener, err = net.Listen(s.cfg.network(), t.Listen); err != nil {
 			return fmt.Errorf("zkserver: %w", err)
 		}
 	}
 	s.cfg.Operators.CertFile, s.cfg.Operators.PeerCertFile = t.Cert, s.cfg.Ensemble.TLS.Cert
 	s.cfg.Operators.CAFile, s.cfg.Operators.PeerCAFile = t.CA, s.cfg.Ensemble.TLS.CA
-	s.cfg.Operators.Gate = s.gate
+	s.cfg.Operators.Gate, s.cfg.Operators.Network = s.gate, s.cfg.network()
 	if s.endpoints, err = operators.Listen(s.cfg.Operators, s, s.log, rateLimited(s.cfg.Log)); err != nil {
 		return fmt.Errorf("zkserver: %w", err)
 	}

@@ -1,6 +1,7 @@
 package operators
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -41,6 +42,9 @@ type Config struct {
 
 	// TLS is used on non-loopback addresses. If it is nil, all addresses serve plain HTTP.
 	TLS *tls.Config
+
+	// Network is the first argument of net.Listen. The server sets it. Default: tcp.
+	Network string
 
 	// Gate keeps other accounts from the endpoints. The server sets it.
 	Gate *socket.Gate
@@ -157,7 +161,7 @@ func (e *Endpoints) warnIfUnavailable(err error, text string) {
 }
 
 func (e *Endpoints) listen(addr string, h http.Handler, errorLog *log.Logger) (net.Addr, error) {
-	l, err := net.Listen("tcp", addr)
+	l, err := net.Listen(cmp.Or(e.cfg.Network, "tcp"), addr)
 	if err != nil {
 		return nil, err
 	}

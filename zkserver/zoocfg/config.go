@@ -28,6 +28,9 @@ type Config struct {
 	SecureClientPort    int
 	SecureClientAddress string
 
+	// IPv4Only keeps all ports off IPv6.
+	IPv4Only bool
+
 	// PortUnification makes the plaintext client port accept TLS connections too.
 	PortUnification bool
 

@@ -14,7 +14,7 @@ const jvmFlags = "JVM flags"
 
 // bareKeys lists the keys whose system property has no prefix.
 var bareKeys = []string{
-	"jute.maxbuffer", "readonlymode.enabled",
+	"jute.maxbuffer", "readonlymode.enabled", "java.net.preferIPv4Stack",
 	"znode.container.checkIntervalMs", "znode.container.maxPerMinute", "znode.container.maxNeverUsedIntervalMs",
 }
 

@@ -23,6 +23,7 @@ func TestJVMFlags(t *testing.T) {
 		{"", "jute.maxbuffer=0x800000", maxBuffer, "8388608 []"},
 		{"", digest, func(c Config) any { return c.SuperDigest }, "super:x [zoo.cfg: DigestAuthenticationProvider.superDigest matches no password"},
 		{"", "zookeeper.4lw.commands.whitelist=*", func(c Config) any { return c.Words }, "[*] []"},
+		{"", "java.net.preferIPv4Stack=true", func(c Config) any { return c.IPv4Only }, "true []"},
 		{"", "readonlymode.enabled=true", func(c Config) any { return c.ReadOnly }, "true []"},
 		{"", "znode.container.maxPerMinute=7", func(c Config) any { return c.ContainersPerMinute }, "7 []"},
 		{"", "zookeeper.maxWatchMemory=4g", func(c Config) any { return c.MaxWatchMemory }, "4294967296 []"},

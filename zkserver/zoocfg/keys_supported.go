@@ -46,6 +46,7 @@ var supportedKeys = []key{
 	{name: "maxClientCnxns", set: limit(func(c *Config) *int { return &c.MaxClientConns })},
 	{name: "clientPortAddress", set: host(func(c *Config) *string { return &c.ClientAddress })},
 	{name: "secureClientPortAddress", set: host(func(c *Config) *string { return &c.SecureClientAddress })},
+	{name: "java.net.preferIPv4Stack", set: boolean(func(c *Config) *bool { return &c.IPv4Only })},
 	{name: "minSessionTimeout", set: sessionTimeout(func(c *Config) *time.Duration { return &c.MinSessionTimeout })},
 	{name: "maxSessionTimeout", set: sessionTimeout(func(c *Config) *time.Duration { return &c.MaxSessionTimeout })},
 	{name: "fsync.warningthresholdms", set: millis(func(c *Config) *time.Duration { return &c.FsyncWarning }, 0)},

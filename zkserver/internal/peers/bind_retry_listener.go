@@ -1,7 +1,7 @@
 // Package peers sets up the connections between ensemble members. It provides a listener for host
 // names that may not resolve yet, and adds TLS to the transport.
 //
-//	l, err := peers.Listen("zk1:2888", log)
+//	l, err := peers.Listen("tcp", "zk1:2888", log)
 //	cfg := tcp.Config{Listener: l, …}
 //	err = peers.TLS{Cert: "zk1.pem", Key: "zk1.pem", CA: "ca.pem"}.Secure(&cfg, log)
 //	transport, err := tcp.New(cfg)
@@ -22,11 +22,11 @@ const retryInterval = time.Second
 // Listen listens on addr for connections from other members. It succeeds even if the host name does
 // not resolve yet, which happens in clusters that create DNS records after a machine starts. Accept
 // then binds the address as soon as the name resolves.
-func Listen(addr string, log zerolog.Logger) (net.Listener, error) {
-	l, err := net.Listen("tcp", addr)
+func Listen(network, addr string, log zerolog.Logger) (net.Listener, error) {
+	l, err := net.Listen(network, addr)
 	if _, unresolved := errors.AsType[*net.DNSError](err); unresolved {
 		log.Warn().Str("addr", addr).Err(err).Msg("own address does not resolve yet, will try again")
-		return &retryListener{addr: addr, log: log, done: make(chan struct{})}, nil
+		return &retryListener{network: network, addr: addr, log: log, done: make(chan struct{})}, nil
 	}
 	if err == nil {
 		log.Info().Stringer("addr", l.Addr()).Msg("listening for the other members")
@@ -37,9 +37,9 @@ func Listen(addr string, log zerolog.Logger) (net.Listener, error) {
 // A retryListener binds its address as soon as the host name resolves. Close may be called
 // concurrently with Accept.
 type retryListener struct {
-	addr string
-	log  zerolog.Logger
-	done chan struct{} // closed by Close
+	network, addr string
+	log           zerolog.Logger
+	done          chan struct{} // closed by Close
 
 	mu     sync.Mutex // protects the fields below
 	inner  net.Listener
@@ -74,7 +74,7 @@ func (l *retryListener) open() (net.Listener, error) {
 	if inner != nil {
 		return inner, nil
 	}
-	inner, err := net.Listen("tcp", l.addr)
+	inner, err := net.Listen(l.network, l.addr)
 	if err != nil {
 		return nil, err
 	}

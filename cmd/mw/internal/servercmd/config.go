@@ -120,8 +120,8 @@ func (s *settings) baseConfig() zkserver.Config {
 		NoTTL: !s.TTLNodes, EnforceQuotas: s.EnforceQuota, ReconfigEnabled: s.Reconfig, OneVoter: !s.Standalone,
 		SweepInterval: s.ContainerCheck, SweepPerMinute: s.ContainersPerMinute, UnusedContainers: s.NeverUsedContainer,
 		ReadOnlyMode: s.ReadOnly, LinearizableReads: s.Linearizable,
-		SASL:    zkserver.SASL(s.SASL),
-		Control: true, OwnProcess: true,
+		SASL:     zkserver.SASL(s.SASL),
+		IPv4Only: s.IPv4Only, Control: true, OwnProcess: true,
 	}
 	if s.EnforceAuth {
 		cfg.EnforceAuth = s.AuthSchemes

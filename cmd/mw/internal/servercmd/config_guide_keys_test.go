@@ -30,7 +30,8 @@ const (
 		ssl.ciphersuites=TLS_AES_128_GCM_SHA256 ssl.clientAuth=want ssl.quorum.hostnameVerification=false admin.enableServer=false
 		admin.serverAddress=127.0.0.2 admin.serverPort=8081 admin.idleTimeout=5 admin.commandURL=/zk
 		metricsProvider.className=org.apache.zookeeper.metrics.impl.DefaultMetricsProvider metricsProvider.httpHost=127.0.0.2
-		metricsProvider.httpPort=7001 metricsProvider.exportJvmInfo=false dynamicConfigFile=members.cfg`
+		metricsProvider.httpPort=7001 metricsProvider.exportJvmInfo=false dynamicConfigFile=members.cfg
+		java.net.preferIPv4Stack=true`
 
 	refusedKeys = `audit.enable=true ensembleAuthName=production serverCnxnFactory=com.example.Factory fips-mode=true authProvider.1=com.example.Provider
 		electionAlg=1 group.1=1:2 weight.1=0 weight.2=2 ssl.authProvider=custom ssl.context.supplier.class=com.example.Context
