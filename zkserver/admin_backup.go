@@ -74,6 +74,12 @@ func BackupDir(ctx context.Context, dir string, w io.Writer) error {
 	})
 }
 
+// A DirInfo describes a data directory.
+type DirInfo = ensemble.DirInfo
+
+// ReadDirInfo describes a data directory, which may be missing or in use.
+func ReadDirInfo(dir string) (DirInfo, error) { return ensemble.ReadDirInfo(dir) }
+
 // A LogEnd is the position of a log's last entry. Compare the LogEnds of stopped members to find
 // the member with the newest writes.
 type LogEnd = ensemble.LogEnd

@@ -253,7 +253,7 @@ func (s *Server) reportEnsemble(rep *operators.Report) {
 	if role.Leading { // role.Leader may be unset if this member was a standalone server before
 		q.Leader, role.HasLeader = e.Number, true
 	}
-	rep.Quorum = q
+	rep.Quorum, rep.Waiting = q, status.Waiting
 	rep.Mode = s.mode(role)
 	rep.Serving = rep.Serving && (role.HasLeader && s.serves() || s.reportsReadOnly())
 	rep.ReadOnly = s.reportsReadOnly()

@@ -323,5 +323,6 @@ var ErrBackup = backup.ErrInvalid
 func ReadBackup(r io.Reader) (*Backup, error) { return backup.Read(r) }
 
 // Import creates a data directory that contains the tree t, at its last zxid and without sessions.
-// dir must not exist, or must be empty except for lost+found. The caller must not use t afterwards.
+// dir must not exist, or must be empty except for lost+found, or must belong to a stopped member that has
+// never joined an ensemble. The caller must not use t afterwards.
 func Import(dir string, t *tree.Tree) error { return backup.Import(dir, t) }

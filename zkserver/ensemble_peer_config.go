@@ -28,6 +28,9 @@ type Ensemble struct {
 	// reconfig adds it.
 	Join bool
 
+	// Predecessor describes what Apache ZooKeeper has left on this member. It applies until the member has data.
+	Predecessor Predecessor
+
 	// Listen is the address on which to accept the other members' connections. If its host name
 	// does not resolve yet, the server retries. Default: this member's Address.
 	Listen string
@@ -50,6 +53,19 @@ type Ensemble struct {
 	// InitLimit only appears in monitoring output, because a member may take any time to catch up.
 	InitLimit int
 }
+
+// A Predecessor describes what Apache ZooKeeper has left on a member. A member with such data founds no ensemble, and
+// joins only an ensemble that has imported that data.
+type Predecessor = ensemble.Predecessor
+
+// [Server.Run] returns these errors instead of losing transactions of a [Predecessor].
+var (
+	// ErrOutdatedImport means that another member has newer transactions than this member has imported.
+	ErrOutdatedImport = ensemble.ErrOutdatedImport
+
+	// ErrNotImported means that this member has transactions that the running ensemble has not imported.
+	ErrNotImported = ensemble.ErrNotImported
+)
 
 // standalone reports whether no members are configured.
 func (e *Ensemble) standalone() bool { return len(e.Members) == 0 }

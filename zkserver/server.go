@@ -214,6 +214,7 @@ func (s *Server) openState() error {
 		Members:         cfg.Ensemble.list(),
 		Number:          cfg.Ensemble.Number,
 		Join:            cfg.Ensemble.Join,
+		Predecessor:     cfg.Ensemble.Predecessor,
 		Transport:       transport,
 		Hear:            s.receiveReport,
 		GuestAt:         cfg.Ensemble.mayAnswerGuest,

@@ -2,9 +2,13 @@ package apache
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/mwqueue/mw/zkserver/wire"
@@ -27,12 +31,46 @@ func (p Position) After(q Position) bool {
 // missing directory counts as empty, and so does the output of [Write] until a server logs a transaction
 // there. A damaged log counts up to the damage.
 func ReadPosition(dirs ...string) (Position, error) {
+	p, _, err := readPosition(dirs)
+	return p, err
+}
+
+// LastZxid returns the highest zxid in the snapshots and logs in dirs. Unlike [ReadPosition], it counts every
+// snapshot, because a snapshot from a leader or from [Write] has transactions that are in no log.
+func LastZxid(dirs ...string) (int64, error) {
+	p, snapshots, err := readPosition(dirs)
+	for _, s := range snapshots {
+		p.Zxid = max(p.Zxid, s.zxid)
+	}
+	return p.Zxid, err
+}
+
+// EpochStart returns the zxid that starts the last epoch in which the member with this dataDir has led, or has
+// synchronized with a leader. The member has every committed transaction with a lower zxid, so other members' further
+// transactions from earlier epochs were never acknowledged. The result is 0 for a standalone server.
+func EpochStart(dataDir string) (int64, error) {
+	name := filepath.Join(filesDir(dataDir), "currentEpoch")
+	text, err := os.ReadFile(name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return 0, nil
+	}
+	if err != nil {
+		return 0, err
+	}
+	epoch, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 31)
+	if err != nil {
+		return 0, fmt.Errorf("%w: %s does not contain an epoch", ErrDamaged, name)
+	}
+	return int64(epoch) << 32, nil
+}
+
+func readPosition(dirs []string) (Position, []file, error) {
 	var snapshots, logs []file
 	for _, dir := range dirs {
 		s, snapshotErr := list(dir, "snapshot.")
 		l, logErr := list(dir, "log.")
 		if err := errors.Join(snapshotErr, logErr); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return Position{}, err
+			return Position{}, nil, err
 		}
 		snapshots, logs = append(snapshots, s...), append(logs, l...)
 	}
@@ -42,7 +80,7 @@ func ReadPosition(dirs ...string) (Position, error) {
 	for _, log := range slices.Backward(logs) {
 		var err error
 		if p, err = lastTransaction(log.path); err != nil {
-			return Position{}, err
+			return Position{}, nil, err
 		}
 		if p.Zxid != 0 {
 			break
@@ -54,7 +92,7 @@ func ReadPosition(dirs ...string) (Position, error) {
 			p.Zxid = max(p.Zxid, s.zxid)
 		}
 	}
-	return p, nil
+	return p, snapshots, nil
 }
 
 // lastTransaction returns the position of the last intact transaction in a log file.

@@ -167,11 +167,17 @@ func unreachedSnapshotError(damaged map[int64]error) error {
 	return fmt.Errorf("%w; this snapshot may contain writes that are in no log: move the file away to continue without them", damaged[oldest])
 }
 
+// filesDir returns the subdirectory version-2 of dir, or dir itself if it has no such subdirectory.
+func filesDir(dir string) string {
+	if sub := filepath.Join(dir, versionDir); isDir(sub) {
+		return sub
+	}
+	return dir
+}
+
 // list returns the files in dir whose names start with prefix, sorted by zxid.
 func list(dir, prefix string) ([]file, error) {
-	if sub := filepath.Join(dir, versionDir); isDir(sub) {
-		dir = sub
-	}
+	dir = filesDir(dir)
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, err

@@ -87,7 +87,11 @@ func (n *Node) openBackup(id wal.SnapshotID) (*Backup, error) {
 func Seed(cfg Config, time int64, state io.WriterTo) (err error) {
 	log, err := wal.Open(wal.Options{
 		Dir: cfg.Dir, FS: cfg.FS, SegmentBytes: cfg.SegmentBytes,
-		Identity: func() []byte { return membership.NewStandalone().Encode() },
+		Identity: func() []byte {
+			id := membership.NewStandalone()
+			id.BaseZxid = cfg.BaseZxid
+			return id.Encode()
+		},
 	})
 	if err != nil {
 		return err

@@ -18,9 +18,10 @@ var errNotFormed = errors.New("ensemble: this member has not found the others ye
 // bootstrap joins or founds an ensemble for a new member, and then starts Raft.
 func (n *Node) bootstrap(ctx context.Context) error {
 	b := membership.NewBootstrap(n.id, n.cfg.Members, n.cfg.Join, n.cfg.Log)
+	b.Predecessor = n.cfg.Predecessor
 	n.cfg.Log.Info().Int("member", n.cfg.Number).Int("members", len(n.cfg.Members)).Int("founder", b.Founder).Msg("looking for the other members")
 	if b.HasData {
-		n.cfg.Log.Warn().Int("member", n.cfg.Number).Msg("this member has data that the others may lack: it serves no clients until a majority is up and the others have empty data directories")
+		n.cfg.Log.Info().Int("member", n.cfg.Number).Msg("this member has data that the others may lack: it serves no clients until a majority is up and the others have empty data directories")
 	}
 	t := time.NewTicker(helloInterval)
 	defer t.Stop()
@@ -29,6 +30,7 @@ func (n *Node) bootstrap(ctx context.Context) error {
 		if b.Err != nil {
 			return b.Err
 		}
+		n.setWaiting(b.Waiting())
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
@@ -41,7 +43,15 @@ func (n *Node) bootstrap(ctx context.Context) error {
 			n.receiveGreeting(b, r)
 		}
 	}
+	n.setWaiting("")
 	return n.join(b.ID)
+}
+
+// setWaiting publishes [Status].Waiting, and logs each new reason.
+func (n *Node) setWaiting(reason string) {
+	if before := n.waiting.Swap(reason); reason != "" && reason != before {
+		n.cfg.Log.Info().Int("member", n.cfg.Number).Msg(reason)
+	}
 }
 
 // sendHello sends a hello frame to the configured servers and to any other connected servers (see
@@ -143,6 +153,15 @@ func (l *loop) receiveHello(from int, b []byte) {
 			l.peers.sendFrame(to, append(membership.AppendGreeting(frameApplicant, directory, raftID), byte(from)))
 		}
 	}
+}
+
+// receiveUnimported answers a server that has only Apache ZooKeeper's data: see [Predecessor].
+func (l *loop) receiveUnimported(from int, b []byte) {
+	if refusal := l.id.Refusal(b); refusal != nil {
+		l.peers.sendFrame(from, refusal)
+		return
+	}
+	l.receiveHello(from, b)
 }
 
 // receiveApplicant handles a join candidate that a follower has reported.

@@ -36,6 +36,12 @@ type Config struct {
 	// to be added, and never founds an ensemble.
 	Join bool
 
+	// Predecessor describes what Apache ZooKeeper has left on a member that has not joined an ensemble yet.
+	Predecessor Predecessor
+
+	// BaseZxid is the zxid of the state that [Seed] stores. Open ignores it.
+	BaseZxid int64
+
 	// Transport connects the members. The node runs it.
 	Transport Transport
 
@@ -117,6 +123,9 @@ type Config struct {
 
 // A Member is one of the servers of the ensemble.
 type Member = membership.Member
+
+// A Predecessor describes what Apache ZooKeeper has left on a member.
+type Predecessor = membership.Predecessor
 
 func (c Config) withDefaults() (Config, error) {
 	if c.Machine == nil {

@@ -71,6 +71,7 @@
 //
 //	snapshot_restore.go          restores a snapshot at start-up or after a snapshot transfer
 //	backup.go                    backups, checkpoints and seeding
+//	data_directory.go            describes a data directory without opening it
 //	offline_replay.go            offline replay of a stopped member's log
 //
 // The subpackages are membership (the member list), commands (batching and forwarding), raftlog

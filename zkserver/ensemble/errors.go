@@ -24,6 +24,12 @@ var (
 	// separate from the other members' ensemble (split brain).
 	ErrSecondEnsemble = membership.ErrSecond
 
+	// ErrOutdatedImport means that another member has newer data of Apache ZooKeeper than this member has imported.
+	ErrOutdatedImport = membership.ErrOutdatedImport
+
+	// ErrNotImported means that this member has data of Apache ZooKeeper that the running ensemble lacks.
+	ErrNotImported = membership.ErrNotImported
+
 	// ErrStaleDirectory means that a data directory is unusable: the member has lost entries that
 	// it acknowledged, or has applied entries that the ensemble does not have. The node stores a
 	// stale mark in the directory, because a later start might not detect the problem again.

@@ -76,8 +76,8 @@ func (l *loop) receiveSnapshot(m *pb.Message) {
 }
 
 // The first byte of a frame is its kind. The values never change, because two releases may run in
-// one ensemble. Package commands defines kinds 1, 2 and 11, and package membership defines 3 to 6
-// and 14.
+// one ensemble. Package commands defines kinds 1, 2 and 11, and package membership defines 3 to 6,
+// 14, 20 and 21.
 const (
 	frameUnlogged       = 7 // see messages_to_leader.go
 	frameUnloggedAnswer = 8
@@ -117,6 +117,8 @@ func (l *loop) receiveFrame(from int, b []byte) {
 		l.receiveUnloggedAnswer(b)
 	case membership.FrameHello, frameFormerMember:
 		l.receiveHello(from, b)
+	case membership.FrameUnimported:
+		l.receiveUnimported(from, b)
 	case frameSpace:
 		l.receiveSpace(from, b)
 	case frameApplicant:

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -33,6 +34,7 @@ type Node struct {
 	leaderTransfer *leaderTransfer
 	disk           *diskhang.Watch
 	segments       segments        // owned by the allocateSegments goroutine
+	waiting        atomic.Value    // the string for Status.Waiting
 	early          *earlyTransport // nil unless Open had to start the transport
 
 	// joined is closed once the member belongs to an ensemble. The fields below are valid from then

@@ -126,7 +126,8 @@ func (n *Node) acceptsFrame(c Credentials, frame []byte) bool {
 		return false
 	}
 	switch frame[0] {
-	case membership.FrameHello, membership.FrameWelcome, membership.FrameWait, membership.FrameTaken, membership.FrameHasData:
+	case membership.FrameHello, membership.FrameWelcome, membership.FrameWait, membership.FrameTaken, membership.FrameHasData,
+		membership.FrameUnimported, membership.FrameLacks:
 		return true
 	// The leader that sends these may not be in this member's roster yet.
 	case commands.FrameAccepted, commands.FrameRefused, frameUnloggedAnswer:

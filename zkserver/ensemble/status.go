@@ -18,6 +18,9 @@ type Status struct {
 
 	HasLeader bool
 
+	// Waiting is the reason why a [Predecessor] keeps the node from founding an ensemble, or "".
+	Waiting string
+
 	// Members is nil unless the node is the leader.
 	Members []MemberStatus
 }
@@ -36,7 +39,8 @@ const statusTicks = 10
 func (n *Node) Status() Status {
 	if !n.hasRaft() {
 		r := n.Role()
-		return Status{Founded: n.inEnsemble(), Term: r.Term, Leading: r.Leading, Leader: r.Leader, HasLeader: r.HasLeader}
+		waiting, _ := n.waiting.Load().(string)
+		return Status{Founded: n.inEnsemble(), Waiting: waiting, Term: r.Term, Leading: r.Leading, Leader: r.Leader, HasLeader: r.HasLeader}
 	}
 	return *n.loop.status.Load()
 }

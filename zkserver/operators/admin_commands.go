@@ -90,7 +90,7 @@ func runCommand(name string, src Source) object {
 	}
 	r := src.Report(c.need)
 	if !r.Serving && !c.always {
-		return object{{"command", c.name}, {"error", "This ZooKeeper instance is not currently serving requests"}}
+		return object{{"command", c.name}, {"error", notServing}}
 	}
 	if r.omitsWatches(c.need) {
 		return object{{"command", c.name}, {"error", tooManyWatches}}

@@ -106,6 +106,8 @@ func (w *Words) Answer(to io.Writer, name string, src Source, done <-chan struct
 	return w.allowed.Write(to, name, src)
 }
 
+const notServing = "This ZooKeeper instance is not currently serving requests"
+
 // Write writes the response to the named word, or a refusal if the word is not in the whitelist.
 func (w Whitelist) Write(to io.Writer, name string, src Source) error {
 	b := bufio.NewWriterSize(to, 16<<10)
@@ -115,8 +117,10 @@ func (w Whitelist) Write(to io.Writer, name string, src Source) error {
 		}
 		r := src.Report(word.need)
 		switch {
+		case name == "srvr" && r.Waiting != "":
+			b.WriteString(notServing + "\nReason: " + r.Waiting + "\n")
 		case !r.Serving && !word.always:
-			b.WriteString("This ZooKeeper instance is not currently serving requests\n")
+			b.WriteString(notServing + "\n")
 		case r.omitsWatches(word.need):
 			b.WriteString(tooManyWatches + "\n")
 		default:

@@ -43,7 +43,8 @@ type Report struct {
 	Version  string // for example "3.8.0-mw, built on 01/02/2026 15:04 UTC"
 	Mode     string // standalone, leader, follower, observer, read-only
 	ReadOnly bool
-	Serving  bool // false during recovery
+	Serving  bool   // false during recovery
+	Waiting  string // the reason why a member without data founds no ensemble, or ""
 	Uptime   time.Duration
 
 	Zxid       int64

@@ -40,12 +40,23 @@ func (l *Log) ReadOnly() bool {
 	return ok
 }
 
-func (d *directory) openToRead() error {
+// ReadIdentity returns the caller-defined lines of the identity file in dir, without locking the directory.
+func ReadIdentity(dir string) ([]byte, error) {
+	d := &directory{fs: OS, path: dir}
+	err := d.readIdentity()
+	return d.extra, err
+}
+
+func (d *directory) readIdentity() error {
 	b, err := readFile(d.fs, d.file(identityFile))
 	if err != nil {
 		return fmt.Errorf("read identity: %w", err)
 	}
-	if err := d.decodeIdentity(b); err != nil {
+	return d.decodeIdentity(b)
+}
+
+func (d *directory) openToRead() (err error) {
+	if err := d.readIdentity(); err != nil {
 		return err
 	}
 	if d.lock, err = d.fs.Lock(d.file(lockFile)); err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/internal/session"
 	"github.com/mwqueue/mw/zkserver/internal/snapshot"
 	"github.com/mwqueue/mw/zkserver/tree"
+	"github.com/mwqueue/mw/zkserver/wal"
 )
 
 // Restore creates a data directory with the backup's state, including its sessions. Sessions whose
@@ -26,12 +27,45 @@ func (b *Backup) Restore(dir string) error {
 }
 
 // Import is like [Backup.Restore], but creates the data directory from a tree and its last zxid,
-// without sessions. The caller must not use the tree afterwards.
+// without sessions. It replaces the directory of a stopped member that has never joined an ensemble.
+// The caller must not use the tree afterwards.
 func Import(dir string, t *tree.Tree) error {
+	if err := emptyIfNeverJoined(dir); err != nil {
+		return fmt.Errorf("zkserver: %w", err)
+	}
 	return createDir(dir, time.Now().UnixMilli(), snapshot.State{Zxid: t.LastZxid(), Sessions: session.NewTable(nil), Tree: t})
 }
 
+// emptyIfNeverJoined empties dir if it belongs to a member that was started, but has never joined an ensemble.
+func emptyIfNeverJoined(dir string) error {
+	if _, err := os.Stat(filepath.Join(dir, identityName)); err != nil {
+		return nil // createDir checks the directory
+	}
+	lock, err := wal.OS.Lock(filepath.Join(dir, lockName))
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	if info, err := ensemble.ReadDirInfo(dir); err != nil || info.HasData {
+		return err
+	}
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		if e.IsDir() || e.Name() == identityName {
+			continue
+		}
+		if err := os.Remove(filepath.Join(dir, e.Name())); err != nil {
+			return err
+		}
+	}
+	return os.Remove(filepath.Join(dir, identityName)) // last, so that an interrupted call can be repeated
+}
+
 const (
+	lockName     = "LOCK"
 	identityName = "IDENTITY" // a server refuses a non-empty directory without this file; see package wal
 	partPrefix   = ".part-"
 )
@@ -60,7 +94,7 @@ func createDir(dir string, ms int64, state snapshot.State) error {
 	// Use the Raft term that a new log starts with, so that the server's next term starts a new
 	// zxid epoch.
 	state.Term = 1
-	err = ensemble.Seed(ensemble.Config{Dir: part}, ms, state.Capture())
+	err = ensemble.Seed(ensemble.Config{Dir: part, BaseZxid: state.Zxid}, ms, state.Capture())
 	switch {
 	case err != nil:
 	case exists:

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"errors"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/rs/zerolog"
 	pb "go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 )
 
@@ -45,11 +47,15 @@ const (
 // ensemble, and could elect itself immediately. Instead, it waits until a majority of the listed
 // voters are up and all the others are new. It fails with ErrSecond if another server belongs to an
 // ensemble or has data of its own.
+//
+// Servers with data of Apache ZooKeeper follow further rules: see [Predecessor].
 type Bootstrap struct {
 	ID      Identity
 	HasData bool     // the identity in the ID field already belongs to an ensemble, with this server as the only voter
 	Members []Member // the configured list, including this server, sorted by number
 	Founder int      // the founder's number, or -1 if the list has no voter
+
+	Predecessor Predecessor // must be set before the first use
 
 	Waits  bool  // an ensemble exists, so this server must not found another
 	Joined bool  // bootstrap has succeeded, and the identity in the ID field belongs to an ensemble
@@ -62,6 +68,11 @@ type Bootstrap struct {
 	hellos   []hello // the last hello from each server in Members
 	log      zerolog.Logger
 	warned   map[warning]bool
+
+	// unimported lists the servers whose last greeting was a FrameUnimported. A server stays listed while it is
+	// down, because it may have been stopped for the import.
+	unimported []int
+	dataUntil  int // tick until which the last frame from a server with data counts as recent
 }
 
 type hello struct {
@@ -102,10 +113,17 @@ func (b *Bootstrap) Hello() []byte {
 	switch {
 	case b.HasData: // with a FrameHello, the other servers would count this server as empty
 		return AppendGreeting(FrameHasData, b.ID.Directory, 0)
-	case b.Waits:
+	case b.Predecessor.HasData:
+		return AppendGreeting(FrameUnimported, b.ID.Directory, uint64(b.Predecessor.Zxid))
+	case !b.mayFound():
 		return AppendGreeting(FrameHello, b.ID.Directory, waitingHash)
 	}
 	return AppendGreeting(FrameHello, b.ID.Directory, b.hash)
+}
+
+// mayFound reports whether this server may take part in founding an empty ensemble.
+func (b *Bootstrap) mayFound() bool {
+	return !b.Waits && !b.Predecessor.HasData && !b.Predecessor.NoEmptyTree && len(b.unimported) == 0
 }
 
 // Tick advances the bootstrap, and may complete it. It must be called every 100 ms.
@@ -114,8 +132,9 @@ func (b *Bootstrap) Tick() {
 	if b.refused > 0 && b.ticks == b.refused+waitTicks && !b.Joined {
 		b.log.Warn().Int("member", b.ID.Number).Msg("this server is not a member of the existing ensemble: it waits until it is added; run \"mw server members add\", or restart a majority of the members with a list that includes it")
 	}
-	mayBegin := b.HasData || !b.Waits && b.ID.Number == b.Founder
+	mayBegin := b.HasData || b.mayFound() && b.ID.Number == b.Founder
 	if b.Joined || b.Err != nil || !mayBegin {
+		b.majority = 0
 		return
 	}
 	voters, missing := 0, []int{}
@@ -175,19 +194,25 @@ func (b *Bootstrap) found(cluster uint64) {
 
 // Receive handles a greeting frame. It drops malformed frames.
 func (b *Bootstrap) Receive(from int, frame []byte) {
-	if len(frame) < GreetingBytes || b.Joined {
+	if len(frame) < GreetingBytes || b.Joined || b.Err != nil {
 		return
 	}
 	kind, directory, number := frame[0], binary.BigEndian.Uint64(frame[1:]), binary.BigEndian.Uint64(frame[9:])
+	if kind == FrameHasData || kind == FrameWait {
+		b.dataUntil = b.ticks + waitTicks
+	}
 	switch {
+	case kind == FrameUnimported:
+		b.handleUnimported(from, directory, int64(number))
 	case b.HasData && kind == FrameHello:
 		// Ignore the hash of the sender's member list, because a joining server may have an
 		// incomplete list.
 		b.handleHello(from, directory, b.hash)
 	case b.HasData && kind == FrameHasData:
-		b.failAsSecond(from, "also has data: start all but one of them with empty directories")
+		b.failAsSecond(from, "also has data: keep the data directory of one member, and move the others away")
 	case b.HasData:
 	case kind == FrameHello:
+		b.unimported = slices.DeleteFunc(b.unimported, func(n int) bool { return n == from })
 		b.handleHello(from, directory, number)
 	case directory == b.ID.Directory:
 		b.handleReply(from, kind, number, frame[GreetingBytes:])
@@ -199,7 +224,7 @@ func (b *Bootstrap) handleHello(from int, directory, hash uint64) {
 	switch {
 	case i < 0 || directory == 0:
 	case hash == waitingHash:
-		if b.ID.Number == b.Founder && !b.Waits {
+		if b.ID.Number == b.Founder && b.mayFound() {
 			b.warn(from, "member is waiting for an existing ensemble and does not count toward founding a new one")
 		}
 	case hash != b.hash:
@@ -218,6 +243,8 @@ func (b *Bootstrap) handleReply(from int, kind byte, cluster uint64, welcome []b
 		}
 	case FrameTaken:
 		b.warn(from, "another running server has this member's number in the ensemble: was the number given twice?")
+	case FrameLacks:
+		b.handleLacks(int64(cluster))
 	case FrameWait:
 		if b.refused == 0 {
 			b.refused = b.ticks + 1
@@ -267,15 +294,20 @@ func secondError(number, from int, reason string) error {
 //	u8 FrameHello   | u64 directory | u64 hash of its list   broadcast: the sender has no ensemble
 //	u8 FrameHello   | u64 directory | u64 0                  broadcast: the sender waits for an existing ensemble
 //	u8 FrameHasData | u64 directory | u64 0                  broadcast: the sender was standalone and has data
+//	u8 FrameUnimported | u64 directory | u64 zxid            broadcast: the sender has only Apache ZooKeeper's data
 //	u8 FrameWelcome | u64 directory | u64 cluster | Welcome  reply: the recipient is a member
 //	u8 FrameWait    | u64 directory | u64 0                  reply: an ensemble exists, without the recipient
 //	u8 FrameTaken   | u64 directory | u64 0                  reply: an active member has the recipient's number
+//	u8 FrameLacks   | u64 directory | u64 BaseZxid           reply: the ensemble lacks the recipient's transactions
 const (
 	FrameHello   = 3
 	FrameWelcome = 4
 	FrameWait    = 5
 	FrameTaken   = 6
 	FrameHasData = 14
+
+	FrameUnimported = 20
+	FrameLacks      = 21
 
 	// GreetingBytes is the length of every greeting frame except FrameWelcome, which is longer.
 	GreetingBytes = 1 + 8 + 8
@@ -293,6 +325,8 @@ func AppendGreeting(kind byte, directory, number uint64) []byte {
 // greeting is followed by:
 //
 //	u64 Raft ID | u64 joined | the founding Servers | the founding raftpb.ConfState
+//
+// A nonzero BaseZxid is appended as a field of the ConfState, which releases before 1.7.0 ignore.
 func (id Identity) Welcome(s Server, joined uint64) []byte {
 	b := AppendGreeting(FrameWelcome, s.Directory, id.Cluster)
 	b = binary.BigEndian.AppendUint64(b, s.RaftID)
@@ -302,8 +336,14 @@ func (id Identity) Welcome(s Server, joined uint64) []byte {
 	if err != nil {
 		panic(err) // a ConfState always marshals
 	}
+	if id.BaseZxid != 0 {
+		conf = protowire.AppendFixed64(append(conf, baseZxidTag...), uint64(id.BaseZxid))
+	}
 	return append(b, conf...)
 }
+
+// baseZxidTag starts a protobuf field whose number raftpb.ConfState does not use.
+var baseZxidTag = protowire.AppendTag(nil, 1000, protowire.Fixed64Type)
 
 // join returns this server's identity as a member, decoded from a FrameWelcome. b is the part of
 // the frame after the cluster ID.
@@ -319,5 +359,9 @@ func (id Identity) join(cluster uint64, b []byte) (joined Identity, ok bool) {
 	}
 	id.Cluster, id.RaftID, id.Joined = cluster, raftID, index
 	id.Servers, id.Voters, id.Observers = servers, conf.GetVoters(), conf.GetLearners()
+	if field, ok := bytes.CutPrefix(conf.ProtoReflect().GetUnknown(), baseZxidTag); ok {
+		zxid, _ := protowire.ConsumeFixed64(field)
+		id.BaseZxid = int64(zxid)
+	}
 	return id, true
 }

@@ -49,7 +49,8 @@
 // A server with an empty directory belongs to no ensemble. [Bootstrap] sends hellos to the
 // configured servers. If an ensemble exists, the server joins it. If a majority of the servers are
 // new, the voter with the lowest number founds an ensemble. The result is stored as an [Identity]
-// in the data directory.
+// in the data directory. During a migration from Apache ZooKeeper, only the server with the imported
+// data starts the ensemble: see [Predecessor].
 //
 // # Edited member lists
 //

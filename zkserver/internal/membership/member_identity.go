@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -26,6 +27,10 @@ const BootstrapIndex = 1
 type Identity struct {
 	RaftID  uint64
 	Cluster uint64 // random ID of the ensemble
+
+	// BaseZxid is the zxid of the import or restore that the ensemble's data started from. It is 0 if the ensemble
+	// started empty, or before release 1.7.0.
+	BaseZxid int64
 
 	// These fields describe the founding members. Later membership changes are recorded in the log.
 	Voters    []uint64 // Raft IDs
@@ -115,7 +120,10 @@ func (id Identity) Encode() []byte {
 	if id.Directory != 0 {
 		b = fmt.Appendf(b, "directory %016x of %d\n", id.Directory, id.Number)
 	}
-	if id.Joined != 0 {
+	switch {
+	case id.BaseZxid != 0: // Releases before 1.7.0 reject an unknown line, but ignore the rest of a known line.
+		b = fmt.Appendf(b, "joined %d base %x\n", id.Joined, id.BaseZxid)
+	case id.Joined != 0:
 		b = fmt.Appendf(b, "joined %d\n", id.Joined)
 	}
 	if id.Stale != "" {
@@ -157,6 +165,9 @@ func (id *Identity) decodeLine(line string) error {
 		_, err = fmt.Sscanf(line, "directory %x of %d", &id.Directory, &id.Number)
 	case "joined":
 		_, err = fmt.Sscanf(line, "joined %d", &id.Joined)
+		if _, base, ok := strings.Cut(line, " base "); ok && err == nil {
+			id.BaseZxid, err = strconv.ParseInt(base, 16, 64)
+		}
 	case "void":
 		_, err = fmt.Sscanf(line, "void %q", &id.Stale)
 	case "founder":
