@@ -1,9 +1,9 @@
 package host_test
 
 import (
+	"cmp"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -12,8 +12,7 @@ import (
 )
 
 const (
-	replaceDebian = "Replace Debian's service"
-	restoreDebian = "Restore Debian's service"
+	migrateBack = "Migrate back to Apache ZooKeeper"
 
 	// documentedDataDir stands for the dataDir in the manual.
 	documentedDataDir = "/var/lib/zookeeper"
@@ -47,8 +46,7 @@ func TestInteropSystemdDebianZooKeeper(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			const file = "from-zookeeper.md"
-			isOther := func(s *section) bool { return s.heading != replaceDebian && s.heading != restoreDebian }
-			m := &manual{sections: slices.DeleteFunc(parsePage(file, readProcedures(t, file)), isOther)}
+			m := &manual{sections: parsePage(file, readProcedures(t, file))}
 			s.Host, s.t, s.page = testbed.New(t, testbed.Config{Systemd: true}).AddHost("zk"), t, page{t, m, file}
 			s.install(download.Dir)
 			s.replace()
@@ -117,31 +115,28 @@ func (s debianSite) awaitMW() {
 	mustContain(s.t, s.ports(), `^[^\n]*:2181 .*"mw".*$`)
 }
 
-// command returns the command of a step, with the site's directories.
-func (s debianSite) command(heading, phrase string) string {
+// mwDir returns mw's data directory.
+func (s debianSite) mwDir() string { return cmp.Or(s.logDir, s.dataDir) + "/mw" }
+
+// runAsZooKeeper runs a command of the page as ZooKeeper's user, with the site's paths.
+func (s debianSite) runAsZooKeeper(command string) {
 	s.t.Helper()
-	mwDir := s.dataDir + "/mw"
-	if s.logDir != "" {
-		mwDir = s.logDir + "/mw"
-	}
-	return s.page.step(heading, phrase).command("sudo ", documentedDataDir+"/mw", mwDir, documentedDataDir, s.dataDir)
+	paths := strings.NewReplacer(documentedDataDir+"/mw", s.mwDir(), "/etc/zookeeper/", "/etc/zookeeper/conf/")
+	s.Run("sudo -u zookeeper " + paths.Replace(command))
 }
 
 func (s debianSite) replace() {
+	const startMW = "4. Start mw"
 	s.installUnit()
-	s.Run(s.command(replaceDebian, "1. Stop ZooKeeper"))
+	s.Run(s.page.step("2. Stop ZooKeeper", "On Debian").command("sudo "))
 	s.Run("! pgrep -x java")
 
-	load := s.command(replaceDebian, "2. Import")
-	if s.logDir != "" {
-		load = strings.Replace(load, "import", "import --log-dir "+s.logDir, 1)
-	}
-	s.Run(load)
+	s.runAsZooKeeper(s.page.commands("3. Import the data", 1)[0])
 
-	s.WriteFile("/root/settings", s.page.file(replaceDebian, "ini"))
-	edit := strings.Replace(s.command(replaceDebian, "3. Run"), "sudo", "sudo SYSTEMD_EDITOR='cp /root/settings'", 1)
-	s.Run(answering("''", edit))
-	s.Run(s.command(replaceDebian, "4. Start"))
+	s.page.commands(startMW, 2) // The unit replaces these commands.
+	s.WriteFile("/root/settings", s.page.file(startMW, "ini"))
+	s.Run(answering("''", s.page.step(startMW, "On Debian").command("sudo ", "sudo", "sudo SYSTEMD_EDITOR='cp /root/settings'")))
+	s.Run(s.page.step(startMW, "Then start").command("sudo "))
 	s.awaitMW()
 	s.Run("mw zk get /before | grep apache; mw zk create /during mw")
 
@@ -153,22 +148,21 @@ func (s debianSite) replace() {
 }
 
 func (s debianSite) restore() {
-	s.Run(s.command(restoreDebian, "1. Stop mw"))
-	move := s.command(restoreDebian, "2. Move")
-	s.Run(move)
+	s.Run(s.page.step(migrateBack, "Stop mw").command("sudo "))
+	s.Run("install -d -o zookeeper /backup")
+	s.runAsZooKeeper(s.page.commands(migrateBack, 1)[0])
+	s.page.step(migrateBack, "1. Move")
+	s.Run("mv " + s.mwDir() + " " + s.dataDir + "/version-2 /root")
+	s.page.step(migrateBack, "2. Copy")
+	s.runAsZooKeeper("cp -r /backup/zookeeper/version-2 " + s.dataDir)
 	if s.logDir != "" {
-		s.Run(strings.ReplaceAll(move, s.dataDir, s.logDir))
-	}
-	s.Run(s.command(restoreDebian, "3. Export"))
-	if s.logDir != "" {
+		s.Run("mv " + s.logDir + "/version-2 /root/old-log")
 		s.Run("sudo -u zookeeper mkdir " + s.logDir + "/version-2; mv " + s.dataDir + "/version-2/log.* " + s.logDir + "/version-2")
 	}
-	s.Run(s.command(restoreDebian, "4. Move"))
-	s.Run(s.command(restoreDebian, "5. Remove"))
+	s.Run(s.page.step(migrateBack, "3. Start").command("sudo "))
 	s.Run("test ! -e /etc/systemd/system/mw-server.service.d")
-	s.Run(s.command(restoreDebian, "6. Start"))
 	s.awaitApache()
-	check := s.page.step(restoreDebian, "7. Check").command("mw server status")
+	check := s.page.step(migrateBack, "4. Check").command("mw server status")
 	s.Run(check)
 	s.Run("mw zk get /before | grep apache; mw zk get /during | grep mw; mw zk create /after apache")
 

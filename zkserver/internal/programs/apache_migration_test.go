@@ -49,7 +49,7 @@ func TestInteropMigrationToMWAndBack(t *testing.T) {
 
 	theirs.Kill()
 	pg.awaitLog("DCS is not accessible") // from here on, Patroni would demote the leader if it were not paused
-	start(t, dir, "import", mw, "server", "import", "--data", dir+"/mw", dir).waitForSuccess()
+	start(t, dir, "import", mw, "server", "import", "--config", cfg).waitForSuccess()
 	ours := start(t, dir, "mw", mw, "server", "--config", cfg)
 	work("here")
 

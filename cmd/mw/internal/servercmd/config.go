@@ -32,15 +32,7 @@ func settingsAndConfig(c *cli.Context) (*settings, zkserver.Config, error) {
 	if err != nil {
 		return s, cfg, err
 	}
-	if s.ownData(c) {
-		cfg.Dir, err = cmdline.DataDir(c, "server")
-		if err == nil {
-			err = s.checkOverriddenData(c, cfg.Dir)
-		}
-		s.warnIfImportIsOutdated(cfg.Dir)
-	} else {
-		cfg.Dir, err = s.zooData()
-	}
+	err = s.chooseData(c, &cfg)
 	s.report(c)
 	s.printExposures()
 	if err == nil {

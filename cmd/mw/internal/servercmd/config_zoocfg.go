@@ -13,6 +13,7 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/internal/sys/filetree"
 	"github.com/mwqueue/mw/zkserver/zoocfg"
 	"github.com/urfave/cli/v2"
 )
@@ -26,7 +27,7 @@ type settings struct {
 	id        int    // this server's member ID in an ensemble
 	exposures []exposure
 
-	startsEmpty bool // true if the data directory is in dataDir and has no data yet
+	record *apacheRecord // the record to store once the server has opened its data directory, or nil
 
 	sources map[string]string // the variable that sets each system property
 
@@ -183,9 +184,12 @@ func configError(err error) error {
 	return &cmdline.Failure{Err: err, Code: cmdline.ExitUsage}
 }
 
-// zooData returns the data directory of a server whose configuration has the dataDir key. mw uses
-// its own subdirectory, so that Apache ZooKeeper's version-2 directory stays untouched.
-func (s *settings) zooData() (string, error) {
+// dataDirectory returns the server's data directory, and writes no files. In a dataDir, mw uses its
+// own subdirectory, so that Apache ZooKeeper's version-2 directory stays untouched.
+func (s *settings) dataDirectory(c *cli.Context) (string, error) {
+	if s.ownData(c) {
+		return cmdline.DataDir(c, "server")
+	}
 	logs := cmp.Or(s.DataLogDir, s.DataDir)
 	if s.NoCreate {
 		for _, dir := range []string{s.DataDir, logs} {
@@ -199,13 +203,7 @@ func (s *settings) zooData() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if logs != s.DataDir {
-		s.warnf("dataLogDir", "holds both the log and the snapshots, in %s; dataDir holds only myid", dir)
-	}
-	if err := s.checkDataLocation(dir); err != nil {
-		return "", err
-	}
-	return dir, s.checkApacheData(dir)
+	return dir, s.checkDataLocation(dir)
 }
 
 // DataFolder is the name of mw's subdirectory in the dataDir of a zoo.cfg.
@@ -216,8 +214,7 @@ const DataFolder = "mw"
 // changed.
 const whereFile = "mw.where"
 
-// checkDataLocation fails if dir is not the data directory that the previous start used. It records
-// dir for the next start.
+// checkDataLocation fails if dir is not the data directory that the previous start used.
 func (s *settings) checkDataLocation(dir string) error {
 	note := filepath.Join(s.DataDir, whereFile)
 	at, err := os.ReadFile(note)
@@ -234,13 +231,22 @@ func (s *settings) checkDataLocation(dir string) error {
 	if before != dir {
 		return configError(fmt.Errorf("%s: the data is in %s, but dataLogDir points to %s; restore the setting, or move the directory and remove %s", s.from(), before, dir, note))
 	}
-	if within, err := filepath.Abs(filepath.Join(s.DataDir, DataFolder)); err != nil || within == dir {
+	return nil
+}
+
+// recordDataLocation records the data directory dir for the next start, if dir is outside dataDir.
+func (s *settings) recordDataLocation(dir string) error {
+	note := filepath.Join(s.DataDir, whereFile)
+	if within, err := filepath.Abs(filepath.Join(s.DataDir, DataFolder)); err != nil || within == dir || exists(note) {
 		return err
 	}
 	if err := os.MkdirAll(s.DataDir, 0o700); err != nil {
 		return err
 	}
-	return os.WriteFile(note, []byte(dir+"\n"), 0o600)
+	return filetree.WriteAtomically(s.DataDir, whereFile, note, func(f *os.File) error {
+		_, err := fmt.Fprintln(f, dir)
+		return errors.Join(err, f.Sync())
+	})
 }
 
 func exists(name string) bool {

@@ -165,11 +165,8 @@ func runServer(c *cli.Context) error {
 	if err != nil {
 		return portHint(err, given.name != "")
 	}
-	if given.startsEmpty {
-		record := apacheRecord{Time: time.Now().UTC()}
-		if err := record.write(cfg.Dir); err != nil {
-			log.Warn().Err(err).Msg("cannot record that this server has started without Apache ZooKeeper's data")
-		}
+	if err := given.recordStart(cfg.Dir); err != nil {
+		return errors.Join(err, s.Close())
 	}
 	printServer(c, s, &cfg)
 	host.NotifyStarted(log)
@@ -187,7 +184,8 @@ func runServer(c *cli.Context) error {
 		serving, stop = outlastClients(running, func() int { return s.Report(0).Open })
 		defer stop()
 	}
-	return cmp.Or(interrupt.IgnoreCancellation(running, s.Run(serving)), interrupt.Hangup(running))
+	err = given.migrationHint(c, s.Run(serving), cfg.Dir)
+	return cmp.Or(interrupt.IgnoreCancellation(running, err), interrupt.Hangup(running))
 }
 
 const (

@@ -156,12 +156,21 @@ var (
 	errNotServing   = errors.New("not serving clients: the server is starting, has no quorum, or was removed from the ensemble")
 )
 
+// A waitingError is an errNotServing with the reason that the server has reported.
+type waitingError string
+
+func (e waitingError) Error() string { return "not serving clients: " + string(e) }
+func (e waitingError) Unwrap() error { return errNotServing }
+
 // parseServer parses the response to srvr.
 func (st *serverStatus) parseServer(text string) error {
 	if strings.Contains(text, "is not in the whitelist") {
 		return errSrvrDisabled
 	}
 	if strings.Contains(text, "not currently serving requests") {
+		if _, reason, ok := strings.Cut(text, "\nReason: "); ok {
+			return waitingError(strings.TrimSpace(reason))
+		}
 		return errNotServing
 	}
 	found := false
