@@ -128,6 +128,7 @@ func (s debianSite) runAsZooKeeper(command string) {
 func (s debianSite) replace() {
 	const startMW = "4. Start mw"
 	s.installUnit()
+	s.runAsZooKeeper(s.page.step("1. Check the configuration", "While ZooKeeper").command("mw server"))
 	s.Run(s.page.step("2. Stop ZooKeeper", "On Debian").command("sudo "))
 	s.Run("! pgrep -x java")
 

@@ -18,17 +18,15 @@ import (
 )
 
 // chooseData sets the data directory in cfg, and checks it against the files of Apache ZooKeeper in dataDir.
+// It writes no files: see recordStart.
 func (s *settings) chooseData(c *cli.Context, cfg *zkserver.Config) (err error) {
 	if cfg.Dir, err = s.dataDirectory(c); err != nil {
 		return err
 	}
 	if s.ownData(c) {
-		err = s.checkOverriddenData(c, cfg.Dir)
-	} else {
-		err = s.recordDataLocation(cfg.Dir)
-	}
-	if err != nil {
-		return err
+		if err := s.checkOverriddenData(c, cfg.Dir); err != nil {
+			return err
+		}
 	}
 	// A standalone server with its own directory may be a trial next to a running ZooKeeper.
 	replacesApache := !s.ownData(c) || s.isEnsemble(c) && s.Given("dataDir")
@@ -50,6 +48,22 @@ func (s *settings) chooseData(c *cli.Context, cfg *zkserver.Config) (err error) 
 		return s.checkNewerApacheData(c, cfg.Dir, info.BaseZxid)
 	}
 	return nil
+}
+
+// checkRestart fails if the server has data, and would refuse to start with it. Before the import, it accepts
+// Apache ZooKeeper's data.
+func (s *settings) checkRestart(c *cli.Context, cfg *zkserver.Config) error {
+	if s.name == "" {
+		return nil
+	}
+	dir, err := s.dataDirectory(c)
+	if err != nil {
+		return err
+	}
+	if info, _ := zkserver.ReadDirInfo(dir); !info.HasData { // also if the directory belongs to another account
+		return nil
+	}
+	return s.chooseData(c, cfg)
 }
 
 // apacheDirs returns the directories in which Apache ZooKeeper stores its data with the same zoo.cfg.
@@ -113,7 +127,12 @@ func (s *settings) initializeMarkers() (paths []string) {
 
 // recordStart stores the record that chooseData has prepared, and uses up the marker files. The server must have
 // opened the data directory dir.
-func (s *settings) recordStart(dir string) error {
+func (s *settings) recordStart(c *cli.Context, dir string) error {
+	if !s.ownData(c) {
+		if err := s.recordDataLocation(dir); err != nil {
+			return err
+		}
+	}
 	if s.record != nil {
 		if err := s.record.write(dir); err != nil {
 			return err

@@ -83,7 +83,7 @@ func (s apacheSite) start() (given *settings, cfg zkserver.Config, err error) {
 		if err != nil {
 			return err
 		}
-		return errors.Join(given.recordStart(cfg.Dir), server.Close())
+		return errors.Join(given.recordStart(c, cfg.Dir), server.Close())
 	}, "--config zoo.cfg")
 	return given, cfg, err
 }
@@ -118,11 +118,13 @@ func TestNewerApacheDataIsRefused(t *testing.T) {
 	const newer = "lacks, up to zxid 0xb"
 	s := newApacheSite(t, "")
 	s.mustRefuse("has not been imported")
+	s.must(s.run(nil, "--config zoo.cfg --check"))
 	s.must(s.run(nil, "import --config zoo.cfg"))
 	s.mustStart()
 	s.mustFail(s.run(nil, "import --config zoo.cfg"), "is not empty")
 	s.runApacheAgain()
 	s.mustRefuse(newer)
+	s.mustFail(s.run(nil, "--config zoo.cfg --check"), newer)
 
 	for _, emptyStart := range []time.Time{time.Unix(1, 0), time.Date(2037, 1, 1, 0, 0, 0, 0, time.UTC)} {
 		s.must(apacheRecord{Time: emptyStart}.write("logs/mw"))

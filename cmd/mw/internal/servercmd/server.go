@@ -165,7 +165,7 @@ func runServer(c *cli.Context) error {
 	if err != nil {
 		return portHint(err, given.name != "")
 	}
-	if err := given.recordStart(cfg.Dir); err != nil {
+	if err := given.recordStart(c, cfg.Dir); err != nil {
 		return errors.Join(err, s.Close())
 	}
 	printServer(c, s, &cfg)

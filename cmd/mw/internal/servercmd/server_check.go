@@ -14,7 +14,10 @@ func checkServer(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	s.report(c)
+	err = s.checkRestart(c, &cfg)
+	if s.report(c); err != nil {
+		return err
+	}
 	peers := cfg.Ensemble.TLS
 	if err := cmp.Or(checkTLSFiles(cfg.TLS.Cert, cfg.TLS.Key, cfg.TLS.CA), checkTLSFiles(peers.Cert, peers.Key, peers.CA)); err != nil {
 		return configError(err)
