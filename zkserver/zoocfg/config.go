@@ -134,10 +134,11 @@ type Config struct {
 
 	Warnings []Warning
 
-	groups   map[string]string  // values of keys such as "group.1" and "weight.1"
-	requests map[string]request // by the name of the key
-	seen     map[string]int     // line number of each key that was set
-	values   map[string]string  // value of each key that was set
+	groups   map[string]string   // values of keys such as "group.1" and "weight.1"
+	requests map[string]request  // by the name of the key
+	lines    map[string]fileLine // the line in effect, by its key without the prefix
+	seen     map[string]int      // line number of each key that was set
+	values   map[string]string   // value of each key that was set
 }
 
 // Admin configures the AdminServer, which serves commands over HTTP.
@@ -230,6 +231,7 @@ func defaults() Config {
 		TLS:            TLS{ClientAuth: "need"},
 		Standalone:     true,
 		requests:       make(map[string]request),
+		lines:          make(map[string]fileLine),
 		seen:           make(map[string]int),
 		values:         make(map[string]string),
 	}

@@ -11,7 +11,8 @@
 //
 // The file uses the syntax of java.util.Properties, including comments, continuation lines and
 // escapes. Every key in the ZooKeeper Administrator's Guide is recognized, both by its name in
-// the file and by the name of its Java system property, with or without the prefix "zookeeper.".
+// the file and by the name of its Java system property, with or without the prefix "zookeeper.":
+// see keys_prefixed.go.
 // [Config.LoadSASL] applies the settings from an installation's JVM flags: see jvm_flags.go.
 //
 // # Kinds of keys

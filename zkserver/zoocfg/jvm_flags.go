@@ -58,9 +58,15 @@ func (c *Config) setProperties(properties map[string]string) error {
 		warn := func(text string) {
 			c.Warnings = append(c.Warnings, Warning{File: jvmFlags, Key: property, Text: text})
 		}
+		right := propertyOf(k, name)
+		if property == right {
+			if err := c.lines[name].checkAgainst(value, "the JVM flag -D"+property); err != nil {
+				return err
+			}
+		}
 		_, overridden := given[k.name]
 		_, superUserGiven := c.sasl.superUsers[name]
-		switch right := propertyOf(k, name); {
+		switch {
 		case overridden && property == right && slices.Contains(bareKeys, k.name) && value != c.values[k.name]:
 			// Apache ZooKeeper ignores these keys in zoo.cfg, so it would use the flag's value.
 			warn("is " + value + ", but zoo.cfg or --set overrides it with " + c.values[k.name])

@@ -46,6 +46,7 @@ func TestJVMFlags(t *testing.T) {
 		{"ssl.keyStore.location=a.pem", "zookeeper.ssl.crl=true", keyStore, "JVM flags: zookeeper.ssl.crl=true cannot be enforced"},
 		{"server.1=a:1:2\nserver.2=b:1:2", "zookeeper.sslQuorum=true", keyStore, "JVM flags: zookeeper.sslQuorum has no effect, so members"},
 		{"", "zookeeper.sessionRequireClientSASLAuth=true", skipACL, "zoo.cfg: sessionRequireClientSASLAuth or"},
+		{"zookeeper.enforce.auth.enabled=false", "zookeeper.enforce.auth.enabled=true", skipACL, "zoo.cfg:3: zookeeper.enforce.auth.enabled contradicts the JVM flag"},
 		{"maxMultiMemory=lots", "", skipACL, `zoo.cfg:3: maxMultiMemory is "lots", must be a size`},
 	}
 	for _, tt := range tests {

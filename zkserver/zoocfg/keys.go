@@ -31,6 +31,8 @@ type key struct {
 	members    bool // the key is handled by setMember
 }
 
+func (k *key) isHarmless() bool { return k.set == nil && k.refusal == nil }
+
 // An adjustedValue is a warning that a key took effect with a different value than requested.
 type adjustedValue string
 
@@ -42,12 +44,14 @@ type malformed string
 
 func (m malformed) Error() string { return string(m) }
 
-// requiredValueKeys lists the keys for which an empty value prevents Apache ZooKeeper from starting.
-// For other keys, an empty value selects the default. See QuorumPeerConfig.parseProperties.
+// requiredValueKeys lists the keys for which an empty value prevents Apache ZooKeeper from starting, or
+// means false although the default is true. For other keys, an empty value selects the default.
+// See QuorumPeerConfig.parseProperties.
 var requiredValueKeys = []string{
 	"dataDir", "dataLogDir", "electionAlg", "peerType", "metricsProvider.className",
 	"clientPort", "secureClientPort", "tickTime", "maxClientCnxns", "minSessionTimeout", "maxSessionTimeout", "initLimit", "syncLimit",
 	"standaloneEnabled", "reconfigEnabled", "quorumListenOnAllIPs", "sslQuorum", "portUnification",
+	"DigestAuthenticationProvider.enabled", "datadir.autocreate", "db.autocreate",
 }
 
 // lenientKeys lists the keys for which a malformed value selects the default, as in Apache ZooKeeper.
@@ -56,15 +60,6 @@ var lenientKeys = []string{
 	"preAllocSize", "snapCount", "snapSizeLimitInKb", "fsync.warningthresholdms", "jute.maxbuffer", "extendedTypesEnabled",
 	"znode.container.checkIntervalMs", "znode.container.maxPerMinute", "znode.container.maxNeverUsedIntervalMs",
 	"readonlymode.enabled", "client.portUnification", "ssl.quorum.hostnameVerification", "admin.idleTimeout", "metricsProvider.exportJvmInfo",
-}
-
-// looseningValues lists the values that lift a restriction of the default configuration. In zoo.cfg, Apache ZooKeeper
-// ignores their keys if they have the prefix "zookeeper.", so it keeps the restriction.
-var looseningValues = map[string]func(string) bool{
-	"skipACL":                         isOneOf("yes"),
-	"ssl.clientAuth":                  isOneOf("none", "want"),
-	"ssl.quorum.hostnameVerification": isOneOf("false", "no", "off", "0"),
-	"portUnification":                 isOneOf("true", "yes", "on", "1"),
 }
 
 // tables returns all keys that have a fixed name.

@@ -28,7 +28,7 @@ func harmlessKeys() (rows []key) {
 		maxInProcessingDeadWatchers bitHashCacheSize nio.numSelectorThreads nio.numWorkerThreads nio.directBufferBytes
 		nio.shutdownTimeout commitProcessor.numWorkerThreads commitProcessor.maxReadBatchSize
 		commitProcessor.maxCommitBatchSize commitProcessor.shutdownTimeout tcpKeepAlive clientTcpKeepAlive
-		maxRequestPathStats PathStats.sampleRate pathStats.enabled pathStats.sampleRate pathStats.delay pathStats.initialDelay
+		traceFile maxRequestPathStats PathStats.sampleRate pathStats.enabled pathStats.sampleRate pathStats.delay pathStats.initialDelay
 		pathStats.maxDepth pathStats.slotCapacity pathStats.slotDuration pathStats.topPathMax
 		messageTracker.BufferSize messageTracker.Enabled jmx.log4j.disable jmx.log4j.mbean
 		jvm.pause.monitor jvm.pause.info-threshold.ms jvm.pause.warn-threshold.ms jvm.pause.sleep.time.ms
@@ -94,10 +94,8 @@ func harmlessKeys() (rows []key) {
 
 // mistakenKeys lists the keys that look like restrictions, but that Apache ZooKeeper ignores too.
 var mistakenKeys = []key{
-	{name: "authProvider", set: mistaken("a provider takes a number, as in authProvider.1")},
-	{name: "requireClientAuthScheme", set: mistaken("to require SASL, set sessionRequireClientSASLAuth=true")},
-}
-
-func mistaken(remedy string) func(*Config, string) error {
-	return func(*Config, string) error { return adjustedValue("has no effect, as in Apache ZooKeeper: " + remedy) }
+	{name: "authProvider", set: func(*Config, string) error {
+		return adjustedValue("has no effect, as in Apache ZooKeeper: a provider takes a number, as in authProvider.1")
+	}},
+	{name: "requireClientAuthScheme", set: setNothing}, // see warnAboutUnusable
 }

@@ -138,10 +138,14 @@ var supportedKeys = []key{
 	{name: "metricsProvider.exportJvmInfo", set: boolean(func(c *Config) *bool { return &c.Metrics.Process })},
 }
 
-// negated returns a setter for a field that is true if its key is false.
+// negated returns a setter for a field that is true if its key is false. It rejects values such as "yes", because
+// Java takes them for false.
 func negated(field func(*Config) *bool) func(*Config, string) error {
 	return func(c *Config, v string) error {
 		on, err := parseBool(v)
+		if on && !strings.EqualFold(v, "true") {
+			return malformed("must be true or false")
+		}
 		if err == nil {
 			*field(c) = !on
 		}
@@ -230,7 +234,7 @@ func setSuperDigest(c *Config, v string) error {
 }
 
 // convertHint explains how to convert a Java key store to PEM.
-const convertHint = "convert it: keytool -importkeystore -srckeystore FILE -destkeystore store.p12 -deststoretype PKCS12, then openssl pkcs12 -in store.p12 -nodes -out store.pem"
+const convertHint = "convert it: keytool -importkeystore -srckeystore FILE -destkeystore store.p12 -deststoretype PKCS12, then openssl pkcs12 -in store.p12 -nodes -out store.pem; set the location to that file, and the type to PEM"
 
 func storeType(_ *Config, v string) error {
 	switch strings.ToUpper(v) {
@@ -252,6 +256,7 @@ func Store(file string) error {
 	return nil
 }
 
+// protocols sets the listed versions that this server supports.
 func protocols(c *Config, v string) error {
 	var names []string
 	for name := range strings.SplitSeq(v, ",") {
@@ -261,11 +266,13 @@ func protocols(c *Config, v string) error {
 			names = append(names, "TLSv1.2", "TLSv1.3")
 		case "TLSv1.2", "TLSv1.3":
 			names = append(names, name)
-		case "TLSv1", "TLSv1.1":
-			return errors.New("but TLS 1.0 and 1.1 are broken: use TLSv1.2, TLSv1.3 or both, separated by a comma")
+		case "TLSv1", "TLSv1.1": // Current JVMs disable these versions too.
 		default:
 			return errors.New("must be TLSv1.2, TLSv1.3 or both, separated by a comma")
 		}
+	}
+	if len(names) == 0 {
+		return errors.New("but TLS 1.0 and 1.1 are broken: use TLSv1.2, TLSv1.3 or both, separated by a comma")
 	}
 	c.TLS.Protocols = names
 	return nil

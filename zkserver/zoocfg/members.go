@@ -164,11 +164,16 @@ func (c *Config) TakePart(name string, id int) error {
 	}
 	if s.ClientPort != 0 {
 		c.ClientPort = s.ClientPort
-		if s.ClientAddress != "" || !c.Given("clientPortAddress") {
-			c.ClientAddress = s.ClientAddress
-		}
+		c.narrowClientAddress(s.ClientAddress)
 	}
 	return nil
+}
+
+// narrowClientAddress applies the client address of a server.N line, unless clientPortAddress selects one address.
+func (c *Config) narrowClientAddress(host string) {
+	if host != "" && (c.ClientAddress == "" || net.ParseIP(c.ClientAddress).IsUnspecified()) {
+		c.ClientAddress = host
+	}
 }
 
 // ParseID parses the first line of a myid file. The name parameter is the file name to use in

@@ -42,6 +42,8 @@ func TestClientAddressFromServerLine(t *testing.T) {
 		{"server.1=a:1:2;2181\nserver.2=b:1:2;127.0.0.1:2182", 2, 2182, "127.0.0.1", ""},
 		{"clientPort=2181\nserver.1=a:1:2\nserver.2=b:1:2", 1, 2181, "", ""},
 		{"clientPort=2181\nclientPortAddress=::1\nserver.1=a:1:2;2181\nserver.2=b:1:2", 1, 2181, "::1", ""},
+		{"clientPortAddress=127.0.0.1\nserver.1=a:1:2;0.0.0.0:2181\nserver.2=b:1:2", 1, 2181, "127.0.0.1", ""},
+		{"clientPortAddress=0.0.0.0\nserver.1=a:1:2;127.0.0.1:2181\nserver.2=b:1:2", 1, 2181, "127.0.0.1", ""},
 		{"clientPort=2181\nserver.1=a:1:2;2182\nserver.2=b:1:2", 1, 0, "", "clientPort is 2181, but server.1 ends with ;2182"},
 		{"server.1=a:1:2\nserver.2=b:1:2", 3, 0, "", "this server's number is 3, but the servers are 1, 2"},
 	}
@@ -53,6 +55,15 @@ func TestClientAddressFromServerLine(t *testing.T) {
 			t.Errorf("%q: %v, want %q", tt.text, err, tt.err)
 		case tt.err == "" && (err != nil || c.ClientPort != tt.port || c.ClientAddress != tt.address):
 			t.Errorf("%q: %s:%d, %v, want %s:%d", tt.text, c.ClientAddress, c.ClientPort, err, tt.address, tt.port)
+		}
+	}
+}
+
+func TestStandaloneServerKeepsItsClientAddress(t *testing.T) {
+	for _, lines := range []string{"clientPort=2181\nserver.1=a:1:2;127.0.0.1:2181", "clientPortAddress=127.0.0.1\nserver.1=a:1:2;2181"} {
+		c := parse(t, "dataDir=/d\n"+lines)
+		if err := c.Check("zoo.cfg"); err != nil || c.ClientAddress != "127.0.0.1" || c.ClientPort != 2181 {
+			t.Errorf("%q: got %s:%d, %v", lines, c.ClientAddress, c.ClientPort, err)
 		}
 	}
 }

@@ -56,8 +56,9 @@ func (c *Config) Set(from, key, value string) error {
 // Check validates the complete configuration and fills in derived defaults. Call it after all keys
 // are set. If several keys are refused, it joins their errors.
 func (c *Config) Check(name string) error {
-	if s := c.Servers; len(s) == 1 && c.ClientPort == 0 && s[0].ClientPort != 0 {
-		c.ClientPort, c.ClientAddress = s[0].ClientPort, s[0].ClientAddress
+	if s := c.Servers; len(s) == 1 && s[0].ClientPort != 0 {
+		c.ClientPort = cmp.Or(c.ClientPort, s[0].ClientPort)
+		c.narrowClientAddress(s[0].ClientAddress)
 	}
 	if err := c.checkRefusals(name); err != nil {
 		return err
@@ -107,6 +108,9 @@ func (c *Config) warnAboutUnusable(name string) {
 	if digest, ok := strings.CutPrefix(c.SuperDigest, "super:"); ok && len(digest) != base64.StdEncoding.EncodedLen(hash.Size()) {
 		warn("DigestAuthenticationProvider.superDigest", fmt.Sprintf("matches no password, because it is not a %v digest: generate it again", hash))
 	}
+	if c.Given("requireClientAuthScheme") && !c.EnforceAuth {
+		warn("requireClientAuthScheme", "has no effect, as in Apache ZooKeeper: to require SASL, set sessionRequireClientSASLAuth=true")
+	}
 	if c.PortUnification && c.TLS.KeyStore == "" {
 		warn("client.portUnification", "has no effect without a certificate: add ssl.keyStore.location=/path/to/server.pem to serve TLS on the client port, too")
 		c.PortUnification = false
@@ -134,15 +138,16 @@ func (c *Config) set(file string, line int, name, value string) error {
 	if !k.repeatable {
 		c.seen[k.name], c.values[k.name] = line, value
 	}
-	bare, prefixed := strings.CutPrefix(name, "zookeeper.")
-	if loosens := looseningValues[k.name]; line > 0 && prefixed && loosens != nil && loosens(value) {
-		return &Error{File: file, Line: line, Text: fmt.Sprintf(
-			"%s lifts a restriction, but Apache ZooKeeper ignores it because of its prefix: remove the line, or write %s=%s", name, bare, value)}
+	bare := strings.TrimPrefix(name, "zookeeper.")
+	if line == 0 {
+		delete(c.lines, bare)
+	} else if err := c.addLine(k, fileLine{file, property{line, name, value}}); err != nil {
+		return err
 	}
 	if k.refusal != nil {
 		c.requests[bare] = request{k.refusal, file, line, name, value}
 	}
-	if k.set == nil && k.refusal == nil && !slices.Contains(c.Ignored, bare) {
+	if k.isHarmless() && !slices.Contains(c.Ignored, bare) {
 		c.Ignored = append(c.Ignored, bare)
 	}
 	if k.set != nil {

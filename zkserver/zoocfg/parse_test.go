@@ -95,7 +95,6 @@ func TestWarnings(t *testing.T) {
 	tests := []struct{ text, want string }{
 		{"zookeeper.skipACL=true", "zoo.cfg:1: zookeeper.skipACL is true, but ACLs are still checked: only the value yes disables them"},
 		{"skipACL=yes\nmaxResponseCacheSize=400\nautopurge.purgeInterval=0\nforceSync=no", ""},
-		{"requireClientAuthScheme=sasl", "zoo.cfg:1: requireClientAuthScheme has no effect, as in Apache ZooKeeper: to require SASL, set sessionRequireClientSASLAuth=true"},
 		{"autopurge.snapRetainCount=3\nautopurge.purgeInterval=24", ""},
 		{"skipACL=no\nforceSync=yes\nclientPortListenBacklog=-1\nleaderServes=yes", ""},
 		{"\n\nclientPrt=2181", "zoo.cfg:3: clientPrt is not known and has no effect: check its spelling"},
@@ -112,6 +111,14 @@ func TestWarnings(t *testing.T) {
 		}
 		if text := strings.Join(got, "\n"); text != tt.want {
 			t.Errorf("%q warns %q, want %q", tt.text, text, tt.want)
+		}
+	}
+}
+
+func TestRequireClientAuthSchemeWarnsOnlyIfNothingIsRequired(t *testing.T) {
+	for lines, want := range map[string]int{"": 1, "enforce.auth.enabled=true\nenforce.auth.schemes=digest": 0} {
+		if c, err := load("requireClientAuthScheme=sasl\n"+lines, ""); err != nil || len(c.Warnings) != want {
+			t.Errorf("%q: got the warnings %v, %v", lines, c.Warnings, err)
 		}
 	}
 }

@@ -219,8 +219,11 @@ func TestCipherSuitesLimitTheVersions(t *testing.T) {
 		old + ",TLS_AES_256_GCM_SHA384": "TLS 1.2 to TLS 1.2",
 		old + ",TLS_AES_128_GCM_SHA256": "TLS 1.2 to TLS 1.3",
 		"TLS_AES_128_GCM_SHA256":        "TLS 1.3 to TLS 1.3",
-		"TLS_AES_256_GCM_SHA384":        "no enabled protocol",
-		old + "\nssl.protocol=TLSv1.3":  "no enabled protocol",
+		old + ",TLS_ECDHE_RSA_WITH_AES_256_CBC_SHA384":       "TLS 1.2 to TLS 1.2",
+		"TLS_ECDHE_RSA_WITH_AES_256_CBC_SHA384":              "unknown or insecure",
+		old + "\nssl.enabledProtocols=TLSv1.2,TLSv1.1,TLSv1": "TLS 1.2 to TLS 1.2",
+		"TLS_AES_256_GCM_SHA384":                             "no enabled protocol",
+		old + "\nssl.protocol=TLSv1.3":                       "no enabled protocol",
 	} {
 		cfg, _, err := loadZooCfg(t, everyFeature+"ssl.ciphersuites="+suites, "--id=1")
 		got := fmt.Sprint(tls.VersionName(cfg.TLS.MinVersion), " to ", tls.VersionName(cfg.TLS.MaxVersion))

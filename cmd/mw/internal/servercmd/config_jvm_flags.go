@@ -1,6 +1,7 @@
 package servercmd
 
 import (
+	"errors"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -13,7 +14,11 @@ import (
 
 // jvmVariables lists the variables that the JVM, Debian's service and the start scripts of Kafka
 // and ZooKeeper take JVM flags from. Later variables override earlier variables.
-var jvmVariables = []string{"JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "JAVA_OPTS", "KAFKA_OPTS", "SERVER_JVMFLAGS", "JVMFLAGS", "_JAVA_OPTIONS"}
+var jvmVariables = []string{
+	"JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "JAVA_OPTS",
+	"KAFKA_HEAP_OPTS", "KAFKA_JVM_PERFORMANCE_OPTS", "KAFKA_JMX_OPTS", "KAFKA_OPTS", "EXTRA_ARGS",
+	"SERVER_JVMFLAGS", "JVMFLAGS", "_JAVA_OPTIONS",
+}
 
 // noAutocreateVariable makes zkServer.sh pass -Dzookeeper.datadir.autocreate=false.
 const noAutocreateVariable = "ZOO_DATADIR_AUTOCREATE_DISABLE"
@@ -28,14 +33,14 @@ func (s *settings) jvmProperties(c *cli.Context) (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	var scripts []string
-	if !c.Bool("jvm-env-sourced") {
-		scripts = jvmScripts(dir)
-	}
 	vars := shellVariables{"ZOOCFGDIR": dir}
-	for _, script := range scripts {
-		if err := vars.read(script); err != nil {
-			return nil, &cmdline.Failure{Err: err, Code: cmdline.ExitUsage, Hint: sourcingHint(dir, scripts)}
+	if !c.Bool("jvm-env-sourced") {
+		for _, script := range jvmScripts(dir) {
+			if err := vars.read(script); errors.Is(err, errUnquoted) {
+				return nil, configError(err)
+			} else if err != nil {
+				return nil, &cmdline.Failure{Err: err, Code: cmdline.ExitUsage, Hint: sourcingHint(dir)}
+			}
 		}
 	}
 	var properties map[string]string

@@ -41,6 +41,7 @@ func TestPlainAssignmentsAreApplied(t *testing.T) {
 		{"JVMFLAGS", "-Xmx1g " + jaasFlag + "jaas.conf", "java.env", "SERVER_JVMFLAGS=" + jaasFlag + "overridden"},
 		{"KAFKA_OPTS", jaasFlag + "jaas.conf", "java.env", "#!/bin/sh\n# . other.env\n"},
 		{"JAVA_TOOL_OPTIONS", `-Dname='a b' "` + jaasFlag + `jaas.conf"`, "java.env", ""},
+		{"EXTRA_ARGS", "-name zookeeper -loggc " + jaasFlag + "jaas.conf", "java.env", ""},
 		{"_JAVA_OPTIONS", jaasFlag + "jaas.conf", "java.env", ""},
 		{"SERVER_JVMFLAGS", jaasFlag + "jaas.conf", "java.env", `SERVER_JVMFLAGS="$SERVER_JVMFLAGS -Xmx${NOT_SET}m -Dzookeeper.log.dir=$NOT_SET"`},
 		{"JVMFLAGS", "", "java.env", "\ufeffexport JVMFLAGS=\"-ea \\\r\n " + jaasFlag + "${ZOOCFGDIR}/jaas.conf\"\r\n"},
@@ -82,16 +83,18 @@ func TestFlagsThatCannotBeAppliedPreventTheStart(t *testing.T) {
 	for flags, want := range map[string]string{
 		"$NOT_SET":   "uses $NOT_SET",
 		"-D$NOT_SET": "uses $NOT_SET",
-		"-Dzookeeper.enforce.auth.enabled=$NOT_SET":          "uses $NOT_SET",
-		jaasFlag + "${NOT_SET}/jaas.conf":                    "uses $NOT_SET",
-		"@flags":                                             "reads more flags from a file",
-		"-XX:VMOptionsFile=flags":                            "reads more flags from a file",
-		"-Djava.security.manager":                            "cannot be enforced",
-		requireFlag:                                          "requires SASL",
-		jaasFlag + "missing":                                 "is unreadable",
-		"-Dzookeeper.enforce.auth.enabled=ture":              "must be true or false",
-		unified + "server.jks":                               "is not a PEM file",
-		unified + "a.pem -Djdk.tls.server.protocols=TLSv1.3": "cannot be enforced",
+		"-Dzookeeper.enforce.auth.enabled=$NOT_SET":            "uses $NOT_SET",
+		jaasFlag + "${NOT_SET}/jaas.conf":                      "uses $NOT_SET",
+		"@flags":                                               "reads more flags from a file",
+		"-XX:VMOptionsFile=flags":                              "reads more flags from a file",
+		"-Djava.security.manager":                              "cannot be enforced",
+		requireFlag:                                            "requires SASL",
+		jaasFlag + "missing":                                   "is unreadable",
+		"-Dzookeeper.enforce.auth.enabled=ture":                "must be true or false",
+		"-Dzookeeper.DigestAuthenticationProvider.enabled=yes": "must be true or false",
+		"-Dzookeeper.DigestAuthenticationProvider.enabled":     "must be true or false",
+		unified + "server.jks":                                 "is not a PEM file",
+		unified + "a.pem -Djdk.tls.server.protocols=TLSv1.3":   "cannot be enforced",
 	} {
 		inConfigDir(t, "java.env", `JVMFLAGS="-ea `+flags+`"`)
 		if _, err := configure(t, "--config", "zoo.cfg"); !strings.Contains(fmt.Sprint(err), want) {
@@ -198,24 +201,51 @@ func TestPlainAssignmentsMatchBash(t *testing.T) {
 	}
 }
 
-// The line must export the flags of included files, keep the arguments, and fail if an include is missing.
-func TestExecStartSourcesTheScripts(t *testing.T) {
-	inConfigDir(t, "java.env", `source "$(dirname "${BASH_SOURCE[0]}")/secure.env"; [ -f missing ] && A=1`)
-	const argument = `a 'b' "c" $D \ 100%`
-	line := execStart(".", []string{"./java.env"}, []string{"sh", "-c", `printf '%s|' "$JVMFLAGS" "$MW_SERVER_JVM_ENV_SOURCED" "$0"`, argument})
+// runExecStart runs a line of a systemd unit, and returns its output.
+func runExecStart(line string) (string, error) {
 	command, quoted, _ := strings.Cut(strings.TrimPrefix(line, "ExecStart="), " '")
 	// These are the escapes of systemd.service(5).
 	script := strings.NewReplacer(`\\`, `\`, `\'`, `'`, "$$", "$", "%%", "%").Replace(strings.TrimSuffix(quoted, "'"))
 	args := append(strings.Fields(command), script)
-	if output, err := exec.Command(args[0], args[1:]...).Output(); err == nil {
+	output, err := exec.Command(args[0], args[1:]...).Output()
+	return string(output), err
+}
+
+// The line must export the flags of included files, keep the arguments, and fail if an include is missing.
+// It must also read a script that is created later.
+func TestExecStartSourcesTheScripts(t *testing.T) {
+	inConfigDir(t, "zookeeper-env.sh", `source "$(dirname "${BASH_SOURCE[0]}")/secure.env"; [ -f missing ] && A=1`)
+	const argument = `a 'b' "c" $D \ 100%`
+	dir, _ := os.Getwd()
+	line := execStart(dir, []string{"sh", "-c", `printf '%s|' "$JVMFLAGS" "$MW_SERVER_JVM_ENV_SOURCED" "$0"`, argument})
+	if output, err := runExecStart(line); err == nil {
 		t.Errorf("the line runs without the included file, and prints %q", output)
 	}
-	if err := os.WriteFile("secure.env", []byte("JVMFLAGS="+requireFlag), 0o600); err != nil {
+	err := errors.Join(os.WriteFile("secure.env", []byte("JVMFLAGS="+requireFlag), 0o600), os.WriteFile("java.env", []byte(`JVMFLAGS+=" -ea"`), 0o600))
+	if err != nil {
 		t.Fatal(err)
 	}
-	output, err := exec.Command(args[0], args[1:]...).Output()
-	if want := requireFlag + "|true|" + argument + "|"; err != nil || string(output) != want {
+	output, err := runExecStart(line)
+	if want := requireFlag + " -ea|true|" + argument + "|"; err != nil || output != want {
 		t.Errorf("%s: got %q, %v, want %q", line, output, err, want)
+	}
+}
+
+func TestExecStartNeedsTheVariablesOfTheStartScript(t *testing.T) {
+	inConfigDir(t, "java.env", `if [ -f "${ZOOBINDIR}/secure.env" ]; then . "${ZOOBINDIR}/secure.env"; fi`)
+	dir, _ := os.Getwd()
+	for value, starts := range map[string]bool{"": false, dir: true} {
+		t.Setenv("ZOOBINDIR", value)
+		if _, err := runExecStart(execStart(dir, []string{"true"})); (err == nil) != starts {
+			t.Errorf("ZOOBINDIR=%s: got %v", value, err)
+		}
+	}
+}
+
+func TestUnquotedFlagsAreNotLeftToAShell(t *testing.T) {
+	inConfigDir(t, "environment", "A=$(true)\nJAVA_OPTS=-Xmx1g "+saslFlags)
+	if _, err := configure(t, "--config", "zoo.cfg"); !strings.Contains(fmt.Sprint(err), "environment:2: put quotes") || cmdline.HintFor(err) != "" {
+		t.Errorf("got %v, with the hint %q", err, cmdline.HintFor(err))
 	}
 }
 

@@ -16,18 +16,14 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 )
 
-// jvmScripts returns the scripts that set JVM flags for the zoo.cfg in dir, in the order in which Debian's
-// service and zkEnv.sh read them. An unreadable script is included.
+// jvmScripts returns the scripts that may set JVM flags for the zoo.cfg in dir, in the order in which Debian's
+// service and zkEnv.sh read them.
 func jvmScripts(dir string) []string {
 	paths := []string{filepath.Join(dir, "environment")}
 	if path, ok := debianDefaults(dir); ok {
 		paths = append(paths, path)
 	}
-	paths = append(paths, filepath.Join(dir, "zookeeper-env.sh"), filepath.Join(dir, "java.env"))
-	return slices.DeleteFunc(paths, func(path string) bool {
-		info, err := os.Stat(path)
-		return errors.Is(err, fs.ErrNotExist) || err == nil && info.IsDir()
-	})
+	return append(paths, filepath.Join(dir, "zookeeper-env.sh"), filepath.Join(dir, "java.env"))
 }
 
 // debianDefaults returns the path of /etc/default/zookeeper, if dir is the directory that Debian's service
@@ -57,8 +53,15 @@ func (v shellVariables) get(name string) string {
 	return value
 }
 
-// read adds the assignments of a script. It fails if the script has any other statement.
+// errUnquoted rejects a line such as JAVA_OPTS=-Xmx1g -Da=b. Debian's unit passes both flags, because systemd reads
+// the file. A shell would pass neither, so sourcing the script is no remedy.
+var errUnquoted = errors.New("put quotes around the flags, because a shell takes the second flag for a command")
+
+// read adds the assignments of a script, if it exists. It fails if the script has any other statement.
 func (v shellVariables) read(path string) error {
+	if info, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) || err == nil && info.IsDir() {
+		return nil
+	}
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return fmt.Errorf("%w, and that file may restrict access", err)
@@ -71,6 +74,9 @@ func (v shellVariables) parse(name, text string) error {
 	file, err := syntax.NewParser().Parse(strings.NewReader(text), name)
 	if err != nil {
 		return err
+	}
+	if i := slices.IndexFunc(file.Stmts, hasUnquotedFlags); i >= 0 {
+		return fmt.Errorf("%s:%d: %w", name, file.Stmts[i].Pos().Line(), errUnquoted)
 	}
 	for _, stmt := range file.Stmts {
 		list, ok := plainAssignments(stmt)
@@ -98,6 +104,15 @@ func (v shellVariables) parse(name, text string) error {
 		maps.Copy(v, target)
 	}
 	return nil
+}
+
+func hasUnquotedFlags(stmt *syntax.Stmt) bool {
+	call, ok := stmt.Cmd.(*syntax.CallExpr)
+	if !ok || len(call.Assigns) == 0 || len(call.Args) == 0 {
+		return false
+	}
+	start, ok := call.Args[0].Parts[0].(*syntax.Lit)
+	return ok && strings.HasPrefix(start.Value, "-")
 }
 
 // plainAssignments returns the assignments of a statement such as A=1 or export A="$B ${C:-2}". It fails for any

@@ -71,6 +71,7 @@ func tlsVersionRange(names []string) (low, high uint16) {
 }
 
 // restrictSuites allows only the named cipher suites, and the TLS versions that can negotiate one of them.
+// It skips the suites that only Java has.
 func restrictSuites(t *zkserver.TLS, names []string) error {
 	if len(names) == 0 {
 		return nil
@@ -79,15 +80,18 @@ func restrictSuites(t *zkserver.TLS, names []string) error {
 	for _, name := range names {
 		i := slices.IndexFunc(tls.CipherSuites(), func(s *tls.CipherSuite) bool { return s.Name == name })
 		if i < 0 {
-			var known []string
-			for _, s := range tls.CipherSuites() {
-				known = append(known, s.Name)
-			}
-			return fmt.Errorf("%q is unknown or insecure; supported suites are %s", name, strings.Join(known, ", "))
+			continue
 		}
 		suite := tls.CipherSuites()[i]
 		t.CipherSuites = append(t.CipherSuites, suite.ID)
 		hasTLS12 = hasTLS12 || slices.Contains(suite.SupportedVersions, tls.VersionTLS12)
+	}
+	if len(t.CipherSuites) == 0 {
+		var known []string
+		for _, s := range tls.CipherSuites() {
+			known = append(known, s.Name)
+		}
+		return fmt.Errorf("%q is unknown or insecure; supported suites are %s", strings.Join(names, ","), strings.Join(known, ", "))
 	}
 	t.MinVersion, t.MaxVersion = cmp.Or(t.MinVersion, tls.VersionTLS12), cmp.Or(t.MaxVersion, tls.VersionTLS13)
 	if !hasTLS12 {
